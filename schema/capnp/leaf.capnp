@@ -150,6 +150,13 @@ interface Leaf {
   # As `resolve`, for several transactions and partitions. `lazy`: commits need not be on disk yet, so the caller must repeat the call
   # without it before the decisions are forgotten. Since version 1.9; needs feature level 1.
   resolveAll @37 (database :Text, resolutions :List(Resolution), lazy :Bool) -> (result :Done);
+
+  # Keeps snapshots readable for the transactions of a coordinator process. `announces`: as `clock`, and a snapshot will be at or after
+  # `timestamp`. Otherwise `open` lists all remaining snapshots that were announced before it. Needs feature level 1.
+  holdSnapshots @38 (holder :UInt64, timestamp :UInt64, announces :Bool, open :List(UInt64)) -> (timestamp :UInt64);
+
+  # As `forget`, but not before a delay: clients of a coordinator that is stopping may still ask. Needs feature level 1.
+  forgetLater @39 (database :Text, ordinal :UInt32, transactions :List(UInt64), delayMillis :UInt32) -> (result :Done);
 }
 
 # All rows that a fragment on one leaf has for another leaf.

@@ -210,6 +210,16 @@ fn what_is_in_doubt_becomes_what_was_decided() {
     transaction.commit(decider, false, 0).unwrap();
     assert!(transaction.commit(decider, false, 0).is_err());
     assert_eq!(query("SELECT count(*) AS n FROM t"), "n\n2\n");
+    handed_over_decisions_expire(&*decides, decider);
+}
+
+fn handed_over_decisions_expire(leaf: &dyn LeafService, ordinal: u32) {
+    for (number, seconds) in [(5, 0), (6, 3600)] {
+        begin(leaf, ordinal, number).commit(ordinal, true, 0).unwrap();
+        leaf.forget_later("single", ordinal, &[number], Duration::from_secs(seconds)).unwrap();
+    }
+    leaf.forget("single", ordinal, &[]).unwrap();
+    assert_eq!([5, 6].map(|number| leaf.outcome("single", ordinal, number).unwrap().is_some()), [false, true]);
 }
 
 #[test]
@@ -253,8 +263,35 @@ fn a_transaction_survives_the_loss_of_a_leaf_that_it_does_not_touch() {
     assert_eq!(cluster.ok("SELECT count(*) AS n FROM single.t"), format!("n\n{}\n", survivors.len()));
 }
 
+fn run(client: &stoa_client::Client, sql: &str) {
+    client.execute(sql, &Arc::default(), &mut |_| Ok(())).unwrap_or_else(|error| panic!("{sql}: {error}"));
+}
+
+fn rows(client: &stoa_client::Client, sql: &str) -> usize {
+    client.query(sql).unwrap().batches.iter().map(RecordBatch::num_rows).sum()
+}
+
 #[test]
-fn queries_across_databases_wait_only_for_their_own_tables() {
+fn leaves_hold_the_snapshot_until_a_transaction_reaches_them() {
+    let cluster = Cluster::with(2, 2);
+    let [reader, writer] = [0, 1].map(|node| cluster.client_at(vec![cluster.address(node)]));
+    let values = Vec::from_iter((0..20).map(|id| format!("({id}, 0)"))).join(", ");
+    run(&reader, "CREATE DATABASE other PARTITIONS 2");
+    for table in ["t", "other.t"] {
+        run(&reader, &format!("CREATE TABLE {table} (id BIGINT PRIMARY KEY, v INT); INSERT INTO {table} VALUES {values}"));
+    }
+    run(&reader, "BEGIN; SELECT v FROM t WHERE id = 0");
+    run(&writer, "UPDATE t SET v = 1 WHERE id < 10; DELETE FROM other.t; OPTIMIZE TABLE t");
+    // Longer than leaves retain states that nobody holds.
+    std::thread::sleep(Duration::from_secs(2));
+    assert_eq!(rows(&reader, "SELECT id FROM t WHERE v = 0"), 20);
+    assert_eq!(rows(&reader, "SELECT id FROM other.t"), 20);
+    run(&reader, "UPDATE t SET v = 1 WHERE id >= 10; COMMIT");
+    assert_eq!(rows(&writer, "SELECT id FROM t WHERE v = 1"), 20);
+}
+
+#[test]
+fn statements_wait_only_for_their_own_tables() {
     let cluster = Cluster::start(1);
     cluster.ok("CREATE DATABASE single PARTITIONS 1 REDUNDANCY 1; CREATE TABLE single.t (a BIGINT)");
     cluster.ok("CREATE TABLE single.u AS SELECT 1 AS a; CREATE TABLE t AS SELECT 1 AS a");
@@ -264,8 +301,18 @@ fn queries_across_databases_wait_only_for_their_own_tables() {
     let bound = begin(&*leaf, 0, 1).prepare(&[0], 9).unwrap();
     assert_eq!(cluster.ok("SELECT count(*) AS n FROM single.u"), "n\n1\n");
     assert_eq!(cluster.ok("SELECT count(*) AS n FROM single.u, t"), "n\n1\n");
+    // By then it may have been acknowledged, so the leaf cannot tell its latest state.
+    std::thread::sleep(Duration::from_millis(500));
+    cluster.ok("USE single; TRUNCATE u; INSERT INTO u VALUES (1); INSERT INTO u SELECT a FROM u");
+    for level in ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] {
+        cluster.ok(&format!("USE single; BEGIN ISOLATION LEVEL {level}; UPDATE u SET a = a + 1; UPDATE u SET a = a + 1; COMMIT"));
+    }
+    assert_eq!(cluster.ok("SELECT sum(a) AS n FROM single.u"), "n\n14\n");
+    let client = cluster.client();
+    run(&client, "USE single; BEGIN; SELECT * FROM u");
     std::thread::scope(|scope| {
         let read = scope.spawn(|| cluster.ok("SELECT count(*) AS n FROM single.t"));
+        scope.spawn(|| assert_eq!(rows(&client, "SELECT * FROM t"), 1));
         // Longer than the wait for statistics, so that a query that did not wait would miss the row.
         std::thread::sleep(Duration::from_millis(1500));
         leaf.resolve("single", 0, 1, Some(bound.next_multiple_of(2))).unwrap();

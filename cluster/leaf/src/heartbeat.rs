@@ -86,7 +86,7 @@ impl Leaf {
             rate: self.sender.pace.rate(),
             kept: self.kept.version(),
             reference_changed: heard.reference_changed.max(1),
-            oldest: self.runner.oldest(),
+            oldest: self.runner.oldest().max(self.clock.oldest_hold()),
             queries: self.runner.running(),
             none_prepared: !self.databases.has_prepared(),
             time: now(),

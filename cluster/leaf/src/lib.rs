@@ -24,6 +24,7 @@ mod catalog_backup;
 mod chain;
 mod damaged;
 mod databases;
+mod decisions;
 mod deletion;
 mod destination;
 mod files;
@@ -64,9 +65,9 @@ use stoa_plan::codec::encode_statistics;
 use stoa_rpc::backup::{BackupPlace, BackupSetup, LeafBackup};
 use stoa_rpc::identity::NodeDirectory;
 use stoa_rpc::leaf::{
-    CatalogReply, CatalogUpdate, Change, DatabaseStatus, Delivery, InDoubt, LeafQuery, LeafService, LeafTransaction, Load,
-    LockWait, MergeStatus, OptimizeHow, QuerySetup, Resolution, ResolveRequest, SegmentFindings, SegmentRequest, StorageRequest,
-    TransactionSetup,
+    CatalogReply, CatalogUpdate, Change, DatabaseStatus, Delivery, HoldRequest, InDoubt, LeafQuery, LeafService, LeafTransaction,
+    Load, LockWait, MergeStatus, OptimizeHow, QuerySetup, Resolution, ResolveRequest, SegmentFindings, SegmentRequest,
+    StorageRequest, TransactionSetup,
 };
 use stoa_rpc::replication::{
     CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report, SplitReply, SplitRequest,
@@ -76,6 +77,7 @@ use stoa_rpc::{Failure, FailureKind, LeafPool, PeerPool, Result};
 use catalog_backup::CatalogBackup;
 pub use catalog_backup::kept_catalog;
 use databases::Databases;
+use decisions::Decisions;
 use heartbeat::Heard;
 use identity::LeafIdentity;
 pub use partition::parse_folder;
@@ -111,6 +113,7 @@ pub struct Setup {
 pub struct Leaf {
     identity: Arc<LeafIdentity>,
     databases: Databases,
+    decisions: Decisions,
     runner: Arc<Runner>,
     /// Leads to the other copies of partitions.
     sender: Arc<ReplicaSender>,
@@ -151,6 +154,7 @@ impl Leaf {
         Ok(Leaf {
             identity,
             databases,
+            decisions: Decisions::default(),
             runner,
             sender,
             repair,
@@ -247,6 +251,11 @@ impl LeafService for Leaf {
         Box::new(move || Ok(later))
     }
 
+    fn hold_snapshots(&self, request: HoldRequest) -> Box<dyn FnOnce() -> Result<u64>> {
+        let later = self.clock.hold(&request);
+        Box::new(move || Ok(later))
+    }
+
     fn progress(&self, query: u64) -> Result<(u64, u64)> {
         Ok(self.runner.query(query).map_or((0, 0), |query| query.progress()))
     }
@@ -283,11 +292,8 @@ impl LeafService for Leaf {
     }
 
     fn begin_transaction(&self, mut setup: TransactionSetup) -> Result<Arc<dyn LeafTransaction>> {
-        setup.timestamp = self.read_timestamp(&setup.database, &setup.ordinals, &[], setup.freshness, setup.timestamp)?;
+        setup.timestamp = self.transaction_timestamp(&setup)?;
         let parts = self.databases.parts(&setup.database)?;
-        if setup.blind {
-            self.databases.await_commits(&setup.database, &[]);
-        }
         // The leader's own transaction, which refills the REFERENCE tables, has no timestamp and must not wait for the leader.
         if setup.blind || setup.timestamp != 0 || !setup.ordinals.is_empty() {
             parts.tracker.wait_until_compared()?;
@@ -309,11 +315,12 @@ impl LeafService for Leaf {
     }
 
     fn forget(&self, database: &str, ordinal: u32, transactions: &[u64]) -> Result<()> {
-        // The record would count as a write, and turn the more complete copy into an orphan.
-        if self.databases.find(database, ordinal).is_some_and(|copy| copy.may_yield()) {
-            return Ok(());
-        }
-        self.databases.partition(database, ordinal)?.forget(transactions).map_err(Failure::from)
+        self.decisions.forget(&self.databases, database, ordinal, transactions)
+    }
+
+    fn forget_later(&self, database: &str, ordinal: u32, transactions: &[u64], delay: Duration) -> Result<()> {
+        self.decisions.forget_later(database, ordinal, transactions, delay);
+        Ok(())
     }
 
     fn in_doubt(&self) -> Result<Vec<InDoubt>> {

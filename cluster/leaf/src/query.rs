@@ -174,6 +174,7 @@ impl Query {
         // The query counts as running meanwhile: another call of it may be making these rows.
         chain.wait_for(&fragment.awaited)?;
         let received = self.received_for(&plan, fragment)?;
+        self.tables.settle(&plan)?;
         let tables = WithFiles::new(&self.tables, &fragment.files, &self.folders, &self.context.cancel)?;
         let codes = to.takes_codes();
         // A caller that reads another leaf first would not see a failure behind these rows.

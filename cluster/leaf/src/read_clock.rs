@@ -5,9 +5,10 @@
 //! clock taken after the read began, or if nothing newer is published once the transactions prepared before its arrival are resolved.
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use stoa_columnstore::{Clock, Error};
-use stoa_rpc::leaf::Freshness;
+use stoa_rpc::leaf::{Freshness, HoldRequest};
 use stoa_rpc::replication::FeatureLevel;
 use stoa_rpc::{Failure, FailureKind, Result};
 
@@ -32,6 +33,21 @@ impl ReadClock {
             self.synchronized.get_or_init(|| self.clock.tick());
         }
         self.clock.tick()
+    }
+
+    /// Holds or releases snapshots. An announcement is also an exchange of clocks.
+    pub(crate) fn hold(&self, request: &HoldRequest) -> u64 {
+        if let Some(open) = &request.open {
+            self.clock.holds().report(request.holder, request.timestamp, open);
+            return self.exchange(0);
+        }
+        self.clock.holds().announce(request.holder, request.timestamp);
+        self.exchange(request.timestamp)
+    }
+
+    /// The age of the oldest transaction that may still come here; zero: there is none.
+    pub(crate) fn oldest_hold(&self) -> Duration {
+        Duration::from_micros(self.clock.holds().oldest().map_or(0, |timestamp| self.clock.tick().saturating_sub(timestamp)))
     }
 
     pub(crate) fn set_feature_level(&self, level: FeatureLevel) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stoa_columnstore::{ColumnStatistics, Sketch, Snapshot, Table, TableDef};
+use stoa_plan::Query;
 use stoa_plan::codec::TableSummary;
 use stoa_rpc::{Failure, FailureKind, Result};
 
@@ -20,9 +21,9 @@ enum Source {
 }
 
 impl Source {
-    fn table(&self, name: &str) -> Option<Arc<Table>> {
+    fn table(&self, name: &str) -> stoa_columnstore::Result<Option<Arc<Table>>> {
         match self {
-            Source::Committed(snapshot) => snapshot.table(name),
+            Source::Committed(snapshot) => Ok(snapshot.table(name)),
             Source::Changed(part) => part.table(name),
         }
     }
@@ -74,7 +75,7 @@ impl Tables {
         if let Some(table) = seen.get(&key) {
             return Ok(table.clone());
         }
-        let table = match self.reference.table(name) {
+        let table = match self.reference.table(name)? {
             Some(table) => table,
             None => self.over_partitions(&key, name)?,
         };
@@ -82,12 +83,22 @@ impl Tables {
         Ok(table)
     }
 
+    /// Waits for the prepared transactions on the tables of a plan, so that no worker does.
+    pub fn settle(&self, plan: &Query) -> Result<()> {
+        for source in self.partitions.iter().chain([&self.reference]) {
+            if let Source::Changed(part) = source {
+                plan.scans().into_iter().try_for_each(|scan| part.table(&scan.table).map(drop))?;
+            }
+        }
+        Ok(())
+    }
+
     fn over_partitions(&self, key: &str, name: &str) -> stoa_columnstore::Result<Arc<Table>> {
         let missing = || stoa_columnstore::Error::NoSuchTable(name.to_owned());
         let parts: Vec<Arc<Table>> = self
             .partitions
             .iter()
-            .map(|source| source.table(name).ok_or_else(missing))
+            .map(|source| source.table(name)?.ok_or_else(missing))
             .collect::<stoa_columnstore::Result<_>>()?;
         let make = || assemble(&parts, &self.ordinals, name);
         match &self.whole {

@@ -25,7 +25,7 @@ use stoa_rpc::leaf::{
 };
 use stoa_rpc::{Failure, FailureKind, Result, parallel};
 
-use crate::databases::{CATCH_UP, Parts};
+use crate::databases::Parts;
 use crate::load::{PartitionLoad, WriterMemory};
 use crate::read_clock::ReadClock;
 use crate::resolution::PARALLEL_PARTITIONS;
@@ -72,7 +72,7 @@ struct State {
 
 impl State {
     fn begin(database: &Arc<Database>, timestamp: u64) -> Result<State> {
-        let transaction = database.begin_at(timestamp, CATCH_UP).map_err(refused)?;
+        let transaction = database.begin_unsettled(timestamp).map_err(refused)?;
         let savepoint = transaction.savepoint();
         Ok(State { transaction, savepoint, rows: 0, flush_rows: database.options().flush_rows })
     }
@@ -88,8 +88,9 @@ impl State {
         done.map_err(refused)
     }
 
-    /// Refuses rows of another definition than the one that the transaction sees.
+    /// Refuses rows of another definition than the one that the transaction sees. Settles the table, so that no worker waits for it.
     fn check_rows(&self, table: &str, rows: &RecordBatch) -> Result<()> {
+        self.transaction.settle(table)?;
         let seen = self.transaction.table(table);
         seen.map_or(Ok(()), |seen| seen.def.check_rows(rows)).map_err(refused)
     }
@@ -102,9 +103,9 @@ impl Part {
         Ok(Arc::new(Part { database: database.clone(), stage: Mutex::new(stage), locks: OnceLock::new() }))
     }
 
-    /// A table as the transaction sees it.
-    pub fn table(&self, name: &str) -> Option<Arc<Table>> {
-        self.with(|state| Ok(state.transaction.table(name))).ok()?
+    /// A table as the transaction sees it. Waits for the prepared transactions on it that may belong to the snapshot.
+    pub fn table(&self, name: &str) -> stoa_columnstore::Result<Option<Arc<Table>>> {
+        self.with(|State { transaction, .. }| Ok(transaction.settle(name).map(|()| transaction.table(name)))).unwrap_or(Ok(None))
     }
 
     fn with<T>(&self, run: impl FnOnce(&mut State) -> Result<T>) -> Result<T> {
@@ -194,6 +195,14 @@ impl Transaction {
     fn changed(&self, ordinal: u32) -> Result<&Arc<Part>> {
         self.runner.changes_reference.fetch_or(ordinal == REFERENCE, Ordering::Relaxed);
         self.part(ordinal)
+    }
+
+    /// Waits for the commits to a table that precede the transaction.
+    fn settle(&self, part: &Part, table: &str) -> Result<()> {
+        if !self.setup.blind {
+            return Ok(part.table(table).map(drop)?);
+        }
+        Ok(part.database.settled_timestamp(&[table.to_owned()], self.began, LOAD_WAIT).map(drop)?)
     }
 
     fn parts(&self) -> impl Iterator<Item = &Arc<Part>> {
@@ -319,7 +328,7 @@ impl LeafTransaction for Transaction {
         let part = self.changed(ordinal)?;
         // An acknowledged delete may have freed keys that the load adds.
         if part.database.table(table).is_some_and(|table| !table.def.unique_keys.is_empty()) {
-            part.database.settled_timestamp(&[table.to_owned()], self.began, LOAD_WAIT)?;
+            self.settle(part, table)?;
         }
         let _scope = self.workers.task().enter();
         let writer = part.database.writer(table).map_err(refused)?;
@@ -333,6 +342,7 @@ impl LeafTransaction for Transaction {
     }
 
     fn truncate(&self, table: &str, ordinal: u32) -> Result<()> {
+        self.settle(self.part(ordinal)?, table)?;
         self.changed(ordinal)?.with(|state| state.transaction.truncate(table).map_err(refused))
     }
 

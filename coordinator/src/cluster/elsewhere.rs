@@ -172,11 +172,8 @@ impl<'a> QueryOnDatabases<'a> {
         };
         for (database, leaves) in &mut all {
             leaves.pinned.clone_from(&time);
-            // A transaction reads its timestamp again, and commits can be backdated to it while any transaction is prepared.
-            if within.is_none() {
-                let scans = query.scans().into_iter().filter(|scan| scan.name().database == database.as_deref());
-                leaves.tables = scans.map(|scan| scan.name().table.to_owned()).collect();
-            }
+            let scans = query.scans().into_iter().filter(|scan| scan.name().database == database.as_deref());
+            leaves.tables = scans.map(|scan| scan.name().table.to_owned()).collect();
         }
         Ok(QueryOnDatabases { all, sent: Mutex::default() })
     }

@@ -10,14 +10,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use stoa_catalog::{Catalog, Leaf};
+use stoa_catalog::{Catalog, FeatureLevel, Leaf};
 use stoa_engine::Result;
-use stoa_rpc::leaf::{InDoubt, REFERENCE};
+use stoa_rpc::leaf::{InDoubt, LeafService, REFERENCE};
 use stoa_rpc::parallel::Jobs;
 
 use super::Shared;
 use super::fragments::in_parallel;
 use super::lost_leaves::give_up;
+use super::open_snapshots::OpenSnapshots;
 use super::resolution::Unconfirmed;
 
 /// The time between two rounds.
@@ -34,6 +35,7 @@ pub struct Transactions {
     pub(super) unconfirmed: Unconfirmed,
     /// The resolutions of acknowledged commits.
     pub(super) resolving: Jobs,
+    pub(super) snapshots: Arc<OpenSnapshots>,
 }
 
 impl Transactions {
@@ -59,7 +61,7 @@ impl Transactions {
 }
 
 /// Resolves transactions in doubt and gives up lost leaves, until it is dropped.
-pub struct Watch(Arc<AtomicBool>, Arc<Transactions>);
+pub struct Watch(Arc<AtomicBool>, Shared);
 
 impl Watch {
     /// Begins.
@@ -67,10 +69,11 @@ impl Watch {
     /// # Errors
     /// If there is no thread for it.
     pub fn start(shared: &Shared) -> Result<Watch> {
-        let watch = Watch(Arc::default(), shared.transactions.clone());
+        let watch = Watch(Arc::default(), shared.clone());
         for (name, work) in [
             ("stoa-in-doubt", resolve_all as fn(&Shared, &AtomicBool)),
             ("stoa-decisions", forget_all),
+            ("stoa-snapshots", report_snapshots),
             ("stoa-lost-leaves", give_up),
         ] {
             let (shared, ended) = (shared.clone(), watch.0.clone());
@@ -89,6 +92,15 @@ fn forget_all(shared: &Shared, ended: &AtomicBool) {
     }
 }
 
+/// Reports the open snapshots, until `ended` is set.
+fn report_snapshots(shared: &Shared, ended: &AtomicBool) {
+    let jobs = Jobs::default();
+    while !ended.load(Ordering::Relaxed) {
+        shared.transactions.snapshots.report(shared, &jobs);
+        std::thread::sleep(PERIOD);
+    }
+}
+
 /// Resolves, until `ended` is set.
 fn resolve_all(shared: &Shared, ended: &AtomicBool) {
     let mut since: HashMap<(String, InDoubt), Instant> = HashMap::new();
@@ -103,20 +115,47 @@ fn resolve_all(shared: &Shared, ended: &AtomicBool) {
 impl Drop for Watch {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
-        self.1.resolving.wait(DOUBT_LIMIT);
+        let (shared, jobs) = (self.1.clone(), &self.1.transactions.resolving);
+        shared.transactions.snapshots.report(&shared, jobs);
+        jobs.spawn(move || hand_over(&shared));
+        jobs.wait(DOUBT_LIMIT);
     }
+}
+
+/// Before a stop: confirms all commits and forgets their outcomes. The leaves take over those that clients may still ask for.
+fn hand_over(shared: &Shared) {
+    let Transactions { expiring, unconfirmed, .. } = &*shared.transactions;
+    unconfirmed.confirm_all(shared);
+    forget(shared);
+    if shared.admin.catalog().feature_level < FeatureLevel::V1 {
+        return;
+    }
+    let kept = Vec::from_iter(std::mem::take(&mut *expiring.lock()));
+    on_deciders(shared, &kept, |leaf, database, ordinal, rounds| {
+        let confirmed: Vec<u64> = rounds.keys().copied().filter(|transaction| !unconfirmed.contains(*transaction)).collect();
+        leaf.forget_later(database, ordinal, &confirmed, PERIOD * rounds.values().max().map_or(0, |most| most + 1))
+    });
 }
 
 /// Has the partitions forget outcomes. Where a leaf does not answer they stay, which costs a few bytes.
 fn forget(shared: &Shared) {
-    let forgotten = in_parallel(&shared.transactions.due(), |((database, ordinal), transactions)| {
+    on_deciders(shared, &shared.transactions.due(), |leaf, database, ordinal, due| leaf.forget(database, ordinal, due));
+}
+
+/// Calls the masters of partitions, or of their descendants after a split.
+fn on_deciders<T: Sync>(
+    shared: &Shared,
+    partitions: &[((String, u32), T)],
+    call: impl Fn(&dyn LeafService, &str, u32, &T) -> stoa_rpc::Result<()> + Sync,
+) {
+    let called = in_parallel(partitions, |((database, ordinal), transactions)| {
         let (database, mut ordinals) = shared.admin.catalog().descendants(database, *ordinal);
         ordinals.try_for_each(|ordinal| match master(shared, &database, ordinal) {
-            Some(address) => shared.leaves.leaf(&address)?.forget(&database, ordinal, transactions),
+            Some(address) => call(&*shared.leaves.leaf(&address)?, &database, ordinal, transactions),
             None => Ok(()),
         })
     });
-    if let Err(failure) = forgotten {
+    if let Err(failure) = called {
         tracing::debug!(%failure, "could not purge transaction outcomes from a partition");
     }
 }

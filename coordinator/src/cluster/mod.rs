@@ -15,6 +15,7 @@ mod lookup;
 mod lost_leaves;
 mod management;
 mod numbers;
+mod open_snapshots;
 mod outcome;
 mod partial;
 mod profiles;

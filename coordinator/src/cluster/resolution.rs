@@ -124,6 +124,12 @@ impl Unconfirmed {
         self.confirm_with(|batch| resolve(shared, batch, false));
     }
 
+    /// Confirms all commits, whatever their age.
+    pub fn confirm_all(&self, shared: &Shared) {
+        self.0.lock().values_mut().for_each(|one| one.age = CONFIRM_ROUNDS);
+        self.confirm(shared);
+    }
+
     fn confirm_with(&self, send: impl Fn(&mut [Decided])) {
         // A call to a leaf fails as a whole, so a retry that keeps failing must not share one with new commits.
         for mut due in [self.due(false), self.due(true)] {

@@ -17,13 +17,14 @@ mod two_phase_commit;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use parking_lot::Mutex;
+use stoa_catalog::FeatureLevel;
 use stoa_columnstore::{Clock, RowSet, TableDef};
 use stoa_engine::{Error, FileTables, LockWaiter, Result, Transaction, WriteSession, is_temporary};
 use stoa_exec::write::WriteCounts;
@@ -32,11 +33,13 @@ use stoa_plan::names::TableName;
 use stoa_plan::write::DistributedWrite;
 use stoa_plan::{Literal, ParameterId, Query};
 use stoa_rpc::ipc::one_chunk;
-use stoa_rpc::leaf::{LeafTransaction, Load, LockRequest, NumberedRows, TransactionSetup};
+use stoa_rpc::leaf::{Freshness, LeafTransaction, Load, LockRequest, NumberedRows, TransactionSetup};
 use stoa_rpc::{Failure, FailureKind, LeafPool};
 
 use super::elsewhere::one_database;
 use super::fragments::{at, in_parallel};
+use super::open_snapshots::OpenSnapshots;
+use super::read_time::ReadTime;
 use super::{ClientTransactions, Database, Shared};
 use locks::ReadSet;
 use snapshot::Snapshot;
@@ -51,12 +54,16 @@ pub(super) struct Participants {
     number: u64,
     clock: Arc<Clock>,
     snapshot: Mutex<Snapshot>,
+    /// The timestamp for the leaves that refuse [`Snapshot::Latest`].
+    instead_of_latest: OnceLock<ReadTime>,
     session: Arc<ClientTransactions>,
     /// What they see matters only when they prepare or commit.
     blind: bool,
     open: Mutex<BTreeMap<String, Arc<dyn LeafTransaction>>>,
-    /// The leaves that hold the snapshot in case it is needed. They get no calls, and may fail, until they are opened.
-    reserved: Mutex<BTreeMap<String, Arc<dyn LeafTransaction>>>,
+    /// `None` while the cluster may have leaves that cannot hold snapshots.
+    holds: Option<Arc<OpenSnapshots>>,
+    /// It has a snapshot of `database` that outlasts the statement.
+    keeps_snapshot: AtomicBool,
     /// The leaves that were open at the last refresh. Each moves to the new snapshot when it is next used.
     outdated: BTreeMap<String, OnceLock<stoa_rpc::Result<()>>>,
     is_refreshed: bool,
@@ -70,8 +77,7 @@ impl Participants {
         if let Some(open) = open {
             return self.catch_up(address, &*open).map(|()| open);
         }
-        let reserved = self.reserved.lock().get(address).cloned();
-        let begun = reserved.map_or_else(|| self.begin_on(address), Ok)?;
+        let begun = self.at_snapshot(address, |timestamp, freshness| self.begin_on(address, timestamp, freshness))?;
         if self.locks_writes {
             begun.lock(LockRequest::Writes).map_err(|e| at(address, e))?;
         }
@@ -79,20 +85,19 @@ impl Participants {
         Ok(self.open.lock().entry(address.to_owned()).or_insert(begun).clone())
     }
 
-    fn begin_on(&self, address: &str) -> std::result::Result<Arc<dyn LeafTransaction>, Failure> {
+    fn begin_on(&self, address: &str, timestamp: u64, freshness: Freshness) -> stoa_rpc::Result<Arc<dyn LeafTransaction>> {
         let masters = (0u32..).zip(&self.database.masters);
-        let time = self.read_time()?;
         let setup = TransactionSetup {
             transaction: self.number,
             database: self.database.name.clone(),
             address: address.to_owned(),
             ordinals: masters.filter(|(_, master)| master.as_deref() == Some(address)).map(|(ordinal, _)| ordinal).collect(),
-            timestamp: if self.blind { 0 } else { time.timestamp },
-            freshness: time.freshness(address)?,
+            // A blind transaction only advances the clock with it, so that it commits after the earlier ones of its session.
+            timestamp: if self.blind && self.holds.is_none() { 0 } else { timestamp },
+            freshness,
             blind: self.blind,
         };
-        let begun = self.pool.leaf(address)?.begin_transaction(setup);
-        begun.inspect_err(|e| self.clock.observe(e.oldest())).map_err(|e| at(address, e))
+        self.pool.leaf(address)?.begin_transaction(setup).map_err(|e| at(address, e))
     }
 
     /// Whether it changes this database.
@@ -161,10 +166,12 @@ impl ClusterTransaction {
             number,
             clock,
             snapshot,
+            instead_of_latest: OnceLock::new(),
             session,
             blind,
             open: Mutex::default(),
-            reserved: Mutex::default(),
+            holds: (shared.admin.catalog().feature_level >= FeatureLevel::V1).then(|| shared.transactions.snapshots.clone()),
+            keeps_snapshot: AtomicBool::new(false),
             outdated: BTreeMap::new(),
             is_refreshed: false,
             locks_writes: false,
@@ -272,7 +279,8 @@ impl Transaction for ClusterTransaction {
         }
         let own = &mut self.participants;
         self.home = if own.database.sql_name == name { own.database.clone() } else { self.shared.admin.resolve(name)? };
-        if own.open.get_mut().is_empty() && own.reserved.get_mut().is_empty() {
+        let has_reads = self.reads.as_ref().is_some_and(|reads| reads.lock().contains_key(&own.database.name));
+        if own.open.get_mut().is_empty() && !*own.keeps_snapshot.get_mut() && !has_reads {
             own.database = self.home.clone();
         }
         Ok(())
@@ -295,7 +303,7 @@ impl Transaction for ClusterTransaction {
     }
 
     fn look(&self) -> Result<()> {
-        self.participants.reserve_snapshot().map_err(Error::from)
+        self.participants.keep_snapshot().map_err(Error::from)
     }
 
     fn table(&self, name: &str) -> Option<Arc<TableDef>> {

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use stoa_columnstore::Database;
-use stoa_rpc::Result;
-use stoa_rpc::leaf::{Freshness, REFERENCE};
+use stoa_rpc::leaf::{Freshness, REFERENCE, TransactionSetup};
+use stoa_rpc::{Failure, Result};
 
 use super::{CATCH_UP, Databases};
 use crate::Leaf;
@@ -51,13 +51,34 @@ impl Leaf {
         timestamp: u64,
     ) -> Result<u64> {
         self.clock.admit(freshness, timestamp, |through| {
-            let parts = self.databases.parts(database)?;
-            let later = |newest: u64, ordinal: &u32| {
-                let copy =
-                    parts.get(database, *ordinal).map_err(|failure| self.databases.explain(database, *ordinal, failure))?;
-                Ok(newest.max(copy.settled_timestamp(tables, through, CATCH_UP)?))
-            };
-            ordinals.iter().try_fold(parts.reference.settled_timestamp(tables, through, CATCH_UP)?, later)
+            self.latest(database, ordinals, |copy| Ok(copy.settled_timestamp(tables, through, CATCH_UP)?))
         })
     }
+
+    /// The timestamp at which a transaction begins.
+    pub(crate) fn transaction_timestamp(&self, setup: &TransactionSetup) -> Result<u64> {
+        if setup.blind {
+            self.clock.exchange(setup.timestamp);
+            return Ok(0);
+        }
+        self.clock.admit(setup.freshness, setup.timestamp, |through| {
+            self.latest(&setup.database, &setup.ordinals, |copy| settled_for_transaction(copy, setup.freshness, through))
+        })
+    }
+
+    /// The largest timestamp of some partitions and the REFERENCE tables.
+    fn latest(&self, database: &str, ordinals: &[u32], timestamp: impl Fn(&Database) -> Result<u64>) -> Result<u64> {
+        let parts = self.databases.parts(database)?;
+        ordinals.iter().try_fold(timestamp(&parts.reference)?, |latest, ordinal| {
+            let copy = parts.get(database, *ordinal).map_err(|failure| self.databases.explain(database, *ordinal, failure))?;
+            Ok(latest.max(timestamp(&copy)?))
+        })
+    }
+}
+
+/// As [`Database::settled_timestamp`], for a transaction, whose tables are not known yet. Rather than wait for a commit that has long been
+/// in doubt, it refuses [`Freshness::Latest`]. The coordinator then pins a timestamp, which is later than the decider's clock.
+pub(crate) fn settled_for_transaction(copy: &Database, freshness: Freshness, through: u64) -> Result<u64> {
+    let timeout = if freshness == Freshness::Latest { Duration::ZERO } else { CATCH_UP };
+    copy.settled_timestamp(&[], through, timeout).map_err(|error| Failure::from(error).with_oldest(copy.timestamp()))
 }

@@ -12,6 +12,7 @@ use stoa_rpc::{Failure, FailureKind, Result};
 
 use super::{Part, Transaction, own_addresses, refused};
 use crate::databases::CATCH_UP;
+use crate::databases::snapshots::settled_for_transaction;
 
 /// Further waiters are polled by their coordinators, so that lock holders always find a thread for their calls.
 const MAX_BLOCKED_CALLS: usize = 256;
@@ -88,7 +89,7 @@ impl Transaction {
     fn refresh(&self, timestamp: u64, freshness: Freshness) -> Result<()> {
         self.check_leases()?;
         let newest = |through| {
-            self.parts().try_fold(0, |newest, part| Ok(part.database.settled_timestamp(&[], through, CATCH_UP)?.max(newest)))
+            self.parts().try_fold(0, |newest, part| Ok(settled_for_transaction(&part.database, freshness, through)?.max(newest)))
         };
         let timestamp = self.clock.admit(freshness, timestamp, newest)?;
         self.in_all_parts(|transaction| transaction.refresh(timestamp, CATCH_UP))?;

@@ -29,6 +29,7 @@ pub(super) struct OpenWrite {
 impl OpenWrite {
     pub fn new(transaction: Arc<Transaction>, setup: WriteSetup) -> Result<OpenWrite> {
         let staging = transaction.runner.open_write(setup, transaction.setup.ordinals.clone())?;
+        transaction.partitions.values().try_for_each(|part| transaction.settle(part, &staging.write.def().name))?;
         let (operator, open) =
             (staging.write.operator(), OpenWrite { transaction, staging: staging.clone(), unsent: Mutex::default() });
         if operator.bulk && operator.steps.iter().all(|step| step.kind == WriteKind::Insert) {
@@ -75,7 +76,7 @@ impl OpenWrite {
         let def = write.def();
         // Addresses do not depend on the columns.
         if !write.operator().only_deletes() || !write.operator().returned.is_empty() {
-            part.table(&def.name).map_or(Ok(()), |seen| seen.def.check_revision(def.revision()))?;
+            part.table(&def.name)?.map_or(Ok(()), |seen| seen.def.check_revision(def.revision()))?;
         }
         Ok(Target { transaction: &self.transaction, part, def })
     }

@@ -38,6 +38,8 @@ use crate::replication::{
     split,
 };
 use crate::transaction::client::RemoteTransaction;
+use crate::transaction::decisions;
+use crate::transaction::holds::HoldRequest;
 use crate::transaction::locks::{LockWait, lock_waits};
 use crate::transaction::messages as transaction_messages;
 use crate::{Failure, Io, Result, Running, Security};
@@ -147,6 +149,11 @@ impl LeafService for RemoteLeaf {
                 response => Ok(response?.get()?.get_timestamp()),
             }
         });
+        Box::new(|| reply.blocking_recv().unwrap_or_else(|_| Err(gone())))
+    }
+
+    fn hold_snapshots(&self, request: HoldRequest) -> Box<dyn FnOnce() -> Result<u64>> {
+        let reply = self.open.remote.begin(self.silence, |leaf| request.send(leaf));
         Box::new(|| reply.blocking_recv().unwrap_or_else(|_| Err(gone())))
     }
 
@@ -308,13 +315,12 @@ impl LeafService for RemoteLeaf {
 
     fn forget(&self, database: &str, ordinal: u32, transactions: &[u64]) -> Result<()> {
         let (database, transactions) = (database.to_owned(), transactions.to_vec());
-        self.open.remote.call(self.silence, move |leaf| async move {
-            let mut request = leaf.forget_request();
-            request.get().set_database(&database);
-            request.get().set_ordinal(ordinal);
-            request.get().set_transactions(&transactions[..])?;
-            read_done(request.send().promise.await?.get()?.get_result()?)
-        })
+        self.open.remote.call(self.silence, move |leaf| decisions::forget(leaf, database, ordinal, transactions))
+    }
+
+    fn forget_later(&self, database: &str, ordinal: u32, transactions: &[u64], delay: Duration) -> Result<()> {
+        let (database, transactions) = (database.to_owned(), transactions.to_vec());
+        self.open.remote.call(self.silence, move |leaf| decisions::forget_later(leaf, database, ordinal, transactions, delay))
     }
 
     fn in_doubt(&self) -> Result<Vec<InDoubt>> {

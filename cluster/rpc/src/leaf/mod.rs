@@ -10,6 +10,7 @@ pub(crate) mod server;
 mod storage;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
 use crate::ipc::RowForm;
@@ -20,6 +21,7 @@ pub use crate::query::{
 use crate::replication::{
     CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report, SplitReply, SplitRequest,
 };
+pub use crate::transaction::holds::HoldRequest;
 pub use crate::transaction::locks::{LockReply, LockRequest, LockWait};
 pub use crate::transaction::resolution::{Resolution, ResolveRequest};
 pub use crate::transaction::write::{IdCount, IdSlice, LeafWrite, WriteCall, WriteSetup, Written};
@@ -59,6 +61,11 @@ pub trait LeafService: Send + Sync {
     /// before protocol 1.9.
     fn exchange_clocks(&self, _timestamp: u64) -> Box<dyn FnOnce() -> Result<u64>> {
         Box::new(|| Ok(0))
+    }
+
+    /// Keeps snapshots readable, and replies as [`LeafService::exchange_clocks`] does. Must not block. Needs feature level 1.
+    fn hold_snapshots(&self, request: HoldRequest) -> Box<dyn FnOnce() -> Result<u64>> {
+        self.exchange_clocks(request.timestamp)
     }
 
     /// Begins a query, starts the only fragment that it has here, and ends it with that.
@@ -186,6 +193,14 @@ pub trait LeafService: Send + Sync {
     /// # Errors
     /// If that cannot be stored.
     fn forget(&self, database: &str, ordinal: u32, transactions: &[u64]) -> Result<()>;
+
+    /// Lets a partition forget decisions after a delay. Must not block. Needs feature level 1.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    fn forget_later(&self, _database: &str, _ordinal: u32, _transactions: &[u64], _delay: Duration) -> Result<()> {
+        Ok(())
+    }
 
     /// Transactions that are prepared here and whose outcome the leaf does not know.
     ///

@@ -27,6 +27,8 @@ use crate::replication::history;
 use crate::replication::messages as replication_messages;
 use crate::replication::server::FedCopyServer;
 use crate::replication::split;
+use crate::transaction::decisions;
+use crate::transaction::holds::HoldRequest;
 use crate::transaction::locks::write_waits;
 use crate::transaction::messages as transaction_messages;
 use crate::transaction::server::TransactionServer;
@@ -113,6 +115,15 @@ impl leaf::Server for LeafServer {
 
     async fn clock(self: Rc<Self>, params: leaf::ClockParams, mut results: leaf::ClockResults) -> capnp::Result<()> {
         results.get().set_timestamp(self.service.exchange_clocks(params.get()?.get_timestamp())()?);
+        Ok(())
+    }
+
+    async fn hold_snapshots(
+        self: Rc<Self>,
+        params: leaf::HoldSnapshotsParams,
+        mut results: leaf::HoldSnapshotsResults,
+    ) -> capnp::Result<()> {
+        results.get().set_timestamp(self.service.hold_snapshots(HoldRequest::read(params.get()?)?)()?);
         Ok(())
     }
 
@@ -225,11 +236,16 @@ impl leaf::Server for LeafServer {
     }
 
     async fn forget(self: Rc<Self>, params: leaf::ForgetParams, mut results: leaf::ForgetResults) -> capnp::Result<()> {
-        let params = params.get()?;
-        let (database, ordinal) = (params.get_database()?.to_string()?, params.get_ordinal());
-        let transactions: Vec<u64> = params.get_transactions()?.iter().collect();
-        let service = self.service.clone();
-        write_done(blocking(move || service.forget(&database, ordinal, &transactions)).await, results.get().init_result());
+        write_done(decisions::serve_forget(self.service.clone(), params).await?, results.get().init_result());
+        Ok(())
+    }
+
+    async fn forget_later(
+        self: Rc<Self>,
+        params: leaf::ForgetLaterParams,
+        mut results: leaf::ForgetLaterResults,
+    ) -> capnp::Result<()> {
+        write_done(decisions::serve_forget_later(&*self.service, &params)?, results.get().init_result());
         Ok(())
     }
 

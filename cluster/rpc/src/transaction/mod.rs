@@ -1,6 +1,8 @@
 //! The part of a distributed transaction that is on a leaf: a participant of the two-phase commit.
 
 pub(crate) mod client;
+pub(crate) mod decisions;
+pub(crate) mod holds;
 mod lease;
 pub(crate) mod locks;
 pub(crate) mod messages;

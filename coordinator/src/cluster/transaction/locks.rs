@@ -1,7 +1,7 @@
 //! Locks and read validation on a cluster. The masters hold the locks; the coordinator waits for them and detects deadlocks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -33,7 +33,7 @@ impl Participants {
     }
 
     /// Begins on all masters.
-    pub(super) fn begin_everywhere(&self) -> Result<()> {
+    fn begin_everywhere(&self) -> Result<()> {
         let mut leaves: Vec<String> = self.database.placement()?.into_keys().collect();
         let current = self.current();
         leaves.retain(|address| !current.contains(address));
@@ -135,16 +135,17 @@ impl ClusterTransaction {
             clock: own.clock.clone(),
             session: own.session.clone(),
             snapshot: Mutex::new(Snapshot::Pinned(time)),
+            instead_of_latest: OnceLock::new(),
             open: Mutex::default(),
-            reserved: Mutex::default(),
+            holds: own.holds.clone(),
+            keeps_snapshot: true.into(),
             outdated: BTreeMap::new(),
             ..*own
         };
         let new = || ReadSet { tables: BTreeSet::new(), elsewhere: (!own.is_on(&database.name)).then(elsewhere) };
         let set = reads.entry(database.name.clone()).or_insert_with(new);
         set.tables.insert(table.to_owned());
-        // Validation needs the snapshot on every master, and it would expire before the commit.
-        set.elsewhere.as_ref().unwrap_or(own).begin_everywhere()
+        Ok(())
     }
 
     /// Checks that the tables that were read are unchanged and that no lock was lost. Leaves are visited in a fixed order, so that
@@ -155,6 +156,7 @@ impl ClusterTransaction {
         for (database, set) in reads.iter().flat_map(|reads| reads.iter()) {
             // USE may have made it the transaction's database after the read.
             let participants = set.elsewhere.as_ref().filter(|_| !own.is_on(database)).unwrap_or(own);
+            participants.begin_everywhere()?;
             for address in participants.database.placement()?.keys() {
                 participants.request(address, LockRequest::Validate(set.tables.iter().cloned().collect()))?;
             }

@@ -3,12 +3,14 @@
 //! A transaction reaches its leaves one by one and cannot change its timestamp, so it pins one first ([`ReadTime`]). An autocommit
 //! statement that reads at most one leaf saves that round trip: each leaf uses its latest state. If the statement then reads a second leaf, it
 //! is retried with a pinned timestamp. Under READ COMMITTED each statement has a snapshot of its own, and writes use the same shortcut.
+//!
+//! The leaves hold a pinned snapshot without being participants ([`crate::cluster::open_snapshots`]).
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
-use stoa_rpc::leaf::{LeafTransaction, LockRequest};
+use stoa_rpc::leaf::{Freshness, LeafTransaction, LockRequest};
 use stoa_rpc::{Cause, Failure, FailureKind, Result};
 
 use super::{ClusterTransaction, Participants};
@@ -44,7 +46,8 @@ impl ClusterTransaction {
         }
         self.home =
             if own.is_on(&self.home.name) { own.database.clone() } else { self.shared.admin.database(&self.home.name)? };
-        own.reserved.get_mut().clear();
+        *own.keeps_snapshot.get_mut() = false;
+        own.instead_of_latest.take();
         own.outdated = own.open.get_mut().keys().map(|address| (address.clone(), OnceLock::new())).collect();
         (*own.snapshot.get_mut(), own.is_refreshed) = (Snapshot::Unused, true);
         if let Some(reads) = &mut self.reads {
@@ -63,27 +66,21 @@ impl Participants {
         }
     }
 
-    /// Keeps the snapshot readable on all online masters, without making them participants.
-    pub(super) fn reserve_snapshot(&self) -> Result<()> {
-        let reserve = |address: &&String| {
-            if self.open.lock().contains_key(*address) {
-                self.leaf(address)?;
-            } else if !self.reserved.lock().contains_key(*address) {
-                let begun = self.begin_on(address)?;
-                self.reserved.lock().insert((*address).clone(), begun);
-            }
-            Ok(())
-        };
-        in_parallel(&Vec::from_iter(self.database.serving()), reserve).map(drop)
+    /// Takes a snapshot for later statements too. Fails while a master is unreachable, because only the first statement can be retried.
+    pub(super) fn keep_snapshot(&self) -> Result<()> {
+        let (time, masters) = (self.pin()?, Vec::from_iter(self.database.serving()));
+        self.keeps_snapshot.store(true, Ordering::Relaxed);
+        if !time.is_held() {
+            return in_parallel(&masters, |address| self.leaf(address)).map(drop);
+        }
+        masters.iter().try_for_each(|address| time.freshness(address).map(drop))?;
+        time.exclude_later_commits(&self.clock, &self.pool)
     }
 
     /// Moves an open leaf to the current snapshot.
     pub(super) fn catch_up(&self, address: &str, leaf: &dyn LeafTransaction) -> Result<()> {
-        let refresh = || {
-            let time = self.read_time()?;
-            let refreshed = leaf.lock(LockRequest::Refresh { timestamp: time.timestamp, freshness: time.freshness(address)? });
-            refreshed.map(drop).inspect_err(|e| self.clock.observe(e.oldest())).map_err(|e| at(address, e))
-        };
+        let request = |timestamp, freshness| leaf.lock(LockRequest::Refresh { timestamp, freshness }).map_err(|e| at(address, e));
+        let refresh = || self.at_snapshot(address, request).map(drop);
         self.outdated.get(address).map_or(Ok(()), |once| once.get_or_init(refresh).clone())
     }
 
@@ -93,12 +90,28 @@ impl Participants {
         self.open.lock().keys().filter(is_current).cloned().collect()
     }
 
-    /// The timestamp at which the transaction begins on a leaf.
-    pub(super) fn read_time(&self) -> Result<Arc<ReadTime>> {
-        if matches!(*self.snapshot.lock(), Snapshot::Latest(_)) {
-            return Ok(Arc::new(ReadTime::optimistic(&self.clock, 1)));
+    /// Calls `begin` with the timestamp for a leaf. A leaf with a commit in doubt cannot tell its latest state, and gets a pinned one.
+    pub(super) fn at_snapshot<T>(&self, address: &str, begin: impl Fn(u64, Freshness) -> Result<T>) -> Result<T> {
+        let begin_at =
+            |time: &ReadTime| begin(time.timestamp, time.freshness(address)?).inspect_err(|e| self.clock.observe(e.oldest()));
+        if !matches!(*self.snapshot.lock(), Snapshot::Latest(_)) {
+            return begin_at(&*self.pin()?);
         }
-        self.pin()
+        match begin_at(&ReadTime::optimistic(&self.clock, 1)) {
+            Err(refusal) if refusal.oldest() > 0 => {
+                // All refusals arrive after the statement began, so one reading of the clocks serves them all.
+                begin_at(self.instead_of_latest.get_or_init(|| self.read_clocks()))
+            }
+            begun => begun,
+        }
+    }
+
+    fn read_clocks(&self) -> ReadTime {
+        let leaves = self.database.leaves.iter().chain(self.database.serving());
+        match &self.holds {
+            Some(holds) => ReadTime::held(&self.clock, &self.pool, leaves, holds.begin(&self.clock)),
+            None => ReadTime::pinned(&self.clock, &self.pool, leaves),
+        }
     }
 
     /// Must precede every read of these leaves.
@@ -125,8 +138,7 @@ impl Participants {
                     .because(cause))
             }
             _ => {
-                let leaves = self.database.leaves.iter().chain(self.database.serving());
-                let time = Arc::new(ReadTime::pinned(&self.clock, &self.pool, leaves));
+                let time = Arc::new(self.read_clocks());
                 *snapshot = Snapshot::Pinned(time.clone());
                 Ok(time)
             }

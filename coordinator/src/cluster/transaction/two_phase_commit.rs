@@ -18,21 +18,8 @@ use stoa_rpc::{Failure, FailureKind};
 use super::{ClusterTransaction, Place};
 use crate::cluster::fragments::{at, in_parallel};
 use crate::cluster::outcome::IN_DOUBT_DELAY;
+use crate::cluster::read_time::ClockReading;
 use crate::cluster::resolution::Decided;
-
-/// A leaf's reply to a prepare.
-struct Vote {
-    /// A reading of its clock, and the lower bound of the commit timestamp.
-    timestamp: u64,
-    received: Instant,
-}
-
-impl Vote {
-    /// A lower bound of the leaf's clock. As leases do, it assumes that the rates of monotonic clocks differ by less than a tenth.
-    fn clock_now(&self) -> u64 {
-        self.timestamp.saturating_add(self.received.elapsed().as_micros() as u64 / 10 * 9)
-    }
-}
 
 impl ClusterTransaction {
     /// Commits on all partitions that were changed, or on none.
@@ -46,7 +33,7 @@ impl ClusterTransaction {
         self.client_transactions.note(self.participants.number)?;
         let others: Vec<Place> = self.touched.iter().filter(|place| **place != decider).cloned().collect();
         let outcome = self.prepare(&others, &decider).and_then(|(leaf, votes)| {
-            // A commit in one partition may be backdated, unless it has a lower bound. Serializable commits must keep their order.
+            // A lower bound keeps serializable commits in order even on a leaf that has not heard of feature level 1 yet.
             let bound = votes.iter().map(|vote| vote.timestamp).fold(self.reads.is_some().into(), u64::max);
             Ok((self.decide(&*leaf, &decider, bound, cancel)?, votes))
         });
@@ -61,7 +48,7 @@ impl ClusterTransaction {
         // Queries through this coordinator see it from now on.
         self.participants.clock.observe(timestamp);
         if !decided.places.is_empty() {
-            let is_past = votes.iter().all(|vote| vote.clock_now() > timestamp);
+            let is_past = votes.iter().all(|vote| vote.time_to_pass(timestamp).is_zero());
             self.resolve(Decided { commit: Some(timestamp), ..decided }, is_past, cancel);
         }
         self.client_transactions.forget(database, decider.1, transaction);
@@ -104,8 +91,9 @@ impl ClusterTransaction {
         online.map_or_else(|| self.master(0), Ok)
     }
 
-    /// Prepares the changes of these places. Returns the transaction on the decider's leaf, and the votes of the leaves with changes.
-    fn prepare(&self, places: &[Place], decider: &Place) -> Result<(Arc<dyn LeafTransaction>, Vec<Vote>)> {
+    /// Prepares the changes of these places. Returns the transaction on the decider's leaf, and the votes of the leaves with changes,
+    /// which are lower bounds of the commit timestamp.
+    fn prepare(&self, places: &[Place], decider: &Place) -> Result<(Arc<dyn LeafTransaction>, Vec<ClockReading>)> {
         let mut leaves: BTreeMap<&String, Vec<u32>> = BTreeMap::new();
         for (address, ordinal) in places {
             leaves.entry(address).or_default().push(*ordinal);
@@ -114,7 +102,7 @@ impl ClusterTransaction {
         let decides = self.participants.leaf(&decider.0)?;
         let mut votes = in_parallel(&leaves.into_iter().collect::<Vec<_>>(), |(address, ordinals)| {
             let timestamp = self.participants.leaf(address)?.prepare(ordinals, decider.1).map_err(|e| at(address, e))?;
-            Ok(Vote { timestamp, received: Instant::now() })
+            Ok(ClockReading::new(timestamp))
         })?;
         votes.retain(|vote| vote.timestamp > 0);
         Ok((decides, votes))
