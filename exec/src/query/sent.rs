@@ -115,7 +115,10 @@ impl Leaves<'_> {
                 let builds_right = matches!(&plan.node, Node::Join(join) if join.build == Side::Right);
                 let mut inputs = plan.inputs_mut();
                 inputs.rotate_left(usize::from(builds_right));
-                return inputs.into_iter().try_for_each(|input| self.cut(exec, input, subplans));
+                inputs.into_iter().try_for_each(|input| self.cut(exec, input, subplans))?;
+                // Multi-stage plans are not pruned, so unused outputs may name columns that an exchange did not send.
+                drop_unsent_outputs(exec, plan);
+                return Ok(());
             }
         };
         plan.node = rows.scan(subplans);
@@ -228,6 +231,16 @@ impl Leaves<'_> {
             self.fragments.give(number, &record_batches(fields, &piece, &exec.ctx.cancel)?.1, exec.ctx)?;
         }
         Ok(())
+    }
+}
+
+/// Removes the unused outputs of a projection that its input cannot supply.
+fn drop_unsent_outputs(exec: &Executor<'_>, plan: &mut Plan) {
+    let Node::Project { input, exprs } = &plan.node else { return };
+    let is_kept = |(field, expr): &(Field, Expr)| exec.required.wants(plan, field.id) || expr.reads_only(&input.fields());
+    let unsent: Vec<_> = exprs.iter().filter(|output| !is_kept(output)).map(|(field, _)| field.id).collect();
+    if let Node::Project { exprs, .. } = &mut plan.node {
+        exprs.retain(|(field, _)| !unsent.contains(&field.id));
     }
 }
 
