@@ -23,7 +23,6 @@ use stoa_rpc::LeafPool;
 use stoa_rpc::identity::is_refusal;
 use stoa_rpc::replication::{OrderSender, Orders, Report};
 
-use crate::admin::ClusterAdmin;
 use crate::admin::fencing::{Monitor, SAMPLE_PERIOD, watch_clocks};
 use crate::admin::stale_reference::EXCLUSION_DELAY;
 use crate::cluster::Shared;
