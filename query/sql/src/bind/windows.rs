@@ -191,7 +191,9 @@ impl Binder<'_> {
         partition_by.retain(|key| !matches!(key, Expr::Literal(_)));
         let mut order_by = self.order_of(&spec.order_by)?;
         let frame = self.frame(spec.window_frame.as_ref(), &spec, &order_by, exclude)?;
-        order_by.retain(|key| !matches!(key.expr, Expr::Literal(_)));
+        let is_offset = |bound: &FrameBound| matches!(bound, FrameBound::Preceding(_) | FrameBound::Following(_));
+        let reads_key = frame.units == FrameUnits::Range && (is_offset(&frame.start) || is_offset(&frame.end));
+        order_by.retain(|key| reads_key || !matches!(key.expr, Expr::Literal(_)));
         let mut over = Over { partition_by, order_by, frame };
         // Functions over `ORDER BY random()` see one order.
         if let Some(known) = self.scope()?.windows.iter().find(|known| over.is_like(known)) {
