@@ -179,7 +179,7 @@ fn privileges_are_granted_and_revoked_one_by_one() {
     let copy = "CREATE TABLE far.copied AS SELECT a FROM s";
     users.ok("boss", "CREATE DATABASE far PARTITIONS 1");
     users.fails("ada", copy, "may not use CREATE on far.");
-    users.ok("boss", "GRANT CREATE, SELECT ON far.* TO ada");
+    users.ok("boss", "REVOKE SELECT ON stoa.* FROM ada; GRANT CREATE, SELECT ON far.* TO ada");
     users.ok_soon("ada", "CREATE TABLE far.s (a BIGINT)");
     users.fails("ada", copy, "may not use SELECT on stoa.s");
     users.ok("boss", "GRANT SELECT ON stoa.* TO ada");
