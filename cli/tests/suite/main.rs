@@ -63,6 +63,7 @@ mod observed;
 mod on_disk;
 mod operations;
 mod parquet_files;
+mod pipes;
 mod place;
 mod ports;
 mod prepared;

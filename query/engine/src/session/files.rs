@@ -229,38 +229,20 @@ fn read(session: &Session, copy: &CopyFrom, cancel: &CancelToken) -> Result<Stri
         of_client,
         zone: session.zone(),
     };
-    let on_key = OnKey::of_rows(copy.on_duplicate);
+    let (on_key, is_pipe) =
+        (OnKey::of_rows(copy.on_duplicate), of_client.is_none() && load.paths.iter().any(|path| is_pipe(path)));
     let (rows, rejected) = if on_key.is_none()
         && let Some(rows) = load.run_on_leaves(session, named, cancel)?
     {
         (rows, None)
-    } else if on_key.is_some() || session.open.lock().is_some() {
-        // A client sends its file only once, but the statement may restart.
-        let mut received = of_client.map(|_| PendingRows::new(session, def.clone()));
-        let left_out = received.as_mut().map(|rows| load.run(rows)).transpose()?.flatten();
-        let rules = Rules::of(&def).filter(|_| received.is_none());
-        change::within(session, &def.name, cancel, &|transaction| {
-            change::check_same(transaction, &def)?;
-            let (rules, on_key) = (rules.as_ref(), on_key.as_ref());
-            let mut rows = Within { transaction, def: &def, rules, on_key, session, cancel, rows: 0, names: RowNames::default() };
-            let rejected = match &received {
-                Some(received) => received.replay(&mut |batch, names| rows.write(batch, names)).map(|()| left_out.clone())?,
-                None => load.run(&mut rows)?,
-            };
-            Ok((rows.rows, rejected))
-        })?
     } else {
-        // A client's file or a pipe can be read only once.
-        let is_repeatable = of_client.is_none() && load.paths.iter().all(|path| path.is_file() || !path.exists());
-        let attempt = || -> Result<_> {
-            let rows = if copy.local { session.load_stream(&def.name, cancel) } else { session.load(&def.name) }?;
-            rows.table().check_revision(def.revision())?;
-            let mut rows = Watched { rows, cancel };
-            let rejected = load.run(&mut rows)?;
-            Ok((rows.rows.finish()?, rejected))
-        };
-        session
-            .rewriting(cancel, || attempt().map_err(|e| if is_repeatable && e.is_lost_node() { e.after_delivery() } else { e }))?
+        match read_in_session(session, &load, on_key.as_ref(), copy.local || is_pipe, cancel) {
+            // The statement would run again, and load only the rest of the pipe.
+            Err(error) if is_pipe && (error.is_altered() || error.cause() == Cause::RowLocked) => {
+                Err(Error::retryable(format!("{error}; the pipe cannot be read again")))
+            }
+            done => done,
+        }?
     };
     session.set_changed_rows(rows);
     let loaded = format!("{} loaded into {}", count(rows, "row"), def.name);
@@ -270,6 +252,45 @@ fn read(session: &Session, copy: &CopyFrom, cancel: &CancelToken) -> Result<Stri
         }
         None => loaded,
     })
+}
+
+fn is_pipe(path: &Path) -> bool {
+    path.as_os_str() == "-" || path.metadata().is_ok_and(|found| !found.is_file())
+}
+
+/// Returns the number of loaded rows and the result of [`Load::run`]. `is_stream`: the input can be read only once.
+fn read_in_session(
+    session: &Session,
+    load: &Load<'_>,
+    on_key: Option<&OnKey>,
+    is_stream: bool,
+    cancel: &CancelToken,
+) -> Result<(u64, Option<(u64, PathBuf)>)> {
+    let def = load.def;
+    if on_key.is_some() || session.open.lock().is_some() {
+        // The statement may restart, so it needs a copy of a stream.
+        let mut received = is_stream.then(|| PendingRows::new(session, Arc::new(def.clone())));
+        let left_out = received.as_mut().map(|rows| load.run(rows)).transpose()?.flatten();
+        let rules = Rules::of(def).filter(|_| received.is_none());
+        return change::within(session, &def.name, cancel, &|transaction| {
+            change::check_same(transaction, def)?;
+            let (rules, names) = (rules.as_ref(), RowNames::default());
+            let mut rows = Within { transaction, def, rules, on_key, session, cancel, rows: 0, names };
+            let rejected = match &received {
+                Some(received) => received.replay(&mut |batch, names| rows.write(batch, names)).map(|()| left_out.clone())?,
+                None => load.run(&mut rows)?,
+            };
+            Ok((rows.rows, rejected))
+        });
+    }
+    let attempt = || -> Result<_> {
+        let rows = if is_stream { session.load_stream(&def.name, cancel) } else { session.load(&def.name) }?;
+        rows.table().check_revision(def.revision())?;
+        let mut rows = Watched { rows, cancel };
+        let rejected = load.run(&mut rows)?;
+        Ok((rows.rows.finish()?, rejected))
+    };
+    session.rewriting(cancel, || attempt().map_err(|e| if !is_stream && e.is_lost_node() { e.after_delivery() } else { e }))
 }
 
 /// The options of LOAD DATA for a MySQL client. Nothing is detected: omitted options have MySQL's defaults.
