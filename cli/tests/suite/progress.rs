@@ -41,6 +41,7 @@ fn long_queries_report_their_progress() {
     let values = |rows: u64| (0..rows).map(|i| format!("({i})")).collect::<Vec<_>>().join(",");
     let more = "INSERT INTO t SELECT x.a * 200 + y.a FROM t x, t y WHERE x.a > 0";
     let t = format!("CREATE TABLE t (a BIGINT, SHARD KEY (a)); INSERT INTO t VALUES {}; {more}", values(150));
+    let t = format!("{t}; CREATE REFERENCE TABLE r (a BIGINT); INSERT INTO r SELECT a FROM t");
     let made = cluster.command(&["sql", "--database", "many", "-c", &t]).output().unwrap();
     assert!(made.status.success(), "{}", crate::nodes::text(&made));
     let login = stoa_client::Login { database: "many".into(), ..stoa_client::Login::default() };
@@ -58,7 +59,8 @@ fn long_queries_report_their_progress() {
     // The leaves report their progress, in one call each or in several.
     let one = "SELECT count(*) AS n FROM t AS x, t AS y WHERE x.a * 3 <> y.a * 7 + 1";
     let within = format!("BEGIN; {one}; ROLLBACK");
-    for sql in [one, &within] {
+    let sorted = "SELECT t.a FROM t, r ORDER BY (t.a * 3 + r.a) % 1001 LIMIT 1";
+    for sql in [one, &within, sorted] {
         let grows = |seen: &Seen| seen.iter().filter(|(done, total)| (1..*total).contains(done)).count() > 1;
         let (_, seen) = followed(&client, sql, grows);
         assert!(grows(&seen), "{sql}: {seen:?}");

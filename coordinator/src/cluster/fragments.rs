@@ -267,6 +267,8 @@ impl QueryOnLeaves<'_> {
             for ((address, setup), request) in addresses.iter().zip(setups).zip(&requests) {
                 running.push(self.shared.leaves.leaf(address)?.query(setup, request.clone()).map_err(|e| at(address, e))?);
             }
+            // Before the wait, which lasts until a blocking fragment has its result.
+            addresses.iter().zip(&running).for_each(|(address, running)| self.progress.add(address, running));
             // No row may reach the client while the query can still restart.
             match Running::accepted(&mut running, &|| self.poll(&addresses, ctx)) {
                 Ok(()) => Ok(running),
@@ -275,7 +277,6 @@ impl QueryOnLeaves<'_> {
             }
         };
         let running = self.with_setups(&placement, ctx, start).map_err(|e| self.failed(e))?;
-        addresses.iter().zip(&running).for_each(|(address, running)| self.progress.add(address, running));
         Ok(Started { leaves: requests.len(), addresses, running, ..Started::default() })
     }
 
