@@ -347,7 +347,7 @@ impl QueryOnLeaves<'_> {
 /// Whether the merge of a fragment's rows needs those of all leaves before it produces any.
 fn is_blocking(root: &Plan) -> bool {
     match &root.node {
-        Node::Aggregate(aggregate) => aggregate.phase == Phase::Partial,
+        Node::Aggregate(aggregate) => aggregate.phase == Phase::Partial || aggregate.keys.is_empty(),
         node => matches!(node, Node::Sort { .. }),
     }
 }
