@@ -8,7 +8,7 @@ use sqlparser::ast::{
     Cte, Expr as Ast, Ident, ObjectName, ObjectNamePart, Query, SetExpr, Spanned, TableAlias, TableFactor, Visit, Visitor, With,
 };
 use stoa_plan::functions::{Function, Volatility};
-use stoa_plan::{ColumnId, Expr, Field, Node, Plan, Subplan, SubplanKind, SubplanScan};
+use stoa_plan::{ColumnId, Expr, Field, FrameUnits, Node, Plan, Subplan, SubplanKind, SubplanScan, WindowCall, WindowFunction};
 
 use super::recursion::reads_itself;
 use super::scope::matches;
@@ -208,12 +208,18 @@ pub(super) fn is_volatile(plan: &Plan) -> bool {
     found
 }
 
-/// Whether a plan has a window whose values depend on the order of ties, which differs between runs.
+/// Whether a plan has a window without PARTITION BY whose values depend on the order of ties, which differs between runs.
+/// No filter moves below such a window, so a copy of it would not read fewer rows.
 fn depends_on_tie_order(plan: &Plan) -> bool {
+    let separates_peers = |call: &WindowCall| match call.function {
+        WindowFunction::Rank | WindowFunction::DenseRank | WindowFunction::PercentRank | WindowFunction::CumeDist => false,
+        WindowFunction::Aggregate(_) => call.frame.units == FrameUnits::Rows,
+        _ => true,
+    };
     let mut found = false;
     plan.walk(&mut |node| {
         if let Node::Window(window) = &node.node {
-            found |= window.calls.iter().any(|(_, call)| call.depends_on_tie_order());
+            found |= window.partition_by.is_empty() && window.calls.iter().any(|(_, call)| separates_peers(call));
         }
     });
     found
