@@ -12,7 +12,8 @@ const LAYERS: [(&str, &str); 3] = [
     ("exec/src/lib.rs", "self error batch context expression operators pipeline query write"),
     (
         "columnstore/src/lib.rs",
-        "self error clock checksum disk predicate values encoding index definition options segment table log catalog database",
+        "self error snapshot_holds clock checksum disk predicate values encoding index definition options segment table \
+         log catalog database",
     ),
     (
         "columnstore/src/database/mod.rs",
