@@ -14,7 +14,7 @@ use stoa_rpc::{Failure, Result};
 use crate::query::Query;
 
 /// How often a fragment that waits for rows checks for failures.
-const POLL: Duration = Duration::from_millis(10);
+const POLL: Duration = Duration::from_millis(50);
 
 /// The part of an exchange that a delivery belongs to.
 #[derive(Clone, Copy, PartialEq)]

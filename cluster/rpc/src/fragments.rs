@@ -13,6 +13,9 @@ use crate::query::RunProfile;
 use crate::row_stream::{POLL, QUEUED};
 use crate::{ChunkSink, Failure, Result};
 
+/// How often a thread that waits for leaves checks for cancellation and lost leaves. Results and failures wake it at once.
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
 /// A fragment that runs on a leaf. Dropped, it is given up there.
 #[derive(Debug)]
 pub struct Running {
@@ -83,7 +86,7 @@ impl Running {
             outcome
         };
         loop {
-            match within(POLL, &mut check) {
+            match within(CHECK_INTERVAL, &mut check) {
                 Some(outcome) => return outcome,
                 None => poll().map_err(|failure| (None, failure))?,
             }
@@ -136,8 +139,8 @@ pub fn gather(
     all.ended()
 }
 
-/// Reads the rows of fragments on demand: a fragment whose rows are not taken pauses. While nothing comes, `poll` is called every few
-/// milliseconds. When a fragment or `poll` fails, `give_up` is called, and the others have a few milliseconds to return their own errors;
+/// Reads the rows of fragments on demand: a fragment whose rows are not taken pauses. While nothing comes, `poll` is called
+/// periodically. When a fragment or `poll` fails, `give_up` is called, and the others have a few milliseconds to return their own errors;
 /// then all are given up.
 pub struct Gather<'a> {
     open: Vec<Option<Running>>,
@@ -173,7 +176,7 @@ impl<'a> Gather<'a> {
             if !self.open.iter().enumerate().any(|(at, open)| open.is_some() && of.is_none_or(|of| of == at)) {
                 return None;
             }
-            match within(POLL, |cx| next(&mut self.open, of, cx)) {
+            match within(CHECK_INTERVAL, |cx| next(&mut self.open, of, cx)) {
                 None => {
                     if let Err(why) = (self.poll)() {
                         self.fail(None, why);
