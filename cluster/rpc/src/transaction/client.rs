@@ -199,7 +199,7 @@ impl LeafTransaction for RemoteTransaction {
             setup.encode(request.get().init_setup())?;
             let response = request.send().promise.await?;
             read_done(response.get()?.get_result()?)?;
-            Ok(RemoteWrite(Remote::new(io, (response.get()?.get_write()?, leaf))))
+            Ok(RemoteWrite(Remote::from_response(io, (response.get()?.get_write()?, leaf), response)))
         })?;
         Ok(Arc::new(write))
     }

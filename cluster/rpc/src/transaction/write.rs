@@ -3,7 +3,6 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use capnp::capability::Rc;
 use stoa_schema::leaf_capnp::{write, write_setup};
@@ -11,15 +10,12 @@ use tokio::sync::oneshot;
 
 use crate::Result;
 use crate::connection::Remote;
-use crate::fragments::within;
+use crate::fragments::{CHECK_INTERVAL, within};
 use crate::io::{blocking, gone};
 use crate::liveness::Liveness;
 use crate::messages::{read_done, read_texts, write_done};
 use crate::query::QueryLimits;
 use crate::query::messages::{read_limits, write_limits};
-
-/// How often [`WriteCall::wait`] calls back.
-const POLL: Duration = Duration::from_millis(20);
 
 /// An open write operator. Dropping it discards the rows that it has staged. After a failed call, the caller must undo the statement.
 pub trait LeafWrite: Send + Sync {
@@ -50,7 +46,7 @@ impl<T> WriteCall<T> {
     /// Those of the call: a violated constraint, a conflict, cancellation or a lost leaf.
     pub fn wait(mut self, mut meanwhile: impl FnMut()) -> Result<T> {
         loop {
-            match within(POLL, |cx| Pin::new(&mut self.0).poll(cx)) {
+            match within(CHECK_INTERVAL, |cx| Pin::new(&mut self.0).poll(cx)) {
                 Some(result) => return result.unwrap_or_else(|_| Err(gone())),
                 None => meanwhile(),
             }
