@@ -144,7 +144,7 @@ impl Session {
 
 /// Within this time replicas take over from a leaf that was lost.
 const FAILOVER: Duration = Duration::from_secs(5);
-const NODE: &str = "a node failed";
+const NODE: &str = "a node failed or a partition moved";
 const ALTERED: &str = "a table was altered";
 const CONFLICT: &str = "a statement conflicted with another transaction";
 
