@@ -5,6 +5,7 @@ mod delivery;
 pub(crate) mod load;
 pub(crate) mod messages;
 mod metadata;
+pub(crate) mod receivers;
 mod repair;
 pub(crate) mod server;
 mod storage;

@@ -4,23 +4,22 @@ use std::sync::Arc;
 
 use capnp::capability::Rc;
 use capnp_rpc::new_client;
-use parking_lot::Mutex;
-use stoa_schema::common_capnp::row_sink;
-use stoa_schema::leaf_capnp::{gate, leaf, load};
+use stoa_schema::leaf_capnp::{gate, leaf};
 
 use super::messages::{
     read_change, read_resolution, read_storage_request, write_decision, write_entered, write_loading, write_merge_status,
     write_received, write_statistics, write_status,
 };
+use super::receivers::{DeliveryServer, LoadServer};
 use super::repair::{SegmentRequest, write_findings, write_part};
-use super::{Delivery, Freshness, LeafService, Load, ResolveRequest};
+use super::{Freshness, LeafService, ResolveRequest};
 use crate::admission::{Handshake, Role};
 use crate::backup::messages as backup_messages;
 use crate::backup::server::BackupServer;
 use crate::identity::{check_caller, read_node_info, write_node_info};
 use crate::io::{blocking, urgent};
 use crate::listen::{Limits, Listener, listen};
-use crate::messages::{read_hello, read_origin, read_texts, write_done, write_listing};
+use crate::messages::{read_hello, read_texts, write_done, write_listing};
 use crate::query::messages::{read_outputs, read_setup, write_begun, write_ran};
 use crate::query::server::{self as query_server, QueryOfCall, QueryServer};
 use crate::replication::history;
@@ -434,67 +433,6 @@ impl leaf::Server for LeafServer {
         for (i, one) in (0u32..).zip(&all) {
             transaction_messages::write_in_doubt(one, list.reborrow().get(i));
         }
-        Ok(())
-    }
-}
-
-/// Chunks that a delivery only keeps need no other thread. The lock is fair, so that those that wait stay in order.
-struct DeliveryServer(Arc<tokio::sync::Mutex<Box<dyn Delivery>>>);
-
-impl DeliveryServer {
-    /// Takes the last chunk, which may be empty.
-    async fn finish(&self, last: Vec<u8>) -> Result<()> {
-        if !last.is_empty() {
-            self.take(last).await?;
-        }
-        self.0.lock().await.finish()
-    }
-
-    async fn take(&self, chunk: Vec<u8>) -> Result<()> {
-        let mut delivery = self.0.clone().lock_owned().await;
-        match delivery.keep(chunk)? {
-            Some(chunk) => blocking(move || delivery.write(chunk)).await,
-            None => Ok(()),
-        }
-    }
-}
-
-impl row_sink::Server for DeliveryServer {
-    async fn write(self: Rc<Self>, params: row_sink::WriteParams, _: row_sink::WriteResults) -> capnp::Result<()> {
-        Ok(self.take(params.get()?.get_chunk()?.to_vec()).await?)
-    }
-
-    async fn done(self: Rc<Self>, params: row_sink::DoneParams, _: row_sink::DoneResults) -> capnp::Result<()> {
-        Ok(self.finish(params.get()?.get_chunk()?.to_vec()).await?)
-    }
-}
-
-pub(crate) struct LoadServer(Arc<Mutex<Box<dyn Load>>>);
-
-impl LoadServer {
-    pub fn new(load: Box<dyn Load>) -> LoadServer {
-        LoadServer(Arc::new(Mutex::new(load)))
-    }
-}
-
-impl load::Server for LoadServer {
-    async fn write(self: Rc<Self>, params: load::WriteParams, mut results: load::WriteResults) -> capnp::Result<()> {
-        let params = params.get()?;
-        let (chunk, load) = (params.get_chunk()?.to_vec(), self.0.clone());
-        let origin = if params.has_origin() { Some(read_origin(params.get_origin()?)?) } else { None };
-        write_done(blocking(move || load.lock().write(chunk, origin)).await, results.get().init_result());
-        Ok(())
-    }
-
-    async fn prepare(self: Rc<Self>, _: load::PrepareParams, mut results: load::PrepareResults) -> capnp::Result<()> {
-        let load = self.0.clone();
-        write_done(blocking(move || load.lock().prepare()).await, results.get().init_result());
-        Ok(())
-    }
-
-    async fn commit(self: Rc<Self>, _: load::CommitParams, mut results: load::CommitResults) -> capnp::Result<()> {
-        let load = self.0.clone();
-        write_done(blocking(move || load.lock().commit()).await, results.get().init_result());
         Ok(())
     }
 }

@@ -15,7 +15,7 @@ use super::write::{WriteServer, WriteSetup};
 use crate::Result;
 use crate::io::blocking;
 use crate::leaf::messages::write_loading;
-use crate::leaf::server::LoadServer;
+use crate::leaf::receivers::LoadServer;
 use crate::messages::write_done;
 use crate::query::messages::{read_limits, write_begun};
 use crate::query::server::QueryServer;

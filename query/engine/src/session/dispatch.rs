@@ -103,10 +103,14 @@ impl Session {
         }
         let as_mysql = if self.mysql { show::of_mysql(statement) } else { None };
         let statement = as_mysql.as_ref().unwrap_or(statement);
-        let done = |message: String| Ok(Outcome::Done(message));
         let numbered = statement.with_numbers(&mut |call| self.number(call, cancel))?;
         let statement = numbered.as_ref().unwrap_or(statement);
         let _sequences = self.sequence_scope(statement, cancel);
+        self.execute_by_kind(statement, cancel, progress, out)
+    }
+
+    fn execute_by_kind(&self, statement: &Statement, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
+        let done = |message: String| Ok(Outcome::Done(message));
         let outcome = match statement {
             Statement::Query(query) if query.locks_rows() => for_update::run(self, query, cancel),
             Statement::Query(query) => return self.rows(&self.plan(query)?, cancel, progress, out),
