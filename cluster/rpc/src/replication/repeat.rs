@@ -119,6 +119,8 @@ mod tests {
             let complete = |header: Orders| Orders { peers: vec![header.version.to_string()], ..header };
             let full =
                 Report { copies: vec![self.copy.clone()], reference: vec![ReferenceState::default()], ..Report::default() };
+            let stored = self.receiver.as_ref().map(|receiver| receiver.stored.id);
+            let is_forgotten = self.sender.0.as_ref().is_some_and(|last| Some(last.id) != stored);
             let (mut calls, mut applied) = (vec![], vec![]);
             let reply = self.sender.send(self.header.clone(), complete, |message| {
                 let message = Arc::new(message);
@@ -132,7 +134,9 @@ mod tests {
                 calls.push([message.peers.is_empty(), report.copies.is_empty()]);
                 if loses_reply { Err(Failure::cancelled()) } else { Ok(report) }
             });
-            assert_eq!(applied, [complete(self.header.clone())]);
+            // Losing the reply to an unknown ID is the same as losing the request.
+            let is_lost = loses_reply && is_forgotten && calls[0][0];
+            assert_eq!(applied, Vec::from_iter((!is_lost).then(|| complete(self.header.clone()))));
             assert_eq!(reply.ok().map(|report| Report { orders_id: 0, ..report }), (!loses_reply).then_some(full));
             calls
         }
