@@ -109,15 +109,15 @@ impl ClusterRows {
         self
     }
 
-    fn route(&mut self, rows: RecordBatch) -> Route {
+    fn route(&mut self, rows: usize) -> Route {
         if self.def.reference || self.spread.len() == 1 {
-            Route::Everywhere(rows)
+            Route::Everywhere
         } else if self.def.shard_key.is_empty() {
             let index = fewest(&self.spread);
-            self.spread[index] += rows.num_rows();
-            Route::To(rows, index)
+            self.spread[index] += rows;
+            Route::To(index)
         } else {
-            Route::Hashed(Mutex::new(Some(rows)), OnceLock::new())
+            Route::Hashed(OnceLock::new())
         }
     }
 
@@ -132,13 +132,12 @@ impl ClusterRows {
         if self.round.batches.is_empty() {
             (self.round.names, self.round.file) = (self.names, self.file.clone());
         }
-        let count = rows.num_rows() as u64;
+        let (route, count) = (self.route(rows.num_rows()), rows.num_rows() as u64);
         self.names.first = self.names.first.saturating_add(count);
         self.rows += count;
         self.round.rows += count;
         self.round.bytes += row_bytes(&rows);
-        let route = self.route(rows);
-        self.round.batches.push(route);
+        self.round.batches.push((rows, route));
         if self.round.bytes >= self.round_bytes || self.round.batches.len() >= ROUND_BATCHES { self.send_round() } else { Ok(()) }
     }
 

@@ -1,16 +1,14 @@
 //! The threads that partition the rows of a load and send them to the leaves.
 //!
-//! Batches are collected into rounds, so that each partition gets large messages. Every thread receives every round, sorts some of its
-//! batches by partition, and then encodes and sends the rows of its own partitions. These get their rows in the order of the input.
+//! Batches are collected into rounds, so that each partition gets large messages. Every thread receives every round, hashes some of its
+//! batches, and then gathers, encodes and sends the rows of its own partitions. These get their rows in the order of the input.
 
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, OnceLock};
 use std::thread::{Builder, JoinHandle};
 
-use arrow::array::{ArrayRef, AsArray, RecordBatch, UInt32Array};
-use arrow::compute::take;
-use arrow::error::ArrowError;
-use parking_lot::Mutex;
+use arrow::array::{RecordBatch, UInt32Array};
+use arrow::compute::take_record_batch;
 use stoa_columnstore::{RowNames, TableDef};
 use stoa_rpc::ipc::{RowForm, write_rows};
 use stoa_rpc::leaf::Load;
@@ -19,48 +17,19 @@ use stoa_rpc::{Cause, Failure, FailureKind, Result, RowOrigin};
 use crate::cluster::fragments::{all_or_worst, at};
 use crate::cluster::transaction::{ClusterTransaction, Place};
 
-/// A batch, and where its rows go.
+/// Where the rows of a batch go.
 pub(super) enum Route {
-    Everywhere(RecordBatch),
+    Everywhere,
     /// To the place with this index.
-    To(RecordBatch, usize),
-    /// By the shard key. The first thread that needs the batch replaces it with a partitioned copy.
-    Hashed(Mutex<Option<RecordBatch>>, OnceLock<Result<Partitioned>>),
-}
-
-/// A batch whose rows are grouped by partition.
-pub(super) struct Partitioned {
-    rows: RecordBatch,
-    /// The original position of each row.
-    positions: UInt32Array,
-    /// Where each partition begins, and the end.
-    bounds: Vec<usize>,
-}
-
-impl Partitioned {
-    /// Reads each column once, while it is in the cache. A gather per partition would miss the cache on nearly every value.
-    fn new(def: &TableDef, rows: &RecordBatch, partitions: usize) -> std::result::Result<Partitioned, ArrowError> {
-        let (mut positions, mut bounds) = (Vec::with_capacity(rows.num_rows()), vec![0]);
-        for partition in def.rows_by_partition(rows.columns(), partitions) {
-            positions.extend(partition);
-            bounds.push(positions.len());
-        }
-        let positions = UInt32Array::from(positions);
-        let gather = |column: &ArrayRef| {
-            take(column, &positions, None).map(|taken| match taken.as_string_view_opt() {
-                Some(strings) if !strings.data_buffers().is_empty() => Arc::new(strings.gc()) as ArrayRef,
-                _ => taken.clone(),
-            })
-        };
-        let columns = rows.columns().iter().map(gather).collect::<std::result::Result<_, _>>()?;
-        Ok(Partitioned { rows: RecordBatch::try_new(rows.schema(), columns)?, positions, bounds })
-    }
+    To(usize),
+    /// By the shard key: the rows of each partition, once a thread has hashed them.
+    Hashed(OnceLock<Vec<UInt32Array>>),
 }
 
 /// Consecutive batches of one file.
 #[derive(Default)]
 pub(super) struct Round {
-    pub batches: Vec<Route>,
+    pub batches: Vec<(RecordBatch, Route)>,
     pub rows: u64,
     pub bytes: usize,
     /// How errors name the first row.
@@ -104,10 +73,8 @@ impl Senders {
             let router = Router { def: def.clone(), partitions: places.len(), form };
             let run = move || {
                 for round in queue {
-                    for route in round.batches.iter().skip(number).step_by(threads) {
-                        if let Route::Hashed(rows, copy) = route {
-                            router.partitioned(rows, copy)?;
-                        }
+                    for (rows, route) in round.batches.iter().skip(number).step_by(threads) {
+                        router.hashed(rows, route);
                     }
                     loads.iter_mut().try_for_each(|load| router.send(&round, load).map_err(|e| at(&load.place.0, e)))?;
                 }
@@ -130,14 +97,11 @@ impl Senders {
     pub fn finish(self) -> Result<Vec<PlaceLoad>> {
         let wait = |Sender { rounds, thread }| {
             drop(rounds);
-            thread.join().unwrap_or_else(|_| Err(defect()))
+            let defect = |_| Err(Failure::new(FailureKind::Fatal, "internal error during a load").because(Cause::Defect));
+            thread.join().unwrap_or_else(defect)
         };
         Ok(all_or_worst(self.0.into_iter().map(wait))?.into_iter().flatten().filter(|load| load.used).collect())
     }
-}
-
-fn defect() -> Failure {
-    Failure::new(FailureKind::Fatal, "internal error during a load").because(Cause::Defect)
 }
 
 struct Router {
@@ -147,40 +111,30 @@ struct Router {
 }
 
 impl Router {
-    fn partitioned<'r>(
-        &self,
-        rows: &Mutex<Option<RecordBatch>>,
-        copy: &'r OnceLock<Result<Partitioned>>,
-    ) -> Result<&'r Partitioned> {
-        let partition = || {
-            let rows = rows.lock().take().ok_or_else(defect)?;
-            Partitioned::new(&self.def, &rows, self.partitions).map_err(|e| Failure::new(FailureKind::Fatal, e.to_string()))
-        };
-        copy.get_or_init(partition).as_ref().map_err(Clone::clone)
+    /// The rows of each partition, if the batch is routed by the shard key.
+    fn hashed<'r>(&self, rows: &RecordBatch, route: &'r Route) -> Option<&'r [UInt32Array]> {
+        let Route::Hashed(hashed) = route else { return None };
+        let hash = || self.def.rows_by_partition(rows.columns(), self.partitions).into_iter().map(UInt32Array::from).collect();
+        Some(hashed.get_or_init(hash))
     }
 
     /// Sends a place its rows of a round.
     fn send(&self, round: &Round, to: &mut PlaceLoad) -> Result<()> {
         // Only a duplicate key is an error that the leaf must locate in the input.
         let is_named = !self.def.unique_keys.is_empty();
-        let (mut parts, mut numbers, mut first) = (vec![], vec![], 0u32);
-        for route in &round.batches {
-            let rows = match route {
-                Route::Hashed(rows, copy) => {
-                    let Partitioned { rows, positions, bounds } = self.partitioned(rows, copy)?;
-                    let own = bounds[to.index]..bounds[to.index + 1];
-                    parts.extend((!own.is_empty()).then(|| rows.slice(own.start, own.len())));
-                    numbers.extend(positions.values()[own].iter().take_while(|_| is_named).map(|row| first + row));
-                    rows
+        let (mut parts, mut numbers, mut end) = (vec![], vec![], 0);
+        for (rows, route) in &round.batches {
+            let first = end;
+            end += rows.num_rows() as u32;
+            if let Some(picked) = self.hashed(rows, route).map(|all| &all[to.index]) {
+                if !picked.is_empty() {
+                    parts.push(take_record_batch(rows, picked).map_err(|e| Failure::new(FailureKind::Fatal, e.to_string()))?);
+                    numbers.extend(picked.values().iter().take_while(|_| is_named).map(|row| first + row));
                 }
-                Route::To(rows, index) if *index != to.index => rows,
-                Route::To(rows, _) | Route::Everywhere(rows) => {
-                    parts.push(rows.clone());
-                    numbers.extend((first..first + rows.num_rows() as u32).take_while(|_| is_named));
-                    rows
-                }
-            };
-            first += rows.num_rows() as u32;
+            } else if !matches!(route, Route::To(index) if *index != to.index) {
+                parts.push(rows.clone());
+                numbers.extend((first..end).take_while(|_| is_named));
+            }
         }
         let (lines, first) = (round.names.unit == RowNames::LINES, round.names.first);
         let mut origin = is_named.then(|| RowOrigin { file: round.file.clone(), lines, first, numbers });
