@@ -29,3 +29,24 @@ fn commit_calls_are_golden_messages() {
     check("query-setup-tables", &message(|m| m.init_root::<query_setup::Builder<'_>>().set_tables(&["t"][..]).unwrap()));
     check("report-first-lazy-lsn", &message(|m| m.init_root::<report::copy::Builder<'_>>().set_first_lazy_lsn(1)));
 }
+
+#[test]
+fn snapshot_holds_and_handed_over_decisions_are_golden_messages() {
+    let hold = message(|m| {
+        let mut to: leaf::hold_snapshots_params::Builder<'_> = m.init_root();
+        to.set_holder(1);
+        to.set_timestamp(2);
+        to.set_announces(true);
+        to.set_open(&[3u64, 4][..]).unwrap();
+    });
+    check("leaf-hold-snapshots-params", &hold);
+    check("leaf-hold-snapshots", &message(|m| m.init_root::<leaf::hold_snapshots_results::Builder<'_>>().set_timestamp(5)));
+    let forget = message(|m| {
+        let mut to: leaf::forget_later_params::Builder<'_> = m.init_root();
+        to.set_database("d");
+        to.set_ordinal(1);
+        to.set_transactions(&[2u64, 3][..]).unwrap();
+        to.set_delay_millis(4);
+    });
+    check("leaf-forget-later-params", &forget);
+}
