@@ -9,12 +9,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stoa_rpc::leaf::{Acknowledgement, Awaited, SmallOutput};
-use stoa_rpc::{Failure, Result};
+use stoa_rpc::{CHECK_INTERVAL, Failure, Result};
 
 use crate::query::Query;
-
-/// How often a fragment that waits for rows checks for failures.
-const POLL: Duration = Duration::from_millis(50);
 
 /// The part of an exchange that a delivery belongs to.
 #[derive(Clone, Copy, PartialEq)]
@@ -88,7 +85,7 @@ impl<'a> Chain<'a> {
             return Ok(());
         }
         self.send()?;
-        while !self.query.has_received(awaited, POLL) {
+        while !self.query.has_received(awaited, CHECK_INTERVAL) {
             if self.query.is_cancelled() {
                 return Err(Failure::cancelled());
             }

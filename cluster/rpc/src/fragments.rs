@@ -14,7 +14,7 @@ use crate::row_stream::{POLL, QUEUED};
 use crate::{ChunkSink, Failure, Result};
 
 /// How often a thread that waits for leaves checks for cancellation and lost leaves. Results and failures wake it at once.
-pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+pub const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A fragment that runs on a leaf. Dropped, it is given up there.
 #[derive(Debug)]

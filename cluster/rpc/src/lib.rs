@@ -46,7 +46,7 @@ mod web;
 
 #[cfg(feature = "flight")]
 pub use flight::{FlightClient, FlightError, FlightReply, FlightResult, FlightRows, FlightService, FlightSession, serve_flight};
-pub use fragments::{Gather, RemoteProgress, Running};
+pub use fragments::{CHECK_INTERVAL, Gather, RemoteProgress, Running};
 pub use http::{Page, Pages, serve_pages};
 pub use io::Io;
 pub use leaf::client::pool::LeafPool;
