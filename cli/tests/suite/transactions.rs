@@ -214,12 +214,16 @@ fn what_is_in_doubt_becomes_what_was_decided() {
 }
 
 fn handed_over_decisions_expire(leaf: &dyn LeafService, ordinal: u32) {
-    for (number, seconds) in [(5, 0), (6, 3600)] {
+    for (number, seconds) in [(5, 3600), (6, 0)] {
         begin(leaf, ordinal, number).commit(ordinal, true, 0).unwrap();
         leaf.forget_later("single", ordinal, &[number], Duration::from_secs(seconds)).unwrap();
     }
-    leaf.forget("single", ordinal, &[]).unwrap();
-    assert_eq!([5, 6].map(|number| leaf.outcome("single", ordinal, number).unwrap().is_some()), [false, true]);
+    let began = Instant::now();
+    while leaf.outcome("single", ordinal, 6).unwrap().is_some() {
+        assert!(began.elapsed() < Duration::from_secs(60), "the decision did not expire");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    assert!(leaf.outcome("single", ordinal, 5).unwrap().is_some());
 }
 
 #[test]

@@ -3,9 +3,10 @@
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use stoa_rpc::Result;
+use stoa_rpc::{Result, parallel};
 
 use crate::databases::Databases;
+use crate::partition::Partition;
 
 /// The decisions that stopped coordinators kept for their clients.
 #[derive(Default)]
@@ -24,20 +25,28 @@ impl Decisions {
         self.0.lock().push(Expiring { database, ordinal, transactions, due: Instant::now() + delay });
     }
 
-    /// Drops decisions of a partition, and the expired ones of any partition that still has its master here.
-    pub fn forget(&self, databases: &Databases, database: &str, ordinal: u32, transactions: &[u64]) -> Result<()> {
+    /// Drops the expired decisions of the partitions that still have their master here. Does not wait for the commits.
+    pub fn expire(&self, databases: &Databases) {
         let expired: Vec<Expiring> = self.0.lock().extract_if(.., |one| one.due <= Instant::now()).collect();
-        for one in expired {
-            let _ = forget(databases, &one.database, one.ordinal, &one.transactions);
+        let find = |one: Expiring| Some((databases.find(&one.database, one.ordinal)?, one.transactions));
+        let copies: Vec<_> = expired.into_iter().filter_map(find).collect();
+        if copies.is_empty() {
+            return;
         }
-        forget(databases, database, ordinal, transactions)
+        parallel::detach(move || {
+            for (copy, transactions) in copies {
+                if let Err(failure) = forget(&copy, &transactions) {
+                    tracing::debug!(%failure, "could not drop expired commit decisions");
+                }
+            }
+        });
     }
 }
 
-fn forget(databases: &Databases, database: &str, ordinal: u32, transactions: &[u64]) -> Result<()> {
+pub(crate) fn forget(copy: &Partition, transactions: &[u64]) -> Result<()> {
     // The record would count as a write, and turn the more complete copy into an orphan.
-    if databases.find(database, ordinal).is_some_and(|copy| copy.may_yield()) {
+    if copy.may_yield() {
         return Ok(());
     }
-    Ok(databases.partition(database, ordinal)?.forget(transactions)?)
+    Ok(copy.master()?.forget(transactions)?)
 }

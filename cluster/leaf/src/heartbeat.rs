@@ -67,6 +67,7 @@ impl Leaf {
         if orders.version > 0 || orders.timestamp == 0 {
             heard.at = Some(Instant::now());
         }
+        self.decisions.expire(&self.databases);
         let reference = if orders.id == 0 { vec![] } else { self.databases.reference_states() };
         let report = Report { reference, ..self.next_report(&mut heard) };
         Ok(heard.receiver.shorten(orders, report))

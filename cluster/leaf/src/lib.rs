@@ -315,7 +315,7 @@ impl LeafService for Leaf {
     }
 
     fn forget(&self, database: &str, ordinal: u32, transactions: &[u64]) -> Result<()> {
-        self.decisions.forget(&self.databases, database, ordinal, transactions)
+        decisions::forget(&*self.databases.copy(database, ordinal)?, transactions)
     }
 
     fn forget_later(&self, database: &str, ordinal: u32, transactions: &[u64], delay: Duration) -> Result<()> {
