@@ -66,6 +66,42 @@ fn a_split_keeps_every_kind_of_object() {
 }
 
 #[test]
+fn readers_keep_their_snapshots_on_leaves_that_they_have_not_reached() {
+    let cluster = Cluster::start(2);
+    cluster.wait_for_replicas(2);
+    cluster.ok(
+        "CREATE TABLE t (a BIGINT PRIMARY KEY, b BIGINT); INSERT INTO t SELECT i, 0 FROM range(100) r(i); OPTIMIZE TABLE t FLUSH",
+    );
+    let reader = |start: &str| {
+        let client = cluster.client();
+        run(&client, &format!("UPDATE t SET b = 0; {start}; SELECT b FROM t WHERE a = 1")).unwrap();
+        client
+    };
+    let unchanged = |client: &Client| {
+        let found = client.query("SELECT a FROM t WHERE b = 0").map_err(|failure| failure.to_string());
+        found.map(|found| found.batches.iter().map(arrow::array::RecordBatch::num_rows).sum::<usize>())
+    };
+    // After a plain BEGIN the standby transactions open in the background, which a loaded machine may delay.
+    let survives = [(1500, 4), (5000, 8), (30_000, 16)].into_iter().any(|(pause_ms, partitions)| {
+        let plain = reader("BEGIN");
+        std::thread::sleep(Duration::from_millis(pause_ms));
+        let declared = ["START TRANSACTION READ ONLY", "START TRANSACTION WITH CONSISTENT SNAPSHOT"].map(reader);
+        cluster.ok(&format!("{SPLIT}; UPDATE t SET b = 1"));
+        cluster.wait_for_replicas(partitions);
+        assert_eq!(declared.each_ref().map(unchanged), [Ok(100), Ok(100)]);
+        unchanged(&plain).inspect(|rows| assert_eq!(*rows, 100)).is_ok()
+    });
+    assert!(survives);
+    wait_until("the old partitions are deleted", 20, || folders(&cluster).len() == 1);
+
+    let dump = cluster.client();
+    run(&dump, "UPDATE t SET b = 0; START TRANSACTION WITH CONSISTENT SNAPSHOT").unwrap();
+    cluster.ok(&format!("DETACH LEAF '{}' FORCE; UPDATE t SET b = 1", cluster.address(1)));
+    assert_eq!(unchanged(&dump), Ok(100));
+    run(&dump, "COMMIT").unwrap();
+}
+
+#[test]
 fn a_split_under_load_survives_the_loss_of_a_leaf_and_of_the_leader() {
     let cluster = Cluster::with(3, 2);
     cluster.wait_for_replicas(2);

@@ -20,6 +20,7 @@ use super::fragments::in_parallel;
 use super::lost_leaves::give_up;
 use super::open_snapshots::OpenSnapshots;
 use super::resolution::Unconfirmed;
+use super::standby::Standbys;
 
 /// The time between two rounds.
 const PERIOD: Duration = Duration::from_millis(500);
@@ -36,6 +37,7 @@ pub struct Transactions {
     /// The resolutions of acknowledged commits.
     pub(super) resolving: Jobs,
     pub(super) snapshots: Arc<OpenSnapshots>,
+    pub(super) standbys: Standbys,
 }
 
 impl Transactions {
@@ -58,6 +60,23 @@ impl Transactions {
         all.retain(|_, transactions| !transactions.is_empty());
         due
     }
+
+    /// Takes the confirmed outcomes, with the time after which each partition may forget them.
+    fn take_confirmed(&self) -> Vec<((String, u32), HandOver)> {
+        let all = std::mem::take(&mut *self.expiring.lock());
+        let confirmed = all.into_iter().filter_map(|(place, mut rounds)| {
+            rounds.retain(|transaction, _| !self.unconfirmed.contains(*transaction));
+            let delay = PERIOD * (rounds.values().max()? + 1);
+            Some((place, HandOver { transactions: rounds.into_keys().collect(), delay }))
+        });
+        confirmed.collect()
+    }
+}
+
+/// The outcomes that a stopping coordinator leaves to one partition.
+struct HandOver {
+    transactions: Vec<u64>,
+    delay: Duration,
 }
 
 /// Resolves transactions in doubt and gives up lost leaves, until it is dropped.
@@ -92,11 +111,12 @@ fn forget_all(shared: &Shared, ended: &AtomicBool) {
     }
 }
 
-/// Reports the open snapshots, until `ended` is set.
+/// Reports the open snapshots and opens standby transactions, until `ended` is set.
 fn report_snapshots(shared: &Shared, ended: &AtomicBool) {
     let jobs = Jobs::default();
     while !ended.load(Ordering::Relaxed) {
         shared.transactions.snapshots.report(shared, &jobs);
+        shared.transactions.standbys.open_due(&shared.leaves, &jobs);
         std::thread::sleep(PERIOD);
     }
 }
@@ -124,16 +144,13 @@ impl Drop for Watch {
 
 /// Before a stop: confirms all commits and forgets their outcomes. The leaves take over those that clients may still ask for.
 fn hand_over(shared: &Shared) {
-    let Transactions { expiring, unconfirmed, .. } = &*shared.transactions;
-    unconfirmed.confirm_all(shared);
+    shared.transactions.unconfirmed.confirm_all(shared);
     forget(shared);
     if shared.admin.catalog().feature_level < FeatureLevel::V1 {
         return;
     }
-    let kept = Vec::from_iter(std::mem::take(&mut *expiring.lock()));
-    on_deciders(shared, &kept, |leaf, database, ordinal, rounds| {
-        let confirmed: Vec<u64> = rounds.keys().copied().filter(|transaction| !unconfirmed.contains(*transaction)).collect();
-        leaf.forget_later(database, ordinal, &confirmed, PERIOD * rounds.values().max().map_or(0, |most| most + 1))
+    on_deciders(shared, &shared.transactions.take_confirmed(), |leaf, database, ordinal, kept| {
+        leaf.forget_later(database, ordinal, &kept.transactions, kept.delay)
     });
 }
 
@@ -218,4 +235,27 @@ fn resolve_one(shared: &Shared, address: &str, one: &InDoubt, doubts: &Doubts) {
 fn may_give_up(catalog: &Catalog, one: &InDoubt, doubts: &Doubts) -> bool {
     let waits = |leaf: &Leaf| doubts.get(&leaf.address).is_some_and(|all| all.contains(one));
     one.ordinal != REFERENCE || catalog.leaves.values().filter(|leaf| !leaf.behind).all(waits)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::resolution::Decided;
+
+    #[test]
+    fn a_stop_hands_over_confirmed_decisions_for_as_long_as_clients_may_ask() {
+        let all = Transactions::default();
+        for (ordinal, transaction, seconds) in [(0, 1, 0), (0, 2, 10), (0, 3, 90), (0, 4, 90), (1, 5, 0)] {
+            all.forget("d", ordinal, transaction, Duration::from_secs(seconds));
+        }
+        for transaction in [4, 5] {
+            all.unconfirmed.add(Decided { database: "d".into(), transaction, commit: Some(2), places: vec![("leaf".into(), 2)] });
+        }
+        assert_eq!(all.due(), [(("d".to_owned(), 0), vec![1])]);
+        let mut taken = all.take_confirmed();
+        let ((_, ordinal), HandOver { mut transactions, delay }) = taken.pop().unwrap();
+        transactions.sort_unstable();
+        assert_eq!((ordinal, transactions, delay), (0, vec![2, 3], Duration::from_secs(90)));
+        assert!(taken.is_empty() && all.take_confirmed().is_empty());
+    }
 }

@@ -27,6 +27,7 @@ mod reference;
 mod resolution;
 mod routing;
 mod schema;
+mod standby;
 mod statistics;
 mod storage;
 mod store;

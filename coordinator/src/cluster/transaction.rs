@@ -40,6 +40,7 @@ use super::elsewhere::one_database;
 use super::fragments::{at, in_parallel};
 use super::open_snapshots::OpenSnapshots;
 use super::read_time::ReadTime;
+use super::standby::{Standby, setup_on};
 use super::{ClientTransactions, Database, Shared};
 use locks::ReadSet;
 use snapshot::Snapshot;
@@ -64,6 +65,8 @@ pub(super) struct Participants {
     holds: Option<Arc<OpenSnapshots>>,
     /// It has a snapshot of `database` that outlasts the statement.
     keeps_snapshot: AtomicBool,
+    /// Set if the leaves hold that snapshot.
+    standby: OnceLock<Arc<Standby>>,
     /// The leaves that were open at the last refresh. Each moves to the new snapshot when it is next used.
     outdated: BTreeMap<String, OnceLock<stoa_rpc::Result<()>>>,
     is_refreshed: bool,
@@ -77,7 +80,11 @@ impl Participants {
         if let Some(open) = open {
             return self.catch_up(address, &*open).map(|()| open);
         }
-        let begun = self.at_snapshot(address, |timestamp, freshness| self.begin_on(address, timestamp, freshness))?;
+        let begin = || self.at_snapshot(address, |timestamp, freshness| self.begin_on(address, timestamp, freshness));
+        let begun = match self.standby.get() {
+            Some(standby) => standby.keep(address, standby.get(address).map_or_else(begin, Ok)?),
+            None => begin()?,
+        };
         if self.locks_writes {
             begun.lock(LockRequest::Writes).map_err(|e| at(address, e))?;
         }
@@ -86,17 +93,10 @@ impl Participants {
     }
 
     fn begin_on(&self, address: &str, timestamp: u64, freshness: Freshness) -> stoa_rpc::Result<Arc<dyn LeafTransaction>> {
-        let masters = (0u32..).zip(&self.database.masters);
-        let setup = TransactionSetup {
-            transaction: self.number,
-            database: self.database.name.clone(),
-            address: address.to_owned(),
-            ordinals: masters.filter(|(_, master)| master.as_deref() == Some(address)).map(|(ordinal, _)| ordinal).collect(),
-            // A blind transaction only advances the clock with it, so that it commits after the earlier ones of its session.
-            timestamp: if self.blind && self.holds.is_none() { 0 } else { timestamp },
-            freshness,
-            blind: self.blind,
-        };
+        // A blind transaction only advances the clock with it, so that it commits after the earlier ones of its session.
+        let timestamp = if self.blind && self.holds.is_none() { 0 } else { timestamp };
+        let setup =
+            TransactionSetup { blind: self.blind, ..setup_on(&self.database, address, self.number, timestamp, freshness) };
         self.pool.leaf(address)?.begin_transaction(setup).map_err(|e| at(address, e))
     }
 
@@ -172,6 +172,7 @@ impl ClusterTransaction {
             open: Mutex::default(),
             holds: (shared.admin.catalog().feature_level >= FeatureLevel::V1).then(|| shared.transactions.snapshots.clone()),
             keeps_snapshot: AtomicBool::new(false),
+            standby: OnceLock::new(),
             outdated: BTreeMap::new(),
             is_refreshed: false,
             locks_writes: false,
@@ -303,7 +304,13 @@ impl Transaction for ClusterTransaction {
     }
 
     fn look(&self) -> Result<()> {
-        self.participants.keep_snapshot().map_err(Error::from)
+        self.participants.keep_snapshot(&self.shared.transactions.standbys).map_err(Error::from)
+    }
+
+    fn retain_snapshot(&self) -> Result<()> {
+        self.look()?;
+        let Some(standby) = self.participants.standby.get() else { return Ok(()) };
+        Arc::clone(standby).open_all(&self.participants.pool).map_err(Error::from)
     }
 
     fn table(&self, name: &str) -> Option<Arc<TableDef>> {
@@ -402,6 +409,9 @@ impl Transaction for ClusterTransaction {
     }
 
     fn savepoint(&mut self) {
+        if let Some(standby) = self.participants.standby.get() {
+            standby.note_write();
+        }
         self.may_hold_locks |= self.participants.locks_writes;
         self.participants.begin_restartable();
         self.on_current_leaves(|leaf| leaf.savepoint());

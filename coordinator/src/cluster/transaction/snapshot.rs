@@ -17,6 +17,7 @@ use super::{ClusterTransaction, Participants};
 use crate::cluster::Database;
 use crate::cluster::fragments::{at, in_parallel};
 use crate::cluster::read_time::ReadTime;
+use crate::cluster::standby::Standbys;
 
 pub(super) enum Snapshot {
     /// Will be pinned on first use.
@@ -47,6 +48,7 @@ impl ClusterTransaction {
         self.home =
             if own.is_on(&self.home.name) { own.database.clone() } else { self.shared.admin.database(&self.home.name)? };
         *own.keeps_snapshot.get_mut() = false;
+        own.standby.take();
         own.instead_of_latest.take();
         own.outdated = own.open.get_mut().keys().map(|address| (address.clone(), OnceLock::new())).collect();
         (*own.snapshot.get_mut(), own.is_refreshed) = (Snapshot::Unused, true);
@@ -67,13 +69,14 @@ impl Participants {
     }
 
     /// Takes a snapshot for later statements too. Fails while a master is unreachable, because only the first statement can be retried.
-    pub(super) fn keep_snapshot(&self) -> Result<()> {
+    pub(super) fn keep_snapshot(&self, standbys: &Standbys) -> Result<()> {
         let (time, masters) = (self.pin()?, Vec::from_iter(self.database.serving()));
         self.keeps_snapshot.store(true, Ordering::Relaxed);
         if !time.is_held() {
             return in_parallel(&masters, |address| self.leaf(address)).map(drop);
         }
         masters.iter().try_for_each(|address| time.freshness(address).map(drop))?;
+        self.standby.get_or_init(|| standbys.register(self.database.clone(), self.number, time.clone()));
         time.exclude_later_commits(&self.clock, &self.pool)
     }
 

@@ -26,6 +26,8 @@ pub(super) struct Going {
     transaction: Box<dyn Transaction>,
     setup: Setup,
     snapshot: Snapshot,
+    /// It began READ ONLY or WITH CONSISTENT SNAPSHOT.
+    retains_snapshot: bool,
     /// A statement has seen or changed something: only the client can run the whole of it again.
     pub used: bool,
     /// The database that unqualified names referred to in its last statement.
@@ -198,7 +200,10 @@ impl Going {
             self.transaction.refresh()?;
             self.snapshot = Snapshot::Keep;
         }
-        if pins && (refreshes || !self.used) && self.on_change() != OnChange::Restart { self.transaction.look() } else { Ok(()) }
+        if pins && (refreshes || !self.used) && self.on_change() != OnChange::Restart {
+            return if self.retains_snapshot { self.transaction.retain_snapshot() } else { self.transaction.look() };
+        }
+        Ok(())
     }
 
     /// Replaces a transaction that has done nothing.
@@ -268,6 +273,7 @@ fn begin(
     }
     let level = level.unwrap_or_else(|| session.isolation());
     let mut begun = Open::begin(&*session.store, Setup::of(level))?;
+    begun.going()?.retains_snapshot = read_only || snapshot;
     if snapshot {
         begun.run(&*session.store, cancel, &mut |_| Ok(()))?;
     }
@@ -377,6 +383,7 @@ impl Open {
             transaction,
             setup,
             snapshot,
+            retains_snapshot: false,
             used: false,
             database,
             savepoints: vec![],

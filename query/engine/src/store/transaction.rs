@@ -77,6 +77,14 @@ pub trait Transaction: Send {
         Ok(())
     }
 
+    /// As [`Transaction::look`], and the snapshot stays readable when partitions move or split.
+    ///
+    /// # Errors
+    /// If a node does not answer.
+    fn retain_snapshot(&self) -> Result<()> {
+        self.look()
+    }
+
     /// The definition of a table as the transaction sees it.
     fn table(&self, name: &str) -> Option<Arc<TableDef>>;
 
