@@ -7,7 +7,8 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Int6
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::cast;
 use arrow::compute::kernels::cmp;
-use arrow::datatypes::{ArrowNativeType, DataType as Arrow, Decimal128Type, Float32Type, Float64Type};
+use arrow::datatypes::{ArrowNativeType, DataType as Arrow, Decimal128Type};
+use stoa_functions::floats::{comparison_key, normalized};
 use stoa_functions::masks::bits_of;
 use stoa_kernels::elementwise;
 use stoa_plan::{BinaryOp, DataType};
@@ -15,7 +16,7 @@ use stoa_plan::{BinaryOp, DataType};
 use super::arithmetic::{scale_up, to_float};
 use super::bounds;
 use super::node::{Compiled, Node};
-use super::value::{Data, Evaluated, Ints, total_order};
+use super::value::{Data, Evaluated, Ints};
 use crate::{Batch, Error, Result};
 
 /// `left op right`.
@@ -124,18 +125,8 @@ pub(crate) fn compare(op: BinaryOp, left: &Evaluated, right: &Evaluated, rows: u
         BinaryOp::IsNotDistinctFrom => cmp::not_distinct,
         other => return Err(Error::Internal(format!("{other:?} is not a comparison"))),
     };
-    let (left, right) = (with_one_zero(left), with_one_zero(right));
+    let (left, right) = (left.with(normalized(left.array())), right.with(normalized(right.array())));
     Ok(left.datum(|l| right.datum(|r| run(l, r)))?)
-}
-
-/// Floats with 0.0 for -0.0, which the library takes for the smaller one; other values as they are.
-fn with_one_zero(value: &Evaluated) -> Evaluated {
-    let array = value.array();
-    value.with(match array.data_type() {
-        Arrow::Float64 => Arc::new(array.as_primitive::<Float64Type>().unary::<_, Float64Type>(|value| value + 0.0)),
-        Arrow::Float32 => Arc::new(array.as_primitive::<Float32Type>().unary::<_, Float32Type>(|value| value + 0.0)),
-        _ => array.clone(),
-    })
 }
 
 fn compare_nulls(op: BinaryOp, right: &Evaluated, rows: usize) -> Result<BooleanArray> {
@@ -164,7 +155,7 @@ fn of_numbers(op: BinaryOp, left: &Evaluated, right: &Evaluated) -> Option<Boole
     let bits = match l.data_type() {
         Arrow::Int32 | Arrow::Date32 => in_order(wanted, l, r, |value: i32| value),
         Arrow::Int64 | Arrow::Timestamp(..) | Arrow::Time64(_) => in_order(wanted, l, r, |value: i64| value),
-        Arrow::Float64 => in_order(wanted, l, r, |bits: i64| total_order(if bits == i64::MIN { 0 } else { bits })),
+        Arrow::Float64 => in_order(wanted, l, r, |bits: i64| comparison_key(f64::from_bits(bits.cast_unsigned()))),
         _ => return None,
     };
     let nulls = NullBuffer::union(l.nulls(), r.nulls().filter(|_| !right.is_scalar()));

@@ -26,6 +26,7 @@ mod node;
 mod pattern;
 mod predicate;
 pub(crate) mod sequences;
+mod stored_nans;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -41,6 +42,7 @@ pub(crate) use compare::compare;
 pub(crate) use entries::same;
 pub(crate) use predicate::{datum, intersect};
 pub use predicate::{native_predicate, scan_predicate};
+pub(crate) use stored_nans::in_sql_order;
 pub use value::literal;
 pub(crate) use value::{Evaluated, Ints, from_i64, from_i128, heap_bytes, int_at, integer, total_order};
 

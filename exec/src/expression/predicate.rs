@@ -8,6 +8,7 @@ use stoa_columnstore::predicate::ValueFunction;
 use stoa_columnstore::{Datum, Predicate};
 use stoa_error::FailureKind;
 use stoa_functions::budget::Exhausted;
+use stoa_functions::floats::one_nan;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, ScanColumn, UnaryOp};
 
 use super::compile::Compiler;
@@ -234,8 +235,8 @@ pub(crate) fn datum(array: &ArrayRef, ty: DataType) -> Result<Option<Datum>> {
     }
     let canonical = crate::batch::canonical(array, ty)?;
     Ok(match ty {
-        DataType::Float64 => Some(Datum::Float(canonical.as_primitive::<Float64Type>().value(0))),
-        DataType::Float32 => Some(Datum::Float(canonical.as_primitive::<Float32Type>().value(0).into())),
+        DataType::Float64 => Some(Datum::Float(one_nan(canonical.as_primitive::<Float64Type>().value(0)))),
+        DataType::Float32 => Some(Datum::Float(one_nan(canonical.as_primitive::<Float32Type>().value(0).into()))),
         DataType::Utf8 => Some(Datum::Bytes(canonical.as_string_view().value(0).into())),
         DataType::Binary => Some(Datum::Bytes(canonical.as_binary::<i32>().value(0).into())),
         _ => None,

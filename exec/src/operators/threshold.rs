@@ -14,12 +14,13 @@ use arrow::compute::kernels::cmp::{gt, gt_eq, lt, lt_eq};
 use arrow::row::{RowConverter, SortField};
 use parking_lot::Mutex;
 use stoa_columnstore::{BLOCK_ROWS, Column, Encoding, FilterCounters, Predicate, PreparedFilter, Verdict};
+use stoa_functions::floats::with_one_nan;
 use stoa_functions::masks::rows_of;
 use stoa_plan::DataType;
 
 use crate::batch::canonical;
 use crate::batch::columns::gather;
-use crate::expression::datum;
+use crate::expression::{datum, in_sql_order};
 use crate::operators::sort::least;
 use crate::operators::sort::order::OrderKeys;
 use crate::operators::sort::ties::Ties;
@@ -84,7 +85,7 @@ impl Threshold {
 
     /// Takes the first key of the last of `wanted` rows, an array of one element.
     pub fn lower(&self, last: &ArrayRef) -> Result<()> {
-        let last = canonical(last, self.ty)?;
+        let last = with_one_nan(&canonical(last, self.ty)?);
         let key = self.order_keys(&last)?.row(0).as_ref().into();
         let mut bound = self.bound.lock();
         if bound.as_ref().is_none_or(|known| key < known.key)
@@ -128,7 +129,7 @@ impl Threshold {
             (false, true) => lt_eq,
             (false, false) => lt,
         };
-        let (passes, nulls) = compare(&canonical(keys, self.ty)?, &Scalar::new(bound.last.clone()))?.into_parts();
+        let (passes, nulls) = compare(&with_one_nan(&canonical(keys, self.ty)?), &Scalar::new(bound.last.clone()))?.into_parts();
         Ok(Some(match nulls {
             Some(nulls) if bound.nulls => &passes | &!nulls.inner(),
             Some(nulls) => &passes & nulls.inner(),
@@ -180,7 +181,8 @@ impl PreparedBound {
     /// The bound for a column of one segment.
     pub fn new(bound: Arc<Bound>, column: &Column) -> PreparedBound {
         let nulls = (bound.nulls && column.zone().nulls > 0).then_some(&Predicate::IsNull);
-        let any = bound.values.iter().chain(nulls).map(|predicate| column.prepare(predicate)).collect();
+        let any =
+            bound.values.iter().chain(nulls).map(|predicate| column.prepare(&in_sql_order(predicate, column.zone()))).collect();
         PreparedBound { bound, any }
     }
 

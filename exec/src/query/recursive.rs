@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::array::{ArrayRef, AsArray, BooleanArray};
-use arrow::datatypes::{DataType as Arrow, Float32Type, Float64Type};
+use arrow::array::BooleanArray;
+use arrow::datatypes::DataType as Arrow;
 use arrow::row::{RowConverter, SortField};
 use hashbrown::HashSet;
 use stoa_plan::{ColumnId, Field, Node, Plan, Recursive};
@@ -107,7 +107,7 @@ impl Seen {
 
     /// Those that are there for the first time.
     fn new_rows(&mut self, batch: &Batch) -> Result<Batch> {
-        let key = |column| Ok(stoa_functions::keys::comparable(&without_minus_zero(column))?);
+        let key = |column| Ok(stoa_functions::keys::comparable(column)?);
         let columns = batch.columns.iter().map(key).collect::<Result<Vec<_>>>()?;
         let keys = self.converter.convert_columns(&columns)?;
         let mut bytes = 0;
@@ -119,14 +119,5 @@ impl Seen {
         let is_new = BooleanArray::from(is_new.collect::<Vec<bool>>());
         self.memory.grow(bytes)?;
         filter_batch(batch, &is_new)
-    }
-}
-
-/// 0.0 and -0.0 are equal.
-fn without_minus_zero(column: &ArrayRef) -> ArrayRef {
-    match column.data_type() {
-        Arrow::Float64 => Arc::new(column.as_primitive::<Float64Type>().unary::<_, Float64Type>(|value| value + 0.0)),
-        Arrow::Float32 => Arc::new(column.as_primitive::<Float32Type>().unary::<_, Float32Type>(|value| value + 0.0)),
-        _ => column.clone(),
     }
 }

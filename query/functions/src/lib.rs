@@ -12,6 +12,7 @@ mod constant;
 mod convert;
 mod digits;
 pub mod flattened;
+pub mod floats;
 mod footprint;
 mod hash;
 mod integer_texts;

@@ -3,6 +3,7 @@
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::{DataType, Decimal128Type, Float64Type};
+use stoa_functions::floats::with_one_nan;
 use stoa_functions::masks::{or_else, words_of};
 use stoa_kernels::{elementwise, grouped};
 
@@ -340,6 +341,7 @@ impl FloatFold {
     }
 
     pub(crate) fn update(&mut self, ids: &Ids<'_>, values: &ArrayRef) {
+        let values = if self.fold == Fold::Sum { values.clone() } else { with_one_nan(values) };
         let array = values.as_primitive::<Float64Type>();
         let values = or_else(array.values(), array.nulls(), self.start());
         if self.fold == Fold::Sum {

@@ -2,6 +2,7 @@
 
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{DataType as Arrow, Float32Type, Float64Type, IntervalMonthDayNanoType, UInt32Type};
+use stoa_functions::floats::normal;
 
 use crate::Result;
 use crate::expression::{Evaluated, Ints};
@@ -70,9 +71,9 @@ pub(crate) fn column_hashes(column: &ArrayRef) -> Result<Vec<u64>> {
             let bytes = column.as_binary::<i32>();
             (0..bytes.len()).map(|row| hash_bytes(bytes.value(row))).collect()
         }
-        Arrow::Float64 => column.as_primitive::<Float64Type>().values().iter().map(|v| hash_u64(v.to_bits())).collect(),
+        Arrow::Float64 => column.as_primitive::<Float64Type>().values().iter().map(|v| hash_u64(normal(*v).to_bits())).collect(),
         Arrow::Float32 => {
-            column.as_primitive::<Float32Type>().values().iter().map(|v| hash_u64(f64::from(*v).to_bits())).collect()
+            column.as_primitive::<Float32Type>().values().iter().map(|v| hash_u64(normal(f64::from(*v)).to_bits())).collect()
         }
         Arrow::Interval(_) => {
             let lengths = stoa_functions::by_length(column.clone());

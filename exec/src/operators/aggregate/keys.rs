@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, Float32Array, Float64Array, IntervalMonthDayNanoArray, UInt32Array};
 use arrow::buffer::{NullBuffer, ScalarBuffer};
 use arrow::datatypes::{DataType as Arrow, Float32Type, Float64Type, IntervalMonthDayNanoType};
+use stoa_functions::floats::{normal, normalized};
 use stoa_functions::masks::{fill_nulls, flags_of};
 use stoa_kernels::elementwise;
 use stoa_plan::DataType;
@@ -241,12 +242,12 @@ impl KeyFormat {
 fn whole_words(key: &ArrayRef, words: usize) -> Result<(Vec<Vec<u64>>, Option<NullBuffer>)> {
     let values = match key.data_type() {
         Arrow::Float64 => {
-            let one = |v: &f64| if v.is_nan() { f64::NAN } else { v + 0.0 }.to_bits();
+            let one = |v: &f64| normal(*v).to_bits();
             vec![key.as_primitive::<Float64Type>().values().iter().map(one).collect()]
         }
         Arrow::Float32 => {
-            let one = |v: &f32| u64::from(if v.is_nan() { f32::NAN } else { v + 0.0 }.to_bits());
-            vec![key.as_primitive::<Float32Type>().values().iter().map(one).collect()]
+            let key = normalized(key);
+            vec![key.as_primitive::<Float32Type>().values().iter().map(|v| u64::from(v.to_bits())).collect()]
         }
         Arrow::Interval(_) => {
             let key = stoa_functions::by_length(key.clone());

@@ -10,6 +10,7 @@ use arrow::array::{Array, ArrayRef, AsArray, Float64Array};
 use arrow::buffer::ScalarBuffer;
 use arrow::datatypes::Float64Type;
 use rayon::prelude::*;
+use stoa_functions::floats::with_one_nan;
 use stoa_plan::{AggregateFunction as F, DataType, Value};
 
 use super::by_group::place_of;
@@ -61,7 +62,7 @@ fn at_share<T: Copy>(all: &mut [T], share: f64, compare: impl Fn(&T, &T) -> Orde
 }
 
 fn floats(chunk: &ArrayRef) -> Result<ScalarBuffer<f64>> {
-    Ok(chunk.as_primitive::<Float64Type>().values().clone())
+    Ok(with_one_nan(chunk).as_primitive::<Float64Type>().values().clone())
 }
 
 fn narrow(chunk: &ArrayRef) -> Result<Vec<i64>> {

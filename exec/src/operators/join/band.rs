@@ -8,12 +8,13 @@ use std::hint::select_unpredictable;
 
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{DataType as Arrow, Float32Type, Float64Type};
+use stoa_functions::floats::comparison_key;
 use stoa_plan::DataType;
 
 use super::index::Index;
 use super::keys::{Integers, integers};
 use crate::batch::canonical;
-use crate::expression::{Expression, total_order};
+use crate::expression::Expression;
 use crate::operators::sort::order::{prefix, sort_parts};
 use crate::{Batch, CancelToken, Result};
 
@@ -69,10 +70,6 @@ pub(crate) struct Span {
 /// An entry of an index: value and row.
 type Entry = (i64, u32);
 
-fn of_float(value: f64) -> i64 {
-    total_order(if value.is_nan() { f64::NAN } else { value + 0.0 }.to_bits() as i64)
-}
-
 /// A number for each value of an array of FLOATs or DOUBLEs.
 fn floats(array: &ArrayRef, number: impl Fn(f64) -> i64) -> Option<Integers<'_>> {
     let values = match array.data_type() {
@@ -91,12 +88,12 @@ fn ordered(array: &ArrayRef) -> Option<Integers<'_>> {
         let valid = texts.nulls().filter(|nulls| nulls.null_count() > 0).cloned();
         return Some(Integers { values: Cow::Owned(texts.as_string_view().iter().map(first).collect()), valid });
     }
-    floats(array, of_float).or_else(|| integers(array, false))
+    floats(array, comparison_key).or_else(|| integers(array, false))
 }
 
 /// As [`ordered`], of the values plus a margin: rounded down for a lower limit, else up.
 fn shifted(array: &ArrayRef, margin: f64, is_lower: bool) -> Option<Integers<'_>> {
-    let rounded = |value: f64| of_float(if is_lower { (value + margin).next_down() } else { (value + margin).next_up() });
+    let rounded = |value: f64| comparison_key(if is_lower { (value + margin).next_down() } else { (value + margin).next_up() });
     floats(array, rounded).or_else(|| {
         let Integers { values, valid } = integers(array, false)?;
         let margin = if is_lower { margin.floor() } else { margin.ceil() } as i128;

@@ -134,8 +134,7 @@ pub(crate) fn integers(array: &ArrayRef, wrap: bool) -> Option<Integers<'_>> {
 
 /// The bits of a float, the same for equal floats.
 fn float_bits(v: f64) -> i64 {
-    let v = if v == 0.0 { 0.0 } else { v };
-    if v.is_nan() { f64::NAN.to_bits() as i64 } else { v.to_bits() as i64 }
+    stoa_functions::floats::normal(v).to_bits() as i64
 }
 
 /// Rows of wide decimals that fit no `i64`: they cannot be among the keys of a packed build side.

@@ -8,6 +8,7 @@ use stoa_columnstore::{Datum, KeySet, Predicate, PreparedFilter, Segment, Verdic
 use super::keys::{Candidates, IndexFilter};
 use super::paths::{Paths, SegmentPaths};
 use crate::Bounds;
+use crate::expression::in_sql_order;
 
 /// A filter that keeps more than this of a column's range costs more than it saves.
 const WORTHWHILE: f64 = 0.8;
@@ -102,21 +103,22 @@ impl Prepared {
         let nothing = |candidates| Ok(Some(Prepared { none: true, open: vec![], candidates, paths: SegmentPaths::default() }));
         let mut undecided = vec![];
         for (i, p) in predicates.iter().enumerate() {
-            match segment.verdict(p.ordinal, &p.predicate)? {
+            let predicate = in_sql_order(&p.predicate, segment.zone(p.ordinal)?);
+            match segment.verdict(p.ordinal, &predicate)? {
                 Verdict::None => return nothing(None),
                 Verdict::All => {}
-                Verdict::Some => undecided.push((i, p)),
+                Verdict::Some => undecided.push((i, p, predicate)),
             }
         }
         let (candidates, mut open) = (indexes.candidates(segment), vec![]);
         if candidates.as_ref().is_some_and(|found| found.rows.is_empty()) {
             return nothing(candidates);
         }
-        for (i, p) in undecided {
+        for (i, p, predicate) in undecided {
             if !may_open(p.ordinal) {
                 return Ok(None);
             }
-            let filter = segment.column(p.ordinal)?.prepare(&p.predicate);
+            let filter = segment.column(p.ordinal)?.prepare(&predicate);
             match filter.verdict() {
                 Verdict::None => return nothing(None),
                 Verdict::All => {}

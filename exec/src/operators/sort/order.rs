@@ -6,6 +6,7 @@ use arrow::array::ArrayRef;
 use arrow::row::{Row, RowConverter, Rows};
 use rayon::iter::{IndexedParallelIterator, IntoParallelIterator, ParallelIterator};
 use rayon::slice::{ParallelSlice, ParallelSliceMut};
+use stoa_functions::floats::with_one_nan;
 
 use super::radix;
 use super::word::{Word, piece};
@@ -35,7 +36,7 @@ impl OrderKeys {
         let convert = |piece: usize| {
             cancel.check()?;
             let start = piece * PIECE;
-            let part = |column: &ArrayRef| stoa_functions::by_length(column.slice(start, PIECE.min(rows - start)));
+            let part = |column: &ArrayRef| stoa_functions::by_length(with_one_nan(&column.slice(start, PIECE.min(rows - start))));
             Ok(converter.convert_columns(&columns.iter().map(part).collect::<Vec<_>>())?)
         };
         let pieces = rows.div_ceil(PIECE);

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use stoa_plan::{DataType, Literal, Value};
 
 use super::arithmetic::{exact, to_float};
+use crate::floats::comparison_key;
 use crate::{Result, array_of, keys, refused};
 
 const DAY: i128 = 86_400_000_000_000;
@@ -19,7 +20,7 @@ pub fn compare(left: (&Value, DataType), right: (&Value, DataType)) -> Result<Or
         return Ok(scaled(x, y));
     }
     if let (Some(x), Some(y)) = (to_float(a, from), to_float(b, to)) {
-        return Ok(if x == y { Ordering::Equal } else { x.total_cmp(&y) });
+        return Ok(comparison_key(x).cmp(&comparison_key(y)));
     }
     match (a, b) {
         (Value::Str(a), Value::Str(b)) => Ok(a.as_bytes().cmp(b.as_bytes())),

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, BinaryArray};
 use stoa_plan::DataType;
 
-use crate::{Result, budget, by_length, refused};
+use crate::{Result, budget, by_length, floats, refused};
 pub use builder::ColumnBuilder;
 use encoder::Form;
 
@@ -71,7 +71,7 @@ pub fn decode(rows: &BinaryArray, ty: DataType) -> Result<ArrayRef> {
 /// # Errors
 /// As [`encode`].
 pub fn comparable(array: &ArrayRef) -> Result<ArrayRef> {
-    if stoa_nested::is_nested(array.data_type()) { to_bytes(array, encode) } else { Ok(by_length(array.clone())) }
+    if stoa_nested::is_nested(array.data_type()) { to_bytes(array, encode) } else { Ok(by_length(floats::normalized(array))) }
 }
 
 /// The logical type that a nested array describes.

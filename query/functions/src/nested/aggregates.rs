@@ -12,6 +12,7 @@ use super::elements::raw;
 use super::gather::reserve_elements;
 use super::lists::Lists;
 use crate::arguments::Arguments;
+use crate::floats::sort_key;
 use crate::{Result, masks, overflow, refused};
 
 pub(super) fn count(call: &Arguments<'_>, with_nulls: bool) -> Result<ArrayRef> {
@@ -139,7 +140,7 @@ pub(super) fn statistic(call: &Arguments<'_>, function: fn(&mut [f64]) -> Option
 
 pub(super) fn median(numbers: &mut [f64]) -> f64 {
     let count = numbers.len();
-    let (below, middle, _) = numbers.select_nth_unstable_by(count / 2, f64::total_cmp);
+    let (below, middle, _) = numbers.select_nth_unstable_by_key(count / 2, |number| sort_key(*number));
     let before = below.iter().copied().reduce(f64::max).filter(|_| count.is_multiple_of(2));
     before.map_or(*middle, |before| before.midpoint(*middle))
 }

@@ -12,6 +12,7 @@ use stoa_plan::DataType;
 
 use super::gather::canonical;
 use super::lists::Lists;
+use crate::floats::comparison_key;
 use crate::footprint::longest;
 use crate::{Result, budget, keys, masks, refused};
 
@@ -71,8 +72,8 @@ impl<const N: usize> Keys<N> {
             T::UInt16 => Keys::Narrow(mapped(&arrays, |value: u16| value.into())?),
             T::UInt32 => Keys::Narrow(mapped(&arrays, |value: i32| value ^ i32::MIN)?),
             T::UInt64 => Keys::Wide(mapped(&arrays, |value: i64| value ^ i64::MIN)?),
-            T::Float32 => Keys::Wide(mapped(&arrays, |value: f32| float_key(value.into()))?),
-            T::Float64 => Keys::Wide(mapped(&arrays, float_key)?),
+            T::Float32 => Keys::Wide(mapped(&arrays, |value: f32| comparison_key(value.into()))?),
+            T::Float64 => Keys::Wide(mapped(&arrays, comparison_key)?),
             _ if is_plain_text(field) => match arrays.iter().map(longest).max() {
                 Some(length) if length > views::INLINE as usize => Keys::Bytes(arrays),
                 _ => Keys::Widest(mapped(&arrays, inline_key)?),
@@ -105,13 +106,6 @@ fn mapped<T: ArrowNativeType, K: ArrowNativeType, const N: usize>(
 ) -> Result<[ScalarBuffer<K>; N]> {
     budget::reserve(arrays.iter().map(Array::len).sum::<usize>() * size_of::<K>())?;
     Ok(arrays.each_ref().map(|array| elementwise::map(&raw::<T>(array), key).into()))
-}
-
-/// Both zeros are equal, and NaN is the largest value.
-#[inline]
-fn float_key(value: f64) -> i64 {
-    let bits = (value + 0.0).to_bits().cast_signed();
-    if value.is_nan() { i64::MAX } else { bits ^ ((bits >> 63) & i64::MAX) }
 }
 
 /// The bytes of an inline string view in big-endian order, followed by its length.

@@ -22,7 +22,7 @@ pub(super) fn measure(
     finish: impl Fn(f64) -> f64,
 ) -> Result<ArrayRef> {
     let mut results = metrics(function, call, metric)?;
-    // Division by zero gives a negative NaN on some CPUs, which would sort first.
+    // Division by zero gives a negative NaN on some CPUs, which a node of an older release would sort first.
     results.iter_mut().for_each(|result| *result = if result.is_nan() { f64::NAN } else { finish(*result) });
     Ok(Arc::new(Float64Array::new(results.into(), call.nulls.clone())))
 }

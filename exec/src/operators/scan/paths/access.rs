@@ -14,7 +14,7 @@ use stoa_plan::paths::Usage;
 use super::json::JsonPath;
 use super::{Kind, PathColumn, Paths};
 use crate::batch::canonical;
-use crate::expression::{Expression, intersect};
+use crate::expression::{Expression, in_sql_order, intersect};
 use crate::operators::scan::predicates::guess;
 use crate::{Batch, Result};
 
@@ -77,7 +77,8 @@ impl SegmentPaths {
                 }
                 _ => continue,
             };
-            let Some(predicate) = predicate.cloned() else { continue };
+            let Some(predicate) = predicate else { continue };
+            let predicate = in_sql_order(predicate, segment.stored_child(ordinal, &child)?.zone).into_owned();
             if is_exact && segment.child_verdict(ordinal, &child, &predicate)? == Verdict::None {
                 return Ok(None);
             }
