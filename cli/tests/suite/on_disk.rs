@@ -102,6 +102,21 @@ fn a_window_partition_larger_than_memory_is_computed_in_chunks() {
 }
 
 #[test]
+fn order_statistics_of_a_partition_larger_than_memory_are_exact() {
+    let rows_of = "SELECT i * 7919 % 60000 AS k, repeat('x', 40) || i AS s FROM range(60000) AS r(i)";
+    let all = "2 * median(-k) OVER w = -k AND mode(k % 100) OVER w = 0 AND product(k) OVER w = 0";
+    let sql = format!("SELECT s FROM ({rows_of}) AS t WINDOW w AS (ORDER BY k) QUALIFY {all}");
+    assert_eq!(streamed_rows(8 << 20, &sql), 60_000);
+}
+
+#[test]
+fn running_strings_and_lists_larger_than_memory_are_streamed() {
+    let all = "length(string_agg(repeat('x', 200), '') OVER w) = 200 * (i + 1) AND len(array_agg(i) OVER w) = i + 1";
+    let sql = format!("SELECT i FROM range(400) AS r(i) WINDOW w AS (ORDER BY i) QUALIFY {all}");
+    assert_eq!(streamed_rows(8 << 20, &sql), 400);
+}
+
+#[test]
 fn a_million_strings_are_grouped_sorted_and_joined_in_64_mib() {
     let folder = tempfile::tempdir().unwrap();
     let large = engine(folder.path(), 4 << 30);

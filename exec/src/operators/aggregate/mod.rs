@@ -69,7 +69,7 @@ pub(crate) use moments::Moments;
 use numbers::StringNumbers;
 pub(crate) use parts::RadixPartitions;
 pub(crate) use percentiles::{Neighbours, between_exact, between_floats};
-pub(crate) use powers::of_values;
+pub(crate) use powers::{Powers, of_values};
 pub(crate) use room::FEW;
 pub use state::AggregateState;
 pub(crate) use texts::Views;

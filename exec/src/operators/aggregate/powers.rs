@@ -55,6 +55,56 @@ impl Sums {
     }
 }
 
+/// 2 to the power of 256. Scaling by it is exact.
+const SCALE: f64 = f64::from_bits((1023 + 256) << 52);
+
+/// A mergeable state for the same functions, for values that cannot be kept.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Powers {
+    /// As after the second pass.
+    sums: Sums,
+    /// A factor and an exponent of [`SCALE`]: the product of some values may overflow although that of all does not.
+    product: (f64, i64),
+}
+
+impl Powers {
+    pub(crate) fn of(value: f64) -> Powers {
+        let powers = [if value.is_finite() { 0.0 } else { f64::NAN }; 3];
+        Powers { sums: Sums { count: 1.0, total: value, powers }, product: normalized(value, 0) }
+    }
+
+    pub(crate) fn merged(self, other: Powers) -> Powers {
+        let (a, b) = (self.sums, other.sums);
+        if a.count == 0.0 || b.count == 0.0 {
+            return if a.count == 0.0 { other } else { self };
+        }
+        let (count, distance) = (a.count + b.count, b.total - a.total);
+        // The binomial expansion of the powers after adding `d` to each distance.
+        let shifted = |sums: Sums, d: f64| {
+            let ([squares, cubes, fourths], added) = (sums.powers, sums.count * d * d);
+            [squares + added, cubes + d * (3.0 * squares + added), fourths + d * (4.0 * cubes + d * (6.0 * squares + added))]
+        };
+        let step = distance * b.count / count;
+        let (left, right) = (shifted(a, -step), shifted(b, distance * a.count / count));
+        let sums = Sums { count, total: a.total + step, powers: std::array::from_fn(|at| left[at] + right[at]) };
+        Powers { sums, product: normalized(self.product.0 * other.product.0, self.product.1 + other.product.1) }
+    }
+
+    pub(crate) fn value(self, function: F) -> Option<f64> {
+        let (factor, exponent) = self.product;
+        // Six steps take any factor out of the range of DOUBLE.
+        let total = (0..exponent.abs().min(6)).fold(factor, |total, _| if exponent > 0 { total * SCALE } else { total / SCALE });
+        Sums { total, ..self.sums }.value(function)
+    }
+}
+
+fn normalized(mut factor: f64, mut exponent: i64) -> (f64, i64) {
+    while factor.is_finite() && factor != 0.0 && !(1.0 / SCALE..=SCALE).contains(&factor.abs()) {
+        (factor, exponent) = if factor.abs() > 1.0 { (factor / SCALE, exponent + 1) } else { (factor * SCALE, exponent - 1) };
+    }
+    (factor, exponent)
+}
+
 /// The value of a function for some values.
 pub(crate) fn of_values(function: F, values: &[f64]) -> Option<f64> {
     let mut sums = Sums::new(function);

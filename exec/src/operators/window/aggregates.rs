@@ -12,8 +12,8 @@ use super::sliding::{self, Combine};
 use super::{Call, Sorted, column as boxed, lists, whole};
 use crate::batch::columns::gather;
 use crate::expression::{Evaluated, Ints, bounds, from_i64};
-use crate::operators::aggregate::{Moments, as_type, integers, statistic};
-use crate::{Error, Result};
+use crate::operators::aggregate::{Moments, Powers, as_type, integers, statistic};
+use crate::{Batch, Error, Result};
 
 /// The rows that an aggregate takes, and how many of them are in each frame.
 struct Taken {
@@ -62,18 +62,24 @@ fn unsupported(call: &Call, function: F) -> Error {
     Error::Unsupported(format!("{distinct}{} over a window", function.name()))
 }
 
+/// The rows that an aggregate takes; `None` for all.
+pub(super) fn taken_rows(call: &Call, rows: &Batch) -> Result<Option<NullBuffer>> {
+    let columns = &rows.columns;
+    let mut valid = None;
+    for at in call.args.iter().filter(|_| call.function != WindowFunction::Aggregate(F::ArrayAgg)) {
+        valid = NullBuffer::union(valid.as_ref(), columns[*at].logical_nulls().as_ref());
+    }
+    if let Some(at) = call.filter {
+        let filter = columns[at].as_boolean_opt().ok_or_else(|| Error::Internal("a filter is not a condition".into()))?;
+        let passed = filter.nulls().map_or_else(|| filter.values().clone(), |nulls| filter.values() & nulls.inner());
+        valid = NullBuffer::union(valid.as_ref(), Some(&NullBuffer::new(passed)));
+    }
+    Ok(valid)
+}
+
 impl Taken {
     fn new(call: &Call, sorted: &Sorted<'_>, frames: &Frames) -> Result<Taken> {
-        let columns = &sorted.rows.columns;
-        let mut valid = None;
-        for at in call.args.iter().filter(|_| call.function != WindowFunction::Aggregate(F::ArrayAgg)) {
-            valid = NullBuffer::union(valid.as_ref(), columns[*at].logical_nulls().as_ref());
-        }
-        if let Some(at) = call.filter {
-            let filter = columns[at].as_boolean_opt().ok_or_else(|| Error::Internal("a filter is not a condition".into()))?;
-            let passed = filter.nulls().map_or_else(|| filter.values().clone(), |nulls| filter.values() & nulls.inner());
-            valid = NullBuffer::union(valid.as_ref(), Some(&NullBuffer::new(passed)));
-        }
+        let valid = taken_rows(call, &sorted.rows)?;
         let candidates = Candidates::new(valid.as_ref(), sorted.rows.rows);
         let count = |row| frames.pieces(row).parts().map(|part| candidates.places(&part).len()).iter().sum::<usize>();
         let counts = match (&valid, &frames.excluded) {
@@ -249,6 +255,13 @@ pub(super) fn statistics(function: F, moments: &[Moments], ty: DataType) -> Resu
 /// The moments of each frame.
 pub(super) fn frame_moments(call: &Call, sorted: &Sorted<'_>, frames: &Frames) -> Result<Vec<Moments>> {
     moments(call, sorted, frames, &Taken::new(call, sorted, frames)?)
+}
+
+/// The product and the higher moments of each frame.
+pub(super) fn frame_powers(call: &Call, sorted: &Sorted<'_>, frames: &Frames) -> Result<Vec<Powers>> {
+    let column = sorted.rows.columns[call.args[0]].as_primitive::<Float64Type>();
+    let values = Taken::new(call, sorted, frames)?.values(column.values(), Powers::default(), Powers::of);
+    sliding::combined(frames, &Fold { values, empty: Powers::default(), combine: Powers::merged }, &sorted.ctx.cancel)
 }
 
 fn moments(call: &Call, sorted: &Sorted<'_>, frames: &Frames, taken: &Taken) -> Result<Vec<Moments>> {

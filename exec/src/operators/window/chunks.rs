@@ -44,8 +44,7 @@ pub(super) fn compute(
     let ctx = context.query;
     let partition_by: Vec<_> = compiled.partition_by.iter().map(|at| (*at, SortOptions::default())).collect();
     let keys = [&partition_by[..], &compiled.order_by[..]].concat();
-    let workers = if partition_by.is_empty() { 1 } else { rayon::current_num_threads().max(1) };
-    let memory = ctx.memory.limit() / workers;
+    let memory = memory_share(compiled, ctx);
     let mut chunker = Chunker {
         compiled,
         ctx,
@@ -61,28 +60,48 @@ pub(super) fn compute(
     if keys.is_empty() {
         in_pieces(compiled, ctx, rows, memory / CHUNKS_IN_MEMORY, &mut |piece| chunker.push(&piece, each).map(drop))?;
     } else {
-        let mut runs = vec![];
-        in_pieces(compiled, ctx, rows, memory / RUNS_IN_MEMORY, &mut |piece| {
-            let keys = order_keys(compiled, &keys, &piece, &ctx.cancel)?;
-            let mut order = keys.all();
-            keys.sort_unless_sorted(&mut order, &ctx.cancel)?;
-            StoredRun::new(ctx, &piece, &keys, &order).map(|run| runs.push(run))
-        })?;
-        chunker.written = runs.iter().map(StoredRun::bytes).sum();
-        // The sorted rows are not output of the node.
-        let (sorted, recorder) = (LaterRuns::new(runs, compiled.layout.clone(), node, 0, None), Recorder::default());
-        for part in 0..sorted.parts() {
-            sorted.part(OperatorContext { recorder: &recorder, ..context }, part, &mut |batch| {
-                more = chunker.push(&batch, each)?;
-                Ok(more)
-            })?;
-            if !more {
-                break;
-            }
-        }
+        more = sort(compiled, &keys, memory, (context, node), rows, &mut |batch| chunker.push(&batch, each))?;
     }
     more = more && chunker.finish_partition(each)?;
     context.recorder.written(node, chunker.written as u64);
+    Ok(more)
+}
+
+/// One worker's share of the memory limit.
+pub(super) fn memory_share(compiled: &Compiled, ctx: &QueryContext) -> usize {
+    let workers = if compiled.partition_by.is_empty() { 1 } else { rayon::current_num_threads().max(1) };
+    ctx.memory.limit() / workers
+}
+
+/// Sorts rows on disk. Returns false once `each` does.
+pub(super) fn sort(
+    compiled: &Compiled,
+    keys: &[(usize, SortOptions)],
+    memory: usize,
+    (context, node): (OperatorContext<'_>, NodeId),
+    rows: &mut dyn Iterator<Item = Result<Batch>>,
+    each: &mut Each<'_>,
+) -> Result<bool> {
+    let (ctx, mut more) = (context.query, true);
+    let mut runs = vec![];
+    in_pieces(compiled, ctx, rows, memory / RUNS_IN_MEMORY, &mut |piece| {
+        let keys = order_keys(compiled, keys, &piece, &ctx.cancel)?;
+        let mut order = keys.all();
+        keys.sort_unless_sorted(&mut order, &ctx.cancel)?;
+        StoredRun::new(ctx, &piece, &keys, &order).map(|run| runs.push(run))
+    })?;
+    context.recorder.written(node, runs.iter().map(StoredRun::bytes).sum::<usize>() as u64);
+    // The sorted rows are not output of the node.
+    let (sorted, recorder) = (LaterRuns::new(runs, compiled.layout.clone(), node, 0, None), Recorder::default());
+    for part in 0..sorted.parts() {
+        sorted.part(OperatorContext { recorder: &recorder, ..context }, part, &mut |batch| {
+            more = each(batch)?;
+            Ok(more)
+        })?;
+        if !more {
+            break;
+        }
+    }
     Ok(more)
 }
 

@@ -1,7 +1,7 @@
 //! A window whose expressions are columns of the rows that it gathers.
 
 use arrow::compute::SortOptions;
-use stoa_plan::{DataType, FirstRows, Frame, Value, WindowFunction};
+use stoa_plan::{AggregateFunction, DataType, FirstRows, Frame, FrameBound, FrameExclusion, FrameUnits, Value, WindowFunction};
 
 use crate::{Bounds, Error, Layout, Result};
 
@@ -20,6 +20,18 @@ pub(crate) struct Compiled {
     pub frames: Vec<Frame>,
     /// The columns that leave the window.
     pub output: Layout,
+}
+
+impl Compiled {
+    /// The frame of a call that returns many different strings or lists, each up to the size of the partition.
+    pub fn growing_frame(&self, call: &Call) -> Option<&Frame> {
+        let frame = &self.frames[call.frame?];
+        let collects =
+            matches!(call.function, WindowFunction::Aggregate(AggregateFunction::StringAgg | AggregateFunction::ArrayAgg));
+        let is_whole = frame.start == FrameBound::UnboundedPreceding && frame.end == FrameBound::UnboundedFollowing
+            || frame.units != FrameUnits::Rows && self.order_by.is_empty();
+        (collects && frame.is_unbounded() && (!is_whole || frame.exclude != FrameExclusion::NoOthers)).then_some(frame)
+    }
 }
 
 /// A call whose arguments are columns.
@@ -51,6 +63,11 @@ impl Call {
     pub fn key(&self) -> Result<(usize, DataType)> {
         let last = self.args.last().zip(self.arg_types.last()).map(|(at, (ty, _))| (*at, *ty));
         last.ok_or_else(|| Error::Internal(format!("{} without an argument", self.function.name())))
+    }
+
+    /// The bytes that a string or list needs for each value besides the value itself: a separator or a row number.
+    pub fn element_overhead(&self) -> usize {
+        if let Some(Value::Str(separator)) = &self.constant { separator.len() } else { size_of::<u32>() }
     }
 
     /// The type of its first argument.

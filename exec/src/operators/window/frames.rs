@@ -1,5 +1,6 @@
 //! Frames as ranges of rows.
 
+use std::iter::repeat_n;
 use std::ops::Range;
 
 use stoa_plan::{Frame, FrameBound, FrameExclusion, FrameUnits, Literal, Value};
@@ -50,6 +51,24 @@ impl Frames {
             bounds[..rows.start].fill(first);
             bounds[rows.end..].fill(last);
         }
+    }
+
+    /// The frames after adding rows at both ends. Those of the rows `wanted` cover the added rows, and the others are empty.
+    pub fn widened(&self, before: usize, after: usize, wanted: &Range<usize>) -> Frames {
+        let end = number(before + self.starts.len() + after);
+        let shifted = |bounds: &[u32], widened: Option<u32>| -> Vec<u32> {
+            let own = bounds.iter().map(|bound| widened.unwrap_or(bound + number(before)));
+            repeat_n(0, before).chain(own).chain(repeat_n(end, after)).collect()
+        };
+        let excluded = self.excluded.as_ref().map(|rows| Excluded {
+            starts: shifted(&rows.starts, None),
+            ends: shifted(&rows.ends, None),
+            has_current: rows.has_current,
+        });
+        let starts = shifted(&self.starts, (before > 0).then_some(0));
+        let mut frames = Frames { starts, ends: shifted(&self.ends, (after > 0).then_some(end)), excluded };
+        frames.restrict(before + wanted.start..before + wanted.end);
+        frames
     }
 
     /// The whole frame of a row.

@@ -8,6 +8,7 @@
 //! A partition that exceeds the memory limit is sorted on disk ([`chunks`]) and computed chunk by chunk ([`spilled`]).
 
 mod aggregates;
+mod arguments;
 mod arrange;
 mod bags;
 mod chunks;
@@ -18,7 +19,9 @@ mod occurrences;
 mod offsets;
 mod parts;
 mod picks;
+mod rank_set;
 mod ranks;
+mod selection;
 mod sliding;
 mod spilled;
 mod summaries;
@@ -32,7 +35,8 @@ use std::time::Instant;
 use arrow::array::ArrayRef;
 use stoa_plan::{NodeId, WindowFunction};
 
-use crate::batch::columns::gather_batch;
+use crate::batch::canonical;
+use crate::batch::columns::{gather_batch, own_bytes};
 use crate::context::OperatorContext;
 use crate::context::profile::LocalCounts;
 use crate::operators::Each;
@@ -111,6 +115,17 @@ impl Compiled {
             |call: &Call| matches!(call.function, WindowFunction::Aggregate(Median | PercentileCont | ApproxPercentile));
         let working = if self.calls.iter().any(is_percentile) { rows.saturating_mul(PERCENTILE_BYTES) } else { 0 };
         bytes.saturating_mul(ROOM).saturating_add(working)
+    }
+
+    /// An upper estimate of the bytes that some rows add to the running strings and lists of each other row. With PARTITION BY it is
+    /// zero, because the rows may belong to many partitions.
+    fn result_growth(&self, rows: &Batch) -> Result<usize> {
+        let growing = self.calls.iter().filter(|call| self.partition_by.is_empty() && self.growing_frame(call).is_some());
+        let mut bytes = 0;
+        for call in growing {
+            bytes += own_bytes(&canonical(&rows.columns[call.args[0]], call.arg_type()?)?) + rows.rows * call.element_overhead();
+        }
+        Ok(bytes)
     }
 
     /// The output columns of whole partitions.

@@ -13,7 +13,6 @@ use stoa_plan::DataType;
 
 use super::arrange::arrange;
 use super::compiled::Compiled;
-use super::spilled;
 use crate::batch::codes::is_coded;
 use crate::batch::columns::{concat_typed, distinct_bytes, gather_batch};
 use crate::context::held::Held;
@@ -238,12 +237,14 @@ impl Parts {
     /// Loads a share of a part, if it fits.
     fn load(&self, held: &[Held], share: Share, divisible: bool) -> Result<Load> {
         let (mut batches, mut bytes, mut rows) = (vec![], 0, 0);
-        let can_spill = self.ctx.memory.space().is_some() && spilled::is_supported(&self.compiled);
+        let can_spill = self.ctx.memory.space().is_some();
+        let mut result_bytes = 0usize;
         // The operators that read the window need some memory too.
         let available = self.ctx.memory.limit().saturating_sub(self.ctx.memory.used()) / 8 * 7;
         let mut memory = self.ctx.memory.reserve("a window");
         for held in held {
             let batch = self.read(held, share)?;
+            result_bytes += self.compiled.result_growth(&batch)?;
             bytes += distinct_bytes(&batch);
             rows += batch.rows;
             batches.push(batch);
@@ -251,7 +252,8 @@ impl Parts {
                 return Ok(Load::Divide);
             }
             let is_forced = self.ctx.settings.spill && rows > FEW;
-            if can_spill && (is_forced || self.compiled.room(rows, bytes) > available || u32::try_from(rows).is_err()) {
+            let needed = self.compiled.room(rows, bytes).saturating_add(result_bytes.saturating_mul(rows));
+            if can_spill && (is_forced || needed > available || u32::try_from(rows).is_err()) {
                 return Ok(Load::Spill);
             }
             if !can_spill && !divisible {

@@ -52,7 +52,7 @@ impl Candidates {
     }
 }
 
-fn integers(call: &Call, at: usize, sorted: &Sorted<'_>) -> Result<Option<Int64Array>> {
+pub(super) fn integers(call: &Call, at: usize, sorted: &Sorted<'_>) -> Result<Option<Int64Array>> {
     let Some(column) = call.args.get(at).map(|at| &sorted.rows.columns[*at]) else { return Ok(None) };
     Ok(Some(arrow::compute::cast(column, &arrow::datatypes::DataType::Int64)?.as_primitive::<Int64Type>().clone()))
 }
@@ -80,12 +80,17 @@ pub(super) fn of_frame(call: &Call, sorted: &Sorted<'_>, frames: &Frames) -> Res
     gather(value, &picked.finish())
 }
 
+/// The argument of NTH_VALUE, counted from 0.
+pub(super) fn zero_based(n: i64) -> Result<usize> {
+    match usize::try_from(n) {
+        Ok(n) if n > 0 => Ok(n - 1),
+        _ => Err(Error::User(format!("the argument of nth_value must be greater than 0, not {n}"))),
+    }
+}
+
 /// The place of the candidate number `n`, from 1.
 fn nth(parts: &[Range<usize>], n: i64) -> Result<Option<usize>> {
-    let mut left = match usize::try_from(n) {
-        Ok(n) if n > 0 => n - 1,
-        _ => return Err(Error::User(format!("the argument of nth_value must be greater than 0, not {n}"))),
-    };
+    let mut left = zero_based(n)?;
     for part in parts {
         if left < part.len() {
             return Ok(Some(part.start + left));

@@ -3,15 +3,18 @@
 //! A call loads the neighbouring chunks that its offsets reach. Chunks that lie completely inside the frames of all current rows are not
 //! loaded: their [summaries](super::summaries) stand in for them.
 
+use std::cell::RefCell;
 use std::ops::Range;
 
 use arrow::array::{Array, ArrayRef, BooleanArray};
-use stoa_plan::{Frame, FrameBound, FrameUnits, NodeId, WindowFunction};
+use stoa_plan::{Frame, FrameBound, FrameExclusion, FrameUnits, NodeId, WindowFunction};
 
+use super::arguments::Arguments;
 use super::arrange::Arranged;
-use super::chunks::{Chunk, equal_runs};
+use super::chunks::{Chunk, equal_runs, memory_share};
 use super::frames::{Frames, bound};
 use super::ranks::{self, Position};
+use super::selection::{self, Selection};
 use super::summaries::Summaries;
 use super::{Call, Compiled, Sorted, column, number, occurrences, picks};
 use crate::batch::columns::{concat_batches, distinct_bytes};
@@ -22,14 +25,8 @@ use crate::{Batch, Error, QueryContext, Reservation, Result};
 /// Whether the given rows need more rows before and after the loaded ones.
 type Lacks<'a> = dyn Fn(&Sorted<'_>, &Range<usize>) -> Result<(bool, bool)> + 'a;
 
-/// Whether no call needs a whole partition in memory.
-pub(super) fn is_supported(compiled: &Compiled) -> bool {
-    compiled.calls.iter().all(|call| {
-        let Some(frame) = call.frame.map(|at| &compiled.frames[at]) else { return true };
-        !frame.is_unbounded() && (frame.units == FrameUnits::Rows || !compiled.order_by.is_empty())
-            || Summaries::new(occurrences::without_distinct(compiled, call).as_ref().unwrap_or(call), frame).is_some()
-    })
-}
+/// The strings and lists of one output batch take at most about this fraction of the memory.
+const RESULTS_IN_MEMORY: usize = 16;
 
 /// Passes the output of each chunk to `each`. Returns false once that does.
 pub(super) fn compute(
@@ -39,7 +36,7 @@ pub(super) fn compute(
     each: &mut Each<'_>,
 ) -> Result<bool> {
     let partition = Partition::new(compiled, chunks, operator)?;
-    let summaries = partition.summaries()?;
+    let summaries = partition.summaries(operator)?;
     let (mut first, mut groups) = (0, 0);
     for linked in chunks.chunk_by(|_, next| next.groups == 0) {
         let peers = first..first + linked.len();
@@ -48,15 +45,7 @@ pub(super) fn compute(
             let starts = &partition.starts;
             let position =
                 Position { row: starts[at], groups, peers: starts[peers.start]..starts[peers.end], total: starts[chunks.len()] };
-            let mut columns = own.sorted.rows.columns[..compiled.payload].to_vec();
-            for (call, summaries) in partition.calls.iter().zip(&summaries) {
-                columns.push(match (call.frame, call.function) {
-                    (Some(frame), _) => partition.framed(call, &compiled.frames[frame], summaries.as_ref(), &own, &peers)?,
-                    (None, WindowFunction::Lag | WindowFunction::Lead) => partition.shifted(call, &own)?,
-                    (None, _) => ranks::of_chunk(call, &own.sorted, &position)?,
-                });
-            }
-            if !each(Batch { columns, rows: own.sorted.rows.rows })? {
+            if !partition.emit(&summaries, &own, &peers, &position, each)? {
                 return Ok(false);
             }
         }
@@ -121,12 +110,22 @@ impl<'a> Partition<'a> {
     }
 
     /// The summaries of all chunks, for each call that can use them.
-    fn summaries(&self) -> Result<Vec<Option<Summaries>>> {
-        let new = |call: &Call| {
-            let frame = &self.compiled.frames[call.frame?];
-            Summaries::new(call, frame).filter(|_| frame.is_unbounded() || frame.units != FrameUnits::Rows)
+    fn summaries(&self, operator: (OperatorContext<'_>, NodeId)) -> Result<Vec<Option<Summaries>>> {
+        let new = |call: &Call| -> Result<Option<Summaries>> {
+            let Some(frame) = call.frame.map(|at| &self.compiled.frames[at]) else { return Ok(None) };
+            let has_peers = frame.units != FrameUnits::Rows;
+            let spans_partition = frame.is_unbounded() || has_peers && self.compiled.order_by.is_empty();
+            if !spans_partition {
+                return Ok(Summaries::new(call).filter(|_| has_peers && frame.exclude == FrameExclusion::NoOthers));
+            }
+            if selection::applies(call) {
+                let load = |at: usize| self.load(at..at + 1).map(|chunk| chunk.sorted.rows);
+                let selection = Selection::new(self.compiled, call, &self.starts, operator, &load)?;
+                return Ok(Some(Summaries::Selection(Box::new(RefCell::new(selection)))));
+            }
+            Ok(Some(Summaries::new(call).unwrap_or_else(|| Summaries::Arguments(Box::new(Arguments::new(call, self.ctx))))))
         };
-        let mut all: Vec<_> = self.calls.iter().map(new).collect();
+        let mut all = self.calls.iter().map(new).collect::<Result<Vec<_>>>()?;
         if all.iter().any(Option::is_some) {
             for at in 0..self.chunks.len() {
                 let chunk = self.load(at..at + 1)?;
@@ -134,6 +133,61 @@ impl<'a> Partition<'a> {
             }
         }
         Ok(all)
+    }
+
+    /// Passes the output of a chunk to `each`. Returns false once that does.
+    fn emit(
+        &self,
+        summaries: &[Option<Summaries>],
+        own: &Loaded<'a>,
+        peers: &Range<usize>,
+        position: &Position,
+        each: &mut Each<'_>,
+    ) -> Result<bool> {
+        let all = 0..own.sorted.rows.rows;
+        let mut known: Vec<Option<ArrayRef>> = vec![None; self.calls.len()];
+        for rows in self.batches(summaries, &own.sorted) {
+            let mut columns = own.sorted.rows.columns[..self.compiled.payload].to_vec();
+            for ((call, summaries), known) in self.calls.iter().zip(summaries).zip(&mut known) {
+                if let Some(frame) = self.compiled.growing_frame(call) {
+                    columns.push(self.framed(call, frame, summaries.as_ref(), own, peers, &rows)?);
+                    continue;
+                }
+                let values = match (known.take(), call.frame, call.function) {
+                    (Some(values), ..) => values,
+                    (_, Some(frame), _) => {
+                        self.framed(call, &self.compiled.frames[frame], summaries.as_ref(), own, peers, &all)?
+                    }
+                    (.., WindowFunction::Lag | WindowFunction::Lead) => self.shifted(call, own)?,
+                    _ => ranks::of_chunk(call, &own.sorted, position)?,
+                };
+                *known = Some(values.clone());
+                columns.push(values);
+            }
+            if !each(Batch { columns, rows: all.end }.slice(rows.start, rows.len()))? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Divides a chunk into batches whose strings and lists fit in memory.
+    fn batches(&self, summaries: &[Option<Summaries>], chunk: &Sorted<'_>) -> Vec<Range<usize>> {
+        let (mut bytes, mut peers_differ, rows) = (1usize, false, chunk.rows.rows);
+        for (call, summaries) in self.calls.iter().zip(summaries) {
+            if let (Some(frame), Some(Summaries::Arguments(arguments))) = (self.compiled.growing_frame(call), summaries) {
+                bytes += arguments.result_bytes;
+                peers_differ |= frame.units == FrameUnits::Rows || frame.exclude != FrameExclusion::NoOthers;
+            }
+        }
+        let step = (memory_share(self.compiled, self.ctx) / RESULTS_IN_MEMORY / bytes).max(1);
+        let mut starts: Vec<usize> = if peers_differ {
+            (0..rows).step_by(step).collect()
+        } else {
+            chunk.places.peers().step_by(step).map(|peers| peers.start).collect()
+        };
+        starts.push(rows);
+        starts.array_windows().map(|[start, end]| *start..*end).collect()
     }
 
     /// Evaluates a call for the chunk `own`, with at least `chunks` in memory. `lacks` says whether the rows of `own`, which are at the
@@ -171,7 +225,7 @@ impl<'a> Partition<'a> {
         self.with_neighbours(own, own.chunks.clone(), &lacks, &|loaded| picks::beside(call, &loaded.sorted))
     }
 
-    /// A call with a frame. `peers` are the chunks with peers of the rows in `own`.
+    /// A call with a frame, which is meaningful for the rows `wanted` of `own`. `peers` are the chunks with peers of its rows.
     fn framed(
         &self,
         call: &Call,
@@ -179,6 +233,7 @@ impl<'a> Partition<'a> {
         summaries: Option<&Summaries>,
         own: &Loaded<'a>,
         peers: &Range<usize>,
+        wanted: &Range<usize>,
     ) -> Result<ArrayRef> {
         let reached = |side: &FrameBound| match side {
             FrameBound::UnboundedPreceding | FrameBound::UnboundedFollowing => 0..self.chunks.len(),
@@ -200,7 +255,7 @@ impl<'a> Partition<'a> {
         let evaluate = |loaded: &Loaded<'_>| {
             let mut frames = Frames::new(frame, self.compiled, &loaded.sorted)?;
             let first = self.starts[own.chunks.start] - self.starts[loaded.chunks.start];
-            let rows = first..first + own.sorted.rows.rows;
+            let rows = first + wanted.start..first + wanted.end;
             let Some(summaries) = summaries else {
                 frames.restrict(rows);
                 return call.column(&loaded.sorted, Some(&frames));
@@ -208,6 +263,11 @@ impl<'a> Partition<'a> {
             let before = covered.start.min(loaded.chunks.start)..loaded.chunks.start;
             summaries.column(&loaded.sorted, &frames, rows, &[before, loaded.chunks.end..covered.end.max(loaded.chunks.end)])
         };
-        self.with_neighbours(own, if summaries.is_some() { own.chunks.clone() } else { covered.clone() }, &lacks, &evaluate)
+        let needed = match (summaries, frame.exclude) {
+            (None, _) => &covered,
+            (_, FrameExclusion::Group | FrameExclusion::Ties) => peers,
+            _ => &own.chunks,
+        };
+        self.with_neighbours(own, needed.clone(), &lacks, &evaluate)
     }
 }

@@ -2,37 +2,46 @@
 //!
 //! A call is split into a step that maps each row to a value, and a step that merges such values: `count` maps to 0 or 1 and merges
 //! with `sum`. Summaries are then merged as additional rows before and after the loaded ones. Variances, covariances and regressions
-//! merge their moments instead.
+//! merge their moments instead, as do products, skewness and kurtosis. Calls without a state of fixed size use a [`Selection`] or keep
+//! their [`Arguments`].
 
-use std::iter::repeat_n;
+use std::cell::RefCell;
 use std::ops::Range;
 
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array};
 use arrow::datatypes::{Decimal128Type, Float64Type, Int64Type};
-use stoa_plan::{AggregateFunction as F, DataType, Frame, FrameExclusion, WindowFunction as W};
+use stoa_plan::{AggregateFunction as F, DataType, WindowFunction as W};
 
-use super::aggregates::{frame_moments, statistics};
+use super::aggregates::{frame_moments, frame_powers, statistics};
+use super::arguments::Arguments;
 use super::arrange::Arranged;
 use super::frames::Frames;
+use super::selection::Selection;
 use super::{Call, Sorted, column as boxed, number};
 use crate::batch::canonical;
 use crate::batch::columns::{concat_arrays, gather};
 use crate::context::piece::compact;
 use crate::expression::{bounds, from_i64};
-use crate::operators::aggregate::{Moments, as_type, integers};
+use crate::operators::aggregate::{Moments, Powers, as_type, integers};
 use crate::{Batch, Bounds, Result};
 
 /// The summaries of one call.
 pub(super) enum Summaries {
     Folds(Box<Folds>),
     Moments(F, Call, Vec<Moments>),
+    Powers(F, Call, Vec<Powers>),
+    Selection(Box<RefCell<Selection>>),
+    Arguments(Box<Arguments>),
 }
 
 impl Summaries {
-    /// Empty summaries, if the call has any.
-    pub fn new(call: &Call, frame: &Frame) -> Option<Summaries> {
+    /// Empty summaries of a fixed size, if the call has any.
+    pub fn new(call: &Call) -> Option<Summaries> {
         match call.function {
-            _ if call.distinct || frame.exclude != FrameExclusion::NoOthers => None,
+            _ if call.distinct => None,
+            W::Aggregate(function @ (F::Product | F::Skewness | F::Kurtosis)) => {
+                Some(Summaries::Powers(function, call.clone(), vec![]))
+            }
             W::Aggregate(function) if call.function.uses_moments() => Some(Summaries::Moments(function, call.clone(), vec![])),
             _ => Folds::new(call).map(|folds| Summaries::Folds(Box::new(folds))),
         }
@@ -43,6 +52,9 @@ impl Summaries {
         match self {
             Summaries::Folds(folds) => folds.push(chunk)?,
             Summaries::Moments(_, call, chunks) => chunks.push(frame_moments(call, chunk, &whole_chunk(chunk))?[0]),
+            Summaries::Powers(_, call, chunks) => chunks.push(frame_powers(call, chunk, &whole_chunk(chunk))?[0]),
+            Summaries::Selection(_) => {}
+            Summaries::Arguments(arguments) => arguments.push(chunk)?,
         }
         Ok(())
     }
@@ -58,6 +70,13 @@ impl Summaries {
     ) -> Result<ArrayRef> {
         match self {
             Summaries::Folds(folds) => folds.column(loaded, frames, wanted, outside),
+            Summaries::Selection(selection) => selection.borrow_mut().column(loaded, frames, wanted, outside),
+            Summaries::Arguments(arguments) => arguments.column(loaded, frames, &wanted, outside),
+            Summaries::Powers(function, call, chunks) => {
+                let rest = outside.iter().cloned().flatten().map(|at| chunks[at]).fold(Powers::default(), Powers::merged);
+                let values = frame_powers(call, loaded, frames)?.into_iter().map(|own| rest.merged(own).value(*function));
+                as_type(boxed(values.collect::<Float64Array>()), call.ty)
+            }
             Summaries::Moments(function, call, chunks) => {
                 let (mut moments, mut rest) = (frame_moments(call, loaded, frames)?, Moments::default());
                 outside.iter().cloned().flatten().for_each(|at| rest.merge(&chunks[at]));
@@ -172,13 +191,7 @@ impl Fold {
         let (before, after) = (earlier.len(), later.len());
         let values = concat_arrays(&[earlier, mapped, later], ty)?;
         let end = number(values.len());
-        let shifted = |bounds: &[u32], widened: Option<u32>| {
-            let own = bounds.iter().map(|bound| widened.unwrap_or(bound + number(before)));
-            repeat_n(0, before).chain(own).chain(repeat_n(end, after)).collect()
-        };
-        let starts = shifted(&frames.starts, (before > 0).then_some(0));
-        let mut frames = Frames { starts, ends: shifted(&frames.ends, (after > 0).then_some(end)), excluded: None };
-        frames.restrict(before + wanted.start..before + wanted.end);
+        let frames = frames.widened(before, after, wanted);
         let places = Arranged { partitions: vec![0, end], peers: vec![0, end] };
         let all = Sorted { rows: Batch { rows: values.len(), columns: vec![values] }, places, ctx: loaded.ctx };
         canonical(&self.merge.column(&all, Some(&frames))?.slice(before, loaded.rows.rows), ty)

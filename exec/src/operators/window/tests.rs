@@ -237,3 +237,89 @@ fn wide_frames_are_not_read_again() {
     let sums = cast(&found.columns[5], &Arrow::Float64).unwrap();
     assert_eq!(sums.as_primitive::<Float64Type>().value(199_999), (100_000 / 1000 * 499_500 + 999) as f64);
 }
+
+/// Adds calls whose state has no fixed size or is merged only on disk. Column 4 has strings, and column 5 a filter.
+fn with_more_calls(mut compiled: Compiled) -> Compiled {
+    use DataType::{Bool, Float64, Int64, Utf8};
+    for (id, ty) in [(4, Utf8), (5, Bool), (6, Int64)] {
+        let field = Field { id: ColumnId(id), name: String::new(), ty, nullable: true };
+        compiled.layout.columns.push(LayoutColumn::new(field, Bounds::default()));
+    }
+    let call = |function: F, args: &[usize], ty: DataType| Call {
+        function: WindowFunction::Aggregate(function),
+        args: args.to_vec(),
+        arg_types: args.iter().map(|at| (compiled.layout.columns[*at].field.ty, Bounds::default())).collect(),
+        ty,
+        ..compiled.calls[0].clone()
+    };
+    let nth = Call { function: WindowFunction::NthValue, ..call(F::Count, &[2, 6], Int64) };
+    let joined = Call { constant: Some(Value::Str(",".into())), ..call(F::StringAgg, &[4], Utf8) };
+    let calls = [
+        Call { constant: Some(Value::Float(0.3)), filter: Some(5), ..call(F::PercentileCont, &[3], Float64) },
+        Call { constant: Some(Value::Float(0.7)), ..call(F::PercentileDisc, &[4], Utf8) },
+        Call { filter: Some(5), ..call(F::Mode, &[3], Float64) },
+        call(F::Mode, &[6, 4], Int64),
+        call(F::Min, &[6, 4], Int64),
+        call(F::Max, &[6, 4], Int64),
+        call(F::Product, &[3], Float64),
+        call(F::Skewness, &[3], Float64),
+        call(F::Kurtosis, &[3], Float64),
+        Call { ignore_nulls: true, ..nth.clone() },
+        nth,
+        Call { distinct: true, filter: Some(5), ..joined.clone() },
+        joined,
+    ];
+    compiled.calls.extend(calls);
+    compiled
+}
+
+/// Compares both ways to compute one partition of keys and values.
+fn check_spilled(mut rows: Vec<(i64, Option<i64>)>, frame: &Frame) {
+    rows.sort_by_key(|row| row.0);
+    let values = column(rows.iter().map(|row| row.1).collect::<Int64Array>());
+    let columns = vec![
+        column(Int64Array::from(vec![0i64; rows.len()])),
+        column(Int64Array::from_iter_values(rows.iter().map(|row| row.0))),
+        values.clone(),
+        cast(&values, &Arrow::Float64).unwrap(),
+        cast(&cast(&values, &Arrow::Utf8).unwrap(), &Arrow::Utf8View).unwrap(),
+        column((0..rows.len()).map(|row| Some(row % 3 != 1)).collect::<arrow::array::BooleanArray>()),
+        column(Int64Array::from_iter_values((0..rows.len() as i64).map(|row| row * 7 % 23 + 1))),
+    ];
+    let (batch, folder) = (Batch { columns, rows: rows.len() }, tempfile::tempdir().unwrap());
+    let memory = MemoryBudget::with_disk(1 << 30, crate::TemporarySpace::new(folder.path()));
+    let ctx =
+        QueryContext { settings: Settings { spill: true, ..Settings::default() }, cancel: crate::CancelToken::default(), memory };
+    let context = OperatorContext { query: &ctx, recorder: &Default::default(), progress: &Default::default() };
+    let compiled = with_more_calls(compiled(frame, SortOptions::default()));
+    let (expected, mut done) = (compiled.compute(&batch, &ctx).unwrap(), 0);
+    let mut compare = |found: Batch| -> Result<bool> {
+        for (at, (found, wanted)) in found.columns.iter().zip(&expected.slice(done, found.rows).columns).enumerate() {
+            let same = match found.as_primitive_opt::<Float64Type>() {
+                Some(floats) => floats
+                    .iter()
+                    .zip(wanted.as_primitive::<Float64Type>())
+                    .all(|(a, b)| a.zip(b).map_or(a == b, |(a, b)| (a - b).abs() <= 1e-9 * b.abs().max(1.0))),
+                None => cast(found, &Arrow::Utf8).unwrap().to_data() == cast(wanted, &Arrow::Utf8).unwrap().to_data(),
+            };
+            assert!(same, "column {at} from row {done}: {found:?}, not {wanted:?}");
+        }
+        done += found.rows;
+        Ok(true)
+    };
+    chunks::compute(&compiled, (context, NodeId(0)), &mut std::iter::once(Ok(batch)), &mut compare).unwrap();
+    assert_eq!(done, rows.len());
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    #[test]
+    fn spilled_unbounded_frames_match_those_in_memory(
+        rows in vec((0i64..99, option::weighted(0.9, -9i64..20)), 1..150),
+        keys in select(&[1i64, 3, 99][..]),
+        frame in frame().prop_filter("a side is unbounded", Frame::is_unbounded),
+    ) {
+        check_spilled(rows.into_iter().map(|(key, value)| (key % keys, value)).collect(), &frame);
+    }
+}
