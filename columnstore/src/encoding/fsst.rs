@@ -17,6 +17,8 @@ use crate::{Error, Result};
 
 /// Rows that decode together: reading one row decodes this many. Each group costs an offset of four bytes.
 pub(super) const GROUP: usize = 8;
+/// Rows per call of the compressor, which spreads its output over twice the input size and then compacts it. That should fit in cache.
+const COMPRESSED_TOGETHER: usize = 256 * GROUP;
 
 struct SymbolTable {
     symbols: Box<[Symbol; 255]>,
@@ -47,13 +49,15 @@ pub(super) fn train(values: &[&[u8]]) -> Compressor {
 
 /// Writes the payload.
 pub(super) fn write(values: &[&[u8]], compressor: &Compressor, out: &mut Vec<u8>) -> Result<()> {
-    let (mut bytes, mut ends) = (Vec::new(), Vec::with_capacity(values.len()));
-    compressor.compress_bulk_into::<{ Compressor::DEFAULT_BULK_LANES }>(values, &mut bytes, &mut ends);
+    let (mut bytes, mut ends, mut starts) = (Vec::new(), Vec::new(), vec![0u32]);
+    for values in values.chunks(COMPRESSED_TOGETHER) {
+        ends.clear();
+        compressor.compress_bulk_into::<{ Compressor::DEFAULT_BULK_LANES }>(values, &mut bytes, &mut ends);
+        starts.extend(ends.chunks(GROUP).filter_map(|group| group.last()).map(|&end| end as u32));
+    }
     if u32::try_from(bytes.len()).is_err() {
         return Err(Error::Invalid("a column exceeds 4 GiB in one segment".into()));
     }
-    let mut starts = vec![0u32];
-    starts.extend(ends.chunks(GROUP).filter_map(|group| group.last()).map(|&end| end as u32));
     let lengths: Vec<u64> = values.iter().map(|v| v.len() as u64).collect();
     text::write(&lengths, GROUP, &starts, out);
     out.push(compressor.n_symbols() as u8);
