@@ -230,7 +230,8 @@ fn finish<T: Copy + Into<i128>>(call: &Call, function: F, results: &[T], taken: 
 }
 
 fn floats(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Frames, taken: &Taken) -> Result<ArrayRef> {
-    let column = sorted.rows.columns[call.args[0]].as_primitive::<Float64Type>();
+    let column = stoa_functions::floats::with_one_nan(&sorted.rows.columns[call.args[0]]);
+    let column = column.as_primitive::<Float64Type>();
     let of = |empty, combine: fn(f64, f64) -> f64| {
         let values = taken.values(column.values(), empty, |value| value);
         combined(call, sorted, frames, taken, &Fold { values, empty, combine })

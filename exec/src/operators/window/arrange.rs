@@ -244,22 +244,9 @@ pub(super) fn order_keys(
     for (at, options) in keys {
         let ty = compiled.layout.columns[*at].field.ty;
         fields.push(SortField::new_with_options(ty.to_arrow(), *options));
-        columns.push(one_zero(canonical(&rows.columns[*at], ty)?));
+        columns.push(stoa_functions::floats::normalized(&canonical(&rows.columns[*at], ty)?));
     }
     OrderKeys::new(&RowConverter::new(fields)?, &columns, rows.rows, cancel)
-}
-
-/// Floats with one zero and one NaN, so that equal keys are peers.
-fn one_zero(column: ArrayRef) -> ArrayRef {
-    use arrow::array::AsArray;
-    use arrow::datatypes::{Float32Type, Float64Type};
-    if let Some(floats) = column.as_primitive_opt::<Float64Type>() {
-        return super::column(floats.unary::<_, Float64Type>(|v| if v.is_nan() { f64::NAN } else { v + 0.0 }));
-    }
-    match column.as_primitive_opt::<Float32Type>() {
-        Some(floats) => super::column(floats.unary::<_, Float32Type>(|v| if v.is_nan() { f32::NAN } else { v + 0.0 })),
-        None => column,
-    }
 }
 
 /// The ORDER BY keys of each row in one word that compares as they do, if their bounds leave room.

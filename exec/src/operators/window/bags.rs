@@ -211,6 +211,7 @@ pub(super) fn percentile(
     let column = &sorted.rows.columns[call.args[0]];
     let ty = call.arg_type()?;
     if ty == DataType::Float64 {
+        let column = stoa_functions::floats::with_one_nan(column);
         let values = column.as_primitive::<Float64Type>().values();
         let found = neighbours(values, f64::total_cmp, share, sorted, frames, valid)?;
         return between_floats(call.ty, found);

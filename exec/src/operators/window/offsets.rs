@@ -41,7 +41,7 @@ impl Offsets {
             DataType::Float32 | DataType::Float64 => {
                 let floats = arrow::compute::cast(column, &arrow::datatypes::DataType::Float64)?;
                 let floats = floats.as_primitive::<Float64Type>().values();
-                Keys::Floats(floats.iter().map(|v| if v.is_nan() { f64::NAN } else { v + 0.0 }).collect())
+                Keys::Floats(floats.iter().map(|v| stoa_functions::floats::normal(*v)).collect())
             }
             DataType::Date => {
                 let days = ints()?;
