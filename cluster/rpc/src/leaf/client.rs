@@ -250,7 +250,7 @@ impl LeafService for RemoteLeaf {
             request.get().set_table(&table);
             request.get().set_ordinal(ordinal);
             let response = request.send().promise.await?;
-            Ok(RemoteLoad::new(read_loading(response.get()?.get_result()?)?, io, liveness(leaf)))
+            Ok(RemoteLoad::new(read_loading(response.get()?.get_result()?)?, io, liveness(leaf), response))
         })?;
         Ok(Box::new(load))
     }

@@ -13,9 +13,9 @@ pub(crate) struct RemoteLoad {
 }
 
 impl RemoteLoad {
-    /// Call it on the I/O thread.
-    pub fn new(load: load::Client, io: Io, leaf: Liveness) -> RemoteLoad {
-        RemoteLoad { remote: Remote::new(io, (load, leaf)) }
+    /// Call it on the I/O thread, with the response that returned the load.
+    pub fn new(load: load::Client, io: Io, leaf: Liveness, response: impl Sized + 'static) -> RemoteLoad {
+        RemoteLoad { remote: Remote::from_response(io, (load, leaf), response) }
     }
 
     /// Makes a call; a leaf that does not answer status calls meanwhile counts as hung.

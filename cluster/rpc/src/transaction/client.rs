@@ -187,7 +187,7 @@ impl LeafTransaction for RemoteTransaction {
             request.get().set_table(&table);
             request.get().set_ordinal(ordinal);
             let response = request.send().promise.await?;
-            Ok(RemoteLoad::new(read_loading(response.get()?.get_result()?)?, io, leaf))
+            Ok(RemoteLoad::new(read_loading(response.get()?.get_result()?)?, io, leaf, response))
         })?;
         Ok(Box::new(load))
     }
