@@ -568,6 +568,7 @@ struct WriteOperator {
   countsUnchanged @2 :Bool;
   bulk @3 :Bool;             # inserted rows go straight to segments
   returned @4 :List(UInt32); # the columns of changed rows that RETURNING reads
+  nextval @5 :List(UInt32);  # columns that always get a generated value; their ranges follow those of the auto-increment columns
 }
 
 struct WriteStep {

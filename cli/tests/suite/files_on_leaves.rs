@@ -245,6 +245,43 @@ fn leaves_load_ranges_of_one_file() {
 }
 
 #[test]
+fn leaves_generate_ids_in_the_order_of_the_file() {
+    let root = tempfile::tempdir().unwrap();
+    let cluster = with_marked_files(root.path(), &marked_rows());
+    let ok = |sql: &str| run(&cluster, sql).unwrap();
+    for (column, load) in [
+        ("AUTO_INCREMENT", "; COPY t FROM '*/a.csv'"),
+        ("DEFAULT nextval('s')", "; BEGIN; COPY t FROM '*/a.csv'; COMMIT"),
+        ("AUTO_INCREMENT", "; INSERT INTO t (id, node) SELECT id, node FROM '*/a.csv'"),
+        ("", "; INSERT INTO t (id, node, n) SELECT id, node, nextval('s') FROM '*/a.csv'"),
+        ("AUTO_INCREMENT", "AS SELECT NULL, id, node, note FROM '*/a.csv'"),
+        ("", "AS SELECT nextval('s'), id, node, note FROM '*/a.csv'"),
+    ] {
+        ok(&format!("CREATE SEQUENCE s; CREATE TABLE t (n INT {column} PRIMARY KEY, id INT, node INT, note TEXT) {load}"));
+        assert_eq!(ok("SELECT count(*), min(node), max(node) FROM t WHERE n = id"), ["12000|1|2"], "{column} {load}");
+        ok("DROP TABLE t; DROP SEQUENCE s");
+    }
+}
+
+#[test]
+fn copy_is_retried_after_a_failover() {
+    let folder = tempfile::tempdir().unwrap();
+    write(folder.path(), "a.csv", &(1..=1000).map(|id| format!("{id}\n")).collect::<String>());
+    let cluster = Cluster::start_with(1, 2, &[("STOA_FILES", folder.path().to_str().unwrap())]);
+    cluster.ok("CREATE TABLE t (id INT, SHARD KEY (id))");
+    // The load cannot finish while one of its leaves is stopped.
+    cluster.signal(1, "STOP");
+    std::thread::scope(|scope| {
+        let copy = scope.spawn(|| cluster.ok("COPY t FROM 'a.csv'"));
+        while !copy.is_finished() && !cluster.ok("SHOW PROCESSLIST").contains("COPY t") {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        cluster.signal(1, "KILL");
+    });
+    assert_eq!(cluster.ok("SELECT count(*) AS n, sum(id) AS s FROM t"), "n,s\n1000,500500\n");
+}
+
+#[test]
 fn a_failed_load_names_its_line_and_keeps_nothing() {
     let root = tempfile::tempdir().unwrap();
     let cluster = with_marked_files(root.path(), &(marked_rows() + "x,@,y\r\n"));

@@ -212,10 +212,12 @@ fn large_changes_reach_the_replicas() {
     cluster.ok(
         "CREATE TABLE numbered (n BIGINT AUTO_INCREMENT PRIMARY KEY, id BIGINT); CREATE TABLE sorted (v BIGINT, SORT KEY (v))",
     );
+    cluster.ok("CREATE SEQUENCE s");
     for sql in [
         "DELETE FROM t",
         "DELETE FROM t RETURNING id",
         "INSERT INTO numbered (id) SELECT id FROM t",
+        "INSERT INTO numbered (id) SELECT nextval('s') FROM t",
         "INSERT INTO sorted SELECT id FROM t ORDER BY id",
         "INSERT INTO t SELECT * FROM t ON CONFLICT (id) DO UPDATE SET id = excluded.id",
         "UPDATE t SET v = u.v FROM t u WHERE t.id = u.id",
@@ -228,6 +230,8 @@ fn large_changes_reach_the_replicas() {
         "INSERT INTO numbered (id) SELECT id FROM t ORDER BY id",
         "INSERT INTO t SELECT * FROM t ON CONFLICT (id) DO UPDATE SET id = excluded.v",
         "REPLACE INTO t SELECT * FROM t ORDER BY v",
+        "INSERT INTO sorted SELECT nextval('s') FROM t ORDER BY id",
+        "INSERT INTO sorted SELECT nextval('s') + 1 FROM t",
     ] {
         assert!(!on_leaves(sql), "{sql}");
     }

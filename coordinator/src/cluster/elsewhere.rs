@@ -8,7 +8,7 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use stoa_columnstore::TableDef;
-use stoa_engine::{Error, FileTables, Result, Rows, renamed};
+use stoa_engine::{Error, FileTables, Result, Rows, WriteSession, renamed};
 use stoa_exec::context::profile::Profile;
 use stoa_exec::{CancelToken, Fragment, Fragments, HowFar, LeafBatches, Progress, QueryContext, ReadLeaves};
 use stoa_plan::Query;
@@ -106,11 +106,12 @@ impl Rows for SeenRows {
     fn write_on_leaves(
         &mut self,
         write: &DistributedWrite,
+        session: &mut dyn WriteSession,
         files: &FileTables,
         cancel: &CancelToken,
         progress: &Progress,
     ) -> Result<bool> {
-        Ok(self.runs_queries && self.rows.write_on_leaves(write, files, cancel, progress)?)
+        Ok(self.runs_queries && self.rows.write_on_leaves(write, session, files, cancel, progress)?)
     }
 
     fn finish(self: Box<Self>) -> Result<u64> {

@@ -8,7 +8,7 @@ use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use stoa_catalog::{Command, Definition, FeatureLevel};
 use stoa_columnstore::{RowNames, TableDef};
-use stoa_engine::{Error, FileTables, Result, Rows, Transaction, conform, writable};
+use stoa_engine::{Error, FileTables, Result, Rows, Transaction, WriteSession, conform, writable};
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::write::DistributedWrite;
 use stoa_rpc::ipc::{RowForm, row_bytes};
@@ -199,11 +199,12 @@ impl Rows for ClusterRows {
     fn write_on_leaves(
         &mut self,
         write: &DistributedWrite,
+        session: &mut dyn WriteSession,
         files: &FileTables,
         cancel: &CancelToken,
         progress: &Progress,
     ) -> Result<bool> {
-        if self.rows > 0 || write.operator.needs_ids() || !self.transaction.can_write(write) {
+        if self.rows > 0 || !self.transaction.can_write(write) {
             return Ok(false);
         }
         std::mem::take(self.senders.as_mut().ok_or_else(over)?).finish().map_err(given_up)?;
@@ -211,7 +212,7 @@ impl Rows for ClusterRows {
         let idle = self.senders.take();
         let transaction = Arc::get_mut(&mut self.transaction).ok_or_else(over)?;
         transaction.see_files(files);
-        let counts = transaction.run_write(&self.def, write, None, cancel, progress)?;
+        let counts = transaction.run_write(&self.def, write, session, cancel, progress)?;
         self.rows = counts.ok_or_else(|| Error::retryable("a partition went offline: try again"))?.inserted;
         self.senders = idle;
         Ok(true)

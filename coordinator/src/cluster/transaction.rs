@@ -356,7 +356,7 @@ impl Transaction for ClusterTransaction {
         cancel: &CancelToken,
         progress: &Progress,
     ) -> Result<Option<WriteCounts>> {
-        self.run_write(&*self.def(&write.table)?, write, Some(session), cancel, progress)
+        self.run_write(&*self.def(&write.table)?, write, session, cancel, progress)
     }
 
     fn lock_writes(&mut self) -> Result<()> {

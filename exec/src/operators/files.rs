@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use arrow::array::{RecordBatch, new_null_array};
 use arrow::datatypes::DataType;
-use stoa_columnstore::{RowNames, TableDef, conform};
+use stoa_columnstore::{Computed, RowNames, TableDef, conform};
 use stoa_files::{Column, ColumnRequest, Files, Filters, Stream, Table};
 use stoa_plan::Scan;
 
@@ -72,21 +72,30 @@ pub fn load_target(def: &TableDef, inferred: bool) -> stoa_columnstore::Result<T
     Ok(Table { name: def.name.clone(), columns, order: None, by_name: false, inferred })
 }
 
-/// The rows of [`Files::for_load`], in the column types of their table.
+/// The rows of [`Files::for_load`], in the column types of their table. An omitted auto-increment column is NULL.
 #[must_use]
-pub fn loaded_files(files: Arc<Files>, def: Arc<TableDef>) -> Arc<dyn ExternalTable> {
-    Arc::new(LoadedFiles { files: FileTable(files), def })
+pub fn loaded_files(files: Arc<Files>, mut def: Arc<TableDef>) -> Arc<dyn ExternalTable> {
+    let mut in_order = false;
+    for ordinal in 0..def.columns.len() {
+        if matches!(def.computed(ordinal), Some(Computed::Numbered { .. })) {
+            Arc::make_mut(&mut def).columns[ordinal].nullable = true;
+            in_order = true;
+        }
+    }
+    Arc::new(LoadedFiles { files: FileTable(files), def, in_order })
 }
 
 struct LoadedFiles {
     files: FileTable,
     def: Arc<TableDef>,
+    /// Generated ids follow the order of the files.
+    in_order: bool,
 }
 
 impl ExternalTable for LoadedFiles {
     fn open(&self, columns: &[u32]) -> Result<Box<dyn ExternalRows>> {
         let columns = columns.iter().map(|ordinal| *ordinal as usize).collect();
-        Ok(Box::new(LoadedRows { rows: self.files.open(&[])?, def: self.def.clone(), columns }))
+        Ok(Box::new(LoadedRows { rows: self.files.open(&[])?, def: self.def.clone(), columns, in_order: self.in_order }))
     }
 }
 
@@ -94,11 +103,13 @@ struct LoadedRows {
     rows: Box<dyn ExternalRows>,
     def: Arc<TableDef>,
     columns: Vec<usize>,
+    in_order: bool,
 }
 
 impl ExternalRows for LoadedRows {
     fn next(&self) -> Result<Option<RecordBatch>> {
-        let Some(rows) = self.rows.any()? else { return Ok(None) };
+        let rows = if self.in_order { self.rows.next() } else { self.rows.any() };
+        let Some(rows) = rows? else { return Ok(None) };
         // A value that does not fit is the file's fault, whereas a storage error in a query is fatal.
         let refused = |error: stoa_columnstore::Error| Error::because(error.cause(), error.to_string());
         Ok(Some(conform(&self.def, &rows, RowNames::default()).map_err(refused)?.project(&self.columns)?))

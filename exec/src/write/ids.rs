@@ -5,7 +5,7 @@ use std::ops::AddAssign;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::kernels::zip::zip;
-use arrow::compute::{CastOptions, cast, cast_with_options};
+use arrow::compute::{CastOptions, cast, cast_with_options, is_null, nullif};
 use arrow::datatypes::{DataType, Int64Type};
 use stoa_columnstore::{Computed, TableDef};
 use stoa_plan::write::IdRule;
@@ -49,6 +49,17 @@ impl IdRange {
         self.first.wrapping_add(self.increment.wrapping_mul(position as i64))
     }
 
+    /// Replaces the NULLs of a column with its values, starting at a position.
+    pub(super) fn fill(&self, values: &ArrayRef, offset: u64) -> Result<ArrayRef> {
+        if values.null_count() == 0 {
+            return Ok(values.clone());
+        }
+        let (missing, mut ids) = (is_null(values)?, (offset..u64::MAX).map(|position| self.at(position)));
+        let ids: Int64Array = missing.values().iter().map(|missing| if missing { ids.next() } else { None }).collect();
+        let ids = cast_with_options(&ids, values.data_type(), &CastOptions { safe: false, ..CastOptions::default() })?;
+        Ok(zip(&missing, &ids, values)?)
+    }
+
     /// `None` if the range is empty.
     #[must_use]
     pub fn last(&self) -> Option<i64> {
@@ -69,8 +80,8 @@ impl IdRange {
 
 /// The input of an auto-increment column.
 pub struct IdColumn {
-    values: ArrayRef,
-    missing: BooleanArray,
+    /// NULL where a value is to be generated.
+    pub(super) values: ArrayRef,
     /// Its request to the sequence.
     pub demand: IdDemand,
     /// The value of the last row.
@@ -93,7 +104,8 @@ impl IdColumn {
         });
         let largest = given.iter().zip(&missing).filter_map(|(value, missing)| value.filter(|_| !missing)).max();
         let demand = IdDemand { missing: missing.count_set_bits() as u64, largest };
-        Ok(IdColumn { values: values.clone(), missing: missing.into(), demand, last: given.iter().next_back().flatten() })
+        let values = if demand.missing == 0 { values.clone() } else { nullif(values, &BooleanArray::from(missing))? };
+        Ok(IdColumn { values, demand, last: given.iter().next_back().flatten() })
     }
 
     /// Fills the missing values from a range, starting at a position in it.
@@ -101,12 +113,6 @@ impl IdColumn {
     /// # Errors
     /// If a value does not fit the type.
     pub fn filled(&self, range: &IdRange, offset: u64) -> Result<ArrayRef> {
-        if self.demand.missing == 0 {
-            return Ok(self.values.clone());
-        }
-        let mut ids = (offset..u64::MAX).map(|position| range.at(position));
-        let ids: Int64Array = self.missing.values().iter().map(|missing| if missing { ids.next() } else { None }).collect();
-        let ids = cast_with_options(&ids, self.values.data_type(), &CastOptions { safe: false, ..CastOptions::default() })?;
-        Ok(zip(&self.missing, &ids, &self.values)?)
+        range.fill(&self.values, offset)
     }
 }

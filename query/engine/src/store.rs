@@ -390,11 +390,12 @@ pub trait Rows: Send {
     fn write_on_leaves(
         &mut self,
         write: &DistributedWrite,
+        session: &mut dyn WriteSession,
         files: &FileTables,
         cancel: &CancelToken,
         progress: &Progress,
     ) -> Result<bool> {
-        let _ = (write, files, cancel, progress);
+        let _ = (write, session, files, cancel, progress);
         Ok(false)
     }
 

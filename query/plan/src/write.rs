@@ -1,6 +1,7 @@
 //! Write operators: the root of a statement that changes a table.
 
 mod distributed;
+mod nextval;
 
 use std::sync::Arc;
 
@@ -8,6 +9,7 @@ use crate::explain::{Explained, tree};
 use crate::{ColumnId, DataType, ExchangeKind, Expr, Node, NodeId, Plan, Query, ROW_ADDRESS, SortKey};
 
 pub use distributed::{DistributedWrite, IdRule, LeafOperator, RowRules, WriteStep, is_point_write, leaf_input};
+pub use nextval::defer_nextval;
 
 /// Applies the rows of a query to a table.
 #[derive(Clone, Debug, PartialEq)]

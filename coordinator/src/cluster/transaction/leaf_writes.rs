@@ -24,12 +24,11 @@ type Open = (String, Arc<dyn LeafWrite>);
 
 impl ClusterTransaction {
     /// As [`stoa_engine::Transaction::write_on_leaves`]. The inputs of a blind transaction read committed data.
-    /// Auto-increment columns and RETURNING require a session.
     pub fn run_write(
         &mut self,
         def: &TableDef,
         write: &DistributedWrite,
-        mut session: Option<&mut dyn WriteSession>,
+        session: &mut dyn WriteSession,
         cancel: &CancelToken,
         progress: &Progress,
     ) -> Result<Option<WriteCounts>> {
@@ -51,8 +50,8 @@ impl ClusterTransaction {
             let (over, to) = ((self.home.clone(), (!own.blind).then_some(own)), Destination::Write { write: setup.write, step });
             self.shared.feed_write(over, (input, &self.files), cancel, progress, to)?;
         }
-        if let Some(session) = session.as_mut().filter(|_| write.operator.needs_ids()) {
-            assign_ids(def, &open, &mut **session, cancel)?;
+        if write.operator.needs_ids() {
+            assign_ids(id_columns(def).count() + write.operator.nextval.len(), &open, session, cancel)?;
         }
         let written = self.apply(&open, cancel);
         match &written {
@@ -69,11 +68,9 @@ impl ClusterTransaction {
             counts += WriteCounts { proposed, inserted, updated, removed, unchanged };
         }
         self.note_growth(def, counts.inserted, counts.removed.saturating_sub(counts.updated));
-        if let Some(session) = session {
-            session.note_upserted_ids(ids);
-            if !write.operator.returned.is_empty() {
-                fetch_returned(open, session, cancel)?;
-            }
+        session.note_upserted_ids(ids);
+        if !write.operator.returned.is_empty() {
+            fetch_returned(open, session, cancel)?;
         }
         Ok(Some(counts))
     }
@@ -160,10 +157,13 @@ fn call_all<T>(
     open.iter().zip(calls).map(|((address, _), call)| call.wait(&mut poll).map_err(|e| at(address, e))).collect()
 }
 
-/// Takes one range for each auto-increment column, and divides it among the leaves.
-fn assign_ids(def: &TableDef, open: &[Open], session: &mut dyn WriteSession, cancel: &CancelToken) -> Result<()> {
-    let counts = all_or_worst(call_all(open, cancel, |_, write| write.count_ids()).into_iter())?;
-    let (mut demands, mut offsets) = (vec![IdDemand::default(); id_columns(def).count()], vec![]);
+/// Takes one range for each column that needs ids, and divides it among the leaves.
+fn assign_ids(columns: usize, open: &[Open], session: &mut dyn WriteSession, cancel: &CancelToken) -> Result<()> {
+    // Leaves get their shares of files in the order of their addresses, and ids follow the order of the files.
+    let mut open = open.to_vec();
+    open.sort_by(|a, b| a.0.cmp(&b.0));
+    let counts = all_or_worst(call_all(&open, cancel, |_, write| write.count_ids()).into_iter())?;
+    let (mut demands, mut offsets) = (vec![IdDemand::default(); columns], vec![]);
     for columns in counts {
         offsets.push(Vec::from_iter(demands.iter().map(|sum| sum.missing)));
         for (sum, IdCount { missing, largest }) in demands.iter_mut().zip(columns) {
@@ -175,7 +175,7 @@ fn assign_ids(def: &TableDef, open: &[Open], session: &mut dyn WriteSession, can
         let slice =
             |(&IdRange { first, increment, count }, &offset): (&IdRange, &u64)| IdSlice { first, increment, count, offset };
         let assigned =
-            call_all(open, cancel, |leaf, write| write.assign_ids(ranges.iter().zip(&offsets[leaf]).map(slice).collect()));
+            call_all(&open, cancel, |leaf, write| write.assign_ids(ranges.iter().zip(&offsets[leaf]).map(slice).collect()));
         all_or_worst(assigned.into_iter())?;
     }
     Ok(())

@@ -20,7 +20,7 @@ use stoa_error::{Failure, FailureKind};
 use stoa_plan::write::{IdRule, LeafOperator, RowRules, WriteKind, WriteStep};
 
 use super::rules::CompiledRules;
-use super::{IdRange, RowProgram, add_addresses, addresses, merged_twice_message, unnamed, without_address};
+use super::{IdRange, RowProgram, add_addresses, addresses, id_columns, merged_twice_message, unnamed, without_address};
 use crate::{Error, QueryContext, Reservation};
 use held::Waiting;
 use spool::{Spool, Spooled};
@@ -69,7 +69,8 @@ struct Step {
     kind: WriteKind,
     rules: Option<CompiledRules>,
     assignments: Option<(RowProgram, Option<CompiledRules>)>,
-    ids: Vec<IdRule>,
+    /// The columns that take values of a sequence.
+    ids: Vec<(usize, IdRule)>,
 }
 
 /// What a batch of input changes.
@@ -86,11 +87,16 @@ fn malformed(what: &str) -> Failure {
 }
 
 impl Step {
-    fn compile(step: &WriteStep, def: &TableDef, ctx: &QueryContext) -> Result<Step> {
+    fn compile(step: &WriteStep, nextval: &[u32], def: &TableDef, ctx: &QueryContext) -> Result<Step> {
         if matches!(step.kind, WriteKind::Upsert(on) if on.key.is_some_and(|key| key >= def.unique_keys.len())) {
             return Err(malformed("an unknown unique key"));
         }
-        if !step.ids.is_empty() && !matches!(step.kind, WriteKind::Insert | WriteKind::Upsert(_)) {
+        let nextval = nextval.iter().map(|ordinal| (*ordinal as usize, IdRule::Always));
+        let ids = Vec::from_iter(id_columns(def).zip(step.ids.iter().copied()).chain(nextval));
+        if ids.iter().any(|(ordinal, _)| *ordinal >= def.columns.len()) {
+            return Err(malformed("an unknown column"));
+        }
+        if !ids.is_empty() && !matches!(step.kind, WriteKind::Insert | WriteKind::Upsert(_)) {
             return Err(malformed("auto-increment rules for existing rows"));
         }
         let compile = |rules: &Option<RowRules>| rules.as_ref().map(|rules| CompiledRules::new(rules, def, ctx)).transpose();
@@ -99,7 +105,7 @@ impl Step {
             Some((query, rules)) => Some((RowProgram::with_columns(query, 1 + 2 * width, 1 + width, ctx)?, compile(rules)?)),
             None => None,
         };
-        Ok(Step { kind: step.kind.clone(), rules: compile(&step.rules)?, assignments, ids: step.ids.clone() })
+        Ok(Step { kind: step.kind.clone(), rules: compile(&step.rules)?, assignments, ids })
     }
 
     /// The number of columns before those of the table.
@@ -124,10 +130,12 @@ impl StagedWrite {
         if def.reference || def.columns.is_empty() || partitions == 0 || keys.any(|key| *key as usize >= def.columns.len()) {
             return Err(malformed("an unsupported table"));
         }
-        let steps = operator.steps.iter().map(|step| Step::compile(step, &def, &ctx)).collect::<Result<_>>()?;
+        let steps =
+            operator.steps.iter().map(|step| Step::compile(step, &operator.nextval, &def, &ctx)).collect::<Result<_>>()?;
         let (memory, staged) = (Mutex::new(ctx.memory.reserve("changed rows")), Mutex::new(Some(Staged::default())));
         let spread = AtomicU64::new(u64::from(seed) * ROUND_ROBIN_ROWS);
-        let (waiting, returned) = (Waiting::new(&def, &ctx), (Mutex::default(), Mutex::new(ctx.memory.reserve("RETURNING"))));
+        let waiting = Waiting::new(id_columns(&def).count() + operator.nextval.len(), &ctx);
+        let returned = (Mutex::default(), Mutex::new(ctx.memory.reserve("RETURNING")));
         Ok(StagedWrite {
             def,
             operator,

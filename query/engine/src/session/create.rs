@@ -1,5 +1,7 @@
 //! CREATE [OR REPLACE] TABLE [AS]. The table appears in one commit with its rows and sequences.
 
+use std::cell::Cell;
+
 use stoa_columnstore::{Computed, TableDef, TableState};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, ResultSink};
@@ -41,7 +43,7 @@ pub(super) fn create_filled(session: &Session, create: &CreateTable, fill: &mut 
 }
 
 pub(super) fn create_table_as(session: &Session, table: &CreateTable, query: &QueryText, cancel: &CancelToken) -> Result<String> {
-    session.rewriting(cancel, || {
+    with_retries(session, cancel, |must_stream| {
         let mut transaction = SchemaTransaction::begin(&*session.store, &[&table.name], cancel)?;
         if is_skipped(session, table) {
             return Ok(format!("table {} already exists, skipping", table.name));
@@ -59,7 +61,7 @@ pub(super) fn create_table_as(session: &Session, table: &CreateTable, query: &Qu
         let mysql = session.mysql && query.dialect() != stoa_sql::Dialect::Stoa;
         let table = CreateTable { columns: columns(table, &bound.output, mysql)?, ..table.clone() };
         let plan = session.physical(bound)?;
-        let fill = &mut |rows: &mut dyn Rows| write_query(session, &plan, rows, cancel);
+        let fill = &mut |rows: &mut dyn Rows| write_query(session, &plan, rows, must_stream, cancel);
         let mut notices = vec![];
         let rows = publish(session, transaction, &ddl::with_common_key(session, &table), Some(fill), &mut notices)?;
         Ok(with_notices(created_with(session, &table.name, rows), &notices))
@@ -69,9 +71,17 @@ pub(super) fn create_table_as(session: &Session, table: &CreateTable, query: &Qu
 /// Fills a temporary table that the leader has created for CREATE TABLE AS.
 pub(super) fn fill_created(session: &Session, table: &str, query: &QueryText, cancel: &CancelToken) -> Result<String> {
     let plan = session.physical(stoa_sql::bind_table_query(query, &session.view())?.0)?;
-    let fill = || load(session, session.store.rows(table)?, &mut |rows| write_query(session, &plan, rows, cancel));
-    let rows = session.rewriting(cancel, fill)?;
+    let rows = with_retries(session, cancel, |must_stream| {
+        load(session, session.store.rows(table)?, &mut |rows| write_query(session, &plan, rows, must_stream, cancel))
+    })?;
     Ok(created_with(session, table, rows))
+}
+
+/// Repeats a load after a failover, or if it sets the flag of [`LeafWrite::load`].
+fn with_retries<T>(session: &Session, cancel: &CancelToken, attempt: impl Fn(&Cell<bool>) -> Result<T>) -> Result<T> {
+    let must_stream = Cell::new(false);
+    let run = || session.rewriting(cancel, || attempt(&must_stream));
+    run().or_else(|error| if must_stream.get() { run() } else { Err(error) })
 }
 
 fn created_with(session: &Session, table: &str, rows: u64) -> String {
@@ -84,12 +94,17 @@ fn is_skipped(session: &Session, create: &CreateTable) -> bool {
 }
 
 /// The query of a temporary table runs in the open transaction, if there is one. It must not begin one, which would not see the table.
-fn write_query(session: &Session, plan: &Query, rows: &mut dyn Rows, cancel: &CancelToken) -> Result<()> {
+fn write_query(
+    session: &Session,
+    plan: &Query,
+    rows: &mut dyn Rows,
+    must_stream: &Cell<bool>,
+    cancel: &CancelToken,
+) -> Result<()> {
     if session.open.lock().is_none()
-        && let Some(LeafWrite(write)) = LeafWrite::insert(session, rows.table(), plan, None, None).map(LeafWrite::in_bulk)
-        && rows
-            .write_on_leaves(&write, &session.files.feeding_insert(), cancel, &session.progress())
-            .map_err(Error::after_delivery)?
+        && !must_stream.get()
+        && let Some(write) = LeafWrite::insert(session, rows.table(), plan, None, None)
+        && write.load(session, rows, must_stream, cancel).map_err(Error::after_delivery)?
     {
         return Ok(());
     }

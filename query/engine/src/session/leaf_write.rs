@@ -1,15 +1,19 @@
 //! Decides whether the write operator of a statement runs on the leaves, and plans it there.
 //!
-//! It stays in the session for point writes, reference tables and sequence functions, and if the coordinator computes its input.
+//! It stays in the session for point writes, reference tables and most sequence functions, and if the coordinator computes its input.
+
+use std::cell::Cell;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::DataType;
-use stoa_columnstore::{TableDef, TableKind};
+use stoa_columnstore::{Computed, TableDef, TableKind};
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::write::{IdDemand, IdRange, RowProgram, WriteCounts, id_columns};
 use stoa_exec::{CancelToken, QueryResult};
 use stoa_plan::Query;
-use stoa_plan::write::{DistributedWrite, IdRule, LeafOperator, RowRules, WriteKind, WriteStep, is_point_write, leaf_input};
+use stoa_plan::write::{
+    DistributedWrite, IdRule, LeafOperator, RowRules, WriteKind, WriteStep, defer_nextval, is_point_write, leaf_input,
+};
 use stoa_sql::Insert;
 
 use super::cast_errors::CastQuery;
@@ -19,7 +23,7 @@ use super::upsert::OnKey;
 use super::write::{input, insert_kind, may_change};
 use super::{Session, numbers};
 use crate::stored_values::needs_cast;
-use crate::{Error, Result, Transaction, WriteSession};
+use crate::{Error, Result, Rows, Transaction, WriteSession};
 
 /// One input of a statement.
 pub(super) struct Input<'a> {
@@ -50,7 +54,11 @@ impl Input<'_> {
 
 /// A write operator that runs on the leaves.
 #[derive(Clone)]
-pub(super) struct LeafWrite(pub DistributedWrite);
+pub(super) struct LeafWrite {
+    pub plan: DistributedWrite,
+    /// The sequence of each column in [`LeafOperator::nextval`].
+    sequences: Vec<String>,
+}
 
 impl LeafWrite {
     /// `None` if the operator must run in the session, which then also reports any planning error.
@@ -78,7 +86,8 @@ impl LeafWrite {
             WriteKind::Update { .. } => !may_change(def, input.columns, &def.shard_key),
             WriteKind::Insert | WriteKind::Upsert(_) => false,
         });
-        Some(LeafWrite(DistributedWrite { table: def.name.clone(), operator, inputs: queries, in_place }))
+        let plan = DistributedWrite { table: def.name.clone(), operator, inputs: queries, in_place };
+        Some(LeafWrite { plan, sequences: vec![] })
     }
 
     /// As [`LeafWrite::plan`], for an INSERT or upsert. Without a statement, the query has all columns.
@@ -90,11 +99,17 @@ impl LeafWrite {
         on_key: Option<&OnKey>,
     ) -> Option<LeafWrite> {
         let (columns, returning) = statement.map_or((&[][..], false), |insert| (&insert.columns[..], insert.returning));
-        // Upserts, generated ids and RETURNING follow the order of a file's rows.
-        let is_unordered = on_key.is_none() && id_columns(def).next().is_none() && !returning;
+        let deferred = session.store.cluster().and_then(|_| defer_nextval(query));
+        let (query, calls) = deferred.as_ref().map_or((query, &[][..]), |(query, calls)| (query, &calls[..]));
+        if !calls.iter().all(|(ordinal, _)| takes_nextval(def, query, *ordinal as usize)) {
+            return None;
+        }
+        // Upserts and RETURNING follow the order of a file's rows, which the leaves keep only until they have assigned ids.
+        let is_unordered = on_key.is_none() && !returning;
         let lifted = is_unordered.then(|| query.with_files_on_leaves(&|name| session.files.is_shared(name))).flatten();
         let query = lifted.as_ref().unwrap_or(query);
         let mut write = LeafWrite::plan(session, def, &[Input { kind: &insert_kind(on_key), query, columns, returning }])?;
+        (write.plan.operator.nextval, write.sequences) = calls.iter().cloned().unzip();
         if let Some(on_key) = on_key
             && let Some(set_list) = on_key.set_list()
         {
@@ -102,19 +117,30 @@ impl LeafWrite {
             if on_key.moves_rows || !RowProgram::supports(set_list) {
                 return None;
             }
-            write.0.operator.steps[0].assignments = Some((set_list.clone(), rules(session, def, set_list, None).ok()?));
+            write.plan.operator.steps[0].assignments = Some((set_list.clone(), rules(session, def, set_list, None).ok()?));
         }
         Some(write)
     }
 
     /// The same INSERT as the last statement of its transaction, which lets it write segments directly.
     pub fn in_bulk(mut self) -> LeafWrite {
-        self.0.operator.bulk = true;
+        self.plan.operator.bulk = true;
         self
     }
 
+    /// Runs an INSERT as the only input of a load. False: nothing has changed, and the session must push the rows.
+    /// Sets `must_stream` if the load has failed, but a new one may succeed with rows from the session.
+    pub fn load(self, session: &Session, rows: &mut dyn Rows, must_stream: &Cell<bool>, cancel: &CancelToken) -> Result<bool> {
+        let (write, def, ctx) = (self.in_bulk(), rows.table().clone(), session.store.write_context(cancel));
+        let mut host = Host::new(&write, session, &def, Returned::new(None, session, &def, &ctx), cancel);
+        let written = rows.write_on_leaves(&write.plan, &mut host, &session.files.feeding_insert(), cancel, &session.progress());
+        host.report_ids(false);
+        written.inspect_err(|error| must_stream.set(host.must_stream(error)))
+    }
+
     fn moves_joined_rows(&self) -> bool {
-        !self.0.in_place && self.0.operator.steps.iter().any(|step| matches!(step.kind, WriteKind::Update { joined: true, .. }))
+        !self.plan.in_place
+            && self.plan.operator.steps.iter().any(|step| matches!(step.kind, WriteKind::Update { joined: true, .. }))
     }
 
     /// Runs it, and returns its counts and the result of RETURNING. `None`: nothing has changed, and the session must run the operator.
@@ -128,28 +154,21 @@ impl LeafWrite {
         returning: Option<&Returning>,
         cancel: &CancelToken,
     ) -> Result<Option<(WriteCounts, Option<QueryResult>)>> {
-        self.0.operator.returned = returning.map(Returning::columns).unwrap_or_default();
+        self.plan.operator.returned = returning.map(Returning::columns).unwrap_or_default();
         let ctx = session.store.write_context(cancel);
-        let mut host =
-            Host { session, def, cancel, returned: Returned::new(returning, session, def, &ctx), ids: None, upserted: vec![] };
-        if self.0.operator.steps.iter().all(|step| step.kind == WriteKind::Insert) {
+        let mut host = Host::new(&self, session, def, Returned::new(returning, session, def, &ctx), cancel);
+        if self.plan.operator.steps.iter().all(|step| step.kind == WriteKind::Insert) {
             transaction.see_files(&session.files.feeding_insert());
         }
-        let written = transaction.write_on_leaves(&self.0, &mut host, cancel, &session.progress());
+        let written = transaction.write_on_leaves(&self.plan, &mut host, cancel, &session.progress());
         transaction.see_files(&session.files);
         let error = match written {
             Ok(None) => return Ok(None),
             Ok(Some(counts)) => {
-                host.report_ids(self.0.operator.steps.iter().any(|step| matches!(step.kind, WriteKind::Upsert(_))));
+                host.report_ids(self.plan.operator.steps.iter().any(|step| matches!(step.kind, WriteKind::Upsert(_))));
                 return Ok(Some((counts, host.returned.finish()?)));
             }
-            // Rows that wait for their ids need temporary space, whereas the session streams them.
-            Err(error)
-                if error.kind() == FailureKind::Memory
-                    && self.0.operator.bulk
-                    && self.0.operator.needs_ids()
-                    && host.ids.is_none() =>
-            {
+            Err(error) if host.must_stream(&error) => {
                 transaction.undo();
                 return Ok(None);
             }
@@ -162,7 +181,7 @@ impl LeafWrite {
             Err(error) => return Err(error),
         };
         transaction.undo();
-        if self.0.operator.steps.iter().any(|step| step.assignments.is_some()) {
+        if self.plan.operator.steps.iter().any(|step| step.assignments.is_some()) {
             // Only the session can find the column of a SET list that a value does not fit.
             session.forget_generated_ids();
             return Ok(None);
@@ -174,16 +193,34 @@ impl LeafWrite {
 
 /// Serves one run of an operator.
 struct Host<'a> {
+    write: &'a LeafWrite,
     session: &'a Session,
     def: &'a TableDef,
     cancel: &'a CancelToken,
     returned: Returned<'a>,
     /// Of the first auto-increment column, once its values are allocated.
     ids: Option<(IdDemand, IdRange)>,
+    has_allocated: bool,
     upserted: Vec<i64>,
 }
 
-impl Host<'_> {
+impl<'a> Host<'a> {
+    fn new(
+        write: &'a LeafWrite,
+        session: &'a Session,
+        def: &'a TableDef,
+        returned: Returned<'a>,
+        cancel: &'a CancelToken,
+    ) -> Self {
+        Host { write, session, def, cancel, returned, ids: None, has_allocated: false, upserted: vec![] }
+    }
+
+    /// Rows that wait for their ids need temporary space, whereas the session streams them.
+    fn must_stream(&self, error: &Error) -> bool {
+        let operator = &self.write.plan.operator;
+        error.kind() == FailureKind::Memory && operator.bulk && operator.needs_ids() && !self.has_allocated
+    }
+
     /// Sets the insert id. Values that an upsert generated but did not write do not count.
     fn report_ids(&self, is_upsert: bool) {
         let Some((demand, range)) = self.ids else { return };
@@ -200,13 +237,20 @@ impl Host<'_> {
 impl WriteSession for Host<'_> {
     fn allocate_ids(&mut self, demands: &[IdDemand]) -> Result<Vec<IdRange>> {
         self.session.forget_generated_ids();
-        let mut ranges = vec![];
+        self.has_allocated = true;
+        let (mut ranges, mut called) = (vec![], vec![]);
+        // The query's calls come first, as they do in the session.
+        let calls = self.write.plan.operator.nextval.iter().zip(&self.write.sequences);
+        for ((ordinal, sequence), demand) in calls.zip(demands.iter().skip(id_columns(self.def).count())) {
+            let ty = &self.def.columns[*ordinal as usize].ty;
+            called.push(numbers::next_values(self.session, sequence, ty, demand.missing, self.cancel)?);
+        }
         for (ordinal, demand) in id_columns(self.def).zip(demands) {
             let range = numbers::allocate(self.session, self.def, ordinal, *demand, self.cancel)?;
             self.ids.get_or_insert((*demand, range));
             ranges.push(range);
         }
-        Ok(ranges)
+        Ok([ranges, called].concat())
     }
 
     fn note_upserted_ids(&mut self, ids: Vec<i64>) {
@@ -216,6 +260,13 @@ impl WriteSession for Host<'_> {
     fn take_returned(&mut self, rows: &RecordBatch) -> Result<()> {
         self.returned.push_projected(rows)
     }
+}
+
+/// Whether a column stores the result of `nextval` unchanged, and has no sequence of its own that must pass it.
+fn takes_nextval(def: &TableDef, query: &Query, ordinal: usize) -> bool {
+    let given = query.output[ordinal].ty.to_arrow();
+    def.columns.get(ordinal).is_some_and(|column| column.ty.is_integer() && (given == column.ty || given == DataType::Int64))
+        && matches!(def.computed(ordinal), None | Some(Computed::Default(_)))
 }
 
 fn may_be_failed_cast(error: &Error) -> bool {

@@ -18,7 +18,7 @@ use super::rules::Rules;
 use super::timeouts::Busy;
 use super::{Session, Workload, change};
 use crate::files::in_file;
-use crate::{Error, FileTables, Result, Rows, Transaction, conform};
+use crate::{Error, FileTables, Result, Rows, Transaction, WriteSession, conform};
 
 /// Bytes of a load that wait in memory for its transaction; the rest is spilled.
 const PENDING_BYTES: usize = 16 << 20;
@@ -309,11 +309,12 @@ impl Rows for RuledRows {
     fn write_on_leaves(
         &mut self,
         write: &DistributedWrite,
+        session: &mut dyn WriteSession,
         files: &FileTables,
         cancel: &CancelToken,
         progress: &Progress,
     ) -> Result<bool> {
-        self.rows.write_on_leaves(write, files, cancel, progress)
+        self.rows.write_on_leaves(write, session, files, cancel, progress)
     }
 
     fn finish(self: Box<Self>) -> Result<u64> {

@@ -83,7 +83,7 @@ fn on_leaves(session: &Session, merge: &Merge, def: &TableDef, steps: &[Step<'_>
         returning: merge.returning,
     });
     let mut write = LeafWrite::plan(session, def, &inputs.collect::<Vec<_>>())?;
-    write.0.operator.affects_once = true;
+    write.plan.operator.affects_once = true;
     Some(write)
 }
 

@@ -10,7 +10,7 @@ use stoa_exec::write::{IdColumn, IdDemand, IdRange, id_columns};
 use stoa_plan::write::IdRule;
 
 use super::Session;
-use crate::{Error, Result};
+use crate::{Error, Result, SequenceAccess};
 
 /// New rows with numbers where a column that is numbered has none. Numbers that are given are passed by the sequence.
 pub(super) fn fill(session: &Session, def: &TableDef, rows: &RecordBatch, cancel: &CancelToken) -> Result<RecordBatch> {
@@ -77,7 +77,7 @@ pub(super) fn allocate(
     let Some(sequence) = def.computed(ordinal).and_then(Computed::sequence) else { return Ok(IdRange::default()) };
     let column = &def.columns[ordinal];
     let named = |what: String| format!("table '{}', column '{}': {what}", def.name, column.name);
-    take(session, sequence, &column.ty, demand, cancel).map_err(|error| match error {
+    let range = take(session, sequence, &column.ty, demand, cancel).map_err(|error| match error {
         // Concurrent DDL may have dropped the sequence with its column.
         _ if session.store.table(&def.name).is_none_or(|now| now.version() != def.version()) => {
             stoa_columnstore::Error::Altered(def.name.clone()).into()
@@ -85,7 +85,18 @@ pub(super) fn allocate(
         Error::Invalid(what) => Error::Invalid(named(what)),
         Error::Known(cause, what) => Error::Known(cause, named(what)),
         other => other,
-    })
+    })?;
+    session.diagnostics.lock().generated.extend(range.last().map(|last| range.first..=last));
+    Ok(range)
+}
+
+/// Calls `nextval` for each row of a column. Unlike [`allocate`], it needs a privilege on the sequence and sets no insert id.
+pub(super) fn next_values(session: &Session, sequence: &str, ty: &DataType, rows: u64, cancel: &CancelToken) -> Result<IdRange> {
+    if rows == 0 {
+        return Ok(IdRange::default());
+    }
+    session.check_sequence(sequence, SequenceAccess::Advance)?;
+    take(session, sequence, ty, IdDemand { missing: rows, largest: None }, cancel)
 }
 
 fn take(session: &Session, sequence: &str, ty: &DataType, demand: IdDemand, cancel: &CancelToken) -> Result<IdRange> {
@@ -101,7 +112,6 @@ fn take(session: &Session, sequence: &str, ty: &DataType, demand: IdDemand, canc
             return Err(Error::Known(Cause::OutOfRange, what));
         }
         session.note_numbers(sequence, last);
-        session.diagnostics.lock().generated.push(range.first..=last);
     }
     Ok(range)
 }

@@ -130,7 +130,7 @@ pub(super) fn plan(
         }
         _ => return Err(Error::Invalid("EXPLAIN supports only queries, INSERT, UPDATE and DELETE".into())),
     };
-    let Some(input) = on_leaves.and_then(|mut write| write.0.inputs.pop()) else { return Ok((write, false)) };
+    let Some(input) = on_leaves.and_then(|mut write| write.plan.inputs.pop()) else { return Ok((write, false)) };
     write.input = Arc::new(input);
     Ok((write, true))
 }
@@ -138,7 +138,7 @@ pub(super) fn plan(
 fn update_on_leaves(session: &Session, def: &TableDef, update: &Update, kind: &WriteKind, query: &Query) -> Option<LeafWrite> {
     let mut write =
         LeafWrite::plan(session, def, &[Input { kind, query, columns: &update.assigned, returning: update.returning }])?;
-    write.0.operator.counts_unchanged = session.skips_unchanged_rows();
+    write.plan.operator.counts_unchanged = session.skips_unchanged_rows();
     Some(write)
 }
 

@@ -14,7 +14,7 @@ use crate::{Error, FileTables, Result};
 
 /// The session's part in [`Transaction::write_on_leaves`].
 pub trait WriteSession {
-    /// Takes a range for each auto-increment column from its sequence.
+    /// Takes a range for each auto-increment column from its sequence, followed by one for each deferred call of `nextval`.
     ///
     /// # Errors
     /// If a sequence is exhausted, or its values do not fit the column.

@@ -18,6 +18,7 @@ pub fn encode_write(operator: &LeafOperator) -> Result<Vec<u8>, CodecError> {
     root.set_counts_unchanged(operator.counts_unchanged);
     root.set_bulk(operator.bulk);
     root.set_returned(&operator.returned[..])?;
+    root.set_nextval(&operator.nextval[..])?;
     let mut steps = root.init_steps(budget::list("write steps", operator.steps.len())?);
     (0..).zip(&operator.steps).try_for_each(|(at, step)| encode_step(step, steps.reborrow().get(at)))?;
     let bytes = serialize::write_message_to_words(&message);
@@ -85,6 +86,7 @@ pub fn decode_write(bytes: &[u8]) -> Result<LeafOperator, CodecError> {
         affects_once: from.get_affects_once(),
         counts_unchanged: from.get_counts_unchanged(),
         bulk: from.get_bulk(),
+        nextval: from.get_nextval()?.iter().collect(),
         returned: from.get_returned()?.iter().collect(),
     })
 }
@@ -139,7 +141,7 @@ mod tests {
         let mut steps = Vec::from(plain.map(|kind| WriteStep { kind, rules: None, assignments: None, ids: vec![] }));
         let ids = vec![IdRule::Always, IdRule::IfNull, IdRule::IfNullOrZero];
         steps.push(WriteStep { kind: upsert, rules: rules.clone(), assignments: Some((program, rules)), ids });
-        let operator = LeafOperator { steps, affects_once: true, returned: vec![2], ..LeafOperator::default() };
+        let operator = LeafOperator { steps, affects_once: true, nextval: vec![3], returned: vec![2], ..LeafOperator::default() };
         let bytes = encode_write(&operator).unwrap();
         assert_eq!(decode_write(&bytes).unwrap(), operator);
         for at in 0..bytes.len() {

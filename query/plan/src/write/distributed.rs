@@ -32,6 +32,8 @@ pub struct LeafOperator {
     pub counts_unchanged: bool,
     /// Inserted rows may go straight to segments.
     pub bulk: bool,
+    /// The columns whose input is a call of `nextval`. They are filled like auto-increment columns, and listed after them.
+    pub nextval: Vec<u32>,
     /// The columns that RETURNING reads, of the deleted rows if all steps delete, and otherwise of the new ones.
     pub returned: Vec<u32>,
 }
@@ -61,10 +63,10 @@ pub enum IdRule {
 }
 
 impl LeafOperator {
-    /// Whether it inserts into auto-increment columns.
+    /// Whether it may need values of a sequence.
     #[must_use]
     pub fn needs_ids(&self) -> bool {
-        self.steps.iter().any(|step| !step.ids.is_empty())
+        !self.nextval.is_empty() || self.steps.iter().any(|step| !step.ids.is_empty())
     }
 
     /// Whether it writes no new rows.

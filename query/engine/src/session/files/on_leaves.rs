@@ -21,8 +21,8 @@ impl Load<'_> {
     /// the data, because only a reader that starts at the beginning knows the first bad line.
     pub(super) fn run_on_leaves(&self, session: &Session, options: FileOptions, cancel: &CancelToken) -> Result<Option<u64>> {
         let def = self.def;
-        // Which columns are computed depends on the header of each file.
-        let computes = (0..def.columns.len()).any(|ordinal| def.computed(ordinal).is_some());
+        // Which columns are computed depends on the header of each file. Only for ids does NULL mean the same as no value.
+        let computes = (0..def.columns.len()).filter_map(|ordinal| def.computed(ordinal)).any(|how| how.sequence().is_none());
         let needs_session = computes || self.of_client.is_some() || self.options.skip_bad_rows > 0;
         if needs_session || session.store.cluster().is_none() || TableName::decode(&def.name).database.is_some() {
             return Ok(None);
@@ -34,6 +34,7 @@ impl Load<'_> {
         match insert_on_leaves(session, def, write, &[], cancel) {
             Err(error) if is_data_error(&error) => {
                 tracing::info!(%error, "leaves could not load the files: reading them on the coordinator");
+                session.forget_generated_ids();
                 Ok(None)
             }
             done => done,
