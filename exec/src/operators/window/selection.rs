@@ -9,6 +9,7 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, UInt32Arr
 use arrow::buffer::NullBuffer;
 use arrow::compute::SortOptions;
 use arrow::datatypes::{Float64Type, Int64Type};
+use stoa_functions::floats::sort_key;
 use stoa_plan::{AggregateFunction as F, ColumnId, DataType, Field, NodeId, Value, WindowFunction as W};
 
 use super::frames::Frames;
@@ -186,9 +187,8 @@ fn sort_input(call: &Call, chunk: &Batch, first: usize) -> Result<Batch> {
         let (at, ty) = call.key()?;
         let mut keys = stoa_functions::by_length(canonical(&chunk.columns[at], ty)?);
         if matches!(ty, DataType::Float32 | DataType::Float64) {
-            // The order of `total_cmp`, as in memory. The sort would treat both zeros, and all NaNs, as equal.
-            let ordered = |value: f64| (value.to_bits() as i64) ^ if value.is_sign_negative() { i64::MAX } else { 0 };
-            keys = boxed(as_type(keys, DataType::Float64)?.as_primitive::<Float64Type>().unary::<_, Int64Type>(ordered));
+            // As in memory, -0.0 comes first. The sort would treat both zeros as equal.
+            keys = boxed(as_type(keys, DataType::Float64)?.as_primitive::<Float64Type>().unary::<_, Int64Type>(sort_key));
         }
         (keys, aggregates::taken_rows(call, chunk)?)
     };
