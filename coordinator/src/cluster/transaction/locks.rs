@@ -139,6 +139,7 @@ impl ClusterTransaction {
             open: Mutex::default(),
             holds: own.holds.clone(),
             keeps_snapshot: true.into(),
+            standby: OnceLock::new(),
             outdated: BTreeMap::new(),
             ..*own
         };
