@@ -141,7 +141,6 @@ impl ClusterTransaction {
             keeps_snapshot: true.into(),
             standby: OnceLock::new(),
             outdated: BTreeMap::new(),
-            standby: OnceLock::new(),
             ..*own
         };
         let new = || ReadSet { tables: BTreeSet::new(), elsewhere: (!own.is_on(&database.name)).then(elsewhere) };
