@@ -26,9 +26,9 @@ pub enum Dialect {
     MySql(SqlMode),
 }
 
-/// The modes of MySQL's `sql_mode` that change what a text means, one bit each.
+/// The `sql_mode` flags and `mysql_*` variables that change the meaning of a statement, one bit each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct SqlMode(u8);
+pub struct SqlMode(u32);
 
 impl SqlMode {
     /// `||` joins texts.
@@ -37,11 +37,29 @@ impl SqlMode {
     pub(crate) const ONLY_FULL_GROUP_BY: SqlMode = SqlMode(2);
     /// LIKE has no escape character of its own.
     pub(crate) const NO_BACKSLASH_ESCAPES: SqlMode = SqlMode(4);
+    /// Unquoted column names keep their declared case.
+    pub(crate) const COLUMN_CASE: SqlMode = SqlMode(1 << 3);
+    /// REAL, BOOL, YEAR and other type names have MySQL's meaning.
+    pub(crate) const COLUMN_TYPES: SqlMode = SqlMode(1 << 4);
+    /// Casts and implicit conversions follow MySQL's rules.
+    pub(crate) const CONVERSIONS: SqlMode = SqlMode(1 << 5);
+    /// Times have no fractional seconds unless a precision is given.
+    pub(crate) const DATETIME_PRECISION: SqlMode = SqlMode(1 << 6);
+    /// New ENUM columns sort in declared order.
+    pub(crate) const ENUM_ORDER: SqlMode = SqlMode(1 << 7);
+    /// New TIMESTAMP columns convert from and to the session's time zone.
+    pub(crate) const TIMESTAMP_ZONES: SqlMode = SqlMode(1 << 8);
 
-    const NAMES: [(&str, SqlMode); 3] = [
+    const NAMES: &[(&str, SqlMode)] = &[
         ("PIPES_AS_CONCAT", SqlMode::PIPES_AS_CONCAT),
         ("ONLY_FULL_GROUP_BY", SqlMode::ONLY_FULL_GROUP_BY),
         ("NO_BACKSLASH_ESCAPES", SqlMode::NO_BACKSLASH_ESCAPES),
+        ("mysql_column_case", SqlMode::COLUMN_CASE),
+        ("mysql_column_types", SqlMode::COLUMN_TYPES),
+        ("mysql_conversions", SqlMode::CONVERSIONS),
+        ("mysql_datetime_precision", SqlMode::DATETIME_PRECISION),
+        ("mysql_enum_order", SqlMode::ENUM_ORDER),
+        ("mysql_timestamp_zones", SqlMode::TIMESTAMP_ZONES),
     ];
 }
 
@@ -62,6 +80,14 @@ impl Dialect {
         let bit =
             |mode: &str| SqlMode::NAMES.iter().find(|(name, _)| name.eq_ignore_ascii_case(mode)).map_or(0, |(_, bit)| bit.0);
         Dialect::MySql(SqlMode(modes.fold(0, |all, mode| all | bit(mode))))
+    }
+
+    /// Adds the modes of the `mysql_*` variables that are on. Stoa's dialect has no modes.
+    #[must_use]
+    pub fn with_variables(self, is_on: impl Fn(&'static str) -> bool) -> Dialect {
+        let Dialect::MySql(SqlMode(modes)) = self else { return self };
+        let on = SqlMode::NAMES.iter().filter(|(name, _)| name.starts_with("mysql_") && is_on(name));
+        Dialect::MySql(SqlMode(on.fold(modes, |all, (_, mode)| all | mode.0)))
     }
 
     /// The comment that names it in front of a text; nothing for Stoa's own.
