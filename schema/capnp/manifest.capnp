@@ -66,6 +66,7 @@ struct Table {
   indexes @16 :List(UniqueKey); # secondary indexes, which are not unique; `required` has the bit of value 2 if there are any
   revision @17 :UInt64;      # of the previous definition, if only indexes changed since; 0: version + 1
   collation @18 :Text;       # the default for new text columns; empty: none
+  declarations @19 :Declarations; # `required` has the bit of value 64 if a unique key has a prefix
 }
 
 # A row expires when its value of a column plus an interval is in the past.
@@ -123,4 +124,65 @@ struct SegmentEntry {
 struct View {
   name @0 :Text;
   sql @1 :Text;
+}
+
+# The parts of a table definition that schema tools read back. They refer to columns by name.
+struct Declarations {
+  comment @0 :Text;
+  columnComments @1 :List(NamedText);
+  keys @2 :List(DeclaredKey); # those that Table.uniqueKeys and Table.indexes do not describe completely
+  foreignKeys @3 :List(ForeignKey);
+  options @4 :List(NamedText); # values in SQL
+}
+
+struct NamedText {
+  name @0 :Text;
+  value @1 :Text;
+}
+
+struct DeclaredKey {
+  name @0 :Text;
+  kind @1 :KeyKind;
+  parts @2 :List(KeyPart);
+  method @3 :Text;
+  parser @4 :Text;
+  comment @5 :Text;
+  invisible @6 :Bool;
+  implicit @7 :Bool;         # created for a foreign key
+}
+
+struct KeyPart {
+  union {
+    column @0 :Text;
+    expression @1 :Text;     # in SQL
+  }
+  prefix @2 :UInt32;         # characters, or bytes of a binary string; 0: the whole value
+  descending @3 :Bool;
+}
+
+struct ForeignKey {
+  name @0 :Text;
+  columns @1 :List(Text);
+  database @2 :Text;         # of the parent; empty: that of the table
+  parent @3 :Text;
+  parentColumns @4 :List(Text);
+  onDelete @5 :ReferentialAction;
+  onUpdate @6 :ReferentialAction;
+}
+
+enum KeyKind {
+  index @0;
+  unique @1;
+  unenforced @2;
+  unenforcedRely @3;
+  fullText @4;
+  spatial @5;
+}
+
+enum ReferentialAction {
+  noAction @0;
+  restrict @1;
+  cascade @2;
+  setNull @3;
+  setDefault @4;
 }

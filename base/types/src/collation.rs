@@ -248,6 +248,8 @@ pub struct KeyColumn {
     pub ordinal: u32,
     /// `None`: its values are used as they are.
     pub collation: Option<Collation>,
+    /// How many leading characters or bytes count. Shard keys have no prefixes.
+    pub prefix: Option<u32>,
 }
 
 impl KeyColumn {
@@ -263,7 +265,11 @@ impl KeyColumn {
     #[must_use]
     pub fn decode(encoded: u32) -> KeyColumn {
         let collation = Collation::from_id((encoded >> KeyColumn::ORDINAL_BITS) as u16);
-        KeyColumn { ordinal: if collation.is_some() { encoded % (1 << KeyColumn::ORDINAL_BITS) } else { encoded }, collation }
+        KeyColumn {
+            ordinal: if collation.is_some() { encoded % (1 << KeyColumn::ORDINAL_BITS) } else { encoded },
+            collation,
+            prefix: None,
+        }
     }
 }
 
@@ -301,7 +307,7 @@ mod tests {
     #[test]
     fn stored_forms_round_trip() {
         for collation in Collation::all() {
-            let column = KeyColumn { ordinal: 7, collation: Some(collation) };
+            let column = KeyColumn { ordinal: 7, collation: Some(collation), prefix: None };
             assert_eq!(KeyColumn::decode(column.encode()), column);
             assert_eq!(Collation::split(&collation.declare("CHAR(3)")), ("CHAR(3)", Some(collation)));
         }

@@ -3,6 +3,7 @@
 mod arrow;
 mod collation;
 mod data_type;
+pub mod declarations;
 mod nested;
 mod registry;
 mod value;

@@ -26,7 +26,11 @@ impl Command {
             | Command::Split { .. }
             | Command::ResourcePool(_)
             | Command::RenameDatabase { .. } => FeatureLevel::V1,
-            Command::CreateTable { definition, .. } if !definition.table().indexes().is_empty() => FeatureLevel::V1,
+            Command::CreateTable { definition, .. }
+                if !definition.table().indexes().is_empty() || definition.table().has_unique_prefix() =>
+            {
+                FeatureLevel::V1
+            }
             Command::CreateTable { definition, .. }
             | Command::AlterTable { definition, .. }
             | Command::RenameTable { definition, .. }

@@ -77,6 +77,7 @@ pub struct Layout {
     /// Names that the table had and no other table has now, the last one at the end: by them it is found where its new one is not known yet.
     pub(crate) former_names: Vec<String>,
     pub(crate) indexes: Vec<IndexDef>,
+    pub(crate) declarations: Box<stoa_types::declarations::Declarations>,
     pub(crate) revision: Revision,
     pub(crate) ttl: Option<Box<Ttl>>,
     pub(crate) collation: Option<stoa_types::Collation>,
@@ -112,6 +113,7 @@ impl TableDef {
             AlterTable::RenameColumn { from, to, expressions } => {
                 let ordinal = self.existing(from)?;
                 def.columns[ordinal].name.clone_from(to);
+                def.layout.declarations.rename_column(from, to);
                 def.replace_expressions(expressions);
             }
             AlterTable::RenameTable(name) => def.rename(name),
@@ -340,6 +342,7 @@ impl TableDef {
         }
         self.number_columns();
         self.drop_from_indexes(ordinal as u32);
+        self.layout.declarations.drop_column(name);
         self.columns.remove(ordinal);
         self.layout.columns.remove(ordinal);
         let unique = self.unique_keys.iter_mut().map(|key| &mut key.columns);

@@ -3,6 +3,7 @@
 use capnp::message::{Builder, ReaderOptions};
 use stoa_schema::manifest_capnp::{self, check, column, table, unique_key};
 use stoa_types::Collation;
+use stoa_types::declarations::Declarations;
 
 use super::alter::{Layout, StoredColumn};
 use super::computed::{Check, Computed};
@@ -10,12 +11,14 @@ use super::indexes::{IndexDef, Revision};
 use super::kind::TableKind;
 use super::schema_change::TableState;
 use super::ttl::Ttl;
-use super::{BitmapIndex, ColumnDef, TableDef, UniqueKey};
+use super::{BitmapIndex, ColumnDef, TableDef, UniqueKey, declarations};
 use crate::values::types::{read_type, write_type};
 use crate::{Error, Result};
 
 /// The bit of `Table.required` for a TTL.
 const REQUIRES_TTL: u64 = 1;
+/// The bit for unique keys on column prefixes.
+const REQUIRES_PREFIXES: u64 = 64;
 /// The bit for the types and encodings of format version 4.
 pub(crate) const REQUIRES_NATIVE: u64 = 4;
 
@@ -111,6 +114,11 @@ const REQUIRES_INDEXES: u64 = 2;
 
 fn write_indexes(def: &TableDef, mut to: table::Builder<'_>) {
     to.set_revision(def.layout.revision.kept().unwrap_or(0));
+    if *def.declarations() != Declarations::default() {
+        let required = to.reborrow().get_required();
+        to.set_required(required | if def.has_unique_prefix() { REQUIRES_PREFIXES } else { 0 });
+        declarations::codec::write(def.declarations(), to.reborrow().init_declarations());
+    }
     if !def.indexes().is_empty() {
         let required = to.reborrow().get_required();
         to.set_required(required | REQUIRES_INDEXES);
@@ -120,6 +128,7 @@ fn write_indexes(def: &TableDef, mut to: table::Builder<'_>) {
 }
 
 fn read_indexes(from: table::Reader<'_>, layout: &mut Layout) -> capnp::Result<()> {
+    *layout.declarations = declarations::codec::read(from.get_declarations()?)?;
     for index in from.get_indexes()? {
         let UniqueKey { name, columns } = read_key(index)?;
         layout.indexes.push(IndexDef { name, columns });
@@ -188,7 +197,7 @@ fn read_index(from: column::Reader<'_>) -> capnp::Result<BitmapIndex> {
 
 /// The outer error is the message's, the inner one the content's.
 pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp::Result<std::result::Result<TableDef, String>> {
-    if from.get_required() & !(REQUIRES_TTL | REQUIRES_INDEXES | REQUIRES_NATIVE) != 0 {
+    if from.get_required() & !(REQUIRES_TTL | REQUIRES_PREFIXES | REQUIRES_INDEXES | REQUIRES_NATIVE) != 0 {
         return Ok(Err(format!("table '{}' needs a later version of Stoa", from.get_name()?.to_string()?)));
     }
     let mut columns = Vec::new();

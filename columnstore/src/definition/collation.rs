@@ -14,6 +14,9 @@ use crate::values::sharding::{rows_by_partition, value_hash};
 /// The array that is hashed and compared in place of the values of a key column.
 #[must_use]
 pub fn comparison_key(column: KeyColumn, values: &ArrayRef) -> ArrayRef {
+    if let Some(length) = column.prefix {
+        return comparison_key(KeyColumn { prefix: None, ..column }, &super::declarations::prefixes(values, length as usize));
+    }
     // Every storable nested type has a normal form.
     if values.data_type().is_nested()
         && let Ok(normal) = normalized(values)
@@ -59,9 +62,14 @@ impl TableDef {
         self
     }
 
-    /// The columns of a key, with their collations.
+    /// The columns of a key, with their collations and prefix lengths.
     pub fn key_columns<'a>(&'a self, key: &'a [u32]) -> impl Iterator<Item = KeyColumn> + Clone + 'a {
-        key.iter().map(|&ordinal| KeyColumn { ordinal, collation: self.columns[ordinal as usize].collation() })
+        let declared = self.prefix_key(key);
+        key.iter().enumerate().map(move |(at, &ordinal)| KeyColumn {
+            ordinal,
+            collation: self.columns[ordinal as usize].collation(),
+            prefix: declared.and_then(|key| key.parts[at].prefix),
+        })
     }
 
     /// The shard key as plans carry it: see [`KeyColumn::encode`].

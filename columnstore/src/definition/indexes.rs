@@ -60,10 +60,12 @@ impl TableDef {
         self.unique_keys.iter().map(|key| (key.name.as_str(), &key.columns[..])).chain(prefixes)
     }
 
-    /// Makes this uncommitted definition keep the revision of `current`, if they differ only in their indexes.
+    /// Makes this uncommitted definition keep the revision of `current`, if they differ only in their indexes and declarations.
     #[must_use]
     pub fn keeping_revision_of(mut self, current: &TableDef) -> TableDef {
-        if current.clone().with_indexes(self.indexes().to_vec()) == self {
+        let mut reindexed = current.clone().with_indexes(self.indexes().to_vec());
+        reindexed.declarations_mut().clone_from(self.declarations());
+        if reindexed == self {
             self.layout.revision = Revision::Keeping(current.revision());
         }
         self

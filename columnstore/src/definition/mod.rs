@@ -6,6 +6,7 @@ pub(crate) mod codec;
 pub(crate) mod collation;
 pub(crate) mod computed;
 pub(crate) mod conform;
+mod declarations;
 pub(crate) mod indexes;
 pub(crate) mod kind;
 pub(crate) mod schema_change;
@@ -192,6 +193,7 @@ impl TableDef {
             }
         }
         self.check_indexes()?;
+        self.check_prefixes().or_else(invalid)?;
         for key in &self.unique_keys {
             if !self.reference && (self.shard_key.is_empty() || self.shard_key.iter().any(|c| !key.columns.contains(c))) {
                 return invalid(format!("unique key '{}' must contain the columns of the SHARD KEY", key.name));

@@ -185,7 +185,10 @@ impl SoughtKeys {
             def.key_columns(&key.columns).zip(self.ranges.get_or_init(|| self.columns.iter().map(range).collect()))
         {
             // Zone maps are in byte order.
-            if column.collation.is_none() && segment.verdict(column.ordinal as usize, range)? == Verdict::None {
+            if column.collation.is_none()
+                && column.prefix.is_none()
+                && segment.verdict(column.ordinal as usize, range)? == Verdict::None
+            {
                 return Ok(false);
             }
         }

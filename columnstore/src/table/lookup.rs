@@ -94,6 +94,9 @@ impl Table {
 
     /// The hash of a key, if the predicates fix all of its columns.
     fn key_hash(&self, key: &[u32], predicates: &[(usize, Predicate)]) -> Option<u64> {
+        if self.def.prefix_key(key).is_some() {
+            return None;
+        }
         let hash = |column: u32| {
             predicates.iter().find_map(|(at, predicate)| match predicate {
                 Predicate::Range { low: Some((low, true)), high: Some((high, true)) }

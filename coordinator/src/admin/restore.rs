@@ -112,7 +112,7 @@ fn planned(catalog: &Catalog, name: &str, definitions: &Definitions) -> Result<D
     if definitions.tables.iter().any(|table| table.table().ttl().is_some()) {
         catalog.require(FeatureLevel::V1, "TTL").map_err(invalid)?;
     }
-    if definitions.tables.iter().any(|table| !table.table().indexes().is_empty()) {
+    if definitions.tables.iter().any(|table| !table.table().indexes().is_empty() || table.table().has_unique_prefix()) {
         catalog.require(FeatureLevel::V1, "a secondary index").map_err(invalid)?;
     }
     if definitions.tables.iter().any(|table| table.table().uses_native_types()) {

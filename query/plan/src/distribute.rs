@@ -352,7 +352,7 @@ fn scan_place(scan: &Scan) -> Place {
     }
     // Equal floats may be in several partitions: a shard key places NaNs by their bits.
     let column = |encoded: &u32| {
-        let KeyColumn { ordinal, collation } = KeyColumn::decode(*encoded);
+        let KeyColumn { ordinal, collation, .. } = KeyColumn::decode(*encoded);
         let read = scan.columns.iter().find(|c| c.ordinal == ordinal && can_route(c.field.ty))?;
         Some(HashKey { column: read.field.id, collation })
     };

@@ -36,7 +36,7 @@ impl Equalities {
         if !values.iter().any(|value| matches!(value, Datum::Float(value) if value.is_nan())) {
             let ty = column.field.ty.to_arrow();
             self.0.push((
-                KeyColumn { ordinal: column.ordinal, collation },
+                KeyColumn { ordinal: column.ordinal, collation, prefix: None },
                 distinct(values.iter().map(|value| value_hash(&ty, value)).collect()),
             ));
         }
