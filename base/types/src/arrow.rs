@@ -29,7 +29,7 @@ impl DataType {
             DataType::UInt8 => Arrow::UInt8,
             DataType::UInt16 => Arrow::UInt16,
             DataType::UInt32 => Arrow::UInt32,
-            DataType::UInt64 => Arrow::UInt64,
+            DataType::UInt64 | DataType::Bit(_) => Arrow::UInt64,
             DataType::Float32 => Arrow::Float32,
             DataType::Float64 => Arrow::Float64,
             DataType::Decimal { precision, scale } if precision <= 18 => Arrow::Decimal64(precision, scale),
@@ -142,7 +142,7 @@ fn annotation(ty: DataType) -> Option<String> {
         DataType::JsonArray => "json_array".to_owned(),
         DataType::JsonMember => "json_member".to_owned(),
         DataType::Collated(collation) => format!("collated {}", collation.id()),
-        DataType::Enum(ty) => {
+        DataType::Enum(ty) if !ty.is_set() => {
             ty.labels().iter().fold("enum ".to_owned(), |all, label| all + &label.len().to_string() + ":" + label)
         }
         _ => return None,

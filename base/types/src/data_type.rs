@@ -61,7 +61,7 @@ pub enum DataType {
     JsonMember,
     /// Text that is compared by a collation.
     Collated(Collation),
-    /// `ENUM('a', 'b')`: text from a fixed set of labels.
+    /// `ENUM('a', 'b')` or `SET('a', 'b')`: text from a fixed set of labels.
     Enum(EnumType),
     /// `T[]`.
     List(ListType),
@@ -71,6 +71,8 @@ pub enum DataType {
     Map(MapType),
     /// `VECTOR(n)`: exactly `n` values of type `FLOAT`.
     Vector(u32),
+    /// `BIT(n)`, for `n` up to 64. In a plan it is a BIGINT UNSIGNED.
+    Bit(u8),
 }
 
 impl DataType {
@@ -104,6 +106,7 @@ impl DataType {
             | DataType::Collated(_)
             | DataType::Enum(_) => DataType::Utf8,
             DataType::Instant => DataType::Timestamp,
+            DataType::Bit(_) => DataType::UInt64,
             other => other,
         }
     }
@@ -136,10 +139,8 @@ impl DataType {
             DataType::Uuid => "UUID",
             DataType::Binary => "BLOB",
             DataType::Collated(collation) => return format!("TEXT COLLATE {}", collation.name()),
-            DataType::Enum(ty) => {
-                let labels: Vec<String> = ty.labels().iter().map(|label| format!("'{}'", label.replace('\'', "''"))).collect();
-                return format!("ENUM({})", labels.join(", "));
-            }
+            DataType::Enum(ty) => return ty.name(),
+            DataType::Bit(width) => return format!("BIT({width})"),
             DataType::List(list) => return format!("{}[]", list.element().name()),
             DataType::Struct(ty) => {
                 let fields: Vec<String> =

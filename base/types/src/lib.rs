@@ -3,7 +3,9 @@
 mod arrow;
 mod collation;
 mod data_type;
+mod declaration;
 pub mod declarations;
+mod labels;
 mod nested;
 mod registry;
 mod value;
@@ -11,7 +13,9 @@ mod value;
 pub use arrow::{JSON_EXTENSION, LOGICAL_TYPE_KEY, json_metadata};
 pub use collation::{Collation, KeyColumn};
 pub use data_type::DataType;
+pub use declaration::Declaration;
+pub use labels::{EnumKind, EnumType};
 pub use nested::{
-    EnumType, ListType, MAX_ENUM_LABELS, MAX_TYPE_DEPTH, MAX_TYPE_LEAVES, MAX_VECTOR_DIMENSIONS, MapType, StructType, TypeError,
+    ListType, MAX_ENUM_LABELS, MAX_TYPE_DEPTH, MAX_TYPE_LEAVES, MAX_VECTOR_DIMENSIONS, MapType, StructType, TypeError,
 };
 pub use value::{Literal, Value};

@@ -1,6 +1,6 @@
-//! Recursive types and enumerations: their constructors, parts and limits.
+//! Recursive types: their constructors, parts and limits.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use arrow_schema::{DataType as Arrow, Field, FieldRef, Fields};
@@ -31,6 +31,8 @@ pub enum TypeError {
     DuplicateField(String),
     #[error("ENUM has more than {MAX_ENUM_LABELS} labels")]
     TooManyLabels,
+    #[error("SET can have at most 64 labels, which must not contain commas")]
+    InvalidSet,
     #[error("VECTOR must have between 1 and {MAX_VECTOR_DIMENSIONS} dimensions, not {0}")]
     Dimensions(u64),
     #[error("the STRUCT, MAP and ENUM types used by this process exceed {CAPACITY_MIB} MiB: restart it to use new ones")]
@@ -38,12 +40,10 @@ pub enum TypeError {
 }
 
 type NamedFields = Vec<(String, DataType)>;
-type LabelCodes = HashMap<&'static str, usize>;
 
 static LISTS: Registry<DataType, FieldRef> = Registry::new();
 static STRUCTS: Registry<NamedFields, Fields> = Registry::new();
 static MAPS: Registry<[DataType; 2], FieldRef> = Registry::new();
-static ENUMS: Registry<Vec<String>, LabelCodes> = Registry::new();
 
 const SCALAR: Extent = Extent { depth: 0, leaves: 1 };
 /// The approximate memory of a child in a definition and in its Arrow form, without its name.
@@ -60,10 +60,6 @@ pub struct StructType(&'static Entry<NamedFields, Fields>);
 /// The definition of a map type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct MapType(&'static Entry<[DataType; 2], FieldRef>);
-
-/// The definition of an enumeration.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct EnumType(&'static Entry<Vec<String>, LabelCodes>);
 
 impl ListType {
     /// The type of the elements.
@@ -123,26 +119,11 @@ impl MapType {
     }
 }
 
-impl EnumType {
-    /// The labels in declared order.
-    #[must_use]
-    pub fn labels(self) -> &'static [String] {
-        &self.0.definition
-    }
-
-    /// The index of a label.
-    #[must_use]
-    pub fn position(self, label: &str) -> Option<usize> {
-        let codes =
-            self.0.cache.get_or_init(|| self.labels().iter().enumerate().rev().map(|(at, own)| (own.as_str(), at)).collect());
-        codes.get(label).copied()
-    }
-}
-
 impl DataType {
     /// `element[]`. Callers that nest as deep as their input asks must call [`DataType::check_limits`].
     #[must_use]
     pub fn list(element: DataType) -> DataType {
+        let element = element.as_child();
         DataType::List(ListType(
             LISTS.find(&element).unwrap_or_else(|| LISTS.add(element, parent_extent([element]), CHILD_BYTES)),
         ))
@@ -153,7 +134,7 @@ impl DataType {
     /// # Errors
     /// If it exceeds a limit.
     pub fn map(key: DataType, value: DataType) -> Result<DataType, TypeError> {
-        let children = [key, value];
+        let children = [key.as_child(), value.as_child()];
         let entry = match MAPS.find(&children) {
             Some(entry) => entry,
             None => MAPS.try_add(children, checked(parent_extent(children))?, 3 * CHILD_BYTES)?,
@@ -165,7 +146,8 @@ impl DataType {
     ///
     /// # Errors
     /// If it has no field, repeats a name or exceeds a limit.
-    pub fn structure(fields: Vec<(String, DataType)>) -> Result<DataType, TypeError> {
+    pub fn structure(mut fields: Vec<(String, DataType)>) -> Result<DataType, TypeError> {
+        fields.iter_mut().for_each(|(_, ty)| *ty = ty.as_child());
         if let Some(entry) = STRUCTS.find(&fields) {
             return Ok(DataType::Struct(StructType(entry)));
         }
@@ -181,19 +163,9 @@ impl DataType {
         Ok(DataType::Struct(StructType(STRUCTS.try_add(fields, extent, bytes)?)))
     }
 
-    /// `ENUM(label, ...)`.
-    ///
-    /// # Errors
-    /// If it exceeds a limit.
-    pub fn enumeration(labels: Vec<String>) -> Result<DataType, TypeError> {
-        if let Some(entry) = ENUMS.find(&labels) {
-            return Ok(DataType::Enum(EnumType(entry)));
-        }
-        if labels.len() > MAX_ENUM_LABELS {
-            return Err(TypeError::TooManyLabels);
-        }
-        let bytes = labels.iter().map(|label| label.len() + 2 * size_of::<String>()).sum();
-        Ok(DataType::Enum(EnumType(ENUMS.try_add(labels, SCALAR, bytes)?)))
+    /// Inside nested types, MySQL's column types are their stored types.
+    fn as_child(self) -> DataType {
+        if self.has_numbered_labels() || matches!(self, DataType::Bit(_)) { self.stored() } else { self }
     }
 
     /// `VECTOR(dimensions)`.

@@ -160,6 +160,7 @@ fn as_declared(column: &ColumnDef, array: ArrayRef) -> std::result::Result<Array
     if column.ty.is_nested() {
         return nested_as_declared(column, &array);
     }
+    let array = in_domain(column, array)?;
     if let Some((row, length)) = column.max_length().and_then(|limit| too_long(&array, limit)) {
         return Err(Violation::new(
             Cause::TooLong,
@@ -168,7 +169,7 @@ fn as_declared(column: &ColumnDef, array: ArrayRef) -> std::result::Result<Array
         ));
     }
     match column.logical_type() {
-        Logical::Enum(labels) => {
+        Logical::Enum(labels) if !labels.is_numbered() => {
             let strings = array.as_string_view();
             match strings.iter().position(|text| text.is_some_and(|text| labels.position(text).is_none())) {
                 Some(row) => Err(wrong(row, format!("'{}' is not one of {}", strings.value(row), column.sql_type))),
@@ -179,6 +180,18 @@ fn as_declared(column: &ColumnDef, array: ArrayRef) -> std::result::Result<Array
         ty if ty.is_json() => no_json(&array).map_or(Ok(array), |(row, what)| Err(wrong(row, format!("invalid JSON: {what}")))),
         _ => Ok(column.second_digits().map(|digits| rounded(&array, digits)).unwrap_or(array)),
     }
+}
+
+fn in_domain(column: &ColumnDef, array: ArrayRef) -> std::result::Result<ArrayRef, Violation> {
+    let Some(domain) = column.domain() else { return Ok(array) };
+    domain.apply(Arc::clone(&array)).map_err(|row| {
+        let (value, ty) = (array_value_to_string(&array, row).unwrap_or_default(), &column.sql_type);
+        match &column.ty {
+            DataType::UInt64 => Violation::new(Cause::TooLong, row, format!("{value} is too long for {ty}")),
+            own if own.is_numeric() => Violation::new(Cause::OutOfRange, row, format!("{value} is out of range for {ty}")),
+            _ => Violation::new(Cause::WrongValue, row, format!("'{value:.100}' is not a valid {ty}")),
+        }
+    })
 }
 
 fn nested_as_declared(column: &ColumnDef, array: &ArrayRef) -> std::result::Result<ArrayRef, Violation> {

@@ -7,6 +7,7 @@ pub(crate) mod collation;
 pub(crate) mod computed;
 pub(crate) mod conform;
 mod declarations;
+mod domain;
 pub(crate) mod indexes;
 pub(crate) mod kind;
 pub(crate) mod schema_change;

@@ -1,10 +1,10 @@
 //! The logical type of a column, and the limits that its declaration adds.
 //!
 //! Nested types describe themselves in [`ColumnDef::ty`]. Scalars that share a representation are told apart by the declared type, as
-//! are the text columns in which format version 3 stores arrays, structs, maps and intervals. Only this module decodes declarations.
+//! are the text columns in which format version 3 stores arrays, structs, maps and intervals. Only this module and `domain` decode declarations.
 
 use arrow::datatypes::DataType as Arrow;
-use stoa_types::DataType;
+use stoa_types::{DataType, EnumType};
 
 use super::{ColumnDef, TableDef};
 use crate::values::nested::{Shape, child_fields};
@@ -24,7 +24,8 @@ impl ColumnDef {
             Arrow::Utf8View if is("UUID") => DataType::Uuid,
             Arrow::Utf8View if is("INTERVAL") => DataType::Interval,
             Arrow::Utf8View if let Some(collation) = self.collation() => DataType::Collated(collation),
-            Arrow::Utf8View => self.choices().and_then(|labels| DataType::enumeration(labels).ok()).unwrap_or(DataType::Utf8),
+            Arrow::Utf8View => EnumType::parse(&self.sql_type).map_or(DataType::Utf8, DataType::Enum),
+            Arrow::UInt64 if self.declaration().is("BIT") => DataType::Bit(self.parameter().unwrap_or(1).min(64) as u8),
             Arrow::Timestamp(..) if has("TZ") || has("WITH TIME ZONE") => DataType::Instant,
             // Every storable type has a logical one.
             other => DataType::from_arrow(other).unwrap_or(DataType::Null),
@@ -89,25 +90,8 @@ impl ColumnDef {
     /// The strings that an ENUM has; `None` for other types.
     #[must_use]
     pub fn choices(&self) -> Option<Vec<String>> {
-        let is_enum = self.sql_type.get(..5).is_some_and(|start| start.eq_ignore_ascii_case("ENUM("));
-        let mut rest = self.sql_type.get(5..).filter(|_| is_enum && self.ty == Arrow::Utf8View)?;
-        let mut choices = vec![];
-        while let Some((_, mut text)) = rest.split_once('\'') {
-            let mut choice = String::new();
-            loop {
-                let (part, behind) = text.split_once('\'')?;
-                choice.push_str(part);
-                // Two quotes are one of the string.
-                let Some(more) = behind.strip_prefix('\'') else {
-                    rest = behind;
-                    break;
-                };
-                choice.push('\'');
-                text = more;
-            }
-            choices.push(choice);
-        }
-        Some(choices)
+        let labels = EnumType::parse(&self.sql_type).filter(|labels| self.ty == Arrow::Utf8View && !labels.is_set())?;
+        Some(labels.labels().to_vec())
     }
 
     /// The digits of a second that the declared type keeps, as `TIMESTAMP(0)` does; `None` for all.
@@ -161,7 +145,10 @@ impl TableDef {
     #[must_use]
     pub fn uses_native_types(&self) -> bool {
         self.collation().is_some()
-            || self.columns.iter().any(|column| Shape::of(&column.ty).is_some() || column.collation().is_some())
+            || self
+                .columns
+                .iter()
+                .any(|column| Shape::of(&column.ty).is_some() || column.collation().is_some() || column.domain().is_some())
     }
 
     /// Whether its segments may use the encodings of format version 4 although the definition does not require them.

@@ -23,6 +23,7 @@ pub mod keys;
 pub mod masks;
 mod nested;
 mod number;
+mod numbered;
 mod operator;
 mod parse;
 mod pattern;

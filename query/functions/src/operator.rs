@@ -8,7 +8,7 @@ use stoa_plan::Collation;
 use stoa_plan::functions::OperatorFunction;
 
 use crate::arguments::Arguments;
-use crate::{Result, Zone, digits, hash, json, keys, ranges, refused_for, text, time, zone};
+use crate::{Result, Zone, digits, hash, json, keys, numbered, ranges, refused_for, text, time, zone};
 
 /// The error of a scalar subquery with more than one row.
 pub const SEVERAL_ROWS: &str = "more than one row returned by a subquery used as an expression";
@@ -63,6 +63,10 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         OperatorFunction::RangeKey => ranges::key(arguments),
         OperatorFunction::RangeBounds => ranges::bounds(arguments),
         OperatorFunction::RangeNumber => ranges::number(arguments),
+        OperatorFunction::LabelNumber => numbered::label_number(arguments),
+        OperatorFunction::NumberLabel => numbered::number_label(arguments),
+        OperatorFunction::BytesToBits => numbered::bytes_to_bits(arguments),
+        OperatorFunction::BitsToBytes => numbered::bits_to_bytes(arguments),
         OperatorFunction::KeyHash => hash::of_keys(arguments),
         OperatorFunction::SingleRow => single_row(arguments, &expanded()?),
     }

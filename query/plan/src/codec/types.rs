@@ -29,7 +29,7 @@ fn encode_logical_type(ty: DataType, mut to: wire::type_::Builder<'_>) {
         DataType::UInt8 => to.set_uint8(()),
         DataType::UInt16 => to.set_uint16(()),
         DataType::UInt32 => to.set_uint32(()),
-        DataType::UInt64 => to.set_uint64(()),
+        DataType::UInt64 | DataType::Bit(_) => to.set_uint64(()),
         DataType::Float32 => to.set_float32(()),
         DataType::Float64 => to.set_float64(()),
         DataType::Decimal { precision, scale } => {

@@ -56,6 +56,14 @@ family! {
             "The bounds that divide a list of range keys into ranges of equal size, without those far outside `from` to `to`.";
         RangeNumber "range number" (bounds: Bytes, directions: Text, key: Value) -> Gives::INT, [repeats, own_nulls],
             "The range of a row, from 0. NULL bounds give a single range.";
+        LabelNumber "label number" (value: Text, declared: Text) -> Gives::Type(crate::DataType::UInt64), [],
+            "The position of an ENUM value, or the bit mask of a SET value.";
+        NumberLabel "number label" (number: Text, declared: Text) -> Gives::TEXT, [fallible],
+            "The ENUM value at a position, or the SET value of a bit mask.";
+        BytesToBits "bytes to bits" (value: Bytes) -> Gives::Type(crate::DataType::UInt64), [fallible],
+            "Bytes as a big-endian number.";
+        BitsToBytes "bits to bytes" (value: Number, length: Integer) -> Gives::BINARY, [],
+            "A BIT value as big-endian bytes.";
         TruncateInterval "truncate interval" (unit: Text, interval: Interval) -> Gives::INTERVAL, [fallible],
             "`date_trunc` of an INTERVAL.";
         AddInZone "add in zone" (instant: Time, interval: Interval, zone: Text) -> Gives::TIMESTAMP, [fallible],
