@@ -236,6 +236,7 @@ impl AuthContext<'_> {
     fn check_alter(&self, table: &str, change: &AlterTable) -> Result<()> {
         match change {
             AlterTable::IfNeeded(change) => self.check_alter(table, change),
+            AlterTable::Compound(changes) => changes.iter().try_for_each(|change| self.check_alter(table, change)),
             AlterTable::AddColumn(column) => self.check_column(column),
             AlterTable::Modify { to, .. } => self.check_column(to),
             AlterTable::SetDefault { default, .. } => {
@@ -253,6 +254,13 @@ impl AuthContext<'_> {
             | AlterTable::Ttl(_)
             | AlterTable::SetCollation { .. }
             | AlterTable::DropColumn(_)
+            | AlterTable::DropKeyedColumn(_)
+            | AlterTable::MoveColumn { .. }
+            | AlterTable::RestartAutoIncrement(_)
+            | AlterTable::DropAutoIncrement(_)
+            | AlterTable::SetSeriesTimestamp(_)
+            | AlterTable::ExpectOnline
+            | AlterTable::Notice(_)
             | AlterTable::RenameColumn { .. }
             | AlterTable::AddKeys(_)
             | AlterTable::AddIndex(_)

@@ -44,6 +44,7 @@ struct Column {
   computed @8 :Computed;
   expression @9 :Text;       # in SQL
   nestedType @10 :Text;      # unused
+  seriesTimestamp @11 :Bool; # the default time argument of time series functions
 }
 
 struct Table {

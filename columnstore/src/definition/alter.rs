@@ -81,6 +81,8 @@ pub struct Layout {
     pub(crate) revision: Revision,
     pub(crate) ttl: Option<Box<Ttl>>,
     pub(crate) collation: Option<stoa_types::Collation>,
+    /// See [`TableDef::series_timestamp`].
+    pub(crate) series: Option<u32>,
     pub(crate) kind: TableKind,
     pub(crate) state: TableState,
     /// See [`TableDef::identity`].
@@ -343,6 +345,7 @@ impl TableDef {
         self.number_columns();
         self.drop_from_indexes(ordinal as u32);
         self.layout.declarations.drop_column(name);
+        self.layout.series = self.series_timestamp().filter(|at| *at != ordinal).map(|at| at as u32 - u32::from(at > ordinal));
         self.columns.remove(ordinal);
         self.layout.columns.remove(ordinal);
         let unique = self.unique_keys.iter_mut().map(|key| &mut key.columns);

@@ -70,6 +70,7 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
         out.set_name(&column.name);
         write_type(&column.ty, out.reborrow().init_type());
         out.set_nullable(column.nullable);
+        out.set_series_timestamp(def.series_timestamp() == Some(i));
         out.set_sql_type(kind_marker(def.kind()).filter(|_| i == 0).unwrap_or(&column.sql_type));
         let index = match column.bitmap_index {
             BitmapIndex::Auto => manifest_capnp::BitmapIndex::Auto,
@@ -216,6 +217,9 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
             Ok(ty) => ty,
             Err(what) => return Ok(Err(what)),
         };
+        if column.get_series_timestamp() {
+            layout.series = Some(columns.len() as u32);
+        }
         columns.push(ColumnDef {
             name: column.get_name()?.to_string()?,
             ty,

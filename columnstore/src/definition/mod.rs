@@ -4,6 +4,7 @@ pub(crate) mod alter;
 mod cast;
 pub(crate) mod codec;
 pub(crate) mod collation;
+mod columns;
 pub(crate) mod computed;
 pub(crate) mod conform;
 mod declarations;

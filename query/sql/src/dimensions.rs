@@ -24,6 +24,7 @@ impl Statement {
 fn of_change(change: &mut AlterTable) {
     match change {
         AlterTable::IfNeeded(change) => of_change(change),
+        AlterTable::Compound(changes) => changes.iter_mut().for_each(of_change),
         AlterTable::AddColumn(column) => remove_sizes(&mut column.sql_type),
         AlterTable::Modify { to, .. } => remove_sizes(&mut to.sql_type),
         AlterTable::SetType { sql_type, .. } => remove_sizes(sql_type),

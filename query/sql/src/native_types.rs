@@ -40,6 +40,7 @@ fn mark_column(column: &mut ColumnDef) {
 fn mark_change(change: &mut AlterTable) {
     match change {
         AlterTable::IfNeeded(change) => mark_change(change),
+        AlterTable::Compound(changes) => changes.iter_mut().for_each(mark_change),
         AlterTable::AddColumn(column) => mark_column(column),
         AlterTable::Modify { to, .. } => mark_column(to),
         AlterTable::AddCheck(check) => mark(&mut check.condition),

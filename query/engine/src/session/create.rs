@@ -139,6 +139,8 @@ fn publish(
         }
     };
     notices.extend(indexes::remove_unavailable(session, &mut def));
+    let series = create.series_timestamp.as_ref().and_then(|name| def.ordinal(name));
+    def = super::series::designated(session, def, series)?;
     def = ttl::created(session, def, create)?;
     expressions::check(session, &def)?;
     sequences::sequences_of(&def).filter(|name| !name.is_empty()).try_for_each(|name| sequences::check_exists(store, name))?;
@@ -185,7 +187,7 @@ fn copied(create: &CreateTable, like: &Like, other: &TableDef) -> Result<TableDe
     let copy = TableDef { name, reference, shard_key, unique_keys, partitions: 0, layout: Default::default(), ..other.clone() };
     let copy = if like.all { copy.with_indexes(other.indexes().to_vec()) } else { TableDef { checks: vec![], ..copy } };
     let ttl = other.ttl().filter(|_| like.all && !copy.is_temporary()).cloned();
-    let copy = copy.with_collation(other.collation()).with_ttl(ttl)?;
+    let copy = copy.with_collation(other.collation()).with_series_timestamp(other.series_timestamp()).with_ttl(ttl)?;
     (0..other.columns.len()).filter(|_| like.all).try_fold(copy, |copy, column| {
         let computed = match other.computed(column).cloned() {
             // The copy has a sequence of its own.

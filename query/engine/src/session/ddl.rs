@@ -305,15 +305,17 @@ pub(super) fn describe_query(session: &Session, query: &QueryText) -> Result<Out
 pub(super) fn truncate(session: &Session, table: &str, cancel: &CancelToken) -> Result<String> {
     let exclusive = SchemaTransaction::begin(&*session.store, &[table], cancel)?;
     Operation::Modify.target(&*session.store, table)?;
-    match session.store.truncate(table, cancel) {
+    let truncated = session.store.truncate(table, cancel);
+    drop(exclusive);
+    match truncated {
         // A busy table may never be free of locks. DELETE queues for them.
         Err(error) if error.cause() == Cause::RowLocked => {
-            drop(exclusive);
             super::write::delete_all(session, table, cancel)?;
             session.set_affected_rows(None);
         }
         truncated => truncated?,
     }
+    super::alter::reset_auto_increment(session, table, cancel)?;
     Ok(format!("table {table} is empty"))
 }
 

@@ -49,6 +49,8 @@ pub(super) fn is_index_ddl(session: &Session, statement: &Statement) -> bool {
     let Statement::Alter(alter) = statement else { return false };
     clauses(alter).all(|change| match change {
         AlterTable::AddIndex(_) => true,
+        AlterTable::ExpectOnline => true,
+        AlterTable::Compound(changes) => changes.is_empty(),
         AlterTable::DropIndex(name) => session.store.table(&alter.table).is_none_or(|def| unique_key(&def, name).is_none()),
         _ => false,
     })

@@ -54,6 +54,7 @@ mod schema;
 mod search_path;
 mod sequence_source;
 mod sequences;
+mod series;
 mod set;
 mod show;
 mod state;

@@ -328,6 +328,9 @@ fn adds(change: &AlterTable) -> bool {
     if let AlterTable::IfNeeded(change) = change {
         return adds(change);
     }
+    if let AlterTable::Compound(changes) = change {
+        return changes.iter().all(adds);
+    }
     matches!(
         change,
         AlterTable::AddKeys(_)
@@ -335,6 +338,10 @@ fn adds(change: &AlterTable) -> bool {
             | AlterTable::DropIndex(_)
             | AlterTable::AddCheck(_)
             | AlterTable::AddColumn(_)
+            | AlterTable::MoveColumn { .. }
+            | AlterTable::RestartAutoIncrement(_)
+            | AlterTable::ExpectOnline
+            | AlterTable::Notice(_)
             | AlterTable::Number { .. }
             | AlterTable::SetDefault { .. }
             | AlterTable::SetNullable { .. }

@@ -2,7 +2,7 @@
 //!
 //! A sequence is a table of one row, with the last number that was taken. So it is as durable, replicated and backed up as the rows that
 //! have its numbers. Numbers are taken by transactions of their own, and in ranges that double, so that most statements need none: what is
-//! left of a range when the process ends, or the definitions change, is a gap.
+//! left of a range when the process ends, or the definitions of a cluster change, is a gap.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,6 +21,8 @@ use crate::{Error, Result, SequenceAccess, Store, writable};
 
 /// The largest range that is taken ahead.
 const MOST_AHEAD: i64 = 1024;
+/// Passes a number and then takes a range.
+const ADVANCE: &str = "UPDATE $table SET last_value = greatest(last_value, ?) + ? * increment_by RETURNING *";
 
 /// Ranges of numbers that this process has taken, by sequence.
 #[derive(Default)]
@@ -31,6 +33,8 @@ pub struct Sequences(Mutex<HashMap<String, Arc<Mutex<Taken>>>>);
 struct Taken {
     /// The definitions under which they were taken: a sequence may be dropped and made again.
     definitions: u64,
+    /// [`TableDef::identity`] of the sequence.
+    identity: u64,
     next: i64,
     left: i64,
     increment: i64,
@@ -178,7 +182,8 @@ impl Session {
         let taken = self.store.sequences().of(&scope, sequence);
         let mut taken = taken.lock();
         if taken.definitions != definitions {
-            *taken = Taken { definitions, ahead: taken.ahead, ..Taken::default() };
+            self.revalidate(sequence, &mut taken, cancel)?;
+            taken.definitions = definitions;
         }
         taken.pass(above);
         let is_passed = taken.increment > 0 && above.is_none_or(|above| above < taken.next);
@@ -200,6 +205,19 @@ impl Session {
         Ok(taken.give(count))
     }
 
+    /// After DDL, discards a range unless it is still the last one of the same sequence. On a cluster, another coordinator could have
+    /// reserved the same range from a restored copy.
+    fn revalidate(&self, sequence: &str, taken: &mut Taken, cancel: &CancelToken) -> Result<()> {
+        let identity = self.store.table(sequence).map_or(0, |def| def.identity());
+        let is_same = identity == taken.identity;
+        let may_continue = is_same && identity != 0 && taken.left > 0 && self.store.cluster().is_none();
+        let last = taken.next.saturating_add((taken.left - 1).saturating_mul(taken.increment));
+        if !may_continue || self.update_sequence(sequence, ADVANCE, [i64::MIN, 0], cancel)?[0] != last {
+            *taken = Taken { identity, ahead: if is_same { taken.ahead } else { 0 }, ..Taken::default() };
+        }
+        Ok(())
+    }
+
     /// Has a sequence go on behind a number, or with it.
     fn set_number(&self, sequence: &str, value: i64, called: bool, cancel: &CancelToken) -> Result<i64> {
         self.check_sequence(sequence, SequenceAccess::Set)?;
@@ -214,8 +232,7 @@ impl Session {
 
     /// Takes a range from the sequence: its first number, their distance, how many they are.
     fn take_range(&self, sequence: &str, count: i64, above: Option<i64>, cancel: &CancelToken) -> Result<(i64, i64, i64)> {
-        let advance = "UPDATE $table SET last_value = greatest(last_value, ?) + ? * increment_by RETURNING *";
-        let [last, increment, max] = self.update_sequence(sequence, advance, [above.unwrap_or(i64::MIN), count], cancel)?;
+        let [last, increment, max] = self.update_sequence(sequence, ADVANCE, [above.unwrap_or(i64::MIN), count], cancel)?;
         let first = last - (count - 1) * increment;
         let left = if last <= max { count } else { ((max - first).div_euclid(increment) + 1).clamp(0, count) };
         Ok((first, increment, left))

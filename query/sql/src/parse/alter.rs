@@ -1,9 +1,9 @@
 //! `ALTER TABLE`.
 
 use super::cursor::{Cursor, is_word};
-use super::{collations, computed, create_table, indexes, session};
+use super::{alter_columns, alter_options, collations, computed, create_table, indexes, session};
 use crate::token::Lines;
-use crate::{Alter, AlterTable, ColumnDef, CreateTable, NewKey, SqlError, Statement};
+use crate::{Alter, AlterTable, ColumnDef, NewKey, SqlError, Statement};
 use sqlparser::tokenizer::Token;
 
 /// `ALTER TABLE t change`, behind ALTER.
@@ -56,7 +56,7 @@ enum Key {
 /// `ADD [CONSTRAINT name] {PRIMARY KEY | UNIQUE [KEY | INDEX] [name]} (a, b)`, `ADD {KEY | INDEX} [name] (a, b)`, if it is next.
 fn key(cursor: &mut Cursor<'_>) -> Result<Option<Key>, SqlError> {
     let start = cursor.clone();
-    let is_option = ["ALGORITHM", "AUTO_INCREMENT", "ENGINE", "LOCK"].iter().any(|option| is_word(cursor.peek(), option));
+    let is_option = is_word(cursor.peek(), "ENGINE");
     if is_option && cursor.peek_at(1) == Some(&Token::Eq) {
         for _ in 0..3 {
             cursor.next();
@@ -137,6 +137,9 @@ fn sequence(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
 }
 
 fn change(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlError> {
+    if let Some(change) = alter_options::option(cursor)? {
+        return Ok(change);
+    }
     if let Some(change) = collations::alter_table(cursor)? {
         return Ok(change);
     }
@@ -147,15 +150,12 @@ fn change(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlE
         if let Some(check) = computed::check(cursor, lines)? {
             return Ok(AlterTable::AddCheck(check));
         }
-        cursor.take("COLUMN");
-        let if_needed = is_word(cursor.peek_at(1), "NOT") && cursor.take("IF");
-        if if_needed {
-            cursor.expect("NOT")?;
-            cursor.expect("EXISTS")?;
-        }
-        return Ok(needed(if_needed, AlterTable::AddColumn(added_column(cursor, lines)?)));
+        return super::storage_keys::added_vector_index(cursor).map_or_else(|| alter_columns::add(cursor, lines), Ok);
     }
     if cursor.take("DROP") {
+        if cursor.take_two("PRIMARY", "KEY") {
+            return Ok(AlterTable::DropIndex(NewKey::PRIMARY.to_owned()));
+        }
         // A column may have the name of a clause.
         if cursor.peek_at(1).is_some() {
             if matches!(cursor.peek_at(1), Some(Token::Word(_))) && (cursor.take("INDEX") || cursor.take("KEY")) {
@@ -168,21 +168,16 @@ fn change(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlE
             cursor.take("COLUMN");
         }
         let if_needed = cursor.take_two("IF", "EXISTS");
-        return Ok(needed(if_needed, AlterTable::DropColumn(cursor.name()?)));
-    }
-    if cursor.take("MODIFY") {
-        cursor.take("COLUMN");
-        let name = create_table::column_name(cursor)?;
-        let to = Box::new(column(cursor, name.clone(), lines)?);
-        return Ok(AlterTable::Modify { column: name, to });
-    }
-    if cursor.take("CHANGE") {
-        cursor.take("COLUMN");
-        let (from, to) = (cursor.name()?, create_table::column_name(cursor)?);
-        if matches!(cursor.peek(), None | Some(Token::Comma)) {
-            return Ok(AlterTable::RenameColumn { from, to });
+        let name = cursor.name()?;
+        if !lines.dialect.is_mysql() {
+            return Ok(needed(if_needed, AlterTable::DropColumn(name)));
         }
-        return Ok(AlterTable::Modify { column: from, to: Box::new(column(cursor, to, lines)?) });
+        let _ = cursor.take("CASCADE") || cursor.take("RESTRICT");
+        return Ok(needed(if_needed, AlterTable::DropKeyedColumn(name)));
+    }
+    let renames = cursor.take("CHANGE");
+    if renames || cursor.take("MODIFY") {
+        return alter_columns::modify(cursor, renames, lines);
     }
     if cursor.take("ALTER") {
         cursor.take("COLUMN");
@@ -227,7 +222,9 @@ pub(super) fn rename_targets<'t>(mut cursor: Cursor<'t>, lines: &Lines<'_>) -> R
 /// `RENAME TABLE a TO b, ...`.
 pub(super) fn rename(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     cursor.next();
-    cursor.expect("TABLE")?;
+    if !cursor.take("TABLES") {
+        cursor.expect("TABLE")?;
+    }
     let mut pairs = vec![];
     while pairs.is_empty() || cursor.take_token(&Token::Comma) {
         let from = cursor.table()?;
@@ -250,6 +247,12 @@ fn alter_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable
     }
     if cursor.take_two("DROP", "DEFAULT") {
         return Ok(AlterTable::SetDefault { column, default: None });
+    }
+    if cursor.take_two("SET", "INVISIBLE") {
+        return Ok(AlterTable::Notice(super::column_attributes::stays_visible(&column)));
+    }
+    if cursor.take_two("SET", "VISIBLE") {
+        return Ok(AlterTable::Compound(vec![]));
     }
     if cursor.take_two("ADD", "GENERATED") {
         let _ = cursor.take("ALWAYS") || cursor.take_two("BY", "DEFAULT");
@@ -277,38 +280,4 @@ fn alter_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable
     };
     let using = if cursor.take("USING") { Some(computed::any_text(cursor, lines)?) } else { None };
     Ok(AlterTable::SetType { column, ty, sql_type, using })
-}
-
-/// `c INT [NOT NULL] [DEFAULT expression]`.
-fn added_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<ColumnDef, SqlError> {
-    if let Some(key) = ["SHARD", "SORT"].into_iter().find(|key| create_table::starts_key(cursor, key)) {
-        return Err(cursor.error(&format!("ALTER TABLE cannot add a {key} KEY")));
-    }
-    let name = create_table::column_name(cursor)?;
-    column(cursor, name, lines)
-}
-
-/// The type of a column and its options.
-fn column(cursor: &mut Cursor<'_>, name: String, lines: &Lines<'_>) -> Result<ColumnDef, SqlError> {
-    let generated = computed::before_type(cursor, lines)?;
-    let mut column = create_table::typed_column(cursor, name, lines)?;
-    column.computed = generated.or(column.computed);
-    let mut keys = CreateTable::default();
-    loop {
-        let place = cursor.place();
-        if !create_table::option(cursor, &mut column, &mut keys, lines)? {
-            break;
-        }
-        if !keys.checks.is_empty() {
-            return Err(SqlError::at("add the CHECK constraint separately: ALTER TABLE t ADD CHECK (...)", place));
-        }
-        keys.ignored.clear();
-        if keys != CreateTable::default() {
-            return Err(SqlError::at("ALTER TABLE cannot add a key", place));
-        }
-    }
-    if !matches!(cursor.peek(), None | Some(Token::Comma)) {
-        return Err(create_table::unknown_option(cursor, ""));
-    }
-    Ok(column)
 }

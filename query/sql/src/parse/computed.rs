@@ -1,6 +1,6 @@
 //! Clauses with expressions: defaults, numbers, generated columns, CHECK.
 
-use sqlparser::tokenizer::Token;
+use sqlparser::tokenizer::{Location, Token};
 use stoa_plan::{DataType, Literal};
 
 use super::cursor::is_word;
@@ -12,6 +12,13 @@ use crate::{Check, ColumnDef, Computed, CreateSequence, SqlError, bind};
 /// Takes a clause about the value of a column, if one is next.
 pub(super) fn option(cursor: &mut Cursor<'_>, column: &mut ColumnDef, lines: &Lines<'_>) -> Result<bool, SqlError> {
     let place = cursor.place();
+    // ON UPDATE may precede DEFAULT.
+    let only_renews = |computed: &mut Computed| *computed == Computed::Default(format!("NULL {}", bind::ON_UPDATE));
+    if is_word(cursor.peek(), "DEFAULT") && column.computed.take_if(only_renews).is_some() {
+        cursor.next();
+        default(cursor, column, lines)?;
+        return renew_on_update(column, place).map(|()| true);
+    }
     let has_value = column.default.is_some() || column.computed.is_some();
     if cursor.take("DEFAULT") {
         default(cursor, column, lines)?;
@@ -45,17 +52,22 @@ pub(super) fn option(cursor: &mut Cursor<'_>, column: &mut ColumnDef, lines: &Li
 /// `(expression) [STORED | VIRTUAL | PERSISTED]`: the values are stored in any case.
 fn generated(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Computed, SqlError> {
     let expression = in_parentheses(cursor, lines)?;
-    let _ = cursor.take("STORED") || cursor.take("VIRTUAL") || cursor.take("PERSISTED");
+    let _ = cursor.take("STORED") || cursor.take("VIRTUAL") || cursor.take("PERSISTED") || cursor.take("PERSISTENT");
     Ok(Computed::Generated(expression))
 }
 
-/// SingleStore's `c AS (expression) PERSISTED type`, behind the name.
+/// SingleStore's `c AS expression PERSISTED type`, behind the name.
 pub(super) fn before_type(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Option<Computed>, SqlError> {
     if !cursor.take("AS") {
         return Ok(None);
     }
-    let generated = generated(cursor, lines)?;
-    Ok(Some(generated))
+    let mut ahead = cursor.clone();
+    if ahead.expression().is_ok_and(|expr| !matches!(expr, sqlparser::ast::Expr::Nested(_))) && ahead.take("PERSISTED") {
+        let expression = any_text(cursor, lines)?;
+        *cursor = ahead;
+        return Ok(Some(Computed::Generated(expression)));
+    }
+    generated(cursor, lines).map(Some)
 }
 
 /// The text of an expression in parentheses, without them.
@@ -145,6 +157,10 @@ pub(super) fn on_update(cursor: &mut Cursor<'_>, column: &mut ColumnDef) -> Resu
         }
         cursor.expect_token(&Token::RParen)?;
     }
+    renew_on_update(column, place)
+}
+
+fn renew_on_update(column: &mut ColumnDef, place: Location) -> Result<(), SqlError> {
     let default = match (&column.computed, column.default.take()) {
         (Some(Computed::Default(text)), _) => text.clone(),
         (None, None) => "NULL".to_owned(),

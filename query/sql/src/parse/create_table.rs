@@ -134,12 +134,16 @@ fn starts_query(token: Option<&Token>) -> bool {
 
 fn body(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) -> Result<(), SqlError> {
     cursor.expect_token(&Token::LParen)?;
+    let mut clustered_key = vec![];
     loop {
-        element(cursor, table, lines)?;
+        if !super::storage_keys::clause(cursor, table, &mut clustered_key)? {
+            element(cursor, table, lines)?;
+        }
         if !cursor.take_token(&Token::Comma) || cursor.peek() == Some(&Token::RParen) {
             break;
         }
     }
+    super::storage_keys::resolve_clustered(table, &clustered_key);
     cursor.expect_token(&Token::RParen)
 }
 
@@ -154,14 +158,6 @@ fn element(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) 
         if !["PRIMARY", "UNIQUE", "FOREIGN"].iter().any(|word| is_word(cursor.peek(), word)) {
             constraint = cursor.name()?;
         }
-    }
-    if cursor.take_two("SHARD", "KEY") {
-        let columns = key_columns(cursor)?.1;
-        return set_once(&mut table.shard_key, columns, "SHARD KEY", cursor);
-    }
-    if cursor.take_two("SORT", "KEY") {
-        let columns = key_columns(cursor)?.1;
-        return set_once(&mut table.sort_key, columns, "SORT KEY", cursor);
     }
     if cursor.take_two("PRIMARY", "KEY") {
         let columns = hash_key_columns(cursor)?.1;
@@ -214,7 +210,7 @@ pub(super) fn hash_key_columns(cursor: &mut Cursor<'_>) -> Result<(String, Vec<S
     Ok(key)
 }
 
-fn set_once(key: &mut Vec<String>, columns: Vec<String>, what: &str, cursor: &Cursor<'_>) -> Result<(), SqlError> {
+pub(super) fn set_once(key: &mut Vec<String>, columns: Vec<String>, what: &str, cursor: &Cursor<'_>) -> Result<(), SqlError> {
     if !key.is_empty() {
         return Err(cursor.error(&format!("a table can have only one {what}")));
     }
@@ -307,7 +303,7 @@ pub(super) fn option(
         column.nullable = false;
     } else if cursor.take("NULL") {
         column.nullable = true;
-    } else if cursor.take_two("PRIMARY", "KEY") {
+    } else if cursor.take_two("PRIMARY", "KEY") || cursor.take("KEY") {
         set_once(&mut table.primary_key, vec![column.name.clone()], "PRIMARY KEY", cursor)?;
     } else if cursor.take("UNIQUE") {
         cursor.take("KEY");
@@ -323,6 +319,7 @@ pub(super) fn option(
     } else if cursor.take_two("ON", "UPDATE") {
         computed::on_update(cursor, column)?;
     } else if computed::option(cursor, column, lines)?
+        || super::column_attributes::option(cursor, column, table)?
         || collations::column_option(cursor, column, table)?
         || ignored::column_option(cursor, table, lines)?
     {

@@ -4,10 +4,13 @@
 //! because their clauses (SHARD KEY, SORT KEY, bitmap indexes) are Stoa's own.
 
 mod alter;
+mod alter_columns;
+mod alter_options;
 mod backups;
 pub(crate) mod change;
 mod cluster;
 mod collations;
+mod column_attributes;
 mod computed;
 mod copy;
 mod create_table;
@@ -24,6 +27,7 @@ mod sequence;
 mod session;
 mod set;
 mod show;
+mod storage_keys;
 mod table_names;
 pub(crate) mod target;
 mod ttl;
@@ -153,10 +157,10 @@ fn database_statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Sta
         "USE" => use_database(cursor),
         "ALTER" if cursor.take_two("ALTER", "USER") => users::alter(cursor),
         "RENAME" => alter::rename(cursor),
-        "ALTER" if cursor.take_two("ALTER", "VIEW") => create_view(cursor, true, false, lines),
         "ALTER" => {
             cursor.next();
-            alter::alter(cursor, lines)
+            view_clauses(&mut cursor)?;
+            if cursor.take("VIEW") { create_view(cursor, true, false, lines) } else { alter::alter(cursor, lines) }
         }
         "SET" if cursor.take_two("SET", "PASSWORD") => users::set_password(cursor),
         "SET" if cursor.take_two("SET", "SKIP_OFFLINE_PARTITIONS") => cluster::leave_out(cursor),
@@ -353,9 +357,11 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
         cursor.expect("REPLACE")?;
     }
     view_clauses(&mut cursor)?;
-    let (mut reference, mut temporary) = (false, false);
+    let (mut reference, mut temporary, mut global) = (false, false, false);
     loop {
-        if cursor.take("REFERENCE") {
+        if lines.dialect.is_mysql() && cursor.take_two("GLOBAL", "TEMPORARY") {
+            global = true;
+        } else if cursor.take("REFERENCE") {
             reference = true;
         } else if ["TEMPORARY", "TEMP", "LOCAL"].iter().any(|word| cursor.take(word)) {
             temporary = true;
@@ -363,13 +369,18 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
             break;
         }
     }
-    if !reference && cursor.take("VIEW") {
+    if !reference && !global && cursor.take("VIEW") {
         return create_view(cursor, or_replace, temporary, lines);
     }
     if !cursor.take("TABLE") {
         return Err(no_such_thing(&cursor));
     }
-    create_table::create_table(cursor, or_replace, (reference, temporary), lines)
+    let mut statement = create_table::create_table(cursor, or_replace, (reference, temporary), lines)?;
+    if let (true, Statement::CreateTable(table) | Statement::CreateTableAs { table, .. }) = (global, &mut statement) {
+        let what = "GLOBAL TEMPORARY creates an ordinary table: its rows survive a restart and are backed up";
+        ignored::note(table, what.to_owned(), SqlError::unsupported("GLOBAL TEMPORARY"), false);
+    }
+    Ok(statement)
 }
 
 /// What cannot be created, with what there is instead.
@@ -456,6 +467,7 @@ fn drop(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError
     if cursor.take("BACKUPS") {
         return backups::drop_old(cursor);
     }
+    let _ = lines.dialect.is_mysql() && cursor.take_two("GLOBAL", "TEMPORARY");
     let temporary = cursor.take("TEMPORARY") || cursor.take("TEMP");
     let view = !temporary && cursor.take("VIEW");
     if !view {

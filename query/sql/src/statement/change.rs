@@ -166,6 +166,27 @@ pub enum AlterTable {
     },
     /// `DROP [COLUMN]`.
     DropColumn(String),
+    /// `DROP [COLUMN]` in MySQL, which also removes the column from all keys.
+    DropKeyedColumn(String),
+    /// The changes of one clause, such as a new column with its key and position. The first decides [`AlterTable::IfNeeded`].
+    Compound(Vec<AlterTable>),
+    /// `FIRST`, `AFTER c`.
+    MoveColumn {
+        /// The column.
+        column: String,
+        /// The column before it, if any.
+        after: Option<String>,
+    },
+    /// `AUTO_INCREMENT = n`.
+    RestartAutoIncrement(i64),
+    /// A column is redeclared without AUTO_INCREMENT.
+    DropAutoIncrement(String),
+    /// A column is declared with `SERIES TIMESTAMP`.
+    SetSeriesTimestamp(String),
+    /// `LOCK = NONE`, `ALGORITHM = INSTANT`: a warning if the statement blocks writes.
+    ExpectOnline,
+    /// The warning for a clause that is ignored.
+    Notice(String),
     /// `RENAME COLUMN a TO b`, `CHANGE a b`.
     RenameColumn {
         /// Its name.

@@ -37,6 +37,8 @@ pub struct CreateTable {
     pub checks: Vec<Check>,
     /// The default collation of its columns; `None`: that of the database.
     pub collation: Option<Collation>,
+    /// The column with `SERIES TIMESTAMP`.
+    pub series_timestamp: Option<String>,
     /// When its rows expire.
     pub ttl: Option<Box<TtlClause>>,
     /// `LIKE`: all else is that of another table.

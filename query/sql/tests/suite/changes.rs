@@ -393,13 +393,7 @@ fn wrong_alter_table_reports_the_position() {
         ("ALTER VIEW v", "expected AS, found the end of the statement at line 1, column 13"),
         ("ALTER INDEX i", "expected TABLE, found INDEX at line 1, column 7"),
         ("ALTER TABLE t ADD c INT DEFAULT b", "column 'b' does not exist at line 1, column 33"),
-        ("ALTER TABLE t ADD c INT PRIMARY KEY", "ALTER TABLE cannot add a key at line 1, column 25"),
         ("ALTER TABLE t ADD SHARD KEY (a)", "ALTER TABLE cannot add a SHARD KEY, found SHARD at line 1, column 19"),
-        (
-            "ALTER TABLE t ADD c INT AFTER b",
-            "AFTER is not supported for a column: expected NULL, NOT NULL, DEFAULT or WITH (BITMAP INDEX), found AFTER at line 1, column 25",
-        ),
-        ("ALTER TABLE t DROP PRIMARY KEY", "expected the end of the statement, found KEY at line 1, column 28"),
     ] {
         assert_eq!(parse(sql).unwrap_err().to_string(), message, "{sql}");
     }

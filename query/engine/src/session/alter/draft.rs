@@ -1,5 +1,7 @@
 //! The effect of the clauses of an ALTER TABLE: the new definition, and the value of each column in the existing rows. Nothing is stored here.
 
+mod columns;
+
 use arrow::array::ArrayRef;
 use stoa_columnstore::{AlterTable as Change, ColumnDef, Computed, TableDef};
 use stoa_error::Cause;
@@ -27,8 +29,10 @@ pub(super) struct Draft<'s> {
     pub dropped_sequences: Vec<String>,
     /// Whether the rows are copied into a new table.
     pub rebuilds: bool,
-    /// Why indexes were skipped.
+    /// Warnings about clauses that were skipped.
     pub notices: Vec<String>,
+    /// `AUTO_INCREMENT = n`, which applies after all other clauses.
+    next_id: Option<i64>,
 }
 
 /// Where a column gets its value in existing rows.
@@ -43,13 +47,23 @@ pub(super) struct Source {
     pub nullable: bool,
     /// The sequence that is to be created for it.
     pub sequence: Option<CreateSequence>,
+    /// The sequence that the new one replaces.
+    pub restarted: Option<String>,
     /// Its new name, which another column still has.
     awaited_name: Option<String>,
 }
 
 impl Source {
     fn new(slot: usize, nullable: bool) -> Source {
-        Source { slot, value: RowValue::Slot(slot), computed: false, nullable, sequence: None, awaited_name: None }
+        Source {
+            slot,
+            value: RowValue::Slot(slot),
+            computed: false,
+            nullable,
+            sequence: None,
+            restarted: None,
+            awaited_name: None,
+        }
     }
 
     pub fn is_converted(&self) -> bool {
@@ -71,6 +85,7 @@ impl<'s> Draft<'s> {
             dropped_sequences: vec![],
             rebuilds: false,
             notices: vec![],
+            next_id: None,
         };
         let mut deferred = vec![];
         for clause in clauses {
@@ -88,13 +103,21 @@ impl<'s> Draft<'s> {
                 draft.def = expressions::rename_column(session, &draft.def, ordinal, &name)?;
             }
         }
+        if let Some(next) = draft.next_id {
+            draft.restart_auto_increment(next);
+        }
+        if draft.reads_rows() && clauses.iter().any(|clause| matches!(clause, AlterTable::ExpectOnline)) {
+            draft.notices.push("ALGORITHM and LOCK are ignored: writes to the table wait for this statement".to_owned());
+        }
         Ok(draft)
     }
 
     /// A clause must not drop or rename a column that is added after it.
     fn may_defer(&self, clause: &AlterTable) -> bool {
         match clause {
-            AlterTable::DropColumn(name) | AlterTable::RenameColumn { from: name, .. } => self.def.ordinal(name).is_some(),
+            AlterTable::DropColumn(name) | AlterTable::DropKeyedColumn(name) | AlterTable::RenameColumn { from: name, .. } => {
+                self.def.ordinal(name).is_some()
+            }
             _ => true,
         }
     }
@@ -115,22 +138,46 @@ impl<'s> Draft<'s> {
             .map(|(ordinal, _)| ordinal)
     }
 
+    /// Whether IF EXISTS or IF NOT EXISTS skips a clause.
+    fn is_needless(&self, clause: &AlterTable) -> bool {
+        match clause {
+            AlterTable::Compound(clauses) => clauses.first().is_none_or(|first| self.is_needless(first)),
+            AlterTable::AddColumn(column) => self.def.ordinal(&column.name).is_some(),
+            AlterTable::DropColumn(name)
+            | AlterTable::DropKeyedColumn(name)
+            | AlterTable::DropAutoIncrement(name)
+            | AlterTable::RenameColumn { from: name, .. }
+            | AlterTable::Modify { column: name, .. } => self.def.ordinal(name).is_none(),
+            AlterTable::AddIndex(index) => indexes::is_taken(&self.def, &index.name),
+            AlterTable::DropIndex(name) => !indexes::is_taken(&self.def, name),
+            _ => false,
+        }
+    }
+
     fn apply(&mut self, clause: &AlterTable) -> Result<()> {
         match clause {
-            AlterTable::IfNeeded(clause) => match &**clause {
-                AlterTable::AddColumn(column) if self.def.ordinal(&column.name).is_some() => Ok(()),
-                AlterTable::DropColumn(name) if self.def.ordinal(name).is_none() => Ok(()),
-                AlterTable::AddIndex(index) if indexes::is_taken(&self.def, &index.name) => Ok(()),
-                AlterTable::DropIndex(name) if !indexes::is_taken(&self.def, name) => Ok(()),
-                clause => self.apply(clause),
-            },
+            AlterTable::IfNeeded(clause) if self.is_needless(clause) => Ok(()),
+            AlterTable::IfNeeded(clause) => self.apply(clause),
+            AlterTable::Compound(clauses) => clauses.iter().try_for_each(|clause| self.apply(clause)),
+            AlterTable::DropKeyedColumn(name) => self.drop_keyed_column(name),
+            AlterTable::MoveColumn { column, after } => self.move_column(column, after.as_deref()),
+            AlterTable::DropAutoIncrement(name) => self.drop_auto_increment(self.ordinal(name)?),
+            AlterTable::SetSeriesTimestamp(name) => self.set_series_timestamp(name),
+            AlterTable::RestartAutoIncrement(next) => {
+                self.next_id = Some(*next);
+                Ok(())
+            }
+            AlterTable::Notice(notice) => {
+                self.notices.push(notice.clone());
+                Ok(())
+            }
             AlterTable::Ttl(change) => ttl::altered(self.session, self.def.clone(), change).map(|def| self.def = def),
             AlterTable::SetCollation { collation, convert } => self.set_collation(*collation, *convert),
             AlterTable::AddColumn(column) => self.add_column(column),
             AlterTable::DropColumn(name) => self.drop_column(name),
             AlterTable::RenameColumn { from, to } => self.rename_column(self.ordinal(from)?, to),
             // The other clauses use the old name.
-            AlterTable::RenameTable(_) => Ok(()),
+            AlterTable::RenameTable(_) | AlterTable::ExpectOnline => Ok(()),
             AlterTable::AddKeys(new) => {
                 (self.def, self.rebuilds) = (keys::with_keys(&self.def, new)?, true);
                 Ok(())
@@ -156,15 +203,12 @@ impl<'s> Draft<'s> {
             }
             AlterTable::SetDefault { column, default } => match default.as_deref().and_then(stoa_sql::sequence_of) {
                 Some(sequence) => self.number(self.ordinal(column)?, Numbering::Existing(&sequence), false),
-                None => self.set_default(self.ordinal(column)?, default.clone()),
+                None => self.replace_default(self.ordinal(column)?, default.clone()),
             },
             AlterTable::Number { column, sequence } => self.number(self.ordinal(column)?, Numbering::New(sequence), false),
             AlterTable::SetNullable { column, nullable } => self.set_nullable(self.ordinal(column)?, *nullable),
             AlterTable::SetType { column, ty, sql_type, using } => {
-                let ordinal = self.ordinal(column)?;
-                let default = self.def.default_value(ordinal)?;
-                self.set_type(ordinal, *ty, sql_type, using.as_deref())?;
-                default.map_or(Ok(()), |value| self.convert_default(ordinal, &value, *ty))
+                self.alter_type(self.ordinal(column)?, *ty, sql_type, using.as_deref())
             }
             AlterTable::Modify { column, to } => self.modify(self.ordinal(column)?, to),
         }
@@ -199,7 +243,9 @@ impl<'s> Draft<'s> {
             }
             _ => (constant, ddl::default_value(column)?),
         };
-        let per_row = column.computed.is_some() && initial.is_none();
+        // A NOT NULL column without a value fails at the first row, so an empty table can get one.
+        let lacks_value = !column.nullable && initial.as_ref().is_none_or(|value| value.logical_null_count() > 0);
+        let per_row = lacks_value || column.computed.is_some() && initial.is_none();
         let mut source = Source::new(self.query.push(value), column.nullable || per_row);
         source.computed = matches!(column.computed, Some(stoa_sql::Computed::Generated(_) | stoa_sql::Computed::Numbered { .. }));
         if let Some(stoa_sql::Computed::Numbered { sequence, .. }) = &column.computed {
@@ -301,6 +347,16 @@ impl<'s> Draft<'s> {
         Ok(())
     }
 
+    /// ALTER COLUMN TYPE, which keeps the rest of the declaration.
+    fn alter_type(&mut self, ordinal: usize, ty: DataType, declared: &str, using: Option<&str>) -> Result<()> {
+        let (before, default) = (self.def.clone(), self.def.default_value(ordinal)?);
+        self.set_type(ordinal, ty, declared, using)?;
+        if self.columns[ordinal].is_converted() {
+            keys::check_conversion(&before, ordinal, &self.def.columns[ordinal], using.is_some())?;
+        }
+        default.map_or(Ok(()), |value| self.convert_default(ordinal, &value, ty))
+    }
+
     /// If the values are converted, the column loses its constant default.
     fn set_type(&mut self, ordinal: usize, ty: DataType, declared: &str, using: Option<&str>) -> Result<()> {
         let old = &self.def.columns[ordinal];
@@ -323,7 +379,7 @@ impl<'s> Draft<'s> {
                     new.name
                 )));
             }
-            keys::check_conversion(&self.def, ordinal, &new, using.is_some())?;
+            keys::check_type(&self.def, ordinal, &new)?;
             self.convert_values(ordinal, new.logical_type(), using)?;
             let name = LocalName::Displaced(&ordinal.to_string()).encode();
             let column = ColumnDef { name, nullable: true, ..new.clone() };
@@ -356,23 +412,6 @@ impl<'s> Draft<'s> {
         })?;
         self.def = ddl::with_default(self.def.clone(), ordinal, &value)?;
         Ok(())
-    }
-
-    /// MODIFY and CHANGE replace the whole declaration, except that a numbered column keeps its sequence.
-    fn modify(&mut self, ordinal: usize, to: &stoa_sql::ColumnDef) -> Result<()> {
-        self.set_nullable(ordinal, to.nullable && !self.is_in_primary_key(ordinal))?;
-        self.set_type(ordinal, to.ty, &to.sql_type, None)?;
-        match &to.computed {
-            Some(stoa_sql::Computed::Generated(_)) => {
-                let name = &self.def.columns[ordinal].name;
-                return Err(Error::Invalid(format!("cannot convert column '{name}' to a generated column: ADD a new one")));
-            }
-            _ if matches!(self.def.computed(ordinal), Some(Computed::Numbered { .. })) => {}
-            Some(stoa_sql::Computed::Numbered { sequence, zero }) => self.number(ordinal, Numbering::of(sequence), *zero)?,
-            Some(stoa_sql::Computed::Default(text)) => self.set_default(ordinal, Some(text.clone()))?,
-            None => self.set_default(ordinal, to.default.as_ref().map(|value| ddl::literal_text(to.ty, value)).transpose()?)?,
-        }
-        self.rename_column(ordinal, &to.name)
     }
 }
 

@@ -39,7 +39,8 @@ pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
         if name == NewKey::PRIMARY {
             columns.iter().for_each(|at| keyed.columns[*at as usize].nullable = false);
         }
-        keyed.unique_keys.push(UniqueKey { name, columns });
+        let at = if name == NewKey::PRIMARY { 0 } else { keyed.unique_keys.len() };
+        keyed.unique_keys.insert(at, UniqueKey { name, columns });
     }
     let is_common = |ordinal: &u32| keyed.unique_keys.iter().all(|key| key.columns.contains(ordinal));
     if keyed.reference || !keyed.shard_key.is_empty() && keyed.shard_key.iter().all(is_common) {
@@ -49,17 +50,46 @@ pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
     Ok(TableDef { reference: Vec::is_empty(&common), shard_key: common, ..keyed })
 }
 
-/// A key column can only be cast between integer types or between JSON and nested types, or change its collation.
+/// With ALTER COLUMN TYPE, a key column can only be cast between integer types or between JSON and nested types, or change its collation.
 pub(super) fn check_conversion(def: &TableDef, ordinal: usize, to: &ColumnDef, has_using: bool) -> Result<()> {
-    let unique = def.unique_keys.iter().flat_map(|key| &key.columns);
     let from = &def.columns[ordinal];
     let recollates = is_collatable(from) && is_collatable(to) && from.collation() != to.collation();
     let is_composite = |column: &ColumnDef| column.ty.is_nested() || column.is_json();
     if ((recollates || is_composite(from) && is_composite(to) || from.ty.is_integer() && to.ty.is_integer()) && !has_using)
-        || !def.shard_key.iter().chain(&def.sort_key).chain(unique).any(|key| *key == ordinal as u32)
+        || !is_in_key(def, ordinal as u32)
     {
         return Ok(());
     }
     let way_out = "create a new table and copy the rows with INSERT ... SELECT";
     Err(Error::Invalid(format!("column '{}' is part of a key and cannot be changed to {}: {way_out}", to.name, to.sql_type)))
+}
+
+/// Fails if the keys that contain a column cannot have its new type.
+pub(super) fn check_type(def: &TableDef, ordinal: usize, to: &ColumnDef) -> Result<()> {
+    let (ty, ordinal) = (to.logical_type(), ordinal as u32);
+    if ty == stoa_plan::DataType::Interval && is_in_key(def, ordinal)
+        || (ty.is_json() || ty.is_nested()) && def.sort_key.contains(&ordinal)
+    {
+        return Err(Error::Invalid(format!("column '{}' is part of a key and cannot be changed to {}", to.name, to.sql_type)));
+    }
+    Ok(())
+}
+
+fn is_in_key(def: &TableDef, ordinal: u32) -> bool {
+    let unique = def.unique_keys.iter().flat_map(|key| &key.columns);
+    def.shard_key.iter().chain(&def.sort_key).chain(unique).any(|key| *key == ordinal)
+}
+
+/// The definition whose keys omit a column; `None` if none contains it. Unique keys without other columns are dropped.
+pub(super) fn without_column(def: &TableDef, ordinal: u32) -> Result<Option<TableDef>> {
+    if !is_in_key(def, ordinal) {
+        return Ok(None);
+    }
+    let mut emptied = def.unique_keys.iter().filter(|key| key.columns == [ordinal]);
+    let mut def = emptied.try_fold(def.clone(), |def, key| indexes::without_index(def, &key.name))?;
+    let unique = def.unique_keys.iter_mut().map(|key| &mut key.columns);
+    for key in [&mut def.shard_key, &mut def.sort_key].into_iter().chain(unique) {
+        key.retain(|column| *column != ordinal);
+    }
+    if def.unique_keys.is_empty() { Ok(Some(def)) } else { with_keys(&def, &[]).map(Some) }
 }

@@ -3,6 +3,7 @@
 //! The clauses are applied to a draft of the definition in memory. If existing rows have to be validated or rewritten, the table is locked
 //! against writes and scanned. One commit then publishes the result.
 
+mod counter;
 mod draft;
 mod keys;
 mod scan;
@@ -18,6 +19,7 @@ use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
 use super::{Session, expressions, indexes, sequences, ttl};
 use crate::{Error, Result};
+pub(super) use counter::reset_auto_increment;
 use draft::Draft;
 pub(super) use scan::Scan;
 
@@ -79,7 +81,15 @@ fn prepare(transaction: &mut SchemaTransaction<'_>, scan: &Scan<'_>, mut draft: 
         };
         let largest = if column.computed { None } else { scan.largest(&draft.query, &column.value)? };
         let start = largest.map(|largest| largest.saturating_add(options.increment)).max(options.start.or(Some(1)));
-        let sequence = transaction.stage_sequence(&draft.def, ordinal, &CreateSequence { start, ..options.clone() })?;
+        let mut options = CreateSequence { start, ..options.clone() };
+        if let Some(old) = &column.restarted {
+            // Open transactions may hold values that will be generated again. They cannot commit to a rebuilt table.
+            draft.rebuilds |= start <= counter::last_reserved(scan.session, old, scan.cancel)?;
+            if transaction.check_free(old).is_ok() {
+                options.name.clone_from(old);
+            }
+        }
+        let sequence = transaction.stage_sequence(&draft.def, ordinal, &options)?;
         draft.def = draft.def.with_computed(ordinal, Some(Computed::Numbered { sequence, zero }));
     }
     if draft.rebuilds {

@@ -74,6 +74,13 @@ impl Scan<'_> {
             let (mut rows, mut names) = (session.store.rows(staged).map_err(Error::after_delivery)?, RowNames::default());
             let mut take = |mut batch: RecordBatch| {
                 if let Some(ordinal) = not_null.iter().find(|ordinal| batch.column(**ordinal).logical_null_count() > 0) {
+                    if draft.columns[*ordinal].slot >= self.table.columns.len() {
+                        let what = format!(
+                            "column '{}' is NOT NULL and needs a DEFAULT other than NULL",
+                            draft.def.columns[*ordinal].name
+                        );
+                        return Err(Error::Known(Cause::NullValue, format!("table '{}': {what}", draft.def.name)));
+                    }
                     return Err(has_nulls(&draft.def, *ordinal));
                 }
                 if let Some(rules) = &rules {

@@ -157,7 +157,15 @@ impl Binder<'_> {
     ) -> Result<Expr, SqlError> {
         let differences = pairs.map(|(old, new)| {
             let stored = self.stored_later(self.as_shown(new.clone()), old.data_type());
-            self.compared(BinaryOp::IsDistinctFrom, old.clone(), stored)
+            // A change of case counts, whatever the collation.
+            let exact = |value: Expr| {
+                if matches!(value.data_type(), DataType::Collated(_)) {
+                    crate::bind::literals::cast(value, DataType::Binary)
+                } else {
+                    Ok(value)
+                }
+            };
+            self.compared(BinaryOp::IsDistinctFrom, exact(old.clone())?, exact(stored)?)
         });
         let changed = balanced(BinaryOp::Or, differences.collect::<Result<_, _>>()?).unwrap_or_else(|| boolean(false));
         let now = self.call(Function::Time(TimeFunction::Now), vec![])?;

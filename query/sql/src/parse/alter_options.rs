@@ -1,0 +1,37 @@
+//! MySQL's options of ALTER TABLE that leave the definition as it is.
+
+use sqlparser::tokenizer::Token;
+
+use super::cursor::Cursor;
+use crate::{AlterTable, SqlError};
+
+/// Takes one option, if it is next.
+pub(super) fn option(cursor: &mut Cursor<'_>) -> Result<Option<AlterTable>, SqlError> {
+    if cursor.take("AUTO_INCREMENT") {
+        cursor.take_token(&Token::Eq);
+        let next = if let Some(Token::Number(digits, _)) = cursor.peek() { digits.parse::<i64>().ok() } else { None };
+        let next = next.ok_or_else(|| cursor.error("expected an integer in the range of BIGINT"))?;
+        cursor.next();
+        return Ok(Some(AlterTable::RestartAutoIncrement(next)));
+    }
+    if cursor.take("ALGORITHM") || cursor.take("LOCK") {
+        cursor.take_token(&Token::Eq);
+        let is_online = matches!(cursor.word()?.as_str(), "instant" | "nocopy" | "none");
+        return Ok(Some(if is_online { AlterTable::ExpectOnline } else { AlterTable::Compound(vec![]) }));
+    }
+    if cursor.take_two("ORDER", "BY") {
+        loop {
+            cursor.name()?;
+            let _ = cursor.take("ASC") || cursor.take("DESC");
+            if !cursor.take_token(&Token::Comma) {
+                let notice = "ORDER BY is ignored: a query without ORDER BY returns rows in any order";
+                return Ok(Some(AlterTable::Notice(notice.to_owned())));
+            }
+        }
+    }
+    if cursor.take("FORCE") {
+        return Ok(Some(AlterTable::Notice("FORCE is ignored: use OPTIMIZE TABLE t FULL to rewrite a table".to_owned())));
+    }
+    let silent = [("DISABLE", "KEYS"), ("ENABLE", "KEYS"), ("WITH", "VALIDATION"), ("WITHOUT", "VALIDATION")];
+    Ok(silent.into_iter().any(|(first, second)| cursor.take_two(first, second)).then(|| AlterTable::Compound(vec![])))
+}
