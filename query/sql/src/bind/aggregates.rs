@@ -219,7 +219,7 @@ impl Binder<'_> {
             parts.args = parts
                 .args
                 .into_iter()
-                .map(|arg| self.numeric_element(arg).map(super::literals::plain_text))
+                .map(|arg| self.numeric_element(super::numbered::as_number(arg)).map(super::literals::plain_text))
                 .collect::<Result<_, _>>()?;
         }
         // `sum(a > 5)` counts.

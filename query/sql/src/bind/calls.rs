@@ -120,6 +120,7 @@ impl Binder<'_> {
 
     /// A call with bound arguments: typed by the table of functions, and computed if they are constants.
     pub(super) fn call(&mut self, function: Function, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
+        super::numbered::pass(function, &mut args);
         if args.iter().any(|arg| matches!(arg.data_type(), DataType::Collated(_))) {
             return self.collated_call(function, &args);
         }

@@ -16,8 +16,7 @@ pub(super) fn common(types: impl IntoIterator<Item = DataType>) -> Result<Option
     if types.contains(&DataType::Binary) {
         return Ok(None);
     }
-    let of = |ty| if let DataType::Collated(collation) = ty { Some(collation) } else { None };
-    let all: Vec<Collation> = types.into_iter().filter_map(of).collect();
+    let all: Vec<Collation> = types.into_iter().filter_map(DataType::text_collation).collect();
     // A third collation may settle the conflict of two others.
     let Some(winner) = all.iter().copied().reduce(|a, b| a.combine(b).unwrap_or(a)) else { return Ok(None) };
     match all.iter().find(|other| winner.combine(**other).is_none()) {

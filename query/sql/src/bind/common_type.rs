@@ -48,6 +48,7 @@ fn family(ty: DataType) -> Family {
 
 /// Expressions in one type, in which they can be compared. A constant takes the type of the others where that loses nothing.
 pub(super) fn comparable(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
+    let exprs = super::numbered::compared(exprs);
     let first = exprs[0].data_type();
     if exprs.iter().all(|expr| expr.data_type() == first) {
         return Ok(exprs);
@@ -150,6 +151,7 @@ fn with_strings(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         return Ok(exprs.into_iter().map(plain_text).collect());
     }
     let ty = of_types(&exprs.iter().filter(|expr| !is_text_literal(expr)).map(Expr::data_type).collect::<Vec<_>>())?;
+    let ty = ty.text_collation().map_or(ty, DataType::Collated);
     exprs.into_iter().map(|expr| cast(expr, ty)).collect()
 }
 

@@ -126,7 +126,10 @@ fn needs_restoring(ty: DataType) -> bool {
 }
 
 fn lower_order(keys: &mut Vec<SortKey>) {
-    for key in std::mem::take(keys) {
+    for mut key in std::mem::take(keys) {
+        if key.expr.data_type().has_numbered_labels() {
+            key.expr = super::numbered::as_number(key.expr);
+        }
         let Some((is_null, fields)) = split_struct(&key.expr) else {
             keys.push(SortKey { expr: comparison_key(key.expr, Purpose::Order), ..key });
             continue;

@@ -7,7 +7,7 @@ use stoa_plan::functions::{Function, HashFunction, JsonFunction, NestedFunction,
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::elements::Origin;
-use super::{Binder, access, constructors, integer, json, null, zones};
+use super::{Binder, access, constructors, integer, json, null, numbered, zones};
 use crate::types::{self, Limit};
 use crate::{SqlError, error};
 
@@ -115,6 +115,7 @@ pub(super) fn cast_as(expr: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlE
     match expr {
         expr if expr.data_type() == ty => Ok(expr),
         Expr::Literal(Literal { value: Value::Null, .. }) => Ok(null(ty)),
+        expr if numbered::converts(expr.data_type(), ty) => numbered::converted(expr, ty, safe),
         expr if is_text(expr.data_type()) && expr.data_type() != DataType::Utf8 => cast_as(plain_text(expr), ty, safe),
         // Labels are checked by explicit casts and by the writer, which names the column.
         expr if is_text(ty) && ty != DataType::Utf8 => Ok(zones::retyped(cast_as(expr, DataType::Utf8, safe)?, ty)),
@@ -206,6 +207,7 @@ pub(super) fn cast_later(expr: Expr, ty: DataType) -> Expr {
 impl Binder<'_> {
     /// `CAST(input AS ty)`.
     pub(super) fn explicit_cast(&self, input: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
+        let input = if ty.is_numeric() { numbered::as_number(input) } else { input };
         refuse_times_of_others(input.data_type(), ty)?;
         // A BLOB is the only value that may have no text.
         let tries_text = safe && is_text(ty) && input.data_type() == DataType::Binary;

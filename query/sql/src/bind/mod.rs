@@ -46,6 +46,7 @@ mod locking;
 mod mysql;
 mod nested_operators;
 mod nodes;
+mod numbered;
 mod numbers;
 mod operators;
 mod order;

@@ -5,6 +5,7 @@ use stoa_plan::functions::common_type;
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
 
 use super::literals::{cast, folded};
+use super::numbered::as_number;
 use super::{intervals, json};
 use crate::SqlError;
 
@@ -36,7 +37,7 @@ pub(super) fn arithmetic(op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, 
 
 /// A text that is written out is the number, or the INTERVAL, that it stands for.
 pub(super) fn as_operand(operand: Expr, other: DataType) -> Result<Expr, SqlError> {
-    let operand = json::as_number(operand);
+    let operand = json::as_number(as_number(operand));
     let Expr::Literal(Literal { value: Value::Str(text), .. }) = &operand else { return Ok(operand) };
     if matches!(other, DataType::Date | DataType::Time | DataType::Timestamp | DataType::Instant | DataType::Interval) {
         return cast(operand, DataType::Interval);
@@ -104,6 +105,7 @@ fn decimal(op: BinaryOp, (p, s): (u8, u8), (q, t): (u8, u8)) -> DataType {
 
 /// `-operand`: a BIGINT of any integer, else of the type of the operand.
 pub(super) fn negated(operand: Expr) -> Result<Expr, SqlError> {
+    let operand = as_number(operand);
     let operand = match operand.data_type() {
         DataType::Utf8 | DataType::JsonMember => as_operand(operand, DataType::Int64)?,
         ty if ty.is_integer() => cast(operand, DataType::Int64)?,
@@ -119,6 +121,7 @@ pub(super) fn negated(operand: Expr) -> Result<Expr, SqlError> {
 
 /// `& | ^ << >>`: of integers, in the type that holds both.
 pub(super) fn bits(op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, SqlError> {
+    let (left, right) = (as_number(left), as_number(right));
     let (a, b) = (left.data_type(), right.data_type());
     let integer = |ty: DataType| ty.is_integer() || ty == DataType::Null;
     let common = common_type(&[a, b]).filter(|_| integer(a) && integer(b));

@@ -17,6 +17,7 @@ impl Binder<'_> {
     pub(super) fn shown(&mut self, relation: Relation, instants: Instants) -> Result<Relation, SqlError> {
         let is_result = matches!(instants, Instants::Shown | Instants::Described);
         let relation = if is_result { self.without_quotes(relation) } else { relation };
+        let relation = if instants == Instants::Shown { self.with_bits_as_bytes(relation)? } else { relation };
         if instants == Instants::Kept || self.native_types() || self.catalog.keeps_result_types() {
             return Ok(relation);
         }
@@ -31,7 +32,7 @@ impl Binder<'_> {
         }
         let converted = |column: &Field| match column.ty {
             DataType::Instant if !stored.contains(&column.id) => DataType::Timestamp,
-            DataType::Enum(_) if !is_result => DataType::Utf8,
+            DataType::Enum(labels) if !is_result && !labels.is_numbered() => DataType::Utf8,
             ty if ty.is_nested() && is_result => DataType::Json,
             ty => ty,
         };
@@ -41,11 +42,22 @@ impl Binder<'_> {
         for column in relation.columns.iter_mut().filter(|_| is_result) {
             column.ty = match column.ty {
                 DataType::Uuid if instants == Instants::Described => DataType::Uuid,
+                ty if instants == Instants::Described && super::numbered::has_number(ty) => ty,
                 ty if ty.is_json() => DataType::Json,
                 ty => ty.stored(),
             };
         }
         Ok(relation)
+    }
+
+    /// MySQL's clients receive a BIT as big-endian bytes, and others as a number.
+    fn with_bits_as_bytes(&mut self, relation: Relation) -> Result<Relation, SqlError> {
+        if !self.dialect.is_mysql() || self.catalog.keeps_result_types() {
+            return Ok(relation);
+        }
+        let sent = |column: &Field| if matches!(column.ty, DataType::Bit(_)) { DataType::Binary } else { column.ty };
+        let types: Vec<DataType> = relation.columns.iter().map(sent).collect();
+        self.as_table(relation, 0, &types)
     }
 
     /// CREATE TABLE AS stores computed nested values and elements as JSON: an inferred type would round or reject later rows.

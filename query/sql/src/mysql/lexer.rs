@@ -211,7 +211,10 @@ impl<'a> Lexer<'a> {
                     .ok_or_else(|| self.error("a binary literal requires pairs of hex digits", start))
             }
             "b" if quote == b'\'' => {
-                Err(self.error("bit string literals are not supported: use a number", start).because(Cause::NotSupported))
+                let digits = self.quoted(quote, false)?;
+                big_endian(&digits, 2)
+                    .map(MySqlToken::Bytes)
+                    .ok_or_else(|| self.error("a bit literal requires the digits 0 and 1", start))
             }
             _ => {
                 self.at = behind;
@@ -238,7 +241,8 @@ impl<'a> Lexer<'a> {
             return Ok(MySqlToken::Number(self.utf8(&self.text[start..end], start)?));
         }
         let word = self.take_word()?;
-        match word.strip_prefix("0x").and_then(|digits| hex(digits.as_bytes())) {
+        let literal = |prefix: &str, radix| big_endian(word.strip_prefix(prefix)?.as_bytes(), radix);
+        match literal("0x", 16).or_else(|| literal("0b", 2).filter(|bytes| !bytes.is_empty())) {
             Some(bytes) => Ok(MySqlToken::Bytes(bytes)),
             None if word.is_empty() => Err(self.error("expected a space between a number and an identifier", start)),
             None => Ok(MySqlToken::Name(Cow::Owned(word.to_lowercase()))),
@@ -300,9 +304,12 @@ fn follows_name(before: &[MySqlPart<'_>], at: usize) -> bool {
 }
 
 fn hex(digits: &[u8]) -> Option<Vec<u8>> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16).map(|digit| digit as u8);
-    let pairs = digits.chunks_exact(2);
-    let whole = pairs.remainder().is_empty();
-    let bytes = pairs.map(|pair| Some(digit(&pair[0])? << 4 | digit(&pair[1])?)).collect::<Option<Vec<u8>>>();
-    bytes.filter(|_| whole)
+    big_endian(digits, 16).filter(|bytes| bytes.len() * 2 == digits.len())
+}
+
+/// Binary or hexadecimal digits, padded with zeros on the left to whole bytes.
+fn big_endian(digits: &[u8], radix: u32) -> Option<Vec<u8>> {
+    let byte =
+        |digits: &[u8]| digits.iter().try_fold(0u32, |byte, digit| Some(byte * radix + char::from(*digit).to_digit(radix)?));
+    digits.rchunks(if radix == 2 { 8 } else { 2 }).rev().map(|digits| byte(digits).map(|byte| byte as u8)).collect()
 }

@@ -48,7 +48,9 @@ pub(super) fn column_option(cursor: &mut Cursor<'_>, column: &mut ColumnDef, tab
     let (place, default) = (cursor.place(), table.collation.take());
     let taken = option(cursor, table)?;
     match std::mem::replace(&mut table.collation, default) {
-        Some(collation) if column.ty == DataType::Utf8 => column.sql_type = collation.declare(&column.sql_type),
+        Some(collation) if column.ty == DataType::Utf8 || column.ty.has_numbered_labels() => {
+            column.sql_type = collation.declare(&column.sql_type);
+        }
         Some(collation) if collation.ignores_case() || collation.ignores_accents() => {
             let what = format!("column '{}' of type {} cannot have a collation", column.name, column.sql_type);
             note(table, format!("{what}: {collation} is ignored"), SqlError::at(what, place), true);

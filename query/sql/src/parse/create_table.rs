@@ -8,7 +8,7 @@ use stoa_error::Cause;
 use stoa_plan::DataType;
 
 use super::cursor::is_word;
-use super::{Cursor, Lines, collations, computed, ignored, indexes, query};
+use super::{Cursor, Lines, collations, column_types, computed, ignored, indexes, query};
 use crate::bind::ROW_COLUMN;
 use crate::{BitmapIndex, ColumnDef, Computed, CreateSequence, CreateTable, Like, QueryText, SqlError, Statement, token, types};
 
@@ -270,10 +270,13 @@ pub(super) fn typed_column(cursor: &mut Cursor<'_>, name: String, lines: &Lines<
         let runs = tokens[..tokens.len() - cursor.rest().len()].chunk_by(|a, b| a.span.end == b.span.start);
         runs.map(|run| lines.slice(run)).collect::<Vec<_>>().join(" ")
     };
-    if let Some((ty, sql_type)) = computed::serial(cursor) {
-        let numbered = Computed::Numbered { sequence: CreateSequence::default(), zero: false };
+    if let Some((ty, sql_type)) = column_types::serial(cursor, lines.dialect).or_else(|| computed::serial(cursor)) {
+        let numbered = Computed::Numbered { sequence: CreateSequence::default(), zero: ty == DataType::UInt64 };
         let column = ColumnDef { ty, sql_type: sql_type.to_owned(), nullable: false, ..untyped_column(name) };
         return Ok(ColumnDef { computed: Some(numbered), ..column });
+    }
+    if let Some((ty, sql_type)) = column_types::parse(cursor, lines.dialect)? {
+        return Ok(ColumnDef { ty, sql_type, ..untyped_column(name) });
     }
     let declared = match cursor.data_type()? {
         // Only in MySQL it is one of whole numbers.
@@ -320,6 +323,7 @@ pub(super) fn option(
         computed::on_update(cursor, column)?;
     } else if computed::option(cursor, column, lines)?
         || super::column_attributes::option(cursor, column, table)?
+        || column_types::option(cursor, column)?
         || collations::column_option(cursor, column, table)?
         || ignored::column_option(cursor, table, lines)?
     {
@@ -328,6 +332,7 @@ pub(super) fn option(
             return Err(cursor.error("expected a string after COMMENT"));
         };
     } else {
+        column_types::finish(column, table);
         return Ok(false);
     }
     Ok(true)

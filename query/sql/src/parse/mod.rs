@@ -11,6 +11,7 @@ pub(crate) mod change;
 mod cluster;
 mod collations;
 mod column_attributes;
+mod column_types;
 mod computed;
 mod copy;
 mod create_table;

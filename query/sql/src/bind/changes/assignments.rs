@@ -112,6 +112,9 @@ impl Binder<'_> {
         let mut dependent = 0;
         for &Assigned { column: at, ref fields, value: written } in assigned {
             let mut value = self.item(written)?;
+            if self.dialect.is_mysql() {
+                value = crate::bind::numbered::assigned(value, row[at].data_type());
+            }
             if !fields.is_empty() {
                 let current =
                     unread.iter().find(|(own, _)| *own == at).map_or_else(|| row[at].clone(), |(_, field)| column(field));

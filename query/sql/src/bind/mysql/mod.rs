@@ -12,7 +12,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::expression::{as_condition, constant_text};
 use super::literals::{cast, cast_as, cast_later, is_text, plain_text};
-use super::{Binder, boolean, common_type, integer, json, numbers};
+use super::{Binder, boolean, common_type, integer, json, numbered, numbers};
 use crate::SqlError;
 
 pub(super) use functions::rewritten;
@@ -24,6 +24,7 @@ const DAY: usize = 10;
 impl Binder<'_> {
     /// A value as a condition. In MySQL a number is true unless it is 0.
     pub(super) fn truth(&self, value: Expr) -> Result<Expr, SqlError> {
+        let value = numbered::as_number(value);
         let value = if value.data_type() == DataType::Bool { value } else { self.as_member(value)? };
         if !self.dialect.is_mysql() || matches!(value.data_type(), DataType::Bool | DataType::Null) {
             return as_condition(value);
@@ -58,6 +59,7 @@ impl Binder<'_> {
 
     /// An operand of arithmetic. In MySQL truth values and texts are numbers.
     pub(super) fn number(&self, value: Expr) -> Result<Expr, SqlError> {
+        let value = numbered::as_number(value);
         let value = plain_text(self.numeric_element(value)?);
         match value.data_type() {
             DataType::Bool if self.dialect.is_mysql() => cast(value, DataType::Int64),
@@ -84,6 +86,10 @@ impl Binder<'_> {
 
     /// A value as one of a column that it is written to, or of a type that it is cast to. MySQL rounds what becomes an integer.
     pub(super) fn stored(&self, value: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
+        if numbered::converts(value.data_type(), ty) {
+            return cast_as(value, ty, safe);
+        }
+        let value = if self.dialect.is_mysql() { numbered::assigned(value, ty) } else { value };
         let value = match ty {
             _ if ty.is_json() && value.data_type() != ty => self.as_member(value)?,
             _ if is_text(ty) && self.text_differs_from_json(value.data_type()) => self.text(value)?,

@@ -1,0 +1,107 @@
+//! ENUM, SET and BIT values, which are numbers in some contexts and strings in others.
+
+use stoa_plan::functions::{Function, OperatorFunction as O, Takes};
+use stoa_plan::{DataType, Expr, Literal, Value};
+
+use super::integer;
+use super::literals::{cast_as, cast_later, folded, is_text, plain_text, string};
+use super::zones::retyped;
+use crate::SqlError;
+
+fn call(function: O, args: Vec<Expr>, ty: DataType) -> Expr {
+    folded(Expr::Function { function: Function::Operator(function), args, ty })
+}
+
+fn of_bytes(bytes: Expr) -> Expr {
+    call(O::BytesToBits, vec![bytes], DataType::UInt64)
+}
+
+pub(super) fn is_bit(ty: DataType) -> bool {
+    matches!(ty, DataType::Bit(_))
+}
+
+/// Whether [`as_number`] converts values of a type.
+pub(super) fn has_number(ty: DataType) -> bool {
+    is_bit(ty) || ty.has_numbered_labels()
+}
+
+/// The position of an ordered ENUM, the mask of a SET, or the bits of a BIT. Other values are unchanged.
+pub(super) fn as_number(value: Expr) -> Expr {
+    let (number, is_wide) = match value.data_type() {
+        DataType::Bit(width) => (retyped(value, DataType::UInt64), width == 64),
+        DataType::Enum(ty) if ty.is_numbered() => {
+            let number = call(O::LabelNumber, vec![plain_text(value), string(&ty.name())], DataType::UInt64);
+            (number, ty.is_set() && ty.labels().len() == 64)
+        }
+        _ => return value,
+    };
+    // Arithmetic on signed and unsigned BIGINTs would give DECIMALs.
+    if is_wide { number } else { cast_later(number, DataType::Int64) }
+}
+
+/// The operands of a comparison. Beside a number, labels are numbers; beside a BIT, so are bytes.
+pub(super) fn compared(values: Vec<Expr>) -> Vec<Expr> {
+    let any = |is: fn(DataType) -> bool| values.iter().any(|value| is(value.data_type()));
+    let (has_bit, has_truth) = (any(is_bit), any(|ty| ty == DataType::Bool));
+    let are_numbers = has_bit || any(DataType::is_numeric);
+    let convert = |value: Expr| match value.data_type() {
+        DataType::Bit(_) => retyped(value, DataType::UInt64),
+        DataType::Binary if has_bit || has_truth => {
+            cast_later(of_bytes(value), if has_bit { DataType::UInt64 } else { DataType::Int64 })
+        }
+        _ if are_numbers => as_number(value),
+        _ => value,
+    };
+    values.into_iter().map(convert).collect()
+}
+
+/// Converts the arguments of a call to the numbers, bytes or strings that the function takes.
+pub(super) fn pass(function: Function, args: &mut [Expr]) {
+    let parameters = function.signature().parameters;
+    let parameters = parameters.iter().chain(parameters.last().into_iter().cycle());
+    for (arg, parameter) in args.iter_mut().zip(parameters).filter(|(arg, _)| has_number(arg.data_type())) {
+        let (ty, value) = (arg.data_type(), std::mem::replace(arg, integer(0)));
+        *arg = match parameter.takes {
+            Takes::Integer | Takes::Number | Takes::Fraction | Takes::Double => as_number(value),
+            Takes::Bytes if is_bit(ty) && function.name() != "hex" => cast_later(value, DataType::Binary),
+            _ if is_bit(ty) => as_number(value),
+            _ => super::collations::applied(plain_text(value), ty.text_collation()),
+        };
+    }
+}
+
+/// Whether [`converted`] implements a cast.
+pub(super) fn converts(from: DataType, to: DataType) -> bool {
+    is_bit(from) || is_bit(to) || from.has_numbered_labels() && to.is_numeric() || from.is_numeric() && to.has_numbered_labels()
+}
+
+pub(super) fn converted(value: Expr, to: DataType, safe: bool) -> Result<Expr, SqlError> {
+    Ok(match (value.data_type(), to) {
+        (DataType::Bit(width), DataType::Binary) => {
+            call(O::BitsToBytes, vec![retyped(value, DataType::UInt64), integer(i64::from(width.div_ceil(8)))], to)
+        }
+        // The writer checks the width.
+        (from, DataType::Bit(_)) if !has_number(from) && (is_text(from) || from == DataType::Binary) => {
+            retyped(of_bytes(cast_as(value, DataType::Binary, safe)?), to)
+        }
+        (_, DataType::Bit(_)) => retyped(cast_as(value, DataType::UInt64, safe)?, to),
+        (DataType::Bit(_), _) => cast_as(retyped(value, DataType::UInt64), to, safe)?,
+        (_, DataType::Enum(ty)) => {
+            let digits = cast_as(cast_as(value, DataType::UInt64, safe)?, DataType::Utf8, safe)?;
+            retyped(call(O::NumberLabel, vec![digits, string(&ty.name())], DataType::Utf8), to)
+        }
+        _ => cast_as(as_number(value), to, safe)?,
+    })
+}
+
+/// A constant for a column of a type: `b'1'` and `0x10` are numbers, as are the strings that dumps write for a BIT(1).
+pub(super) fn assigned(value: Expr, ty: DataType) -> Expr {
+    let Expr::Literal(Literal { value: constant, .. }) = &value else { return value };
+    match constant {
+        Value::Str(text) if ty == DataType::Bool && matches!(text.as_bytes(), [0 | 1]) => super::boolean(text != "\0"),
+        // Digits may be a string that a driver sent as bytes.
+        Value::Bytes(bytes) if std::str::from_utf8(bytes).is_ok_and(|text| text.trim().parse::<f64>().is_ok()) => value,
+        Value::Bytes(_) if ty == DataType::Bool || ty.is_numeric() => of_bytes(value),
+        _ => value,
+    }
+}
