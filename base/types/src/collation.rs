@@ -6,12 +6,20 @@ mod unicode;
 
 use std::fmt;
 
-/// The rules by which strings are compared. In the type of an expression it also records whether a COLLATE clause chose it.
+/// The rules by which strings are compared. In the type of an expression it also records where it comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Collation {
     /// The position in [`COLLATIONS`], from 1.
     id: u8,
-    explicit: bool,
+    strength: Strength,
+}
+
+/// Which of two collations applies to an operation: MySQL's coercibility, from the weakest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+enum Strength {
+    Coercible,
+    Implicit,
+    Explicit,
 }
 
 /// The differences between characters that a collation ignores.
@@ -29,10 +37,12 @@ enum Fold {
     Uca5,
     /// As in version 9.0, where more Cyrillic letters count as accented.
     Uca9,
+    /// Both, except that `å`, `ä` and `ö` follow `z`, and `ü` is `y`.
+    Swedish,
 }
 
 /// The name, the fold, and whether trailing spaces are ignored. Only append to this list.
-const COLLATIONS: [(&str, Fold, bool); 12] = [
+const COLLATIONS: [(&str, Fold, bool); 13] = [
     ("utf8mb4_0900_bin", Fold::Nothing, false),
     ("utf8mb4_bin", Fold::Nothing, true),
     ("utf8mb4_general_ci", Fold::General, true),
@@ -45,19 +55,22 @@ const COLLATIONS: [(&str, Fold, bool); 12] = [
     ("nocase.noaccent", Fold::Both, false),
     ("utf8mb4_general_nopad_ci", Fold::General, false),
     ("utf8mb4_uca1400_ai_ci", Fold::Uca9, true),
+    ("latin1_swedish_ci", Fold::Swedish, true),
 ];
 
 const CLAUSE: &str = " COLLATE ";
 
 impl Collation {
     /// Byte order: the collation of strings that declare none.
-    pub const BINARY: Collation = Collation { id: 1, explicit: false };
+    pub const BINARY: Collation = Collation { id: 1, strength: Strength::Implicit };
     /// Ignores case only.
-    pub const NOCASE: Collation = Collation { id: 8, explicit: false };
+    pub const NOCASE: Collation = Collation { id: 8, strength: Strength::Implicit };
+    /// The default of MySQL's `latin1`.
+    pub const LATIN1: Collation = Collation { id: 13, strength: Strength::Implicit };
 
     /// All collations.
     pub fn all() -> impl Iterator<Item = Collation> {
-        (1..=COLLATIONS.len() as u8).map(|id| Collation { id, explicit: false })
+        (1..=COLLATIONS.len() as u8).map(|id| Collation { id, strength: Strength::Implicit })
     }
 
     /// Its number in plans and table definitions; never 0.
@@ -86,6 +99,7 @@ impl Collation {
             match name.replace(['"', '`', '\''], "").to_ascii_lowercase().trim_start_matches("pg_catalog.") {
                 "c" | "posix" | "binary" | "ucs_basic" | "c.utf-8" | "default" => Some(Collation::BINARY),
                 "noaccent.nocase" => canonical("nocase.noaccent"),
+                "latin1_swedish_ci" => Some(Collation::LATIN1),
                 name => match name.split_once('_') {
                     Some((_, rules)) if rules.ends_with("_bin") => Some(Collation::BINARY),
                     Some((_, rules)) => canonical(&format!("utf8mb4_{rules}")),
@@ -111,19 +125,43 @@ impl Collation {
     /// The same, as chosen by a COLLATE clause in an expression.
     #[must_use]
     pub fn explicit(self) -> Collation {
-        Collation { explicit: true, ..self }
+        Collation { strength: Strength::Explicit, ..self }
     }
 
     /// The same, as the collation of a column.
     #[must_use]
     pub fn implicit(self) -> Collation {
-        Collation { explicit: false, ..self }
+        Collation { strength: Strength::Implicit, ..self }
     }
 
-    /// The collation of an operation on two strings; `None` if theirs conflict. As in MySQL, a `_bin` column beats other columns.
+    /// The same as a mere default, which yields to any other: that of a literal or a character set.
+    #[must_use]
+    pub fn coercible(self) -> Collation {
+        Collation { strength: Strength::Coercible, ..self }
+    }
+
+    /// See [`Collation::coercible`].
+    #[must_use]
+    pub fn is_coercible(self) -> bool {
+        self.strength == Strength::Coercible
+    }
+
+    /// The character set that MySQL requires with its name.
+    #[must_use]
+    pub fn character_set(self) -> &'static str {
+        if self.id == Collation::LATIN1.id { "latin1" } else { "utf8mb4" }
+    }
+
+    /// The collation of an operation on two strings; `None` if theirs conflict. As in MySQL, a `_bin` column beats other columns,
+    /// and Unicode beats `latin1`.
     #[must_use]
     pub fn combine(self, other: Collation) -> Option<Collation> {
-        let rank = |of: Collation| (of.explicit, !of.explicit && of.rules().0 == Fold::Nothing);
+        let rank = |of: Collation| match (of.strength, of.rules().0) {
+            (Strength::Coercible, _) => (of.strength, of.id),
+            (Strength::Implicit, Fold::Swedish) => (of.strength, 0),
+            (Strength::Implicit, Fold::Nothing) => (of.strength, 2),
+            _ => (of.strength, 1),
+        };
         match rank(self).cmp(&rank(other)) {
             std::cmp::Ordering::Greater => Some(self),
             std::cmp::Ordering::Less => Some(other),
@@ -212,6 +250,13 @@ impl Fold {
             (Fold::Nothing, _) => character,
             (Fold::Case, _) => unicode::lowercase(character),
             (Fold::Accents, _) => unicode::base_letter(character)?,
+            (Fold::Swedish, _) => match unicode::lowercase(character) {
+                'ä' => 'æ',
+                'ü' => 'y',
+                'ð' => 'd',
+                letter @ ('å' | 'ö' | 'ÿ' | 'š' | 'ž') => letter,
+                letter => unicode::base_letter(letter)?,
+            },
             // Letters of their own, although Unicode decomposes them.
             (Fold::Uca4 | Fold::Uca5, 'ѓ' | 'Ѓ' | 'ї' | 'Ї' | 'ќ' | 'Ќ' | 'ў' | 'Ў') => unicode::lowercase(character),
             (Fold::General | Fold::Uca4 | Fold::Uca5 | Fold::Uca9, 'й' | 'Й') => 'й',
@@ -286,7 +331,7 @@ mod tests {
             key.bytes().fold(0u32, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()))
         };
         assert_eq!(
-            Collation::all().map(checksum).collect::<Vec<_>>(),
+            Collation::all().take(12).map(checksum).collect::<Vec<_>>(),
             [
                 0x10f8_411e,
                 0x895a_e236,
@@ -302,6 +347,13 @@ mod tests {
                 0x8e77_f53a
             ]
         );
+    }
+
+    #[test]
+    fn swedish_keys_never_change() {
+        let mut key = String::new();
+        Collation::LATIN1.write_key("ÉZÅÄÆÖØÜÐß ", &mut key);
+        assert_eq!(key, "ezåææöøydß");
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Logical types and values, shared by the planner, the executor and storage.
 
 mod arrow;
+mod charset;
 mod collation;
 mod data_type;
 mod declaration;
@@ -11,6 +12,7 @@ mod registry;
 mod value;
 
 pub use arrow::{JSON_EXTENSION, LOGICAL_TYPE_KEY, json_metadata};
+pub use charset::Charset;
 pub use collation::{Collation, KeyColumn};
 pub use data_type::DataType;
 pub use declaration::Declaration;

@@ -81,6 +81,10 @@ pub trait Catalog: Send + Sync {
         let _ = variable;
         Err(SqlError::unsupported("a session variable in this context"))
     }
+    /// The time that `SET timestamp` has fixed, in microseconds since 1970.
+    fn timestamp(&self) -> Option<i64> {
+        None
+    }
     /// The session's `native_types` setting.
     fn native_types(&self) -> bool {
         false

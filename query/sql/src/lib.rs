@@ -55,7 +55,7 @@ pub use embedding::{Parameter, identifiers, inline_parameters, insert_from, para
 pub use error::{Location, SqlError};
 pub use file_tables::file_tables;
 pub use literals::literal_rows;
-pub use mysql::{MySqlPart, MySqlSource, MySqlStatement, MySqlToken, Quoting, mysql_statements};
+pub use mysql::{MySqlPart, MySqlSource, MySqlStatement, MySqlToken, Quoting, Reading, mysql_statements, read_mysql};
 pub use native_types::NATIVE_TYPES_MARK;
 pub use numbers::{NumberCall, sequence_of};
 pub use over::{bind_over, in_backquotes, rename_column};

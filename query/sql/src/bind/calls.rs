@@ -121,9 +121,15 @@ impl Binder<'_> {
     /// A call with bound arguments: typed by the table of functions, and computed if they are constants.
     pub(super) fn call(&mut self, function: Function, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
         super::numbered::pass(function, &mut args);
+        self.coerce_arguments(function, &mut args);
         if args.iter().any(|arg| matches!(arg.data_type(), DataType::Collated(_))) {
             return self.collated_call(function, &args);
         }
+        self.bytewise_call(function, args)
+    }
+
+    /// As [`Binder::call`], once collations have been applied.
+    pub(super) fn bytewise_call(&mut self, function: Function, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
         if let Some(value) = self.container_call(function, &mut args)? {
             return Ok(value);
         }

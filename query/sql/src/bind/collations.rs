@@ -108,7 +108,7 @@ impl Binder<'_> {
         match key {
             Ast::Nested(inner) if matches!(**inner, Ast::Collate { .. }) => self.sorted_by(inner, bind),
             Ast::Collate { expr, collation } => bind(self, expr).and_then(|value| self.collate(value, collation)),
-            _ => bind(self, key),
+            _ => bind(self, key).map(|value| self.coerced_value(value)),
         }
     }
 
@@ -146,6 +146,6 @@ impl Binder<'_> {
             _ => {}
         }
         let inherits = matches!(function, Function::Text(_) | Function::Pattern(_) | Function::Condition(_));
-        Ok(applied(self.call(function, plain)?, derived.filter(|_| inherits)))
+        Ok(applied(self.bytewise_call(function, plain)?, derived.filter(|_| inherits)))
     }
 }

@@ -210,7 +210,10 @@ impl Binder<'_> {
     }
 
     /// Rows that are made now: the plan is not for later.
-    pub(super) fn system_table(&mut self, table: SystemTable) -> Relation {
+    pub(super) fn system_table(&mut self, mut table: SystemTable) -> Relation {
+        for (_, ty) in table.columns.iter_mut().filter(|(_, ty)| *ty == stoa_plan::DataType::Utf8) {
+            *ty = self.connection_text();
+        }
         self.timeless = false;
         let types: Vec<_> = table.columns.iter().map(|(_, ty)| *ty).collect();
         let fields: Vec<Field> = table.columns.into_iter().map(|(name, ty)| self.field(name, ty, true)).collect();

@@ -19,6 +19,7 @@ mod calls;
 mod cases;
 mod changes;
 pub(crate) mod clauses;
+mod coercibility;
 mod collations;
 mod column_tables;
 mod common_type;
@@ -363,7 +364,7 @@ impl<'a> Binder<'a> {
             quotients: HashMap::new(),
             exact_types: HashMap::new(),
             outer_column: None,
-            now: chrono::Utc::now().timestamp_micros(),
+            now: catalog.timestamp().unwrap_or_else(|| chrono::Utc::now().timestamp_micros()),
             columns: vec![],
             subplans: vec![],
             parameters: vec![],

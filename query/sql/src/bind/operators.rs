@@ -43,6 +43,9 @@ impl Binder<'_> {
         if self.lifting.is_some() && matches!(op, O::Plus | O::Minus | O::Multiply) {
             (left, right) = self.lifted_operands(left, right, written);
         }
+        if *op == O::Regexp {
+            [left, right] = self.coerced([left, right]);
+        }
         match op {
             O::Arrow | O::HashArrow => json::at(self.as_member(left)?, right, false),
             O::LongArrow | O::HashLongArrow => json::at(self.as_member(left)?, right, true),
@@ -130,7 +133,7 @@ impl Binder<'_> {
     /// The same of bound values.
     pub(super) fn compared(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, SqlError> {
         let order = matches!(op, BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq);
-        let mut both = self.truths_beside(vec![left, right], order)?.into_iter();
+        let mut both = self.truths_beside(self.coerced(vec![left, right]), order)?.into_iter();
         let (Some(left), Some(right)) = (both.next(), both.next()) else {
             return Err(SqlError::new("a comparison requires two operands"));
         };
@@ -162,7 +165,7 @@ impl Binder<'_> {
 
     /// Whether the first value equals one of the others.
     fn is_among(&self, all: Vec<Expr>, negated: bool) -> Result<Expr, SqlError> {
-        let mut all = common_type::comparable(self.truths_beside(all, false)?)?
+        let mut all = common_type::comparable(self.truths_beside(self.coerced(all), false)?)?
             .into_iter()
             .map(|value| comparison_key(value, Purpose::Equality));
         let Some(input) = all.next() else { return Err(SqlError::new("IN without an operand")) };
@@ -184,7 +187,9 @@ impl Binder<'_> {
             Ast::ILike { negated, expr, pattern, escape_char, .. } => (expr, pattern, escape_char, (*negated, true)),
             Ast::RLike { negated, expr, pattern, .. } => {
                 let op = if *negated { BinaryOp::RegexNotMatch } else { BinaryOp::RegexMatch };
-                return regular(op, self.expr(expr)?, self.expr(pattern)?);
+                let operands = [self.expr(expr)?, self.expr(pattern)?];
+                let [value, pattern] = self.coerced(operands);
+                return regular(op, value, pattern);
             }
             Ast::SimilarTo { negated, expr, pattern, escape_char } => {
                 let (value, pattern) = (self.expr(expr)?, self.expr(pattern)?);
@@ -201,6 +206,7 @@ impl Binder<'_> {
             escape = escape.or(Some('\0'));
         }
         let (value, pattern) = (self.expr(value)?, self.expr(pattern)?);
+        let [value, pattern] = self.coerced([value, pattern]);
         let is_array = pattern.data_type().element().is_some() || pattern.data_type() == DataType::JsonArray;
         if !is_array || !matches!(written, Ast::Like { any: true, .. } | Ast::ILike { any: true, .. }) {
             return like(value, pattern, escape, how);

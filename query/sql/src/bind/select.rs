@@ -283,7 +283,8 @@ impl Binder<'_> {
                     items.push(Item { name, value, alias: false, text: self.text_if_volatile(expr) });
                 }
                 SelectItem::ExprWithAlias { expr, alias } => {
-                    let name = if written.is_some() { alias.value.clone() } else { folded(alias) };
+                    let keeps_case = written.is_some() || self.dialect.has(crate::dialect::SqlMode::COLUMN_CASE);
+                    let name = if keeps_case { alias.value.clone() } else { folded(alias) };
                     match self.item(expr) {
                         Err(_) if self.scope()?.meets_columns => items.extend(self.each_column(item)?),
                         value => items.push(Item { value: value?, name, alias: true, text: self.text_if_volatile(expr) }),
@@ -313,6 +314,8 @@ impl Binder<'_> {
         self.forget_volatile_calls();
         let value = self.value(written)?;
         let value = self.lifted_value(value, written);
+        // A value that is only stored is never compared.
+        let value = if self.changes && self.scopes.len() == 1 { value } else { self.coerced_value(value) };
         match written {
             Ast::Function(call) if value.data_type() == DataType::Time => {
                 let name = call.name.to_string().to_ascii_lowercase();

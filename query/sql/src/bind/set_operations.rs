@@ -36,7 +36,7 @@ impl Binder<'_> {
         let types = left.columns.iter().zip(&right.columns).map(|(a, b)| {
             let named = |error: SqlError| SqlError { message: format!("{op} column '{}': {}", a.name, error.message), ..error };
             let both = self.elements_beside(vec![column(a), column(b)])?;
-            common_type::of_types(&both.iter().map(Expr::data_type).collect::<Vec<_>>()).map_err(named)
+            common_type::of_types(&super::coercibility::in_set_operation(&both)).map_err(named)
         });
         let types = types.collect::<Result<Vec<_>, _>>()?;
         let (left, right) = (self.cast_to(left, &types)?, self.cast_to(right, &types)?);

@@ -13,6 +13,7 @@ pub(crate) mod type_names;
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace, Word};
+use stoa_plan::Collation;
 
 pub(crate) use grammar::StoaGrammar;
 
@@ -27,6 +28,7 @@ pub enum Dialect {
 }
 
 /// The `sql_mode` flags and `mysql_*` variables that change the meaning of a statement, one bit each.
+/// The top byte is the ID of `collation_connection`, or 0 for byte order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct SqlMode(u32);
 
@@ -50,6 +52,8 @@ impl SqlMode {
     /// New TIMESTAMP columns convert from and to the session's time zone.
     pub(crate) const TIMESTAMP_ZONES: SqlMode = SqlMode(1 << 8);
 
+    const COLLATION_SHIFT: u32 = 24;
+
     const NAMES: &[(&str, SqlMode)] = &[
         ("PIPES_AS_CONCAT", SqlMode::PIPES_AS_CONCAT),
         ("ONLY_FULL_GROUP_BY", SqlMode::ONLY_FULL_GROUP_BY),
@@ -65,6 +69,8 @@ impl SqlMode {
 
 /// Begins the comment that names the dialect of what follows.
 const MARK: &str = " dialect: mysql";
+/// Precedes the collation, which ends a mark.
+const COLLATE: &str = " collate ";
 /// Begins the name of the call that an expression of another dialect becomes.
 const CALL: &str = "$dialect: mysql";
 
@@ -88,6 +94,29 @@ impl Dialect {
         let Dialect::MySql(SqlMode(modes)) = self else { return self };
         let on = SqlMode::NAMES.iter().filter(|(name, _)| name.starts_with("mysql_") && is_on(name));
         Dialect::MySql(SqlMode(on.fold(modes, |all, (_, mode)| all | mode.0)))
+    }
+
+    /// The same with a collation for literals. Stoa's dialect has none.
+    #[must_use]
+    pub fn with_collation(self, collation: Option<Collation>) -> Dialect {
+        let Dialect::MySql(SqlMode(modes)) = self else { return self };
+        let id = u32::from(collation.filter(|collation| !collation.is_binary()).map_or(0, Collation::id));
+        Dialect::MySql(SqlMode((modes % (1 << SqlMode::COLLATION_SHIFT)) | (id << SqlMode::COLLATION_SHIFT)))
+    }
+
+    /// The collation of literals; `None`: byte order.
+    #[must_use]
+    pub fn collation(self) -> Option<Collation> {
+        let Dialect::MySql(SqlMode(modes)) = self else { return None };
+        Collation::from_id((modes >> SqlMode::COLLATION_SHIFT) as u16)
+    }
+
+    /// Only the modes that nodes of feature level 0 know. They take a mark with any other for an ordinary comment.
+    #[must_use]
+    pub fn at_level_0(self) -> Dialect {
+        let Dialect::MySql(SqlMode(modes)) = self else { return self };
+        let known = SqlMode::PIPES_AS_CONCAT.0 | SqlMode::ONLY_FULL_GROUP_BY.0 | SqlMode::NO_BACKSLASH_ESCAPES.0;
+        Dialect::MySql(SqlMode(modes & known))
     }
 
     /// The comment that names it in front of a text; nothing for Stoa's own.
@@ -124,7 +153,8 @@ impl Dialect {
     }
 
     fn modes(self) -> String {
-        SqlMode::NAMES.iter().filter(|(_, mode)| self.has(*mode)).map(|(name, _)| format!(" {name}")).collect()
+        let flags = SqlMode::NAMES.iter().filter(|(_, mode)| self.has(*mode)).map(|(name, _)| format!(" {name}"));
+        flags.chain(self.collation().map(|collation| format!("{COLLATE}{collation}"))).collect()
     }
 
     /// The tokens of a text, white space and comments left out. An expression that has a dialect of its own becomes the argument of a call.
@@ -169,9 +199,13 @@ impl Dialect {
 
 /// MySQL's dialect with the modes that a comment names; `None` if it has other words too, and so is an ordinary comment.
 fn named(modes: &str) -> Option<Dialect> {
+    let (modes, collation) = match modes.split_once(COLLATE) {
+        Some((modes, name)) => (modes, Some(Collation::named(name.trim())?)),
+        None => (modes, None),
+    };
     let bit = |mode: &str| SqlMode::NAMES.iter().find(|(name, _)| name.eq_ignore_ascii_case(mode)).map(|(_, mode)| mode.0);
     let modes = modes.split_whitespace().try_fold(0, |all, mode| Some(all | bit(mode)?))?;
-    Some(Dialect::MySql(SqlMode(modes)))
+    Some(Dialect::MySql(SqlMode(modes)).with_collation(collation))
 }
 
 #[cfg(test)]
@@ -184,6 +218,8 @@ mod tests {
         assert_eq!(ansi.mark(), "/* dialect: mysql PIPES_AS_CONCAT ONLY_FULL_GROUP_BY */");
         assert_eq!(Dialect::of(&format!("{}SELECT 1", ansi.mark())), (ansi, "SELECT 1"));
         assert_eq!(Dialect::of("SELECT 1"), (Dialect::Stoa, "SELECT 1"));
+        let newer = ansi.with_variables(|_| true).with_collation(Some(Collation::NOCASE));
+        assert_eq!((Dialect::of(&newer.mark()).0, newer.at_level_0()), (newer, ansi));
         assert_eq!(Dialect::Stoa.mark(), "");
         for other in ["/* dialect: mysqlx */", "/* dialect: mysql and so on */ 1", "/* dialect: mysql", "/* note */"] {
             assert_eq!(Dialect::of(other), (Dialect::Stoa, other));

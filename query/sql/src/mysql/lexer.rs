@@ -2,19 +2,20 @@
 
 use std::borrow::Cow;
 use stoa_error::Cause;
+use stoa_plan::types::Charset;
 
-use super::{MySqlPart, MySqlToken, Quoting};
+use super::{MySqlPart, MySqlToken, Quoting, Reading};
 use crate::SqlError;
 
-/// The content of `/*!50799 ... */` and of older numbers counts, as clients take the server for 5.7.
-const VERSION: u32 = 50_799;
-/// That of `/*!99999 ... */` is Stoa's: no version of MySQL has the number, and MariaDB leaves it out.
+/// The content of `/*!99999 ... */` is Stoa's: no version of MySQL has the number, and MariaDB leaves it out.
 const OWN: u32 = 99_999;
 
 pub(super) struct Lexer<'a> {
     text: &'a [u8],
     at: usize,
     quoting: Quoting,
+    version: u32,
+    charset: Charset,
     /// Within a comment whose content counts.
     counted: bool,
 }
@@ -24,10 +25,14 @@ fn in_name(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$') || byte >= 0x80
 }
 
+fn text_or_bytes<'a>(bytes: Vec<u8>) -> MySqlToken<'a> {
+    String::from_utf8(bytes).map_or_else(|e| MySqlToken::Bytes(e.into_bytes()), |text| MySqlToken::Text(text.into()))
+}
+
 impl<'a> Lexer<'a> {
-    pub fn new(text: &'a [u8], quoting: Quoting) -> Lexer<'a> {
+    pub fn new(text: &'a [u8], Reading { quoting, version, charset }: Reading) -> Lexer<'a> {
         let at = if text.starts_with("\u{feff}".as_bytes()) { 3 } else { 0 };
-        Lexer { text, at, quoting, counted: false }
+        Lexer { text, at, quoting, version, charset, counted: false }
     }
 
     fn peek(&self, ahead: usize) -> u8 {
@@ -105,7 +110,7 @@ impl<'a> Lexer<'a> {
         if self.peek(2) == b'!' && !self.counted {
             let digits = self.text[self.at + 3..].iter().take(6).take_while(|byte| byte.is_ascii_digit()).count();
             let number = self.text[self.at + 3..][..digits].iter().fold(0, |sum, digit| sum * 10 + u32::from(digit - b'0'));
-            if digits < 5 || number <= VERSION || number == OWN {
+            if digits < 5 || number <= self.version || number == OWN {
                 self.at += 3 + if digits < 5 { 0 } else { digits };
                 self.counted = true;
                 return Ok(());
@@ -171,10 +176,14 @@ impl<'a> Lexer<'a> {
         Ok(match bytes {
             Cow::Borrowed(bytes) => std::str::from_utf8(bytes)
                 .map_or_else(|_| MySqlToken::Bytes(bytes.to_vec()), |text| MySqlToken::Text(text.into())),
-            Cow::Owned(bytes) => {
-                String::from_utf8(bytes).map_or_else(|e| MySqlToken::Bytes(e.into_bytes()), |text| MySqlToken::Text(text.into()))
-            }
+            Cow::Owned(bytes) => text_or_bytes(bytes),
         })
+    }
+
+    /// The bytes of a string as the client sent them, for an introducer to interpret.
+    fn sent_bytes(&mut self, quote: u8) -> Result<Vec<u8>, SqlError> {
+        let text = self.quoted(quote, !self.quoting.plain_backslashes)?;
+        Ok(self.charset.encode(&text).into_owned())
     }
 
     fn name(&mut self, quote: u8) -> Result<MySqlToken<'a>, SqlError> {
@@ -201,8 +210,9 @@ impl<'a> Lexer<'a> {
             return Ok(MySqlToken::Word(word));
         }
         match word.to_ascii_lowercase().as_str() {
-            "_binary" => Ok(MySqlToken::Bytes(self.quoted(quote, !self.quoting.plain_backslashes)?.into_owned())),
-            "_utf8mb4" | "_utf8mb3" | "_utf8" | "_ascii" => self.string(quote),
+            "_binary" => Ok(MySqlToken::Bytes(self.sent_bytes(quote)?)),
+            "_latin1" => Ok(text_or_bytes(Charset::Latin1.decode(&self.sent_bytes(quote)?).into_owned())),
+            "_utf8mb4" | "_utf8mb3" | "_utf8" | "_ascii" => Ok(text_or_bytes(self.sent_bytes(quote)?)),
             "n" if quote == b'\'' => self.string(quote),
             "x" if quote == b'\'' => {
                 let digits = self.quoted(quote, false)?;

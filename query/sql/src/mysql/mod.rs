@@ -15,6 +15,8 @@ mod write;
 use std::borrow::Cow;
 use std::ops::Range;
 
+use stoa_plan::types::Charset;
+
 use crate::SqlError;
 pub use tokens::MySqlSource;
 
@@ -25,6 +27,17 @@ pub struct Quoting {
     pub ansi_quotes: bool,
     /// `NO_BACKSLASH_ESCAPES`: a backslash is an ordinary character.
     pub plain_backslashes: bool,
+}
+
+/// The settings of a session that the lexer needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reading {
+    /// How quotes are read.
+    pub quoting: Quoting,
+    /// The announced version, such as 50799. The content of `/*!50799 ... */` and of older numbers counts.
+    pub version: u32,
+    /// The character set from which the text was converted to UTF-8.
+    pub charset: Charset,
 }
 
 /// A statement in MySQL's dialect.
@@ -101,9 +114,17 @@ const OF_SESSION: [&str; 12] = [
 /// # Errors
 /// If a string, name or comment does not end, or a name is not UTF-8.
 pub fn mysql_statements(text: &[u8], quoting: Quoting) -> Result<Vec<MySqlStatement<'_>>, SqlError> {
+    read_mysql(text, Reading { quoting, version: 50_799, charset: Charset::Utf8 })
+}
+
+/// As [`mysql_statements`], with all settings of a session.
+///
+/// # Errors
+/// As [`mysql_statements`].
+pub fn read_mysql(text: &[u8], reading: Reading) -> Result<Vec<MySqlStatement<'_>>, SqlError> {
     let mut statements = vec![];
     let mut parts: Vec<MySqlPart<'_>> = vec![];
-    let mut lexer = lexer::Lexer::new(text, quoting);
+    let mut lexer = lexer::Lexer::new(text, reading);
     while let Some(part) = lexer.next(&parts)? {
         if part.token == MySqlToken::Symbol(b')')
             && let Some(name) = session_function(&parts)

@@ -1,0 +1,87 @@
+//! `collation_connection`: the collation of strings that come from no string column, such as literals and formatted dates.
+//!
+//! Such a string has the same type as a binary column, so its expression tells them apart. It gets a coercible collation when it is
+//! compared with its like, or becomes a column of a query. Comparisons with stored columns are bound as without the variable.
+
+use stoa_plan::functions::{ConditionFunction as C, Function, TextFunction as T};
+use stoa_plan::{Collation, DataType, Expr};
+
+use super::literals::plain_text;
+use super::{Binder, collations};
+
+fn has_coercible_collation(ty: DataType) -> bool {
+    matches!(ty, DataType::Collated(collation) if collation.is_coercible())
+}
+
+/// Whether a plain string is computed from a column that compares bytes.
+fn derives_from_bytes(value: &Expr) -> bool {
+    match (value, value.data_type()) {
+        (_, DataType::Collated(collation)) => !collation.ignores_case(),
+        (Expr::Column(..) | Expr::Parameter(..), DataType::Utf8) => true,
+        (_, DataType::Utf8) => value.children().into_iter().any(derives_from_bytes),
+        (_, ty) => ty.is_json() || ty.is_nested(),
+    }
+}
+
+/// The types of a column in the inputs of a set operation, where a binary column beats a literal.
+pub(super) fn in_set_operation(columns: &[Expr]) -> Vec<DataType> {
+    let has_binary = columns.iter().any(|column| column.data_type() == DataType::Utf8);
+    columns
+        .iter()
+        .map(Expr::data_type)
+        .map(|ty| if has_binary && has_coercible_collation(ty) { DataType::Utf8 } else { ty })
+        .collect()
+}
+
+/// Removes coercible collations beside a binary column. Returns whether there is one.
+fn yield_to_binary(operands: &mut [Expr]) -> bool {
+    let has_binary = operands.iter().any(|value| value.data_type() == DataType::Utf8 && derives_from_bytes(value));
+    for operand in operands.iter_mut().filter(|value| has_binary && has_coercible_collation(value.data_type())) {
+        *operand = plain_text(operand.clone());
+    }
+    has_binary
+}
+
+impl Binder<'_> {
+    /// The type of the strings in system tables.
+    pub(super) fn connection_text(&self) -> DataType {
+        self.dialect.collation().map(Collation::coercible).map_or(DataType::Utf8, DataType::Collated)
+    }
+
+    /// Operands that are compared, with the collation of the connection if all are coercible strings.
+    pub(super) fn coerced<O: AsMut<[Expr]>>(&self, mut operands: O) -> O {
+        let (all, collation) = (operands.as_mut(), self.dialect.collation().map(Collation::coercible));
+        // A view may have a collation although the connection has none.
+        let applies = collation.is_some() || all.iter().any(|value| has_coercible_collation(value.data_type()));
+        let is_plain = |value: &Expr| matches!(value.data_type(), DataType::Utf8 | DataType::Null) && !self.is_element(value);
+        if applies
+            && !yield_to_binary(all)
+            && all.iter().all(is_plain)
+            && let Some(first) = all.iter_mut().find(|value| value.data_type() == DataType::Utf8)
+        {
+            *first = collations::applied(first.clone(), collation);
+        }
+        operands
+    }
+
+    /// An output column or a sort key.
+    pub(super) fn coerced_value(&self, value: Expr) -> Expr {
+        let [value] = self.coerced([value]);
+        value
+    }
+
+    /// Applies [`Binder::coerced`] to the arguments that a function compares.
+    pub(super) fn coerce_arguments(&self, function: Function, args: &mut [Expr]) {
+        let compared = match function {
+            Function::Condition(C::NullIf | C::Greatest | C::Least) => args.len(),
+            Function::Text(T::Compare | T::Position | T::Locate | T::Contains | T::StartsWith | T::EndsWith | T::FindInSet) => {
+                args.len().min(2)
+            }
+            _ => 0,
+        };
+        self.coerced(&mut args[..compared]);
+        if args.iter().any(|arg| has_coercible_collation(arg.data_type())) {
+            yield_to_binary(args);
+        }
+    }
+}
