@@ -6,6 +6,7 @@ mod admin;
 mod backups;
 #[cfg(feature = "cluster")]
 mod certificates;
+mod compatibility;
 #[cfg(feature = "cluster")]
 mod exclusive;
 mod load;
@@ -28,6 +29,7 @@ pub use admin::{AdminCommand, Scope};
 pub use backups::BackupsCommand;
 #[cfg(feature = "cluster")]
 pub use certificates::CertificatesArgs;
+pub use compatibility::Compatibility;
 pub use load::{FileArgs, LoadArgs};
 #[cfg(feature = "cluster")]
 pub use nodes::{AdminArgs, ClusterCommand, CoordinatorArgs, LeafArgs, LogFormat, LogLevel, NodeArgs, ScrubArgs};
@@ -171,6 +173,9 @@ pub struct SqlArgs {
     /// Start with SET native_types = ON
     #[arg(long, env = "STOA_NATIVE_TYPES")]
     pub native_types: bool,
+    /// Preset of session defaults: stoa, or mysql for case-insensitive new tables
+    #[arg(long, value_name = "SYSTEM", env = "STOA_COMPATIBILITY", default_value = "stoa")]
+    pub compatibility: Compatibility,
 }
 
 /// Output formats.

@@ -10,7 +10,8 @@ use crate::{Cancelled, Output, Parameter};
 const READ: &str = "SHOW VARIABLES WHERE Variable_name LIKE 'idle%timeout' OR Variable_name LIKE '%lock%timeout' \
     OR Variable_name = 'default_transaction_isolation' AND Value <> 'AUTO' \
     OR Variable_name IN ('native_types', 'max_execution_time', 'max_statement_time', 'resource_pool', 'statement_timeout') OR Variable_name IN \
-    ('autocommit', 'disabled_optimizers', 'sql_mode', 'sql_select_limit', 'time_zone', 'transaction_read_only')";
+    ('auto_increment_increment', 'auto_increment_offset', 'collation_server', 'completion_type', 'sql_require_primary_key', \
+    'sql_safe_updates', 'autocommit', 'disabled_optimizers', 'sql_mode', 'sql_select_limit', 'time_zone', 'transaction_read_only')";
 
 /// The names and values of the variables that have an effect.
 pub(crate) struct Settings(Vec<(String, String)>);

@@ -4,6 +4,7 @@ use clap::Args;
 use stoa_engine::SessionDefaults;
 use stoa_sql::IsolationLevel;
 
+use super::Compatibility;
 use super::nodes::parse_seconds;
 
 /// Defaults of session variables.
@@ -24,6 +25,9 @@ pub struct SessionArgs {
     /// Turn native_types on by default: lists, structs, maps, UUIDs and time zones keep their types in results and files
     #[arg(long, env = "STOA_NATIVE_TYPES")]
     pub native_types: bool,
+    /// Preset of session defaults: stoa, or mysql for MySQL's collation, types and version
+    #[arg(long, value_name = "SYSTEM", env = "STOA_COMPATIBILITY", default_value = "stoa")]
+    pub compatibility: Compatibility,
 }
 
 fn parse_level(name: &str) -> Result<IsolationLevel, &'static str> {
@@ -35,11 +39,16 @@ impl SessionArgs {
         let defaults = [
             ("statement_timeout", format!("{}s", self.statement_timeout)),
             ("idle_in_transaction_session_timeout", format!("{}s", self.idle_transaction_timeout)),
-            ("default_transaction_isolation", self.transaction_isolation.name().to_owned()),
         ];
+        let mut preset = self.compatibility.defaults().to_vec();
+        if self.transaction_isolation != IsolationLevel::Auto {
+            preset.retain(|(name, _)| *name != "default_transaction_isolation");
+            preset.push(("default_transaction_isolation", self.transaction_isolation.name().to_owned()));
+        }
         let native_types = self.native_types.then(|| ("native_types", "ON".to_owned()));
         defaults
             .into_iter()
+            .chain(preset)
             .chain(native_types)
             .chain(self.wait_timeout.map(|seconds| ("wait_timeout", seconds.to_string())))
             .collect()

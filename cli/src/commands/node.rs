@@ -260,7 +260,8 @@ fn serve_clients(
     processes: &Processes,
 ) -> Result<(Io, Listener)> {
     let secret = &args.node.secret;
-    let server = Server::new(Arc::new(MySqlBackend::new(service.clone(), secret)), processes.connections().clone());
+    let server = Server::new(Arc::new(MySqlBackend::new(service.clone(), secret)), processes.connections().clone())
+        .with_version_of(&args.sessions.defaults());
     let io = Io::start("stoa-mysql")?;
     let listener = serve_mysql(&io, address, security, args.node.limits(), !secret.is_empty(), Arc::new(server))?;
     let address = listener.address();

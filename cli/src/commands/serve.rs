@@ -43,7 +43,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     let password = &args.engine.password;
     let backend = Arc::new(Directory::new(engine.store().clone(), password).with_files_below(&args.files));
     let limits = Limits { connections: args.connections, insecure: args.insecure };
-    let server = Arc::new(Server::new(backend.clone(), connections.clone()));
+    let server = Arc::new(Server::new(backend.clone(), connections.clone()).with_version_of(&args.sessions.defaults()));
     let guarded = !password.is_empty();
     let listener = serve_mysql(&io, &args.mysql_listen, &security, limits.clone(), guarded, server)?;
     let (_console_io, console, console_line) =

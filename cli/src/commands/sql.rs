@@ -75,6 +75,10 @@ fn connect(args: &SqlArgs) -> Result<Connection> {
     if args.native_types {
         connection.execute("SET native_types = ON")?;
     }
+    // The shell speaks Stoa's dialect, so only the default for new tables applies.
+    for (name, value) in args.compatibility.defaults().iter().filter(|(name, _)| *name == "collation_server") {
+        connection.execute(&format!("SET {name} = '{value}'"))?;
+    }
     Ok(connection)
 }
 

@@ -49,7 +49,6 @@ impl Store for Cluster {
     fn collation(&self) -> Option<stoa_plan::Collation> {
         let catalog = self.shared.admin.catalog();
         stoa_plan::Collation::named(catalog.resolve(&self.database).ok()?.collation.as_ref()?)
-            .filter(|collation| !collation.is_binary())
     }
 
     fn databases(&self) -> Vec<String> {

@@ -40,19 +40,26 @@ pub use tokens::Tokens;
 pub struct Server {
     backend: Arc<dyn Backend>,
     connections: Arc<Connections>,
+    version: String,
 }
 
 impl Server {
     /// A server over a backend, which lists its connections in `connections`.
     #[must_use]
     pub fn new(backend: Arc<dyn Backend>, connections: Arc<Connections>) -> Server {
-        Server { backend, connections }
+        Server { backend, connections, version: stoa_engine::MYSQL_VERSION.to_owned() }
+    }
+
+    /// The same, which greets clients with the version in the backend's session defaults.
+    #[must_use]
+    pub fn with_version_of(self, defaults: &stoa_engine::SessionDefaults) -> Server {
+        Server { version: stoa_engine::mysql_version(defaults), ..self }
     }
 }
 
 impl MySqlService for Server {
     fn version(&self) -> String {
-        stoa_engine::MYSQL_VERSION.to_owned()
+        self.version.clone()
     }
 
     fn number(&self, count: u32) -> u32 {

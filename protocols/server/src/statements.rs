@@ -8,7 +8,7 @@ use stoa_mysql::{Capabilities, ErrorCode, Form};
 use stoa_plan::Literal;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{ClientFile, MySqlError, MySqlReply};
-use stoa_sql::{MySqlSource, MySqlStatement, MySqlToken, Source, mysql_statements};
+use stoa_sql::{MySqlSource, MySqlStatement, MySqlToken, Source, read_mysql};
 
 use crate::cursor;
 use crate::error_of;
@@ -26,7 +26,7 @@ pub(crate) enum Work<'a> {
 impl ClientSession {
     /// The statements of a text.
     pub fn read<'a>(&self, text: &'a [u8]) -> Result<Vec<MySqlStatement<'a>>, Stop> {
-        Ok(mysql_statements(text, self.inner.session().quoting()).map_err(stoa_engine::Error::from)?)
+        Ok(read_mysql(text, self.inner.session().reading()).map_err(stoa_engine::Error::from)?)
     }
 
     /// Runs the statements of a text, up to the first that fails.

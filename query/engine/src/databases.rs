@@ -160,10 +160,10 @@ pub(crate) fn set_collation(database: &Arc<Database>, name: &str, collation: &st
     Ok(format!("database {name} altered"))
 }
 
-/// The default collation of a database; `None`: binary.
+/// The default collation of a database; `None` if it declares none.
 pub(crate) fn collation(database: &Database, name: &str) -> Option<Collation> {
     let text = database.view(&entry_key(name))?;
-    Collation::split(&text).1.filter(|collation| !collation.is_binary())
+    Collation::split(&text).1
 }
 
 fn entry_key(name: &str) -> String {

@@ -327,6 +327,10 @@ impl Catalog for WithFiles<'_> {
         self.session.variable(variable)
     }
 
+    fn timestamp(&self) -> Option<i64> {
+        self.session.timestamp()
+    }
+
     fn native_types(&self) -> bool {
         self.session.native_types()
     }

@@ -62,7 +62,7 @@ pub use retry::{RetryLimit, wait};
 pub use session::repair_interrupted_ddl;
 pub use session::{
     ClientConnection, ClientFiles, IfExists, Ingest, MYSQL_VERSION, Outcome, PlanBasis, Plans, Prepared, ReplaySafety, Sequences,
-    Session, check_modifiable, definition, is_sequence, is_temporary, sql_type_name, text_table,
+    Session, check_modifiable, definition, is_sequence, is_temporary, mysql_defaults, mysql_version, sql_type_name, text_table,
 };
 pub use stoa_error::count;
 pub use store::{NodeRows, Rows, SessionDefaults, Store, TableCheck, Transaction, WriteSession, existing};

@@ -44,7 +44,7 @@ pub trait Store: Send + Sync {
     /// The database whose tables have plain names here, in lower case. Names of others are [`stoa_plan::names::qualified`].
     fn database_name(&self) -> &str;
 
-    /// The default collation of new tables in that database; `None`: binary.
+    /// The default collation of new tables in that database; `None` if it declares none.
     fn collation(&self) -> Option<stoa_plan::Collation> {
         None
     }

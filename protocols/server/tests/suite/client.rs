@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stoa_columnstore::Options;
-use stoa_engine::{Embedded, Store};
+use stoa_engine::{Embedded, SessionDefaults, Store};
 use stoa_exec::Settings;
 use stoa_mysql::{Incoming, Outgoing};
 use stoa_rpc::{Io, Limits, Listener, Security, serve_mysql};
@@ -27,10 +27,20 @@ pub struct Running {
 
 /// Serves a new data directory.
 pub fn serve(password: &str) -> Running {
+    serve_with(password, &SessionDefaults::default())
+}
+
+/// The same with `--compatibility mysql`.
+pub fn serve_compatible() -> Running {
+    serve_with("", &stoa_engine::mysql_defaults())
+}
+
+fn serve_with(password: &str, defaults: &SessionDefaults) -> Running {
     let folder = tempfile::tempdir().unwrap();
     let store = Embedded::open(folder.path(), Options::default(), Settings::default(), 2, 1 << 28).unwrap();
-    let store: Arc<dyn Store> = Arc::new(store);
-    let server = Arc::new(Server::new(Arc::new(Directory::new(store.clone(), password)), Arc::default()));
+    let store: Arc<dyn Store> = Arc::new(store.with_session_defaults(defaults.clone()));
+    let server =
+        Arc::new(Server::new(Arc::new(Directory::new(store.clone(), password)), Arc::default()).with_version_of(defaults));
     let io = Io::start("test-io").unwrap();
     let listener = serve_mysql(&io, "127.0.0.1:0", &Security::default(), Limits::default(), false, server).unwrap();
     Running { _folder: folder, _io: io, listener, store }

@@ -30,7 +30,8 @@ fn what_there_is_has_the_columns_of_mysql() {
                   UNIQUE KEY u (mail), FULLTEXT KEY k (s), FOREIGN KEY (s) REFERENCES o (s)) ENGINE=InnoDB AUTO_INCREMENT=7";
     client.results(create).unwrap();
     let notes: Vec<String> = client.results("SHOW WARNINGS").unwrap()[0].iter().flat_map(|row| row[2].clone()).collect();
-    for (note, what) in notes.iter().zip(["use binary collation", "KEY k (s)", "FOREIGN KEY", "ENGINE=InnoDB", "REFERENCE table"])
+    for (note, what) in
+        notes.iter().zip(["use the default collation", "KEY k (s)", "FOREIGN KEY", "ENGINE=InnoDB", "REFERENCE table"])
     {
         assert!(note.contains(what), "{notes:?}");
     }

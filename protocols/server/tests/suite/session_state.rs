@@ -10,7 +10,7 @@ fn connect() -> (Running, Client) {
 }
 
 /// Runs lines of `statements => expected`, where `expected` is the last result or `error CODE`.
-fn script(client: &mut Client, lines: &str) {
+pub fn script(client: &mut Client, lines: &str) {
     for line in lines.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let (sql, expected) = line.split_once(" => ").unwrap_or((line, ""));
         let got = match client.results(sql) {
@@ -54,7 +54,7 @@ fn variables_are_typed_values() {
         SET @s = '+'; SELECT group_concat(id ORDER BY id SEPARATOR @s) FROM t => 1+2
         SET GLOBAL autocommit = 0 => error 1238
         SET time_zone = 'Mars' => error 1298
-        SET NAMES latin1 => error 1115
+        SET NAMES sjis => error 1115
         SET STATEMENT time_zone = '+02:00' FOR SELECT from_unixtime(0) => 1970-01-01 02:00:00
         SELECT from_unixtime(0) => 1970-01-01 00:00:00"#;
     script(&mut connect().1, lines);

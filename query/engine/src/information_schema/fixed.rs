@@ -26,11 +26,13 @@ pub(super) const TRIGGERS: &str = "TRIGGER_CATALOG TRIGGER_SCHEMA TRIGGER_NAME E
     DEFINER CHARACTER_SET_CLIENT COLLATION_CONNECTION DATABASE_COLLATION";
 
 /// Name, character set, protocol number, and whether it is that set's default. Stoa's own are in MySQL's range for user-defined collations.
-const COLLATIONS: [(&str, &str, u64, bool); 18] = [
+const COLLATIONS: [(&str, &str, u64, bool); 20] = [
+    ("latin1_swedish_ci", "latin1", 8, true),
     ("ascii_general_ci", "ascii", 11, true),
     ("utf8_general_ci", "utf8", 33, true),
     ("utf8mb4_general_ci", CHARACTERS, 45, true),
     ("utf8mb4_bin", CHARACTERS, 46, false),
+    ("latin1_bin", "latin1", 47, false),
     ("binary", "binary", 63, true),
     ("ascii_bin", "ascii", 65, false),
     ("utf8_bin", "utf8", 83, false),
@@ -47,10 +49,11 @@ const COLLATIONS: [(&str, &str, u64, bool); 18] = [
     ("utf8mb4_uca1400_ai_ci", CHARACTERS, 2304, false),
 ];
 
-/// Character sets whose texts are UTF-8 as they are.
-const CHARACTER_SETS: [(&str, &str, &str, u64); 4] = [
+/// Character sets that clients can use.
+const CHARACTER_SETS: [(&str, &str, &str, u64); 5] = [
     ("ascii", "ascii_general_ci", "US ASCII", 1),
     ("binary", "binary", "Binary pseudo charset", 1),
+    ("latin1", "latin1_swedish_ci", "cp1252 West European", 1),
     ("utf8", "utf8_general_ci", "UTF-8 Unicode", 3),
     (CHARACTERS, "utf8mb4_general_ci", "UTF-8 Unicode", 4),
 ];

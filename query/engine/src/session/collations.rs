@@ -5,7 +5,7 @@ use stoa_plan::names::TableName;
 use stoa_plan::{Collation, DataType};
 
 use super::Session;
-use crate::Result;
+use crate::{Result, Store};
 
 /// Whether a column has a type that can have a collation.
 pub(super) fn is_collatable(column: &ColumnDef) -> bool {
@@ -20,15 +20,41 @@ pub(super) fn resolved(session: &Session, column: ColumnDef, default: Option<Col
     ColumnDef { sql_type, ..column }
 }
 
+/// The default collation of a table. That of a character set applies only if `collation_server` ignores case, as it does in MySQL.
+pub(super) fn of_table(session: &Session, table: &str, declared: Option<Collation>) -> Result<Option<Collation>> {
+    let elsewhere = TableName::decode(table).database.map(|name| session.store.in_database(name)).transpose()?;
+    let server = session.state.lock().variables.effective.server_collation;
+    let declared =
+        declared.filter(|own| !own.is_coercible() || (!own.is_binary() && server.is_some_and(Collation::ignores_case)));
+    let inherited = || elsewhere.as_ref().unwrap_or(&session.store).collation().or(server);
+    Ok(available(session, declared.map(Collation::implicit).or_else(inherited)))
+}
+
 /// The definition of a new table with the collations that it inherits.
 pub(super) fn inherited(session: &Session, mut def: TableDef, declared: Option<Collation>) -> Result<TableDef> {
-    let elsewhere = TableName::decode(&def.name).database.map(|name| session.store.in_database(name)).transpose()?;
-    let default = available(session, declared.or_else(|| elsewhere.as_ref().unwrap_or(&session.store).collation()));
+    let default = of_table(session, &def.name, declared)?;
     def.columns = def.columns.into_iter().map(|column| resolved(session, column, default)).collect();
     Ok(def.with_collation(default))
 }
 
 impl Session {
+    /// `collation_server`, if it is in effect; `None`: binary.
+    pub(super) fn server_collation(&self) -> Option<Collation> {
+        let collation = self.state.lock().variables.effective.server_collation;
+        collation.filter(|_| !self.has_level_0_nodes())
+    }
+
+    /// The collation of new tables in the database of a store; `None`: binary.
+    pub(super) fn default_collation(&self, store: &dyn Store) -> Option<Collation> {
+        store.collation().or_else(|| self.server_collation()).filter(|collation| !collation.is_binary())
+    }
+
+    /// Whether the cluster may have nodes that know neither collations nor the `mysql_*` variables.
+    pub(super) fn has_level_0_nodes(&self) -> bool {
+        // Indexes need the same feature level.
+        self.store.cluster().is_some_and(|cluster| !cluster.supports_indexes())
+    }
+
     /// The definition of a new table with the default collation of its database, as CREATE TABLE applies it.
     ///
     /// # Errors
@@ -41,8 +67,7 @@ impl Session {
 /// Earlier releases accept and ignore collations, and so does a cluster that still has such nodes.
 pub(super) fn available(session: &Session, collation: Option<Collation>) -> Option<Collation> {
     let collation = collation.filter(|collation| !collation.is_binary())?;
-    // Indexes need the same feature level.
-    if session.store.cluster().is_some_and(|cluster| !cluster.supports_indexes()) {
+    if session.has_level_0_nodes() {
         session.warn(format!("strings use binary collation until all nodes are upgraded: {collation} is ignored"));
         return None;
     }

@@ -151,9 +151,8 @@ impl Session {
             Statement::Update(update) => write::update(self, update, cancel),
             Statement::Delete(delete) => write::delete(self, delete, cancel),
             Statement::Merge(merge) => merge::merge(self, merge, cancel),
-            Statement::Begin { .. } | Statement::BeginIsolated { .. } | Statement::Commit | Statement::Rollback => {
-                done(open::statement(self, statement, cancel)?)
-            }
+            Statement::Begin { .. } | Statement::BeginIsolated { .. } => done(open::statement(self, statement, cancel)?),
+            Statement::Commit | Statement::Rollback => done(self.complete_transaction(statement, cancel)?),
             Statement::Savepoint(savepoint) => done(open::savepoint(self, savepoint)?),
             Statement::Truncate { table } => done(ddl::truncate(self, table, cancel)?),
             Statement::Optimize { table, how } => done(optimize::run(self, table, *how, cancel)?),

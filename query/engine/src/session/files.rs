@@ -121,6 +121,7 @@ impl Session {
                 store: &*self.store,
                 temporary: &self.temporary,
                 zone: self.zone(),
+                server_collation: self.server_collation(),
                 native_types: self.native_types(),
                 clients: self.clients.as_deref(),
             },

@@ -111,6 +111,7 @@ pub use sequences::{Sequences, is_sequence};
 pub use state::ClientConnection;
 pub use temporary::is_temporary;
 pub use variables::MYSQL_VERSION;
+pub use variables::preset::{mysql_defaults, mysql_version};
 pub(crate) use view::{View, view_columns};
 
 /// Runs statements over a store.

@@ -77,7 +77,9 @@ pub(super) fn allocate(
     let Some(sequence) = def.computed(ordinal).and_then(Computed::sequence) else { return Ok(IdRange::default()) };
     let column = &def.columns[ordinal];
     let named = |what: String| format!("table '{}', column '{}': {what}", def.name, column.name);
-    let range = take(session, sequence, &column.ty, demand, cancel).map_err(|error| match error {
+    let is_auto_increment = matches!(def.computed(ordinal), Some(Computed::Numbered { zero: true, .. }));
+    let series = if is_auto_increment { session.state.lock().variables.effective.id_series } else { [1, 1] };
+    let range = take(session, sequence, &column.ty, demand, series, cancel).map_err(|error| match error {
         // Concurrent DDL may have dropped the sequence with its column.
         _ if session.store.table(&def.name).is_none_or(|now| now.version() != def.version()) => {
             stoa_columnstore::Error::Altered(def.name.clone()).into()
@@ -96,16 +98,26 @@ pub(super) fn next_values(session: &Session, sequence: &str, ty: &DataType, rows
         return Ok(IdRange::default());
     }
     session.check_sequence(sequence, SequenceAccess::Advance)?;
-    take(session, sequence, ty, IdDemand { missing: rows, largest: None }, cancel)
+    take(session, sequence, ty, IdDemand { missing: rows, largest: None }, [1, 1], cancel)
 }
 
-fn take(session: &Session, sequence: &str, ty: &DataType, demand: IdDemand, cancel: &CancelToken) -> Result<IdRange> {
+/// Takes values of the series `offset + n * step`. Any `step` consecutive numbers contain one.
+fn take(
+    session: &Session,
+    sequence: &str,
+    ty: &DataType,
+    demand: IdDemand,
+    [step, offset]: [i64; 2],
+    cancel: &CancelToken,
+) -> Result<IdRange> {
     session.check_writable(sequence)?;
     if demand == IdDemand::default() {
         return Ok(IdRange::default());
     }
-    let taken = session.take_numbers(sequence, demand.missing as i64, demand.largest, cancel)?;
-    let range = IdRange { first: taken.first, increment: taken.increment, count: demand.missing };
+    let taken = session.take_numbers(sequence, (demand.missing as i64).saturating_mul(step), demand.largest, cancel)?;
+    let skipped = (offset - taken.first % step).rem_euclid(step);
+    let first = taken.first.saturating_add(skipped.saturating_mul(taken.increment));
+    let range = IdRange { first, increment: taken.increment.saturating_mul(step), count: demand.missing };
     if let Some(last) = range.last() {
         if !cast(&Int64Array::from(vec![range.first, last]), ty).is_ok_and(|ends| ends.null_count() == 0) {
             let what = format!("the next value of sequence '{sequence}', {last}, is out of range");

@@ -1,10 +1,12 @@
 //! Statements that read or change the session state: SET, SHOW VARIABLES, SHOW WARNINGS.
 
+use std::time::UNIX_EPOCH;
+
 use arrow::array::RecordBatch;
 use arrow::util::display::array_value_to_string;
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
-use stoa_plan::{DataType, Literal, Value};
+use stoa_plan::{Collation, DataType, Literal, Value};
 use stoa_sql::{
     Assignment, Catalog, OfSession, QueryText, SessionList, Setting, SqlError, Statement, SystemTable, TableInfo, Variable,
     Wanted,
@@ -14,6 +16,7 @@ use super::diagnostics::{Diagnostics, UNKNOWN_CODE};
 use super::open::Open;
 use super::variables::{self, integer, string};
 use super::{Out, Outcome, Session, Workload};
+use crate::information_schema::COLLATION;
 use crate::{Error, Result};
 
 impl Session {
@@ -118,6 +121,11 @@ impl Session {
             error => error,
         })?;
         warning.into_iter().for_each(|warning| self.warn(warning));
+        if (name.starts_with("mysql_") || name.starts_with("collation_")) && self.has_level_0_nodes() {
+            self.warn(format!("variable '{name}' has no effect until all nodes are upgraded"));
+        } else if name == "collation_connection" && !self.mysql {
+            self.warn("variable 'collation_connection' has no effect outside the MySQL protocol: use COLLATE".to_owned());
+        }
         if name.ends_with("_isolation") && self.in_transaction() {
             self.warn("the open transaction keeps its isolation level".to_owned());
         }
@@ -174,7 +182,17 @@ impl Session {
     fn setting(&self, name: &str) -> Result<String> {
         Ok(match name {
             "autocommit" => if self.autocommit() { "ON" } else { "OFF" }.to_owned(),
-            "collation_database" if let Some(collation) = self.here().store.collation() => collation.to_string(),
+            "collation_database" => self.default_collation(&*self.here().store).map_or(COLLATION, Collation::name).to_owned(),
+            "collation_connection" if !self.mysql || self.has_level_0_nodes() => COLLATION.to_owned(),
+            "collation_server" if self.has_level_0_nodes() => COLLATION.to_owned(),
+            _ if name.starts_with("mysql_") && name != "mysql_skip_stored_programs" && self.has_level_0_nodes() => {
+                "OFF".to_owned()
+            }
+            "error_count" => self.conditions(SessionList::Errors).len().to_string(),
+            "identity" | "last_insert_id" => self.last_insert_id().to_string(),
+            "timestamp" if self.timestamp().is_none() => {
+                (UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as f64 / 1e6).to_string()
+            }
             "resource_pool" => self.pool_name(),
             "transaction_isolation" | "tx_isolation" => self.reported_isolation().name().to_owned(),
             "warning_count" => self.conditions(SessionList::Warnings).len().to_string(),

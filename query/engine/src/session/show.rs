@@ -200,8 +200,9 @@ fn create_database(session: &Session, show: &Show) -> Result<Outcome> {
     if !session.store.databases().iter().any(|known| known.eq_ignore_ascii_case(name)) {
         return Err(Error::Known(Cause::NoDatabase, format!("database '{name}' does not exist")));
     }
-    let collation = session.store.in_database(name)?.collation();
-    let options = collation.map_or_else(|| CHARACTERS.to_owned(), |collation| format!("{CHARACTERS} COLLATE {collation}"));
+    let collation = session.default_collation(&*session.store.in_database(name)?);
+    let options =
+        collation.map_or_else(|| CHARACTERS.to_owned(), |collation| format!("{} COLLATE {collation}", collation.character_set()));
     let if_missing = if show.full { "/*!32312 IF NOT EXISTS*/ " } else { "" };
     let text = format!("CREATE DATABASE {if_missing}{} /*!40100 DEFAULT CHARACTER SET {options} */", backquote_identifier(name));
     text_table(&["Database", "Create Database"], &[[name.to_owned(), text]])

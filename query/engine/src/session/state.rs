@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stoa_sql::{Dialect, Quoting, Zone};
+use stoa_plan::types::Charset;
+use stoa_sql::{Dialect, Quoting, Reading, Zone};
 
 use super::Session;
 use super::diagnostics::Diagnostics;
@@ -82,6 +83,25 @@ impl Session {
     /// The MySQL dialect with the session's `sql_mode`.
     #[must_use]
     pub fn mysql_dialect(&self) -> Dialect {
-        self.state.lock().variables.effective.dialect
+        let dialect = self.state.lock().variables.effective.dialect;
+        if dialect != dialect.at_level_0() && self.has_level_0_nodes() { dialect.at_level_0() } else { dialect }
+    }
+
+    /// How a MySQL client's statements are read.
+    #[must_use]
+    pub fn reading(&self) -> Reading {
+        let effective = &self.state.lock().variables.effective;
+        Reading { quoting: effective.quoting, version: effective.version, charset: effective.client_charset }
+    }
+
+    /// `character_set_results`.
+    #[must_use]
+    pub fn result_charset(&self) -> Charset {
+        self.state.lock().variables.effective.result_charset
+    }
+
+    /// The time that `SET timestamp` has fixed, in microseconds since 1970.
+    pub(crate) fn timestamp(&self) -> Option<i64> {
+        self.state.lock().variables.effective.timestamp
     }
 }

@@ -365,6 +365,12 @@ impl Session {
         if has_expressions && (self.native_types() || is_default) {
             settings += &format!("SET native_types = {}; ", u8::from(self.native_types()));
         }
+        if let Some(collation) = self.server_collation().filter(|_| has_expressions) {
+            settings += &format!("SET collation_server = '{collation}'; ");
+        }
+        if let Some(micros) = self.timestamp().filter(|_| computes && !self.has_level_0_nodes()) {
+            settings += &format!("SET timestamp = {}; ", micros as f64 / 1e6);
+        }
         if settings.is_empty() {
             return text.to_owned();
         }

@@ -121,6 +121,17 @@ impl Session {
         }
     }
 
+    /// A client's COMMIT or ROLLBACK. If `completion_type` is CHAIN, a transaction with the same modes follows.
+    pub(super) fn complete_transaction(&self, statement: &Statement, cancel: &CancelToken) -> Result<String> {
+        let (mode, chains) = (*self.mode.lock(), || self.state.lock().variables.effective.chains);
+        let message = open::statement(self, statement, cancel)?;
+        if chains() {
+            let read_only = mode.read_only == Some(true);
+            open::statement(self, &Statement::BeginIsolated { read_only, level: mode.isolation, snapshot: false }, cancel)?;
+        }
+        Ok(message)
+    }
+
     /// Begins a transaction if autocommit is off.
     pub(super) fn begin_implicitly(&self) -> Result<()> {
         let mut open = self.open.lock();

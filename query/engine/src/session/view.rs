@@ -54,6 +54,8 @@ pub(crate) struct View<'a> {
     pub(super) zone: Zone,
     /// The session's setting, which `information_schema` follows.
     pub(crate) native_types: bool,
+    /// The collation of databases that declare none.
+    pub(crate) server_collation: Option<stoa_plan::Collation>,
     /// The clients of the session's server.
     pub(crate) clients: Option<&'a dyn Clients>,
 }

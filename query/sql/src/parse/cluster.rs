@@ -27,6 +27,11 @@ pub(super) fn create_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlEr
         } else if cursor.take("REDUNDANCY") {
             cursor.take_token(&Token::Eq);
             redundancy = positive(&mut cursor)?;
+        } else if cursor.take("ENCRYPTION") || cursor.take_two("DEFAULT", "ENCRYPTION") {
+            cursor.take_token(&Token::Eq);
+            if !super::set::name(&mut cursor)?.eq_ignore_ascii_case("N") {
+                return Err(SqlError::unsupported("ENCRYPTION"));
+            }
         } else if collations::option(&mut cursor, &mut options)? {
         } else {
             break;
@@ -34,7 +39,7 @@ pub(super) fn create_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlEr
     }
     cursor.expect_end()?;
     Ok(Statement::Admin(
-        match options.collation.filter(|collation| !collation.is_binary()).map(|collation| collation.to_string()) {
+        match options.collation.filter(|collation| !collation.is_coercible()).map(|collation| collation.to_string()) {
             Some(collation) => {
                 AdminCommand::CreateCollatedDatabase { name, if_not_exists, partitions, redundancy, asynchronous, collation }
             }

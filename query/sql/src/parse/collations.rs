@@ -21,16 +21,24 @@ pub(super) fn option(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result
     cursor.take_token(&Token::Eq);
     let (place, name) = (cursor.place(), name(cursor)?);
     if collates {
-        table.collation = Some(Collation::named(&name).unwrap_or_else(|| {
+        table.collation = Collation::named(&name).or_else(|| {
             let error = SqlError::at(format!("collation '{name}' is not supported: see SHOW COLLATION"), place);
-            note(table, format!("strings use binary collation: {name} is ignored"), error.because(Cause::NotSupported), true);
-            Collation::BINARY
-        }));
+            let (used, collation) =
+                if name.ends_with("_ci") { ("the default", None) } else { ("binary", Some(Collation::BINARY)) };
+            note(table, format!("strings use {used} collation: {name} is ignored"), error.because(Cause::NotSupported), true);
+            collation
+        });
     } else if name == "binary" {
         table.collation = Some(Collation::BINARY);
     } else if !name.starts_with("utf8") && !name.starts_with("ascii") {
+        table.collation = table.collation.or((name == "latin1").then(|| Collation::LATIN1.coercible()));
         let error = SqlError::at(format!("character set '{name}' is not supported: strings use UTF-8"), place);
-        note(table, format!("strings use UTF-8: {name} is ignored"), error.because(Cause::Syntax), true);
+        note(
+            table,
+            format!("strings use UTF-8, so byte lengths can differ: {name} is ignored"),
+            error.because(Cause::Syntax),
+            true,
+        );
     }
     Ok(true)
 }
@@ -47,7 +55,7 @@ fn name(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
 pub(super) fn column_option(cursor: &mut Cursor<'_>, column: &mut ColumnDef, table: &mut CreateTable) -> Result<bool, SqlError> {
     let (place, default) = (cursor.place(), table.collation.take());
     let taken = option(cursor, table)?;
-    match std::mem::replace(&mut table.collation, default) {
+    match std::mem::replace(&mut table.collation, default).filter(|collation| !collation.is_coercible()) {
         Some(collation) if column.ty == DataType::Utf8 || column.ty.has_numbered_labels() => {
             column.sql_type = collation.declare(&column.sql_type);
         }
@@ -74,11 +82,15 @@ pub(super) fn binary_table_options(cursor: &mut Cursor<'_>, table: &mut CreateTa
 pub(super) fn clause(cursor: &mut Cursor<'_>) -> Result<Option<Collation>, SqlError> {
     let mut options = CreateTable::default();
     while option(cursor, &mut options)? {}
-    options.ignored.pop().map_or(Ok(options.collation), |ignored| Err(ignored.error))
+    let is_latin1 = options.collation.map(Collation::implicit) == Some(Collation::LATIN1);
+    options.ignored.pop().filter(|_| !is_latin1).map_or(Ok(options.collation), |ignored| Err(ignored.error))
 }
 
+/// The collation is coercible if only a character set is named.
 fn required_clause(cursor: &mut Cursor<'_>) -> Result<Collation, SqlError> {
-    clause(cursor)?.ok_or_else(|| cursor.error("expected COLLATE"))
+    let before = cursor.rest().len();
+    let collation = clause(cursor)?.unwrap_or(Collation::BINARY.coercible());
+    if cursor.rest().len() < before { Ok(collation) } else { Err(cursor.error("expected COLLATE or CHARACTER SET")) }
 }
 
 /// `[CONVERT TO] [CHARACTER SET x] COLLATE y` in ALTER TABLE, if it is next.
@@ -92,7 +104,12 @@ pub(super) fn alter_table(cursor: &mut Cursor<'_>) -> Result<Option<AlterTable>,
 
 /// `[CHARACTER SET x] COLLATE y`, after `ALTER DATABASE database`.
 pub(super) fn alter_database(mut cursor: Cursor<'_>, database: String) -> Result<Statement, SqlError> {
-    let collation = required_clause(&mut cursor)?.name().to_owned();
+    let collation = required_clause(&mut cursor)?;
     cursor.expect_end()?;
+    if collation.is_coercible() {
+        let warning = "CHARACTER SET without COLLATE has no effect: strings use UTF-8, and the database keeps its collation";
+        return Ok(Statement::Session(crate::OfSession::Ignored(Some(warning))));
+    }
+    let collation = collation.name().to_owned();
     Ok(Statement::Admin(AdminCommand::SetCollation { database, collation }))
 }

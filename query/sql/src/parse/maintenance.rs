@@ -3,7 +3,7 @@
 use sqlparser::tokenizer::Token;
 
 use super::cursor::Cursor;
-use crate::{Optimize, Savepoint, SqlError, Statement};
+use crate::{Assignment, OfSession, Optimize, Savepoint, Setting, SqlError, Statement};
 
 /// `BEGIN [WORK | TRANSACTION]`, `START TRANSACTION`, `COMMIT [WORK]`, `ROLLBACK [WORK] [TO [SAVEPOINT] name]`.
 pub(super) fn transaction(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
@@ -24,6 +24,10 @@ pub(super) fn transaction(mut cursor: Cursor<'_>) -> Result<Statement, SqlError>
         if !cursor.take("WORK") {
             cursor.take("TRANSACTION");
         }
+        if cursor.take("AND") {
+            return chained(cursor, commit);
+        }
+        cursor.take_two("NO", "RELEASE");
         if commit {
             Statement::Commit
         } else if cursor.take("TO") {
@@ -35,6 +39,17 @@ pub(super) fn transaction(mut cursor: Cursor<'_>) -> Result<Statement, SqlError>
     };
     cursor.expect_end()?;
     Ok(statement)
+}
+
+/// `[NO] CHAIN` after COMMIT AND or ROLLBACK AND, which overrides `completion_type` for the statement.
+fn chained(mut cursor: Cursor<'_>, commit: bool) -> Result<Statement, SqlError> {
+    let completion = if cursor.take("NO") { "NO_CHAIN" } else { "CHAIN" };
+    cursor.expect("CHAIN")?;
+    cursor.take_two("NO", "RELEASE");
+    cursor.expect_end()?;
+    let settings = vec![Assignment::System("completion_type".to_owned(), Setting::Constant(completion.to_owned()))];
+    let text = if commit { "COMMIT" } else { "ROLLBACK" }.to_owned();
+    Ok(Statement::Session(OfSession::Scoped { database: None, settings, text }))
 }
 
 /// `SAVEPOINT name`, `RELEASE [SAVEPOINT] name`.

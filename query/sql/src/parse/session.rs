@@ -21,7 +21,6 @@ const SETTINGS: &[(&str, &[&str])] = &[
     ("intervalstyle", &["postgres"]),
     ("names", &["utf8", "utf8mb4", "utf8mb3", "unicode"]),
     ("row_security", &["off"]),
-    ("sql_safe_updates", &["0", "off"]),
     ("standard_conforming_strings", &["on"]),
     ("xmloption", &["content"]),
 ];

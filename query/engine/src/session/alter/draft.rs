@@ -332,7 +332,7 @@ impl<'s> Draft<'s> {
     }
 
     fn set_collation(&mut self, collation: Collation, convert: bool) -> Result<()> {
-        let collation = collations::available(self.session, Some(collation));
+        let collation = collations::of_table(self.session, &self.def.name, Some(collation))?;
         self.edit(|def| def.with_collation(collation));
         for (ordinal, column) in self.def.columns.clone().into_iter().enumerate() {
             if !convert || !collations::is_collatable(&column) || column.collation() == collation {
