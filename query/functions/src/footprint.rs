@@ -57,6 +57,8 @@ fn per_byte(function: Function) -> usize {
         Function::Json(J::Quote | J::ToJson) => 6,
         Function::Pattern(P::All) | Function::Json(J::Split) => 9,
         Function::Json(J::Set | J::Insert | J::Replace | J::Remove | J::Merge | J::Concat) => 3,
+        Function::Json(J::Format | J::MergePreserve | J::ArrayAppend | J::ArrayInsert | J::DeleteKey) => 3,
+        Function::Json(J::SetJson | J::SetString | J::SetDouble | J::PushJson | J::PushString | J::PushDouble) => 3,
         Function::Operator(O::ConcatMembers | O::JsonMinus) => 3,
         Function::Json(J::Object | J::Unquote | J::Keys | J::Key) => 2,
         Function::Json(J::Array | J::WithoutNulls | J::Normal | J::Overlaps) => 1,
@@ -70,7 +72,7 @@ fn per_element(function: Function) -> usize {
     use JsonFunction as J;
     match function {
         Function::Json(J::Keys | J::Remove) | Function::Operator(OperatorFunction::JsonMinus) => 16,
-        Function::Json(J::Overlaps | J::Normal | J::Key) => 64,
+        Function::Json(J::Overlaps | J::Normal | J::Key | J::Format | J::Search | J::MergePreserve | J::DeleteKey) => 64,
         _ => 0,
     }
 }

@@ -35,6 +35,8 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         | OperatorFunction::CurrentValue
         | OperatorFunction::LastValue => refused_for(Cause::NotSupported, "sequence functions need a session"),
         OperatorFunction::RoundTime => time::round(&expanded()?),
+        OperatorFunction::JsonTable => json::table::rows(arguments),
+        OperatorFunction::CutText => cut_text(arguments),
         OperatorFunction::LeftBytes => left_bytes(arguments),
         OperatorFunction::NumberKey => digits::keys(&expanded()?),
         OperatorFunction::JsonNumberKey => json::number_keys(arguments),
@@ -105,6 +107,11 @@ fn uuid_of(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         Err(_) if arguments.len() > 1 => Ok(false),
         Err(_) => refused_for(Cause::WrongValue, format!("cannot cast string '{}' to UUID", texts.at(row))),
     })
+}
+
+fn cut_text(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let limits = arguments.values::<Int64Type>(1);
+    arguments.cut_texts(|row, text| Ok((0, text.floor_char_boundary(usize::try_from(limits.at(row)).unwrap_or(0)))))
 }
 
 fn left_bytes(arguments: &Arguments<'_>) -> Result<ArrayRef> {

@@ -14,6 +14,7 @@ pub(crate) fn check_depth(function: Function, arguments: &[Argument]) -> Result<
     let recurses = matches!(
         function,
         Function::Json(J::Contains | J::Overlaps | J::Merge | J::WithoutNulls | J::Pretty | J::Normal | J::Key | J::Position)
+            | Function::Json(J::Format | J::Depth | J::Search | J::MergePreserve | J::HasJson | J::HasString | J::HasDouble)
             | Function::Operator(O::HasElement | O::ExtremeElement)
     );
     let compares_elements = matches!(

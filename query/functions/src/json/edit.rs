@@ -13,7 +13,7 @@ pub(super) struct Put {
     pub(super) replace: bool,
 }
 
-fn spliced(document: &str, from: usize, to: usize, new: &str) -> String {
+pub(super) fn spliced(document: &str, from: usize, to: usize, new: &str) -> String {
     [&document[..from], new, &document[to..]].concat()
 }
 
@@ -34,13 +34,8 @@ pub(super) fn put(document: &str, path: &Path, value: &str, how: Put) -> Option<
             member.push_str(value);
             Some(spliced(document, range.end - 1, range.end - 1, &member))
         }
-        (Kind::Array, Last::Index(0..)) => {
-            let comma = if parent.elements().next().is_some() { "," } else { "" };
-            Some(spliced(document, range.end - 1, range.end - 1, &format!("{comma}{value}")))
-        }
-        // As in MySQL, a value becomes an array where an element is put behind it.
-        (Kind::Array | Kind::Object, _) | (_, Last::Key(_) | Last::Index(..0)) => None,
-        (_, Last::Index(_)) => Some(spliced(document, range.start, range.end, &format!("[{},{value}]", parent.text()))),
+        (_, Last::Index(0..)) => Some(super::mysql::appended(document, parent, value)),
+        _ => None,
     }
 }
 

@@ -3,13 +3,18 @@
 mod as_lists;
 mod depth;
 mod edit;
+mod key_paths;
 mod lists;
+mod modify;
+mod mysql;
 pub(crate) mod operators;
 mod order;
 mod path;
 mod scan;
+mod search;
+pub(crate) mod table;
 
-use arrow::array::{Array, ArrayRef};
+use arrow::array::{Array, ArrayRef, BooleanArray};
 use arrow::datatypes::{DataType, Float64Type, Int64Type};
 use serde::de::IgnoredAny;
 use stoa_error::Cause;
@@ -33,6 +38,7 @@ pub(crate) use scan::{Kind, Value, quote};
 const SHOWN: usize = 60;
 
 pub(crate) fn evaluate(function: JsonFunction, arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let document = |at: usize, row: usize| Value::of(arguments.texts(at).at(row));
     match function {
         JsonFunction::Parse => parse(arguments),
         JsonFunction::ToJson => to_json(arguments),
@@ -42,10 +48,7 @@ pub(crate) fn evaluate(function: JsonFunction, arguments: &Arguments<'_>) -> Res
         JsonFunction::Exists | JsonFunction::ContainsPath => exists(arguments, function == JsonFunction::ContainsPath),
         JsonFunction::Contains => contains(arguments),
         JsonFunction::Type | JsonFunction::TypeOf => types(arguments, function == JsonFunction::Type),
-        JsonFunction::Valid => {
-            let texts = arguments.texts(0);
-            arguments.test(|row| Ok(check(texts.at(row)).is_ok()))
-        }
+        JsonFunction::Valid => arguments.test(|row| Ok(check(arguments.texts(0).at(row)).is_ok())),
         JsonFunction::Length => length(arguments),
         JsonFunction::Keys => keys(arguments),
         JsonFunction::Unquote => unquote(arguments),
@@ -55,11 +58,22 @@ pub(crate) fn evaluate(function: JsonFunction, arguments: &Arguments<'_>) -> Res
         }
         JsonFunction::Array => array(arguments),
         JsonFunction::Object => object(arguments),
-        JsonFunction::Set => put(arguments, Put { add: true, replace: true }),
-        JsonFunction::Insert => put(arguments, Put { add: true, replace: false }),
-        JsonFunction::Replace => put(arguments, Put { add: false, replace: true }),
-        JsonFunction::Remove => remove(arguments),
-        JsonFunction::Merge => merge(arguments),
+        JsonFunction::Set => modify::put(arguments, Put { add: true, replace: true }),
+        JsonFunction::Insert => modify::put(arguments, Put { add: true, replace: false }),
+        JsonFunction::Replace => modify::put(arguments, Put { add: false, replace: true }),
+        JsonFunction::ArrayAppend => modify::at_paths(arguments, |json, path, value| Ok(mysql::array_append(json, path, value))),
+        JsonFunction::ArrayInsert => modify::at_paths(arguments, mysql::array_insert),
+        JsonFunction::Remove => modify::remove(arguments),
+        JsonFunction::Merge => modify::merge(arguments, |target, patch, out| edit::merge(Some(target), patch, out)),
+        JsonFunction::MergePreserve => modify::merge(arguments, mysql::merge_preserve),
+        JsonFunction::Format => rewritten(arguments, mysql::format),
+        JsonFunction::Depth => arguments.compute_some::<Int64Type>(|row| Ok(Some(mysql::depth(document(0, row))))),
+        JsonFunction::Search => search::search(arguments),
+        JsonFunction::GetType => rewritten(arguments, key_paths::type_name),
+        JsonFunction::DeleteKey => key_paths::delete(arguments),
+        JsonFunction::SetJson | JsonFunction::SetString | JsonFunction::SetDouble => key_paths::set(arguments),
+        JsonFunction::PushJson | JsonFunction::PushString | JsonFunction::PushDouble => key_paths::push(arguments),
+        JsonFunction::HasJson | JsonFunction::HasString | JsonFunction::HasDouble => key_paths::contains(arguments),
         JsonFunction::Concat => operators::concat(arguments),
         JsonFunction::Split => lists::split(arguments),
         JsonFunction::Join => lists::join(arguments),
@@ -79,14 +93,8 @@ pub(crate) fn evaluate(function: JsonFunction, arguments: &Arguments<'_>) -> Res
         JsonFunction::DotProduct => as_lists::evaluate(NestedFunction::DotProduct, arguments),
         JsonFunction::Distance => as_lists::evaluate(NestedFunction::Distance, arguments),
         JsonFunction::Cosine => as_lists::evaluate(NestedFunction::CosineSimilarity, arguments),
-        JsonFunction::Overlaps => {
-            let (first, second) = (arguments.texts(0), arguments.texts(1));
-            arguments.test(|row| Ok(order::overlaps(Value::of(first.at(row)), Value::of(second.at(row)))))
-        }
-        JsonFunction::HasKey => {
-            let (documents, keys) = (arguments.texts(0), arguments.texts(1));
-            arguments.test(|row| Ok(lists::has_key(Value::of(documents.at(row)), keys.at(row))))
-        }
+        JsonFunction::Overlaps => arguments.test(|row| Ok(order::overlaps(document(0, row), document(1, row)))),
+        JsonFunction::HasKey => arguments.test(|row| Ok(lists::has_key(document(0, row), arguments.texts(1).at(row)))),
         JsonFunction::WithoutNulls => rewritten(arguments, edit::without_nulls),
         JsonFunction::Pretty => arguments.write_texts(|row, out| edit::pretty(Value::of(arguments.texts(0).at(row)), 0, out)),
         JsonFunction::Normal => {
@@ -302,10 +310,14 @@ fn exists(arguments: &Arguments<'_>, with_mode: bool) -> Result<ArrayRef> {
 
 fn contains(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (mut places, texts, parts) = (Places::new(arguments, 2)?, arguments.texts(0), arguments.texts(1));
-    arguments.test(|row| {
-        let own = places.value(row, texts.at(row))?;
-        Ok(own.is_some_and(|own| order::contains(own, Value::of(parts.at(row)))))
-    })
+    let test = |row: usize| {
+        let own = if arguments.is_valid(row) { places.value(row, texts.at(row))? } else { None };
+        Ok(own.map(|own| order::contains(own, Value::of(parts.at(row)))))
+    };
+    let found = (0..arguments.rows).map(test).collect::<Result<BooleanArray>>()?;
+    // The search gives up when the query is cancelled.
+    crate::budget::spend(arguments.rows)?;
+    Ok(std::sync::Arc::new(found))
 }
 
 fn types(arguments: &Arguments<'_>, of_mysql: bool) -> Result<ArrayRef> {
@@ -334,6 +346,12 @@ fn types(arguments: &Arguments<'_>, of_mysql: bool) -> Result<ArrayRef> {
 fn length(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (mut places, texts) = (Places::new(arguments, 1)?, arguments.texts(0));
     arguments.compute_some::<Int64Type>(|row| {
+        if let [path] = places.at(row)?
+            && path.is_plural()
+        {
+            let matches = path.find_all(Value::of(texts.at(row))).count();
+            return Ok((matches > 0).then_some(matches as i64));
+        }
         let value = places.value(row, texts.at(row))?;
         Ok(value.map(|value| match value.kind() {
             Kind::Array => value.count_elements() as i64,
@@ -403,54 +421,6 @@ fn object(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         }
         out.push('}');
         Ok(())
-    })
-}
-
-/// Paths come as strings of JSON, as values do.
-fn put(arguments: &Arguments<'_>, how: Put) -> Result<ArrayRef> {
-    if arguments.len().is_multiple_of(2) {
-        return refused("a value is missing: json_set requires a document followed by path and value pairs");
-    }
-    let texts = arguments.texts(0);
-    arguments.write_some_texts(|row, out| {
-        if !arguments.is_present(0, row) {
-            return Ok(false);
-        }
-        let mut document = texts.at(row).to_owned();
-        for at in (1..arguments.len()).step_by(2) {
-            let Some(path) = Value::of(json_at(arguments, at, row)).string() else { return Ok(false) };
-            if let Some(changed) = edit::put(&document, &Path::parse(&path)?, json_at(arguments, at + 1, row), how) {
-                document = changed;
-            }
-        }
-        out.push_str(&document);
-        Ok(true)
-    })
-}
-
-fn remove(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    let (mut places, texts) = (Places::new(arguments, 1)?, arguments.texts(0));
-    arguments.write_texts(|row, out| {
-        let mut document = std::borrow::Cow::Borrowed(texts.at(row));
-        for path in places.at(row)? {
-            if let Some(changed) = edit::remove(&document, path) {
-                document = changed.into();
-            }
-        }
-        out.push_str(&document);
-        Ok(())
-    })
-}
-
-fn merge(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    written(arguments, |row, out| {
-        let mut document = arguments.texts(0).at(row).to_owned();
-        for at in 1..arguments.len() {
-            let mut merged = String::new();
-            edit::merge(Some(Value::of(&document)), Value::of(arguments.texts(at).at(row)), &mut merged);
-            document = merged;
-        }
-        out.push_str(&document);
     })
 }
 

@@ -1,5 +1,7 @@
 //! Places in documents: `$.a[0]` as in MySQL, `{a,0}` as in PostgreSQL, or keys one after the other.
 
+use std::collections::HashSet;
+
 use arrow::error::ArrowError;
 
 use super::scan::{Kind, Value, member_of, quote};
@@ -21,11 +23,15 @@ enum Step {
     Either(String),
     /// All keys, or all elements.
     Each(Kind),
+    /// `[first to last]`, counted as [`Step::Index`].
+    Range(i64, i64),
+    /// `**`: a value and all values inside it.
+    Descendants,
 }
 
 /// Whether a text is a path of MySQL.
 fn begins_at_root(text: &str) -> bool {
-    text.strip_prefix('$').is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[', ' ']))
+    text.strip_prefix('$').is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[', ' ']) || rest.starts_with("**"))
 }
 
 impl Path {
@@ -52,9 +58,23 @@ impl Path {
         Ok(vec![Path { steps: paths.into_iter().flat_map(|path| path.steps).collect() }])
     }
 
+    /// A path of JSON strings, which are keys, and JSON integers, which are indexes.
+    pub(super) fn of_keys(keys: &[Value<'_>]) -> Result<Path> {
+        let step = |key: &Value<'_>| match (key.string(), key.text().parse::<u32>()) {
+            (Some(name), _) => Ok(Step::Key(name.into_owned())),
+            (None, Ok(index)) => Ok(Step::Index(index.into())),
+            _ => crate::refused(format!("a JSON key must be a string or a non-negative integer, not {}", key.text())),
+        };
+        Ok(Path { steps: keys.iter().map(step).collect::<Result<_>>()? })
+    }
+
+    pub(super) fn ends_with_index(&self) -> bool {
+        matches!(self.steps.last(), Some(Step::Index(_)))
+    }
+
     /// Whether it may be several places.
     pub(crate) fn is_plural(&self) -> bool {
-        self.steps.iter().any(|step| matches!(step, Step::Each(_)))
+        self.steps.iter().any(|step| matches!(step, Step::Each(_) | Step::Range(..) | Step::Descendants))
     }
 
     /// The value at the place.
@@ -67,20 +87,32 @@ impl Path {
         // A depth-first search needs memory per wildcard, not per match.
         let mut wildcards: Vec<(usize, Box<dyn Iterator<Item = Value<'a>> + 'a>)> = vec![];
         let mut pending = Some((0, document));
+        // After `**`, a value can be reached in several ways unless only keys follow.
+        let mut later = self.steps.iter().skip_while(|step| **step != Step::Descendants).skip(1);
+        let mut visited = later.any(|step| !matches!(step, Step::Key(_))).then(HashSet::new);
         std::iter::from_fn(move || {
             loop {
                 let Some((at, value)) = pending.take() else {
                     let (at, children) = wildcards.last_mut()?;
-                    pending = children.next().map(|child| (*at + 1, child));
+                    pending = children.next().map(|child| (*at, child));
                     if pending.is_none() {
                         wildcards.pop();
                     }
                     continue;
                 };
+                if visited.as_mut().is_some_and(|visited| !visited.insert((at, value.range().start))) {
+                    continue;
+                }
                 match self.steps.get(at) {
                     None => return Some(value),
-                    Some(Step::Each(Kind::Object)) => wildcards.push((at, Box::new(value.members().map(|(_, value)| value)))),
-                    Some(Step::Each(_)) => wildcards.push((at, Box::new(value.elements()))),
+                    Some(Step::Each(Kind::Object)) => wildcards.push((at + 1, Box::new(value.members().map(|(_, value)| value)))),
+                    Some(Step::Each(_)) => wildcards.push((at + 1, Box::new(value.elements()))),
+                    Some(Step::Range(first, last)) => wildcards.push((at + 1, Box::new(range(value, *first, *last)))),
+                    Some(Step::Descendants) if budget::is_interrupted(value.range().len()) => return None,
+                    Some(Step::Descendants) => {
+                        wildcards.push((at, Box::new(value.elements().chain(value.members().map(|(_, value)| value)))));
+                        pending = Some((at + 1, value));
+                    }
                     Some(wanted) => pending = step(value, wanted).map(|child| (at + 1, child)),
                 }
             }
@@ -96,7 +128,7 @@ impl Path {
             Step::Index(index) => Last::Index(*index),
             Step::Either(key) if parent.kind() == Kind::Array => Last::Index(key.parse().ok()?),
             Step::Either(key) => Last::Key(key),
-            Step::Each(_) => return None,
+            Step::Each(_) | Step::Range(..) | Step::Descendants => return None,
         };
         Some((parent, last))
     }
@@ -119,7 +151,7 @@ fn step<'a>(value: Value<'a>, step: &Step) -> Option<Value<'a>> {
         Step::Index(index) => element(value, *index),
         Step::Either(key) if value.kind() == Kind::Array => element(value, key.parse().ok()?),
         Step::Either(key) => member_of(value, key),
-        Step::Each(_) => None,
+        Step::Each(_) | Step::Range(..) | Step::Descendants => None,
     }
 }
 
@@ -135,7 +167,25 @@ fn element(value: Value<'_>, index: i64) -> Option<Value<'_>> {
     value.elements().nth(usize::try_from(index).ok()?)
 }
 
-/// The steps behind `$`: `.key`, `."a key"`, `[0]`, `[last]`, `[last-1]`, `[#-2]`, `.*`, `[*]`.
+/// The elements between two indexes. Any other value is an array of itself.
+fn range(value: Value<'_>, first: i64, last: i64) -> impl Iterator<Item = Value<'_>> {
+    let single = (value.kind() != Kind::Array).then_some(value);
+    let count = if single.is_some() { 1 } else { value.count_elements() as i64 };
+    let [first, last] = [first, last].map(|index| if index < 0 { count + index } else { index });
+    single.into_iter().chain(value.elements()).take(last.saturating_add(1).max(0) as usize).skip(first.max(0) as usize)
+}
+
+/// `2`, `last` or `last-1`. SQLite counts from `#`, which is after the last element.
+fn array_index(text: &str) -> Option<i64> {
+    match (text.strip_prefix("last"), text.strip_prefix("#-")) {
+        (Some(""), _) => Some(-1),
+        (Some(back), _) => Some(back.strip_prefix('-')?.parse::<i64>().ok()?.checked_neg()? - 1),
+        (_, Some(back)) => back.parse::<i64>().ok()?.checked_neg(),
+        _ => text.parse().ok(),
+    }
+}
+
+/// The steps behind `$`: `.key`, `."a key"`, `[0]`, `[last]`, `[last-1]`, `[#-2]`, `[1 to 3]`, `.*`, `[*]`, `**`.
 fn steps(mut rest: &str) -> Option<Vec<Step>> {
     let mut steps = vec![];
     while let Some(mark) = rest.chars().next() {
@@ -148,6 +198,7 @@ fn steps(mut rest: &str) -> Option<Vec<Step>> {
             }
             '.' => {
                 let end = rest.find(['.', '[']).unwrap_or(rest.len());
+                let end = rest[..end].strip_suffix("**").map_or(end, str::len);
                 let key = rest[..end].trim_end();
                 steps.push(match key {
                     "" => return None,
@@ -157,17 +208,17 @@ fn steps(mut rest: &str) -> Option<Vec<Step>> {
                 });
                 rest = &rest[end..];
             }
+            '*' => {
+                rest = rest.strip_prefix('*').filter(|rest| rest.starts_with(['.', '[']))?;
+                steps.push(Step::Descendants);
+            }
             '[' => {
                 let (index, behind) = rest.split_once(']')?;
                 let index: String = index.split_whitespace().collect();
-                // SQLite counts from the end with `#`, which is behind the last element.
-                let from_end = index.strip_prefix('#').and_then(|back| back.strip_prefix('-')).map(str::parse::<i64>);
-                steps.push(match index.strip_prefix("last") {
-                    None if from_end.is_some() => Step::Index(from_end?.ok()?.checked_neg()?),
-                    Some("") => Step::Index(-1),
-                    Some(back) => Step::Index(back.strip_prefix('-')?.parse::<i64>().ok()?.checked_neg()? - 1),
+                steps.push(match index.split_once("to") {
+                    Some((first, last)) => Step::Range(array_index(first)?, array_index(last)?),
                     None if index == "*" => Step::Each(Kind::Array),
-                    None => Step::Index(index.parse().ok()?),
+                    None => Step::Index(array_index(&index)?),
                 });
                 rest = behind.trim_start();
             }
@@ -216,7 +267,7 @@ pub struct PathStep {
 pub fn path_steps(texts: &[String]) -> Option<(Vec<PathStep>, bool)> {
     let [path] = &Path::parse_all(texts.iter().map(String::as_str)).ok()?[..] else { return None };
     let single = |step: &Step| match step {
-        Step::Each(_) => None,
+        Step::Each(_) | Step::Range(..) | Step::Descendants => None,
         Step::Index(index) => Some(PathStep { key: None, text: format!("$[{index}]") }),
         Step::Either(key) if key.parse::<i64>().is_ok() => Some(PathStep { key: None, text: key.clone() }),
         Step::Key(key) | Step::Either(key) => {

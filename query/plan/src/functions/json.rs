@@ -134,5 +134,66 @@ family! {
         Key "json_sort_key" (document: Json) -> Gives::BINARY, [],
             "Binary sort key of a document. The order is null, numbers, strings, objects, arrays, false, true.",
             "json_sort_key('9') < json_sort_key('10')" => "true";
+        Format "json_format_mysql" (document: Json) -> Gives::JSON, [],
+            "Formats a document with MySQL's spacing and key order.",
+            "json_format_mysql('{\"b\":1,\"a\":2}')" => "{\"a\": 2, \"b\": 1}";
+        Depth "json_depth" (document: Json) -> Gives::BIGINT, [],
+            "Nesting depth; 1 for a scalar or an empty array or object.",
+            "json_depth('[[1]]')" => "3";
+        Search "json_search" (document: Json, how: Text, pattern: Text; escape: Text, path: Text)
+            -> Gives::JSON, [repeats, own_nulls, fallible],
+            "Path of the first string (`'one'`) or all strings (`'all'`) that match a case-sensitive LIKE pattern.",
+            "json_search('[\"a\", \"bc\"]', 'one', 'b%')" => "\"$[1]\"";
+        MergePreserve "json_merge_preserve" / "json_merge" (document: Json, other: Json) -> Gives::JSON, [repeats],
+            "Merges documents, collecting the values of duplicate keys in arrays.",
+            "json_merge_preserve('{\"a\":1}', '{\"a\":2}')" => "{\"a\":[1,2]}";
+        ArrayAppend "json_array_append" (document: Json, path: Json, value: Json)
+            -> Gives::JSON, [repeats, own_nulls, fallible],
+            "Appends a value to the array at each path.",
+            "json_array_append('{\"a\": [1]}', '$.a', 2)" => "{\"a\": [1,2]}";
+        ArrayInsert "json_array_insert" (document: Json, path: Json, value: Json)
+            -> Gives::JSON, [repeats, own_nulls, fallible],
+            "Inserts a value before the array element at each path.",
+            "json_array_insert('[1,3]', '$[1]', 2)" => "[1,2,3]";
+        GetType "json_get_type" (document: Json) -> Gives::TEXT, [],
+            "SingleStore-style type name: object, array, string, double, boolean or null.",
+            "json_get_type('1')" => "double";
+        DeleteKey "json_delete_key" (document: Json, key: Json) -> Gives::JSON, [repeats, fallible],
+            "Removes the value at a sequence of keys and indexes.",
+            "json_delete_key('{\"a\":[1,2]}', 'a', 0)" => "{\"a\":[2]}";
+        SetJson "json_set_json" (document: Json, key: Json, value: Json) -> Gives::JSON, [repeats, own_nulls, fallible],
+            "Sets a JSON value at a sequence of keys and indexes. The value is the last argument.",
+            "json_set_json('{}', 'a', 'b', 'true')" => "{\"a\":{\"b\":true}}";
+        SetString "json_set_string" (document: Json, key: Json, value: Json) -> Gives::JSON, [repeats, own_nulls, fallible],
+            "Sets a string at a sequence of keys and indexes. The value is the last argument.",
+            "json_set_string('{}', 'a', 'b', 'x')" => "{\"a\":{\"b\":\"x\"}}";
+        SetDouble "json_set_double" (document: Json, key: Json, value: Json) -> Gives::JSON, [repeats, own_nulls, fallible],
+            "Sets a number at a sequence of keys and indexes. The value is the last argument.",
+            "json_set_double('{}', 'a', 'b', 2)" => "{\"a\":{\"b\":2}}";
+        PushJson "json_array_push_json" (array: Json, value: Json) -> Gives::JSON, [own_nulls],
+            "Appends a JSON value to an array; NULL for other documents.",
+            "json_array_push_json('[1]', 'true')" => "[1,true]";
+        PushString "json_array_push_string" (array: Json, value: Json) -> Gives::JSON, [own_nulls],
+            "Appends a string to an array; NULL for other documents.",
+            "json_array_push_string('[1]', 'x')" => "[1,\"x\"]";
+        PushDouble "json_array_push_double" (array: Json, value: Json) -> Gives::JSON, [own_nulls],
+            "Appends a number to an array; NULL for other documents.",
+            "json_array_push_double('[1]', 2)" => "[1,2]";
+        HasJson "json_array_contains_json" (array: Json, value: Json) -> Gives::BOOLEAN, [],
+            "True if an element of the array equals a JSON value.",
+            "json_array_contains_json('[true]', 'true')" => "true";
+        HasString "json_array_contains_string" (array: Json, value: Json) -> Gives::BOOLEAN, [],
+            "True if an element of the array equals a string.",
+            "json_array_contains_string('[\"x\"]', 'x')" => "true";
+        HasDouble "json_array_contains_double" (array: Json, value: Json) -> Gives::BOOLEAN, [],
+            "True if an element of the array equals a number.",
+            "json_array_contains_double('[2]', 2)" => "true";
+    }
+}
+
+impl JsonFunction {
+    /// Whether it requires plan version 2. These functions are at the end of the table.
+    pub(crate) fn is_new(self) -> bool {
+        self as usize > JsonFunction::Key as usize
     }
 }

@@ -34,6 +34,10 @@ family! {
             "Decade, century, millennium.";
         SplitElement "split element" (text: Text, separator: Text, place: Integer) -> Gives::TEXT, [],
             "The element of `json_split` at a place, from 0 or from -1 at the end, without the array.";
+        JsonTable "json table" (document: Json, definition: Text) -> Gives::JSON, [repeats, fallible],
+            "The rows of JSON_TABLE as an array of arrays.";
+        CutText "cut text" (text: Text, bytes: Integer) -> Gives::TEXT, [],
+            "The longest prefix of whole characters that fits in a number of bytes.";
         HasElement "has element" (array: Json, value: Json, unknown: Integer) -> Gives::BOOLEAN, [],
             "Whether an element equals a value. With `unknown`, NULL where none does and one is null, as for IN.";
         ExtremeElement "extreme element" (array: Json, largest: Integer) -> Gives::JSON, [fallible],

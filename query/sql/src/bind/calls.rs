@@ -35,6 +35,7 @@ impl Binder<'_> {
             Some(other) => self.expr(&other),
             None => self.called(call),
         }
+        .map(|value| self.formatted_json(call, value))
         .map_err(|error| placed(error, &call.name))
     }
 

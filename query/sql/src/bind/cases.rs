@@ -16,7 +16,10 @@ impl Binder<'_> {
         for CaseWhen { condition, result } in cases {
             let when = self.expr(condition)?;
             let when = match &operand {
-                Some(operand) => self.copied(operand).and_then(|operand| self.compared(BinaryOp::Eq, operand, when)),
+                Some(operand) => self
+                    .copied(operand)
+                    .and_then(|operand| self.case_operand(operand, &when))
+                    .and_then(|operand| self.compared(BinaryOp::Eq, operand, when)),
                 None => self.truth(when),
             };
             conditions.push(when.map_err(|error| placed(error, condition))?);

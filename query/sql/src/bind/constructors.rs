@@ -42,10 +42,13 @@ impl Binder<'_> {
 
     /// The name of a table as a value: a struct of its columns, or else a JSON object. `None` if a column has the name.
     pub(super) fn whole_row(&mut self, table: &Ident, as_struct: bool) -> Result<Option<Expr>, SqlError> {
+        let is_column = self.scope()?.columns().iter().any(|column| matches(table, &column.name));
+        if is_column { Ok(None) } else { self.row_of_table(table, as_struct) }
+    }
+
+    /// `table.*` as a struct or a JSON object; `None` if there is no such table.
+    pub(super) fn row_of_table(&mut self, table: &Ident, as_struct: bool) -> Result<Option<Expr>, SqlError> {
         let columns = self.scope()?.columns().iter().filter(|column| column.name != ROW_COLUMN);
-        if columns.clone().any(|column| matches(table, &column.name)) {
-            return Ok(None);
-        }
         let own = columns.filter(|column| column.is_of(table, None, false));
         let fields: Vec<(String, Expr)> = own.map(|column| (column.name.clone(), column.value.clone())).collect();
         if fields.is_empty() {

@@ -196,13 +196,6 @@ pub const DEFINED: &[Defined] = &[
     same("count_star", &[], "count(*)"),
     of("quantile_disc", &["x", "share"], "percentile_disc(share) WITHIN GROUP (ORDER BY x)", ("quantile_disc(2, 0.5)", "2")),
     same("quantile", &["x", "share"], "percentile_disc(share) WITHIN GROUP (ORDER BY x)"),
-    of(
-        "json_array_append",
-        &["document", "path", "value"],
-        "json_set(document, path || '[1000000000]', value)",
-        ("json_array_append('{\"a\": [1]}', '$.a', 2)", "{\"a\": [1,2]}"),
-    )
-    .meaning("Appends a value to the array at `path`."),
     of("jsonb_path_exists", &["document", "path"], "json_exists(document, path)", ("jsonb_path_exists('{\"a\": 1}', '$.a')", "true")),
     of("jsonb_path_query_first", &["document", "path"], "json_extract(document, path)", ("jsonb_path_query_first('{\"a\": 1}', '$.a')", "1")),
     same("is json", &["text", "kind"], "CASE WHEN NOT json_valid(text) THEN FALSE WHEN kind = 'value' THEN TRUE

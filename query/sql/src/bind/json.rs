@@ -126,10 +126,20 @@ pub(super) fn as_json(expr: Expr) -> Result<Expr, SqlError> {
 }
 
 /// The arguments of a function whose parameters are values, or paths that are checked when they are constants.
-pub(super) fn arguments(function: JsonFunction, args: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
+pub(super) fn arguments(function: JsonFunction, mut args: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
     use JsonFunction as F;
+    // SingleStore's functions name the type of their last argument.
+    if let Some(last) = args.pop() {
+        args.push(match function {
+            F::SetJson | F::PushJson | F::HasJson => document(plain_text(last))?,
+            F::SetString | F::PushString | F::HasString => as_json(cast(last, DataType::Utf8)?)?,
+            F::SetDouble | F::PushDouble | F::HasDouble => call(F::Normal, vec![as_json(cast(last, DataType::Float64)?)?]),
+            _ => last,
+        });
+    }
     let values = match function {
         F::Array | F::Object => 0,
+        F::ArrayAppend | F::ArrayInsert | F::DeleteKey | F::SetJson | F::SetString | F::SetDouble => 1,
         F::Set | F::Insert | F::Replace | F::Position | F::Without | F::Exchange => 1,
         _ => usize::MAX,
     };

@@ -39,6 +39,7 @@ mod grouping;
 mod intervals;
 mod join;
 mod json;
+mod json_table;
 pub(crate) mod keys;
 mod lambdas;
 mod listing;

@@ -48,7 +48,7 @@ impl Binder<'_> {
         }
         match op {
             O::Arrow | O::HashArrow => json::at(self.as_member(left)?, right, false),
-            O::LongArrow | O::HashLongArrow => json::at(self.as_member(left)?, right, true),
+            O::LongArrow | O::HashLongArrow => self.unquoted_at(self.as_member(left)?, right),
             O::AtArrow => self.contains(left, right),
             O::ArrowAt => self.contains(right, left),
             O::PGOverlap => self.overlaps(left, right),

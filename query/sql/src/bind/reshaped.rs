@@ -2,13 +2,11 @@
 //! their types.
 
 use sqlparser::ast::{
-    CastKind, DataType as SqlType, Expr, FunctionArg, FunctionArgExpr, Join, JoinOperator, JsonTableColumn,
-    JsonTableColumnErrorHandling, JsonTableNamedColumn, Query, Spanned, TableAlias, TableFactor, TableSample, TableSampleKind,
-    TableSampleUnit, TableWithJoins,
+    DataType as SqlType, Expr, FunctionArg, FunctionArgExpr, Join, JoinOperator, Query, Spanned, TableAlias, TableFactor,
+    TableSample, TableSampleKind, TableSampleUnit, TableWithJoins,
 };
 
 use super::shorthand::{as_type, text};
-use super::spelling::call;
 use super::template::{self, item};
 use super::{Binder, pivot};
 use crate::SqlError;
@@ -65,7 +63,9 @@ impl Binder<'_> {
                 (self.pivoted(&factor), alias.clone().filter(|alias| !pivot::names_groups(alias)))
             }
             TableFactor::Unpivot { alias, .. } => (pivot::unpivoted(&factor), alias.clone()),
-            TableFactor::JsonTable { alias, .. } => (json_table(&factor), alias.clone()),
+            TableFactor::JsonTable { json_expr, json_path, columns, alias } => {
+                (super::json_table::query(json_expr, json_path, columns, self.dialect.is_mysql()), alias.clone())
+            }
             TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => sampled(&factor),
             TableFactor::Table { name, args: Some(args), alias: Some(alias), .. } if is_reshaped(&factor) => {
                 (records(&name.to_string(), &args.args, alias), Some(TableAlias { columns: vec![], ..alias.clone() }))
@@ -126,46 +126,6 @@ fn sampled(factor: &TableFactor) -> (Result<Query, SqlError>, Option<TableAlias>
         _ => "SELECT * FROM source WHERE random() * 100 < $1",
     };
     (template::query(query, Some(table), &[&quantity.value]), alias)
-}
-
-/// `JSON_TABLE(document, '$[*]' COLUMNS (a INT PATH '$.a'))`.
-fn json_table(factor: &TableFactor) -> Result<Query, SqlError> {
-    let TableFactor::JsonTable { json_expr, json_path, columns, .. } = factor else {
-        return Err(SqlError::unsupported("JSON_TABLE"));
-    };
-    let path = json_path.value.clone().into_string().unwrap_or_default();
-    let elements = match path.trim().strip_suffix("[*]") {
-        Some(array) => call("json_extract", vec![json_expr.clone(), text(array)]),
-        None => {
-            let value = call("json_extract", vec![json_expr.clone(), text(&path)]);
-            template::expr("CASE WHEN $1 IS NOT NULL THEN json_array($1) END", &[&value])?
-        }
-    };
-    let items = columns.iter().map(|column| match column {
-        JsonTableColumn::ForOrdinality(name) => Ok(item(template::column("number"), name.clone())),
-        JsonTableColumn::Nested(_) => Err(SqlError::unsupported("NESTED PATH in JSON_TABLE")),
-        JsonTableColumn::Named(column) => Ok(item(json_column(column)?, column.name.clone())),
-    });
-    let rows = r#"SELECT * FROM json_array_elements($1) WITH ORDINALITY AS e("element", "number")"#;
-    template::select(rows, items.collect::<Result<_, SqlError>>()?, None, &[&elements])
-}
-
-/// The value of a column of JSON_TABLE.
-fn json_column(column: &JsonTableNamedColumn) -> Result<Expr, SqlError> {
-    if [&column.on_empty, &column.on_error].into_iter().flatten().any(|how| *how == JsonTableColumnErrorHandling::Error) {
-        return Err(SqlError::unsupported("ERROR ON EMPTY or ON ERROR in JSON_TABLE"));
-    }
-    let at_path = |function| call(function, vec![template::column("element"), Expr::Value(column.path.clone())]);
-    let value = match column.r#type.clone() {
-        ty if column.exists => as_type(at_path("json_exists"), ty),
-        SqlType::JSON | SqlType::JSONB => at_path("json_extract"),
-        data_type => {
-            Expr::Cast { kind: CastKind::TryCast, expr: Box::new(at_path("json_value")), data_type, array: false, format: None }
-        }
-    };
-    let Some(JsonTableColumnErrorHandling::Default(other)) = &column.on_empty else { return Ok(value) };
-    let other = as_type(Expr::Value(other.clone()), column.r#type.clone());
-    template::expr("CASE WHEN $1 THEN $2 ELSE $3 END", &[&at_path("json_exists"), &value, &other])
 }
 
 /// `json_to_recordset(document) AS t(a INT, b TEXT)`.

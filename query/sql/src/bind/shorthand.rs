@@ -343,7 +343,8 @@ pub(super) fn written(expr: &Ast) -> Option<Ast> {
         Ast::IsNull(value) => rows::null_test(&rows::row(value)?, Ast::IsNull),
         Ast::IsNotNull(value) => rows::null_test(&rows::row(value)?, Ast::IsNotNull),
         Ast::MemberOf(member) => {
-            Some(call("json_contains", vec![(*member.array).clone(), call("to_json", vec![(*member.value).clone()])]))
+            let value = call("to_json", vec![(*member.value).clone()]);
+            Some(call("has element", vec![(*member.array).clone(), value, super::spelling::number(0)]))
         }
         // PostgreSQL's, by a pattern: its first group, if it has one.
         Ast::Substring { expr: value, substring_from: Some(from), substring_for: None, .. } => {

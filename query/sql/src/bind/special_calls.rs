@@ -1,6 +1,6 @@
 //! Calls whose meaning depends on how their arguments are written: mostly date and time functions that take a unit.
 
-use sqlparser::ast::{Expr as Ast, Function as Call};
+use sqlparser::ast::{Expr as Ast, Function as Call, FunctionArg, FunctionArgExpr, FunctionArguments};
 use stoa_plan::functions::{Function, NestedFunction, OperatorFunction, TimeFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
@@ -41,6 +41,12 @@ impl Binder<'_> {
         let name = call.name.to_string().to_ascii_lowercase();
         if !BY_ARGUMENTS.contains(&name.as_str()) {
             return self.lambda_call(&name, call);
+        }
+        if let ("to_json" | "to_jsonb" | "row_to_json", FunctionArguments::List(list)) = (name.as_str(), &call.args)
+            && let [FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(table))] = &list.args[..]
+            && let Some(table) = table.0.last().and_then(|part| part.as_ident())
+        {
+            return self.row_of_table(table, false);
         }
         let Some(args) = spelling::plain_args(call) else { return Ok(None) };
         match (name.as_str(), &args[..]) {
