@@ -145,15 +145,15 @@ impl Arithmetic {
             if nulls.as_ref().is_some_and(|n| n.is_null(row)) {
                 continue;
             }
-            let a = at(&l, row).checked_mul(self.factors.0).ok_or_else(overflow)?;
+            let a = || at(&l, row).checked_mul(self.factors.0).ok_or_else(overflow);
             let b = at(&r, row).checked_mul(self.factors.1).ok_or_else(overflow)?;
             let value = match self.op {
-                BinaryOp::Add => a.checked_add(b),
-                BinaryOp::Sub => a.checked_sub(b),
-                BinaryOp::Mul => a.checked_mul(b),
+                BinaryOp::Add => a()?.checked_add(b),
+                BinaryOp::Sub => a()?.checked_sub(b),
+                BinaryOp::Mul => a()?.checked_mul(b),
                 _ if b == 0 => return Err(Error::division_by_zero()),
-                BinaryOp::Div => a.checked_div(b),
-                _ => Some(a.wrapping_rem(b)),
+                BinaryOp::Div => stoa_functions::scaled_quotient(at(&l, row), self.factors.0, b),
+                _ => Some(a()?.wrapping_rem(b)),
             };
             let value = value.map(|v| round_div(v, self.divisor)).filter(|v| *v >= limits.0 && *v <= limits.1);
             *slot = value.ok_or_else(overflow)?;

@@ -1,10 +1,12 @@
 //! Calls of functions.
 
-use arrow::array::AsArray;
-use arrow::datatypes::DataType as Arrow;
-use stoa_functions::Argument;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use arrow::array::{AsArray, Float64Array};
+use arrow::datatypes::{DataType as Arrow, Int64Type};
+use stoa_functions::{Argument, SeededRandom};
 use stoa_plan::DataType;
-use stoa_plan::functions::{Function, OperatorFunction, Volatility};
+use stoa_plan::functions::{Function, MySqlFunction, OperatorFunction, Volatility};
 
 use super::cast::cast_array;
 use super::node::Compiled;
@@ -19,6 +21,8 @@ pub(crate) struct Call {
     /// The types in which the arguments are passed.
     passed: Vec<Arrow>,
     ty: DataType,
+    /// The state of `RAND(seed)`, which continues from batch to batch.
+    generator: Mutex<Option<SeededRandom>>,
 }
 
 /// What is known of a call.
@@ -40,7 +44,7 @@ impl Call {
         // Elements of nested values keep their canonical width.
         let form = if let Function::Nested(_) = function { DataType::to_arrow } else { argument_type };
         let passed = types.into_iter().map(form).collect();
-        Ok((Call { function, args, passed, ty }, properties))
+        Ok((Call { function, args, passed, ty, generator: Mutex::default() }, properties))
     }
 
     /// The bounds of a result that constant arguments limit.
@@ -65,7 +69,14 @@ impl Call {
         if self.function.uses_sequence() {
             return super::sequences::evaluate(self.function, &arguments, batch.rows).map(Evaluated::Array);
         }
-        let constant = !arguments.is_empty() && arguments.iter().all(|a| matches!(a, Argument::Constant(_)));
+        if let (Function::MySql(MySqlFunction::RandomSequence), [seed]) = (self.function, &arguments[..]) {
+            let seed = seed.array().as_primitive::<Int64Type>().values().first().copied().unwrap_or(0);
+            let mut state = self.generator.lock().unwrap_or_else(PoisonError::into_inner);
+            let generator = state.get_or_insert_with(|| SeededRandom::new(seed));
+            return Ok(Evaluated::Array(Arc::new(Float64Array::from_iter_values((0..batch.rows).map(|_| generator.draw())))));
+        }
+        let varies = arguments.is_empty() || self.function.signature().volatility == Volatility::Volatile;
+        let constant = !varies && arguments.iter().all(|a| matches!(a, Argument::Constant(_)));
         let rows = if constant { 1 } else { batch.rows };
         let result = stoa_functions::evaluate_as(self.function, &arguments, rows, self.ty)?;
         let result = cast_array(&result, &self.ty.to_arrow(), false)?;

@@ -51,6 +51,7 @@ fn per_byte(function: Function) -> usize {
             _ => 0,
         },
         Function::Hash(H::Decode | H::Unhex | H::FromBase64 | H::ToBase64 | H::Encode | H::Hex | H::UrlDecode) => 2,
+        Function::MySql(_) => 2,
         Function::Hash(H::UrlEncode) => 3,
         Function::Pattern(P::Substring | P::Extract) => 1,
         // A control character is escaped with six bytes.

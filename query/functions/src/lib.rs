@@ -21,6 +21,7 @@ mod interval;
 pub mod json;
 pub mod keys;
 pub mod masks;
+mod mysql;
 mod nested;
 mod number;
 mod numbered;
@@ -51,6 +52,8 @@ pub use digits::exact;
 pub use footprint::{copied_bytes, shared_bytes};
 pub use interpreter::{Lookup, cast as cast_value, compare, fold, interpret, like_expression};
 pub use interval::{by_length, in_words, write_interval, write_time};
+pub use mysql::SeededRandom;
+pub use number::scaled_quotient;
 pub use operator::SEVERAL_ROWS;
 pub use regexp::{check_regex, regex};
 pub use text::digits_behind_point;
@@ -103,6 +106,7 @@ pub fn evaluate_as(function: Function, arguments: &[Argument], rows: usize, ty: 
         Function::Number(function) => number::evaluate(function, &arguments),
         Function::Time(function) => time::evaluate(function, &arguments),
         Function::Json(function) => json::evaluate(function, &arguments),
+        Function::MySql(function) => mysql::evaluate(function, &arguments),
         Function::Hash(function) => hash::evaluate(function, &arguments),
         Function::Operator(function) => operator::evaluate(function, &arguments),
         Function::Nested(function) => nested::evaluate(function, &arguments, ty),

@@ -13,6 +13,8 @@ use stoa_plan::functions::NumberFunction;
 use crate::Result;
 use crate::arguments::Arguments;
 use float::{pairs, singles};
+pub use integer::scaled_quotient;
+pub(crate) use round::round_even;
 
 pub(crate) fn evaluate(function: NumberFunction, arguments: &Arguments<'_>) -> Result<ArrayRef> {
     use NumberFunction as N;

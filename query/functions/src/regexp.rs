@@ -3,6 +3,7 @@
 
 mod characters;
 pub(crate) mod lists;
+pub(crate) mod occurrences;
 mod runs;
 
 use std::cell::RefCell;

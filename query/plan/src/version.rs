@@ -16,6 +16,7 @@ impl Expr {
 fn is_new(function: Function) -> bool {
     use OperatorFunction as O;
     match function {
+        Function::MySql(_) => true,
         Function::Operator(O::CollationKey | O::CollationFold | O::SortKey | O::ToBytes | O::FromBytes) => true,
         Function::Operator(O::AddInZone | O::TruncateInZone | O::InstantToChar | O::UtcOffset | O::IntervalToText) => true,
         Function::Operator(O::TruncateInterval | O::IntervalToChar | O::ScientificField | O::GeneralField | O::PadField) => true,

@@ -155,7 +155,7 @@ fn numbers(op: BinaryOp, (a, x): (i128, u32), (b, y): (i128, u32), ty: DataType)
         let down = |value: i128, digits: i32| Some(round_div(value, power(digits.max(0))?));
         match op {
             BinaryOp::Mul => down(up(a, to - x - y)?.checked_mul(b)?, x + y - to),
-            BinaryOp::Div => up(a, to - x + y)?.checked_div(up(b, x - y - to)?),
+            BinaryOp::Div => crate::scaled_quotient(a, up(1, to - x + y)?, up(b, x - y - to)?),
             _ => {
                 let common = x.max(y).max(to);
                 let (a, b) = (up(a, common - x)?, up(b, common - y)?);

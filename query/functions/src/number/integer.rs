@@ -1,7 +1,7 @@
 //! Functions of integers.
 
 use arrow::array::ArrayRef;
-use arrow::datatypes::Int64Type;
+use arrow::datatypes::{Int64Type, i256};
 
 use crate::arguments::Arguments;
 use crate::{Result, overflow, refused};
@@ -15,6 +15,16 @@ pub(super) fn pairs(arguments: &Arguments<'_>, name: &str, compute: fn(u64, u64)
             None => overflow(format!("integer overflow in {name}({a}, {b})")),
         }
     })
+}
+
+/// `dividend * factor / divisor`, truncated. The product may exceed 128 bits; `None` if the quotient does, or is undefined.
+#[must_use]
+#[inline]
+pub fn scaled_quotient(dividend: i128, factor: i128, divisor: i128) -> Option<i128> {
+    match dividend.checked_mul(factor) {
+        Some(product) => product.checked_div(divisor),
+        None => i256::from_i128(dividend).checked_mul(i256::from_i128(factor))?.checked_div(i256::from_i128(divisor))?.to_i128(),
+    }
 }
 
 pub(super) fn gcd(mut a: u64, mut b: u64) -> Option<u64> {

@@ -39,6 +39,11 @@ pub(super) fn round(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     digits(arguments, f64::round, |x, unit| x.saturating_add(if x < 0 { -unit / 2 } else { unit / 2 }), false)
 }
 
+/// Rounds DOUBLEs with ties to even.
+pub(crate) fn round_even(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    digits(arguments, f64::round_ties_even, |x, _| x, false)
+}
+
 pub(super) fn truncate(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     digits(arguments, f64::trunc, |x, _| x, true)
 }

@@ -15,6 +15,7 @@ mod common_type;
 mod condition;
 mod hash;
 mod json;
+mod mysql;
 mod nested;
 mod nested_types;
 mod number;
@@ -32,6 +33,7 @@ pub use common_type::{common_type, matches_by_position};
 pub use condition::ConditionFunction;
 pub use hash::HashFunction;
 pub use json::JsonFunction;
+pub use mysql::MySqlFunction;
 pub use nested::NestedFunction;
 pub use number::NumberFunction;
 pub use operator::OperatorFunction;
@@ -61,6 +63,8 @@ pub enum Function {
     Operator(OperatorFunction),
     /// Of lists, maps, structs and vectors.
     Nested(NestedFunction),
+    /// String and numeric functions of the MySQL dialect.
+    MySql(MySqlFunction),
 }
 
 /// Distinguishes a [`NestedFunction`] from the JSON function of the same name in encoded plans.
@@ -70,7 +74,7 @@ const NESTED_PREFIX: &str = "nested ";
 type Members = fn() -> Vec<Function>;
 
 /// The functions of each family under the title that they have in the documentation; operators are no functions there.
-pub const FAMILIES: [(&str, Members); 9] = [
+pub const FAMILIES: [(&str, Members); 10] = [
     ("Conditional functions", || ConditionFunction::ALL.iter().copied().map(Function::Condition).collect()),
     ("Strings", || TextFunction::ALL.iter().copied().map(Function::Text).collect()),
     ("Regular expressions", || PatternFunction::ALL.iter().copied().map(Function::Pattern).collect()),
@@ -79,6 +83,7 @@ pub const FAMILIES: [(&str, Members); 9] = [
     ("Lists, maps, structs and vectors", || NestedFunction::ALL.iter().copied().map(Function::Nested).collect()),
     ("JSON", || JsonFunction::ALL.iter().copied().map(Function::Json).collect()),
     ("Hashes and encodings", || HashFunction::ALL.iter().copied().map(Function::Hash).collect()),
+    ("", || MySqlFunction::ALL.iter().copied().map(Function::MySql).collect()),
     ("", || OperatorFunction::ALL.iter().copied().map(Function::Operator).collect()),
 ];
 
@@ -108,6 +113,7 @@ impl Function {
             Function::Number(function) => function.signature(),
             Function::Time(function) => function.signature(),
             Function::Json(function) => function.signature(),
+            Function::MySql(function) => function.signature(),
             Function::Hash(function) => function.signature(),
             Function::Operator(function) => function.signature(),
             Function::Nested(function) => function.signature(),
