@@ -273,6 +273,10 @@ impl Catalog for WithFiles<'_> {
         self.view.view(name)
     }
 
+    fn series_timestamp(&self, table: &str) -> Option<usize> {
+        self.view.series_timestamp(table)
+    }
+
     fn is_temporary_view(&self, name: &str) -> bool {
         self.view.is_temporary_view(name)
     }

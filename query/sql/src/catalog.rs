@@ -98,6 +98,11 @@ pub trait Catalog: Send + Sync {
         let _ = table;
         None
     }
+    /// The ordinal of the SERIES TIMESTAMP column of a table, by its [`TableInfo::name`].
+    fn series_timestamp(&self, table: &str) -> Option<usize> {
+        let _ = table;
+        None
+    }
     /// User and database of the session, as far as there are several.
     fn session(&self) -> SessionNames {
         SessionNames::default()

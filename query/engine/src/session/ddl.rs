@@ -125,6 +125,11 @@ pub(super) fn literal_text(ty: DataType, value: &stoa_plan::Value) -> Result<Str
     if ty == DataType::Binary {
         return Ok(format!("X'{text}'"));
     }
+    match ty {
+        DataType::Bit(_) => return Ok(text),
+        DataType::Enum(_) => return Ok(format!("'{}'", text.replace('\'', "''"))),
+        _ => {}
+    }
     let offset = if ty == DataType::Instant { "+00:00" } else { "" };
     Ok(format!("CAST('{}{offset}' AS {})", text.replace('\'', "''"), sql_type_name(ty)))
 }

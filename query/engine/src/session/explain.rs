@@ -47,18 +47,31 @@ pub(super) fn run(
         None
     };
     let times = (planned, start.elapsed() - planned);
-    Ok(Outcome::Plan(if as_json {
-        stoa_plan::stack::with_depth(query.depth(), || {
-            let mut all = of_json(&plans, profile.as_ref(), &reads, times);
-            if let Some(passes) = &passes {
-                all["optimizers"] = passes.iter().map(pass_json).collect();
-            }
-            serde_json::to_string_pretty(&all)
-        })
-        .unwrap_or_default()
-    } else {
-        text(&plans, profile.as_ref(), &reads, times) + &passes.as_deref().map(passes_text).unwrap_or_default()
-    }))
+    let render = |as_json: bool| {
+        if as_json {
+            stoa_plan::stack::with_depth(query.depth(), || {
+                let mut all = of_json(&plans, profile.as_ref(), &reads, times);
+                if let Some(passes) = &passes {
+                    all["optimizers"] = passes.iter().map(pass_json).collect();
+                }
+                serde_json::to_string_pretty(&all)
+            })
+            .unwrap_or_default()
+        } else {
+            text(&plans, profile.as_ref(), &reads, times) + &passes.as_deref().map(passes_text).unwrap_or_default()
+        }
+    };
+    if analyze {
+        let forms = [false, true].map(render);
+        session.state.lock().profile = Some(forms);
+    }
+    Ok(Outcome::Plan(render(as_json)))
+}
+
+/// SHOW PROFILE.
+pub(super) fn last_profile(session: &Session, as_json: bool) -> Result<Outcome> {
+    let text = session.state.lock().profile.as_ref().map(|forms| forms[usize::from(as_json)].clone());
+    text.map(Outcome::Plan).ok_or_else(|| crate::Error::Invalid("this session has no profile: run PROFILE query first".into()))
 }
 
 /// Adds the indexes that each scan can use to its details.

@@ -88,7 +88,7 @@ fn may_write(statement: &OfSession) -> bool {
         OfSession::Execute { .. } | OfSession::Scoped { .. } => true,
         OfSession::Set(all) => all.iter().any(|one| matches!(one, Assignment::System(name, _) if name == "autocommit")),
         OfSession::Prepare { .. } | OfSession::PrepareFrom { .. } | OfSession::Deallocate { .. } => false,
-        OfSession::Show { .. } | OfSession::Ignored(_) | OfSession::Nothing(_) => false,
+        OfSession::Show { .. } | OfSession::ShowProfile { .. } | OfSession::Ignored(_) | OfSession::Nothing(_) => false,
     }
 }
 

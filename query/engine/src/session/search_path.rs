@@ -29,6 +29,12 @@ impl Session {
         let is_temporary = |name: &str| self.view().view.temporary_entry(name).is_some();
         match statement {
             Statement::Query(_) => return Ok(None),
+            Statement::Admin(AdminCommand::SetCollation { database, collation })
+                if database.is_empty() && !self.store.database_name().is_empty() =>
+            {
+                let (database, collation) = (self.store.database_name().to_owned(), collation.clone());
+                return Ok(Some((self.clone(), Statement::Admin(AdminCommand::SetCollation { database, collation }))));
+            }
             Statement::Insert(Insert { table, .. })
             | Statement::Update(Update { table, .. })
             | Statement::Delete(Delete { table, .. })

@@ -55,6 +55,7 @@ impl Session {
                 warning.iter().for_each(|warning| self.warn((*warning).to_owned()));
                 String::new()
             }
+            OfSession::ShowProfile { json } => return out.send(super::explain::last_profile(self, *json)?),
             OfSession::Nothing(message) => message.clone(),
         };
         out.send(Outcome::Done(message))

@@ -22,6 +22,8 @@ pub(super) struct SessionState {
     pub prepared: BTreeMap<String, Arc<NamedStatement>>,
     /// What the previous statement did.
     pub previous: Diagnostics,
+    /// The result of the last PROFILE or EXPLAIN ANALYZE, as text and as JSON.
+    pub profile: Option<[String; 2]>,
     /// The value of `found_rows()`.
     pub found_rows: u64,
     /// The value of `last_insert_id()`.

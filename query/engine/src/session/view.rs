@@ -97,6 +97,10 @@ impl Catalog for View<'_> {
         if self.hidden(name).is_some() { None } else { self.temporary_view(name).or_else(|| self.store.view(name)) }
     }
 
+    fn series_timestamp(&self, table: &str) -> Option<usize> {
+        self.store.table(table)?.series_timestamp()
+    }
+
     fn is_temporary_view(&self, name: &str) -> bool {
         self.temporary_view(name).is_some()
     }

@@ -23,7 +23,7 @@ const WHOLE: f64 = 9_007_199_254_740_992.0;
 impl Binder<'_> {
     /// A call of any function.
     pub(super) fn function(&mut self, call: &Call) -> Result<Expr, SqlError> {
-        if let Some(plain) = self.method(call) {
+        if let Some(plain) = self.with_series_timestamp(call)?.or_else(|| self.method(call)) {
             return self.function(&plain);
         }
         if let Some(value) = self.special_call(call)? {

@@ -65,6 +65,7 @@ mod scope;
 pub(crate) mod search_path;
 mod select;
 mod sequences;
+mod series;
 mod session;
 mod set_operations;
 mod sharing;
@@ -295,6 +296,8 @@ pub(crate) struct Binder<'a> {
     tokens: Option<Arc<[TokenWithSpan]>>,
     /// The ids of columns that are read from tables, a range for each table.
     stored: Vec<Range<u32>>,
+    /// The SERIES TIMESTAMP columns among them.
+    series: Vec<ColumnId>,
     /// Literals of the text that may become parameters of the plan.
     lifting: Option<Lifting>,
     /// Unique keys of tables that are read, each with all columns of its table.
@@ -359,6 +362,7 @@ impl<'a> Binder<'a> {
             changes: false,
             tokens: None,
             stored: vec![],
+            series: vec![],
             lifting: None,
             unique_keys: vec![],
             origins: HashMap::new(),

@@ -77,7 +77,7 @@ impl Binder<'_> {
             self.catalog.may_read_stored(&name)?;
         }
         match entry {
-            Some(CatalogEntry::Table(info)) => Ok(self.scan_named(info)),
+            Some(CatalogEntry::Table(info)) => Ok(self.scan_series(info)),
             Some(CatalogEntry::View(text)) => self.view(&name, &text, SearchPath::of_view(temporary)),
             None => match self.catalog.system_table(&name, &self.wanted)? {
                 Some(table) => Ok(self.system_table(table)),

@@ -244,6 +244,7 @@ fn of_other_values(name: &str, args: &[Ast]) -> Option<Ast> {
         ("unicode", [value]) => Some(call("ascii", vec![value.clone()])),
         ("zeroifnull", [value]) => Some(call("coalesce", vec![value.clone(), number(0)])),
         ("nullifzero", [value]) => Some(call("nullif", vec![value.clone(), number(0)])),
+        ("to_number", [value]) => Some(as_type(value.clone(), crate::types::any_decimal())),
         ("to_number", [value, pattern]) => to_number(value, pattern),
         _ => None,
     }

@@ -356,6 +356,9 @@ impl Dialect for StoaGrammar {
     fn get_next_precedence(&self, parser: &Parser<'_>) -> Option<Result<u8, ParserError>> {
         Some(Ok(match parser.peek_token_ref().token {
             Token::Caret => CARET,
+            Token::Colon | Token::ExclamationMark if type_names::cast_operator(parser).is_some() => {
+                self.prec_value(Precedence::DoubleColon)
+            }
             Token::Mul if is_power(parser) => CARET,
             Token::Word(_) if glob(parser).is_some() => MATCH,
             Token::Word(_) if null_test(parser).is_some() => self.prec_value(Precedence::Is),

@@ -37,12 +37,21 @@ pub(super) fn cast(parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>>
     }))
 }
 
-/// Reads `::` and a nested type, if that is next.
-pub(super) fn postfix_cast(parser: &mut Parser<'_>, expr: &Expr) -> Option<Result<Expr, ParserError>> {
-    if constructor(parser, 1).is_none() || !parser.consume_token(&Token::DoubleColon) {
-        return None;
+/// The cast operator of SingleStore that is next, `:>` or `!:>`, and its number of tokens.
+pub(super) fn cast_operator(parser: &Parser<'_>) -> Option<(CastKind, usize)> {
+    match [0, 1, 2].map(|at| &parser.peek_nth_token_ref(at).token) {
+        [Token::Colon, Token::Gt, _] => Some((CastKind::Cast, 2)),
+        [Token::ExclamationMark, Token::Colon, Token::Gt] => Some((CastKind::TryCast, 3)),
+        _ => None,
     }
-    let (kind, expr) = (CastKind::DoubleColon, Box::new(expr.clone()));
+}
+
+/// Reads a [`cast_operator`] and its type, or `::` and a nested type, if that is next.
+pub(super) fn postfix_cast(parser: &mut Parser<'_>, expr: &Expr) -> Option<Result<Expr, ParserError>> {
+    let is_nested_cast = parser.peek_token_ref().token == Token::DoubleColon && constructor(parser, 1).is_some();
+    let (kind, tokens) = if is_nested_cast { (CastKind::DoubleColon, 1) } else { cast_operator(parser)? };
+    (0..tokens).for_each(|_| parser.advance_token());
+    let expr = Box::new(expr.clone());
     Some(parse(parser).map(|data_type| Expr::Cast { kind, expr, data_type, array: false, format: None }))
 }
 

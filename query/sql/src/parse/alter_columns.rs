@@ -101,12 +101,13 @@ fn implicit_default(ty: DataType) -> Option<Value> {
     Some(match ty {
         DataType::Bool => Value::Bool(false),
         DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64 | DataType::Time => Value::Int(0),
-        DataType::UInt8 | DataType::UInt16 | DataType::UInt32 | DataType::UInt64 => Value::UInt(0),
+        DataType::UInt8 | DataType::UInt16 | DataType::UInt32 | DataType::UInt64 | DataType::Bit(_) => Value::UInt(0),
         DataType::Float32 | DataType::Float64 => Value::Float(0.0),
         DataType::Decimal { .. } => Value::Decimal(0),
         DataType::Utf8 | DataType::Collated(_) => Value::Str(String::new()),
         DataType::Binary => Value::Bytes(vec![]),
         DataType::Json => Value::Str("null".to_owned()),
+        DataType::Enum(labels) if labels.is_set() => Value::Str(String::new()),
         DataType::Enum(labels) => Value::Str(labels.labels().first()?.clone()),
         _ => return None,
     })

@@ -50,6 +50,13 @@ pub(super) fn create_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlEr
 
 /// `d {[SET] REDUNDANCY [=] n | SPLIT PARTITIONS | COLLATE c}`, after ALTER DATABASE.
 pub(super) fn alter_database(mut cursor: Cursor<'_>, explain: bool) -> Result<Statement, SqlError> {
+    // Without a name, the session supplies its current database.
+    if !explain
+        && cursor.peek().is_some()
+        && let Ok(statement) = collations::alter_database(cursor.clone(), String::new())
+    {
+        return Ok(statement);
+    }
     let database = cursor.name()?;
     let command = if cursor.take("REDUNDANCY") || cursor.take_two("SET", "REDUNDANCY") {
         cursor.take_token(&Token::Eq);

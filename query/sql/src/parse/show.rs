@@ -42,6 +42,10 @@ pub(super) fn show(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statemen
     if cursor.take("GRANTS") {
         return users::show_grants(cursor);
     }
+    if cursor.take("PROFILE") {
+        let json = cursor.take("JSON");
+        return cursor.expect_end().map(|()| Statement::Session(crate::OfSession::ShowProfile { json }));
+    }
     if cursor.take("DROPPED") {
         return super::recycle::show(cursor);
     }

@@ -51,6 +51,11 @@ pub enum OfSession {
         /// A query over these rows, as the table [`SessionList::TABLE`].
         query: QueryText,
     },
+    /// `SHOW PROFILE [JSON]`: the result of the session's last PROFILE.
+    ShowProfile {
+        /// Whether the answer is JSON.
+        json: bool,
+    },
     /// A MySQL statement that has no effect, and the warning that it raises.
     Ignored(Option<&'static str>),
     /// What it asks for is so anyway; the message for people.

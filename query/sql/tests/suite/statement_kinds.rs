@@ -62,7 +62,7 @@ kinds! {
     Deallocate: Statement::Session(OfSession::Deallocate { .. }),
     Set: Statement::Session(OfSession::Set { .. }),
     Scoped: Statement::Session(OfSession::Scoped { .. }),
-    ShowSession: Statement::Session(OfSession::Show { .. }),
+    ShowSession: Statement::Session(OfSession::Show { .. } | OfSession::ShowProfile { .. }),
     Nothing: Statement::Session(OfSession::Nothing(_) | OfSession::Ignored(_)),
 }
 
