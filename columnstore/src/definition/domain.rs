@@ -46,6 +46,14 @@ impl ColumnDef {
         self.domain().is_some_and(|domain| other.domain() != Some(domain))
     }
 
+    /// The value, one row, of a column without a DEFAULT: the first label of a NOT NULL ENUM in declared order.
+    #[must_use]
+    pub fn implicit_default(&self) -> Option<ArrayRef> {
+        let Domain::Labels(labels) = self.domain()? else { return None };
+        let first = labels.labels().first().filter(|_| !self.nullable && !labels.is_set())?;
+        Some(Arc::new(StringViewArray::from(vec![first.as_str()])))
+    }
+
     pub(super) fn domain(&self) -> Option<Domain> {
         let declared = self.declaration();
         let Declaration { length, unsigned, strict, srid, .. } = declared;

@@ -59,7 +59,8 @@ pub fn load_target(def: &TableDef, inferred: bool) -> stoa_columnstore::Result<T
             name: column.name.clone(),
             ty: column.ty.clone(),
             nullable: column.nullable,
-            max_length: column.max_length(),
+            // The writer removes the trailing spaces of a CHAR before it checks the length.
+            max_length: column.max_length().filter(|_| !column.declaration().strict),
             sql_type: if column.is_instant() { column.logical_type().name() } else { column.sql_type.clone() },
             default: match def.computed(ordinal) {
                 // Columns of this type are computed when the rows are written.

@@ -78,10 +78,10 @@ fn row(source: &Source<'_>, (database, table): (&str, &str), at: u64, ty: DataTy
         (of.name, of.shown) = (ty.name(), of.declared.clone());
     }
     let optional = |value: Option<u64>| value.map_or(Value::Null, number);
-    let collation = if let DataType::Collated(collation) = ty { Some(collation) } else { None };
+    let collation = ty.text_collation();
     let is_text = matches!(ty, DataType::Utf8 | DataType::Enum(_) | DataType::Collated(_));
     let characters = |name: &str| if is_text { text(name) } else { Value::Null };
-    let bytes = of.length.map(|length| if is_text && of.name == "varchar" { length * 4 } else { length });
+    let bytes = of.length.map(|length| if is_text && !of.name.ends_with("text") { length * 4 } else { length });
     let mut row = texts([CATALOG, database, table, column.name]).to_vec();
     row.extend([
         number(at),
@@ -91,7 +91,9 @@ fn row(source: &Source<'_>, (database, table): (&str, &str), at: u64, ty: DataTy
         optional(of.length),
         optional(bytes),
         optional(of.precision.map(|(digits, _)| digits)),
-        optional(of.precision.map(|(_, scale)| scale).filter(|_| !matches!(ty, DataType::Float32 | DataType::Float64))),
+        optional(
+            of.precision.map(|(_, scale)| scale).filter(|_| ty.is_integer() || ty == DataType::Bool || of.declared.contains(',')),
+        ),
         optional(of.seconds),
         characters(CHARACTERS),
         characters(collation_name(collation)),

@@ -75,9 +75,13 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
     let column = &def.columns[at];
     let ty = column.logical_type();
     let own = |text: String| if mysql { ours(&text) } else { format!(" {text}") };
-    let mut line = format!("{} {}", backquote_identifier(&column.name), MySqlType::of(ty, &column.sql_type).declared);
-    if matches!(ty, DataType::Utf8 | DataType::Collated(_)) && column.collation() != def.collation() {
-        line.push_str(&format!(" COLLATE {}", column.collation().unwrap_or(Collation::BINARY)));
+    let declared = MySqlType::of(ty, &column.sql_type).declared;
+    let declared = if mysql && matches!(ty, DataType::Enum(_)) { declared.replace('\\', "\\\\") } else { declared };
+    let mut line = format!("{} {declared}", backquote_identifier(&column.name));
+    if (matches!(ty, DataType::Utf8 | DataType::Collated(_)) || ty.has_numbered_labels())
+        && ty.text_collation() != def.collation()
+    {
+        line.push_str(&format!(" COLLATE {}", ty.text_collation().unwrap_or(Collation::BINARY)));
     }
     if let Some(Computed::Generated(expression)) = def.computed(at) {
         line.push_str(&format!(" GENERATED ALWAYS AS ({}) STORED", in_backquotes(expression, mysql)));
@@ -105,6 +109,7 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
             None => {}
         },
     }
+    line.extend(super::types::type_option(ty, &column.sql_type, mysql).map(own));
     line.push_str(&match column.bitmap_index {
         BitmapIndex::Auto => String::new(),
         BitmapIndex::Declared => own("WITH (BITMAP INDEX)".to_owned()),
@@ -157,7 +162,9 @@ pub(super) fn default_text(def: &TableDef, at: usize) -> Result<Option<String>> 
 fn default_literal(def: &TableDef, at: usize, ty: DataType, mysql: bool) -> Result<Option<String>> {
     let Some(text) = default_text(def, at)? else { return Ok(None) };
     Ok(Some(match ty {
-        DataType::Binary => format!("X'{text}'"),
+        DataType::Binary if !text.is_empty() => format!("X'{text}'"),
+        DataType::Bit(_) if mysql && let Ok(bits) = text.parse::<u64>() => format!("b'{bits:b}'"),
+        DataType::Bit(_) => text,
         DataType::Bool => text,
         DataType::Instant => format!("'{text}+00:00'"),
         ty if ty.is_numeric() => text,

@@ -1,6 +1,7 @@
 //! Types by the names that MySQL has for them.
 
-use stoa_plan::{Collation, DataType};
+use stoa_plan::DataType;
+use stoa_plan::types::{Declaration, EnumType};
 
 /// A type in MySQL's words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,30 +35,15 @@ const TEXTS: [(&str, u64); 8] = [
 impl MySqlType {
     /// Of a column of a type, and that type as it was declared.
     pub fn of(ty: DataType, declared: &str) -> MySqlType {
-        let number = |name: &str, width: u32, digits: u64| {
-            let (unsigned, plain) = (name.contains(' '), name.split(' ').next().unwrap_or(name));
-            let shown = format!("{plain}({width}){}", if unsigned { " unsigned" } else { "" });
-            MySqlType { name: plain.into(), declared: name.into(), shown, precision: Some((digits, 0)), ..MySqlType::default() }
-        };
-        let float = |name: &str, digits| MySqlType { precision: Some((digits, 0)), ..named(name) };
+        let parts = Declaration::parse(declared);
         let name = ty.name();
         match ty {
-            DataType::Bool => MySqlType { declared: "boolean".into(), ..number("tinyint", 1, 3) },
-            DataType::Int8 => number("tinyint", 4, 3),
-            DataType::Int16 => number("smallint", 6, 5),
-            DataType::Int32 => number("int", 11, 10),
-            DataType::Int64 => number("bigint", 20, 19),
-            DataType::UInt8 => number("tinyint unsigned", 3, 3),
-            DataType::UInt16 => number("smallint unsigned", 5, 5),
-            DataType::UInt32 => number("int unsigned", 10, 10),
-            DataType::UInt64 => number("bigint unsigned", 20, 20),
-            DataType::Float32 => float("float", 12),
-            DataType::Float64 => float("double", 22),
-            DataType::Decimal { precision, scale } => {
-                let declared = format!("decimal({precision},{scale})");
-                let precision = Some((precision.into(), u64::try_from(scale).unwrap_or(0)));
-                MySqlType { name: "decimal".into(), shown: declared.clone(), declared, precision, ..MySqlType::default() }
-            }
+            DataType::Bool if parts.is("BIT") => MySqlType::of(DataType::Bit(1), ""),
+            DataType::Bool => MySqlType { declared: "boolean".into(), ..MySqlType::of(DataType::Int8, "TINYINT(1)") },
+            DataType::Bit(width) => MySqlType { precision: Some((width.into(), 0)), ..named(&format!("bit({width})")) },
+            DataType::Int16 if parts.is("YEAR") => named("year"),
+            _ if ty.is_integer() => integer(ty, &parts),
+            _ if ty.is_numeric() => fraction(ty, &parts),
             DataType::Timestamp => {
                 let digits = parameter(declared).filter(|digits| *digits < 6).unwrap_or(6);
                 let declared = if digits == 0 { "datetime".to_owned() } else { format!("datetime({digits})") };
@@ -66,18 +52,79 @@ impl MySqlType {
                 let declared = if digits == 0 { "datetime(0)".to_owned() } else { declared };
                 MySqlType { name: "datetime".into(), declared, shown, seconds: Some(digits), ..MySqlType::default() }
             }
-            DataType::Utf8 => bytes_or_text("varchar", "text", declared),
-            DataType::Collated(_) => bytes_or_text("varchar", "text", Collation::split(declared).0),
-            DataType::Enum(_) => bytes_or_text("varchar", "text", if declared.is_empty() { &name } else { declared }),
+            DataType::Utf8 | DataType::Collated(_) => {
+                let is_fixed = (parts.is("CHAR") || parts.is("CHARACTER")) && !declared.contains("VARYING");
+                bytes_or_text(if is_fixed { "char" } else { "varchar" }, "text", &parts)
+            }
+            DataType::Enum(labels) => enumeration(labels),
             // Clients receive JSON. Field names and labels keep their case.
             ty if ty.is_nested() => MySqlType {
                 declared: if declared.is_empty() { name } else { declared.to_owned() },
                 ..named(if ty.element().is_some() { "json[]" } else { "json" })
             },
-            DataType::Binary => bytes_or_text("varbinary", "blob", declared),
+            DataType::Binary if parts.geometry().is_some() => named(&parts.name.to_lowercase()),
+            DataType::Binary => bytes_or_text(if parts.is("BINARY") { "binary" } else { "varbinary" }, "blob", &parts),
             _ => named(&if declared.is_empty() { name } else { declared.to_owned() }.to_lowercase()),
         }
     }
+}
+
+/// The column option that restores the meaning of a type in any session. Only MySQL's dialect needs to be told of Stoa's meaning.
+pub(super) fn type_option(ty: DataType, declared: &str, mysql: bool) -> Option<String> {
+    let parts = Declaration::parse(declared);
+    let is_ambiguous = match MySqlType::of(ty, declared).name.as_str() {
+        "char" | "binary" | "enum" | "year" | "mediumint" => true,
+        "float" | "double" if parts.scale.is_some() => true,
+        _ => ty == DataType::Bool || parts.zerofill && !parts.unsigned,
+    };
+    match parts.srid {
+        Some(srid) => Some(format!("SRID {srid}")),
+        None if parts.strict || ty == DataType::Bit(1) => Some(Declaration::STRICT.to_owned()),
+        None => (mysql && is_ambiguous).then(|| "STOA SEMANTICS".to_owned()),
+    }
+}
+
+fn attributes(unsigned: bool, parts: &Declaration<'_>) -> String {
+    [if unsigned { " unsigned" } else { "" }, if parts.zerofill { " zerofill" } else { "" }].concat()
+}
+
+fn integer(ty: DataType, parts: &Declaration<'_>) -> MySqlType {
+    let (name, width, digits) = match ty {
+        DataType::Int8 => ("tinyint", 4, 3),
+        DataType::UInt8 => ("tinyint", 3, 3),
+        DataType::Int16 => ("smallint", 6, 5),
+        DataType::UInt16 => ("smallint", 5, 5),
+        DataType::Int32 if parts.is("MEDIUMINT") => ("mediumint", 9, 7),
+        DataType::UInt32 if parts.is("MEDIUMINT") => ("mediumint", 8, 7),
+        DataType::Int32 => ("int", 11, 10),
+        DataType::UInt32 => ("int", 10, 10),
+        DataType::Int64 => ("bigint", 20, 19),
+        _ => ("bigint", 20, 20),
+    };
+    let attributes = attributes(ty.to_arrow().is_unsigned_integer(), parts);
+    let shown = format!("{name}({}){attributes}", parts.length.unwrap_or(width));
+    let declared = if parts.length.is_some() { shown.clone() } else { format!("{name}{attributes}") };
+    MySqlType { declared, shown, precision: Some((digits, 0)), ..named(name) }
+}
+
+fn fraction(ty: DataType, parts: &Declaration<'_>) -> MySqlType {
+    let (name, size, digits) = match ty {
+        DataType::Decimal { precision, scale } => {
+            let digits = parts.length.filter(|_| parts.strict).unwrap_or(u64::from(precision));
+            ("decimal", Some((digits, u64::from(scale.unsigned_abs()))), digits)
+        }
+        DataType::Float32 => ("float", parts.length.zip(parts.scale), 12),
+        _ => ("double", parts.length.zip(parts.scale), 22),
+    };
+    let arguments = size.map(|(digits, scale)| format!("({digits},{scale})")).unwrap_or_default();
+    let declared = format!("{name}{arguments}{}", attributes(parts.unsigned, parts));
+    MySqlType { name: name.into(), precision: size.or(Some((digits, 0))), ..named(&declared) }
+}
+
+fn enumeration(ty: EnumType) -> MySqlType {
+    let lengths = ty.labels().iter().map(|label| label.chars().count() as u64);
+    let (name, length) = if ty.is_set() { ("set", lengths.reduce(|all, next| all + 1 + next)) } else { ("enum", lengths.max()) };
+    MySqlType { length, ..named(&format!("{name}({})", ty.quoted_labels(","))) }
 }
 
 fn named(name: &str) -> MySqlType {
@@ -86,14 +133,9 @@ fn named(name: &str) -> MySqlType {
 }
 
 /// With a length it is of the first kind, otherwise of the second unless its word is one of MySQL's.
-fn bytes_or_text(limited: &str, unlimited: &str, declared: &str) -> MySqlType {
-    let word = declared.to_lowercase();
-    if word.starts_with("enum(") {
-        let declared = format!("enum{}", &declared[4..]);
-        return MySqlType { declared: declared.clone(), shown: declared, ..named("enum") };
-    }
-    if let Some(length) = parameter(declared) {
-        // CHAR is not padded, and so a VARCHAR.
+fn bytes_or_text(limited: &str, unlimited: &str, parts: &Declaration<'_>) -> MySqlType {
+    let word = parts.name.to_lowercase();
+    if let Some(length) = parts.length {
         return MySqlType { length: Some(length), ..named(&format!("{limited}({length})")) };
     }
     let known = |name: &str| TEXTS.iter().find(|(known, _)| *known == name);
@@ -120,12 +162,13 @@ mod tests {
             (DataType::Decimal { precision: 9, scale: 2 }, "NUMERIC(9,2)", "decimal(9,2)", "decimal(9,2)"),
             (DataType::Timestamp, "TIMESTAMP", "datetime(6)", "datetime(6)"),
             (DataType::Timestamp, "DATETIME(0)", "datetime(0)", "datetime"),
-            (DataType::Utf8, "CHAR(3)", "varchar(3)", "varchar(3)"),
+            (DataType::Utf8, "CHAR(3)", "char(3)", "char(3)"),
             (DataType::Utf8, "STRING", "text", "text"),
             (DataType::Utf8, "LONGTEXT", "longtext", "longtext"),
             (DataType::Binary, "VARBINARY(9)", "varbinary(9)", "varbinary(9)"),
             (DataType::Date, "DATE", "date", "date"),
-            (DataType::Utf8, "ENUM('a', 'B')", "enum('a', 'B')", "enum('a', 'B')"),
+            (DataType::Int8, "TINYINT(1)", "tinyint(1)", "tinyint(1)"),
+            (DataType::enumeration(vec!["a".into(), "B".into()]).unwrap(), "", "enum('a','B')", "enum('a','B')"),
         ] {
             let found = MySqlType::of(ty, written);
             assert_eq!((found.declared.as_str(), found.shown.as_str()), (declared, shown), "{written}");

@@ -9,7 +9,8 @@ use crate::{Result, Store};
 
 /// Whether a column has a type that can have a collation.
 pub(super) fn is_collatable(column: &ColumnDef) -> bool {
-    matches!(column.logical_type(), DataType::Utf8 | DataType::Collated(_))
+    let ty = column.logical_type();
+    matches!(ty, DataType::Utf8 | DataType::Collated(_)) || ty.has_numbered_labels()
 }
 
 /// A newly declared column with its own collation, or else the default. The binary collation is not recorded.

@@ -17,7 +17,7 @@ pub(super) fn table_info(def: &TableDef) -> TableInfo {
         name: c.name.clone(),
         ty: if c.is_interval() { DataType::Utf8 } else { c.logical_type() },
         nullable: c.nullable,
-        default: def.default_value(i).ok().flatten(),
+        default: def.default_value(i).ok().flatten().or_else(|| c.implicit_default().filter(|_| def.computed(i).is_none())),
         filled: def.computed(i).is_some(),
         expression: match def.computed(i) {
             Some(Computed::Default(expression)) => Some(expression.clone()),

@@ -63,7 +63,7 @@ pub(super) fn pass(function: Function, args: &mut [Expr]) {
         let (ty, value) = (arg.data_type(), std::mem::replace(arg, integer(0)));
         *arg = match parameter.takes {
             Takes::Integer | Takes::Number | Takes::Fraction | Takes::Double => as_number(value),
-            Takes::Bytes if is_bit(ty) && function.name() != "hex" => cast_later(value, DataType::Binary),
+            Takes::Bytes if is_bit(ty) => cast_later(value, DataType::Binary),
             _ if is_bit(ty) => as_number(value),
             _ => super::collations::applied(plain_text(value), ty.text_collation()),
         };

@@ -335,7 +335,7 @@ impl<'s> Draft<'s> {
         let collation = collations::of_table(self.session, &self.def.name, Some(collation))?;
         self.edit(|def| def.with_collation(collation));
         for (ordinal, column) in self.def.columns.clone().into_iter().enumerate() {
-            if !convert || !collations::is_collatable(&column) || column.collation() == collation {
+            if !convert || !collations::is_collatable(&column) || column.logical_type().text_collation() == collation {
                 continue;
             }
             let sql_type = Collation::split(&column.sql_type).0.to_owned();
@@ -445,5 +445,5 @@ fn keeps_values(old: &ColumnDef, new: &ColumnDef) -> bool {
     // The declaration of a nested type may limit its elements.
     let is_same =
         old.logical_type() == new.logical_type() && (!new.ty.is_nested() || old.sql_type.eq_ignore_ascii_case(&new.sql_type));
-    new.ty == old.ty && wider && finer && (is_free || is_same)
+    new.ty == old.ty && wider && finer && !new.restricts(old) && (is_free || is_same)
 }
