@@ -87,6 +87,8 @@ struct Failure {
     maxStatementTime @40;    # the same, where the limit is MariaDB's max_statement_time
     indexExists @41;         # an index or key of this name already exists
     noIndex @42;             # the index or key does not exist
+    unsafeUpdate @43;        # sql_safe_updates forbids the statement
+    noPrimaryKey @44;        # sql_require_primary_key forbids the table
   }
 }
 

@@ -136,4 +136,8 @@ causes! {
     LockTimeout,
     /// The transaction is the victim of a deadlock.
     Deadlock,
+    /// `sql_safe_updates` forbids the statement.
+    UnsafeUpdate,
+    /// `sql_require_primary_key` forbids the table.
+    NoPrimaryKey,
 }

@@ -84,6 +84,10 @@ pub enum ErrorCode {
     UnknownTimeZone = 1298,
     /// The variable cannot be set.
     ReadOnlyVariable = 1238,
+    /// `sql_safe_updates` forbids the statement.
+    UnsafeUpdate = 1175,
+    /// `sql_require_primary_key` forbids the table.
+    NoPrimaryKey = 3750,
     /// What is not supported.
     NotSupported = 1235,
     /// More or fewer values than parameters.
@@ -166,8 +170,9 @@ impl ErrorCode {
             ReadOnlyTransaction => "25006",
             OutOfMemory => "HY001",
             StatementTimeout | DatabaseExists | UnknownTimeZone | DropDatabase | UnknownThread | KillDenied | Unknown
-            | UnknownVariable | ReadOnlyVariable | UnknownStatement | WrongArguments | InsecureTransport | InvalidCharacters
-            | WrongNumber | NoCursor | MalformedPacket | FailedCheck | LockTimeout | LockNotAvailable => "HY000",
+            | UnknownVariable | ReadOnlyVariable | UnsafeUpdate | NoPrimaryKey | UnknownStatement | WrongArguments
+            | InsecureTransport | InvalidCharacters | WrongNumber | NoCursor | MalformedPacket | FailedCheck | LockTimeout
+            | LockNotAvailable => "HY000",
         }
     }
 }

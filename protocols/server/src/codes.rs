@@ -55,6 +55,8 @@ fn of_cause(cause: Cause) -> Option<ErrorCode> {
         Cause::MaxStatementTime => ErrorCode::MaxStatementTime,
         Cause::ReadOnly => ErrorCode::ReadOnlyTransaction,
         Cause::UnknownVariable => ErrorCode::UnknownVariable,
+        Cause::UnsafeUpdate => ErrorCode::UnsafeUpdate,
+        Cause::NoPrimaryKey => ErrorCode::NoPrimaryKey,
         Cause::ReadOnlyVariable => ErrorCode::ReadOnlyVariable,
         Cause::WrongSetting => ErrorCode::WrongValue,
         Cause::UnknownCharacterSet => ErrorCode::UnknownCharacterSet,

@@ -35,6 +35,11 @@ pub fn literal_rows(insert: &Insert, catalog: &dyn Catalog) -> Option<RecordBatc
         return None;
     }
     let table = catalog.table(&insert.table)?;
+    if insert.source.dialect().has(crate::dialect::SqlMode::LATIN1)
+        && table.columns.iter().any(|column| column.ty == DataType::Binary)
+    {
+        return None;
+    }
     let from = sources(&table, &literals.columns)?;
     let width = if literals.columns.is_empty() { table.columns.len() } else { literals.columns.len() };
     if literals.rows.iter().any(|row| row.len() != width) {

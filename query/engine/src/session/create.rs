@@ -142,6 +142,7 @@ fn publish(
     let series = create.series_timestamp.as_ref().and_then(|name| def.ordinal(name));
     def = super::series::designated(session, def, series)?;
     def = ttl::created(session, def, create)?;
+    session.check_primary_key(&def)?;
     expressions::check(session, &def)?;
     sequences::sequences_of(&def).filter(|name| !name.is_empty()).try_for_each(|name| sequences::check_exists(store, name))?;
     let replaced = store.table(&create.name).filter(|_| create.or_replace);

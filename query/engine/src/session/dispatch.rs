@@ -105,6 +105,7 @@ impl Session {
         let statement = as_mysql.as_ref().unwrap_or(statement);
         let numbered = statement.with_numbers(&mut |call| self.number(call, cancel))?;
         let statement = numbered.as_ref().unwrap_or(statement);
+        self.check_safe_update(statement)?;
         let _sequences = self.sequence_scope(statement, cancel);
         self.execute_by_kind(statement, cancel, progress, out)
     }

@@ -50,6 +50,7 @@ mod replay_safety;
 mod restore;
 mod returning;
 mod rules;
+mod safeguards;
 mod schema;
 mod search_path;
 mod sequence_source;

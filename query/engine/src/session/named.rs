@@ -71,7 +71,7 @@ impl Session {
             return Err(Error::Known(Cause::Syntax, "PREPARE ... FROM requires a string".into()));
         };
         if self.mysql {
-            let statements = stoa_sql::mysql_statements(text.as_bytes(), self.quoting())?;
+            let statements = stoa_sql::read_mysql(text.as_bytes(), self.reading())?;
             let [statement] = &statements[..] else { return Err(not_preparable()) };
             let source = stoa_sql::MySqlSource::new(statement);
             return self.prepare_named(name, source.in_dialect(query.dialect()));

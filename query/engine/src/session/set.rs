@@ -122,7 +122,9 @@ impl Session {
             error => error,
         })?;
         warning.into_iter().for_each(|warning| self.warn(warning));
-        if (name.starts_with("mysql_") || name.starts_with("collation_")) && self.has_level_0_nodes() {
+        if (name.starts_with("mysql_") || name.starts_with("collation_") || name == "sql_require_primary_key")
+            && self.has_level_0_nodes()
+        {
             self.warn(format!("variable '{name}' has no effect until all nodes are upgraded"));
         } else if name == "collation_connection" && !self.mysql {
             self.warn("variable 'collation_connection' has no effect outside the MySQL protocol: use COLLATE".to_owned());

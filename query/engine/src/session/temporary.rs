@@ -371,6 +371,9 @@ impl Session {
         if let Some(micros) = self.timestamp().filter(|_| computes && !self.has_level_0_nodes()) {
             settings += &format!("SET timestamp = {}; ", micros as f64 / 1e6);
         }
+        if has_expressions && self.requires_primary_key() && !self.has_level_0_nodes() {
+            settings += "SET sql_require_primary_key = 1; ";
+        }
         if settings.is_empty() {
             return text.to_owned();
         }

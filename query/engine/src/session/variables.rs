@@ -430,20 +430,24 @@ impl Variables {
         let server_collation = Collation::named(get("collation_server")).filter(is_own);
         let collation = Collation::named(get("collation_connection"))
             .filter(|own| is_own(own) || self.default_of("collation_connection").is_some());
+        let client_charset = Charset::named(get("character_set_client")).unwrap_or_default();
         self.effective = Effective {
             read_only: get("transaction_read_only") == "ON",
             isolation: IsolationLevel::named(get("transaction_isolation")).unwrap_or_default(),
             lock_timeout: self.lock_timeout(),
             select_limit: get("sql_select_limit").parse().ok().filter(|limit| *limit < u64::MAX),
             quoting: Quoting { ansi_quotes: has("ANSI_QUOTES") || has("ANSI"), plain_backslashes: has("NO_BACKSLASH_ESCAPES") },
-            dialect: Dialect::mysql(get("sql_mode")).with_variables(|name| get(name) == "ON").with_collation(collation),
+            dialect: Dialect::mysql(get("sql_mode"))
+                .with_variables(|name| get(name) == "ON")
+                .with_collation(collation)
+                .with_charset(client_charset),
             stores_zero_ids: has("NO_AUTO_VALUE_ON_ZERO"),
             zone: self.effective.zone,
             native_types: get("native_types") == "ON",
             skips_stored_programs: get("mysql_skip_stored_programs") == "ON",
             closes_idle: self.effective.closes_idle,
             version: preset::version_number(get("version")),
-            client_charset: Charset::named(get("character_set_client")).unwrap_or_default(),
+            client_charset,
             result_charset: Charset::named(get("character_set_results")).unwrap_or_default(),
             server_collation,
             id_series: ["auto_increment_increment", "auto_increment_offset"].map(|name| get(name).parse().unwrap_or(1)),

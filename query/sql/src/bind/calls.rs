@@ -101,6 +101,9 @@ impl Binder<'_> {
         }
         match defined::expanded(&name, call) {
             Some(other) => self.expr(&other),
+            None if matches!(name.as_str(), "charset" | "coercibility" | "collation") => {
+                self.arguments(&name, call).and_then(|args| self.collation_property(&name, args))
+            }
             None => Err(no_function(&name)),
         }
     }

@@ -4,10 +4,13 @@
 //! compared with its like, or becomes a column of a query. Comparisons with stored columns are bound as without the variable.
 
 use stoa_plan::functions::{ConditionFunction as C, Function, TextFunction as T};
-use stoa_plan::{Collation, DataType, Expr};
+use stoa_plan::types::Charset;
+use stoa_plan::{Collation, DataType, Expr, Literal, Value};
 
-use super::literals::plain_text;
-use super::{Binder, collations};
+use super::literals::{is_text, plain_text, string};
+use super::{Binder, collations, integer};
+use crate::SqlError;
+use crate::dialect::SqlMode;
 
 fn has_coercible_collation(ty: DataType) -> bool {
     matches!(ty, DataType::Collated(collation) if collation.is_coercible())
@@ -64,6 +67,38 @@ impl Binder<'_> {
         operands
     }
 
+    /// `COLLATION(x)`, `CHARSET(x)` or `COERCIBILITY(x)`, which depend only on the type and origin of the value.
+    pub(super) fn collation_property(&self, name: &str, args: Vec<Expr>) -> Result<Expr, SqlError> {
+        let Ok([value]) = <[Expr; 1]>::try_from(args) else { return Err(SqlError::new(format!("{name} requires one argument"))) };
+        let value = self.coerced_value(value);
+        let ty = value.data_type();
+        let (collation, is_string) = (ty.text_collation(), is_text(ty) || ty.is_json());
+        Ok(match name {
+            "coercibility" => integer(match collation {
+                Some(collation) if collation == collation.explicit() => 0,
+                _ if ty == DataType::Null => 6,
+                _ if !is_string && ty != DataType::Binary => 5,
+                _ if has_coercible_collation(ty) || matches!(value, Expr::Literal(_)) => 4,
+                _ => 2,
+            }),
+            _ if !is_string => string("binary"),
+            "charset" => string(collation.unwrap_or(Collation::BINARY).character_set()),
+            _ => string(collation.map_or("utf8mb4_bin", Collation::name)),
+        })
+    }
+
+    /// A string literal that is stored in a binary column has the bytes that the client sent.
+    pub(super) fn as_sent(&self, value: Expr, ty: DataType) -> Expr {
+        match value {
+            Expr::Literal(Literal { value: Value::Str(text), ty: DataType::Utf8 })
+                if ty == DataType::Binary && self.dialect.has(SqlMode::LATIN1) =>
+            {
+                Expr::Literal(Literal { ty, value: Value::Bytes(Charset::Latin1.encode(text.as_bytes()).into_owned()) })
+            }
+            value => value,
+        }
+    }
+
     /// An output column or a sort key.
     pub(super) fn coerced_value(&self, value: Expr) -> Expr {
         let [value] = self.coerced([value]);
@@ -77,6 +112,7 @@ impl Binder<'_> {
             Function::Text(T::Compare | T::Position | T::Locate | T::Contains | T::StartsWith | T::EndsWith | T::FindInSet) => {
                 args.len().min(2)
             }
+            _ if collations::regex_options(function).is_some() => args.len().min(2),
             _ => 0,
         };
         self.coerced(&mut args[..compared]);

@@ -43,7 +43,7 @@ impl Binder<'_> {
         if self.lifting.is_some() && matches!(op, O::Plus | O::Minus | O::Multiply) {
             (left, right) = self.lifted_operands(left, right, written);
         }
-        if *op == O::Regexp {
+        if matches!(op, O::Regexp | O::PGRegexMatch) {
             [left, right] = self.coerced([left, right]);
         }
         match op {

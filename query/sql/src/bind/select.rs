@@ -314,8 +314,12 @@ impl Binder<'_> {
         self.forget_volatile_calls();
         let value = self.value(written)?;
         let value = self.lifted_value(value, written);
-        // A value that is only stored is never compared.
-        let value = if self.changes && self.scopes.len() == 1 { value } else { self.coerced_value(value) };
+        // An assigned constant is never compared, and is converted as a literal.
+        let value = if self.changes && self.scopes.len() == 1 && matches!(value, Expr::Literal(_)) {
+            value
+        } else {
+            self.coerced_value(value)
+        };
         match written {
             Ast::Function(call) if value.data_type() == DataType::Time => {
                 let name = call.name.to_string().to_ascii_lowercase();

@@ -211,7 +211,8 @@ impl Binder<'_> {
 
     /// A literal that UPDATE assigns to a column, as a parameter.
     pub(super) fn lifted_value(&mut self, value: Expr, written: &Ast) -> Expr {
-        let assigned = self.changes && self.views == 0 && self.scopes.len() == 1;
+        let assigned =
+            self.changes && self.views == 0 && self.scopes.len() == 1 && !self.dialect.has(crate::dialect::SqlMode::LATIN1);
         let parameter = if assigned { self.parameter_for(&value, [written; 2], None) } else { None };
         parameter.unwrap_or(value)
     }

@@ -14,6 +14,7 @@ pub(crate) mod type_names;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace, Word};
 use stoa_plan::Collation;
+use stoa_plan::types::Charset;
 
 pub(crate) use grammar::StoaGrammar;
 
@@ -51,6 +52,8 @@ impl SqlMode {
     pub(crate) const ENUM_ORDER: SqlMode = SqlMode(1 << 7);
     /// New TIMESTAMP columns convert from and to the session's time zone.
     pub(crate) const TIMESTAMP_ZONES: SqlMode = SqlMode(1 << 8);
+    /// The client sent `latin1`, so those are the bytes of a string literal in a binary column.
+    pub(crate) const LATIN1: SqlMode = SqlMode(1 << 23);
 
     const COLLATION_SHIFT: u32 = 24;
 
@@ -58,6 +61,7 @@ impl SqlMode {
         ("PIPES_AS_CONCAT", SqlMode::PIPES_AS_CONCAT),
         ("ONLY_FULL_GROUP_BY", SqlMode::ONLY_FULL_GROUP_BY),
         ("NO_BACKSLASH_ESCAPES", SqlMode::NO_BACKSLASH_ESCAPES),
+        ("latin1", SqlMode::LATIN1),
         ("mysql_column_case", SqlMode::COLUMN_CASE),
         ("mysql_column_types", SqlMode::COLUMN_TYPES),
         ("mysql_conversions", SqlMode::CONVERSIONS),
@@ -102,6 +106,15 @@ impl Dialect {
         let Dialect::MySql(SqlMode(modes)) = self else { return self };
         let id = u32::from(collation.filter(|collation| !collation.is_binary()).map_or(0, Collation::id));
         Dialect::MySql(SqlMode((modes % (1 << SqlMode::COLLATION_SHIFT)) | (id << SqlMode::COLLATION_SHIFT)))
+    }
+
+    /// The same for a text that was converted from a client's character set.
+    #[must_use]
+    pub fn with_charset(self, charset: Charset) -> Dialect {
+        match (self, charset) {
+            (Dialect::MySql(modes), Charset::Latin1) => Dialect::MySql(SqlMode(modes.0 | SqlMode::LATIN1.0)),
+            _ => self,
+        }
     }
 
     /// The collation of literals; `None`: byte order.

@@ -191,7 +191,7 @@ fn change(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlE
     if cursor.take("COLUMN") || of_column {
         let from = cursor.name()?;
         cursor.expect("TO")?;
-        return Ok(AlterTable::RenameColumn { from, to: create_table::column_name(cursor)? });
+        return Ok(AlterTable::RenameColumn { from, to: create_table::column_name(cursor, lines)? });
     }
     if !cursor.take("TO") {
         cursor.take("AS");

@@ -220,7 +220,7 @@ pub(super) fn set_once(key: &mut Vec<String>, columns: Vec<String>, what: &str, 
 
 fn column(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) -> Result<(), SqlError> {
     let place = cursor.place();
-    let name = column_name(cursor)?;
+    let name = column_name(cursor, lines)?;
     if table.columns.iter().any(|c| c.name.eq_ignore_ascii_case(&name)) {
         let message = format!("column '{name}' is specified more than once");
         return Err(SqlError::at(message, place).because(Cause::ColumnExists));
@@ -241,9 +241,9 @@ fn column(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) -
 }
 
 /// The name of a new column.
-pub(super) fn column_name(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
+pub(super) fn column_name(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<String, SqlError> {
     let place = cursor.place();
-    let name = cursor.name()?;
+    let name = cursor.declared_name(lines.dialect)?;
     if name.eq_ignore_ascii_case(ROW_COLUMN) {
         return Err(SqlError::at(format!("invalid column name '{name}'"), place));
     }

@@ -6,7 +6,7 @@ use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use stoa_error::Cause;
 use stoa_plan::names;
 
-use crate::dialect::type_names;
+use crate::dialect::{Dialect, SqlMode, type_names};
 use crate::{SqlError, token};
 
 /// See the module.
@@ -99,6 +99,18 @@ impl<'a> Cursor<'a> {
             return Err(self.error("expected an unqualified name"));
         }
         self.word()
+    }
+
+    /// The name of a new column, which keeps its case under `mysql_column_case`.
+    pub(super) fn declared_name(&mut self, dialect: Dialect) -> Result<String, SqlError> {
+        let (written, name) = (self.peek(), self.name()?);
+        Ok(match written {
+            // Tables ignore only the case of ASCII letters when they look up a column.
+            Some(Token::Word(word)) if dialect.has(SqlMode::COLUMN_CASE) && word.value.eq_ignore_ascii_case(&name) => {
+                word.value.clone()
+            }
+            _ => name,
+        })
     }
 
     /// The name of a table, view or sequence, with its database if it has one: `t`, `shop.t`.

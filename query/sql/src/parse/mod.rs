@@ -428,7 +428,7 @@ fn create_view(mut cursor: Cursor<'_>, or_replace: bool, temporary: bool, lines:
     let mut columns = Vec::new();
     if cursor.take_token(&Token::LParen) {
         loop {
-            columns.push(cursor.name()?);
+            columns.push(cursor.declared_name(lines.dialect)?);
             if !cursor.take_token(&Token::Comma) {
                 break;
             }

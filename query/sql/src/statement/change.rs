@@ -82,6 +82,14 @@ pub struct Update {
 }
 
 impl Update {
+    /// Whether it has a LIMIT.
+    #[must_use]
+    pub fn has_limit(&self) -> bool {
+        self.source
+            .bound(|| Ok(matches!(self.source.dml_tree()?.0, sqlparser::ast::Statement::Update(tree) if tree.limit.is_some())))
+            .unwrap_or(false)
+    }
+
     /// Its shape and text, for [`crate::bind_shared_update`]; `None` if it is planned for each run.
     #[must_use]
     pub fn shape(&self) -> Option<(Shape, String)> {
@@ -90,6 +98,14 @@ impl Update {
 }
 
 impl Delete {
+    /// Whether it has a LIMIT.
+    #[must_use]
+    pub fn has_limit(&self) -> bool {
+        self.source
+            .bound(|| Ok(matches!(self.source.dml_tree()?.0, sqlparser::ast::Statement::Delete(tree) if tree.limit.is_some())))
+            .unwrap_or(false)
+    }
+
     /// As [`Update::shape`].
     #[must_use]
     pub fn shape(&self) -> Option<(Shape, String)> {
