@@ -63,6 +63,13 @@ fn fields_in_words(text: &str) -> Cow<'_, str> {
     if let Some(words) = of_iso(text) {
         return Cow::Owned(words);
     }
+    // `1h30m`.
+    let ends_unit = |at: usize| matches!(text.as_bytes().get(at..at + 2), Some([b'd' | b'h' | b'm' | b's' | b'w', b'0'..=b'9']));
+    if (0..text.len()).any(ends_unit) {
+        let spaced: String =
+            text.char_indices().flat_map(|(at, c)| std::iter::once(c).chain(ends_unit(at).then_some(' '))).collect();
+        return Cow::Owned(fields_in_words(&spaced).into_owned());
+    }
     let is_sign = |word: &str| matches!(word, "-" | "+");
     let ends_in_number = text.split_whitespace().next_back().is_some_and(|last| last.parse::<f64>().is_ok());
     if !ends_in_number && !text.contains([':', '+']) && !text.split_whitespace().any(is_sign) {

@@ -131,6 +131,7 @@ fn named(name: &str, modifiers: &[String], ty: &Sql) -> Result<DataType, SqlErro
     let number = |at: usize| modifiers.get(at).and_then(|modifier| modifier.trim().parse().ok());
     match (name.to_ascii_lowercase().as_str(), modifiers.len()) {
         ("vector", 0) => Ok(DataType::list(DataType::Float32)),
+        ("vector", 2) if let Some(array) = vector_as_array(ty) => from_sql(&array),
         ("vector", 1 | 2) if modifiers.get(1).is_none_or(|element| element.eq_ignore_ascii_case("f32")) => {
             Ok(DataType::vector(number(0).unwrap_or(0))?)
         }
@@ -147,6 +148,22 @@ fn named(name: &str, modifiers: &[String], ty: &Sql) -> Result<DataType, SqlErro
         }
         _ => Err(SqlError::unsupported(format!("the type {ty}"))),
     }
+}
+
+/// SingleStore's `VECTOR(n, element)` with elements other than F32, as an array of fixed size.
+pub(crate) fn vector_as_array(ty: &Sql) -> Option<Sql> {
+    let Sql::Custom(name, modifiers) = ty else { return None };
+    let [size, element] = &modifiers[..] else { return None };
+    let element = match element.to_ascii_uppercase().as_str() {
+        "F64" => Sql::Double(ExactNumberInfo::None),
+        "I8" => Sql::TinyInt(None),
+        "I16" => Sql::SmallInt(None),
+        "I32" => Sql::Int(None),
+        "I64" => Sql::BigInt(None),
+        _ => return None,
+    };
+    let array = ArrayElemTypeDef::SquareBracket(Box::new(element), Some(size.parse().ok()?));
+    name.to_string().eq_ignore_ascii_case("vector").then_some(Sql::Array(array))
 }
 
 /// What a cast to a type leaves of a value.

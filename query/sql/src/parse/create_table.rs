@@ -286,6 +286,7 @@ pub(super) fn typed_column(cursor: &mut Cursor<'_>, name: String, lines: &Lines<
     let ty = types::from_sql(&declared).map_err(|error| error.placed(place))?;
     let sql_type = match declared {
         SqlType::Array(_) | SqlType::Struct(..) | SqlType::Map(..) => written(cursor),
+        SqlType::Custom(..) if let Some(array) = types::vector_as_array(&declared) => array.to_string(),
         SqlType::Interval { .. } => ty.name(),
         SqlType::Custom(..) if let Some(types::Limit::Seconds(digits)) = types::limit(&declared) => {
             format!("TIMESTAMP({digits})")
