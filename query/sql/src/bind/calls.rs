@@ -124,6 +124,9 @@ impl Binder<'_> {
 
     /// A call with bound arguments: typed by the table of functions, and computed if they are constants.
     pub(super) fn call(&mut self, function: Function, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
+        if let Some(position) = self.find_label(function, &args)? {
+            return Ok(position);
+        }
         super::numbered::pass(function, &mut args);
         self.coerce_arguments(function, &mut args);
         if args.iter().any(|arg| matches!(arg.data_type(), DataType::Collated(_))) {

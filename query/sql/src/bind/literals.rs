@@ -213,6 +213,7 @@ impl Binder<'_> {
         let tries_text = safe && is_text(ty) && input.data_type() == DataType::Binary;
         let input = if tries_text { cast_as(input, DataType::Utf8, safe)? } else { input };
         match ty {
+            _ if ty.has_numbered_labels() => cast_as(input, ty, safe),
             DataType::Enum(_) if self.native_types() => checked_label(self.text(input)?, ty, safe),
             _ if is_text(ty) => cast(self.without_origin(self.text(input)?), ty),
             DataType::Binary if input.data_type() != ty && self.is_element(&input) => cast(self.text(input)?, ty),

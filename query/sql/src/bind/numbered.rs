@@ -1,11 +1,11 @@
 //! ENUM, SET and BIT values, which are numbers in some contexts and strings in others.
 
-use stoa_plan::functions::{Function, OperatorFunction as O, Takes};
-use stoa_plan::{DataType, Expr, Literal, Value};
+use stoa_plan::functions::{Function, OperatorFunction as O, Takes, TextFunction};
+use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
-use super::integer;
 use super::literals::{cast_as, cast_later, folded, is_text, plain_text, string};
 use super::zones::retyped;
+use super::{Binder, cases, collations, integer};
 use crate::SqlError;
 
 fn call(function: O, args: Vec<Expr>, ty: DataType) -> Expr {
@@ -39,6 +39,36 @@ pub(super) fn as_number(value: Expr) -> Expr {
     if is_wide { number } else { cast_later(number, DataType::Int64) }
 }
 
+impl Binder<'_> {
+    /// As [`as_number`]. In MySQL's dialect a plain ENUM is its position too, unless a label can be read as a number.
+    pub(super) fn label_number(&self, value: Expr) -> Expr {
+        match value.data_type() {
+            DataType::Enum(ty)
+                if self.dialect.is_mysql() && !ty.is_numbered() && !ty.labels().iter().any(|label| is_number(label)) =>
+            {
+                cast_later(call(O::LabelNumber, vec![plain_text(value), string(&ty.name())], DataType::UInt64), DataType::Int64)
+            }
+            _ => as_number(value),
+        }
+    }
+
+    /// `find_in_set` of a constant in a SET column, which gives the position in the declaration. `None` for other calls.
+    pub(super) fn find_label(&mut self, function: Function, args: &[Expr]) -> Result<Option<Expr>, SqlError> {
+        let [label @ Expr::Literal(_), set @ Expr::Column(_, DataType::Enum(ty))] = args else { return Ok(None) };
+        if function != Function::Text(TextFunction::FindInSet) || !ty.is_set() {
+            return Ok(None);
+        }
+        let mut find = |list: Expr| self.call(function, vec![label.clone(), collations::applied(list, ty.collation())]);
+        let (found, declared) = (find(plain_text(set.clone()))?, find(string(&ty.labels().join(",")))?);
+        let is_member = self.compared(BinaryOp::Gt, found.clone(), integer(0))?;
+        cases::chosen(vec![is_member], vec![declared, found]).map(Some)
+    }
+}
+
+fn is_number(text: &str) -> bool {
+    text.trim().parse::<f64>().is_ok()
+}
+
 /// The operands of a comparison. Beside a number, labels are numbers; beside a BIT, so are bytes.
 pub(super) fn compared(values: Vec<Expr>) -> Vec<Expr> {
     let any = |is: fn(DataType) -> bool| values.iter().any(|value| is(value.data_type()));
@@ -65,7 +95,7 @@ pub(super) fn pass(function: Function, args: &mut [Expr]) {
             Takes::Integer | Takes::Number | Takes::Fraction | Takes::Double => as_number(value),
             Takes::Bytes if is_bit(ty) => cast_later(value, DataType::Binary),
             _ if is_bit(ty) => as_number(value),
-            _ => super::collations::applied(plain_text(value), ty.text_collation()),
+            _ => collations::applied(plain_text(value), ty.text_collation()),
         };
     }
 }
@@ -100,7 +130,7 @@ pub(super) fn assigned(value: Expr, ty: DataType) -> Expr {
     match constant {
         Value::Str(text) if ty == DataType::Bool && matches!(text.as_bytes(), [0 | 1]) => super::boolean(text != "\0"),
         // Digits may be a string that a driver sent as bytes.
-        Value::Bytes(bytes) if std::str::from_utf8(bytes).is_ok_and(|text| text.trim().parse::<f64>().is_ok()) => value,
+        Value::Bytes(bytes) if std::str::from_utf8(bytes).is_ok_and(is_number) => value,
         Value::Bytes(_) if ty == DataType::Bool || ty.is_numeric() => of_bytes(value),
         _ => value,
     }

@@ -53,7 +53,8 @@ pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
 /// With ALTER COLUMN TYPE, a key column can only be cast between integer types or between JSON and nested types, or change its collation.
 pub(super) fn check_conversion(def: &TableDef, ordinal: usize, to: &ColumnDef, has_using: bool) -> Result<()> {
     let from = &def.columns[ordinal];
-    let recollates = is_collatable(from) && is_collatable(to) && from.collation() != to.collation();
+    let recollates =
+        is_collatable(from) && is_collatable(to) && from.collation() != to.collation() || from.ty == to.ty && to.restricts(from);
     let is_composite = |column: &ColumnDef| column.ty.is_nested() || column.is_json();
     if ((recollates || is_composite(from) && is_composite(to) || from.ty.is_integer() && to.ty.is_integer()) && !has_using)
         || !is_in_key(def, ordinal as u32)

@@ -60,7 +60,7 @@ impl Binder<'_> {
 
     /// An operand of arithmetic. In MySQL truth values and texts are numbers.
     pub(super) fn number(&self, value: Expr) -> Result<Expr, SqlError> {
-        let value = numbered::as_number(value);
+        let value = self.label_number(value);
         let value = plain_text(self.numeric_element(value)?);
         match value.data_type() {
             DataType::Bool if self.dialect.is_mysql() => cast(value, DataType::Int64),
@@ -92,6 +92,7 @@ impl Binder<'_> {
         }
         let value = if self.dialect.is_mysql() { numbered::assigned(value, ty) } else { value };
         let value = match ty {
+            DataType::Binary if self.dialect.is_mysql() && value.data_type().is_numeric() => self.text(value)?,
             _ if ty.is_json() && value.data_type() != ty => self.as_member(value)?,
             _ if is_text(ty) && self.text_differs_from_json(value.data_type()) => self.text(value)?,
             _ if ty.is_integer() && is_text(value.data_type()) && self.is_element(&value) => {
