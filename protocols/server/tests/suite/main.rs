@@ -3,6 +3,7 @@
 mod at_once;
 mod calls;
 mod client;
+mod column_types;
 mod conversation;
 mod error_phrases;
 mod hostile;

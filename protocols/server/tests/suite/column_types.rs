@@ -1,0 +1,21 @@
+//! Bit literals, and BIT values as dump tools write and read them. The expected values are MariaDB's.
+
+use crate::client::{Client, serve, serve_compatible};
+use crate::session_state::script;
+
+#[test]
+fn bits_round_trip() {
+    let lines = r"
+        CREATE TABLE bits (id INT, f BIT(1) DEFAULT b'1', n BIT(16), v VARBINARY(3) DEFAULT 12)
+        INSERT INTO bits (id, f, n) VALUES (1, '\0', 'AB'), (2, DEFAULT, 0b101), (3, _binary '\0', 0x100)
+        SELECT f + 0, n + 0 FROM bits ORDER BY id => 0 16706 1 5 0 256
+        SELECT n, v FROM bits WHERE id = 1 => AB 12
+        UPDATE bits SET f = b'1', n = n | 1 WHERE n = b'100000000'
+        SELECT sum(n) FROM bits WHERE f = b'1' => 262
+        UPDATE bits SET n = 'ABC' => error 1406
+        SELECT b'12' => error 1064
+    ";
+    for server in [serve(""), serve_compatible()] {
+        script(&mut Client::new(server.listener.address()), lines);
+    }
+}
