@@ -75,3 +75,20 @@ install_mysql() {
         npm_install "$tools/js" mysql2@3.27.0 mariadb@3.5.5 &&
         pip_install "$tools/dbt" dbt-core==1.10.23 dbt-singlestore==1.10.1
 }
+
+install_differential() { have mariadb-install-db mariadb-server-core && pip_install "$tools/migration" PyMySQL==1.2.4; }
+
+install_migration() {
+    install_differential && have mariadb-dump mariadb-client && have mydumper mydumper && have isql unixodbc &&
+        { odbcinst -q -d 2>/dev/null | grep -q MariaDB || install odbc-mariadb; } &&
+        have pkg-config pkg-config && have mariadb_config libmariadb-dev && unpack wordpress && unpack mediawiki && unpack roundcube-core &&
+        pip_install "$tools/migration" mysqlclient==2.3.2 SQLAlchemy==2.1.10 Django==5.2.20 alembic==1.20.1 dlt==1.31.0 pyodbc==5.5.0
+}
+
+# Unpacks one of MySQL's sample databases, unless its files are there.
+sample() {
+    compgen -G "$tools/samples/$1*.sql" >/dev/null && return
+    mkdir -p "$tools/samples" && curl -fsSL "https://downloads.mysql.com/docs/$1-db.tar.gz" | tar -xz --strip-components=1 -C "$tools/samples"
+}
+
+install_migration_full() { install_migration && sample sakila && sample world && pip_install "$tools/migration" pytest==9.2.0 greenlet; }

@@ -38,6 +38,11 @@ step_mysql() {
         "$python" ci/clients.py --stoa "$stoa"
 }
 
+step_differential() { "$tools/migration/bin/python" ci/mysql/differential.py --stoa "$stoa"; }
+step_migration() { "$tools/migration/bin/python" ci/mysql/run.py --stoa "$stoa" --tools "$tools" "$@"; }
+# Runs only when it is named.
+step_migration_full() { step_migration --full; }
+
 step_kubernetes() { "$python" ci/packages/manifests.py --stoa "$stoa"; }
 step_manual() { python3 ci/manual.py --stoa "$stoa"; }
 step_flight() { "$python" ci/flight.py --stoa "$stoa"; }
