@@ -264,6 +264,8 @@ impl AuthContext<'_> {
             | AlterTable::RenameColumn { .. }
             | AlterTable::AddKeys(_)
             | AlterTable::AddIndex(_)
+            | AlterTable::Declare(_)
+            | AlterTable::DropConstraint { .. }
             | AlterTable::DropIndex(_)
             | AlterTable::AddCheck(_)
             | AlterTable::DropCheck { .. }

@@ -71,7 +71,7 @@ pub use statement::{
     FileTable, Ignored, Insert, Like, Merge, NewKey, OfSession, OnDuplicate, Optimize, QueryText, Savepoint, Show, ShowFilter,
     Shown, Statement, Update,
 };
-pub use statement::{AlterTtl, TtlClause};
+pub use statement::{AlterTtl, Declare, TtlClause};
 pub use stoa_admin::{backquote_identifier, quote_identifier};
 pub use stoa_functions::{Zone, cast_value, value_at};
 pub use token::reserved_words;

@@ -31,7 +31,7 @@ fn what_there_is_has_the_columns_of_mysql() {
     client.results(create).unwrap();
     let notes: Vec<String> = client.results("SHOW WARNINGS").unwrap()[0].iter().flat_map(|row| row[2].clone()).collect();
     for (note, what) in
-        notes.iter().zip(["use the default collation", "KEY k (s)", "FOREIGN KEY", "ENGINE=InnoDB", "REFERENCE table"])
+        notes.iter().zip(["use the default collation", "ENGINE=InnoDB", "REFERENCE table", "not built", "not enforced"])
     {
         assert!(note.contains(what), "{notes:?}");
     }

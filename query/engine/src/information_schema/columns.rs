@@ -9,7 +9,8 @@ use crate::Result;
 
 pub(super) const COLUMNS: &str = "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME COLUMN_NAME #ORDINAL_POSITION COLUMN_DEFAULT IS_NULLABLE \
     DATA_TYPE #CHARACTER_MAXIMUM_LENGTH #CHARACTER_OCTET_LENGTH #NUMERIC_PRECISION #NUMERIC_SCALE #DATETIME_PRECISION \
-    CHARACTER_SET_NAME COLLATION_NAME COLUMN_TYPE COLUMN_KEY EXTRA PRIVILEGES COLUMN_COMMENT GENERATION_EXPRESSION";
+    CHARACTER_SET_NAME COLLATION_NAME COLUMN_TYPE COLUMN_KEY EXTRA PRIVILEGES COLUMN_COMMENT GENERATION_EXPRESSION \
+    #SRS_ID";
 
 /// What a column has besides its type.
 #[derive(Default)]
@@ -20,20 +21,29 @@ struct Column<'a> {
     key: &'static str,
     extra: &'static str,
     generation: String,
+    comment: &'a str,
 }
 
 pub(super) fn columns(source: &Source<'_>) -> Rows {
     let mut all = vec![];
-    for (name, columns, _) in TABLES {
+    for (name, columns, _) in TABLES.iter().filter(|(name, ..)| source.may_want(name)) {
         for (at, (column, ty)) in (1..).zip(typed(columns)) {
             all.push(row(source, (NAME, name), at, ty, "", &Column { name: column, nullable: true, ..Column::default() }));
         }
     }
     for table in source.tables()? {
+        let keys = table.def.declared_keys();
         for (at, column) in table.def.columns.iter().enumerate() {
             let ty = column.logical_type();
             let place = (&*table.database, &*table.def.name);
-            all.push(row(source, place, at as u64 + 1, ty, &column.sql_type, &of_table(&table.def, at)?));
+            all.push(row(
+                source,
+                place,
+                at as u64 + 1,
+                ty,
+                &column.sql_type,
+                &of_table(&table.def, at, super::keys::column_key(&keys, &column.name))?,
+            ));
         }
     }
     for (database, name, definition) in source.views()? {
@@ -48,7 +58,7 @@ pub(super) fn columns(source: &Source<'_>) -> Rows {
     Ok(all)
 }
 
-fn of_table(def: &TableDef, at: usize) -> Result<Column<'_>> {
+fn of_table<'d>(def: &'d TableDef, at: usize, key: &'static str) -> Result<Column<'d>> {
     let column = &def.columns[at];
     let default = super::create::default_text(def, at)?;
     let (default, extra, generation) = match def.computed(at) {
@@ -61,15 +71,8 @@ fn of_table(def: &TableDef, at: usize) -> Result<Column<'_>> {
         }
         None => (default, "", String::new()),
     };
-    let is_in = |key: &&stoa_columnstore::UniqueKey| key.columns.contains(&(at as u32));
-    let key = match def.unique_keys.iter().find(is_in) {
-        Some(key) if key.name == "PRIMARY" => "PRI",
-        Some(key) if key.columns.len() == 1 => "UNI",
-        Some(key) if key.columns.first() == Some(&(at as u32)) => "MUL",
-        _ if def.indexes().iter().any(|index| index.columns.first() == Some(&(at as u32))) => "MUL",
-        _ => "",
-    };
-    Ok(Column { name: &column.name, nullable: column.nullable, default, key, extra, generation })
+    let comment = def.declarations().column_comment(&column.name);
+    Ok(Column { name: &column.name, nullable: column.nullable, default, key, extra, generation, comment })
 }
 
 fn row(source: &Source<'_>, (database, table): (&str, &str), at: u64, ty: DataType, declared: &str, column: &Column<'_>) -> Row {
@@ -101,8 +104,9 @@ fn row(source: &Source<'_>, (database, table): (&str, &str), at: u64, ty: DataTy
         text(column.key),
         text(column.extra),
         text("select,insert,update,references"),
-        text(""),
+        text(column.comment),
         text(column.generation.as_str()),
+        Value::Null,
     ]);
     row
 }

@@ -6,25 +6,24 @@ use stoa_plan::{Collation, DataType};
 use stoa_sql::{ON_UPDATE, Zone, backquote_identifier, in_backquotes};
 
 use super::types::MySqlType;
-use super::{CHARACTERS, COLLATION, collation_name};
+use super::{CHARACTERS, COLLATION, collation_name, create_keys};
 use crate::Result;
 
 /// The statement that makes a table; `mysql`: for a session whose strings have escapes.
-pub(crate) fn create_table(def: &TableDef, name: &str, is_own: &dyn Fn(&str) -> bool, mysql: bool, zone: Zone) -> Result<String> {
+pub(crate) fn create_table(
+    def: &TableDef,
+    name: &str,
+    next_id: Option<i64>,
+    is_own: &dyn Fn(&str) -> bool,
+    mysql: bool,
+    zone: Zone,
+) -> Result<String> {
     let mut lines = (0..def.columns.len()).map(|at| column(def, at, is_own, mysql)).collect::<Result<Vec<String>>>()?;
     let columns = |key: &[u32]| {
         let names: Vec<String> = key.iter().map(|at| backquote_identifier(&def.columns[*at as usize].name)).collect();
         names.join(",")
     };
-    for key in &def.unique_keys {
-        lines.push(match key.name.as_str() {
-            "PRIMARY" => format!("PRIMARY KEY ({})", columns(&key.columns)),
-            name => format!("UNIQUE KEY {} ({})", backquote_identifier(name), columns(&key.columns)),
-        });
-    }
-    lines.extend(
-        def.indexes().iter().map(|index| format!("KEY {} ({})", backquote_identifier(&index.name), columns(&index.columns))),
-    );
+    lines.extend(def.declared_keys().iter().map(|key| create_keys::key(def, key, mysql)));
     let primary = def.unique_keys.iter().find(|key| key.name == "PRIMARY").map_or(&[][..], |key| &key.columns);
     let mut own = vec![];
     if !def.reference && def.shard_key != primary {
@@ -34,6 +33,7 @@ pub(crate) fn create_table(def: &TableDef, name: &str, is_own: &dyn Fn(&str) -> 
         own.push(format!("SORT KEY `sort_key` ({})", columns(&def.sort_key)));
     }
     let keys = lines.len();
+    lines.extend(create_keys::foreign_keys(def));
     for check in &def.checks {
         lines.push(format!(
             "CONSTRAINT {} CHECK ({})",
@@ -47,7 +47,9 @@ pub(crate) fn create_table(def: &TableDef, name: &str, is_own: &dyn Fn(&str) -> 
     let needed = !others.is_empty() && !first.is_some_and(|key| key.columns.iter().any(is_common));
     // Without ENGINE the parser takes this name for the binary collation.
     let engine = if def.collation().is_some_and(|collation| collation.name() == COLLATION) { "ENGINE=columnstore " } else { "" };
-    let options = format!("{engine}DEFAULT CHARSET={CHARACTERS} COLLATE={}", collation_name(def.collation()));
+    let counter = next_id.filter(|next| *next > 1).map(|next| format!("AUTO_INCREMENT={next} ")).unwrap_or_default();
+    let options = format!("{engine}{counter}DEFAULT CHARSET={CHARACTERS} COLLATE={}", collation_name(def.collation()));
+    let options = options + &create_keys::options(def, mysql);
     let ttl = super::ttl::clause(def, zone);
     if mysql {
         own.extend((def.reference && !needed).then(|| "REFERENCE".to_owned()));
@@ -62,7 +64,7 @@ pub(crate) fn create_table(def: &TableDef, name: &str, is_own: &dyn Fn(&str) -> 
 }
 
 /// What other servers do not know, as a comment that they leave out.
-fn ours(text: &str) -> String {
+pub(super) fn ours(text: &str) -> String {
     format!(" /*!99999 {text} */")
 }
 
@@ -110,6 +112,7 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
         },
     }
     line.extend(super::types::type_option(ty, &column.sql_type, mysql).map(own));
+    line.push_str(&create_keys::comment("COMMENT ", def.declarations().column_comment(&column.name), mysql));
     line.push_str(&match column.bitmap_index {
         BitmapIndex::Auto => String::new(),
         BitmapIndex::Declared => own("WITH (BITMAP INDEX)".to_owned()),

@@ -1,56 +1,116 @@
 //! Keys and conditions of tables.
 
-use stoa_columnstore::UniqueKey;
-use stoa_plan::Value;
+use std::collections::HashMap;
 
-use super::{CATALOG, Listed, Row, Rows, Source, number, text, texts};
+use stoa_columnstore::TableDef;
+use stoa_plan::Value;
+use stoa_plan::types::declarations::{Key, KeyKind, KeyPart, KeyValue};
+use stoa_sql::{Wanted, in_backquotes};
+
+use super::{CATALOG, Listed, Row, Rows, Source, number, text, texts, yes_no};
 
 pub(super) const STATISTICS: &str = "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME #NON_UNIQUE INDEX_SCHEMA INDEX_NAME #SEQ_IN_INDEX \
-    COLUMN_NAME COLLATION #CARDINALITY #SUB_PART PACKED NULLABLE INDEX_TYPE COMMENT INDEX_COMMENT";
+    COLUMN_NAME COLLATION #CARDINALITY #SUB_PART PACKED NULLABLE INDEX_TYPE COMMENT INDEX_COMMENT IS_VISIBLE EXPRESSION";
 pub(super) const USAGE: &str = "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA CONSTRAINT_NAME TABLE_CATALOG TABLE_SCHEMA TABLE_NAME \
     COLUMN_NAME #ORDINAL_POSITION #POSITION_IN_UNIQUE_CONSTRAINT REFERENCED_TABLE_SCHEMA REFERENCED_TABLE_NAME \
     REFERENCED_COLUMN_NAME";
 pub(super) const CONSTRAINTS: &str =
-    "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA CONSTRAINT_NAME TABLE_SCHEMA TABLE_NAME CONSTRAINT_TYPE";
+    "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA CONSTRAINT_NAME TABLE_SCHEMA TABLE_NAME CONSTRAINT_TYPE ENFORCED";
 pub(super) const REFERENTIAL: &str = "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA CONSTRAINT_NAME UNIQUE_CONSTRAINT_CATALOG \
     UNIQUE_CONSTRAINT_SCHEMA UNIQUE_CONSTRAINT_NAME MATCH_OPTION UPDATE_RULE DELETE_RULE TABLE_NAME REFERENCED_TABLE_NAME";
+
+/// A column name in the case of its declaration.
+pub(super) fn spelled<'a>(def: &'a TableDef, column: &'a str) -> &'a str {
+    def.ordinal(column).map_or(column, |at| &def.columns[at].name)
+}
+
+/// `COLUMN_KEY`, from the table's keys in MySQL's order.
+pub(super) fn column_key(keys: &[Key], column: &str) -> &'static str {
+    let leading = || keys.iter().filter(|key| key.parts.first().is_some_and(|part| part.is_on(column)));
+    if keys.iter().any(|key| key.is_primary() && key.parts.iter().any(|part| part.is_on(column))) {
+        "PRI"
+    } else if leading().any(|key| key.is_unique() && key.parts.len() == 1) {
+        "UNI"
+    } else {
+        leading().next().map_or("", |_| "MUL")
+    }
+}
 
 pub(super) fn statistics(source: &Source<'_>) -> Rows {
     let mut all = vec![];
     for table in source.tables_with_statistics()? {
-        let unique = table.def.unique_keys.iter().map(|key| (&key.name, &key.columns, true));
-        for (name, columns, is_unique) in
-            unique.chain(table.def.indexes().iter().map(|index| (&index.name, &index.columns, false)))
-        {
-            let rows = || number(table.store.statistics(&table.def.name).map_or(0, |statistics| statistics.rows));
-            for (at, column) in (1..).zip(columns.iter().map(|column| &table.def.columns[*column as usize])) {
-                let mut row = texts([CATALOG, &table.database, &table.def.name]).to_vec();
-                row.extend([number(u64::from(!is_unique)), text(table.database.as_str()), text(name.as_str()), number(at)]);
-                row.extend([
-                    text(column.name.as_str()),
-                    text("A"),
-                    if is_unique { rows() } else { Value::Null },
-                    Value::Null,
-                    Value::Null,
-                ]);
-                row.extend(texts([if column.nullable { "YES" } else { "" }, "HASH", "", ""]));
-                all.push(row);
+        for key in table.def.declared_keys() {
+            all.extend((1..).zip(&key.parts).map(|(at, part)| key_part(&table, &key, at, part)));
+        }
+    }
+    Ok(all)
+}
+
+fn key_part(table: &Listed, key: &Key, at: u64, part: &KeyPart) -> Row {
+    let column = part.column().and_then(|name| table.def.ordinal(name)).map(|at| &table.def.columns[at]);
+    let rows = || number(table.store.statistics(&table.def.name).map_or(0, |statistics| statistics.rows));
+    let method = match key.kind {
+        KeyKind::FullText => "FULLTEXT",
+        KeyKind::Spatial => "SPATIAL",
+        // Tools take any other default for a special kind of index.
+        _ if key.method.is_empty() => "BTREE",
+        _ => key.method.as_str(),
+    };
+    let mut row = texts([CATALOG, &table.database, &table.def.name]).to_vec();
+    row.extend([number(u64::from(!key.is_unique())), text(table.database.as_str()), text(key.name.as_str()), number(at)]);
+    row.extend([
+        column.map_or(Value::Null, |column| text(column.name.as_str())),
+        if key.kind == KeyKind::FullText { Value::Null } else { text(if part.descending { "D" } else { "A" }) },
+        if key.is_unique() { rows() } else { Value::Null },
+        part.prefix.map_or(Value::Null, |length| number(length.into())),
+        Value::Null,
+    ]);
+    let nullable = if column.is_none_or(|column| column.nullable) { "YES" } else { "" };
+    row.extend(texts([nullable, method, if key.is_built() { "" } else { "disabled" }, &key.comment]));
+    row.push(yes_no(!key.invisible));
+    row.push(if let KeyValue::Expression(sql) = &part.value { text(in_backquotes(sql, true)) } else { Value::Null });
+    row
+}
+
+pub(super) fn usage(source: &Source<'_>) -> Rows {
+    let mut all = vec![];
+    for Listed { database, def, .. } in source.tables()? {
+        let row = |key: &str, column: &str, at: u64, referenced: [Value; 4]| -> Row {
+            let names = texts([CATALOG, &database, key, CATALOG, &database, &def.name, spelled(&def, column)]);
+            names.into_iter().chain([number(at)]).chain(referenced).collect()
+        };
+        for key in def.declared_keys().into_iter().filter(Key::is_unique) {
+            all.extend((1..).zip(key.columns()).map(|(at, column)| row(&key.name, &column, at, [const { Value::Null }; 4])));
+        }
+        for key in &def.declarations().foreign_keys {
+            let home = key.database.as_deref().unwrap_or(&database);
+            for (at, (column, referenced)) in (1..).zip(key.columns.iter().zip(&key.parent_columns)) {
+                all.push(row(
+                    &key.name,
+                    column,
+                    at,
+                    [number(at), text(home), text(key.parent.as_str()), text(referenced.as_str())],
+                ));
             }
         }
     }
     Ok(all)
 }
 
-pub(super) fn usage(source: &Source<'_>) -> Rows {
+pub(super) fn referential(source: &Source<'_>) -> Rows {
     let mut all = vec![];
-    for table in source.tables()? {
-        for key in &table.def.unique_keys {
-            for (at, column) in (1..).zip(key.columns.iter().map(|column| &table.def.columns[*column as usize].name)) {
-                let mut row =
-                    texts([CATALOG, &table.database, &key.name, CATALOG, &table.database, &table.def.name, column]).to_vec();
-                row.extend([number(at), Value::Null, Value::Null, Value::Null, Value::Null]);
-                all.push(row);
-            }
+    let visible = Source { view: source.view, wanted: &Wanted::default() }.tables()?;
+    let by_name: HashMap<_, _> =
+        visible.iter().map(|table| ((&*table.database, table.def.name.to_lowercase()), &table.def)).collect();
+    for Listed { database, def, .. } in &visible {
+        for key in &def.declarations().foreign_keys {
+            let home = key.database.as_deref().unwrap_or(database);
+            let keys = by_name.get(&(home, key.parent.to_lowercase())).map(|parent| parent.declared_keys()).unwrap_or_default();
+            let referenced = keys.into_iter().find(|other| other.starts_with(&key.parent_columns));
+            let mut row = texts([CATALOG, database, &key.name, CATALOG, home]).to_vec();
+            row.push(referenced.map_or(Value::Null, |key| text(key.name)));
+            row.extend(texts(["NONE", key.on_update.name(), key.on_delete.name(), &def.name, &key.parent]));
+            all.push(row);
         }
     }
     Ok(all)
@@ -58,20 +118,26 @@ pub(super) fn usage(source: &Source<'_>) -> Rows {
 
 pub(super) fn constraints(source: &Source<'_>) -> Rows {
     let mut all = vec![];
-    for table in source.tables()? {
-        let kind = |key: &UniqueKey| if key.name == "PRIMARY" { "PRIMARY KEY" } else { "UNIQUE" };
-        let keys = table.def.unique_keys.iter().map(|key| (key.name.as_str(), kind(key)));
-        for (name, kind) in keys.chain(table.def.checks.iter().map(|check| (check.name.as_str(), "CHECK"))) {
-            all.push(texts([CATALOG, &table.database, name, &table.database, &table.def.name, kind]).to_vec());
+    for Listed { database, def, .. } in source.tables()? {
+        let row = |name: &str, kind: &str, enforced: bool| -> Row {
+            texts([CATALOG, &database, name, &database, &def.name, kind]).into_iter().chain([yes_no(enforced)]).collect()
+        };
+        for key in def.declared_keys().into_iter().filter(Key::is_unique) {
+            all.push(row(&key.name, if key.is_primary() { "PRIMARY KEY" } else { "UNIQUE" }, key.is_built()));
         }
+        all.extend(def.declarations().foreign_keys.iter().map(|key| row(&key.name, "FOREIGN KEY", false)));
+        all.extend(def.checks.iter().map(|check| row(&check.name, "CHECK", true)));
     }
     Ok(all)
 }
 
 pub(super) fn checks(source: &Source<'_>) -> Rows {
-    let tables = source.tables()?;
+    // It has no TABLE_NAME, so a filter on that name belongs to an outer query.
+    let tables = Source { view: source.view, wanted: &Wanted::default() }.tables()?;
     let of_table = |table: &Listed| {
-        let row = |check: &stoa_columnstore::Check| texts([CATALOG, &table.database, &check.name, &check.condition]).to_vec();
+        let row = |check: &stoa_columnstore::Check| {
+            texts([CATALOG, &table.database, &check.name, &in_backquotes(&check.condition, true)]).to_vec()
+        };
         table.def.checks.iter().map(row).collect::<Vec<Row>>()
     };
     Ok(tables.iter().flat_map(of_table).collect())

@@ -6,6 +6,7 @@
 
 mod columns;
 mod create;
+mod create_keys;
 mod fixed;
 mod keys;
 mod nodes;
@@ -17,6 +18,7 @@ mod users;
 use std::sync::Arc;
 
 use stoa_columnstore::TableDef;
+use stoa_plan::names::TableName;
 use stoa_plan::{Collation, DataType, Value};
 use stoa_sql::{SystemTable, Wanted};
 
@@ -49,6 +51,7 @@ const TABLES: &[Definition] = &[
     ("COLUMNAR_SEGMENTS", nodes::COLUMNAR_SEGMENTS, nodes::columnar_segments),
     ("COLUMNS", columns::COLUMNS, columns::columns),
     ("COLUMN_PRIVILEGES", users::OF_COLUMNS, nothing),
+    ("COLUMN_STATISTICS", "SCHEMA_NAME TABLE_NAME COLUMN_NAME HISTOGRAM", nothing),
     ("ENGINES", "ENGINE SUPPORT COMMENT TRANSACTIONS XA SAVEPOINTS", fixed::engines),
     ("EVENTS", fixed::EVENTS, nothing),
     ("FILES", fixed::FILES, nothing),
@@ -59,7 +62,7 @@ const TABLES: &[Definition] = &[
     ("PARTITIONS", tables::PARTITIONS, tables::partitions),
     ("PLUGINS", fixed::PLUGINS, nothing),
     ("PROCESSLIST", "#ID USER HOST DB COMMAND #TIME STATE INFO ~PROGRESS ~TIME_MS RESOURCE_POOL", users::processes),
-    ("REFERENTIAL_CONSTRAINTS", keys::REFERENTIAL, nothing),
+    ("REFERENTIAL_CONSTRAINTS", keys::REFERENTIAL, keys::referential),
     ("RESOURCE_POOLS", users::RESOURCE_POOLS, users::resource_pools),
     ("ROUTINES", fixed::ROUTINES, nothing),
     ("SCHEMATA", "CATALOG_NAME SCHEMA_NAME DEFAULT_CHARACTER_SET_NAME DEFAULT_COLLATION_NAME SQL_PATH", tables::schemata),
@@ -113,17 +116,33 @@ impl Source<'_> {
 
     /// The tables that the user may see.
     fn tables(&self) -> Result<Vec<Listed>> {
+        // SHOW COLUMNS and SHOW INDEX describe temporary tables too.
+        if let Some(name) = self.view.show.and_then(|show| show.table.as_deref())
+            && let Some(def) = self.view.hidden(name).and_then(|hidden| self.view.store.table(&hidden))
+        {
+            let database = self.view.store.database_name().to_owned();
+            let def = Arc::new(TableDef { name: TableName::decode(name).table.to_owned(), ..TableDef::clone(&def) });
+            return Ok(vec![Listed { store: self.view.store.in_database(&database)?, database, def }]);
+        }
         let mut all = vec![];
         for (database, store) in self.databases()? {
             let mut tables = store.tables();
-            tables.retain(|def| is_listed(&*store, &def.name));
+            tables.retain(|def| self.may_want(&def.name) && is_listed(&*store, &def.name));
             tables.sort_by(|a, b| a.name.cmp(&b.name));
             all.extend(tables.into_iter().map(|def| Listed { database: database.clone(), store: store.clone(), def }));
         }
         Ok(all)
     }
 
-    /// The same, for listings that show statistics.
+    /// Whether rows about a table or view can pass the filters on `TABLE_NAME`, under any collation.
+    fn may_want(&self, table: &str) -> bool {
+        let mut names = self.wanted.texts("TABLE_NAME");
+        names.extend(self.view.show.and_then(|show| show.table.as_deref()).map(|name| TableName::decode(name).table.to_owned()));
+        let may_equal = |name: &String| !name.is_ascii() || name.trim_end().eq_ignore_ascii_case(table.trim_end());
+        names.is_empty() || !table.is_ascii() || names.iter().any(may_equal)
+    }
+
+    /// The tables, for listings that show statistics.
     fn tables_with_statistics(&self) -> Result<Vec<Listed>> {
         self.databases()?.iter().filter_map(|(_, store)| store.cluster()).for_each(crate::ClusterStore::prefetch_statistics);
         self.tables()
@@ -134,7 +153,7 @@ impl Source<'_> {
         let mut all = vec![];
         for (database, store) in self.databases()? {
             let mut views = store.views();
-            views.retain(|(name, _)| is_listed(&*store, name));
+            views.retain(|(name, _)| self.may_want(name) && is_listed(&*store, name));
             views.sort();
             all.extend(views.into_iter().map(|(name, text)| (database.clone(), name, text)));
         }

@@ -1,8 +1,10 @@
 //! Databases, tables and views.
 
 use stoa_plan::Value;
+use stoa_sql::{ShowFilter, Shown};
 
 use super::{CATALOG, CHARACTERS, COLLATION, NAME, Rows, Source, TABLES as SYSTEM, collation_name, number, text, texts};
+use crate::session::next_auto_increment;
 
 pub(super) const TABLES: &str = "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME TABLE_TYPE ENGINE #VERSION ROW_FORMAT #TABLE_ROWS \
     #AVG_ROW_LENGTH #DATA_LENGTH #MAX_DATA_LENGTH #INDEX_LENGTH #DATA_FREE #AUTO_INCREMENT CREATE_TIME UPDATE_TIME CHECK_TIME \
@@ -31,6 +33,16 @@ fn sizes(rows: u64, bytes: u64) -> [Value; 6] {
     [rows, bytes / rows.max(1), bytes, 0, 0, 0].map(number)
 }
 
+/// Reading an AUTO_INCREMENT counter takes a query, so a listing of all tables reports cached values.
+fn reads_counter(source: &Source<'_>, table: &super::Listed) -> bool {
+    let Some(show) = source.view.show else { return !source.wanted.texts("TABLE_NAME").is_empty() };
+    let pattern = if let Some(ShowFilter::Like(pattern)) = &show.filter { pattern.to_lowercase() } else { String::new() };
+    let name = table.def.name.to_lowercase();
+    show.what == Shown::TableStatus
+        && source.wanted.texts("TABLE_SCHEMA").contains(&table.database)
+        && pattern.split(['%', '_', '\\']).all(|literal| name.contains(literal))
+}
+
 pub(super) fn tables(source: &Source<'_>) -> Rows {
     let mut all = vec![];
     let null = || Value::Null;
@@ -44,16 +56,18 @@ pub(super) fn tables(source: &Source<'_>) -> Rows {
         let rows = table.store.statistics(&table.def.name).map_or(0, |statistics| statistics.rows);
         let mut row = texts([CATALOG, &table.database, &table.def.name, "BASE TABLE", ENGINE]).to_vec();
         row.extend([number(10), text("Dynamic")].into_iter().chain(sizes(rows, table.store.bytes(&table.def.name))));
-        let options = if table.def.reference { "reference" } else { "" };
+        let declared = table.def.declarations();
+        let options = declared.options.iter().map(|(name, value)| format!("{}={value}", name.to_lowercase()));
+        let options = options.chain(table.def.reference.then(|| "reference".to_owned())).collect::<Vec<_>>().join(" ");
         row.extend([
-            null(),
+            next_auto_increment(&table.store, &table.def, reads_counter(source, &table)).map_or(Value::Null, Value::Int),
             null(),
             null(),
             null(),
             text(collation_name(table.def.collation())),
             null(),
             text(options),
-            text(""),
+            text(declared.comment.as_str()),
         ]);
         all.push(row);
     }

@@ -138,6 +138,7 @@ fn publish(
             collations::inherited(session, ddl::table_def(create, ddl::StoredForms::of(session), notify)?, create.collation)?
         }
     };
+    notices.extend(super::declarations::finish(session, &mut def)?);
     notices.extend(indexes::remove_unavailable(session, &mut def));
     let series = create.series_timestamp.as_ref().and_then(|name| def.ordinal(name));
     def = super::series::designated(session, def, series)?;
@@ -186,7 +187,12 @@ fn copied(create: &CreateTable, like: &Like, other: &TableDef) -> Result<TableDe
     let (name, reference) = (create.name.clone(), create.reference || other.reference);
     let shard_key = if reference { vec![] } else { other.shard_key.clone() };
     let copy = TableDef { name, reference, shard_key, unique_keys, partitions: 0, layout: Default::default(), ..other.clone() };
-    let copy = if like.all { copy.with_indexes(other.indexes().to_vec()) } else { TableDef { checks: vec![], ..copy } };
+    let mut copy = if like.all { copy.with_indexes(other.indexes().to_vec()) } else { TableDef { checks: vec![], ..copy } };
+    if like.all {
+        // As in MySQL and PostgreSQL, foreign keys are not copied.
+        copy.declarations_mut().clone_from(other.declarations());
+        copy.declarations_mut().foreign_keys.clear();
+    }
     let ttl = other.ttl().filter(|_| like.all && !copy.is_temporary()).cloned();
     let copy = copy.with_collation(other.collation()).with_series_timestamp(other.series_timestamp()).with_ttl(ttl)?;
     (0..other.columns.len()).filter(|_| like.all).try_fold(copy, |copy, column| {

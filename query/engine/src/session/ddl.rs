@@ -13,7 +13,7 @@ use stoa_sql::{CreateTable, QueryText, Statement};
 
 use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
-use super::{Outcome, Session, expressions, is_listed, sequences};
+use super::{Outcome, Session, declarations, expressions, is_listed, sequences};
 use crate::file_tables::WithFiles;
 use crate::{Error, Result, Store, stored_values};
 
@@ -32,10 +32,12 @@ pub(super) fn with_common_key<'c>(session: &Session, create: &'c CreateTable) ->
     let Some(first) = keys.next() else { return Cow::Borrowed(create) };
     let others: Vec<&Vec<String>> = keys.collect();
     let given = create.reference || !create.shard_key.is_empty() || create.like.is_some();
-    if given || others.is_empty() && !create.primary_key.is_empty() {
+    let is_whole = |name: &String| !declarations::is_unique_by_prefix(create, name);
+    if given || others.is_empty() && !create.primary_key.is_empty() && first.iter().all(is_whole) {
         return Cow::Borrowed(create);
     }
-    let is_common = |name: &&String| others.iter().all(|key| key.iter().any(|other| other.eq_ignore_ascii_case(name)));
+    let is_common =
+        |name: &&String| is_whole(name) && others.iter().all(|key| key.iter().any(|other| other.eq_ignore_ascii_case(name)));
     let shard_key: Vec<String> = first.iter().filter(is_common).cloned().collect();
     let reference = shard_key.is_empty();
     if reference && session.mysql {
@@ -83,7 +85,12 @@ pub(super) fn table_def(create: &CreateTable, forms: StoredForms, notify: &mut d
         partitions: 0,
         layout: Default::default(),
     };
-    create.indexes.iter().filter_map(|index| super::indexes::declare(&mut def, index)).for_each(notify);
+    create.indexes.iter().filter_map(|index| super::indexes::declare(&mut def, index)).for_each(&mut *notify);
+    for clause in &create.declared {
+        if let Some(notice) = declarations::apply(&mut def, clause)? {
+            notify(notice);
+        }
+    }
     let def = create.checks.iter().try_fold(def, |mut def, check| {
         let check = named_check(&def, check)?;
         def.checks.push(check);

@@ -7,6 +7,7 @@ use arrow::array::ArrayRef;
 use stoa_columnstore::{AlterTable, Computed, TableDef};
 use stoa_plan::names::{TableName, without_tags};
 use stoa_plan::optimizer::is_volatile;
+use stoa_plan::types::declarations::KeyValue;
 use stoa_plan::{DataType, Query};
 use stoa_sql::{Catalog, ColumnReference, RowQuery, RowScope, RowSelection, RowValue, SessionNames, quote_identifier};
 
@@ -142,6 +143,14 @@ fn rewrite(session: &Session, old: &TableDef, mut new: TableDef, wanted: impl Fn
         }
         Ok(result)
     };
+    for part in new.declarations_mut().keys.iter_mut().flat_map(|key| &mut key.parts) {
+        // An index whose column was dropped goes after the last clause.
+        if let KeyValue::Expression(text) = &mut part.value
+            && let Ok(changed) = rewritten(text)
+        {
+            *text = changed;
+        }
+    }
     for check in &mut new.checks {
         check.condition = rewritten(&check.condition)?;
     }

@@ -124,6 +124,7 @@ impl Session {
                 server_collation: self.server_collation(),
                 native_types: self.native_types(),
                 clients: self.clients.as_deref(),
+                show: None,
             },
             files: &self.files,
             session: self,

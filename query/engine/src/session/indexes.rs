@@ -6,9 +6,10 @@ use stoa_columnstore::{IndexDef, TableDef, UniqueKey};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::names::{TableName, shown};
-use stoa_sql::{Alter, AlterTable, Catalog, NewKey, Statement, quote_identifier};
+use stoa_plan::types::declarations::Key;
+use stoa_sql::{Alter, AlterTable, Catalog, Declare, NewKey, Statement, quote_identifier};
 
-use super::{Out, Outcome, Session, is_listed};
+use super::{Out, Outcome, Session, declarations, is_listed};
 use crate::{Error, Result};
 
 /// How every notice about a skipped index begins.
@@ -20,11 +21,12 @@ const NOT_UPGRADED: &str = "no index was created: indexes require all nodes to b
 
 pub(super) fn has_index(def: &TableDef, name: &str) -> bool {
     def.indexes().iter().any(|index| index.name.eq_ignore_ascii_case(name))
+        || def.declarations().keys.iter().any(|key| !key.is_built() && key.name.eq_ignore_ascii_case(name))
 }
 
 /// Whether an index or a unique key has this name.
 pub(super) fn is_taken(def: &TableDef, name: &str) -> bool {
-    def.index_keys().any(|(taken, _)| taken.eq_ignore_ascii_case(name))
+    has_index(def, name) || unique_key(def, name).is_some()
 }
 
 /// A default name, with a number if it is in use.
@@ -44,11 +46,12 @@ fn clauses(alter: &Alter) -> impl Iterator<Item = &AlterTable> {
         .map(|change| if let AlterTable::IfNeeded(change) = change { &**change } else { change })
 }
 
-/// Whether a statement changes only secondary indexes. That affects no result, so an open transaction continues.
+/// Whether a statement changes only indexes and declarations. That affects no result, so an open transaction continues.
 pub(super) fn is_index_ddl(session: &Session, statement: &Statement) -> bool {
     let Statement::Alter(alter) = statement else { return false };
     clauses(alter).all(|change| match change {
-        AlterTable::AddIndex(_) => true,
+        AlterTable::AddIndex(_) | AlterTable::Notice(_) => true,
+        AlterTable::Declare(clause) => !matches!(clause, Declare::UniqueKey { .. } | Declare::RenameIndex(..)),
         AlterTable::ExpectOnline => true,
         AlterTable::Compound(changes) => changes.is_empty(),
         AlterTable::DropIndex(name) => session.store.table(&alter.table).is_none_or(|def| unique_key(&def, name).is_none()),
@@ -63,42 +66,59 @@ pub(super) fn skip_on_view(session: &Session, alter: &Alter) -> Option<String> {
 }
 
 /// Adds an index, or returns a notice that says why not. As in MySQL, the default name is that of the first column.
-pub(super) fn add(def: &mut TableDef, index: &NewKey) -> Result<Option<String>> {
-    let mut columns = vec![];
-    for name in &index.columns {
+pub(super) fn add(def: &mut TableDef, index: &Key) -> Result<Option<String>> {
+    let (mut columns, mut parts) = (vec![], vec![]);
+    for part in &index.parts {
+        let Some(name) = part.column() else {
+            parts.push(part.clone());
+            continue;
+        };
         match def.ordinal(name).map(|ordinal| ordinal as u32) {
             Some(ordinal) if columns.contains(&ordinal) => {}
-            Some(ordinal) => columns.push(ordinal),
+            Some(ordinal) => {
+                columns.push(ordinal);
+                parts.push(part.clone());
+            }
             None if ROW_IDS.iter().any(|id| id.eq_ignore_ascii_case(name)) => {
                 return Ok(Some(format!("{SKIPPED}: '{name}' is not a stored column")));
             }
             None => return Err(Error::Known(Cause::NoColumn, format!("table '{}': column '{name}' does not exist", def.name))),
         }
     }
+    for replaced in def.declared_keys().iter().filter(|key| key.implicit && index.starts_with(&key.columns())) {
+        *def = without_index(def.clone(), &replaced.name)?;
+    }
     let is_reserved = |name: &str| name.eq_ignore_ascii_case(NewKey::PRIMARY);
     let is_unnamed = index.name.is_empty() || is_reserved(&index.name);
     let is_same = |other: &&IndexDef| other.columns == columns && (is_unnamed || other.name.eq_ignore_ascii_case(&index.name));
     let same_key = unique_key(def, &index.name).filter(|key| key.columns == columns).map(|key| &key.name);
-    if let Some(name) = def.indexes().iter().find(is_same).map(|same| &same.name).or(same_key) {
+    if let Some(name) = def.indexes().iter().find(is_same).map(|same| &same.name).or(same_key).filter(|_| index.is_built()) {
         return Ok(Some(format!("{SKIPPED}: index '{name}' already exists")));
     }
-    let first = index.columns.first().filter(|_| is_unnamed);
+    let first = parts.first().filter(|_| is_unnamed).map(|part| part.column().unwrap_or("functional_index"));
     let name =
         first.map_or_else(|| index.name.clone(), |first| free_name(first, |name| is_taken(def, name) || is_reserved(name)));
     if is_taken(def, &name) {
         return Err(Error::Known(Cause::IndexExists, format!("table '{}': index '{name}' already exists", def.name)));
+    }
+    let key = Key { name: name.clone(), parts, ..index.clone() };
+    if !key.is_built() {
+        let notice = declarations::unbuilt_notice(&key);
+        declarations::record_key(def, key);
+        return Ok(notice);
     }
     let indexed = def.clone().with_indexes([def.indexes(), &[IndexDef { name, columns }]].concat());
     if let Err(limit) = indexed.check_indexes() {
         return Ok(Some(format!("{SKIPPED}: {limit}")));
     }
     *def = indexed;
+    declarations::record_key(def, key);
     Ok(None)
 }
 
 /// As [`add`], for CREATE TABLE, which never fails because of an index. A name that is taken gets a number.
-pub(super) fn declare(def: &mut TableDef, index: &NewKey) -> Option<String> {
-    let renamed = NewKey { name: free_name(&index.name, |name| is_taken(def, name)), columns: index.columns.clone() };
+pub(super) fn declare(def: &mut TableDef, index: &Key) -> Option<String> {
+    let renamed = Key { name: free_name(&index.name, |name| is_taken(def, name)), ..index.clone() };
     add(def, index).or_else(|_| add(def, &renamed)).unwrap_or_else(|error| Some(format!("{SKIPPED}: {error}")))
 }
 
@@ -111,6 +131,7 @@ pub(super) fn without_index(mut def: TableDef, name: &str) -> Result<TableDef> {
         def.unique_keys.remove(at);
     }
     let indexes = def.indexes().iter().filter(|index| !index.name.eq_ignore_ascii_case(name)).cloned().collect();
+    def.declarations_mut().remove_key(name);
     Ok(def.with_indexes(indexes))
 }
 

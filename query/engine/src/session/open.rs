@@ -335,6 +335,7 @@ fn adds(change: &AlterTable) -> bool {
         change,
         AlterTable::AddKeys(_)
             | AlterTable::AddIndex(_)
+            | AlterTable::Declare(_)
             | AlterTable::DropIndex(_)
             | AlterTable::AddCheck(_)
             | AlterTable::AddColumn(_)

@@ -4,6 +4,8 @@
 //! have its numbers. Numbers are taken by transactions of their own, and in ranges that double, so that most statements need none: what is
 //! left of a range when the process ends, or the definitions of a cluster change, is a gap.
 
+pub(super) mod next_value;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 

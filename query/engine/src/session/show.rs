@@ -36,7 +36,7 @@ const LISTS: &[List] = &[
         "TABLE_SCHEMA",
         "TABLE_NAME Table|NON_UNIQUE Non_unique|INDEX_NAME Key_name|SEQ_IN_INDEX Seq_in_index|COLUMN_NAME Column_name|\
          COLLATION Collation|CARDINALITY Cardinality|SUB_PART Sub_part|PACKED Packed|NULLABLE Null|INDEX_TYPE Index_type|\
-         COMMENT Comment|INDEX_COMMENT Index_comment",
+         COMMENT Comment|INDEX_COMMENT Index_comment|IS_VISIBLE Visible|EXPRESSION Expression",
     ),
     (
         Shown::TableStatus,
@@ -124,7 +124,9 @@ pub(super) fn run(session: &Session, show: &Show, cancel: &CancelToken, progress
         }
         _ => {}
     }
-    let query = listing(session, show)?.bind(&session.view())?;
+    let mut catalog = session.view();
+    catalog.view.show = Some(show);
+    let query = listing(session, show)?.bind(&catalog)?;
     session.rows(&session.physical(query)?, cancel, progress, out)
 }
 
@@ -191,7 +193,8 @@ fn create(session: &Session, what: Shown, name: &str) -> Result<Outcome> {
         return Err(Error::Invalid(format!("'{plain}' is not a view: use SHOW CREATE TABLE")));
     }
     let is_own = |sequence: &str| session.store.table(sequence).is_some_and(|def| is_owned(&def));
-    let text = information_schema::create_table(&def, plain, &is_own, session.mysql, session.zone())?;
+    let next_id = session.mysql.then(|| super::next_auto_increment(&session.store, &def, true)).flatten();
+    let text = information_schema::create_table(&def, plain, next_id, &is_own, session.mysql, session.zone())?;
     text_table(&["Table", "Create Table"], &[[plain.to_owned(), text]])
 }
 

@@ -58,6 +58,8 @@ pub(crate) struct View<'a> {
     pub(crate) server_collation: Option<stoa_plan::Collation>,
     /// The clients of the session's server.
     pub(crate) clients: Option<&'a dyn Clients>,
+    /// The SHOW statement that is being bound.
+    pub(crate) show: Option<&'a stoa_sql::Show>,
 }
 
 impl View<'_> {
@@ -79,7 +81,7 @@ impl View<'_> {
     }
 
     /// The name by which the store knows a temporary table.
-    fn hidden(&self, name: &str) -> Option<String> {
+    pub(crate) fn hidden(&self, name: &str) -> Option<String> {
         let database = self.store.database_name();
         self.temporary.name(database, relative(name, database))
     }

@@ -1,9 +1,9 @@
 //! `ALTER TABLE`.
 
 use super::cursor::{Cursor, is_word};
-use super::{alter_columns, alter_options, collations, computed, create_table, indexes, session};
+use super::{alter_columns, alter_options, collations, computed, create_table, keys, session};
 use crate::token::Lines;
-use crate::{Alter, AlterTable, ColumnDef, NewKey, SqlError, Statement};
+use crate::{Alter, AlterTable, ColumnDef, Declare, NewKey, SqlError, Statement};
 use sqlparser::tokenizer::Token;
 
 /// `ALTER TABLE t change`, behind ALTER.
@@ -22,108 +22,25 @@ pub(super) fn alter(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Stateme
     if cursor.take_two("OWNER", "TO") {
         return Ok(session::done("table ownership is not supported: use GRANT"));
     }
-    let (mut changes, mut keys) = (vec![], vec![]);
-    loop {
-        match key(&mut cursor)? {
-            Some(Key::Unique(key)) => keys.push(key),
-            Some(Key::Index(change)) => changes.push(*change),
-            Some(Key::Plain) => {}
-            None => changes.push(change(&mut cursor, lines)?),
-        }
-        if !cursor.take_token(&Token::Comma) {
-            break;
-        }
+    let mut changes = vec![change(&mut cursor, lines)?];
+    while has_next_clause(&mut cursor) {
+        changes.push(change(&mut cursor, lines)?);
     }
     cursor.expect_end()?;
-    if !keys.is_empty() {
-        changes.push(AlterTable::AddKeys(keys));
-    }
-    let mut changes = changes.into_iter();
-    match changes.next() {
-        Some(change) => Ok(Statement::Alter(Alter { table, if_exists, change, more: changes.collect() })),
-        None => Ok(session::done("nothing done: foreign keys, table options, and full-text and expression indexes are ignored")),
-    }
+    // Keys apply to the final columns, and foreign keys may use the new keys.
+    changes.sort_by_key(|change| match change {
+        AlterTable::Declare(Declare::UniqueKey { .. }) => 1,
+        AlterTable::Declare(Declare::ForeignKey { .. }) => 2,
+        _ => 0,
+    });
+    Ok(Statement::Alter(Alter { table, if_exists, change: changes.remove(0), more: changes }))
 }
 
-/// A key that a table is to have.
-enum Key {
-    Unique(NewKey),
-    Index(Box<AlterTable>),
-    /// An unsupported index, a foreign key or an option of MySQL's tables, which are left out.
-    Plain,
-}
-
-/// `ADD [CONSTRAINT name] {PRIMARY KEY | UNIQUE [KEY | INDEX] [name]} (a, b)`, `ADD {KEY | INDEX} [name] (a, b)`, if it is next.
-fn key(cursor: &mut Cursor<'_>) -> Result<Option<Key>, SqlError> {
-    let start = cursor.clone();
-    let is_option = is_word(cursor.peek(), "ENGINE");
-    if is_option && cursor.peek_at(1) == Some(&Token::Eq) {
-        for _ in 0..3 {
-            cursor.next();
-        }
-        return Ok(Some(Key::Plain));
-    }
-    if !cursor.take("ADD") {
-        return Ok(None);
-    }
-    if let Some((index, if_needed)) = indexes::clause(cursor) {
-        return Ok(Some(Key::Index(Box::new(needed(if_needed, AlterTable::AddIndex(index))))));
-    }
-    let mut name = String::new();
-    if cursor.take("CONSTRAINT") && !["PRIMARY", "UNIQUE", "FOREIGN"].iter().any(|word| is_word(cursor.peek(), word)) {
-        name = cursor.name()?;
-    }
-    let begins = |clause: &str| create_table::starts_key(cursor, clause);
-    if begins("PRIMARY") || begins("UNIQUE") {
-        return unique_key(cursor, name).map(|key| Some(Key::Unique(key)));
-    }
-    let is_plain = ["KEY", "INDEX", "FULLTEXT", "SPATIAL", "FOREIGN"].into_iter().any(begins);
-    let is_named =
-        (is_word(cursor.peek(), "KEY") || is_word(cursor.peek(), "INDEX")) && cursor.peek_at(2) == Some(&Token::LParen);
-    if is_plain || is_named && !indexes::is_column(cursor) {
-        // All of it, up to the next change.
-        let mut depth = 0;
-        while let Some(token) = cursor.peek().filter(|token| depth > 0 || **token != Token::Comma) {
-            match token {
-                Token::LParen => depth += 1,
-                Token::RParen => depth -= 1,
-                _ => {}
-            }
-            cursor.next();
-        }
-        return Ok(Some(Key::Plain));
-    }
-    *cursor = start;
-    Ok(None)
-}
-
-/// `PRIMARY KEY (a, b)`, `UNIQUE [KEY | INDEX] [name] (a, b)`.
-fn unique_key(cursor: &mut Cursor<'_>, name: String) -> Result<NewKey, SqlError> {
-    let primary = cursor.take("PRIMARY");
-    let _ = !primary && cursor.take("UNIQUE");
-    let _ = cursor.take("KEY") || cursor.take("INDEX");
-    let (own, columns) = create_table::hash_key_columns(cursor)?;
-    let name = if primary { NewKey::PRIMARY.to_owned() } else { Some(own).filter(|own| !own.is_empty()).unwrap_or(name) };
-    Ok(NewKey { name, columns })
-}
-
-/// `CREATE UNIQUE INDEX [IF NOT EXISTS] [name] ON t [USING method] (a, b)`, behind CREATE UNIQUE.
-pub(super) fn unique_index(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
-    cursor.expect("INDEX")?;
-    let _ = cursor.take("CONCURRENTLY");
-    if cursor.take("IF") {
-        cursor.expect("NOT")?;
-        cursor.expect("EXISTS")?;
-    }
-    let name = if is_word(cursor.peek(), "ON") { String::new() } else { cursor.name()? };
-    cursor.expect("ON")?;
-    let table = cursor.table()?;
-    if cursor.take("USING") {
-        cursor.name()?;
-    }
-    let columns = cursor.names()?;
-    cursor.expect_end()?;
-    Ok(Statement::Alter(Alter::of(table, AlterTable::AddKeys(vec![NewKey { name, columns }]))))
+/// Takes the comma before a clause. Table options need none.
+fn has_next_clause(cursor: &mut Cursor<'_>) -> bool {
+    cursor.take_token(&Token::Comma)
+        || cursor.peek_at(1) == Some(&Token::Eq)
+        || ["COMMENT", "DEFAULT", "PARTITION"].iter().any(|word| is_word(cursor.peek(), word))
 }
 
 /// `ALTER SEQUENCE s OWNED BY t.c`, which dumps of PostgreSQL have.
@@ -137,6 +54,9 @@ fn sequence(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
 }
 
 fn change(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlError> {
+    if let Some(change) = keys::alter_clause(cursor, lines)? {
+        return Ok(change);
+    }
     if let Some(change) = alter_options::option(cursor)? {
         return Ok(change);
     }
@@ -153,27 +73,7 @@ fn change(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlE
         return super::storage_keys::added_vector_index(cursor).map_or_else(|| alter_columns::add(cursor, lines), Ok);
     }
     if cursor.take("DROP") {
-        if cursor.take_two("PRIMARY", "KEY") {
-            return Ok(AlterTable::DropIndex(NewKey::PRIMARY.to_owned()));
-        }
-        // A column may have the name of a clause.
-        if cursor.peek_at(1).is_some() {
-            if matches!(cursor.peek_at(1), Some(Token::Word(_))) && (cursor.take("INDEX") || cursor.take("KEY")) {
-                return Ok(needed(cursor.take_two("IF", "EXISTS"), AlterTable::DropIndex(cursor.name()?)));
-            }
-            if cursor.take("CONSTRAINT") || cursor.take("CHECK") {
-                let if_exists = cursor.take_two("IF", "EXISTS");
-                return Ok(AlterTable::DropCheck { name: cursor.name()?, if_exists });
-            }
-            cursor.take("COLUMN");
-        }
-        let if_needed = cursor.take_two("IF", "EXISTS");
-        let name = cursor.name()?;
-        if !lines.dialect.is_mysql() {
-            return Ok(needed(if_needed, AlterTable::DropColumn(name)));
-        }
-        let _ = cursor.take("CASCADE") || cursor.take("RESTRICT");
-        return Ok(needed(if_needed, AlterTable::DropKeyedColumn(name)));
+        return drop_clause(cursor, lines);
     }
     let renames = cursor.take("CHANGE");
     if renames || cursor.take("MODIFY") {
@@ -208,12 +108,12 @@ pub(super) fn rename_targets<'t>(mut cursor: Cursor<'t>, lines: &Lines<'_>) -> R
     let mut targets = vec![];
     loop {
         let mut start = cursor.clone();
-        if key(&mut cursor)?.is_none() && matches!(change(&mut cursor, lines)?, AlterTable::RenameTable(_)) {
+        if matches!(change(&mut cursor, lines)?, AlterTable::RenameTable(_)) {
             start.next();
             let _ = start.take("TO") || start.take("AS");
             targets.push(start);
         }
-        if !cursor.take_token(&Token::Comma) {
+        if !has_next_clause(&mut cursor) {
             return Ok(targets);
         }
     }
@@ -280,4 +180,33 @@ fn alter_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable
     };
     let using = if cursor.take("USING") { Some(computed::any_text(cursor, lines)?) } else { None };
     Ok(AlterTable::SetType { column, ty, sql_type, using })
+}
+
+/// What follows DROP.
+fn drop_clause(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlError> {
+    if cursor.take_two("PRIMARY", "KEY") {
+        return Ok(AlterTable::DropIndex(NewKey::PRIMARY.to_owned()));
+    }
+    // A column may have the name of a clause.
+    if cursor.peek_at(1).is_some() {
+        if matches!(cursor.peek_at(1), Some(Token::Word(_))) && (cursor.take("INDEX") || cursor.take("KEY")) {
+            return Ok(needed(cursor.take_two("IF", "EXISTS"), AlterTable::DropIndex(cursor.name()?)));
+        }
+        if cursor.take("CONSTRAINT") {
+            let if_exists = cursor.take_two("IF", "EXISTS");
+            return Ok(AlterTable::DropConstraint { name: cursor.name()?, if_exists });
+        }
+        if cursor.take("CHECK") {
+            let if_exists = cursor.take_two("IF", "EXISTS");
+            return Ok(AlterTable::DropCheck { name: cursor.name()?, if_exists });
+        }
+        cursor.take("COLUMN");
+    }
+    let if_needed = cursor.take_two("IF", "EXISTS");
+    let name = cursor.name()?;
+    if !lines.dialect.is_mysql() {
+        return Ok(needed(if_needed, AlterTable::DropColumn(name)));
+    }
+    let _ = cursor.take("CASCADE") || cursor.take("RESTRICT");
+    Ok(needed(if_needed, AlterTable::DropKeyedColumn(name)))
 }

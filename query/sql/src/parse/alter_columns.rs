@@ -90,6 +90,7 @@ fn constraints(table: CreateTable) -> Vec<AlterTable> {
         .chain(table.unique_names.into_iter().zip(table.unique_keys));
     let keys = keys.filter(|(_, columns)| !columns.is_empty());
     let mut changes: Vec<_> = keys.map(|(name, columns)| AlterTable::AddKeys(vec![NewKey { name, columns }])).collect();
+    changes.extend(table.declared.into_iter().map(AlterTable::Declare));
     changes.extend(table.checks.into_iter().map(AlterTable::AddCheck));
     changes.extend(table.series_timestamp.map(AlterTable::SetSeriesTimestamp));
     changes.extend(table.ignored.into_iter().map(|ignored| AlterTable::Notice(ignored.what)));

@@ -8,9 +8,11 @@ use stoa_error::Cause;
 use stoa_plan::DataType;
 
 use super::cursor::is_word;
-use super::{Cursor, Lines, collations, column_types, computed, ignored, indexes, query};
+use super::{Cursor, Lines, collations, column_types, computed, keys, query, table_options};
 use crate::bind::ROW_COLUMN;
-use crate::{BitmapIndex, ColumnDef, Computed, CreateSequence, CreateTable, Like, QueryText, SqlError, Statement, token, types};
+use crate::{
+    BitmapIndex, ColumnDef, Computed, CreateSequence, CreateTable, Declare, Like, QueryText, SqlError, Statement, token, types,
+};
 
 /// Parses what follows `CREATE [REFERENCE] TABLE`.
 pub(super) fn create_table(
@@ -33,19 +35,24 @@ pub(super) fn create_table(
     let has_body = cursor.peek() == Some(&Token::LParen) && !starts_query(cursor.peek_at(1));
     if has_body {
         body(&mut cursor, &mut table, lines)?;
+        table_options::auto_increment(&mut cursor, &mut table)?;
         collations::binary_table_options(&mut cursor, &mut table);
-        ignored::table_options(&mut cursor, &mut table)?;
+        table_options::parse(&mut cursor, &mut table)?;
         own_options(&mut cursor, &mut table)?;
     } else {
         table.collation = collations::clause(&mut cursor)?;
+        table_options::parse(&mut cursor, &mut table)?;
     }
     if cursor.take("TTL") {
         table.ttl = Some(Box::new(super::ttl::clause(&mut cursor)?));
-        ignored::table_options(&mut cursor, &mut table)?;
+        table_options::parse(&mut cursor, &mut table)?;
         own_options(&mut cursor, &mut table)?;
     }
     on_commit(&mut cursor)?;
     primary_key_not_null(&mut table);
+    if lines.dialect.is_mysql() {
+        keys::name_unique_keys(&mut table);
+    }
     let place = cursor.place();
     if cursor.take("AS") || starts_query(cursor.peek()) || cursor.peek() == Some(&Token::LParen) {
         check_keys(&table, false).map_err(|m| SqlError::at(m, place))?;
@@ -152,34 +159,7 @@ fn element(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) 
         table.checks.push(check);
         return Ok(());
     }
-    let mut constraint = String::new();
-    if is_word(cursor.peek(), "CONSTRAINT") && computed::is_constraint(cursor) {
-        cursor.next();
-        if !["PRIMARY", "UNIQUE", "FOREIGN"].iter().any(|word| is_word(cursor.peek(), word)) {
-            constraint = cursor.name()?;
-        }
-    }
-    if cursor.take_two("PRIMARY", "KEY") {
-        let columns = hash_key_columns(cursor)?.1;
-        return set_once(&mut table.primary_key, columns, "PRIMARY KEY", cursor);
-    }
-    if starts_key(cursor, "UNIQUE") {
-        cursor.next();
-        if !cursor.take("KEY") {
-            cursor.take("INDEX");
-        }
-        let (name, columns) = hash_key_columns(cursor)?;
-        if columns.is_empty() {
-            return Err(cursor.error("a UNIQUE KEY needs columns"));
-        }
-        table.add_unique_key(if name.is_empty() { constraint } else { name }, columns);
-        return Ok(());
-    }
-    if let Some((index, _)) = indexes::clause(cursor) {
-        table.indexes.push(index);
-        return Ok(());
-    }
-    if ignored::key(cursor, table, lines) {
+    if keys::element(cursor, table, lines)? {
         return Ok(());
     }
     column(cursor, table, lines)
@@ -199,15 +179,6 @@ pub(super) fn starts_key(cursor: &Cursor<'_>, clause: &str) -> bool {
 fn key_columns(cursor: &mut Cursor<'_>) -> Result<(String, Vec<String>), SqlError> {
     let name = if cursor.peek() == Some(&Token::LParen) { String::new() } else { cursor.name()? };
     Ok((name, cursor.names()?))
-}
-
-/// `[name] (a, b) [USING {HASH | BTREE}]`: the index is Stoa's own either way.
-pub(super) fn hash_key_columns(cursor: &mut Cursor<'_>) -> Result<(String, Vec<String>), SqlError> {
-    let key = key_columns(cursor)?;
-    if cursor.take("USING") && !cursor.take("BTREE") {
-        cursor.expect("HASH")?;
-    }
-    Ok(key)
 }
 
 pub(super) fn set_once(key: &mut Vec<String>, columns: Vec<String>, what: &str, cursor: &Cursor<'_>) -> Result<(), SqlError> {
@@ -326,12 +297,13 @@ pub(super) fn option(
         || super::column_attributes::option(cursor, column, table)?
         || column_types::option(cursor, column)?
         || collations::column_option(cursor, column, table)?
-        || ignored::column_option(cursor, table, lines)?
     {
+    } else if let Some(key) = keys::column_reference(cursor, &column.name, lines)? {
+        table.declared.push(key);
+    } else if cursor.take("ZEROFILL") {
+        super::ignored::notice(cursor, table, "ZEROFILL is ignored here: values are not padded".to_owned());
     } else if cursor.take("COMMENT") {
-        let Some(Token::SingleQuotedString(_)) = cursor.next() else {
-            return Err(cursor.error("expected a string after COMMENT"));
-        };
+        table.declared.push(Declare::ColumnComment(column.name.clone(), table_options::comment(cursor)?));
     } else {
         column_types::finish(column, table);
         return Ok(false);

@@ -1,4 +1,4 @@
-//! Clauses of CREATE TABLE that other systems have and Stoa has no use for: full-text and expression indexes, foreign keys, engines.
+//! Clauses of CREATE TABLE that other systems have and Stoa has no use for, such as indexes of an unknown syntax.
 //!
 //! They are noted, and the session decides about those that change what queries give: dumps load with notes, other sessions get an error.
 
@@ -8,32 +8,7 @@ use stoa_error::Cause;
 use super::create_table::starts_key;
 use super::cursor::{Cursor, is_word};
 use crate::token::Lines;
-use crate::{Computed, CreateTable, Ignored, SqlError};
-
-/// Options of tables that change nothing about their rows.
-const SILENT: [&str; 21] = [
-    "AVG_ROW_LENGTH",
-    "CHECKSUM",
-    "COMMENT",
-    "COMPRESSION",
-    "DELAY_KEY_WRITE",
-    "ENCRYPTION",
-    "INSERT_METHOD",
-    "KEY_BLOCK_SIZE",
-    "MAX_ROWS",
-    "MIN_ROWS",
-    "PACK_KEYS",
-    "PAGE_CHECKSUM",
-    "PAGE_COMPRESSED",
-    "ROW_FORMAT",
-    "STATS_AUTO_RECALC",
-    "STATS_PERSISTENT",
-    "STATS_SAMPLE_PAGES",
-    "TABLESPACE",
-    "TRANSACTIONAL",
-    "AUTOSTATS_ENABLED",
-    "AUTOSTATS_SAMPLING",
-];
+use crate::{CreateTable, Ignored, SqlError};
 
 /// Notes something that is left out.
 pub(super) fn note(table: &mut CreateTable, what: String, error: SqlError, matters: bool) {
@@ -42,19 +17,21 @@ pub(super) fn note(table: &mut CreateTable, what: String, error: SqlError, matte
     }
 }
 
-/// Takes an unsupported index or a foreign key, if one is next.
-pub(super) fn key(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) -> bool {
-    if super::indexes::is_column(cursor) {
-        return false;
-    }
+/// Notes something that is left out in every dialect.
+pub(super) fn notice(cursor: &Cursor<'_>, table: &mut CreateTable, what: String) {
+    let error = SqlError::at(what.clone(), cursor.place()).because(Cause::NotSupported);
+    note(table, what, error, false);
+}
+
+/// Takes an index or a foreign key of an unknown syntax, if one is next, and returns the notice.
+pub(super) fn key(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Option<String> {
     let clauses = ["KEY", "INDEX", "FULLTEXT", "SPATIAL", "FOREIGN"];
-    let Some(clause) = clauses.iter().find(|clause| starts_key(cursor, clause) || has_name(cursor, clause)) else { return false };
-    let error = cursor.error(&format!("{clause} is not supported in CREATE TABLE")).because(Cause::NotSupported);
+    if super::indexes::is_column(cursor) || !clauses.iter().any(|clause| starts_key(cursor, clause) || has_name(cursor, clause)) {
+        return None;
+    }
     let tokens = cursor.rest();
     skip(cursor);
-    let text = lines.slice(&tokens[..tokens.len() - cursor.rest().len()]);
-    note(table, format!("ignored: {text}"), error, false);
-    true
+    Some(format!("ignored: {} is neither built nor enforced", lines.slice(&tokens[..tokens.len() - cursor.rest().len()])))
 }
 
 /// `KEY name (column)`, where `key VARCHAR (20)` is a column.
@@ -76,59 +53,5 @@ pub(super) fn skip(cursor: &mut Cursor<'_>) {
             _ => {}
         }
         cursor.next();
-    }
-}
-
-/// Takes an option of a column that changes nothing, if one is next.
-pub(super) fn column_option(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) -> Result<bool, SqlError> {
-    let error = cursor.error("this column option is not supported").because(Cause::NotSupported);
-    if cursor.take("ZEROFILL") {
-        note(table, "ZEROFILL is ignored".to_owned(), error, false);
-        return Ok(true);
-    }
-    let tokens = cursor.rest();
-    if !cursor.take("REFERENCES") {
-        return Ok(false);
-    }
-    cursor.table()?;
-    cursor.names()?;
-    while cursor.take_two("ON", "DELETE") || cursor.take_two("ON", "UPDATE") {
-        let _ = cursor.take("CASCADE") || cursor.take("RESTRICT") || cursor.take("SET") || cursor.take("NO");
-        let _ = cursor.take("NULL") || cursor.take("ACTION") || cursor.take("DEFAULT");
-    }
-    let text = lines.slice(&tokens[..tokens.len() - cursor.rest().len()]);
-    note(table, format!("ignored: {text}"), error, false);
-    Ok(true)
-}
-
-/// The options behind the columns of a table.
-pub(super) fn table_options(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<(), SqlError> {
-    loop {
-        cursor.take_token(&Token::Comma);
-        if super::collations::option(cursor, table)? {
-            continue;
-        }
-        let error = cursor.error("ENGINE is not supported").because(Cause::NotSupported);
-        let is_silent = SILENT.iter().any(|option| is_word(cursor.peek(), option));
-        let (engine, number) = (is_word(cursor.peek(), "ENGINE"), is_word(cursor.peek(), "AUTO_INCREMENT"));
-        if !is_silent && !engine && !number {
-            return Ok(());
-        }
-        cursor.next();
-        cursor.take_token(&Token::Eq);
-        let value = match cursor.next() {
-            Some(Token::Word(word)) => word.value.clone(),
-            Some(Token::Number(digits, _)) => digits.clone(),
-            Some(_) if is_silent => continue,
-            _ => return Err(cursor.error("expected the value of an option")),
-        };
-        if engine && !value.eq_ignore_ascii_case("columnstore") {
-            note(table, format!("ENGINE={value} is ignored: all tables are columnar"), error, false);
-        }
-        for column in table.columns.iter_mut().filter(|_| number) {
-            if let Some(Computed::Numbered { sequence, .. }) = &mut column.computed {
-                sequence.start = value.parse().ok();
-            }
-        }
     }
 }

@@ -1,21 +1,29 @@
 //! Secondary indexes: `CREATE INDEX`, `DROP INDEX`, and the clauses of CREATE TABLE and ALTER TABLE.
 //!
-//! Sort orders, prefix lengths, INCLUDE and WHERE are skipped, because an index of whole columns and all rows serves the same lookups.
+//! INCLUDE and WHERE are skipped, because an index of whole columns and all rows serves the same lookups.
 
 use sqlparser::tokenizer::Token;
 use stoa_plan::names::qualified;
+use stoa_plan::types::declarations::{Key, KeyKind};
 
 use super::cursor::{Cursor, is_word};
-use super::{alter, ignored, session};
+use super::{alter, ignored, keys, session};
 use crate::token::Lines;
-use crate::{Alter, AlterTable, NewKey, OfSession, SqlError, Statement};
+use crate::{Alter, AlterTable, OfSession, SqlError, Statement};
 
-const UNSUPPORTED: &str = "no index was created: expression indexes and methods other than HASH and BTREE are not supported";
+const UNSUPPORTED: &str =
+    "no index was created: expected CREATE INDEX name ON table (column, ...), with the method HASH or BTREE";
+const SPECIAL_KINDS: [(&str, KeyKind); 2] = [("FULLTEXT", KeyKind::FullText), ("SPATIAL", KeyKind::Spatial)];
+
+/// Takes `[FULLTEXT | SPATIAL] INDEX`, if it is next.
+pub(super) fn created_kind(cursor: &mut Cursor<'_>) -> Option<KeyKind> {
+    let special = SPECIAL_KINDS.into_iter().find(|(word, _)| cursor.take_two(word, "INDEX"));
+    special.map(|(_, kind)| kind).or_else(|| cursor.take("INDEX").then_some(KeyKind::Index))
+}
 
 /// The statement after CREATE INDEX. Earlier releases accepted any text here, so unknown syntax is only a warning.
-pub(super) fn create(cursor: Cursor<'_>, lines: &Lines<'_>) -> Statement {
-    try_create(cursor, lines)
-        .unwrap_or_else(|_| skipped("no index was created: expected CREATE INDEX name ON table (column, ...)", lines))
+pub(super) fn create(cursor: Cursor<'_>, kind: KeyKind, lines: &Lines<'_>) -> Statement {
+    try_create(cursor, kind, lines).unwrap_or_else(|_| skipped(UNSUPPORTED, lines))
 }
 
 /// The statement after DROP INDEX, as lenient as [`create`].
@@ -28,21 +36,22 @@ fn skipped(why: &'static str, lines: &Lines<'_>) -> Statement {
 }
 
 /// `[CONCURRENTLY] [IF NOT EXISTS] [name] ON t [USING method] (a, b)`.
-fn try_create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
+fn try_create(mut cursor: Cursor<'_>, kind: KeyKind, lines: &Lines<'_>) -> Result<Statement, SqlError> {
     cursor.take("CONCURRENTLY");
     let if_needed = if_not_exists(&mut cursor);
-    let mut name = if is_word(cursor.peek(), "ON") { String::new() } else { identifier(&mut cursor)? };
+    let mut name = if is_word(cursor.peek(), "ON") { String::new() } else { keys::name(&mut cursor, lines)? };
     // SQLite and Oracle qualify the name.
     if cursor.take_token(&Token::Period) {
         name = identifier(&mut cursor)?;
     }
-    let is_supported = method(&mut cursor);
+    let mut key = Key::plain(&name, kind, vec![]);
+    keys::method(&mut cursor, &mut key)?;
     cursor.expect("ON")?;
     let _ = matches!(cursor.peek_at(1), Some(Token::Word(_))) && cursor.take("ONLY");
     let table = path(&mut cursor)?;
-    let Some(columns) = columns(&mut cursor)?.filter(|_| is_supported) else { return Ok(skipped(UNSUPPORTED, lines)) };
+    body(&mut cursor, &mut key, lines)?;
     cursor.expect_end()?;
-    Ok(Statement::Alter(Alter::of(table, alter::needed(if_needed, AlterTable::AddIndex(NewKey { name, columns })))))
+    Ok(Statement::Alter(Alter::of(table, alter::needed(if_needed, AlterTable::AddIndex(key)))))
 }
 
 /// `[CONCURRENTLY] [IF EXISTS] name, ... [ON t]`, or SQL Server's `schema.t.name`.
@@ -64,7 +73,7 @@ fn try_drop(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
 }
 
 /// A name, which may also be written `'i'` or `[i]`, as in SQLite.
-fn identifier(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
+pub(super) fn identifier(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
     if !cursor.take_token(&Token::LBracket) {
         // Control characters encode internal names.
         return match super::copy::text(cursor) {
@@ -92,54 +101,33 @@ pub(super) fn is_column(cursor: &Cursor<'_>) -> bool {
         && is_word(cursor.peek_at(3), "MAX")
 }
 
-/// Takes `{KEY | INDEX} [IF NOT EXISTS] [name] (a, b)`, if that is next and supported. Also returns whether it has IF NOT EXISTS.
-pub(super) fn clause(cursor: &mut Cursor<'_>) -> Option<(NewKey, bool)> {
+/// Takes `[FULLTEXT | SPATIAL] {KEY | INDEX} [IF NOT EXISTS] [name] (a, b)`, if that is next and supported. Also returns whether it has
+/// IF NOT EXISTS.
+pub(super) fn clause(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Option<(Key, bool)> {
     let mut ahead = cursor.clone();
-    if is_column(cursor) || !ahead.take("KEY") && !ahead.take("INDEX") {
+    let special = SPECIAL_KINDS.into_iter().find(|(word, _)| ahead.take(word)).map(|(_, kind)| kind);
+    if is_column(cursor) || !ahead.take("KEY") && !ahead.take("INDEX") && special.is_none() {
         return None;
     }
+    if ahead.take_two("USING", "VERSION") {
+        ahead.next();
+    }
     let if_needed = if_not_exists(&mut ahead);
-    let is_unnamed = ahead.peek() == Some(&Token::LParen) || is_word(ahead.peek(), "USING");
-    let name = if is_unnamed { String::new() } else { ahead.name().ok()? };
-    let columns = columns(&mut ahead).ok()??;
+    let mut key = Key::plain(&keys::optional_name(&mut ahead, lines).ok()?, special.unwrap_or_default(), vec![]);
+    body(&mut ahead, &mut key, lines).ok()?;
     *cursor = ahead;
-    Some((NewKey { name, columns }, if_needed))
+    Some((key, if_needed))
 }
 
-fn if_not_exists(cursor: &mut Cursor<'_>) -> bool {
+pub(super) fn if_not_exists(cursor: &mut Cursor<'_>) -> bool {
     cursor.take_two("IF", "NOT") && cursor.take("EXISTS")
 }
 
-/// Takes `USING method`, if it is next. Returns whether a hash index can stand in for the method.
-fn method(cursor: &mut Cursor<'_>) -> bool {
-    !cursor.take("USING")
-        || cursor.next().is_some_and(|name| ["HASH", "BTREE", "ART"].iter().any(|known| is_word(Some(name), known)))
-}
-
-/// `[USING method] (a, b) [USING method] [options]`; `None` if it has an expression or an unsupported method.
-fn columns(cursor: &mut Cursor<'_>) -> Result<Option<Vec<String>>, SqlError> {
-    let (is_supported, mut names) = (method(cursor), vec![]);
-    cursor.expect_token(&Token::LParen)?;
-    while names.is_empty() || cursor.take_token(&Token::Comma) {
-        if !matches!(cursor.peek(), None | Some(Token::Word(_) | Token::LBracket | Token::RParen))
-            || is_word(cursor.peek(), "CASE")
-        {
-            return Ok(None);
-        }
-        names.push(identifier(cursor)?);
-        let has_length =
-            matches!([0, 1, 2].map(|at| cursor.peek_at(at)), [Some(Token::LParen), Some(Token::Number(..)), Some(Token::RParen)]);
-        if !has_length && !matches!(cursor.peek(), None | Some(Token::Word(_) | Token::Comma | Token::RParen)) {
-            return Ok(None);
-        }
-        ignored::skip(cursor);
-    }
-    cursor.expect_token(&Token::RParen)?;
-    let is_supported = method(cursor) && is_supported;
-    let options = "ALGORITHM COMMENT ENGINE_ATTRIBUTE IGNORED INCLUDE INVISIBLE KEY_BLOCK_SIZE LOCK NOT NOWAIT NULLS \
-        SECONDARY_ENGINE_ATTRIBUTE STORING TABLESPACE TYPE VISIBLE WAIT WHERE WITH";
-    skip_options(cursor, options);
-    Ok(is_supported.then_some(names))
+/// The parts and options of an index, including those of other systems.
+fn body(cursor: &mut Cursor<'_>, key: &mut Key, lines: &Lines<'_>) -> Result<(), SqlError> {
+    keys::body(cursor, key, lines)?;
+    skip_options(cursor, "INCLUDE INDEX_OPTIONS NOT NOWAIT NULLS STORING TABLESPACE TYPE WAIT WHERE WITH");
+    Ok(())
 }
 
 /// Skips the rest of a clause if it begins with one of these words.

@@ -20,6 +20,7 @@ mod explain;
 mod ignored;
 mod indexes;
 pub(crate) mod insert;
+mod keys;
 mod maintenance;
 pub(crate) mod merge;
 mod recycle;
@@ -30,6 +31,7 @@ mod set;
 mod show;
 mod storage_keys;
 mod table_names;
+mod table_options;
 pub(crate) mod target;
 mod ttl;
 mod users;
@@ -128,7 +130,7 @@ fn database_statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Sta
         "SELECT" | "WITH" | "VALUES" | "FROM" | "(" => Ok(Statement::Query(query(tokens, lines)?)),
         "EXPLAIN" => explained(cursor, lines),
         "PIVOT" | "UNPIVOT" => Err(cursor.error("expected PIVOT table ON column USING aggregate, or UNPIVOT table ON columns")),
-        "COMMENT" => Ok(session::done("comments are not kept")),
+        "COMMENT" => Ok(table_options::comment_on(cursor)),
         "PRAGMA" => session::pragma(cursor),
         "PROFILE" => Ok(Statement::Explain { analyze: true, json: false, query: query(&tokens[1..], lines)? }),
         "CREATE" | "ALTER" | "DROP" | "SHOW" if cursor::is_word(cursor.peek_at(1), "RESOURCE") => {
@@ -347,11 +349,11 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
     if cursor.take("SEQUENCE") {
         return sequence::create(cursor);
     }
-    if cursor.take("INDEX") {
-        return Ok(indexes::create(cursor, lines));
+    if let Some(kind) = indexes::created_kind(&mut cursor) {
+        return Ok(indexes::create(cursor, kind, lines));
     }
     if is_index(&cursor) && cursor.take("UNIQUE") {
-        return alter::unique_index(cursor);
+        return keys::unique_index(cursor, lines);
     }
     let or_replace = cursor.take("OR");
     if or_replace {

@@ -25,8 +25,9 @@ pub fn rename_tables(statement: &str, names: &[(String, String)]) -> Result<Stri
         renamed.push_str(text);
         end = lines.offset(last.span.end);
     };
-    let header =
-        tokens.iter().take_while(|token| !["TABLE", "INDEX", "TRUNCATE"].iter().any(|word| is_word(Some(&token.token), word)));
+    let header = tokens
+        .iter()
+        .take_while(|token| !["COMMENT", "TABLE", "INDEX", "TRUNCATE"].iter().any(|word| is_word(Some(&token.token), word)));
     for token in header.filter(|token| ["TEMPORARY", "TEMP", "LOCAL"].iter().any(|word| is_word(Some(&token.token), word))) {
         replace(std::slice::from_ref(token), "");
     }
@@ -50,7 +51,12 @@ fn places<'t>(mut cursor: Cursor<'t>, lines: &Lines<'_>) -> Result<Vec<Cursor<'t
         cursor.take("TABLE");
         return Ok(vec![cursor]);
     }
-    let before_name = if cursor.take_two("UNIQUE", "INDEX") || cursor.take("INDEX") { "ON" } else { "TABLE" };
+    if cursor.take_two("ON", "COLUMN") {
+        let end = cursor.rest().iter().rposition(|token| token.token == Token::Period).unwrap_or(0);
+        return Ok(vec![Cursor::new(&cursor.rest()[..end])]);
+    }
+    let before_name =
+        if cursor.take_two("UNIQUE", "INDEX") || super::indexes::created_kind(&mut cursor).is_some() { "ON" } else { "TABLE" };
     while !cursor.take(before_name) && cursor.next().is_some() {}
     let _ = cursor.take_two("IF", "EXISTS") || (cursor.take_two("IF", "NOT") && cursor.take("EXISTS"));
     let _ = (verb == "ALTER" || before_name == "ON") && matches!(cursor.peek_at(1), Some(Token::Word(_))) && cursor.take("ONLY");

@@ -215,12 +215,21 @@ pub enum AlterTable {
     /// `ADD PRIMARY KEY (a, b)`, `ADD UNIQUE KEY`.
     AddKeys(Vec<NewKey>),
     /// `ADD {INDEX | KEY}`, `CREATE INDEX`.
-    AddIndex(NewKey),
+    AddIndex(stoa_plan::types::declarations::Key),
+    /// A clause about keys, comments or options.
+    Declare(super::Declare),
+    /// `DROP CONSTRAINT`, of any kind.
+    DropConstraint {
+        /// Its name.
+        name: String,
+        /// Whether a missing one is fine.
+        if_exists: bool,
+    },
     /// `DROP {INDEX | KEY}`.
     DropIndex(String),
     /// `ADD [CONSTRAINT name] CHECK (condition)`.
     AddCheck(Check),
-    /// `DROP CONSTRAINT`, `DROP CHECK`.
+    /// `DROP CHECK`.
     DropCheck {
         /// Its name.
         name: String,
@@ -268,7 +277,7 @@ pub enum AlterTable {
     },
 }
 
-/// A new unique key or secondary index.
+/// A new unique key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewKey {
     /// Its name; empty: none was given.

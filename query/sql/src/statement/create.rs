@@ -1,9 +1,10 @@
 //! The definitions in CREATE TABLE and CREATE SEQUENCE.
 
 use stoa_error::Cause;
+use stoa_plan::types::declarations::Key;
 use stoa_plan::{Collation, DataType, Value};
 
-use super::{NewKey, TtlClause};
+use super::{Declare, TtlClause};
 use crate::{SqlError, TableColumn, TableInfo};
 
 /// The definition of a table.
@@ -32,7 +33,9 @@ pub struct CreateTable {
     /// The name of each of them; empty if it has none.
     pub unique_names: Vec<String>,
     /// Its secondary indexes.
-    pub indexes: Vec<NewKey>,
+    pub indexes: Vec<Key>,
+    /// Its foreign keys, comments and options, and the details of its unique keys.
+    pub declared: Vec<Declare>,
     /// Its CHECK constraints.
     pub checks: Vec<Check>,
     /// The default collation of its columns; `None`: that of the database.

@@ -1,6 +1,7 @@
 //! The effect of the clauses of an ALTER TABLE: the new definition, and the value of each column in the existing rows. Nothing is stored here.
 
 mod columns;
+mod constraints;
 
 use arrow::array::ArrayRef;
 use stoa_columnstore::{AlterTable as Change, ColumnDef, Computed, TableDef};
@@ -148,7 +149,9 @@ impl<'s> Draft<'s> {
             | AlterTable::DropAutoIncrement(name)
             | AlterTable::RenameColumn { from: name, .. }
             | AlterTable::Modify { column: name, .. } => self.def.ordinal(name).is_none(),
-            AlterTable::AddIndex(index) => indexes::is_taken(&self.def, &index.name),
+            AlterTable::AddIndex(index) | AlterTable::Declare(stoa_sql::Declare::UniqueKey { key: index, .. }) => {
+                indexes::is_taken(&self.def, &index.name)
+            }
             AlterTable::DropIndex(name) => !indexes::is_taken(&self.def, name),
             _ => false,
         }
@@ -183,11 +186,9 @@ impl<'s> Draft<'s> {
                 Ok(())
             }
             AlterTable::AddIndex(index) => indexes::add(&mut self.def, index).map(|notice| self.notices.extend(notice)),
-            AlterTable::DropIndex(name) => {
-                // Row locks identify a unique key by its position, so the keys of a stored table never change.
-                self.rebuilds |= !indexes::has_index(&self.def, name);
-                indexes::without_index(self.def.clone(), name).map(|def| self.def = def)
-            }
+            AlterTable::DropIndex(name) => self.drop_index(name),
+            AlterTable::Declare(clause) => self.declare(clause),
+            AlterTable::DropConstraint { name, if_exists } => self.drop_constraint(name, *if_exists),
             AlterTable::AddCheck(check) => {
                 let check = ddl::named_check(&self.def, check)?;
                 self.new_checks.push(check.name.clone());

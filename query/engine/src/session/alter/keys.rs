@@ -42,7 +42,10 @@ pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
         let at = if name == NewKey::PRIMARY { 0 } else { keyed.unique_keys.len() };
         keyed.unique_keys.insert(at, UniqueKey { name, columns });
     }
-    let is_common = |ordinal: &u32| keyed.unique_keys.iter().all(|key| key.columns.contains(ordinal));
+    let is_common = |ordinal: &u32| {
+        keyed.unique_keys.iter().all(|key| key.columns.contains(ordinal))
+            && !keyed.declarations().is_unique_by_prefix(&keyed.columns[*ordinal as usize].name)
+    };
     if keyed.reference || !keyed.shard_key.is_empty() && keyed.shard_key.iter().all(is_common) {
         return Ok(keyed);
     }

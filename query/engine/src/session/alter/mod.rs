@@ -15,6 +15,7 @@ use stoa_exec::CancelToken;
 use stoa_plan::names::{TableName, qualified};
 use stoa_sql::{Alter, AlterTable, AlterTtl, CreateSequence};
 
+use super::foreign_keys::Renames;
 use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
 use super::{Session, expressions, indexes, sequences, ttl};
@@ -35,6 +36,7 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
     }
     let table = Operation::Alter.target(&*session.store, &alter.table)?;
     let mut draft = Draft::of(session, &table, &clauses)?;
+    let mut messages = super::declarations::finish(session, &mut draft.def)?;
     if let Some(name) = renamed {
         check_database(session, &table.name, name)?;
         if !same_name(name, &table.name) {
@@ -42,7 +44,11 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
         }
         draft.def = TableDef { name: name.clone(), ..expressions::unqualified(session, &draft.def)? };
     }
-    let mut messages: Vec<String> = draft.notices.iter().map(|notice| indexes::warned(session, notice.clone())).collect();
+    let new_name = renamed.unwrap_or(&table.name).as_str();
+    let renames = Renames { session, tables: vec![(&*table, new_name)], columns: draft.renamed_columns(&table) };
+    renames.apply(&table, &mut draft.def);
+    renames.apply_to_children(&mut transaction)?;
+    messages.extend(draft.notices.iter().map(|notice| indexes::warned(session, notice.clone())));
     messages.extend(indexes::remove_unavailable(session, &mut draft.def));
     let sets_ttl = clauses.iter().any(|clause| matches!(clause, AlterTable::Ttl(AlterTtl::Modify(_) | AlterTtl::Resume)));
     let expiring = sets_ttl.then(|| draft.def.clone());
@@ -120,8 +126,11 @@ pub(super) fn rename_tables(session: &Session, pairs: &[(String, String)], cance
             return Err(stoa_columnstore::Error::AlreadyExists(to.clone()).into());
         }
     }
-    for (table, name) in moves {
-        let def = TableDef { name: name.to_owned(), ..expressions::unqualified(session, &table)? };
+    let renames = Renames { session, tables: moves.iter().map(|(table, name)| (&**table, *name)).collect(), columns: vec![] };
+    renames.apply_to_children(&mut transaction)?;
+    for (table, name) in moves.clone() {
+        let mut def = TableDef { name: name.to_owned(), ..expressions::unqualified(session, &table)? };
+        renames.apply(&table, &mut def);
         expressions::check(session, &def)?;
         // Leaves receive the new definitions one by one, and must not take a table that still has its old name for a dropped one.
         let table = if session.store.cluster().is_some() { transaction.lock(&table, TableState::Renaming)? } else { table };

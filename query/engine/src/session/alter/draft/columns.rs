@@ -34,6 +34,7 @@ impl Draft<'_> {
                 self.set_default(ordinal, to.default.as_ref().map(|value| ddl::literal_text(to.ty, value)).transpose()?)?;
             }
         }
+        self.set_comment(ordinal, "");
         self.rename_column(ordinal, &to.name)
     }
 
@@ -66,7 +67,7 @@ impl Draft<'_> {
     }
 
     /// The column that has a name after the statement, where columns may exchange names.
-    fn final_ordinal(&self, name: &str) -> Result<usize> {
+    pub(super) fn final_ordinal(&self, name: &str) -> Result<usize> {
         let awaits = |source: &super::Source| source.awaited_name.as_ref().is_some_and(|own| own.eq_ignore_ascii_case(name));
         self.columns.iter().position(awaits).map_or_else(|| self.ordinal(name), Ok)
     }
