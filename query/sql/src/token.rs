@@ -14,7 +14,8 @@ pub(crate) use crate::nesting::{is_shallow, on_deep_stack};
 use crate::parse::change::part_assignments;
 use crate::{SqlError, aliases, rewrite};
 
-static GRAMMAR: StoaGrammar = StoaGrammar;
+static GRAMMAR: StoaGrammar = StoaGrammar { empty_rows: false };
+static EMPTY_ROWS: StoaGrammar = StoaGrammar { empty_rows: true };
 
 /// How deep parentheses and subqueries may nest.
 const MAX_NESTING: usize = 100;
@@ -132,7 +133,17 @@ pub(crate) fn precedence(of: Precedence) -> u8 {
 /// A parser over tokens.
 pub(crate) fn parser(tokens: &[TokenWithSpan]) -> Parser<'static> {
     fuel::refill(tokens.len());
-    Parser::new(&GRAMMAR).with_recursion_limit(MAX_NESTING).with_tokens_with_locations(rewrite::before_parsing(tokens))
+    let grammar = if inserts_empty_list(tokens) { &EMPTY_ROWS } else { &GRAMMAR };
+    Parser::new(grammar).with_recursion_limit(MAX_NESTING).with_tokens_with_locations(rewrite::before_parsing(tokens))
+}
+
+/// Whether the tokens are an INSERT or REPLACE whose column list or first row is empty.
+fn inserts_empty_list(tokens: &[TokenWithSpan]) -> bool {
+    let head = tokens
+        .iter()
+        .take_while(|token| !matches!(keyword(Some(token)), Keyword::SELECT | Keyword::SET | Keyword::FROM | Keyword::DEFAULT));
+    matches!(keyword(tokens.first()), Keyword::INSERT | Keyword::REPLACE)
+        && head.skip_while(|token| token.token != Token::LParen).nth(1).is_some_and(|token| token.token == Token::RParen)
 }
 
 /// Parses tokens that must be one query.

@@ -91,7 +91,7 @@ static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("explicit_defaults_for_timestamp", "ON", Switch, Ignored),
     ("foreign_key_checks", "ON", Switch, Ignored),
     ("general_log", "OFF", Switch, Fixed),
-    ("group_concat_max_len", "18446744073709551615", Number, Ignored),
+    ("group_concat_max_len", "18446744073709551615", Number, Works),
     ("gtid_executed", "", Text, Fixed),
     ("gtid_mode", "OFF", Text, Fixed),
     ("gtid_purged", "", Text, Fixed),

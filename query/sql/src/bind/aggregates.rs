@@ -15,7 +15,7 @@ use super::scope::Clause;
 use super::{Binder, column, json};
 use crate::SqlError;
 
-const NAMES: [(&str, F); 70] = [
+const NAMES: [(&str, F); 72] = [
     ("count", F::Count),
     ("sum", F::Sum),
     ("avg", F::Avg),
@@ -45,6 +45,7 @@ const NAMES: [(&str, F); 70] = [
     ("approx_distinct", F::ApproxDistinct),
     ("approx_count_distinct", F::ApproxDistinct),
     ("approx_percentile_cont", F::ApproxPercentile),
+    ("approx_percentile", F::ApproxPercentile),
     ("approx_quantile", F::ApproxPercentile),
     ("approx_median", F::ApproxPercentile),
     ("bool_and", F::BoolAnd),
@@ -58,6 +59,7 @@ const NAMES: [(&str, F); 70] = [
     ("list", F::ArrayAgg),
     ("histogram", F::ArrayAgg),
     ("map_agg", F::ArrayAgg),
+    ("group_concat", F::StringAgg),
     ("listagg", F::StringAgg),
     ("first_value", F::FirstValue),
     ("first", F::FirstValue),
@@ -171,14 +173,22 @@ impl Binder<'_> {
                     other => return Err(SqlError::new(format!("{name}() has no argument {other}"))),
                 }
             }
+            let mut separator = None;
             for clause in &list.clauses {
                 match clause {
+                    FunctionArgumentClause::Separator(text) if name == "group_concat" => {
+                        separator = Some(super::literals::literal(text)?)
+                    }
                     FunctionArgumentClause::OrderBy(keys) => parts.order_by = self.order_of(keys)?,
                     FunctionArgumentClause::IgnoreOrRespectNulls(treatment) => {
                         parts.ignore_nulls = *treatment == NullTreatment::IgnoreNulls;
                     }
                     other => return Err(SqlError::unsupported(format!("{other} in a call of {name}"))),
                 }
+            }
+            // In the default dialect, as in SQLite, the second of two arguments is the separator.
+            if name == "group_concat" && (self.dialect.is_mysql() || separator.is_some() || parts.args.len() != 2) {
+                parts.args.push(cast(separator.unwrap_or_else(|| json::text(",")), DataType::Utf8)?);
             }
         }
         if parts.ignore_nulls && call.over.is_none() {
@@ -235,6 +245,9 @@ impl Binder<'_> {
                 F::StringAgg => self.text(value)?,
                 F::PercentileDisc if self.is_element(&value) => value,
                 _ if takes_any => value,
+                _ if matches!(value, Expr::Literal(_)) && super::literals::is_text(value.data_type()) => {
+                    cast(self.number(value)?, DataType::Float64)?
+                }
                 _ => self.number(value)?,
             };
         }

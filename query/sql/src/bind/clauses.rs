@@ -152,8 +152,8 @@ pub(crate) fn of_insert(insert: &Insert) -> Result<(), SqlError> {
         returning: _,
         output,
         replace_into,
-        priority,
-        insert_alias,
+        priority: _,
+        insert_alias: _,
         settings,
         format_clause,
         multi_table_insert_type,
@@ -167,14 +167,9 @@ pub(crate) fn of_insert(insert: &Insert) -> Result<(), SqlError> {
         || multi_table_else_clause.is_some();
     let clauses = [
         ("a table alias without AS", table_alias.is_some()),
-        (
-            "a column alias list for the new row",
-            insert_alias.iter().flat_map(|alias| &alias.col_aliases).any(|names| !names.is_empty()),
-        ),
         ("OVERWRITE", *overwrite),
         ("PARTITION", partitioned.is_some() || !after_columns.is_empty()),
         ("OUTPUT", output.is_some()),
-        ("a priority", priority.is_some()),
         ("SETTINGS", settings.is_some()),
         ("FORMAT", format_clause.is_some()),
         ("several tables", several),

@@ -19,11 +19,18 @@ impl Binder<'_> {
         &mut self,
         name: &str,
         function: F,
-        parts: Parts,
+        mut parts: Parts,
         over: Option<&Over>,
     ) -> Result<Expr, SqlError> {
         if let "histogram" | "map_agg" = name {
             return self.map_aggregate(name, parts, over);
+        }
+        if name == "group_concat" && (self.dialect.is_mysql() || parts.args.len() != 2) {
+            return self.group_concat(parts, over);
+        }
+        // SingleStore's `first(value, time)` and `last(value, time)`.
+        if let ("first" | "last", 2, true) = (name, parts.args.len(), parts.order_by.is_empty()) {
+            parts.order_by = vec![SortKey { expr: parts.args.remove(1), descending: false, nulls_first: name == "last" }];
         }
         let collation = collations::derived(parts.args.first());
         let collated = |value| collations::applied(value, collation);
@@ -38,6 +45,10 @@ impl Binder<'_> {
                 F::Avg | F::Median | F::PercentileCont | F::ApproxPercentile,
                 Some(DataType::Date | DataType::Timestamp | DataType::Instant | DataType::Interval),
             ) => self.between_times(name, function, parts, over),
+            (F::Sum, Some(ty)) if ty.is_integer() => self.integer_sum(name, parts, over),
+            (F::BitAnd | F::BitOr | F::BitXor, Some(_)) if self.dialect.is_mysql() => {
+                self.bit_aggregate(name, function, parts, over)
+            }
             (F::StringAgg, _) if second_varies => self.with_separators(name, parts, over).map(collated),
             (F::PercentileDisc, _) if second_varies => {
                 Err(SqlError::new("the percentile fraction must be a constant from 0 to 1"))
@@ -91,7 +102,7 @@ impl Binder<'_> {
     }
 
     /// An aggregate that the executor computes itself.
-    fn primitive(&mut self, name: &str, function: F, parts: Parts, over: Option<&Over>) -> Result<Expr, SqlError> {
+    pub(super) fn primitive(&mut self, name: &str, function: F, parts: Parts, over: Option<&Over>) -> Result<Expr, SqlError> {
         match over {
             Some(over) => self.of_frames(name, function, parts, over),
             None => self.of_groups(name, typed(name, function, parts)?),

@@ -249,6 +249,8 @@ impl Binder<'_> {
             *field = self.field_of(&field.name, &read);
             intervals.push((field.clone(), read));
         }
+        let defaults = info.columns.iter().zip(&fields).filter(|(own, _)| own.default.is_some() || own.expression.is_some());
+        self.defaults.extend(defaults.map(|(own, field)| (field.id, own.clone())));
         for key in &info.unique_keys {
             let key = key.iter().filter_map(|at| Some(fields.get(*at as usize)?.id)).collect();
             self.unique_keys.push((key, fields.iter().map(|field| field.id).collect()));

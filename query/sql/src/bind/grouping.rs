@@ -13,7 +13,7 @@ use super::literals::cast_later;
 use super::scope::{Clause, matches};
 use super::select::{Bound, Item};
 use super::volatile::are_alike;
-use super::{Binder, column, extended, numbers, order};
+use super::{Binder, column, dependencies, extended, numbers, order};
 use crate::SqlError;
 use crate::dialect::SqlMode;
 
@@ -102,6 +102,15 @@ impl Binder<'_> {
         let mut groups = self.grouped_by(input, exprs, sets, calls);
         bound.waiting = above;
         self.above_groups(bound, &mut groups, &rows, &groupings)?;
+        // MySQL returns each subtotal after the rows that it sums up.
+        let with_rollup =
+            matches!(&select.group_by, GroupByExpr::Expressions(_, with) if with[..] == [GroupByWithModifier::Rollup]);
+        if with_rollup && self.dialect.is_mysql() && bound.order_by.is_empty() && select.distinct.is_none() {
+            for (key, value) in &groups.shown {
+                let keys = [grouping_value(std::slice::from_ref(key), &groups)?, value.clone()];
+                bound.order_by.extend(keys.map(|key| self.sort_key(key, &Default::default())));
+            }
+        }
         Ok(groups.plan)
     }
 
@@ -255,7 +264,12 @@ impl Binder<'_> {
         let determines = |(key, all): &(Vec<ColumnId>, Vec<ColumnId>)| all.contains(&id) && key.iter().all(is_key);
         let is_determined = aggregate.grouping_sets.is_empty() && self.unique_keys.iter().any(determines);
         let any = self.dialect.is_mysql() && !self.dialect.has(SqlMode::ONLY_FULL_GROUP_BY);
-        if !is_determined && !any {
+        let is_dependent = || {
+            let keys = aggregate.keys.iter().filter_map(|(_, key)| key.as_column()).collect();
+            aggregate.grouping_sets.is_empty()
+                && dependencies::determined(&aggregate.input, keys, &self.unique_keys).contains(&id)
+        };
+        if !(is_determined || any || self.dialect.is_mysql() && is_dependent()) {
             return Err(self.not_grouped(id));
         }
         let value = Expr::Column(id, self.columns[id.0 as usize].0);

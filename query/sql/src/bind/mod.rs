@@ -29,6 +29,7 @@ mod constructors;
 mod conversion;
 mod defined;
 mod definitions;
+mod dependencies;
 mod elements;
 mod expression;
 mod external;
@@ -300,6 +301,8 @@ pub(crate) struct Binder<'a> {
     series: Vec<ColumnId>,
     /// Literals of the text that may become parameters of the plan.
     lifting: Option<Lifting>,
+    /// The scanned columns that have a default.
+    defaults: HashMap<ColumnId, crate::TableColumn>,
     /// Unique keys of tables that are read, each with all columns of its table.
     unique_keys: Vec<(Vec<ColumnId>, Vec<ColumnId>)>,
     /// Columns that derive from elements, while `native_types` is off.
@@ -364,6 +367,7 @@ impl<'a> Binder<'a> {
             stored: vec![],
             series: vec![],
             lifting: None,
+            defaults: HashMap::new(),
             unique_keys: vec![],
             origins: HashMap::new(),
             quotients: HashMap::new(),

@@ -30,6 +30,7 @@ pub(super) fn keys(order_by: Option<&OrderBy>) -> Cow<'_, [OrderByExpr]> {
 /// The number of an item that a key is, from 1.
 pub(super) fn position(key: &Ast) -> Option<&str> {
     match key {
+        Ast::Nested(inner) => position(inner),
         Ast::Value(value) => match &value.value {
             Written::Number(digits, _) if digits.bytes().all(|digit| digit.is_ascii_digit()) => Some(digits),
             _ => None,
@@ -226,6 +227,8 @@ fn is_whole(literal: &Literal) -> bool {
 
 /// Some rows of a plan in the order of keys, which are columns.
 pub(super) fn kept(plan: Plan, keys: Vec<SortKey>, fetch: Option<u64>, skip: u64) -> Plan {
+    // MySQL's idiom for all remaining rows is `LIMIT n, 18446744073709551615`.
+    let fetch = fetch.filter(|fetch| fetch.checked_add(skip).is_some());
     match (keys.is_empty(), fetch, skip) {
         (true, None, 0) => plan,
         (true, ..) => Plan::new(Node::Limit { input: Box::new(plan), fetch, skip }),

@@ -15,6 +15,7 @@ use super::scope::{Clause, Scope, Waiting, matches};
 use super::set_operations::grouped;
 use super::windows::Call;
 use super::{Binder, Relation, clauses, column, filter, mysql, placed, project, wanted, windows};
+use crate::dialect::SqlMode;
 use crate::token::folded;
 use crate::{SqlError, walk};
 
@@ -158,6 +159,11 @@ impl Binder<'_> {
         }
         plan = barrier::above(self.with_generated(plan, std::mem::take(&mut bound.generated))?);
         match &select.distinct {
+            Some(Distinct::Distinct) if self.sorts_by_unselected(&bound) => {
+                bound.items.iter_mut().for_each(|item| item.value = self.as_shown(item.value.clone()));
+                bound.distinct_on = bound.items.iter().map(|item| item.value.clone()).collect();
+                Ok(self.first_of_each(plan, &bound, rows))
+            }
             Some(Distinct::Distinct) => self.distinct_items(plan, &bound, order_by, rows),
             Some(Distinct::On(_)) => Ok(self.first_of_each(plan, &bound, rows)),
             _ => {
@@ -175,7 +181,10 @@ impl Binder<'_> {
         let constants = self.constant_keys(select, &mut items)?;
         let aliases: Vec<(String, Expr)> =
             items.iter().filter(|item| item.alias).map(|item| (item.name.clone(), item.value.clone())).collect();
-        let first_aliases = self.first_aliases(select, &aliases)?;
+        let mut first_aliases = self.first_aliases(select, &aliases)?;
+        if self.dialect.is_mysql() && select.having.is_some() {
+            first_aliases.extend(self.disambiguated(&items));
+        }
         let scope = self.scope()?;
         (scope.aliases, scope.first_aliases) = (aliases, first_aliases);
         scope.clause = Clause::Groups;
@@ -214,6 +223,14 @@ impl Binder<'_> {
         let keys = grouped_names(select);
         let is_key = |name: &str| keys.iter().any(|key| matches(key, name));
         Ok(aliases.iter().filter(|(name, value)| (any || is_total(value)) && !is_key(name)).cloned().collect())
+    }
+
+    /// The selected columns whose names are ambiguous in FROM but not in the select list.
+    fn disambiguated(&self, items: &[Item]) -> Vec<(String, Expr)> {
+        let columns = self.scopes.last().map_or(&[][..], Scope::columns);
+        let count = |name: &str| columns.iter().filter(|column| column.bare && column.name.eq_ignore_ascii_case(name)).count();
+        let ambiguous = items.iter().filter(|item| count(&item.name) > 1);
+        ambiguous.filter_map(|item| Some((item.name.clone(), self.output_column(&Ident::new(&item.name), items)?))).collect()
     }
 
     /// A key that may be an item by its position or name.
@@ -370,6 +387,19 @@ impl Binder<'_> {
             columns.push(field);
         }
         Relation { plan: if computed { project(plan, exprs) } else { plan }, columns }
+    }
+
+    /// Whether a SELECT DISTINCT sorts by columns that it does not select, as MySQL allows without ONLY_FULL_GROUP_BY.
+    fn sorts_by_unselected(&self, bound: &Bound) -> bool {
+        if !self.dialect.is_mysql() || self.dialect.has(SqlMode::ONLY_FULL_GROUP_BY) {
+            return false;
+        }
+        let items: Vec<(Expr, Expr)> = bound.items.iter().map(|item| (item.value.clone(), super::integer(0))).collect();
+        bound.order_by.iter().any(|key| {
+            let mut rest = key.expr.clone();
+            replace_keys(&mut rest, &items);
+            !rest.columns().is_empty()
+        })
     }
 
     fn distinct_items(&mut self, plan: Plan, bound: &Bound, order_by: &[OrderByExpr], rows: Rows) -> Result<Relation, SqlError> {

@@ -11,8 +11,9 @@ use crate::SqlError;
 use crate::rewrite::element_targets::SET_ELEMENT;
 
 /// Functions that take their meaning from how they are called.
-const BY_ARGUMENTS: [&str; 21] = [
+const BY_ARGUMENTS: [&str; 22] = [
     SET_ELEMENT,
+    "default",
     "row",
     "enum_code",
     "enum_range",
@@ -114,6 +115,7 @@ impl Binder<'_> {
                 Ok(Some(string(&self.reported_type(&value).name())))
             }
             (SET_ELEMENT, [list, index, value]) => self.with_element_at(list, index, value).map(Some),
+            ("default", [column]) => self.default_of(column).map(Some),
             ("row", [_, ..]) => self.row_constructor(args).map(Some),
             ("enum_code" | "enum_range", [value]) => {
                 let value = self.expr(value)?;

@@ -64,7 +64,6 @@ pub(super) fn rewritten(function: &Function) -> Option<Expr> {
             ordered(function, &share)
         }
         "json_value" => returning(function),
-        "group_concat" => group_concat(function),
         "json_agg" | "jsonb_agg" | "json_arrayagg" | "json_group_array" => json_array(function),
         "json_object_agg" | "jsonb_object_agg" | "json_objectagg" | "json_group_object" => json_object(function),
         "jsonb_set" => json_set(plain_args(function)?),
@@ -233,25 +232,6 @@ fn with_order(mut aggregate: Expr, mut order: OrderByExpr) -> Expr {
         list.clauses.push(FunctionArgumentClause::OrderBy(vec![order]));
     }
     aggregate
-}
-
-/// `group_concat([DISTINCT] x [ORDER BY ...] [SEPARATOR s])`: `string_agg(x, s ORDER BY ...)`.
-fn group_concat(function: &Function) -> Option<Expr> {
-    let FunctionArguments::List(list) = &function.args else { return None };
-    let mut list = list.clone();
-    let mut separator = Expr::value(Value::SingleQuotedString(",".to_owned()));
-    list.clauses.retain(|clause| match clause {
-        FunctionArgumentClause::Separator(value) => {
-            separator = Expr::Value(value.clone());
-            false
-        }
-        _ => true,
-    });
-    if list.args.len() == 1 {
-        list.args.push(FunctionArg::Unnamed(FunctionArgExpr::Expr(separator)));
-    }
-    let name = ObjectName(vec![ObjectNamePart::Identifier(Ident::new("string_agg"))]);
-    Some(Expr::Function(Function { name, args: FunctionArguments::List(list), ..function.clone() }))
 }
 
 fn as_text(value: Expr) -> Expr {

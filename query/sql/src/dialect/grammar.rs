@@ -3,7 +3,7 @@
 use std::any::TypeId;
 
 use sqlparser::ast::{BinaryOperator, DateTimeField, Expr, Ident, Interval, ObjectName, UnaryOperator, Value};
-use sqlparser::dialect::{Dialect, GenericDialect, Precedence};
+use sqlparser::dialect::{Dialect, GenericDialect, MySqlDialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
@@ -15,7 +15,10 @@ use crate::token::keyword;
 
 /// The grammar.
 #[derive(Debug)]
-pub(crate) struct StoaGrammar;
+pub(crate) struct StoaGrammar {
+    /// Accepts `INSERT INTO t () VALUES ()`, which the parser allows for its MySQL dialect only.
+    pub(crate) empty_rows: bool,
+}
 
 // How tightly operators bind, where the generic dialect has another order.
 
@@ -305,9 +308,10 @@ fn trim_from(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
 /// A constant or a name, which the parser would first try to read as a type.
 fn plain(parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
     let token = parser.peek_token_ref();
+    let is_qualifier = parser.peek_nth_token_ref(1).token == Token::Period;
     let name = match &token.token {
         Token::Number(..) | Token::SingleQuotedString(_) => return Some(parser.parse_value().map(Expr::Value)),
-        Token::Word(word) if word.keyword == Keyword::NoKeyword => {
+        Token::Word(word) if word.keyword == Keyword::NoKeyword || word.keyword == Keyword::USER && is_qualifier => {
             Ident { value: word.value.clone(), quote_style: word.quote_style, span: token.span }
         }
         _ => return None,
@@ -336,9 +340,9 @@ macro_rules! supports {
 }
 
 impl Dialect for StoaGrammar {
-    /// The parser asks in places whether this is the generic dialect: it is.
+    /// The parser asks in places which of its own dialects this is.
     fn dialect(&self) -> TypeId {
-        TypeId::of::<GenericDialect>()
+        if self.empty_rows { TypeId::of::<MySqlDialect>() } else { TypeId::of::<GenericDialect>() }
     }
 
     fn is_delimited_identifier_start(&self, ch: char) -> bool {
@@ -426,8 +430,15 @@ impl Dialect for StoaGrammar {
     }
 
     fn is_column_alias(&self, word: &Keyword, parser: &mut Parser<'_>) -> bool {
-        let locks = *word == Keyword::FOR && matches!(keyword(Some(parser.peek_token_ref())), Keyword::UPDATE | Keyword::SHARE);
-        !locks && GenericDialect.is_column_alias(word, parser)
+        super::names::is_column_alias(*word, parser)
+    }
+
+    fn is_table_alias(&self, word: &Keyword, parser: &mut Parser<'_>) -> bool {
+        super::names::is_table_alias(*word, parser)
+    }
+
+    fn supports_cross_join_constraint(&self) -> bool {
+        true
     }
 
     fn supports_insert_set(&self) -> bool {

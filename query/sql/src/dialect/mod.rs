@@ -7,6 +7,7 @@
 pub(crate) mod fuel;
 mod grammar;
 mod lambdas;
+mod names;
 #[cfg(test)]
 mod precedence;
 pub(crate) mod type_names;

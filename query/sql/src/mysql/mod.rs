@@ -141,6 +141,9 @@ pub fn read_mysql(text: &[u8], reading: Reading) -> Result<Vec<MySqlStatement<'_
         if !counts && is_hint(&part.token) && follows_select(&parts) {
             continue;
         }
+        if is_dml_hint(&part.token, &parts) {
+            continue;
+        }
         match (&part.token, parts.last_mut()) {
             (MySqlToken::Symbol(b';'), _) => {
                 let parts = without_index_hints(std::mem::take(&mut parts));
@@ -150,6 +153,9 @@ pub fn read_mysql(text: &[u8], reading: Reading) -> Result<Vec<MySqlStatement<'_
             (MySqlToken::Text(more), Some(MySqlPart { token: MySqlToken::Text(before), place })) => {
                 before.to_mut().push_str(more);
                 place.end = part.place.end;
+            }
+            (word, Some(before)) if word.is("DISTINCTROW") && before.token.is("SELECT") => {
+                parts.push(MySqlPart { token: MySqlToken::Word("DISTINCT"), place: part.place });
             }
             _ => parts.push(part),
         }
@@ -190,6 +196,12 @@ fn is_hint(token: &MySqlToken<'_>) -> bool {
         "STRAIGHT_JOIN",
     ];
     HINTS.iter().any(|hint| token.is(hint))
+}
+
+/// Modifiers of UPDATE and DELETE that only affect MyISAM's locks and indexes.
+fn is_dml_hint(token: &MySqlToken<'_>, parts: &[MySqlPart<'_>]) -> bool {
+    let [MySqlPart { token: verb, .. }] = parts else { return false };
+    if token.is("LOW_PRIORITY") { verb.is("UPDATE") || verb.is("DELETE") } else { token.is("QUICK") && verb.is("DELETE") }
 }
 
 fn follows_select(parts: &[MySqlPart<'_>]) -> bool {

@@ -3,6 +3,7 @@
 use sqlparser::ast::{
     Assignment, AssignmentTarget, Ident, MergeAction, OnConflict, OnConflictAction, OnInsert, Spanned, Statement as Ast,
 };
+use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Location, TokenWithSpan};
 use stoa_error::Cause;
 
@@ -15,7 +16,8 @@ use crate::{Delete, QueryText, SqlError, Statement, Update};
 
 /// `UPDATE t [AS a] SET c = e, ... [FROM b, ...] [WHERE p] [ORDER BY k LIMIT n]`, `UPDATE t JOIN b ... SET ... [WHERE p]`.
 pub(super) fn update(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
-    let (written, tokens) = (tokens, dml::joined_tables(tokens)?);
+    refuse("UPDATE", &[("IGNORE", has_ignore(tokens, lines))], tokens[0].span.start)?;
+    let (written, tokens) = (tokens, dml::joined_tables(tokens));
     let place = written[0].span.start;
     let (Ast::Update(update), with) = token::parse_change(&tokens)? else {
         return Err(SqlError::at("expected UPDATE", place));
@@ -37,7 +39,8 @@ pub(super) fn update(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
 
 /// `DELETE FROM t [AS a] [USING b, ...] [WHERE p] [ORDER BY k LIMIT n]`, `DELETE t FROM t JOIN b ... [WHERE p]`.
 pub(super) fn delete(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
-    let (written, tokens) = (tokens, dml::joined_tables(tokens)?);
+    refuse("DELETE", &[("IGNORE", has_ignore(tokens, lines))], tokens[0].span.start)?;
+    let (written, tokens) = (tokens, dml::joined_tables(tokens));
     let mut cursor = Cursor::new(&tokens[token::behind_with(&tokens)..]);
     cursor.next();
     cursor.expect("FROM")?;
@@ -46,6 +49,7 @@ pub(super) fn delete(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
         return Err(SqlError::at("expected DELETE FROM", place));
     };
     let target = Target::of_delete(&delete)?;
+    target.further(&delete)?;
     let clauses = [("OUTPUT", delete.output.is_some()), ("LIMIT with joins", delete.limit.is_some() && target.is_joined())];
     refuse("DELETE", &clauses, place)?;
     let table = table_name(&target.name, place)?;
@@ -55,6 +59,10 @@ pub(super) fn delete(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
         returning: delete.returning.is_some(),
         source: source.parsed_dml(Ast::Delete(delete), with),
     }))
+}
+
+fn has_ignore(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> bool {
+    lines.dialect.is_mysql() && token::keyword(tokens.get(1)) == Keyword::IGNORE
 }
 
 pub(super) fn text(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> QueryText {
@@ -91,6 +99,7 @@ pub(crate) fn part_assignments(statement: &mut Ast) -> Result<(), SqlError> {
 }
 
 fn parted(assignments: &mut Vec<Assignment>) -> Result<(), SqlError> {
+    crate::rewrite::element_targets::chain_members(assignments);
     if !assignments.iter().any(|assignment| matches!(assignment.target, AssignmentTarget::Tuple(_))) {
         return Ok(());
     }

@@ -107,14 +107,22 @@ fn on_key(insert: &InsertAst, table: &Ident, place: Location) -> Result<OnKey, S
         None => OnDuplicate::Refuse,
     };
     let Some(on) = &insert.on else { return Ok(all(first)) };
-    if first != OnDuplicate::Refuse {
+    let update_wins = first == OnDuplicate::Skip && matches!(on, OnInsert::DuplicateKeyUpdate(_));
+    if first != OnDuplicate::Refuse && !update_wins {
         return Err(SqlError::at(
-            "REPLACE and INSERT IGNORE cannot be combined with ON DUPLICATE KEY UPDATE or ON CONFLICT",
+            "REPLACE and INSERT IGNORE cannot be combined with ON CONFLICT, nor REPLACE with ON DUPLICATE KEY UPDATE",
             place,
         ));
     }
     let new = new_row(insert);
     match on {
+        // `new.id` may then be the value of another column.
+        OnInsert::DuplicateKeyUpdate(assignments) if !column_aliases(insert).is_empty() => {
+            Ok(OnKey { assigned: column_names(set_targets(assignments, table)?), ..all(OnDuplicate::Update) })
+        }
+        _ if !column_aliases(insert).is_empty() => {
+            Err(SqlError::unsupported("a column alias list with ON CONFLICT").placed(place))
+        }
         OnInsert::DuplicateKeyUpdate(assignments) => {
             Ok(OnKey { assigned: assigned(assignments, table, &new)?, ..all(OnDuplicate::Update) })
         }
@@ -136,6 +144,11 @@ fn on_key(insert: &InsertAst, table: &Ident, place: Location) -> Result<OnKey, S
         }
         _ => Err(SqlError::unsupported("this clause of INSERT").placed(place)),
     }
+}
+
+/// The names in `AS new (a, b)`.
+pub(crate) fn column_aliases(insert: &InsertAst) -> &[Ident] {
+    insert.insert_alias.as_ref().and_then(|alias| alias.col_aliases.as_deref()).unwrap_or_default()
 }
 
 /// What the row that was to be inserted is called.

@@ -14,6 +14,9 @@ use crate::SqlError;
 use crate::bind::{clauses, name_of};
 use crate::token::folded;
 
+/// MySQL's limit on the tables of a join.
+const MAX_TARGETS: usize = 61;
+
 /// The tables of an UPDATE or DELETE.
 pub(crate) struct Target {
     /// The table that is changed.
@@ -45,11 +48,23 @@ impl Target {
     /// The tables of a DELETE.
     pub(crate) fn of_delete(delete: &Delete) -> Result<Target, SqlError> {
         let (FromTable::WithFromKeyword(tables) | FromTable::WithoutKeyword(tables)) = &delete.from;
-        let table = match &tables[..] {
-            [table] => table,
-            [] => return Err(SqlError::new("DELETE requires a table")),
-            [_, second, ..] => return Err(several_tables("DELETE", second.span().start)),
+        Target::deleted(delete, tables.first().ok_or_else(|| SqlError::new("DELETE requires a table"))?)
+    }
+
+    /// The targets after this one in `DELETE a, b FROM t AS a, t AS b`. All must be the same table.
+    pub(crate) fn further(&self, delete: &Delete) -> Result<Vec<Target>, SqlError> {
+        let (FromTable::WithFromKeyword(tables) | FromTable::WithoutKeyword(tables)) = &delete.from;
+        let name = |target: &Target| target.name.0.iter().filter_map(|part| part.as_ident()).map(folded).collect::<Vec<_>>();
+        let further = |table: &TableWithJoins| {
+            let other = Target::deleted(delete, table)?;
+            let is_same =
+                name(&other) == name(self) && other.from == self.from && self.is_joined() && tables.len() <= MAX_TARGETS;
+            if is_same { Ok(other) } else { Err(several_tables("DELETE", table.span().start)) }
         };
+        tables.iter().skip(1).map(further).collect()
+    }
+
+    fn deleted(delete: &Delete, table: &TableWithJoins) -> Result<Target, SqlError> {
         if let Some(join) = table.joins.first() {
             let message = "DELETE with joins requires the target table before FROM: DELETE a FROM a JOIN b ON ...";
             return Err(SqlError::at(message, join.relation.span().start));
@@ -128,7 +143,7 @@ fn qualifier(assignments: &[Assignment], joined: &TableWithJoins) -> Result<Opti
     Ok(found.cloned())
 }
 
-pub(crate) fn several_tables(statement: &str, place: Location) -> SqlError {
+fn several_tables(statement: &str, place: Location) -> SqlError {
     SqlError::at(format!("multi-table {statement} is not supported: use one statement per table in a transaction"), place)
 }
 

@@ -7,8 +7,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use crate::parse::cursor::{Cursor, is_word};
-use crate::parse::target::several_tables;
-use crate::{SqlError, token};
+use crate::token;
 
 /// The column that stands for all which the query of an `INSERT ... BY NAME` has.
 pub(crate) const BY_NAME: &str = "$by name";
@@ -122,33 +121,35 @@ pub(crate) fn without_nothing(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
 
 /// The spellings of an UPDATE or DELETE of several tables that the parser does not take, in ones that it takes: `UPDATE a, b` becomes
 /// `UPDATE a CROSS JOIN b`, `DELETE a FROM a JOIN b` becomes `DELETE FROM a USING a JOIN b`.
-pub(crate) fn joined_tables(tokens: &[TokenWithSpan]) -> Result<Cow<'_, [TokenWithSpan]>, SqlError> {
+pub(crate) fn joined_tables(tokens: &[TokenWithSpan]) -> Cow<'_, [TokenWithSpan]> {
     let (with, change) = tokens.split_at(token::behind_with(tokens));
     let respelled = match change {
         [first, _, ..] if is_word(Some(&first.token), "UPDATE") => cross_joins(change),
-        [_, second, ..] if !is_word(Some(&second.token), "FROM") => using(change)?,
+        [_, second, ..] if !is_word(Some(&second.token), "FROM") => using(change),
         _ => None,
     };
-    Ok(respelled.map_or(Cow::Borrowed(tokens), |change| Cow::Owned([with, &change].concat())))
+    respelled.map_or(Cow::Borrowed(tokens), |change| Cow::Owned([with, &change].concat()))
 }
 
-fn using(tokens: &[TokenWithSpan]) -> Result<Option<Vec<TokenWithSpan>>, SqlError> {
-    let Some(from) = position(tokens, "FROM") else { return Ok(None) };
-    let name = match &tokens[1..from] {
-        name @ [_] => name,
-        [name @ .., period, star] if matches!(name.len(), 1 | 3) && period.token == Token::Period && star.token == Token::Mul => {
-            name
+fn using(tokens: &[TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
+    let from = position(tokens, "FROM")?;
+    let mut names: Vec<TokenWithSpan> = vec![];
+    for token in &tokens[1..from] {
+        // `t.*` is the same as `t`.
+        if token.token != Token::Mul || names.pop_if(|last| last.token == Token::Period).is_none() {
+            names.push(token.clone());
         }
-        name @ [_, period, _] if period.token == Token::Period => name,
-        named => match named.iter().find(|t| t.token == Token::Comma) {
-            Some(comma) => return Err(several_tables("DELETE", comma.span.start)),
-            None => return Ok(None),
-        },
-    };
+    }
+    if names
+        .split(|token| token.token == Token::Comma)
+        .any(|name| name.len() != 1 && (name.len() != 3 || name[1].token != Token::Period))
+    {
+        return None;
+    }
     let keyword = |word| TokenWithSpan::new(Token::make_keyword(word), tokens[from].span);
-    let mut all = [&[tokens[0].clone(), keyword("FROM")], name, &[keyword("USING")]].concat();
+    let mut all = [&[tokens[0].clone(), keyword("FROM")], &names[..], &[keyword("USING")]].concat();
     all.extend_from_slice(&tokens[from + 1..]);
-    Ok(Some(all))
+    Some(all)
 }
 
 fn cross_joins(tokens: &[TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {

@@ -1,7 +1,7 @@
 //! `SET a[i] = x`. The parser takes only a name as the target, so this becomes `SET a = MARKER a[i] = x`, and the grammar reads everything
 //! from the marker on as one operand. SingleStore's `SET j::key = x` is read the same way.
 
-use sqlparser::ast::{Expr, Value};
+use sqlparser::ast::{Assignment, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Value};
 use sqlparser::keywords::Keyword as K;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -71,4 +71,27 @@ fn json_member(parser: &mut Parser<'_>, document: Expr) -> Result<Expr, ParserEr
     parser.expect_token(&Token::Eq)?;
     args.push(parser.parse_expr()?);
     Ok(crate::bind::call(function, args))
+}
+
+/// Combines consecutive assignments to members of one document, as in `SET j::a = 1, j::b = 2`.
+pub(crate) fn chain_members(assignments: &mut Vec<Assignment>) {
+    /// Each assignment nests the expression one level deeper.
+    const MAX_CHAINED: usize = 32;
+    let mut chained = 0;
+    assignments.dedup_by(|later, earlier| {
+        if later.target == earlier.target
+            && chained < MAX_CHAINED
+            && let Expr::Function(call) = &mut later.value
+            && call.name.to_string().starts_with("json_set_")
+            && let FunctionArguments::List(list) = &mut call.args
+            && let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(document))) = list.args.first_mut()
+            && document.to_string() == earlier.target.to_string()
+        {
+            std::mem::swap(document, &mut earlier.value);
+            std::mem::swap(&mut later.value, &mut earlier.value);
+            chained += 1;
+            return true;
+        }
+        false
+    });
 }

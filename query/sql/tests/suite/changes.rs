@@ -306,7 +306,7 @@ fn wrong_changes_report_what_and_where() {
         ),
         (
             "DELETE u, t FROM u, t",
-            "multi-table DELETE is not supported: use one statement per table in a transaction at line 1, column 9",
+            "multi-table DELETE is not supported: use one statement per table in a transaction at line 1, column 11",
         ),
         ("DELETE other FROM u, t", "table 'other' does not exist at line 1, column 8"),
         ("DELETE FROM u ORDER BY zz LIMIT 1", "column 'zz' does not exist at line 1, column 24"),
@@ -321,14 +321,8 @@ fn what_is_not_supported() {
     for (sql, part) in [
         ("UPDATE u SET x = max(x)", "an aggregate or window function outside of a subquery, in SET, is not supported"),
         ("UPDATE u SET x = row_number() OVER ()", "an aggregate or window function"),
-        (
-            "REPLACE INTO u VALUES (1, 2, 'x') ON DUPLICATE KEY UPDATE x = 1",
-            "REPLACE and INSERT IGNORE cannot be combined with ON DUPLICATE KEY UPDATE",
-        ),
-        (
-            "INSERT INTO u VALUES (1, 2, 'x') AS n (a, b, c) ON DUPLICATE KEY UPDATE x = n.x",
-            "a column alias list for the new row",
-        ),
+        ("REPLACE INTO u VALUES (1, 2, 'x') ON DUPLICATE KEY UPDATE x = 1", "nor REPLACE with ON DUPLICATE KEY UPDATE"),
+        ("INSERT INTO u VALUES (1, 2, 'x') AS n (a, b) ON DUPLICATE KEY UPDATE x = n.x", "the new row needs 3 column aliases"),
         ("INSERT IGNORE INTO u VALUES (1, 2, 'x') ON CONFLICT DO NOTHING", "REPLACE and INSERT IGNORE cannot be combined"),
         ("INSERT INTO u VALUES (1, 2, 'x') ON CONFLICT ON CONSTRAINT k DO NOTHING", "ON CONFLICT ON CONSTRAINT is not supported"),
         ("INSERT INTO u VALUES (1, 2, 'x') ON DUPLICATE KEY UPDATE z = 1", "column 'z' does not exist"),

@@ -4,7 +4,7 @@ use sqlparser::ast::{Assignment, AssignmentTarget, Expr, Ident, Insert, ObjectNa
 use sqlparser::tokenizer::TokenWithSpan;
 use stoa_error::Cause;
 
-use crate::bind::template;
+use crate::bind::{Binder, null, template};
 use crate::parse::change::set_targets;
 use crate::{SqlError, TableColumn, TableInfo, prepared};
 
@@ -30,6 +30,12 @@ pub(super) fn in_insert(insert: &mut Insert, info: &TableInfo) -> Result<(), Sql
         (insert.columns, insert.source) = (columns, Some(Box::new(source)));
     }
     if let Some(SetExpr::Values(values)) = insert.source.as_mut().map(|source| &mut *source.body) {
+        if insert.columns.is_empty() && values.rows.iter().all(|row| row.content.is_empty()) {
+            values
+                .rows
+                .iter_mut()
+                .for_each(|row| row.content = vec![Expr::Identifier(Ident::new("DEFAULT")); info.columns.len()]);
+        }
         values.rows.iter_mut().try_for_each(|row| in_row(&mut row.content, &insert.columns, info))?;
     }
     Ok(())
@@ -58,6 +64,23 @@ pub(super) fn in_assignments(assignments: &mut [Assignment], table: &Ident, info
         assignment.value = default(&info.columns[at])?;
     }
     Ok(())
+}
+
+impl Binder<'_> {
+    /// `DEFAULT(column)`.
+    pub(in crate::bind) fn default_of(&mut self, written: &Expr) -> Result<stoa_plan::Expr, SqlError> {
+        let column = self.expr(written)?;
+        let id = column.as_column().filter(|id| self.stored.iter().any(|table| table.contains(&id.0)));
+        let id = id.ok_or_else(|| SqlError::new("DEFAULT() requires a column of a table"))?;
+        match self.defaults.get(&id).map(default).transpose()? {
+            Some(value) => {
+                let value = self.expr(&value)?;
+                Ok(self.stored_later(value, column.data_type()))
+            }
+            None if self.is_nullable(&column) => Ok(null(column.data_type())),
+            None => Err(SqlError::new(format!("column {written} has no default value"))),
+        }
+    }
 }
 
 fn of_name<'a>(name: &ObjectName, info: &'a TableInfo) -> Option<&'a TableColumn> {

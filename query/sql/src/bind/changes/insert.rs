@@ -37,7 +37,7 @@ impl Insert {
 }
 
 /// The table of an INSERT, the columns that it names, and its query.
-fn parsed(insert: &Insert, catalog: &dyn Catalog) -> Result<(TableInfo, Vec<ObjectName>, Select), SqlError> {
+pub(super) fn parsed(insert: &Insert, catalog: &dyn Catalog) -> Result<(TableInfo, Vec<ObjectName>, Select), SqlError> {
     let (Ast::Insert(mut ast), with) = statement(&insert.source)? else { return Err(SqlError::new("expected INSERT")) };
     let info = changed_table(&insert.table, &insert.source, catalog)?;
     defaults::in_insert(&mut ast, &info)?;
@@ -112,7 +112,7 @@ pub(super) fn default(own: &TableColumn) -> Result<Expr, SqlError> {
 }
 
 /// The columns that the values are for, as ordinals.
-fn targets(info: &TableInfo, names: &[ObjectName]) -> Result<Vec<usize>, SqlError> {
+pub(super) fn targets(info: &TableInfo, names: &[ObjectName]) -> Result<Vec<usize>, SqlError> {
     if names.is_empty() {
         return Ok((0..info.columns.len()).collect());
     }

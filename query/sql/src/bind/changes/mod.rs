@@ -10,12 +10,13 @@ mod insert;
 mod merge;
 mod on_conflict;
 mod returning;
+mod source_names;
 
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     Assignment, BinaryOperator, Expr, Ident, LimitClause, ObjectName, OrderBy, OrderByExpr, OrderByKind, Query as Select,
-    SelectItem, SetExpr, Spanned, Statement as Ast, TableFactor, TableWithJoins, Visitor, With,
+    SelectItem, SetExpr, SetOperator, SetQuantifier, Spanned, Statement as Ast, TableFactor, TableWithJoins, Visitor, With,
 };
 use sqlparser::tokenizer::{Span, Token};
 use stoa_error::Cause;
@@ -96,17 +97,27 @@ pub fn bind_shared_delete(
     delete.source.bound(|| {
         let (Ast::Delete(ast), with) = statement(&delete.source)? else { return Err(SqlError::new("expected DELETE")) };
         let target = Target::of_delete(&ast)?;
+        let further = target.further(&ast)?;
         let info = changed_table(&delete.table, &delete.source, catalog)?;
         if ast.selection.is_some() || target.is_joined() {
             catalog.may_read(&delete.table)?;
         }
-        let (alias, condition) = (target.alias.clone(), target_rows(&target, ast.selection));
+        let alias = target.alias.clone();
         let dialect = delete.source.dialect();
         let first = First { order_by: ast.order_by, limit: ast.limit };
         let change = Change { info: &info, alias: &alias, catalog, dialect, table: TARGET, with, first, shape };
-        let items = vec![column_item(&alias, ROW_COLUMN)];
-        let select = select(items, target.replaced_by(&quoted(TARGET)), condition)?;
-        let (binder, relation) = change.bound(select)?;
+        let addresses = |target: Target| {
+            let (items, condition) = (vec![column_item(&target.alias, ROW_COLUMN)], target_rows(&target, ast.selection.clone()));
+            select(items, target.replaced_by(&quoted(TARGET)), condition)
+        };
+        let (mut binder, mut all) = (change.binder(), addresses(target)?);
+        for other in further {
+            // Each literal is bound once per target, so none becomes a parameter.
+            binder.lifting = None;
+            let (op, set_quantifier) = (SetOperator::Union, SetQuantifier::Distinct);
+            all.body = Box::new(SetExpr::SetOperation { op, set_quantifier, left: all.body, right: addresses(other)?.body });
+        }
+        let relation = binder.query(&change.with_clauses(all))?;
         change.finished(binder, relation)
     })
 }
@@ -387,7 +398,7 @@ impl Visitor for OneRow {
         match expr {
             Expr::Function(function) if self.depth == 0 => {
                 let name = function.name.to_string().to_lowercase();
-                if function.over.is_some() || name == "group_concat" || aggregates::named(&name).is_some() {
+                if function.over.is_some() || aggregates::named(&name).is_some() {
                     let what = format!("an aggregate or window function outside of a subquery, in {},", self.clause);
                     return reject(&what, expr.span());
                 }

@@ -7,6 +7,7 @@ use sqlparser::ast::{
 };
 use stoa_plan::Query;
 
+use super::source_names::{self, SourceName};
 use super::{Change, First, address, broken, changed_table, missing_column, position, quoted, reject, statement, table_as};
 use crate::parse::insert::{is_values, new_row, new_value};
 use crate::{Catalog, Insert, SqlError, TableColumn, TableInfo, walk};
@@ -27,11 +28,12 @@ pub fn bind_duplicate_update(insert: &Insert, catalog: &dyn Catalog) -> Result<(
     insert.source.bound(|| {
         let (Ast::Insert(ast), _) = statement(&insert.source)? else { return Err(SqlError::new("expected INSERT")) };
         let new = new_row(&ast);
+        let sources = source_names::of(insert, &ast, catalog)?;
         let (mut assignments, mut condition) = update(ast.on)?;
         let alias = insert.alias.clone().unwrap_or_else(|| quoted(&insert.table));
         let info = changed_table(&insert.table, &insert.source, catalog)?;
         catalog.may_read(&insert.table)?;
-        let mut new_values = NewValues { info: &info, alias: &alias, new: &new };
+        let mut new_values = NewValues { info: &info, alias: &alias, new: &new, sources: &sources };
         for value in assignments.iter_mut().map(|assignment| &mut assignment.value).chain(condition.as_mut()) {
             broken(walk::visit_mut(value, &mut new_values))?;
         }
@@ -46,7 +48,9 @@ pub fn bind_duplicate_update(insert: &Insert, catalog: &dyn Catalog) -> Result<(
             first: First::default(),
             shape: None,
         };
-        change.new_rows(vec![table_as(DUPLICATES, &alias)?], assignments, condition)
+        let (query, timeless) = change.new_rows(vec![table_as(DUPLICATES, &alias)?], assignments, condition)?;
+        // Source names depend on more than the text of this clause.
+        Ok((query, timeless && sources.is_empty()))
     })
 }
 
@@ -87,6 +91,21 @@ struct NewValues<'a> {
     alias: &'a Ident,
     /// What that row is called.
     new: &'a Ident,
+    sources: &'a [SourceName],
+}
+
+impl NewValues<'_> {
+    /// The column of the new row that a source name refers to. Columns of the table take precedence.
+    fn source_column(&self, expr: &Expr) -> Option<usize> {
+        let (table, name) = source_names::reference(expr)?;
+        let is_own =
+            table.is_none_or(|table| table.value.eq_ignore_ascii_case(&self.alias.value)) && position(name, self.info).is_some();
+        self.sources.iter().find(|source| !is_own && source.is(table, name)).map(|source| source.column)
+    }
+
+    fn column(&self, at: usize) -> Expr {
+        Expr::CompoundIdentifier(vec![self.alias.clone(), quoted(&format!("{NEW_PREFIX}{}", self.info.columns[at].name))])
+    }
 }
 
 impl VisitorMut for NewValues<'_> {
@@ -118,6 +137,10 @@ impl VisitorMut for NewValues<'_> {
     }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<SqlError> {
+        if let Some(at) = self.source_column(expr) {
+            *expr = self.column(at);
+            return ControlFlow::Continue(());
+        }
         let Some(name) = new_value(expr, self.new) else {
             return match expr {
                 Expr::Function(function) if is_values(function) => {
@@ -128,8 +151,7 @@ impl VisitorMut for NewValues<'_> {
             };
         };
         let Some(at) = position(name, self.info) else { return ControlFlow::Break(missing_column(name, self.info)) };
-        let column = quoted(&format!("{NEW_PREFIX}{}", self.info.columns[at].name));
-        *expr = Expr::CompoundIdentifier(vec![self.alias.clone(), column]);
+        *expr = self.column(at);
         ControlFlow::Continue(())
     }
 }

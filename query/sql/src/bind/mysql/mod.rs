@@ -3,6 +3,7 @@
 //! Truth values are numbers and numbers are conditions, quotients of exact numbers are exact, a division by zero is NULL, and some functions
 //! have other meanings. Each rule is a method of the binder that changes nothing in Stoa's dialect; plans do not show where they are from.
 
+mod aggregates;
 mod documents;
 mod functions;
 mod names;

@@ -1,0 +1,115 @@
+//! Aggregates whose arguments or results differ in MySQL: GROUP_CONCAT, the bitwise ones and SUM.
+
+use stoa_plan::functions::{Function, NestedFunction, OperatorFunction, TextFunction};
+use stoa_plan::{AggregateFunction as F, BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
+
+use crate::bind::aggregates::Parts;
+use crate::bind::cases::chosen;
+use crate::bind::expression::constant_text;
+use crate::bind::literals::{cast, plain_text, string};
+use crate::bind::operators::balanced;
+use crate::bind::windows::Over;
+use crate::bind::{Binder, collations, common_type, integer, numbers, order, template};
+use crate::dialect::SqlMode;
+use crate::{SqlError, Variable};
+
+/// Holds every 64-bit integer.
+const WIDE: DataType = DataType::Decimal { precision: 20, scale: 0 };
+
+impl Binder<'_> {
+    /// GROUP_CONCAT. The last argument is the separator.
+    pub(in crate::bind) fn group_concat(&mut self, mut parts: Parts, over: Option<&Over>) -> Result<Expr, SqlError> {
+        let missing = || SqlError::new("group_concat requires an argument");
+        let separator = parts.args.pop().ok_or_else(missing)?;
+        for key in &mut parts.order_by {
+            if let Expr::Literal(Literal { value: Value::Int(position), .. }) = key.expr {
+                key.expr = order::at(&position.to_string(), &parts.args, "ORDER BY")?.clone();
+            }
+        }
+        // MySQL removes duplicates by sorting, and applications rely on that order.
+        if parts.distinct && parts.order_by.is_empty() && over.is_none() {
+            let keys = parts.args.iter().filter(|arg| !matches!(arg, Expr::Literal(_)));
+            parts.order_by = keys.map(|key| self.sort_key(key.clone(), &Default::default())).collect();
+        }
+        let collation = collations::derived(&parts.args);
+        let pieces = parts.args.drain(..).map(|arg| self.text(arg).map(plain_text)).collect::<Result<Vec<_>, _>>()?;
+        let joined = if parts.distinct && pieces.iter().filter(|piece| !matches!(piece, Expr::Literal(_))).count() > 1 {
+            parts.args = pieces.into_iter().map(|piece| collations::applied(piece, collation)).collect();
+            self.distinct_rows_joined(parts, separator, over)?
+        } else {
+            let concat = |left, right| Expr::Binary {
+                op: BinaryOp::Concat,
+                left: Box::new(left),
+                right: Box::new(right),
+                ty: DataType::Utf8,
+            };
+            let row = template::balanced(pieces, &concat).ok_or_else(missing)?;
+            parts.args = vec![collations::applied(row, collation), separator];
+            self.aggregate_value("string_agg", F::StringAgg, parts, over)?
+        };
+        Ok(collations::applied(self.within_max_length(plain_text(joined)), collation))
+    }
+
+    /// DISTINCT compares the arguments one by one, so ('1', '11') and ('11', '1') both remain.
+    fn distinct_rows_joined(&mut self, mut parts: Parts, separator: Expr, over: Option<&Over>) -> Result<Expr, SqlError> {
+        let start = integer(constant_text(&separator).map_or(0, |text| text.chars().count() as i64) + 1);
+        let present = parts.args.iter().map(|piece| Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(piece.clone()) });
+        parts.filter = balanced(BinaryOp::And, parts.filter.take().into_iter().chain(present).collect());
+        let element = parts.args[0].data_type();
+        let args = std::iter::once(cast(separator, element)?).chain(parts.args).collect();
+        let nested = |function, args, ty| Expr::Function { function: Function::Nested(function), args, ty };
+        parts.args = vec![nested(NestedFunction::ListValue, args, DataType::list(element))];
+        let rows = self.aggregate_value("array_agg", F::ArrayAgg, parts, over)?;
+        let pieces = nested(NestedFunction::Flatten, vec![rows], DataType::list(element));
+        let joined = self.call(Function::Nested(NestedFunction::ListToString), vec![pieces, string("")])?;
+        self.call(Function::Text(TextFunction::Substring), vec![joined, start])
+    }
+
+    /// Applies `group_concat_max_len`. The plan then depends on the session.
+    fn within_max_length(&mut self, text: Expr) -> Expr {
+        self.timeless = false;
+        match self.catalog.variable(&Variable::System("group_concat_max_len".to_owned())) {
+            Ok(Literal { value: Value::Int(bytes), .. }) => {
+                let args = vec![text, integer(bytes.max(4))];
+                Expr::Function { function: Function::Operator(OperatorFunction::CutText), args, ty: DataType::Utf8 }
+            }
+            _ => text,
+        }
+    }
+
+    /// BIT_AND, BIT_OR and BIT_XOR return 64 unsigned bits, and their identity element for no rows.
+    pub(in crate::bind) fn bit_aggregate(
+        &mut self,
+        name: &str,
+        function: F,
+        mut parts: Parts,
+        over: Option<&Over>,
+    ) -> Result<Expr, SqlError> {
+        let is_unsigned = parts.args[0].data_type() == DataType::UInt64;
+        if !is_unsigned {
+            parts.args[0] = self.stored(parts.args[0].clone(), DataType::Int64, false)?;
+        }
+        let mut bits = self.primitive(name, function, parts, over)?;
+        if !is_unsigned {
+            let is_negative = common_type::comparison(BinaryOp::Lt, bits.clone(), integer(0))?;
+            let offsets = [1 << 64, 0].map(|offset| Expr::Literal(Literal { ty: WIDE, value: Value::Decimal(offset) }));
+            let wrapped = numbers::arithmetic(BinaryOp::Add, cast(bits, WIDE)?, chosen(vec![is_negative], offsets.into())?)?;
+            bits = cast(wrapped, DataType::UInt64)?;
+        }
+        let identity = Literal { ty: DataType::UInt64, value: Value::UInt(if function == F::BitAnd { u64::MAX } else { 0 }) };
+        Ok(Expr::Function { function: Function::COALESCE, args: vec![bits, Expr::Literal(identity)], ty: DataType::UInt64 })
+    }
+
+    /// The sum of integers, which `mysql_conversions` makes a DECIMAL.
+    pub(in crate::bind) fn integer_sum(&mut self, name: &str, mut parts: Parts, over: Option<&Over>) -> Result<Expr, SqlError> {
+        if !self.dialect.has(SqlMode::CONVERSIONS) {
+            return self.primitive(name, F::Sum, parts, over);
+        }
+        // Narrower types keep the faster integer sum.
+        if !matches!(parts.args[0].data_type(), DataType::Int64 | DataType::UInt64) {
+            return cast(self.primitive(name, F::Sum, parts, over)?, WIDE);
+        }
+        parts.args[0] = cast(parts.args[0].clone(), WIDE)?;
+        self.primitive(name, F::Sum, parts, over)
+    }
+}
