@@ -186,6 +186,10 @@ impl PeerService for Coordinator {
         Ok((Decided::Done { text, changed, rows, version }, session.take_notes()))
     }
 
+    fn table_locks(&self, id: u64, step: stoa_admin::LockStep, locks: &[stoa_admin::TableLock]) -> Result<bool> {
+        Ok(self.shared.admin.table_locks.serve(id, step, locks))
+    }
+
     fn adopt(&self, node: u64) -> Result<()> {
         self.membership.adopt(node).map_err(Error::into_failure)
     }

@@ -35,6 +35,7 @@ fn class(failure: &Failure) -> &'static str {
             Cause::ReadOnly
             | Cause::LockTimeout
             | Cause::LockNotAvailable
+            | Cause::ReadLocked
             | Cause::StatementTimeout
             | Cause::MaxStatementTime => "OperationalError",
             Cause::NotSupported => "NotSupportedError",

@@ -89,6 +89,7 @@ struct Failure {
     noIndex @42;             # the index or key does not exist
     unsafeUpdate @43;        # sql_safe_updates forbids the statement
     noPrimaryKey @44;        # sql_require_primary_key forbids the table
+    readLocked @45;          # the session writes to a table that it has locked for reading
   }
 }
 

@@ -175,6 +175,21 @@ interface Peer {
   metrics @7 (names :List(Text)) -> (result :Common.Listing);
   # A leaf tells the leader where it listens. An unspecified IP address stands for the caller's. Since version 1.9.
   announce @8 (address :Text) -> (result :Done);
+  # A step of LOCK TABLES on another coordinator. The locks expire 10 seconds after the last call with their ID. Since version 1.9.
+  tableLocks @9 (id :UInt64, step :TableLockStep, locks :List(TableLock)) -> (granted :Bool);
+}
+
+enum TableLockStep {
+  queue @0;                  # holds back new writers
+  acquire @1;                # grants all the locks, or else queues them
+  renew @2;
+  release @3;
+}
+
+struct TableLock {
+  database @0 :Text;         # empty: all
+  table @1 :Text;            # empty: all
+  exclusive @2 :Bool;
 }
 
 # What runs on a coordinator.

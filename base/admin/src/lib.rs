@@ -8,6 +8,7 @@ mod backups;
 mod effect;
 mod identifier;
 mod resource_pools;
+mod table_locks;
 mod users;
 
 pub use address::parse_address;
@@ -16,6 +17,7 @@ pub use identifier::{backquote_identifier, quote_identifier};
 
 pub use backups::BackupsCommand;
 pub use resource_pools::{DEFAULT_POOL, PoolCommand, PoolSetting, PoolSettings, ResourcePools};
+pub use table_locks::{LockScope, LockStep, TableLock};
 pub use users::{Grant, Password, SESSION, UserCommand};
 
 /// A command.

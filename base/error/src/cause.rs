@@ -136,6 +136,8 @@ causes! {
     LockTimeout,
     /// The transaction is the victim of a deadlock.
     Deadlock,
+    /// The session writes to a table that it has locked for reading.
+    ReadLocked,
     /// `sql_safe_updates` forbids the statement.
     UnsafeUpdate,
     /// `sql_require_primary_key` forbids the table.

@@ -23,6 +23,7 @@ mod split;
 pub(crate) mod stale_reference;
 mod steps;
 mod table_index;
+mod table_locks;
 mod users;
 mod warnings;
 
@@ -35,7 +36,7 @@ use parking_lot::{Mutex, MutexGuard};
 use stoa_catalog::decisions::Watermarks;
 use stoa_catalog::placement::PlacementKind;
 use stoa_catalog::{Catalog, CatalogError, Command, Database as CatalogDatabase, LeafState, NodeId, Partition};
-use stoa_engine::{DdlLocks, Error, Result, SessionDefaults, count};
+use stoa_engine::{DdlLocks, Error, Result, SessionDefaults, TableLocks, count};
 use stoa_rpc::LeafPool;
 use stoa_rpc::leaf::Change;
 
@@ -75,6 +76,7 @@ pub struct ClusterAdmin {
     making: Arc<Mutex<HashSet<(String, String)>>>,
     /// The table names that DDL statements on this coordinator hold.
     pub(crate) ddl_locks: DdlLocks,
+    pub(crate) table_locks: Arc<TableLocks>,
     /// The other coordinators that were seen to run a release that applies [`Command::Batch`].
     upgraded: Mutex<HashSet<NodeId>>,
     /// The incarnations of leaf processes that ran beside another one with their ID, by address.
@@ -106,6 +108,7 @@ impl ClusterAdmin {
             giving: Mutex::default(),
             making: Arc::default(),
             ddl_locks: DdlLocks::default(),
+            table_locks: Arc::default(),
             upgraded: Mutex::default(),
             clones: Mutex::default(),
             seen: Mutex::default(),

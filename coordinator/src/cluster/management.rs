@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use stoa_admin::{LockScope, LockStep, TableLock};
 use stoa_catalog::{FeatureLevel, Privilege, Scope};
 use stoa_engine::{ClusterStore, Error, Outcome, Result, RetryLimit, SequenceAccess, Store, count};
 use stoa_exec::CancelToken;
@@ -69,6 +70,24 @@ impl ClusterStore for Cluster {
 
     fn check_lock(&self, table: &str) -> Result<()> {
         self.auth().check_table(Privilege::Delete, table).or_else(|_| self.auth().check_table(Privilege::Update, table))
+    }
+
+    fn check_table_lock(&self, lock: &TableLock) -> Result<()> {
+        let (auth, LockScope { database, table }) = (self.auth(), lock.scope.clone());
+        let administers = auth.check(Privilege::Cluster, &Scope::Everywhere);
+        if administers.is_ok() || lock.scope.is_global() {
+            return administers;
+        }
+        let scope = Scope::Table(database, table);
+        if auth.may(Privilege::Insert, &scope) || auth.may(Privilege::Delete, &scope) {
+            Ok(())
+        } else {
+            auth.check(Privilege::Update, &scope)
+        }
+    }
+
+    fn request_table_locks(&self, id: u64, step: LockStep, locks: &[TableLock]) -> Vec<(String, Option<bool>)> {
+        self.shared.admin.request_table_locks(id, step, locks)
     }
 
     fn check_login(&self) -> Result<()> {

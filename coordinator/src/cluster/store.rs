@@ -9,7 +9,7 @@ use stoa_catalog::{Command, Definition, Privilege, Scope};
 use stoa_columnstore::{AlterTable, MergeState, MergeStatus, SchemaChange, StorageRequest, Table, TableDef};
 use stoa_engine::{
     ClientProcess, ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans,
-    RecycleBin, Result, RetryLimit, Rows, Sequences, SessionDefaults, Store, TableCheck, Transaction, existing,
+    RecycleBin, Result, RetryLimit, Rows, Sequences, SessionDefaults, Store, TableCheck, TableLocks, Transaction, existing,
 };
 use stoa_exec::{
     Admission, CancelToken, FoundResult, Profile, Progress, QueryContext, QueryResult, ResultSink, SmallQuery, Tables,
@@ -302,6 +302,10 @@ impl Store for Cluster {
 
     fn commit_schema(&self, changes: Vec<SchemaChange>) -> Result<()> {
         self.commit_changes(&changes)
+    }
+
+    fn table_locks(&self) -> &Arc<TableLocks> {
+        &self.shared.admin.table_locks
     }
 
     fn ddl_locks(&self) -> &DdlLocks {

@@ -74,6 +74,8 @@ pub enum ErrorCode {
     Deadlock = 1213,
     /// A lock wait timed out.
     LockTimeout = 1205,
+    /// The session has locked the table for reading.
+    ReadLocked = 1099,
     /// A statement with NOWAIT found a locked row.
     LockNotAvailable = 3572,
     /// The user lacks a privilege.
@@ -172,7 +174,7 @@ impl ErrorCode {
             StatementTimeout | DatabaseExists | UnknownTimeZone | DropDatabase | UnknownThread | KillDenied | Unknown
             | UnknownVariable | ReadOnlyVariable | UnsafeUpdate | NoPrimaryKey | UnknownStatement | WrongArguments
             | InsecureTransport | InvalidCharacters | WrongNumber | NoCursor | MalformedPacket | FailedCheck | LockTimeout
-            | LockNotAvailable => "HY000",
+            | LockNotAvailable | ReadLocked => "HY000",
         }
     }
 }

@@ -62,6 +62,7 @@ fn of_cause(cause: Cause) -> Option<ErrorCode> {
         Cause::UnknownCharacterSet => ErrorCode::UnknownCharacterSet,
         Cause::UnknownTimeZone => ErrorCode::UnknownTimeZone,
         Cause::RolledBack | Cause::RowLocked | Cause::RowChanged | Cause::Deadlock => ErrorCode::Deadlock,
+        Cause::ReadLocked => ErrorCode::ReadLocked,
         Cause::LockTimeout => ErrorCode::LockTimeout,
         Cause::LockNotAvailable => ErrorCode::LockNotAvailable,
         Cause::NoQuery => ErrorCode::UnknownThread,

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
+use stoa_admin::{LockStep, TableLock};
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
 use stoa_sql::{SessionNames, Statement};
@@ -68,6 +69,19 @@ pub trait ClusterStore {
     /// If the user may neither update nor delete them.
     fn check_lock(&self, table: &str) -> Result<()> {
         self.check(&stoa_sql::internal_statement("DELETE FROM $table", table, &[])?)
+    }
+
+    /// Checks that the session's user may take a table lock.
+    ///
+    /// # Errors
+    /// If the user may neither change the table's rows nor administer the cluster.
+    fn check_table_lock(&self, lock: &TableLock) -> Result<()> {
+        self.check_lock(&stoa_plan::names::qualified(&lock.scope.database, &lock.scope.table))
+    }
+
+    /// Calls [`crate::TableLocks::serve`] on all other coordinators. Returns each address with the reply, if there was one.
+    fn request_table_locks(&self, _id: u64, _step: LockStep, _locks: &[TableLock]) -> Vec<(String, Option<bool>)> {
+        vec![]
     }
 
     /// Checks that the account that opened the session still exists.

@@ -28,8 +28,8 @@ use crate::resource_pools::{PoolFile, show_resource_pools};
 use crate::session::{PlanBasis, Plans, Sequences, repair_interrupted_ddl};
 use crate::ttl::TtlThread;
 use crate::{
-    Error, FileTables, History, NodeRows, Outcome, Result, Rows, SessionDefaults, Store, TableCheck, Transaction, admin,
-    information_schema,
+    Error, FileTables, History, NodeRows, Outcome, Result, Rows, SessionDefaults, Store, TableCheck, TableLocks, Transaction,
+    admin, information_schema,
 };
 pub use tables::OneTable;
 use tables::{Committed, WithFiles};
@@ -44,6 +44,7 @@ pub struct Embedded {
     history: Arc<History>,
     sequences: Arc<Sequences>,
     ddl_locks: Arc<DdlLocks>,
+    table_locks: Arc<TableLocks>,
     pools: Arc<PoolFile>,
     session_defaults: SessionDefaults,
     pub(crate) names: Names,
@@ -87,6 +88,7 @@ impl Embedded {
             history,
             sequences,
             ddl_locks,
+            table_locks: Arc::default(),
             pools,
             session_defaults,
             names,
@@ -328,6 +330,10 @@ impl Store for Embedded {
             .try_for_each(|(_, def)| databases::check(&self.database, &def.name))?;
         changes.iter().try_for_each(|change| databases::check_view_name(change.name()))?;
         Ok(self.database.commit_schema(&changes)?)
+    }
+
+    fn table_locks(&self) -> &Arc<TableLocks> {
+        &self.table_locks
     }
 
     fn ddl_locks(&self) -> &DdlLocks {

@@ -32,6 +32,7 @@ mod retry;
 mod session;
 mod store;
 mod stored_values;
+mod table_locks;
 mod ttl;
 
 pub use activity::{Activity, percent};
@@ -67,4 +68,5 @@ pub use session::{
 pub use stoa_error::count;
 pub use store::{NodeRows, Rows, SessionDefaults, Store, TableCheck, Transaction, WriteSession, existing};
 pub use stored_values::conform;
+pub use table_locks::TableLocks;
 pub use ttl::{TtlOptions, TtlTimer, ttl_counters, ttl_warning};

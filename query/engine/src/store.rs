@@ -19,7 +19,9 @@ use stoa_sql::Optimize;
 use crate::activity::Listed;
 use crate::retry::RetryLimit;
 use crate::session::{PlanBasis, Plans, Sequences};
-use crate::{ClientProcess, ClusterStore, DdlLocks, Error, FileTables, Granted, History, Outcome, RecycleBin, Result};
+use crate::{
+    ClientProcess, ClusterStore, DdlLocks, Error, FileTables, Granted, History, Outcome, RecycleBin, Result, TableLocks,
+};
 pub use transaction::{Transaction, WriteSession};
 
 /// Names of session variables, with their initial values on a server.
@@ -261,6 +263,12 @@ pub trait Store: Send + Sync {
     /// The table names that running DDL statements hold. By default all stores of the process share them.
     fn ddl_locks(&self) -> &DdlLocks {
         static SHARED: LazyLock<DdlLocks> = LazyLock::new(DdlLocks::default);
+        &SHARED
+    }
+
+    /// The locks of LOCK TABLES. By default all stores of the process share them.
+    fn table_locks(&self) -> &Arc<TableLocks> {
+        static SHARED: LazyLock<Arc<TableLocks>> = LazyLock::new(Arc::default);
         &SHARED
     }
 

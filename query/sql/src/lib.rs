@@ -36,6 +36,7 @@ mod table_references;
 mod token;
 mod types;
 mod variables;
+mod view_security;
 mod walk;
 mod with_changes;
 
@@ -72,9 +73,11 @@ pub use statement::{
     Shown, Statement, Update,
 };
 pub use statement::{AlterTtl, Declare, TtlClause};
+pub use statement::{Locking, ProgramKind, StoredProgram};
 pub use stoa_admin::{backquote_identifier, quote_identifier};
 pub use stoa_functions::{Zone, cast_value, value_at};
 pub use token::reserved_words;
 pub use types::parse_type;
 pub use variables::{Variable, constant_sql, inline_variables};
+pub use view_security::invoker_view;
 pub use with_changes::{Changing, with_changes};

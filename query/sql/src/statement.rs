@@ -5,6 +5,7 @@ mod change;
 mod copy;
 mod create;
 mod declare;
+mod dumps;
 mod isolation;
 mod limit;
 mod recycle;
@@ -20,6 +21,7 @@ pub use change::{Alter, AlterTable, Delete, Insert, Merge, NewKey, OnDuplicate, 
 pub use copy::{Copy, CopyFrom, FileOptions, FileTable};
 pub use create::{BitmapIndex, Check, ColumnDef, Computed, CreateSequence, CreateTable, Ignored, Like};
 pub use declare::Declare;
+pub use dumps::{Locking, ProgramKind, StoredProgram};
 pub use isolation::IsolationLevel;
 pub use recycle::{DroppedKind, DroppedObject, Recycle};
 pub use session::{Assignment, OfSession, SessionList, Setting};

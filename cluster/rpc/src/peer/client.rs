@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use stoa_admin::{LockStep, TableLock};
 use stoa_replication::{Mismatch, NodeInfo};
 use stoa_schema::coordinator_capnp::{gate, peer};
 use tokio::sync::mpsc;
@@ -120,6 +121,15 @@ impl PeerService for RemotePeer {
         row_stream::drain(nothing, outcome, &mut |_| match cancelled.load(Ordering::Relaxed) {
             true => Err(Failure::cancelled()),
             false => Ok(()),
+        })
+    }
+
+    fn table_locks(&self, id: u64, step: LockStep, locks: &[TableLock]) -> Result<bool> {
+        let locks = locks.to_vec();
+        self.remote.call(SHORT, move |peer| async move {
+            let mut request = peer.table_locks_request();
+            super::table_locks::write(id, step, &locks, request.get());
+            Ok(request.send().promise.await.map_err(newer_call)?.get()?.get_granted())
         })
     }
 

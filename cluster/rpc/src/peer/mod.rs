@@ -3,8 +3,11 @@
 pub(crate) mod client;
 pub(crate) mod messages;
 pub(crate) mod server;
+mod table_locks;
 
 use std::time::Duration;
+
+use stoa_admin::{LockStep, TableLock};
 
 use crate::replication::NodeInfo;
 use crate::session::Cancelled;
@@ -43,6 +46,14 @@ pub trait PeerService: Send + Sync {
     /// As [`PeerService::decide`].
     fn decide_with_warnings(&self, statement: &ForLeader, cancelled: &Cancelled) -> Result<(Decided, Vec<String>)> {
         Ok((self.decide(statement, cancelled)?, vec![]))
+    }
+
+    /// Applies a step to a set of table locks. Returns whether they are granted, or were until their release.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    fn table_locks(&self, _id: u64, _step: LockStep, _locks: &[TableLock]) -> Result<bool> {
+        Err(Failure::new(FailureKind::Retryable, "this node is not a coordinator"))
     }
 
     /// Whether it can apply batches of catalog commands.

@@ -69,6 +69,17 @@ impl peer::Server for PeerServer {
         Ok(())
     }
 
+    async fn table_locks(
+        self: Rc<Self>,
+        params: peer::TableLocksParams,
+        mut results: peer::TableLocksResults,
+    ) -> capnp::Result<()> {
+        let (id, step, locks) = super::table_locks::read(params.get()?)?;
+        // It never waits, and on this thread the steps keep their order.
+        results.get().set_granted(self.service()?.table_locks(id, step, &locks)?);
+        Ok(())
+    }
+
     async fn adopt(self: Rc<Self>, params: peer::AdoptParams, mut results: peer::AdoptResults) -> capnp::Result<()> {
         let (service, node) = (self.service()?, params.get()?.get_node());
         write_done(urgent(move || service.adopt(node)).await, results.get().init_result());

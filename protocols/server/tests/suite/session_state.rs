@@ -132,7 +132,7 @@ fn diagnostics_describe_the_previous_statement() {
         UPDATE t SET n = 0 WHERE id < 3; SELECT row_count() => 2
         SELECT * FROM nothing => error 1146
         SHOW ERRORS; SHOW COUNT(*) ERRORS => 1
-        LOCK TABLES t WRITE; SELECT @@warning_count => 1
+        FLUSH TABLES; SELECT @@warning_count => 1
         SHOW WARNINGS
         SET sql_select_limit = 1; SELECT id FROM t ORDER BY id LIMIT 3 => 1 2 3
         SELECT id FROM t ORDER BY id => 1";

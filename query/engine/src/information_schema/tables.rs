@@ -82,8 +82,10 @@ pub(super) fn tables(source: &Source<'_>) -> Rows {
 
 pub(super) fn views(source: &Source<'_>) -> Rows {
     let row = |(database, name, definition): (String, String, String)| {
+        let (security, definition) =
+            stoa_sql::invoker_view(&definition).map_or(("DEFINER", definition), |query| ("INVOKER", query));
         let definition = stoa_sql::in_backquotes(&definition, true);
-        texts([CATALOG, &database, &name, &definition, "NONE", "NO", "root@%", "DEFINER", CHARACTERS, COLLATION]).to_vec()
+        texts([CATALOG, &database, &name, &definition, "NONE", "NO", "root@%", security, CHARACTERS, COLLATION]).to_vec()
     };
     Ok(source.views()?.into_iter().map(row).collect())
 }

@@ -58,6 +58,10 @@ impl Session {
             ddl::check_ignored(self, table)?;
         }
         self.check_privileges(statement)?;
+        if self.skip_dependent_view(statement)? {
+            return out.send(Outcome::Done(String::new()));
+        }
+        let _intent = self.statement_intent(statement, cancel)?;
         self.admit(statement, cancel)?;
         if let Statement::Truncate { table } = statement
             && !self.ddl_commits()

@@ -74,6 +74,7 @@ impl Session {
         if table.is_empty() || stoa_plan::names::has_reserved_character(table) {
             return Err(Error::Invalid(format!("invalid table name {table:?}")));
         }
+        let _intent = self.write_intent(self.lock_scope(table).filter(|_| !ingest.temporary), cancel)?;
         let is_stored = !ingest.temporary && self.with_fresh_catalog(|| existing(&*self.store, table)).is_ok();
         // Without a stored table of the name, an append finds a temporary one, as INSERT does.
         let may_be_temporary = ingest.temporary || !is_stored && ingest.if_exists == IfExists::Append;

@@ -275,7 +275,10 @@ impl Rows for LimitedRows {
 
     fn finish(self: Box<Self>) -> Result<u64> {
         let LimitedRows { rows, session, began } = *self;
-        session.limit_after(began.elapsed(), Workload::Metadata, &CancelToken::default(), |_| rows.finish())
+        session.limit_after(began.elapsed(), Workload::Metadata, &CancelToken::default(), |cancel| {
+            let _intent = session.here().table_intent(&rows.table().name, cancel)?;
+            rows.finish()
+        })
     }
 }
 

@@ -66,6 +66,7 @@ impl<T> Restartable<'_, T> {
             drop(guard);
             return self.autocommit();
         };
+        open.going()?.keep_intent(self.session, self.table, self.cancel)?;
         let (on_change, restarts) = open.going().map(|going| (going.on_change(), going.restarts))?;
         let done = open.run(&*self.session.store, self.cancel, &mut |transaction| {
             let mut waited = false;

@@ -45,8 +45,8 @@ impl Session {
         let _busy = self.may_be_in_transaction().then(|| self.busy());
         let (began, used) = (Instant::now(), self.used.lock());
         let store = used.as_ref().unwrap_or(&self.store);
-        // A cluster has to be waited for.
-        if store.cluster().is_some() {
+        // A cluster or a table lock has to be waited for.
+        if store.cluster().is_some() || store.table_locks().is_in_use() {
             return None;
         }
         let basis = self.plan_basis_in(&**store)?;
@@ -78,7 +78,7 @@ impl Session {
     /// What a query finds; `None` if it does not run so. See [`Store::run_small`].
     pub(super) fn found(&self, shape: &Shape, cancel: &CancelToken) -> Option<Result<FoundResult>> {
         let (kept, values) = self.store.plans().find(shape, shape.literals(), &self.plan_basis()?)?;
-        let query = kept.small.as_ref()?;
+        let query = kept.small.as_ref().filter(|query| self.can_read_now(query.plan()))?;
         let joins = self.admit_read(query.plan()).ok()?;
         if let Some(open) = &mut *self.open.try_lock()? {
             joins.then_some(())?;

@@ -33,6 +33,7 @@ mod kinds;
 mod leaf_write;
 mod limits;
 mod load;
+mod lock_tables;
 mod lock_waits;
 mod lookup;
 mod merge;
@@ -62,6 +63,7 @@ mod set;
 mod show;
 mod state;
 mod statements;
+mod stored_programs;
 mod streamed;
 mod submitted;
 mod temporary;
@@ -386,6 +388,7 @@ impl Session {
     }
 
     fn physical_traced(&self, query: Query, trace: Option<&mut Vec<optimizer::PassReport>>) -> Result<Query> {
+        self.wait_to_read(&query)?;
         let options = self.optimizer_options();
         let query = optimizer::optimize_with(query, &self.view(), self.store.net(), options, trace)?;
         Ok(stoa_plan::stack::with_depth(query.depth(), || options.after_distribution(self.store.distribute(query))))

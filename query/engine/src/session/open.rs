@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use stoa_admin::LockScope;
 use stoa_error::{Cause, Failure, FailureKind};
 use stoa_exec::CancelToken;
 use stoa_sql::{AlterTable, IsolationLevel, Savepoint, Statement};
@@ -11,6 +12,7 @@ use stoa_sql::{AlterTable, IsolationLevel, Savepoint, Statement};
 use super::isolation::Setup;
 use super::lock_waits::{OnChange, Retries};
 use super::{Outcome, Session};
+use crate::table_locks::WriteIntent;
 use crate::{Error, Result, Store, Transaction};
 
 /// A transaction that BEGIN opened.
@@ -38,6 +40,8 @@ pub(super) struct Going {
     compound: Option<OnChange>,
     /// How often those statements have restarted.
     pub restarts: u32,
+    /// One for each table that it has changed or locked rows of.
+    intents: Vec<WriteIntent>,
 }
 
 /// What the next statement does about the snapshot.
@@ -159,6 +163,14 @@ impl Going {
         !self.used
     }
 
+    /// Makes LOCK TABLES wait for this transaction.
+    pub fn keep_intent(&mut self, session: &Session, table: &str, cancel: &CancelToken) -> Result<()> {
+        let is_new = |scope: &LockScope| !self.intents.iter().any(|intent| intent.scopes.contains(scope));
+        let intent = session.write_intent(session.lock_scope(table).filter(is_new), cancel)?;
+        self.intents.extend(intent.map(WriteIntent::suspended));
+        Ok(())
+    }
+
     pub fn on_change(&self) -> OnChange {
         match self.compound {
             Some(on_change) => on_change,
@@ -239,6 +251,13 @@ pub(super) fn statement(session: &Session, statement: &Statement, cancel: &Cance
         _ => {}
     }
     let mut open = session.open.lock();
+    // Only the global lock can be in the way, so any one table will do. After a timeout the transaction stays open.
+    let _intent = match (statement, &*open) {
+        (Statement::Commit, Some(Open::Going(going))) => {
+            session.write_intent(going.intents.first().and_then(|intent| intent.scopes.first().cloned()), cancel)?
+        }
+        _ => None,
+    };
     session.mode.lock().end_transaction();
     match (statement, open.take()) {
         (_, None) => Ok("no transaction is open".into()),
@@ -271,6 +290,7 @@ fn begin(
     if open.is_some() {
         return Err(Error::Invalid("a transaction is already in progress: COMMIT or ROLLBACK first".into()));
     }
+    session.unlock_tables()?;
     let level = level.unwrap_or_else(|| session.isolation());
     let mut begun = Open::begin(&*session.store, Setup::of(level))?;
     begun.going()?.retains_snapshot = read_only || snapshot;
@@ -397,6 +417,7 @@ impl Open {
             savepoints: vec![],
             compound: None,
             restarts: 0,
+            intents: vec![],
         }))
     }
 

@@ -187,13 +187,15 @@ impl Plans {
 impl Session {
     /// As [`Plans::get`], unless a cluster has found significantly different statistics for one of its tables since.
     pub(super) fn cached_plan(&self, shape: &Shape, basis: &PlanBasis) -> Option<Arc<Query>> {
-        let Some(cluster) = self.store.cluster() else { return self.store.plans().get(shape, basis) };
+        let Some(cluster) = self.store.cluster() else {
+            return self.store.plans().get(shape, basis).filter(|plan| self.can_read_now(plan));
+        };
         let (kept, values) = self.store.plans().find(shape, shape.literals(), basis)?;
         if kept.plan.scans().iter().any(|scan| cluster.statistics_changed(&scan.table) > Some(kept.began)) {
             kept.stale.store(true, Ordering::Relaxed);
             return None;
         }
-        Some(kept.with_values(&values))
+        self.can_read_now(&kept.plan).then(|| kept.with_values(&values))
     }
 
     /// The plan of a part of a statement, kept under a text that has all that it depends on. `bind` also gives whether it is the same whenever

@@ -85,7 +85,7 @@ fn of_all(statements: &[Statement], mut open: bool, autocommit: bool) -> ReplayS
 /// Whether a session statement may run another statement or commit.
 fn may_write(statement: &OfSession) -> bool {
     match statement {
-        OfSession::Execute { .. } | OfSession::Scoped { .. } => true,
+        OfSession::Locking(_) | OfSession::StoredProgram(_) | OfSession::Execute { .. } | OfSession::Scoped { .. } => true,
         OfSession::Set(all) => all.iter().any(|one| matches!(one, Assignment::System(name, _) if name == "autocommit")),
         OfSession::Prepare { .. } | OfSession::PrepareFrom { .. } | OfSession::Deallocate { .. } => false,
         OfSession::Show { .. } | OfSession::ShowProfile { .. } | OfSession::Ignored(_) | OfSession::Nothing(_) => false,

@@ -56,6 +56,8 @@ impl Session {
                 String::new()
             }
             OfSession::ShowProfile { json } => return out.send(super::explain::last_profile(self, *json)?),
+            OfSession::Locking(locking) => self.run_locking(locking, cancel).map(|()| String::new())?,
+            OfSession::StoredProgram(program) => self.skip_program(program, cancel).map(|()| String::new())?,
             OfSession::Nothing(message) => message.clone(),
         };
         out.send(Outcome::Done(message))
@@ -81,6 +83,10 @@ impl Session {
                 if !self.writes_in_transaction() {
                     self.warn("SET LOCAL has no effect outside a transaction".to_owned());
                 }
+                Ok(())
+            }
+            Assignment::Global(name) if name == "gtid_purged" || name == "gtid_slave_pos" => {
+                self.warn(format!("{name} is ignored: Stoa cannot replicate from MySQL"));
                 Ok(())
             }
             Assignment::Global(name) => {

@@ -1,6 +1,6 @@
 //! The state of a session that outlasts a statement. Every protocol reads and changes it through [`Session`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stoa_plan::types::Charset;
@@ -8,6 +8,7 @@ use stoa_sql::{Dialect, Quoting, Reading, Zone};
 
 use super::Session;
 use super::diagnostics::Diagnostics;
+use super::lock_tables::HeldLocks;
 use super::named::NamedStatement;
 use super::variables::Variables;
 use crate::Result;
@@ -28,6 +29,9 @@ pub(super) struct SessionState {
     pub found_rows: u64,
     /// The value of `last_insert_id()`.
     pub last_insert_id: i64,
+    pub locks: HeldLocks,
+    /// The stored functions and dependent views that were skipped, in lower case.
+    pub skipped_objects: BTreeSet<String>,
 }
 
 /// The MySQL connection that a session belongs to.

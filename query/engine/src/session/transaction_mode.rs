@@ -25,6 +25,8 @@ pub(super) struct TransactionMode {
     pub isolation: Option<IsolationLevel>,
     /// A query has read a table since SET TRANSACTION chose a level.
     pub has_read: bool,
+    /// The transaction is a snapshot in place of LOCK TABLES ... READ. It ends with UNLOCK TABLES or the next write.
+    pub replaces_locks: bool,
 }
 
 impl TransactionMode {
@@ -153,7 +155,7 @@ impl Session {
         }
     }
 
-    fn commit_if_open(&self, cancel: &CancelToken) -> Result<()> {
+    pub(super) fn commit_if_open(&self, cancel: &CancelToken) -> Result<()> {
         if self.in_transaction() { open::statement(self, &Statement::Commit, cancel).map(drop) } else { Ok(()) }
     }
 

@@ -95,6 +95,7 @@ impl Session {
         };
         // One forgotten transaction must not hold up the other tables, or the writers that queue behind this statement.
         self.state.lock().variables.set("lock_wait_timeout", Some("5"))?;
+        let _intent = self.table_intent(&def.name, cancel)?;
         let mut rows = 0;
         for expired in plans::expired(def, now)? {
             self.with_replan(cancel, || {

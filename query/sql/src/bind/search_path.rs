@@ -24,6 +24,8 @@ pub(crate) enum SearchPath {
     NewView,
     /// In a stored view.
     StoredView,
+    /// In a stored view that reads with the privileges of the session.
+    InvokerView,
 }
 
 /// The result of a lookup.
@@ -37,12 +39,12 @@ pub(crate) struct Resolved {
 impl SearchPath {
     /// Looks up `[qualifier.]name`. `database` is that of the enclosing view, unless it is the session's.
     pub(crate) fn resolve(self, catalog: &dyn Catalog, database: Option<&str>, qualifier: Option<&str>, name: &str) -> Resolved {
+        let is_stored = matches!(self, SearchPath::StoredView | SearchPath::InvokerView);
         // The default schemas of a stored view were resolved when it was created.
-        let in_schema =
-            self != SearchPath::StoredView && qualifier.is_some_and(|schema| catalog.is_default_schema(&schema.to_lowercase()));
+        let in_schema = !is_stored && qualifier.is_some_and(|schema| catalog.is_default_schema(&schema.to_lowercase()));
         let database = qualifier.filter(|_| !in_schema).or(database);
         let name = database.map_or_else(|| name.to_owned(), |database| qualified(database, name));
-        let own = if in_schema || self == SearchPath::StoredView { None } else { catalog.temporary_relation(&name) };
+        let own = if in_schema || is_stored { None } else { catalog.temporary_relation(&name) };
         Resolved { temporary: own.is_some(), entry: own.or_else(|| catalog.stored_relation(&name)), name }
     }
 
@@ -78,6 +80,12 @@ impl Binder<'_> {
         }
         match entry {
             Some(CatalogEntry::Table(info)) => Ok(self.scan_series(info)),
+            // Inside a definer's view, the definer is the invoker.
+            Some(CatalogEntry::View(text))
+                if self.search_path != SearchPath::StoredView && crate::invoker_view(&text).is_some() =>
+            {
+                self.view(&name, &text, SearchPath::InvokerView)
+            }
             Some(CatalogEntry::View(text)) => self.view(&name, &text, SearchPath::of_view(temporary)),
             None => match self.catalog.system_table(&name, &self.wanted)? {
                 Some(table) => Ok(self.system_table(table)),

@@ -9,6 +9,7 @@
 
 mod hints;
 mod lexer;
+mod programs;
 mod tokens;
 mod write;
 
@@ -109,7 +110,7 @@ const OF_SESSION: [&str; 12] = [
     "version",
 ];
 
-/// The statements of a text, taken apart at semicolons.
+/// The statements of a text, taken apart at semicolons. A stored program is reduced to its kind and name.
 ///
 /// # Errors
 /// If a string, name or comment does not end, or a name is not UTF-8.
@@ -162,7 +163,7 @@ pub fn read_mysql(text: &[u8], reading: Reading) -> Result<Vec<MySqlStatement<'_
     }
     let parts = without_index_hints(parts);
     statements.extend((!parts.is_empty()).then_some(MySqlStatement { text, parts }));
-    Ok(statements)
+    programs::without_bodies(statements)
 }
 
 /// The parts without `USE INDEX (a, b)` and its like, which change no result.

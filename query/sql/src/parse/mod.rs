@@ -16,6 +16,7 @@ mod computed;
 mod copy;
 mod create_table;
 pub(crate) mod cursor;
+mod dumps;
 mod explain;
 mod ignored;
 mod indexes;
@@ -35,9 +36,9 @@ mod table_options;
 pub(crate) mod target;
 mod ttl;
 mod users;
+mod views;
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
-use stoa_admin::quote_identifier;
 use stoa_error::Cause;
 
 use crate::token::{self, Lines, on_deep_stack};
@@ -160,10 +161,10 @@ fn database_statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Sta
         "USE" => use_database(cursor),
         "ALTER" if cursor.take_two("ALTER", "USER") => users::alter(cursor),
         "RENAME" => alter::rename(cursor),
+        "ALTER" if views::is_alter(&cursor) => views::alter(cursor, lines),
         "ALTER" => {
             cursor.next();
-            view_clauses(&mut cursor)?;
-            if cursor.take("VIEW") { create_view(cursor, true, false, lines) } else { alter::alter(cursor, lines) }
+            alter::alter(cursor, lines)
         }
         "SET" if cursor.take_two("SET", "PASSWORD") => users::set_password(cursor),
         "SET" if cursor.take_two("SET", "SKIP_OFFLINE_PARTITIONS") => cluster::leave_out(cursor),
@@ -359,7 +360,7 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
     if or_replace {
         cursor.expect("REPLACE")?;
     }
-    view_clauses(&mut cursor)?;
+    let as_invoker = views::clauses(&mut cursor)?;
     let (mut reference, mut temporary, mut global) = (false, false, false);
     loop {
         if lines.dialect.is_mysql() && cursor.take_two("GLOBAL", "TEMPORARY") {
@@ -373,7 +374,7 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
         }
     }
     if !reference && !global && cursor.take("VIEW") {
-        return create_view(cursor, or_replace, temporary, lines);
+        return views::create(cursor, views::Options { or_replace, temporary, as_invoker }, lines);
     }
     if !cursor.take("TABLE") {
         return Err(no_such_thing(&cursor));
@@ -397,57 +398,6 @@ fn no_such_thing(cursor: &Cursor<'_>) -> SqlError {
         _ => return cursor.error("expected TABLE or VIEW"),
     };
     SqlError::at(format!("CREATE {kind} {rest}"), cursor.place()).because(Cause::Syntax)
-}
-
-/// `ALGORITHM = x DEFINER = user SQL SECURITY x`, as dumps of MySQL have it: views read with the rights of their makers in any case.
-fn view_clauses(cursor: &mut Cursor<'_>) -> Result<(), SqlError> {
-    loop {
-        if cursor.take("ALGORITHM") {
-            cursor.expect_token(&Token::Eq)?;
-            cursor.word()?;
-        } else if cursor.take("DEFINER") {
-            cursor.expect_token(&Token::Eq)?;
-            while !["SQL", "VIEW", "ALGORITHM"].iter().any(|word| cursor::is_word(cursor.peek(), word)) {
-                if cursor.next().is_none() {
-                    return Err(cursor.error("expected VIEW"));
-                }
-            }
-        } else if cursor.take_two("SQL", "SECURITY") {
-            cursor.word()?;
-        } else {
-            return Ok(());
-        }
-    }
-}
-
-fn create_view(mut cursor: Cursor<'_>, or_replace: bool, temporary: bool, lines: &Lines<'_>) -> Result<Statement, SqlError> {
-    let if_not_exists = cursor.take("IF");
-    if if_not_exists {
-        cursor.expect("NOT")?;
-        cursor.expect("EXISTS")?;
-    }
-    let name = cursor.table()?;
-    let mut columns = Vec::new();
-    if cursor.take_token(&Token::LParen) {
-        loop {
-            columns.push(cursor.declared_name(lines.dialect)?);
-            if !cursor.take_token(&Token::Comma) {
-                break;
-            }
-        }
-        cursor.expect_token(&Token::RParen)?;
-    }
-    cursor.expect("AS")?;
-    let mut query = query(cursor.rest(), lines)?;
-    if !columns.is_empty() {
-        let quoted: Vec<String> = columns.iter().map(|c| quote_identifier(c)).collect();
-        let sql = format!("SELECT * FROM ({}) AS v ({})", query.sql(), quoted.join(", "));
-        query = QueryText::new(token::tokenize_as(&sql, lines.dialect)?, sql).of(lines.dialect);
-    }
-    Ok(match temporary {
-        true => Statement::CreateTemporaryView { name, or_replace, if_not_exists, query },
-        false => Statement::CreateView { name, or_replace, if_not_exists, query },
-    })
 }
 
 fn drop(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {

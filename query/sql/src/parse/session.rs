@@ -25,25 +25,13 @@ const SETTINGS: &[(&str, &[&str])] = &[
     ("xmloption", &["content"]),
 ];
 
-/// MySQL statements that dumps send and that have no effect: their first words (`_` is any token), and the warning.
-const IGNORED: [(&[&str], &str); 10] = [
-    (&["LOCK", "TABLES"], "table locks are ignored: use SELECT ... FOR UPDATE or SERIALIZABLE"),
-    (&["LOCK", "TABLE"], "table locks are ignored: use SELECT ... FOR UPDATE or SERIALIZABLE"),
-    (&["UNLOCK", "TABLES"], ""),
-    (&["UNLOCK", "TABLE"], ""),
-    (&["FLUSH"], "FLUSH has no effect: use OPTIMIZE TABLE t FLUSH to write buffered rows to segments"),
-    (&["ALTER", "TABLE", "_", "DISABLE", "KEYS"], ""),
-    (&["ALTER", "TABLE", "_", "ENABLE", "KEYS"], ""),
-    (&["ALTER", "TABLE", "_", "_", "_", "DISABLE", "KEYS"], ""),
-    (&["ALTER", "TABLE", "_", "_", "_", "ENABLE", "KEYS"], ""),
-    (&["CREATE", "FULLTEXT", "INDEX"], "no index was created: full-text indexes are not supported"),
-];
-
 /// Parses a session statement other than a plain SET; `None` if the tokens are another statement.
 pub(super) fn statement(cursor: Cursor<'_>, lines: &Lines<'_>) -> Option<Result<Statement, SqlError>> {
-    let begins = |words: &[&str]| (0..).zip(words).all(|(at, word)| *word == "_" || is_word(cursor.peek_at(at), word));
-    if let Some((_, warning)) = IGNORED.iter().find(|(words, _)| lines.dialect.is_mysql() && begins(words)) {
-        return Some(Ok(Statement::Session(OfSession::Ignored(Some(*warning).filter(|warning| !warning.is_empty())))));
+    let begins = |words: &[&str]| (0..).zip(words).all(|(at, word)| is_word(cursor.peek_at(at), word));
+    if lines.dialect.is_mysql()
+        && let Some(statement) = super::dumps::statement(cursor.clone())
+    {
+        return Some(statement.map(Statement::Session));
     }
     Some(match cursor.peek_word()?.as_str() {
         "USING" => super::set::scoped(cursor, lines),

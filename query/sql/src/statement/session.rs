@@ -1,6 +1,6 @@
 //! Statements that read or change the session state.
 
-use crate::{IsolationLevel, QueryText};
+use crate::{IsolationLevel, Locking, QueryText, StoredProgram};
 
 /// A statement that is about the session alone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +56,10 @@ pub enum OfSession {
         /// Whether the answer is JSON.
         json: bool,
     },
+    /// `LOCK TABLES`, `FLUSH TABLES WITH READ LOCK`, `UNLOCK TABLES`.
+    Locking(Locking),
+    /// DDL for a stored program, which is refused or skipped.
+    StoredProgram(StoredProgram),
     /// A MySQL statement that has no effect, and the warning that it raises.
     Ignored(Option<&'static str>),
     /// What it asks for is so anyway; the message for people.

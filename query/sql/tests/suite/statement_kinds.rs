@@ -63,7 +63,7 @@ kinds! {
     Set: Statement::Session(OfSession::Set { .. }),
     Scoped: Statement::Session(OfSession::Scoped { .. }),
     ShowSession: Statement::Session(OfSession::Show { .. } | OfSession::ShowProfile { .. }),
-    Nothing: Statement::Session(OfSession::Nothing(_) | OfSession::Ignored(_)),
+    Nothing: Statement::Session(OfSession::Nothing(_) | OfSession::Ignored(_) | OfSession::Locking(_) | OfSession::StoredProgram(_)),
 }
 
 #[test]

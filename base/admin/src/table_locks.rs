@@ -1,0 +1,47 @@
+//! The requests of LOCK TABLES, as coordinators exchange them.
+
+/// A table, in lower case. An empty name matches every database or table.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LockScope {
+    /// The SQL name of the database.
+    pub database: String,
+    /// The table.
+    pub table: String,
+}
+
+impl LockScope {
+    /// Whether both include some table.
+    #[must_use]
+    pub fn overlaps(&self, other: &LockScope) -> bool {
+        let matches = |a: &str, b: &str| a.is_empty() || b.is_empty() || a == b;
+        matches(&self.database, &other.database) && matches(&self.table, &other.table)
+    }
+
+    /// Whether it includes all databases.
+    #[must_use]
+    pub fn is_global(&self) -> bool {
+        self.database.is_empty()
+    }
+}
+
+/// A lock that keeps other sessions from writing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TableLock {
+    /// The tables.
+    pub scope: LockScope,
+    /// A WRITE lock, which also keeps them from reading.
+    pub exclusive: bool,
+}
+
+/// An operation on a set of table locks. None of them waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LockStep {
+    /// Makes the locks pending, which holds back new writers only.
+    Queue,
+    /// Grants all the locks, or else makes them pending.
+    Acquire,
+    /// Extends their lease.
+    Renew,
+    /// Removes them.
+    Release,
+}

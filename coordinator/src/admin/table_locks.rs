@@ -1,0 +1,25 @@
+//! Sends the table locks of this coordinator's sessions to the other coordinators.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stoa_admin::{LockStep, TableLock};
+use stoa_catalog::{FeatureLevel, NodeId};
+
+use super::ClusterAdmin;
+
+/// Well below the lease time, so that a hung coordinator does not make the locks expire on the others.
+const REPLY_LIMIT: Duration = Duration::from_secs(5);
+
+impl ClusterAdmin {
+    /// See [`stoa_engine::ClusterStore::request_table_locks`].
+    pub(crate) fn request_table_locks(&self, id: u64, step: LockStep, locks: &[TableLock]) -> Vec<(String, Option<bool>)> {
+        let (catalog, own) = (self.catalog(), NodeId(self.node()));
+        let others = catalog.coordinators.iter().filter(|(node, _)| **node != own).map(|(_, other)| other.address.clone());
+        if catalog.feature_level < FeatureLevel::V1 {
+            return others.map(|address| (address, None)).collect();
+        }
+        let locks: Arc<[TableLock]> = locks.into();
+        self.ask_peers(others, REPLY_LIMIT, move |peer| peer.table_locks(id, step, &locks))
+    }
+}

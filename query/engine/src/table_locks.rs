@@ -1,0 +1,234 @@
+//! The locks of LOCK TABLES and FLUSH TABLES WITH READ LOCK in one process, and the writes that they wait for.
+//!
+//! A write registers an *intent* in its own process only. A lock is taken on every coordinator ([`lease`]), so writes send no messages.
+//!
+//! - A set of locks is granted as a whole, so two sets cannot deadlock.
+//! - A pending set holds back only sessions without intents and locks. It may be waiting for the others.
+//! - As in MySQL, a table lock waits for transactions, and the global lock only for running statements and commits.
+
+mod lease;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
+use stoa_admin::{LockScope, LockStep, TableLock};
+use stoa_error::Cause;
+use stoa_exec::CancelToken;
+
+use crate::{Error, Result};
+pub(crate) use lease::Lease;
+
+/// The locks of another coordinator expire after this time without a renewal.
+const LEASE_TIME: Duration = Duration::from_secs(10);
+/// The longest pause between two attempts, before jitter.
+const MAX_PAUSE: Duration = Duration::from_millis(25);
+
+/// Identifies a session of this process.
+pub(crate) type SessionId = usize;
+
+/// See the module.
+#[derive(Default)]
+pub struct TableLocks {
+    state: Mutex<State>,
+    /// Lets queries skip the mutex while there are no locks.
+    in_use: AtomicBool,
+}
+
+#[derive(Default)]
+struct State {
+    sets: BTreeMap<u64, LockSet>,
+    intents: BTreeMap<u64, Intent>,
+    last_intent: u64,
+}
+
+struct LockSet {
+    /// `None` for a session on another coordinator.
+    session: Option<SessionId>,
+    locks: Vec<TableLock>,
+    is_granted: bool,
+    /// Some coordinator does not enforce it.
+    is_lost: bool,
+    renewed: Instant,
+}
+
+struct Intent {
+    session: SessionId,
+    scopes: Arc<[LockScope]>,
+    is_running: bool,
+}
+
+/// Keeps conflicting locks from being granted until it is dropped.
+pub(crate) struct WriteIntent {
+    all: Arc<TableLocks>,
+    id: u64,
+    pub scopes: Arc<[LockScope]>,
+}
+
+impl WriteIntent {
+    /// Turns it into the intent of an open transaction.
+    pub fn suspended(self) -> WriteIntent {
+        self.all.state.lock().intents.entry(self.id).and_modify(|intent| intent.is_running = false);
+        self
+    }
+}
+
+impl Drop for WriteIntent {
+    fn drop(&mut self) {
+        self.all.state.lock().intents.remove(&self.id);
+    }
+}
+
+impl LockSet {
+    fn covering<'a>(&'a self, scope: &'a LockScope) -> impl Iterator<Item = &'a TableLock> {
+        self.locks.iter().filter(move |lock| lock.scope.overlaps(scope))
+    }
+}
+
+impl State {
+    fn can_grant(&self, session: Option<SessionId>, lock: &TableLock) -> bool {
+        let mut sets = self.sets.values().filter(|set| set.is_granted);
+        let mut intents = self.intents.values().filter(|intent| intent.is_running || !lock.scope.is_global());
+        !sets.any(|set| set.covering(&lock.scope).any(|held| held.exclusive || lock.exclusive))
+            && !intents
+                .any(|intent| Some(intent.session) != session && intent.scopes.iter().any(|scope| scope.overlaps(&lock.scope)))
+    }
+
+    fn sets_of(&self, session: SessionId) -> impl Iterator<Item = &LockSet> {
+        self.sets.values().filter(move |set| set.session == Some(session))
+    }
+
+    fn check_not_lost(&self, session: SessionId) -> Result<()> {
+        if self.sets_of(session).any(|set| set.is_lost) { Err(lost()) } else { Ok(()) }
+    }
+
+    fn can_write(&self, session: SessionId, scope: &LockScope) -> Result<bool> {
+        self.check_not_lost(session)?;
+        if self.sets_of(session).flat_map(|set| set.covering(scope)).map(|lock| lock.exclusive).max() == Some(false) {
+            return Err(read_locked(scope));
+        }
+        let is_new = || self.sets_of(session).next().is_none() && self.intents.values().all(|intent| intent.session != session);
+        let mut others = self.sets.values().filter(|set| set.session != Some(session));
+        Ok(!others.any(|set| set.covering(scope).next().is_some() && (set.is_granted || is_new())))
+    }
+}
+
+impl TableLocks {
+    /// Applies the request of another coordinator. Returns whether the locks are granted, or were until their release.
+    pub fn serve(&self, id: u64, step: LockStep, locks: &[TableLock]) -> bool {
+        self.apply(None, id, step, locks)
+    }
+
+    fn apply(&self, session: Option<SessionId>, id: u64, step: LockStep, locks: &[TableLock]) -> bool {
+        let mut state = self.unexpired();
+        let set = match (step, state.sets.remove(&id)) {
+            (LockStep::Release, set) => return set.is_some_and(|set| set.is_granted && !set.is_lost),
+            (LockStep::Renew, None) => return false,
+            (LockStep::Renew, Some(set)) => LockSet { renewed: Instant::now(), ..set },
+            (LockStep::Queue | LockStep::Acquire, _) => {
+                let is_granted = step == LockStep::Acquire && locks.iter().all(|lock| state.can_grant(session, lock));
+                LockSet { session, locks: locks.to_vec(), is_granted, is_lost: false, renewed: Instant::now() }
+            }
+        };
+        self.in_use.store(true, Ordering::Release);
+        state.sets.entry(id).or_insert(set).is_granted
+    }
+
+    fn unexpired(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        if self.is_in_use() {
+            state.sets.retain(|_, set| set.session.is_some() || set.renewed.elapsed() < LEASE_TIME);
+            self.in_use.store(!state.sets.is_empty(), Ordering::Release);
+        }
+        state
+    }
+
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.in_use.load(Ordering::Acquire)
+    }
+
+    /// Registers a write; `None` if it must wait.
+    pub(crate) fn try_write(self: &Arc<Self>, session: SessionId, scopes: &Arc<[LockScope]>) -> Result<Option<WriteIntent>> {
+        let mut state = self.unexpired();
+        for scope in scopes.iter() {
+            if !state.can_write(session, scope)? {
+                return Ok(None);
+            }
+        }
+        state.last_intent += 1;
+        let id = state.last_intent;
+        state.intents.insert(id, Intent { session, scopes: scopes.clone(), is_running: true });
+        Ok(Some(WriteIntent { all: self.clone(), id, scopes: scopes.clone() }))
+    }
+
+    /// Whether no other session has a WRITE lock on these tables.
+    pub(crate) fn can_read(&self, session: SessionId, scopes: &[LockScope]) -> Result<bool> {
+        let state = self.unexpired();
+        state.check_not_lost(session)?;
+        let mut others = state.sets.values().filter(|set| set.is_granted && set.session != Some(session));
+        Ok(!others.any(|set| scopes.iter().any(|scope| set.covering(scope).any(|lock| lock.exclusive))))
+    }
+}
+
+fn lost() -> Error {
+    let why = "a coordinator joined, restarted or was unreachable, so other sessions may have written";
+    Error::Invalid(format!("the table locks of this session were lost: {why}; unlock the tables and start again"))
+}
+
+pub(crate) fn read_locked(scope: &LockScope) -> Error {
+    Error::Known(Cause::ReadLocked, format!("Table '{}' was locked with a READ lock and can't be updated", scope.table))
+}
+
+/// Repeats an attempt until it yields a value. Jitter separates coordinators that compete for a lock.
+pub(crate) fn poll<T>(timeout: Duration, cancel: &CancelToken, mut attempt: impl FnMut() -> Result<Option<T>>) -> Result<T> {
+    let began = Instant::now();
+    cancel.while_locking(|| {
+        loop {
+            if let Some(value) = attempt()? {
+                return Ok(value);
+            }
+            if began.elapsed() >= timeout {
+                let message =
+                    format!("lock wait timeout exceeded after {timeout:?}: another session has locked or is changing the table");
+                return Err(Error::Known(Cause::LockTimeout, message));
+            }
+            let pause = (began.elapsed() / 8).clamp(Duration::from_millis(1), MAX_PAUSE);
+            crate::wait(pause + pause * (lease::random() % 16) as u32 / 16, cancel)?;
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn scope(table: &str) -> LockScope {
+        LockScope { database: "d".into(), table: table.into() }
+    }
+
+    fn write(all: &Arc<TableLocks>, session: SessionId, table: &str) -> Option<WriteIntent> {
+        all.try_write(session, &Arc::from([scope(table)])).unwrap()
+    }
+
+    #[test]
+    fn a_pending_lock_lets_open_transactions_finish() {
+        let (all, locks) = (Arc::<TableLocks>::default(), [TableLock { scope: scope("t"), exclusive: false }]);
+        let open = write(&all, 1, "t").unwrap().suspended();
+        assert!(!all.serve(7, LockStep::Acquire, &locks));
+        assert!(write(&all, 1, "t").is_some() && write(&all, 2, "t").is_none() && write(&all, 2, "u").is_some());
+        drop(open);
+        assert!(all.serve(7, LockStep::Acquire, &locks) && all.serve(8, LockStep::Acquire, &locks));
+        assert!(!all.serve(9, LockStep::Acquire, &[TableLock { scope: scope("t"), exclusive: true }]));
+    }
+
+    #[test]
+    fn the_locks_of_a_silent_coordinator_expire() {
+        let all = Arc::<TableLocks>::default();
+        assert!(all.serve(7, LockStep::Acquire, &[TableLock::default()]) && all.serve(7, LockStep::Renew, &[]));
+        assert!(write(&all, 1, "t").is_none());
+        all.state.lock().sets.get_mut(&7).unwrap().renewed -= LEASE_TIME;
+        assert!(write(&all, 1, "t").is_some() && !all.serve(7, LockStep::Renew, &[]) && !all.is_in_use());
+    }
+}

@@ -1,0 +1,97 @@
+//! A session's set of table locks, in its own process and on all other coordinators.
+//!
+//! A coordinator that does not answer is skipped, so that one failed node does not stop dumps and restores. As soon as any coordinator
+//! answers that it does not have the locks, they are lost and the session's statements fail.
+
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+use stoa_admin::{LockStep, TableLock};
+use stoa_exec::CancelToken;
+
+use super::{SessionId, lost, poll};
+use crate::{Error, Result, Store};
+
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Holds the locks until it is dropped.
+pub(crate) struct Lease {
+    store: Arc<dyn Store>,
+    id: u64,
+    /// Dropping it makes the renewal thread release the remote locks, so a closing connection waits for no other node.
+    renewal: Option<mpsc::Sender<()>>,
+}
+
+pub(super) fn random() -> u64 {
+    RandomState::new().hash_one(0u8)
+}
+
+/// Sends a request to the other coordinators. Returns `None` if one does not grant the locks, or else those that did not answer.
+fn broadcast(store: &dyn Store, id: u64, step: LockStep, locks: &[TableLock]) -> Option<Vec<String>> {
+    let replies = store.cluster().map(|cluster| cluster.request_table_locks(id, step, locks)).unwrap_or_default();
+    replies
+        .into_iter()
+        .filter(|(_, reply)| *reply != Some(true))
+        .map(|(address, reply)| reply.is_none().then_some(address))
+        .collect()
+}
+
+impl Lease {
+    /// Waits for the locks. Also returns the coordinators that were skipped.
+    pub fn acquire(
+        store: &Arc<dyn Store>,
+        session: SessionId,
+        locks: &[TableLock],
+        timeout: Duration,
+        cancel: &CancelToken,
+    ) -> Result<(Lease, Vec<String>)> {
+        let id = random();
+        let mut lease = Lease { store: store.clone(), id, renewal: None };
+        let local = |step| store.table_locks().apply(Some(session), id, step, locks);
+        let acquired = poll(timeout, cancel, || {
+            let skipped = if local(LockStep::Acquire) { broadcast(&**store, id, LockStep::Acquire, locks) } else { None };
+            if skipped.is_none() {
+                // A partial grant could block a transaction that a writer on another coordinator waits for.
+                local(LockStep::Queue);
+                broadcast(&**store, id, LockStep::Queue, locks);
+            }
+            Ok(skipped)
+        });
+        let skipped = acquired.inspect_err(|_| drop(broadcast(&**store, id, LockStep::Release, &[])))?;
+        if store.cluster().is_some() {
+            lease.start_renewal()?;
+        }
+        Ok((lease, skipped))
+    }
+
+    fn start_renewal(&mut self) -> Result<()> {
+        let (store, id) = (self.store.clone(), self.id);
+        let (sender, ended) = mpsc::channel::<()>();
+        let renew = move || {
+            while ended.recv_timeout(RENEWAL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                if broadcast(&*store, id, LockStep::Renew, &[]).is_none() {
+                    store.table_locks().state.lock().sets.entry(id).and_modify(|set| set.is_lost = true);
+                }
+            }
+            broadcast(&*store, id, LockStep::Release, &[]);
+        };
+        self.renewal = Some(sender);
+        let started = std::thread::Builder::new().name("stoa-table-locks".to_owned()).spawn(renew);
+        started.map(drop).map_err(|error| Error::retryable(format!("could not start a thread for table locks: {error}")))
+    }
+
+    /// Releases the locks, and fails if they were lost. Returns the coordinators that did not answer.
+    pub fn release(self) -> Result<Vec<String>> {
+        let was_held = self.store.table_locks().serve(self.id, LockStep::Release, &[]);
+        broadcast(&*self.store, self.id, LockStep::Release, &[]).filter(|_| was_held).ok_or_else(lost)
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        self.store.table_locks().serve(self.id, LockStep::Release, &[]);
+        drop(self.renewal.take());
+    }
+}

@@ -1,0 +1,100 @@
+//! CREATE VIEW and ALTER VIEW.
+
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+use stoa_admin::quote_identifier;
+
+use super::cursor::{Cursor, is_word};
+use crate::token::{self, Lines};
+use crate::{ProgramKind, QueryText, SqlError, Statement};
+
+/// The words that can follow CREATE or ALTER for a view.
+const CLAUSES: [&str; 4] = ["ALGORITHM", "DEFINER", "SQL", "VIEW"];
+
+/// The clauses before VIEW.
+#[derive(Clone, Copy)]
+pub(super) struct Options {
+    pub or_replace: bool,
+    pub temporary: bool,
+    pub as_invoker: bool,
+}
+
+pub(super) fn is_alter(cursor: &Cursor<'_>) -> bool {
+    CLAUSES.iter().any(|word| is_word(cursor.peek_at(1), word))
+}
+
+pub(super) fn alter(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
+    cursor.next();
+    let as_invoker = clauses(&mut cursor)?;
+    cursor.expect("VIEW")?;
+    create(cursor, Options { or_replace: true, temporary: false, as_invoker }, lines)
+}
+
+/// `ALGORITHM = x DEFINER = user SQL SECURITY x`. Returns whether the view reads as its invoker. The definer is always the creator.
+pub(super) fn clauses(cursor: &mut Cursor<'_>) -> Result<bool, SqlError> {
+    let mut as_invoker = false;
+    loop {
+        if cursor.take("ALGORITHM") {
+            cursor.expect_token(&Token::Eq)?;
+            cursor.word()?;
+        } else if cursor.take("DEFINER") {
+            cursor.expect_token(&Token::Eq)?;
+            cursor.next();
+            while !CLAUSES.into_iter().chain(ProgramKind::ALL.map(ProgramKind::keyword)).any(|word| is_word(cursor.peek(), word))
+            {
+                if cursor.next().is_none() {
+                    return Err(cursor.error("expected VIEW"));
+                }
+            }
+        } else if cursor.take_two("SQL", "SECURITY") {
+            as_invoker = cursor.take("INVOKER");
+            if !as_invoker {
+                cursor.expect("DEFINER")?;
+            }
+        } else {
+            return Ok(as_invoker);
+        }
+    }
+}
+
+/// The query before `WITH [CASCADED | LOCAL] CHECK OPTION`. That clause restricts writes through the view, and all of those are refused.
+fn without_check_option(tokens: &[TokenWithSpan]) -> &[TokenWithSpan] {
+    let is_clause = |at: &usize| {
+        let mut cursor = Cursor::new(&tokens[*at..]);
+        let begins = cursor.take_two("WITH", "CASCADED") || cursor.take_two("WITH", "LOCAL") || cursor.take("WITH");
+        begins && cursor.take_two("CHECK", "OPTION") && cursor.peek().is_none()
+    };
+    &tokens[..(tokens.len().saturating_sub(4)..tokens.len()).find(is_clause).unwrap_or(tokens.len())]
+}
+
+/// The rest after VIEW.
+pub(super) fn create(mut cursor: Cursor<'_>, options: Options, lines: &Lines<'_>) -> Result<Statement, SqlError> {
+    let Options { or_replace, temporary, as_invoker } = options;
+    let if_not_exists = cursor.take("IF");
+    if if_not_exists {
+        cursor.expect("NOT")?;
+        cursor.expect("EXISTS")?;
+    }
+    let name = cursor.table()?;
+    let mut columns = Vec::new();
+    if cursor.take_token(&Token::LParen) {
+        loop {
+            columns.push(cursor.declared_name(lines.dialect)?);
+            if !cursor.take_token(&Token::Comma) {
+                break;
+            }
+        }
+        cursor.expect_token(&Token::RParen)?;
+    }
+    cursor.expect("AS")?;
+    let mut query = super::query(without_check_option(cursor.rest()), lines)?;
+    if !columns.is_empty() {
+        let quoted: Vec<String> = columns.iter().map(|c| quote_identifier(c)).collect();
+        let sql = format!("SELECT * FROM ({}) AS v ({})", query.sql(), quoted.join(", "));
+        query = QueryText::new(token::tokenize_as(&sql, lines.dialect)?, sql).of(lines.dialect);
+    }
+    query.as_invoker = as_invoker;
+    Ok(match temporary {
+        true => Statement::CreateTemporaryView { name, or_replace, if_not_exists, query },
+        false => Statement::CreateView { name, or_replace, if_not_exists, query },
+    })
+}
