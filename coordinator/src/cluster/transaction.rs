@@ -10,6 +10,7 @@
 
 mod leaf_writes;
 mod locks;
+mod other_databases;
 mod places;
 mod reads;
 mod snapshot;
@@ -138,6 +139,10 @@ pub(super) struct ClusterTransaction {
     may_hold_locks: bool,
     /// It has locked rows that it may not write, so the prepare would not notice the loss of those locks.
     has_locking_reads: bool,
+    /// Its snapshot is to outlast splits and master moves.
+    retains_snapshot: AtomicBool,
+    /// By SQL name, the other databases in which it does.
+    readers: BTreeMap<String, Participants>,
 }
 
 impl ClusterTransaction {
@@ -192,6 +197,8 @@ impl ClusterTransaction {
             reads: None,
             may_hold_locks: false,
             has_locking_reads: false,
+            retains_snapshot: AtomicBool::new(false),
+            readers: BTreeMap::new(),
         }
     }
 
@@ -284,7 +291,7 @@ impl Transaction for ClusterTransaction {
         if own.open.get_mut().is_empty() && !*own.keeps_snapshot.get_mut() && !has_reads {
             own.database = self.home.clone();
         }
-        Ok(())
+        self.retain_current_database()
     }
 
     fn see_files(&mut self, files: &FileTables) {
@@ -294,7 +301,7 @@ impl Transaction for ClusterTransaction {
     fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {
         self.usable()?;
         self.note_reads(query)?;
-        self.shared.stream((self.home.clone(), Some(&self.participants)), (query, &self.files), cancel, progress, sink)
+        self.shared.stream((self.home.clone(), Some(self.participants_for(query))), (query, &self.files), cancel, progress, sink)
     }
 
     fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
@@ -310,6 +317,7 @@ impl Transaction for ClusterTransaction {
     fn retain_snapshot(&self) -> Result<()> {
         self.look()?;
         let Some(standby) = self.participants.standby.get() else { return Ok(()) };
+        self.retains_snapshot.store(true, Ordering::Relaxed);
         Arc::clone(standby).open_all(&self.participants.pool).map_err(Error::from)
     }
 

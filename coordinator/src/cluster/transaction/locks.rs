@@ -1,7 +1,7 @@
 //! Locks and read validation on a cluster. The masters hold the locks; the coordinator waits for them and detects deadlocks.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -12,7 +12,6 @@ use stoa_rpc::Cause;
 use stoa_rpc::leaf::{LockReply, LockRequest};
 use stoa_rpc::replication::FeatureLevel;
 
-use super::snapshot::Snapshot;
 use super::{ClusterTransaction, Participants, ROWS_AT_ONCE};
 use crate::cluster::Database;
 use crate::cluster::fragments::{at, in_parallel};
@@ -33,7 +32,7 @@ impl Participants {
     }
 
     /// Begins on all masters.
-    fn begin_everywhere(&self) -> Result<()> {
+    pub(super) fn begin_everywhere(&self) -> Result<()> {
         let mut leaves: Vec<String> = self.database.placement()?.into_keys().collect();
         let current = self.current();
         leaves.retain(|address| !current.contains(address));
@@ -129,20 +128,7 @@ impl ClusterTransaction {
         let Some(reads) = &self.reads else { return Ok(()) };
         let (own, mut reads) = (&self.participants, reads.lock());
         let time = own.pin()?;
-        let elsewhere = || Participants {
-            database: database.clone(),
-            pool: own.pool.clone(),
-            clock: own.clock.clone(),
-            session: own.session.clone(),
-            snapshot: Mutex::new(Snapshot::Pinned(time)),
-            instead_of_latest: OnceLock::new(),
-            open: Mutex::default(),
-            holds: own.holds.clone(),
-            keeps_snapshot: true.into(),
-            standby: OnceLock::new(),
-            outdated: BTreeMap::new(),
-            ..*own
-        };
+        let elsewhere = || own.in_database(database, time);
         let new = || ReadSet { tables: BTreeSet::new(), elsewhere: (!own.is_on(&database.name)).then(elsewhere) };
         let set = reads.entry(database.name.clone()).or_insert_with(new);
         set.tables.insert(table.to_owned());

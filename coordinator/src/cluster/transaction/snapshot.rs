@@ -49,6 +49,8 @@ impl ClusterTransaction {
             if own.is_on(&self.home.name) { own.database.clone() } else { self.shared.admin.database(&self.home.name)? };
         *own.keeps_snapshot.get_mut() = false;
         own.standby.take();
+        self.readers.clear();
+        *self.retains_snapshot.get_mut() = false;
         own.instead_of_latest.take();
         own.outdated = own.open.get_mut().keys().map(|address| (address.clone(), OnceLock::new())).collect();
         (*own.snapshot.get_mut(), own.is_refreshed) = (Snapshot::Unused, true);

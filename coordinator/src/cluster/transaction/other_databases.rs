@@ -1,0 +1,58 @@
+//! Participants in the databases that a transaction only reads.
+//!
+//! Dump tools take their snapshot before USE. The leaves hold it for all databases, but only an open leaf transaction keeps it through
+//! a split or a master move. A transaction that retains its snapshot therefore opens one in each database that it uses.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
+use stoa_engine::Result;
+use stoa_plan::Query;
+
+use super::snapshot::Snapshot;
+use super::{ClusterTransaction, Participants};
+use crate::cluster::Database;
+use crate::cluster::read_time::ReadTime;
+
+impl Participants {
+    /// The same transaction in another database.
+    pub(super) fn in_database(&self, database: &Arc<Database>, time: Arc<ReadTime>) -> Participants {
+        Participants {
+            database: database.clone(),
+            pool: self.pool.clone(),
+            clock: self.clock.clone(),
+            session: self.session.clone(),
+            snapshot: Mutex::new(Snapshot::Pinned(time)),
+            instead_of_latest: OnceLock::new(),
+            open: Mutex::default(),
+            holds: self.holds.clone(),
+            keeps_snapshot: true.into(),
+            standby: OnceLock::new(),
+            outdated: BTreeMap::new(),
+            ..*self
+        }
+    }
+}
+
+impl ClusterTransaction {
+    /// Extends a retained snapshot to the current database.
+    pub(super) fn retain_current_database(&mut self) -> Result<()> {
+        if let Some(reader) = self.readers.get(&self.home.sql_name) {
+            self.home = reader.database.clone();
+        } else if *self.retains_snapshot.get_mut() && self.reads.is_none() && !self.participants.is_on(&self.home.name) {
+            let reader = self.participants.in_database(&self.home, self.participants.pin()?);
+            // Otherwise only the queries that need a missing partition fail.
+            if reader.begin_everywhere().is_ok() {
+                self.readers.insert(self.home.sql_name.clone(), reader);
+            }
+        }
+        Ok(())
+    }
+
+    /// The participants that run a query.
+    pub(super) fn participants_for(&self, query: &Query) -> &Participants {
+        let is_local = || query.scans().iter().all(|scan| scan.name().database.is_none_or(|name| name == self.home.sql_name));
+        self.readers.get(&self.home.sql_name).filter(|_| is_local()).unwrap_or(&self.participants)
+    }
+}

@@ -1,0 +1,84 @@
+//! Table locks and the other statements of dumps. `ci/mysql/dumps.py` runs the real tools, also on a cluster.
+
+use crate::client::{Client, serve};
+use crate::session_state::script;
+
+/// Runs lines of `session statements => expected` in the sessions `a` and `b`, which never wait for a lock.
+fn schedule(lines: &str) {
+    let server = serve("");
+    let mut clients = [(); 2].map(|()| Client::new(server.listener.address()));
+    script(&mut clients[0], "CREATE TABLE t (id INT PRIMARY KEY AUTO_INCREMENT, n INT); CREATE TABLE u (n INT)");
+    script(&mut clients[0], "INSERT INTO t VALUES (1, 10); CREATE VIEW v AS SELECT n FROM t");
+    for client in &mut clients {
+        script(client, "SET lock_timeout = 1");
+    }
+    for (session, line) in lines.lines().filter_map(|line| line.trim().split_once(' ')) {
+        script(&mut clients[usize::from(session == "b")], line);
+    }
+}
+
+#[test]
+fn read_locks_stop_writers() {
+    schedule(
+        "a LOCK TABLES missing READ => error 1146
+         b BEGIN; UPDATE t SET n = 11
+         a LOCK TABLES t READ => error 1205
+         b COMMIT
+         a LOCK TABLES v AS w READ LOCAL; SELECT * FROM v => 11
+         a DELETE FROM t => error 1099
+         b INSERT INTO t (n) VALUES (1) => error 1205
+         b DROP TABLE t => error 1205
+         b INSERT INTO u SELECT n FROM t; LOCK TABLES t READ; UNLOCK TABLES
+         b LOCK TABLES t WRITE => error 1205
+         a BEGIN
+         b DELETE FROM t",
+    );
+}
+
+#[test]
+fn write_locks_also_stop_cached_queries() {
+    schedule(
+        "b SELECT n FROM t WHERE id = 1 => 10
+         a SET autocommit = 0; LOCK TABLES t WRITE; INSERT INTO t (n) VALUES (20)
+         b SELECT n FROM t WHERE id = 1 => error 1205
+         b INSERT INTO u SELECT n FROM v => error 1205
+         a UNLOCK TABLES
+         b SELECT sum(n) FROM t => 30",
+    );
+}
+
+#[test]
+fn the_global_lock_stops_commits_and_outlasts_begin() {
+    schedule(
+        "b BEGIN; UPDATE t SET n = 11
+         a FLUSH TABLES WITH READ LOCK; START TRANSACTION WITH CONSISTENT SNAPSHOT
+         b COMMIT => error 1205
+         b ROLLBACK; CREATE TABLE w (n INT) => error 1205
+         b CREATE TEMPORARY TABLE w (n INT); INSERT INTO w VALUES (1)
+         a UNLOCK TABLES
+         b UPDATE t SET n = 12
+         a SELECT n FROM t => 10",
+    );
+}
+
+#[test]
+fn stored_programs_are_refused_or_skipped() {
+    schedule(
+        "a CREATE PROCEDURE p() BEGIN SELECT 1; DELETE FROM t; END => error 1235
+         a SET mysql_skip_stored_programs = ON
+         a CREATE PROCEDURE p() BEGIN SELECT 1; DELETE FROM t; END; SELECT @@warning_count => 1
+         a CREATE PROCEDURE p() BEGIN SELECT 1; DELETE FROM t => error 1064
+         a USING stoa CREATE PROCEDURE p() BEGIN SELECT 1; DELETE FROM t; END => error 1235
+         a DROP TRIGGER IF EXISTS g; ALTER EVENT e DO BEGIN DO 1; DELETE FROM t; END
+         a CREATE FUNCTION f() RETURNS INT RETURN 1; CREATE VIEW w AS SELECT f(); SELECT @@warning_count => 1
+         a SELECT count(*) FROM t => 1",
+    );
+}
+
+#[test]
+fn views_keep_their_security() {
+    schedule(
+        "a CREATE DEFINER=`root`@`localhost` SQL SECURITY INVOKER VIEW w AS SELECT n FROM t WITH LOCAL CHECK OPTION
+         a SELECT n, security_type FROM w, information_schema.views WHERE table_name = 'w' => 10 INVOKER",
+    );
+}
