@@ -75,6 +75,7 @@ impl Call {
             let generator = state.get_or_insert_with(|| SeededRandom::new(seed));
             return Ok(Evaluated::Array(Arc::new(Float64Array::from_iter_values((0..batch.rows).map(|_| generator.draw())))));
         }
+        let _waiting = (self.function == Function::MySql(MySqlFunction::Sleep)).then(stoa_scheduler::blocking);
         let varies = arguments.is_empty() || self.function.signature().volatility == Volatility::Volatile;
         let constant = !varies && arguments.iter().all(|a| matches!(a, Argument::Constant(_)));
         let rows = if constant { 1 } else { batch.rows };

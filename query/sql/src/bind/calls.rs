@@ -29,6 +29,9 @@ impl Binder<'_> {
         if let Some(value) = self.special_call(call)? {
             return Ok(value);
         }
+        if let Some(value) = self.mysql_scalar_function(call)? {
+            return Ok(value);
+        }
         let own = if self.dialect.is_mysql() { mysql::rewritten(call) } else { None };
         match own.or_else(|| spelling::rewritten(call)) {
             Some(Ast::Function(other)) => self.called(&other),
@@ -128,6 +131,9 @@ impl Binder<'_> {
             return Ok(position);
         }
         super::numbered::pass(function, &mut args);
+        if let Some(value) = self.mysql_scalar_call(function, &mut args)? {
+            return Ok(value);
+        }
         self.coerce_arguments(function, &mut args);
         if args.iter().any(|arg| matches!(arg.data_type(), DataType::Collated(_))) {
             return self.collated_call(function, &args);

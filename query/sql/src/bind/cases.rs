@@ -26,7 +26,7 @@ impl Binder<'_> {
             results.push(self.expr(result)?);
         }
         results.extend(otherwise.map(|otherwise| self.expr(otherwise)).transpose()?);
-        chosen(conditions, self.truths_beside(results, false)?)
+        chosen(conditions, self.strings_beside(self.truths_beside(results, false)?)?)
     }
 }
 

@@ -87,6 +87,8 @@ impl Conversion {
 
     fn rebind(&self, literal: &Literal) -> Option<Literal> {
         let mut binder = Binder::new(&NoTables, self.dialect);
+        // The statement may modify rows, so a string that is only partly a number must miss the cache.
+        binder.changes = true;
         let mut value =
             if is_bound_unchanged(literal) { Expr::Literal(literal.clone()) } else { binder.expr(&syntax(literal)?).ok()? };
         for prefix in &self.prefixes {

@@ -104,9 +104,9 @@ impl Binder<'_> {
     /// Calls that are written with clauses of their own.
     fn with_clauses(&mut self, written: &Ast) -> Result<Expr, SqlError> {
         match written {
-            Ast::Convert { expr, data_type: None, charset: Some(charset), .. } if is_utf8(&charset.to_string()) => {
-                let value = self.expr(expr)?;
-                self.text(value)
+            Ast::Convert { expr, data_type, charset: Some(charset), is_try, .. } => {
+                let value = if let Some(ty) = data_type { self.cast_expr(expr, ty, *is_try)? } else { self.expr(expr)? };
+                self.in_character_set(value, &charset.to_string())
             }
             Ast::Convert { .. } => Err(SqlError::unsupported("this form of CONVERT (use CAST)")),
             Ast::Extract { field, expr, .. } => {
@@ -125,6 +125,9 @@ impl Binder<'_> {
             Ast::Overlay { expr, overlay_what, overlay_from, overlay_for } => {
                 let args: Vec<&Ast> = [&**expr, overlay_what, overlay_from].into_iter().chain(overlay_for.as_deref()).collect();
                 self.call_of("overlay", &args)
+            }
+            Ast::Trim { trim_where, trim_what: Some(part), expr, trim_characters: None } if self.dialect.is_mysql() => {
+                self.trim_string(trim_where.as_ref(), part, expr)
             }
             Ast::Trim { trim_where, trim_what, expr, trim_characters } => {
                 let name = match trim_where {
@@ -170,7 +173,9 @@ impl Binder<'_> {
         match op {
             UnaryOperator::Plus => {
                 let value = self.expr(operand)?;
-                if value.data_type().is_numeric() { Ok(value) } else { numbers::negated(numbers::negated(value)?) }
+                let is_unchanged =
+                    value.data_type().is_numeric() || self.dialect.is_mysql() && !matches!(value, Expr::Literal(_));
+                if is_unchanged { Ok(value) } else { numbers::negated(numbers::negated(value)?) }
             }
             UnaryOperator::Minus => {
                 // The least BIGINT is none without its sign.
@@ -181,7 +186,7 @@ impl Binder<'_> {
                     self.note_literal(written.span.start);
                     return Ok(super::integer(value));
                 }
-                numbers::negated(self.expr(operand)?)
+                self.expr(operand).and_then(|value| numbers::negated(self.numeric_operand(value)?))
             }
             UnaryOperator::Not | UnaryOperator::BangNot => {
                 let value = self.expr(operand)?;
@@ -189,7 +194,9 @@ impl Binder<'_> {
                 Ok(folded(Expr::Unary { op: UnaryOp::Not, input: Box::new(value) }))
             }
             // The bits of -1 are all set.
-            UnaryOperator::BitwiseNot => numbers::bits(stoa_plan::BinaryOp::BitXor, self.expr(operand)?, super::integer(-1)),
+            UnaryOperator::BitwiseNot => {
+                self.expr(operand).and_then(|value| self.bitwise(stoa_plan::BinaryOp::BitXor, value, super::integer(-1)))
+            }
             other => Err(SqlError::unsupported(format!("the operator {other}"))),
         }
     }
@@ -243,11 +250,6 @@ pub(super) fn as_condition(value: Expr) -> Result<Expr, SqlError> {
             Err(SqlError::of_type(format!("expected a condition, found a value of type {ty}: add a comparison")))
         }
     }
-}
-
-/// Whether texts are in a character set of MySQL already.
-fn is_utf8(charset: &str) -> bool {
-    ["utf8mb4", "utf8mb3", "utf8"].iter().any(|known| charset.eq_ignore_ascii_case(known))
 }
 
 /// The text of a constant.

@@ -8,6 +8,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::elements::Origin;
 use super::{Binder, access, constructors, integer, json, null, numbered, zones};
+use crate::dialect::SqlMode;
 use crate::types::{self, Limit};
 use crate::{SqlError, error};
 
@@ -208,6 +209,7 @@ impl Binder<'_> {
     /// `CAST(input AS ty)`.
     pub(super) fn explicit_cast(&self, input: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
         let input = if ty.is_numeric() { numbered::as_number(input) } else { input };
+        let input = if safe { input } else { self.cast_input(input, ty)? };
         refuse_times_of_others(input.data_type(), ty)?;
         // A BLOB is the only value that may have no text.
         let tries_text = safe && is_text(ty) && input.data_type() == DataType::Binary;
@@ -260,6 +262,9 @@ impl Binder<'_> {
         let (function, most, ty) = match types::limit(written) {
             None => return Ok(value),
             Some(Limit::Characters(most)) => (Function::Text(TextFunction::Left), most, DataType::Utf8),
+            Some(Limit::Bytes(length)) if self.dialect.has(SqlMode::CONVERSIONS) && matches!(written, SqlType::Binary(_)) => {
+                return self.zero_padded(value, length);
+            }
             Some(Limit::Bytes(most)) => (Function::Operator(OperatorFunction::LeftBytes), most, DataType::Binary),
             Some(Limit::Seconds(digits)) => (Function::Operator(OperatorFunction::RoundTime), digits, DataType::Timestamp),
         };

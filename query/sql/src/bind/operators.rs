@@ -18,6 +18,9 @@ pub(super) const CONCAT: &str = "concat";
 
 impl Binder<'_> {
     fn concatenate_text(&self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
+        if self.dialect.is_mysql() && [left.data_type(), right.data_type()].contains(&DataType::Binary) {
+            return self.concatenate_bytes(left, right);
+        }
         let collation = collations::derived([&left, &right]);
         Ok(collations::applied(concatenation(self.text(left)?, self.text(right)?)?, collation))
     }
@@ -63,18 +66,16 @@ impl Binder<'_> {
             O::Multiply => self.arithmetic(BinaryOp::Mul, left, right),
             O::Divide => self.arithmetic(BinaryOp::Div, left, right),
             O::Modulo => self.arithmetic(BinaryOp::Mod, left, right),
-            O::MyIntegerDivide | O::DuckIntegerDivide => {
-                whole_quotient(self.number(left)?, self.divisor(right)?).map(|quotient| self.without_origin(quotient))
-            }
+            O::MyIntegerDivide | O::DuckIntegerDivide => self.integer_division(left, right),
             O::StringConcat if is_container(&left) || is_container(&right) => self.concatenate(left, right),
             O::StringConcat => self.concatenate_text(left, right),
             O::Custom(name) if name == CONCAT && is_container(&left) && is_container(&right) => self.concatenate(left, right),
             O::Custom(name) if name == CONCAT => self.concatenate_text(left, right),
-            O::BitwiseAnd => numbers::bits(BinaryOp::BitAnd, left, right),
-            O::BitwiseOr => numbers::bits(BinaryOp::BitOr, left, right),
-            O::BitwiseXor | O::PGBitwiseXor => numbers::bits(BinaryOp::BitXor, left, right),
-            O::PGBitwiseShiftLeft => numbers::bits(BinaryOp::ShiftLeft, left, right),
-            O::PGBitwiseShiftRight => numbers::bits(BinaryOp::ShiftRight, left, right),
+            O::BitwiseAnd => self.bitwise(BinaryOp::BitAnd, left, right),
+            O::BitwiseOr => self.bitwise(BinaryOp::BitOr, left, right),
+            O::BitwiseXor | O::PGBitwiseXor => self.bitwise(BinaryOp::BitXor, left, right),
+            O::PGBitwiseShiftLeft => self.bitwise(BinaryOp::ShiftLeft, left, right),
+            O::PGBitwiseShiftRight => self.bitwise(BinaryOp::ShiftRight, left, right),
             O::Xor => {
                 let conditions = |ty| matches!(ty, DataType::Bool | DataType::Null);
                 if !(self.dialect.is_mysql() || conditions(left.data_type()) && conditions(right.data_type())) {
@@ -92,6 +93,12 @@ impl Binder<'_> {
             O::PGNotILikeMatch => like(left, right, None, (true, true)),
             other => Err(SqlError::unsupported(format!("the operator {other}"))),
         }
+    }
+
+    fn integer_division(&self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
+        let (left, right) = (self.numeric_operand(self.number(left)?)?, self.divisor(self.numeric_operand(right)?)?);
+        let quotient = self.exact_whole_quotient(&left, &right).map_or_else(|| whole_quotient(left, right), Ok)?;
+        Ok(self.without_origin(quotient))
     }
 
     /// A chain of AND or OR as a tree of least depth, in the same order.
@@ -133,7 +140,7 @@ impl Binder<'_> {
     /// The same of bound values.
     pub(super) fn compared(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, SqlError> {
         let order = matches!(op, BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq);
-        let mut both = self.truths_beside(self.coerced(vec![left, right]), order)?.into_iter();
+        let mut both = self.numerals_beside(self.truths_beside(self.coerced(vec![left, right]), order)?)?.into_iter();
         let (Some(left), Some(right)) = (both.next(), both.next()) else {
             return Err(SqlError::new("a comparison requires two operands"));
         };
@@ -152,11 +159,15 @@ impl Binder<'_> {
             all.push(self.expr(item)?);
         }
         // JSON is compared with documents by value, and with other strings by its text.
-        if all[0].data_type().is_json() && all[1..].iter().any(json::is_document) && !all[1..].iter().all(json::is_document) {
-            let (documents, others): (Vec<Expr>, Vec<Expr>) = all.split_off(1).into_iter().partition(json::is_document);
+        // In MySQL, a string is compared with numbers as a number, and with other strings as a string.
+        let ty = all[0].data_type();
+        let by_value = |item: &Expr| {
+            ty.is_json() && json::is_document(item) || self.dialect.is_mysql() && is_text(ty) && item.data_type().is_numeric()
+        };
+        if all[1..].iter().any(by_value) && !all[1..].iter().all(by_value) {
+            let (values, others): (Vec<Expr>, Vec<Expr>) = all.split_off(1).into_iter().partition(by_value);
             let copy = vec![self.copied(&all[0])?];
-            let (left, right) =
-                (self.is_among([copy, documents].concat(), false)?, self.is_among([all, others].concat(), false)?);
+            let (left, right) = (self.is_among([copy, values].concat(), false)?, self.is_among([all, others].concat(), false)?);
             let any = folded(Expr::Binary { op: BinaryOp::Or, left: Box::new(left), right: Box::new(right), ty: DataType::Bool });
             return Ok(if negated { not(any) } else { any });
         }
@@ -165,7 +176,7 @@ impl Binder<'_> {
 
     /// Whether the first value equals one of the others.
     fn is_among(&self, all: Vec<Expr>, negated: bool) -> Result<Expr, SqlError> {
-        let mut all = common_type::comparable(self.truths_beside(self.coerced(all), false)?)?
+        let mut all = common_type::comparable(self.numerals_beside(self.truths_beside(self.coerced(all), false)?)?)?
             .into_iter()
             .map(|value| comparison_key(value, Purpose::Equality));
         let Some(input) = all.next() else { return Err(SqlError::new("IN without an operand")) };
@@ -207,6 +218,7 @@ impl Binder<'_> {
         }
         let (value, pattern) = (self.expr(value)?, self.expr(pattern)?);
         let [value, pattern] = self.coerced([value, pattern]);
+        let [value, pattern] = self.like_strings(value, pattern)?;
         let is_array = pattern.data_type().element().is_some() || pattern.data_type() == DataType::JsonArray;
         if !is_array || !matches!(written, Ast::Like { any: true, .. } | Ast::ILike { any: true, .. }) {
             return like(value, pattern, escape, how);

@@ -218,7 +218,7 @@ impl Binder<'_> {
         let mut on = vec![];
         for (value, own) in values.into_iter().zip(&columns) {
             let both = self.nested_beside(self.elements_beside(vec![value, column(own)])?)?;
-            let mut both = common_type::comparable(self.coerced(both))?.into_iter();
+            let mut both = common_type::comparable(self.numerals_beside(self.coerced(both))?)?.into_iter();
             on.extend(both.next().zip(both.next()));
         }
         let nullable = on.iter().any(|(a, b)| self.is_nullable(a) || self.is_nullable(b));

@@ -8,7 +8,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
-use super::{fuel, lambdas, type_names};
+use super::{fuel, lambdas, mysql_operators, type_names};
 use crate::parse::cursor::is_word;
 use crate::rewrite::element_targets;
 use crate::token::keyword;
@@ -57,6 +57,9 @@ impl StoaGrammar {
         }
         if let Some(call) = as_call(parser, expr, precedence).or_else(|| type_names::postfix_cast(parser, expr)) {
             return Some(call);
+        }
+        if let Some(test) = mysql_operators::infix(parser, expr, precedence) {
+            return Some(test);
         }
         if let Some((function, tokens)) = distance(parser) {
             (0..tokens).for_each(|_| parser.advance_token());
@@ -111,7 +114,9 @@ fn is_operand(parser: &Parser<'_>, at: usize) -> bool {
 
 /// Whether the word MOD is an operator here, and not the name of a column.
 fn is_mod(parser: &Parser<'_>) -> bool {
-    parser.peek_keyword(Keyword::MOD) && is_operand(parser, 1)
+    parser.peek_keyword(Keyword::MOD)
+        && (is_operand(parser, 1)
+            || matches!(parser.peek_nth_token_ref(1).token, Token::Minus | Token::Plus | Token::SingleQuotedString(_)))
 }
 
 /// Whether a token is one of MySQL's units that are several at once, such as MINUTE_SECOND.
@@ -364,7 +369,7 @@ impl Dialect for StoaGrammar {
                 self.prec_value(Precedence::DoubleColon)
             }
             Token::Mul if is_power(parser) => CARET,
-            Token::Word(_) if glob(parser).is_some() => MATCH,
+            Token::Word(_) if glob(parser).is_some() || mysql_operators::is_sounds_like(parser) => MATCH,
             Token::Word(_) if null_test(parser).is_some() => self.prec_value(Precedence::Is),
             Token::StringConcat => CONCAT,
             Token::Lt if distance(parser).is_some() => CONCAT,
@@ -394,6 +399,9 @@ impl Dialect for StoaGrammar {
     fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
         if let Err(error) = fuel::burn() {
             return Some(Err(error));
+        }
+        if let Some(value) = mysql_operators::prefix(parser, BANG) {
+            return Some(value);
         }
         let (op, precedence) = match &parser.peek_token_ref().token {
             Token::Minus => (UnaryOperator::Minus, CARET),

@@ -7,6 +7,7 @@
 pub(crate) mod fuel;
 mod grammar;
 mod lambdas;
+mod mysql_operators;
 mod names;
 #[cfg(test)]
 mod precedence;

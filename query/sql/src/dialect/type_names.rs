@@ -32,8 +32,10 @@ pub(super) fn cast(parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>>
     Some(parser.parse_expr().and_then(|expr| {
         parser.expect_keyword_is(Keyword::AS)?;
         let (data_type, format) = (parse(parser)?, parser.parse_optional_cast_format()?);
+        let cast = Expr::Cast { kind, expr: Box::new(expr), data_type, array: false, format };
+        let cast = super::mysql_operators::cast_character_set(parser, cast)?;
         parser.expect_token(&Token::RParen)?;
-        Ok(Expr::Cast { kind, expr: Box::new(expr), data_type, array: false, format })
+        Ok(cast)
     }))
 }
 

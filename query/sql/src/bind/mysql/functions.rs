@@ -3,7 +3,7 @@
 use sqlparser::ast::{BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, Value};
 
 use crate::bind::operators::CONCAT;
-use crate::bind::spelling::{binary, call, case, number, plain_args, week};
+use crate::bind::spelling::{binary, call, case, plain_args, week};
 
 /// Functions that have another name in Stoa.
 const NAMES: [(&str, &str); 4] =
@@ -24,19 +24,9 @@ pub(in crate::bind) fn rewritten(function: &Function) -> Option<Expr> {
         "log" => <[Expr; 1]>::try_from(plain_args(function)?).ok().map(|args| call("ln", args.into())),
         "concat" => concat(plain_args(function)?),
         "greatest" | "least" => unless_null(function, plain_args(function)?),
-        "left" | "right" => {
-            let [text, length]: [Expr; 2] = plain_args(function)?.try_into().ok()?;
-            let below = binary(Box::new(length.clone()), BinaryOperator::Lt, Box::new(number(0)));
-            let length = match length {
-                Expr::Value(length) => Expr::Value(length),
-                length => case(None, vec![(below, number(0))], Some(length)),
-            };
-            Some(own(function, vec![text, length]))
-        }
-        "regexp_replace" => {
-            let args: [Expr; 3] = plain_args(function)?.try_into().ok()?;
-            let all = Expr::value(Value::SingleQuotedString("g".to_owned()));
-            Some(own(function, args.into_iter().chain([all]).collect()))
+        "regexp_like" => {
+            let [expr, pattern] = <[Expr; 2]>::try_from(plain_args(function)?).ok()?.map(Box::new);
+            Some(Expr::RLike { negated: false, expr, pattern, regexp: true })
         }
         "week" => {
             let [date]: [Expr; 1] = plain_args(function)?.try_into().ok()?;

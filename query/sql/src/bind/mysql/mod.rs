@@ -8,6 +8,7 @@ mod documents;
 mod functions;
 mod names;
 mod quotients;
+mod scalar;
 
 use stoa_plan::functions::{Function, NumberFunction, OperatorFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
@@ -16,6 +17,7 @@ use super::expression::{as_condition, constant_text};
 use super::literals::{cast, cast_as, cast_later, is_text, plain_text};
 use super::{Binder, boolean, common_type, integer, json, numbered, numbers};
 use crate::SqlError;
+use crate::dialect::SqlMode;
 
 pub(super) use functions::rewritten;
 pub(super) use names::of_value;
@@ -31,6 +33,9 @@ impl Binder<'_> {
         if !self.dialect.is_mysql() || matches!(value.data_type(), DataType::Bool | DataType::Null) {
             return as_condition(value);
         }
+        let converts =
+            value.data_type() == DataType::Binary || is_text(value.data_type()) && self.dialect.has(SqlMode::CONVERSIONS);
+        let value = if converts { self.string_as_number(value)? } else { value };
         let number = constant_text(&value).is_none_or(|text| stoa_functions::exact(text).is_some());
         if value.data_type() == DataType::Utf8 && !(number && matches!(value, Expr::Literal(_))) {
             let way_out = "add a comparison, or concatenate with concat(): || means OR unless sql_mode includes PIPES_AS_CONCAT";
@@ -65,7 +70,8 @@ impl Binder<'_> {
         let value = plain_text(self.numeric_element(value)?);
         match value.data_type() {
             DataType::Bool if self.dialect.is_mysql() => cast(value, DataType::Int64),
-            DataType::Utf8 if self.dialect.is_mysql() && !matches!(value, Expr::Literal(_)) => cast(value, DataType::Float64),
+            DataType::Utf8 if self.dialect.is_mysql() && !matches!(value, Expr::Literal(_)) => self.string_as_number(value),
+            DataType::Binary if self.dialect.is_mysql() => self.string_as_number(value),
             _ => Ok(value),
         }
     }
@@ -75,7 +81,7 @@ impl Binder<'_> {
         let value = match value.data_type() {
             DataType::Bool if !self.is_element(&value) => self.number(value)?,
             ty if self.text_differs_from_json(ty) => super::zones::nested_text(value),
-            _ => self.as_shown(value),
+            _ => self.float_as_text(self.as_shown(value))?,
         };
         cast(value, DataType::Utf8)
     }
@@ -96,6 +102,7 @@ impl Binder<'_> {
             DataType::Binary if self.dialect.is_mysql() && value.data_type().is_numeric() => self.text(value)?,
             _ if ty.is_json() && value.data_type() != ty => self.as_member(value)?,
             _ if is_text(ty) && self.text_differs_from_json(value.data_type()) => self.text(value)?,
+            _ if is_text(ty) => self.float_as_text(value)?,
             _ if ty.is_integer() && is_text(value.data_type()) && self.is_element(&value) => {
                 return cast_as(cast_as(value, json::EXACT, safe)?, ty, safe);
             }
@@ -138,7 +145,7 @@ impl Binder<'_> {
         if left.data_type() == DataType::Interval || right.data_type() == DataType::Interval {
             return self.moved(op, as_time(left)?, as_time(right)?);
         }
-        let (left, right) = (self.number(left)?, self.number(right)?);
+        let (left, right) = self.widened_operands(op, self.number(left)?, self.number(right)?)?;
         match op {
             BinaryOp::Div => self.quotient(left, right),
             BinaryOp::Mod => numbers::arithmetic(op, left, self.divisor(right)?),

@@ -7,6 +7,7 @@ use stoa_plan::{BinaryOp, DataType, Expr};
 use crate::SqlError;
 use crate::bind::literals::{cast, folded};
 use crate::bind::{Binder, integer, null, numbers};
+use crate::dialect::SqlMode;
 
 /// Digits behind the point that a quotient shows more than its dividend: MySQL's `div_precision_increment`.
 const SHOWN: i8 = 4;
@@ -30,7 +31,9 @@ impl Binder<'_> {
         let ((digits, scale), (_, divisor)) = (numbers::digits(left.data_type()), numbers::digits(right.data_type()));
         let whole = (digits - scale + divisor) as i8;
         let shown = (self.scale(&left) + SHOWN).min(MAX_SHOWN);
-        let scale = (shown + HIDDEN).min((MAX_DIGITS - whole).max(shown));
+        // The division truncates, so rounding needs at least one hidden digit.
+        let fewest = if self.dialect.has(SqlMode::CONVERSIONS) && shown <= 2 * HIDDEN { HIDDEN } else { 1 };
+        let scale = (shown + HIDDEN).min((MAX_DIGITS - whole).max(shown + fewest));
         let ty = DataType::Decimal { precision: (whole + scale).min(MAX_DIGITS) as u8, scale };
         let value = Expr::Binary { op: BinaryOp::Div, left: Box::new(left), right: Box::new(right), ty };
         // A constant without hidden digits can be compared with integers.

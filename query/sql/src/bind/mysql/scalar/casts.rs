@@ -1,0 +1,50 @@
+//! CAST and CONVERT to numbers and strings.
+
+use stoa_plan::functions::{Function, MySqlFunction as M, TextFunction};
+use stoa_plan::{DataType, Expr};
+
+use super::conversions::number_or_string;
+use super::{convert, is_binary, is_float};
+use crate::SqlError;
+use crate::bind::literals::{cast, cast_as, is_text, string};
+use crate::bind::{Binder, integer};
+
+impl Binder<'_> {
+    /// Prepares the input of an explicit cast, so that the ordinary cast gives MySQL's result.
+    pub(in crate::bind) fn cast_input(&self, value: Expr, ty: DataType) -> Result<Expr, SqlError> {
+        if !self.dialect.is_mysql() || self.is_element(&value) {
+            return Ok(value);
+        }
+        if !ty.is_numeric() {
+            return if ty == DataType::Binary { self.string_operand(value) } else { Ok(value) };
+        }
+        let value = number_or_string(value)?;
+        let from = value.data_type();
+        let wraps = self.has_mysql_conversions() && (from.is_integer() || !self.changes && (from.is_numeric() || is_text(from)));
+        match ty {
+            DataType::Int64 if wraps => self.integer_operand(value, M::Signed),
+            DataType::UInt64 if wraps => self.integer_operand(value, M::Unsigned),
+            _ if ty.is_integer() && is_float(from) => convert(M::RoundEven, value),
+            _ if ty.is_integer() && is_text(from) && !self.changes => convert(M::IntegerPrefix, value),
+            _ => self.numeral(value),
+        }
+    }
+
+    /// Pads the result of a cast to `BINARY(length)` with zero bytes.
+    pub(in crate::bind) fn zero_padded(&self, value: Expr, length: u64) -> Result<Expr, SqlError> {
+        let args = vec![value, integer(i64::try_from(length).unwrap_or(i64::MAX)), string("\0")];
+        self.binary_string_call(Function::Text(TextFunction::PadEnd), args)
+    }
+
+    /// `CONVERT(value USING charset)`.
+    pub(in crate::bind) fn in_character_set(&self, value: Expr, charset: &str) -> Result<Expr, SqlError> {
+        match charset.trim_matches(['\'', '"', '`']).to_ascii_lowercase().as_str() {
+            "binary" => cast(self.string_operand(value)?, DataType::Binary),
+            "utf8mb4" | "utf8mb3" | "utf8" if is_binary(&value) => {
+                cast_as(value, DataType::Utf8, self.dialect.is_mysql() && !self.changes)
+            }
+            "utf8mb4" | "utf8mb3" | "utf8" => self.text(value),
+            other => Err(SqlError::unsupported(format!("CONVERT to character set {other}"))),
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Numeric functions and operators.
+
+use stoa_plan::functions::{Function, MySqlFunction as M, NumberFunction as N};
+use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
+
+use super::conversions::hexadecimal;
+use super::{apply, convert, is_binary, is_float};
+use crate::SqlError;
+use crate::bind::literals::{cast, cast_later, folded};
+use crate::bind::{Binder, numbers};
+
+fn is_natural(value: &Expr) -> bool {
+    matches!(value, Expr::Literal(Literal { ty: DataType::Int64, value: Value::Int(0..) }))
+}
+
+impl Binder<'_> {
+    /// A call whose arguments have been converted to numbers.
+    pub(super) fn numeric_call(&mut self, number: N, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
+        let function = Function::Number(number);
+        let Some(ty) = args.first().map(Expr::data_type) else { return self.bytewise_call(function, args) };
+        let wide = if ty == DataType::UInt64 { ty } else { DataType::Int64 };
+        // Like a division by zero, an invalid logarithm is an error in a statement that modifies rows.
+        let logarithm = if self.changes { M::FiniteOrError } else { M::FiniteOrNull };
+        match (number, args.len()) {
+            (N::Floor | N::Ceil, 1) if ty.is_integer() => return cast(args.swap_remove(0), wide),
+            (N::Abs | N::Round, _) if ty.is_integer() => args[0] = cast(args[0].clone(), wide)?,
+            (N::Truncate, _) if ty.is_integer() => {
+                args[0] = cast(args[0].clone(), DataType::Decimal { precision: 20, scale: 0 })?
+            }
+            (N::Round, 1 | 2) if is_float(ty) => return apply(Function::MySql(M::RoundEven), args),
+            (N::Sqrt, 1) => args[0] = convert(M::NonNegative, args[0].clone())?,
+            (N::Log, 2) => {
+                let (base, x) = (self.numeric_call(N::Ln, vec![args.remove(0)])?, self.numeric_call(N::Ln, args)?);
+                return numbers::arithmetic(BinaryOp::Div, x, self.divisor(base)?);
+            }
+            _ => {}
+        }
+        let value = self.bytewise_call(function, args)?;
+        match number {
+            N::Ln | N::Log2 | N::Log10 => convert(logarithm, value),
+            N::Asin | N::Acos => convert(M::FiniteOrNull, value),
+            N::Exp | N::Power | N::Cot => convert(M::FiniteOrError, value),
+            N::Truncate if ty.is_integer() => cast(value, wide),
+            N::Sign if self.has_mysql_conversions() => cast(value, DataType::Int64),
+            _ => Ok(value),
+        }
+    }
+
+    /// The 64 bits of a value, as a signed or unsigned integer.
+    pub(super) fn bit_operand(&self, value: Expr, conversion: M) -> Result<Expr, SqlError> {
+        let value = hexadecimal(&value).unwrap_or(value);
+        if is_binary(&value) {
+            return Err(SqlError::unsupported("a bit operation on a binary string"));
+        }
+        // Arithmetic on a BIGINT UNSIGNED gives a DECIMAL, whose highest bit must not saturate.
+        let is_decimal = matches!(value.data_type(), DataType::Decimal { .. });
+        self.integer_operand(if is_decimal { convert(M::Unsigned, value)? } else { value }, conversion)
+    }
+
+    /// `& | ^ << >>`, which MySQL computes on unsigned 64-bit integers.
+    pub(in crate::bind) fn bitwise(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, SqlError> {
+        if !self.dialect.is_mysql() {
+            return numbers::bits(op, left, right);
+        }
+        let (left, right) = (self.bit_operand(left, M::Signed)?, self.bit_operand(right, M::Signed)?);
+        match op {
+            BinaryOp::ShiftLeft => apply(Function::MySql(M::ShiftLeft), vec![left, right]),
+            BinaryOp::ShiftRight => apply(Function::MySql(M::ShiftRight), vec![left, right]),
+            // The mask clears the sign.
+            BinaryOp::BitAnd if is_natural(&left) || is_natural(&right) => numbers::bits(op, left, right),
+            _ => convert(M::Unsigned, numbers::bits(op, left, right)?),
+        }
+    }
+
+    /// The operands of arithmetic, after [`Binder::number`].
+    pub(in crate::bind) fn widened_operands(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<(Expr, Expr), SqlError> {
+        let types = [left.data_type(), right.data_type()];
+        if !types.iter().all(|ty| ty.is_numeric() || matches!(ty, DataType::Utf8 | DataType::Null)) {
+            return Ok((left, right));
+        }
+        let stays_unsigned = op != BinaryOp::Sub && types.contains(&DataType::UInt64);
+        let widen = |value: Expr| match value.data_type() {
+            DataType::Utf8 => self.string_as_number(value),
+            DataType::Float32 if self.has_mysql_conversions() => cast(value, DataType::Float64),
+            _ if self.has_mysql_conversions() && stays_unsigned && is_natural(&value) => cast(value, DataType::UInt64),
+            _ => Ok(value),
+        };
+        Ok((widen(left)?, widen(right)?))
+    }
+
+    /// `left DIV right` of exact numbers; `None` for others.
+    pub(in crate::bind) fn exact_whole_quotient(&self, left: &Expr, right: &Expr) -> Option<Expr> {
+        let types = [left.data_type(), right.data_type()];
+        let are_exact = types.iter().all(|ty| ty.is_numeric() && !is_float(*ty));
+        let is_unsigned = types[0] == DataType::UInt64 && (types[1] == DataType::UInt64 || is_natural(right));
+        (self.dialect.is_mysql() && are_exact).then(|| {
+            let ty = if is_unsigned { DataType::UInt64 } else { DataType::Int64 };
+            let whole = if types.iter().all(|ty| ty.is_integer()) { ty } else { DataType::Decimal { precision: 38, scale: 0 } };
+            let quotient =
+                Expr::Binary { op: BinaryOp::Div, left: Box::new(left.clone()), right: Box::new(right.clone()), ty: whole };
+            cast_later(folded(quotient), ty)
+        })
+    }
+}
