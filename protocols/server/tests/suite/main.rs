@@ -10,4 +10,5 @@ mod error_phrases;
 mod hostile;
 mod rows;
 mod session_state;
+mod settings;
 mod small_queries;

@@ -234,7 +234,7 @@ impl Rules {
     fn bind(&self, session: &Session, missing: &[bool]) -> Result<(Query, bool)> {
         let (def, mut info) = (&self.def, self.info.clone());
         info.columns.insert(0, stoa_sql::TableColumn::plain(ROW, stoa_plan::DataType::UInt64, false));
-        let mut query = RowQuery::new(info.columns.len());
+        let mut query = RowQuery::new(info.columns.len()).at(session.timestamp());
         let mut slots: Vec<usize> = (1..info.columns.len()).collect();
         for (ordinal, column) in def.columns.iter().enumerate() {
             if let Some(Computed::Default(text)) = def.computed(ordinal).filter(|_| missing[ordinal]) {

@@ -54,7 +54,7 @@ fn uses_key(query: &Query, scan: &Scan, def: &TableDef) -> bool {
     let mut found = scan.filters.iter().any(|filter| restricts(filter, &keys));
     query.root.walk(&mut |plan| {
         if let Node::Join(join) = &plan.node
-            && matches!(join.kind, JoinKind::Inner | JoinKind::LeftSemi)
+            && matches!(join.kind, JoinKind::Inner | JoinKind::LeftSemi | JoinKind::RightSemi)
         {
             found |= join.on.iter().any(|(left, right)| is_key(left, &keys) || is_key(right, &keys));
         }

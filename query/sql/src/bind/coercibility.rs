@@ -36,13 +36,15 @@ pub(super) fn in_set_operation(columns: &[Expr]) -> Vec<DataType> {
         .collect()
 }
 
-/// Removes coercible collations beside a binary column. Returns whether there is one.
-fn yield_to_binary(operands: &mut [Expr]) -> bool {
-    let has_binary = operands.iter().any(|value| value.data_type() == DataType::Utf8 && derives_from_bytes(value));
-    for operand in operands.iter_mut().filter(|value| has_binary && has_coercible_collation(value.data_type())) {
-        *operand = plain_text(operand.clone());
+/// Removes coercible collations beside a binary column.
+pub(super) fn yield_to_binary(operands: &mut [Expr]) {
+    if operands.iter().any(|value| has_coercible_collation(value.data_type()))
+        && operands.iter().any(|value| value.data_type() == DataType::Utf8 && derives_from_bytes(value))
+    {
+        for operand in operands.iter_mut().filter(|value| has_coercible_collation(value.data_type())) {
+            *operand = plain_text(operand.clone());
+        }
     }
-    has_binary
 }
 
 impl Binder<'_> {
@@ -55,11 +57,11 @@ impl Binder<'_> {
     pub(super) fn coerced<O: AsMut<[Expr]>>(&self, mut operands: O) -> O {
         let (all, collation) = (operands.as_mut(), self.dialect.collation().map(Collation::coercible));
         // A view may have a collation although the connection has none.
-        let applies = collation.is_some() || all.iter().any(|value| has_coercible_collation(value.data_type()));
+        yield_to_binary(all);
         let is_plain = |value: &Expr| matches!(value.data_type(), DataType::Utf8 | DataType::Null) && !self.is_element(value);
-        if applies
-            && !yield_to_binary(all)
+        if collation.is_some()
             && all.iter().all(is_plain)
+            && !all.iter().any(derives_from_bytes)
             && let Some(first) = all.iter_mut().find(|value| value.data_type() == DataType::Utf8)
         {
             *first = collations::applied(first.clone(), collation);
@@ -116,8 +118,6 @@ impl Binder<'_> {
             _ => 0,
         };
         self.coerced(&mut args[..compared]);
-        if args.iter().any(|arg| has_coercible_collation(arg.data_type())) {
-            yield_to_binary(args);
-        }
+        yield_to_binary(args);
     }
 }

@@ -21,6 +21,9 @@ impl Binder<'_> {
         if self.dialect.is_mysql() && [left.data_type(), right.data_type()].contains(&DataType::Binary) {
             return self.concatenate_bytes(left, right);
         }
+        let mut both = [left, right];
+        super::coercibility::yield_to_binary(&mut both);
+        let [left, right] = both;
         let collation = collations::derived([&left, &right]);
         Ok(collations::applied(concatenation(self.text(left)?, self.text(right)?)?, collation))
     }

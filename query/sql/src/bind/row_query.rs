@@ -73,13 +73,20 @@ pub enum RowSelection {
 pub struct RowQuery {
     width: usize,
     values: Vec<RowValue>,
+    timestamp: Option<i64>,
 }
 
 impl RowQuery {
     /// A query over a table with `width` columns.
     #[must_use]
     pub fn new(width: usize) -> RowQuery {
-        RowQuery { width, values: vec![] }
+        RowQuery { width, values: vec![], timestamp: None }
+    }
+
+    /// The same at the time of [`crate::Catalog::timestamp`].
+    #[must_use]
+    pub fn at(self, timestamp: Option<i64>) -> RowQuery {
+        RowQuery { timestamp, ..self }
     }
 
     /// Adds a value and returns its slot.
@@ -107,6 +114,7 @@ impl RowQuery {
         let tokens = tokens.collect::<Result<Vec<_>, _>>()?;
         let deepest = tokens.iter().find(|tokens| !token::is_shallow(tokens));
         over_table(table, session, deepest.map_or(&[], Vec::as_slice), |mut binder, Relation { mut plan, columns: mut slots }| {
+            binder.now = self.timestamp.unwrap_or(binder.now);
             // Values share a projection until one reads another.
             let mut layer: Vec<(Field, Expr)> = vec![];
             for (value, tokens) in self.values.iter().zip(&tokens) {

@@ -58,6 +58,7 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
     cancel.check()?;
     if draft.def != *table {
         let reindexed = draft.def.indexes() != table.indexes();
+        session.check_primary_key(&draft.def)?;
         expressions::check(session, &draft.def)?;
         if let Some(cluster) = session.store.cluster().filter(|_| draft.reads_rows()) {
             // Errors show values of rows.
