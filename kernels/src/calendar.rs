@@ -7,6 +7,13 @@ pub const ERA: i64 = 146_097;
 /// Days from 0000-03-01 to 1970-01-01.
 const EPOCH: i64 = 719_468;
 
+/// MySQL's zero date, `0000-00-00`. It is the day before 0000-01-01, so it sorts before every date that MySQL has.
+pub const ZERO_DAY: i64 = -719_529;
+/// Midnight of [`ZERO_DAY`] in microseconds.
+pub const ZERO_TIMESTAMP: i64 = ZERO_DAY * 86_400_000_000;
+/// The largest magnitude of a TIME in microseconds: 838:59:59.
+pub const MAX_TIME: i64 = 3_020_399_000_000;
+
 /// Year, month, day of a day number, in 32 bits within an era (Neri and Schneider, "Euclidean affine functions and their application to
 /// calendar algorithms").
 #[inline]

@@ -269,7 +269,11 @@ fn rounded(array: &ArrayRef, digits: u32) -> ArrayRef {
     let unit = 10i64.pow(6 - digits);
     let round = |micros: i64| micros.saturating_add(unit / 2).div_euclid(unit) * unit;
     if let Some(times) = array.as_primitive_opt::<Time64MicrosecondType>() {
-        return Arc::new(times.unary::<_, Time64MicrosecondType>(|micros| round(micros).min(DAY - unit)));
+        return Arc::new(times.unary::<_, Time64MicrosecondType>(|micros| match micros {
+            // A time of day stays one.
+            0..DAY => round(micros).min(DAY - unit),
+            _ => micros.signum() * round(micros.saturating_abs()),
+        }));
     }
     Arc::new(array.as_primitive::<TimestampMicrosecondType>().unary::<_, TimestampMicrosecondType>(round))
 }

@@ -94,6 +94,12 @@ impl ColumnDef {
         Some(labels.labels().to_vec())
     }
 
+    /// The fractional seconds precision, if the declaration has one.
+    #[must_use]
+    pub fn declared_second_digits(&self) -> Option<u8> {
+        matches!(self.ty, Arrow::Timestamp(..) | Arrow::Time64(_)).then(|| self.parameter())?.map(|digits| digits.min(6) as u8)
+    }
+
     /// The digits of a second that the declared type keeps, as `TIMESTAMP(0)` does; `None` for all.
     #[must_use]
     pub fn second_digits(&self) -> Option<u32> {

@@ -1,5 +1,6 @@
 //! Exact limits of integer expressions. A range that leaves `i128` becomes unknown.
 
+use stoa_kernels::calendar::MAX_TIME;
 use stoa_plan::{BinaryOp, DataType};
 
 use crate::Bounds;
@@ -20,7 +21,7 @@ pub(crate) fn of_type(ty: DataType) -> Option<Range> {
         DataType::Int16 => (i16::MIN.into(), i16::MAX.into()),
         DataType::Int32 | DataType::Date => (i32::MIN.into(), i32::MAX.into()),
         DataType::Int64 | DataType::Timestamp => (i64::MIN.into(), i64::MAX.into()),
-        DataType::Time => (0, i128::from(stoa_functions::calendar::DAY) - 1),
+        DataType::Time => ((-MAX_TIME).into(), MAX_TIME.into()),
         DataType::UInt8 => (0, u8::MAX.into()),
         DataType::UInt16 => (0, u16::MAX.into()),
         DataType::UInt32 => (0, u32::MAX.into()),

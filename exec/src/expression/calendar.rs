@@ -6,6 +6,7 @@ use arrow::datatypes::{DataType as Arrow, IntervalMonthDayNano, IntervalMonthDay
 use stoa_functions::calendar::{DAY, civil, days_of, iso_week, moved, weekday};
 use stoa_functions::masks::extremes;
 use stoa_functions::unit::Unit;
+use stoa_kernels::calendar::ZERO_DAY;
 use stoa_kernels::divide::Divisor;
 use stoa_plan::DataType;
 
@@ -32,6 +33,8 @@ pub(crate) enum Part {
     Second,
     /// The start of the unit that contains a timestamp.
     Start(Unit),
+    /// A part that is 0 for MySQL's zero date.
+    OrZero(&'static Part),
 }
 
 impl Part {
@@ -53,6 +56,18 @@ impl Part {
         })
     }
 
+    /// The same for MySQL's EXTRACT.
+    pub(crate) fn parse_mysql(name: &str, ty: DataType) -> Option<Part> {
+        Some(match Part::parse(name, ty)? {
+            Part::Year => Part::OrZero(&Part::Year),
+            Part::Quarter => Part::OrZero(&Part::Quarter),
+            Part::Month => Part::OrZero(&Part::Month),
+            Part::Day => Part::OrZero(&Part::Day),
+            part @ (Part::Hour | Part::Minute | Part::Second) => part,
+            _ => return None,
+        })
+    }
+
     /// Whether all times of a day have the same.
     fn is_of_days(self) -> bool {
         !matches!(self, Part::Hour | Part::Minute | Part::Second | Part::Start(_))
@@ -61,6 +76,8 @@ impl Part {
     fn of_day(self, days: i64) -> i64 {
         let (year, month, day) = civil(days);
         match self {
+            Part::OrZero(_) if days == ZERO_DAY => 0,
+            Part::OrZero(part) => part.of_day(days),
             Part::Year => year,
             Part::Quarter => (month + 2) / 3,
             Part::Month => month,
@@ -78,6 +95,10 @@ impl Part {
         let unit = i128::from(if ty == DataType::Timestamp { DAY } else { 1 });
         let year = |days: i128| i128::from(civil(days.div_euclid(unit) as i64).0);
         Some(match self {
+            Part::OrZero(part) => {
+                let (least, most) = part.range((low, high), ty)?;
+                if low.div_euclid(unit) > i128::from(ZERO_DAY) { (least, most) } else { (least.min(0), most.max(0)) }
+            }
             Part::Year => (year(low), year(high)),
             Part::Quarter => (1, 4),
             Part::Month => (1, 12),

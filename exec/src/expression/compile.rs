@@ -2,7 +2,7 @@
 
 use stoa_functions::budget::{self, Mark};
 use stoa_functions::unit::Unit;
-use stoa_plan::functions::{Function, NumberFunction, TextFunction, TimeFunction};
+use stoa_plan::functions::{Function, MySqlTimeFunction, NumberFunction, TextFunction, TimeFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, LambdaCall, LambdaFunction, Literal, UnaryOp, Value};
 
 use super::arithmetic::{Arithmetic, FloatArithmetic};
@@ -394,11 +394,16 @@ fn call(function: Function, mut args: Vec<Compiled>, ty: DataType) -> Result<Com
         {
             return cast(args.swap_remove(0), ty, false);
         }
-        (Function::Time(function), [part, input]) if matches!(input.ty, DataType::Date | DataType::Timestamp) => {
+        (Function::Time(_) | Function::MySqlTime(_), [part, input])
+            if matches!(input.ty, DataType::Date | DataType::Timestamp) =>
+        {
             let name = part.constant().and_then(|c| c.as_string_view_opt()).filter(|c| c.is_valid(0)).map(|c| c.value(0));
             let part = match function {
-                TimeFunction::DatePart => name.and_then(|name| Part::parse(name, input.ty)),
-                TimeFunction::DateTrunc if input.ty == ty => name.and_then(|name| Unit::parse(name).ok()).map(Part::Start),
+                Function::MySqlTime(MySqlTimeFunction::Extract) => name.and_then(|name| Part::parse_mysql(name, input.ty)),
+                Function::Time(TimeFunction::DatePart) => name.and_then(|name| Part::parse(name, input.ty)),
+                Function::Time(TimeFunction::DateTrunc) if input.ty == ty => {
+                    name.and_then(|name| Unit::parse(name).ok()).map(Part::Start)
+                }
                 _ => None,
             };
             if let Some(part) = part {

@@ -3,7 +3,7 @@
 
 use stoa_functions::calendar::{DAY, days_of};
 use stoa_functions::unit::Unit;
-use stoa_plan::functions::{Function, TimeFunction};
+use stoa_plan::functions::{Function, MySqlTimeFunction, TimeFunction};
 use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::bounds;
@@ -23,6 +23,11 @@ pub(super) fn first_at_least(expr: &Expr, value: i128) -> Option<i128> {
         Expr::Function { function: Function::Time(function), args, ty } => {
             let [Expr::Literal(Literal { value: Value::Str(name), .. }), input] = args.as_slice() else { return None };
             (input, of_time(*function, name, (input.data_type(), *ty), value)?)
+        }
+        // Year 0 also has the zero date.
+        Expr::Function { function: Function::MySqlTime(MySqlTimeFunction::Extract), args, ty } if value != 0 => {
+            let [Expr::Literal(Literal { value: Value::Str(name), .. }), input] = args.as_slice() else { return None };
+            (input, of_time(TimeFunction::DatePart, name, (input.data_type(), *ty), value)?)
         }
         _ => return None,
     };

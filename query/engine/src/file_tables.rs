@@ -343,6 +343,10 @@ impl Catalog for WithFiles<'_> {
         self.session.keeps_result_types
     }
 
+    fn second_digits(&self, table: &str) -> Vec<Option<u8>> {
+        self.view.second_digits(table)
+    }
+
     fn native_columns(&self, table: &str) -> Option<NativeColumns> {
         if let Some(given) = self.files.scanned(table) {
             return Some(NativeColumns { types: given.rows.native_types()?, inferred: false });

@@ -22,6 +22,7 @@ pub mod json;
 pub mod keys;
 pub mod masks;
 mod mysql;
+pub mod mysql_time;
 mod nested;
 mod number;
 mod numbered;
@@ -107,6 +108,7 @@ pub fn evaluate_as(function: Function, arguments: &[Argument], rows: usize, ty: 
         Function::Time(function) => time::evaluate(function, &arguments),
         Function::Json(function) => json::evaluate(function, &arguments),
         Function::MySql(function) => mysql::evaluate(function, &arguments),
+        Function::MySqlTime(function) => mysql_time::evaluate(function, &arguments),
         Function::Hash(function) => hash::evaluate(function, &arguments),
         Function::Operator(function) => operator::evaluate(function, &arguments),
         Function::Nested(function) => nested::evaluate(function, &arguments, ty),

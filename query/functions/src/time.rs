@@ -1,6 +1,6 @@
 //! Functions of dates and times. TIMESTAMPs are microseconds, so that all years work.
 
-mod fields;
+pub(crate) mod fields;
 pub(crate) mod intervals;
 mod months;
 pub(crate) mod zoned;

@@ -25,7 +25,9 @@ pub(crate) fn write_date(days: i64, out: &mut String) {
 }
 
 /// Formats a time of day: `10:20:30.500`.
-pub(crate) fn write_clock(rest: i64, out: &mut String) {
+pub(crate) fn write_clock(micros: i64, out: &mut String) {
+    out.extend((micros < 0).then_some('-'));
+    let rest = micros.saturating_abs();
     padded(rest / 3_600_000_000, 2, out);
     for value in [rest / 60_000_000 % 60, rest / 1_000_000 % 60] {
         out.push(':');

@@ -8,6 +8,7 @@ use arrow::datatypes::TimestampMicrosecondType;
 use chrono::{DateTime, Duration, LocalResult, NaiveDateTime, Offset, TimeZone};
 use chrono_tz::{TZ_VARIANTS, Tz};
 use stoa_error::Cause;
+use stoa_kernels::calendar::ZERO_TIMESTAMP;
 
 use crate::arguments::{Arguments, Last};
 use crate::{Result, refused, refused_for, timestamp};
@@ -103,6 +104,8 @@ impl Zone {
     #[must_use]
     pub fn clock(self, instant: i64) -> i64 {
         let offset = match self {
+            // MySQL's zero date is the same in every zone.
+            _ if instant == ZERO_TIMESTAMP => 0,
             Zone::Offset(seconds) => seconds,
             Zone::Named(zone) => date_time(instant).map_or(0, |instant| seconds(&zone.offset_from_utc_datetime(&instant))),
         };
@@ -114,6 +117,7 @@ impl Zone {
     #[must_use]
     pub fn instant(self, clock: i64) -> i64 {
         let offset = match self {
+            _ if clock == ZERO_TIMESTAMP => 0,
             Zone::Offset(seconds) => seconds,
             Zone::Named(zone) => date_time(clock).map_or(0, |clock| match zone.offset_from_local_datetime(&clock) {
                 LocalResult::Single(offset) | LocalResult::Ambiguous(_, offset) => seconds(&offset),

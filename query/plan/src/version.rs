@@ -1,13 +1,14 @@
 //! The forms that plan version 2 added. Nodes below feature level 1 cannot run them.
 
 use crate::functions::{Function, OperatorFunction};
-use crate::{ExchangeKind, Expr, Node, Phase, Plan, Query};
+use crate::{DataType, ExchangeKind, Expr, Literal, Node, Phase, Plan, Query, Value};
 
 impl Expr {
     pub(crate) fn needs_version_2(&self) -> bool {
         let mut found = false;
         self.walk(&mut |part| {
             found |= part.data_type().is_nested() || matches!(part, Expr::Function { function, .. } if is_new(*function));
+            found |= matches!(part, Expr::Literal(Literal { ty: DataType::Time, value: Value::Int(..0 | 86_400_000_000..) }));
         });
         found
     }
@@ -16,7 +17,7 @@ impl Expr {
 fn is_new(function: Function) -> bool {
     use OperatorFunction as O;
     match function {
-        Function::MySql(_) => true,
+        Function::MySql(_) | Function::MySqlTime(_) => true,
         Function::Operator(O::CollationKey | O::CollationFold | O::SortKey | O::ToBytes | O::FromBytes) => true,
         Function::Operator(O::AddInZone | O::TruncateInZone | O::InstantToChar | O::UtcOffset | O::IntervalToText) => true,
         Function::Operator(O::TruncateInterval | O::IntervalToChar | O::ScientificField | O::GeneralField | O::PadField) => true,

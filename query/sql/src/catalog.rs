@@ -98,6 +98,11 @@ pub trait Catalog: Send + Sync {
         let _ = table;
         None
     }
+    /// The declared fractional seconds precision of each column of a table, by its [`TableInfo::name`].
+    fn second_digits(&self, table: &str) -> Vec<Option<u8>> {
+        let _ = table;
+        vec![]
+    }
     /// The ordinal of the SERIES TIMESTAMP column of a table, by its [`TableInfo::name`].
     fn series_timestamp(&self, table: &str) -> Option<usize> {
         let _ = table;

@@ -162,8 +162,9 @@ pub(crate) fn literal(literal: &Literal) -> Option<Vec<Token>> {
             typed("DATE", day.format("%Y-%m-%d").to_string())
         }
         (Value::Int(v), DataType::Time) => {
-            let time = chrono::DateTime::from_timestamp_micros(*v)?;
-            typed("TIME", time.format("%H:%M:%S%.6f").to_string())
+            let mut text = String::new();
+            stoa_functions::mysql_time::Temporal::Time(*v).write(6, &mut text);
+            typed("TIME", text)
         }
         (Value::Int(v), DataType::Instant) => {
             typed("TIMESTAMPTZ", chrono::DateTime::from_timestamp_micros(*v)?.format("%Y-%m-%d %H:%M:%S%.6f+00").to_string())

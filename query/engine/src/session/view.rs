@@ -99,6 +99,11 @@ impl Catalog for View<'_> {
         if self.hidden(name).is_some() { None } else { self.temporary_view(name).or_else(|| self.store.view(name)) }
     }
 
+    fn second_digits(&self, table: &str) -> Vec<Option<u8>> {
+        let Some(def) = self.store.table(table) else { return vec![] };
+        def.columns.iter().map(stoa_columnstore::ColumnDef::declared_second_digits).collect()
+    }
+
     fn series_timestamp(&self, table: &str) -> Option<usize> {
         self.store.table(table)?.series_timestamp()
     }

@@ -93,7 +93,7 @@ pub(super) fn year_week(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 
 /// The week of a day, and its year. Weeks begin on Monday in odd modes, else on Sunday. The first one of a year has four days of it or more in
 /// modes 1, 3, 4 and 6, and begins in it in the others.
-fn week(day: i64, mode: i64) -> (i64, i64) {
+pub(crate) fn week(day: i64, mode: i64) -> (i64, i64) {
     let monday = mode & 1 == 1;
     let four_days = monday != (mode & 4 != 0);
     if monday && four_days {

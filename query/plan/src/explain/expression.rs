@@ -163,7 +163,9 @@ fn text(literal: &Literal) -> String {
         (Value::Null, _) => "NULL".to_owned(),
         (Value::Bool(value), _) => if *value { "TRUE" } else { "FALSE" }.to_owned(),
         (Value::Int(days), DataType::Date) => format!("'{}'", date(*days)),
-        (Value::Int(micros), DataType::Time) => format!("'{}'", clock(*micros)),
+        (Value::Int(micros), DataType::Time) => {
+            format!("'{}{}'", if *micros < 0 { "-" } else { "" }, clock(micros.saturating_abs()))
+        }
         (Value::Int(micros), DataType::Timestamp) => {
             format!("'{} {}'", date(micros.div_euclid(MICROS_A_DAY)), clock(micros.rem_euclid(MICROS_A_DAY)))
         }

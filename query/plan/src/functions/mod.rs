@@ -16,6 +16,7 @@ mod condition;
 mod hash;
 mod json;
 mod mysql;
+mod mysql_time;
 mod nested;
 mod nested_types;
 mod number;
@@ -34,6 +35,7 @@ pub use condition::ConditionFunction;
 pub use hash::HashFunction;
 pub use json::JsonFunction;
 pub use mysql::MySqlFunction;
+pub use mysql_time::MySqlTimeFunction;
 pub use nested::NestedFunction;
 pub use number::NumberFunction;
 pub use operator::OperatorFunction;
@@ -65,6 +67,8 @@ pub enum Function {
     Nested(NestedFunction),
     /// String and numeric functions of the MySQL dialect.
     MySql(MySqlFunction),
+    /// Date and time functions of the MySQL dialect.
+    MySqlTime(MySqlTimeFunction),
 }
 
 /// Distinguishes a [`NestedFunction`] from the JSON function of the same name in encoded plans.
@@ -74,7 +78,7 @@ const NESTED_PREFIX: &str = "nested ";
 type Members = fn() -> Vec<Function>;
 
 /// The functions of each family under the title that they have in the documentation; operators are no functions there.
-pub const FAMILIES: [(&str, Members); 10] = [
+pub const FAMILIES: [(&str, Members); 11] = [
     ("Conditional functions", || ConditionFunction::ALL.iter().copied().map(Function::Condition).collect()),
     ("Strings", || TextFunction::ALL.iter().copied().map(Function::Text).collect()),
     ("Regular expressions", || PatternFunction::ALL.iter().copied().map(Function::Pattern).collect()),
@@ -84,6 +88,7 @@ pub const FAMILIES: [(&str, Members); 10] = [
     ("JSON", || JsonFunction::ALL.iter().copied().map(Function::Json).collect()),
     ("Hashes and encodings", || HashFunction::ALL.iter().copied().map(Function::Hash).collect()),
     ("", || MySqlFunction::ALL.iter().copied().map(Function::MySql).collect()),
+    ("", || MySqlTimeFunction::ALL.iter().copied().map(Function::MySqlTime).collect()),
     ("", || OperatorFunction::ALL.iter().copied().map(Function::Operator).collect()),
 ];
 
@@ -114,6 +119,7 @@ impl Function {
             Function::Time(function) => function.signature(),
             Function::Json(function) => function.signature(),
             Function::MySql(function) => function.signature(),
+            Function::MySqlTime(function) => function.signature(),
             Function::Hash(function) => function.signature(),
             Function::Operator(function) => function.signature(),
             Function::Nested(function) => function.signature(),

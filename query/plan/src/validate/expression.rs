@@ -1,5 +1,7 @@
 //! Checks of expressions: what they name is in scope, and their types fit.
 
+use stoa_kernels::calendar::MAX_TIME;
+
 use super::{Check, Columns, Context, find};
 use crate::{BinaryOp, DataType, Expr, LambdaCall, LambdaFunction, UnaryOp, Value};
 
@@ -9,8 +11,6 @@ pub(super) struct Scope<'a> {
     pub context: &'a Context,
     pub inputs: &'a [&'a Columns],
 }
-
-const MICROS_A_DAY: i64 = 86_400_000_000;
 
 /// Checks an expression; returns its type.
 pub(super) fn check(expr: &Expr, scope: Scope<'_>) -> Check<DataType> {
@@ -157,7 +157,7 @@ fn fits(value: &Value, ty: DataType) -> bool {
         | (Value::Str(_), DataType::Utf8)
         | (Value::Bytes(_), DataType::Binary)
         | (Value::Interval { .. }, DataType::Interval) => true,
-        (Value::Int(v), DataType::Time) => int(0, MICROS_A_DAY - 1, *v),
+        (Value::Int(v), DataType::Time) => int(-MAX_TIME, MAX_TIME, *v),
         (Value::Int(v), DataType::Int8) => int(i8::MIN.into(), i8::MAX.into(), *v),
         (Value::Int(v), DataType::Int16) => int(i16::MIN.into(), i16::MAX.into(), *v),
         (Value::Int(v), DataType::Int32 | DataType::Date) => int(i32::MIN.into(), i32::MAX.into(), *v),

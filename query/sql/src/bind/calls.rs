@@ -26,6 +26,11 @@ impl Binder<'_> {
         if let Some(plain) = self.with_series_timestamp(call)?.or_else(|| self.method(call)) {
             return self.function(&plain);
         }
+        if self.dialect.is_mysql()
+            && let Some(value) = self.mysql_time_call(call)?
+        {
+            return Ok(value);
+        }
         if let Some(value) = self.special_call(call)? {
             return Ok(value);
         }
@@ -127,6 +132,11 @@ impl Binder<'_> {
 
     /// A call with bound arguments: typed by the table of functions, and computed if they are constants.
     pub(super) fn call(&mut self, function: Function, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
+        match function {
+            Function::COALESCE => args = self.times_chosen(args)?,
+            Function::Condition(_) => args = self.times_compared(args)?,
+            _ => {}
+        }
         if let Some(position) = self.find_label(function, &args)? {
             return Ok(position);
         }

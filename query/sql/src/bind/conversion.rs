@@ -94,7 +94,7 @@ impl Conversion {
         for prefix in &self.prefixes {
             value = match prefix {
                 Prefix::Minus => numbers::negated(value).ok()?,
-                Prefix::Type(ty) if value.data_type() == DataType::Utf8 => binder.cast(value, ty, false).ok()?,
+                Prefix::Type(ty) if value.data_type() == DataType::Utf8 => binder.typed_literal(value, ty).ok()?,
                 Prefix::Type(_) => return None,
             };
         }

@@ -49,7 +49,7 @@ impl Binder<'_> {
             Ast::TypedString(typed) => {
                 self.note_literal(typed.value.span.start);
                 let value = literal(&typed.value)?;
-                self.cast(value, &typed.data_type, false)
+                self.typed_literal(value, &typed.data_type)
             }
             Ast::Interval(interval) => self.interval(interval),
             Ast::BinaryOp { left, op, right } => self.binary(written, left, op, right),
@@ -109,10 +109,7 @@ impl Binder<'_> {
                 self.in_character_set(value, &charset.to_string())
             }
             Ast::Convert { .. } => Err(SqlError::unsupported("this form of CONVERT (use CAST)")),
-            Ast::Extract { field, expr, .. } => {
-                let value = self.expr(expr)?;
-                self.time_part(&field.to_string(), value)
-            }
+            Ast::Extract { field, expr, .. } => self.extract(&field.to_string(), expr),
             Ast::Ceil { expr, field: CeilFloorKind::DateTimeField(DateTimeField::NoDateTime) } => self.call_of("ceil", &[expr]),
             Ast::Floor { expr, field: CeilFloorKind::DateTimeField(DateTimeField::NoDateTime) } => self.call_of("floor", &[expr]),
             Ast::Position { expr, r#in } => self.call_of("strpos", &[r#in, expr]),

@@ -23,6 +23,7 @@ impl Binder<'_> {
 
     /// Records that a column has the values of an expression, or some of them.
     pub(super) fn note_value(&mut self, field: &Field, value: &Expr) {
+        self.note_precision(field, value);
         self.origins.extend(self.origin(value).map(|origin| (field.id, origin)));
         if let Some(shown) = self.dialect.is_mysql().then(|| self.shown_scale(value)).flatten() {
             self.quotients.insert(field.id, shown);
@@ -32,6 +33,9 @@ impl Binder<'_> {
     /// Records that a column is an aggregate of `argument`.
     pub(super) fn note_aggregate(&mut self, field: &Field, function: AggregateFunction, argument: &Expr) {
         use AggregateFunction as F;
+        if matches!(function, F::Min | F::Max | F::FirstValue | F::LastValue | F::AnyValue) {
+            self.note_precision(field, argument);
+        }
         let origin = match function {
             F::Min | F::Max | F::FirstValue | F::LastValue | F::AnyValue | F::Mode | F::PercentileDisc => self.origin(argument),
             F::Sum => self.origin(argument).map(|_| Origin::Arithmetic),

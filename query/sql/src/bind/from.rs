@@ -243,6 +243,7 @@ impl Binder<'_> {
         if let (Some(first), Some(last)) = (fields.first(), fields.last()) {
             self.stored.push(first.id.0..last.id.0 + 1);
         }
+        self.note_declared_precisions(&info.name, &fields);
         let mut intervals = vec![];
         for (_, field) in info.columns.iter().zip(&mut fields).filter(|(column, _)| column.interval) {
             let read = Expr::Cast { input: Box::new(column(field)), ty: DataType::Interval, safe: false };

@@ -246,6 +246,9 @@ impl Binder<'_> {
 
     /// `CAST(input AS written)`. A length or precision cuts what the cast gives.
     pub(super) fn cast(&self, input: Expr, written: &SqlType, safe: bool) -> Result<Expr, SqlError> {
+        if let Some(time) = self.cast_to_time(&input, written, safe)? {
+            return Ok(time);
+        }
         let exact = types::is_bare_decimal(written) && !self.dialect.is_mysql();
         let ty = match input.data_type().element() {
             _ if exact => exact_decimal(&input),

@@ -309,6 +309,8 @@ pub(crate) struct Binder<'a> {
     origins: HashMap<ColumnId, elements::Origin>,
     /// Columns that have more digits behind the point than MySQL shows, and how many it shows.
     quotients: HashMap<ColumnId, i8>,
+    /// The fractional seconds precision of temporal columns.
+    precisions: HashMap<ColumnId, u8>,
     /// Columns of files and DataFrames whose type may lose information, with the type that does not.
     exact_types: HashMap<ColumnId, DataType>,
     /// Where a subquery first names a column of a query around it.
@@ -371,6 +373,7 @@ impl<'a> Binder<'a> {
             unique_keys: vec![],
             origins: HashMap::new(),
             quotients: HashMap::new(),
+            precisions: HashMap::new(),
             exact_types: HashMap::new(),
             outer_column: None,
             now: catalog.timestamp().unwrap_or_else(|| chrono::Utc::now().timestamp_micros()),

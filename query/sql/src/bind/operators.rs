@@ -43,6 +43,11 @@ impl Binder<'_> {
         if let Some(op) = comparison_operator(op) {
             return self.compare(op, left, right);
         }
+        if self.dialect.is_mysql()
+            && let Some(time) = self.interval_operation(left, op, right)?
+        {
+            return Ok(time);
+        }
         let written = [left, right];
         let (mut left, mut right) = (self.expr(left)?, self.expr(right)?);
         use BinaryOperator as O;
@@ -143,7 +148,8 @@ impl Binder<'_> {
     /// The same of bound values.
     pub(super) fn compared(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, SqlError> {
         let order = matches!(op, BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq);
-        let mut both = self.numerals_beside(self.truths_beside(self.coerced(vec![left, right]), order)?)?.into_iter();
+        let mut both =
+            self.numerals_beside(self.truths_beside(self.coerced(self.times_compared(vec![left, right])?), order)?)?.into_iter();
         let (Some(left), Some(right)) = (both.next(), both.next()) else {
             return Err(SqlError::new("a comparison requires two operands"));
         };
@@ -179,6 +185,7 @@ impl Binder<'_> {
 
     /// Whether the first value equals one of the others.
     fn is_among(&self, all: Vec<Expr>, negated: bool) -> Result<Expr, SqlError> {
+        let all = self.times_compared(all)?;
         let mut all = common_type::comparable(self.numerals_beside(self.truths_beside(self.coerced(all), false)?)?)?
             .into_iter()
             .map(|value| comparison_key(value, Purpose::Equality));

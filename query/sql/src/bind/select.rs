@@ -338,7 +338,9 @@ impl Binder<'_> {
             self.coerced_value(value)
         };
         match written {
-            Ast::Function(call) if value.data_type() == DataType::Time => {
+            Ast::Function(call)
+                if value.data_type() == DataType::Time && !self.dialect.has(crate::dialect::SqlMode::DATETIME_PRECISION) =>
+            {
                 let name = call.name.to_string().to_ascii_lowercase();
                 if matches!(name.as_str(), "current_time" | "curtime") { cast(value, DataType::Utf8) } else { Ok(value) }
             }

@@ -90,6 +90,9 @@ impl Binder<'_> {
                 self.origins.extend(origin.map(|origin| (field.id, origin)));
                 // The others have digits of their own.
                 self.quotients.remove(&field.id);
+                for relation in &relations {
+                    self.note_precision(&field, &column(&relation.columns[at]));
+                }
                 field
             })
             .collect();

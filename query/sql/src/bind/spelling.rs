@@ -123,7 +123,7 @@ fn constant(written: &Expr) -> Option<usize> {
 
 /// The week of a date by one of MySQL's modes, from 0 to 7. In half of them days before the first week of a year are in week 0, and those behind
 /// the last one in week 53.
-pub(super) fn week(date: Expr, mode: usize) -> Option<Expr> {
+fn week(date: Expr, mode: usize) -> Option<Expr> {
     if mode > 7 {
         return None;
     }
@@ -330,6 +330,16 @@ pub(super) fn plain_args(function: &Function) -> Option<Vec<Expr>> {
         return None;
     }
     list.args.iter().map(unnamed).collect()
+}
+
+/// As [`plain_args`], without copies. A call without parentheses has no arguments.
+pub(super) fn borrowed_args(function: &Function) -> Option<Vec<&Expr>> {
+    let has_clauses =
+        matches!(&function.args, FunctionArguments::List(list) if !list.clauses.is_empty() || list.duplicate_treatment.is_some());
+    if has_clauses || function.over.is_some() || function.filter.is_some() {
+        return None;
+    }
+    super::calls::plain_arguments("", function).ok()
 }
 
 fn unnamed(arg: &FunctionArg) -> Option<Expr> {

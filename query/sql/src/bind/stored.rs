@@ -1,5 +1,6 @@
 //! Lowers the logical scalar types of a plan to their stored types, after comparison keys have replaced the values that need them.
 
+use stoa_plan::functions::{Function, MySqlTimeFunction};
 use stoa_plan::{Expr, Node, Query};
 
 use super::boolean;
@@ -27,6 +28,7 @@ fn expression(expr: &mut Expr) {
             Expr::Cast { input, ty, .. } if input.data_type().stored() == ty.stored() => {
                 std::mem::replace(&mut **input, boolean(true))
             }
+            Expr::Function { function: Function::MySqlTime(MySqlTimeFunction::Precision), args, .. } => args.swap_remove(0),
             _ if as_marked(expr).is_some() => unmarked(std::mem::replace(expr, boolean(true))),
             _ => break,
         };

@@ -22,6 +22,11 @@ pub(super) fn begin(zone: Zone) {
     ZONE.set(zone);
 }
 
+/// The name of the session's zone.
+pub(super) fn name() -> String {
+    ZONE.get().name()
+}
+
 /// Whether all days of the session have 24 hours.
 pub(super) fn is_even() -> bool {
     matches!(ZONE.get(), Zone::Offset(_))

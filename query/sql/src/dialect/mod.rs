@@ -54,6 +54,8 @@ impl SqlMode {
     pub(crate) const ENUM_ORDER: SqlMode = SqlMode(1 << 7);
     /// New TIMESTAMP columns convert from and to the session's time zone.
     pub(crate) const TIMESTAMP_ZONES: SqlMode = SqlMode(1 << 8);
+    /// `0000-00-00` is an invalid date.
+    pub(crate) const NO_ZERO_DATE: SqlMode = SqlMode(1 << 20);
     /// The client sent `latin1`, so those are the bytes of a string literal in a binary column.
     pub(crate) const LATIN1: SqlMode = SqlMode(1 << 23);
 
@@ -63,6 +65,7 @@ impl SqlMode {
         ("PIPES_AS_CONCAT", SqlMode::PIPES_AS_CONCAT),
         ("ONLY_FULL_GROUP_BY", SqlMode::ONLY_FULL_GROUP_BY),
         ("NO_BACKSLASH_ESCAPES", SqlMode::NO_BACKSLASH_ESCAPES),
+        ("NO_ZERO_DATE", SqlMode::NO_ZERO_DATE),
         ("latin1", SqlMode::LATIN1),
         ("mysql_column_case", SqlMode::COLUMN_CASE),
         ("mysql_column_types", SqlMode::COLUMN_TYPES),

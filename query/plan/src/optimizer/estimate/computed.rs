@@ -1,7 +1,7 @@
 //! Expressions with far fewer values than their columns: parts of times, remainders, conditions and what these choose.
 
 use super::Estimate;
-use crate::functions::{Function, NumberFunction, TextFunction, TimeFunction};
+use crate::functions::{Function, MySqlTimeFunction, NumberFunction, TextFunction, TimeFunction};
 use crate::{BinaryOp, DataType, Expr, Literal, Value};
 
 const DAY: f64 = 86_400.0;
@@ -32,6 +32,8 @@ pub fn most_values(expr: &Expr, input: &Estimate) -> Option<f64> {
             (Function::Number(NumberFunction::Floor | NumberFunction::Ceil | NumberFunction::Round), [value]) => {
                 width(value, input)
             }
+            (Function::MySqlTime(MySqlTimeFunction::Extract), _) => of_time(TimeFunction::DatePart, args, input),
+            (Function::MySqlTime(MySqlTimeFunction::Format), _) => of_time(TimeFunction::DateFormat, args, input),
             (Function::Text(TextFunction::Length | TextFunction::OctetLength), _) => Some(LENGTHS),
             (Function::Text(TextFunction::Left | TextFunction::Right), [_, length])
             | (Function::Text(TextFunction::Substring | TextFunction::Mid), [_, _, length]) => {

@@ -171,7 +171,9 @@ impl Binder<'_> {
             self.compared(BinaryOp::IsDistinctFrom, exact(old.clone())?, exact(stored)?)
         });
         let changed = balanced(BinaryOp::Or, differences.collect::<Result<_, _>>()?).unwrap_or_else(|| boolean(false));
-        let now = self.call(Function::Time(TimeFunction::Now), vec![])?;
+        // Rounding to the column's precision could give a time in the future.
+        let digits = crate::bind::integer(self.second_digits(unchanged).min(6).into());
+        let now = self.call(Function::Time(TimeFunction::Now), vec![digits])?;
         chosen(vec![changed], vec![self.stored_later(now, unchanged.data_type()), unchanged.clone()])
     }
 }

@@ -3,7 +3,7 @@
 use sqlparser::ast::{BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, Value};
 
 use crate::bind::operators::CONCAT;
-use crate::bind::spelling::{binary, call, case, plain_args, week};
+use crate::bind::spelling::{binary, call, case, plain_args};
 
 /// Functions that have another name in Stoa.
 const NAMES: [(&str, &str); 4] =
@@ -27,10 +27,6 @@ pub(in crate::bind) fn rewritten(function: &Function) -> Option<Expr> {
         "regexp_like" => {
             let [expr, pattern] = <[Expr; 2]>::try_from(plain_args(function)?).ok()?.map(Box::new);
             Some(Expr::RLike { negated: false, expr, pattern, regexp: true })
-        }
-        "week" => {
-            let [date]: [Expr; 1] = plain_args(function)?.try_into().ok()?;
-            week(date, 0)
         }
         _ => None,
     }

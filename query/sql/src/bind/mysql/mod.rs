@@ -9,6 +9,7 @@ mod functions;
 mod names;
 mod quotients;
 mod scalar;
+mod temporal;
 
 use stoa_plan::functions::{Function, NumberFunction, OperatorFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
@@ -28,6 +29,7 @@ const DAY: usize = 10;
 impl Binder<'_> {
     /// A value as a condition. In MySQL a number is true unless it is 0.
     pub(super) fn truth(&self, value: Expr) -> Result<Expr, SqlError> {
+        let value = self.time_as_number(value)?;
         let value = numbered::as_number(value);
         let value = if value.data_type() == DataType::Bool { value } else { self.as_member(value)? };
         if !self.dialect.is_mysql() || matches!(value.data_type(), DataType::Bool | DataType::Null) {
@@ -66,6 +68,7 @@ impl Binder<'_> {
 
     /// An operand of arithmetic. In MySQL truth values and texts are numbers.
     pub(super) fn number(&self, value: Expr) -> Result<Expr, SqlError> {
+        let value = self.time_as_number(value)?;
         let value = self.label_number(value);
         let value = plain_text(self.numeric_element(value)?);
         match value.data_type() {
@@ -78,6 +81,7 @@ impl Binder<'_> {
 
     /// A value as a text. In MySQL truth values are 1 and 0, and quotients have the digits that are shown.
     pub(super) fn text(&self, value: Expr) -> Result<Expr, SqlError> {
+        let value = self.time_as_text(value)?;
         let value = match value.data_type() {
             DataType::Bool if !self.is_element(&value) => self.number(value)?,
             ty if self.text_differs_from_json(ty) => super::zones::nested_text(value),
@@ -94,6 +98,7 @@ impl Binder<'_> {
 
     /// A value as one of a column that it is written to, or of a type that it is cast to. MySQL rounds what becomes an integer.
     pub(super) fn stored(&self, value: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
+        let value = self.time_for(value, ty, safe)?;
         if numbered::converts(value.data_type(), ty) {
             return cast_as(value, ty, safe);
         }
@@ -139,7 +144,7 @@ impl Binder<'_> {
     /// `left op right` for `+ - * / %`.
     pub(super) fn arithmetic(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, SqlError> {
         let (left, right) = self.element_operands(op, left, right)?;
-        if !self.dialect.is_mysql() {
+        if !self.dialect.is_mysql() || self.is_calendar_arithmetic(op, &left, &right) {
             return numbers::arithmetic(op, left, right);
         }
         if left.data_type() == DataType::Interval || right.data_type() == DataType::Interval {
