@@ -295,6 +295,8 @@ impl AuthContext<'_> {
             | Shown::CharacterSets
             | Shown::Engines
             | Shown::Plugins
+            | Shown::BinaryLogStatus
+            | Shown::ReplicaStatus
             | Shown::Triggers
             | Shown::Events
             | Shown::Procedures

@@ -73,8 +73,15 @@ impl Login {
             Command::CommandGetTables(command) => self.tables(command, cancelled)?,
             Command::CommandGetTableTypes(command) => self.table_types(*command)?,
             Command::CommandGetPrimaryKeys(command) => self.primary_keys(command, cancelled)?,
-            Command::CommandGetExportedKeys(_) | Command::CommandGetImportedKeys(_) | Command::CommandGetCrossReference(_) => {
-                crate::keys::foreign_keys()
+            Command::CommandGetExportedKeys(of) => {
+                self.foreign_keys(Some((of.db_schema.as_deref(), &*of.table)), None, cancelled)?
+            }
+            Command::CommandGetImportedKeys(of) => {
+                self.foreign_keys(None, Some((of.db_schema.as_deref(), &*of.table)), cancelled)?
+            }
+            Command::CommandGetCrossReference(of) => {
+                let (parent, child) = ((of.pk_db_schema.as_deref(), &*of.pk_table), (of.fk_db_schema.as_deref(), &*of.fk_table));
+                self.foreign_keys(Some(parent), Some(child), cancelled)?
             }
             _ => return Ok(None),
         }))

@@ -17,10 +17,22 @@ fn schema(fields: &[(&str, DataType, bool)]) -> Schema {
     Schema::new(fields.iter().map(|(name, ty, nullable)| Field::new(*name, ty.clone(), *nullable)).collect::<Vec<_>>())
 }
 
-/// The foreign keys of all tables: there are none.
-pub(crate) fn foreign_keys() -> RecordBatch {
+/// The database, if given, and the name of a table.
+type Table<'a> = (Option<&'a str>, &'a str);
+
+/// An empty table name matches any. Rules have the numbers of `UpdateDeleteRules`.
+const FOREIGN_KEYS: &str = "SELECT ? AS pk_catalog, k.REFERENCED_TABLE_SCHEMA, k.REFERENCED_TABLE_NAME, k.REFERENCED_COLUMN_NAME, \
+    ? AS fk_catalog, k.TABLE_SCHEMA, k.TABLE_NAME, k.COLUMN_NAME, k.ORDINAL_POSITION, k.CONSTRAINT_NAME, r.UNIQUE_CONSTRAINT_NAME, \
+    field(r.UPDATE_RULE, 'RESTRICT', 'SET NULL', 'NO ACTION', 'SET DEFAULT') AS on_update, \
+    field(r.DELETE_RULE, 'RESTRICT', 'SET NULL', 'NO ACTION', 'SET DEFAULT') AS on_delete \
+    FROM information_schema.KEY_COLUMN_USAGE k JOIN information_schema.REFERENTIAL_CONSTRAINTS r \
+    ON r.CONSTRAINT_SCHEMA = k.TABLE_SCHEMA AND r.TABLE_NAME = k.TABLE_NAME AND r.CONSTRAINT_NAME = k.CONSTRAINT_NAME \
+    WHERE k.REFERENCED_TABLE_NAME IS NOT NULL AND ? IN ('', k.REFERENCED_TABLE_SCHEMA) AND ? IN ('', k.REFERENCED_TABLE_NAME) \
+    AND ? IN ('', k.TABLE_SCHEMA) AND ? IN ('', k.TABLE_NAME) ORDER BY 2, 3, 6, 7, 10, 9";
+
+fn foreign_key_schema() -> Schema {
     use DataType::{Int32, UInt8, Utf8};
-    RecordBatch::new_empty(Arc::new(schema(&[
+    schema(&[
         ("pk_catalog_name", Utf8, true),
         ("pk_db_schema_name", Utf8, true),
         ("pk_table_name", Utf8, false),
@@ -34,10 +46,27 @@ pub(crate) fn foreign_keys() -> RecordBatch {
         ("pk_key_name", Utf8, true),
         ("update_rule", UInt8, false),
         ("delete_rule", UInt8, false),
-    ])))
+    ])
 }
 
 impl Login {
+    /// The columns of the foreign keys from `child` to `parent`; `None` is any table.
+    pub fn foreign_keys(
+        &self,
+        parent: Option<Table<'_>>,
+        child: Option<Table<'_>>,
+        cancelled: &Cancelled,
+    ) -> FlightResult<RecordBatch> {
+        let current = self.inner.session().database();
+        let [parent, child] =
+            [parent, child].map(|table| table.map_or(("", ""), |(database, name)| (database.unwrap_or(&current), name)));
+        let rows = self.query(FOREIGN_KEYS, &[CATALOG, CATALOG, parent.0, parent.1, child.0, child.1], cancelled)?;
+        let schema = foreign_key_schema();
+        let columns = rows.columns().iter().zip(schema.fields()).map(|(column, field)| cast(column, field.data_type()));
+        let columns: Vec<ArrayRef> = columns.collect::<Result<_, _>>().map_err(internal)?;
+        Ok(RecordBatch::try_new(Arc::new(schema), columns).map_err(internal)?)
+    }
+
     /// The columns of a table's primary key.
     pub fn primary_keys(&self, command: &CommandGetPrimaryKeys, cancelled: &Cancelled) -> FlightResult<RecordBatch> {
         use DataType::{Int32, Utf8};

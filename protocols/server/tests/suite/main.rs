@@ -5,6 +5,7 @@ mod calls;
 mod client;
 mod column_types;
 mod conversation;
+mod declarations;
 mod dumps;
 mod error_phrases;
 mod hostile;

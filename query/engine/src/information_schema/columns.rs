@@ -63,7 +63,7 @@ fn of_table<'d>(def: &'d TableDef, at: usize, key: &'static str) -> Result<Colum
     let default = super::create::default_text(def, at)?;
     let (default, extra, generation) = match def.computed(at) {
         Some(Computed::Numbered { .. }) => (None, "auto_increment", String::new()),
-        Some(Computed::Generated(expression)) => (None, "STORED GENERATED", expression.clone()),
+        Some(Computed::Generated(expression)) => (None, "STORED GENERATED", stoa_sql::in_backquotes(expression, true)),
         Some(Computed::Default(expression)) => {
             let (default, renewed) = super::create::default_and_update(expression);
             let default = Some(default.to_owned()).filter(|text| !text.eq_ignore_ascii_case("NULL"));

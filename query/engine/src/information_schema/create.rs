@@ -48,7 +48,8 @@ pub(crate) fn create_table(
     // Without ENGINE the parser takes this name for the binary collation.
     let engine = if def.collation().is_some_and(|collation| collation.name() == COLLATION) { "ENGINE=columnstore " } else { "" };
     let counter = next_id.filter(|next| *next > 1).map(|next| format!("AUTO_INCREMENT={next} ")).unwrap_or_default();
-    let options = format!("{engine}{counter}DEFAULT CHARSET={CHARACTERS} COLLATE={}", collation_name(def.collation()));
+    let characters = def.collation().map_or(CHARACTERS, Collation::character_set);
+    let options = format!("{engine}{counter}DEFAULT CHARSET={characters} COLLATE={}", collation_name(def.collation()));
     let options = options + &create_keys::options(def, mysql);
     let ttl = super::ttl::clause(def, zone);
     if mysql {
@@ -113,8 +114,8 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
             None => {}
         },
     }
-    line.extend(super::types::type_option(ty, &column.sql_type, mysql).map(own));
     line.push_str(&create_keys::comment("COMMENT ", def.declarations().column_comment(&column.name), mysql));
+    line.extend(super::types::type_option(ty, &column.sql_type, mysql).map(own));
     line.push_str(&match column.bitmap_index {
         BitmapIndex::Auto => String::new(),
         BitmapIndex::Declared => own("WITH (BITMAP INDEX)".to_owned()),

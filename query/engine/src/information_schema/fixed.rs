@@ -61,7 +61,16 @@ const CHARACTER_SETS: [(&str, &str, &str, u64); 5] = [
 pub(super) fn collations(_: &Source<'_>) -> Rows {
     let row = |(name, characters, id, default): &(&str, &str, u64, bool)| {
         let default = if *default { "Yes" } else { "" };
-        vec![text(*name), text(*characters), number(*id), text(default), text("Yes"), number(1)]
+        let pads = stoa_plan::Collation::named(name).is_some_and(stoa_plan::Collation::pads);
+        vec![
+            text(*name),
+            text(*characters),
+            number(*id),
+            text(default),
+            text("Yes"),
+            number(1),
+            text(if pads { "PAD SPACE" } else { "NO PAD" }),
+        ]
     };
     Ok(COLLATIONS.iter().map(row).collect())
 }

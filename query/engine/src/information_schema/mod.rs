@@ -46,12 +46,13 @@ type Definition = (&'static str, &'static str, fn(&Source<'_>) -> Rows);
 const TABLES: &[Definition] = &[
     ("CHARACTER_SETS", "CHARACTER_SET_NAME DEFAULT_COLLATE_NAME DESCRIPTION #MAXLEN", fixed::character_sets),
     ("CHECK_CONSTRAINTS", "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA CONSTRAINT_NAME CHECK_CLAUSE", keys::checks),
-    ("COLLATIONS", "COLLATION_NAME CHARACTER_SET_NAME #ID IS_DEFAULT IS_COMPILED #SORTLEN", fixed::collations),
+    ("COLLATIONS", "COLLATION_NAME CHARACTER_SET_NAME #ID IS_DEFAULT IS_COMPILED #SORTLEN PAD_ATTRIBUTE", fixed::collations),
     ("COLLATION_CHARACTER_SET_APPLICABILITY", "COLLATION_NAME CHARACTER_SET_NAME", fixed::applicability),
     ("COLUMNAR_SEGMENTS", nodes::COLUMNAR_SEGMENTS, nodes::columnar_segments),
     ("COLUMNS", columns::COLUMNS, columns::columns),
     ("COLUMN_PRIVILEGES", users::OF_COLUMNS, nothing),
     ("COLUMN_STATISTICS", "SCHEMA_NAME TABLE_NAME COLUMN_NAME HISTOGRAM", nothing),
+    ("ENABLED_ROLES", "ROLE_NAME ROLE_HOST IS_DEFAULT IS_MANDATORY", nothing),
     ("ENGINES", "ENGINE SUPPORT COMMENT TRANSACTIONS XA SAVEPOINTS", fixed::engines),
     ("EVENTS", fixed::EVENTS, nothing),
     ("FILES", fixed::FILES, nothing),
@@ -65,7 +66,11 @@ const TABLES: &[Definition] = &[
     ("REFERENTIAL_CONSTRAINTS", keys::REFERENTIAL, keys::referential),
     ("RESOURCE_POOLS", users::RESOURCE_POOLS, users::resource_pools),
     ("ROUTINES", fixed::ROUTINES, nothing),
-    ("SCHEMATA", "CATALOG_NAME SCHEMA_NAME DEFAULT_CHARACTER_SET_NAME DEFAULT_COLLATION_NAME SQL_PATH", tables::schemata),
+    (
+        "SCHEMATA",
+        "CATALOG_NAME SCHEMA_NAME DEFAULT_CHARACTER_SET_NAME DEFAULT_COLLATION_NAME SQL_PATH DEFAULT_ENCRYPTION",
+        tables::schemata,
+    ),
     ("SCHEMA_PRIVILEGES", "GRANTEE TABLE_CATALOG TABLE_SCHEMA PRIVILEGE_TYPE IS_GRANTABLE", users::of_databases),
     ("STATEMENTS", nodes::STATEMENTS, nodes::statements),
     ("STATISTICS", keys::STATISTICS, keys::statistics),
@@ -79,6 +84,7 @@ const TABLES: &[Definition] = &[
     ("USER_RESOURCE_POOLS", "USER DEFAULT_RESOURCE_POOL", users::pool_users),
     ("USER_PRIVILEGES", "GRANTEE TABLE_CATALOG PRIVILEGE_TYPE IS_GRANTABLE", users::of_users),
     ("VIEWS", tables::VIEWS, tables::views),
+    ("VIEW_ROUTINE_USAGE", "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME SPECIFIC_CATALOG SPECIFIC_SCHEMA SPECIFIC_NAME", nothing),
 ];
 
 /// Tables of the database `mysql` that programs look into.

@@ -114,16 +114,13 @@ impl Renames<'_> {
         self.tables.iter().find(|(old, _)| is_it(place(self.session, old))).map(|(_, name)| *name)
     }
 
-    /// Updates all other tables. A commit on a cluster covers one database, so references from others keep the old names.
+    /// Updates all other tables, including those that the user cannot see.
     pub fn apply_to_children(&self, transaction: &mut SchemaTransaction<'_>) -> Result<()> {
         if self.columns.is_empty() && self.tables.iter().all(|(old, name)| old.name == *name) {
             return Ok(());
         }
-        let store = &*self.session.store;
-        let is_covered = |database: &String| {
-            store.cluster().is_none() || self.tables.iter().any(|(old, _)| place(self.session, old).0 == database.as_str())
-        };
-        for database in store.databases().into_iter().filter(is_covered) {
+        let store = self.session.store.separate()?.unwrap_or_else(|| self.session.store.clone());
+        for database in store.databases() {
             let home = store.in_database(&database)?;
             let follows = |key: &ForeignKey| self.new_name(key.database.as_deref().unwrap_or(&database), &key.parent).is_some();
             for child in home.tables().iter().filter(|child| child.declarations().foreign_keys.iter().any(follows)) {

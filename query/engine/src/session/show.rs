@@ -51,7 +51,8 @@ const LISTS: &[List] = &[
         Shown::Collations,
         "COLLATIONS",
         "",
-        "COLLATION_NAME Collation|CHARACTER_SET_NAME Charset|ID Id|IS_DEFAULT Default|IS_COMPILED Compiled|SORTLEN Sortlen",
+        "COLLATION_NAME Collation|CHARACTER_SET_NAME Charset|ID Id|IS_DEFAULT Default|IS_COMPILED Compiled|SORTLEN Sortlen|\
+         PAD_ATTRIBUTE Pad_attribute",
     ),
     (
         Shown::CharacterSets,
@@ -117,6 +118,12 @@ pub(super) fn run(session: &Session, show: &Show, cancel: &CancelToken, progress
         (Shown::CreateTable | Shown::CreateView, Some(name)) => return out.send(create(session, show.what, name)?),
         (Shown::CreateDatabase, _) => return out.send(create_database(session, show)?),
         (Shown::Grants, Some(user)) => return out.send(grants(session, user)?),
+        (Shown::BinaryLogStatus, _) => {
+            return out.send(text_table(&["File", "Position", "Binlog_Do_DB", "Binlog_Ignore_DB", "Executed_Gtid_Set"], &[])?);
+        }
+        (Shown::ReplicaStatus, _) => {
+            return out.send(text_table(&["Replica_IO_State", "Source_Host", "Source_User", "Source_Port"], &[])?);
+        }
         (Shown::TemporaryTables, _) => {
             let names = session.temporary.names(session.store.database_name()).into_iter();
             let rows: Vec<[String; 2]> = names.map(|(name, _)| [name, "TEMPORARY".to_owned()]).collect();

@@ -155,11 +155,11 @@ fn body(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) -> 
 }
 
 fn element(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) -> Result<(), SqlError> {
-    if let Some(check) = computed::check(cursor, lines)? {
-        table.checks.push(check);
+    if keys::element(cursor, table, lines)? {
         return Ok(());
     }
-    if keys::element(cursor, table, lines)? {
+    if let Some(check) = computed::check(cursor, lines)? {
+        table.checks.push(check);
         return Ok(());
     }
     column(cursor, table, lines)

@@ -35,6 +35,8 @@ fn clause(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Option<AlterTabl
     let has_method = is_word(ahead.peek(), "UNIQUE") && (1..=2).any(|at| is_word(ahead.peek_at(at), "USING"));
     let change = if has_method || ["PRIMARY", "UNIQUE"].iter().any(|word| create_table::starts_key(&ahead, word)) {
         Some(unique(&mut ahead, constraint, lines)?)
+    } else if lines.dialect.is_mysql() && takes_unenforced_check(&mut ahead) {
+        Some(AlterTable::Notice("a NOT ENFORCED CHECK constraint is not kept: SHOW CREATE TABLE and dumps omit it".to_owned()))
     } else if let Some(key) = foreign_key(&mut ahead, constraint, lines) {
         Some(AlterTable::Declare(key))
     } else if let Some((index, if_needed)) = indexes::clause(&mut ahead, lines) {
@@ -46,6 +48,20 @@ fn clause(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Option<AlterTabl
         *cursor = ahead;
     }
     Ok(change)
+}
+
+/// Takes `CHECK (condition) NOT ENFORCED`, if it is next.
+fn takes_unenforced_check(cursor: &mut Cursor<'_>) -> bool {
+    let mut ahead = cursor.clone();
+    if !ahead.take("CHECK") || !ahead.take_token(&Token::LParen) {
+        return false;
+    }
+    ignored::skip(&mut ahead);
+    let found = ahead.take_token(&Token::RParen) && ahead.take_two("NOT", "ENFORCED");
+    if found {
+        *cursor = ahead;
+    }
+    found
 }
 
 /// Takes an element of CREATE TABLE, if it is a key, index or foreign key.

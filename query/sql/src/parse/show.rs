@@ -12,7 +12,11 @@ const SHOWN: &str = "TABLES, COLUMNS FROM table, INDEX FROM table, CREATE TABLE,
                      DROPPED, COLUMNAR MERGE STATUS, and in a cluster LEAVES, AGGREGATORS, PARTITIONS, CLUSTER STATUS, REBALANCE STATUS";
 
 /// The words of each list; of two, the second one may be several.
-const LISTS: [(&[&str], Shown); 22] = [
+const LISTS: [(&[&str], Shown); 26] = [
+    (&["MASTER", "STATUS"], Shown::BinaryLogStatus),
+    (&["BINARY", "LOG", "STATUS"], Shown::BinaryLogStatus),
+    (&["REPLICA", "STATUS"], Shown::ReplicaStatus),
+    (&["SLAVE", "STATUS"], Shown::ReplicaStatus),
     (&["TABLES"], Shown::Tables),
     (&["TEMPORARY", "TABLES"], Shown::TemporaryTables),
     (&["DATABASES"], Shown::Databases),

@@ -73,4 +73,8 @@ pub enum Shown {
     CreateView,
     /// `CREATE DATABASE`.
     CreateDatabase,
+    /// `MASTER STATUS`, `BINARY LOG STATUS`: empty, as there is no binary log.
+    BinaryLogStatus,
+    /// `REPLICA STATUS`, `SLAVE STATUS`: empty, as Stoa is no replica of MySQL.
+    ReplicaStatus,
 }

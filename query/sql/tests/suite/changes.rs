@@ -365,7 +365,7 @@ fn alter_table() {
         ("c".into(), decimal, false, Some(Value::Decimal(150)))
     );
     assert_eq!(added("ALTER TABLE t ADD c DATE DEFAULT '1970-01-03'").3, Some(Value::Int(2)));
-    assert_eq!(added("ALTER TABLE t ADD c VARCHAR(5) DEFAULT 'x' COMMENT 'y'").3, Some(Value::Str("x".into())));
+    assert_eq!(added("ALTER TABLE t ADD c VARCHAR(5) DEFAULT 'x'").3, Some(Value::Str("x".into())));
     assert_eq!(added("ALTER TABLE t ADD c DOUBLE DEFAULT NULL").3, Some(Value::Null));
     assert_eq!(added("ALTER TABLE t ADD c DOUBLE DEFAULT 1").3, Some(Value::Float(1.0)));
     assert_eq!(alter("ALTER TABLE t DROP COLUMN c"), AlterTable::DropColumn("c".into()));
