@@ -41,6 +41,7 @@ mod walk;
 mod with_changes;
 
 pub use bind::keys::lower_keys;
+pub use bind::stored_defaults::stored_constant;
 pub use bind::{
     CHANGED, DEFINED, DUPLICATES, Defined, Listing, MergeStep, ON_UPDATE, SPELLINGS, Sharing, Spelling, bind_delete,
     bind_duplicate_update, bind_insert, bind_merge, bind_query, bind_query_once, bind_shared, bind_shared_delete,

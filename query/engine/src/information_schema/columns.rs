@@ -2,9 +2,10 @@
 
 use stoa_columnstore::{Computed, TableDef};
 use stoa_plan::{DataType, Value};
+use stoa_sql::Dialect;
 
 use super::types::MySqlType;
-use super::{CATALOG, CHARACTERS, NAME, Row, Rows, Source, TABLES, collation_name, number, text, texts, typed, yes_no};
+use super::{CATALOG, CHARACTERS, NAME, Row, Rows, Source, TABLES, collation_name, defaults, number, text, texts, typed, yes_no};
 use crate::Result;
 
 pub(super) const COLUMNS: &str = "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME COLUMN_NAME #ORDINAL_POSITION COLUMN_DEFAULT IS_NULLABLE \
@@ -19,7 +20,7 @@ struct Column<'a> {
     nullable: bool,
     default: Option<String>,
     key: &'static str,
-    extra: &'static str,
+    extra: String,
     generation: String,
     comment: &'a str,
 }
@@ -64,13 +65,16 @@ fn of_table<'d>(def: &'d TableDef, at: usize, key: &'static str) -> Result<Colum
     let (default, extra, generation) = match def.computed(at) {
         Some(Computed::Numbered { .. }) => (None, "auto_increment", String::new()),
         Some(Computed::Generated(expression)) => (None, "STORED GENERATED", stoa_sql::in_backquotes(expression, true)),
-        Some(Computed::Default(expression)) => {
-            let (default, renewed) = super::create::default_and_update(expression);
-            let default = Some(default.to_owned()).filter(|text| !text.eq_ignore_ascii_case("NULL"));
-            (default, if renewed { "on update CURRENT_TIMESTAMP" } else { "" }, String::new())
+        Some(Computed::Default(_)) => {
+            let shown = |text: &str| match Dialect::of(text) {
+                (Dialect::Stoa, _) => text.to_owned(),
+                (_, bare) => defaults::current_timestamp(bare).unwrap_or_else(|| bare.to_owned()),
+            };
+            (defaults::expression(def, at).map(shown).or(default), "", String::new())
         }
         None => (default, "", String::new()),
     };
+    let extra = defaults::on_update(def, at).map_or_else(|| extra.to_owned(), |now| format!("on update {now}"));
     let comment = def.declarations().column_comment(&column.name);
     Ok(Column { name: &column.name, nullable: column.nullable, default, key, extra, generation, comment })
 }
@@ -102,7 +106,7 @@ fn row(source: &Source<'_>, (database, table): (&str, &str), at: u64, ty: DataTy
         characters(collation_name(collation)),
         text(of.shown),
         text(column.key),
-        text(column.extra),
+        text(column.extra.as_str()),
         text("select,insert,update,references"),
         text(column.comment),
         text(column.generation.as_str()),

@@ -3,10 +3,10 @@
 use arrow::array::Array;
 use stoa_columnstore::{BitmapIndex, Computed, TableDef};
 use stoa_plan::{Collation, DataType};
-use stoa_sql::{ON_UPDATE, Zone, backquote_identifier, in_backquotes};
+use stoa_sql::{Zone, backquote_identifier, in_backquotes};
 
 use super::types::MySqlType;
-use super::{CHARACTERS, COLLATION, collation_name, create_keys};
+use super::{CHARACTERS, COLLATION, collation_name, create_keys, defaults};
 use crate::Result;
 
 /// The statement that makes a table; `mysql`: for a session whose strings have escapes.
@@ -103,18 +103,20 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
         Some(Computed::Numbered { sequence, .. }) => {
             line.push_str(&own(format!("DEFAULT nextval('{}')", sequence.replace('\'', "''"))));
         }
-        Some(Computed::Default(expression)) => {
-            let (default, renewed) = default_and_update(expression);
-            line.push_str(&format!(" DEFAULT {}", computed(&in_backquotes(default, mysql))));
-            line.push_str(if renewed { " ON UPDATE CURRENT_TIMESTAMP" } else { "" });
+        Some(Computed::Default(_)) if let Some(expression) = defaults::expression(def, at) => {
+            let now = defaults::current_timestamp(expression)
+                .filter(|_| mysql && matches!(ty, DataType::Timestamp | DataType::Instant));
+            line.push_str(&format!(" DEFAULT {}", now.unwrap_or_else(|| computed(&in_backquotes(expression, mysql)))));
         }
-        None => match default_literal(def, at, ty, mysql)? {
+        Some(Computed::Default(_)) | None => match default_literal(def, at, ty, mysql)? {
             Some(value) => line.push_str(&format!(" DEFAULT {value}")),
             None if column.nullable => line.push_str(" DEFAULT NULL"),
             None => {}
         },
     }
     line.push_str(&create_keys::comment("COMMENT ", def.declarations().column_comment(&column.name), mysql));
+    line.extend(defaults::on_update(def, at).map(|now| format!(" ON UPDATE {now}")));
+    line.extend((def.series_timestamp() == Some(at)).then(|| own("SERIES TIMESTAMP".to_owned())));
     line.extend(super::types::type_option(ty, &column.sql_type, mysql).map(own));
     line.push_str(&match column.bitmap_index {
         BitmapIndex::Auto => String::new(),
@@ -122,14 +124,6 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
         BitmapIndex::None => own("WITHOUT (BITMAP INDEX)".to_owned()),
     });
     Ok(line)
-}
-
-/// The default of a column, and whether it gets the time when its row changes.
-pub(super) fn default_and_update(expression: &str) -> (&str, bool) {
-    match expression.strip_suffix(ON_UPDATE) {
-        Some(default) => (default.trim_end(), true),
-        None => (expression, false),
-    }
 }
 
 /// An expression in parentheses, unless it has some around it or is a call.
@@ -159,7 +153,7 @@ fn closes_at_end(text: &str) -> bool {
 
 /// The constant default of a column, as its text; `None`: NULL.
 pub(super) fn default_text(def: &TableDef, at: usize) -> Result<Option<String>> {
-    let Some(value) = def.default_value(at)?.filter(|value| !value.is_null(0)) else { return Ok(None) };
+    let Some(value) = defaults::constant(def, at)?.filter(|value| !value.is_null(0)) else { return Ok(None) };
     let text = crate::stored_values::value_text(&value, 0)?;
     let is_time = matches!(value.data_type(), arrow::datatypes::DataType::Timestamp(..));
     Ok(Some(if is_time { text.replace('T', " ") } else { text }))

@@ -7,6 +7,7 @@
 mod columns;
 mod create;
 mod create_keys;
+mod defaults;
 mod fixed;
 mod keys;
 mod nodes;

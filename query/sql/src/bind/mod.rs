@@ -75,6 +75,7 @@ mod special_calls;
 mod spelling;
 mod spelling_reference;
 mod stored;
+pub(crate) mod stored_defaults;
 mod string_constants;
 mod subqueries;
 mod summary;
