@@ -145,6 +145,10 @@ def check_disconnect(holder: Server, writer: Server) -> None:
             with fails(LOCK_TIMEOUT):
                 writer.sql("SET STATEMENT lock_timeout = 20 FOR DELETE FROM ledger WHERE id < 0", "bank")
         writer.sql("DELETE FROM ledger WHERE id < 0", "bank")
+    with holder.connect("bank") as connection:
+        connection.query("LOCK TABLES ledger WRITE")
+        holder.sql(f"KILL {connection.thread_id()}")
+        writer.sql("SELECT COUNT(*) FROM ledger", "bank")
 
 
 def check_privileges(server: Server) -> None:

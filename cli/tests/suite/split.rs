@@ -102,6 +102,18 @@ fn readers_keep_their_snapshots_on_leaves_that_they_have_not_reached() {
 }
 
 #[test]
+fn a_snapshot_taken_before_use_survives_a_split() {
+    let cluster = Cluster::start(2);
+    cluster.wait_for_replicas(2);
+    cluster.ok("CREATE DATABASE other; CREATE TABLE t AS SELECT i AS a, 0 AS b FROM range(100) r(i)");
+    let dump = cluster.client();
+    run(&dump, "USE other; START TRANSACTION WITH CONSISTENT SNAPSHOT; USE stoa; SELECT b FROM t WHERE a = 1").unwrap();
+    cluster.ok(&format!("{SPLIT}; UPDATE t SET b = 1"));
+    let found = dump.query("SELECT a FROM t WHERE b = 0").unwrap();
+    assert_eq!(found.batches.iter().map(arrow::array::RecordBatch::num_rows).sum::<usize>(), 100);
+}
+
+#[test]
 fn a_split_under_load_survives_the_loss_of_a_leaf_and_of_the_leader() {
     let cluster = Cluster::with(3, 2);
     cluster.wait_for_replicas(2);

@@ -27,6 +27,8 @@ const AHEAD: usize = 64 << 10;
 const WAITING: usize = 4;
 /// A client that sends a file and pauses for longer loses its connection if the command was cancelled meanwhile.
 const PAUSE: Duration = Duration::from_secs(1);
+/// How often an idle connection checks whether it was killed.
+const KILL_CHECK: Duration = Duration::from_secs(1);
 
 pub(super) async fn serve(port: Arc<Port>, stream: TcpStream, slot: Slot, count: u32) {
     let _ = stream.set_nodelay(true);
@@ -73,8 +75,7 @@ impl Connection {
             let payload = match self.incoming.payload() {
                 Ok(Some(payload)) => payload,
                 Ok(None) => {
-                    let timeout = self.session.lock().idle_timeout().unwrap_or(Duration::MAX);
-                    tokio::time::timeout(timeout, self.read()).await.unwrap_or(Err(Ended))?;
+                    self.read_while_idle().await?;
                     continue;
                 }
                 Err(error) => {
@@ -109,6 +110,20 @@ impl Connection {
             }
         }
         Ok(self.stream.flush().await?)
+    }
+
+    /// Waits for input. KILL must end the wait, because an idle session can hold locks.
+    async fn read_while_idle(&mut self) -> Result<(), Ended> {
+        let mut left = self.session.lock().idle_timeout().unwrap_or(Duration::MAX);
+        loop {
+            if let Ok(read) = tokio::time::timeout(left.min(KILL_CHECK), self.read()).await {
+                return read;
+            }
+            left = left.saturating_sub(KILL_CHECK);
+            if left.is_zero() || self.session.lock().is_over() {
+                return Err(Ended);
+            }
+        }
     }
 
     /// Reads past an oversized command, because clients read the error only after they have sent all of it.

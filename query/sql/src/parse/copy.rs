@@ -175,10 +175,11 @@ pub(super) fn load_data(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
         }
     }
     if cursor.take("LINES") {
-        while cursor.take("TERMINATED") || cursor.take("STARTING") {
+        while let Some(clause) = ["TERMINATED", "STARTING"].into_iter().find(|clause| cursor.take(clause)) {
             cursor.expect("BY")?;
             let ends = unescaped(&text(&mut cursor).ok_or_else(|| cursor.error("expected a string"))?);
-            if !["", "\n", "\r\n", "\r"].contains(&ends.as_str()) {
+            let is_supported = if clause == "STARTING" { ends.is_empty() } else { ["\n", "\r\n", "\r"].contains(&ends.as_str()) };
+            if !is_supported {
                 return Err(cursor.error("custom line terminators and prefixes are not supported"));
             }
         }
