@@ -1,7 +1,7 @@
 //! Quotients of exact numbers in MySQL. They are shown with four more digits behind the point than the dividend has, and are computed with
 //! more, so that `1 / 3 * 100` is 33.3333 and not 33.3300.
 
-use stoa_plan::functions::{ConditionFunction, Function};
+use stoa_plan::functions::{ConditionFunction, Function, NumberFunction};
 use stoa_plan::{BinaryOp, DataType, Expr};
 
 use crate::SqlError;
@@ -93,7 +93,9 @@ impl Binder<'_> {
             Expr::Case { branches, otherwise, .. } => {
                 most(&mut branches.iter().map(|(_, result)| result).chain(otherwise.as_deref()))?
             }
-            Expr::Function { function: Function::Condition(_), args, .. } => most(&mut args.iter())?,
+            Expr::Function { function: Function::Condition(_) | Function::Number(NumberFunction::Abs), args, .. } => {
+                most(&mut args.iter())?
+            }
             _ => return None,
         };
         (shown < scale).then_some(shown)

@@ -3,7 +3,6 @@
 use stoa_plan::functions::{Function, MySqlFunction as M, TextFunction};
 use stoa_plan::{DataType, Expr};
 
-use super::conversions::number_or_string;
 use super::{convert, is_binary, is_float};
 use crate::SqlError;
 use crate::bind::literals::{cast, cast_as, is_text, string};
@@ -18,7 +17,7 @@ impl Binder<'_> {
         if !ty.is_numeric() {
             return if ty == DataType::Binary { self.string_operand(value) } else { Ok(value) };
         }
-        let value = number_or_string(value)?;
+        let value = self.number_or_string(value)?;
         let from = value.data_type();
         let wraps = self.has_mysql_conversions() && (from.is_integer() || !self.changes && (from.is_numeric() || is_text(from)));
         match ty {

@@ -7,7 +7,7 @@ use super::{convert, is_binary, is_float};
 use crate::SqlError;
 use crate::bind::expression::constant_text;
 use crate::bind::literals::{cast, cast_later, is_text, is_text_literal, plain_text};
-use crate::bind::{Binder, integer, json, numbered, numbers};
+use crate::bind::{Binder, integer, json, numbers};
 use crate::dialect::SqlMode;
 
 /// The number that a literal such as `0x10` or `b'1'` stands for.
@@ -21,22 +21,22 @@ fn is_numeral(text: &str) -> bool {
     text.parse::<f64>().is_ok()
 }
 
-/// A value in a numeric context, where BIT, ENUM, SET and binary literals are numbers and other binary values are strings.
-pub(super) fn number_or_string(value: Expr) -> Result<Expr, SqlError> {
-    match &value {
-        // `0x31` is 49 and `_binary '1'` is 1, but they are the same token.
-        Expr::Literal(Literal { value: Value::Bytes(bytes), .. }) if std::str::from_utf8(bytes).is_ok_and(is_numeral) => {
-            Err(SqlError::of_type("a binary constant of digits is ambiguous as a number: write it in decimal".to_owned()))
-        }
-        _ if is_binary(&value) => hexadecimal(&value).map_or_else(|| convert(M::BytesAsCharacters, value), Ok),
-        _ => Ok(plain_text(numbered::as_number(value))),
-    }
-}
-
 impl Binder<'_> {
     /// Whether `mysql_conversions` is on.
     pub(super) fn has_mysql_conversions(&self) -> bool {
         self.dialect.has(SqlMode::CONVERSIONS)
+    }
+
+    /// A value in a numeric context, where BIT, ENUM, SET and binary literals are numbers and other binary values are strings.
+    pub(super) fn number_or_string(&self, value: Expr) -> Result<Expr, SqlError> {
+        match &value {
+            // `0x31` is 49 and `_binary '1'` is 1, but they are the same token.
+            Expr::Literal(Literal { value: Value::Bytes(bytes), .. }) if std::str::from_utf8(bytes).is_ok_and(is_numeral) => {
+                Err(SqlError::of_type("a binary constant of digits is ambiguous as a number: write it in decimal".to_owned()))
+            }
+            _ if is_binary(&value) => hexadecimal(&value).map_or_else(|| convert(M::BytesAsCharacters, value), Ok),
+            _ => Ok(plain_text(self.label_number(value))),
+        }
     }
 
     /// The part of a string that is read as a number. Other values are unchanged.
@@ -49,7 +49,7 @@ impl Binder<'_> {
 
     /// A string or binary string as a number.
     pub(in crate::bind) fn string_as_number(&self, value: Expr) -> Result<Expr, SqlError> {
-        let value = self.numeral(number_or_string(value)?)?;
+        let value = self.numeral(self.number_or_string(value)?)?;
         let is_exact = constant_text(&value).and_then(stoa_functions::exact).is_some() && !self.has_mysql_conversions();
         match value.data_type() {
             DataType::Utf8 if is_exact => numbers::as_operand(value, DataType::Int64),
@@ -69,7 +69,7 @@ impl Binder<'_> {
 
     /// A value as an integer. `conversion` determines what happens outside the range.
     pub(super) fn integer_operand(&self, value: Expr, conversion: M) -> Result<Expr, SqlError> {
-        let value = number_or_string(value)?;
+        let value = self.number_or_string(value)?;
         let value = match value.data_type() {
             DataType::Utf8 if self.changes => cast(value, DataType::Decimal { precision: 38, scale: 0 })?,
             DataType::Utf8 => value,
@@ -96,7 +96,8 @@ impl Binder<'_> {
     /// The operands of a comparison. Beside a number, strings are read as numbers.
     pub(in crate::bind) fn numerals_beside(&self, values: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         let any = |is: fn(DataType) -> bool| values.iter().any(|value| is(value.data_type()));
-        if !self.dialect.is_mysql() || !any(DataType::is_numeric) || any(|ty| ty.is_json() || ty.is_nested()) {
+        let is_other = |ty: DataType| !ty.is_numeric() && !is_text(ty) && !matches!(ty, DataType::Binary | DataType::Null);
+        if !self.dialect.is_mysql() || !any(DataType::is_numeric) || any(is_other) {
             return Ok(values);
         }
         let has_float = any(is_float);
@@ -104,7 +105,7 @@ impl Binder<'_> {
             if !is_text(value.data_type()) && !is_binary(&value) {
                 return Ok(value);
             }
-            let value = self.numeral(number_or_string(value)?)?;
+            let value = self.numeral(self.number_or_string(value)?)?;
             // The constant may have a fraction, or exceed the range of an integer column.
             let is_exact = !has_float && constant_text(&value).and_then(stoa_functions::exact).is_some();
             if is_exact { numbers::as_operand(value, DataType::Int64) } else { Ok(value) }
