@@ -26,7 +26,7 @@ family! {
             "`STR_TO_DATE` with a pattern that has a date.";
         ParseTime "mysql str_to_time" (text: Text, pattern: Text, rules: Integer) -> Gives::TIME, [fallible],
             "`STR_TO_DATE` with a pattern that has only a time.";
-        Interval "mysql interval" (value: Any, unit: Text) -> Gives::INTERVAL, [], "`INTERVAL value unit`.";
+        Interval "mysql interval value" (value: Any, unit: Text) -> Gives::INTERVAL, [], "`INTERVAL value unit`.";
         AddInterval "mysql date_add" (time: Any, span: Interval, keeps_dates: Boolean) -> Gives::First, [],
             "`DATE_ADD` of a TIME or a string.";
         AddTime "mysql addtime" (time: Any, span: Any, sign: Integer) -> Gives::First, [], "`ADDTIME` and `SUBTIME`.";
