@@ -259,6 +259,7 @@ impl AuthContext<'_> {
             | AlterTable::RestartAutoIncrement(_)
             | AlterTable::DropAutoIncrement(_)
             | AlterTable::SetSeriesTimestamp(_)
+            | AlterTable::AssignValues(..)
             | AlterTable::ExpectOnline
             | AlterTable::Notice(_)
             | AlterTable::RenameColumn { .. }

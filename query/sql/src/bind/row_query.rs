@@ -35,6 +35,8 @@ pub enum RowValue {
     Expression(String, Arc<RowScope>),
     /// `CAST(value AS type)`.
     Cast(Box<RowValue>, DataType),
+    /// A value as an assignment in this dialect converts it.
+    Assigned(Box<RowValue>, DataType, Dialect),
     /// `value IS FALSE`.
     IsFalse(Box<RowValue>),
     /// `value IS NULL`.
@@ -52,7 +54,9 @@ impl RowValue {
         match self {
             RowValue::Slot(_) | RowValue::Literal(_) => None,
             RowValue::Expression(text, _) => Some(text),
-            RowValue::Cast(value, _) | RowValue::IsFalse(value) | RowValue::IsNull(value) => value.text(),
+            RowValue::Cast(value, _) | RowValue::Assigned(value, ..) | RowValue::IsFalse(value) | RowValue::IsNull(value) => {
+                value.text()
+            }
         }
     }
 }
@@ -224,6 +228,13 @@ impl Binder<'_> {
             RowValue::Slot(at) => slot(slots, *at),
             RowValue::Literal(literal) => Ok(Expr::Literal(literal.clone())),
             RowValue::Expression(_, scope) => Ok(self.row_expression(tokens, scope, slots)?.0),
+            RowValue::Assigned(input, ty, dialect) => {
+                let input = self.row_value(input, tokens, slots)?;
+                let outside = (std::mem::replace(&mut self.dialect, *dialect), std::mem::replace(&mut self.changes, true));
+                let value = self.stored(input, *ty, false);
+                (self.dialect, self.changes) = outside;
+                value
+            }
             RowValue::Cast(input, ty) => {
                 let input = self.row_value(input, tokens, slots)?;
                 // A stored column keeps its NaN and infinities under either setting.

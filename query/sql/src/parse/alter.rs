@@ -31,6 +31,8 @@ pub(super) fn alter(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Stateme
     changes.sort_by_key(|change| match change {
         AlterTable::Declare(Declare::UniqueKey { .. }) => 1,
         AlterTable::Declare(Declare::ForeignKey { .. }) => 2,
+        // In MySQL it names a key of the old table, which another clause may replace or leave without columns.
+        AlterTable::DropIndex(_) if lines.dialect.is_mysql() => -1,
         _ => 0,
     });
     Ok(Statement::Alter(Alter { table, if_exists, change: changes.remove(0), more: changes }))

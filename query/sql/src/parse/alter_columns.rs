@@ -1,5 +1,6 @@
 //! The clauses of ALTER TABLE that declare a column: ADD, MODIFY and CHANGE.
 
+use sqlparser::ast;
 use sqlparser::tokenizer::Token;
 use stoa_plan::{DataType, Value};
 
@@ -8,7 +9,7 @@ use super::cursor::Cursor;
 use super::{computed, create_table};
 use crate::dialect::SqlMode;
 use crate::token::Lines;
-use crate::{AlterTable, ColumnDef, Computed, CreateTable, NewKey, SqlError};
+use crate::{AlterTable, ColumnDef, Computed, CreateTable, Dialect, NewKey, SqlError, bind};
 
 /// `[COLUMN] [IF NOT EXISTS] {declaration | (declaration, ...)}`, after ADD.
 pub(super) fn add(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlError> {
@@ -36,7 +37,7 @@ fn added_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable
     let (mut column, mut further) = declaration(cursor, name, lines)?;
     if lines.dialect.is_mysql() && !column.nullable && column.default.is_none() && column.computed.is_none() {
         // Only the existing rows get this value.
-        column.default = implicit_default(column.ty);
+        column.default = implicit_default(column.ty, lines.dialect);
         further.push(AlterTable::SetDefault { column: column.name.clone(), default: None });
     }
     Ok(compound(AlterTable::AddColumn(column), further))
@@ -51,7 +52,8 @@ pub(super) fn modify(cursor: &mut Cursor<'_>, renames: bool, lines: &Lines<'_>) 
     if renames && matches!(cursor.peek(), None | Some(Token::Comma)) {
         return Ok(needed(if_needed, AlterTable::RenameColumn { from, to: name }));
     }
-    let (to, further) = declaration(cursor, name, lines)?;
+    let (to, mut further) = declaration(cursor, name, lines)?;
+    further.extend(lines.dialect.is_mysql().then(|| AlterTable::AssignValues(to.name.clone(), lines.dialect)));
     let unnumbers = lines.dialect.has(SqlMode::COLUMN_TYPES) && !matches!(to.computed, Some(Computed::Numbered { .. }));
     let change = compound(AlterTable::Modify { column: from.clone(), to: Box::new(to) }, further);
     Ok(needed(if_needed, if unnumbers { compound(AlterTable::DropAutoIncrement(from), vec![change]) } else { change }))
@@ -97,8 +99,8 @@ fn constraints(table: CreateTable) -> Vec<AlterTable> {
     changes
 }
 
-/// MySQL's value for a NOT NULL column without a default. Dates have none in strict mode.
-fn implicit_default(ty: DataType) -> Option<Value> {
+/// MySQL's value for a NOT NULL column without a default. Dates have none where zero dates are refused.
+fn implicit_default(ty: DataType, dialect: Dialect) -> Option<Value> {
     Some(match ty {
         DataType::Bool => Value::Bool(false),
         DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64 | DataType::Time => Value::Int(0),
@@ -106,6 +108,10 @@ fn implicit_default(ty: DataType) -> Option<Value> {
         DataType::Float32 | DataType::Float64 => Value::Float(0.0),
         DataType::Decimal { .. } => Value::Decimal(0),
         DataType::Utf8 | DataType::Collated(_) => Value::Str(String::new()),
+        DataType::Date | DataType::Timestamp | DataType::Instant => {
+            let zero = ast::Expr::value(ast::Value::SingleQuotedString("0000-00-00".to_owned()));
+            bind::constant(&zero, ty, dialect).ok()??
+        }
         DataType::Binary => Value::Bytes(vec![]),
         DataType::Json => Value::Str("null".to_owned()),
         DataType::Enum(labels) if labels.is_set() => Value::Str(String::new()),

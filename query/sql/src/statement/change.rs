@@ -193,6 +193,8 @@ pub enum AlterTable {
         /// The column before it, if any.
         after: Option<String>,
     },
+    /// After [`AlterTable::Modify`]: the column's values are converted as by an assignment in this dialect, not by CAST.
+    AssignValues(String, crate::Dialect),
     /// `AUTO_INCREMENT = n`.
     RestartAutoIncrement(i64),
     /// A column is redeclared without AUTO_INCREMENT.

@@ -165,6 +165,7 @@ impl<'s> Draft<'s> {
             AlterTable::DropKeyedColumn(name) => self.drop_keyed_column(name),
             AlterTable::MoveColumn { column, after } => self.move_column(column, after.as_deref()),
             AlterTable::DropAutoIncrement(name) => self.drop_auto_increment(self.ordinal(name)?),
+            AlterTable::AssignValues(name, dialect) => self.assign_values(name, *dialect),
             AlterTable::SetSeriesTimestamp(name) => self.set_series_timestamp(name),
             AlterTable::RestartAutoIncrement(next) => {
                 self.next_id = Some(*next);

@@ -2,7 +2,7 @@
 
 use stoa_columnstore::Computed;
 use stoa_error::Cause;
-use stoa_sql::{CreateSequence, ON_UPDATE};
+use stoa_sql::{CreateSequence, Dialect, ON_UPDATE, RowValue};
 
 use super::{Draft, Numbering, keys};
 use crate::session::expressions::is_generated;
@@ -36,6 +36,17 @@ impl Draft<'_> {
         }
         self.set_comment(ordinal, "");
         self.rename_column(ordinal, &to.name)
+    }
+
+    pub(super) fn assign_values(&mut self, name: &str, dialect: Dialect) -> Result<()> {
+        let ordinal = self.final_ordinal(name)?;
+        if let RowValue::Cast(input, ty) = self.columns[ordinal].value.clone()
+            && !ty.is_nested()
+            && !ty.is_json()
+        {
+            self.columns[ordinal].value = RowValue::Assigned(input, ty, dialect);
+        }
+        Ok(())
     }
 
     fn generate(&mut self, ordinal: usize, expression: &str) -> Result<()> {
