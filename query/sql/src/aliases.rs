@@ -8,9 +8,9 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use crate::{SqlError, walk};
 
-/// Rejects an alias that directly follows a number, and a string that is an alias without AS. `parsed` is the result for these
-/// tokens.
-pub(crate) fn check(tokens: &[TokenWithSpan], parsed: &impl Visit) -> Result<(), SqlError> {
+/// Rejects an alias that directly follows a number, and a string alias that follows a string. With `needs_as`, rejects every
+/// string alias without AS, which only MySQL allows. `parsed` is the result for these tokens.
+pub(crate) fn check(tokens: &[TokenWithSpan], parsed: &impl Visit, needs_as: bool) -> Result<(), SqlError> {
     let mut strings = Vec::new();
     for pair in tokens.windows(2) {
         let [before, token] = pair else { continue };
@@ -25,7 +25,7 @@ pub(crate) fn check(tokens: &[TokenWithSpan], parsed: &impl Visit) -> Result<(),
             (
                 Token::Word(_) | Token::Number(..) | Token::SingleQuotedString(_) | Token::RParen,
                 Token::SingleQuotedString(text),
-            ) => {
+            ) if needs_as || matches!(before.token, Token::SingleQuotedString(_)) => {
                 strings.push((text, token.span.start));
             }
             _ => {}

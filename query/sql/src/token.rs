@@ -14,8 +14,7 @@ pub(crate) use crate::nesting::{is_shallow, on_deep_stack};
 use crate::parse::change::part_assignments;
 use crate::{SqlError, aliases, rewrite};
 
-static GRAMMAR: StoaGrammar = StoaGrammar { empty_rows: false };
-static EMPTY_ROWS: StoaGrammar = StoaGrammar { empty_rows: true };
+static GRAMMAR: StoaGrammar = StoaGrammar::General;
 
 /// How deep parentheses and subqueries may nest.
 const MAX_NESTING: usize = 100;
@@ -133,17 +132,20 @@ pub(crate) fn precedence(of: Precedence) -> u8 {
 /// A parser over tokens.
 pub(crate) fn parser(tokens: &[TokenWithSpan]) -> Parser<'static> {
     fuel::refill(tokens.len());
-    let grammar = if inserts_empty_list(tokens) { &EMPTY_ROWS } else { &GRAMMAR };
+    let grammar = match keyword(tokens.first()) {
+        Keyword::INSERT | Keyword::REPLACE if inserts_empty_list(tokens) => &StoaGrammar::EmptyInsert,
+        Keyword::INSERT => &StoaGrammar::Insert,
+        _ => &GRAMMAR,
+    };
     Parser::new(grammar).with_recursion_limit(MAX_NESTING).with_tokens_with_locations(rewrite::before_parsing(tokens))
 }
 
-/// Whether the tokens are an INSERT or REPLACE whose column list or first row is empty.
+/// Whether the column list or the first row of an INSERT is empty.
 fn inserts_empty_list(tokens: &[TokenWithSpan]) -> bool {
     let head = tokens
         .iter()
         .take_while(|token| !matches!(keyword(Some(token)), Keyword::SELECT | Keyword::SET | Keyword::FROM | Keyword::DEFAULT));
-    matches!(keyword(tokens.first()), Keyword::INSERT | Keyword::REPLACE)
-        && head.skip_while(|token| token.token != Token::LParen).nth(1).is_some_and(|token| token.token == Token::RParen)
+    head.skip_while(|token| token.token != Token::LParen).nth(1).is_some_and(|token| token.token == Token::RParen)
 }
 
 /// Parses tokens that must be one query.
@@ -151,7 +153,7 @@ pub(crate) fn parse_query(tokens: &[TokenWithSpan]) -> Result<Query, SqlError> {
     let mut parser = parser(tokens);
     let query = parser.parse_query().map_err(|e| parser_error(e, tokens))?;
     expect_end(&parser)?;
-    aliases::check(tokens, &query)?;
+    aliases::check(tokens, &query, false)?;
     Ok(*query)
 }
 
@@ -160,7 +162,7 @@ pub(crate) fn parse_statement(tokens: &[TokenWithSpan]) -> Result<Ast, SqlError>
     let mut parser = parser(tokens);
     let statement = parser.parse_statement().map_err(|e| parser_error(e, tokens))?;
     expect_end(&parser)?;
-    aliases::check(tokens, &statement)?;
+    aliases::check(tokens, &statement, false)?;
     Ok(statement)
 }
 

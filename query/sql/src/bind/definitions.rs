@@ -192,7 +192,6 @@ pub const DEFINED: &[Defined] = &[
         .meaning("Aggregate: array of `x` from the `n` rows with the smallest keys."),
     same("collect_list", &["x"], "coalesce(array_agg(x) FILTER (WHERE x IS NOT NULL), [])"),
     same("collect_set", &["x"], "coalesce(array_agg(DISTINCT x) FILTER (WHERE x IS NOT NULL), [])"),
-    same("approx_percentile", &["x", "share"], "approx_percentile_cont(x, share)"),
     same("count_star", &[], "count(*)"),
     of("quantile_disc", &["x", "share"], "percentile_disc(share) WITHIN GROUP (ORDER BY x)", ("quantile_disc(2, 0.5)", "2")),
     same("quantile", &["x", "share"], "percentile_disc(share) WITHIN GROUP (ORDER BY x)"),

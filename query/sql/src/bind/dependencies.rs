@@ -7,6 +7,7 @@ use stoa_plan::unnest::free_columns;
 use stoa_plan::{BinaryOp, ColumnId, Expr, Field, Join, JoinKind, Node, Plan};
 
 use super::join::conjuncts;
+use super::keys::{Purpose, comparison_key};
 
 /// Rows that agree in the first columns also agree in the second.
 type Dependency = (Vec<ColumnId>, Vec<ColumnId>);
@@ -91,11 +92,14 @@ fn equated(column: &Expr, value: &Expr, padded: bool) -> Option<Dependency> {
     widened_column(column).filter(|_| holds).map(|id| (value.columns(), vec![id]))
 }
 
-/// A column, possibly cast to another integer type.
+/// A column, possibly cast to another integer type or replaced by its comparison key.
 fn widened_column(value: &Expr) -> Option<ColumnId> {
     match value {
         Expr::Cast { input, ty, safe: false } if ty.is_integer() && input.data_type().is_integer() => input.as_column(),
-        _ => value.as_column(),
+        _ => {
+            let innermost = std::iter::successors(Some(value), |outer| outer.children().first().copied()).last()?;
+            innermost.as_column().filter(|_| innermost == value || comparison_key(innermost.clone(), Purpose::Equality) == *value)
+        }
     }
 }
 

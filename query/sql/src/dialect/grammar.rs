@@ -8,6 +8,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
+use super::overlap::{conjunction_or_overlap, is_overlap};
 use super::{fuel, lambdas, mysql_operators, type_names};
 use crate::parse::cursor::is_word;
 use crate::rewrite::element_targets;
@@ -15,9 +16,12 @@ use crate::token::keyword;
 
 /// The grammar.
 #[derive(Debug)]
-pub(crate) struct StoaGrammar {
-    /// Accepts `INSERT INTO t () VALUES ()`, which the parser allows for its MySQL dialect only.
-    pub(crate) empty_rows: bool,
+pub(crate) enum StoaGrammar {
+    General,
+    /// In an INSERT, ON after a CROSS JOIN begins the upsert clause.
+    Insert,
+    /// `INSERT INTO t () VALUES ()`, which the parser allows for its MySQL dialect only.
+    EmptyInsert,
 }
 
 // How tightly operators bind, where the generic dialect has another order.
@@ -163,41 +167,6 @@ fn interval(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
         last_field: None,
         fractional_seconds_precision: None,
     }))
-}
-
-/// Whether PostgreSQL's `&&` is next, which compares arrays; otherwise it is MySQL's AND.
-fn is_overlap(parser: &Parser<'_>) -> bool {
-    parser.peek_token_ref().token == Token::Overlap
-        && match &parser.peek_nth_token_ref(1).token {
-            Token::Word(word) => word.keyword == Keyword::ARRAY,
-            Token::SingleQuotedString(text) => text.trim_start().starts_with('{'),
-            other => *other == Token::LBracket,
-        }
-}
-
-/// `left && right` with the precedence of AND. Between two operands that may be arrays, the binder decides by their types.
-fn conjunction_or_overlap(left: Expr, right: Expr) -> Expr {
-    let may_be_array = |operand: &Expr| {
-        use Expr::{Array, Cast, CompoundFieldAccess, CompoundIdentifier, Function, Identifier, Subquery};
-        matches!(
-            operand,
-            Identifier(_)
-                | CompoundIdentifier(_)
-                | CompoundFieldAccess { .. }
-                | Array(_)
-                | Cast { .. }
-                | Function(_)
-                | Subquery(_)
-        )
-    };
-    let binary = |left, op, right| Expr::BinaryOp { left: Box::new(left), op, right: Box::new(right) };
-    match left {
-        Expr::BinaryOp { left, op: BinaryOperator::And, right: last } if may_be_array(&last) && may_be_array(&right) => {
-            binary(*left, BinaryOperator::And, binary(*last, BinaryOperator::PGOverlap, right))
-        }
-        _ if may_be_array(&left) && may_be_array(&right) => binary(left, BinaryOperator::PGOverlap, right),
-        _ => binary(left, BinaryOperator::And, right),
-    }
 }
 
 /// `IS [NOT] JSON [VALUE | OBJECT | ARRAY | SCALAR]`.
@@ -347,7 +316,7 @@ macro_rules! supports {
 impl Dialect for StoaGrammar {
     /// The parser asks in places which of its own dialects this is.
     fn dialect(&self) -> TypeId {
-        if self.empty_rows { TypeId::of::<MySqlDialect>() } else { TypeId::of::<GenericDialect>() }
+        if matches!(self, StoaGrammar::EmptyInsert) { TypeId::of::<MySqlDialect>() } else { TypeId::of::<GenericDialect>() }
     }
 
     fn is_delimited_identifier_start(&self, ch: char) -> bool {
@@ -446,7 +415,7 @@ impl Dialect for StoaGrammar {
     }
 
     fn supports_cross_join_constraint(&self) -> bool {
-        true
+        matches!(self, StoaGrammar::General)
     }
 
     fn supports_insert_set(&self) -> bool {

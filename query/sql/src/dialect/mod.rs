@@ -9,6 +9,7 @@ mod grammar;
 mod lambdas;
 mod mysql_operators;
 mod names;
+mod overlap;
 #[cfg(test)]
 mod precedence;
 pub(crate) mod type_names;

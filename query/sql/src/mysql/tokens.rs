@@ -89,7 +89,7 @@ fn tokenize_at(text: &str, start: Location, tokens: &mut Vec<TokenWithSpan>) -> 
     let moved =
         |at: Location| Location::new(start.line + at.line - 1, at.column + if at.line == 1 { start.column - 1 } else { 0 });
     let place = |token: TokenWithSpan| TokenWithSpan::new(token.token, Span::new(moved(token.span.start), moved(token.span.end)));
-    Tokenizer::new(&StoaGrammar { empty_rows: false }, text)
+    Tokenizer::new(&StoaGrammar::General, text)
         .tokenize_with_location_into_buf_with_mapper(tokens, place)
         .map_err(|error| SqlError::at(error.message, moved(error.location)))
 }

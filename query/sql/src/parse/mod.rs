@@ -332,6 +332,9 @@ fn query(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<QueryText, SqlEr
         return Ok(query);
     }
     let tree = token::parse_query(tokens)?;
+    if !lines.dialect.is_mysql() {
+        crate::aliases::check(tokens, &tree, true)?;
+    }
     Ok(QueryText::new(tokens.to_vec(), lines.slice(tokens)).of(lines.dialect).parsed(tree))
 }
 
