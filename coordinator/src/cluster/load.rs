@@ -189,6 +189,7 @@ impl Rows for ClusterRows {
 
     fn push(&mut self, batch: &RecordBatch) -> Result<()> {
         let batch = self.def.marked(&conform(&self.def, batch, self.names)?)?;
+        self.transaction.check_times(&batch)?;
         if self.senders.is_none() {
             return Err(over());
         }

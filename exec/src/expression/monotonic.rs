@@ -24,10 +24,11 @@ pub(super) fn first_at_least(expr: &Expr, value: i128) -> Option<i128> {
             let [Expr::Literal(Literal { value: Value::Str(name), .. }), input] = args.as_slice() else { return None };
             (input, of_time(*function, name, (input.data_type(), *ty), value)?)
         }
-        // Year 0 also has the zero date.
-        Expr::Function { function: Function::MySqlTime(MySqlTimeFunction::Extract), args, ty } if value != 0 => {
+        Expr::Function { function: Function::MySqlTime(MySqlTimeFunction::Extract), args, ty } => {
             let [Expr::Literal(Literal { value: Value::Str(name), .. }), input] = args.as_slice() else { return None };
-            (input, of_time(TimeFunction::DatePart, name, (input.data_type(), *ty), value)?)
+            let first = of_time(TimeFunction::DatePart, name, (input.data_type(), *ty), value)?;
+            // Year 0 starts a day earlier, with the zero date.
+            (input, first - i128::from(value == 0) * if input.data_type() == DataType::Date { 1 } else { day })
         }
         _ => return None,
     };

@@ -17,6 +17,7 @@ mod input;
 mod interchange;
 mod json;
 mod many;
+mod mysql_times;
 mod names;
 mod options;
 mod parquet;
@@ -40,6 +41,7 @@ pub use interchange::{export, export_for_mysql, map_leaves, native_type, needs_e
 pub use many::{
     Files, SeenFile, ShareReader, SharedTable, Stream, expand, expand_cancellable, is_below, read_share, write_share,
 };
+pub use mysql_times::{check_times_of_day, has_long_times, mysql_time_text};
 pub use options::{Compression, DateOrder, Format, Options};
 pub use remote::{Addresses, RemoteFile, RemoteStore, is_address, use_addresses, use_remote_store};
 pub use sink::{BadRow, Place, Rejected, Sink};

@@ -53,6 +53,7 @@ pub(crate) fn for_client(
         // A later batch may have the first NULL of a column.
         let own = own.fields().iter().map(|field| field.as_ref().clone().with_nullable(true)).collect::<Vec<_>>();
         let joined = concat_batches(&Arc::new(Schema::new(own)), together).map_err(internal)?;
+        stoa_files::check_times_of_day(&joined).map_err(|error| Failure::new(FailureKind::User, error.to_string()))?;
         for first in (0..joined.num_rows()).step_by(ROWS) {
             let part = joined.slice(first, ROWS.min(joined.num_rows() - first));
             each(converted(&part, schema).map_err(internal)?)?;

@@ -1,9 +1,9 @@
 //! One value of a row, as a text or in the binary form of prepared statements.
 
 use arrow::datatypes::{DataType, TimeUnit};
-use stoa_kernels::calendar::civil;
+use stoa_kernels::calendar::{ZERO_DAY, ZERO_TIMESTAMP};
 
-use crate::numbers::{put_clock, put_date, put_date_time, put_decimal, put_float, put_integer};
+use crate::numbers::{civil, put_clock, put_date, put_date_time, put_decimal, put_float, put_integer};
 use crate::wire::{NULL, put_bytes};
 
 /// A value of a row. Its variant has to fit the type of its column.
@@ -21,7 +21,7 @@ pub enum Cell<'a> {
     Decimal(i128, i8),
     /// Days since 1970.
     Date(i32),
-    /// Microseconds of a day.
+    /// A signed duration in microseconds.
     Time(i64),
     /// Microseconds since 1970.
     Timestamp(i64),
@@ -76,15 +76,13 @@ impl Cell<'_> {
             }
             Cell::Float32(value) => out.extend_from_slice(&value.to_le_bytes()),
             Cell::Float64(value) => out.extend_from_slice(&value.to_le_bytes()),
+            Cell::Date(days) if i64::from(days) == ZERO_DAY => out.push(0),
+            Cell::Timestamp(ZERO_TIMESTAMP) => out.push(0),
             Cell::Date(days) => {
                 let date = date(days.into())?;
                 short(out, |out| out.extend_from_slice(&date));
             }
-            Cell::Time(of_day) => short(out, |out| {
-                // A duration: its sign and its days come before the time.
-                out.extend_from_slice(if of_day == 0 { &[] } else { &[0; 5] });
-                put_parts(out, of_day);
-            }),
+            Cell::Time(micros) => short(out, |out| put_duration(out, micros)),
             Cell::Timestamp(micros) => {
                 let date = date(micros.div_euclid(86_400_000_000))?;
                 short(out, |out| put_time(out, date, micros.rem_euclid(86_400_000_000)));
@@ -108,6 +106,16 @@ fn date(days: i64) -> Result<[u8; 4], String> {
     let number = u16::try_from(year).ok().filter(|year| *year <= 9999);
     let [low, high] = number.ok_or_else(|| format!("a date in the year {year}"))?.to_le_bytes();
     Ok([low, high, month as u8, day as u8])
+}
+
+/// The sign, the days and the rest of a TIME; nothing for zero.
+fn put_duration(out: &mut Vec<u8>, micros: i64) {
+    let (days, rest) = ((micros / 86_400_000_000).abs(), (micros % 86_400_000_000).abs());
+    if micros != 0 {
+        out.push(u8::from(micros < 0));
+        out.extend_from_slice(&(days as u32).to_le_bytes());
+        if rest == 0 { out.extend_from_slice(&[0; 3]) } else { put_parts(out, rest) }
+    }
 }
 
 /// A date with its time, as far as that is not zero.

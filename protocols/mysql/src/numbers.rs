@@ -3,7 +3,7 @@
 use std::fmt::{Display, LowerExp};
 use std::io::Write;
 
-use stoa_kernels::calendar::civil;
+use stoa_kernels::calendar::{self, ZERO_DAY};
 
 /// Writes an integer.
 pub(crate) fn put_integer(out: &mut Vec<u8>, negative: bool, magnitude: u128) {
@@ -54,6 +54,11 @@ pub(crate) fn put_float<T: Copy + Into<f64> + Display + LowerExp>(out: &mut Vec<
     let _ = if plain { write!(out, "{value}") } else { write!(out, "{value:e}") };
 }
 
+/// Year, month and day, all 0 for the zero date.
+pub(crate) fn civil(days: i64) -> (i64, i64, i64) {
+    if days == ZERO_DAY { (0, 0, 0) } else { calendar::civil(days) }
+}
+
 /// Writes `2024-02-29`.
 pub(crate) fn put_date(out: &mut Vec<u8>, days: i64) {
     let (year, month, day) = civil(days);
@@ -79,9 +84,13 @@ pub(crate) fn put_date_time(out: &mut Vec<u8>, micros: i64) {
 }
 
 /// Writes `13:14:15`, with six more digits if any of them is not zero.
-pub(crate) fn put_clock(out: &mut Vec<u8>, of_day: i64) {
-    let (seconds, fraction) = (of_day / 1_000_000, of_day % 1_000_000);
-    for (at, part) in [seconds / 3600, seconds / 60 % 60, seconds % 60].into_iter().enumerate() {
+pub(crate) fn put_clock(out: &mut Vec<u8>, micros: i64) {
+    let (seconds, fraction) = ((micros / 1_000_000).abs(), (micros % 1_000_000).abs());
+    out.extend((micros < 0).then_some(b'-'));
+    if seconds >= 100 * 3600 {
+        put_integer(out, false, (seconds / (100 * 3600)) as u128);
+    }
+    for (at, part) in [seconds / 3600 % 100, seconds / 60 % 60, seconds % 60].into_iter().enumerate() {
         out.extend_from_slice(if at > 0 { b":" } else { b"" });
         out.extend_from_slice(&[b'0' + (part / 10) as u8, b'0' + (part % 10) as u8]);
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stoa_kernels::calendar::checked_days_of;
+use stoa_kernels::calendar::{ZERO_DAY, checked_days_of};
 
 use crate::wire::{Reader, text};
 use crate::{Error, Result};
@@ -129,14 +129,8 @@ fn read(from: &mut Reader<'_>, ty: u8, unsigned: bool) -> Result<Option<Value>> 
         (4, _) => Value::Float(shortest(f32::from_bits(from.u32()?))),
         (5, _) => Value::Float(f64::from_bits(from.u64()?)),
         (6, _) => Value::Null,
-        (10, _) => match date_time(from)? {
-            Some((day, _)) => Value::Date(day),
-            None => Value::Null,
-        },
-        (7 | 12, _) => match date_time(from)? {
-            Some((day, micros)) => Value::DateTime(i64::from(day) * 86_400_000_000 + micros),
-            None => Value::Null,
-        },
+        (10, _) => Value::Date(date_time(from)?.0),
+        (7 | 12, _) => date_time(from).map(|(day, micros)| Value::DateTime(i64::from(day) * 86_400_000_000 + micros))?,
         (11, _) => Value::Time(time(from)?),
         (0 | 246, _) => Value::Decimal(text(from.bytes()?, "decimal number")?.to_owned()),
         (15 | 16 | 245 | 247..=255, _) => string(ty, from.bytes()?),
@@ -157,19 +151,19 @@ fn string(ty: u8, bytes: &[u8]) -> Value {
     }
 }
 
-/// Day and microseconds of it; `None` for the date 0000-00-00.
-fn date_time(from: &mut Reader<'_>) -> Result<Option<(i32, i64)>> {
+/// Day and microseconds of it.
+fn date_time(from: &mut Reader<'_>) -> Result<(i32, i64)> {
     let mut from = Reader(from.bytes()?);
     if from.is_empty() {
-        return Ok(None);
+        return Ok((ZERO_DAY as i32, 0));
     }
     let (year, month, day) = (from.u16()?, from.u8()?, from.u8()?);
     if (year, month, day) == (0, 0, 0) {
-        return Ok(None);
+        return Ok((ZERO_DAY as i32, 0));
     }
     let date =
         checked_days_of(year.into(), month.into(), day.into()).ok_or(Error::Malformed("a parameter has an invalid date"))?;
-    Ok(Some((date, time_of_day(&mut from)?)))
+    Ok((date, time_of_day(&mut from)?))
 }
 
 fn time_of_day(from: &mut Reader<'_>) -> Result<i64> {

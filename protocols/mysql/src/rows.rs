@@ -274,6 +274,7 @@ mod tests {
         assert_eq!(time(1_000_000), [0, 0, 7, 0xb2, 0x07, 1, 1, 0, 0, 1]);
         assert_eq!(time(1_000_002), [0, 0, 11, 0xb2, 0x07, 1, 1, 0, 0, 1, 2, 0, 0, 0]);
         let clock = |micros| of(Arc::new(Time64MicrosecondArray::from(vec![micros])));
+        assert!(clock(-48 * 3_600_000_000).ends_with(&[8, 1, 2, 0, 0, 0, 0, 0, 0]));
         assert_eq!((clock(0), clock(3_723_000_000)), (vec![0, 0, 0], vec![0, 0, 8, 0, 0, 0, 0, 0, 1, 2, 3]));
         assert_eq!(clock(1), [0, 0, 12, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0]);
         let far = row(Arc::new(Date32Array::from(vec![i32::MAX])), 0, Form::Binary).unwrap_err();

@@ -66,6 +66,7 @@ pub use session::{
     Session, check_modifiable, definition, is_sequence, is_temporary, mysql_defaults, mysql_version, sql_type_name, text_table,
 };
 pub use stoa_error::count;
+pub use stoa_files::has_long_times;
 pub use store::{NodeRows, Rows, SessionDefaults, Store, TableCheck, Transaction, WriteSession, existing};
 pub use stored_values::conform;
 pub use table_locks::TableLocks;

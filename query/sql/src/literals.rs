@@ -58,7 +58,8 @@ pub fn literal_rows(insert: &Insert, catalog: &dyn Catalog) -> Option<RecordBatc
         if !column.nullable && !column.filled && values.contains(&Constant::Null) {
             return None;
         }
-        arrays.push(array(column.ty, &values)?);
+        let is_utc = column.ty == DataType::Instant && catalog.session().zone == stoa_functions::Zone::UTC;
+        arrays.push(array(if is_utc { DataType::Timestamp } else { column.ty }, &values)?);
     }
     RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).ok()
 }

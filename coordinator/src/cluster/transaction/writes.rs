@@ -20,6 +20,15 @@ const INSERT_BYTES: usize = 16 << 20;
 type RoutedRows = (Place, Vec<u32>);
 
 impl ClusterTransaction {
+    /// Leaves of feature level 0 assume that every TIME is a time of day.
+    pub(in crate::cluster) fn check_times(&self, rows: &RecordBatch) -> Result<()> {
+        if !rows.columns().iter().any(|column| stoa_engine::has_long_times(column)) {
+            return Ok(());
+        }
+        let required = self.shared.admin.catalog().require(FeatureLevel::V1, "a TIME that is not a time of day");
+        required.map_err(|error| stoa_engine::Error::Invalid(error.to_string()))
+    }
+
     /// Errors name rows by `numbers`, or by position if that is empty.
     pub(super) fn add(&mut self, table: &str, batch: &RecordBatch, numbers: &[u32], keeps_keys: bool) -> Result<u64> {
         self.usable()?;
@@ -27,6 +36,7 @@ impl ClusterTransaction {
         // An upsert has locked its new keys in one copy only. In the others, another writer could still prepare them.
         let keeps_keys = keeps_keys && !(def.reference && self.participants.locks_writes);
         let all = def.marked(&stoa_engine::conform(&def, batch, RowNames::default())?)?;
+        self.check_times(&all)?;
         for first in (0..all.num_rows()).step_by(ROWS_AT_ONCE) {
             let batch = all.slice(first, ROWS_AT_ONCE.min(all.num_rows() - first));
             let parts: Vec<(Place, Vec<u32>)> = if def.reference {

@@ -32,6 +32,7 @@ pub fn printable(batch: &RecordBatch) -> Result<RecordBatch> {
                 json(&import(array, ty)?, ty)?
             }
             Arrow::Timestamp(_, Some(zone)) => instants(&import(array, DataType::Instant)?, Zone::parse(zone)?)?,
+            _ if crate::has_long_times(array) => stoa_functions::cast(array, &Arrow::Utf8View, false)?,
             _ if is_uuid(field) => import(array, DataType::Uuid)?,
             _ if is_native_interval(field) => interval_texts(array)?,
             _ => array.clone(),

@@ -15,6 +15,7 @@ use arrow::datatypes::{
     DataType, Date32Type, Decimal64Type, Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type,
     Time64MicrosecondType, TimeUnit, TimestampMicrosecondType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
 };
+use stoa_kernels::calendar::{ZERO_DAY, ZERO_TIMESTAMP};
 
 use stoa_error::Cause;
 use stoa_functions::Conversion;
@@ -26,6 +27,7 @@ pub(crate) use self::temporal::{date, timestamp};
 use crate::Column as Target;
 use crate::arrays::convert_rows;
 use crate::json::JsonShape;
+use crate::mysql_times::{is_zero_date, long_time};
 
 /// Characters of `YYYY-MM-DD`.
 const DATE: usize = 10;
@@ -170,16 +172,21 @@ impl<'a, C: Column<'a>> Texts<C> {
             DataType::Date32 => {
                 let has_time = |text: &[u8]| self.inferred && temporal::has_time(text, self.forms.dates);
                 let read = |text: &[u8]| temporal::date(text, self.forms.dates).filter(|_| text.len() <= DATE || !has_time(text));
-                Arc::new(self.primitive::<Date32Type>(read)?)
+                let zero = |text: &[u8]| (!self.inferred && is_zero_date(text)).then_some(ZERO_DAY as i32);
+                Arc::new(self.primitive::<Date32Type>(|text| read(text).or_else(|| zero(text)))?)
             }
             DataType::Time64(TimeUnit::Microsecond) => {
-                Arc::new(self.primitive::<Time64MicrosecondType>(|text| temporal::clock(text).map(|(micros, _)| micros))?)
+                let read = |text: &[u8]| {
+                    temporal::clock(text).map(|(micros, _)| micros).or_else(|| long_time(text).filter(|_| !self.inferred))
+                };
+                Arc::new(self.primitive::<Time64MicrosecondType>(read)?)
             }
             DataType::Timestamp(TimeUnit::Microsecond, None) => {
                 let read = |text: &[u8]| {
                     temporal::timestamp(text, self.forms.dates)
                         .filter(|clock| !(self.inferred && clock.zoned))
                         .map(|clock| if moments { clock.instant(self.forms.zone) } else { clock.micros })
+                        .or_else(|| (!self.inferred && is_zero_date(text)).then_some(ZERO_TIMESTAMP))
                 };
                 Arc::new(self.primitive::<TimestampMicrosecondType>(read)?)
             }

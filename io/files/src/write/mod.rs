@@ -147,6 +147,9 @@ impl RowWriter {
     /// # Errors
     /// If they cannot be written, or a value has no form.
     pub fn rows(&mut self, out: &mut dyn Write, batch: &RecordBatch) -> io::Result<()> {
+        if matches!(self.open, Open::Arrow(_) | Open::Parquet(_)) {
+            crate::check_times_of_day(batch).map_err(io::Error::other)?;
+        }
         match &mut self.open {
             Open::Delimited(delimited) => delimited.rows(out, batch),
             Open::Json { first } => json::rows(out, batch, first.as_mut()),

@@ -154,6 +154,9 @@ fn closes_at_end(text: &str) -> bool {
 /// The constant default of a column, as its text; `None`: NULL.
 pub(super) fn default_text(def: &TableDef, at: usize) -> Result<Option<String>> {
     let Some(value) = defaults::constant(def, at)?.filter(|value| !value.is_null(0)) else { return Ok(None) };
+    if let Some(text) = stoa_files::mysql_time_text(&value) {
+        return Ok(Some(text));
+    }
     let text = crate::stored_values::value_text(&value, 0)?;
     let is_time = matches!(value.data_type(), arrow::datatypes::DataType::Timestamp(..));
     Ok(Some(if is_time { text.replace('T', " ") } else { text }))
@@ -161,6 +164,9 @@ pub(super) fn default_text(def: &TableDef, at: usize) -> Result<Option<String>> 
 
 fn default_literal(def: &TableDef, at: usize, ty: DataType, mysql: bool) -> Result<Option<String>> {
     let Some(text) = default_text(def, at)? else { return Ok(None) };
+    if def.default_value(at)?.is_some_and(|value| stoa_files::mysql_time_text(&value).is_some()) {
+        return Ok(Some(if mysql { format!("'{text}'") } else { crate::stored_values::mysql_time_literal(&text, ty) }));
+    }
     Ok(Some(match ty {
         DataType::Binary if !text.is_empty() => format!("X'{text}'"),
         DataType::Bit(_) if mysql && let Ok(bits) = text.parse::<u64>() => format!("b'{bits:b}'"),

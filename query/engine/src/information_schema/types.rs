@@ -44,14 +44,9 @@ impl MySqlType {
             DataType::Int16 if parts.is("YEAR") => named("year"),
             _ if ty.is_integer() => integer(ty, &parts),
             _ if ty.is_numeric() => fraction(ty, &parts),
-            DataType::Timestamp => {
-                let digits = parameter(declared).filter(|digits| *digits < 6).unwrap_or(6);
-                let declared = if digits == 0 { "datetime".to_owned() } else { format!("datetime({digits})") };
-                let shown = declared.clone();
-                // Without digits the parser takes all of them.
-                let declared = if digits == 0 { "datetime(0)".to_owned() } else { declared };
-                MySqlType { name: "datetime".into(), declared, shown, seconds: Some(digits), ..MySqlType::default() }
-            }
+            DataType::Timestamp => with_seconds("datetime", &parts),
+            DataType::Instant if parts.strict => with_seconds("timestamp", &parts),
+            DataType::Time if parts.length.is_some() => with_seconds("time", &parts),
             DataType::Utf8 | DataType::Collated(_) => {
                 let is_fixed = (parts.is("CHAR") || parts.is("CHARACTER")) && !declared.contains("VARYING");
                 bytes_or_text(if is_fixed { "char" } else { "varchar" }, "text", &parts)
@@ -74,6 +69,7 @@ pub(super) fn type_option(ty: DataType, declared: &str, mysql: bool) -> Option<S
     let parts = Declaration::parse(declared);
     let is_ambiguous = match MySqlType::of(ty, declared).name.as_str() {
         "char" | "binary" | "enum" | "year" | "mediumint" => true,
+        "time" => parts.length.is_none(),
         "float" | "double" if parts.scale.is_some() => true,
         _ => ty == DataType::Bool || parts.zerofill && !parts.unsigned,
     };
@@ -143,10 +139,12 @@ fn bytes_or_text(limited: &str, unlimited: &str, parts: &Declaration<'_>) -> MyS
     MySqlType { length: Some(length), ..named(name) }
 }
 
-/// The number in parentheses of a declared type.
-fn parameter(declared: &str) -> Option<u64> {
-    let (_, number) = declared.split_once('(')?;
-    number[..number.find(|c: char| !c.is_ascii_digit())?].parse().ok()
+fn with_seconds(name: &str, parts: &Declaration<'_>) -> MySqlType {
+    let digits = parts.length.unwrap_or(6).min(6);
+    let explicit = format!("{name}({digits})");
+    let shown = if digits == 0 { name.to_owned() } else { explicit.clone() };
+    // Only with MySQL's semantics does the bare name mean whole seconds.
+    MySqlType { declared: if parts.strict { shown.clone() } else { explicit }, shown, seconds: Some(digits), ..named(name) }
 }
 
 #[cfg(test)]

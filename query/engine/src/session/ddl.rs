@@ -128,6 +128,9 @@ pub(super) fn literal_text(ty: DataType, value: &stoa_plan::Value) -> Result<Str
     if value.is_null(0) {
         return Ok("NULL".to_owned());
     }
+    if let Some(text) = stoa_files::mysql_time_text(&value) {
+        return Ok(stored_values::mysql_time_literal(&text, ty));
+    }
     let text = stored_values::value_text(&value, 0)?;
     if matches!(ty, DataType::Bit(_)) {
         return Ok(text);

@@ -101,6 +101,7 @@ pub(super) fn date_time(text: &str, flags: i64) -> Option<(Temporal, &str)> {
     // The notations of the default dialect: zones, AM and PM, and negative years.
     let is_allowed = relaxed.is_some() || flags & rules::MYSQL_RANGES == 0 || text.starts_with('-');
     match timestamp::read_zoned(text).filter(|_| is_allowed) {
+        Some((micros, _)) if is_zero(micros) && flags & rules::NO_ZERO_DATE != 0 => None,
         Some((micros, zone)) => Some((Temporal::DateTime(micros), zone)),
         None => relaxed.filter(|_| flags & rules::STRICT == 0).map(|time| (time, "")),
     }

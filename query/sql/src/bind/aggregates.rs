@@ -245,6 +245,7 @@ impl Binder<'_> {
                 F::StringAgg => self.text(value)?,
                 F::PercentileDisc if self.is_element(&value) => value,
                 _ if takes_any => value,
+                _ if self.is_mysql_time(&value) && !matches!(function, F::Sum) => value,
                 _ if matches!(value, Expr::Literal(_)) && super::literals::is_text(value.data_type()) => {
                     cast(self.number(value)?, DataType::Float64)?
                 }

@@ -227,7 +227,7 @@ impl Binder<'_> {
             escape = escape.or(Some('\0'));
         }
         let (value, pattern) = (self.expr(value)?, self.expr(pattern)?);
-        let [value, pattern] = self.coerced([value, pattern]);
+        let [value, pattern] = self.coerced([self.time_as_text(value)?, pattern]);
         let [value, pattern] = self.like_strings(value, pattern)?;
         let is_array = pattern.data_type().element().is_some() || pattern.data_type() == DataType::JsonArray;
         if !is_array || !matches!(written, Ast::Like { any: true, .. } | Ast::ILike { any: true, .. }) {

@@ -120,6 +120,8 @@ impl Binder<'_> {
             number,
             fields: seed.columns.iter().map(|column| self.copy_of(column, true)).collect(),
         };
+        // Later rounds may have more fractional digits.
+        self.precisions.retain(|id, _| rounds.fields.iter().all(|field| field.id != *id));
         let step = self.step(&mut rounds, cte, left, right)?;
         let fields = rounds.fields;
         let types: Vec<DataType> = fields.iter().map(|field| field.ty).collect();

@@ -87,7 +87,7 @@ fn name(cursor: &mut Cursor<'_>) -> Option<String> {
 }
 
 /// Whether the rest of the column has a clause. The type must be known before a DEFAULT is read.
-fn has_clause(cursor: &Cursor<'_>, words: &str) -> bool {
+pub(super) fn has_clause(cursor: &Cursor<'_>, words: &str) -> bool {
     let (mut ahead, mut depth) = (cursor.clone(), 0usize);
     while depth > 0 || !take_words(&mut ahead, words) {
         match (ahead.next(), depth) {

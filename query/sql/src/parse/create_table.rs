@@ -254,6 +254,9 @@ pub(super) fn typed_column(cursor: &mut Cursor<'_>, name: String, lines: &Lines<
         declared if types::is_bare_decimal(&declared) && !lines.dialect.is_mysql() => types::any_decimal(),
         declared => declared,
     };
+    if let Some((ty, sql_type)) = super::time_types::resolve(&declared, cursor, lines.dialect) {
+        return Ok(ColumnDef { ty, sql_type, ..untyped_column(name) });
+    }
     let ty = types::from_sql(&declared).map_err(|error| error.placed(place))?;
     let sql_type = match declared {
         SqlType::Array(_) | SqlType::Struct(..) | SqlType::Map(..) => written(cursor),

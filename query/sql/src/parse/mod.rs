@@ -34,6 +34,7 @@ mod storage_keys;
 mod table_names;
 mod table_options;
 pub(crate) mod target;
+mod time_types;
 mod ttl;
 mod users;
 mod views;

@@ -7,10 +7,7 @@ const VALUES: [(&str, &str); 5] = [
     ("collation_connection", "utf8mb4_general_ci"),
     ("collation_server", "utf8mb4_general_ci"),
     ("default_transaction_isolation", "REPEATABLE-READ"),
-    (
-        "sql_mode",
-        "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION",
-    ),
+    ("sql_mode", "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION"),
     ("version", concat!("8.0.99-Stoa-", env!("CARGO_PKG_VERSION"))),
 ];
 
