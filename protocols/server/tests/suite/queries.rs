@@ -5,7 +5,7 @@ use crate::session_state::script;
 
 fn check(lines: &str) {
     let server = serve_compatible();
-    let mut client = Client::new(server.address);
+    let mut client = Client::new(server.listener.address());
     let tables = r#"
         CREATE TABLE t (id INT PRIMARY KEY AUTO_INCREMENT, k INT DEFAULT 7, s VARCHAR(9), j JSON)
         CREATE TABLE u (id INT PRIMARY KEY, t_id INT, k INT, v INT)
