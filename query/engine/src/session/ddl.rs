@@ -132,12 +132,6 @@ pub(super) fn literal_text(ty: DataType, value: &stoa_plan::Value) -> Result<Str
         return Ok(stored_values::mysql_time_literal(&text, ty));
     }
     let text = stored_values::value_text(&value, 0)?;
-    if matches!(ty, DataType::Bit(_)) {
-        return Ok(text);
-    }
-    if ty.has_numbered_labels() {
-        return Ok(format!("'{}'", text.replace('\'', "''")));
-    }
     if ty == DataType::Binary {
         return Ok(format!("X'{text}'"));
     }
