@@ -11,12 +11,11 @@ const MAX_DEPTH: usize = 1000;
 
 /// Rejects documents that are nested too deeply for the function.
 pub(crate) fn check_depth(function: Function, arguments: &[Argument]) -> Result<()> {
-    let recurses = matches!(
-        function,
-        Function::Json(J::Contains | J::Overlaps | J::Merge | J::WithoutNulls | J::Pretty | J::Normal | J::Key | J::Position)
-            | Function::Json(J::Format | J::Depth | J::Search | J::MergePreserve | J::HasJson | J::HasString | J::HasDouble)
-            | Function::Operator(O::HasElement | O::ExtremeElement)
-    );
+    let recurses = match function {
+        Function::Json(J::Contains | J::Overlaps | J::Merge | J::WithoutNulls | J::Pretty | J::Normal | J::Key) => true,
+        Function::Json(J::Format | J::Depth | J::Search | J::MergePreserve | J::HasJson | J::HasString | J::HasDouble) => true,
+        _ => matches!(function, Function::Json(J::Position) | Function::Operator(O::HasElement | O::ExtremeElement)),
+    };
     let compares_elements = matches!(
         function,
         Function::Json(J::Sorted | J::Distinct | J::Without | J::Exchange | J::Histogram | J::Entropy | J::MostFrequent)

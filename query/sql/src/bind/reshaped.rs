@@ -2,8 +2,8 @@
 //! their types.
 
 use sqlparser::ast::{
-    DataType as SqlType, Expr, FunctionArg, FunctionArgExpr, Join, JoinOperator, Query, Spanned, TableAlias, TableFactor,
-    TableSample, TableSampleKind, TableSampleUnit, TableWithJoins,
+    DataType as SqlType, FunctionArg, FunctionArgExpr, Join, JoinOperator, Query, Spanned, TableAlias, TableFactor, TableSample,
+    TableSampleKind, TableSampleUnit, TableWithJoins,
 };
 
 use super::shorthand::{as_type, text};
