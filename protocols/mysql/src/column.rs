@@ -1,10 +1,13 @@
 //! Definitions of columns, as programs see them: by type, length and flags they choose the form of values.
 
 use arrow::datatypes::{DataType, Field};
+use stoa_types::Charset;
 
 use crate::greeting::UTF8;
 use crate::wire::{NULL, put_bytes};
 
+/// `latin1_swedish_ci`.
+const LATIN1: u16 = 8;
 /// The character set of what is no text.
 const BINARY: u16 = 63;
 /// The longest text that a definition promises, in bytes of four a character.
@@ -92,14 +95,21 @@ impl Column<'_> {
 
     /// Writes the definition.
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
+        self.write_in(Charset::Utf8, out);
+    }
+
+    /// The same for results in a character set.
+    pub(crate) fn write_in(&self, charset: Charset, out: &mut Vec<u8>) {
+        let is_converted = charset == Charset::Latin1 && self.character_set != BINARY;
+        let (character_set, length) = if is_converted { (LATIN1, self.length / 4) } else { (self.character_set, self.length) };
         put_bytes(out, b"def");
         for text in [self.database, self.table, self.table, self.name, self.name] {
-            put_bytes(out, text.as_bytes());
+            put_bytes(out, &charset.encode(text.as_bytes()));
         }
         // Its first byte is the length of the rest; more than 12 would announce a type of SingleStore.
         let mut fixed = [12, 0, 0, 0, 0, 0, 0, self.ty as u8, 0, 0, self.decimals, 0, 0];
-        fixed[1..3].copy_from_slice(&self.character_set.to_le_bytes());
-        fixed[3..7].copy_from_slice(&self.length.to_le_bytes());
+        fixed[1..3].copy_from_slice(&character_set.to_le_bytes());
+        fixed[3..7].copy_from_slice(&length.to_le_bytes());
         fixed[8..10].copy_from_slice(&self.flags.to_le_bytes());
         out.extend_from_slice(&fixed);
     }

@@ -185,6 +185,8 @@ fn header(bytes: &[u8]) -> Option<(usize, u8)> {
 /// Packets for a client.
 #[derive(Debug, Default)]
 pub struct Outgoing {
+    /// The character set of results and error messages.
+    pub charset: stoa_types::Charset,
     bytes: Vec<u8>,
     number: u8,
 }
@@ -193,7 +195,7 @@ impl Outgoing {
     /// Packets from this number on.
     #[must_use]
     pub fn new(number: u8) -> Outgoing {
-        Outgoing { bytes: Vec::new(), number }
+        Outgoing { number, ..Outgoing::default() }
     }
 
     /// Adds a payload, which `write` writes behind what is there.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use stoa_kernels::calendar::{ZERO_DAY, checked_days_of};
+use stoa_types::Charset;
 
 use crate::wire::{Reader, text};
 use crate::{Error, Result};
@@ -112,6 +113,25 @@ impl Parameters {
             read(&mut from, *ty, *unsigned)?.ok_or(Error::ParameterType { number: at + 1, ty: *ty })
         };
         refused.map_or_else(|| self.types.iter().enumerate().map(value).collect(), Err)
+    }
+
+    /// As [`Parameters::read`], for a client whose strings are in a character set. BLOBs are not converted.
+    ///
+    /// # Errors
+    /// As [`Parameters::read`].
+    pub fn read_in(&mut self, charset: Charset, payload: &[u8]) -> Result<Vec<Value>> {
+        let mut values = self.read(payload)?;
+        for (value, (ty, _)) in values.iter_mut().zip(&self.types).filter(|_| charset != Charset::Utf8) {
+            let bytes = match &*value {
+                Value::Text(text) if !text.is_ascii() => text.as_bytes(),
+                Value::Bytes(bytes) => bytes.as_slice(),
+                _ => continue,
+            };
+            let converted =
+                if (249..=252).contains(ty) { Value::Bytes(bytes.to_vec()) } else { string(*ty, &charset.decode(bytes)) };
+            *value = converted;
+        }
+        Ok(values)
     }
 }
 

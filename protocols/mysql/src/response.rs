@@ -56,12 +56,13 @@ fn put_summary(out: &mut Vec<u8>, header: u8, summary: &Summary, status: Status)
 
 /// Writes an error.
 pub fn error(out: &mut Outgoing, code: ErrorCode, message: &str) {
+    let message = out.charset.encode(&message.as_bytes()[..message.floor_char_boundary(MESSAGE)]);
     out.packet(|out| {
         out.push(0xff);
         out.extend_from_slice(&code.number().to_le_bytes());
         out.push(b'#');
         out.extend_from_slice(code.state().as_bytes());
-        out.extend_from_slice(&message.as_bytes()[..message.floor_char_boundary(MESSAGE)]);
+        out.extend_from_slice(&message);
     });
 }
 
@@ -111,8 +112,9 @@ pub fn file_request(out: &mut Outgoing, name: &str) {
 }
 
 fn columns(out: &mut Outgoing, schema: &Schema) {
+    let charset = out.charset;
     for field in schema.fields() {
-        out.packet(|out| Column::of(field).write(out));
+        out.packet(|out| Column::of(field).write_in(charset, out));
     }
 }
 

@@ -9,6 +9,7 @@ use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Schema, SchemaRef, TimeUnit};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
+use stoa_types::Charset;
 
 use crate::{Cell, Error, Outgoing, Result};
 
@@ -94,7 +95,17 @@ impl Rows {
     /// # Errors
     /// If a value has no form in the protocol: a year beyond 9999 in a binary row.
     pub fn write(&self, row: usize, out: &mut Outgoing) -> Result<()> {
-        write_row(out, &self.schema, self.form, |column| self.columns[column].cell(row))
+        if out.charset == Charset::Utf8 {
+            return write_row(out, &self.schema, self.form, |column| self.columns[column].cell(row));
+        }
+        let converted = self.columns.iter().map(|column| match (&column.values, column.cell(row)) {
+            (Values::Text(_) | Values::TextView(_), Cell::Bytes(text)) => Some(out.charset.encode(text)),
+            _ => None,
+        });
+        let converted: Vec<_> = converted.collect();
+        write_row(out, &self.schema, self.form, |at| {
+            converted[at].as_deref().map_or_else(|| self.columns[at].cell(row), Cell::Bytes)
+        })
     }
 }
 

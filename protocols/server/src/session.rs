@@ -9,6 +9,7 @@ use stoa_exec::CancelToken;
 use stoa_mysql::{
     Capabilities, Command, Ending, ErrorCode, Form, LastHeader, Parameters, Status, Summary, end, error, field_list, summary,
 };
+use stoa_plan::types::Charset;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, MySqlClient, MySqlError, MySqlReply, MySqlSession};
 use stoa_sql::{MySqlToken, backquote_identifier};
@@ -86,6 +87,11 @@ impl ClientSession {
             .with(Status::MORE_RESULTS, more)
     }
 
+    /// `character_set_client`.
+    pub fn charset(&self) -> Charset {
+        self.inner.session().reading().charset
+    }
+
     pub fn ending(&self) -> Ending {
         Ending::of(self.client.capabilities)
     }
@@ -97,8 +103,8 @@ impl ClientSession {
 
     pub fn command(&mut self, command: &Command<'_>, reply: &mut MySqlReply, cancelled: &Cancelled) -> Result<(), Stop> {
         match *command {
-            Command::Query(text) => return self.query(text, reply, cancelled),
-            Command::Prepare(text) => return self.prepare(text, reply),
+            Command::Query(text) => return self.query(&self.charset().decode(text), reply, cancelled),
+            Command::Prepare(text) => return self.prepare(&self.charset().decode(text), reply),
             Command::Execute { statement, cursor, values } => return self.execute(statement, cursor, values, reply, cancelled),
             Command::Fetch { statement, rows } => return self.fetch(statement, rows, reply),
             Command::FieldList { table } => return self.fields(table, reply, cancelled),
@@ -251,7 +257,8 @@ impl ClientSession {
         reply: &mut MySqlReply,
         cancelled: &Cancelled,
     ) -> Result<(), Stop> {
-        let (values, manner) = (statement.parameters.read(values)?, Manner { form: Form::Binary, more: false, cursor });
+        let (values, manner) =
+            (statement.parameters.read_in(self.charset(), values)?, Manner { form: Form::Binary, more: false, cursor });
         let Some(prepared) = &statement.prepared else {
             let statements = self.read(&statement.text)?;
             return statements.iter().try_for_each(|one| self.statement(one, manner, reply, cancelled));
@@ -273,6 +280,7 @@ fn no_statement(number: u32) -> MySqlError {
 impl MySqlSession for ClientSession {
     fn run(&mut self, payload: &[u8], reply: &mut MySqlReply, cancelled: &Cancelled) -> stoa_rpc::Result<()> {
         let _running = self.listed.begin(cancelled);
+        reply.out().charset = self.inner.session().result_charset();
         let command = Command::read(payload);
         let silent = command.as_ref().is_ok_and(Command::is_silent);
         let done = if self.is_over() {
@@ -293,7 +301,8 @@ impl MySqlSession for ClientSession {
     }
 
     fn run_at_once(&mut self, payload: &[u8], reply: &mut MySqlReply) -> bool {
-        !self.is_over() && self.answer_at_once(payload, reply)
+        let is_utf8 = self.charset() == Charset::Utf8 && self.inner.session().result_charset() == Charset::Utf8;
+        is_utf8 && !self.is_over() && self.answer_at_once(payload, reply)
     }
 
     fn idle_timeout(&self) -> Option<std::time::Duration> {

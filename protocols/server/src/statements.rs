@@ -119,6 +119,8 @@ impl ClientSession {
         let (cancel, progress, session) = (CancelToken::from(cancelled.clone()), Progress::default(), self.inner.session());
         let waiting = manner.cursor.then(|| KeptRows::new(cursor::MEMORY, session.store().temporary_space()));
         let status = self.status(manner.more);
+        // An earlier statement of the same text may have changed it.
+        reply.out().charset = session.result_charset();
         let mut output = Output::new(reply, manner.form, self.ending(), status).with_cursor(waiting);
         let mut stopped = None;
         let source = match work {

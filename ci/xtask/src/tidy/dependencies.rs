@@ -25,7 +25,7 @@ const LAYERS: [(&str, &[&str]); 37] = [
     ("io/backup", &["error", "columnstore"]),
     ("cluster/catalog", &["schema", "error", "admin", "replication", "columnstore", "plan"]),
     ("query/engine", &["error", "admin", "columnstore", "plan", "files", "sql", "exec", "backup", "catalog"]),
-    ("protocols/mysql", &["kernels"]),
+    ("protocols/mysql", &["kernels", "types"]),
     ("protocols/mysql/fuzz", &["mysql"]),
     ("io/files/fuzz", &["files"]),
     ("query/sql/fuzz", &["plan", "sql"]),

@@ -102,7 +102,7 @@ fn row(source: &Source<'_>, (database, table): (&str, &str), at: u64, ty: DataTy
             of.precision.map(|(_, scale)| scale).filter(|_| ty.is_integer() || ty == DataType::Bool || of.declared.contains(',')),
         ),
         optional(of.seconds),
-        characters(CHARACTERS),
+        characters(collation.map_or(CHARACTERS, stoa_plan::Collation::character_set)),
         characters(collation_name(collation)),
         text(of.shown),
         text(column.key),

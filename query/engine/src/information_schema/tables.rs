@@ -23,7 +23,14 @@ pub(super) fn schemata(source: &Source<'_>) -> Rows {
     let row = |name: String| {
         let collation = store.in_database(&name).ok().and_then(|store| store.collation());
         let collation = collation.or(source.view.server_collation).filter(|collation| !collation.is_binary());
-        vec![text(CATALOG), text(name), text(CHARACTERS), text(collation_name(collation)), Value::Null, text("NO")]
+        vec![
+            text(CATALOG),
+            text(name),
+            text(collation.map_or(CHARACTERS, stoa_plan::Collation::character_set)),
+            text(collation_name(collation)),
+            Value::Null,
+            text("NO"),
+        ]
     };
     Ok(std::iter::once(NAME.to_owned()).chain(store.databases()).map(row).collect())
 }

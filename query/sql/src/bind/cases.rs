@@ -26,6 +26,7 @@ impl Binder<'_> {
             results.push(self.expr(result)?);
         }
         results.extend(otherwise.map(|otherwise| self.expr(otherwise)).transpose()?);
+        super::coercibility::yield_to_binary(&mut results);
         let results = self.times_chosen(results)?;
         chosen(conditions, self.strings_beside(self.truths_beside(results, false)?)?)
     }

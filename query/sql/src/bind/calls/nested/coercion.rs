@@ -39,7 +39,7 @@ fn mixes_values(function: NestedFunction) -> bool {
 
 impl Binder<'_> {
     /// Gives constants the element type of a column where that is exact, so that the column needs no cast.
-    pub(super) fn coerced(&self, function: NestedFunction, args: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
+    pub(super) fn coerced_for_nested(&self, function: NestedFunction, args: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         let containers = || classes(function).zip(&args).filter(|(takes, _)| is_container(*takes));
         let of_column = containers().filter(|(_, arg)| !matches!(arg, Expr::Literal(_))).find_map(shared_type);
         let Some(element) = of_column.or_else(|| containers().find_map(shared_type)) else { return Ok(args) };

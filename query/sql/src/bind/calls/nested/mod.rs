@@ -16,7 +16,7 @@ use crate::bind::{Binder, boolean, json, null};
 impl Binder<'_> {
     /// A call with bound arguments.
     pub(super) fn nested_call(&mut self, function: NestedFunction, args: Vec<Expr>) -> Result<Expr, SqlError> {
-        let args = self.coerced(function, args.into_iter().map(unmarked).collect())?;
+        let args = self.coerced_for_nested(function, args.into_iter().map(unmarked).collect())?;
         if self.needs_json(function, &args) {
             self.json_overload(function, args)
         } else if self.native_types() {
