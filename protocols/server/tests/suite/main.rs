@@ -14,3 +14,4 @@ mod rows;
 mod session_state;
 mod settings;
 mod small_queries;
+mod times;

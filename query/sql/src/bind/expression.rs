@@ -40,7 +40,7 @@ impl Binder<'_> {
         }
         match written {
             Ast::Nested(inner) => self.expr(inner),
-            Ast::Identifier(name) => self.name(std::slice::from_ref(name)),
+            Ast::Identifier(name) => self.name(std::slice::from_ref(name)).or_else(|error| self.utc_keyword(name, error)),
             Ast::CompoundIdentifier(parts) => self.name(parts),
             Ast::Value(value) => {
                 self.note_literal(value.span.start);

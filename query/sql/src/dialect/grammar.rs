@@ -140,7 +140,18 @@ fn plural_unit(token: &Token) -> Option<DateTimeField> {
 /// Whether the INTERVAL that is next has a value or a unit that the parser does not take.
 fn is_own_interval(parser: &Parser<'_>) -> bool {
     let unit = parser.peek_nth_token_ref(2);
-    is_operand(parser, 1) || is_compound(&unit.token) || plural_unit(&unit.token).is_some()
+    let starts_arithmetic = match &parser.peek_nth_token_ref(1).token {
+        Token::Minus | Token::Plus => is_operand(parser, 2),
+        // A column that is named like a keyword, as in `INTERVAL days - 1 DAY`.
+        Token::Word(_) => {
+            matches!(unit.token, Token::Plus | Token::Minus | Token::Mul | Token::Div)
+                && ["SECOND", "MINUTE", "HOUR", "DAY", "WEEK", "MONTH", "QUARTER", "YEAR"]
+                    .iter()
+                    .any(|name| is_word(Some(&parser.peek_nth_token_ref(4).token), name))
+        }
+        _ => false,
+    };
+    starts_arithmetic || is_operand(parser, 1) || is_compound(&unit.token) || plural_unit(&unit.token).is_some()
 }
 
 /// `INTERVAL a + 1 DAY`; the parser takes a single value before the unit.

@@ -106,6 +106,7 @@ const SHARED: [(&str, &str); 64] = [
     ("a XOR b AND c", "a XOR (b AND c)"),
     ("a OR b XOR c", "a OR (b XOR c)"),
     ("a = b XOR c = d", "(a = b) XOR (c = d)"),
+    ("a + INTERVAL days - 1 DAY", "a + (INTERVAL (days - 1) DAY)"),
     ("a + INTERVAL b DAY", "a + (INTERVAL b DAY)"),
     ("a - INTERVAL f(b) - 1 DAY", "a - (INTERVAL (f(b) - 1) DAY)"),
     ("INTERVAL '1' DAY + a", "(INTERVAL '1' DAY) + a"),

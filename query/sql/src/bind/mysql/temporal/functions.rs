@@ -1,6 +1,6 @@
 //! MySQL's date and time functions.
 
-use sqlparser::ast::{Expr as Ast, Function as Call};
+use sqlparser::ast::{Expr as Ast, Function as Call, Ident};
 use stoa_functions::mysql_time::{IntervalUnit, Temporal, VARYING_DIGITS, date_or_time, pattern_type};
 use stoa_plan::functions::{Function, MySqlTimeFunction as F, NumberFunction, TimeFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
@@ -193,6 +193,16 @@ impl Binder<'_> {
             ty if is_temporal(ty) => local(value),
             ty if is_readable(ty) => read(value, DataType::Timestamp, self.time_rules(self.changes)),
             ty => Err(SqlError::of_type(format!("expected a date, found {}", ty.name()))),
+        }
+    }
+
+    /// `UTC_DATE` and its relatives need no parentheses. Any other name keeps its `error`.
+    pub(in crate::bind) fn utc_keyword(&mut self, name: &Ident, error: SqlError) -> Result<Expr, SqlError> {
+        let is_keyword = ["utc_date", "utc_time", "utc_timestamp"].iter().any(|known| name.value.eq_ignore_ascii_case(known));
+        if is_keyword && name.quote_style.is_none() && self.dialect.is_mysql() {
+            self.expr(&spelling::call(&name.value, vec![]))
+        } else {
+            Err(error)
         }
     }
 

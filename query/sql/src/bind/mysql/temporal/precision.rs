@@ -6,6 +6,7 @@ use stoa_plan::{DataType, Expr, Field, Literal, Value};
 
 use super::{PRECISION, apply, is_null, is_temporal};
 use crate::bind::{Binder, integer};
+use crate::dialect::SqlMode;
 
 impl Binder<'_> {
     /// The precision of a time, or of a string or number that is read as one. [`VARYING_DIGITS`] if it has none.
@@ -16,6 +17,7 @@ impl Binder<'_> {
             (_, DataType::Decimal { scale, .. }) => self.shown_scale(value).unwrap_or(scale).clamp(0, 6) as u8,
             (Expr::Literal(Literal { value: Value::Str(text), .. }), _) => written_digits(text),
             (Expr::Literal(Literal { value: Value::Int(micros), .. }), _) if micros % 1_000_000 == 0 => 0,
+            (_, ty) if !is_temporal(ty) && self.dialect.has(SqlMode::DATETIME_PRECISION) => 6,
             (_, ty) if !is_temporal(ty) => VARYING_DIGITS,
             (Expr::Column(id, _), _) => self.precisions.get(id).copied().unwrap_or(VARYING_DIGITS),
             (Expr::Function { function: PRECISION, args, .. }, _) => match args.last() {
