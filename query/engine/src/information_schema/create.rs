@@ -49,7 +49,6 @@ pub(crate) fn create_table(
     let engine = if def.collation().is_some_and(|collation| collation.name() == COLLATION) { "ENGINE=columnstore " } else { "" };
     let counter = next_id.filter(|next| *next > 1).map(|next| format!("AUTO_INCREMENT={next} ")).unwrap_or_default();
     let characters = def.collation().map_or(CHARACTERS, Collation::character_set);
-    let characters = def.collation().map_or(CHARACTERS, Collation::character_set);
     let options = format!("{engine}{counter}DEFAULT CHARSET={characters} COLLATE={}", collation_name(def.collation()));
     let options = options + &create_keys::options(def, mysql);
     let ttl = super::ttl::clause(def, zone);

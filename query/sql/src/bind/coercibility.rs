@@ -114,7 +114,6 @@ impl Binder<'_> {
             Function::Text(T::Compare | T::Position | T::Locate | T::Contains | T::StartsWith | T::EndsWith | T::FindInSet) => {
                 args.len().min(2)
             }
-            _ if collations::regex_options(function).is_some() => args.len().min(2),
             _ => 0,
         };
         self.coerced(&mut args[..compared]);

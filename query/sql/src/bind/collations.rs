@@ -2,7 +2,7 @@
 
 use sqlparser::ast::{Expr as Ast, ObjectName};
 use stoa_error::Cause;
-use stoa_plan::functions::{ConditionFunction, Function, MySqlFunction, NestedFunction, PatternFunction, TextFunction};
+use stoa_plan::functions::{ConditionFunction, Function, NestedFunction, TextFunction};
 use stoa_plan::{BinaryOp, Collation, DataType, Expr};
 
 use super::expression::constant_text;
@@ -89,15 +89,6 @@ pub(super) fn regex_operator(op: BinaryOp, input: &Expr, pattern: &Expr) -> Resu
     })
 }
 
-/// The position of the first optional argument of a regular expression function.
-pub(super) fn regex_options(function: Function) -> Option<usize> {
-    match function {
-        Function::Pattern(PatternFunction::Replace) | Function::MySql(MySqlFunction::RegexpReplace) => Some(3),
-        Function::Pattern(_) => Some(2),
-        _ => None,
-    }
-}
-
 impl Binder<'_> {
     /// `value COLLATE name`.
     pub(super) fn collate(&self, value: Expr, name: &ObjectName) -> Result<Expr, SqlError> {
@@ -150,13 +141,6 @@ impl Binder<'_> {
                 let collation = required?.unwrap_or(Collation::BINARY);
                 for arg in plain.iter_mut().take(2) {
                     *arg = folded(form(self.text(arg.clone())?, collation));
-                }
-            }
-            (_, [_, _, ..]) if self.dialect.is_mysql() && derived.is_some_and(Collation::ignores_case) => {
-                let may_ask_for_case =
-                    |arg: &Expr| is_text(arg.data_type()) && constant_text(arg).is_none_or(|flags| flags.contains('c'));
-                if regex_options(function).is_some_and(|first| !plain.iter().skip(first).any(may_ask_for_case)) {
-                    plain[1] = super::operators::concatenation(string("(?i)"), self.text(plain[1].clone())?)?;
                 }
             }
             _ => {}
