@@ -164,7 +164,7 @@ pub(super) fn default_text(def: &TableDef, at: usize) -> Result<Option<String>> 
 
 fn default_literal(def: &TableDef, at: usize, ty: DataType, mysql: bool) -> Result<Option<String>> {
     let Some(text) = default_text(def, at)? else { return Ok(None) };
-    if super::defaults::constant(def, at)?.is_some_and(|value| stoa_files::mysql_time_text(&value).is_some()) {
+    if defaults::constant(def, at)?.is_some_and(|value| stoa_files::mysql_time_text(&value).is_some()) {
         return Ok(Some(if mysql { format!("'{text}'") } else { crate::stored_values::mysql_time_literal(&text, ty) }));
     }
     Ok(Some(match ty {

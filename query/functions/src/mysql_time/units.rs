@@ -123,8 +123,8 @@ impl IntervalUnit {
 pub(super) fn week_number(day: i64, mode: i64) -> i64 {
     let (year, week) = fields::week(day, mode);
     match year - civil(day).0 {
-        ..0 if mode & 2 == 0 => 0,
-        1.. if mode & 2 == 0 => 53,
+        -1 if mode & 2 == 0 => 0,
+        1 if mode & 2 == 0 => 53,
         _ => week,
     }
 }
