@@ -190,8 +190,8 @@ pub(super) fn string(value: String) -> Literal {
 
 impl Variables {
     pub fn with_defaults(defaults: SessionDefaults) -> Variables {
-        let mut variables = Variables { defaults: defaults.clone(), ..Variables::default() };
-        for (name, value) in &*defaults {
+        let mut variables = Variables { defaults, ..Variables::default() };
+        for (name, value) in &*variables.defaults.clone() {
             if let Err(error) = variables.set(name, Some(value)) {
                 tracing::warn!(%error, "ignoring an invalid session default");
             }

@@ -54,9 +54,6 @@ impl Binder<'_> {
         if self.lifting.is_some() && matches!(op, O::Plus | O::Minus | O::Multiply) {
             (left, right) = self.lifted_operands(left, right, written);
         }
-        if matches!(op, O::Regexp | O::PGRegexMatch) {
-            [left, right] = self.coerced([left, right]);
-        }
         match op {
             O::Arrow | O::HashArrow => json::at(self.as_member(left)?, right, false),
             O::LongArrow | O::HashLongArrow => self.unquoted_at(self.as_member(left)?, right),
@@ -91,7 +88,7 @@ impl Binder<'_> {
                 }
                 common_type::comparison(BinaryOp::NotEq, self.truth(left)?, self.truth(right)?)
             }
-            O::PGRegexMatch | O::Regexp => regular(BinaryOp::RegexMatch, left, right),
+            O::PGRegexMatch | O::Regexp => self.regex_match(BinaryOp::RegexMatch, [left, right]),
             O::PGRegexIMatch => regular(BinaryOp::RegexIMatch, left, right),
             O::PGRegexNotMatch => regular(BinaryOp::RegexNotMatch, left, right),
             O::PGRegexNotIMatch => regular(BinaryOp::RegexNotIMatch, left, right),
@@ -107,6 +104,11 @@ impl Binder<'_> {
         let (left, right) = (self.numeric_operand(self.number(left)?)?, self.divisor(self.numeric_operand(right)?)?);
         let quotient = self.exact_whole_quotient(&left, &right).map_or_else(|| whole_quotient(left, right), Ok)?;
         Ok(self.without_origin(quotient))
+    }
+
+    fn regex_match(&self, op: BinaryOp, operands: [Expr; 2]) -> Result<Expr, SqlError> {
+        let [value, pattern] = self.coerced(operands);
+        regular(op, value, pattern)
     }
 
     /// A chain of AND or OR as a tree of least depth, in the same order.
@@ -209,8 +211,7 @@ impl Binder<'_> {
             Ast::RLike { negated, expr, pattern, .. } => {
                 let op = if *negated { BinaryOp::RegexNotMatch } else { BinaryOp::RegexMatch };
                 let operands = [self.expr(expr)?, self.expr(pattern)?];
-                let [value, pattern] = self.coerced(operands);
-                return regular(op, value, pattern);
+                return self.regex_match(op, operands);
             }
             Ast::SimilarTo { negated, expr, pattern, escape_char } => {
                 let (value, pattern) = (self.expr(expr)?, self.expr(pattern)?);
