@@ -177,7 +177,7 @@ impl Binder<'_> {
             for clause in &list.clauses {
                 match clause {
                     FunctionArgumentClause::Separator(text) if name == "group_concat" => {
-                        separator = Some(super::literals::literal(text)?)
+                        separator = Some(super::literals::literal(text)?);
                     }
                     FunctionArgumentClause::OrderBy(keys) => parts.order_by = self.order_of(keys)?,
                     FunctionArgumentClause::IgnoreOrRespectNulls(treatment) => {
