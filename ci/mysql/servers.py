@@ -92,7 +92,7 @@ def at(address: str) -> Server:
 @contextmanager
 def stoa(binary: str, compatibility: bool = True) -> Iterator[Server]:
     with ExitStack() as stack:
-        yield at(start_node(stack, [binary, "serve", *mysql_options(compatibility)], 1)[0])
+        yield at(start_node(stack, [binary, "serve", "--flight", f"{HOST}:0", "--http", f"{HOST}:0", *mysql_options(compatibility)], 1)[0])
 
 
 @contextmanager

@@ -49,7 +49,7 @@ fn parsed(text: &str, dialect: Dialect) -> String {
 }
 
 /// Those that both dialects share.
-const SHARED: [(&str, &str); 64] = [
+const SHARED: [(&str, &str); 65] = [
     ("a + b * c", "a + (b * c)"),
     ("a * b + c", "(a * b) + c"),
     ("a - b - c", "(a - b) - c"),

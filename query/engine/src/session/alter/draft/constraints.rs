@@ -24,7 +24,7 @@ impl Draft<'_> {
                 (self.def, self.rebuilds) = (keys::with_keys(&self.def, &[])?, true);
             }
             Declare::ColumnComment(column, text) if let Ok(ordinal) = self.final_ordinal(column) => {
-                self.set_comment(ordinal, text)
+                self.set_comment(ordinal, text);
             }
             _ => self.notices.extend(declarations::apply(&mut self.def, clause)?),
         }

@@ -201,7 +201,7 @@ impl Binder<'_> {
                 }
             }
             _ if is_on || choice == C::Coalesce && args.iter().any(is_word) => {
-                *args = self.strings_beside(std::mem::take(args))?
+                *args = self.strings_beside(std::mem::take(args))?;
             }
             _ => {}
         }

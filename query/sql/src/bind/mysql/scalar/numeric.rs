@@ -25,7 +25,7 @@ impl Binder<'_> {
             (N::Floor | N::Ceil, 1) if ty.is_integer() => return cast(args.swap_remove(0), wide),
             (N::Abs | N::Round, _) if ty.is_integer() => args[0] = cast(args[0].clone(), wide)?,
             (N::Truncate, _) if ty.is_integer() => {
-                args[0] = cast(args[0].clone(), DataType::Decimal { precision: 20, scale: 0 })?
+                args[0] = cast(args[0].clone(), DataType::Decimal { precision: 20, scale: 0 })?;
             }
             (N::Round, 1 | 2) if is_float(ty) => return apply(Function::MySql(M::RoundEven), args),
             (N::Sqrt, 1) => args[0] = convert(M::NonNegative, args[0].clone())?,
