@@ -304,6 +304,22 @@ impl ClusterAdmin {
         self.resolve_in(&self.catalog(), name)
     }
 
+    /// A session's current database. One that does not exist has no partitions, but its snapshots cover all leaves.
+    pub(crate) fn resolve_current(&self, name: &str) -> Result<Arc<cluster::Database>> {
+        let catalog = self.catalog();
+        if catalog.resolve(name).is_ok() {
+            return self.resolve_in(&catalog, name);
+        }
+        let online = catalog.leaves.values().filter(|leaf| leaf.state == LeafState::Online);
+        let leaves = online.map(|leaf| leaf.address.clone()).collect();
+        Ok(Arc::new(cluster::Database { sql_name: name.to_owned(), leaves, ..cluster::Database::default() }))
+    }
+
+    /// The latest version of a database.
+    pub(crate) fn refreshed(&self, database: &cluster::Database) -> Result<Arc<cluster::Database>> {
+        if database.exists() { self.database(&database.name) } else { self.resolve_current(&database.sql_name) }
+    }
+
     fn resolve_in(&self, catalog: &Catalog, name: &str) -> Result<Arc<cluster::Database>> {
         let stored = &catalog.resolve(name).map_err(invalid)?.name;
         // A split may commit between the two lookups, and callers take an error for a missing table.

@@ -123,7 +123,7 @@ impl ClusterAdmin {
             ));
         }
         match view {
-            Some(view) if self.database(&view.name)?.leaves != view.leaves => {
+            Some(view) if self.refreshed(view)?.leaves != view.leaves => {
                 Err(Error::retryable("the set of online leaves has changed: try again"))
             }
             _ => Ok(()),

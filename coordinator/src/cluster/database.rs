@@ -37,6 +37,11 @@ pub struct Database {
 }
 
 impl Database {
+    /// False for the current database of a session that has none.
+    pub(crate) fn exists(&self) -> bool {
+        !self.name.is_empty()
+    }
+
     /// How many leaves have its partitions. Those that are away now may be there when a query runs.
     pub(super) fn spread(&self) -> usize {
         let all: BTreeSet<&String> = self.masters.iter().flatten().chain(self.away.values().flatten()).collect();

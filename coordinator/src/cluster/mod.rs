@@ -164,6 +164,11 @@ impl Cluster {
         if self.internal { self.shared.admin.database(&self.database) } else { self.shared.admin.resolve(&self.database) }
     }
 
+    /// As [`Cluster::view`], for statements that also work without a current database.
+    fn current(&self) -> Result<Arc<Database>> {
+        if self.internal { self.view() } else { self.shared.admin.resolve_current(&self.database) }
+    }
+
     /// The name of the database on the leaves and in catalog commands.
     fn storage_name(&self) -> Result<String> {
         Ok(self.view()?.name.clone())

@@ -109,6 +109,9 @@ impl Shared {
         progress: &Progress,
         run: impl FnOnce(&dyn Fragments) -> stoa_exec::Result<Profile>,
     ) -> Result<Profile> {
+        if !database.exists() && query.scans().iter().any(|scan| !scan.is_external() && scan.name().database.is_none()) {
+            return Err(Error::Known(Cause::NoDatabase, format!("database '{}' does not exist", database.sql_name)));
+        }
         let files = &files.for_query(query);
         if routing::reads_reference(query) {
             self.admin.confirm_reference(within.is_none().then_some(&*database))?;

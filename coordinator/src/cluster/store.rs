@@ -227,7 +227,7 @@ impl Store for Cluster {
     }
 
     fn net(&self) -> Net {
-        let leaves = self.view().map_or(1, |database| database.spread());
+        let leaves = self.view().map_or_else(|_| self.shared.admin.catalog().leaves.len().max(1), |database| database.spread());
         Net { leaves, always_shuffle: self.shared.settings.always_shuffle }
     }
 
@@ -251,7 +251,7 @@ impl Store for Cluster {
         sink: &mut ResultSink<'_>,
     ) -> Result<Profile> {
         // Rows that a session leaves out of its queries must not be missing in tables.
-        let database = |complete| if complete { self.view() } else { self.readable() };
+        let database = |complete: bool| if complete || self.there.lock().is_none() { self.current() } else { self.readable() };
         let mut once = || self.shared.stream((database(sink.complete)?, None), (query, files), cancel, progress, sink);
         // The session runs it again itself, with files that are read here.
         if files.are_shared() { once() } else { self.shared.retry_limit.retry(cancel, once) }
@@ -269,11 +269,11 @@ impl Store for Cluster {
     }
 
     fn begin(&self) -> Result<Box<dyn Transaction>> {
-        Ok(Box::new(ClusterTransaction::new(self.view()?, &self.shared, &self.client_transactions)))
+        Ok(Box::new(ClusterTransaction::new(self.current()?, &self.shared, &self.client_transactions)))
     }
 
     fn begin_on(&self, table: &str) -> Result<Box<dyn Transaction>> {
-        let home = self.view()?;
+        let home = self.current()?;
         let database = self.elsewhere(table).map_or_else(|| Ok(home.clone()), |(other, _)| other.view())?;
         let transaction = ClusterTransaction::new(database, &self.shared, &self.client_transactions);
         Ok(Box::new(transaction.seen_from(home).autocommit(table)))

@@ -286,12 +286,16 @@ impl Transaction for ClusterTransaction {
             return Ok(());
         }
         let own = &mut self.participants;
-        self.home = if own.database.sql_name == name { own.database.clone() } else { self.shared.admin.resolve(name)? };
+        self.home = if own.database.sql_name == name { own.database.clone() } else { self.shared.admin.resolve_current(name)? };
         let has_reads = self.reads.as_ref().is_some_and(|reads| reads.lock().contains_key(&own.database.name));
         if own.open.get_mut().is_empty() && !*own.keeps_snapshot.get_mut() && !has_reads {
             own.database = self.home.clone();
         }
         self.retain_current_database()
+    }
+
+    fn will_write(&mut self, table: &str) -> Result<()> {
+        self.adopt_database(TableName::decode(table).database)
     }
 
     fn see_files(&mut self, files: &FileTables) {

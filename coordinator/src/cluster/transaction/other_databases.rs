@@ -50,6 +50,21 @@ impl ClusterTransaction {
         Ok(())
     }
 
+    /// A transaction that began without a database belongs to the first one that it writes to. `None` is the current one.
+    pub(super) fn adopt_database(&mut self, name: Option<&str>) -> Result<()> {
+        let has_reads = || self.reads.as_ref().is_some_and(|reads| !reads.lock().is_empty());
+        if self.participants.database.exists() || !self.readers.is_empty() || has_reads() {
+            return Ok(());
+        }
+        let own = &mut self.participants;
+        own.database = name.map_or_else(|| Ok(self.home.clone()), |name| self.shared.admin.resolve(name))?;
+        own.standby.take();
+        if *own.keeps_snapshot.get_mut() {
+            own.keep_snapshot(&self.shared.transactions.standbys)?;
+        }
+        Ok(())
+    }
+
     /// The participants that run a query.
     pub(super) fn participants_for(&self, query: &Query) -> &Participants {
         let is_local = || query.scans().iter().all(|scan| scan.name().database.is_none_or(|name| name == self.home.sql_name));

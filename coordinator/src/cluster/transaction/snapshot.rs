@@ -39,14 +39,13 @@ impl ClusterTransaction {
     /// Discards the snapshot and adopts the newest table definitions. Once it has reached a leaf, a transaction keeps its masters.
     pub(super) fn refresh_snapshot(&mut self) -> stoa_engine::Result<()> {
         let own = &mut self.participants;
-        let newest = self.shared.admin.database(&own.database.name)?;
+        let newest = self.shared.admin.refreshed(&own.database)?;
         if own.open.get_mut().is_empty() {
             own.database = newest;
         } else if !Arc::ptr_eq(&newest.tables, &own.database.tables) {
             own.database = Arc::new(Database { tables: newest.tables.clone(), ..Database::clone(&own.database) });
         }
-        self.home =
-            if own.is_on(&self.home.name) { own.database.clone() } else { self.shared.admin.database(&self.home.name)? };
+        self.home = if own.is_on(&self.home.name) { own.database.clone() } else { self.shared.admin.refreshed(&self.home)? };
         *own.keeps_snapshot.get_mut() = false;
         own.standby.take();
         self.readers.clear();

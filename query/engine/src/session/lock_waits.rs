@@ -69,6 +69,7 @@ impl<T> Restartable<'_, T> {
         open.going()?.keep_intent(self.session, self.table, self.cancel)?;
         let (on_change, restarts) = open.going().map(|going| (going.on_change(), going.restarts))?;
         let done = open.run(&*self.session.store, self.cancel, &mut |transaction| {
+            transaction.will_write(self.table)?;
             let mut waited = false;
             let done = self.with_waits(transaction, on_change, restarts, &mut waited);
             if (waited || done.is_err()) && on_change != OnChange::RestartOuter {

@@ -40,6 +40,14 @@ pub trait Transaction: Send {
         Err(crate::Error::Invalid(format!("cannot use database '{name}' in this transaction: COMMIT or ROLLBACK first")))
     }
 
+    /// Precedes a statement of an open transaction that changes a table or locks its rows.
+    ///
+    /// # Errors
+    /// If the table's database is unavailable.
+    fn will_write(&mut self, _table: &str) -> Result<()> {
+        Ok(())
+    }
+
     /// Has the queries of the next statement find these files as tables.
     fn see_files(&mut self, files: &FileTables);
 
