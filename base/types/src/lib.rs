@@ -6,6 +6,7 @@ mod collation;
 mod data_type;
 mod declaration;
 pub mod declarations;
+mod description;
 mod labels;
 mod nested;
 mod registry;
@@ -16,6 +17,7 @@ pub use charset::Charset;
 pub use collation::{Collation, KeyColumn};
 pub use data_type::DataType;
 pub use declaration::Declaration;
+pub use description::ColumnDescription;
 pub use labels::{EnumKind, EnumType};
 pub use nested::{
     ListType, MAX_ENUM_LABELS, MAX_TYPE_DEPTH, MAX_TYPE_LEAVES, MAX_VECTOR_DIMENSIONS, MapType, StructType, TypeError,

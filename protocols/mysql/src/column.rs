@@ -1,7 +1,7 @@
 //! Definitions of columns, as programs see them: by type, length and flags they choose the form of values.
 
 use arrow::datatypes::{DataType, Field};
-use stoa_types::Charset;
+use stoa_types::{Charset, ColumnDescription, Declaration};
 
 use crate::greeting::UTF8;
 use crate::wire::{NULL, put_bytes};
@@ -17,8 +17,23 @@ const FLOATING: u8 = 31;
 
 const NOT_NULL: u16 = 1;
 const BLOB: u16 = 16;
-const UNSIGNED: u16 = 32;
+const UNSIGNED: u16 = ColumnDescription::UNSIGNED;
 const IS_BINARY: u16 = 128;
+const ENUM: u16 = 256;
+const SET: u16 = 2048;
+
+/// Types of the protocol whose values are encoded as those of a [`ColumnType`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub(crate) enum Subtype {
+    Timestamp = 7,
+    MediumInt = 9,
+    Year = 13,
+    Bit = 16,
+    Blob = 252,
+    Char = 254,
+    Geometry = 255,
+}
 
 /// Types of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +78,9 @@ pub struct Column<'a> {
     pub database: &'a str,
     /// Its type.
     pub ty: ColumnType,
+    pub(crate) subtype: Option<Subtype>,
+    pub(crate) original_table: &'a str,
+    pub(crate) original_name: &'a str,
     pub(crate) character_set: u16,
     pub(crate) length: u32,
     pub(crate) flags: u16,
@@ -70,9 +88,6 @@ pub struct Column<'a> {
 }
 
 impl Column<'_> {
-    /// The key of a field's metadata that names its table.
-    pub const TABLE_KEY: &'static str = "table";
-
     /// The definition for a column of a result.
     #[must_use]
     pub fn of(field: &Field) -> Column<'_> {
@@ -81,16 +96,62 @@ impl Column<'_> {
         let (ty, length, decimals, flags) =
             if is_json { (ColumnType::Json, u32::MAX, 0, BLOB | IS_BINARY) } else { form(field.data_type()) };
         let is_text = ty == ColumnType::Text && flags & IS_BINARY == 0;
-        Column {
+        let description =
+            ColumnDescription::of(field).unwrap_or(ColumnDescription { original_name: field.name(), ..Default::default() });
+        let mut column = Column {
             name: field.name(),
-            table: field.metadata().get(Column::TABLE_KEY).map_or("", String::as_str),
-            database: "",
+            table: description.table,
+            database: description.database,
+            original_table: description.original_table,
+            original_name: description.original_name,
+            subtype: None,
             ty,
             character_set: if is_text { UTF8.into() } else { BINARY },
             length,
             flags: if field.is_nullable() { flags } else { flags | NOT_NULL },
-            decimals,
+            decimals: description.decimals.unwrap_or(decimals),
+        };
+        column.declare_size(&description, is_text);
+        column.declare_type(description.type_name);
+        column.flags |= description.flags;
+        column
+    }
+
+    fn declare_size(&mut self, description: &ColumnDescription<'_>, is_text: bool) {
+        let fraction = u32::from(self.decimals) + u32::from(self.decimals > 0);
+        self.length = match (self.ty, description.length) {
+            (ColumnType::Time, _) => 10 + fraction,
+            (ColumnType::DateTime, _) => 19 + fraction,
+            (_, Some(length)) => length.saturating_mul(if is_text { 4 } else { 1 }),
+            (_, None) => self.length,
+        };
+    }
+
+    /// A declared type applies only where it leaves the encoding of the values as it is.
+    fn declare_type(&mut self, name: &str) {
+        use ColumnType::{DateTime, Decimal, Double, Float, Long, LongLong, Short, Text, Tiny};
+        if name.is_empty() {
+            return;
         }
+        // MySQL marks only computed numbers as binary.
+        if name == "bit" || matches!(self.ty, Tiny | Short | Long | LongLong | Float | Double | Decimal) {
+            self.flags &= !IS_BINARY;
+        }
+        let (subtype, length, flags) = match (self.ty, name) {
+            (DateTime, "timestamp") => (Subtype::Timestamp, self.length, 0),
+            (Long, "mediumint") => (Subtype::MediumInt, self.length, 0),
+            (Short, "year") => (Subtype::Year, 4, 0),
+            (Text, "bit") => (Subtype::Bit, self.length, UNSIGNED),
+            (Text, "char" | "binary") => (Subtype::Char, self.length, 0),
+            (Text, "enum") => (Subtype::Char, self.length, ENUM),
+            (Text, "set") => (Subtype::Char, self.length, SET),
+            (Text, _) if name.ends_with("text") || name.ends_with("blob") => (Subtype::Blob, self.length, BLOB),
+            (Text, _) if self.character_set == BINARY && Declaration::parse(name).geometry().is_some() => {
+                (Subtype::Geometry, u32::MAX, BLOB)
+            }
+            _ => return,
+        };
+        (self.subtype, self.length, self.flags) = (Some(subtype), length, self.flags | flags);
     }
 
     /// Writes the definition.
@@ -103,11 +164,12 @@ impl Column<'_> {
         let is_converted = charset == Charset::Latin1 && self.character_set != BINARY;
         let (character_set, length) = if is_converted { (LATIN1, self.length / 4) } else { (self.character_set, self.length) };
         put_bytes(out, b"def");
-        for text in [self.database, self.table, self.table, self.name, self.name] {
+        for text in [self.database, self.table, self.original_table, self.name, self.original_name] {
             put_bytes(out, &charset.encode(text.as_bytes()));
         }
+        let ty = self.subtype.map_or(self.ty as u8, |subtype| subtype as u8);
         // Its first byte is the length of the rest; more than 12 would announce a type of SingleStore.
-        let mut fixed = [12, 0, 0, 0, 0, 0, 0, self.ty as u8, 0, 0, self.decimals, 0, 0];
+        let mut fixed = [12, 0, 0, 0, 0, 0, 0, ty, 0, 0, self.decimals, 0, 0];
         fixed[1..3].copy_from_slice(&character_set.to_le_bytes());
         fixed[3..7].copy_from_slice(&length.to_le_bytes());
         fixed[8..10].copy_from_slice(&self.flags.to_le_bytes());

@@ -18,6 +18,7 @@ mod key;
 mod login;
 mod numbers;
 mod packet;
+mod padding;
 mod parameters;
 mod response;
 mod rows;
@@ -34,9 +35,10 @@ pub use greeting::{Greeting, Response};
 pub use key::PasswordKey;
 pub use login::{Digest, Login, Step};
 pub use packet::{FilePiece, Incoming, Outgoing, PACKET_BYTES, Payload};
+pub use padding::Padding;
 pub use parameters::{Parameters, Value};
 pub use response::{
     Ending, LastHeader, Summary, cursor_header, end, error, field_list, file_request, prepared, result_header, summary,
 };
-pub use rows::{Form, Rows, write_row};
+pub use rows::{Form, Rows, write_padded_row, write_row};
 pub use scramble::{sha1_digest, sha2_digest};

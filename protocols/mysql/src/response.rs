@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 
 use crate::wire::{NULL, put_bytes, put_length};
-use crate::{Capabilities, Column, ErrorCode, Outgoing, Status};
+use crate::{Capabilities, Column, ErrorCode, Outgoing, Padding, Status};
 
 /// Bytes of an error's text: clients keep 512 of them.
 const MESSAGE: usize = 512;
@@ -81,6 +81,7 @@ pub struct LastHeader {
     /// What it was written of, and the number of its first packet.
     of: Option<(SchemaRef, (Ending, Status, u8))>,
     packets: Outgoing,
+    padding: Padding,
 }
 
 impl LastHeader {
@@ -88,10 +89,20 @@ impl LastHeader {
     pub fn write(&mut self, out: &mut Outgoing, schema: &SchemaRef, ending: Ending, status: Status) {
         let manner = (ending, status, out.number());
         if !self.of.as_ref().is_some_and(|(own, then)| Arc::ptr_eq(own, schema) && *then == manner) {
-            *self = LastHeader { of: Some((schema.clone(), manner)), packets: Outgoing::new(out.number()) };
+            *self = LastHeader {
+                of: Some((schema.clone(), manner)),
+                packets: Outgoing::new(out.number()),
+                padding: Padding::of(schema),
+            };
             result_header(&mut self.packets, schema, ending, status);
         }
         out.append(&self.packets);
+    }
+
+    /// The padding of the rows that follow it.
+    #[must_use]
+    pub fn padding(&self) -> &Padding {
+        &self.padding
     }
 }
 

@@ -11,7 +11,7 @@ use arrow::datatypes::{DataType, Schema, SchemaRef, TimeUnit};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use stoa_types::Charset;
 
-use crate::{Cell, Error, Outgoing, Result};
+use crate::{Cell, Error, Outgoing, Padding, Result};
 
 /// How values are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +29,7 @@ pub struct Rows {
     columns: Vec<Column>,
     rows: usize,
     form: Form,
+    padding: Padding,
 }
 
 #[derive(Debug)]
@@ -75,7 +76,13 @@ impl Rows {
             let values = values(array).map_err(|what| Error::Value { column: field.name().clone(), what })?;
             columns.push(Column { nulls: array.logical_nulls(), values });
         }
-        Ok(Rows { schema, columns, rows: batch.num_rows(), form })
+        Ok(Rows { schema, columns, rows: batch.num_rows(), form, padding: Padding::default() })
+    }
+
+    /// The same rows with padding, which applies to the text form.
+    #[must_use]
+    pub fn with_padding(self, padding: &Padding) -> Rows {
+        Rows { padding: padding.clone(), ..self }
     }
 
     /// How many there are.
@@ -96,14 +103,14 @@ impl Rows {
     /// If a value has no form in the protocol: a year beyond 9999 in a binary row.
     pub fn write(&self, row: usize, out: &mut Outgoing) -> Result<()> {
         if out.charset == Charset::Utf8 {
-            return write_row(out, &self.schema, self.form, |column| self.columns[column].cell(row));
+            return write_padded_row(out, &self.schema, self.form, &self.padding, |column| self.columns[column].cell(row));
         }
         let converted = self.columns.iter().map(|column| match (&column.values, column.cell(row)) {
             (Values::Text(_) | Values::TextView(_), Cell::Bytes(text)) => Some(out.charset.encode(text)),
             _ => None,
         });
         let converted: Vec<_> = converted.collect();
-        write_row(out, &self.schema, self.form, |at| {
+        write_padded_row(out, &self.schema, self.form, &self.padding, |at| {
             converted[at].as_deref().map_or_else(|| self.columns[at].cell(row), Cell::Bytes)
         })
     }
@@ -114,10 +121,24 @@ impl Rows {
 /// # Errors
 /// As [`Rows::write`].
 pub fn write_row<'a>(out: &mut Outgoing, schema: &Schema, form: Form, cell: impl Fn(usize) -> Cell<'a>) -> Result<()> {
+    write_padded_row(out, schema, form, &Padding::default(), cell)
+}
+
+/// The same with padding.
+///
+/// # Errors
+/// As [`Rows::write`].
+pub fn write_padded_row<'a>(
+    out: &mut Outgoing,
+    schema: &Schema,
+    form: Form,
+    padding: &Padding,
+    cell: impl Fn(usize) -> Cell<'a>,
+) -> Result<()> {
     let columns = schema.fields().len();
     out.try_packet(|out| {
         if form == Form::Text {
-            (0..columns).for_each(|at| cell(at).text(out));
+            (0..columns).for_each(|at| padding.write(at, cell(at), out));
             return Ok(());
         }
         let nulls = out.len() + 1;

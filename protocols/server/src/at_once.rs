@@ -6,7 +6,7 @@
 use arrow::datatypes::DataType;
 use stoa_columnstore::Datum;
 use stoa_exec::Answer;
-use stoa_mysql::{Cell, Command, Ending, Form, LastHeader, Outgoing, Rows, Status, end, write_row};
+use stoa_mysql::{Cell, Command, Ending, Form, LastHeader, Outgoing, Rows, Status, end, write_padded_row};
 use stoa_rpc::MySqlReply;
 use stoa_rpc::session::Cancelled;
 
@@ -54,7 +54,7 @@ impl ClientSession {
     }
 
     /// The same for a SELECT.
-    fn look_up_text(&self, text: &[u8], out: &mut Outgoing) -> Option<()> {
+    fn look_up_text(&mut self, text: &[u8], out: &mut Outgoing) -> Option<()> {
         let is_select = text.trim_ascii_start().get(..6).is_some_and(|word| word.eq_ignore_ascii_case(b"SELECT"));
         if !is_select || self.inner.session().store().cluster().is_some() {
             return None;
@@ -63,9 +63,8 @@ impl ClientSession {
         let [statement] = &statements[..] else { return None };
         let sql = stoa_sql::MySqlSource::new(statement);
         let manner = (Form::Text, self.ending(), self.status(false));
-        self.inner
-            .session()
-            .look_up_source(self.source(&sql), |answer| write(&answer, &mut LastHeader::default(), manner, out))?
+        let (source, header) = (self.source(&sql), &mut self.text_header);
+        self.inner.session().look_up_source(source, |answer| write(&answer, header, manner, out))?
     }
 }
 
@@ -79,12 +78,12 @@ fn write(answer: &Answer<'_>, header: &mut LastHeader, manner: (Form, Ending, St
                 cells.push(cell(value.as_ref(), field.data_type())?);
             }
             header.write(out, schema, ending, status);
-            write_row(out, schema, form, |at| cells[at]).ok()?;
+            write_padded_row(out, schema, form, header.padding(), |at| cells[at]).ok()?;
         }
         Answer::Batches((schema, batches)) => {
             header.write(out, schema, ending, status);
             for batch in batches {
-                let rows = Rows::new(batch, form).ok()?;
+                let rows = Rows::new(batch, form).ok()?.with_padding(header.padding());
                 (0..rows.len()).try_for_each(|row| rows.write(row, out)).ok()?;
             }
         }

@@ -1,14 +1,13 @@
 //! What statements give, as responses of the protocol.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
-use arrow::datatypes::{Schema, SchemaRef};
+use arrow::datatypes::SchemaRef;
 use stoa_engine::Outcome;
 use stoa_error::Failure;
 use stoa_exec::KeptRows;
-use stoa_mysql::{Column, Ending, Form, Rows, Status, Summary, cursor_header, end, result_header, summary};
+use stoa_mysql::{Ending, Form, Padding, Rows, Status, Summary, cursor_header, end, result_header, summary};
 use stoa_rpc::{ClientFile, MySqlError, MySqlReply};
 
 use crate::cursor::Cursor;
@@ -51,24 +50,6 @@ pub(crate) struct Manner {
     pub cursor: bool,
 }
 
-/// Names the tables of a result's columns if two columns have the same name, since drivers distinguish them by table.
-pub(crate) fn with_tables(mut outcome: Outcome, tables: impl FnOnce() -> Vec<Option<String>>) -> Outcome {
-    let mut names = HashSet::new();
-    if let Outcome::Rows { schema, .. } = &mut outcome
-        && !schema.fields().iter().all(|field| names.insert(field.name().clone()))
-        && let tables = tables()
-        && tables.len() == schema.fields().len()
-    {
-        let fields = schema.fields().iter().zip(tables).map(|(field, table)| {
-            let mut field = field.as_ref().clone();
-            field.metadata_mut().extend(table.map(|table| (Column::TABLE_KEY.to_owned(), table)));
-            field
-        });
-        *schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
-    }
-    outcome
-}
-
 /// Writes the outcome of one statement.
 pub(crate) struct Output<'a> {
     reply: &'a mut MySqlReply,
@@ -80,13 +61,14 @@ pub(crate) struct Output<'a> {
     status: Status,
     /// The columns of the result.
     schema: Option<SchemaRef>,
+    padding: Padding,
     /// Words for people.
     pub text: String,
 }
 
 impl<'a> Output<'a> {
     pub fn new(reply: &'a mut MySqlReply, form: Form, ending: Ending, status: Status) -> Output<'a> {
-        Output { reply, form, waiting: None, ending, status, schema: None, text: String::new() }
+        Output { reply, form, waiting: None, ending, status, schema: None, padding: Padding::default(), text: String::new() }
     }
 
     /// The same; rows wait there until they are fetched.
@@ -106,6 +88,7 @@ impl<'a> Output<'a> {
                 if self.waiting.is_none() {
                     result_header(self.reply.out(), &schema, self.ending, self.status);
                 }
+                self.padding = Padding::of(&schema);
                 self.schema = Some(schema);
                 self.write(&batches)
             }
@@ -128,7 +111,7 @@ impl<'a> Output<'a> {
             match &mut self.waiting {
                 Some(waiting) => waiting.push(batch).map_err(stoa_engine::Error::from)?,
                 None => {
-                    let rows = Rows::new(batch, self.form)?;
+                    let rows = Rows::new(batch, self.form)?.with_padding(&self.padding);
                     for row in 0..rows.len() {
                         rows.write(row, self.reply.out())?;
                         self.reply.hand_on().map_err(stoa_engine::Error::from)?;

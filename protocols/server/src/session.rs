@@ -32,6 +32,8 @@ pub(crate) struct ClientSession {
     pub inner: Box<dyn BackendSession>,
     pub client: MySqlClient,
     pub multi_statements: bool,
+    /// The header of the last point query that was not prepared.
+    pub text_header: LastHeader,
     pub connections: Arc<Connections>,
     pub listed: Listed,
     /// Of the prepared statement that ran last.
@@ -75,6 +77,7 @@ impl ClientSession {
             cursor: None,
             prepared: BTreeMap::new(),
             last_prepared: 0,
+            text_header: LastHeader::default(),
         }
     }
 

@@ -12,7 +12,7 @@ use stoa_sql::{MySqlSource, MySqlStatement, MySqlToken, Source, read_mysql};
 
 use crate::cursor;
 use crate::error_of;
-use crate::results::{Manner, Output, Stop, with_tables};
+use crate::results::{Manner, Output, Stop};
 use crate::session::{ClientSession, logged};
 
 /// What the engine runs.
@@ -128,7 +128,7 @@ impl ClientSession {
             Work::Prepared(prepared, _) => prepared.source(),
         };
         let ran = self.inner.run(source.text(), cancelled, &mut || {
-            let each = &mut |outcome| output.take(with_tables(outcome, || session.column_tables(source)));
+            let each = &mut |outcome| output.take(outcome);
             let ran = match work {
                 Work::Text(_) => session.run_source(source, &cancel, &progress, each),
                 Work::Load(_, _, session) => session.run_source(source, &cancel, &progress, each),

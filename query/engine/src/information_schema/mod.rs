@@ -11,6 +11,7 @@ mod defaults;
 mod fixed;
 mod keys;
 mod nodes;
+mod results;
 mod tables;
 mod ttl;
 mod types;
@@ -27,6 +28,7 @@ use crate::session::{View, is_listed};
 use crate::{Result, Store};
 
 pub(crate) use create::{create_table, create_view};
+pub(crate) use results::describe_result;
 pub use users::{ClientProcess, Clients, Granted};
 
 /// Its name, as that of a database.

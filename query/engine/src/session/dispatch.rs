@@ -118,7 +118,7 @@ impl Session {
         let done = |message: String| Ok(Outcome::Done(message));
         let outcome = match statement {
             Statement::Query(query) if query.locks_rows() => for_update::run(self, query, cancel),
-            Statement::Query(query) => return self.rows(&self.plan(query)?, cancel, progress, out),
+            Statement::Query(query) => return self.run_uncached(query, cancel, progress, out),
             Statement::Explain { query, analyze, json } => explain::run(self, query, (*analyze, *json), cancel),
             Statement::CreateTable(table) => done(create::create_table(self, table, cancel)?),
             Statement::CreateTableAs { table, query } => done(create::create_table_as(self, table, query, cancel)?),

@@ -33,7 +33,7 @@ pub(super) fn run(
     } else {
         // EXPLAIN ANALYZE takes no locks, so it refuses FOR UPDATE.
         let query =
-            optimize(if analyze { stoa_sql::bind_query(query, &session.view())? } else { session.bind_described(query)? })?;
+            optimize(if analyze { stoa_sql::bind_query(query, &session.view())? } else { session.bind_described(query)?.0 })?;
         (tree(&query), Arc::new(query))
     };
     let reads = session.store.cluster().and_then(|cluster| cluster.partitions_read(&query)).unwrap_or_default();

@@ -21,16 +21,16 @@ const BATCH_ROWS: usize = 8192;
 
 impl Session {
     /// Binds a query without running it, so FOR UPDATE is only checked.
-    pub(super) fn bind_described(&self, text: &QueryText) -> Result<Query> {
+    pub(super) fn bind_described(&self, text: &QueryText) -> Result<(Query, Vec<stoa_sql::ResultColumn>)> {
         if !text.locks_rows() {
-            return Ok(stoa_sql::bind_query(text, &self.view())?);
+            return Ok(stoa_sql::bind_result(text, &self.view())?);
         }
-        let LockingQuery { mut query, tables, limit, offset } = self.bind_locking(text)?;
+        let LockingQuery { mut query, columns, tables, limit, offset } = self.bind_locking(text)?;
         query.output.truncate(query.output.len() - tables.len());
         if let Some(limit) = limit {
             keep_first(&mut query.root, limit.saturating_add(offset));
         }
-        Ok(query)
+        Ok((query, columns))
     }
 
     fn bind_locking(&self, text: &QueryText) -> Result<LockingQuery> {
@@ -56,7 +56,8 @@ pub(super) fn run(session: &Session, text: &QueryText, cancel: &CancelToken) -> 
     let visible: Vec<usize> = (0..rows.num_columns() - bound.tables.len()).collect();
     let rows = rows.project(&visible).map_err(stoa_exec::Error::from)?;
     let batches = (0..rows.num_rows()).step_by(BATCH_ROWS).map(|at| rows.slice(at, BATCH_ROWS.min(rows.num_rows() - at)));
-    Ok(Outcome::Rows { schema: rows.schema(), batches: batches.collect() })
+    let schema = session.client_schema(rows.schema_ref(), &session.result_metadata(&bound.columns)).into_owned();
+    Ok(Outcome::Rows { schema, batches: batches.collect() })
 }
 
 fn locked_rows(

@@ -7,6 +7,8 @@ use stoa_exec::{CancelToken, Progress};
 use stoa_plan::Query;
 use stoa_sql::{Catalog, QueryText, Shape, Statement};
 
+use super::metadata::ResultMetadata;
+use super::plans::PlanBasis;
 use super::{Out, Outcome, Session, Workload};
 use crate::Result;
 
@@ -30,8 +32,10 @@ impl Session {
                 found => Some(found.and_then(|(schema, batches)| out.send(Outcome::Rows { schema, batches }))),
             };
         }
-        let plan = self.cached_plan(shape, &self.plan_basis()?)?;
-        match self.limit(Workload::Select, cancel, |cancel| self.catch_panic(|| self.rows(&plan, cancel, progress, out))) {
+        let (plan, kept) = self.cached_query(shape, &self.plan_basis()?)?;
+        match self.limit(Workload::Select, cancel, |cancel| {
+            self.catch_panic(|| self.described_rows(&plan, &kept.metadata, cancel, progress, out))
+        }) {
             Err(error) if error.is_altered() => None,
             done => Some(done),
         }
@@ -47,23 +51,33 @@ impl Session {
         out: &mut Out<'_>,
     ) -> Result<()> {
         self.limit(Workload::Select, cancel, |cancel| {
-            let mut run = || self.rows(&*self.plan_to_keep(query, shape, sql)?, cancel, progress, out);
+            let mut run = || {
+                let Some(basis) = self.plan_basis() else { return self.run_uncached(query, cancel, progress, out) };
+                let (plan, metadata) = self.plan_to_keep(query, shape, sql, basis)?;
+                self.described_rows(&plan, &metadata, cancel, progress, out)
+            };
             self.with_replan(cancel, || self.with_fresh_catalog(&mut run))
         })
     }
 
     /// The plan of a query that is all of a text: kept for the next time if it will be right then.
-    fn plan_to_keep(&self, query: &QueryText, shape: &Shape, sql: &str) -> Result<Arc<Query>> {
-        let Some(basis) = self.plan_basis() else { return self.plan(query).map(Arc::new) };
+    fn plan_to_keep(
+        &self,
+        query: &QueryText,
+        shape: &Shape,
+        sql: &str,
+        basis: PlanBasis,
+    ) -> Result<(Arc<Query>, Arc<ResultMetadata>)> {
         let began = Instant::now();
-        let (bound, timeless, sharing) = stoa_sql::bind_shared(query, &self.view(), shape, sql)?;
+        let (bound, timeless, sharing, columns) = stoa_sql::bind_shared_result(query, &self.view(), shape, sql)?;
+        let metadata = Arc::new(self.result_metadata(&columns));
         let plan = Arc::new(sharing.undefine(self.physical(sharing.define(bound, shape))?));
         let values = sharing.values(shape.literals()).unwrap_or_default();
         let own = if values.is_empty() { plan.clone() } else { Arc::new(plan.with_values(&values)) };
         if timeless {
-            self.store.plans().put(shape, sharing, basis, began, plan);
+            self.store.plans().put_described(shape, sharing, basis, began, plan, metadata.clone());
         }
-        Ok(own)
+        Ok((own, metadata))
     }
 }
 

@@ -59,11 +59,19 @@ impl Session {
                 values
             }
         };
-        let query = last.as_ref()?.small.as_ref()?;
+        let kept = last.as_ref()?;
+        let query = kept.small.as_ref()?;
         if self.native_types() && query.plan().output.iter().any(|field| stoa_files::needs_export(&field.ty.to_field(""))) {
             return None;
         }
-        let answer = self.run_at_once(&**store, query, values)?;
+        let described;
+        let answer = match self.run_at_once(&**store, query, values)? {
+            Answer::Row(schema, values) => {
+                described = self.client_schema(schema, &kept.metadata);
+                Answer::Row(&described, values)
+            }
+            Answer::Batches(found) => Answer::Batches(self.with_metadata(found, kept)),
+        };
         self.count_lookup(store, began, sql);
         drop(used);
         let rows = match &answer {
@@ -82,9 +90,14 @@ impl Session {
         let joins = self.admit_read(query.plan()).ok()?;
         if let Some(open) = &mut *self.open.try_lock()? {
             joins.then_some(())?;
-            return attempt(open, &*self.store, cancel, |transaction| transaction.run_small(query, values.clone()));
+            let found = attempt(open, &*self.store, cancel, |transaction| transaction.run_small(query, values.clone()))?;
+            return Some(found.map(|found| self.with_metadata(found, &kept)));
         }
-        self.store.run_small(query, values).map(Ok)
+        self.store.run_small(query, values).map(|found| Ok(self.with_metadata(found, &kept)))
+    }
+
+    fn with_metadata(&self, (schema, batches): FoundResult, kept: &Kept) -> FoundResult {
+        (self.client_schema(&schema, &kept.metadata).into_owned(), batches)
     }
 
     fn run_at_once<'q>(&self, store: &dyn Store, query: &'q SmallQuery, values: Values) -> Option<Answer<'q>> {

@@ -37,6 +37,7 @@ mod lock_tables;
 mod lock_waits;
 mod lookup;
 mod merge;
+mod metadata;
 mod named;
 mod numbers;
 mod open;

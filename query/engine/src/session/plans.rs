@@ -21,6 +21,7 @@ use stoa_plan::{Literal, ParameterId, Query};
 use stoa_sql::{Dialect, Shape, Sharing};
 
 use super::Session;
+use super::metadata::ResultMetadata;
 use crate::Result;
 
 /// The values that the parameters of a plan have.
@@ -95,6 +96,7 @@ pub(super) struct Kept {
     plan: Arc<Query>,
     /// The same, if it may read no more than a few rows.
     pub small: Option<SmallQuery>,
+    pub metadata: Arc<ResultMetadata>,
 }
 
 impl Kept {
@@ -159,6 +161,19 @@ impl Plans {
 
     /// Keeps a plan for the texts of a shape that it is right for.
     pub(super) fn put(&self, shape: &Shape, sharing: Sharing, basis: PlanBasis, began: Instant, plan: Arc<Query>) {
+        self.put_described(shape, sharing, basis, began, plan, Arc::default());
+    }
+
+    /// The same with the metadata of its result.
+    pub(super) fn put_described(
+        &self,
+        shape: &Shape,
+        sharing: Sharing,
+        basis: PlanBasis,
+        began: Instant,
+        plan: Arc<Query>,
+        metadata: Arc<ResultMetadata>,
+    ) {
         if shape.key().len() > MAX_TEXT {
             return;
         }
@@ -179,6 +194,7 @@ impl Plans {
             stale: false.into(),
             began,
             small: SmallQuery::new(&plan),
+            metadata,
             plan,
         }));
     }
@@ -187,15 +203,19 @@ impl Plans {
 impl Session {
     /// As [`Plans::get`], unless a cluster has found significantly different statistics for one of its tables since.
     pub(super) fn cached_plan(&self, shape: &Shape, basis: &PlanBasis) -> Option<Arc<Query>> {
-        let Some(cluster) = self.store.cluster() else {
-            return self.store.plans().get(shape, basis).filter(|plan| self.can_read_now(plan));
-        };
+        self.cached_query(shape, basis).map(|(plan, _)| plan)
+    }
+
+    /// The same with its cache entry.
+    pub(super) fn cached_query(&self, shape: &Shape, basis: &PlanBasis) -> Option<(Arc<Query>, Arc<Kept>)> {
         let (kept, values) = self.store.plans().find(shape, shape.literals(), basis)?;
-        if kept.plan.scans().iter().any(|scan| cluster.statistics_changed(&scan.table) > Some(kept.began)) {
+        if let Some(cluster) = self.store.cluster()
+            && kept.plan.scans().iter().any(|scan| cluster.statistics_changed(&scan.table) > Some(kept.began))
+        {
             kept.stale.store(true, Ordering::Relaxed);
             return None;
         }
-        self.can_read_now(&kept.plan).then(|| kept.with_values(&values))
+        self.can_read_now(&kept.plan).then(|| (kept.with_values(&values), kept))
     }
 
     /// The plan of a part of a statement, kept under a text that has all that it depends on. `bind` also gives whether it is the same whenever

@@ -115,7 +115,7 @@ impl Session {
     /// # Errors
     /// If the text cannot be parsed, or names what there is not.
     pub fn columns(&self, sql: &str) -> Result<Option<SchemaRef>> {
-        self.describe(&stoa_sql::prepare(sql)?, schema)
+        self.describe(&stoa_sql::prepare(sql)?)
     }
 
     /// As [`Session::columns`], without parsing the statement again.
@@ -123,25 +123,11 @@ impl Session {
     /// # Errors
     /// If the query cannot be bound.
     pub fn prepared_columns(&self, prepared: &Prepared) -> Result<Option<SchemaRef>> {
-        self.describe(&prepared.statement, schema)
-    }
-
-    /// The table name or alias of each column of a query, as far as it is known. This may be called while the query runs.
-    #[must_use]
-    pub fn column_tables(&self, source: Source<'_>) -> Vec<Option<String>> {
-        let Ok(prepared) = source.prepare() else { return vec![] };
-        let tables = self
-            .with_own_transaction()
-            .describe(&prepared, |query, session| Ok(stoa_sql::column_tables(query, &session.view())?));
-        tables.ok().flatten().unwrap_or_default()
+        self.describe(&prepared.statement)
     }
 
     /// Binds a query without running it. `None` for other statements, and for a query whose CTEs have to run first.
-    fn describe<T>(
-        &self,
-        prepared: &PreparedStatement,
-        bind: impl Fn(&stoa_sql::QueryText, &Session) -> Result<T>,
-    ) -> Result<Option<T>> {
+    fn describe(&self, prepared: &PreparedStatement) -> Result<Option<SchemaRef>> {
         let session = self.here();
         if prepared.statement().access() != Access::Read {
             return Ok(None);
@@ -155,7 +141,7 @@ impl Session {
             let (session, statement) =
                 files.as_ref().map_or((&*session, &statement), |(session, statement)| (session, statement));
             let Statement::Query(query) = statement else { return Ok(None) };
-            bind(query, session).map(Some)
+            schema(query, session).map(Some)
         };
         session.with_fresh_catalog(bind).map_err(databases::visible_error)
     }
@@ -220,9 +206,10 @@ impl Session {
 
 /// Columns as results have them.
 fn schema(query: &stoa_sql::QueryText, session: &Session) -> Result<SchemaRef> {
-    let output = session.bind_described(query)?.output;
+    let (bound, columns) = session.bind_described(query)?;
     let field = |field: &Field| field.ty.to_field(&field.name).with_nullable(field.nullable || field.ty == DataType::Null);
-    let schema = Arc::new(Schema::new(output.iter().map(field).collect::<Vec<_>>()));
+    let schema = Arc::new(Schema::new(bound.output.iter().map(field).collect::<Vec<_>>()));
+    let schema = session.client_schema(&schema, &session.result_metadata(&columns)).into_owned();
     session.client_export(&schema).schema(schema)
 }
 

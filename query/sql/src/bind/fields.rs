@@ -24,6 +24,7 @@ impl Binder<'_> {
     /// Records that a column has the values of an expression, or some of them.
     pub(super) fn note_value(&mut self, field: &Field, value: &Expr) {
         self.note_precision(field, value);
+        self.lineages.note_value(field, value);
         self.origins.extend(self.origin(value).map(|origin| (field.id, origin)));
         if let Some(shown) = self.dialect.is_mysql().then(|| self.shown_scale(value)).flatten() {
             self.quotients.insert(field.id, shown);

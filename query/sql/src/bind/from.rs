@@ -180,6 +180,7 @@ impl Binder<'_> {
         if let Some(alias) = alias {
             relation = renamed(relation, alias)?;
         }
+        self.lineages.note_item(alias.map_or("", |alias| alias.name.value.as_str()), &relation.columns);
         let columns = visible(&relation, name.as_deref());
         Ok(Source { plan: relation.plan, columns })
     }
@@ -201,6 +202,7 @@ impl Binder<'_> {
         // A forwarded statement names a temporary table by its key, but qualifies columns as the user did.
         let shown = alias.map_or_else(|| without_tags(&folded(own)), |alias| folded(&alias.name));
         self.note_item(first_column, &shown);
+        self.lineages.note_item(&without_tags(&alias.map_or(own, |alias| &alias.name).value), &relation.columns);
         let mut columns = visible(&relation, Some(&shown));
         if let (Some(database), None) = (database.filter(|database| !self.is_database(database)), alias) {
             let database = folded(database);
@@ -256,6 +258,7 @@ impl Binder<'_> {
             let key = key.iter().filter_map(|at| Some(fields.get(*at as usize)?.id)).collect();
             self.unique_keys.push((key, fields.iter().map(|field| field.id).collect()));
         }
+        self.lineages.note_table(&info.name, &fields);
         let scan = info.scan(columns);
         self.note_scan(&scan);
         Relation { plan: extended(Plan::new(Node::Scan(scan)), intervals), columns: fields }

@@ -7,7 +7,7 @@ use stoa_error::Cause;
 use stoa_plan::{ColumnId, DataType, Field, Node, Plan, Query, ROW_ADDRESS, Scan, ScanColumn};
 
 use super::scope::{Clause, matches};
-use super::{Binder, Instants, ROW_COLUMN, Relation, clauses, column};
+use super::{Binder, ROW_COLUMN, Relation, ResultColumn, clauses, column};
 use crate::{Catalog, QueryText, SqlError};
 
 /// What a query does about a row that another transaction has locked. Of several clauses for a table, the greatest applies.
@@ -26,6 +26,8 @@ pub enum LockWait {
 pub struct LockingQuery {
     /// Its output ends with one address column per entry of `tables`. An address is NULL where an outer join found no row.
     pub query: Query,
+    /// See [`super::bind_result`].
+    pub columns: Vec<ResultColumn>,
     /// The tables whose rows are locked.
     pub tables: Vec<(String, LockWait)>,
     /// The LIMIT that the caller applies after skipping locked rows.
@@ -59,12 +61,11 @@ pub fn bind_locking(
         let skips = locks.iter().any(|lock| wait_of(lock) == LockWait::Skip);
         let (limit, offset) = if skips { binder.take_limit(&mut tree)? } else { (None, 0) };
         binder.from_tables = Some(vec![]);
-        let relation = binder.query(&tree)?;
-        let mut relation = binder.shown(relation, Instants::Shown)?;
+        let (mut relation, columns) = binder.client_result(&tree)?;
         let mut tables = binder.from_tables.take().unwrap_or_default();
         tables.retain(|table| is_stored(&table.table));
         let tables = binder.add_addresses(&mut relation, tables, &locks)?;
-        Ok(LockingQuery { query: binder.finish(relation)?.0, tables, limit, offset })
+        Ok(LockingQuery { query: binder.finish(relation)?.0, columns, tables, limit, offset })
     })
 }
 

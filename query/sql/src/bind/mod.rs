@@ -21,7 +21,6 @@ mod changes;
 pub(crate) mod clauses;
 mod coercibility;
 mod collations;
-mod column_tables;
 mod common_type;
 mod composite_aggregates;
 mod conditional_subqueries;
@@ -43,6 +42,7 @@ mod json;
 mod json_table;
 pub(crate) mod keys;
 mod lambdas;
+mod lineage;
 mod listing;
 mod literals;
 mod locking;
@@ -111,8 +111,8 @@ use search_path::SearchPath;
 use sharing::Lifting;
 use with::Named;
 
-pub use column_tables::column_tables;
 pub use definitions::{DEFINED, Defined};
+pub use lineage::{Lineage, ResultColumn, bind_result};
 pub use listing::Listing;
 pub(crate) use literals::bytes;
 pub use locking::{LockWait, LockingQuery, bind_locking};
@@ -192,19 +192,31 @@ pub fn bind_shared(
     shape: &Shape,
     text: &str,
 ) -> Result<(Query, bool, Sharing), SqlError> {
+    bind_shared_result(query, catalog, shape, text).map(|(query, timeless, sharing, _)| (query, timeless, sharing))
+}
+
+/// As [`bind_shared`], with the columns of [`bind_result`].
+///
+/// # Errors
+/// As [`bind_query`].
+pub fn bind_shared_result(
+    query: &QueryText,
+    catalog: &dyn Catalog,
+    shape: &Shape,
+    text: &str,
+) -> Result<(Query, bool, Sharing, Vec<ResultColumn>), SqlError> {
     query.bound(|| {
         let mut binder = Binder::of(query, catalog);
         binder.lifting = Lifting::new(shape, text);
         let tree = query.tree()?;
-        let relation = binder.query(&tree)?;
-        let relation = binder.shown(relation, Instants::Shown)?;
+        let (relation, columns) = binder.client_result(&tree)?;
         let (lifting, scans) = (binder.lifting.take(), binder.stored.len());
         let (query, timeless) = binder.finish(relation)?;
         let (query, sharing) = match lifting {
             Some(lifting) => lifting.without_column_names(&*tree).finish(query, scans, shape),
             None => (query, Sharing::only(shape)),
         };
-        Ok((query, timeless, sharing))
+        Ok((query, timeless, sharing, columns))
     })
 }
 
@@ -300,6 +312,7 @@ pub(crate) struct Binder<'a> {
     stored: Vec<Range<u32>>,
     /// The SERIES TIMESTAMP columns among them.
     series: Vec<ColumnId>,
+    lineages: lineage::Lineages,
     /// Literals of the text that may become parameters of the plan.
     lifting: Option<Lifting>,
     /// The scanned columns that have a default.
@@ -369,6 +382,7 @@ impl<'a> Binder<'a> {
             tokens: None,
             stored: vec![],
             series: vec![],
+            lineages: lineage::Lineages::default(),
             lifting: None,
             defaults: HashMap::new(),
             unique_keys: vec![],

@@ -122,6 +122,7 @@ impl Binder<'_> {
             self.charge(tokens.len() / TOKENS_PER_EXPRESSION)?;
             self.query(&template::view_query(&tokens)?)
         });
+        let relation = relation.inspect(|relation| self.lineages.note_view(name, &relation.columns));
         self.views -= 1;
         self.native_types = native_types;
         (self.database, self.search_path) = (database, search_path);

@@ -330,6 +330,9 @@ impl Binder<'_> {
     pub(super) fn item(&mut self, written: &Ast) -> Result<Expr, SqlError> {
         self.forget_volatile_calls();
         let value = self.value(written)?;
+        if let (Ast::Subquery(_), Some(id)) = (written, value.as_column()) {
+            self.lineages.forget(id);
+        }
         let value = self.lifted_value(value, written);
         // An assigned constant is never compared, and is converted as a literal.
         let value = if self.changes && self.scopes.len() == 1 && matches!(value, Expr::Literal(_)) {
@@ -437,7 +440,7 @@ impl Binder<'_> {
                 ty,
             };
             let field = self.field(name, ty, true);
-            self.origins.extend(self.origin(value).map(|origin| (field.id, origin)));
+            self.note_value(&field, value);
             first.push((field.clone(), call));
             field
         };

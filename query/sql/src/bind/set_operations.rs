@@ -83,6 +83,7 @@ impl Binder<'_> {
             .map(|at| {
                 let nullable = relations.iter().any(|relation| self.columns[relation.columns[at].id.0 as usize].1);
                 let field = self.copy_of(&relations[0].columns[at], nullable);
+                self.lineages.forget(field.id);
                 let origins = || relations.iter().map(|relation| self.origin(&column(&relation.columns[at])));
                 // Other values must not get the quotes of JSON.
                 let are_entries = origins().all(|origin| origin == Some(Origin::Entry));

@@ -241,6 +241,7 @@ impl Binder<'_> {
             self.note_aggregate(&field, function, arg);
         } else if let Some(arg) = call.args.first().filter(|arg| arg.data_type() == ty) {
             self.note_value(&field, arg);
+            self.lineages.forget(field.id);
             // The default of `lag` or `lead` must not get the quotes of JSON.
             let most = if call.args.len() > 2 { Origin::Element } else { Origin::Entry };
             self.origins.extend(self.origin_before_cast(arg).map(|origin| (field.id, origin.min(most))));

@@ -91,6 +91,9 @@ impl Binder<'_> {
             true => self.recursive(&named.name, &named.query),
             false => self.query(&named.query.query).and_then(|relation| renamed(relation, &named.query.alias)),
         };
+        if recursive && let Ok(relation) = &relation {
+            relation.columns.iter().for_each(|field| self.lineages.forget(field.id));
+        }
         self.in_recursive_with = in_recursive_with;
         self.named.extend(later);
         self.scopes.extend(inner);

@@ -269,7 +269,9 @@ pub(super) fn finish(column: &mut ColumnDef, table: &mut CreateTable) {
             let digits = precision - scale.unsigned_abs();
             format!("is stored as {}: values with more than {digits} digits before the point are errors", column.ty.name())
         }
-        _ if declared.zerofill => "has ZEROFILL, but its values are not padded with zeros".to_owned(),
+        _ if declared.zerofill => {
+            "has ZEROFILL, but its values are padded only in results, not when converted to strings".to_owned()
+        }
         _ => return,
     };
     let what = format!("column '{}' {consequence}", column.name);
