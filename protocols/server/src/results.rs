@@ -94,7 +94,9 @@ impl<'a> Output<'a> {
             }
             Outcome::More(batches) => self.write(&batches),
             Outcome::Plan(text) => {
-                let lines: ArrayRef = Arc::new(StringViewArray::from_iter_values(text.lines()));
+                // FORMAT=JSON is one document.
+                let lines: Vec<&str> = if text.starts_with('{') { vec![text.as_str()] } else { text.lines().collect() };
+                let lines: ArrayRef = Arc::new(StringViewArray::from_iter_values(lines));
                 let batch = RecordBatch::try_from_iter([("EXPLAIN", lines)]).map_err(stoa_exec::Error::from);
                 let batch = batch.map_err(stoa_engine::Error::from)?;
                 self.take(Outcome::Rows { schema: batch.schema(), batches: vec![batch] })

@@ -147,6 +147,9 @@ impl ClientSession {
         if let Work::Load(..) = work {
             // As programs that load files show it.
             output.text = format!("Records: {changed}  Deleted: 0  Skipped: 0  Warnings: {warnings}");
+        } else if let Some((matched, changed)) = session.updated_rows() {
+            // Some drivers parse this.
+            output.text = format!("Rows matched: {matched}  Changed: {changed}  Warnings: {warnings}");
         }
         self.cursor =
             output.finish((changed, session.insert_id().map_or(0, i64::cast_unsigned)), self.status(manner.more), warnings);

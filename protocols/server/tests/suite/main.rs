@@ -9,6 +9,7 @@ mod declarations;
 mod dumps;
 mod error_phrases;
 mod hostile;
+mod metadata;
 mod queries;
 mod rows;
 mod session_state;

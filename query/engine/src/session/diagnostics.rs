@@ -17,6 +17,8 @@ pub(super) struct Diagnostics {
     pub affected: Option<u64>,
     /// Affected rows as MySQL counts them.
     pub changed: u64,
+    /// The rows that an UPDATE matched, and those that it changed.
+    pub updated: Option<(u64, u64)>,
     /// Rows of the result; `None` if the statement has no result set.
     pub found_rows: Option<u64>,
     /// The auto-increment values that were generated, in order.
@@ -40,6 +42,12 @@ impl Session {
     #[must_use]
     pub fn affected_rows(&self) -> Option<u64> {
         self.diagnostics.lock().affected
+    }
+
+    /// How many rows the last statement matched and changed, if it was an UPDATE. Only a MySQL connection tells the two apart.
+    #[must_use]
+    pub fn updated_rows(&self) -> Option<(u64, u64)> {
+        self.diagnostics.lock().updated
     }
 
     /// The first auto-increment value that the last statement generated, or else the last one that it stored.
@@ -105,7 +113,9 @@ impl Session {
     /// Records an UPDATE; `unchanged` of its rows kept their values.
     pub(super) fn set_updated_rows(&self, updated: u64, unchanged: u64) {
         self.set_changed_rows(updated);
-        self.diagnostics.lock().changed = updated - unchanged;
+        let mut diagnostics = self.diagnostics.lock();
+        diagnostics.updated = Some((updated, updated - unchanged));
+        diagnostics.changed = if self.skips_unchanged_rows() { updated - unchanged } else { updated };
     }
 
     /// Records an upsert; `unchanged` of the updated rows kept their values.

@@ -153,7 +153,7 @@ pub(crate) fn profile_json(query: &Query, profile: &Profile) -> String {
 fn node(plan: &Explained, profile: Option<&Profile>) -> Value {
     let mut all = json!({
         "id": plan.id.0,
-        "title": plan.title,
+        "title": super::databases::visible(&plan.title),
         "details": plan.details,
         "expected_rows": plan.rows.round(),
     });

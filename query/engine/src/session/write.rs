@@ -138,7 +138,7 @@ pub(super) fn plan(
 fn update_on_leaves(session: &Session, def: &TableDef, update: &Update, kind: &WriteKind, query: &Query) -> Option<LeafWrite> {
     let mut write =
         LeafWrite::plan(session, def, &[Input { kind, query, columns: &update.assigned, returning: update.returning }])?;
-    write.plan.operator.counts_unchanged = session.skips_unchanged_rows();
+    write.plan.operator.counts_unchanged = session.connection.is_some();
     Some(write)
 }
 
@@ -179,7 +179,7 @@ pub(super) fn update_table(session: &Session, def: &TableDef, update: &Update, c
             if let Some(rules) = &rules {
                 rows = rules.keep_addressed(session, &rows, cancel)?;
             }
-            if session.skips_unchanged_rows() {
+            if session.connection.is_some() {
                 unchanged +=
                     unchanged::count(def, std::slice::from_ref(&rows), |addresses| transaction.read(&def.name, addresses))?;
             }
