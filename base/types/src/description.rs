@@ -27,6 +27,8 @@ pub struct ColumnDescription<'a> {
 }
 
 impl ColumnDescription<'_> {
+    /// Never NULL. The fields of a streamed result are all nullable.
+    pub const NOT_NULL: u16 = 1;
     /// Part of the primary key.
     pub const PRIMARY_KEY: u16 = 2;
     /// The only column of a unique key.

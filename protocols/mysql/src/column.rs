@@ -15,7 +15,7 @@ const TEXT_BYTES: u32 = 65_535 * 4;
 /// Decimals of a float: as many as it takes.
 const FLOATING: u8 = 31;
 
-const NOT_NULL: u16 = 1;
+const NOT_NULL: u16 = ColumnDescription::NOT_NULL;
 const BLOB: u16 = 16;
 const UNSIGNED: u16 = ColumnDescription::UNSIGNED;
 const IS_BINARY: u16 = 128;

@@ -53,6 +53,7 @@ fn describe(column: &ResultColumn, stored: Option<(&TableDef, &[Key], usize)>, c
         length: display_width(column.ty, &ty, &parts).map(|width| u32::try_from(width).unwrap_or(u32::MAX)),
         decimals: if is_rounded { parts.scale.map(|scale| scale.min(30) as u8) } else { column.second_digits },
         flags: stored.map_or(0, |(def, keys, at)| constraint_flags(def, keys, at))
+            | flag(stored.is_some() && !column.nullable, ColumnDescription::NOT_NULL)
             | flag(parts.unsigned || is_year, ColumnDescription::UNSIGNED)
             | flag(parts.zerofill || is_year, ColumnDescription::ZEROFILL),
     };

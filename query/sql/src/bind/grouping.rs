@@ -274,6 +274,10 @@ impl Binder<'_> {
         }
         let value = Expr::Column(id, self.columns[id.0 as usize].0);
         let field = self.field_of("value", &value);
+        // A group without keys may have no rows.
+        if aggregate.keys.is_empty() || !aggregate.grouping_sets.is_empty() {
+            self.pad(std::slice::from_ref(&field));
+        }
         let shown = column(&field);
         aggregate.calls.push((Field { nullable: true, ..field }, one_of(&value)));
         Ok((value, shown))

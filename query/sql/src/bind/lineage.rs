@@ -28,6 +28,8 @@ pub struct ResultColumn {
     pub lineage: Lineage,
     /// Its logical type.
     pub ty: DataType,
+    /// Whether it may be NULL.
+    pub nullable: bool,
     /// Its fractional seconds precision, if that is fixed.
     pub second_digits: Option<u8>,
 }
@@ -96,7 +98,7 @@ impl Binder<'_> {
             let lineage = known.as_ref()?.get(&field.id).cloned().unwrap_or_default();
             let has_seconds = matches!(field.ty, DataType::Time | DataType::Timestamp | DataType::Instant);
             let second_digits = has_seconds.then(|| self.second_digits(&column(field))).filter(|digits| *digits < VARYING_DIGITS);
-            Some(ResultColumn { lineage, ty: field.ty, second_digits })
+            Some(ResultColumn { lineage, ty: field.ty, nullable: field.nullable, second_digits })
         };
         let columns = relation.columns.iter().map_while(traced).collect();
         Ok((self.shown(relation, Instants::Shown)?, columns))
