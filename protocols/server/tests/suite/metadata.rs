@@ -74,7 +74,7 @@ fn columns_name_their_origins() {
         ("SELECT DISTINCT c FROM t LEFT JOIN o.u ON a = c", "o.u.u.c.c"),
         ("SELECT b FROM v", "stoa.v.v.b.b"),
         ("SELECT a + 1 s FROM t", "...s."),
-        // As in MySQL. MariaDB has `d` as the original table.
+        // MariaDB has `d` as the original table.
         ("SELECT * FROM (SELECT a FROM t) d", "stoa.d.t.a.a"),
     ] {
         assert_eq!(columns(&mut client, QUERY, sql)[0].0, names, "{sql}");

@@ -168,8 +168,8 @@ fn columns_of_one_name_have_their_tables() {
     let (_server, mut client) = connect();
     client.send(0, b"\x03SELECT a.id, b.* FROM t a, t b");
     client.read(1).unwrap();
-    // A definition begins with `def`, an empty database name and the table.
-    assert_eq!([2, 3, 4].map(|number| client.read(number).unwrap()[6]), *b"abb");
+    // A definition begins with `def`, the database and the table.
+    assert_eq!([2, 3, 4].map(|number| client.read(number).unwrap()[10]), *b"abb");
 }
 
 #[test]
