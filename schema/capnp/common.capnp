@@ -90,6 +90,9 @@ struct Failure {
     unsafeUpdate @43;        # sql_safe_updates forbids the statement
     noPrimaryKey @44;        # sql_require_primary_key forbids the table
     readLocked @45;          # the session writes to a table that it has locked for reading
+    tooManyRows @46;         # SELECT ... INTO found several rows
+    columnCount @47;         # INTO has more or fewer variables than columns
+    wrongLockName @48;       # the name of a lock is empty or too long
   }
 }
 

@@ -184,6 +184,8 @@ enum TableLockStep {
   acquire @1;                # grants all the locks, or else queues them
   renew @2;
   release @3;
+  acquireName @4;            # grants or renews a lock of GET_LOCK: `table` is its name, and the upper half of the ID its connection
+  releaseName @5;
 }
 
 struct TableLock {

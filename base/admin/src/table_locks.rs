@@ -44,4 +44,8 @@ pub enum LockStep {
     Renew,
     /// Removes them.
     Release,
+    /// Grants or renews a lock of `GET_LOCK`, whose name takes the place of the table.
+    AcquireName,
+    /// Removes such a lock.
+    ReleaseName,
 }

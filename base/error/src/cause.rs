@@ -142,4 +142,10 @@ causes! {
     UnsafeUpdate,
     /// `sql_require_primary_key` forbids the table.
     NoPrimaryKey,
+    /// SELECT ... INTO found several rows.
+    TooManyRows,
+    /// INTO has more or fewer variables than columns.
+    ColumnCount,
+    /// The name of a lock is empty or too long.
+    WrongLockName,
 }

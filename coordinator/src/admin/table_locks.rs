@@ -20,6 +20,8 @@ impl ClusterAdmin {
             return others.map(|address| (address, None)).collect();
         }
         let locks: Arc<[TableLock]> = locks.into();
-        self.ask_peers(others, REPLY_LIMIT, move |peer| peer.table_locks(id, step, &locks))
+        // The holder of a named lock counts its lease from the start of a round, so two rounds must fit into it.
+        let limit = if matches!(step, LockStep::AcquireName | LockStep::ReleaseName) { REPLY_LIMIT / 2 } else { REPLY_LIMIT };
+        self.ask_peers(others, limit, move |peer| peer.table_locks(id, step, &locks))
     }
 }

@@ -66,6 +66,9 @@ impl Call {
             let array = cast_array(value.array(), ty, false)?;
             arguments.push(if value.is_scalar() { Argument::Constant(array) } else { Argument::Column(array) });
         }
+        if self.function.uses_session_state() {
+            return super::sequences::call_session(self.function, &arguments, batch.rows, self.ty).map(Evaluated::Array);
+        }
         if self.function.uses_sequence() {
             return super::sequences::evaluate(self.function, &arguments, batch.rows).map(Evaluated::Array);
         }

@@ -1,4 +1,4 @@
-//! Sequence functions, which call back into the session.
+//! Functions of sequences, user variables and named locks, which call back into the session.
 //!
 //! As in PostgreSQL, a query that uses them does not run in parallel. It gets one thread of its own, so numbers follow the order of the
 //! rows, and no shared worker waits for the transaction that advances a sequence.
@@ -12,9 +12,10 @@ use arrow::array::{Array, ArrayRef, AsArray, Int64Array};
 use arrow::datatypes::Int64Type;
 use rayon::{ThreadPool, ThreadPoolBuilder};
 use stoa_functions::Argument;
-use stoa_plan::Query;
 use stoa_plan::functions::{Function, OperatorFunction};
+use stoa_plan::{DataType, Literal, Query, Value};
 
+use crate::batch::columns::concat_arrays;
 use crate::{Error, Result};
 
 /// The sequences of a session.
@@ -36,6 +37,22 @@ pub trait SequenceSource: Send + Sync {
     /// # Errors
     /// If the sequence does not exist or may not be changed.
     fn set_value(&self, sequence: &str, value: i64, called: bool) -> Result<i64>;
+
+    /// Evaluates a function for which [`Function::uses_session_state`] holds, for one row. The result has the type `ty`.
+    ///
+    /// # Errors
+    /// Those of the function.
+    fn session_function(&self, function: Function, _arguments: &[Value], _ty: DataType) -> Result<Value> {
+        Err(no_session(function))
+    }
+
+    /// Precedes each attempt to run a query.
+    ///
+    /// # Errors
+    /// If the effects of an earlier attempt cannot be undone.
+    fn begin_query(&self, _query: &Query) -> Result<()> {
+        Ok(())
+    }
 }
 
 thread_local! {
@@ -66,6 +83,7 @@ impl SerialPool {
     /// `None` if the query needs none.
     pub(crate) fn for_query(query: &Query) -> Result<Option<SerialPool>> {
         let Some(source) = SOURCE.with_borrow(Clone::clone).filter(|_| query.uses_sequences()) else { return Ok(None) };
+        source.begin_query(query)?;
         let pool = ThreadPoolBuilder::new().num_threads(1).thread_name(|_| "stoa-serial".to_owned()).build();
         let pool = pool.map_err(no_thread)?;
         pool.install(|| SOURCE.set(Some(source)));
@@ -92,7 +110,7 @@ pub(crate) fn needs_row_order(function: Function) -> bool {
 /// Calls a sequence function once per row.
 pub(super) fn evaluate(function: Function, arguments: &[Argument], rows: usize) -> Result<ArrayRef> {
     let source = SOURCE.with_borrow(Clone::clone);
-    let source = source.ok_or_else(|| Error::Unsupported(format!("{}() outside of a session's statement", function.name())))?;
+    let source = source.ok_or_else(|| no_session(function))?;
     let name = match arguments.first() {
         Some(Argument::Constant(name)) => Some(name.as_string_view().value(0)),
         Some(Argument::Column(_)) => return Err(Error::Unsupported("a sequence name that is not a constant".into())),
@@ -112,6 +130,26 @@ pub(super) fn evaluate(function: Function, arguments: &[Argument], rows: usize) 
         _ => Int64Array::from_value(source.current_value(name)?, rows),
     };
     Ok(Arc::new(values))
+}
+
+fn no_session(function: Function) -> Error {
+    Error::Unsupported(format!("{}() outside of a session's statement", function.name()))
+}
+
+/// Calls [`SequenceSource::session_function`] once per row.
+pub(super) fn call_session(function: Function, arguments: &[Argument], rows: usize, ty: DataType) -> Result<ArrayRef> {
+    let source = SOURCE.with_borrow(Clone::clone).ok_or_else(|| no_session(function))?;
+    let _waiting = (function == Function::Operator(OperatorFunction::GetLock)).then(stoa_scheduler::blocking);
+    let mut results = Vec::with_capacity(rows);
+    for row in 0..rows {
+        let mut values = Vec::with_capacity(arguments.len());
+        for argument in arguments {
+            let row = if matches!(argument, Argument::Column(_)) { row } else { 0 };
+            values.push(stoa_functions::value_at(argument.array(), row)?);
+        }
+        results.push(super::literal(&Literal { ty, value: source.session_function(function, &values, ty)? })?);
+    }
+    concat_arrays(&results, ty)
 }
 
 fn integer_at(argument: &Argument, row: usize) -> Option<i64> {

@@ -239,6 +239,10 @@ impl Admission {
         sink: &mut ResultSink<'_>,
         run: impl FnOnce(&mut ResultSink<'_>) -> T,
     ) -> Result<T> {
+        // Sessions that wait in GET_LOCK must not take the slots that its holder needs.
+        if query.scans().is_empty() && query.uses_sequences() && Admission::is_small(query) {
+            return Ok(run(sink));
+        }
         self.run_in(self.slot_for(query, cancel)?, 0, cancel, sink, run)
     }
 

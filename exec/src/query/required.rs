@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use stoa_plan::functions::Function;
 use stoa_plan::{Aggregate, ColumnId, Expr, Join, JoinKind, Node, NodeId, Plan, Side};
 
 use crate::query::exchange::{build_side, probe_side};
@@ -23,11 +24,13 @@ impl Required {
         self.find_grouped(plan, &HashSet::new());
     }
 
-    fn read(&mut self, plan: &Plan, wanted: HashSet<ColumnId>) {
+    fn read(&mut self, plan: &Plan, mut wanted: HashSet<ColumnId>) {
         match &plan.node {
             Node::Scan(_) | Node::Values(_) | Node::SubplanScan(_) => {}
             Node::Filter { input, predicate: e } | Node::Repeat { input, times: e } => self.read(input, with(&wanted, [e])),
             Node::Project { input, exprs } => {
+                let effects = exprs.iter().filter(|(_, value)| value.calls(Function::changes_session_state));
+                wanted.extend(effects.map(|(field, _)| field.id));
                 let used = exprs.iter().filter(|(field, _)| wanted.contains(&field.id)).map(|(_, e)| e);
                 if matches!(&input.node, Node::Scan(scan) if scan.columns.iter().any(|column| column.field.ty.is_nested())) {
                     self.projections.insert(input.id, used.clone().cloned().collect());

@@ -96,6 +96,12 @@ pub enum ErrorCode {
     WrongArguments = 1210,
     /// A subquery that is used as a value has several rows.
     SeveralRows = 1242,
+    /// SELECT ... INTO found several rows.
+    TooManyRows = 1172,
+    /// INTO has more or fewer variables than columns.
+    ColumnCount = 1222,
+    /// The name of a lock is empty or too long.
+    WrongLockName = 3057,
     /// There is no such prepared statement.
     UnknownStatement = 1243,
     /// The client cannot log in as the user has to.
@@ -150,7 +156,7 @@ impl ErrorCode {
         match self {
             TooManyConnections => "08004",
             UnknownCommand | Shutdown | PacketTooLarge | PacketsOutOfOrder => "08S01",
-            SeveralRows => "21000",
+            SeveralRows | ColumnCount => "21000",
             ValueCount => "21S01",
             TooLong => "22001",
             OutOfRange | Overflow => "22003",
@@ -166,7 +172,7 @@ impl ErrorCode {
             UnknownColumn => "42S22",
             DatabaseAccessDenied | UnknownDatabase | NotAllowed | NotGrouped | Syntax | EmptyQuery | TableAccessDenied
             | PrivilegeDenied | WrongValue | NotSupported | UnknownFunction | UnknownCharacterSet | TooManyStatements
-            | IndexExists | UnknownIndex => "42000",
+            | IndexExists | UnknownIndex | TooManyRows | WrongLockName => "42000",
             OldClient => "08004",
             Interrupted | MaxStatementTime => "70100",
             ReadOnlyTransaction => "25006",

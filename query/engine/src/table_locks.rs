@@ -7,6 +7,7 @@
 //! - As in MySQL, a table lock waits for transactions, and the global lock only for running statements and commits.
 
 mod lease;
+mod names;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use stoa_exec::CancelToken;
 
 use crate::{Error, Result};
 pub(crate) use lease::Lease;
+pub(crate) use names::NameLease;
 
 /// The locks of another coordinator expire after this time without a renewal.
 const LEASE_TIME: Duration = Duration::from_secs(10);
@@ -35,6 +37,7 @@ pub struct TableLocks {
     state: Mutex<State>,
     /// Lets queries skip the mutex while there are no locks.
     in_use: AtomicBool,
+    pub(crate) names: names::NamedLocks,
 }
 
 #[derive(Default)]
@@ -125,6 +128,10 @@ impl TableLocks {
         let mut state = self.unexpired();
         let set = match (step, state.sets.remove(&id)) {
             (LockStep::Release, set) => return set.is_some_and(|set| set.is_granted && !set.is_lost),
+            (LockStep::AcquireName, _) => {
+                return locks.iter().all(|lock| self.names.grant(&lock.scope.table, id, Some(Instant::now())));
+            }
+            (LockStep::ReleaseName, _) => return locks.iter().all(|lock| self.names.remove(&lock.scope.table, id)),
             (LockStep::Renew, None) => return false,
             (LockStep::Renew, Some(set)) => LockSet { renewed: Instant::now(), ..set },
             (LockStep::Queue | LockStep::Acquire, _) => {

@@ -14,7 +14,9 @@ use crate::{Result, Zone, digits, hash, json, keys, numbered, ranges, refused_fo
 pub const SEVERAL_ROWS: &str = "more than one row returned by a subquery used as an expression";
 
 pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    use OperatorFunction as O;
     let expanded = || arguments.expanded();
+    let no_session = || refused_for(Cause::NotSupported, "this function needs a session");
     match function {
         OperatorFunction::IntervalTimes => time::intervals::multiply(arguments),
         OperatorFunction::TruncateInterval => time::intervals::truncate(arguments),
@@ -30,10 +32,10 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         OperatorFunction::PadField => text::printf::pad_field(arguments),
         OperatorFunction::CollationKey => text::collation::map(arguments, Collation::write_key),
         OperatorFunction::CollationFold => text::collation::map(arguments, Collation::write_folded),
-        OperatorFunction::NextValue
-        | OperatorFunction::SetValue
-        | OperatorFunction::CurrentValue
-        | OperatorFunction::LastValue => refused_for(Cause::NotSupported, "sequence functions need a session"),
+        O::NextValue | O::SetValue | O::CurrentValue | O::LastValue | O::SetInsertId | O::ReadVariable | O::AssignVariable => {
+            no_session()
+        }
+        O::GetLock | O::ReleaseLock | O::ReleaseAllLocks | O::IsFreeLock | O::IsUsedLock => no_session(),
         OperatorFunction::RoundTime => time::round(&expanded()?),
         OperatorFunction::JsonTable => json::table::rows(arguments),
         OperatorFunction::CutText => cut_text(arguments),

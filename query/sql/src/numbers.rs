@@ -33,14 +33,20 @@ pub enum NumberCall {
 const WORDS: [&str; 6] = ["nextval", "currval", "setval", "lastval", "last_insert_id", "next value"];
 
 impl QueryText {
-    /// Whether it may have calls about sequences.
+    /// Whether it may have calls about sequences, or others that the session evaluates.
     #[must_use]
     pub fn calls_numbers(&self) -> bool {
         let text = self.sql().to_ascii_lowercase();
         // The words of NEXT VALUE may be separated by any white space.
         WORDS.iter().any(|word| text.contains(word))
             || self.has_tokens() && self.tokens().iter().any(|token| is_one_of(&token.token, &["NEXTVAL"]))
+            || self.has_tokens() && self.dialect().is_mysql() && self.tokens().iter().any(uses_session_state)
     }
+}
+
+fn uses_session_state(token: &TokenWithSpan) -> bool {
+    token.token == Token::Assignment
+        || is_one_of(&token.token, &["GET_LOCK", "RELEASE_LOCK", "RELEASE_ALL_LOCKS", "IS_FREE_LOCK", "IS_USED_LOCK"])
 }
 
 impl Statement {

@@ -123,7 +123,9 @@ impl PreparedStatement {
 fn assigned(assignments: &[Assignment], mut values: &[Literal]) -> Result<Vec<Assignment>, SqlError> {
     let mut assignments = assignments.to_vec();
     for assignment in &mut assignments {
-        if let Assignment::User(_, query) | Assignment::System(_, Setting::Expression(query)) = assignment {
+        if let Assignment::User(_, query) | Assignment::Into(_, query) | Assignment::System(_, Setting::Expression(query)) =
+            assignment
+        {
             let count = query.tokens().iter().filter(|token| matches!(token.token, Token::Placeholder(_))).count();
             *query = substitute(query, values.split_off(..count).unwrap_or_default())?;
         }

@@ -80,6 +80,23 @@ pub fn inline_variables(source: Source<'_>, catalog: &dyn Catalog) -> Result<Opt
     Ok((!found.is_empty()).then(|| SourceBuf { text: inlined + &text[copied..], dialect }))
 }
 
+/// The name of the user variable that begins with a token, and its length in tokens.
+pub(crate) fn user_name<'t>(first: &Token, second: impl FnOnce() -> Option<&'t Token>) -> Option<(String, usize)> {
+    match first {
+        Token::Word(word) if word.quote_style.is_none() => {
+            word.value.strip_prefix('@').filter(|name| !name.starts_with('@')).map(|name| (name.to_lowercase(), 1))
+        }
+        Token::AtSign => {
+            if let Token::Word(name) = second()? {
+                Some((name.value.to_lowercase(), 2))
+            } else {
+                None
+            }
+        }
+        _ => None,
+    }
+}
+
 /// Whether a statement refers to a variable.
 pub(crate) fn has_references(tokens: &[TokenWithSpan], dialect: Dialect) -> bool {
     (0..tokens.len()).any(|at| reference(tokens, at, dialect).is_some())

@@ -8,7 +8,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_plan::functions::{Function, Volatility};
 
 use crate::parse::statement;
-use crate::rewrite::locks::is_for_update;
+use crate::rewrite::locks::{is_for_share, is_for_update};
 use crate::rewrite::respelled;
 use crate::token::{Lines, behind_with, fold, keyword, on_deep_stack};
 use crate::{QueryText, SqlError, Statement};
@@ -35,10 +35,16 @@ impl QueryText {
         self.has_tokens() && (has_changing_cte(self.tokens()) || locking_subquery(self.tokens()).is_some())
     }
 
-    /// Whether it contains FOR UPDATE.
+    /// Whether it contains a locking clause.
     #[must_use]
     pub fn locks_rows(&self) -> bool {
-        self.has_tokens() && locks(self.tokens())
+        self.has_tokens() && locks(self.tokens()) || self.shares_rows()
+    }
+
+    /// Whether it contains MySQL's FOR SHARE or LOCK IN SHARE MODE.
+    #[must_use]
+    pub fn shares_rows(&self) -> bool {
+        self.dialect().is_mysql() && self.has_tokens() && (0..self.tokens().len()).any(|at| is_for_share(self.tokens(), at))
     }
 }
 

@@ -16599,6 +16599,8 @@ pub enum TableLockStep {
     Acquire = 1,
     Renew = 2,
     Release = 3,
+    AcquireName = 4,
+    ReleaseName = 5,
 }
 
 impl ::capnp::introspect::Introspect for TableLockStep {
@@ -16615,6 +16617,8 @@ impl ::core::convert::TryFrom<u16> for TableLockStep {
             1 => ::core::result::Result::Ok(Self::Acquire),
             2 => ::core::result::Result::Ok(Self::Renew),
             3 => ::core::result::Result::Ok(Self::Release),
+            4 => ::core::result::Result::Ok(Self::AcquireName),
+            5 => ::core::result::Result::Ok(Self::ReleaseName),
             n => ::core::result::Result::Err(::capnp::NotInSchema(n)),
         }
     }
@@ -16627,7 +16631,7 @@ impl ::capnp::traits::HasTypeId for TableLockStep {
     const TYPE_ID: u64 = 0xac9d_6823_3cf2_4111u64;
 }
 mod table_lock_step {
-pub(crate) static ENCODED_NODE: [::capnp::Word; 34] = [
+pub(crate) static ENCODED_NODE: [::capnp::Word; 44] = [
     ::capnp::word(0, 0, 0, 0, 5, 0, 6, 0),
     ::capnp::word(17, 65, 242, 60, 35, 104, 157, 172),
     ::capnp::word(18, 0, 0, 0, 2, 0, 0, 0),
@@ -16637,7 +16641,7 @@ pub(crate) static ENCODED_NODE: [::capnp::Word; 34] = [
     ::capnp::word(21, 0, 0, 0, 2, 1, 0, 0),
     ::capnp::word(33, 0, 0, 0, 7, 0, 0, 0),
     ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
-    ::capnp::word(29, 0, 0, 0, 103, 0, 0, 0),
+    ::capnp::word(29, 0, 0, 0, 151, 0, 0, 0),
     ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
     ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
     ::capnp::word(99, 111, 111, 114, 100, 105, 110, 97),
@@ -16645,23 +16649,33 @@ pub(crate) static ENCODED_NODE: [::capnp::Word; 34] = [
     ::capnp::word(112, 58, 84, 97, 98, 108, 101, 76),
     ::capnp::word(111, 99, 107, 83, 116, 101, 112, 0),
     ::capnp::word(0, 0, 0, 0, 1, 0, 1, 0),
-    ::capnp::word(16, 0, 0, 0, 1, 0, 2, 0),
+    ::capnp::word(24, 0, 0, 0, 1, 0, 2, 0),
     ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
-    ::capnp::word(41, 0, 0, 0, 50, 0, 0, 0),
+    ::capnp::word(65, 0, 0, 0, 50, 0, 0, 0),
     ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
     ::capnp::word(1, 0, 0, 0, 0, 0, 0, 0),
-    ::capnp::word(33, 0, 0, 0, 66, 0, 0, 0),
+    ::capnp::word(57, 0, 0, 0, 66, 0, 0, 0),
     ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
     ::capnp::word(2, 0, 0, 0, 0, 0, 0, 0),
-    ::capnp::word(25, 0, 0, 0, 50, 0, 0, 0),
+    ::capnp::word(49, 0, 0, 0, 50, 0, 0, 0),
     ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
     ::capnp::word(3, 0, 0, 0, 0, 0, 0, 0),
-    ::capnp::word(17, 0, 0, 0, 66, 0, 0, 0),
+    ::capnp::word(41, 0, 0, 0, 66, 0, 0, 0),
+    ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
+    ::capnp::word(4, 0, 0, 0, 0, 0, 0, 0),
+    ::capnp::word(33, 0, 0, 0, 98, 0, 0, 0),
+    ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
+    ::capnp::word(5, 0, 0, 0, 0, 0, 0, 0),
+    ::capnp::word(29, 0, 0, 0, 98, 0, 0, 0),
     ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
     ::capnp::word(113, 117, 101, 117, 101, 0, 0, 0),
     ::capnp::word(97, 99, 113, 117, 105, 114, 101, 0),
     ::capnp::word(114, 101, 110, 101, 119, 0, 0, 0),
     ::capnp::word(114, 101, 108, 101, 97, 115, 101, 0),
+    ::capnp::word(97, 99, 113, 117, 105, 114, 101, 78),
+    ::capnp::word(97, 109, 101, 0, 0, 0, 0, 0),
+    ::capnp::word(114, 101, 108, 101, 97, 115, 101, 78),
+    ::capnp::word(97, 109, 101, 0, 0, 0, 0, 0),
 ];
 pub(crate) fn get_annotation_types(child_index: Option<u16>, index: u32) -> ::capnp::introspect::Type {
     ::capnp::introspect::panic_invalid_annotation_indices(child_index, index)

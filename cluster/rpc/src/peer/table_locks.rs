@@ -11,6 +11,8 @@ pub(super) fn write(id: u64, step: LockStep, locks: &[TableLock], mut to: table_
         LockStep::Acquire => TableLockStep::Acquire,
         LockStep::Renew => TableLockStep::Renew,
         LockStep::Release => TableLockStep::Release,
+        LockStep::AcquireName => TableLockStep::AcquireName,
+        LockStep::ReleaseName => TableLockStep::ReleaseName,
     });
     let mut list = to.init_locks(locks.len() as u32);
     for (i, lock) in (0u32..).zip(locks) {
@@ -27,6 +29,8 @@ pub(super) fn read(from: table_locks_params::Reader<'_>) -> capnp::Result<(u64, 
         TableLockStep::Acquire => LockStep::Acquire,
         TableLockStep::Renew => LockStep::Renew,
         TableLockStep::Release => LockStep::Release,
+        TableLockStep::AcquireName => LockStep::AcquireName,
+        TableLockStep::ReleaseName => LockStep::ReleaseName,
     };
     let mut locks = vec![];
     for lock in from.get_locks()? {

@@ -1,6 +1,9 @@
 //! What a statement reports besides its result: affected rows, insert id and warnings.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+
+use stoa_plan::Literal;
 
 use super::Session;
 use crate::Result;
@@ -25,6 +28,10 @@ pub(super) struct Diagnostics {
     pub generated: Vec<RangeInclusive<i64>>,
     /// The auto-increment value of the last row that had its own.
     pub explicit_id: Option<i64>,
+    /// The last argument of `LAST_INSERT_ID(value)`.
+    pub assigned_id: Option<i64>,
+    /// The values that user variables had before `:=` changed them.
+    pub overwritten: BTreeMap<String, Literal>,
     pub warnings: Vec<String>,
     /// The MySQL code and the message.
     pub error: Option<(u16, String)>,
@@ -54,7 +61,7 @@ impl Session {
     #[must_use]
     pub fn insert_id(&self) -> Option<i64> {
         let diagnostics = self.diagnostics.lock();
-        diagnostics.generated.first().map(|ids| *ids.start()).or(diagnostics.explicit_id)
+        diagnostics.generated.first().map(|ids| *ids.start()).or(diagnostics.assigned_id).or(diagnostics.explicit_id)
     }
 
     /// The first auto-increment value of the last successful statement that generated any; 0 if there was none.

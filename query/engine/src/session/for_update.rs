@@ -53,6 +53,9 @@ pub(super) fn run(session: &Session, text: &QueryText, cancel: &CancelToken) -> 
     let exclusive = bound.tables.iter().filter(|(_, wait)| *wait != LockWait::Skip || bound.limit.is_none());
     let escalates_to: Vec<&str> = exclusive.map(|(table, _)| table.as_str()).collect();
     let rows = Restartable { session, table, escalates_to: &escalates_to, writes: false, cancel, work: &work }.run()?;
+    if text.shares_rows() {
+        session.warn("the rows were locked exclusively: other FOR SHARE queries wait for them".to_owned());
+    }
     let visible: Vec<usize> = (0..rows.num_columns() - bound.tables.len()).collect();
     let rows = rows.project(&visible).map_err(stoa_exec::Error::from)?;
     let batches = (0..rows.num_rows()).step_by(BATCH_ROWS).map(|at| rows.slice(at, BATCH_ROWS.min(rows.num_rows() - at)));

@@ -1,12 +1,14 @@
-//! Serves the sequence functions that the executor evaluates for each row.
+//! Serves the functions of sequences, user variables and named locks that the executor evaluates for each row.
 
 use std::sync::Arc;
 
 use stoa_exec::{CancelToken, SequenceScope, SequenceSource};
+use stoa_plan::functions::{Function, OperatorFunction};
+use stoa_plan::{DataType, Literal, Query, Value};
 use stoa_sql::{NumberCall, Statement};
 
 use super::Session;
-use crate::{Error, SequenceAccess};
+use crate::{ClusterStore, Error, SequenceAccess};
 
 struct SessionSequences {
     session: Session,
@@ -28,6 +30,32 @@ impl SessionSequences {
 }
 
 impl SequenceSource for SessionSequences {
+    fn session_function(&self, function: Function, arguments: &[Value], ty: DataType) -> stoa_exec::Result<Value> {
+        use OperatorFunction::{AssignVariable, ReadVariable, SetInsertId};
+        let session = &self.session;
+        if session.store.cluster().is_some_and(ClusterStore::is_forwarded) {
+            return Err(stoa_exec::Error::Unsupported(format!("'{}' in DDL", function.name())));
+        }
+        let value = match (function, arguments) {
+            (Function::Operator(ReadVariable), [Value::Str(name)]) => session.read_variable(name, ty),
+            (Function::Operator(AssignVariable), [value, Value::Str(name), _]) => {
+                session.assign_variable(name, Literal { ty, value: value.clone() }).map(|()| value.clone())
+            }
+            (Function::Operator(SetInsertId), [value]) => {
+                let id = if let Value::Int(id) = value { *id } else { 0 };
+                session.state.lock().last_insert_id = id;
+                session.diagnostics.lock().assigned_id = Some(id);
+                Ok(value.clone())
+            }
+            _ => session.lock_function(function, arguments, &self.cancel).map(|value| value.map_or(Value::Null, Value::Int)),
+        };
+        Ok(value.map_err(Error::into_failure)?)
+    }
+
+    fn begin_query(&self, query: &Query) -> stoa_exec::Result<()> {
+        Ok(self.session.undo_assignments(query).map_err(Error::into_failure)?)
+    }
+
     fn next_values(&self, sequence: &str, count: usize) -> stoa_exec::Result<Vec<i64>> {
         let Self { session, cancel } = self;
         session.check_sequence(sequence, SequenceAccess::Advance).map_err(Error::into_failure)?;

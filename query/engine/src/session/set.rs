@@ -64,7 +64,9 @@ impl Session {
     }
 
     fn assign(&self, assignment: &Assignment, cancel: &CancelToken) -> Result<()> {
+        self.diagnostics.lock().overwritten.clear();
         match assignment {
+            Assignment::Into(names, query) => self.select_into(names, query, cancel),
             Assignment::User(name, query) => {
                 let value = self.user_value(self.evaluate(query, cancel)?.swap_remove(0))?;
                 self.state.lock().variables.set_user(name, value)
@@ -99,7 +101,7 @@ impl Session {
     }
 
     /// A value as a user variable holds it. Integers are BIGINT like literals, and MySQL's variables have only numbers and strings.
-    fn user_value(&self, Literal { ty, value }: Literal) -> Result<Literal> {
+    pub(super) fn user_value(&self, Literal { ty, value }: Literal) -> Result<Literal> {
         Ok(match value {
             Value::Null => Literal { ty: DataType::Null, value },
             Value::Int(value) if ty.is_numeric() => integer(value),
@@ -157,7 +159,10 @@ impl Session {
 
     /// The values of the expressions of a SET or EXECUTE.
     pub(super) fn evaluate(&self, query: &QueryText, cancel: &CancelToken) -> Result<Vec<Literal>> {
-        let row = self.single_row(query, cancel)?;
+        Session::first_values(&self.single_row(query, cancel)?)
+    }
+
+    pub(super) fn first_values(row: &RecordBatch) -> Result<Vec<Literal>> {
         let values = row.columns().iter().zip(row.schema_ref().fields()).map(|(column, field)| {
             let ty = DataType::from_field(field).unwrap_or(DataType::Utf8);
             let column = arrow::compute::cast(column, &ty.to_arrow());

@@ -12,6 +12,7 @@ use super::lock_tables::HeldLocks;
 use super::named::NamedStatement;
 use super::variables::Variables;
 use crate::Result;
+use crate::table_locks::NameLease;
 
 /// See the module. The lock around it is never held while a statement runs.
 #[derive(Default)]
@@ -30,6 +31,8 @@ pub(super) struct SessionState {
     /// The value of `last_insert_id()`.
     pub last_insert_id: i64,
     pub locks: HeldLocks,
+    /// The locks of `GET_LOCK`, and how often each was taken.
+    pub named_locks: BTreeMap<String, (NameLease, i64)>,
     /// The stored functions and dependent views that were skipped, in lower case.
     pub skipped_objects: BTreeSet<String>,
 }

@@ -58,6 +58,7 @@ impl Session {
                 outcomes.push(outcome);
                 Ok(())
             };
+            self.diagnostics.lock().overwritten.clear();
             session.dispatch(statement, "", cancel, progress, &mut Out::new(&mut each))?;
             Ok::<_, Error>(outcomes)
         };

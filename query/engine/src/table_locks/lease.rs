@@ -14,7 +14,7 @@ use stoa_exec::CancelToken;
 use super::{SessionId, lost, poll};
 use crate::{Error, Result, Store};
 
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Holds the locks until it is dropped.
 pub(crate) struct Lease {

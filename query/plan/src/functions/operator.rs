@@ -114,6 +114,16 @@ family! {
             "The session's latest value of a sequence.";
         LastValue "lastval" () -> Gives::BIGINT, [fallible, volatile],
             "The session's latest value of any sequence.";
+        ReadVariable "read variable" (name: Text) -> Gives::TEXT, [fallible, volatile],
+            "A user variable that the statement assigns. The binder chooses the result type.";
+        AssignVariable "assign variable" (value: Value, name: Text, id: Integer) -> Gives::First, [fallible, volatile, own_nulls],
+            "`@name := value`. Copies of one assignment have the same id.";
+        SetInsertId "set insert id" (value: Integer) -> Gives::BIGINT, [fallible, volatile], "`LAST_INSERT_ID(value)`.";
+        GetLock "get lock" (name: Text, seconds: Double) -> Gives::BIGINT, [fallible, volatile, own_nulls], "`GET_LOCK`.";
+        ReleaseLock "release lock" (name: Text) -> Gives::BIGINT, [fallible, volatile], "`RELEASE_LOCK`.";
+        ReleaseAllLocks "release all locks" () -> Gives::BIGINT, [fallible, volatile], "`RELEASE_ALL_LOCKS`.";
+        IsFreeLock "is free lock" (name: Text) -> Gives::BIGINT, [fallible, volatile], "`IS_FREE_LOCK`.";
+        IsUsedLock "is used lock" (name: Text) -> Gives::BIGINT, [fallible, volatile], "`IS_USED_LOCK`.";
         SingleRow "single_row" (value: Any, rows: Integer) -> Gives::First, [fallible, own_nulls],
             "The value of a scalar subquery that was made a join: an error where the join found several rows for one.";
     }

@@ -3,6 +3,7 @@
 
 use hashbrown::HashSet;
 
+use crate::functions::Function;
 use crate::{Aggregate, ColumnId, Expr, Join, Node, Plan, Query, SubplanKind};
 
 type Needed = HashSet<ColumnId>;
@@ -60,7 +61,7 @@ fn prune(plan: &mut Plan, needed: &Needed) {
         }
         Node::Limit { input, .. } | Node::Exchange { input, .. } => prune(input, needed),
         Node::Project { input, exprs } => {
-            exprs.retain(|(field, _)| needed.contains(&field.id));
+            exprs.retain(|(field, value)| needed.contains(&field.id) || value.calls(Function::changes_session_state));
             let below: Needed = exprs.iter().flat_map(|(_, e)| e.columns()).collect();
             prune(input, &below);
         }

@@ -8,7 +8,10 @@ pub fn run(query: &mut Query) {
     query.plans_mut().into_iter().for_each(replace);
     if has_no_rows(&query.root) {
         query.root = without_rows(&query.root);
-        query.subplans.clear();
+        // An initializer such as `(SELECT @n := 0)` still runs.
+        if !query.uses_sequences() {
+            query.subplans.clear();
+        }
     }
 }
 

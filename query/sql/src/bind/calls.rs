@@ -363,7 +363,7 @@ pub(super) fn plain_arguments<'a>(name: &str, call: &'a Call) -> Result<Vec<&'a 
 }
 
 /// What only aggregates and window functions take.
-fn refuse_clauses(name: &str, call: &Call) -> Result<(), SqlError> {
+pub(super) fn refuse_clauses(name: &str, call: &Call) -> Result<(), SqlError> {
     let (distinct, clauses) = match &call.args {
         FunctionArguments::List(list) => {
             (list.duplicate_treatment == Some(DuplicateTreatment::Distinct), !list.clauses.is_empty())

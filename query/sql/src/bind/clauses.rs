@@ -33,7 +33,7 @@ pub(super) fn of_query(query: &Query) -> Result<(), SqlError> {
         other => other.is_some(),
     };
     let clauses = [
-        ("FOR SHARE or LOCK IN SHARE MODE", locks.iter().any(|lock| lock.lock_type == LockType::Share)),
+        ("FOR SHARE or LOCK IN SHARE MODE in this context", locks.iter().any(|lock| lock.lock_type == LockType::Share)),
         ("FOR UPDATE in this context", !locks.is_empty()),
         ("FOR XML, JSON or BROWSE", for_clause.is_some()),
         ("SETTINGS", settings.is_some()),

@@ -56,7 +56,9 @@ pub fn bind_locking(
 ) -> Result<LockingQuery, SqlError> {
     text.bound(|| {
         let (mut tree, mut binder) = (unparenthesized(Ast::clone(&*text.tree()?)), Binder::of(text, catalog));
-        let locks: Vec<_> = tree.locks.extract_if(.., |lock| lock.lock_type == LockType::Update).collect();
+        // An exclusive lock gives the guarantees of a shared one, but NOWAIT and SKIP LOCKED would return other results.
+        let shares = |lock: &LockClause| text.dialect().is_mysql() && lock.nonblock.is_none();
+        let locks: Vec<_> = tree.locks.extract_if(.., |lock| lock.lock_type == LockType::Update || shares(lock)).collect();
         clauses::of_query(&tree)?;
         let skips = locks.iter().any(|lock| wait_of(lock) == LockWait::Skip);
         let (limit, offset) = if skips { binder.take_limit(&mut tree)? } else { (None, 0) };

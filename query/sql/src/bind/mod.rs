@@ -81,6 +81,7 @@ mod subqueries;
 mod summary;
 mod table_functions;
 mod template;
+mod user_variables;
 mod view_text;
 mod volatile;
 mod wanted;
@@ -353,6 +354,7 @@ pub(crate) struct Binder<'a> {
     in_recursive_with: bool,
     views: u32,
     budget: budget::Budget,
+    variables: user_variables::Assignments,
     search_path: SearchPath,
     /// What WHERE demands of the table that is all of the FROM that is bound.
     wanted: Wanted,
@@ -405,6 +407,7 @@ impl<'a> Binder<'a> {
             in_recursive_with: false,
             views: 0,
             budget: budget::Budget::default(),
+            variables: user_variables::Assignments::default(),
             search_path: SearchPath::Session,
             wanted: Wanted::default(),
             database: None,

@@ -48,6 +48,7 @@ impl Binder<'_> {
             SetExpr::Query(query) => self.query(query),
             SetExpr::Values(values) => self.values(values, None),
             SetExpr::SetOperation { left, op, set_quantifier, right } => {
+                self.variables.is_nested = true;
                 let op = if *op == SetOperator::Minus { SetOperator::Except } else { *op };
                 // Chains lean to the left and may be long.
                 let mut rights = vec![(op, *set_quantifier, &**right)];

@@ -106,6 +106,7 @@ impl Binder<'_> {
     pub(super) fn select(&mut self, select: &Select, order_by: &[OrderByExpr], rows: Rows) -> Result<Relation, SqlError> {
         clauses::of_select(select)?;
         let rows = self.top(select, order_by, rows)?;
+        let is_nested = std::mem::replace(&mut self.variables.is_nested, true) || !self.scopes.is_empty();
         // Queries in this FROM have a WHERE of their own.
         let around = std::mem::replace(&mut self.wanted, wanted::of_select(select));
         let source = self.from(&select.from)?;
@@ -114,7 +115,7 @@ impl Binder<'_> {
         scope.named_windows = windows::named(select)?;
         scope.items = select.projection.iter().filter_map(named_item).collect();
         self.scopes.push(scope);
-        let relation = self.of_rows(select, source.plan, order_by, rows);
+        let relation = self.assigning_select(select, is_nested, |binder| binder.of_rows(select, source.plan, order_by, rows));
         self.scopes.pop();
         relation.map_err(|error| placed(error, select))
     }
@@ -167,6 +168,7 @@ impl Binder<'_> {
             Some(Distinct::Distinct) => self.distinct_items(plan, &bound, order_by, rows),
             Some(Distinct::On(_)) => Ok(self.first_of_each(plan, &bound, rows)),
             _ => {
+                let plan = self.assigned_before_sort(plan, &mut bound);
                 let sorted = self.sorted(plan, bound.order_by, rows);
                 Ok(self.projected(sorted, bound.items))
             }

@@ -1,15 +1,23 @@
 //! Session variables in expressions.
 
-use sqlparser::ast::{Expr as Ast, FunctionArguments, Value};
-use stoa_plan::Expr;
+use sqlparser::ast::{Expr as Ast, Function as Call, FunctionArguments, Spanned, Value};
+use stoa_plan::functions::{Function, OperatorFunction, Takes};
+use stoa_plan::{DataType, Expr};
 
 use super::Binder;
+use super::literals::cast;
 use crate::{SqlError, Variable};
 
 impl Binder<'_> {
     /// The value of an expression that refers to session state; `None` if it is another expression.
     pub(super) fn variable(&mut self, written: &Ast) -> Option<Result<Expr, SqlError>> {
+        if let Some(value) = self.variable_assignment(written) {
+            return Some(value);
+        }
         let variable = match written {
+            Ast::Function(call) if let Some(function) = self.session_function(call) => {
+                return Some(self.session_call(function, call));
+            }
             Ast::Identifier(name) if name.quote_style.is_none() => Variable::named(&name.value, None)?,
             Ast::CompoundIdentifier(parts) => match &parts[..] {
                 [scope, name] if scope.quote_style.is_none() => Variable::named(&scope.value, Some(&name.value))?,
@@ -28,6 +36,53 @@ impl Binder<'_> {
             _ => return None,
         };
         self.timeless = false;
+        if let Variable::User(name) = &variable
+            && let Some(value) = self.assigned_variable(name)
+        {
+            return Some(value);
+        }
         Some(self.catalog.variable(&variable).map(Expr::Literal))
+    }
+
+    fn session_function(&self, call: &Call) -> Option<Function> {
+        let ([name], FunctionArguments::List(list), true) = (&call.name.0[..], &call.args, self.dialect.is_mysql()) else {
+            return None;
+        };
+        let function = match name.as_ident()?.value.to_lowercase().as_str() {
+            "last_insert_id" if !list.args.is_empty() => OperatorFunction::SetInsertId,
+            "get_lock" => OperatorFunction::GetLock,
+            "release_lock" => OperatorFunction::ReleaseLock,
+            "release_all_locks" => OperatorFunction::ReleaseAllLocks,
+            "is_free_lock" => OperatorFunction::IsFreeLock,
+            "is_used_lock" => OperatorFunction::IsUsedLock,
+            _ => return None,
+        };
+        call.over.is_none().then_some(Function::Operator(function))
+    }
+
+    fn session_call(&mut self, function: Function, call: &Call) -> Result<Expr, SqlError> {
+        let (name, parameters) = (call.name.to_string(), function.signature().parameters);
+        self.require_session(&name)?;
+        super::calls::refuse_clauses(&name, call)?;
+        let given = self.arguments(&name, call)?;
+        if given.len() != parameters.len() {
+            return Err(SqlError::of_type(format!("wrong number of arguments for {name}()")));
+        }
+        let args = given.into_iter().zip(parameters).map(|(value, parameter)| match parameter.takes {
+            Takes::Text => self.text(value),
+            Takes::Double => cast(self.number(value)?, DataType::Float64),
+            _ => self.stored(self.number(value)?, DataType::Int64, false),
+        });
+        let args = args.collect::<Result<_, SqlError>>()?;
+        Ok(self.identified(Expr::Function { function, args, ty: DataType::Int64 }, call.name.span().start))
+    }
+
+    /// Fails in an expression that outlives the session.
+    pub(super) fn require_session(&mut self, what: &str) -> Result<(), SqlError> {
+        self.timeless = false;
+        if self.views > 0 || self.definition.is_some() || !self.catalog.has_sequences() {
+            return Err(SqlError::unsupported(format!("{what} in a view or stored expression")));
+        }
+        Ok(())
     }
 }

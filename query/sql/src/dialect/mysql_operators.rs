@@ -1,6 +1,6 @@
-//! The syntax of `BINARY x`, `CHAR(... USING charset)`, `INTERVAL(x, ...)` and `SOUNDS LIKE`.
+//! The syntax of `@name := x`, `BINARY x`, `CHAR(... USING charset)`, `INTERVAL(x, ...)` and `SOUNDS LIKE`.
 
-use sqlparser::ast::{BinaryOperator, CastKind, DataType, Expr, Value};
+use sqlparser::ast::{BinaryOperator, CastKind, DataType, Expr, Ident, Value};
 use sqlparser::keywords::{Keyword, RESERVED_FOR_COLUMN_ALIAS, RESERVED_FOR_TABLE_ALIAS};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
@@ -27,8 +27,18 @@ pub(super) fn prefix(parser: &mut Parser<'_>, precedence: u8) -> Option<Result<E
         Keyword::INTERVAL if arguments_contain(parser, |token| *token == Token::Comma) => {
             parser.parse_object_name(false).and_then(|name| parser.parse_function(name))
         }
-        _ => return None,
+        _ => return assignment(parser),
     })
+}
+
+/// `@name := x` is an operand that extends as far to the right as possible.
+fn assignment(parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
+    let (name, length) =
+        crate::variables::user_name(&parser.peek_token_ref().token, || Some(&parser.peek_nth_token_ref(1).token))?;
+    (parser.peek_nth_token_ref(length).token == Token::Assignment).then_some(())?;
+    let left = Box::new(Expr::Identifier(Ident::with_span(parser.peek_token_ref().span, format!("@{name}"))));
+    (0..=length).for_each(|_| parser.advance_token());
+    Some(parser.parse_expr().map(|right| Expr::BinaryOp { left, op: BinaryOperator::Assignment, right: Box::new(right) }))
 }
 
 /// Distinguishes the operator BINARY from a column of that name. The parser itself reads `BINARY 'text'`.

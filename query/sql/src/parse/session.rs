@@ -34,6 +34,8 @@ pub(super) fn statement(cursor: Cursor<'_>, lines: &Lines<'_>) -> Option<Result<
         return Some(statement.map(Statement::Session));
     }
     Some(match cursor.peek_word()?.as_str() {
+        "SELECT" | "WITH" | "(" if lines.dialect.is_mysql() => return super::set::select_into(cursor.rest(), lines),
+        "DO" if lines.dialect.is_mysql() => select(&cursor.rest()[1..], lines).map(|query| super::set::into(vec![], query)),
         "USING" => super::set::scoped(cursor, lines),
         "SET" if begins(&["SET", "STATEMENT"]) => super::set::scoped(cursor, lines),
         "PREPARE" => prepare(cursor, lines),

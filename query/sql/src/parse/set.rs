@@ -5,7 +5,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use super::cursor::{Cursor, is_word};
 use super::session::select;
 use crate::token::Lines;
-use crate::{Assignment, IsolationLevel, OfSession, Setting, SqlError, Statement};
+use crate::{Assignment, IsolationLevel, OfSession, QueryText, Setting, SqlError, Statement};
 
 /// The items after SET.
 pub(super) fn set(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
@@ -29,6 +29,27 @@ pub(super) fn scoped(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statem
             return Ok(Statement::Session(OfSession::Scoped { database, settings, text: lines.marked(cursor.rest()) }));
         }
     }
+}
+
+/// A query with the clause `INTO @a, ...`, which may precede FROM or follow the other clauses.
+pub(super) fn select_into(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Option<Result<Statement, SqlError>> {
+    let token = |at: usize| tokens.get(at).map(|token| &token.token);
+    let mut depth = 0;
+    let start = tokens.iter().position(|next| {
+        depth += i32::from(next.token == Token::LParen) - i32::from(next.token == Token::RParen);
+        depth == 0 && is_word(Some(&next.token), "INTO")
+    })?;
+    let (mut names, mut end) = (vec![], start);
+    while end == start || token(end) == Some(&Token::Comma) {
+        let (name, length) = crate::variables::user_name(token(end + 1)?, || token(end + 2))?;
+        names.push(name);
+        end += 1 + length;
+    }
+    Some(super::query(&[&tokens[..start], &tokens[end..]].concat(), lines).map(|query| into(names, query)))
+}
+
+pub(super) fn into(names: Vec<String>, query: QueryText) -> Statement {
+    Statement::Session(OfSession::Set(vec![Assignment::Into(names, query)]))
 }
 
 /// An identifier or a string.

@@ -28,6 +28,11 @@ pub(crate) fn is_for_update(tokens: &[TokenWithSpan], at: usize) -> bool {
     matches!(clause_at(tokens, at), Some((length, "UPDATE")) if keyword(tokens.get(at + length)) != K::IN)
 }
 
+/// Whether FOR SHARE may begin at a token.
+pub(crate) fn is_for_share(tokens: &[TokenWithSpan], at: usize) -> bool {
+    matches!(clause_at(tokens, at), Some((_, "SHARE")))
+}
+
 /// Moves a LIMIT, OFFSET or FETCH that follows the locking clauses at the start of the tokens before them.
 fn limit_first(tokens: &mut [TokenWithSpan]) {
     let mut clauses = tokens.iter().take_while(|next| matches!(next.token, Token::Word(_) | Token::Comma | Token::Period));

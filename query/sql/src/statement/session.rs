@@ -93,6 +93,8 @@ impl SessionList {
 pub enum Assignment {
     /// `@name = expression`: the lower-case name, and a query for the value.
     User(String, QueryText),
+    /// `SELECT ... INTO @a, @b`. Without names it is `DO`, which discards the values.
+    Into(Vec<String>, QueryText),
     /// `[SESSION] name = value`.
     System(String, Setting),
     /// `LOCAL name = value` for a timeout, which lasts until the transaction ends, as in PostgreSQL.

@@ -39,8 +39,11 @@ impl Binder<'_> {
         assigned: &[Assigned<'_>],
         in_order: bool,
     ) -> Result<Relation, SqlError> {
+        self.variables.is_nested = true;
+        self.variables.in_upsert = change.table == super::DUPLICATES;
         let plan = self.rows_to_update(query)?;
         self.scope()?.clause = Clause::Items;
+        let assigns = self.begin_assignments(assigned.iter().map(|set| set.value))?;
         let columns = &change.info.columns;
         let mut current = |name: &str| self.name(&[change.alias.clone(), quoted(name)]);
         let mut items = vec![Item::of_column(ROW_COLUMN.to_owned(), current(ROW_COLUMN)?)];
@@ -54,6 +57,9 @@ impl Binder<'_> {
                 false => new[at].clone(),
             };
             items.push(Item::of_column(column.name.clone(), value));
+        }
+        if assigns {
+            self.end_assignments(&plan)?;
         }
         self.scopes.pop();
         Ok(self.projected(plan, items))
@@ -110,6 +116,8 @@ impl Binder<'_> {
         // Stored values become columns of the plan only when a later assignment reads them.
         let mut unread: Vec<(usize, Field)> = vec![];
         let mut dependent = 0;
+        // Values with user variables are computed in the order of SET.
+        let mut ordered = vec![];
         for &Assigned { column: at, ref fields, value: written } in assigned {
             let mut value = self.item(written)?;
             if self.dialect.is_mysql() {
@@ -139,7 +147,11 @@ impl Binder<'_> {
             if dependent > MAX_DEPENDENT {
                 return Err(placed(SqlError::new(format!("more than {MAX_DEPENDENT} assignments read an earlier one")), written));
             }
+            if !stored.is_empty() {
+                plan = extended(plan, std::mem::take(&mut ordered));
+            }
             plan = self.with_waiting(extended(plan, stored), waiting);
+            self.move_if_ordered(&mut value, &mut ordered);
             let old = std::mem::replace(&mut row[at], value);
             if in_order {
                 let field = self.field("assigned", old.data_type(), true);
@@ -149,7 +161,7 @@ impl Binder<'_> {
             }
         }
         let generated = std::mem::take(&mut self.scope()?.generated);
-        self.with_generated(plan, generated)
+        Ok(extended(self.with_generated(plan, generated)?, ordered))
     }
 
     /// ON UPDATE CURRENT_TIMESTAMP: the current time if any pair of an old and a new value differs, otherwise `unchanged`.

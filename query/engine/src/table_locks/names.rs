@@ -1,0 +1,192 @@
+//! The locks of `GET_LOCK`. Every coordinator has a copy of each.
+//!
+//! A lock is granted if a majority of the coordinators accept it and none refuses. The same request renews it, and restores it on a
+//! coordinator that has restarted. The holder's copy expires before those of the majority.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
+use stoa_admin::{LockScope, LockStep, TableLock};
+use stoa_exec::CancelToken;
+
+use super::lease::{RENEWAL_INTERVAL, random};
+use super::{LEASE_TIME, poll};
+use crate::{Error, Result, Store};
+
+/// Simultaneous requests on two coordinators refuse each other. They are repeated so often even after their timeout.
+const MAX_COLLISIONS: u32 = 16;
+
+/// The named locks that this process knows.
+#[derive(Default)]
+pub(crate) struct NamedLocks(Mutex<BTreeMap<String, Grant>>);
+
+struct Grant {
+    /// The upper half is the connection id of the holder.
+    id: u64,
+    /// `None` if it does not expire.
+    renewed: Option<Instant>,
+}
+
+impl NamedLocks {
+    fn unexpired(&self) -> MutexGuard<'_, BTreeMap<String, Grant>> {
+        let (mut all, now) = (self.0.lock(), Instant::now());
+        all.retain(|_, grant| grant.renewed.is_none_or(|renewed| now < renewed + LEASE_TIME));
+        all
+    }
+
+    pub(super) fn grant(&self, name: &str, id: u64, renewed: Option<Instant>) -> bool {
+        let mut all = self.unexpired();
+        let is_granted = all.get(name).is_none_or(|grant| grant.id == id);
+        if is_granted {
+            all.insert(name.to_owned(), Grant { id, renewed });
+        }
+        is_granted
+    }
+
+    pub(super) fn remove(&self, name: &str, id: u64) -> bool {
+        let mut all = self.unexpired();
+        all.get(name).is_some_and(|grant| grant.id == id) && all.remove(name).is_some()
+    }
+
+    /// The connection that holds a lock.
+    pub fn holder(&self, name: &str) -> Option<u32> {
+        self.unexpired().get(name).map(|grant| (grant.id >> 32) as u32)
+    }
+}
+
+#[derive(Clone)]
+struct Request {
+    store: Arc<dyn Store>,
+    name: String,
+    id: u64,
+}
+
+/// Whether this coordinator and the others that agree are a majority.
+fn is_majority(replies: &[Option<bool>]) -> bool {
+    2 * replies.iter().filter(|reply| **reply == Some(true)).count() >= replies.len()
+}
+
+impl Request {
+    fn local(&self) -> &NamedLocks {
+        &self.store.table_locks().names
+    }
+
+    fn send(&self, step: LockStep) -> Vec<Option<bool>> {
+        let lock = TableLock { scope: LockScope { database: String::new(), table: self.name.clone() }, exclusive: true };
+        let replies = self.store.cluster().map(|cluster| cluster.request_table_locks(self.id, step, &[lock]));
+        replies.into_iter().flatten().map(|(_, reply)| reply).collect()
+    }
+
+    /// Whether the lock was taken; `None` if it is free here, but another coordinator refused.
+    fn attempt(&self) -> Result<Option<bool>> {
+        if !self.local().grant(&self.name, self.id, self.store.cluster().map(|_| Instant::now())) {
+            return Ok(Some(false));
+        }
+        let replies = self.send(LockStep::AcquireName);
+        let is_refused = replies.contains(&Some(false));
+        if !is_refused && is_majority(&replies) {
+            return Ok(Some(true));
+        }
+        self.local().remove(&self.name, self.id);
+        self.send(LockStep::ReleaseName);
+        if is_refused {
+            Ok(None)
+        } else {
+            Err(Error::Invalid("GET_LOCK requires a majority of the coordinators, at feature level 1".into()))
+        }
+    }
+
+    fn renew_until(&self, ended: &Receiver<()>) {
+        let mut began = Instant::now();
+        while ended.recv_timeout(RENEWAL_INTERVAL.saturating_sub(began.elapsed())) == Err(RecvTimeoutError::Timeout) {
+            began = Instant::now();
+            let is_renewed = is_majority(&self.send(LockStep::AcquireName));
+            let mut all = self.local().unexpired();
+            let Some(grant) = all.get_mut(&self.name).filter(|grant| grant.id == self.id) else { break };
+            if is_renewed {
+                grant.renewed = Some(began);
+            }
+        }
+        self.send(LockStep::ReleaseName);
+    }
+}
+
+/// Holds a named lock until it is dropped.
+pub(crate) struct NameLease {
+    request: Request,
+    /// Dropping the sender makes the thread release the lock on the other coordinators.
+    renewal: Option<(Sender<()>, JoinHandle<()>)>,
+}
+
+impl NameLease {
+    /// Waits for a lock; `None` after the timeout.
+    pub fn acquire(
+        store: &Arc<dyn Store>,
+        name: &str,
+        connection: u32,
+        timeout: Duration,
+        cancel: &CancelToken,
+    ) -> Result<Option<NameLease>> {
+        let request =
+            Request { store: store.clone(), name: name.to_owned(), id: (u64::from(connection) << 32) | (random() >> 32) };
+        let (began, mut collisions) = (Instant::now(), 0);
+        let is_taken = poll(Duration::MAX, cancel, || {
+            let taken = request.attempt()?;
+            collisions += u32::from(taken.is_none());
+            Ok(taken.or((collisions >= MAX_COLLISIONS).then_some(false)).filter(|taken| *taken || began.elapsed() >= timeout))
+        })?;
+        if !is_taken {
+            return Ok(None);
+        }
+        let mut lease = NameLease { request: request.clone(), renewal: None };
+        if store.cluster().is_some() {
+            let (sender, ended) = mpsc::channel();
+            let thread =
+                std::thread::Builder::new().name("stoa-named-lock".to_owned()).spawn(move || request.renew_until(&ended));
+            let thread = thread.map_err(|error| Error::retryable(format!("could not start a thread for a lock: {error}")))?;
+            lease.renewal = Some((sender, thread));
+        }
+        Ok(Some(lease))
+    }
+
+    pub fn is_held(&self) -> bool {
+        self.request.local().unexpired().get(&self.request.name).is_some_and(|grant| grant.id == self.request.id)
+    }
+
+    /// Unlike a drop, waits for the other coordinators.
+    pub fn release(mut self) {
+        if let Some((sender, thread)) = self.renewal.take() {
+            drop(sender);
+            drop(thread.join());
+        }
+    }
+}
+
+impl Drop for NameLease {
+    fn drop(&mut self) {
+        self.request.local().remove(&self.request.name, self.request.id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lock_has_one_holder_until_it_expires() {
+        let (all, now) = (NamedLocks::default(), Instant::now());
+        assert!(all.grant("a", 7 << 32, Some(now)) && !all.grant("a", 1, None) && !all.remove("a", 1));
+        assert_eq!(all.holder("a"), Some(7));
+        assert!(all.grant("a", 7 << 32, now.checked_sub(LEASE_TIME)) && all.grant("a", 1, None));
+    }
+
+    #[test]
+    fn half_of_the_coordinators_are_no_majority() {
+        assert!(is_majority(&[]) && is_majority(&[Some(true), None]));
+        assert!(!is_majority(&[None]) && !is_majority(&[Some(true), None, None]));
+    }
+}
