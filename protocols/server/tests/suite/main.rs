@@ -12,6 +12,7 @@ mod hostile;
 mod metadata;
 mod queries;
 mod rows;
+mod session_functions;
 mod session_state;
 mod settings;
 mod small_queries;
