@@ -6,7 +6,7 @@ pub(super) mod codec;
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, BinaryViewArray, StringViewArray};
+use arrow::array::{ArrayRef, AsArray, BinaryArray, StringViewArray};
 use arrow::datatypes::DataType;
 use stoa_types::declarations::{Declarations, Key, KeyKind};
 
@@ -21,8 +21,8 @@ pub(super) fn prefixes(values: &ArrayRef, length: usize) -> ArrayRef {
         let end = |text: &str| text.char_indices().nth(length).map_or(text.len(), |(at, _)| at);
         return Arc::new(strings.iter().map(|text| text.map(|text| &text[..end(text)])).collect::<StringViewArray>());
     }
-    let Some(strings) = values.as_binary_view_opt() else { return Arc::clone(values) };
-    Arc::new(strings.iter().map(|bytes| bytes.map(|bytes| &bytes[..length.min(bytes.len())])).collect::<BinaryViewArray>())
+    let Some(strings) = values.as_binary_opt::<i32>() else { return Arc::clone(values) };
+    Arc::new(strings.iter().map(|bytes| bytes.map(|bytes| &bytes[..length.min(bytes.len())])).collect::<BinaryArray>())
 }
 
 impl TableDef {
@@ -84,7 +84,7 @@ impl TableDef {
         for (ordinal, column) in
             (0..).zip(&self.columns).filter(|(_, column)| self.declarations().is_unique_by_prefix(&column.name))
         {
-            if !matches!(column.ty, DataType::Utf8View | DataType::BinaryView) {
+            if !matches!(column.ty, DataType::Utf8View | DataType::Binary) {
                 return Err(format!("column '{}' is not a string, so a key cannot have a prefix of it", column.name));
             }
             if self.shard_key.contains(&ordinal) {

@@ -98,12 +98,9 @@ impl<'s> Draft<'s> {
                 Err(error) => return Err(error),
             }
         }
+        draft.give_awaited_names(|def, name| def.ordinal(name).is_none())?;
         deferred.into_iter().try_for_each(|clause| draft.apply(clause))?;
-        for ordinal in 0..draft.columns.len() {
-            if let Some(name) = draft.columns[ordinal].awaited_name.take() {
-                draft.def = expressions::rename_column(session, &draft.def, ordinal, &name)?;
-            }
-        }
+        draft.give_awaited_names(|_, _| true)?;
         if let Some(next) = draft.next_id {
             draft.restart_auto_increment(next);
         }
@@ -111,6 +108,15 @@ impl<'s> Draft<'s> {
             draft.notices.push("ALGORITHM and LOCK are ignored: writes to the table wait for this statement".to_owned());
         }
         Ok(draft)
+    }
+
+    fn give_awaited_names(&mut self, is_due: impl Fn(&TableDef, &str) -> bool) -> Result<()> {
+        for ordinal in 0..self.columns.len() {
+            if let Some(name) = self.columns[ordinal].awaited_name.take_if(|name| is_due(&self.def, name)) {
+                self.def = expressions::rename_column(self.session, &self.def, ordinal, &name)?;
+            }
+        }
+        Ok(())
     }
 
     /// A clause must not drop or rename a column that is added after it.
@@ -382,6 +388,7 @@ impl<'s> Draft<'s> {
                 )));
             }
             keys::check_type(&self.def, ordinal, &new)?;
+            self.drop_needless_prefixes(&new);
             self.convert_values(ordinal, new.logical_type(), using)?;
             let name = LocalName::Displaced(&ordinal.to_string()).encode();
             let column = ColumnDef { name, nullable: true, ..new.clone() };

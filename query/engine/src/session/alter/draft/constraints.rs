@@ -1,6 +1,7 @@
 //! The clauses about keys, constraints and comments.
 
-use stoa_columnstore::{AlterTable as Change, TableDef};
+use arrow::datatypes::DataType;
+use stoa_columnstore::{AlterTable as Change, ColumnDef, TableDef};
 use stoa_sql::{Declare, NewKey};
 
 use super::{Draft, keys};
@@ -34,6 +35,16 @@ impl Draft<'_> {
     pub(super) fn set_comment(&mut self, ordinal: usize, text: &str) {
         let name = self.def.columns[ordinal].name.clone();
         self.def.declarations_mut().set_column_comment(&name, text);
+    }
+
+    /// Keys cover all of a column that is no longer a string, or no longer than their prefix.
+    pub(super) fn drop_needless_prefixes(&mut self, column: &ColumnDef) {
+        let is_string = matches!(column.ty, DataType::Utf8View | DataType::Binary);
+        let longest = if is_string { column.max_length().unwrap_or(usize::MAX) } else { 0 };
+        let parts = self.def.declarations_mut().keys.iter_mut().flat_map(|key| &mut key.parts);
+        for part in parts.filter(|part| part.is_on(&column.name)) {
+            part.prefix = part.prefix.filter(|length| (*length as usize) < longest);
+        }
     }
 
     pub(super) fn drop_index(&mut self, name: &str) -> Result<()> {
