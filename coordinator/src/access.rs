@@ -248,9 +248,8 @@ impl AuthContext<'_> {
             {
                 self.check(Privilege::Create, &self.place(&sequence.name))
             }
-            // A renamed table stays in its database and keeps its grants.
-            AlterTable::RenameTable(_)
-            | AlterTable::Number { .. }
+            AlterTable::RenameTable(_) => self.check_rename(table),
+            AlterTable::Number { .. }
             | AlterTable::Ttl(_)
             | AlterTable::SetCollation { .. }
             | AlterTable::DropColumn(_)
@@ -279,7 +278,22 @@ impl AuthContext<'_> {
     fn check_renames(&self, pairs: &[(String, String)]) -> Result<()> {
         let is_new = |at: usize, name: &String| pairs[..at].iter().any(|(_, to)| to == name);
         let mut sources = pairs.iter().enumerate().filter(|(at, (from, _))| !is_new(*at, from));
-        sources.try_for_each(|(_, (from, _))| self.check_table(Privilege::Alter, from))
+        sources.try_for_each(|(_, (from, _))| self.check_rename(from))
+    }
+
+    /// A renamed table stays in its database and keeps its grants. A view is dropped and created.
+    fn check_rename(&self, name: &str) -> Result<()> {
+        self.check_table(Privilege::Alter, name)?;
+        let TableName { database, table } = TableName::decode(name);
+        if self
+            .catalog
+            .resolve(database.unwrap_or(self.database))
+            .is_ok_and(|home| home.views.contains_key(&table.to_lowercase()))
+        {
+            self.check_table(Privilege::Drop, name)?;
+            self.check(Privilege::Create, &self.place(name))?;
+        }
+        Ok(())
     }
 
     fn check_show(&self, show: &Show) -> Result<()> {

@@ -20,14 +20,6 @@ impl Database {
     /// [`Error::Altered`] if a table is not of the expected version, [`Error::AlreadyExists`] if a new name is taken, [`Error::Invalid`],
     /// [`Error::Io`]. Nothing is changed then.
     pub fn commit_schema(self: &Arc<Self>, changes: &[SchemaChange]) -> Result<()> {
-        self.commit_schema_with_views(changes, &[])
-    }
-
-    /// As [`Database::commit_schema`], and creates views, given by name and text, in the same commit.
-    ///
-    /// # Errors
-    /// As [`Database::commit_schema`].
-    pub fn commit_schema_with_views(self: &Arc<Self>, changes: &[SchemaChange], views: &[(String, String)]) -> Result<()> {
         self.commit_definitions(|catalog| {
             // Above the version of every table that had one of the names, so that no plan for one table matches another.
             let version =
@@ -37,6 +29,14 @@ impl Database {
             for change in changes {
                 if let SchemaChange::DropView(name) = change {
                     first.push(Change::DropView(name.clone()));
+                }
+                if let SchemaChange::CreateView { name, sql } = change {
+                    let key = name.to_lowercase();
+                    let frees = |other: &SchemaChange| matches!(other, SchemaChange::DropView(old) if old.to_lowercase() == key);
+                    if catalog.views.contains_key(&key) && !changes.iter().any(frees) {
+                        return Err(Error::AlreadyExists(name.clone()));
+                    }
+                    second.push(Change::CreateView { name: name.clone(), sql: sql.clone() });
                 }
                 if let Some(table) = change.dropped() {
                     first.push(Change::DropTable(expected(catalog, table)?.id));
@@ -50,7 +50,6 @@ impl Database {
                 second.push(Change::AlterTable { id: table.id, def: Arc::new(def) });
             }
             first.append(&mut second);
-            first.extend(views.iter().cloned().map(|(name, sql)| Change::CreateView { name, sql }));
             Ok(first)
         })
     }

@@ -34,6 +34,13 @@ pub enum SchemaChange {
     Drop(TableVersion),
     /// Drops a view.
     DropView(String),
+    /// Creates a view. Another change may free its name.
+    CreateView {
+        /// Its name.
+        name: String,
+        /// Its stored text.
+        sql: String,
+    },
     /// Gives a table a new definition, which may have another name. Its rows stay.
     Alter {
         /// The table.
@@ -58,7 +65,7 @@ impl SchemaChange {
     pub fn name(&self) -> &str {
         match self {
             SchemaChange::Drop(table) | SchemaChange::Alter { table, .. } | SchemaChange::Replace { table, .. } => &table.name,
-            SchemaChange::DropView(name) => name,
+            SchemaChange::DropView(name) | SchemaChange::CreateView { name, .. } => name,
         }
     }
 
@@ -67,7 +74,7 @@ impl SchemaChange {
     pub fn dropped(&self) -> Option<&TableVersion> {
         match self {
             SchemaChange::Drop(table) | SchemaChange::Replace { table, .. } => Some(table),
-            SchemaChange::DropView(_) | SchemaChange::Alter { .. } => None,
+            SchemaChange::DropView(_) | SchemaChange::CreateView { .. } | SchemaChange::Alter { .. } => None,
         }
     }
 
@@ -76,7 +83,7 @@ impl SchemaChange {
     pub fn redefined(&self) -> Option<(&TableVersion, &TableDef)> {
         match self {
             SchemaChange::Alter { table, def } | SchemaChange::Replace { staged: table, def, .. } => Some((table, def)),
-            SchemaChange::Drop(_) | SchemaChange::DropView(_) => None,
+            SchemaChange::Drop(_) | SchemaChange::DropView(_) | SchemaChange::CreateView { .. } => None,
         }
     }
 

@@ -41,6 +41,7 @@ impl Cluster {
                     later.push(redefinition(database, &aside.table_version(), without_former_names(def, version + 1)));
                     commands.push(redefinition(database, table, aside));
                 }
+                SchemaChange::CreateView { .. } => later.extend(commands_of(database, change, version)),
                 change => commands.extend(commands_of(database, &home.as_replacement(change, &changes), version)),
             }
         }
@@ -212,6 +213,9 @@ fn commands_of(database: &str, change: &SchemaChange, version: u64) -> Vec<Comma
     match change {
         SchemaChange::Drop(table) => vec![drop(table)],
         SchemaChange::DropView(name) => vec![Command::DropView { database: database.to_owned(), name: name.clone() }],
+        SchemaChange::CreateView { name, sql } => {
+            vec![Command::CreateView { database: database.to_owned(), name: name.clone(), sql: sql.clone(), or_replace: false }]
+        }
         SchemaChange::Alter { table, def } => vec![redefinition(database, table, def.clone().succeeding(&table.name, version))],
         SchemaChange::Replace { table, staged, def } => {
             vec![drop(staged), redefinition(database, table, def.clone().succeeding(&staged.name, version))]

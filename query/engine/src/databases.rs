@@ -39,6 +39,7 @@ pub fn renamed_change(change: &SchemaChange, name: &dyn Fn(&str) -> String) -> S
     match change {
         SchemaChange::Drop(table) => SchemaChange::Drop(other(table)),
         SchemaChange::DropView(view) => SchemaChange::DropView(name(view)),
+        SchemaChange::CreateView { name: view, sql } => SchemaChange::CreateView { name: name(view), sql: sql.clone() },
         SchemaChange::Alter { table, def } => SchemaChange::Alter { table: other(table), def: renamed(def, name) },
         SchemaChange::Replace { table, staged, def } => {
             SchemaChange::Replace { table: other(table), staged: other(staged), def: renamed(def, name) }
@@ -221,12 +222,11 @@ pub(crate) fn rename(database: &Arc<Database>, from: &str, to: &str) -> Result<(
     };
     let mut changes: Vec<_> =
         database.tables().iter().filter(|table| is_of(table.name())).map(|table| change(&table.def)).collect();
-    let mut views = vec![];
     for (name, text) in database.views().into_iter().filter(|(name, _)| is_of(name)) {
-        views.push((moved(&name), text));
+        changes.push(SchemaChange::CreateView { name: moved(&name), sql: text });
         changes.push(SchemaChange::DropView(name));
     }
-    Ok(database.commit_schema_with_views(&changes, &views)?)
+    Ok(database.commit_schema(&changes)?)
 }
 
 #[cfg(test)]

@@ -57,6 +57,11 @@ impl<'s> SchemaTransaction<'s> {
         self.changes.push(SchemaChange::Alter { table: table.table_version(), def });
     }
 
+    /// Renames a view at the commit.
+    pub fn rename_view(&mut self, from: &str, to: &str, sql: String) {
+        self.changes.extend([SchemaChange::DropView(from.to_owned()), SchemaChange::CreateView { name: to.to_owned(), sql }]);
+    }
+
     /// Drops a table at the commit.
     pub fn drop_table(&mut self, table: &TableDef) {
         if self.dropping(&table.name).is_none() {

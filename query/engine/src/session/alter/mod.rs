@@ -27,6 +27,9 @@ pub(super) use scan::Scan;
 pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken) -> Result<String> {
     let clauses: Vec<&AlterTable> = std::iter::once(&alter.change).chain(&alter.more).collect();
     let renamed = clauses.iter().rev().find_map(|clause| if let AlterTable::RenameTable(to) = clause { Some(to) } else { None });
+    if let Some(to) = renamed.filter(|_| alter.more.is_empty() && session.store.view(&alter.table).is_some()) {
+        return rename_tables(session, &[(alter.table.clone(), to.clone())], cancel);
+    }
     let mut transaction = SchemaTransaction::begin(&*session.store, &[&alter.table, renamed.unwrap_or(&alter.table)], cancel)?;
     if alter.if_exists && session.store.table(&alter.table).is_none() {
         return Ok(format!("table {} does not exist, skipping", alter.table));
@@ -107,24 +110,16 @@ fn prepare(transaction: &mut SchemaTransaction<'_>, scan: &Scan<'_>, mut draft: 
     Ok(())
 }
 
-/// RENAME TABLE with several pairs, which apply from left to right.
+/// RENAME TABLE with a view or with several pairs, which apply from left to right.
 pub(super) fn rename_tables(session: &Session, pairs: &[(String, String)], cancel: &CancelToken) -> Result<String> {
     let names: Vec<&str> = pairs.iter().flat_map(|(from, to)| [from.as_str(), to]).collect();
     let mut transaction = SchemaTransaction::begin(&*session.store, &names, cancel)?;
-    // Each table with the name that it has so far.
     let mut moves: Vec<(Arc<TableDef>, &str)> = vec![];
-    for (from, to) in pairs {
-        check_database(session, from, to)?;
-        let holder = |name: &str| moves.iter().position(|(_, now)| same_name(now, name));
-        let is_vacated = |name: &str| moves.iter().any(|(table, _)| same_name(&table.name, name));
-        let is_taken = holder(to).is_some() || (!is_vacated(to) && transaction.check_free(to).is_err());
-        match holder(from) {
-            Some(at) => moves[at].1 = to,
-            None if is_vacated(from) => return Err(stoa_columnstore::Error::NoSuchTable(from.clone()).into()),
+    for (from, to) in final_names(session, &transaction, pairs)? {
+        match session.store.view(from) {
+            Some(sql) if database_of(session, from) == database_of(session, to) => transaction.rename_view(from, to, sql),
+            Some(_) => return Err(Error::Invalid(format!("view '{from}' cannot be moved to another database"))),
             None => moves.push((Operation::Alter.target(&*session.store, from)?, to)),
-        }
-        if is_taken && !same_name(from, to) {
-            return Err(stoa_columnstore::Error::AlreadyExists(to.clone()).into());
         }
     }
     let renames = Renames { session, tables: moves.iter().map(|(table, name)| (&**table, *name)).collect(), columns: vec![] };
@@ -141,8 +136,41 @@ pub(super) fn rename_tables(session: &Session, pairs: &[(String, String)], cance
     Ok("tables renamed".to_owned())
 }
 
+/// The current and the final name of each table or view.
+fn final_names<'p>(
+    session: &Session,
+    transaction: &SchemaTransaction<'_>,
+    pairs: &'p [(String, String)],
+) -> Result<Vec<(&'p str, &'p str)>> {
+    let mut moves: Vec<(&str, &str)> = vec![];
+    for (from, to) in pairs {
+        check_database(session, from, to)?;
+        let holder = |name: &str| moves.iter().position(|(_, now)| same_name(now, name));
+        let is_vacated = |name: &str| moves.iter().any(|(old, _)| same_name(old, name));
+        let is_taken = holder(to).is_some() || (!is_vacated(to) && transaction.check_free(to).is_err());
+        match holder(from) {
+            Some(at) => moves[at].1 = to,
+            None if is_vacated(from) => return Err(stoa_columnstore::Error::NoSuchTable(from.clone()).into()),
+            None => {
+                if session.store.view(from).is_none() {
+                    Operation::Alter.target(&*session.store, from)?;
+                }
+                moves.push((from.as_str(), to.as_str()));
+            }
+        }
+        if is_taken && !same_name(from, to) {
+            return Err(stoa_columnstore::Error::AlreadyExists(to.clone()).into());
+        }
+    }
+    Ok(moves)
+}
+
+fn database_of<'a>(session: &'a Session, name: &'a str) -> &'a str {
+    TableName::decode(name).database.unwrap_or(session.store.database_name())
+}
+
 fn check_database(session: &Session, from: &str, to: &str) -> Result<()> {
-    let [home, target] = [from, to].map(|name| TableName::decode(name).database.unwrap_or(session.store.database_name()));
+    let [home, target] = [from, to].map(|name| database_of(session, name));
     if home == target || session.store.cluster().is_none() {
         return Ok(());
     }
