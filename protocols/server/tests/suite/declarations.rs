@@ -42,3 +42,15 @@ fn indexes_are_named_and_replaced_as_in_mysql() {
     script(&mut client, lines);
     assert_eq!(client.results("DESCRIBE t").unwrap()[0][0][3].as_deref(), Some("MUL"));
 }
+
+#[test]
+fn index_ddl_commits_on_request() {
+    let server = serve("");
+    let lines = "
+        CREATE TABLE t (a INT); SET mysql_index_ddl = ON
+        BEGIN; INSERT INTO t VALUES (1); CREATE INDEX i ON t (a); ROLLBACK
+        BEGIN; INSERT INTO t VALUES (2); DROP INDEX i ON t; ROLLBACK
+        SELECT count(*) FROM t => 2
+        DROP INDEX i ON t => error 1091";
+    script(&mut Client::new(server.listener.address()), lines);
+}

@@ -46,9 +46,17 @@ fn clauses(alter: &Alter) -> impl Iterator<Item = &AlterTable> {
         .map(|change| if let AlterTable::IfNeeded(change) = change { &**change } else { change })
 }
 
+/// Whether index DDL commits the open transaction, and DROP INDEX fails for a missing index.
+fn follows_mysql(session: &Session) -> bool {
+    session.mysql && unavailable(session).is_none() && session.state.lock().variables.effective.mysql_index_ddl
+}
+
 /// Whether a statement changes only indexes and declarations. That affects no result, so an open transaction continues.
 pub(super) fn is_index_ddl(session: &Session, statement: &Statement) -> bool {
     let Statement::Alter(alter) = statement else { return false };
+    if follows_mysql(session) {
+        return false;
+    }
     clauses(alter).all(|change| match change {
         AlterTable::AddIndex(_) | AlterTable::Notice(_) => true,
         AlterTable::Declare(clause) => !matches!(clause, Declare::UniqueKey { .. } | Declare::RenameIndex(..)),
@@ -197,6 +205,10 @@ impl Session {
             let (target, name) = (self.drop_target(&name, table)?, name.table);
             let table = match target {
                 DropTarget::Table(table) => table,
+                DropTarget::Missing if !if_exists && follows_mysql(self) => {
+                    table.map(|table| self.described(table)).transpose()?;
+                    return Err(Error::Known(Cause::NoIndex, format!("index '{name}' does not exist")));
+                }
                 DropTarget::Missing => {
                     let notice = format!("index '{name}' does not exist, skipping");
                     messages.push(if if_exists { notice } else { warned(self, notice) });

@@ -78,6 +78,7 @@ pub(super) struct Effective {
     pub stores_zero_ids: bool,
     pub zone: Zone,
     pub native_types: bool,
+    pub mysql_index_ddl: bool,
     pub skips_stored_programs: bool,
     /// The announced version, as versioned comments write it.
     pub version: u32,
@@ -285,6 +286,7 @@ impl Variables {
             stores_zero_ids: has("NO_AUTO_VALUE_ON_ZERO"),
             zone: self.effective.zone,
             native_types: get("native_types") == "ON",
+            mysql_index_ddl: get("mysql_index_ddl") == "ON",
             skips_stored_programs: get("mysql_skip_stored_programs") == "ON",
             closes_idle: self.effective.closes_idle,
             version: preset::version_number(get("version")),

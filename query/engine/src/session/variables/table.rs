@@ -91,6 +91,7 @@ pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("mysql_conversions", "OFF", Switch, Works),
     ("mysql_datetime_precision", "OFF", Switch, Works),
     ("mysql_enum_order", "OFF", Switch, Works),
+    ("mysql_index_ddl", "OFF", Switch, Works),
     ("mysql_skip_stored_programs", "OFF", Switch, Works),
     ("mysql_timestamp_zones", "OFF", Switch, Works),
     ("native_types", "OFF", Switch, Works),
