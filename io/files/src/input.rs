@@ -153,7 +153,8 @@ fn content(input: Box<dyn Read + Send>, path: &Path, options: &Options, stored: 
     let by_name = ["json", "jsonl", "ndjson", "geojson"].contains(&delimited::extension(path).as_str());
     let is_named = matches!(options.format, Some(Format::Json | Format::JsonLines)) || (by_name && !options.is_delimited());
     let json = is_named || (!options.is_delimited() && is_json(&magic));
-    let encoding = options.encoding.or_else(|| wide(&magic)).filter(|encoding| *encoding != UTF_8);
+    let encoding =
+        options.encoding.or_else(|| wide(&magic).filter(|_| !options.mysql_fields)).filter(|encoding| *encoding != UTF_8);
     let input = Cursor::new(magic).chain(input);
     if is_arrow != [false; 2] {
         let (mut input, frame) = (input, if is_arrow[0] { arrow_file::MAGIC.len() } else { 0 });
@@ -165,6 +166,9 @@ fn content(input: Box<dyn Read + Send>, path: &Path, options: &Options, stored: 
         None => Box::new(input),
     };
     let mut text = Text::new(input, path, encoding)?;
+    if json || !options.mysql_fields {
+        text.check_utf8(path)?;
+    }
     if let (Some(bytes), None) = (stored, encoding) {
         let size = bytes.len();
         if let Bytes::Local(_) = bytes {
@@ -207,7 +211,12 @@ impl Text {
         if has_bom {
             head.drain(..3);
         }
-        if let Err(error) = std::str::from_utf8(&head)
+        Ok(Text { head, rest: input, whole: length < HEAD, encoding, has_bom, samples: vec![], sheet: None, seekable: None })
+    }
+
+    fn check_utf8(&self, path: &Path) -> Result<()> {
+        let head = &self.head;
+        if let Err(error) = std::str::from_utf8(head)
             && error.error_len().is_some()
         {
             let from = error.valid_up_to();
@@ -216,7 +225,7 @@ impl Text {
             let what = not_utf8(&head[begin..]);
             return Err(Error::content(path, format!("line {line}: {what}")));
         }
-        Ok(Text { head, rest: input, whole: length < HEAD, encoding, has_bom, samples: vec![], sheet: None, seekable: None })
+        Ok(())
     }
 }
 

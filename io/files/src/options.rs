@@ -42,6 +42,8 @@ pub struct Options {
     pub dates: Option<DateOrder>,
     /// Rows may have fewer fields than there are columns: the others are NULL.
     pub null_padding: bool,
+    /// Fields are as MySQL writes them: binary and BIT values are raw bytes, and escapes apply inside and outside quotes.
+    pub mysql_fields: bool,
     /// Rows that may be left out because they do not fit.
     pub skip_bad_rows: u64,
     /// The types are those of all rows, for which files are read twice.
@@ -182,7 +184,7 @@ fn bytes(text: &str) -> Option<u64> {
 
 impl Options {
     /// The names of the options, which [`Options::set`] takes.
-    pub const NAMES: [&str; 24] = [
+    pub const NAMES: [&str; 25] = [
         "format",
         "delimiter",
         "quote",
@@ -199,6 +201,7 @@ impl Options {
         "thousands",
         "date_format",
         "null_padding",
+        "mysql_fields",
         "skip_bad_rows",
         "all_rows",
         "union_by_name",
@@ -259,6 +262,7 @@ impl Options {
             "date_format" | "dateformat" => {
                 self.dates = Some(order(value).ok_or_else(|| wrong("dmy, mdy, ymd, a pattern like DD/MM/YYYY, or text"))?);
             }
+            "mysql_fields" => self.mysql_fields = truth(value).ok_or_else(|| wrong("true or false"))?,
             "null_padding" => self.null_padding = truth(value).ok_or_else(|| wrong("true or false"))?,
             "skip_bad_rows" => self.skip_bad_rows = value.parse().map_err(|_| wrong("a number of rows"))?,
             _ => return self.set_of_files(&name, value),

@@ -232,6 +232,8 @@ impl File {
             return Ok(());
         }
         self.dialect.forms.zone = zone;
+        self.dialect.forms.raw_bytes =
+            self.dialect.syntax.mysql_fields.then_some(self.text.encoding.unwrap_or(encoding_rs::UTF_8));
         let layout = self.layout(table.clone(), tolerant);
         if let (Some(range), Some(file)) = (&self.range, &self.text.seekable) {
             let cutter = self.range_cutter(file, range, &layout).map_err(Error::file(&self.path))?;

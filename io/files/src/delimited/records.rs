@@ -20,6 +20,8 @@ pub(crate) struct Syntax {
     pub escape: Option<u8>,
     /// Where there are no quotes, an escape in front of a letter that stands for nothing is left out.
     pub any_escape: bool,
+    /// See [`crate::Options::mysql_fields`].
+    pub mysql_fields: bool,
     /// Fields that are NULL if they are not in quotes, as they are written.
     pub nulls: Vec<Vec<u8>>,
     /// Lines that begin with it are none.
@@ -42,15 +44,20 @@ impl Syntax {
         escape.is_some_and(|escape| memchr::memmem::find(text, &[escape, self.delimiter]).is_some())
     }
 
+    /// The escape character of fields without quotes.
+    pub fn bare_escape(&self) -> Option<u8> {
+        self.escape.filter(|_| self.quote.is_none() || self.mysql_fields)
+    }
+
     /// Whether only delimiters and line breaks end a field without quotes.
     fn has_plain_ends(&self) -> bool {
-        (self.quote.is_some() || self.escape.is_none()) && self.inline_comment().is_none()
+        self.bare_escape().is_none() && self.inline_comment().is_none()
     }
 
     /// By byte: whether it ends a field without quotes, or has a meaning in it.
     fn special(&self) -> [bool; 256] {
         let mut special = [false; 256];
-        let escape = self.escape.filter(|_| self.quote.is_none());
+        let escape = self.bare_escape();
         for byte in [self.delimiter, b'\n', b'\r'].into_iter().chain(escape).chain(self.inline_comment()) {
             special[usize::from(byte)] = true;
         }
@@ -320,6 +327,7 @@ mod tests {
             quote,
             escape,
             any_escape: false,
+            mysql_fields: false,
             nulls: vec![b"\\N".to_vec()],
             comment: None,
             inline_comments: false,

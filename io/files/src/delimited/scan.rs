@@ -65,7 +65,7 @@ impl<'a> Scan<'a> {
             let quoted = self.syntax.quote.filter(|quote| self.input.get(start) == Some(quote));
             let (next, text) = match quoted {
                 Some(quote) => self.quoted(quote, out)?,
-                None if self.syntax.quote.is_none() && self.syntax.escape.is_some() => self.escaped(out)?,
+                None if self.syntax.bare_escape().is_some() => self.escaped(out)?,
                 None => self.plain(),
             };
             if next == Next::Unknown {
@@ -155,7 +155,7 @@ impl<'a> Scan<'a> {
             }
             match self.input.get(self.at + 1) {
                 Some(byte) => {
-                    let is_plain = self.syntax.any_escape || (*byte == b'N' && self.at == first);
+                    let is_plain = self.syntax.any_escape || self.syntax.mysql_fields || (*byte == b'N' && self.at == first);
                     let character = control(*byte).or(is_plain.then_some(*byte)).ok_or_else(|| {
                         let (escape, letter) = (char::from(self.syntax.escape.unwrap_or(b'\\')), char::from(*byte));
                         format!("invalid escape sequence '{escape}{letter}': use --escape none if backslashes are data")
@@ -200,6 +200,12 @@ impl<'a> Scan<'a> {
                     from = at + 1;
                     self.at = at + 2;
                 }
+                Some(next) if found != quote && self.syntax.mysql_fields => {
+                    out.unescaped.extend_from_slice(&self.input[from..at]);
+                    out.unescaped.push(control(*next).unwrap_or(*next));
+                    self.at = at + 2;
+                    from = self.at;
+                }
                 // It escapes nothing here.
                 _ if found != quote => {}
                 _ => break at,
@@ -209,7 +215,7 @@ impl<'a> Scan<'a> {
         self.torn |= self.syntax.escape.is_none() && self.input[end - 1] == b'\\';
         let rest = &self.input[self.at..];
         let blanks = if self.syntax.delimiter == b' ' { 0 } else { blanks(rest) };
-        if rest.get(blanks).is_some_and(|byte| !self.special[usize::from(*byte)]) {
+        if rest.get(blanks).is_some_and(|byte| !self.special[usize::from(*byte)] || *byte == escape) {
             return Err(self.advised(first, "text follows the closing quote of a field"));
         }
         self.at += blanks;

@@ -1,5 +1,8 @@
 //! Numbers with decimal commas, marks between thousands and signs as accountants write them, and words for NULL.
 
+use std::borrow::Cow;
+
+use encoding_rs::Encoding;
 use stoa_functions::Zone;
 
 use crate::DateOrder;
@@ -51,15 +54,25 @@ pub(crate) struct Forms {
     pub null_words: bool,
     /// The zone of TIMESTAMPTZ values that have no offset.
     pub zone: Zone,
+    /// Binary and BIT values are the bytes of a file in this encoding, instead of digits.
+    pub raw_bytes: Option<&'static Encoding>,
 }
 
 impl Default for Forms {
     fn default() -> Forms {
-        Forms { decimal: b'.', thousands: None, dates: None, null_words: false, zone: Zone::UTC }
+        Forms { decimal: b'.', thousands: None, dates: None, null_words: false, zone: Zone::UTC, raw_bytes: None }
     }
 }
 
 impl Forms {
+    /// The bytes that a field had before the file was decoded.
+    pub fn undecoded(self, field: &[u8]) -> Cow<'_, [u8]> {
+        match (self.raw_bytes, std::str::from_utf8(field)) {
+            (Some(encoding), Ok(text)) => encoding.encode(text).0,
+            _ => Cow::Borrowed(field),
+        }
+    }
+
     /// Whether numbers are written as SQL writes them.
     pub fn has_plain_numbers(self) -> bool {
         self.decimal == b'.' && self.thousands.is_none()

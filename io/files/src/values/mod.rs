@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use arrow::array::{
     Array, ArrayRef, ArrowPrimitiveType, BinaryBuilder, BooleanArray, PrimitiveArray, StringViewArray, StringViewBuilder,
+    UInt64Array,
 };
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::{
@@ -19,6 +20,7 @@ use stoa_kernels::calendar::{ZERO_DAY, ZERO_TIMESTAMP};
 
 use stoa_error::Cause;
 use stoa_functions::Conversion;
+use stoa_plan::types::Declaration;
 
 pub(crate) use self::dates::orders;
 pub(crate) use self::forms::{Forms, is_null_word, unsigned, without_currency};
@@ -83,6 +85,12 @@ impl<'a, C: Column<'a>> Texts<C> {
     pub fn array_of(self, column: &Target) -> Result<ArrayRef, TypeMismatch> {
         let array = match column.nested_type() {
             Some(ty) => self.nested(ty, column)?,
+            None if self.forms.raw_bytes.is_some()
+                && column.ty == DataType::UInt64
+                && Declaration::parse(&column.sql_type).is("BIT") =>
+            {
+                self.bits().map_err(|row| self.mismatch(row, column))?
+            }
             None => self.array(&column.ty, column.is_instant()).map_err(|row| self.mismatch(row, column))?,
         };
         if !column.nullable && array.null_count() > 0 {
@@ -190,6 +198,7 @@ impl<'a, C: Column<'a>> Texts<C> {
                 };
                 Arc::new(self.primitive::<TimestampMicrosecondType>(read)?)
             }
+            DataType::Binary if self.forms.raw_bytes.is_some() => self.raw_bytes(),
             DataType::Binary => self.bytes()?,
             // Types that are none of these are cast by the writer.
             _ => self.texts()?,
@@ -266,6 +275,23 @@ impl<'a, C: Column<'a>> Texts<C> {
             texts.append_option(self.column.get(row).map(|text| std::str::from_utf8(text).map_err(|_| row)).transpose()?);
         }
         Ok(Arc::new(texts.finish()))
+    }
+
+    fn raw_bytes(self) -> ArrayRef {
+        let mut values = BinaryBuilder::new();
+        for row in 0..self.column.rows() {
+            values.append_option(self.column.get(row).map(|field| self.forms.undecoded(field)));
+        }
+        Arc::new(values.finish())
+    }
+
+    /// Big-endian bytes as numbers.
+    fn bits(self) -> Result<ArrayRef, usize> {
+        let number = |field: &[u8]| {
+            self.forms.undecoded(field).iter().try_fold(0u64, |bits, byte| Some(bits.checked_mul(256)? | u64::from(*byte)))
+        };
+        let values = self.values().enumerate().map(|(row, field)| field.map(|field| number(field).ok_or(row)).transpose());
+        Ok(Arc::new(values.collect::<Result<UInt64Array, usize>>()?))
     }
 
     fn bytes(self) -> Result<ArrayRef, usize> {

@@ -1,6 +1,6 @@
 //! Rows that a client sends as a file, and rows that it fetches in parts.
 
-use crate::client::{Client, serve};
+use crate::client::{Client, serve, serve_compatible};
 
 /// Runs a text that loads a file, which the client sends in pieces; the results, or the number of an error.
 fn load(client: &mut Client, sql: &str, pieces: &[&[u8]]) -> Result<(), u16> {
@@ -92,4 +92,16 @@ fn rows_of_a_cursor_come_when_they_are_fetched() {
     assert!(rows == (101..=30000).collect::<Vec<_>>());
     client.send(0, &[&[0x1c], statement, &1u32.to_le_bytes()].concat());
     assert_eq!(client.read(1).unwrap()[1..3], 1421u16.to_le_bytes());
+}
+
+#[test]
+fn files_of_mysql_have_raw_bytes() {
+    let server = serve_compatible();
+    let mut client = Client::new(server.listener.address());
+    for clause in ["", "CHARACTER SET binary", "CHARACTER SET latin1"] {
+        client.results("CREATE OR REPLACE TABLE t (v VARBINARY(9), b BIT(16))").unwrap();
+        let sql = format!("LOAD DATA LOCAL INFILE 'my file.txt' INTO TABLE t {clause} FIELDS ENCLOSED BY '\"'");
+        load(&mut client, &sql, &[b"\"\xff\\0\\\"\"\t\\0\x81\n12\t12\n\\N\t\\N\n"]).unwrap();
+        assert_eq!(client.value("SELECT group_concat(hex(v), ' ', hex(b) ORDER BY b) FROM t"), "FF0022 81,3132 3132");
+    }
 }

@@ -161,6 +161,12 @@ impl Dialect {
         matches!(self, Dialect::MySql(_))
     }
 
+    /// Whether `mysql_column_types` is on.
+    #[must_use]
+    pub fn has_mysql_column_types(self) -> bool {
+        self.has(SqlMode::COLUMN_TYPES)
+    }
+
     /// Whether it is MySQL's with a mode.
     pub(crate) fn has(self, mode: SqlMode) -> bool {
         matches!(self, Dialect::MySql(modes) if modes.0 & mode.0 != 0)

@@ -135,7 +135,7 @@ pub(super) fn value(cursor: &mut Cursor<'_>, words: bool) -> Result<String, SqlE
 }
 
 /// `LOAD DATA [LOCAL] INFILE 'file' INTO TABLE table ...`, as in MySQL.
-pub(super) fn load_data(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
+pub(super) fn load_data(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
     cursor.next();
     cursor.expect("DATA")?;
     let _ = cursor.take("LOW_PRIORITY") || cursor.take("CONCURRENT");
@@ -152,9 +152,13 @@ pub(super) fn load_data(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     let table = cursor.table()?;
     let mut options = vec![];
     let mut set = |name: &str, value: String| options.push((name.to_owned(), value));
+    if lines.dialect.has_mysql_column_types() {
+        set("mysql_fields", "true".into());
+    }
     if cursor.take_two("CHARACTER", "SET") || cursor.take("CHARSET") {
         let name = text(&mut cursor).map_or_else(|| cursor.word(), Ok)?;
-        set("encoding", if name.starts_with("utf8") { "utf-8".to_owned() } else { name.replace("latin1", "windows-1252") });
+        let is_verbatim = name.starts_with("utf8") || name.eq_ignore_ascii_case("binary");
+        set("encoding", if is_verbatim { "utf-8".to_owned() } else { name.replace("latin1", "windows-1252") });
     }
     if cursor.take("FIELDS") || cursor.take("COLUMNS") {
         // The default of MySQL; a later one wins.

@@ -149,7 +149,7 @@ fn database_statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Sta
         "UPDATE" => change::update(tokens, lines),
         "DELETE" => change::delete(tokens, lines),
         "COPY" => copy::copy(cursor, lines),
-        "LOAD" => copy::load_data(cursor),
+        "LOAD" => copy::load_data(cursor, lines),
         "TRUNCATE" => maintenance::truncate(cursor),
         "OPTIMIZE" => maintenance::optimize(cursor),
         "BACKUP" => backups::backup(cursor),
