@@ -19,3 +19,20 @@ fn bits_round_trip() {
         script(&mut Client::new(server.listener.address()), lines);
     }
 }
+
+#[test]
+fn declared_types_apply_to_defaults_expressions_and_copies() {
+    let lines = r"
+        CREATE TABLE t (e ENUM('a', 'b') DEFAULT 'B', b BIT(8), w BIT(9), v VARCHAR(2), y YEAR)
+        INSERT INTO t (e, b) VALUES (DEFAULT, 65), (TRUE, 66)
+        SELECT ifnull(nullif(e, 1), '-'), ord(b), concat(b, '!') FROM t ORDER BY e => - 66 B! b 65 A!
+        SELECT max(length(b)) FROM (SELECT b FROM t UNION SELECT w FROM t) u => 2
+        ALTER TABLE t ALTER e SET DEFAULT 'c' => error 1292
+        CREATE TABLE copied AS SELECT v, y FROM t
+        UPDATE copied SET v = 'abc' => error 1406
+        UPDATE copied SET y = 5
+        SELECT DISTINCT y FROM copied => 2005
+    ";
+    let server = serve_compatible();
+    script(&mut Client::new(server.listener.address()), lines);
+}

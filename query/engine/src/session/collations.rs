@@ -31,13 +31,6 @@ pub(super) fn of_table(session: &Session, table: &str, declared: Option<Collatio
     Ok(available(session, declared.map(Collation::implicit).or_else(inherited)))
 }
 
-/// The definition of a new table with the collations that it inherits.
-pub(super) fn inherited(session: &Session, mut def: TableDef, declared: Option<Collation>) -> Result<TableDef> {
-    let default = of_table(session, &def.name, declared)?;
-    def.columns = def.columns.into_iter().map(|column| resolved(session, column, default)).collect();
-    Ok(def.with_collation(default))
-}
-
 impl Session {
     /// `collation_server`, if it is in effect; `None`: binary.
     pub(super) fn server_collation(&self) -> Option<Collation> {
@@ -60,8 +53,11 @@ impl Session {
     ///
     /// # Errors
     /// If that database does not exist.
-    pub fn with_default_collation(&self, def: TableDef) -> Result<TableDef> {
-        inherited(&self.here(), def, None)
+    pub fn with_default_collation(&self, mut def: TableDef) -> Result<TableDef> {
+        let session = self.here();
+        let default = of_table(&session, &def.name, None)?;
+        def.columns = def.columns.into_iter().map(|column| resolved(&session, column, default)).collect();
+        Ok(def.with_collation(default))
     }
 }
 

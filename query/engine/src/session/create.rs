@@ -5,7 +5,7 @@ use std::cell::Cell;
 use stoa_columnstore::{Computed, TableDef, TableState};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, ResultSink};
-use stoa_plan::{DataType, Field, Query};
+use stoa_plan::{Collation, DataType, Field, Query};
 use stoa_sql::{ColumnDef, CreateSequence, CreateTable, Like, QueryText};
 
 use super::kinds::Operation;
@@ -59,7 +59,11 @@ pub(super) fn create_table_as(session: &Session, table: &CreateTable, query: &Qu
         }
         // The leader runs every forwarded statement in a MySQL session.
         let mysql = session.mysql && query.dialect() != stoa_sql::Dialect::Stoa;
-        let table = CreateTable { columns: columns(table, &bound.output, mysql)?, ..table.clone() };
+        let mut columns = columns(table, &bound.output, mysql)?;
+        if table.columns.is_empty() && query.dialect().has_mysql_column_types() {
+            keep_declared_types(session, query, &mut columns)?;
+        }
+        let table = CreateTable { columns, ..table.clone() };
         let plan = session.physical(bound)?;
         let fill = &mut |rows: &mut dyn Rows| write_query(session, &plan, rows, must_stream, cancel);
         let mut notices = vec![];
@@ -135,7 +139,10 @@ fn publish(
         }
         None => {
             let notify = &mut |notice| notices.push(indexes::warned(session, notice));
-            collations::inherited(session, ddl::table_def(create, ddl::StoredForms::of(session), notify)?, create.collation)?
+            let (forms, collation) =
+                (ddl::StoredForms::of(session), collations::of_table(session, &create.name, create.collation)?);
+            let stored = |column| collations::resolved(session, forms.column(column), collation);
+            ddl::table_def(create, stored, notify)?.with_collation(collation)
         }
     };
     notices.extend(super::declarations::finish(session, &mut def)?);
@@ -235,6 +242,20 @@ fn columns(table: &CreateTable, output: &[Field], mysql: bool) -> Result<Vec<Col
         }
     };
     Ok(output.iter().enumerate().map(column).collect())
+}
+
+/// As in MySQL, a column that the query returns unchanged keeps its declared type and collation.
+fn keep_declared_types(session: &Session, query: &QueryText, columns: &mut [ColumnDef]) -> Result<()> {
+    for (column, result) in columns.iter_mut().zip(stoa_sql::bind_result(query, &session.view())?.1) {
+        if let Some((table, at)) = result.lineage.stored
+            && let Some(def) = session.store.table(&table)
+            && let Some(source) = def.columns.get(at).filter(|source| source.logical_type() == column.ty)
+        {
+            let is_binary = collations::is_collatable(source) && source.collation().is_none();
+            column.sql_type = if is_binary { Collation::BINARY.declare(&source.sql_type) } else { source.sql_type.clone() };
+        }
+    }
+    Ok(())
 }
 
 /// The type of a column that is created for a query's result. Elements of an unknown type, as in `[]`, accept any JSON.

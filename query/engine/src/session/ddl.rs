@@ -51,7 +51,7 @@ pub(super) fn with_common_key<'c>(session: &Session, create: &'c CreateTable) ->
 pub fn definition(sql: &str) -> Result<TableDef> {
     match stoa_sql::parse(sql)?.as_slice() {
         [Statement::CreateTable(create)] if create.like.is_none() => super::ttl::with_clause(
-            table_def(create, StoredForms::Native, &mut drop)?,
+            table_def(create, std::convert::identity, &mut drop)?,
             create.ttl.as_deref(),
             stoa_sql::Zone::UTC,
         ),
@@ -59,9 +59,13 @@ pub fn definition(sql: &str) -> Result<TableDef> {
     }
 }
 
-/// The definition that storage keeps. `notify` gets a notice for each skipped index.
-pub(super) fn table_def(create: &CreateTable, forms: StoredForms, notify: &mut dyn FnMut(String)) -> Result<TableDef> {
-    let columns = create.columns.iter().map(|column| forms.column(column_def(column)));
+/// The definition that storage keeps. `stored` completes a column before its default is checked. `notify` gets a notice for each skipped index.
+pub(super) fn table_def(
+    create: &CreateTable,
+    stored: impl Fn(ColumnDef) -> ColumnDef,
+    notify: &mut dyn FnMut(String),
+) -> Result<TableDef> {
+    let columns = create.columns.iter().map(column_def).map(stored);
     // As in SingleStore, a primary key without a shard key is the shard key.
     let shard_key = if create.shard_key.is_empty() { &create.primary_key } else { &create.shard_key };
     let mut unique_keys = Vec::new();

@@ -16,6 +16,7 @@ fn pair(a: DataType, b: DataType) -> Option<DataType> {
     Some(match (a, b) {
         _ if a == b => a,
         (Null, ty) | (ty, Null) => ty,
+        (DataType::Bit(a), DataType::Bit(b)) => DataType::Bit(a.max(b)),
         (DataType::Bit(_), ty) | (ty, DataType::Bit(_)) => return pair(DataType::UInt64, ty),
         (Enum(_), ty) | (ty, Enum(_)) => return pair(Utf8, ty),
         (Collated(a), Collated(b)) => Collated(a.combine(b)?),

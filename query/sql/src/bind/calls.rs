@@ -140,7 +140,7 @@ impl Binder<'_> {
         if let Some(position) = self.find_label(function, &args)? {
             return Ok(position);
         }
-        super::numbered::pass(function, &mut args);
+        super::numbered::pass(function, &mut args, self.dialect.is_mysql());
         if let Some(value) = self.mysql_scalar_call(function, &mut args)? {
             return Ok(value);
         }

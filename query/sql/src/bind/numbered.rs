@@ -1,6 +1,6 @@
 //! ENUM, SET and BIT values, which are numbers in some contexts and strings in others.
 
-use stoa_plan::functions::{Function, OperatorFunction as O, Takes, TextFunction};
+use stoa_plan::functions::{ConditionFunction, Function, MySqlFunction, OperatorFunction as O, Takes, TextFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::literals::{cast_as, cast_later, folded, is_text, plain_text, string};
@@ -86,7 +86,17 @@ pub(super) fn compared(values: Vec<Expr>) -> Vec<Expr> {
 }
 
 /// Converts the arguments of a call to the numbers, bytes or strings that the function takes.
-pub(super) fn pass(function: Function, args: &mut [Expr]) {
+pub(super) fn pass(function: Function, args: &mut [Expr], is_mysql: bool) {
+    if let (Function::Condition(ConditionFunction::NullIf), [value, other]) = (function, &*args)
+        && is_mysql
+        && value.data_type().has_numbered_labels()
+        && other.data_type().is_numeric()
+    {
+        // The position is compared, but the label is returned.
+        return;
+    }
+    let reads_bytes =
+        is_mysql && matches!(function, Function::Text(_) | Function::MySql(MySqlFunction::Ord | MySqlFunction::Ascii));
     let parameters = function.signature().parameters;
     let parameters = parameters.iter().chain(parameters.last().into_iter().cycle());
     for (arg, parameter) in args.iter_mut().zip(parameters).filter(|(arg, _)| has_number(arg.data_type())) {
@@ -94,6 +104,7 @@ pub(super) fn pass(function: Function, args: &mut [Expr]) {
         *arg = match parameter.takes {
             Takes::Integer | Takes::Number | Takes::Fraction | Takes::Double => as_number(value),
             Takes::Bytes if is_bit(ty) => cast_later(value, DataType::Binary),
+            Takes::Text if is_bit(ty) && reads_bytes => cast_later(value, DataType::Binary),
             _ if is_bit(ty) => as_number(value),
             _ => collations::applied(plain_text(value), ty.text_collation()),
         };
@@ -102,7 +113,8 @@ pub(super) fn pass(function: Function, args: &mut [Expr]) {
 
 /// Whether [`converted`] implements a cast.
 pub(super) fn converts(from: DataType, to: DataType) -> bool {
-    is_bit(from) || is_bit(to) || from.has_numbered_labels() && to.is_numeric() || from.is_numeric() && to.has_numbered_labels()
+    let is_number = from.is_numeric() || from == DataType::Bool;
+    is_bit(from) || is_bit(to) || from.has_numbered_labels() && to.is_numeric() || is_number && to.has_numbered_labels()
 }
 
 pub(super) fn converted(value: Expr, to: DataType, safe: bool) -> Result<Expr, SqlError> {

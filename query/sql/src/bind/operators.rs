@@ -18,7 +18,8 @@ pub(super) const CONCAT: &str = "concat";
 
 impl Binder<'_> {
     fn concatenate_text(&self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
-        if self.dialect.is_mysql() && [left.data_type(), right.data_type()].contains(&DataType::Binary) {
+        let is_bytes = |value: &Expr| matches!(value.data_type(), DataType::Binary | DataType::Bit(_));
+        if self.dialect.is_mysql() && (is_bytes(&left) || is_bytes(&right)) {
             return self.concatenate_bytes(left, right);
         }
         let mut both = [left, right];

@@ -308,6 +308,12 @@ impl<'s> Draft<'s> {
     fn set_default(&mut self, ordinal: usize, default: Option<String>) -> Result<()> {
         let ty = self.def.columns[ordinal].logical_type();
         let constant = default.as_deref().filter(|text| !text.ends_with(stoa_sql::ON_UPDATE));
+        if let Some(text) = constant.filter(|_| ty.has_numbered_labels() || matches!(ty, DataType::Bit(_)))
+            && let Some(value) = expressions::initial_value(self.session, ty, text)?
+        {
+            // Otherwise an invalid default would fail only the first INSERT that uses it.
+            ddl::with_default(self.def.clone(), ordinal, &value)?;
+        }
         let zoned = constant.map(|text| expressions::zoned_constant(self.session, ty, text)).transpose()?.flatten();
         let default = zoned.map(|value| ddl::literal_text(ty, &value)).transpose()?.or(default);
         let has_default = self.def.computed(ordinal).is_some() || self.def.default_value(ordinal)?.is_some();
