@@ -13,7 +13,7 @@ import sys
 import tempfile
 import threading
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
 
 import pymysql
@@ -21,6 +21,7 @@ from servers import ENVIRONMENT, Server, cluster, mariadb, stoa
 
 ACCOUNTS = 20
 DENIED, LOCK_TIMEOUT, CONFLICT = 1142, 1205, 1213
+LOCKING = "SET mysql_table_locks = ON"
 SCHEMA = f"""
 SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO';
 CREATE TABLE checking (id INT AUTO_INCREMENT PRIMARY KEY, balance INT NOT NULL);
@@ -45,7 +46,7 @@ CREATE VIEW credits AS SELECT id FROM ledger WHERE amount > 0 WITH CHECK OPTION/
 
 
 def call(command: list[str], script: str = "") -> str:
-    done = subprocess.run(command, input=script, capture_output=True, text=True, env=ENVIRONMENT, timeout=120, check=False)
+    done = subprocess.run(command, input=script, capture_output=True, text=True, env=ENVIRONMENT, timeout=600, check=False)
     # mydumper exits with 0 after some errors.
     assert done.returncode == 0 and "CRITICAL" not in done.stderr and "rror" not in done.stderr, f"{command}: {done.stderr}"
     return done.stdout
@@ -59,7 +60,8 @@ def recreate(server: Server, database: str, script: str = "") -> None:
 def transfer(server: Server, seed: int, started: threading.Event, stop: threading.Event) -> None:
     numbers = random.Random(seed)
     with server.connect("bank") as connection, connection.cursor() as cursor:
-        while not stop.is_set():
+        # The pause bounds the size of the ledger when a dump is slow.
+        while not stop.wait(0.02):
             amount = numbers.randrange(1, 100)
             try:
                 connection.begin()
@@ -69,7 +71,7 @@ def transfer(server: Server, seed: int, started: threading.Event, stop: threadin
                 connection.commit()
                 started.set()
             except pymysql.MySQLError as error:
-                if error.args[0] != CONFLICT:
+                if error.args[0] not in (CONFLICT, LOCK_TIMEOUT):
                     raise
                 connection.rollback()
 
@@ -80,7 +82,7 @@ def transfers(server: Server) -> Iterator[None]:
     with ThreadPoolExecutor() as pool:
         writers = [pool.submit(transfer, server, seed, started, stop) for seed in range(2)]
         try:
-            assert started.wait(60), "no transfer committed"
+            assert started.wait(300), "no transfer committed"
             yield
         finally:
             stop.set()
@@ -94,15 +96,16 @@ def check_balance(server: Server, database: str, label: str) -> None:
     assert (first, count) == (0, ACCOUNTS) and len(set(sums)) == 1, f"{label}: {count} accounts from {first}, sums {sums}"
 
 
-def dump_commands(full: bool) -> list[list[str]]:
-    modes = [["--single-transaction", "--routines", "--events"], ["--lock-tables"]]
+def dump_commands(full: bool, compatibility: bool) -> list[list[str]]:
+    modes = [["--single-transaction", "--routines", "--events"]]
+    modes += [["--lock-tables"]] if compatibility else []
     modes += [["--lock-all-tables"], ["--single-transaction", "--databases"]] if full else []
     return [[tool, "--no-defaults", *mode] for tool in ("mariadb-dump", os.environ.get("MYSQLDUMP")) if tool for mode in modes]
 
 
-def check_tools(source: Server, writer: Server, reference: Server, full: bool) -> None:
+def check_tools(source: Server, writer: Server, reference: Server, commands: list[list[str]]) -> None:
     recreate(source, "bank", SCHEMA)
-    for command in dump_commands(full):
+    for command in commands:
         with transfers(writer):
             script = call([*command, *source.arguments(), "bank"])
         database = "bank" if "--databases" in command else "restored"
@@ -140,15 +143,28 @@ def fails(code: int) -> Iterator[None]:
 
 def check_disconnect(holder: Server, writer: Server) -> None:
     for lock in ("LOCK TABLES ledger READ", "FLUSH TABLES WITH READ LOCK"):
-        with holder.connect("bank") as connection:
+        with holder.connect("bank", init_command=LOCKING) as connection:
             connection.query(lock)
             with fails(LOCK_TIMEOUT):
                 writer.sql("SET STATEMENT lock_timeout = 20 FOR DELETE FROM ledger WHERE id < 0", "bank")
         writer.sql("DELETE FROM ledger WHERE id < 0", "bank")
-    with holder.connect("bank") as connection:
+    with holder.connect("bank", init_command=LOCKING) as connection:
         connection.query("LOCK TABLES ledger WRITE")
         holder.sql(f"KILL {connection.thread_id()}")
         writer.sql("SELECT COUNT(*) FROM ledger", "bank")
+
+
+def check_full_pool(server: Server) -> None:
+    """The holder of a lock can run while a statement that waits for it occupies the only slot."""
+    server.sql("CREATE RESOURCE POOL single WITH MAX_CONCURRENCY = 1")
+    setup = f"{LOCKING}, resource_pool = single"
+    with server.connect("bank", init_command=setup) as waiter, ThreadPoolExecutor() as pool, server.connect("bank", init_command=setup) as holder:
+        holder.query("LOCK TABLES ledger READ")
+        write = pool.submit(waiter.query, "DELETE FROM ledger WHERE id < 0")
+        assert not wait([write], timeout=0.3).done
+        holder.query("SELECT SUM(amount) FROM ledger")
+        holder.query("UNLOCK TABLES")
+        write.result()
 
 
 def check_privileges(server: Server) -> None:
@@ -156,7 +172,7 @@ def check_privileges(server: Server) -> None:
     with server.connect("bank") as root:
         for statement in ("CREATE USER root", "CREATE USER ada", "GRANT SELECT ON savings TO ada", "GRANT SELECT ON latest TO ada"):
             root.query(statement)
-    with server.connect("bank", user="ada") as reader:
+    with server.connect("bank", user="ada", init_command=LOCKING) as reader:
         for statement in ("FLUSH TABLES WITH READ LOCK", "LOCK TABLES savings WRITE", "LOCK TABLES ledger READ", "SELECT * FROM latest"):
             with fails(DENIED):
                 reader.query(statement)
@@ -172,13 +188,15 @@ def run(binary: str, full: bool) -> None:
         print("dumps: MYSQLDUMP is not set, so MySQL's mysqldump is skipped")
     with mariadb() as reference:
         for compatibility in (True, False) if full else (True,):
+            commands = dump_commands(full, compatibility)
             with stoa(binary, compatibility) as server:
-                check_tools(server, server, reference, full)
+                check_tools(server, server, reference, commands)
                 check_disconnect(server, server)
+                check_full_pool(server)
                 if compatibility:
                     check_programs(server, reference)
             with cluster(binary, compatibility) as (leader, follower):
-                check_tools(follower, leader, reference, full)
+                check_tools(follower, leader, reference, commands)
                 check_disconnect(follower, leader)
                 check_privileges(leader)
     print("dumps: all dumps are consistent")

@@ -80,5 +80,5 @@ pub use stoa_functions::{Zone, cast_value, value_at};
 pub use token::reserved_words;
 pub use types::parse_type;
 pub use variables::{Variable, constant_sql, inline_variables};
-pub use view_security::invoker_view;
+pub use view_security::{ViewSecurity, invoker_view};
 pub use with_changes::{Changing, with_changes};

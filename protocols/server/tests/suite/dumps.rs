@@ -10,11 +10,21 @@ fn schedule(lines: &str) {
     script(&mut clients[0], "CREATE TABLE t (id INT PRIMARY KEY AUTO_INCREMENT, n INT); CREATE TABLE u (n INT)");
     script(&mut clients[0], "INSERT INTO t VALUES (1, 10); CREATE VIEW v AS SELECT n FROM t");
     for client in &mut clients {
-        script(client, "SET lock_timeout = 1");
+        script(client, "SET lock_timeout = 1, mysql_table_locks = ON");
     }
     for (session, line) in lines.lines().filter_map(|line| line.trim().split_once(' ')) {
         script(&mut clients[usize::from(session == "b")], line);
     }
+}
+
+#[test]
+fn lock_tables_only_warns_by_default() {
+    schedule(
+        "a SET mysql_table_locks = DEFAULT; BEGIN; DELETE FROM t
+         a LOCK TABLES missing READ, t READ, u WRITE; SELECT @@warning_count => 1
+         b INSERT INTO u VALUES (1)
+         a INSERT INTO t (n) VALUES (1); UNLOCK TABLES; ROLLBACK; SELECT n FROM t => 10",
+    );
 }
 
 #[test]
@@ -79,6 +89,8 @@ fn stored_programs_are_refused_or_skipped() {
 fn views_keep_their_security() {
     schedule(
         "a CREATE DEFINER=`root`@`localhost` SQL SECURITY INVOKER VIEW w AS SELECT n FROM t WITH LOCAL CHECK OPTION
-         a SELECT n, security_type FROM w, information_schema.views WHERE table_name = 'w' => 10 INVOKER",
+         a SELECT n, security_type FROM w, information_schema.views WHERE table_name = 'w' => 10 INVOKER
+         a ALTER VIEW w AS SELECT 1; SELECT security_type FROM information_schema.views WHERE table_name = 'w' => INVOKER
+         a CREATE OR REPLACE VIEW w AS SELECT 1; SELECT DISTINCT security_type FROM information_schema.views => DEFINER",
     );
 }

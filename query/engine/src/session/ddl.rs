@@ -250,8 +250,14 @@ pub(super) fn drop_tables(
 /// A view is bound once before it is kept, so that its errors show now.
 pub(super) fn create_view(session: &Session, name: &str, query: &QueryText, or_replace: bool) -> Result<String> {
     let elsewhere = TableName::decode(name).database.is_some();
-    let text = stoa_sql::view_text(query, &session.view(), elsewhere)?;
+    let mut query = query.clone();
+    let was_invoker = || session.store.view(name).is_some_and(|text| stoa_sql::invoker_view(&text).is_some());
+    let as_invoker = *query.view_security.as_invoker.get_or_insert_with(was_invoker);
+    let text = stoa_sql::view_text(&query, &session.view(), elsewhere)?;
     session.store.create_view(name, &text, or_replace)?;
+    if query.view_security.names_definer && !as_invoker && session.store.cluster().is_some() {
+        session.warn("DEFINER is ignored: the privileges of that account do not limit what the view reads".to_owned());
+    }
     Ok(format!("view {name} created"))
 }
 

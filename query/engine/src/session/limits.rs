@@ -130,7 +130,7 @@ impl Session {
             let queues =
                 || workload != Workload::Metadata && !self.store.cluster().is_some_and(crate::ClusterStore::is_forwarded);
             let pool = cancel.pool().filter(|_| queues());
-            let _slot = pool.map(|pool| pool.enter(&cancel, self.may_be_in_transaction(), &|| drop(self.pool()))).transpose()?;
+            let _slot = pool.map(|pool| pool.enter(&cancel, self.may_block_others(), &|| drop(self.pool()))).transpose()?;
             run(&cancel)
         });
         let expired = cancel.stop_timer();

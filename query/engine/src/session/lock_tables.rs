@@ -21,7 +21,19 @@ pub(super) struct HeldLocks {
 
 impl Session {
     pub(super) fn run_locking(&self, statement: &Locking, cancel: &CancelToken) -> Result<()> {
+        let is_enabled = self.state.lock().variables.effective.locks_tables;
         match statement {
+            Locking::Tables(_) if !is_enabled => {
+                self.warn_not_locked("SET mysql_table_locks = ON, or use a transaction");
+                self.unlock_tables()
+            }
+            Locking::Global if !is_enabled && self.check_table_locks(&[TableLock::default()]).is_err() => {
+                tracing::warn!(
+                    "FLUSH TABLES WITH READ LOCK was ignored without the CLUSTER privilege: a dump may be inconsistent"
+                );
+                self.warn_not_locked("the global read lock requires the CLUSTER privilege");
+                Ok(())
+            }
             Locking::Tables(tables) => self.lock_tables(tables, cancel),
             Locking::Global => self.lock_globally(cancel),
             Locking::Unlock => {
@@ -31,6 +43,18 @@ impl Session {
                 }
                 tables.into_iter().chain(global).try_for_each(|lease| self.release_lease(lease))
             }
+        }
+    }
+
+    fn warn_not_locked(&self, remedy: &str) {
+        self.warn(format!("tables are not locked, so other sessions can still change them: {remedy}"));
+    }
+
+    /// Whether other statements may be waiting for this session, which can then use their slots in a resource pool.
+    pub(super) fn may_block_others(&self) -> bool {
+        self.may_be_in_transaction() || {
+            let state = self.state.lock();
+            state.locks.tables.is_some() || state.locks.global.is_some() || !state.named_locks.is_empty()
         }
     }
 
@@ -49,8 +73,7 @@ impl Session {
             if *exclusive {
                 self.check_writable(name)?;
             }
-            locks
-                .extend(self.lock_targets(name, *exclusive)?.into_iter().map(|scope| TableLock { scope, exclusive: *exclusive }));
+            locks.extend(self.lock_targets(name)?.into_iter().map(|scope| TableLock { scope, exclusive: *exclusive }));
         }
         match (self.check_table_locks(&locks), locks.iter().find(|lock| lock.exclusive)) {
             (Err(denied), None) => return self.replace_locks_with_snapshot(&denied, cancel),
@@ -77,16 +100,13 @@ impl Session {
     }
 
     /// A table, or a view with its tables. Temporary relations need no lock.
-    fn lock_targets(&self, name: &str, exclusive: bool) -> Result<Vec<LockScope>> {
+    fn lock_targets(&self, name: &str) -> Result<Vec<LockScope>> {
         let catalog = self.view();
         if self.temporary_name(name).is_some() || catalog.is_temporary_view(name) {
             return Ok(vec![]);
         }
         let mut scopes = Vec::from_iter(self.lock_scope(name));
-        match self.store.cluster() {
-            Some(cluster) if !exclusive => cluster.check_read(name)?,
-            _ => scopes.iter().try_for_each(|scope| self.check_table_locks(&[TableLock { scope: scope.clone(), exclusive }]))?,
-        }
+        self.store.cluster().map_or(Ok(()), |cluster| cluster.check_read(name))?;
         if self.store.view(name).is_none() {
             existing(&*self.store, name)?;
         } else if let Statement::Query(query) = stoa_sql::internal_statement("SELECT * FROM $table", name, &[])? {

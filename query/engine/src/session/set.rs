@@ -19,6 +19,11 @@ use super::{Out, Outcome, Session, Workload};
 use crate::information_schema::COLLATION;
 use crate::{Error, Result};
 
+/// Whether a variable changes the meaning of SQL text, which nodes at feature level 0 would not follow.
+fn is_dialect_switch(name: &str) -> bool {
+    name.starts_with("mysql_") && !matches!(name, "mysql_skip_stored_programs" | "mysql_table_locks")
+}
+
 impl Session {
     pub(super) fn run_of_session(
         &self,
@@ -130,7 +135,7 @@ impl Session {
             error => error,
         })?;
         warning.into_iter().for_each(|warning| self.warn(warning));
-        if (name.starts_with("mysql_") || name.starts_with("collation_") || name == "sql_require_primary_key")
+        if (is_dialect_switch(name) || name.starts_with("collation_") || name == "sql_require_primary_key")
             && self.has_level_0_nodes()
         {
             self.warn(format!("variable '{name}' has no effect until all nodes are upgraded"));
@@ -199,9 +204,7 @@ impl Session {
             "collation_database" => self.default_collation(&*self.here().store).map_or(COLLATION, Collation::name).to_owned(),
             "collation_connection" if !self.mysql || self.has_level_0_nodes() => COLLATION.to_owned(),
             "collation_server" if self.has_level_0_nodes() => COLLATION.to_owned(),
-            _ if name.starts_with("mysql_") && name != "mysql_skip_stored_programs" && self.has_level_0_nodes() => {
-                "OFF".to_owned()
-            }
+            _ if is_dialect_switch(name) && self.has_level_0_nodes() => "OFF".to_owned(),
             "error_count" => self.conditions(SessionList::Errors).len().to_string(),
             "identity" | "last_insert_id" => self.last_insert_id().to_string(),
             "timestamp" if self.timestamp().is_none() => {

@@ -80,6 +80,7 @@ pub(super) struct Effective {
     pub native_types: bool,
     pub mysql_index_ddl: bool,
     pub skips_stored_programs: bool,
+    pub locks_tables: bool,
     /// The announced version, as versioned comments write it.
     pub version: u32,
     pub client_charset: Charset,
@@ -287,6 +288,7 @@ impl Variables {
             zone: self.effective.zone,
             native_types: get("native_types") == "ON",
             mysql_index_ddl: get("mysql_index_ddl") == "ON",
+            locks_tables: get("mysql_table_locks") == "ON",
             skips_stored_programs: get("mysql_skip_stored_programs") == "ON",
             closes_idle: self.effective.closes_idle,
             version: preset::version_number(get("version")),

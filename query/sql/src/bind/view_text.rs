@@ -98,7 +98,7 @@ fn text_for(query: &QueryText, catalog: &dyn Catalog, home: Home) -> Result<Stri
     }
     let text = replaced(query.sql(), if expands { [stars, tables].concat() } else { tables });
     let mut text = dialect.mark() + &text.ok_or_else(|| SqlError::new("list the columns of the view instead of *"))?;
-    if query.as_invoker && home != Home::Session {
+    if query.view_security.as_invoker == Some(true) && home != Home::Session {
         crate::view_security::mark(&mut text);
     }
     if is_native {

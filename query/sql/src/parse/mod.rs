@@ -364,7 +364,7 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
     if or_replace {
         cursor.expect("REPLACE")?;
     }
-    let as_invoker = views::clauses(&mut cursor)?;
+    let security = views::clauses(&mut cursor, Some(false))?;
     let (mut reference, mut temporary, mut global) = (false, false, false);
     loop {
         if lines.dialect.is_mysql() && cursor.take_two("GLOBAL", "TEMPORARY") {
@@ -378,7 +378,7 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
         }
     }
     if !reference && !global && cursor.take("VIEW") {
-        return views::create(cursor, views::Options { or_replace, temporary, as_invoker }, lines);
+        return views::create(cursor, views::Options { or_replace, temporary, security }, lines);
     }
     if !cursor.take("TABLE") {
         return Err(no_such_thing(&cursor));

@@ -5,7 +5,7 @@ use stoa_admin::quote_identifier;
 
 use super::cursor::{Cursor, is_word};
 use crate::token::{self, Lines};
-use crate::{ProgramKind, QueryText, SqlError, Statement};
+use crate::{ProgramKind, QueryText, SqlError, Statement, ViewSecurity};
 
 /// The words that can follow CREATE or ALTER for a view.
 const CLAUSES: [&str; 4] = ["ALGORITHM", "DEFINER", "SQL", "VIEW"];
@@ -15,7 +15,7 @@ const CLAUSES: [&str; 4] = ["ALGORITHM", "DEFINER", "SQL", "VIEW"];
 pub(super) struct Options {
     pub or_replace: bool,
     pub temporary: bool,
-    pub as_invoker: bool,
+    pub security: ViewSecurity,
 }
 
 pub(super) fn is_alter(cursor: &Cursor<'_>) -> bool {
@@ -24,20 +24,21 @@ pub(super) fn is_alter(cursor: &Cursor<'_>) -> bool {
 
 pub(super) fn alter(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
     cursor.next();
-    let as_invoker = clauses(&mut cursor)?;
+    let security = clauses(&mut cursor, None)?;
     cursor.expect("VIEW")?;
-    create(cursor, Options { or_replace: true, temporary: false, as_invoker }, lines)
+    create(cursor, Options { or_replace: true, temporary: false, security }, lines)
 }
 
-/// `ALGORITHM = x DEFINER = user SQL SECURITY x`. Returns whether the view reads as its invoker. The definer is always the creator.
-pub(super) fn clauses(cursor: &mut Cursor<'_>) -> Result<bool, SqlError> {
-    let mut as_invoker = false;
+/// `ALGORITHM = x DEFINER = user SQL SECURITY x`. `as_invoker` is the default for the last.
+pub(super) fn clauses(cursor: &mut Cursor<'_>, mut as_invoker: Option<bool>) -> Result<ViewSecurity, SqlError> {
+    let mut names_definer = false;
     loop {
         if cursor.take("ALGORITHM") {
             cursor.expect_token(&Token::Eq)?;
             cursor.word()?;
         } else if cursor.take("DEFINER") {
             cursor.expect_token(&Token::Eq)?;
+            names_definer = !is_word(cursor.peek(), "CURRENT_USER");
             cursor.next();
             while !CLAUSES.into_iter().chain(ProgramKind::ALL.map(ProgramKind::keyword)).any(|word| is_word(cursor.peek(), word))
             {
@@ -46,12 +47,12 @@ pub(super) fn clauses(cursor: &mut Cursor<'_>) -> Result<bool, SqlError> {
                 }
             }
         } else if cursor.take_two("SQL", "SECURITY") {
-            as_invoker = cursor.take("INVOKER");
-            if !as_invoker {
+            as_invoker = Some(cursor.take("INVOKER"));
+            if as_invoker == Some(false) {
                 cursor.expect("DEFINER")?;
             }
         } else {
-            return Ok(as_invoker);
+            return Ok(ViewSecurity { as_invoker, names_definer });
         }
     }
 }
@@ -68,7 +69,7 @@ fn without_check_option(tokens: &[TokenWithSpan]) -> &[TokenWithSpan] {
 
 /// The rest after VIEW.
 pub(super) fn create(mut cursor: Cursor<'_>, options: Options, lines: &Lines<'_>) -> Result<Statement, SqlError> {
-    let Options { or_replace, temporary, as_invoker } = options;
+    let Options { or_replace, temporary, security } = options;
     let if_not_exists = cursor.take("IF");
     if if_not_exists {
         cursor.expect("NOT")?;
@@ -92,7 +93,7 @@ pub(super) fn create(mut cursor: Cursor<'_>, options: Options, lines: &Lines<'_>
         let sql = format!("SELECT * FROM ({}) AS v ({})", query.sql(), quoted.join(", "));
         query = QueryText::new(token::tokenize_as(&sql, lines.dialect)?, sql).of(lines.dialect);
     }
-    query.as_invoker = as_invoker;
+    query.view_security = security;
     Ok(match temporary {
         true => Statement::CreateTemporaryView { name, or_replace, if_not_exists, query },
         false => Statement::CreateView { name, or_replace, if_not_exists, query },

@@ -34,8 +34,8 @@ pub struct QueryText {
     unbound: Option<Arc<[TokenWithSpan]>>,
     /// Whether it has the modifier `SQL_CALC_FOUND_ROWS`.
     pub(crate) counts_found_rows: bool,
-    /// Whether it defines a view with `SQL SECURITY INVOKER`.
-    pub(crate) as_invoker: bool,
+    /// The clauses of the view that it defines.
+    pub view_security: crate::ViewSecurity,
     /// Whether it is the query of `EXPLAIN (OPTIMIZERS)`.
     pub traces_optimizer: bool,
     /// The INSERT, UPDATE or DELETE that it is, if it follows EXPLAIN.
@@ -114,7 +114,7 @@ impl QueryText {
     pub(crate) fn with_tokens(&self, tokens: Vec<TokenWithSpan>) -> Self {
         QueryText {
             counts_found_rows: self.counts_found_rows,
-            as_invoker: self.as_invoker,
+            view_security: self.view_security,
             traces_optimizer: self.traces_optimizer,
             explained: self.explained.clone(),
             ..QueryText::new(tokens, self.sql.clone()).of(self.dialect)
@@ -131,7 +131,7 @@ impl QueryText {
             values: Arc::default(),
             unbound: None,
             counts_found_rows: false,
-            as_invoker: false,
+            view_security: crate::ViewSecurity::default(),
             traces_optimizer: false,
             explained: None,
         }

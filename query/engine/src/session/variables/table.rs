@@ -93,6 +93,7 @@ pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("mysql_enum_order", "OFF", Switch, Works),
     ("mysql_index_ddl", "OFF", Switch, Works),
     ("mysql_skip_stored_programs", "OFF", Switch, Works),
+    ("mysql_table_locks", "OFF", Switch, Works),
     ("mysql_timestamp_zones", "OFF", Switch, Works),
     ("native_types", "OFF", Switch, Works),
     ("net_buffer_length", "16384", Number, Ignored),
