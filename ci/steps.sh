@@ -38,7 +38,7 @@ step_mysql() {
         "$python" ci/clients.py --stoa "$stoa"
 }
 
-step_differential() { "$tools/migration/bin/python" ci/mysql/differential.py --stoa "$stoa"; }
+step_differential() { "$tools/migration/bin/python" ci/mysql/differential.py "$stoa"; }
 step_migration() { "$tools/migration/bin/python" ci/mysql/run.py --stoa "$stoa" --tools "$tools" "$@"; }
 # Runs only when it is named.
 step_migration_full() { step_migration --full; }

@@ -275,7 +275,10 @@ fn rounded(array: &ArrayRef, digits: u32) -> ArrayRef {
             _ => micros.signum() * round(micros.saturating_abs()),
         }));
     }
-    Arc::new(array.as_primitive::<TimestampMicrosecondType>().unary::<_, TimestampMicrosecondType>(round))
+    // Clients use the last microsecond of the year 9999 for "never", and cannot read a later year.
+    let year_10000 = 2_932_897 * DAY;
+    let bounded = |micros: i64| if micros < year_10000 { round(micros).min(year_10000 - unit) } else { round(micros) };
+    Arc::new(array.as_primitive::<TimestampMicrosecondType>().unary::<_, TimestampMicrosecondType>(bounded))
 }
 
 /// The first row that cannot be cast, by bisection, and why; `None` if no row can, for the type's sake.

@@ -267,7 +267,7 @@ fn array(ty: DataType, values: &[Constant<'_>]) -> Option<ArrayRef> {
         {
             return None;
         }
-        DataType::Utf8 | DataType::Json | DataType::JsonArray | DataType::Enum(_) | DataType::Uuid => {
+        DataType::Utf8 | DataType::Collated(_) | DataType::Json | DataType::JsonArray | DataType::Enum(_) | DataType::Uuid => {
             Arc::new(StringViewArray::from_iter(all(values, |value| match value {
                 Constant::Text(text, false) => Some(Cow::Borrowed(text)),
                 Constant::Text(text, true) => Some(Cow::Owned(text.replace("''", "'"))),

@@ -35,6 +35,16 @@ fn zero_dates() {
 }
 
 #[test]
+fn inserts_of_plain_literals_keep_the_dialect() {
+    let server = serve("");
+    let lines = "
+        CREATE TABLE t (n INT, d DATE, x TIME, b BLOB)
+        INSERT INTO t VALUES (1.5, 20240131, '-30:00', 2)
+        SELECT n, d, x, HEX(b) FROM t => 2 2024-01-31 -30:00:00 32";
+    script(&mut Client::new(server.listener.address()), lines);
+}
+
+#[test]
 fn functions_and_conversions() {
     let server = serve("");
     let lines = "

@@ -241,6 +241,7 @@ impl Binder<'_> {
             let value = json::as_json(self.as_member(input)?)?;
             return Ok(if is_entry { self.entry(value) } else { value });
         }
+        let input = self.time_cast_input(input, written)?;
         self.sized_cast(input, written, safe)
     }
 

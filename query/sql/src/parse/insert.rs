@@ -13,7 +13,7 @@ use crate::lexeme::Lexemes;
 use crate::literals::Literals;
 use crate::rewrite::dml;
 use crate::token::{self, Lines, folded};
-use crate::{Insert, OnDuplicate, QueryText, SqlError, Statement};
+use crate::{Dialect, Insert, OnDuplicate, QueryText, SqlError, Statement};
 
 /// As [`insert`], if all there is are rows of plain literals.
 pub(super) fn of_literals(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Option<Statement> {
@@ -25,14 +25,14 @@ pub(super) fn of_literals(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Option
 }
 
 /// As [`of_literals`], of a text that is nothing else and needs no tokens to see that.
-pub(super) fn in_text(sql: &str) -> Option<(Statement, String)> {
+pub(super) fn in_text(sql: &str, dialect: Dialect) -> Option<(Statement, String)> {
     let sql = sql.trim_end_matches([' ', '\t', '\n', '\r', ';']);
     let mut found = Literals::read(Lexemes::Text(sql))?;
     // Places in the text are counted from its beginning.
     if found.rest.next().is_some() || !sql.starts_with(|c: char| c.is_ascii_alphabetic()) {
         return None;
     }
-    Some((statement_of(&found, QueryText::of_text(sql))?, sql.to_owned()))
+    Some((statement_of(&found, QueryText::of_text(sql).of(dialect))?, dialect.mark() + sql))
 }
 
 fn statement_of(found: &Literals<'_>, source: QueryText) -> Option<Statement> {

@@ -94,7 +94,7 @@ pub(crate) struct Script {
 
 pub(crate) fn script(source: Source<'_>) -> Result<Script, SqlError> {
     let source @ Source { text, dialect, .. } = source.without_bom();
-    if let Some((statement, text)) = insert::in_text(text) {
+    if let Some((statement, text)) = insert::in_text(text, dialect) {
         return Ok(Script { statements: vec![ParsedStatement { statement, text, needs_inlining: false }], tokens: vec![] });
     }
     let tokens = rewrite::calls::next_values(source.tokens()?);

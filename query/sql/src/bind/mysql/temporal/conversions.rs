@@ -73,6 +73,7 @@ impl Binder<'_> {
         let from = value.data_type();
         match ty {
             _ if !self.dialect.is_mysql() => Ok(value),
+            _ if is_temporal(ty) && from == DataType::Binary => self.time_for(cast_as(value, DataType::Utf8, safe)?, ty, safe),
             _ if is_temporal(ty) && is_readable(from) => {
                 let time = read(value.clone(), ty, self.time_rules(!safe))?;
                 // The error of the ordinary cast names the column and the row.
@@ -88,11 +89,25 @@ impl Binder<'_> {
         }
     }
 
+    /// The part of a temporal value that a cast to a date or to YEAR reads. A TIME is on the current date.
+    pub(in crate::bind) fn time_cast_input(&mut self, input: Expr, written: &SqlType) -> Result<Expr, SqlError> {
+        match written {
+            _ if !self.is_mysql_time(&input) => Ok(input),
+            SqlType::Date | SqlType::Datetime(_) if input.data_type() == DataType::Time => self.date_of(input),
+            SqlType::Custom(name, _) if name.to_string().eq_ignore_ascii_case("year") => {
+                Ok(apply(F::Extract, vec![string("year"), self.date_of(input)?], DataType::Int32))
+            }
+            _ => Ok(input),
+        }
+    }
+
     /// `CAST(input AS DATE | TIME | DATETIME)`; `None` for other casts.
     pub(in crate::bind) fn cast_to_time(&self, input: &Expr, written: &SqlType, safe: bool) -> Result<Option<Expr>, SqlError> {
         let from = input.data_type();
         let (ty, digits) = match written {
-            _ if !self.dialect.is_mysql() || !(is_readable(from) || is_temporal(from)) => return Ok(None),
+            _ if !self.dialect.is_mysql() || !(is_readable(from) || is_temporal(from) || from == DataType::Binary) => {
+                return Ok(None);
+            }
             SqlType::Time(digits, TimezoneInfo::None) => (DataType::Time, *digits),
             SqlType::Date if from != DataType::Time => (DataType::Date, None),
             SqlType::Datetime(digits) if from != DataType::Time => (DataType::Timestamp, *digits),

@@ -71,7 +71,7 @@ impl Binder<'_> {
     pub(in crate::bind) fn times_chosen(&self, values: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         let Some(ty) = values.iter().find(|value| self.is_mysql_time(value)).map(Expr::data_type) else { return Ok(values) };
         let fits = |value: &Expr| match constant_text(value) {
-            Some(_) => cast(value.clone(), ty).is_ok(),
+            Some(_) => cast(value.clone(), ty).is_ok() && (ty != DataType::Date || is_date_constant(value)),
             None => is_null(value) || !is_readable(value.data_type()),
         };
         if values.iter().all(fits) { Ok(values) } else { values.into_iter().map(|value| self.text(value)).collect() }
