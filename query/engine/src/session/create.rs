@@ -251,7 +251,7 @@ fn keep_declared_types(session: &Session, query: &QueryText, columns: &mut [Colu
             && let Some(def) = session.store.table(&table)
             && let Some(source) = def.columns.get(at).filter(|source| source.logical_type() == column.ty)
         {
-            let is_binary = collations::is_collatable(source) && source.collation().is_none();
+            let is_binary = collations::is_collatable(source) && column.ty.text_collation().is_none();
             column.sql_type = if is_binary { Collation::BINARY.declare(&source.sql_type) } else { source.sql_type.clone() };
         }
     }
