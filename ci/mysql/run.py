@@ -29,7 +29,7 @@ def main() -> None:
     with ExitStack() as stack:
         stoa, reference = stack.enter_context(servers.stoa(args.stoa)), stack.enter_context(servers.mariadb())
         checks: dict[str, Callable[[], None]] = {
-            "schemas": lambda: schemas.applications(stoa, reference, args.tools),
+            "schemas": lambda: schemas.applications(stoa, reference, args.tools, args.stoa, args.full),
             "django": lambda: check_django.run(stoa, reference),
             "alembic": lambda: check_alembic.run(stoa),
             "dlt": lambda: check_dlt.run(stoa),
