@@ -76,3 +76,19 @@ fn latin1_is_converted_in_both_directions() {
     assert_eq!(packets[4], b"\x02\xe9\x80\x02\xc3\xa9");
     script(&mut client, "SET NAMES utf8mb4; SELECT s, hex(b) FROM t => é€ E9");
 }
+
+#[test]
+fn column_names_match_in_any_case() {
+    let lines = "
+        CREATE TABLE a (ID INT); CREATE TABLE b (id INT); INSERT INTO a VALUES (1), (2); INSERT INTO b VALUES (2), (3)
+        SELECT a.id, b.ID FROM a JOIN b ON a.ID = b.id => 2 2
+        SELECT * FROM a NATURAL JOIN b => 2
+        SELECT id FROM a JOIN b USING (id) => 2
+        SELECT id FROM a, b => error 1052
+        SELECT id, `id+1` FROM (SELECT DISTINCT(id) FROM a) x, (SELECT DISTINCT id+1 FROM b) y ORDER BY 1, 2 LIMIT 1 => 1 3
+        CREATE TABLE c AS WITH w (Aa) AS (SELECT 1) SELECT * FROM w
+        SELECT column_name FROM information_schema.columns WHERE table_name = 'c' => Aa
+        SELECT max(if(id = 1, 'a', 'B')), group_concat('x') = 'X,X' FROM a => B 1
+        CREATE VIEW v AS SELECT 1; SHOW FULL TABLES WHERE table_type = 'view' => v VIEW";
+    run(&serve_compatible(), lines);
+}

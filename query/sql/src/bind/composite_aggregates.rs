@@ -25,6 +25,11 @@ impl Binder<'_> {
         if let "histogram" | "map_agg" = name {
             return self.map_aggregate(name, parts, over);
         }
+        if matches!(function, F::Min | F::Max | F::AnyValue | F::StringAgg)
+            && let Some(first) = parts.args.get_mut(..1)
+        {
+            self.coerced(first);
+        }
         if name == "group_concat" && (self.dialect.is_mysql() || parts.args.len() != 2) {
             return self.group_concat(parts, over);
         }

@@ -178,7 +178,7 @@ impl Binder<'_> {
         let name = alias.map(|alias| folded(&alias.name));
         self.note_item(first_column, name.as_deref().unwrap_or_default());
         if let Some(alias) = alias {
-            relation = renamed(relation, alias)?;
+            relation = renamed(relation, alias, self.dialect)?;
         }
         self.lineages.note_item(alias.map_or("", |alias| alias.name.value.as_str()), &relation.columns);
         let columns = visible(&relation, name.as_deref());
@@ -196,7 +196,7 @@ impl Binder<'_> {
         let first_column = self.columns.len();
         let relation = self.relation(own, database).map_err(|error| super::placed(error, name))?;
         let relation = match alias {
-            Some(alias) => renamed(relation, alias)?,
+            Some(alias) => renamed(relation, alias, self.dialect)?,
             None => relation,
         };
         // A forwarded statement names a temporary table by its key, but qualifies columns as the user did.

@@ -86,7 +86,7 @@ impl Binder<'_> {
         refuse_twice(&left.columns, &right.columns)?;
         let names = match &how.constraint {
             Constraint::Using(names) => names.clone(),
-            Constraint::Natural => shared_names(&left.columns, &right.columns),
+            Constraint::Natural => shared_names(&left.columns, &right.columns, self.dialect.is_mysql()),
             _ => vec![],
         };
         let (condition, common, waiting) = match how.constraint {
@@ -268,13 +268,13 @@ pub(super) fn pair(part: &Expr, left: &[Field], right: &[Field]) -> Option<(Expr
 }
 
 /// The names that both sides have, in the order of the left one.
-fn shared_names(left: &[Visible], right: &[Visible]) -> Vec<Ident> {
+fn shared_names(left: &[Visible], right: &[Visible], ignores_case: bool) -> Vec<Ident> {
     let mut names: Vec<Ident> = vec![];
     for column in left.iter().filter(|column| column.starred) {
-        if right.iter().any(|other| other.starred && other.name == column.name)
-            && !names.iter().any(|name| name.value == column.name)
-        {
-            names.push(Ident::with_quote('"', &column.name));
+        let quotes = std::iter::once('"').chain(ignores_case.then_some('`'));
+        let is_shared = |name: &Ident| right.iter().any(|other| other.starred && matches(name, &other.name));
+        if !names.iter().any(|name| name.value == column.name) {
+            names.extend(quotes.map(|quote| Ident::with_quote(quote, &column.name)).find(is_shared));
         }
     }
     names

@@ -52,7 +52,19 @@ impl Listing<'_> {
                 _ => always(),
             };
             let query = template::query("SELECT * FROM source WHERE $1", Some(derived(rows, "shown", [])), &[&filter])?;
-            Ok(Binder::new(catalog, Dialect::Stoa).bind(&query, Instants::Shown)?.0)
+            Ok(Binder::new(catalog, self.dialect(catalog)).bind(&query, Instants::Shown)?.0)
         })
+    }
+
+    /// A WHERE clause compares strings in the collation of the connection.
+    fn dialect(&self, catalog: &dyn Catalog) -> Dialect {
+        if let Some(ShowFilter::Where(_)) = self.filter
+            && let Ok(setting) = catalog.variable(&crate::Variable::System("collation_connection".to_owned()))
+            && let stoa_plan::Value::Str(name) = &setting.value
+            && let Some(collation) = stoa_plan::Collation::named(name).filter(|collation| collation.ignores_case())
+        {
+            return Dialect::mysql("").with_collation(Some(collation));
+        }
+        Dialect::Stoa
     }
 }

@@ -107,7 +107,7 @@ impl Binder<'_> {
             return Err(at_name(format!("recursive query '{name}' cannot reference itself in its non-recursive term"), cte));
         }
         let seed = self.body(left)?;
-        let seed = renamed(seed, &cte.alias)?;
+        let seed = renamed(seed, &cte.alias, self.dialect)?;
         if let Some(column) = seed.columns.iter().find(|column| column.ty == DataType::Null) {
             let way_out = "add a cast in the non-recursive term, such as CAST(NULL AS INT)";
             let message = format!("column '{}' of the recursive query '{name}' has no type: {way_out}", column.name);

@@ -14,6 +14,7 @@ use super::nested_operators::is_container;
 use super::row_markers::RowMarker;
 use super::windows::Call;
 use crate::SqlError;
+use crate::dialect::SqlMode;
 use crate::error::nearest;
 use crate::token::folded;
 
@@ -153,9 +154,9 @@ impl Scope {
         self.listed.clear();
     }
 
-    /// The columns of a name, which is in lower case unless it was quoted.
-    fn named<'s>(&'s self, name: &Ident) -> Vec<&'s Visible> {
-        let is = |column: &&Visible| matches(name, &column.name);
+    /// The candidates that have a name. If `is_strict`, case does not decide between the columns of different tables.
+    fn named<'s>(&'s self, name: &Ident, is_strict: bool, is_candidate: impl Fn(&Visible) -> bool) -> Vec<&'s Visible> {
+        let is = |column: &&Visible| matches(name, &column.name) && is_candidate(column);
         let found: Vec<&Visible> = if self.columns.len() <= FEW {
             self.columns.iter().filter(is).collect()
         } else {
@@ -169,6 +170,9 @@ impl Scope {
             let found = index.get(&name.value.to_lowercase());
             found.into_iter().flatten().map(|at| &self.columns[*at]).filter(is).collect()
         };
+        if is_strict && found.iter().any(|column| column.table != found[0].table) {
+            return found;
+        }
         // Without quotes a name in lower case is meant, if several differ in case alone.
         let wanted = if name.quote_style.is_some() { name.value.clone() } else { name.value.to_lowercase() };
         let exact: Vec<&Visible> = found.iter().copied().filter(|column| column.name == wanted).collect();
@@ -244,11 +248,10 @@ impl Binder<'_> {
             {
                 return Ok(Some(value));
             }
-            let found = scope.named(name).into_iter().filter(|column| match table {
+            let found = scope.named(name, self.dialect.has(SqlMode::COLUMN_CASE), |column| match table {
                 Some(table) => column.is_of(table, database, is_own),
                 None => column.bare,
             });
-            let found: Vec<&Visible> = found.collect();
             match found[..] {
                 [column] => {
                     let (value, shown) = (column.value.clone(), shown(column));

@@ -13,6 +13,7 @@ use stoa_plan::{ColumnId, Expr, Field, FrameUnits, Node, Plan, Subplan, SubplanK
 use super::recursion::reads_itself;
 use super::scope::matches;
 use super::{Binder, Relation};
+use crate::dialect::{Dialect, SqlMode};
 use crate::rewrite::respelled;
 use crate::token::folded;
 use crate::{SqlError, walk};
@@ -89,7 +90,7 @@ impl Binder<'_> {
         self.in_recursive_with |= named.recursive;
         let relation = match recursive {
             true => self.recursive(&named.name, &named.query),
-            false => self.query(&named.query.query).and_then(|relation| renamed(relation, &named.query.alias)),
+            false => self.query(&named.query.query).and_then(|relation| renamed(relation, &named.query.alias, self.dialect)),
         };
         if recursive && let Ok(relation) = &relation {
             relation.columns.iter().for_each(|field| self.lineages.forget(field.id));
@@ -147,7 +148,7 @@ fn is_marked(query: &Query) -> bool {
 }
 
 /// A relation whose columns have the names of an alias.
-pub(super) fn renamed(mut relation: Relation, alias: &TableAlias) -> Result<Relation, SqlError> {
+pub(super) fn renamed(mut relation: Relation, alias: &TableAlias, dialect: Dialect) -> Result<Relation, SqlError> {
     if alias.columns.len() > relation.columns.len() {
         let (name, has, given) = (folded(&alias.name), relation.columns.len(), alias.columns.len());
         return Err(SqlError::at(
@@ -156,7 +157,7 @@ pub(super) fn renamed(mut relation: Relation, alias: &TableAlias) -> Result<Rela
         ));
     }
     for (column, name) in relation.columns.iter_mut().zip(&alias.columns) {
-        column.name = folded(&name.name);
+        column.name = if dialect.has(SqlMode::COLUMN_CASE) { name.name.value.clone() } else { folded(&name.name) };
     }
     Ok(relation)
 }

@@ -28,7 +28,9 @@ impl Binder<'_> {
         let tokens = self.tokens.as_deref()?;
         let place = select.select_token.0.span.start;
         let at = tokens.iter().position(|token| token.span.start == place)?;
-        let names = items(&tokens[at + 1..]);
+        let is_quantifier = |token: &TokenWithSpan| matches!(&token.token, Token::Word(word) if matches!(word.keyword, Keyword::DISTINCT | Keyword::ALL));
+        let first = at + 1 + usize::from(tokens.get(at + 1).is_some_and(is_quantifier));
+        let names = items(&tokens[first..]);
         (names.len() == select.projection.len()).then_some(names)
     }
 }
@@ -36,6 +38,7 @@ impl Binder<'_> {
 /// The name that a value has by itself, if it is one.
 pub(in crate::bind) fn of_value(written: &Expr) -> Option<String> {
     match written {
+        Expr::Nested(inner) => of_value(inner),
         Expr::Identifier(name) => Some(name.value.clone()),
         Expr::CompoundIdentifier(parts) => parts.last().map(|name| name.value.clone()),
         Expr::Value(value) => match &value.value {
