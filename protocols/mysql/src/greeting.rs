@@ -1,5 +1,7 @@
 //! The first packet of a server, and the response of the client.
 
+use stoa_types::Charset;
+
 use crate::scramble::SALT;
 use crate::wire::{Reader, text};
 use crate::{Capabilities, Error, Outgoing, Result, Status};
@@ -60,6 +62,8 @@ pub struct Response {
     pub database: String,
     /// Its attributes: `_client_name`, `program_name`, ...
     pub attributes: Vec<(String, String)>,
+    /// The character set that the client names.
+    pub charset: Charset,
     /// The proof of the password.
     pub(crate) proof: Vec<u8>,
     /// The method of the proof.
@@ -75,7 +79,7 @@ impl Response {
             return Err(Error::Malformed("client protocols older than MySQL 4.1 are not supported"));
         }
         // The largest packet that the client takes, its character set, and a reserve.
-        from.take(4 + 1 + 23)?;
+        let charset = charset_of(from.take(4 + 1 + 23)?[4].into());
         let user = text(from.terminated(), "user name")?.to_owned();
         let proof = if capabilities.has(Capabilities::PLUGIN_AUTH_LENENC) {
             from.bytes()?
@@ -87,7 +91,7 @@ impl Response {
         let with_database = capabilities.has(Capabilities::CONNECT_WITH_DB);
         let database = if with_database { text(from.terminated(), "database name")?.to_owned() } else { String::new() };
         let (method, attributes) = ending(&mut from, capabilities)?;
-        Ok(Response { capabilities, user, database, attributes, proof, method })
+        Ok(Response { capabilities, user, database, attributes, charset, proof, method })
     }
 
     /// Reads the wish of a client to be another user.
@@ -97,13 +101,15 @@ impl Response {
         let length = from.u8()?;
         let proof = from.take(length.into())?.to_vec();
         let database = text(from.terminated(), "database name")?.to_owned();
-        if !from.is_empty() {
-            // The character set.
-            from.take(2)?;
-        }
+        let charset = if from.is_empty() { Charset::Utf8 } else { charset_of(u16::from_le_bytes([from.u8()?, from.u8()?])) };
         let (method, attributes) = ending(&mut from, capabilities)?;
-        Ok(Response { capabilities, user, database, attributes, proof, method })
+        Ok(Response { capabilities, user, database, attributes, charset, proof, method })
     }
+}
+
+/// The character set of a collation id. An unsupported one falls back to UTF-8.
+fn charset_of(collation: u16) -> Charset {
+    if matches!(collation, 5 | 8 | 15 | 31 | 47..=49 | 94) { Charset::Latin1 } else { Charset::Utf8 }
 }
 
 /// Method and attributes, with which both packets end.

@@ -40,6 +40,7 @@ pub(crate) struct ClientSession {
     pub cursor: Option<Cursor>,
     pub prepared: BTreeMap<u32, Statement>,
     last_prepared: u32,
+    handshake_charset: Charset,
 }
 
 /// A prepared statement.
@@ -77,6 +78,7 @@ impl ClientSession {
             cursor: None,
             prepared: BTreeMap::new(),
             last_prepared: 0,
+            handshake_charset: Charset::Utf8,
             text_header: LastHeader::default(),
         }
     }
@@ -136,6 +138,7 @@ impl ClientSession {
             Command::Kill(number) => self.kill(number, true)?,
             Command::ResetConnection => {
                 *self.inner.session_mut() = self.inner.session().reset();
+                self.inner.session().use_handshake_charset(self.handshake_charset);
                 self.prepared.clear();
             }
             Command::ResetStatement(number) => {
@@ -281,6 +284,11 @@ fn no_statement(number: u32) -> MySqlError {
 }
 
 impl MySqlSession for ClientSession {
+    fn greet(&mut self, handshake: &stoa_mysql::Response) {
+        self.handshake_charset = handshake.charset;
+        self.inner.session().use_handshake_charset(handshake.charset);
+    }
+
     fn run(&mut self, payload: &[u8], reply: &mut MySqlReply, cancelled: &Cancelled) -> stoa_rpc::Result<()> {
         let _running = self.listed.begin(cancelled);
         reply.out().charset = self.inner.session().result_charset();

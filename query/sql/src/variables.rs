@@ -21,6 +21,8 @@ pub enum Variable {
     User(String),
     /// `@@name`.
     System(String),
+    /// `@@global.name`.
+    Global(String),
     /// `connection_id()`.
     ConnectionId,
     /// `user()` as MySQL has it: `name@host`.
@@ -36,6 +38,7 @@ impl Variable {
     pub(crate) fn named(name: &str, field: Option<&str>) -> Option<Variable> {
         let name = name.strip_prefix('@')?;
         match name.strip_prefix('@') {
+            Some(scope) if scope.eq_ignore_ascii_case("global") => Some(Variable::Global(field.unwrap_or(scope).to_lowercase())),
             Some(name) => Some(Variable::System(field.unwrap_or(name).to_lowercase())),
             None => field.is_none().then(|| Variable::User(name.to_lowercase())),
         }

@@ -156,7 +156,9 @@ pub(super) async fn authenticate(
     };
     let port = port.clone();
     let entered = blocking(move || Ok(port.service.enter(client))).await;
-    entered.map_err(of_node)?
+    let mut session = entered.map_err(of_node)??;
+    session.greet(login.response());
+    Ok(session)
 }
 
 fn of_node(failure: crate::Failure) -> MySqlError {

@@ -88,6 +88,11 @@ pub trait MySqlService: Send + Sync {
 
 /// The session of a client. Its commands come one at a time.
 pub trait MySqlSession: Send {
+    /// Applies the client's handshake, before the first command.
+    fn greet(&mut self, handshake: &stoa_mysql::Response) {
+        let _ = handshake;
+    }
+
     /// Runs a command and writes the response; ends soon after `cancelled` is set.
     ///
     /// # Errors

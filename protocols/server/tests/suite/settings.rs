@@ -1,6 +1,6 @@
 //! `--compatibility mysql` and the variables behind it. Where MariaDB has a feature, the expected values are its own.
 
-use crate::client::{Client, Running, serve, serve_compatible};
+use crate::client::{CAPABILITIES, Client, Running, serve, serve_compatible};
 use crate::session_state::script;
 
 fn run(server: &Running, lines: &str) {
@@ -55,6 +55,8 @@ fn variables_change_writes() {
         INSERT INTO w (n) VALUES (1), (2); INSERT INTO w (id) VALUES (27); INSERT INTO w (n) VALUES (3)
         SELECT id FROM w WHERE made = now() AND year(made) = 2001 ORDER BY id => 5 15 27 35
         SET sql_safe_updates = 1; DELETE FROM w => error 1175
+        SELECT @@global.sql_safe_updates, @@session.sql_safe_updates => 0 1
+        SHOW GLOBAL VARIABLES LIKE 'auto_increment_offset' => auto_increment_offset 1
         UPDATE w SET n = 0 WHERE n = 1 OR id = 5 => error 1175
         UPDATE w SET n = 0 WHERE id IN (5, 15); DELETE FROM w WHERE n = 3 LIMIT 1
         SET completion_type = 1; BEGIN; COMMIT; DELETE FROM w WHERE id = 5; ROLLBACK AND NO CHAIN; SELECT count(*) FROM w => 3
@@ -91,4 +93,16 @@ fn column_names_match_in_any_case() {
         SELECT max(if(id = 1, 'a', 'B')), group_concat('x') = 'X,X' FROM a => B 1
         CREATE VIEW v AS SELECT 1; SHOW FULL TABLES WHERE table_type = 'view' => v VIEW";
     run(&serve_compatible(), lines);
+}
+
+#[test]
+fn the_preset_applies_the_character_set_of_the_handshake() {
+    for (server, name) in [(serve_compatible(), "latin1"), (serve(""), "utf8mb4")] {
+        let mut client = Client::greeted(server.listener.address());
+        let mut hello = [&CAPABILITIES.to_le_bytes()[..], &[0; 28], b"root\0\0caching_sha2_password\0"].concat();
+        hello[8] = 8;
+        client.send(1, &hello);
+        assert_eq!(client.read(2).unwrap()[0], 0);
+        script(&mut client, &format!("SELECT @@character_set_client, @@character_set_results => {name} {name}"));
+    }
 }

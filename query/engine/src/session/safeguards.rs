@@ -78,7 +78,7 @@ fn restricts(condition: &Expr, keys: &[ColumnId]) -> bool {
             op.mirrored().is_some()
                 && [(left, right), (right, left)].into_iter().any(|(key, bound)| is_key(key, keys) && bound.columns().is_empty())
         }
-        Expr::InList { input, .. } | Expr::Unary { op: UnaryOp::IsNull, input } => is_key(input, keys),
+        Expr::InList { input, .. } | Expr::Unary { op: UnaryOp::IsNull | UnaryOp::IsNotNull, input } => is_key(input, keys),
         Expr::Like { input, pattern, negated: false, .. } => {
             matches!(&**pattern, Expr::Literal(Literal { value: Value::Str(text), .. }) if !text.starts_with(['%', '_']))
                 && input.columns().iter().all(|id| keys.contains(id))

@@ -217,13 +217,21 @@ impl Session {
         })
     }
 
+    /// The value that a new session has.
+    fn global_setting(&self, name: &str) -> Result<String> {
+        let initial = self.state.lock().variables.initial(name)?;
+        let is_changed = name == "autocommit" || self.state.lock().variables.get(name)? != initial;
+        if is_changed { Ok(initial) } else { self.setting(name) }
+    }
+
     /// The value that the binder takes for a variable.
     pub(crate) fn variable(&self, variable: &Variable) -> std::result::Result<Literal, SqlError> {
         let null = Literal { ty: DataType::Null, value: Value::Null };
         Ok(match (variable, &self.connection) {
             (Variable::User(name), _) => self.state.lock().variables.user(name).cloned().unwrap_or(null),
-            (Variable::System(name), _) => {
-                let value = self.setting(name).and_then(|value| variables::typed(name, value));
+            (Variable::System(name) | Variable::Global(name), _) => {
+                let value = if matches!(variable, Variable::Global(_)) { self.global_setting(name) } else { self.setting(name) };
+                let value = value.and_then(|value| variables::typed(name, value));
                 value.map_err(|error| SqlError { cause: error.cause(), ..SqlError::new(error.to_string()) })?
             }
             (Variable::ConnectionId, connection) => connection.as_ref().map_or(null, |connection| integer(connection.id.into())),
@@ -254,6 +262,9 @@ impl Session {
         let pairs: Vec<[String; 2]> = match list {
             SessionList::Variables => {
                 variables::names().map(|name| [name.to_owned(), self.setting(name).unwrap_or_default()]).collect()
+            }
+            SessionList::GlobalVariables => {
+                variables::names().map(|name| [name.to_owned(), self.global_setting(name).unwrap_or_default()]).collect()
             }
             SessionList::Status => self.connection.as_ref().map(|connection| (connection.status)()).unwrap_or_default(),
             SessionList::Optimizers => {

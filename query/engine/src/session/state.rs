@@ -103,6 +103,17 @@ impl Session {
         Reading { quoting: effective.quoting, version: effective.version, charset: effective.client_charset }
     }
 
+    /// Starts with the character set of the client's handshake, if `client_charset_handshake` is on.
+    pub fn use_handshake_charset(&self, charset: Charset) {
+        let variables = &mut self.state.lock().variables;
+        if charset == Charset::Latin1 && variables.get("client_charset_handshake").is_ok_and(|value| value == "ON") {
+            for name in ["character_set_client", "character_set_connection", "character_set_results"] {
+                // Both the name and the value are valid.
+                let _ = variables.set(name, Some("latin1"));
+            }
+        }
+    }
+
     /// `character_set_results`.
     #[must_use]
     pub fn result_charset(&self) -> Charset {

@@ -206,6 +206,13 @@ impl Variables {
         self.defaults.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_str())
     }
 
+    /// The value of a variable before any SET.
+    pub fn initial(&self, name: &str) -> Result<String> {
+        let (name, initial, ..) = *find(name)?;
+        let default = self.defaults.iter().rev().find(|(known, _)| find(known).is_ok_and(|found| found.0 == name));
+        default.map_or_else(|| Ok(initial.to_owned()), |(_, value)| normalized(name, Some(value)))
+    }
+
     /// A variable with the value that it has once the transaction ends.
     pub fn outside_transaction(&self, name: &str) -> Result<(&'static str, String)> {
         let name = find(name)?.0;

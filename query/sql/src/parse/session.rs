@@ -60,7 +60,8 @@ fn show(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Option<Statement>, 
     let text = lines.slice(cursor.rest());
     cursor.next();
     let counts = cursor.take("COUNT") && [Token::LParen, Token::Mul, Token::RParen].iter().all(|token| cursor.take_token(token));
-    let _ = cursor.take("GLOBAL") || cursor.take("SESSION") || cursor.take("LOCAL");
+    let is_global = cursor.take("GLOBAL");
+    let _ = is_global || cursor.take("SESSION") || cursor.take("LOCAL");
     let lists =
         [("VARIABLES", Variables), ("STATUS", Status), ("WARNINGS", Warnings), ("ERRORS", Errors), ("OPTIMIZERS", Optimizers)];
     let Some((_, list)) = lists.into_iter().find(|(word, _)| cursor.take(word)) else { return Ok(None) };
@@ -72,6 +73,7 @@ fn show(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Option<Statement>, 
         _ if matches!(cursor.peek_word().as_deref(), None | Some("WHERE" | "LIMIT")) => "SELECT * FROM session_list",
         _ => return Err(cursor.error("expected the end of the statement")),
     };
+    let list = if is_global && list == Variables { SessionList::GlobalVariables } else { list };
     let tokens = [&token::tokenize(template)?, cursor.rest()].concat();
     let tree = token::parse_query(&tokens)?;
     Ok(Some(Statement::Session(OfSession::Show { list, query: QueryText::new(tokens, text).of(lines.dialect).parsed(tree) })))

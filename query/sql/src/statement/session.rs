@@ -73,6 +73,8 @@ impl Eq for QueryText {}
 pub enum SessionList {
     /// System variables.
     Variables,
+    /// The variables of a new session.
+    GlobalVariables,
     /// Server counters.
     Status,
     /// Warnings and errors of the previous statement.

@@ -3,7 +3,8 @@
 use super::{MYSQL_VERSION, names};
 use crate::SessionDefaults;
 
-const VALUES: [(&str, &str); 5] = [
+const VALUES: [(&str, &str); 6] = [
+    ("client_charset_handshake", "ON"),
     ("collation_connection", "utf8mb4_general_ci"),
     ("collation_server", "utf8mb4_general_ci"),
     ("default_transaction_isolation", "REPEATABLE-READ"),

@@ -24,6 +24,7 @@ pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("character_set_system", "utf8mb4", Text, Fixed),
     ("character_sets_dir", "", Text, Fixed),
     ("check_constraint_checks", "ON", Switch, Ignored),
+    ("client_charset_handshake", "OFF", Switch, Fixed),
     ("collation_connection", "utf8mb4_bin", Text, Works),
     ("collation_database", "utf8mb4_bin", Text, Ignored),
     ("collation_server", "utf8mb4_bin", Text, Works),
