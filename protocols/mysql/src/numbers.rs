@@ -49,7 +49,7 @@ pub(crate) fn put_decimal(out: &mut Vec<u8>, value: i128, scale: i8) {
 /// Writes a float as the shortest text that reads as the same.
 pub(crate) fn put_float<T: Copy + Into<f64> + Display + LowerExp>(out: &mut Vec<u8>, value: T) {
     let wide: f64 = value.into();
-    let plain = wide == 0.0 || !wide.is_finite() || (1e-5..1e15).contains(&wide.abs());
+    let plain = wide == 0.0 || !wide.is_finite() || (1e-15..1e15).contains(&wide.abs());
     // Writing to memory does not fail.
     let _ = if plain { write!(out, "{value}") } else { write!(out, "{value:e}") };
 }
@@ -131,9 +131,15 @@ mod tests {
 
     #[test]
     fn floats_are_short() {
-        for (value, text) in
-            [(0.1, "0.1"), (1e300, "1e300"), (-2.5e-9, "-2.5e-9"), (3.0, "3"), (0.0, "0"), (123_456.75, "123456.75")]
-        {
+        for (value, text) in [
+            (0.1, "0.1"),
+            (1e300, "1e300"),
+            (-2.5e-9, "-0.0000000025"),
+            (1e-16, "1e-16"),
+            (3.0, "3"),
+            (0.0, "0"),
+            (123_456.75, "123456.75"),
+        ] {
             assert_eq!(written(|out| put_float(out, value)), text);
         }
         assert_eq!([written(|out| put_float(out, 0.1f32)), written(|out| put_float(out, 1e-30f32))], ["0.1", "1e-30"]);

@@ -76,7 +76,7 @@ pub use statement::{
 pub use statement::{AlterTtl, Declare, TtlClause};
 pub use statement::{Locking, ProgramKind, StoredProgram};
 pub use stoa_admin::{backquote_identifier, quote_identifier};
-pub use stoa_functions::{Zone, cast_value, value_at};
+pub use stoa_functions::{Zone, array_of, cast_value, value_at};
 pub use token::reserved_words;
 pub use types::parse_type;
 pub use variables::{Variable, constant_sql, inline_variables};

@@ -28,6 +28,8 @@ fn zero_dates() {
         SELECT id FROM t WHERE d = '0000-00-00 00:00:00' AND YEAR(d) = 0 ORDER BY id => 1 2
         SELECT id FROM t WHERE d > 0 => 3
         SELECT COUNT(NULLIF(d, '0000-00-00 00:00:00')) FROM t => 1
+        SET @zero = (SELECT MIN(d) FROM t)
+        SELECT MIN(d) FROM t UNION SELECT @zero => 0000-00-00 00:00:00
         SET sql_mode = 'STRICT_TRANS_TABLES,NO_ZERO_DATE'
         INSERT INTO t VALUES (4, '0000-00-00') => error 1292
         UPDATE t SET d = 0 => error 1292";
@@ -40,7 +42,9 @@ fn inserts_of_plain_literals_keep_the_dialect() {
     let lines = "
         CREATE TABLE t (n INT, d DATE, x TIME, b BLOB)
         INSERT INTO t VALUES (1.5, 20240131, '-30:00', 2)
-        SELECT n, d, x, HEX(b) FROM t => 2 2024-01-31 -30:00:00 32";
+        SELECT n, d, x, HEX(b) FROM t => 2 2024-01-31 -30:00:00 32
+        UPDATE t SET n = '2.5' WHERE n <> ''
+        SELECT n FROM t => 3";
     script(&mut Client::new(server.listener.address()), lines);
 }
 

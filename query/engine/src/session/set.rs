@@ -113,7 +113,11 @@ impl Session {
             Value::UInt(value) => variables::unsigned(value),
             Value::Bool(value) if self.mysql => integer(value.into()),
             Value::Str(value) if self.mysql => string(value),
-            Value::Int(_) if self.mysql => {
+            Value::Int(count) if self.mysql => {
+                let time = stoa_sql::array_of(&Literal { ty, value: Value::Int(count) }).map_err(stoa_exec::Error::from)?;
+                if let Some(text) = stoa_files::mysql_time_text(&time) {
+                    return Ok(string(text));
+                }
                 let value = stoa_sql::cast_value(value, ty, DataType::Utf8, false).map_err(stoa_exec::Error::from)?;
                 Literal { ty: DataType::Utf8, value }
             }

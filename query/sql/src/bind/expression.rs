@@ -95,6 +95,7 @@ impl Binder<'_> {
                 if styles.is_empty() =>
             {
                 let value = self.expr(expr)?;
+                let value = self.time_cast_input(value, ty)?;
                 self.sized_cast(value, ty, *is_try)
             }
             _ => self.with_clauses(written),

@@ -10,7 +10,7 @@ use stoa_plan::{
 };
 
 use super::elements::Origin;
-use super::literals::cast_later;
+use super::literals::{cast_later, is_text};
 use super::{Binder, Relation, column, common_type, integer, project};
 use crate::SqlError;
 
@@ -124,7 +124,8 @@ impl Binder<'_> {
             .iter()
             .zip(types)
             .map(|(own, ty)| {
-                let value = match own.ty == *ty || ty.is_json() {
+                let has_mysql_text = self.is_mysql_time(&column(own)) || self.dialect.is_mysql() && own.ty == DataType::Float64;
+                let value = match own.ty == *ty || ty.is_json() || is_text(*ty) && has_mysql_text {
                     true => self.stored_later(column(own), *ty),
                     false => self.with_origin_of(own, cast_later(column(own), *ty)),
                 };

@@ -125,6 +125,7 @@ impl Binder<'_> {
     /// As [`Binder::stored`]; what has no value of the type is left to the executor, which knows the row.
     pub(super) fn stored_later(&self, value: Expr, ty: DataType) -> Expr {
         let value = self.as_sent(value, ty);
+        let value = if ty.is_integer() { self.assigned_integer(value) } else { value };
         // An assignment must not lose struct fields. The cast from JSON reports them.
         let value = if stoa_functions::drops_fields(value.data_type(), ty) { cast_later(value, DataType::Json) } else { value };
         self.stored(value.clone(), ty, false).unwrap_or_else(|_| cast_later(value, ty))

@@ -41,7 +41,8 @@ impl Binder<'_> {
 
     /// The part of a string that is read as a number. Other values are unchanged.
     pub(super) fn numeral(&self, value: Expr) -> Result<Expr, SqlError> {
-        if self.changes || value.data_type() != DataType::Utf8 || constant_text(&value).is_some_and(is_numeral) {
+        let is_strict = self.changes && constant_text(&value) != Some("");
+        if is_strict || value.data_type() != DataType::Utf8 || constant_text(&value).is_some_and(is_numeral) {
             return Ok(value);
         }
         convert(M::NumberPrefix, value)
@@ -85,6 +86,17 @@ impl Binder<'_> {
             _ if always_fits => cast(value, to),
             _ if from.is_numeric() || from == DataType::Utf8 => convert(conversion, value),
             _ => Err(SqlError::of_type(format!("expected an integer, found a value of type {}", from.name()))),
+        }
+    }
+
+    /// Rounds a value for an integer column: a constant such as `'1.5'` away from zero, and a DOUBLE to even.
+    pub(in crate::bind) fn assigned_integer(&self, value: Expr) -> Expr {
+        if self.dialect.is_mysql() && constant_text(&value).is_some_and(|text| text.contains(['.', 'e', 'E'])) {
+            cast(value.clone(), DataType::Decimal { precision: 38, scale: 0 }).unwrap_or(value)
+        } else if self.has_mysql_conversions() && is_float(value.data_type()) {
+            convert(M::RoundEven, value.clone()).unwrap_or(value)
+        } else {
+            value
         }
     }
 
