@@ -32,6 +32,8 @@ fn declared_types_apply_to_defaults_expressions_and_copies() {
         UPDATE copied SET v = 'abc' => error 1406
         UPDATE copied SET y = 5
         SELECT DISTINCT y FROM copied => 2005
+        CREATE TABLE keyed (ID INT, Kind ENUM('a'), PRIMARY KEY (ID), UNIQUE (`KIND`, id), SORT KEY (kind))
+        INSERT INTO keyed VALUES (1, 'a'), (1, NULL) => error 1062
     ";
     let server = serve_compatible();
     script(&mut Client::new(server.listener.address()), lines);

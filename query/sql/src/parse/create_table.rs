@@ -49,6 +49,9 @@ pub(super) fn create_table(
         own_options(&mut cursor, &mut table)?;
     }
     on_commit(&mut cursor)?;
+    if lines.dialect.is_mysql() {
+        respell_keys(&mut table);
+    }
     primary_key_not_null(&mut table);
     if lines.dialect.is_mysql() {
         keys::name_unique_keys(&mut table);
@@ -335,6 +338,16 @@ pub(super) fn unknown_option(cursor: &Cursor<'_>, others: &str) -> SqlError {
     cursor
         .error(&format!("{what} is not supported for a column: expected NULL, NOT NULL, DEFAULT{others} or WITH (BITMAP INDEX)"))
         .because(Cause::NotSupported)
+}
+
+/// Gives the columns of keys their declared spelling. MySQL ignores the case of column names, even in quotes.
+fn respell_keys(table: &mut CreateTable) {
+    let keys = [&mut table.primary_key, &mut table.shard_key, &mut table.sort_key].into_iter().chain(&mut table.unique_keys);
+    for name in keys.flatten() {
+        if let Some(column) = table.columns.iter().find(|column| column.name.eq_ignore_ascii_case(name)) {
+            name.clone_from(&column.name);
+        }
+    }
 }
 
 /// Columns of the primary key hold no NULLs.
