@@ -101,7 +101,9 @@ impl TableDef {
     /// The ordinal of a column, by its name without regard to case.
     #[must_use]
     pub fn ordinal(&self, name: &str) -> Option<usize> {
-        self.columns.iter().position(|c| c.name.eq_ignore_ascii_case(name))
+        // Two columns may differ in the case of a non-ASCII letter, so the closer match wins.
+        let unicode = || self.columns.iter().position(|c| !name.is_ascii() && c.name.to_lowercase() == name.to_lowercase());
+        self.columns.iter().position(|c| c.name.eq_ignore_ascii_case(name)).or_else(unicode)
     }
 
     /// The table's columns as an Arrow schema of canonical types.

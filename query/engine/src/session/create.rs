@@ -217,9 +217,12 @@ fn copied(create: &CreateTable, like: &Like, other: &TableDef) -> Result<TableDe
 }
 
 /// The columns of the new table: as declared, with names or types taken from the query where they are not. In MySQL those without NULLs are
-/// NOT NULL.
+/// NOT NULL, and declarations match by name if the query returns them all.
 fn columns(table: &CreateTable, output: &[Field], mysql: bool) -> Result<Vec<ColumnDef>> {
-    if !table.columns.is_empty() && table.columns.len() != output.len() {
+    let is_same = |column: &ColumnDef, field: &Field| column.name.to_lowercase() == field.name.to_lowercase();
+    let is_returned = |column: &ColumnDef| column.ty != DataType::Null && output.iter().any(|field| is_same(column, field));
+    let by_name = mysql && table.columns.iter().all(is_returned);
+    if !by_name && !table.columns.is_empty() && table.columns.len() != output.len() {
         let (has, gives) = (table.columns.len(), output.len());
         let what = format!("table '{}' has {has} columns, but the query returns {gives}", table.name);
         return Err(Error::Known(Cause::ValueCount, what));
@@ -235,7 +238,8 @@ fn columns(table: &CreateTable, output: &[Field], mysql: bool) -> Result<Vec<Col
             default: None,
             computed: None,
         };
-        match table.columns.get(i) {
+        let declared = if by_name { table.columns.iter().find(|column| is_same(column, field)) } else { table.columns.get(i) };
+        match declared {
             None => inferred,
             Some(declared) if declared.ty == DataType::Null => ColumnDef { name: declared.name.clone(), ..inferred },
             Some(declared) => declared.clone(),

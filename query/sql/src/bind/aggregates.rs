@@ -236,13 +236,15 @@ impl Binder<'_> {
         if let (F::Sum | F::Avg, Some(arg)) = (function, parts.args.first_mut().filter(|arg| arg.data_type() == DataType::Bool)) {
             *arg = cast(arg.clone(), DataType::Int64)?;
         }
-        if !self.dialect.is_mysql() || matches!(function, F::BoolAnd | F::BoolOr) {
+        if !self.dialect.is_mysql() {
             return Ok(parts);
         }
         for arg in parts.args.iter_mut().take(1) {
             let value = std::mem::replace(arg, super::integer(0));
             *arg = match function {
                 F::StringAgg => self.text(value)?,
+                F::BoolAnd | F::BoolOr if value.data_type().is_integer() => self.truth(value)?,
+                F::BoolAnd | F::BoolOr => value,
                 F::PercentileDisc if self.is_element(&value) => value,
                 _ if takes_any => value,
                 _ if self.is_mysql_time(&value) && !matches!(function, F::Sum) => value,

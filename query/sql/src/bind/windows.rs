@@ -282,7 +282,11 @@ impl Binder<'_> {
         if ignore_nulls && !picks {
             return refuse("IGNORE NULLS", "is not a value window function");
         }
-        let (args, ty, nullable) = arguments(name, function, parts.args)?;
+        let mut args = parts.args;
+        if let Some(value) = args.get_mut(..1).filter(|_| picks) {
+            self.coerced(value);
+        }
+        let (args, ty, nullable) = arguments(name, function, args)?;
         let call = WindowCall { function, args, distinct: false, filter: None, ignore_nulls, frame: over.frame.clone() };
         self.window_column(name, Typed { call, order: parts.order_by, ty, nullable }, over)
     }

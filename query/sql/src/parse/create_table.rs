@@ -52,10 +52,11 @@ pub(super) fn create_table(
     if lines.dialect.is_mysql() {
         respell_keys(&mut table);
     }
-    primary_key_not_null(&mut table);
     if lines.dialect.is_mysql() {
+        keys::spell_as_declared(&mut table);
         keys::name_unique_keys(&mut table);
     }
+    primary_key_not_null(&mut table);
     let place = cursor.place();
     if cursor.take("AS") || starts_query(cursor.peek()) || cursor.peek() == Some(&Token::LParen) {
         check_keys(&table, false).map_err(|m| SqlError::at(m, place))?;

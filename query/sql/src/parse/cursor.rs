@@ -105,8 +105,7 @@ impl<'a> Cursor<'a> {
     pub(super) fn declared_name(&mut self, dialect: Dialect) -> Result<String, SqlError> {
         let (written, name) = (self.peek(), self.name()?);
         Ok(match written {
-            // Tables ignore only the case of ASCII letters when they look up a column.
-            Some(Token::Word(word)) if dialect.has(SqlMode::COLUMN_CASE) && word.value.eq_ignore_ascii_case(&name) => {
+            Some(Token::Word(word)) if dialect.has(SqlMode::COLUMN_CASE) && word.value.to_lowercase() == name => {
                 word.value.clone()
             }
             _ => name,

@@ -87,6 +87,18 @@ pub(super) fn element(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &
     Ok(true)
 }
 
+/// Gives the columns of keys the case of their declarations.
+pub(super) fn spell_as_declared(table: &mut CreateTable) {
+    let keys = [&mut table.primary_key, &mut table.shard_key, &mut table.sort_key].into_iter().chain(&mut table.unique_keys);
+    for name in keys.flatten() {
+        let lower = name.to_lowercase();
+        let similar = table.columns.iter().filter(|column| column.name.to_lowercase() == lower);
+        if let Some(column) = similar.min_by_key(|column| column.name != *name) {
+            name.clone_from(&column.name);
+        }
+    }
+}
+
 /// MySQL names a unique key after its first column.
 pub(super) fn name_unique_keys(table: &mut CreateTable) {
     for (at, columns) in table.unique_keys.iter().enumerate() {
