@@ -138,7 +138,7 @@ impl KeyPart {
     /// Whether it is this column or a prefix of it.
     #[must_use]
     pub fn is_on(&self, column: &str) -> bool {
-        self.column().is_some_and(|own| own.eq_ignore_ascii_case(column))
+        self.column().is_some_and(|own| is_same_column(own, column))
     }
 }
 
@@ -199,7 +199,7 @@ impl Declarations {
     /// The comment of a column, or an empty string.
     #[must_use]
     pub fn column_comment(&self, column: &str) -> &str {
-        self.column_comments.iter().find(|(name, _)| name.eq_ignore_ascii_case(column)).map_or("", |(_, comment)| comment)
+        self.column_comments.iter().find(|(name, _)| is_same_column(name, column)).map_or("", |(_, comment)| comment)
     }
 
     /// Sets the comment of a column; an empty one removes it.
@@ -239,13 +239,13 @@ impl Declarations {
         }
         let commented = self.column_comments.iter_mut().map(|(name, _)| name);
         let names = commented.chain(self.foreign_keys.iter_mut().flat_map(|key| &mut key.columns));
-        names.filter(|name| name.eq_ignore_ascii_case(from)).for_each(|name| to.clone_into(name));
+        names.filter(|name| is_same_column(name, from)).for_each(|name| to.clone_into(name));
     }
 
     /// Removes a column from the keys, and drops its comment and foreign keys.
     pub fn drop_column(&mut self, column: &str) {
         self.set_column_comment(column, "");
-        self.foreign_keys.retain(|key| !key.columns.iter().any(|name| name.eq_ignore_ascii_case(column)));
+        self.foreign_keys.retain(|key| !key.columns.iter().any(|name| is_same_column(name, column)));
         self.keys.retain_mut(|key| {
             key.parts.retain(|part| !part.is_on(column));
             !key.parts.is_empty()
@@ -258,4 +258,10 @@ fn set(pairs: &mut Vec<(String, String)>, name: &str, value: &str) {
     if !value.is_empty() {
         pairs.push((name.to_owned(), value.to_owned()));
     }
+}
+
+/// Whether two column names are equal, ignoring case.
+#[must_use]
+pub fn is_same_column(a: &str, b: &str) -> bool {
+    a.eq_ignore_ascii_case(b) || !b.is_ascii() && a.to_lowercase() == b.to_lowercase()
 }

@@ -93,6 +93,8 @@ fn column_names_match_in_any_case() {
         SELECT max(if(id = 1, 'a', 'B')), group_concat('x') = 'X,X' FROM a => B 1
         CREATE TABLE k (Код INT AUTO_INCREMENT, Nm CHAR(1), Ok BOOL, PRIMARY KEY (Код), UNIQUE (NM))
         INSERT INTO k (Код, Ok) VALUES (7, 2); SELECT max(код), bool_and(ok) FROM k => 7 1
+        CREATE TABLE f (Up CHAR(1), FOREIGN KEY (Up) REFERENCES k (Nm))
+        SELECT referenced_column_name FROM information_schema.key_column_usage WHERE table_name = 'f' => Nm
         CREATE TABLE s (Y INT, X INT) SELECT 1 x, 2 y, 3 z; SELECT x, y, z FROM s => 1 2 3
         CREATE VIEW v AS SELECT 1; SHOW FULL TABLES WHERE table_type = 'view' => v VIEW";
     run(&serve_compatible(), lines);

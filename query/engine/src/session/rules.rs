@@ -277,9 +277,7 @@ fn condition(check: &Check) -> &str {
 
 /// Whether an INSERT with this column list supplies a column.
 pub(super) fn is_named(named: &[String], column: &ColumnDef) -> bool {
-    let own = &column.name;
-    named.is_empty()
-        || named.iter().any(|name| name.eq_ignore_ascii_case(own) || !own.is_ascii() && name.to_lowercase() == own.to_lowercase())
+    named.is_empty() || named.iter().any(|name| stoa_plan::types::declarations::is_same_column(name, &column.name))
 }
 
 fn has_intervals(def: &TableDef) -> bool {

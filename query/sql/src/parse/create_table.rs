@@ -50,9 +50,6 @@ pub(super) fn create_table(
     }
     on_commit(&mut cursor)?;
     if lines.dialect.is_mysql() {
-        respell_keys(&mut table);
-    }
-    if lines.dialect.is_mysql() {
         keys::spell_as_declared(&mut table);
         keys::name_unique_keys(&mut table);
     }
@@ -339,16 +336,6 @@ pub(super) fn unknown_option(cursor: &Cursor<'_>, others: &str) -> SqlError {
     cursor
         .error(&format!("{what} is not supported for a column: expected NULL, NOT NULL, DEFAULT{others} or WITH (BITMAP INDEX)"))
         .because(Cause::NotSupported)
-}
-
-/// Gives the columns of keys their declared spelling. MySQL ignores the case of column names, even in quotes.
-fn respell_keys(table: &mut CreateTable) {
-    let keys = [&mut table.primary_key, &mut table.shard_key, &mut table.sort_key].into_iter().chain(&mut table.unique_keys);
-    for name in keys.flatten() {
-        if let Some(column) = table.columns.iter().find(|column| column.name.eq_ignore_ascii_case(name)) {
-            name.clone_from(&column.name);
-        }
-    }
 }
 
 /// Columns of the primary key hold no NULLs.

@@ -7,6 +7,7 @@ use stoa_plan::types::declarations::{ForeignKey, Key, KeyKind, KeyPart, KeyValue
 
 use super::cursor::{Cursor, is_word};
 use super::{alter, computed, create_table, ignored, indexes, table_options};
+use crate::dialect::SqlMode;
 use crate::token::Lines;
 use crate::{Alter, AlterTable, CreateTable, Declare, NewKey, SqlError, Statement};
 
@@ -210,7 +211,11 @@ fn part(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<KeyPart, SqlError>
         cursor.expect_token(&Token::RParen)?;
         KeyValue::Expression(expression)
     } else if matches!(cursor.peek(), Some(Token::Word(_) | Token::LBracket)) && !is_word(cursor.peek(), "CASE") {
-        KeyValue::Column(indexes::identifier(cursor)?)
+        KeyValue::Column(if lines.dialect.has(SqlMode::COLUMN_CASE) {
+            name(cursor, lines)?
+        } else {
+            indexes::identifier(cursor)?
+        })
     } else {
         return Err(cursor.error("expected a name"));
     };
@@ -253,7 +258,7 @@ fn foreign_key(cursor: &mut Cursor<'_>, name: String, lines: &Lines<'_>) -> Opti
     }
     indexes::if_not_exists(&mut ahead);
     let index = optional_name(&mut ahead, lines).ok()?;
-    let columns = ahead.names().ok()?;
+    let columns = column_list(&mut ahead, lines).ok()?;
     let key = references(&mut ahead, ForeignKey { name, columns, ..ForeignKey::default() }, index, lines).ok()?;
     ignored::skip(&mut ahead);
     *cursor = ahead;
@@ -278,7 +283,7 @@ fn references(cursor: &mut Cursor<'_>, mut key: ForeignKey, index: String, lines
     let TableName { database, table } = TableName::decode(&parent);
     (key.database, key.parent) = (database.map(str::to_owned), table.to_owned());
     if cursor.peek() == Some(&Token::LParen) {
-        key.parent_columns = cursor.names()?;
+        key.parent_columns = column_list(cursor, lines)?;
     }
     loop {
         if cursor.take_two("ON", "DELETE") {
@@ -293,6 +298,17 @@ fn references(cursor: &mut Cursor<'_>, mut key: ForeignKey, index: String, lines
     }
     let index = if key.name.is_empty() { index } else { key.name.clone() };
     Ok(Declare::ForeignKey { key: Box::new(key), index: lines.dialect.is_mysql().then_some(index) })
+}
+
+/// `(column, ...)`. Schema tools compare these names with those of the columns, so they keep their case too.
+fn column_list(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Vec<String>, SqlError> {
+    cursor.expect_token(&Token::LParen)?;
+    let mut names = vec![];
+    while names.is_empty() || cursor.take_token(&Token::Comma) {
+        names.push(cursor.declared_name(lines.dialect)?);
+    }
+    cursor.expect_token(&Token::RParen)?;
+    Ok(names)
 }
 
 fn action(cursor: &mut Cursor<'_>) -> Result<ReferentialAction, SqlError> {
