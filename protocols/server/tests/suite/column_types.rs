@@ -28,6 +28,8 @@ fn declared_types_apply_to_defaults_expressions_and_copies() {
         SELECT ifnull(nullif(e, 1), '-'), ord(b), concat(b, '!') FROM t ORDER BY e => - 66 B! b 65 A!
         SELECT max(length(b)) FROM (SELECT b FROM t UNION SELECT w FROM t) u => 2
         ALTER TABLE t ALTER e SET DEFAULT 'c' => error 1292
+        ALTER TABLE t MODIFY e ENUM('B', 'a')
+        SELECT min(e), max(e) FROM t => a B
         CREATE TABLE copied AS SELECT v, y FROM t
         UPDATE copied SET v = 'abc' => error 1406
         UPDATE copied SET y = 5

@@ -232,6 +232,11 @@ impl Binder<'_> {
                 .map(|arg| self.numeric_element(super::numbered::as_number(arg)).map(super::literals::plain_text))
                 .collect::<Result<_, _>>()?;
         }
+        if let (F::Min | F::Max, [arg]) = (function, &mut parts.args[..])
+            && arg.data_type().has_numbered_labels()
+        {
+            *arg = super::numbered::as_text(arg.clone());
+        }
         // `sum(a > 5)` counts.
         if let (F::Sum | F::Avg, Some(arg)) = (function, parts.args.first_mut().filter(|arg| arg.data_type() == DataType::Bool)) {
             *arg = cast(arg.clone(), DataType::Int64)?;

@@ -39,6 +39,12 @@ pub(super) fn as_number(value: Expr) -> Expr {
     if is_wide { number } else { cast_later(number, DataType::Int64) }
 }
 
+/// An ENUM or SET as a string of its collation.
+pub(super) fn as_text(value: Expr) -> Expr {
+    let collation = value.data_type().text_collation();
+    collations::applied(plain_text(value), collation)
+}
+
 impl Binder<'_> {
     /// As [`as_number`]. In MySQL's dialect a plain ENUM is its position too, unless a label can be read as a number.
     pub(super) fn label_number(&self, value: Expr) -> Expr {
@@ -106,7 +112,7 @@ pub(super) fn pass(function: Function, args: &mut [Expr], is_mysql: bool) {
             Takes::Bytes if is_bit(ty) => cast_later(value, DataType::Binary),
             Takes::Text if is_bit(ty) && reads_bytes => cast_later(value, DataType::Binary),
             _ if is_bit(ty) => as_number(value),
-            _ => collations::applied(plain_text(value), ty.text_collation()),
+            _ => as_text(value),
         };
     }
 }
