@@ -39,6 +39,8 @@ fn the_preset_ignores_case_and_trailing_spaces() {
 fn collation_variables_report_what_is_in_effect() {
     let lines = "
         SET NAMES utf8mb4; SELECT 'a' = 'A', @@collation_connection, @@collation_database /*!80016 , 1 */ => 0 utf8mb4_bin utf8mb4_bin
+        SET NAMES utf8mb4 COLLATE utf8mb4_unicode_ci; SELECT 'a' = 'A' => 1
+        SET NAMES 'utf8mb4' COLLATE 'utf8mb4_general_ci'; SELECT @@warning_count, 'a' = 'A', @@collation_connection => 1 0 utf8mb4_bin
         SET @old = @@collation_connection, collation_connection = utf8mb4_general_ci; SELECT 'a' = 'A' => 1
         SET collation_connection = @old; SELECT 'a' = 'A', 'a' = 'a ' => 0 0
         SET collation_connection = utf8mb4_polish_ci; SELECT @@warning_count, @@collation_connection => 1 utf8mb4_bin

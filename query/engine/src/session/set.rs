@@ -83,6 +83,7 @@ impl Session {
                     array_value_to_string(self.single_row(query, cancel)?.column(0), 0).map_err(stoa_exec::Error::from)?;
                 self.set_variable(name, Some(&value), cancel)
             }
+            Assignment::NamesCollation(name) => self.set_names_collation(name, cancel),
             Assignment::Local(name, value) => {
                 let before = self.state.lock().variables.outside_transaction(name)?;
                 self.assign(&Assignment::System(name.clone(), value.clone()), cancel)?;
@@ -123,6 +124,16 @@ impl Session {
             }
             _ => Literal { ty, value },
         })
+    }
+
+    /// Drivers name MySQL's default collation on every connect, which must not change the results of a server that compares bytes.
+    fn set_names_collation(&self, name: &str, cancel: &CancelToken) -> Result<()> {
+        const DEFAULTS: [&str; 4] = ["utf8mb4_0900_ai_ci", "utf8mb4_general_ci", "utf8mb3_general_ci", "utf8_general_ci"];
+        if self.server_collation().is_some() || !DEFAULTS.iter().any(|default| name.eq_ignore_ascii_case(default)) {
+            return self.set_variable("collation_connection", Some(name), cancel);
+        }
+        self.warn(format!("COLLATE {name} is ignored, so literals stay case-sensitive: use SET collation_connection"));
+        Ok(())
     }
 
     fn set_variable(&self, name: &str, value: Option<&str>, cancel: &CancelToken) -> Result<()> {

@@ -31,6 +31,7 @@ pub(crate) fn evaluate(function: MySqlFunction, arguments: &Arguments<'_>) -> Re
         M::FiniteOrError => numbers::finite(arguments),
         M::NonNegative => numbers::null_unless(arguments, |x| x >= 0.0),
         M::RoundEven => number::round_even(arguments),
+        M::RoundedQuotient => numbers::rounded_quotient(arguments),
         M::ShiftLeft => numbers::shift(arguments, u64::checked_shl),
         M::ShiftRight => numbers::shift(arguments, u64::checked_shr),
         M::Interval => numbers::interval(arguments),

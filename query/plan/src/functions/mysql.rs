@@ -3,7 +3,12 @@
 //! In that dialect, a call of `name` resolves to `mysql name`. The binder itself inserts the functions without that prefix.
 
 use super::{Gives, family};
-use crate::DataType;
+use crate::{DataType, Value};
+
+fn quotient(_: &[DataType], constants: &[Option<Value>]) -> DataType {
+    let scale = if let Some(Some(Value::Int(scale @ 0..=38))) = constants.get(2) { *scale as i8 } else { 0 };
+    DataType::Decimal { precision: 38, scale }
+}
 
 family! {
     /// String and numeric functions of the MySQL dialect.
@@ -21,6 +26,8 @@ family! {
         FiniteOrError "finite or error" (x: Double) -> Gives::DOUBLE, [fallible], "Rejects NaN and the infinities.";
         NonNegative "non-negative or null" (x: Double) -> Gives::DOUBLE, [], "Replaces negative numbers with NULL.";
         RoundEven "round to even" (x: Double; digits: Integer) -> Gives::DOUBLE, [], "Rounds with ties to even.";
+        RoundedQuotient "rounded quotient" (dividend: Number, divisor: Number, scale: Integer) -> Gives::Derived(quotient), [fallible],
+            "Divides decimals of 38 digits, with ties away from zero.";
         ShiftLeft "logical shift left" (bits: Integer, count: Integer) -> Gives::Type(DataType::UInt64), [], "`<<` on 64 bits.";
         ShiftRight "logical shift right" (bits: Integer, count: Integer) -> Gives::Type(DataType::UInt64), [], "`>>` on 64 bits.";
         Trim "trim string" (text: Text, part: Text, leading: Integer, trailing: Integer) -> Gives::TEXT, [],

@@ -78,6 +78,13 @@ impl Binder<'_> {
             Ast::Between { expr, negated, low, high } => self.between(expr, low, high, *negated),
             Ast::InList { expr, list, negated } => self.in_list(expr, list, *negated),
             Ast::Like { .. } | Ast::ILike { .. } | Ast::SimilarTo { .. } | Ast::RLike { .. } => self.pattern(written),
+            _ => self.cast_or_clauses(written),
+        }
+    }
+
+    /// The forms of casts. Anything else is left to [`Binder::with_clauses`].
+    fn cast_or_clauses(&mut self, written: &Ast) -> Result<Expr, SqlError> {
+        match written {
             Ast::Cast { kind: CastKind::DoubleColon, expr, data_type: SqlType::Custom(name, modifiers), .. }
                 if modifiers.is_empty() && name.0.len() == 1 =>
             {
@@ -87,6 +94,12 @@ impl Binder<'_> {
                     (Ast::Cast { data_type, .. }, None) => self.cast(value, data_type, false),
                     _ => Err(SqlError::unsupported(format!("the type {name}"))),
                 }
+            }
+            Ast::Prefixed { prefix, value } if prefix.value == "BINARY" => self.cast_expr(value, &SqlType::Binary(None), false),
+            Ast::Cast { expr, data_type: SqlType::Signed | SqlType::SignedInteger, .. }
+                if self.is_unsigned_bit_operation(expr) =>
+            {
+                self.signed_bits(expr)
             }
             Ast::Cast { kind, expr, data_type, array: false, format: None } => {
                 self.cast_expr(expr, data_type, !matches!(kind, CastKind::Cast | CastKind::DoubleColon))

@@ -111,6 +111,8 @@ impl Binder<'_> {
         let around = std::mem::replace(&mut self.wanted, wanted::of_select(select));
         let source = self.from(&select.from)?;
         self.wanted = around;
+        let aliased = self.with_binary_column(select, &source.columns);
+        let select = aliased.as_deref().unwrap_or(select);
         let mut scope = Scope::new(source.columns, Clause::Rows("WHERE"));
         scope.named_windows = windows::named(select)?;
         scope.items = select.projection.iter().filter_map(named_item).collect();

@@ -13,14 +13,12 @@ use crate::token::keyword;
 pub(super) fn prefix(parser: &mut Parser<'_>, precedence: u8) -> Option<Result<Expr, ParserError>> {
     Some(match keyword(Some(parser.peek_token_ref())) {
         Keyword::BINARY if has_operand(parser) => {
-            parser.advance_token();
+            let prefix = Ident::with_span(parser.next_token().span, "BINARY");
             let (kind, data_type) = (CastKind::Cast, DataType::Binary(None));
-            parser.parse_subexpr(precedence).map(|expr| Expr::Cast {
-                kind,
-                expr: Box::new(expr),
-                data_type,
-                array: false,
-                format: None,
+            parser.parse_subexpr(precedence).map(|expr| match expr {
+                // Only the binder can tell this from a column named `binary` with an alias.
+                Expr::Identifier(_) => Expr::Prefixed { prefix, value: Box::new(expr) },
+                _ => Expr::Cast { kind, expr: Box::new(expr), data_type, array: false, format: None },
             })
         }
         Keyword::CHAR if arguments_contain(parser, |token| is_word(Some(token), "USING")) => characters(parser),

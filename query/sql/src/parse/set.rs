@@ -77,7 +77,7 @@ fn item(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Vec<Assignment>, S
     } else if cursor.take("NAMES") || cursor.take("CHARSET") || cursor.take_two("CHARACTER", "SET") {
         let value = if cursor.take("DEFAULT") { Setting::Default } else { Setting::Constant(name(cursor)?) };
         let collation = if cursor.take("COLLATE") && !cursor.take("DEFAULT") { Some(name(cursor)?) } else { None };
-        let collation = collation.map(|name| Assignment::System("collation_connection".to_owned(), Setting::Constant(name)));
+        let collation = collation.map(Assignment::NamesCollation);
         let variables = ["character_set_client", "character_set_connection", "character_set_results"];
         variables.map(|variable| Assignment::System(variable.to_owned(), value.clone())).into_iter().chain(collation).collect()
     } else {

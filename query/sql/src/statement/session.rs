@@ -101,6 +101,8 @@ pub enum Assignment {
     System(String, Setting),
     /// `LOCAL name = value` for a timeout, which lasts until the transaction ends, as in PostgreSQL.
     Local(String, Setting),
+    /// The COLLATE clause of SET NAMES.
+    NamesCollation(String),
     /// `GLOBAL name = value`.
     Global(String),
     /// `TRANSACTION READ ONLY` or `READ WRITE`, for the current or next transaction.

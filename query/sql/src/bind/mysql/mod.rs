@@ -111,7 +111,7 @@ impl Binder<'_> {
             _ if ty.is_integer() && is_text(value.data_type()) && self.is_element(&value) => {
                 return cast_as(cast_as(value, json::EXACT, safe)?, ty, safe);
             }
-            _ => value,
+            _ => self.assigned_bits(value, ty)?,
         };
         let has_fraction = matches!(value.data_type(), DataType::Decimal { .. } | DataType::Float32 | DataType::Float64);
         if !self.dialect.is_mysql() || !ty.is_integer() || !has_fraction {

@@ -1,7 +1,7 @@
 //! Quotients of exact numbers in MySQL. They are shown with four more digits behind the point than the dividend has, and are computed with
 //! more, so that `1 / 3 * 100` is 33.3333 and not 33.3300.
 
-use stoa_plan::functions::{ConditionFunction, Function, NumberFunction};
+use stoa_plan::functions::{ConditionFunction, Function, MySqlFunction, NumberFunction};
 use stoa_plan::{BinaryOp, DataType, Expr};
 
 use crate::SqlError;
@@ -31,6 +31,16 @@ impl Binder<'_> {
         let ((digits, scale), (_, divisor)) = (numbers::digits(left.data_type()), numbers::digits(right.data_type()));
         let whole = (digits - scale + divisor) as i8;
         let shown = (self.scale(&left) + SHOWN).min(MAX_SHOWN);
+        if whole + shown >= MAX_DIGITS && !self.dialect.has(SqlMode::CONVERSIONS) {
+            // A hidden digit would take the place of one before the point.
+            let wide = |scale: i8| DataType::Decimal { precision: MAX_DIGITS as u8, scale };
+            let args = vec![cast(left, wide(scale as i8))?, cast(right, wide(divisor as i8))?, integer(shown.into())];
+            return Ok(folded(Expr::Function {
+                function: Function::MySql(MySqlFunction::RoundedQuotient),
+                args,
+                ty: wide(shown),
+            }));
+        }
         // The division truncates, so rounding needs at least one hidden digit.
         let fewest = if self.dialect.has(SqlMode::CONVERSIONS) && shown <= 2 * HIDDEN { HIDDEN } else { 1 };
         let scale = (shown + HIDDEN).min((MAX_DIGITS - whole).max(shown + fewest));

@@ -1,7 +1,8 @@
 //! String operations with a binary operand, which count and compare bytes. They run the string kernels on one code point per byte.
 
+use sqlparser::ast::{Expr as Ast, Select, SelectItem};
 use stoa_plan::functions::{Function, MySqlFunction as M, Takes, TextFunction as T};
-use stoa_plan::{DataType, Expr, Literal, Value};
+use stoa_plan::{DataType, Expr, Field, Literal, Value};
 
 use super::{apply, convert, is_binary};
 use crate::SqlError;
@@ -24,6 +25,22 @@ pub(super) fn has_binary_form(function: Function) -> bool {
 }
 
 impl Binder<'_> {
+    /// If one of `columns` is named `binary`, the item `binary x` is that column with an alias.
+    pub(in crate::bind) fn with_binary_column(&self, select: &Select, columns: &[Field]) -> Option<Box<Select>> {
+        if self.has_mysql_conversions() || !columns.iter().any(|column| column.name.eq_ignore_ascii_case("binary")) {
+            return None;
+        }
+        let mut select = Box::new(select.clone());
+        for item in &mut select.projection {
+            if let SelectItem::UnnamedExpr(Ast::Prefixed { prefix, value }) = &*item
+                && let Ast::Identifier(alias) = &**value
+            {
+                *item = SelectItem::ExprWithAlias { expr: Ast::Identifier(prefix.clone()), alias: alias.clone() };
+            }
+        }
+        Some(select)
+    }
+
     /// A value as a string or binary string. A string keeps its collation.
     pub(super) fn string_operand(&self, value: Expr) -> Result<Expr, SqlError> {
         match value.data_type() {

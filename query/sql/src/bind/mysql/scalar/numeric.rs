@@ -1,5 +1,6 @@
 //! Numeric functions and operators.
 
+use sqlparser::ast::{BinaryOperator, Expr as Ast, UnaryOperator};
 use stoa_plan::functions::{Function, MySqlFunction as M, NumberFunction as N};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
@@ -70,6 +71,28 @@ impl Binder<'_> {
             BinaryOp::BitAnd if is_natural(&left) || is_natural(&right) => numbers::bits(op, left, right),
             _ => convert(M::Unsigned, numbers::bits(op, left, right)?),
         }
+    }
+
+    pub(in crate::bind) fn is_unsigned_bit_operation(&self, written: &Ast) -> bool {
+        use BinaryOperator::{BitwiseAnd, BitwiseOr, BitwiseXor, PGBitwiseShiftLeft};
+        match written {
+            Ast::Nested(inner) => self.is_unsigned_bit_operation(inner),
+            Ast::UnaryOp { op: UnaryOperator::BitwiseNot, .. }
+            | Ast::BinaryOp { op: BitwiseAnd | BitwiseOr | BitwiseXor | PGBitwiseShiftLeft, .. } => self.dialect.is_mysql(),
+            _ => false,
+        }
+    }
+
+    /// `CAST(bits AS SIGNED)` of a bit operation, which wraps around also without `mysql_conversions`.
+    pub(in crate::bind) fn signed_bits(&mut self, bits: &Ast) -> Result<Expr, SqlError> {
+        self.expr(bits).and_then(|bits| self.bit_operand(bits, M::Signed))
+    }
+
+    /// Without `mysql_conversions`, a signed column takes the bits of `flags | 1`, even if `flags` is negative.
+    pub(in crate::bind) fn assigned_bits(&self, value: Expr, ty: DataType) -> Result<Expr, SqlError> {
+        let is_bits = matches!(value, Expr::Function { function: Function::MySql(M::Unsigned | M::ShiftLeft), .. });
+        let is_signed = matches!(ty, DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64);
+        if is_bits && is_signed && !self.has_mysql_conversions() { convert(M::Signed, value) } else { Ok(value) }
     }
 
     /// The operands of arithmetic, after [`Binder::number`].
