@@ -49,6 +49,7 @@ mod locking;
 mod mysql;
 mod nested_operators;
 mod nodes;
+mod nullability;
 mod numbered;
 mod numbers;
 mod operators;
@@ -455,37 +456,6 @@ impl<'a> Binder<'a> {
         let id = ColumnId(u32::try_from(self.columns.len()).unwrap_or(u32::MAX));
         self.columns.push((ty, nullable));
         Field { id, name: name.into(), ty, nullable }
-    }
-
-    /// Whether a value may be NULL.
-    fn is_nullable(&self, expr: &Expr) -> bool {
-        use stoa_plan::functions::Function;
-        use stoa_plan::{BinaryOp, UnaryOp};
-        let any = |parts: Vec<&Expr>| parts.into_iter().any(|part| self.is_nullable(part));
-        match expr {
-            Expr::Column(id, _) => self.columns.get(id.0 as usize).is_none_or(|(_, nullable)| *nullable),
-            Expr::Literal(literal) => literal.value == Value::Null,
-            Expr::Binary { op: BinaryOp::IsDistinctFrom | BinaryOp::IsNotDistinctFrom, .. } => false,
-            Expr::Unary { op: UnaryOp::Not | UnaryOp::Negate, input } => self.is_nullable(input),
-            Expr::Unary { .. } => false,
-            Expr::Parameter(id, _) => self.parameters.get(id.0 as usize).is_some_and(|nullable| *nullable),
-            Expr::Cast { safe: true, .. } => true,
-            Expr::Case { branches, otherwise, .. } => {
-                otherwise.as_ref().is_none_or(|value| self.is_nullable(value)) || any(branches.iter().map(|(_, v)| v).collect())
-            }
-            Expr::Function { function: Function::COALESCE, args, .. } => args.iter().all(|arg| self.is_nullable(arg)),
-            // JSON null becomes NULL.
-            Expr::Cast { input, ty, .. } if ty.is_nested() && !input.data_type().is_nested() => true,
-            Expr::Function { .. } | Expr::Lambda(_) => true,
-            _ => any(expr.children()),
-        }
-    }
-
-    /// Columns of a side of an outer join, which is padded with NULLs.
-    fn pad(&mut self, fields: &[Field]) {
-        for field in fields {
-            self.columns[field.id.0 as usize].1 = true;
-        }
     }
 
     /// A parameter that holds the only value of a plan.

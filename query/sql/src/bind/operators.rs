@@ -55,6 +55,11 @@ impl Binder<'_> {
         if self.lifting.is_some() && matches!(op, O::Plus | O::Minus | O::Multiply) {
             (left, right) = self.lifted_operands(left, right, written);
         }
+        self.operation(left, op, right)
+    }
+
+    fn operation(&mut self, left: Expr, op: &BinaryOperator, right: Expr) -> Result<Expr, SqlError> {
+        use BinaryOperator as O;
         match op {
             O::Arrow | O::HashArrow => json::at(self.as_member(left)?, right, false),
             O::LongArrow | O::HashLongArrow => self.unquoted_at(self.as_member(left)?, right),
