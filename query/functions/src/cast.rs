@@ -196,6 +196,9 @@ fn by_arrow(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
             cast_with_options(&values.with_data_type(array.data_type().clone()), to, &options)
         }
         from => match cast_with_options(array, to, &options) {
+            Err(ArrowError::InvalidArgumentError(_)) if *from == DataType::Binary && is_text(to) => {
+                Err(ArrowError::CastError("a string is not valid UTF-8: check its character set".to_owned()))
+            }
             // The optimizer relies on TRY_CAST never failing.
             Err(_) if safe && !can_cast_types(from, to) => Ok(new_null_array(to, array.len())),
             result => result,
