@@ -20,6 +20,8 @@ fn check(lines: &str) {
 fn select_syntax() {
     let lines = r#"
         (SELECT 1 a) UNION (SELECT 2) ORDER BY (1) DESC => 2 1
+        SELECT ((SELECT 5 WHERE k = 1) UNION (SELECT 6 WHERE k = 2)), k = ANY ((SELECT 2) UNION (SELECT 3)) FROM t ORDER BY k => 5 0 6 1
+        SELECT member.k member, CHAR(65 USING utf16), CHAR(937 USING utf16) FROM t member WHERE id = 1 => 1 A Ω
         SELECT COUNT(*) 'n', 1 "m" FROM t ORDER BY n => 2 1
         SELECT t.k FROM t JOIN u ON t.k = u.k GROUP BY k HAVING k > 0 ORDER BY k => 1
         SELECT DISTINCTROW t.k FROM t STRAIGHT_JOIN u ON t.id = u.t_id CROSS JOIN u w ON w.id = u.id => 1
@@ -86,6 +88,7 @@ fn json_functions() {
         SELECT JSON_ARRAY_INSERT(j, '$[last]', 9), JSON_ARRAY_APPEND('{}', '$', 1, '$', 2) FROM t WHERE id = 2 => [1, 9, 2] [{}, 1, 2]
         SELECT JSON_EXTRACT('{"a": {"a": 1}, "b": [{"a": 2}]}', '$**.a') => [{"a": 1}, 1, 2]
         SELECT JSON_EXTRACT('[[1], 2]', '$**[0]'), JSON_EXTRACT('[1, 2, 3]', '$[1 to last]') => [[1], 1, 2] [2, 3]
+        SELECT * FROM JSON_TABLE('["x"]', '$[*]' COLUMNS (a JSON PATH '$', b TEXT PATH '$')) x => "x" x
         SET @j = '[[1.6, "x"], []]'
         SELECT * FROM JSON_TABLE(@j, '$[*]' COLUMNS (n FOR ORDINALITY, NESTED PATH '$[*]' COLUMNS (a INT PATH '$'))) x => 1 2 1 NULL 2 NULL
         SELECT * FROM JSON_TABLE(@j, '$[*]' COLUMNS (a INT PATH '$[1]' DEFAULT '7' ON EMPTY DEFAULT '8' ON ERROR)) x => 8 7

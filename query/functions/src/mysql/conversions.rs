@@ -8,6 +8,18 @@ use arrow::datatypes::{DataType, Decimal128Type, Float32Type, Float64Type, Int64
 use crate::arguments::{Arguments, Values};
 use crate::{Result, budget, cast};
 
+/// Decodes big-endian UTF-16. An odd number of bytes is padded on the left.
+pub(super) fn from_utf16(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let values = arguments.bytes(0);
+    arguments.write_some_texts(|row, out| {
+        let unit = |pair: &[u8]| pair.iter().fold(0u16, |high, byte| (high << 8) | u16::from(*byte));
+        let units: Vec<u16> = values.at(row).rchunks(2).rev().map(unit).collect();
+        let Ok(text) = String::from_utf16(&units) else { return Ok(false) };
+        out.push_str(&text);
+        Ok(true)
+    })
+}
+
 /// The longest number at the start of a string. Without `fraction` it ends before a point or an exponent.
 fn prefix(text: &[u8], fraction: bool) -> &str {
     let text = text.trim_ascii_start();

@@ -27,6 +27,7 @@ pub(crate) fn evaluate(function: MySqlFunction, arguments: &Arguments<'_>) -> Re
         M::FloatText => conversions::float_texts(arguments),
         M::BytesAsCharacters => conversions::bytes_as_characters(arguments),
         M::CharactersAsBytes => conversions::characters_as_bytes(arguments),
+        M::FromUtf16 => conversions::from_utf16(arguments),
         M::FiniteOrNull => numbers::null_unless(arguments, f64::is_finite),
         M::FiniteOrError => numbers::finite(arguments),
         M::NonNegative => numbers::null_unless(arguments, |x| x >= 0.0),

@@ -22,6 +22,7 @@ family! {
         BytesAsCharacters "bytes as characters" (bytes: Bytes) -> Gives::TEXT, [],
             "One code point per byte, so that string functions apply to binary strings.";
         CharactersAsBytes "characters as bytes" (text: Text) -> Gives::BINARY, [], "The inverse of `bytes as characters`.";
+        FromUtf16 "from utf16" (bytes: Bytes) -> Gives::TEXT, [], "Decodes big-endian UTF-16; NULL if invalid.";
         FiniteOrNull "finite or null" (x: Double) -> Gives::DOUBLE, [], "Replaces NaN and the infinities with NULL.";
         FiniteOrError "finite or error" (x: Double) -> Gives::DOUBLE, [fallible], "Rejects NaN and the infinities.";
         NonNegative "non-negative or null" (x: Double) -> Gives::DOUBLE, [], "Replaces negative numbers with NULL.";

@@ -74,7 +74,8 @@ impl Table {
         };
         let at = self.define(kind, parent, content(&column.path), [column.on_empty.as_ref(), column.on_error.as_ref()]);
         if ty.is_json() {
-            return Ok(as_type(cell("json_part", at), column.r#type.clone()));
+            // A member would print a string without its quotes.
+            return Ok(as_type(call("json_extract", vec![cell("json_part", at), text("$")]), column.r#type.clone()));
         }
         let expr = Box::new(cell("json_value", at));
         let kind = if column.on_error == Some(Action::Error) { CastKind::Cast } else { CastKind::TryCast };

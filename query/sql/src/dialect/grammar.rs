@@ -399,6 +399,9 @@ impl Dialect for StoaGrammar {
             Token::Word(word) if word.quote_style.is_none() && word.value == element_targets::SET_ELEMENT => {
                 return Some(element_targets::parse(parser));
             }
+            Token::LParen if super::subqueries::is_set_operation(parser) => {
+                return Some(parser.parse_query().map(Expr::Subquery));
+            }
             Token::LBracket => return Some(lambdas::list(parser)),
             // The parser knows these only without parentheses.
             Token::Word(word)

@@ -12,6 +12,7 @@ mod names;
 mod overlap;
 #[cfg(test)]
 mod precedence;
+mod subqueries;
 pub(crate) mod type_names;
 
 use sqlparser::keywords::Keyword;

@@ -5,12 +5,13 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use crate::token::keyword;
 
-const SOFT: [K; 14] = [
+const SOFT: [K; 15] = [
     K::CLUSTER,
     K::CONNECT,
     K::DISTRIBUTE,
     K::EXPLAIN,
     K::FORMAT,
+    K::MEMBER,
     K::OPEN,
     K::OUTPUT,
     K::SAMPLE,
@@ -43,6 +44,7 @@ pub(crate) fn as_names(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
 fn begins_clause(word: K, next: Option<&TokenWithSpan>) -> bool {
     match (word, next.map(|next| &next.token)) {
         (K::CLUSTER | K::CONNECT | K::DISTRIBUTE | K::SORT, _) => keyword(next) == K::BY,
+        (K::MEMBER, _) => keyword(next) == K::OF,
         (_, Some(Token::LParen | Token::Number(..) | Token::SingleQuotedString(_) | Token::Placeholder(_))) => true,
         (K::TOP | K::TRIM, _) => false,
         (_, Some(Token::Word(_))) => !follows_name(keyword(next)),

@@ -38,6 +38,7 @@ impl Binder<'_> {
     /// `CONVERT(value USING charset)`.
     pub(in crate::bind) fn in_character_set(&self, value: Expr, charset: &str) -> Result<Expr, SqlError> {
         match charset.trim_matches(['\'', '"', '`']).to_ascii_lowercase().as_str() {
+            "utf16" if is_binary(&value) => convert(M::FromUtf16, value),
             "binary" => cast(self.string_operand(value)?, DataType::Binary),
             "utf8mb4" | "utf8mb3" | "utf8" if is_binary(&value) => {
                 cast_as(value, DataType::Utf8, self.dialect.is_mysql() && !self.changes)
