@@ -62,6 +62,15 @@ fn dml_syntax() {
 }
 
 #[test]
+fn largest_auto_increment_value() {
+    let lines = r#"
+        CREATE TABLE big (id BIGINT PRIMARY KEY AUTO_INCREMENT)
+        INSERT INTO big VALUES (9223372036854775807); INSERT INTO big VALUES (1); SELECT COUNT(*) FROM big => 2
+    "#;
+    check(lines);
+}
+
+#[test]
 fn aggregates() {
     let lines = r#"
         SELECT GROUP_CONCAT(k, '%' ORDER BY k), GROUP_CONCAT(s, k ORDER BY 2 DESC SEPARATOR '|') FROM t => 1%,2% é2|x1

@@ -13,6 +13,7 @@ use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Int64Type};
 use parking_lot::Mutex;
 use stoa_columnstore::{BitmapIndex, ColumnDef, TableDef, TableKind};
+use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_sql::{CreateSequence, NumberCall, Statement};
 
@@ -192,7 +193,11 @@ impl Session {
         if taken.left < count || !is_passed {
             taken.ahead = (taken.ahead * 2).clamp(1, MOST_AHEAD);
             let wanted = count.max(taken.ahead);
-            let (first, increment, left) = self.take_range(sequence, wanted, above, cancel)?;
+            let (first, increment, left) = match self.take_range(sequence, wanted, above, cancel) {
+                // Near the largest BIGINT there is no room to reserve ahead.
+                Err(error) if error.cause() == Cause::Overflow => self.take_range(sequence, count, above, cancel)?,
+                range => range?,
+            };
             let follows = taken.left > 0 && taken.next.checked_add(taken.left * taken.increment) == Some(first);
             if follows {
                 taken.left += left;
@@ -235,7 +240,7 @@ impl Session {
     /// Takes a range from the sequence: its first number, their distance, how many they are.
     fn take_range(&self, sequence: &str, count: i64, above: Option<i64>, cancel: &CancelToken) -> Result<(i64, i64, i64)> {
         let [last, increment, max] = self.update_sequence(sequence, ADVANCE, [above.unwrap_or(i64::MIN), count], cancel)?;
-        let first = last - (count - 1) * increment;
+        let first = last.saturating_sub((count - 1) * increment);
         let left = if last <= max { count } else { ((max - first).div_euclid(increment) + 1).clamp(0, count) };
         Ok((first, increment, left))
     }
