@@ -56,6 +56,7 @@ fn dml_syntax() {
         INSERT IGNORE INTO t (id, k) VALUES (1, 9) AS new (a, b) ON DUPLICATE KEY UPDATE k = b + new.a
         INSERT INTO t (id, k) SELECT id, v FROM u ON DUPLICATE KEY UPDATE k = t.k + u.v
         SELECT k FROM t WHERE id < 3 ORDER BY id => 21 3
+        UPDATE t JOIN u ON t.id = u.id SET v = t.k; SELECT v FROM u ORDER BY id => 21 3
         DELETE QUICK a, b FROM t a, t b WHERE a.id IN (2, 3) AND b.id = a.id + 1; SELECT COUNT(*) FROM t => 2
     "#;
     check(lines);

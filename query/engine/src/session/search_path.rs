@@ -29,6 +29,12 @@ impl Session {
         let is_temporary = |name: &str| self.view().view.temporary_entry(name).is_some();
         match statement {
             Statement::Query(_) => return Ok(None),
+            Statement::Update(update)
+                if update.joined
+                    && let Some(update) = update.with_resolved_target(&self.view()) =>
+            {
+                return Ok(Some((self.clone(), Statement::Update(update))));
+            }
             Statement::Admin(AdminCommand::SetCollation { database, collation })
                 if database.is_empty() && !self.store.database_name().is_empty() =>
             {

@@ -22,7 +22,7 @@ pub(super) fn update(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
     let (Ast::Update(update), with) = token::parse_change(&tokens)? else {
         return Err(SqlError::at("expected UPDATE", place));
     };
-    let target = Target::of_update(&update)?;
+    let target = Target::of_update(&update, None)?;
     let clauses = [
         ("OR", update.or.is_some()),
         ("OUTPUT", update.output.is_some()),
@@ -34,7 +34,7 @@ pub(super) fn update(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
     let source = QueryText::new(tokens.into_owned(), lines.slice(written)).of(lines.dialect);
     let returning = update.returning.is_some();
     let source = source.parsed_dml(Ast::Update(update), with);
-    Ok(Statement::Update(Update { table, assigned, joined: target.is_joined(), returning, source }))
+    Ok(Statement::Update(Update { table, target: None, assigned, joined: target.is_joined(), returning, source }))
 }
 
 /// `DELETE FROM t [AS a] [USING b, ...] [WHERE p] [ORDER BY k LIMIT n]`, `DELETE t FROM t JOIN b ... [WHERE p]`.

@@ -10,9 +10,10 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Location;
 use stoa_error::Cause;
 
-use crate::SqlError;
+use super::cursor::table_name;
 use crate::bind::{clauses, name_of};
 use crate::token::folded;
+use crate::{Catalog, SqlError};
 
 /// MySQL's limit on the tables of a join.
 const MAX_TARGETS: usize = 61;
@@ -28,8 +29,8 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// The tables of an UPDATE. In a join that is the table whose columns SET names, otherwise the first.
-    pub(crate) fn of_update(update: &Update) -> Result<Target, SqlError> {
+    /// The tables of an UPDATE. In a join that is the table whose columns SET names, otherwise `resolved` or the first.
+    pub(crate) fn of_update(update: &Update, resolved: Option<&Ident>) -> Result<Target, SqlError> {
         let mut from = vec![update.table.clone()];
         let changed = match &update.from {
             Some(UpdateTableFromKind::BeforeSet(others) | UpdateTableFromKind::AfterSet(others)) => {
@@ -40,7 +41,7 @@ impl Target {
                 }
             }
             None if update.table.joins.is_empty() => None,
-            None => qualifier(&update.assignments, &update.table)?,
+            None => qualifier(&update.assignments, &update.table)?.or_else(|| resolved.cloned()),
         };
         Target::among(from, changed, "UPDATE")
     }
@@ -122,6 +123,35 @@ impl Target {
         }
         self.from
     }
+}
+
+impl crate::Update {
+    /// The statement with another target, if only a later table of its join has the unqualified columns of SET.
+    #[must_use]
+    pub fn with_resolved_target(&self, catalog: &dyn Catalog) -> Option<Self> {
+        if !self.joined || self.target.is_some() {
+            return None;
+        }
+        let candidates = self.source.bound(|| match self.source.dml_tree()? {
+            (sqlparser::ast::Statement::Update(update), with) if qualifier(&update.assignments, &update.table)?.is_none() => {
+                let ctes: Vec<String> =
+                    with.iter().flat_map(|with| &with.cte_tables).map(|cte| folded(&cte.alias.name)).collect();
+                Ok(factors(&update.table).filter_map(stored_table).filter(|(table, _)| !ctes.contains(table)).collect::<Vec<_>>())
+            }
+            _ => Ok(vec![]),
+        });
+        let is_assigned = |column: &str| self.assigned.iter().any(|name| name.eq_ignore_ascii_case(column));
+        let mut owners = candidates.ok()?;
+        owners
+            .retain(|(table, _)| catalog.table(table).is_some_and(|info| info.columns.iter().any(|own| is_assigned(&own.name))));
+        let (table, alias) = owners.pop()?;
+        (owners.is_empty() && table != self.table).then(|| Self { table, target: Some(alias), ..self.clone() })
+    }
+}
+
+fn stored_table(factor: &TableFactor) -> Option<(String, Ident)> {
+    let (name, alias) = named_table(factor, "UPDATE").ok()?;
+    Some((table_name(&name, alias.span.start).ok()?, alias))
 }
 
 /// The table that the assignments name; `None` if they name none.

@@ -77,6 +77,8 @@ pub struct Update {
     pub joined: bool,
     /// Whether it has a RETURNING, for [`Update::bind_returning`].
     pub returning: bool,
+    /// The qualifier of the table, if [`Update::with_resolved_target`] chose it.
+    pub(crate) target: Option<Ident>,
     /// The whole statement.
     pub(crate) source: QueryText,
 }

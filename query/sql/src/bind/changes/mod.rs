@@ -66,7 +66,7 @@ pub fn bind_shared_update(
 ) -> Result<(Query, bool, Sharing), SqlError> {
     update.source.bound(|| {
         let (Ast::Update(ast), with) = statement(&update.source)? else { return Err(SqlError::new("expected UPDATE")) };
-        let target = Target::of_update(&ast)?;
+        let target = Target::of_update(&ast, update.target.as_ref())?;
         let info = changed_table(&update.table, &update.source, catalog)?;
         catalog.may_read(&update.table)?;
         let (alias, condition) = (target.alias.clone(), target_rows(&target, ast.selection));

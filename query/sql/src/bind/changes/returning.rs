@@ -33,7 +33,7 @@ impl Update {
     /// What is wrong with the statement, with the place where it is known.
     pub fn bind_returning(&self, catalog: &dyn Catalog) -> Result<(Query, bool), SqlError> {
         bind(&self.table, &self.source, catalog, |ast| match ast {
-            Ast::Update(update) => Ok((update.returning.clone(), Target::of_update(&update)?.alias)),
+            Ast::Update(update) => Ok((update.returning.clone(), Target::of_update(&update, self.target.as_ref())?.alias)),
             _ => Err(SqlError::new("expected UPDATE")),
         })
     }
