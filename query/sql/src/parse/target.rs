@@ -13,7 +13,7 @@ use stoa_error::Cause;
 use super::cursor::table_name;
 use crate::bind::{clauses, name_of};
 use crate::token::folded;
-use crate::{Catalog, SqlError};
+use crate::{Catalog, SqlError, TableInfo};
 
 /// MySQL's limit on the tables of a join.
 const MAX_TARGETS: usize = 61;
@@ -129,7 +129,9 @@ impl crate::Update {
     /// The statement with another target, if only a later table of its join has the unqualified columns of SET.
     #[must_use]
     pub fn with_resolved_target(&self, catalog: &dyn Catalog) -> Option<Self> {
-        if !self.joined || self.target.is_some() {
+        let is_assigned = |column: &str| self.assigned.iter().any(|name| name.eq_ignore_ascii_case(column));
+        let has_column = |info: TableInfo| info.columns.iter().any(|column| is_assigned(&column.name));
+        if !self.joined || self.target.is_some() || has_column(catalog.table(&self.table)?) {
             return None;
         }
         let candidates = self.source.bound(|| match self.source.dml_tree()? {
@@ -140,12 +142,10 @@ impl crate::Update {
             }
             _ => Ok(vec![]),
         });
-        let is_assigned = |column: &str| self.assigned.iter().any(|name| name.eq_ignore_ascii_case(column));
         let mut owners = candidates.ok()?;
-        owners
-            .retain(|(table, _)| catalog.table(table).is_some_and(|info| info.columns.iter().any(|own| is_assigned(&own.name))));
+        owners.retain(|(table, _)| catalog.table(table).is_some_and(has_column));
         let (table, alias) = owners.pop()?;
-        (owners.is_empty() && table != self.table).then(|| Self { table, target: Some(alias), ..self.clone() })
+        owners.is_empty().then(|| Self { table, target: Some(alias), ..self.clone() })
     }
 }
 
