@@ -36,6 +36,7 @@ fn indexes_are_named_and_replaced_as_in_mysql() {
         CREATE INDEX wide ON t (b, c); ALTER TABLE t DROP FOREIGN KEY f, DROP CONSTRAINT a_2
         SELECT DISTINCT index_name FROM information_schema.statistics WHERE table_name = 't' ORDER BY 1 => a wide
         ALTER TABLE t DROP FOREIGN KEY f => error 1091
+        ALTER TABLE t DROP PARTITION a => error 1235
         ALTER TABLE t RENAME INDEX a TO wide => error 1061
         CREATE TEMPORARY TABLE t (d DATE, KEY (d))";
     let mut client = Client::new(server.listener.address());

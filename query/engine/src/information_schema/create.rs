@@ -114,8 +114,8 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
             None => {}
         },
     }
-    line.push_str(&create_keys::comment("COMMENT ", def.declarations().column_comment(&column.name), mysql));
     line.extend(defaults::on_update(def, at).map(|now| format!(" ON UPDATE {now}")));
+    line.push_str(&create_keys::comment("COMMENT ", def.declarations().column_comment(&column.name), mysql));
     line.extend((def.series_timestamp() == Some(at)).then(|| own("SERIES TIMESTAMP".to_owned())));
     line.extend(super::types::type_option(ty, &column.sql_type, mysql).map(own));
     line.push_str(&match column.bitmap_index {

@@ -2,7 +2,7 @@
 
 use sqlparser::tokenizer::Token;
 
-use super::cursor::Cursor;
+use super::cursor::{Cursor, is_word};
 use crate::{AlterTable, SqlError};
 
 /// Takes one option, if it is next.
@@ -32,6 +32,20 @@ pub(super) fn option(cursor: &mut Cursor<'_>) -> Result<Option<AlterTable>, SqlE
     if cursor.take("FORCE") {
         return Ok(Some(AlterTable::Notice("FORCE is ignored: use OPTIMIZE TABLE t FULL to rewrite a table".to_owned())));
     }
-    let silent = [("DISABLE", "KEYS"), ("ENABLE", "KEYS"), ("WITH", "VALIDATION"), ("WITHOUT", "VALIDATION")];
+    if names_partition(cursor) {
+        return Err(SqlError::unsupported("changing a PARTITION"));
+    }
+    let silent =
+        [("REMOVE", "PARTITIONING"), ("DISABLE", "KEYS"), ("ENABLE", "KEYS"), ("WITH", "VALIDATION"), ("WITHOUT", "VALIDATION")];
     Ok(silent.into_iter().any(|(first, second)| cursor.take_two(first, second)).then(|| AlterTable::Compound(vec![])))
+}
+
+/// A column may be called `partition` too.
+fn names_partition(cursor: &Cursor<'_>) -> bool {
+    let (verb, next) = (cursor.peek(), cursor.peek_at(2));
+    let is_name = matches!(next, Some(Token::Word(_))) && !is_word(next, "CASCADE") && !is_word(next, "RESTRICT");
+    is_word(cursor.peek_at(1), "PARTITION")
+        && (["TRUNCATE", "REORGANIZE", "COALESCE", "EXCHANGE"].iter().any(|word| is_word(verb, word))
+            || is_word(verb, "DROP") && is_name
+            || is_word(verb, "ADD") && next == Some(&Token::LParen))
 }
