@@ -40,3 +40,13 @@ fn declared_types_apply_to_defaults_expressions_and_copies() {
     let server = serve_compatible();
     script(&mut Client::new(server.listener.address()), lines);
 }
+
+#[test]
+fn json_strings_convert_to_their_leading_number() {
+    let server = serve_compatible();
+    let lines = r#"
+        CREATE TABLE j (j JSON); INSERT INTO j VALUES ('"x"'), ('"2x"'), ('true'), ('3')
+        SELECT j + 0.0 FROM j ORDER BY 1 => 0 1 2 3
+        SELECT CAST(j AS SIGNED) FROM j ORDER BY 1 => 0 1 2 3"#;
+    crate::session_state::script(&mut Client::new(server.listener.address()), lines);
+}

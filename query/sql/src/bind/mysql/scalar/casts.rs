@@ -1,12 +1,12 @@
 //! CAST and CONVERT to numbers and strings.
 
-use stoa_plan::functions::{Function, MySqlFunction as M, TextFunction};
+use stoa_plan::functions::{Function, JsonFunction, MySqlFunction as M, TextFunction};
 use stoa_plan::{DataType, Expr};
 
 use super::{convert, is_binary, is_float};
 use crate::SqlError;
 use crate::bind::literals::{cast, cast_as, is_text, string};
-use crate::bind::{Binder, integer};
+use crate::bind::{Binder, integer, json};
 
 impl Binder<'_> {
     /// Prepares the input of an explicit cast, so that the ordinary cast gives MySQL's result.
@@ -17,7 +17,7 @@ impl Binder<'_> {
         if !ty.is_numeric() {
             return if ty == DataType::Binary { self.string_operand(value) } else { Ok(value) };
         }
-        let value = self.number_or_string(value)?;
+        let value = self.number_or_string(self.json_as_number(value, ty)?)?;
         let from = value.data_type();
         let wraps = self.has_mysql_conversions() && (from.is_integer() || !self.changes && (from.is_numeric() || is_text(from)));
         match ty {
@@ -27,6 +27,16 @@ impl Binder<'_> {
             _ if ty.is_integer() && is_text(from) && !self.changes => convert(M::IntegerPrefix, value),
             _ => self.numeral(value),
         }
+    }
+
+    /// With `mysql_conversions`, a query reads JSON that is not a number as it reads a string. Other values are unchanged.
+    pub(super) fn json_as_number(&self, value: Expr, ty: DataType) -> Result<Expr, SqlError> {
+        if !value.data_type().is_json() || !self.has_mysql_conversions() || self.changes {
+            return Ok(value);
+        }
+        let prefix = self.cast_input(json::call(JsonFunction::ExtractText, vec![value.clone()]), ty)?;
+        let whole = if ty == DataType::Float64 { json::as_number(value) } else { cast_as(value, ty, true)? };
+        Ok(Expr::Function { function: Function::COALESCE, args: vec![whole, cast(prefix, ty)?], ty })
     }
 
     /// Pads the result of a cast to `BINARY(length)` with zero bytes.

@@ -97,6 +97,7 @@ impl Binder<'_> {
 
     /// The operands of arithmetic, after [`Binder::number`].
     pub(in crate::bind) fn widened_operands(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<(Expr, Expr), SqlError> {
+        let (left, right) = (self.json_as_number(left, DataType::Float64)?, self.json_as_number(right, DataType::Float64)?);
         let types = [left.data_type(), right.data_type()];
         if !types.iter().all(|ty| ty.is_numeric() || matches!(ty, DataType::Utf8 | DataType::Null)) {
             return Ok((left, right));
