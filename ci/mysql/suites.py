@@ -13,16 +13,27 @@ from xml.etree import ElementTree
 
 from servers import Server
 
-# Patterns of failing tests, by the limit that explains them.
-LIMITS: dict[str, str] = {}
+# Patterns of failing tests and their messages, by the limit that explains them.
+LIMITS = {
+    "constant defaults are shown evaluated": r"test_server_defaults\[Integer-default[346]-",
+    "VIRTUAL columns are STORED": r"ComputedReflectionTest.*_returns_(computed|persisted)",
+    "READ UNCOMMITTED is READ COMMITTED": r"IsolationLevelTest.*test_(all_levels|non_default_isolation_level)\b.*READ UNCOMMITTED",
+    "rows have no order without ORDER BY": r"WindowFunctionTest.*test_window_range(_numeric)?: AssertionError",
+    "RETURNING is accepted": r"ReturningGuardsTest.*did not raise",
+    "LIMIT accepts expressions": r"FetchLimitOffsetTest.*Unexpected success",
+    "JSON numbers keep their digits": r"JSONTest.*_decimal1.*Unexpected success",
+}
+# SQLAlchemy runs 1,695 tests against a MySQL 8 server; it reserves sequences, RETURNING and others for MariaDB. The limits cover 21.
+PASSES = 1674
 
 
 def outcome(case: ElementTree.Element) -> str:
     name = f"{case.get('classname')}.{case.get('name')}"
     for failure in [*case.iter("failure"), *case.iter("error")]:
-        if limit := next((limit for limit, pattern in LIMITS.items() if re.search(pattern, name)), None):
+        text = f"{name}: {failure.get('message')}"
+        if limit := next((limit for limit, pattern in LIMITS.items() if re.search(pattern, text)), None):
             return limit
-        print(f"{name}: {failure.get('message')!r:.400}")
+        print(f"{text!r:.500}")
         return "unexplained"
     return "passed" if case.find("skipped") is None else "skipped"
 
@@ -38,4 +49,4 @@ def sqlalchemy(server: Server) -> None:
         subprocess.run([sys.executable, "-m", *tests], cwd=work, stdout=subprocess.DEVNULL, timeout=3600)
         counts = Counter(map(outcome, ElementTree.parse(Path(work, "results.xml")).iter("testcase")))
     print(dict(counts))
-    assert counts["passed"] >= 1700 and not counts["unexplained"]
+    assert counts["passed"] >= PASSES and not counts["unexplained"]
