@@ -37,13 +37,15 @@ impl Padding {
     /// Writes the value of a column as text.
     #[inline(always)]
     pub(crate) fn write(&self, column: usize, cell: Cell<'_>, out: &mut Vec<u8>) {
-        let start = out.len();
-        cell.text(out);
         if let Some(zeros) = self.0.get(column)
             && *zeros != Zeros::default()
             && !matches!(cell, Cell::Null | Cell::Bytes(_))
         {
+            let start = out.len();
+            zeros.rounded(cell).text(out);
             zeros.pad(out, start);
+        } else {
+            cell.text(out);
         }
     }
 }
@@ -55,6 +57,16 @@ impl Zeros {
             if description.flags & ColumnDescription::ZEROFILL == 0 { 0 } else { Column::of(field).length.min(MAX_WIDTH) };
         let zeros = Zeros { width: width as usize, decimals: description.decimals.map_or(0, |digits| digits.min(30).into()) };
         (zeros != Zeros::default()).then_some(zeros)
+    }
+
+    /// A sum of rounded numbers has more digits than they have.
+    fn rounded(self, cell: Cell<'_>) -> Cell<'_> {
+        match cell {
+            Cell::Float64(value) if self.decimals > 0 => {
+                Cell::Float64(format!("{value:.0$}", self.decimals).parse().unwrap_or(value))
+            }
+            other => other,
+        }
     }
 
     /// Pads the last value, whose length is at `start`. No digit other than zero is ever removed.

@@ -90,6 +90,7 @@ fn text_rows_are_padded_as_declared() {
         INSERT INTO t VALUES (1, 42, 1.5, 3, 0, '01:02:03'), (2, 123456, NULL, -0.5, 24, '-01:02:03.4')
         SELECT * FROM t WHERE id = 2 => 2 123456 NULL -0.50 2024 -01:02:03.40
         SELECT * FROM t WHERE id = 1 => 1 00042 0001.50 3.00 0000 01:02:03.00
+        CREATE TABLE g (f FLOAT(6,2)); INSERT INTO g VALUES (0.1), (0.2); SELECT sum(f), max(f) FROM g => 0.30 0.20
         ALTER TABLE t MODIFY z INT(3) ZEROFILL
         SELECT * FROM t WHERE id = 1 => 1 042 0001.50 3.00 0000 01:02:03.00";
     script(&mut Client::new(server.listener.address()), lines);

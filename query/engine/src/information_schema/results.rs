@@ -25,12 +25,12 @@ pub(crate) fn describe_result(store: &dyn Store, columns: &[ResultColumn]) -> Ve
             // The table may have been altered since binding. The statement is then planned again.
             (*at < def.columns.len()).then_some((&**def, &keys[..], *at))
         });
-        describe(column, stored, store.database_name())
+        describe(column, stored, store)
     };
     columns.iter().map(one).collect()
 }
 
-fn describe(column: &ResultColumn, stored: Option<(&TableDef, &[Key], usize)>, current_database: &str) -> (String, String) {
+fn describe(column: &ResultColumn, stored: Option<(&TableDef, &[Key], usize)>, store: &dyn Store) -> (String, String) {
     let Lineage { item, view, .. } = &column.lineage;
     // A view does not reveal the names of its tables.
     let origin = match view {
@@ -41,23 +41,31 @@ fn describe(column: &ResultColumn, stored: Option<(&TableDef, &[Key], usize)>, c
     let is_declared = stored.is_some() || matches!(column.ty, DataType::Bit(_));
     let ty = if is_declared { MySqlType::of(column.ty, declared) } else { MySqlType::default() };
     let parts = Declaration::parse(declared);
-    let is_rounded = matches!(column.ty, DataType::Float32 | DataType::Float64) && parts.strict;
+    let is_float = matches!(column.ty, DataType::Float32 | DataType::Float64);
     let is_year = parts.is("YEAR") && parts.strict;
     let original_table = origin.map(|(table, _)| without_tags(table.table)).unwrap_or_default();
     let description = ColumnDescription {
-        database: origin.map_or("", |(table, _)| table.database.unwrap_or(current_database)),
+        database: origin.map_or("", |(table, _)| table.database.unwrap_or(store.database_name())),
         table: item.as_deref().unwrap_or_default(),
         original_table: &original_table,
         original_name: origin.map_or("", |(_, name)| name.as_str()),
         type_name: &ty.name,
         length: display_width(column.ty, &ty, &parts).map(|width| u32::try_from(width).unwrap_or(u32::MAX)),
-        decimals: if is_rounded { parts.scale.map(|scale| scale.min(30) as u8) } else { column.second_digits },
+        decimals: if is_float { float_decimals(&column.lineage, store) } else { column.second_digits },
         flags: stored.map_or(0, |(def, keys, at)| constraint_flags(def, keys, at))
             | flag(stored.is_some() && !column.nullable, ColumnDescription::NOT_NULL)
             | flag(parts.unsigned || is_year, ColumnDescription::UNSIGNED)
             | flag(parts.zerofill || is_year, ColumnDescription::ZEROFILL),
     };
     description.to_metadata()
+}
+
+/// The `s` of `FLOAT(p,s)`, if values are rounded to it.
+fn float_decimals(lineage: &Lineage, store: &dyn Store) -> Option<u8> {
+    let (table, at) = lineage.stored.as_ref().or(lineage.aggregated.as_ref())?;
+    let def = store.table(table)?;
+    let parts = Declaration::parse(&def.columns.get(*at)?.sql_type);
+    parts.scale.filter(|_| parts.strict).map(|scale| scale.min(30) as u8)
 }
 
 fn display_width(logical: DataType, ty: &MySqlType, parts: &Declaration<'_>) -> Option<u64> {

@@ -37,6 +37,9 @@ impl Binder<'_> {
         if matches!(function, F::Min | F::Max | F::FirstValue | F::LastValue | F::AnyValue) {
             self.note_precision(field, argument);
         }
+        if matches!(function, F::Sum | F::Min | F::Max) {
+            self.lineages.note_aggregate(field, argument);
+        }
         let origin = match function {
             F::Min | F::Max | F::FirstValue | F::LastValue | F::AnyValue | F::Mode | F::PercentileDisc => self.origin(argument),
             F::Sum => self.origin(argument).map(|_| Origin::Arithmetic),

@@ -17,6 +17,8 @@ pub struct Lineage {
     pub item: Option<Arc<str>>,
     /// The catalog name of its table, and its ordinal there.
     pub stored: Option<(Arc<str>, usize)>,
+    /// The same for the floating-point column that it is the SUM, MIN or MAX of.
+    pub aggregated: Option<(Arc<str>, usize)>,
     /// The catalog name of the outermost view that has it, and its name there.
     pub view: Option<(Arc<str>, String)>,
 }
@@ -77,6 +79,18 @@ impl Lineages {
             && let Some(lineage) = value.as_column().and_then(|id| known.get(&id).cloned())
         {
             known.insert(field.id, lineage);
+        }
+    }
+
+    /// An aggregate that has the declared decimals of its floating-point argument.
+    pub(super) fn note_aggregate(&mut self, field: &Field, argument: &Expr) {
+        let argument = if let Expr::Cast { input, .. } = argument { &**input } else { argument };
+        if let Some(known) = &mut self.0
+            && matches!(field.ty, DataType::Float32 | DataType::Float64)
+            && let Expr::Column(id, DataType::Float32 | DataType::Float64) = argument
+        {
+            let aggregated = known.get(id).and_then(|lineage| lineage.stored.clone());
+            known.insert(field.id, Lineage { aggregated, ..Lineage::default() });
         }
     }
 
