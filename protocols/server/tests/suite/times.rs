@@ -68,6 +68,7 @@ fn precision_and_zones() {
         SET time_zone = '+00:00'
         SELECT s, z, d, p, MICROSECOND(n) FROM t => 2024-01-01 10:00:00 0000-00-00 00:00:00 2024-01-01 23:59:59 2024-01-01 00:00:00.500 0
         SELECT MAX(p) + INTERVAL 1 DAY, CAST(MAX(d) AS TIME(2)), UNIX_TIMESTAMP(MAX(s)) FROM t => 2024-01-02 00:00:00.500 23:59:59.00 1704103200
+        SELECT (SELECT MAX(p) FROM t) => 2024-01-01 00:00:00.500
         SELECT column_type FROM information_schema.columns WHERE table_name = 't' AND column_name = 's' => timestamp";
     script(&mut Client::new(server.listener.address()), lines);
 }

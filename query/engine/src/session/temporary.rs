@@ -355,8 +355,10 @@ impl Session {
         if !disabled.is_empty() {
             settings += &format!("SET disabled_optimizers = '{}'; ", disabled.join(","));
         }
-        let has_ttl = matches!(statement, Statement::CreateTable(table) if table.ttl.is_some());
-        let computes = has_ttl || matches!(statement, Statement::CreateTableAs { .. } | Statement::Alter(_));
+        let is_zoned = |column: &stoa_sql::ColumnDef| column.ty.contains(&|ty| ty == stoa_plan::DataType::Instant);
+        let reads_zone =
+            matches!(statement, Statement::CreateTable(table) if table.ttl.is_some() || table.columns.iter().any(is_zoned));
+        let computes = reads_zone || matches!(statement, Statement::CreateTableAs { .. } | Statement::Alter(_));
         if !computes {
             settings.clear();
         }

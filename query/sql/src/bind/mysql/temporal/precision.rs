@@ -2,7 +2,7 @@
 
 use stoa_functions::mysql_time::VARYING_DIGITS;
 use stoa_plan::functions::{Function, MySqlTimeFunction, OperatorFunction};
-use stoa_plan::{DataType, Expr, Field, Literal, Value};
+use stoa_plan::{DataType, Expr, Field, Literal, SubplanKind, Value};
 
 use super::{PRECISION, apply, is_null, is_temporal};
 use crate::bind::{Binder, integer};
@@ -20,6 +20,12 @@ impl Binder<'_> {
             (_, ty) if !is_temporal(ty) && self.dialect.has(SqlMode::DATETIME_PRECISION) => 6,
             (_, ty) if !is_temporal(ty) => VARYING_DIGITS,
             (Expr::Column(id, _), _) => self.precisions.get(id).copied().unwrap_or(VARYING_DIGITS),
+            (Expr::Parameter(id, _), _) => {
+                let subquery =
+                    self.subplans.iter().find(|subplan| matches!(subplan.kind, SubplanKind::Scalar(own) if own == *id));
+                let column = subquery.and_then(|subquery| subquery.plan.fields().first().map(|field| field.id));
+                column.and_then(|column| self.precisions.get(&column).copied()).unwrap_or(VARYING_DIGITS)
+            }
             (Expr::Function { function: PRECISION, args, .. }, _) => match args.last() {
                 Some(Expr::Literal(Literal { value: Value::Int(digits), .. })) => *digits as u8,
                 _ => VARYING_DIGITS,
