@@ -30,6 +30,9 @@ fn temporary_tables_and_grants_through_a_follower() {
     assert_eq!(run("root", sql), "a 321");
     let sql = "SET TIME ZONE '+02:00'; CREATE TABLE z AS SELECT hour(from_unixtime(0)) AS h; SELECT * FROM z";
     assert_eq!(run("root", sql), "h 2");
+    let sql = "SET TIME ZONE '+02:00'; CREATE TABLE zoned (a INT, z TIMESTAMPTZ DEFAULT '2024-01-01 12:00:00');
+        INSERT INTO zoned (a) VALUES (1); SELECT hour(z) AS h FROM zoned";
+    assert_eq!(run("root", sql), "h 12");
     assert_eq!(run("root", "CREATE TABLE n AS SELECT 1 AS a; INSERT INTO n VALUES (NULL); SELECT count(*) AS n FROM n"), "n 2");
     run("root", "CREATE USER root IDENTIFIED BY 'secret'");
     run(
