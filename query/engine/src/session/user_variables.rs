@@ -5,7 +5,7 @@ use stoa_exec::CancelToken;
 use stoa_plan::{DataType, Literal, Query, Value};
 use stoa_sql::{QueryText, Statement, Variable};
 
-use super::{Out, Outcome, Session, Workload};
+use super::{Outcome, Session, Workload, propagate_consumer_error};
 use crate::{Error, Result};
 
 impl Session {
@@ -56,7 +56,9 @@ impl Session {
             Ok(())
         };
         self.limit(Workload::reading(query.table_references()), cancel, |cancel| {
-            self.dispatch(&Statement::Query(query.clone()), query.sql(), cancel, &self.progress(), &mut Out::new(&mut each))
+            propagate_consumer_error::<Error>(&mut each, None, |out| {
+                self.dispatch(&Statement::Query(query.clone()), query.sql(), cancel, &self.progress(), out)
+            })
         })?;
         self.set_changed_rows(row.is_some().into());
         let values = row.as_ref().map(Session::first_values).transpose()?.unwrap_or_default();

@@ -99,6 +99,10 @@ fn targets(written: &Ast, named: &mut BTreeSet<String>) -> Vec<String> {
     targets
 }
 
+pub(super) fn assigns_variable(written: &Ast) -> bool {
+    !targets(written, &mut BTreeSet::new()).is_empty()
+}
+
 /// The type of a variable that holds values of both types.
 fn widened(a: DataType, b: DataType) -> DataType {
     let types = || [a, b].into_iter().filter(|ty| *ty != DataType::Null);

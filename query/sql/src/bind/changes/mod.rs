@@ -179,6 +179,12 @@ pub(super) struct First {
     limit: Option<Expr>,
 }
 
+impl First {
+    fn order(&self) -> Option<OrderBy> {
+        (!self.order_by.is_empty()).then(|| OrderBy { kind: OrderByKind::Expressions(self.order_by.clone()), interpolate: None })
+    }
+}
+
 impl Change<'_> {
     /// The address and the new columns of the rows of `from`, and whether the plan is the same whenever it is bound.
     pub(super) fn new_rows(
@@ -203,7 +209,10 @@ impl Change<'_> {
         let assigned = self.assigned(&assignments)?;
         // The values are part of the query so that their references to CTEs are counted.
         let values = assigned.iter().map(|set| SelectItem::UnnamedExpr(set.value.clone())).collect();
-        let query = self.with_clauses(select(values, from, condition)?);
+        let mut query = self.with_clauses(select(values, from, condition)?);
+        if self.dialect.is_mysql() && assigned.iter().any(|set| super::user_variables::assigns_variable(set.value)) {
+            query.order_by = self.first.order();
+        }
         let mut binder = self.binder();
         let relation = binder.updated_rows(self, &query, &assigned, in_order)?;
         let types: Vec<DataType> = self.info.columns.iter().map(|column| column.ty).collect();
@@ -252,11 +261,10 @@ impl Change<'_> {
     /// Adds the WITH, ORDER BY and LIMIT of the statement to a SELECT.
     fn with_clauses(&self, mut select: Select) -> Select {
         select.with.clone_from(&self.with);
-        // Without a LIMIT the order means nothing.
+        // Without a LIMIT the order does not affect which rows change.
         if let Some(limit) = &self.first.limit {
             select.limit_clause = Some(LimitClause::LimitOffset { limit: Some(limit.clone()), offset: None, limit_by: vec![] });
-            let keys = self.first.order_by.clone();
-            select.order_by = (!keys.is_empty()).then_some(OrderBy { kind: OrderByKind::Expressions(keys), interpolate: None });
+            select.order_by = self.first.order();
         }
         select
     }
