@@ -2,12 +2,13 @@
 
 use sqlparser::ast::{Expr as Ast, Select, SelectItem};
 use stoa_plan::functions::{Function, MySqlFunction as M, Takes, TextFunction as T};
-use stoa_plan::{DataType, Expr, Field, Literal, Value};
+use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::{apply, convert, is_binary};
 use crate::SqlError;
 use crate::bind::literals::{cast, is_text};
 use crate::bind::operators::concatenation;
+use crate::bind::scope::Visible;
 use crate::bind::{Binder, numbered};
 
 /// Whether [`Binder::binary_string_call`] applies to a function.
@@ -26,7 +27,7 @@ pub(super) fn has_binary_form(function: Function) -> bool {
 
 impl Binder<'_> {
     /// If one of `columns` is named `binary`, the item `binary x` is that column with an alias.
-    pub(in crate::bind) fn with_binary_column(&self, select: &Select, columns: &[Field]) -> Option<Box<Select>> {
+    pub(in crate::bind) fn with_binary_column(&self, select: &Select, columns: &[Visible]) -> Option<Box<Select>> {
         if self.has_mysql_conversions() || !columns.iter().any(|column| column.name.eq_ignore_ascii_case("binary")) {
             return None;
         }
