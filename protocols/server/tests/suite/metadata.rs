@@ -83,6 +83,15 @@ fn columns_name_their_origins() {
 }
 
 #[test]
+fn columns_without_mysql_ranges_have_their_storage_types() {
+    let server = serve("");
+    let mut client = Client::new(server.listener.address());
+    client.results("CREATE TABLE wide (m MEDIUMINT, y YEAR)").unwrap();
+    let found = columns(&mut client, PREPARE, "SELECT * FROM wide");
+    assert!(found[0].1.starts_with("3 ") && found[1].1.starts_with("2 "), "{found:?}");
+}
+
+#[test]
 fn text_rows_are_padded_as_declared() {
     let server = serve_compatible();
     let lines = "

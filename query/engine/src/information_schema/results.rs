@@ -43,13 +43,19 @@ fn describe(column: &ResultColumn, stored: Option<(&TableDef, &[Key], usize)>, s
     let parts = Declaration::parse(declared);
     let is_float = matches!(column.ty, DataType::Float32 | DataType::Float64);
     let is_year = parts.is("YEAR") && parts.strict;
+    // Drivers would decode these wrongly: without MySQL's rules they hold any INT or SMALLINT.
+    let type_name: &str = match &ty.name[..] {
+        "mediumint" if !parts.strict => "int",
+        "year" if !parts.strict => "smallint",
+        name => name,
+    };
     let original_table = origin.map(|(table, _)| without_tags(table.table)).unwrap_or_default();
     let description = ColumnDescription {
         database: origin.map_or("", |(table, _)| table.database.unwrap_or(store.database_name())),
         table: item.as_deref().unwrap_or_default(),
         original_table: &original_table,
         original_name: origin.map_or("", |(_, name)| name.as_str()),
-        type_name: &ty.name,
+        type_name,
         length: display_width(column.ty, &ty, &parts).map(|width| u32::try_from(width).unwrap_or(u32::MAX)),
         decimals: if is_float { float_decimals(&column.lineage, store) } else { column.second_digits },
         flags: stored.map_or(0, |(def, keys, at)| constraint_flags(def, keys, at))
