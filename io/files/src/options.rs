@@ -44,6 +44,8 @@ pub struct Options {
     pub null_padding: bool,
     /// Fields are as MySQL writes them: binary and BIT values are raw bytes, and escapes apply inside and outside quotes.
     pub mysql_fields: bool,
+    /// In unquoted fields with escapes, a carriage return is data and does not end the line.
+    pub keep_cr: bool,
     /// Rows that may be left out because they do not fit.
     pub skip_bad_rows: u64,
     /// The types are those of all rows, for which files are read twice.
@@ -184,7 +186,7 @@ fn bytes(text: &str) -> Option<u64> {
 
 impl Options {
     /// The names of the options, which [`Options::set`] takes.
-    pub const NAMES: [&str; 25] = [
+    pub const NAMES: [&str; 26] = [
         "format",
         "delimiter",
         "quote",
@@ -202,6 +204,7 @@ impl Options {
         "date_format",
         "null_padding",
         "mysql_fields",
+        "keep_cr",
         "skip_bad_rows",
         "all_rows",
         "union_by_name",
@@ -263,6 +266,7 @@ impl Options {
                 self.dates = Some(order(value).ok_or_else(|| wrong("dmy, mdy, ymd, a pattern like DD/MM/YYYY, or text"))?);
             }
             "mysql_fields" => self.mysql_fields = truth(value).ok_or_else(|| wrong("true or false"))?,
+            "keep_cr" => self.keep_cr = truth(value).ok_or_else(|| wrong("true or false"))?,
             "null_padding" => self.null_padding = truth(value).ok_or_else(|| wrong("true or false"))?,
             "skip_bad_rows" => self.skip_bad_rows = value.parse().map_err(|_| wrong("a number of rows"))?,
             _ => return self.set_of_files(&name, value),

@@ -22,6 +22,8 @@ pub(crate) struct Syntax {
     pub any_escape: bool,
     /// See [`crate::Options::mysql_fields`].
     pub mysql_fields: bool,
+    /// See [`crate::Options::keep_cr`].
+    pub keep_cr: bool,
     /// Fields that are NULL if they are not in quotes, as they are written.
     pub nulls: Vec<Vec<u8>>,
     /// Lines that begin with it are none.
@@ -328,6 +330,7 @@ mod tests {
             escape,
             any_escape: false,
             mysql_fields: false,
+            keep_cr: false,
             nulls: vec![b"\\N".to_vec()],
             comment: None,
             inline_comments: false,

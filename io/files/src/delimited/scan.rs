@@ -150,6 +150,10 @@ impl<'a> Scan<'a> {
         loop {
             let rest = &self.input[self.at..];
             self.at += rest.iter().position(|byte| self.special[usize::from(*byte)]).unwrap_or(rest.len());
+            if self.syntax.keep_cr && self.input.get(self.at) == Some(&b'\r') {
+                self.at += 1;
+                continue;
+            }
             if self.syntax.escape.is_none_or(|escape| self.input.get(self.at) != Some(&escape)) {
                 break;
             }

@@ -101,7 +101,7 @@ fn files_of_mysql_have_raw_bytes() {
     for clause in ["", "CHARACTER SET binary", "CHARACTER SET latin1"] {
         client.results("CREATE OR REPLACE TABLE t (v VARBINARY(9), b BIT(16))").unwrap();
         let sql = format!("LOAD DATA LOCAL INFILE 'my file.txt' INTO TABLE t {clause} FIELDS ENCLOSED BY '\"'");
-        load(&mut client, &sql, &[b"\"\xff\\0\\\"\"\t\\0\x81\n12\t12\n\\N\t\\N\n"]).unwrap();
-        assert_eq!(client.value("SELECT group_concat(hex(v), ' ', hex(b) ORDER BY b) FROM t"), "FF0022 81,3132 3132");
+        load(&mut client, &sql, &[b"\"\xff\\0\\\"\"\t\\0\x81\n12\t1\r\n\\N\t\\N\n"]).unwrap();
+        assert_eq!(client.value("SELECT group_concat(hex(v), ' ', hex(b) ORDER BY b) FROM t"), "FF0022 81,3132 310D");
     }
 }

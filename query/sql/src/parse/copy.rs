@@ -152,9 +152,6 @@ pub(super) fn load_data(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Sta
     let table = cursor.table()?;
     let mut options = vec![];
     let mut set = |name: &str, value: String| options.push((name.to_owned(), value));
-    if lines.dialect.has_mysql_column_types() {
-        set("mysql_fields", "true".into());
-    }
     if cursor.take_two("CHARACTER", "SET") || cursor.take("CHARSET") {
         let name = text(&mut cursor).map_or_else(|| cursor.word(), Ok)?;
         let is_verbatim = name.starts_with("utf8") || name.eq_ignore_ascii_case("binary");
@@ -178,15 +175,10 @@ pub(super) fn load_data(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Sta
             set(name, unescaped(&text(&mut cursor).ok_or_else(|| cursor.error("expected a string"))?));
         }
     }
-    if cursor.take("LINES") {
-        while let Some(clause) = ["TERMINATED", "STARTING"].into_iter().find(|clause| cursor.take(clause)) {
-            cursor.expect("BY")?;
-            let ends = unescaped(&text(&mut cursor).ok_or_else(|| cursor.error("expected a string"))?);
-            let is_supported = if clause == "STARTING" { ends.is_empty() } else { ["\n", "\r\n", "\r"].contains(&ends.as_str()) };
-            if !is_supported {
-                return Err(cursor.error("custom line terminators and prefixes are not supported"));
-            }
-        }
+    let terminator = line_terminator(&mut cursor)?;
+    if lines.dialect.has_mysql_column_types() {
+        set("mysql_fields", "true".into());
+        set("keep_cr", (terminator == "\n").to_string());
     }
     if cursor.take("IGNORE") {
         set("skip", value(&mut cursor, false)?);
@@ -203,6 +195,23 @@ pub(super) fn load_data(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Sta
     }
     cursor.expect_end()?;
     Ok(Statement::Copy(Copy::From(CopyFrom { table, columns, path, options, load_data: true, local, on_duplicate })))
+}
+
+/// `[LINES [STARTING BY ''] [TERMINATED BY 'text']]`.
+fn line_terminator(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
+    let mut terminator = "\n".to_owned();
+    if cursor.take("LINES") {
+        while let Some(clause) = ["TERMINATED", "STARTING"].into_iter().find(|clause| cursor.take(clause)) {
+            cursor.expect("BY")?;
+            let value = unescaped(&text(cursor).ok_or_else(|| cursor.error("expected a string"))?);
+            match (clause, value.as_str()) {
+                ("STARTING", "") => {}
+                ("TERMINATED", "\n" | "\r\n" | "\r") => terminator = value,
+                _ => return Err(cursor.error("custom line terminators and prefixes are not supported")),
+            }
+        }
+    }
+    Ok(terminator)
 }
 
 /// Backslashes are text in SQL strings here, and these stand for what they do in MySQL.
