@@ -35,8 +35,10 @@ impl Binder<'_> {
             return Ok(value);
         }
         let prefix = self.cast_input(json::call(JsonFunction::ExtractText, vec![value.clone()]), ty)?;
-        let whole = if ty == DataType::Float64 { json::as_number(value) } else { cast_as(value, ty, true)? };
-        Ok(Expr::Function { function: Function::COALESCE, args: vec![whole, cast(prefix, ty)?], ty })
+        // Only the DOUBLE reads `true` as 1, but it may lose digits.
+        let exact = (ty != DataType::Float64).then(|| cast_as(value.clone(), ty, true)).transpose()?;
+        let args = exact.into_iter().chain([cast_as(json::as_number(value), ty, true)?, cast(prefix, ty)?]).collect();
+        Ok(Expr::Function { function: Function::COALESCE, args, ty })
     }
 
     /// Pads the result of a cast to `BINARY(length)` with zero bytes.
