@@ -44,6 +44,7 @@ fn inserts_of_plain_literals_keep_the_dialect() {
         INSERT INTO t VALUES (1.5, 20240131, '-30:00', 2)
         SELECT n, d, x, HEX(b) FROM t => 2 2024-01-31 -30:00:00 32
         UPDATE t SET n = '2.5' WHERE n <> ''
+        UPDATE t SET n = 'x' => error 1366
         SELECT n FROM t => 3";
     script(&mut Client::new(server.listener.address()), lines);
 }

@@ -1,12 +1,12 @@
 //! Implicit conversions. A query reads the number at the start of a string; a statement that modifies rows rejects anything after it.
 
-use stoa_plan::functions::MySqlFunction as M;
+use stoa_plan::functions::{Function, MySqlFunction as M};
 use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::{convert, is_binary, is_float};
 use crate::SqlError;
 use crate::bind::expression::constant_text;
-use crate::bind::literals::{cast, cast_later, is_text, is_text_literal, plain_text};
+use crate::bind::literals::{cast, cast_as, cast_later, is_text, is_text_literal, plain_text};
 use crate::bind::{Binder, integer, json, numbers};
 use crate::dialect::SqlMode;
 
@@ -89,10 +89,19 @@ impl Binder<'_> {
         }
     }
 
-    /// Rounds a value for an integer column: a constant such as `'1.5'` away from zero, and a DOUBLE to even.
+    /// Rounds a value for an integer column: a string such as `'1.5'` away from zero, and a DOUBLE to even.
     pub(in crate::bind) fn assigned_integer(&self, value: Expr) -> Expr {
+        const WHOLE: DataType = DataType::Decimal { precision: 38, scale: 0 };
+        let is_string =
+            matches!(value, Expr::Column(_, DataType::Utf8 | DataType::Collated(_)) | Expr::Parameter(_, DataType::Utf8));
         if self.dialect.is_mysql() && constant_text(&value).is_some_and(|text| text.contains(['.', 'e', 'E'])) {
-            cast(value.clone(), DataType::Decimal { precision: 38, scale: 0 }).unwrap_or(value)
+            cast(value.clone(), WHOLE).unwrap_or(value)
+        } else if self.dialect.is_mysql() && is_string && !self.is_element(&value) {
+            // It stays a string, so that the cast to the column's type reports an invalid one with its row.
+            let text = plain_text(value);
+            let Ok(whole) = cast_as(text.clone(), WHOLE, true) else { return text };
+            let args = vec![cast_later(whole, DataType::Utf8), text];
+            Expr::Function { function: Function::COALESCE, args, ty: DataType::Utf8 }
         } else if self.has_mysql_conversions() && is_float(value.data_type()) {
             convert(M::RoundEven, value.clone()).unwrap_or(value)
         } else {
