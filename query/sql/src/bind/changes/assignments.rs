@@ -122,6 +122,7 @@ impl Binder<'_> {
             let mut value = self.item(written)?;
             if self.dialect.is_mysql() {
                 value = crate::bind::numbered::assigned(value, row[at].data_type());
+                value = self.assigned_bits(value, row[at].data_type())?;
             }
             if !fields.is_empty() {
                 let current =
