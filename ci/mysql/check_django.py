@@ -53,13 +53,25 @@ def queries(users: Any) -> Results:
     return {label: list(rows) for label, rows in found.items()}
 
 
+def constraints(found: dict[str, Any]) -> list[Any]:
+    """Unless the engine is InnoDB, Django names and creates the indexes of foreign keys itself, and does not read sort orders."""
+    referencing = [key["columns"] for key in found.values() if key["foreign_key"]]
+    named = [
+        (name, key["columns"], key["primary_key"], key["unique"], key["foreign_key"])
+        for name, key in sorted(found.items())
+        if key["unique"] or key["foreign_key"] or (key["index"] and key["columns"] not in referencing)
+    ]
+    indexed = {key["columns"][0] for key in found.values() if key["index"]}
+    return [*named, indexed, sorted(key["columns"] for key in found.values() if key["check"])]
+
+
 def scenario(alias: str) -> Results:
     call_command("migrate", database=alias, verbosity=0, skip_checks=True)
     users, connection = apps.get_model("auth.User").objects.using(alias), connections[alias]
     results = writes(alias, users) | queries(users)
     with connection.cursor() as cursor:
         for table in connection.introspection.table_names():
-            results[table] = sorted(connection.introspection.get_constraints(cursor, table).items())
+            results[table] = constraints(connection.introspection.get_constraints(cursor, table))
     call_command("flush", database=alias, verbosity=0, interactive=False)
     for application in APPLICATIONS:
         call_command("migrate", application, "zero", database=alias, verbosity=0, skip_checks=True)
