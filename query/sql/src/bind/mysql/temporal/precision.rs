@@ -68,6 +68,9 @@ impl Binder<'_> {
     pub(in crate::bind) fn note_declared_precisions(&mut self, table: &str, fields: &[Field]) {
         if fields.iter().any(|field| is_temporal(field.ty) && field.ty != DataType::Date) {
             let declared = fields.iter().zip(self.catalog.second_digits(table));
+            // A column without a precision is dumped with 6, and must print the same after a restore.
+            let is_exact = self.dialect.has(SqlMode::DATETIME_PRECISION);
+            let declared = declared.filter(|(_, digits)| is_exact || *digits != Some(6));
             self.precisions.extend(declared.filter_map(|(field, digits)| Some((field.id, digits?))));
         }
     }
