@@ -58,7 +58,7 @@ fn places<'t>(mut cursor: Cursor<'t>, lines: &Lines<'_>) -> Result<Vec<Cursor<'t
     let before_name =
         if cursor.take_two("UNIQUE", "INDEX") || super::indexes::created_kind(&mut cursor).is_some() { "ON" } else { "TABLE" };
     while !cursor.take(before_name) && cursor.next().is_some() {}
-    let _ = cursor.take_two("IF", "EXISTS") || (cursor.take_two("IF", "NOT") && cursor.take("EXISTS"));
+    let _ = cursor.take_two("IF", "EXISTS") || super::indexes::if_not_exists(&mut cursor);
     let _ = (verb == "ALTER" || before_name == "ON") && matches!(cursor.peek_at(1), Some(Token::Word(_))) && cursor.take("ONLY");
     let mut places = vec![cursor.clone()];
     cursor.table()?;
