@@ -113,3 +113,18 @@ fn the_preset_applies_the_character_set_of_the_handshake() {
         script(&mut client, &format!("SELECT @@character_set_client, @@character_set_results => {name} {name}"));
     }
 }
+
+#[test]
+fn literal_strings_group_by_the_connection_collation() {
+    let server = serve_compatible();
+    let lines = "
+        CREATE TABLE t (n INT); INSERT INTO t VALUES (1), (2)
+        SELECT count(*) FROM (SELECT 'a' x UNION ALL SELECT 'A') q GROUP BY x => 2
+        SELECT count(*) FROM (VALUES ROW('a'), ROW('A')) q (x) GROUP BY x => 2
+        SELECT count(*) FROM t GROUP BY CASE n WHEN 1 THEN 'a' ELSE 'A' END => 2
+        SELECT grouping(if(n = 1, 'a', 'A')) FROM t GROUP BY if(n = 1, 'a', 'A') WITH ROLLUP => 0 1
+        SELECT count(DISTINCT if(n = 1, 'a', 'A')) FROM t => 1
+        SELECT count(*) OVER (PARTITION BY if(n = 1, 'a', 'A')) FROM t => 2 2
+        DELETE FROM t; INSERT INTO t SELECT count(*) FROM (SELECT 'a' x UNION ALL SELECT 'A') q GROUP BY x; SELECT n FROM t => 2";
+    script(&mut Client::new(server.listener.address()), lines);
+}

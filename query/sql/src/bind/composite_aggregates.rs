@@ -30,6 +30,9 @@ impl Binder<'_> {
         {
             self.coerced(first);
         }
+        if parts.distinct && matches!(function, F::Count) {
+            parts.args = parts.args.into_iter().map(|arg| self.coerced_value(arg)).collect();
+        }
         if name == "group_concat" && (self.dialect.is_mysql() || parts.args.len() != 2) {
             return self.group_concat(parts, over);
         }

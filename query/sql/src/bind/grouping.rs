@@ -38,6 +38,7 @@ impl Binder<'_> {
     /// `grouping(a, b)`: which of the keys a row was not grouped by.
     pub(super) fn grouping(&mut self, call: &Call) -> Result<Expr, SqlError> {
         let args = self.arguments("grouping", call)?;
+        let args: Vec<Expr> = args.into_iter().map(|arg| self.coerced_value(arg)).collect();
         let field = self.field("grouping", DataType::Int32, false);
         let value = column(&field);
         self.scope()?.groupings.push((field, args));
@@ -176,6 +177,7 @@ impl Binder<'_> {
 
     fn key(&mut self, written: &Ast, items: &[Item], keys: &mut Keys) -> Result<u32, SqlError> {
         let value = self.listed(written, items, "GROUP BY")?;
+        let value = self.coerced_value(value);
         let known = keys.exprs.iter().position(|key| *key == value);
         Ok(known.unwrap_or_else(|| {
             keys.exprs.push(value);
@@ -235,13 +237,11 @@ impl Binder<'_> {
         for (field, args) in groupings {
             values.push((column(field), grouping_value(args, groups)?));
         }
-        replace_all(bound, &groups.shown);
+        // One pass, since the operand of a collated key may contain another key.
+        let mut shown = groups.shown.clone();
+        shown.extend(groups.shown.iter().filter_map(|(key, value)| super::collations::grouped_operand(key, value)));
+        replace_all(bound, &shown);
         replace_all(bound, &values);
-        let uncollated: Vec<_> =
-            groups.shown.iter().filter_map(|(key, value)| super::collations::grouped_operand(key, value)).collect();
-        if !uncollated.is_empty() {
-            replace_all(bound, &uncollated);
-        }
         let mut read: Vec<ColumnId> = bound.expressions_mut().flat_map(|expr| expr.columns()).collect();
         for waiting in &bound.waiting {
             read.extend(stoa_plan::unnest::free_columns(&waiting.plan));

@@ -103,7 +103,7 @@ impl Binder<'_> {
                 Some(ty) => *ty,
                 None => {
                     let column: Vec<Expr> = rows.iter().map(|row| row[at].clone()).collect();
-                    common_type::result_type(&self.nested_beside(self.elements_beside(column)?)?)?
+                    common_type::result_type(&self.nested_beside(self.elements_beside(self.coerced(column))?)?)?
                 }
             };
             for row in &mut rows {

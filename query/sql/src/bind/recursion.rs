@@ -45,7 +45,7 @@ fn has_declared_type(seed: &SetExpr, at: usize) -> bool {
 }
 
 /// The expression that computes a column of a plan.
-fn definition(plan: &Plan, column: &Field) -> Expr {
+pub(super) fn definition(plan: &Plan, column: &Field) -> Expr {
     let exprs = if let Node::Project { exprs, .. } = &plan.node { &exprs[..] } else { &[] };
     exprs.iter().find(|(field, _)| field.id == column.id).map_or_else(|| super::column(column), |(_, value)| value.clone())
 }

@@ -35,7 +35,7 @@ impl Binder<'_> {
         }
         let types = left.columns.iter().zip(&right.columns).map(|(a, b)| {
             let named = |error: SqlError| SqlError { message: format!("{op} column '{}': {}", a.name, error.message), ..error };
-            let both = self.elements_beside(vec![column(a), column(b)])?;
+            let both = self.elements_beside(vec![self.set_operand(&left.plan, a), self.set_operand(&right.plan, b)])?;
             common_type::of_types(&super::coercibility::in_set_operation(&both)).map_err(named)
         });
         let types = types.collect::<Result<Vec<_>, _>>()?;
@@ -53,6 +53,13 @@ impl Binder<'_> {
             }
             (op, true) => self.counted(op, left, right),
         })
+    }
+
+    /// A value with the type that a column contributes. In INSERT and UPDATE, a selected literal has no collation yet.
+    fn set_operand(&self, plan: &Plan, field: &Field) -> Expr {
+        let is_literal =
+            self.changes && field.ty == DataType::Utf8 && matches!(super::recursion::definition(plan, field), Expr::Literal(_));
+        if is_literal { Expr::Column(field.id, self.connection_text()) } else { column(field) }
     }
 
     /// Both sides with the columns of both, matched by their names; a column that a side lacks is NULL there.

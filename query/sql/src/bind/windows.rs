@@ -186,7 +186,8 @@ impl Binder<'_> {
         let exclude = spec.partition_by.iter().find_map(exclusion).unwrap_or(FrameExclusion::NoOthers);
         let mut partition_by = vec![];
         for key in spec.partition_by.iter().filter(|key| exclusion(key).is_none()) {
-            partition_by.push(self.expr(key)?);
+            let key = self.expr(key)?;
+            partition_by.push(self.coerced_value(key));
         }
         partition_by.retain(|key| !matches!(key, Expr::Literal(_)));
         let mut order_by = self.order_of(&spec.order_by)?;
