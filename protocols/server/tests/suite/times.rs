@@ -73,3 +73,12 @@ fn precision_and_zones() {
         SELECT column_type FROM information_schema.columns WHERE table_name = 't' AND column_name = 's' => timestamp";
     script(&mut Client::new(server.listener.address()), lines);
 }
+
+#[test]
+fn a_recursive_query_reads_numbers_as_dates() {
+    let server = serve_compatible();
+    let lines = "
+        WITH RECURSIVE r (d) AS (SELECT DATE '2024-01-01' UNION ALL SELECT d + 1 FROM r WHERE d < '2024-01-03') SELECT max(d) FROM r => 2024-01-03
+        WITH RECURSIVE r (d) AS (SELECT DATE '2024-01-31' UNION ALL SELECT d + 1 FROM r WHERE d < '2024-02-03') SELECT max(d) FROM r => error 1292";
+    script(&mut Client::new(server.listener.address()), lines);
+}

@@ -132,7 +132,9 @@ impl Binder<'_> {
             .zip(types)
             .map(|(own, ty)| {
                 let has_mysql_text = self.is_mysql_time(&column(own)) || self.dialect.is_mysql() && own.ty == DataType::Float64;
-                let value = match own.ty == *ty || ty.is_json() || is_text(*ty) && has_mysql_text {
+                // The step of a recursive query may give a date as the number YYYYMMDD.
+                let is_numeric_time = own.ty.is_numeric() && self.is_mysql_time(&super::null(*ty));
+                let value = match own.ty == *ty || ty.is_json() || is_numeric_time || is_text(*ty) && has_mysql_text {
                     true => self.stored_later(column(own), *ty),
                     false => self.with_origin_of(own, cast_later(column(own), *ty)),
                 };
