@@ -128,3 +128,12 @@ fn literal_strings_group_by_the_connection_collation() {
         DELETE FROM t; INSERT INTO t SELECT count(*) FROM (SELECT 'a' x UNION ALL SELECT 'A') q GROUP BY x; SELECT n FROM t => 2";
     script(&mut Client::new(server.listener.address()), lines);
 }
+
+#[test]
+fn an_index_that_is_not_kept_has_one_note() {
+    let server = serve_compatible();
+    let lines = "
+        CREATE TABLE t (s VARCHAR(9), KEY k ((s COLLATE utf8mb4_polish_ci))); SELECT @@warning_count => 1
+        CREATE INDEX i ON t ((s COLLATE utf8mb4_polish_ci)); SELECT @@warning_count => 1";
+    script(&mut Client::new(server.listener.address()), lines);
+}

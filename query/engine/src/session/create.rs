@@ -132,20 +132,21 @@ fn publish(
     let store = &*session.store;
     let columns = create.columns.iter().map(|column| expressions::with_zoned_default(session, column));
     let create = &CreateTable { columns: columns.collect::<Result<_>>()?, ..create.clone() };
+    let mut of_clauses: Vec<String> = vec![];
     let mut def = match &create.like {
         Some(like) => {
             let source = session.clone().with_temporary_targets().described(&like.table)?;
             copied(create, like, &expressions::unqualified(session, &source)?)?
         }
         None => {
-            let notify = &mut |notice| notices.push(indexes::warned(session, notice));
+            let notify = &mut |notice| of_clauses.push(notice);
             let (forms, collation) =
                 (ddl::StoredForms::of(session), collations::of_table(session, &create.name, create.collation)?);
             let stored = |column| collations::resolved(session, forms.column(column), collation);
             ddl::table_def(create, stored, notify)?.with_collation(collation)
         }
     };
-    notices.extend(super::declarations::finish(session, &mut def)?);
+    notices.extend(super::declarations::finish(session, &mut def, of_clauses)?);
     notices.extend(indexes::remove_unavailable(session, &mut def));
     let series = create.series_timestamp.as_ref().and_then(|name| def.ordinal(name));
     def = super::series::designated(session, def, series)?;

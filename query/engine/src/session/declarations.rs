@@ -86,15 +86,18 @@ fn rename_index(def: &mut TableDef, from: &str, to: &str) -> Result<()> {
     Ok(())
 }
 
-/// Completes a definition after its last clause, and removes what cannot be kept. Returns notices, which are also warnings.
-pub(super) fn finish(session: &Session, def: &mut TableDef) -> Result<Vec<String>> {
-    let mut notices = foreign_keys::resolve(session, def);
+/// Completes a definition after its last clause, and removes what cannot be kept. Returns the `notices` of the clauses that
+/// still hold, and its own. All are also warnings.
+pub(super) fn finish(session: &Session, def: &mut TableDef, mut notices: Vec<String>) -> Result<Vec<String>> {
+    notices.extend(foreign_keys::resolve(session, def));
     let keys = def.declared_keys();
     for key in &keys {
         let replaces =
             |other: &Key| (!other.implicit || other.parts.len() > key.parts.len()) && other.starts_with(&key.columns());
         let error = check_expressions(session, def, key).err();
         if error.is_some() || key.implicit && keys.iter().any(replaces) {
+            let recorded = unbuilt_notice(key);
+            notices.retain(|notice| Some(notice) != recorded.as_ref());
             notices.extend(error.map(|error| format!("index '{}' was not kept: {error}", key.name)));
             *def = indexes::without_index(std::mem::take(def), &key.name)?;
         }

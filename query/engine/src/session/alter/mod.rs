@@ -39,7 +39,7 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
     }
     let table = Operation::Alter.target(&*session.store, &alter.table)?;
     let mut draft = Draft::of(session, &table, &clauses)?;
-    let mut messages = super::declarations::finish(session, &mut draft.def)?;
+    let mut messages = super::declarations::finish(session, &mut draft.def, draft.notices.clone())?;
     if let Some(name) = renamed {
         check_database(session, &table.name, name)?;
         if !same_name(name, &table.name) {
@@ -51,7 +51,6 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
     let renames = Renames { session, tables: vec![(&*table, new_name)], columns: draft.renamed_columns(&table) };
     renames.apply(&table, &mut draft.def);
     renames.apply_to_children(&mut transaction)?;
-    messages.extend(draft.notices.iter().map(|notice| indexes::warned(session, notice.clone())));
     messages.extend(indexes::remove_unavailable(session, &mut draft.def));
     let sets_ttl = clauses.iter().any(|clause| matches!(clause, AlterTable::Ttl(AlterTtl::Modify(_) | AlterTtl::Resume)));
     let expiring = sets_ttl.then(|| draft.def.clone());
