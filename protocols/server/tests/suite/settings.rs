@@ -137,3 +137,13 @@ fn an_index_that_is_not_kept_has_one_note() {
         CREATE INDEX i ON t ((s COLLATE utf8mb4_polish_ci)); SELECT @@warning_count => 1";
     script(&mut Client::new(server.listener.address()), lines);
 }
+
+#[test]
+fn create_table_select_matches_columns_by_name() {
+    let server = serve_compatible();
+    let lines = "
+        CREATE TABLE u (a INT); INSERT INTO u VALUES (20), (10)
+        CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY) SELECT a FROM u ORDER BY a; SELECT * FROM t ORDER BY id => 1 10 2 20
+        CREATE TABLE d (A DECIMAL(4,1), c INT DEFAULT 7, n INT) SELECT 'x' s, a FROM u WHERE a = 10; SELECT * FROM d => 7 NULL x 10.0";
+    script(&mut Client::new(server.listener.address()), lines);
+}

@@ -1,7 +1,10 @@
 //! CREATE [OR REPLACE] TABLE [AS]. The table appears in one commit with its rows and sequences.
 
 use std::cell::Cell;
+use std::sync::Arc;
 
+use arrow::array::{ArrayRef, NullArray, RecordBatch, UInt32Array};
+use arrow::compute::take;
 use stoa_columnstore::{Computed, TableDef, TableState};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, ResultSink};
@@ -59,10 +62,12 @@ pub(super) fn create_table_as(session: &Session, table: &CreateTable, query: &Qu
         }
         // The leader runs every forwarded statement in a MySQL session.
         let mysql = session.mysql && query.dialect() != stoa_sql::Dialect::Stoa;
-        let mut columns = columns(table, &bound.output, mysql)?;
-        if table.columns.is_empty() && query.dialect().has_mysql_column_types() {
-            keep_declared_types(session, query, &mut columns)?;
-        }
+        let columns =
+            if query.dialect().has_mysql_column_types() && table.columns.iter().all(|column| column.ty != DataType::Null) {
+                merged_columns(session, table, query, &bound.output, mysql)?
+            } else {
+                columns(table, &bound.output, mysql)?
+            };
         let table = CreateTable { columns, ..table.clone() };
         let plan = session.physical(bound)?;
         let fill = &mut |rows: &mut dyn Rows| write_query(session, &plan, rows, must_stream, cancel);
@@ -105,7 +110,9 @@ fn write_query(
     must_stream: &Cell<bool>,
     cancel: &CancelToken,
 ) -> Result<()> {
-    if session.open.lock().is_none()
+    let is_complete = rows.table().columns.len() <= plan.output.len();
+    if is_complete
+        && session.open.lock().is_none()
         && !must_stream.get()
         && let Some(write) = LeafWrite::insert(session, rows.table(), plan, None, None)
         && write.load(session, rows, must_stream, cancel).map_err(Error::after_delivery)?
@@ -113,7 +120,25 @@ fn write_query(
         return Ok(());
     }
     let run = |plan: &Query, sink: &mut ResultSink<'_>| session.read_admitted(plan, true, cancel, &session.progress(), sink);
-    streamed::each(&run, plan, &mut |batch| rows.push(&batch).map_err(Error::after_delivery))?
+    streamed::each(&run, plan, &mut |batch| {
+        let batch = if is_complete { batch } else { with_leading_defaults(rows.table(), &batch)? };
+        rows.push(&batch).map_err(Error::after_delivery)
+    })?
+}
+
+/// Adds the columns that precede those of the query. The Arrow type Null asks the table's rules for a computed value.
+fn with_leading_defaults(def: &TableDef, batch: &RecordBatch) -> Result<RecordBatch> {
+    let leading = def.columns.len().saturating_sub(batch.num_columns());
+    let mut arrays: Vec<ArrayRef> = vec![];
+    for column in super::table_info(def).columns.iter().take(leading) {
+        arrays.push(match &column.default {
+            Some(value) => take(value, &UInt32Array::from_value(0, batch.num_rows()), None).map_err(stoa_exec::Error::from)?,
+            None => Arc::new(NullArray::new(batch.num_rows())) as ArrayRef,
+        });
+    }
+    arrays.extend_from_slice(batch.columns());
+    let named = def.columns.iter().zip(arrays).map(|(column, values)| (&column.name, values, true));
+    Ok(RecordBatch::try_from_iter_with_nullable(named).map_err(stoa_exec::Error::from)?)
 }
 
 fn load(session: &Session, rows: Box<dyn Rows>, fill: &mut Fill<'_>) -> Result<u64> {
@@ -247,6 +272,27 @@ fn columns(table: &CreateTable, output: &[Field], mysql: bool) -> Result<Vec<Col
         }
     };
     Ok(output.iter().enumerate().map(column).collect())
+}
+
+/// MySQL's columns: first those that are only declared, then those of the query, which a declaration of the same name overrides.
+fn merged_columns(
+    session: &Session,
+    table: &CreateTable,
+    query: &QueryText,
+    output: &[Field],
+    mysql: bool,
+) -> Result<Vec<ColumnDef>> {
+    let mut returned = columns(&CreateTable { columns: vec![], ..table.clone() }, output, mysql)?;
+    keep_declared_types(session, query, &mut returned)?;
+    let mut merged = table.columns.clone();
+    for column in &mut returned {
+        let name = column.name.to_lowercase();
+        if let Some(at) = merged.iter().position(|declared| declared.name.to_lowercase() == name) {
+            *column = merged.remove(at);
+        }
+    }
+    merged.extend(returned);
+    Ok(merged)
 }
 
 /// As in MySQL, a column that the query returns unchanged keeps its declared type and collation.
