@@ -92,3 +92,18 @@ fn isolation_levels_hold_on_a_cluster() {
     }
     ada.ok("SELECT * FROM t JOIN u USING (id) FOR UPDATE OF u");
 }
+
+#[test]
+fn a_cluster_session_works_without_a_database() {
+    let cluster = Cluster::start_with(1, 1, &[]);
+    cluster.ok("CREATE USER root");
+    let record = cluster.record();
+    let mut root = Connection::new(record["nodes"][0]["mysql"].as_str().unwrap(), "root");
+    assert_eq!(root.ok("DROP DATABASE stoa; SET @a = 3; SELECT @a + 1"), "4");
+    assert_eq!(root.ok("SELECT count(*) FROM information_schema.schemata WHERE schema_name = 'stoa'"), "0");
+    assert!(root.run("CREATE TABLE t (n INT)").starts_with("error 1049"));
+    assert_eq!(
+        root.ok("CREATE DATABASE d; CREATE TABLE d.t (n INT); BEGIN; INSERT INTO d.t VALUES (4); COMMIT; SELECT n FROM d.t"),
+        "4"
+    );
+}
