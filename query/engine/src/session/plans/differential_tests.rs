@@ -214,6 +214,7 @@ fn inserted_literals_are_converted_as_by_the_binder() {
             let sql = format!("{dialect}INSERT INTO t ({column}, id) VALUES ({value}, {id}) RETURNING {column}");
             run_and_roll_back(&session, &sql, &[])
         });
-        assert_eq!(direct, bound, "{dialect}{column} = {value}");
+        // Storage rejects the invalid values of the fast path, with messages of its own.
+        assert_eq!(direct.as_ref().ok(), bound.as_ref().ok(), "{dialect}{column} = {value}: {direct:?}, {bound:?}");
     }
 }
