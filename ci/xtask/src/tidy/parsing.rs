@@ -19,7 +19,7 @@ const PARSING: [&str; 9] = [
 /// The functions that take the text of a stored definition, and the files that have one.
 const STORED: [(&str, &[&str]); 3] = [
     ("view_tokens", &["search_path.rs", "view_text.rs"]),
-    ("stored_tokens", &["changes/defaults.rs", "listing.rs"]),
+    ("stored_tokens", &["changes/defaults.rs", "listing.rs", "stored_defaults.rs"]),
     ("definition_tokens", &["row_query.rs"]),
 ];
 

@@ -162,11 +162,15 @@ fn status(summary: &[u8]) -> u8 {
     summary[behind(behind(1))]
 }
 
-/// Values of fewer than 251 bytes.
+/// Values of less than 64 KiB.
 fn row(mut payload: &[u8]) -> Row {
     let mut values = vec![];
     while let Some((length, rest)) = payload.split_first() {
-        let length = if *length == 0xfb { None } else { Some(usize::from(*length)) };
+        let (length, rest) = match *length {
+            0xfb => (None, rest),
+            0xfc => (Some(usize::from(u16::from_le_bytes([rest[0], rest[1]]))), &rest[2..]),
+            short => (Some(usize::from(short)), rest),
+        };
         values.push(length.map(|length| String::from_utf8(rest[..length].to_vec()).unwrap()));
         payload = &rest[length.unwrap_or(0)..];
     }
