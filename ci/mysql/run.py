@@ -13,10 +13,10 @@ import check_alembic
 import check_django
 import check_dlt
 import check_odbc
+import check_sqlalchemy
 import dumps
 import schemas
 import servers
-import suites
 
 
 def main() -> None:
@@ -38,7 +38,7 @@ def main() -> None:
         }
         if args.full:
             checks["samples"] = lambda: schemas.samples(stoa, reference, args.tools / "samples")
-            checks["sqlalchemy"] = lambda: suites.sqlalchemy(stoa)
+            checks["sqlalchemy"] = lambda: check_sqlalchemy.run(stoa)
         if failed := [name for name in args.only or checks if not passes(name, checks[name])]:
             raise SystemExit(f"failed: {', '.join(failed)}")
 

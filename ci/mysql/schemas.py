@@ -25,7 +25,8 @@ UNORDERED_LISTS = ("film_list", "nicer_but_slower_film_list")
 def load(server: Server, database: str, script: bytes) -> None:
     server.sql(f"DROP DATABASE IF EXISTS {database}")
     server.sql(f"CREATE DATABASE {database}")
-    subprocess.run(["mariadb", "--no-defaults", *server.arguments(), "--default-character-set=utf8mb4", database], input=script, check=True, timeout=900)
+    command = ["mariadb", "--no-defaults", *server.arguments(), "--default-character-set=utf8mb4", database]
+    subprocess.run(command, input=script, check=True, timeout=900)
 
 
 def query(connection: Any, text: str) -> list[tuple[Any, ...]]:

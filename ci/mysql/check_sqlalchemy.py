@@ -38,7 +38,7 @@ def outcome(case: ElementTree.Element) -> str:
     return "passed" if case.find("skipped") is None else "skipped"
 
 
-def sqlalchemy(server: Server) -> None:
+def run(server: Server) -> None:
     for database in ("test", "test_schema", "test_schema_2"):
         server.sql(f"CREATE DATABASE {database}")
     with tempfile.TemporaryDirectory() as work:
