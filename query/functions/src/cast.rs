@@ -86,21 +86,28 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
         {
             Ok(Arc::new(times))
         }
+        _ if is_text(to) => to_strings(array, to, safe),
+        _ => by_arrow(array, to, safe),
+    }
+}
+
+fn to_strings(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, ArrowError> {
+    match (array.data_type(), to) {
         (from, DataType::Utf8View)
             if from.is_signed_integer()
                 && let Some(texts) = short_texts(by_arrow(array, &DataType::Int64, safe)?.as_primitive()) =>
         {
             Ok(Arc::new(texts))
         }
-        (DataType::Date32, text) if is_text(text) => {
+        (DataType::Date32, text) => {
             written(array.as_primitive::<Date32Type>().iter().map(|day| day.map(i64::from)), timestamp::write_date, text, safe)
         }
-        (DataType::Decimal64(_, scale @ 0..=18), text) if is_text(text) => {
+        (DataType::Decimal64(_, scale @ 0..=18), text) => {
             let write = |value, out: &mut String| timestamp::write_decimal(value, *scale as usize, out);
             written(array.as_primitive::<Decimal64Type>().iter(), write, text, safe)
         }
         // A column of larger decimals has all values that 64 bits hold; Arrow would cut their digits to the precision.
-        (DataType::Decimal64(_, scale), text) if is_text(text) => {
+        (DataType::Decimal64(_, scale), text) => {
             let values = array.as_primitive::<Decimal64Type>().unary::<_, Decimal128Type>(i128::from);
             by_arrow(&(Arc::new(values.with_precision_and_scale(38, *scale)?) as ArrayRef), to, safe)
         }
