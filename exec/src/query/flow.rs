@@ -7,6 +7,7 @@
 use std::time::Instant;
 
 use stoa_plan::distribute::sorted_below;
+use stoa_plan::functions::{Function, MySqlFunction};
 use stoa_plan::paths::has_path;
 use stoa_plan::{ColumnId, ExchangeKind, Field, Node, Plan};
 
@@ -267,11 +268,17 @@ fn renamed(rows: Rows, kept: &[usize], ids: &[ColumnId], layout: &Layout) -> Res
 /// Where the rows of a merging fragment come from: what is below its last projections, filters and limits.
 fn source(plan: &Plan) -> &Plan {
     match &plan.node {
+        _ if is_stateful(plan) => plan,
         // The scan reads the paths of this projection, so they open together.
         Node::Project { input, exprs } if matches!(input.node, Node::Scan(_)) && exprs.iter().any(|(_, e)| has_path(e)) => plan,
         Node::Project { input, .. } | Node::Filter { input, .. } | Node::Limit { input, .. } => source(input),
         _ => plan,
     }
+}
+
+/// Whether a projection or filter has state that would be lost if it were compiled again for each part.
+fn is_stateful(plan: &Plan) -> bool {
+    plan.calls(|function| function == Function::MySql(MySqlFunction::RandomSequence))
 }
 
 /// Whether the rows of a merging fragment may come in parts from several fragments.
@@ -282,7 +289,7 @@ pub(super) fn streams_several(plan: &Plan) -> bool {
 /// As [`source`], of a fragment: it has its limits once a partition.
 fn source_of_fragment(plan: &Plan) -> &Plan {
     match &plan.node {
-        Node::Project { input, .. } | Node::Filter { input, .. } => source_of_fragment(input),
+        Node::Project { input, .. } | Node::Filter { input, .. } if !is_stateful(plan) => source_of_fragment(input),
         _ => plan,
     }
 }
