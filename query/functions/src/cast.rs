@@ -107,7 +107,7 @@ fn to_strings(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, A
             written(array.as_primitive::<Decimal64Type>().iter(), write, text, safe)
         }
         // A column of larger decimals has all values that 64 bits hold; Arrow would cut their digits to the precision.
-        (DataType::Decimal64(_, scale), text) => {
+        (DataType::Decimal64(_, scale), _) => {
             let values = array.as_primitive::<Decimal64Type>().unary::<_, Decimal128Type>(i128::from);
             by_arrow(&(Arc::new(values.with_precision_and_scale(38, *scale)?) as ArrayRef), to, safe)
         }
