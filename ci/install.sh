@@ -76,10 +76,12 @@ install_mysql() {
         pip_install "$tools/dbt" dbt-core==1.10.23 dbt-singlestore==1.10.1
 }
 
-install_differential() { have mariadb-install-db mariadb-server-core && pip_install "$tools/migration" PyMySQL==1.2.4; }
+install_differential() {
+    have mariadb-install-db mariadb-server-core && have mariadb-dump mariadb-client && pip_install "$tools/migration" PyMySQL==1.2.4
+}
 
 install_migration() {
-    install_differential && have mariadb-dump mariadb-client && have mydumper mydumper && have isql unixodbc &&
+    install_differential && have mydumper mydumper && have isql unixodbc &&
         { odbcinst -q -d 2>/dev/null | grep -q MariaDB || install odbc-mariadb; } &&
         have pkg-config pkg-config && have mariadb_config libmariadb-dev && unpack wordpress && unpack mediawiki && unpack roundcube-core &&
         pip_install "$tools/migration" mysqlclient==2.3.2 SQLAlchemy==2.1.10 Django==5.2.20 alembic==1.20.1 dlt==1.31.0 pyodbc==5.5.0
