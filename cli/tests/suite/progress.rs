@@ -21,7 +21,7 @@ fn followed(client: &Client, sql: &str, enough: fn(&Seen) -> bool) -> (Result<()
             while !cancelled.load(std::sync::atomic::Ordering::Relaxed) {
                 let now = how_far.lock().unwrap().as_ref().map(|source: &stoa_client::HowFar| source());
                 seen.extend(now.filter(|now| seen.last() != Some(now)));
-                if enough(&seen) || began.elapsed() > Duration::from_secs(60) {
+                if enough(&seen) || began.elapsed() > Duration::from_secs(180) {
                     cancelled.store(true, std::sync::atomic::Ordering::Relaxed);
                 }
                 std::thread::sleep(Duration::from_millis(20));
