@@ -13,7 +13,7 @@ use crate::tables::{options, read_sorted, wide_rows, wide_table};
 const ROWS: i64 = 1500;
 /// What this program writes: format 3 with the rules of columns and tables, former names, states, frequent values, TTL, indexes
 /// and the empty fields for child columns.
-const WRITTEN: &str = "v3-children";
+const WRITTEN: &str = "v3-declarations";
 
 fn golden(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name)
@@ -97,7 +97,7 @@ fn golden_files_are_written_byte_for_byte() {
 
 #[test]
 fn golden_files_are_read() {
-    let later = ["v2", "v3", "v3-rules", "v3-names", "v3-frequent", "v3-states", "v3-indexes", WRITTEN]
+    let later = ["v2", "v3", "v3-rules", "v3-names", "v3-frequent", "v3-states", "v3-indexes", "v3-children", WRITTEN]
         .map(|version| (version, ROWS as u64 + 36));
     for (version, rows) in [("v1", ROWS as u64)].into_iter().chain(later) {
         let folder = tempfile::tempdir().unwrap();
