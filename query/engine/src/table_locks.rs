@@ -8,6 +8,7 @@
 
 mod lease;
 mod names;
+mod renewal;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

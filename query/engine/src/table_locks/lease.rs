@@ -4,24 +4,22 @@
 //! answers that it does not have the locks, they are lost and the session's statements fail.
 
 use std::hash::{BuildHasher, RandomState};
+use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use stoa_admin::{LockStep, TableLock};
 use stoa_exec::CancelToken;
 
+use super::renewal::Renewal;
 use super::{SessionId, lost, poll};
-use crate::{Error, Result, Store};
-
-pub(super) const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+use crate::{Result, Store};
 
 /// Holds the locks until it is dropped.
 pub(crate) struct Lease {
     store: Arc<dyn Store>,
     id: u64,
-    /// Dropping it makes the renewal thread release the remote locks, so a closing connection waits for no other node.
-    renewal: Option<mpsc::Sender<()>>,
+    renewal: Option<Renewal>,
 }
 
 pub(super) fn random() -> u64 {
@@ -67,19 +65,15 @@ impl Lease {
     }
 
     fn start_renewal(&mut self) -> Result<()> {
-        let (store, id) = (self.store.clone(), self.id);
-        let (sender, ended) = mpsc::channel::<()>();
+        let (store, releasing, id) = (self.store.clone(), self.store.clone(), self.id);
         let renew = move || {
-            while ended.recv_timeout(RENEWAL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                if broadcast(&*store, id, LockStep::Renew, &[]).is_none() {
-                    store.table_locks().state.lock().sets.entry(id).and_modify(|set| set.is_lost = true);
-                }
+            if broadcast(&*store, id, LockStep::Renew, &[]).is_none() {
+                store.table_locks().state.lock().sets.entry(id).and_modify(|set| set.is_lost = true);
             }
-            broadcast(&*store, id, LockStep::Release, &[]);
+            ControlFlow::Continue(())
         };
-        self.renewal = Some(sender);
-        let started = std::thread::Builder::new().name("stoa-table-locks".to_owned()).spawn(renew);
-        started.map(drop).map_err(|error| Error::retryable(format!("could not start a thread for table locks: {error}")))
+        self.renewal = Some(Renewal::start(renew, move || drop(broadcast(&*releasing, id, LockStep::Release, &[])))?);
+        Ok(())
     }
 
     /// Releases the locks, and fails if they were lost. Returns the coordinators that did not answer.

@@ -4,16 +4,16 @@
 //! coordinator that has restarted. The holder's copy expires before those of the majority.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 use stoa_admin::{LockScope, LockStep, TableLock};
 use stoa_exec::CancelToken;
 
-use super::lease::{RENEWAL_INTERVAL, random};
+use super::lease::random;
+use super::renewal::Renewal;
 use super::{LEASE_TIME, poll};
 use crate::{Error, Result, Store};
 
@@ -100,26 +100,22 @@ impl Request {
         }
     }
 
-    fn renew_until(&self, ended: &Receiver<()>) {
-        let mut began = Instant::now();
-        while ended.recv_timeout(RENEWAL_INTERVAL.saturating_sub(began.elapsed())) == Err(RecvTimeoutError::Timeout) {
-            began = Instant::now();
-            let is_renewed = is_majority(&self.send(LockStep::AcquireName));
-            let mut all = self.local().unexpired();
-            let Some(grant) = all.get_mut(&self.name).filter(|grant| grant.id == self.id) else { break };
-            if is_renewed {
-                grant.renewed = Some(began);
-            }
+    fn renew(&self) -> ControlFlow<()> {
+        let began = Instant::now();
+        let is_renewed = is_majority(&self.send(LockStep::AcquireName));
+        let mut all = self.local().unexpired();
+        let Some(grant) = all.get_mut(&self.name).filter(|grant| grant.id == self.id) else { return ControlFlow::Break(()) };
+        if is_renewed {
+            grant.renewed = Some(began);
         }
-        self.send(LockStep::ReleaseName);
+        ControlFlow::Continue(())
     }
 }
 
 /// Holds a named lock until it is dropped.
 pub(crate) struct NameLease {
     request: Request,
-    /// Dropping the sender makes the thread release the lock on the other coordinators.
-    renewal: Option<(Sender<()>, JoinHandle<()>)>,
+    renewal: Option<Renewal>,
 }
 
 impl NameLease {
@@ -144,11 +140,8 @@ impl NameLease {
         }
         let mut lease = NameLease { request: request.clone(), renewal: None };
         if store.cluster().is_some() {
-            let (sender, ended) = mpsc::channel();
-            let thread =
-                std::thread::Builder::new().name("stoa-named-lock".to_owned()).spawn(move || request.renew_until(&ended));
-            let thread = thread.map_err(|error| Error::retryable(format!("could not start a thread for a lock: {error}")))?;
-            lease.renewal = Some((sender, thread));
+            let releasing = request.clone();
+            lease.renewal = Some(Renewal::start(move || request.renew(), move || drop(releasing.send(LockStep::ReleaseName)))?);
         }
         Ok(Some(lease))
     }
@@ -159,9 +152,8 @@ impl NameLease {
 
     /// Unlike a drop, waits for the other coordinators.
     pub fn release(mut self) {
-        if let Some((sender, thread)) = self.renewal.take() {
-            drop(sender);
-            drop(thread.join());
+        if let Some(renewal) = self.renewal.take() {
+            renewal.finish();
         }
     }
 }
