@@ -19,6 +19,19 @@ pub(super) struct HeldLocks {
     global: Option<Lease>,
 }
 
+/// `None` if locks do not apply. A forwarded statement has passed them on its own coordinator.
+fn scope_in(store: &dyn Store, name: &str) -> Option<LockScope> {
+    if is_temporary(name) || store.cluster().is_some_and(ClusterStore::is_forwarded) {
+        return None;
+    }
+    let TableName { database, table } = TableName::decode(name);
+    Some(LockScope { database: database.unwrap_or(store.database_name()).to_lowercase(), table: table.to_lowercase() })
+}
+
+fn scopes_read(store: &dyn Store, query: &Query) -> Vec<LockScope> {
+    query.scans().into_iter().filter(|scan| !scan.is_external()).filter_map(|scan| scope_in(store, &scan.table)).collect()
+}
+
 impl Session {
     pub(super) fn run_locking(&self, statement: &Locking, cancel: &CancelToken) -> Result<()> {
         let is_enabled = self.state.lock().variables.effective.locks_tables;
@@ -111,7 +124,7 @@ impl Session {
             existing(&*self.store, name)?;
         } else if let Statement::Query(query) = stoa_sql::internal_statement("SELECT * FROM $table", name, &[])? {
             // An invalid view must not keep the rest of its database from being dumped.
-            scopes.extend(stoa_sql::bind_query(&query, &catalog).iter().flat_map(|query| self.scopes_read(query)));
+            scopes.extend(stoa_sql::bind_query(&query, &catalog).iter().flat_map(|query| scopes_read(&*self.store, query)));
         }
         Ok(scopes)
     }
@@ -153,17 +166,8 @@ impl Session {
         Arc::as_ptr(&self.state).addr()
     }
 
-    /// `None` if locks do not apply. A forwarded statement has passed them on its own coordinator.
     pub(super) fn lock_scope(&self, name: &str) -> Option<LockScope> {
-        if is_temporary(name) || self.store.cluster().is_some_and(ClusterStore::is_forwarded) {
-            return None;
-        }
-        let TableName { database, table } = TableName::decode(name);
-        Some(LockScope { database: database.unwrap_or(self.store.database_name()).to_lowercase(), table: table.to_lowercase() })
-    }
-
-    fn scopes_read(&self, query: &Query) -> Vec<LockScope> {
-        query.scans().into_iter().filter(|scan| !scan.is_external()).filter_map(|scan| self.lock_scope(&scan.table)).collect()
+        scope_in(&*self.store, name)
     }
 
     /// Waits until no other session has a WRITE lock on a table of the query.
@@ -172,15 +176,15 @@ impl Session {
         if !all.is_in_use() {
             return Ok(());
         }
-        let scopes = self.scopes_read(query);
+        let scopes = scopes_read(&*self.store, query);
         let attempt = || all.can_read(self.lock_owner(), &scopes).map(|can| can.then_some(()));
         if scopes.is_empty() || attempt()?.is_some() { Ok(()) } else { poll(self.lock_timeout(), &self.cancel_token(), attempt) }
     }
 
     /// Whether [`Session::wait_to_read`] would succeed at once. Otherwise a cached plan is not used.
-    pub(super) fn can_read_now(&self, query: &Query) -> bool {
-        let all = self.store.table_locks();
-        !all.is_in_use() || all.can_read(self.lock_owner(), &self.scopes_read(query)).unwrap_or(false)
+    pub(super) fn can_read_now(&self, store: &dyn Store, query: &Query) -> bool {
+        let all = store.table_locks();
+        !all.is_in_use() || all.can_read(self.lock_owner(), &scopes_read(store, query)).unwrap_or(false)
     }
 
     /// Waits until no lock covers these tables.

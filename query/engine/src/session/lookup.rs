@@ -45,8 +45,8 @@ impl Session {
         let _busy = self.may_be_in_transaction().then(|| self.busy());
         let (began, used) = (Instant::now(), self.used.lock());
         let store = used.as_ref().unwrap_or(&self.store);
-        // A cluster or a table lock has to be waited for.
-        if store.cluster().is_some() || store.table_locks().is_in_use() {
+        // A cluster has to be waited for.
+        if store.cluster().is_some() {
             return None;
         }
         let basis = self.plan_basis_in(&**store)?;
@@ -60,7 +60,7 @@ impl Session {
             }
         };
         let kept = last.as_ref()?;
-        let query = kept.small.as_ref()?;
+        let query = kept.small.as_ref().filter(|query| self.can_read_now(&**store, query.plan()))?;
         if self.native_types() && query.plan().output.iter().any(|field| stoa_files::needs_export(&field.ty.to_field(""))) {
             return None;
         }
@@ -86,7 +86,7 @@ impl Session {
     /// What a query finds; `None` if it does not run so. See [`Store::run_small`].
     pub(super) fn found(&self, shape: &Shape, cancel: &CancelToken) -> Option<Result<FoundResult>> {
         let (kept, values) = self.store.plans().find(shape, shape.literals(), &self.plan_basis()?)?;
-        let query = kept.small.as_ref().filter(|query| self.can_read_now(query.plan()))?;
+        let query = kept.small.as_ref().filter(|query| self.can_read_now(&*self.store, query.plan()))?;
         let joins = self.admit_read(query.plan()).ok()?;
         if let Some(open) = &mut *self.open.try_lock()? {
             joins.then_some(())?;

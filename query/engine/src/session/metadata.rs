@@ -53,7 +53,8 @@ impl Session {
         out: &mut Out<'_>,
     ) -> Result<()> {
         let (bound, columns) = stoa_sql::bind_result(query, &self.view())?;
-        self.described_rows(&self.physical(bound)?, &self.result_metadata(&columns), cancel, progress, out)
+        let metadata = if self.connection.is_some() { self.result_metadata(&columns) } else { ResultMetadata::default() };
+        self.described_rows(&self.physical(bound)?, &metadata, cancel, progress, out)
     }
 
     /// As [`Session::rows`], with metadata.

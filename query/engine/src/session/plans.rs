@@ -215,7 +215,7 @@ impl Session {
             kept.stale.store(true, Ordering::Relaxed);
             return None;
         }
-        self.can_read_now(&kept.plan).then(|| (kept.with_values(&values), kept))
+        self.can_read_now(&*self.store, &kept.plan).then(|| (kept.with_values(&values), kept))
     }
 
     /// The plan of a part of a statement, kept under a text that has all that it depends on. `bind` also gives whether it is the same whenever
