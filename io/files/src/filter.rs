@@ -4,13 +4,15 @@
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, Float64Array, Int64Array, Scalar, StringViewArray,
-    TimestampMicrosecondArray, UInt64Array,
+    Array, ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, Float64Array, Int64Array, RecordBatch, Scalar,
+    StringViewArray, TimestampMicrosecondArray, UInt64Array,
 };
 use arrow::compute::kernels::cmp;
 use arrow::compute::{CastOptions, cast, cast_with_options};
 use arrow::datatypes::{DataType as ArrowType, Float32Type, Float64Type};
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Scan, UnaryOp, Value};
+
+use crate::row_filter::{RowFilter, RowFilters};
 
 /// The filters of a scan, over columns by their names.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +21,7 @@ pub struct Filters {
     columns: Vec<(ColumnId, String)>,
     /// One for each column that is read; empty: whole values, in the types that they have without `native_types`.
     pub(crate) requests: Vec<ColumnRequest>,
+    pub(crate) rows: Option<RowFilters>,
 }
 
 /// How a scan reads a column of a file or DataFrame.
@@ -58,13 +61,28 @@ impl Filters {
     pub fn of(scan: &Scan, names: &[String]) -> Filters {
         let named = scan.columns.iter().chain(&scan.filter_columns);
         let columns = named.filter_map(|column| Some((column.field.id, names.get(column.ordinal as usize)?.clone())));
-        Filters { conjuncts: scan.filters.clone(), columns: columns.collect(), requests: vec![] }
+        Filters { conjuncts: scan.filters.clone(), columns: columns.collect(), ..Filters::default() }
     }
 
     /// Adds a request for each column that is read.
     #[must_use]
     pub fn with_requests(self, requests: Vec<ColumnRequest>) -> Filters {
         Filters { requests, ..self }
+    }
+
+    /// Makes a [`crate::Stream`] return only the rows that pass all `filters`, and only its first `returned` columns. Batches may then be
+    /// empty. This also enables the selective Parquet decoder, even if there are no filters.
+    #[must_use]
+    pub fn with_row_filters(self, filters: Vec<Arc<dyn RowFilter>>, returned: usize) -> Filters {
+        Filters { rows: Some(RowFilters { all: filters, returned }), ..self }
+    }
+
+    /// Applies the row filters to a batch in which all columns are decoded.
+    pub(crate) fn apply(&self, batch: RecordBatch) -> crate::Result<RecordBatch> {
+        match &self.rows {
+            Some(filters) => filters.apply(&batch),
+            None => Ok(batch),
+        }
     }
 
     /// The names of the columns that they are about.

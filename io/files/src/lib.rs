@@ -23,6 +23,7 @@ mod options;
 mod parquet;
 mod pasted;
 mod remote;
+mod row_filter;
 mod sink;
 mod source;
 mod table;
@@ -44,6 +45,7 @@ pub use many::{
 pub use mysql_times::{check_times_of_day, has_long_times, mysql_time_text};
 pub use options::{Compression, DateOrder, Format, Options};
 pub use remote::{Addresses, RemoteFile, RemoteStore, is_address, use_addresses, use_remote_store};
+pub use row_filter::RowFilter;
 pub use sink::{BadRow, Place, Rejected, Sink};
 pub use source::Source;
 pub use table::{Column, Table};

@@ -136,14 +136,17 @@ impl Stream {
 
     fn take(&self, begin: impl FnOnce() -> Reading) -> Result<Option<RecordBatch>> {
         let Wanted { files, columns, filters } = &*self.wanted;
-        let (parts, running) = &mut *match self.reading.get_or_init(begin) {
-            Reading::RowGroups(groups) => return groups.any(files, columns, filters),
-            Reading::Threads(threads) => {
-                // The threads that parse need the slot.
-                stoa_scheduler::release();
-                threads.lock()
-            }
+        let rows = match self.reading.get_or_init(begin) {
+            Reading::RowGroups(groups) => groups.any(files, columns, filters)?,
+            Reading::Threads(threads) => Self::receive(threads)?,
         };
+        rows.map(|rows| filters.apply(rows)).transpose()
+    }
+
+    fn receive(threads: &Mutex<(Receiver<Part>, usize)>) -> Result<Option<RecordBatch>> {
+        // The threads that parse need the slot.
+        stoa_scheduler::release();
+        let (parts, running) = &mut *threads.lock();
         while *running > 0 {
             match parts.recv() {
                 Ok(Part::Rows(rows)) => return Ok(Some(rows)),
