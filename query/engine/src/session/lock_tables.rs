@@ -10,7 +10,7 @@ use stoa_sql::{Access, Catalog, Delete, Insert, IsolationLevel, Locking, Recycle
 
 use super::{Session, is_temporary, open};
 use crate::table_locks::{Lease, SessionId, WriteIntent, poll, read_locked};
-use crate::{ClusterStore, Error, Result, existing};
+use crate::{ClusterStore, Error, Result, Store, existing};
 
 /// The locks that a session holds.
 #[derive(Default)]
