@@ -52,6 +52,7 @@ install_lints() { cargo clippy --version >/dev/null 2>&1 || rustup component add
 install_python_lints() { pip_install "$tools/lints" ruff==0.17.8 mypy==2.5.0 pytest==9.2.0; }
 install_js_lints() { npm_install "$tools/eslint" eslint@9.39.1 @eslint/js@9.39.1 globals@17.15.1; }
 install_generated() { have capnp capnproto; }
+install_instructions() { have valgrind valgrind; }
 install_flight() { pip_install "$tools/main" "${drivers[@]}"; }
 install_statements() { install_flight; }
 install_console() { have chromium chromium && pip_install "$tools/main" playwright==1.66.1; }

@@ -7,6 +7,7 @@ checked() {
 
 step_format() { cargo fmt --all --check; }
 step_generated() { ci/generate.sh --check; }
+step_instructions() { python3 benches/instructions.py; }
 step_build() { cargo test --workspace --no-run --locked; }
 
 step_lints() {

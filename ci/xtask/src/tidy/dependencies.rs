@@ -4,7 +4,7 @@ use super::lines::contains_word;
 use super::{Finding, Source};
 
 /// A crate's folder and the crates of the workspace that it may use, without `stoa-`. ARCHITECTURE.md describes them.
-const LAYERS: [(&str, &[&str]); 37] = [
+const LAYERS: [(&str, &[&str]); 38] = [
     ("kernels", &[]),
     ("base/nested", &[]),
     ("base/json", &["kernels"]),
@@ -43,6 +43,7 @@ const LAYERS: [(&str, &[&str]); 37] = [
     ("datasets", &[]),
     ("cli", ALL),
     ("benches", ALL),
+    ("benches/kernels", &["kernels"]),
     ("python", &["cli", "client", "columnstore", "engine", "error", "exec", "files", "plan", "rpc", "server", "sql"]),
     ("ci/xtask", &[]),
 ];
