@@ -25,10 +25,12 @@ pub mod elementwise;
 pub mod filter;
 pub mod grouped;
 pub mod hash;
+pub mod hybrid;
 pub mod isa;
 pub mod mask;
 pub mod prefetch;
 pub mod probe;
+pub mod snappy;
 pub mod views;
 pub mod window;
 

@@ -6,9 +6,11 @@ mod bitpack;
 mod compare;
 mod distance;
 mod elementwise;
+mod hybrid;
 mod mask;
 mod moves;
 mod probe;
+mod snappy;
 
 use stoa_kernels::Isa;
 
