@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, Float64Array, Int64Array, RecordBatch, Scalar,
-    StringViewArray, TimestampMicrosecondArray, UInt64Array,
+    Array, ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, Float64Array, Int64Array, Scalar, StringViewArray,
+    TimestampMicrosecondArray, UInt64Array,
 };
 use arrow::compute::kernels::cmp;
 use arrow::compute::{CastOptions, cast, cast_with_options};
@@ -75,14 +75,6 @@ impl Filters {
     #[must_use]
     pub fn with_row_filters(self, filters: Vec<Arc<dyn RowFilter>>, returned: usize) -> Filters {
         Filters { rows: Some(RowFilters { all: filters, returned }), ..self }
-    }
-
-    /// Applies the row filters to a batch in which all columns are decoded.
-    pub(crate) fn apply(&self, batch: RecordBatch) -> crate::Result<RecordBatch> {
-        match &self.rows {
-            Some(filters) => filters.apply(&batch),
-            None => Ok(batch),
-        }
     }
 
     /// The names of the columns that they are about.

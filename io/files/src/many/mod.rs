@@ -26,6 +26,7 @@ use crate::{
 
 pub use self::listing::{expand, expand_cancellable};
 pub(crate) use self::paths::{NULL_FOLDER, is_plain_in_folder};
+pub(crate) use self::reading::in_types_of;
 pub(crate) use self::schema::Found;
 pub use self::seen::{SeenFile, is_below};
 pub(crate) use self::share::Part;

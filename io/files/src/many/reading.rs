@@ -71,7 +71,7 @@ impl<S: Sink> Sink for Fitted<'_, S> {
 }
 
 /// Rows of a file, from the one with the number `first` on, in the types of a table. Codes of a dictionary are strings too.
-pub(super) fn in_types_of(table: &Table, rows: &RecordBatch, path: &Path, first: u64) -> Result<RecordBatch> {
+pub(crate) fn in_types_of(table: &Table, rows: &RecordBatch, path: &Path, first: u64) -> Result<RecordBatch> {
     let fits = |(array, column): (&ArrayRef, &Column)| match array.data_type() {
         DataType::Dictionary(_, entries) => **entries == DataType::Utf8View && column.ty == DataType::Utf8View,
         ty => *ty == column.ty,

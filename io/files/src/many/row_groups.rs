@@ -10,15 +10,14 @@ use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 
 use super::Files;
-use super::reading::in_types_of;
-use crate::parquet::{Decoder, Part, Projected, Purpose};
+use crate::parquet::{Part, Projected, Scanner};
 use crate::{Filters, Result, Source};
 
 /// The row groups that are left, each with the number of its file.
 pub(super) struct RowGroups {
     left: Mutex<Left>,
     /// Those that are begun, by the thread that has read them last.
-    begun: Mutex<Vec<(ThreadId, usize, Decoder)>>,
+    begun: Mutex<Vec<(ThreadId, usize, Scanner)>>,
 }
 
 struct Left {
@@ -41,13 +40,11 @@ impl RowGroups {
             let (file, mut decoder) = match own {
                 Some((_, file, decoder)) => (file, decoder),
                 None => match self.next_part(files, columns, filters)? {
-                    Some((file, projected, part)) => (file, Decoder::new(&projected, &part, Purpose::Operators)?),
+                    Some((file, projected, part)) => (file, Scanner::new(&projected, &part)?),
                     None => return Ok(None),
                 },
             };
-            let first = decoder.rows.start;
             if let Some(rows) = decoder.next()? {
-                let rows = in_types_of(&decoder.of.table, &rows, &files.paths[file], first)?;
                 self.begun.lock().push((thread, file, decoder));
                 return Ok(Some(rows));
             }

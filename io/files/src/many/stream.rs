@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use super::Files;
 use super::row_groups::RowGroups;
+use crate::row_filter::RowFilters;
 use crate::source::is_named_parquet;
 use crate::{BadRow, Error, Filters, Place, Result, Sink};
 
@@ -19,6 +20,8 @@ const WAITING: usize = 4;
 pub struct Stream {
     wanted: Arc<Wanted>,
     threads: usize,
+    /// The row filters, unless all files are Parquet, whose reader applies them itself.
+    late_filters: Option<RowFilters>,
     reading: OnceLock<Reading>,
 }
 
@@ -75,9 +78,11 @@ impl Sink for Out {
 impl Files {
     /// The rows of some columns, by their positions, read with so many threads; see [`Files::read`].
     #[must_use]
-    pub fn stream(self: &Arc<Self>, columns: &[u32], filters: Filters, threads: usize) -> Stream {
+    pub fn stream(self: &Arc<Self>, columns: &[u32], mut filters: Filters, threads: usize) -> Stream {
+        let is_parquet = self.target.is_none() && self.paths.iter().all(|path| is_named_parquet(path, &self.options));
+        let late_filters = filters.rows.take_if(|_| !is_parquet);
         let wanted = Arc::new(Wanted { files: self.clone(), columns: columns.to_vec(), filters });
-        Stream { wanted, threads, reading: OnceLock::new() }
+        Stream { wanted, threads, late_filters, reading: OnceLock::new() }
     }
 }
 
@@ -140,7 +145,10 @@ impl Stream {
             Reading::RowGroups(groups) => groups.any(files, columns, filters)?,
             Reading::Threads(threads) => Self::receive(threads)?,
         };
-        rows.map(|rows| filters.apply(rows)).transpose()
+        match &self.late_filters {
+            Some(filters) => rows.map(|rows| filters.apply(&rows)).transpose(),
+            None => Ok(rows),
+        }
     }
 
     fn receive(threads: &Mutex<(Receiver<Part>, usize)>) -> Result<Option<RecordBatch>> {

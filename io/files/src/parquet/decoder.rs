@@ -1,4 +1,4 @@
-//! Decodes a row group batch by batch, a page at a time, so that memory does not grow with its size.
+//! Decodes a row group with the library, batch by batch, a page at a time, so that memory does not grow with its size.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -15,14 +15,17 @@ use super::codes::{Entries, coded, has_few_entries};
 use super::validate::Pages;
 use super::{File, Part};
 use crate::arrays::Arranged;
+use crate::many::in_types_of;
 use crate::{Error, Result, Table};
 
 /// Bytes of a decoded batch, about.
-const BATCH_BYTES: usize = 8 << 20;
+pub(super) const BATCH_BYTES: usize = 8 << 20;
+/// Rows of a batch for the operators of a query.
+pub(super) const OPERATOR_ROWS: usize = 8 * 1024;
 
 /// What rows are decoded for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
+enum Purpose {
     /// Another thread takes them: large batches.
     HandedOn,
     /// The operators of a query on the same thread: batches that stay in the cache, strings as codes.
@@ -40,14 +43,17 @@ pub(crate) struct Projected {
 }
 
 /// A part of a file that is being decoded.
-pub(crate) struct Decoder {
-    pub of: Arc<Projected>,
+pub(super) struct Decoder {
+    of: Arc<Projected>,
+    /// The columns that it returns, and where they are in the file.
+    table: Table,
+    columns: Vec<Option<usize>>,
     batches: ParquetRecordBatchReader,
     /// Positions in the file of the columns of the batches, with the dictionaries of those that stay codes.
     read: Vec<usize>,
     entries: Vec<Option<Entries>>,
     /// The number of the next row in the file, and of the one behind the last.
-    pub rows: std::ops::Range<u64>,
+    rows: std::ops::Range<u64>,
 }
 
 impl Projected {
@@ -69,9 +75,11 @@ impl Projected {
             .ok()
     }
 
-    fn batches(&self, part: &Part, purpose: Purpose) -> Result<ParquetRecordBatchReader> {
+    fn batches(&self, part: &Part, roots: &[usize], purpose: Purpose) -> Result<ParquetRecordBatchReader> {
         let Projected { file, leaves, .. } = self;
         let schema = file.metadata.parquet_schema();
+        let leaves: Vec<usize> =
+            leaves.iter().copied().filter(|leaf| roots.contains(&schema.get_column_root_idx(*leaf))).collect();
         let wanted = |leaf: usize| leaves.binary_search(&leaf).is_ok();
         let about = file.metadata.metadata().row_group(part.group);
         let sizes = about.columns().iter().enumerate().filter(|(leaf, _)| wanted(*leaf));
@@ -82,7 +90,7 @@ impl Projected {
         let row = usize::try_from(bytes / about.num_rows().unsigned_abs().max(1)).unwrap_or(usize::MAX);
         let (most, metadata) = match purpose {
             Purpose::HandedOn => (32 * 1024, None),
-            Purpose::Operators => (8 * 1024, self.with_codes(part.group)),
+            Purpose::Operators => (OPERATOR_ROWS, self.with_codes(part.group)),
         };
         let bytes = file.bytes.again(&file.path).map_err(Error::file(&file.path))?;
         let pages = Pages::new(bytes, file.metadata.metadata(), part.group);
@@ -103,19 +111,32 @@ impl Projected {
 }
 
 impl Decoder {
+    /// Decodes all columns, in large batches.
+    pub fn for_load(of: &Arc<Projected>, part: &Part) -> Result<Decoder> {
+        Decoder::new(of, part, &(0..of.columns.len()).collect::<Vec<_>>(), Purpose::HandedOn)
+    }
+
+    /// Decodes the columns at some positions of the table.
+    pub fn for_operators(of: &Arc<Projected>, part: &Part, positions: &[usize]) -> Result<Decoder> {
+        Decoder::new(of, part, positions, Purpose::Operators)
+    }
+
     /// Begins on a part. The library panics on some damaged files, which is an error here.
-    pub fn new(of: &Arc<Projected>, part: &Part, purpose: Purpose) -> Result<Decoder> {
+    fn new(of: &Arc<Projected>, part: &Part, positions: &[usize], purpose: Purpose) -> Result<Decoder> {
         let groups = of.file.metadata.metadata().row_groups();
         let first = groups[..part.group].iter().map(|group| group.num_rows().unsigned_abs()).fold(1, u64::saturating_add);
-        let batches = catch_unwind(AssertUnwindSafe(|| of.batches(part, purpose))).map_err(|_| of.damaged(first))??;
+        let columns: Vec<_> = positions.iter().map(|at| of.columns[*at]).collect();
+        let wanted = positions.iter().map(|at| of.table.columns[*at].clone()).collect();
+        let table = Table { name: of.table.name.clone(), columns: wanted, order: None, ..of.table };
         // Only the wanted columns are there, in the order of the file.
-        let mut read: Vec<usize> = of.columns.iter().flatten().copied().collect();
+        let mut read: Vec<usize> = columns.iter().flatten().copied().collect();
         read.sort_unstable();
         read.dedup();
+        let batches = catch_unwind(AssertUnwindSafe(|| of.batches(part, &read, purpose))).map_err(|_| of.damaged(first))??;
         let schema = batches.schema();
         let are_coded = schema.fields().iter().map(|field| purpose == Purpose::Operators && *field.data_type() == coded());
         let entries = are_coded.map(|is_coded| is_coded.then(Entries::default)).collect();
-        Ok(Decoder { of: of.clone(), batches, read, entries, rows: first..first.saturating_add(part.rows) })
+        Ok(Decoder { of: of.clone(), table, columns, batches, read, entries, rows: first..first.saturating_add(part.rows) })
     }
 
     /// The next rows, with the columns of the table.
@@ -125,12 +146,18 @@ impl Decoder {
             Ok(None) if self.rows.start == self.rows.end => return Ok(None),
             _ => return Err(self.of.damaged(self.rows.start)),
         };
-        let Projected { file, table, columns, .. } = &*self.of;
+        let (file, table, columns) = (&self.of.file, &self.table, &self.columns);
         let arranged = Arranged { table, stored: &file.stored, columns, zone: file.zone };
         let batch = batch.map_err(|e| e.to_string()).and_then(|batch| arranged.rows(&batch, &self.read, self.rows.start));
         let batch = batch.map_err(|what| file.error(&what))?;
         self.rows.start += batch.num_rows() as u64;
         Ok(Some(batch))
+    }
+
+    /// As [`Decoder::next`], with the columns cast to the types of the table.
+    pub fn next_in_table_types(&mut self) -> Result<Option<RecordBatch>> {
+        let first = self.rows.start;
+        self.next()?.map(|rows| in_types_of(&self.table, &rows, &self.of.file.path, first)).transpose()
     }
 
     fn with_shared_entries(&mut self, batch: RecordBatch) -> std::result::Result<RecordBatch, ArrowError> {

@@ -7,6 +7,7 @@ mod decoder;
 mod footer;
 pub(crate) mod logical_types;
 mod pruning;
+mod selective;
 mod statistics;
 mod thrift;
 mod validate;
@@ -26,7 +27,9 @@ use parquet::schema::types::Type;
 use stoa_functions::Zone;
 use stoa_plan::{ColumnStatistics, DataType};
 
-pub(crate) use self::decoder::{Decoder, Projected, Purpose};
+use self::decoder::Decoder;
+pub(crate) use self::decoder::Projected;
+pub(crate) use self::selective::Scanner;
 use crate::arrays::{Meaning, Stored};
 use crate::error::catch_panic;
 use crate::filter::Filters;
@@ -250,7 +253,7 @@ impl File {
                 sink.rows(&batch, Place { line: None, row: first })?;
                 first += batch.num_rows() as u64;
             }
-            if first != end {
+            if first != end && self.filters.rows.is_none() {
                 return Err(self.error(&format!("the file cannot be decoded starting at row {first}")).into());
             }
             progress(self.metadata.metadata().row_group(part.group).compressed_size().unsigned_abs());
@@ -261,13 +264,18 @@ impl File {
 
 /// Decodes a part; false if the receiver is gone.
 fn decode(of: &Arc<Projected>, part: &Part, out: &SyncSender<Result<RecordBatch>>) -> bool {
-    match Decoder::new(of, part, Purpose::HandedOn) {
-        Ok(mut decoder) => std::iter::from_fn(|| decoder.next().transpose()).all(|batch| {
+    let send = |next: &mut dyn FnMut() -> Result<Option<RecordBatch>>| {
+        std::iter::from_fn(|| next().transpose()).all(|batch| {
             let goes_on = batch.is_ok();
             out.send(batch).is_ok() && goes_on
-        }),
-        Err(error) => out.send(Err(error)).is_ok(),
-    }
+        })
+    };
+    let sent = match of.file.filters.rows {
+        // Filtered rows cannot be counted to detect a thread that ends early.
+        Some(_) => catch_panic(&of.file.path, || Scanner::new(of, part).map(|mut scanner| send(&mut || scanner.next()))),
+        None => Decoder::for_load(of, part).map(|mut decoder| send(&mut || decoder.next())),
+    };
+    sent.unwrap_or_else(|error| out.send(Err(error)).is_ok())
 }
 
 /// What the end of a file says of it.

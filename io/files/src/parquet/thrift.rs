@@ -2,10 +2,16 @@
 
 const MAX_DEPTH: usize = 32;
 
-/// Calls `visit` with the path of field ids and the value of each integer field, and with `None` at the end of each struct.
+/// Calls `visit` with the path of field ids and the value of each integer or boolean field, and with `None` at the end of each struct.
 /// Returns false if the struct is truncated or malformed.
 pub(super) fn walk(bytes: &[u8], visit: impl FnMut(&[i64], Option<i64>)) -> bool {
-    Walker { bytes, path: vec![], visit, list_path: &[], lists: vec![] }.fields(0).is_some()
+    length(bytes, visit).is_some()
+}
+
+/// As [`walk`], but returns the encoded length of the struct.
+pub(super) fn length(bytes: &[u8], visit: impl FnMut(&[i64], Option<i64>)) -> Option<usize> {
+    let mut walker = Walker { bytes, path: vec![], visit, list_path: &[], lists: vec![] };
+    walker.fields(0).map(|()| bytes.len() - walker.bytes.len())
 }
 
 /// A copy in which the list fields at a path, and the fields after them, have higher ids that a reader skips. `None` if there are none.
@@ -64,15 +70,17 @@ impl<F: FnMut(&[i64], Option<i64>)> Walker<'_, F> {
                 return Some(());
             }
             id = if delta == 0 { self.zigzag()? } else { id.checked_add(delta.into())? };
+            self.path.push(id);
             // The value of a boolean field is part of its header.
-            if kind > 2 {
-                self.path.push(id);
+            if kind <= 2 {
+                (self.visit)(&self.path, Some((kind == 1).into()));
+            } else {
                 if kind == 9 && delta != 0 && self.path == self.list_path {
                     self.lists.push(self.bytes.len() + 1);
                 }
                 self.value(kind, depth + 1)?;
-                self.path.pop();
             }
+            self.path.pop();
         }
     }
 

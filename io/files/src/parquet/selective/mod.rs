@@ -1,0 +1,232 @@
+//! Scans a row group with late materialization: each filter decodes its columns only for the rows that passed the filters before it,
+//! and the other columns are decoded last. Pages without such rows are not decompressed.
+//!
+//! Flat columns in the plain and dictionary encodings are decoded here, and the others by the library. After anything unexpected in a
+//! page, the library decodes the rest of the row group, so it alone decides whether a file is damaged.
+
+mod column;
+mod pages;
+mod plain;
+mod rows;
+mod step;
+#[cfg(test)]
+mod tests;
+mod validity;
+mod vectors;
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::datatypes::{Field, Schema, SchemaRef};
+use arrow::error::ArrowError;
+use parquet::arrow::arrow_reader::RowSelection;
+
+use self::Stop::Declined;
+use self::column::{ColumnReader, Vector};
+use self::pages::Input;
+use self::rows::Rows;
+use self::step::Step;
+use super::decoder::{BATCH_BYTES, OPERATOR_ROWS};
+use super::{Decoder, Part, Projected};
+use crate::{Error, Result};
+
+/// Selective filters get batches up to so many times larger, which spreads the fixed cost of later operators.
+const MAX_GROWTH: usize = 4;
+
+/// Why a batch was not decoded.
+enum Stop {
+    /// A page is damaged or uses a feature that only the library has.
+    Declined,
+    Io(std::io::Error),
+    Failed(Error),
+}
+
+impl From<Error> for Stop {
+    fn from(error: Error) -> Stop {
+        Stop::Failed(error)
+    }
+}
+
+impl From<ArrowError> for Stop {
+    fn from(_: ArrowError) -> Stop {
+        Declined
+    }
+}
+
+/// A part of a file that a query is reading.
+pub(crate) struct Scanner {
+    of: Arc<Projected>,
+    group: usize,
+    /// The rows that are left. No range is empty.
+    ranges: VecDeque<Range<usize>>,
+    input: Input,
+    /// For each column of the table; `None`: it comes from the library.
+    readers: Vec<Option<ColumnReader>>,
+    library: Option<Decoder>,
+    /// Rows of the library that are not used yet.
+    pending: Option<RecordBatch>,
+    steps: Vec<Step>,
+    returned: usize,
+    /// The size of the next batch, and its limit for wide rows.
+    batch_rows: usize,
+    max_rows: usize,
+    schema: SchemaRef,
+}
+
+impl Scanner {
+    pub fn new(of: &Arc<Projected>, part: &Part) -> Result<Scanner> {
+        let (file, filters) = (&of.file, of.file.filters.rows.as_ref());
+        let reader = |position| filters.and_then(|_| ColumnReader::new(of, part.group, position));
+        let readers: Vec<_> = (0..of.columns.len()).map(reader).collect();
+        let bytes = |position: usize| readers[position].as_ref().map_or(0.0, |reader| reader.bytes_per_row);
+        let all = filters.into_iter().flat_map(|filters| &filters.all);
+        let steps = all.map(|filter| Step::new(filter.clone(), filter.columns().iter().copied().map(bytes).sum())).collect();
+        let row_bytes: f64 = (0..readers.len()).map(bytes).sum();
+        let mut scanner = Scanner {
+            of: of.clone(),
+            group: part.group,
+            ranges: ranges(part),
+            input: Input::new(file.bytes.again(&file.path).map_err(Error::file(&file.path))?),
+            returned: filters.map_or(readers.len(), |filters| filters.returned),
+            readers,
+            library: None,
+            pending: None,
+            steps,
+            batch_rows: OPERATOR_ROWS,
+            max_rows: (BATCH_BYTES / (row_bytes as usize).max(1)).max(1),
+            schema: Arc::new(Schema::empty()),
+        };
+        scanner.open_library(part)?;
+        Ok(scanner)
+    }
+
+    /// The rows of the next batch that pass the filters, which may be none.
+    pub fn next(&mut self) -> Result<Option<RecordBatch>> {
+        let Some(range) = self.ranges.front().cloned() else {
+            // The library reports pages with more rows than the footer declares.
+            while self.library.as_mut().map_or(Ok(None), Decoder::next)?.is_some() {}
+            return Ok(None);
+        };
+        match self.scan(range) {
+            Ok(batch) => Ok(Some(batch)),
+            Err(Stop::Failed(error)) => Err(error),
+            Err(Stop::Io(error)) => Err(Error::file(&self.of.file.path)(error)),
+            Err(Declined) if self.readers.iter().all(Option::is_none) => {
+                Err(self.of.file.error("the file is damaged and cannot be decoded"))
+            }
+            Err(Declined) => {
+                self.readers.fill_with(|| None);
+                let end = self.ranges.back().map_or(0, |range| range.end);
+                let selection = RowSelection::from_consecutive_ranges(self.ranges.iter().cloned(), end);
+                self.open_library(&Part { group: self.group, rows: selection.row_count() as u64, selection: Some(selection) })?;
+                self.next()
+            }
+        }
+    }
+
+    fn open_library(&mut self, part: &Part) -> Result<()> {
+        let positions: Vec<usize> = (0..self.readers.len()).filter(|at| self.readers[*at].is_none()).collect();
+        if !positions.is_empty() {
+            (self.library, self.pending) = (Some(Decoder::for_operators(&self.of, part, &positions)?), None);
+        }
+        Ok(())
+    }
+
+    /// The library's columns for up to `rows` rows, and the number of rows.
+    fn library_columns(&mut self, rows: usize) -> std::result::Result<(Vec<ArrayRef>, usize), Stop> {
+        let Some(library) = &mut self.library else { return Ok((vec![], rows)) };
+        let batch = match self.pending.take() {
+            Some(batch) => batch,
+            None => library.next_in_table_types()?.ok_or(Declined)?,
+        };
+        let rows = rows.min(batch.num_rows());
+        self.pending = (rows < batch.num_rows()).then(|| batch.slice(rows, batch.num_rows() - rows));
+        Ok((batch.columns().iter().map(|column| column.slice(0, rows)).collect(), rows))
+    }
+
+    /// Scans a batch from the start of the first range.
+    fn scan(&mut self, range: Range<usize>) -> std::result::Result<RecordBatch, Stop> {
+        let (decoded, count) = self.library_columns(range.len().min(self.batch_rows).min(self.max_rows))?;
+        let mut decoded = decoded.into_iter().map(Vector::plain);
+        let mut vectors: Vec<_> =
+            self.readers.iter().map(|reader| if reader.is_none() { decoded.next() } else { None }).collect();
+        let mut rows = Rows::all(range.start..range.start + count);
+        self.filter(&mut vectors, &mut rows, range.len() / count.max(1))?;
+        let mut columns = Vec::with_capacity(self.returned);
+        for (position, vector) in vectors.iter_mut().enumerate().take(self.returned) {
+            columns.push(if rows.len() == 0 {
+                arrow::array::new_empty_array(&self.of.table.columns[position].ty)
+            } else {
+                decode(&mut self.readers[position], &mut self.input, &rows, vector)?.materialize().ok_or(Declined)?
+            });
+        }
+        let batch = self.batch(columns, rows.len())?;
+        self.batch_rows = OPERATOR_ROWS * (count / (2 * rows.len()).max(1)).clamp(1, MAX_GROWTH);
+        self.ranges[0].start += count;
+        if count == range.len() {
+            self.ranges.pop_front();
+        }
+        Ok(batch)
+    }
+
+    /// Narrows `rows`, and the vectors that are still needed, to the rows that pass.
+    fn filter(&mut self, vectors: &mut [Option<Vector>], rows: &mut Rows<'_>, batches: usize) -> std::result::Result<(), Stop> {
+        self.steps.sort_by(|left, right| left.rank().total_cmp(&right.rank()));
+        let mut later = &mut self.steps[..];
+        while rows.len() > 0
+            && let Some(step) = later.split_off_first_mut()
+        {
+            if step.skips_batch() {
+                continue;
+            }
+            for position in step.filter.columns() {
+                decode(&mut self.readers[*position], &mut self.input, rows, &mut vectors[*position])?;
+            }
+            let Some(passing) = step.run(vectors, rows.len(), batches)? else { continue };
+            for (position, vector) in vectors.iter_mut().enumerate() {
+                if let Some(vector) = vector
+                    && (position < self.returned || later.iter().any(|step| step.filter.columns().contains(&position)))
+                {
+                    vector.retain(&passing).ok_or(Declined)?;
+                }
+            }
+            rows.retain(passing);
+        }
+        Ok(())
+    }
+
+    fn batch(&mut self, columns: Vec<ArrayRef>, rows: usize) -> std::result::Result<RecordBatch, ArrowError> {
+        let types = || columns.iter().map(arrow::array::Array::data_type);
+        if !self.schema.fields().iter().map(|field| field.data_type()).eq(types()) {
+            let fields = self.of.table.columns.iter().zip(types()).map(|(column, ty)| Field::new(&column.name, ty.clone(), true));
+            self.schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+        }
+        RecordBatch::try_new_with_options(self.schema.clone(), columns, &RecordBatchOptions::new().with_row_count(Some(rows)))
+    }
+}
+
+/// Decodes a column on its first use in a batch.
+fn decode<'a>(
+    reader: &mut Option<ColumnReader>,
+    input: &mut Input,
+    rows: &Rows<'_>,
+    vector: &'a mut Option<Vector>,
+) -> std::result::Result<&'a mut Vector, Stop> {
+    match vector {
+        Some(vector) => Ok(vector),
+        empty => Ok(empty.insert(reader.as_mut().ok_or(Declined)?.read(input, rows)?)),
+    }
+}
+
+fn ranges(part: &Part) -> VecDeque<Range<usize>> {
+    let (mut ranges, mut start) = (VecDeque::new(), 0);
+    for run in part.selection.iter().flat_map(RowSelection::iter) {
+        ranges.extend((!run.skip).then_some(start..start + run.row_count));
+        start += run.row_count;
+    }
+    ranges.extend(part.selection.is_none().then_some(0..part.rows as usize));
+    ranges.retain(|range| !range.is_empty());
+    ranges
+}

@@ -1,0 +1,50 @@
+//! The rows that a column has to decode.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+/// Some rows of a row group or page, or some values of a page.
+pub(super) struct Rows<'a> {
+    pub range: Range<usize>,
+    /// Ascending, and relative to the start of the range; `None`: all.
+    pub selection: Option<Cow<'a, [u32]>>,
+}
+
+impl Rows<'_> {
+    pub fn all(range: Range<usize>) -> Rows<'static> {
+        Rows { range, selection: None }
+    }
+
+    pub fn len(&self) -> usize {
+        self.selection.as_deref().map_or(self.range.len(), <[u32]>::len)
+    }
+
+    /// The selected row at a position.
+    pub fn get(&self, position: usize) -> Option<usize> {
+        match &self.selection {
+            Some(selection) => selection.get(position).map(|row| self.range.start + *row as usize),
+            None => self.range.clone().nth(position),
+        }
+    }
+
+    /// Those in a page that overlaps the range, relative to the page.
+    pub fn within(&self, page: &Range<usize>) -> Rows<'_> {
+        let (start, end) = (self.range.start.max(page.start), self.range.end.min(page.end));
+        let (low, high) = ((start - self.range.start) as u32, (end - self.range.start) as u32);
+        let selection = self.selection.as_deref().map(|all| {
+            let inside = &all[all.partition_point(|row| *row < low)..all.partition_point(|row| *row < high)];
+            if low == 0 { Cow::Borrowed(inside) } else { inside.iter().map(|row| row - low).collect() }
+        });
+        Rows { range: start - page.start..end - page.start, selection }
+    }
+
+    /// Keeps the selected rows at some positions.
+    pub fn retain(&mut self, mut positions: Vec<u32>) {
+        if let Some(selection) = self.selection.as_deref() {
+            for position in &mut positions {
+                *position = selection[*position as usize];
+            }
+        }
+        self.selection = Some(positions.into());
+    }
+}

@@ -1,0 +1,60 @@
+//! Moves of decoded values, by byte width.
+
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayData, ArrayRef, AsArray, StringViewArray, UInt32Array, make_array, new_null_array};
+use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
+use arrow::datatypes::{ArrowNativeType, DataType};
+
+/// An array of a fixed-width type. The buffer is copied only if it is misaligned.
+pub(super) fn primitive(ty: &DataType, values: Buffer, nulls: Option<NullBuffer>) -> Option<ArrayRef> {
+    let data = ArrayData::builder(ty.clone()).len(values.len() / ty.primitive_width()?).add_buffer(values).nulls(nulls);
+    data.align_buffers(true).build().ok().map(make_array)
+}
+
+/// The rows of an array at some positions.
+pub(super) fn select(array: &ArrayRef, positions: &[u32]) -> Option<ArrayRef> {
+    if !array.data_type().is_primitive() && *array.data_type() != DataType::Utf8View {
+        return arrow::compute::take(array, &UInt32Array::from(positions.to_vec()), None).ok();
+    }
+    let selected = |nulls: &NullBuffer| BooleanBuffer::collect_bool(positions.len(), |at| nulls.is_valid(positions[at] as usize));
+    gather(array, positions, array.nulls().map(selected).map(NullBuffer::new))
+}
+
+/// Spreads values over the valid rows.
+pub(super) fn spread(values: &ArrayRef, nulls: NullBuffer) -> Option<ArrayRef> {
+    let mut positions = vec![0; nulls.len()];
+    for (row, position) in nulls.valid_indices().zip(0..) {
+        positions[row] = position;
+    }
+    gather(values, &positions, Some(nulls))
+}
+
+/// The fixed-width values or strings at some positions, with the given NULLs.
+pub(super) fn gather(array: &ArrayRef, positions: &[u32], nulls: Option<NullBuffer>) -> Option<ArrayRef> {
+    if array.is_empty() {
+        return Some(new_null_array(array.data_type(), positions.len()));
+    }
+    if let Some(strings) = array.as_string_view_opt() {
+        assert!(nulls.as_ref().is_none_or(|nulls| nulls.len() == positions.len()));
+        let views = take(strings.views(), positions).into();
+        // SAFETY: the views are those of a valid array with the same buffers.
+        return Some(Arc::new(unsafe { StringViewArray::new_unchecked(views, strings.data_buffers().to_vec(), nulls) }));
+    }
+    let data = array.to_data();
+    let values = match array.data_type() {
+        DataType::Decimal128(..) => take(data.buffer::<u128>(0), positions),
+        ty => match ty.primitive_width().filter(|_| !matches!(ty, DataType::Interval(_))) {
+            Some(1) => take(data.buffer::<u8>(0), positions),
+            Some(2) => take(data.buffer::<u16>(0), positions),
+            Some(4) => take(data.buffer::<u32>(0), positions),
+            Some(8) => take(data.buffer::<u64>(0), positions),
+            _ => return arrow::compute::take(array, &UInt32Array::new(positions.to_vec().into(), nulls), None).ok(),
+        },
+    };
+    primitive(array.data_type(), values, nulls)
+}
+
+fn take<T: ArrowNativeType>(values: &[T], positions: &[u32]) -> Buffer {
+    Buffer::from_vec(positions.iter().map(|at| values[*at as usize]).collect::<Vec<T>>())
+}
