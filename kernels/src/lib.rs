@@ -27,6 +27,7 @@ pub mod grouped;
 pub mod hash;
 pub mod hybrid;
 pub mod isa;
+pub mod lanes;
 pub mod mask;
 pub mod prefetch;
 pub mod probe;

@@ -15,8 +15,8 @@ use super::width::{PACKED, WORDS};
 /// A bit-packed column.
 #[derive(Debug)]
 pub(super) struct BitPacked {
-    frame: Frame,
-    blocks: PackedBlocks,
+    pub(super) frame: Frame,
+    pub(super) blocks: PackedBlocks,
 }
 
 /// Bytes that [`write`] takes.

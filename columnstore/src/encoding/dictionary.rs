@@ -33,7 +33,7 @@ const LONG_RUN: usize = 8;
 pub(super) struct Dictionary {
     entries: ArrayRef,
     how: String,
-    codes: PackedBlocks,
+    pub(super) codes: PackedBlocks,
 }
 
 /// Distinct values of a column, sorted, and the code of every row.

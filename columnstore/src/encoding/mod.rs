@@ -10,6 +10,7 @@
 
 mod bitpacked;
 mod body;
+mod codes;
 mod compressed;
 mod condition;
 mod constant;
@@ -44,6 +45,7 @@ use arrow::datatypes::DataType;
 
 use crate::{BLOCK_ROWS, Datum, Error, Predicate, Result};
 use body::{Body, FilterPlan};
+pub use codes::{CodeMapping, PackedCodes};
 use condition::{Condition, Kind};
 pub(crate) use estimate::{encode_plain, encode_uuids, encode_validity};
 use nulls::Nulls;

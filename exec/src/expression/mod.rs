@@ -150,6 +150,16 @@ impl Expression {
         &self.root.columns
     }
 
+    /// Whether it may fail for some values.
+    pub(crate) fn is_fallible(&self) -> bool {
+        self.root.fallible
+    }
+
+    /// Whether it costs as much per row as a pattern or a library function.
+    pub(crate) fn is_expensive(&self) -> bool {
+        self.root.cost >= 30
+    }
+
     /// Whether two evaluations may differ (`random()`).
     #[must_use]
     pub fn is_volatile(&self) -> bool {

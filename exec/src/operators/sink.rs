@@ -9,6 +9,7 @@ use crate::batch::columns::distinct_bytes;
 use crate::context::held::Held;
 use crate::operators::aggregate::{AggregateState, GroupedAggregation, RadixPartitions};
 use crate::operators::first_groups::GroupFilter;
+use crate::operators::scan::EncodedMorsel;
 use crate::{Batch, QueryContext, Reservation, Result};
 
 /// Where the batches of a pipeline end.
@@ -27,6 +28,11 @@ pub(crate) trait Sink: Sync {
 
     /// Takes a batch; `order` is the number of its morsel. False if no more rows are wanted.
     fn consume(&self, local: &mut Self::Local, batch: Batch, order: usize) -> Result<bool>;
+
+    /// May take rows straight from a scan, before they are decoded. Returns their number.
+    fn consume_encoded(&self, _local: &mut Self::Local, _morsel: &mut EncodedMorsel<'_>) -> Result<usize> {
+        Ok(0)
+    }
 }
 
 /// Keeps all batches, in the order of the morsels that they came from. What does not fit memory goes to disk.

@@ -26,6 +26,11 @@ use crate::{Batch, Error, Result};
 pub(crate) const SMALL_SOURCE: usize = 24 * 1024;
 
 impl Pipeline {
+    /// The most rows that its source yields.
+    pub fn source_rows(&self) -> usize {
+        Input::Source(&self.source).rows()
+    }
+
     /// Runs the pipeline into a sink: the local states of the workers that took part.
     pub fn run<S: Sink>(&self, context: OperatorContext<'_>, sink_node: NodeId, sink: &S) -> Result<Vec<S::Local>> {
         let state = RunState::default();
@@ -258,6 +263,18 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
     fn scan(&self, worker: &mut Worker<S::Local>, scan: &ScanSource, state: &mut ScanState, index: usize) -> Result<()> {
         let mut started = Instant::now();
         scan.begin(state, index)?;
+        if !S::KEEPS_ORDER
+            && self.pipeline.stages.iter().all(|stage| matches!(stage.operator, Operator::Coalesce(_)))
+            && let Some(mut morsel) = scan.encoded(state)
+        {
+            let (_budget, filtered) = (self.budget.enter(), Instant::now());
+            let rows = self.sink.consume_encoded(&mut worker.local, &mut morsel)?;
+            let spent = filtered.elapsed();
+            worker.source.rows += rows as u64;
+            worker.source.batches += u64::from(rows > 0);
+            worker.sink.nanos += spent.as_nanos() as u64;
+            started += spent;
+        }
         while let Some(batch) = scan.next(state)? {
             count(&mut worker.source, &batch, started);
             if !self.push(worker, 0, batch, index)? {

@@ -415,7 +415,7 @@ impl<'a> Executor<'a> {
             state.update(&batch)?;
             states.lock().push(state);
         }
-        let locals = pipeline.run(self.context(), plan.id, &sink)?;
+        let locals = self.run_aggregation(plan.id, &pipeline, sink)?;
         states.lock().extend(locals);
         Ok(aggregation)
     }

@@ -74,6 +74,8 @@ pub(crate) struct Computed {
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
     pub(crate) computed: Vec<Computed>,
+    /// The FILTER clauses, and their compiled forms unless the phase is final.
+    pub(crate) conditions: Vec<Expr>,
     pub(crate) filters: Vec<Expression>,
     pub(crate) slots: Vec<SlotPlan>,
     pub(crate) lists: Vec<ListPlan>,
@@ -97,7 +99,6 @@ pub(crate) struct Builder<'a> {
     parameters: &'a Parameters,
     settings: &'a Settings,
     evaluates: bool,
-    filters: Vec<Expr>,
 }
 
 /// The first id of columns that stand for computed expressions.
@@ -112,7 +113,7 @@ impl<'a> Builder<'a> {
     ) -> Result<Calls> {
         let evaluates = aggregate.phase != Phase::Final;
         let layout = input.clone();
-        let mut builder = Builder { calls: Calls::default(), layout, input, parameters, settings, evaluates, filters: vec![] };
+        let mut builder = Builder { calls: Calls::default(), layout, input, parameters, settings, evaluates };
         for (_, expr) in &aggregate.keys {
             let key = builder.compute(expr, None)?;
             builder.calls.keys.push(key);
@@ -242,14 +243,14 @@ impl<'a> Builder<'a> {
     }
 
     fn filter(&mut self, expr: &Expr) -> Result<usize> {
-        if let Some(at) = self.filters.iter().position(|f| f == expr) {
+        if let Some(at) = self.calls.conditions.iter().position(|f| f == expr) {
             return Ok(at);
         }
         if self.evaluates {
             self.calls.filters.push(Expression::compile(expr, self.input, self.parameters, self.settings)?);
         }
-        self.filters.push(expr.clone());
-        Ok(self.filters.len() - 1)
+        self.calls.conditions.push(expr.clone());
+        Ok(self.calls.conditions.len() - 1)
     }
 
     fn slot(&mut self, kind: SlotKind, args: &[Expr], filter: Option<usize>) -> Result<usize> {

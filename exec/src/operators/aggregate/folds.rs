@@ -166,6 +166,12 @@ impl IntFold {
         &mut self.small
     }
 
+    /// Adds partial sums of `rows` inputs in all.
+    pub(crate) fn add_sums(&mut self, ids: &[u32], sums: impl Iterator<Item = i128>, rows: i128) -> Result<()> {
+        self.expect(rows, 0);
+        ids.iter().zip(sums).try_for_each(|(id, sum)| self.add(*id as usize, sum, 0, false))
+    }
+
     pub(crate) fn update(&mut self, ids: &Ids<'_>, values: &ArrayRef) -> Result<()> {
         self.expect(values.len() as i128, 0);
         let value = Evaluated::Array(values.clone());

@@ -22,7 +22,7 @@ impl GroupedAggregation {
 
 impl AggregateState {
     /// The set whose groups will make those of the others.
-    fn finest(&self) -> Option<usize> {
+    pub(super) fn finest(&self) -> Option<usize> {
         if self.has_all_sets { None } else { self.plan.finest(&self.sets) }
     }
 

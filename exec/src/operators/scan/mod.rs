@@ -5,6 +5,7 @@
 //! the decoded columns of the rows that are left. Output columns are read for those rows only.
 
 mod describe;
+mod encoded;
 mod extremes;
 pub(crate) mod keys;
 mod morsel;
@@ -28,6 +29,7 @@ use crate::expression::{Expression, Parameters, native_predicate, scan_predicate
 use crate::operators::join::runtime_filter::FilterKeys;
 use crate::{Bounds, Error, Layout, LayoutColumn, Result, Settings};
 
+pub(crate) use encoded::EncodedMorsel;
 pub(crate) use extremes::asks_for_extremes;
 use keys::{IndexFilter, KeyConditions};
 pub(crate) use morsel::ScanState;

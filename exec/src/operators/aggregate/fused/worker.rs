@@ -1,0 +1,191 @@
+//! One worker's fused aggregation: which rows it takes, and when it compiles and flushes.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, NullArray};
+use stoa_columnstore::{BLOCK_ROWS, Column, Datum};
+use stoa_functions::budget::Mark;
+use stoa_kernels::mask;
+
+use super::super::AggregateState;
+use super::inputs::{Operand, Shape};
+use super::program::{MOST_ROWS, Program};
+use super::terms::{FusedPlan, Role, Term};
+use crate::operators::scan::EncodedMorsel;
+use crate::{Batch, QueryContext, Reservation, Result};
+
+/// The most combinations of key values, and the most bytes of a program: about the second-level cache.
+const MOST_GROUPS: usize = 1 << 16;
+const MOST_BYTES: usize = 2 << 20;
+/// A compilation must be paid for by this many rows per combination, because a flush visits each.
+const ROWS_A_GROUP: usize = 4;
+/// Rows of a morsel that are decoded together.
+const CHUNK_ROWS: usize = 4 * BLOCK_ROWS;
+/// The most rows that are computed per selected row, if all inputs are packed and otherwise. Sparser rows are compacted by the scan.
+const PACKED_WASTE: usize = 5;
+const DECODED_WASTE: usize = 2;
+
+/// Takes rows from either morsels or batches, whose shapes differ.
+pub(super) struct Worker {
+    program: Option<Program>,
+    memory: Reservation,
+    /// Rows that were offered, minus the cost of the compilations.
+    credit: usize,
+    /// Exponential backoff: the rows still to decline, and their number after the last failure.
+    paused: usize,
+    backoff: usize,
+    /// Whether it has taken rows.
+    pub is_used: bool,
+}
+
+/// What a worker computes, and where its totals go.
+pub(super) struct Target<'a> {
+    pub plan: &'a FusedPlan,
+    pub ctx: &'a QueryContext,
+    pub state: &'a mut AggregateState,
+}
+
+impl Worker {
+    pub fn new(ctx: &QueryContext) -> Worker {
+        Worker { program: None, memory: ctx.memory.reserve("an aggregation"), credit: 0, paused: 0, backoff: 0, is_used: false }
+    }
+
+    /// The combinations of key values in its program.
+    pub fn groups(&self) -> usize {
+        self.program.as_ref().map_or(0, |program| program.groups)
+    }
+
+    /// Adds a batch, or declines.
+    pub fn add_batch(&mut self, target: &mut Target<'_>, batch: &Batch) -> Result<bool> {
+        let plan = target.plan;
+        // Without keys, filters or arithmetic, the slots make one pass over each array.
+        let saves_passes = plan.keys > 0
+            || plan.terms.iter().any(|term| !matches!(term, Term::Input(at) if plan.inputs[*at].role != Role::Condition));
+        if !saves_passes || !(1..=MOST_ROWS).contains(&batch.rows) || !self.offer(batch.rows, target.ctx) {
+            return Ok(false);
+        }
+        let _mark = Mark::here();
+        let mut all = vec![u64::MAX; mask::words(batch.rows)];
+        mask::clear_tail(&mut all, batch.rows);
+        let operands = operands(plan, |at| Operand::evaluated(&plan.inputs[at], batch));
+        self.add(target, operands, 0, &all)
+    }
+
+    /// Adds the dense parts of a morsel and clears their bits. Returns the number of rows.
+    pub fn add_morsel(&mut self, target: &mut Target<'_>, morsel: &mut EncodedMorsel<'_>) -> Result<usize> {
+        let (plan, selected) = (target.plan, mask::popcount(morsel.mask));
+        if !morsel.mask.chunks(CHUNK_ROWS / 64).any(|chunk| mask::popcount(chunk) * PACKED_WASTE >= chunk.len() * 64) {
+            return Ok(0);
+        }
+        if !self.offer(selected, target.ctx) {
+            return Ok(0);
+        }
+        let columns = morsel.columns()?;
+        let packed: Vec<Option<Operand<'_>>> = plan.inputs.iter().map(|input| Operand::packed(input, &columns)).collect();
+        let mut waste = PACKED_WASTE;
+        for (input, _) in plan.inputs.iter().zip(&packed).filter(|(_, packed)| packed.is_none()) {
+            // The scan sizes batches of strings and nested values by their width.
+            if !input.expression.columns().iter().all(|at| is_cheap(columns[*at])) {
+                return Ok(0);
+            }
+            waste = waste.min(if input.expression.is_expensive() { 1 } else { DECODED_WASTE });
+        }
+        let (unread, mut taken): (ArrayRef, _) = (Arc::new(NullArray::new(0)), 0);
+        for (start, chunk) in (0..morsel.rows).step_by(CHUNK_ROWS).zip(morsel.mask.chunks_mut(CHUNK_ROWS / 64)) {
+            let (first, rows, selected) = (morsel.first_row + start, CHUNK_ROWS.min(morsel.rows - start), mask::popcount(chunk));
+            if selected * waste < rows {
+                continue;
+            }
+            target.ctx.cancel.check()?;
+            let _mark = Mark::here();
+            let mut batch = Batch { columns: vec![], rows };
+            let mut evaluate = |at: usize| {
+                batch.columns.resize(columns.len(), unread.clone());
+                for &column in plan.inputs[at].expression.columns() {
+                    if batch.columns[column].is_empty() {
+                        batch.columns[column] = columns[column].read(first, rows, None).ok()?;
+                    }
+                }
+                Operand::evaluated(&plan.inputs[at], &batch)
+            };
+            let operands = operands(plan, |at| packed[at].clone().or_else(|| evaluate(at)));
+            if !self.add(target, operands, first / BLOCK_ROWS, chunk)? {
+                break;
+            }
+            chunk.fill(0);
+            taken += selected;
+        }
+        Ok(taken)
+    }
+
+    /// Moves all totals into the general state, and frees the program. Returns its shapes.
+    pub fn finish(&mut self, target: &mut Target<'_>) -> Result<Vec<Shape>> {
+        let Some(mut program) = self.program.take() else { return Ok(vec![]) };
+        self.memory.resize(0)?;
+        program.flush(target.plan, target.state)?;
+        Ok(program.shapes)
+    }
+
+    /// Counts rows. Returns whether to attempt them.
+    fn offer(&mut self, rows: usize, ctx: &QueryContext) -> bool {
+        let is_paused = self.paused > 0;
+        (self.credit, self.paused) = (self.credit + rows, self.paused.saturating_sub(rows));
+        !is_paused && (self.program.is_some() || self.credit > ctx.settings.vector_size)
+    }
+
+    fn add(
+        &mut self,
+        target: &mut Target<'_>,
+        operands: Option<Vec<Operand<'_>>>,
+        first_block: usize,
+        mask: &[u64],
+    ) -> Result<bool> {
+        let selected = mask::popcount(mask);
+        if let Some(operands) = operands
+            && let Some(program) = self.program_for(target, &operands)?
+        {
+            if !program.has_room(selected) {
+                program.flush(target.plan, target.state)?;
+            }
+            program.run(&operands, first_block, mask, selected);
+            (self.is_used, self.backoff) = (true, self.backoff.saturating_sub(selected));
+            return Ok(true);
+        }
+        (self.paused, self.backoff) = (self.backoff, 4 * self.backoff.max(selected));
+        Ok(false)
+    }
+
+    fn program_for(&mut self, target: &mut Target<'_>, operands: &[Operand<'_>]) -> Result<Option<&mut Program>> {
+        let admits = |program: &mut Program| program.shapes.iter_mut().zip(operands).all(|(shape, new)| shape.admits(&new.shape));
+        if !self.program.as_mut().is_some_and(admits) {
+            let mut shapes: Vec<Shape> = operands.iter().map(|operand| operand.shape.clone()).collect();
+            shapes.iter_mut().zip(self.finish(target)?).for_each(|(shape, earlier)| shape.include(&earlier));
+            let groups = shapes[..target.plan.keys].iter().map(Shape::cardinality).fold(1, usize::saturating_mul);
+            if groups <= MOST_GROUPS && groups * ROWS_A_GROUP <= self.credit {
+                self.credit = self.credit.saturating_sub(groups * ROWS_A_GROUP + target.ctx.settings.vector_size);
+                // Programs cannot spill, so those of all threads take a small share of the memory.
+                let most = MOST_BYTES.min(target.ctx.memory.allowance() / 16 / rayon::current_num_threads());
+                self.program =
+                    Program::compile(target.plan, shapes, groups, |bytes| bytes <= most && self.memory.resize(bytes).is_ok());
+            }
+        }
+        Ok(self.program.as_mut())
+    }
+}
+
+/// All operands. Gives up as soon as the keys have too many combinations.
+fn operands<'a>(plan: &FusedPlan, mut operand: impl FnMut(usize) -> Option<Operand<'a>>) -> Option<Vec<Operand<'a>>> {
+    let (mut all, mut groups) = (Vec::with_capacity(plan.inputs.len()), 1usize);
+    for at in 0..plan.inputs.len() {
+        all.push(operand(at)?);
+        if at < plan.keys {
+            groups = groups.checked_mul(all[at].shape.cardinality()).filter(|groups| *groups <= MOST_GROUPS)?;
+        }
+    }
+    Some(all)
+}
+
+/// Whether a column decodes to numbers or dictionary codes.
+fn is_cheap(column: &Column) -> bool {
+    column.zone().min.as_ref().is_some_and(|min| !matches!(min, Datum::Bytes(_))) || column.encoded().dictionary().is_some()
+}

@@ -1,0 +1,33 @@
+//! Runs a pipeline into an aggregation, fused if the input is large enough to pay for the compilation.
+
+use rayon::prelude::*;
+use stoa_plan::NodeId;
+
+use crate::Result;
+use crate::operators::aggregate::{AggregateState, FusedPlan, FusedSink, FusedState};
+use crate::operators::sink::AggregateSink;
+use crate::pipeline::Pipeline;
+use crate::query::executor::Executor;
+
+/// The least input, in vectors.
+const LEAST_VECTORS: usize = 4;
+
+impl Executor<'_> {
+    /// Returns the states of the workers that took part.
+    pub fn run_aggregation(&self, node: NodeId, pipeline: &Pipeline, general: AggregateSink<'_>) -> Result<Vec<AggregateState>> {
+        let settings = &self.ctx.settings;
+        let reads_all_rows = !general.merge && general.first.is_none() && general.enough == usize::MAX;
+        let may_fuse =
+            reads_all_rows && !settings.no_fast_paths && pipeline.source_rows() / LEAST_VECTORS >= settings.vector_size;
+        let plan =
+            if may_fuse { FusedPlan::new(&general.aggregation, &|expr| self.compile(expr, &pipeline.layout).ok()) } else { None };
+        let (sink, recorder) = (FusedSink { general, plan, ctx: self.ctx }, &self.recorder);
+        let locals = pipeline.run(self.context(), node, &sink)?;
+        let finish = |local| sink.finish(local, |text| recorder.note(node, text.to_owned()));
+        if locals.len() > 1 && locals.iter().any(FusedState::has_many_groups) {
+            locals.into_par_iter().map(finish).collect()
+        } else {
+            locals.into_iter().map(finish).collect()
+        }
+    }
+}
