@@ -1,16 +1,21 @@
 //! Tables whose rows are not in storage, those of a file for example: a stream that the workers of a pipeline share.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use parking_lot::Mutex;
-use stoa_files::ColumnRequest;
+use stoa_files::{ColumnRequest, Files};
 use stoa_plan::{DataType, NodeId, Scan};
 
+use super::parquet::ParquetScan;
+use super::pushed_key::PushedKey;
+use super::sink::RowOrder;
+use super::threshold::Threshold;
 use crate::batch::canonical;
 use crate::batch::codes::is_coded;
 use crate::context::OperatorContext;
-use crate::context::profile::LocalCounts;
+use crate::context::profile::{LocalCounts, Recorder};
 use crate::{Batch, Error, Result};
 
 /// A table whose rows are not in storage.
@@ -28,6 +33,11 @@ pub trait ExternalTable: Send + Sync {
     fn open_for(&self, columns: &[u32], scan: &Scan) -> Result<Box<dyn ExternalRows>> {
         let _ = scan;
         self.open(columns)
+    }
+
+    /// The files whose rows it has, if the executor may read them directly.
+    fn files(&self) -> Option<&Arc<Files>> {
+        None
     }
 
     /// The types of its columns under `native_types`, if it can provide them.
@@ -63,9 +73,15 @@ pub trait ExternalRows: Send + Sync {
     }
 }
 
+/// What reads the rows.
+pub(crate) enum Reader {
+    Table(Box<dyn ExternalRows>),
+    Parquet(Box<ParquetScan>),
+}
+
 /// The rows as a source of a pipeline.
 pub(crate) struct ExternalSource {
-    rows: Box<dyn ExternalRows>,
+    rows: Reader,
     /// Types of the columns.
     types: Vec<DataType>,
     /// The scan.
@@ -75,24 +91,51 @@ pub(crate) struct ExternalSource {
 }
 
 impl ExternalSource {
-    pub fn new(rows: Box<dyn ExternalRows>, types: Vec<DataType>, node: NodeId) -> ExternalSource {
+    pub fn new(rows: Reader, types: Vec<DataType>, node: NodeId) -> ExternalSource {
         ExternalSource { rows, types, node, taken: Mutex::new(0) }
     }
 
-    /// Some rows; `in_order`: the next ones, with the number of their batch.
-    pub fn next(&self, context: OperatorContext<'_>, in_order: bool) -> Result<Option<(usize, Batch)>> {
-        let started = Instant::now();
-        let (number, rows) = if in_order {
+    /// Lets a sort with a limit exclude rows by its first key.
+    pub fn set_top(&mut self, keys: &[PushedKey], threshold: &Arc<Threshold>) {
+        if let (Reader::Parquet(scan), [PushedKey::Column(at), ..]) = (&mut self.rows, keys) {
+            scan.set_top(*at, threshold);
+        }
+    }
+
+    /// Notes what was read and skipped.
+    pub fn describe(&self, recorder: &Recorder) {
+        if let Reader::Parquet(scan) = &self.rows {
+            scan.describe(self.node, recorder);
+        }
+    }
+
+    fn read(&self, order: RowOrder) -> Result<Option<(usize, RecordBatch)>> {
+        let next_number = || {
             let mut taken = self.taken.try_lock().unwrap_or_else(|| {
                 stoa_scheduler::release();
                 self.taken.lock()
             });
             *taken += 1;
-            (*taken, self.rows.next()?)
-        } else {
-            (0, self.rows.any()?)
+            taken
         };
-        let Some(rows) = rows else { return Ok(None) };
+        match (&self.rows, order) {
+            (Reader::Parquet(scan), RowOrder::Sequential) => {
+                let number = next_number();
+                Ok(scan.next(order)?.map(|(_, rows)| (*number, rows)))
+            }
+            (Reader::Parquet(scan), _) => scan.next(order),
+            (Reader::Table(rows), RowOrder::Any) => Ok(rows.any()?.map(|rows| (0, rows))),
+            (Reader::Table(rows), _) => {
+                let number = next_number();
+                Ok(rows.next()?.map(|rows| (*number, rows)))
+            }
+        }
+    }
+
+    /// Some rows, with the number of their batch.
+    pub fn next(&self, context: OperatorContext<'_>, order: RowOrder) -> Result<Option<(usize, Batch)>> {
+        let started = Instant::now();
+        let Some((number, rows)) = self.read(order)? else { return Ok(None) };
         if rows.num_columns() != self.types.len() {
             return Err(Error::Internal("an external table returned unexpected columns".into()));
         }
@@ -100,8 +143,12 @@ impl ExternalSource {
             if *ty == DataType::Utf8 && is_coded(column) { Ok(column.clone()) } else { canonical(column, *ty) }
         };
         let columns = rows.columns().iter().zip(&self.types).map(column).collect::<Result<_>>()?;
+        let batch = Batch { columns, rows: rows.num_rows() };
+        if let Reader::Parquet(scan) = &self.rows {
+            scan.verify(&batch)?;
+        }
         let nanos = started.elapsed().as_nanos() as u64;
         context.recorder.add(self.node, &LocalCounts { rows: rows.num_rows() as u64, batches: 1, nanos });
-        Ok(Some((number, Batch { columns, rows: rows.num_rows() })))
+        Ok(Some((number, batch)))
     }
 }

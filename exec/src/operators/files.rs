@@ -28,6 +28,10 @@ impl FileTable {
 }
 
 impl ExternalTable for FileTable {
+    fn files(&self) -> Option<&Arc<Files>> {
+        Some(&self.0)
+    }
+
     fn open(&self, columns: &[u32]) -> Result<Box<dyn ExternalRows>> {
         Ok(self.read(columns, Filters::default()))
     }

@@ -7,6 +7,7 @@ pub(crate) mod files;
 pub(crate) mod first_groups;
 pub(crate) mod generate;
 pub(crate) mod join;
+pub(crate) mod parquet;
 pub(crate) mod pre_aggregation;
 pub(crate) mod project;
 pub(crate) mod pushed_key;

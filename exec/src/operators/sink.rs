@@ -12,6 +12,25 @@ use crate::operators::first_groups::GroupFilter;
 use crate::operators::scan::EncodedMorsel;
 use crate::{Batch, QueryContext, Reservation, Result};
 
+/// The order in which a sink needs the rows of an external source.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RowOrder {
+    Any,
+    /// Batches may come in any order, with numbers that restore it.
+    Numbered,
+    Sequential,
+}
+
+impl RowOrder {
+    pub fn of<S: Sink>() -> RowOrder {
+        match (S::KEEPS_ORDER, S::SORTS_BATCHES) {
+            (false, _) => RowOrder::Any,
+            (true, true) => RowOrder::Numbered,
+            (true, false) => RowOrder::Sequential,
+        }
+    }
+}
+
 /// Where the batches of a pipeline end.
 pub(crate) trait Sink: Sync {
     /// What one worker gathers.
@@ -19,6 +38,9 @@ pub(crate) trait Sink: Sync {
 
     /// Whether the order of the source's rows shows in what it makes of them.
     const KEEPS_ORDER: bool = true;
+
+    /// Whether it takes all batches, which are then sorted by their numbers.
+    const SORTS_BATCHES: bool = false;
 
     /// Whether it stores the rows that it consumes.
     const KEEPS_ROWS: bool = true;
@@ -59,6 +81,7 @@ pub(crate) struct Collected<B> {
 
 impl Sink for Collect<'_> {
     type Local = Collected<Held>;
+    const SORTS_BATCHES: bool = true;
 
     fn local(&self) -> Result<Collected<Held>> {
         Ok(Collected { batches: vec![], bytes: 0, reservation: self.ctx.memory.reserve(self.operator) })

@@ -78,6 +78,16 @@ impl Threshold {
         self.options.descending
     }
 
+    /// Whether NULLs come first.
+    pub fn nulls_first(&self) -> bool {
+        self.options.nulls_first
+    }
+
+    /// The type of the key.
+    pub fn data_type(&self) -> DataType {
+        self.ty
+    }
+
     /// The bound as it is.
     pub fn bound(&self) -> Option<Arc<Bound>> {
         self.bound.lock().clone()
@@ -121,7 +131,7 @@ impl Threshold {
     }
 
     /// Which keys sort before the bound, if that is a value; with `peers` also its own. To compare values takes far less than the row format.
-    fn compared(&self, keys: &ArrayRef, peers: bool) -> Result<Option<BooleanBuffer>> {
+    pub fn compared(&self, keys: &ArrayRef, peers: bool) -> Result<Option<BooleanBuffer>> {
         let Some(bound) = self.bound().filter(|bound| bound.values.is_some()) else { return Ok(None) };
         let compare = match (self.options.descending, peers) {
             (true, true) => gt_eq,

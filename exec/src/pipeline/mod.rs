@@ -135,7 +135,11 @@ impl Pipeline {
                 }),
                 _ => Ok(()),
             },
-            Source::Batches(_) | Source::External(_) => Ok(()),
+            Source::External(source) => {
+                source.set_top(&keys, threshold);
+                Ok(())
+            }
+            Source::Batches(_) => Ok(()),
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::operators::pre_aggregation::PreGroups;
 use crate::operators::project::project;
 use crate::operators::repeat::Repeats;
 use crate::operators::scan::{ScanSource, ScanState};
-use crate::operators::sink::Sink;
+use crate::operators::sink::{RowOrder, Sink};
 use crate::{Batch, Error, Result};
 
 /// Below this many rows a pipeline runs on the calling thread alone.
@@ -251,7 +251,7 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
 
     /// Drives the next rows of an external source through the stages; false if there are none.
     fn external(&self, worker: &mut Worker<S::Local>, source: &ExternalSource) -> Result<bool> {
-        let Some((order, batch)) = source.next(self.context, S::KEEPS_ORDER)? else { return Ok(false) };
+        let Some((order, batch)) = source.next(self.context, RowOrder::of::<S>())? else { return Ok(false) };
         // Rows in order stay together, so that a limit which another worker reaches leaves no gap in them.
         let size = if S::KEEPS_ORDER { batch.rows } else { 2 * self.context.query.settings.vector_size }.max(1);
         for start in (0..batch.rows).step_by(size) {
@@ -433,8 +433,10 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
             recorder.add(sink_node, &worker.sink);
             locals.push(worker.local);
         }
-        if let Source::Scan(scan) = &self.pipeline.source {
-            scan.describe(scanned, recorder);
+        match &self.pipeline.source {
+            Source::Scan(scan) => scan.describe(scanned, recorder),
+            Source::External(source) => source.describe(recorder),
+            Source::Batches(_) | Source::Later(_) => {}
         }
         match self.state.error.lock().take() {
             Some(error) => Err(error),

@@ -65,6 +65,8 @@ pub(crate) struct Executor<'a> {
     pub sends_codes: bool,
     /// All scans read few rows: see [`ScanInput::selective`].
     pub selective: bool,
+    /// All scans end before the first row of the result leaves.
+    pub is_blocking: bool,
     /// The limits of a small query.
     pub small: Option<ScanLimits>,
 }
@@ -115,6 +117,7 @@ impl<'a> Executor<'a> {
             passing: Passing::default(),
             sends_codes: false,
             selective: false,
+            is_blocking: false,
             small: None,
         }
     }

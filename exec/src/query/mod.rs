@@ -125,6 +125,7 @@ fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
 
 /// Runs the subplans in order and keeps what they give.
 pub(crate) fn run_subplans(query: &Query, exec: &mut Executor<'_>) -> Result<()> {
+    exec.is_blocking = external::is_blocking(&query.root);
     for subplan in &query.subplans {
         exec.required.add(&subplan.plan, subplan.plan.fields().iter().map(|f| f.id).collect());
     }

@@ -10,9 +10,14 @@ use arrow::array::{
 use arrow::compute::kernels::cmp;
 use arrow::compute::{CastOptions, cast, cast_with_options};
 use arrow::datatypes::{DataType as ArrowType, Float32Type, Float64Type};
+use parking_lot::Mutex;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Scan, UnaryOp, Value};
 
+use crate::pushdown::{BoundsFilter, Counters, RuntimeFilter};
 use crate::row_filter::{RowFilter, RowFilters};
+
+/// With more constants, a Bloom filter has a false positive for most row groups.
+const MOST_LOOKUPS: usize = 128;
 
 /// The filters of a scan, over columns by their names.
 #[derive(Clone, Debug, Default)]
@@ -22,6 +27,11 @@ pub struct Filters {
     /// One for each column that is read; empty: whole values, in the types that they have without `native_types`.
     pub(crate) requests: Vec<ColumnRequest>,
     pub(crate) rows: Option<RowFilters>,
+    runtime: Vec<RuntimeFilter>,
+    /// The threshold of a top-N, and whether it is descending if row groups may be reordered for it.
+    pub(crate) top: Option<(RuntimeFilter, Option<bool>)>,
+    /// Shared by all clones.
+    pub(crate) counters: Arc<Mutex<Counters>>,
 }
 
 /// How a scan reads a column of a file or DataFrame.
@@ -77,16 +87,44 @@ impl Filters {
         Filters { rows: Some(RowFilters { all: filters, returned }), ..self }
     }
 
+    /// Adds the runtime filter of a join on a column. `keys`: all values that pass it, if they are few.
+    pub fn add_runtime_filter(&mut self, column: Expr, filter: Arc<dyn BoundsFilter>, keys: Option<Vec<Literal>>) {
+        if let Some(keys) = keys {
+            let list = keys.into_iter().map(Expr::Literal).collect();
+            self.conjuncts.push(Expr::InList { input: Box::new(column.clone()), list, negated: false });
+        }
+        self.runtime.push(RuntimeFilter { column, filter });
+    }
+
+    /// Sets the threshold of a top-N, which is checked before each row group. With `descending`, row groups are read in that order.
+    pub fn set_top(&mut self, column: Expr, filter: Arc<dyn BoundsFilter>, descending: Option<bool>) {
+        self.top = Some((RuntimeFilter { column, filter }, descending));
+    }
+
+    /// Lines for EXPLAIN ANALYZE about the Parquet files that were read with these filters.
+    #[must_use]
+    pub fn describe(&self) -> Vec<String> {
+        self.counters.lock().lines().into()
+    }
+
+    /// The columns that must equal one of some constants.
+    pub(crate) fn equalities(&self) -> impl Iterator<Item = (&str, Vec<&Literal>)> {
+        let all = self.conjuncts.iter().filter_map(equality).filter(|(_, values)| values.len() <= MOST_LOOKUPS);
+        all.filter_map(|(id, values)| Some((self.columns.iter().find(|(known, _)| *known == id)?.1.as_str(), values)))
+    }
+
     /// The names of the columns that they are about.
     pub(crate) fn columns(&self) -> Vec<&str> {
-        let used: Vec<ColumnId> = self.conjuncts.iter().flat_map(Expr::columns).collect();
+        let runtime = self.runtime.iter().map(|filter| &filter.column);
+        let used: Vec<ColumnId> = self.conjuncts.iter().chain(runtime).flat_map(Expr::columns).collect();
         self.columns.iter().filter(|(id, _)| used.contains(id)).map(|(_, name)| name.as_str()).collect()
     }
 
     /// For each of `parts`, whether one of its rows may pass. `bounds` has those of a column by its name, where they are known.
     pub(crate) fn keep(&self, parts: usize, bounds: &dyn Fn(&str) -> Option<Bounds>) -> Vec<bool> {
         let mut kept = vec![true; parts];
-        for mask in self.conjuncts.iter().filter_map(|filter| self.possible(filter, bounds)) {
+        let runtime = self.runtime.iter().filter_map(|filter| filter.may_pass(&self.bounds(&filter.column, bounds)?));
+        for mask in self.conjuncts.iter().filter_map(|filter| self.possible(filter, bounds)).chain(runtime) {
             kept.iter_mut().zip(mask).for_each(|(kept, possible)| *kept &= possible);
         }
         kept
@@ -126,7 +164,7 @@ impl Filters {
     }
 
     /// The bounds of an expression: a column, or a cast of one that keeps the order of values.
-    fn bounds(&self, expr: &Expr, bounds: &dyn Fn(&str) -> Option<Bounds>) -> Option<Bounds> {
+    pub(crate) fn bounds(&self, expr: &Expr, bounds: &dyn Fn(&str) -> Option<Bounds>) -> Option<Bounds> {
         let (found, ty) = match expr {
             Expr::Column(id, ty) => {
                 let found = bounds(&self.columns.iter().find(|(known, _)| known == id)?.1)?;
@@ -140,6 +178,27 @@ impl Filters {
         let fitted = |array: &ArrayRef| fitted(array, &ty.to_arrow()).ok();
         Some(Bounds { min: fitted(&found.min)?, max: fitted(&found.max)?, nulls: found.nulls })
     }
+}
+
+/// The column and the constants of `=`, IN, or an OR of these.
+fn equality(filter: &Expr) -> Option<(ColumnId, Vec<&Literal>)> {
+    let (input, list) = match filter {
+        Expr::Binary { op: BinaryOp::Or, left, right, .. } => {
+            let (left, right) = (equality(left)?, equality(right)?);
+            return (left.0 == right.0).then(|| (left.0, [left.1, right.1].concat()));
+        }
+        Expr::Binary { op: BinaryOp::Eq, left, right, .. } => match &**left {
+            Expr::Literal(_) => (right, std::slice::from_ref(&**left)),
+            _ => (left, std::slice::from_ref(&**right)),
+        },
+        Expr::InList { input, list, negated: false } => (input, &list[..]),
+        _ => return None,
+    };
+    let column = match &**input {
+        Expr::Cast { input, ty, .. } if ty.is_integer() && input.data_type().is_integer() => input.as_column(),
+        other => other.as_column(),
+    };
+    column.zip(list.iter().map(|value| if let Expr::Literal(literal) = value { Some(literal) } else { None }).collect())
 }
 
 /// An array in another type; a value that this type does not have is an error.

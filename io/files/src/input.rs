@@ -114,7 +114,7 @@ pub(crate) fn open(path: &Path, options: &Options, progress: &Progress) -> Resul
         }
         Bytes::Remote(blocks) => {
             // The bytes that identify the format are fetched without read-ahead: this may be a Parquet file.
-            blocks.announce(std::iter::once(MAGIC as u64..u64::MAX));
+            blocks.read_ahead(MAGIC as u64);
             content(bytes.sequential(0).map_err(Error::file(path))?, path, options, Some(bytes))
         }
     }

@@ -22,6 +22,7 @@ mod names;
 mod options;
 mod parquet;
 mod pasted;
+mod pushdown;
 mod remote;
 mod row_filter;
 mod sink;
@@ -44,6 +45,7 @@ pub use many::{
 };
 pub use mysql_times::{check_times_of_day, has_long_times, mysql_time_text};
 pub use options::{Compression, DateOrder, Format, Options};
+pub use pushdown::{BoundsFilter, ColumnClaims};
 pub use remote::{Addresses, RemoteFile, RemoteStore, is_address, use_addresses, use_remote_store};
 pub use row_filter::RowFilter;
 pub use sink::{BadRow, Place, Rejected, Sink};

@@ -153,12 +153,12 @@ impl Source {
         (is_split || part.has_middle()).then_some(self)
     }
 
-    /// The file, if it is one of Parquet.
-    pub(crate) fn parquet(&self) -> Option<&parquet::File> {
-        if let Content::Parquet(file) = &self.content { Some(file) } else { None }
+    /// The statistics of a Parquet file.
+    pub(crate) fn summary(&self) -> Option<Arc<parquet::Summary>> {
+        if let Content::Parquet(file) = &self.content { Some(file.summary()) } else { None }
     }
 
-    /// The same, to keep.
+    /// The file, if it is a Parquet file.
     pub(crate) fn into_parquet(self) -> Option<parquet::File> {
         if let Content::Parquet(file) = self.content { Some(file) } else { None }
     }

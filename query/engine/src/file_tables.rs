@@ -191,6 +191,16 @@ impl FileTables {
         self.tables.is_empty() && self.given.is_empty()
     }
 
+    /// Lets scans rely on the statistics of Parquet files. Given tables rule that out, since they may be readable only once.
+    pub(crate) fn allow_claims(&self) {
+        self.tables.iter().filter(|_| self.given.is_empty()).for_each(|table| table.files.allow_claims());
+    }
+
+    /// Whether a scan has found those statistics to be wrong.
+    pub(crate) fn have_wrong_claims(&self) -> bool {
+        self.tables.iter().any(|table| table.files.has_wrong_claims())
+    }
+
     /// Whether files have other types than they seemed to have.
     pub(crate) fn are_outdated(&self) -> bool {
         self.tables.iter().any(|table| table.files.is_outdated())

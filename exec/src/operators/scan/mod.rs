@@ -35,6 +35,7 @@ use keys::{IndexFilter, KeyConditions};
 pub(crate) use morsel::ScanState;
 pub(crate) use paths::Paths;
 use paths::SegmentPaths;
+pub(crate) use predicates::are_selective_keys;
 use predicates::{Prepared, ScanPredicate};
 pub(crate) use selective::Effort;
 use top::Top;

@@ -57,6 +57,11 @@ impl ScanPredicate {
     }
 }
 
+/// Whether a run-time filter excludes enough of the values within `bounds` to be worth its cost.
+pub(crate) fn are_selective_keys(keys: &Arc<KeySet>, bounds: Bounds) -> bool {
+    ScanPredicate::of_keys(0, keys.clone(), bounds).is_some()
+}
+
 /// A guess of the cost of a row, for the order before anything is measured.
 pub(super) fn guess(predicate: &Predicate) -> u32 {
     match predicate {

@@ -116,6 +116,7 @@ impl<'a> Sorting<'a> {
 
 impl Sink for Sorting<'_> {
     type Local = Collected<Batch>;
+    const SORTS_BATCHES: bool = true;
 
     fn local(&self) -> Result<Collected<Batch>> {
         Ok(Collected { batches: vec![], bytes: 0, reservation: self.ctx.memory.reserve("a sort") })

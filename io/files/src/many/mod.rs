@@ -14,11 +14,13 @@ mod stream;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray, new_null_array};
 use parking_lot::Mutex;
 use stoa_plan::DataType;
 
+use crate::parquet::Summary;
 use crate::remote::is_address;
 use crate::{
     BadRow, Column, ColumnRequest, Error, Filters, Note, Options, Place, Result, Sink, Source, Table, evidence::evidence,
@@ -65,6 +67,11 @@ pub struct Files {
     named: bool,
     /// The first file, which is open already.
     first: Mutex<Option<Source>>,
+    /// Those of the Parquet files that were inspected, from the first file on.
+    summaries: Vec<Arc<Summary>>,
+    /// See [`Files::allow_claims`].
+    allows_claims: AtomicBool,
+    has_wrong_claims: AtomicBool,
     understood: Option<String>,
     notes: Vec<Note>,
 }
@@ -74,6 +81,7 @@ struct Inspected {
     found: Vec<Found>,
     native: Vec<Found>,
     forms: Options,
+    summary: Option<Arc<Summary>>,
 }
 
 impl Files {
@@ -117,10 +125,11 @@ impl Files {
             forms.ok_or(error)
         })?;
         let (mut columns, mut forms) = (first.found(), first.forms(options));
-        let mut native = first.found_native();
+        let (mut native, mut summaries) = (first.found_native(), Vec::from_iter(first.summary()));
         let mut unite = |inspected: Inspected| {
             schema::unite(&mut columns, inspected.found);
             schema::unite_native(&mut native, inspected.native);
+            summaries.extend(inspected.summary.filter(|_| (1..=LOOKED_AT).contains(&summaries.len())));
         };
         if !others.is_empty() {
             let mut flawed = vec![];
@@ -145,11 +154,9 @@ impl Files {
         let mut files = Files {
             named: are_named(&columns),
             columns,
-            constants: vec![],
             native,
             has_schema: first.has_schema(),
-            parts: vec![],
-            target: None,
+            summaries,
             count: paths.len(),
             has_first: true,
             understood: first.options(),
@@ -159,6 +166,7 @@ impl Files {
             forms,
             known,
             paths,
+            ..Files::default()
         };
         files.add_constants();
         Ok(files)
@@ -332,7 +340,12 @@ fn open(path: &Path, options: &Options, table: Option<&Table>) -> Result<Source>
 
 fn inspect(path: &Path, options: &Options) -> Result<Inspected> {
     let source = open(path, options, None)?;
-    Ok(Inspected { found: source.found(), native: source.found_native(), forms: source.forms(options) })
+    Ok(Inspected {
+        found: source.found(),
+        native: source.found_native(),
+        forms: source.forms(options),
+        summary: source.summary(),
+    })
 }
 
 /// Looks into files, several at once.

@@ -13,7 +13,10 @@ use super::Files;
 use crate::parquet::{Part, Projected, Scanner};
 use crate::{Filters, Result, Source};
 
-/// The row groups that are left, each with the number of its file.
+/// The low bits of a position count the batches of a row group.
+const BATCH_BITS: u32 = 32;
+
+/// The row groups that are left, each with the position of its next batch.
 pub(super) struct RowGroups {
     left: Mutex<Left>,
     /// Those that are begun, by the thread that has read them last.
@@ -22,46 +25,60 @@ pub(super) struct RowGroups {
 
 struct Left {
     files: std::vec::IntoIter<usize>,
+    /// How many row groups were taken.
+    taken: usize,
     /// Of the file that was opened last, the last one first.
-    parts: Vec<(usize, Arc<Projected>, Part)>,
+    parts: Vec<(Arc<Projected>, Part)>,
 }
 
 impl RowGroups {
     /// Those of the files with these numbers.
     pub fn new(files: Vec<usize>) -> RowGroups {
-        RowGroups { left: Mutex::new(Left { files: files.into_iter(), parts: vec![] }), begun: Mutex::default() }
+        RowGroups { left: Mutex::new(Left { files: files.into_iter(), taken: 0, parts: vec![] }), begun: Mutex::default() }
     }
 
-    /// Some rows of some columns; `None`: all that are left are of row groups that other threads have begun.
-    pub fn any(&self, files: &Files, columns: &[u32], filters: &Filters) -> Result<Option<RecordBatch>> {
+    /// Some rows with their position in the files; `None`: all that are left are of row groups that other threads have begun.
+    pub fn any(&self, files: &Files, columns: &[u32], filters: &Filters) -> Result<Option<(usize, RecordBatch)>> {
         let thread = std::thread::current().id();
         loop {
             let own = self.begun.lock().extract_if(.., |(of, ..)| *of == thread).next();
-            let (file, mut decoder) = match own {
-                Some((_, file, decoder)) => (file, decoder),
+            let (position, mut decoder) = match own {
+                Some((_, position, decoder)) => (position, decoder),
                 None => match self.next_part(files, columns, filters)? {
-                    Some((file, projected, part)) => (file, Scanner::new(&projected, &part)?),
+                    Some((position, projected, part)) => (position, Scanner::new(&projected, &part)?),
                     None => return Ok(None),
                 },
             };
             if let Some(rows) = decoder.next()? {
-                self.begun.lock().push((thread, file, decoder));
-                return Ok(Some(rows));
+                self.begun.lock().push((thread, position + 1, decoder));
+                return Ok(Some((position, rows)));
             }
         }
     }
 
     fn next_part(&self, files: &Files, columns: &[u32], filters: &Filters) -> Result<Option<(usize, Arc<Projected>, Part)>> {
+        while let Some((position, projected, part)) = self.pop(files, columns, filters)? {
+            if !projected.skips(&part) {
+                projected.begin(&part);
+                return Ok(Some((position, projected, part)));
+            }
+        }
+        Ok(None)
+    }
+
+    fn pop(&self, files: &Files, columns: &[u32], filters: &Filters) -> Result<Option<(usize, Arc<Projected>, Part)>> {
         let mut left = self.left.lock();
         while left.parts.is_empty()
             && let Some(file) = left.files.next()
         {
             if let Some(parquet) = files.wanted_of(file, filters)?.and_then(Source::into_parquet) {
-                let (projected, parts) =
+                let (projected, mut parts) =
                     parquet.projected(files.table(columns.iter().map(|at| *at as usize), &filters.requests, file))?;
-                left.parts.extend(parts.into_iter().rev().map(|part| (file, projected.clone(), part)));
+                projected.sort_for_top(&mut parts);
+                left.parts.extend(parts.into_iter().rev().map(|part| (projected.clone(), part)));
             }
         }
-        Ok(left.parts.pop())
+        left.taken += 1;
+        Ok(left.parts.pop().map(|(projected, part)| (left.taken << BATCH_BITS, projected, part)))
     }
 }

@@ -1,10 +1,13 @@
-//! What the optimizer is given of files: their rows, by their sizes, and what the footer of the first one has of its columns.
+//! Statistics of files for the optimizer and the executor: from Parquet footers, or else from file sizes.
 
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
-use stoa_plan::{ColumnStatistics, TableStatistics};
+use stoa_plan::{ColumnStatistics, DataType, TableStatistics};
 
 use super::{Files, LOOKED_AT};
+use crate::ColumnClaims;
+use crate::parquet::ColumnSummary;
 
 /// Bytes of a value in a text, about.
 const VALUE_BYTES: usize = 8;
@@ -19,17 +22,54 @@ impl Files {
     /// Estimates for the optimizer; no row is read for them.
     #[must_use]
     pub fn statistics(&self) -> TableStatistics {
+        let column = |at: usize| self.summary(at).map_or_else(ColumnStatistics::default, |summary| summary.statistics());
+        TableStatistics { rows: self.estimated_rows(), columns: (0..self.columns.len()).map(column).collect(), partitions: 1 }
+    }
+
+    fn estimated_rows(&self) -> u64 {
+        if self.summaries.len() == self.paths.len() {
+            return self.summaries.iter().map(|summary| summary.rows).fold(0, u64::saturating_add);
+        }
         let some = self.paths.iter().step_by(self.paths.len().div_ceil(LOOKED_AT).max(1));
         let all = some.clone().map(|path| bytes(path)).sum::<f64>() * self.paths.len() as f64 / some.len().max(1) as f64;
-        let first = self.first.lock();
-        let (Some(file), Some(path)) = (first.as_ref().and_then(crate::Source::parquet), self.paths.first()) else {
-            let rows = (all / (VALUE_BYTES * self.own()).max(1) as f64).ceil() as u64;
-            return TableStatistics { rows, columns: vec![ColumnStatistics::default(); self.columns.len()], partitions: 1 };
-        };
-        // Other files have other ranges of values.
-        let known = if self.paths.len() == 1 { file.statistics() } else { vec![] };
-        let columns =
-            known.into_iter().chain(std::iter::repeat_with(ColumnStatistics::default)).take(self.columns.len()).collect();
-        TableStatistics { rows: (file.rows() as f64 * all / bytes(path)).round() as u64, columns, partitions: 1 }
+        match self.summaries.first().zip(self.paths.first()) {
+            Some((first, path)) => (first.rows as f64 * all / bytes(path)).round() as u64,
+            None => (all / (VALUE_BYTES * self.own()).max(1) as f64).ceil() as u64,
+        }
+    }
+
+    /// The summary of a column, if all files were inspected and have it in one type.
+    fn summary(&self, column: usize) -> Option<ColumnSummary> {
+        let (name, ty) = self.columns.get(column).filter(|_| self.summaries.len() == self.paths.len())?;
+        let with_rows = self.summaries.iter().filter(|summary| summary.rows > 0);
+        with_rows.map(|summary| summary.column(name).filter(|own| own.ty == *ty)).reduce(|a, b| Some(a?.merge(b?)))?
+    }
+
+    /// What the footers say about a column that is read as `ty`.
+    #[must_use]
+    pub fn claims(&self, column: u32, ty: DataType) -> ColumnClaims {
+        self.summary(column as usize).filter(|summary| summary.ty == ty).map(|summary| summary.claims()).unwrap_or_default()
+    }
+
+    /// Lets scans rely on claims. The caller must repeat a statement that fails with [`Files::has_wrong_claims`].
+    pub fn allow_claims(&self) {
+        self.allows_claims.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether scans may rely on claims.
+    #[must_use]
+    pub fn allows_claims(&self) -> bool {
+        self.allows_claims.load(Ordering::Relaxed)
+    }
+
+    /// Records that a value has contradicted a claim.
+    pub fn refute_claims(&self) {
+        self.has_wrong_claims.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a value has contradicted a claim.
+    #[must_use]
+    pub fn has_wrong_claims(&self) -> bool {
+        self.has_wrong_claims.load(Ordering::Relaxed)
     }
 }

@@ -76,11 +76,16 @@ impl Sink for Out {
 }
 
 impl Files {
+    /// Whether all are Parquet files, by their names or by the options.
+    #[must_use]
+    pub fn are_parquet(&self) -> bool {
+        self.target.is_none() && self.paths.iter().all(|path| is_named_parquet(path, &self.options))
+    }
+
     /// The rows of some columns, by their positions, read with so many threads; see [`Files::read`].
     #[must_use]
     pub fn stream(self: &Arc<Self>, columns: &[u32], mut filters: Filters, threads: usize) -> Stream {
-        let is_parquet = self.target.is_none() && self.paths.iter().all(|path| is_named_parquet(path, &self.options));
-        let late_filters = filters.rows.take_if(|_| !is_parquet);
+        let late_filters = filters.rows.take_if(|_| !self.are_parquet());
         let wanted = Arc::new(Wanted { files: self.clone(), columns: columns.to_vec(), filters });
         Stream { wanted, threads, late_filters, reading: OnceLock::new() }
     }
@@ -93,7 +98,9 @@ impl Stream {
     /// Those of [`Files::read`].
     pub fn next(&self) -> Result<Option<RecordBatch>> {
         let threads = self.threads;
-        self.take(|| self.spawn(1, move |wanted, out| wanted.files.read(&wanted.columns, &wanted.filters, threads, out)))
+        let rows =
+            self.take(|| self.spawn(1, move |wanted, out| wanted.files.read(&wanted.columns, &wanted.filters, threads, out)))?;
+        Ok(rows.map(|(_, rows)| rows))
     }
 
     /// Rows in any order, whose strings may be codes of a dictionary. Each thread that asks goes on until it gets `None`.
@@ -101,6 +108,14 @@ impl Stream {
     /// # Errors
     /// Those of [`Files::read`].
     pub fn any(&self) -> Result<Option<RecordBatch>> {
+        Ok(self.numbered()?.map(|(_, rows)| rows))
+    }
+
+    /// As [`Stream::any`]. If [`Files::are_parquet`], the numbers of the batches give their order in the files.
+    ///
+    /// # Errors
+    /// Those of [`Files::read`].
+    pub fn numbered(&self) -> Result<Option<(usize, RecordBatch)>> {
         self.take(|| {
             let Wanted { files, filters, .. } = &*self.wanted;
             let numbers = files.wanted(filters);
@@ -139,14 +154,14 @@ impl Stream {
         Reading::Threads(Mutex::new((receiver, threads)))
     }
 
-    fn take(&self, begin: impl FnOnce() -> Reading) -> Result<Option<RecordBatch>> {
+    fn take(&self, begin: impl FnOnce() -> Reading) -> Result<Option<(usize, RecordBatch)>> {
         let Wanted { files, columns, filters } = &*self.wanted;
         let rows = match self.reading.get_or_init(begin) {
             Reading::RowGroups(groups) => groups.any(files, columns, filters)?,
-            Reading::Threads(threads) => Self::receive(threads)?,
+            Reading::Threads(threads) => Self::receive(threads)?.map(|rows| (0, rows)),
         };
         match &self.late_filters {
-            Some(filters) => rows.map(|rows| filters.apply(&rows)).transpose(),
+            Some(filters) => rows.map(|(number, rows)| Ok((number, filters.apply(&rows)?))).transpose(),
             None => Ok(rows),
         }
     }

@@ -1,34 +1,144 @@
-//! Decodes the footer, including those of writers that depart from the specification.
+//! Decodes the footer and the page index, including those of writers that depart from the specification.
 
-use std::sync::Arc;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
 
+use arrow::datatypes::{Field, Schema};
+use parking_lot::Mutex;
+use parquet::DecodeResult;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
-use parquet::errors::Result;
+use parquet::errors::{ParquetError, Result};
 use parquet::file::metadata::{
-    ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataOptions, ParquetMetaDataReader, RowGroupMetaData,
+    ColumnChunkMetaData, FileMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataOptions, ParquetMetaDataPushDecoder,
+    ParquetMetaDataReader, RowGroupMetaData,
 };
-use parquet::file::reader::ChunkReader;
+use parquet::file::reader::{ChunkReader, Length};
 use parquet::schema::types::SchemaDescPtr;
 
-use super::{thrift, validate};
+use super::{Summary, cache, decoded, logical_types, meaning, thrift, validate};
+use crate::arrays::Stored;
 use crate::remote::Bytes;
 
 /// The path of field ids in parquet.thrift, from `FileMetaData`.
 const BLOOM_FILTER_LENGTH: &[i64] = &[4, 1, 3, 15];
+/// The first request to a remote file fetches this fraction of it, within these limits, in the hope of getting all metadata.
+const TAIL_FRACTION: u64 = 1024;
+const TAIL_BYTES: (u64, u64) = (32 << 10, 1 << 20);
+/// Memory of a column's Arrow field and summary, about.
+const COLUMN_BYTES: usize = 512;
+
+/// A decoded footer.
+pub(super) struct Footer {
+    encoded: bytes::Bytes,
+    pub metadata: ArrowReaderMetadata,
+    pub stored: Vec<Stored>,
+    pub summary: OnceLock<Arc<Summary>>,
+    page_index: Mutex<Option<PageIndex>>,
+}
+
+/// The page index of a footer. It can change while the footer stays the same, so its bytes are compared too.
+#[derive(Clone)]
+struct PageIndex {
+    range: Range<u64>,
+    encoded: bytes::Bytes,
+    metadata: ArrowReaderMetadata,
+}
+
+impl Footer {
+    /// The current footer of a file, and whether it was decoded before.
+    pub fn read(path: &Path, file: &Bytes) -> Result<(Arc<Footer>, bool)> {
+        let known = cache::candidate(path);
+        if let Bytes::Remote(blocks) = file {
+            let guess = (file.len() / TAIL_FRACTION).clamp(TAIL_BYTES.0, TAIL_BYTES.1);
+            let tail = known.as_ref().map_or(guess, |known| guess.max(known.encoded.len() as u64 + 8));
+            blocks.announce(std::iter::once(file.len().saturating_sub(tail)..file.len()), 1);
+        }
+        let Some((start, length)) = validate::footer_range(file)? else {
+            // The library explains why there is none.
+            ParquetMetaDataReader::new().parse_and_finish(file)?;
+            return Err(ParquetError::General("the file changed while it was being read".into()));
+        };
+        let encoded = file.get_bytes(start, length)?;
+        if let Some(known) = known.filter(|known| known.encoded == encoded) {
+            return Ok((known, true));
+        }
+        let footer = Arc::new(Footer::decode(encoded)?);
+        cache::keep(path, &footer);
+        Ok((footer, false))
+    }
+
+    fn decode(encoded: bytes::Bytes) -> Result<Footer> {
+        validate::footer(&encoded)?;
+        let mut metadata = decode(&encoded, None)?;
+        validate::row_groups(metadata.metadata())?;
+        let declared = metadata.metadata().file_metadata().schema_descr_ptr();
+        if logical_types::has_interval(declared.root_schema()) {
+            metadata = decode(&encoded, Some(Arc::new(logical_types::intervals_as_bytes(&declared)?)))?;
+        }
+        let fields = metadata.schema().fields().iter().zip(metadata.parquet_schema().root_schema().get_fields());
+        let fields: Vec<Field> = fields.map(|(field, stored)| decoded(field, stored)).collect();
+        let schema = Schema::new_with_metadata(fields, metadata.schema().metadata().clone());
+        let meanings =
+            declared.root_schema().get_fields().iter().zip(schema.fields()).map(|(stored, field)| meaning(field, stored));
+        let stored = Stored::all(&logical_types::to_arrow(&schema, &declared), meanings);
+        let options = ArrowReaderOptions::default().with_schema(Arc::new(schema));
+        let metadata = ArrowReaderMetadata::try_new(with_row_count(metadata.metadata()), options)?;
+        Ok(Footer { encoded, metadata, stored, summary: OnceLock::new(), page_index: Mutex::default() })
+    }
+
+    /// The metadata with the page index, unless that is missing or damaged.
+    pub fn with_page_index(self: &Arc<Self>, path: &Path, file: &Bytes) -> Option<ArrowReaderMetadata> {
+        let read =
+            |range: &Range<u64>| file.get_bytes(range.start, usize::try_from(range.end.checked_sub(range.start)?).ok()?).ok();
+        let known = self.page_index.lock().clone();
+        if let Some(known) = known.filter(|known| read(&known.range).is_some_and(|encoded| encoded == known.encoded)) {
+            return Some(known.metadata);
+        }
+        let plain = self.metadata.metadata();
+        plain.row_groups().first()?.columns().iter().find_map(ColumnChunkMetaData::offset_index_offset)?;
+        let decoder = ParquetMetaDataPushDecoder::try_new_with_metadata(file.len(), ParquetMetaData::clone(plain)).ok()?;
+        let mut decoder = decoder.with_page_index_policy(PageIndexPolicy::Optional);
+        let DecodeResult::NeedsData(mut ranges) = decoder.try_decode().ok()? else { return None };
+        let range = ranges.pop()?;
+        let encoded = read(&range)?;
+        decoder.push_range(range.clone(), encoded.clone()).ok()?;
+        let DecodeResult::Data(indexed) = decoder.try_decode().ok()? else { return None };
+        let options = ArrowReaderOptions::default().with_schema(self.metadata.schema().clone());
+        let metadata = ArrowReaderMetadata::try_new(Arc::new(indexed), options).ok()?;
+        *self.page_index.lock() = Some(PageIndex { range, encoded, metadata: metadata.clone() });
+        cache::keep(path, self);
+        Some(metadata)
+    }
+
+    /// Its size in memory.
+    pub fn memory(&self) -> usize {
+        let index =
+            self.page_index.lock().as_ref().map_or(0, |index| index.encoded.len() + index.metadata.metadata().memory_size());
+        self.encoded.len() + self.metadata.metadata().memory_size() + self.stored.len() * COLUMN_BYTES + index
+    }
+}
 
 /// `schema` replaces that of the file.
-pub(super) fn read(file: &Bytes, index: PageIndexPolicy, schema: Option<SchemaDescPtr>) -> Result<ArrowReaderMetadata> {
+fn decode(encoded: &[u8], schema: Option<SchemaDescPtr>) -> Result<ArrowReaderMetadata> {
     let options = schema.map(|schema| ParquetMetaDataOptions::new().with_schema(schema));
-    let reader = ParquetMetaDataReader::new().with_page_index_policy(index).with_metadata_options(options.clone());
-    let metadata = reader.parse_and_finish(file).or_else(|error| without_private_fields(file, options.as_ref()).ok_or(error))?;
+    let decode = |encoded: &[u8]| ParquetMetaDataReader::decode_metadata_with_options(encoded, options.as_ref());
+    // Dremio wrote a list under the field id that the specification uses for `bloom_filter_length`. The library does not check the type.
+    let without_private_fields = || decode(&thrift::hide_lists(encoded, BLOOM_FILTER_LENGTH)?).ok();
+    let metadata = decode(encoded).or_else(|error| without_private_fields().ok_or(error))?;
     ArrowReaderMetadata::try_new(Arc::new(without_zero_offsets(metadata)?), ArrowReaderOptions::default())
 }
 
-/// Dremio wrote a list under the field id that the specification uses for `bloom_filter_length`. The library does not check the type.
-fn without_private_fields(file: &Bytes, options: Option<&ParquetMetaDataOptions>) -> Option<ParquetMetaData> {
-    let (start, length) = validate::footer_range(file).ok()??;
-    let footer = thrift::hide_lists(&file.get_bytes(start, length).ok()?, BLOOM_FILTER_LENGTH)?;
-    ParquetMetaDataReader::decode_metadata_with_options(&footer, options).ok()
+/// Some writers leave the row count of the file at zero, and the library would then decode nothing.
+fn with_row_count(metadata: &Arc<ParquetMetaData>) -> Arc<ParquetMetaData> {
+    let (file, groups) = (metadata.file_metadata(), metadata.row_groups());
+    if file.num_rows() != 0 {
+        return metadata.clone();
+    }
+    let rows = groups.iter().fold(0i64, |rows, group| rows.saturating_add(group.num_rows()));
+    let (properties, orders) = (file.key_value_metadata().cloned(), file.column_orders().cloned());
+    let file = FileMetaData::new(file.version(), rows, None, properties, file.schema_descr_ptr(), orders);
+    Arc::new(ParquetMetaData::new(file, groups.to_vec()))
 }
 
 /// A dictionary offset of 0 means that the chunk starts at its data offset.

@@ -2,10 +2,13 @@
 //! columns that the table has are read, a page at a time, so that memory does not grow with the size of a row group. Row groups and pages whose
 //! statistics exclude every row that a query wants are left out.
 
+mod bloom;
+mod cache;
 mod codes;
 mod decoder;
 mod footer;
 pub(crate) mod logical_types;
+mod parts;
 mod pruning;
 mod selective;
 mod statistics;
@@ -17,19 +20,19 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::{DECIMAL64_MAX_PRECISION, DataType as ArrowType, Field, Schema, TimeUnit};
+use arrow::datatypes::{DECIMAL64_MAX_PRECISION, DataType as ArrowType, Field, TimeUnit};
 use parking_lot::Mutex;
-use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions, RowSelection};
+use parquet::arrow::arrow_reader::{ArrowReaderMetadata, RowSelection};
 use parquet::basic::{ConvertedType, LogicalType, Type as Physical};
-use parquet::errors::ParquetError;
-use parquet::file::metadata::{FileMetaData, PageIndexPolicy, ParquetMetaData};
 use parquet::schema::types::Type;
 use stoa_functions::Zone;
-use stoa_plan::{ColumnStatistics, DataType};
+use stoa_plan::DataType;
 
 use self::decoder::Decoder;
 pub(crate) use self::decoder::Projected;
+use self::footer::Footer;
 pub(crate) use self::selective::Scanner;
+pub(crate) use self::statistics::{ColumnSummary, Summary};
 use crate::arrays::{Meaning, Stored};
 use crate::error::catch_panic;
 use crate::filter::Filters;
@@ -45,6 +48,9 @@ const WAITING: usize = 2;
 pub(crate) struct File {
     path: PathBuf,
     bytes: Bytes,
+    footer: Arc<Footer>,
+    is_cached: bool,
+    /// That of the footer, with the page index once a scan has needed it.
     metadata: ArrowReaderMetadata,
     pub stored: Vec<Stored>,
     /// See [`crate::arrays::Arranged::zone`].
@@ -110,14 +116,10 @@ pub(crate) struct Part {
 impl File {
     pub fn open(path: &Path, cancel: &Cancel) -> Result<File> {
         let bytes = Bytes::open(path, cancel).map_err(Error::file(path))?;
-        validate::footer(&bytes).map_err(|error| Error::content(path, error.to_string()))?;
-        let (metadata, stored) = catch_panic(path, || load(path, &bytes, PageIndexPolicy::Skip))?;
-        Ok(File { path: path.to_owned(), bytes, metadata, stored, zone: Zone::UTC, filters: Filters::default(), part: None })
-    }
-
-    /// How many rows it has.
-    pub fn rows(&self) -> u64 {
-        self.metadata.metadata().row_groups().iter().map(|group| group.num_rows().unsigned_abs()).sum()
+        let (footer, is_cached) =
+            catch_panic(path, || Footer::read(path, &bytes).map_err(|e| Error::content(path, e.to_string())))?;
+        let (path, metadata, stored) = (path.to_owned(), footer.metadata.clone(), footer.stored.clone());
+        Ok(File { path, bytes, footer, is_cached, metadata, stored, zone: Zone::UTC, filters: Filters::default(), part: None })
     }
 
     /// Names and types of the columns.
@@ -125,16 +127,9 @@ impl File {
         self.stored.iter().map(|stored| (stored.field.name().clone(), stored.sql_type())).collect()
     }
 
-    /// Estimates of the columns.
-    pub fn statistics(&self) -> Vec<ColumnStatistics> {
-        let (schema, mut all) = (self.metadata.parquet_schema(), vec![ColumnStatistics::default(); self.stored.len()]);
-        for leaf in 0..schema.num_columns() {
-            let at = schema.get_column_root_idx(leaf);
-            if let Some(stored) = self.stored.get(at).filter(|stored| !stored.field.data_type().is_nested()) {
-                all[at] = statistics::of_column(self.metadata.metadata().row_groups(), leaf, stored.field.data_type());
-            }
-        }
-        all
+    /// Its row count and the statistics of its columns.
+    pub fn summary(&self) -> Arc<Summary> {
+        self.footer.summary.get_or_init(|| Arc::new(Summary::new(&self.metadata, &self.stored, &self.bytes))).clone()
     }
 
     /// The file for the rows of a table, and the parts of it that are to be read.
@@ -142,13 +137,16 @@ impl File {
         let names: Vec<String> = self.stored.iter().map(|stored| stored.field.name().clone()).collect();
         let columns = table.match_columns(&self.path, &names)?;
         let path = self.path.clone();
-        let parts = catch_panic(&path, || self.parts())?;
         let leaves = self.leaves(&columns);
-        if let Bytes::Remote(blocks) = &self.bytes {
-            let groups = parts.iter().map(|part| self.metadata.metadata().row_group(part.group));
-            let chunks = groups.flat_map(|group| leaves.iter().map(move |leaf| group.column(*leaf).byte_range()));
-            blocks.announce(chunks.map(|(start, length)| start..start + length));
-        }
+        let parts = catch_panic(&path, || {
+            let parts = self.parts(&leaves);
+            if let Bytes::Remote(blocks) = &self.bytes {
+                let chunks = parts.iter().flat_map(|part| leaves.iter().map(move |leaf| (part, *leaf)));
+                let threads = std::thread::available_parallelism().map_or(1, usize::from).min(parts.len());
+                blocks.announce(chunks.flat_map(|(part, leaf)| self.byte_ranges(part, leaf)), threads * leaves.len());
+            }
+            Ok(parts)
+        })?;
         Ok((Arc::new(Projected { file: self, table, columns, leaves }), parts))
     }
 
@@ -204,39 +202,6 @@ impl File {
         Error::content(&self.path, what)
     }
 
-    /// The row groups and pages that statistics do not exclude.
-    fn parts(&mut self) -> Result<Vec<Part>> {
-        let groups = self.metadata.metadata().row_groups();
-        let kept = self.filters.keep(groups.len(), &|name| pruning::groups(&self.metadata, &self.stored, name));
-        let whole = |group: usize| Part { group, selection: None, rows: groups[group].num_rows().unsigned_abs() };
-        let mut parts: Vec<Part> = self.groups().into_iter().filter(|group| kept[*group]).map(whole).collect();
-        let columns = self.filters.columns();
-        if !parts.is_empty() && !columns.is_empty() {
-            let (indexed, _) = load(&self.path, &self.bytes, PageIndexPolicy::Optional)?;
-            for part in &mut parts {
-                part.selection = pruning::rows(&indexed, &self.stored, part.group, &self.filters, &columns);
-                part.rows = part.selection.as_ref().map_or(part.rows, |rows| rows.row_count() as u64);
-            }
-            parts.retain(|part| part.rows > 0);
-            self.metadata = indexed;
-        }
-        Ok(parts)
-    }
-
-    /// The row groups of the part that is read.
-    fn groups(&self) -> Vec<usize> {
-        let sizes = self.metadata.metadata().row_groups().iter().map(|group| group.compressed_size().unsigned_abs());
-        let (all, mut before) = (sizes.clone().fold(0, u64::saturating_add), 0u64);
-        let mut found = vec![];
-        for (group, size) in sizes.enumerate() {
-            if self.part.as_ref().is_none_or(|part| part.has_group(before, size, all)) {
-                found.push(group);
-            }
-            before = before.saturating_add(size);
-        }
-        found
-    }
-
     /// Hands the rows of all parts on in order.
     fn load<S: Sink>(
         &self,
@@ -270,41 +235,11 @@ fn decode(of: &Arc<Projected>, part: &Part, out: &SyncSender<Result<RecordBatch>
             out.send(batch).is_ok() && goes_on
         })
     };
+    of.begin(part);
     let sent = match of.file.filters.rows {
         // Filtered rows cannot be counted to detect a thread that ends early.
         Some(_) => catch_panic(&of.file.path, || Scanner::new(of, part).map(|mut scanner| send(&mut || scanner.next()))),
         None => Decoder::for_load(of, part).map(|mut decoder| send(&mut || decoder.next())),
     };
     sent.unwrap_or_else(|error| out.send(Err(error)).is_ok())
-}
-
-/// What the end of a file says of it.
-fn load(path: &Path, file: &Bytes, index: PageIndexPolicy) -> Result<(ArrowReaderMetadata, Vec<Stored>)> {
-    let broken = |e: ParquetError| Error::content(path, e.to_string());
-    let mut metadata = footer::read(file, index, None).map_err(broken)?;
-    validate::row_groups(metadata.metadata()).map_err(broken)?;
-    let declared = metadata.metadata().file_metadata().schema_descr_ptr();
-    if logical_types::has_interval(declared.root_schema()) {
-        let schema = Arc::new(logical_types::intervals_as_bytes(&declared).map_err(broken)?);
-        metadata = footer::read(file, index, Some(schema)).map_err(broken)?;
-    }
-    let fields = metadata.schema().fields().iter().zip(metadata.parquet_schema().root_schema().get_fields());
-    let fields: Vec<Field> = fields.map(|(field, stored)| decoded(field, stored)).collect();
-    let schema = Schema::new_with_metadata(fields, metadata.schema().metadata().clone());
-    let meanings = declared.root_schema().get_fields().iter().zip(schema.fields()).map(|(stored, field)| meaning(field, stored));
-    let stored = Stored::all(&logical_types::to_arrow(&schema, &declared), meanings);
-    let options = ArrowReaderOptions::default().with_schema(Arc::new(schema));
-    Ok((ArrowReaderMetadata::try_new(with_row_count(metadata.metadata()), options).map_err(broken)?, stored))
-}
-
-/// Some writers leave the row count of the file at zero, and the library would then decode nothing.
-fn with_row_count(metadata: &Arc<ParquetMetaData>) -> Arc<ParquetMetaData> {
-    let (file, groups) = (metadata.file_metadata(), metadata.row_groups());
-    if file.num_rows() != 0 {
-        return metadata.clone();
-    }
-    let rows = groups.iter().fold(0i64, |rows, group| rows.saturating_add(group.num_rows()));
-    let (properties, orders) = (file.key_value_metadata().cloned(), file.column_orders().cloned());
-    let file = FileMetaData::new(file.version(), rows, None, properties, file.schema_descr_ptr(), orders);
-    Arc::new(ParquetMetaData::new(file, groups.to_vec()))
 }

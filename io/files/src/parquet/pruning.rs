@@ -5,13 +5,16 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType as ArrowType, TimeUnit};
 use parquet::arrow::arrow_reader::statistics::StatisticsConverter;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, RowSelection, RowSelector};
+use parquet::file::metadata::RowGroupMetaData;
+use parquet::file::page_index::column_index::ColumnIndexMetaData;
 use parquet::file::statistics::Statistics;
 
+use super::Part;
 use crate::arrays::{Meaning, Stored};
 use crate::filter::{Bounds, Filters};
 
 /// The column of a name, and its statistics, if these are of the values that queries see.
-fn converter<'a>(metadata: &'a ArrowReaderMetadata, stored: &[Stored], name: &str) -> Option<StatisticsConverter<'a>> {
+pub(super) fn converter<'a>(metadata: &'a ArrowReaderMetadata, stored: &[Stored], name: &str) -> Option<StatisticsConverter<'a>> {
     let column = stored.iter().find(|column| column.field.name().eq_ignore_ascii_case(name))?;
     let is_ordered = match column.field.data_type() {
         _ if column.meaning != Meaning::Plain => false,
@@ -31,10 +34,15 @@ fn bounds(min: ArrayRef, max: ArrayRef, nulls: Option<UInt64Array>) -> Option<Bo
     Some(Bounds { min: plain(min)?, max: plain(max)?, nulls })
 }
 
-/// The bounds of a column in all row groups.
-pub(super) fn groups(metadata: &ArrowReaderMetadata, stored: &[Stored], name: &str) -> Option<Bounds> {
+/// The bounds of a column in some row groups.
+pub(super) fn groups(
+    metadata: &ArrowReaderMetadata,
+    stored: &[Stored],
+    name: &str,
+    groups: &[RowGroupMetaData],
+) -> Option<Bounds> {
     let converter = converter(metadata, stored, name)?;
-    let (at, groups) = (converter.parquet_column_index()?, metadata.metadata().row_groups());
+    let at = converter.parquet_column_index()?;
     let ty = converter.arrow_field().data_type();
     // Old files have the order of signed numbers, whatever the values are.
     let is_signed = ty.is_signed_integer() || ty.is_floating() || ty.is_temporal();
@@ -46,39 +54,36 @@ pub(super) fn groups(metadata: &ArrowReaderMetadata, stored: &[Stored], name: &s
     bounds(converter.row_group_mins(groups).ok()?, converter.row_group_maxes(groups).ok()?, nulls)
 }
 
-/// The rows of a row group that its pages do not exclude; `None`: all.
-pub(super) fn rows(
+/// Removes from the parts the pages that the bounds of a column exclude; `None`: it has no bounds.
+pub(super) fn select_pages(
     metadata: &ArrowReaderMetadata,
     stored: &[Stored],
-    group: usize,
+    name: &str,
     filters: &Filters,
-    columns: &[&str],
-) -> Option<RowSelection> {
-    let mut all: Option<RowSelection> = None;
-    for name in columns {
-        let Some((rows, bounds)) = pages(metadata, stored, group, name) else { continue };
-        let kept = filters.keep(rows.len(), &|other| (other == *name).then(|| bounds.clone()));
-        if kept.iter().all(|kept| *kept) {
-            continue;
-        }
-        let select = |(rows, kept): (&u64, bool)| {
-            if kept { RowSelector::select(*rows as usize) } else { RowSelector::skip(*rows as usize) }
-        };
-        let found = RowSelection::from(rows.values().iter().zip(kept).map(select).collect::<Vec<_>>());
-        all = Some(all.map_or_else(|| found.clone(), |all| all.intersection(&found)));
-    }
-    all
-}
-
-/// How many rows the pages of a column have, and their bounds.
-fn pages(metadata: &ArrowReaderMetadata, stored: &[Stored], group: usize, name: &str) -> Option<(UInt64Array, Bounds)> {
+    parts: &mut [Part],
+) -> Option<()> {
     let (converter, about) = (converter(metadata, stored, name)?, metadata.metadata());
-    let (columns, offsets) = (about.column_index()?, about.offset_index()?);
-    if offsets.get(group)?.get(converter.parquet_column_index()?)?.page_locations().is_empty() {
-        return None;
+    let (leaf, columns, offsets) = (converter.parquet_column_index()?, about.column_index()?, about.offset_index()?);
+    // The first row of each page, and the end of the last one.
+    let edges = |part: &Part| {
+        let index = columns.get(part.group)?.get(leaf).filter(|index| !matches!(index, ColumnIndexMetaData::NONE))?;
+        let pages = offsets.get(part.group)?.get(leaf)?.page_locations();
+        let edges: Vec<u64> = pages.iter().map(|page| page.first_row_index as u64).chain([part.rows]).collect();
+        (index.num_pages() == pages.len() as u64 && edges[0] == 0 && edges.is_sorted()).then_some(edges)
+    };
+    let indexed: Vec<_> = parts.iter_mut().filter_map(|part| Some((edges(&*part)?, part))).collect();
+    let groups: Vec<usize> = indexed.iter().map(|(_, part)| part.group).collect();
+    let (min, max) = (converter.data_page_mins(columns, offsets, &groups), converter.data_page_maxes(columns, offsets, &groups));
+    let pages: usize = indexed.iter().map(|(edges, _)| edges.len() - 1).sum();
+    let bounds = bounds(min.ok()?, max.ok()?, None).filter(|bounds| bounds.min.len() == pages && bounds.max.len() == pages)?;
+    let mut kept = filters.keep(pages, &|other| (other == name).then(|| bounds.clone())).into_iter();
+    for (edges, part) in indexed {
+        let select = |(page, kept): (&[u64], bool)| RowSelector { row_count: (page[1] - page[0]) as usize, skip: !kept };
+        let selectors: Vec<RowSelector> = edges.windows(2).zip(&mut kept).map(select).collect();
+        if selectors.iter().any(|selector| selector.skip) {
+            let found = RowSelection::from(selectors);
+            part.selection = Some(part.selection.as_ref().map(|known| known.intersection(&found)).unwrap_or(found));
+        }
     }
-    let rows = converter.data_page_row_counts(offsets, about.row_groups(), [&group]).ok()??;
-    let (min, max) =
-        (converter.data_page_mins(columns, offsets, [&group]), converter.data_page_maxes(columns, offsets, [&group]));
-    Some((rows, bounds(min.ok()?, max.ok()?, None)?))
+    Some(())
 }

@@ -25,7 +25,7 @@ const TYPE_LENGTH: &[i64] = &[2, 2];
 const NUM_CHILDREN: &[i64] = &[2, 5];
 // The same from PageHeader.
 const UNCOMPRESSED_SIZE: &[i64] = &[2];
-const DICTIONARY_VALUES: &[i64] = &[7, 1];
+pub(super) const DICTIONARY_VALUES: &[i64] = &[7, 1];
 
 fn damaged(what: &str) -> ParquetError {
     ParquetError::General(format!("the file is damaged: {what}"))
@@ -40,12 +40,11 @@ pub(super) fn footer_range(file: &Bytes) -> Result<Option<(u64, usize)>> {
     Ok(end.checked_sub(length.into()).map(|start| (start, length as usize)))
 }
 
-/// Checks the encoded footer. The library reports a missing one.
-pub(super) fn footer(file: &Bytes) -> Result<()> {
-    let Some((start, length)) = footer_range(file)? else { return Ok(()) };
+/// Checks the encoded footer.
+pub(super) fn footer(encoded: &[u8]) -> Result<()> {
     // The schema is a tree in preorder. `pending` has the number of children left for each open group.
     let (mut pending, mut children, mut depth, mut is_plausible) = (Vec::<i64>::new(), 0, 0, true);
-    let is_complete = thrift::walk(&file.get_bytes(start, length)?, |path, value| match (path, value) {
+    let is_complete = thrift::walk(encoded, |path, value| match (path, value) {
         (TYPE_LENGTH, Some(bytes)) => is_plausible &= (-1..=SMALL_PAGE).contains(&bytes),
         (NUM_CHILDREN, Some(count)) => children = count,
         (SCHEMA_ELEMENT, None) if depth <= MAX_SCHEMA_DEPTH => {

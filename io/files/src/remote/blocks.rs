@@ -3,20 +3,31 @@
 use std::collections::VecDeque;
 use std::io::{self, Read};
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::RemoteFile;
+use super::requests::coalesce;
 
-/// Maximum size of a request.
-const BLOCK: u64 = 1 << 20;
+/// Limits for the size of the blocks into which a long range is cut.
+const MIN_BLOCK: u64 = 1 << 20;
+const MAX_BLOCK: u64 = 8 << 20;
 /// Limits of the cache of one file.
 const CACHED_BYTES: u64 = 64 << 20;
 const CACHED_BLOCKS: usize = 1024;
-/// A gap up to this size costs less than another request.
-const MAX_GAP: u64 = 8 << 10;
+/// Concurrent requests of one prefetch, and their bytes.
+const PREFETCHED_BLOCKS: usize = 16;
+const PREFETCHED_BYTES: u64 = CACHED_BYTES / 4;
+
+/// The ranges that will be read.
+#[derive(Default)]
+struct Announced {
+    /// Sorted and disjoint.
+    ranges: Vec<Range<u64>>,
+    block_bytes: u64,
+}
 
 struct Block {
     range: Range<u64>,
@@ -27,32 +38,49 @@ struct Block {
 /// A remote file with its most recently fetched blocks.
 pub(crate) struct Blocks {
     file: Arc<dyn RemoteFile>,
-    /// Sorted and disjoint.
-    announced: OnceLock<Vec<Range<u64>>>,
+    announced: Mutex<Announced>,
     cache: Mutex<VecDeque<Arc<Block>>>,
 }
 
 impl Blocks {
     pub fn new(file: Arc<dyn RemoteFile>) -> Blocks {
-        Blocks { file, announced: OnceLock::new(), cache: Mutex::default() }
+        Blocks { file, announced: Mutex::default(), cache: Mutex::default() }
     }
 
     pub fn size(&self) -> u64 {
         self.file.size()
     }
 
-    /// Announces the ranges that the scan will read.
-    pub fn announce(&self, ranges: impl Iterator<Item = Range<u64>>) {
-        let mut ranges: Vec<_> = ranges.collect();
-        ranges.sort_unstable_by_key(|range| range.start);
-        ranges.dedup_by(|next, merged| {
-            let is_near = next.start <= merged.end.saturating_add(MAX_GAP);
-            if is_near {
-                merged.end = merged.end.max(next.end);
+    /// Announces the ranges that will be read next, at up to `streams` positions at once. The current blocks of all must fit the cache.
+    pub fn announce(&self, ranges: impl Iterator<Item = Range<u64>>, streams: usize) {
+        let block_bytes = (CACHED_BYTES / 2 / streams.max(1) as u64).clamp(MIN_BLOCK, MAX_BLOCK);
+        *self.announced.lock() = Announced { ranges: coalesce(ranges.collect(), block_bytes), block_bytes };
+    }
+
+    /// Announces that the file will be read from an offset on, perhaps not to its end.
+    pub fn read_ahead(&self, from: u64) {
+        *self.announced.lock() = Announced { ranges: std::iter::once(from..u64::MAX).collect(), block_bytes: MIN_BLOCK };
+    }
+
+    /// Fetches the announced blocks at some offsets concurrently. An error is left to the read that needs the block.
+    pub fn prefetch(&self, offsets: impl Iterator<Item = u64>) {
+        let mut starts: Vec<u64> = offsets.filter_map(|offset| Some(self.announced_block(offset)?.start)).collect();
+        starts.dedup();
+        let (mut missing, mut bytes) = (vec![], 0);
+        for block in starts.into_iter().map(|start| self.block(start, 1)) {
+            bytes += block.range.end - block.range.start;
+            if block.bytes.try_lock().is_some_and(|slot| slot.is_none()) {
+                missing.push(block);
             }
-            is_near
+            if bytes >= PREFETCHED_BYTES || missing.len() == PREFETCHED_BLOCKS {
+                break;
+            }
+        }
+        std::thread::scope(|scope| {
+            for block in missing.iter().filter(|_| missing.len() > 1) {
+                drop(std::thread::Builder::new().spawn_scoped(scope, move || drop(self.fetch(block))));
+            }
         });
-        self.announced.get_or_init(|| ranges);
     }
 
     pub fn reader(self: Arc<Self>, offset: u64) -> impl Read + Send {
@@ -70,17 +98,27 @@ impl Blocks {
             return Ok(Bytes::new());
         }
         let block = self.block(from, wanted as u64);
-        let (start, length) = (block.range.start, (block.range.end - block.range.start) as usize);
-        let mut slot = block.bytes.lock();
+        let (bytes, within) = (self.fetch(&block)?, (from - block.range.start) as usize);
+        Ok(bytes.slice(within..bytes.len().min(within.saturating_add(wanted))))
+    }
+
+    fn fetch(&self, block: &Block) -> io::Result<Bytes> {
+        let (mut slot, length) = (block.bytes.lock(), (block.range.end - block.range.start) as usize);
         let bytes = match &mut *slot {
             Some(bytes) => bytes,
-            empty => empty.insert(self.file.read(start, length)?.into()),
+            empty => empty.insert(self.file.read(block.range.start, length)?.into()),
         };
         if bytes.len() < length {
             return Err(io::Error::other("the file was truncated while it was being read"));
         }
-        let within = (from - start) as usize;
-        Ok(bytes.slice(within..length.min(within.saturating_add(wanted))))
+        Ok(bytes.slice(..length))
+    }
+
+    fn announced_block(&self, offset: u64) -> Option<Range<u64>> {
+        let Announced { ranges, block_bytes } = &*self.announced.lock();
+        let range = ranges.get(ranges.partition_point(|range| range.end <= offset))?;
+        let start = offset - offset.checked_sub(range.start)? % block_bytes;
+        (offset < self.size()).then(|| start..range.end.min(start.saturating_add(*block_bytes)))
     }
 
     /// The block that contains an offset.
@@ -89,18 +127,14 @@ impl Blocks {
         if let Some(block) = cache.iter().rev().find(|block| block.range.contains(&from)) {
             return block.clone();
         }
-        let announced = self.announced.get().and_then(|ranges| ranges.get(ranges.partition_point(|range| range.end <= from)));
-        let (start, end) = match announced.filter(|range| range.contains(&from)) {
-            Some(range) => (from - (from - range.start) % BLOCK, range.end),
-            None => (from, from.saturating_add(wanted)),
-        };
+        let Range { start, end } = self.announced_block(from).unwrap_or(from..from.saturating_add(wanted.min(MAX_BLOCK)));
         let mut cached: u64 = cache.iter().map(|block| block.range.end - block.range.start).sum();
         while (cached >= CACHED_BYTES || cache.len() >= CACHED_BLOCKS)
             && let Some(oldest) = cache.pop_front()
         {
             cached -= oldest.range.end - oldest.range.start;
         }
-        let range = start..end.min(start.saturating_add(BLOCK)).min(self.size());
+        let range = start..end.min(self.size());
         let block = Arc::new(Block { range, bytes: Mutex::default() });
         cache.push_back(block.clone());
         block

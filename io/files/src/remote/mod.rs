@@ -1,9 +1,11 @@
 //! Files at addresses like `https://...`, read by byte ranges through a store that the program registers.
 
 mod blocks;
+mod requests;
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
@@ -125,6 +127,14 @@ impl Bytes {
         match self {
             Bytes::Local(_) => Ok(Bytes::Local(Arc::new(File::open(path)?))),
             Bytes::Remote(blocks) => Ok(Bytes::Remote(blocks.clone())),
+        }
+    }
+
+    /// Fills a buffer from an offset, without moving the position of the file.
+    pub fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        match self {
+            Bytes::Local(file) => file.read_exact_at(buffer, offset),
+            Bytes::Remote(blocks) => blocks.clone().reader(offset).read_exact(buffer),
         }
     }
 

@@ -67,6 +67,7 @@ impl Session {
 
     /// Runs a statement in which files are tables; false if there are none. Unless it has handed on rows, it runs again:
     /// - with other types, if a row does not fit those that others of its file have;
+    /// - without the bounds from Parquet footers, if a value contradicts them;
     /// - with files that are read here, if leaves have failed that were to read them.
     pub(super) fn execute_with_files(
         &self,
@@ -76,10 +77,13 @@ impl Session {
         out: &mut Out<'_>,
     ) -> Result<bool> {
         let Some((statement, tables)) = stoa_sql::file_tables(statement, &self.view())? else { return Ok(false) };
-        let (mut has_delivered, mut mismatch, mut on_leaves) = (false, None, true);
+        let (mut has_delivered, mut mismatch, mut on_leaves, mut with_claims) = (false, None, true, true);
         loop {
             let files = self.open_files(&tables, cancel)?;
             let files = if on_leaves { files.shared_by(&*self.store, &Cancel(cancel.flag().clone())) } else { files.read_here() };
+            if with_claims {
+                files.allow_claims();
+            }
             let session = Session { files, ..self.clone() };
             let mut each = |outcome| {
                 has_delivered = true;
@@ -88,6 +92,7 @@ impl Session {
             let ran = session.execute(&statement, cancel, progress, &mut Out::new(&mut each));
             match ran {
                 Ok(()) => return Ok(true),
+                Err(_) if !has_delivered && session.files.have_wrong_claims() => with_claims = false,
                 Err(error) if !has_delivered && session.files.may_have_failed_on_leaves(&error) => {
                     tracing::info!(%error, "leaves could not read the files: reading them on the coordinator");
                     on_leaves = false;
