@@ -38,6 +38,7 @@ mod files_on_leaves;
 mod first_rows;
 mod full_disk;
 mod full_master;
+mod fused_aggregates;
 mod garbled_answers;
 mod identity;
 mod index_scans;

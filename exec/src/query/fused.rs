@@ -1,9 +1,10 @@
 //! Runs a pipeline into an aggregation, fused if the input is large enough to pay for the compilation.
 
 use rayon::prelude::*;
-use stoa_plan::NodeId;
+use stoa_plan::{Expr, NodeId, ScanColumn};
 
 use crate::Result;
+use crate::expression::native_predicate;
 use crate::operators::aggregate::{AggregateState, FusedPlan, FusedSink, FusedState};
 use crate::operators::sink::AggregateSink;
 use crate::pipeline::Pipeline;
@@ -21,6 +22,12 @@ impl Executor<'_> {
             reads_all_rows && !settings.no_fast_paths && pipeline.source_rows() / LEAST_VECTORS >= settings.vector_size;
         let plan =
             if may_fuse { FusedPlan::new(&general.aggregation, &|expr| self.compile(expr, &pipeline.layout).ok()) } else { None };
+        let predicate = |condition: &Expr, at: usize| {
+            let _budget = self.ctx.budget().enter();
+            let column = ScanColumn { ordinal: 0, field: pipeline.layout.columns[at].field.clone() };
+            native_predicate(condition, &column, &self.parameters, settings).ok()?
+        };
+        let plan = plan.map(|plan| plan.with_predicates(predicate));
         let (sink, recorder) = (FusedSink { general, plan, ctx: self.ctx }, &self.recorder);
         let locals = pipeline.run(self.context(), node, &sink)?;
         let finish = |local| sink.finish(local, |text| recorder.note(node, text.to_owned()));

@@ -7,6 +7,7 @@ mod compare;
 mod distance;
 mod elementwise;
 mod hybrid;
+mod lanes;
 mod mask;
 mod moves;
 mod probe;

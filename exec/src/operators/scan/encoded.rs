@@ -10,6 +10,8 @@ use crate::Result;
 pub(crate) struct EncodedMorsel<'a> {
     segment: &'a Segment,
     ordinals: &'a [usize],
+    /// Identifies the segment within the scan.
+    pub segment_number: usize,
     /// The start of a block.
     pub first_row: usize,
     pub rows: usize,
@@ -34,6 +36,7 @@ impl ScanSource {
         Some(EncodedMorsel {
             segment: &self.segments[morsel.segment].scanned.segment,
             ordinals: &self.outputs,
+            segment_number: morsel.segment,
             first_row: morsel.first_row,
             rows: morsel.rows,
             mask: &mut state.mask,

@@ -11,6 +11,7 @@ mod inputs;
 mod lowering;
 mod packing;
 mod program;
+mod reader;
 mod schedule;
 mod terms;
 mod totals;
@@ -36,6 +37,7 @@ pub(crate) struct FusedState {
     general: AggregateState,
     morsels: Worker,
     batches: Worker,
+    filters: reader::SegmentFilters,
 }
 
 impl FusedState {
@@ -65,7 +67,12 @@ impl Sink for FusedSink<'_> {
     const KEEPS_ROWS: bool = false;
 
     fn local(&self) -> Result<FusedState> {
-        Ok(FusedState { general: self.general.local()?, morsels: Worker::new(self.ctx), batches: Worker::new(self.ctx) })
+        Ok(FusedState {
+            general: self.general.local()?,
+            morsels: Worker::new(self.ctx),
+            batches: Worker::new(self.ctx),
+            filters: Default::default(),
+        })
     }
 
     fn consume(&self, local: &mut FusedState, batch: Batch, order: usize) -> Result<bool> {
@@ -79,6 +86,6 @@ impl Sink for FusedSink<'_> {
 
     fn consume_encoded(&self, local: &mut FusedState, morsel: &mut EncodedMorsel<'_>) -> Result<usize> {
         let Some(plan) = &self.plan else { return Ok(0) };
-        local.morsels.add_morsel(&mut Target { plan, ctx: self.ctx, state: &mut local.general }, morsel)
+        local.morsels.add_morsel(&mut Target { plan, ctx: self.ctx, state: &mut local.general }, morsel, &mut local.filters)
     }
 }

@@ -2,6 +2,7 @@
 
 use arrow::array::{Array, AsArray};
 use arrow::datatypes::Float64Type;
+use stoa_columnstore::Predicate;
 use stoa_kernels::lanes::Op;
 use stoa_plan::functions::Function;
 use stoa_plan::{BinaryOp, DataType, Expr, UnaryOp};
@@ -30,6 +31,8 @@ pub(super) enum Role {
 pub(super) struct Input {
     pub role: Role,
     pub expression: Expression,
+    /// A condition in the terms of its only column.
+    pub predicate: Option<Predicate>,
     expr: Expr,
 }
 
@@ -106,7 +109,7 @@ impl FusedPlan {
         }
         let mut builder = Builder { plan: FusedPlan { keys: calls.keys.len(), ..FusedPlan::default() }, compile };
         for expr in calls.keys.iter().map(|key| &calls.computed[*key].expr) {
-            builder.plan.inputs.push(Input { role: Role::Key, expression: compile(expr)?, expr: expr.clone() });
+            builder.plan.inputs.push(Input { role: Role::Key, expression: compile(expr)?, expr: expr.clone(), predicate: None });
         }
         for slot in &calls.slots {
             let filter = slot.filter.map_or(Some(None), |at| builder.condition(&calls.conditions[at], TOP).map(Some))?;
@@ -121,6 +124,16 @@ impl FusedPlan {
             builder.plan.measures.push(Measure { kind: slot.kind.clone(), argument, filter });
         }
         Some(builder.plan)
+    }
+
+    /// Lets the conditions on one column run on encoded data. `translate` gets each with the position of its column.
+    pub fn with_predicates(mut self, translate: impl Fn(&Expr, usize) -> Option<Predicate>) -> FusedPlan {
+        for input in self.inputs.iter_mut().filter(|input| input.role == Role::Condition) {
+            if let [column] = input.expression.columns() {
+                input.predicate = translate(&input.expr, *column);
+            }
+        }
+        self
     }
 }
 
@@ -153,7 +166,7 @@ impl Builder<'_> {
             (Some(value), Role::Float) => Term::Float(value.as_primitive_opt::<Float64Type>()?.value(0).to_bits().cast_signed()),
             _ if place.is_guarded && (expression.is_fallible() || expression.is_expensive()) => return None,
             _ => {
-                self.plan.inputs.push(Input { role, expression, expr: expr.clone() });
+                self.plan.inputs.push(Input { role, expression, expr: expr.clone(), predicate: None });
                 Term::Input(self.plan.inputs.len() - 1)
             }
         };

@@ -1,15 +1,13 @@
 //! One worker's fused aggregation: which rows it takes, and when it compiles and flushes.
 
-use std::sync::Arc;
-
-use arrow::array::{ArrayRef, NullArray};
-use stoa_columnstore::{BLOCK_ROWS, Column, Datum};
+use stoa_columnstore::BLOCK_ROWS;
 use stoa_functions::budget::Mark;
 use stoa_kernels::mask;
 
 use super::super::AggregateState;
 use super::inputs::{Operand, Shape};
 use super::program::{MOST_ROWS, Program};
+use super::reader::{MorselReader, PACKED_WASTE, SegmentFilters};
 use super::terms::{FusedPlan, Role, Term};
 use crate::operators::scan::EncodedMorsel;
 use crate::{Batch, QueryContext, Reservation, Result};
@@ -21,9 +19,6 @@ const MOST_BYTES: usize = 2 << 20;
 const ROWS_A_GROUP: usize = 4;
 /// Rows of a morsel that are decoded together.
 const CHUNK_ROWS: usize = 4 * BLOCK_ROWS;
-/// The most rows that are computed per selected row, if all inputs are packed and otherwise. Sparser rows are compacted by the scan.
-const PACKED_WASTE: usize = 5;
-const DECODED_WASTE: usize = 2;
 
 /// Takes rows from either morsels or batches, whose shapes differ.
 pub(super) struct Worker {
@@ -72,7 +67,12 @@ impl Worker {
     }
 
     /// Adds the dense parts of a morsel and clears their bits. Returns the number of rows.
-    pub fn add_morsel(&mut self, target: &mut Target<'_>, morsel: &mut EncodedMorsel<'_>) -> Result<usize> {
+    pub fn add_morsel(
+        &mut self,
+        target: &mut Target<'_>,
+        morsel: &mut EncodedMorsel<'_>,
+        filters: &mut SegmentFilters,
+    ) -> Result<usize> {
         let (plan, selected) = (target.plan, mask::popcount(morsel.mask));
         if !morsel.mask.chunks(CHUNK_ROWS / 64).any(|chunk| mask::popcount(chunk) * PACKED_WASTE >= chunk.len() * 64) {
             return Ok(0);
@@ -80,35 +80,17 @@ impl Worker {
         if !self.offer(selected, target.ctx) {
             return Ok(0);
         }
-        let columns = morsel.columns()?;
-        let packed: Vec<Option<Operand<'_>>> = plan.inputs.iter().map(|input| Operand::packed(input, &columns)).collect();
-        let mut waste = PACKED_WASTE;
-        for (input, _) in plan.inputs.iter().zip(&packed).filter(|(_, packed)| packed.is_none()) {
-            // The scan sizes batches of strings and nested values by their width.
-            if !input.expression.columns().iter().all(|at| is_cheap(columns[*at])) {
-                return Ok(0);
-            }
-            waste = waste.min(if input.expression.is_expensive() { 1 } else { DECODED_WASTE });
-        }
-        let (unread, mut taken): (ArrayRef, _) = (Arc::new(NullArray::new(0)), 0);
+        let Some(reader) = MorselReader::new(plan, morsel, filters)? else { return Ok(0) };
+        let mut taken = 0;
         for (start, chunk) in (0..morsel.rows).step_by(CHUNK_ROWS).zip(morsel.mask.chunks_mut(CHUNK_ROWS / 64)) {
             let (first, rows, selected) = (morsel.first_row + start, CHUNK_ROWS.min(morsel.rows - start), mask::popcount(chunk));
-            if selected * waste < rows {
+            if selected * reader.waste < rows {
                 continue;
             }
             target.ctx.cancel.check()?;
             let _mark = Mark::here();
-            let mut batch = Batch { columns: vec![], rows };
-            let mut evaluate = |at: usize| {
-                batch.columns.resize(columns.len(), unread.clone());
-                for &column in plan.inputs[at].expression.columns() {
-                    if batch.columns[column].is_empty() {
-                        batch.columns[column] = columns[column].read(first, rows, None).ok()?;
-                    }
-                }
-                Operand::evaluated(&plan.inputs[at], &batch)
-            };
-            let operands = operands(plan, |at| packed[at].clone().or_else(|| evaluate(at)));
+            let mut decoded = Batch { columns: vec![], rows };
+            let operands = operands(plan, |at| reader.operand(at, first, chunk, &mut decoded));
             if !self.add(target, operands, first / BLOCK_ROWS, chunk)? {
                 break;
             }
@@ -183,9 +165,4 @@ fn operands<'a>(plan: &FusedPlan, mut operand: impl FnMut(usize) -> Option<Opera
         }
     }
     Some(all)
-}
-
-/// Whether a column decodes to numbers or dictionary codes.
-fn is_cheap(column: &Column) -> bool {
-    column.zone().min.as_ref().is_some_and(|min| !matches!(min, Datum::Bytes(_))) || column.encoded().dictionary().is_some()
 }
