@@ -64,6 +64,7 @@ mod observed;
 mod on_disk;
 mod operations;
 mod parquet_files;
+mod parquet_pushdown;
 mod pipes;
 mod place;
 mod ports;

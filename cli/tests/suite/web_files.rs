@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use parquet::arrow::ArrowWriter;
+use parquet::file::properties::WriterProperties;
 use stoa::engine::{Engine, Setup};
 use stoa_engine::Error;
 use stoa_exec::{CancelToken, Progress};
@@ -87,6 +88,54 @@ fn only_the_needed_column_chunks_are_fetched() {
     });
     assert_eq!(Place::new().csv(&format!("SELECT sum(c7) AS s FROM '{url}/a.parquet?signature=1'")), "s\n9995000\n");
     assert!(sent.load(Ordering::Relaxed) < size / 10, "{sent:?} of {size} bytes");
+}
+
+/// A file with three columns of 100,000 consecutive numbers.
+fn numbers(first: i64, group_rows: usize) -> Vec<u8> {
+    let values: ArrayRef = Arc::new(Int64Array::from_iter_values(first..first + 100_000));
+    let batch = RecordBatch::try_from_iter(["a", "b", "c"].map(|name| (name, values.clone()))).unwrap();
+    let properties = WriterProperties::builder()
+        .set_max_row_group_row_count(Some(group_rows))
+        .set_data_page_row_count_limit(1024)
+        .set_dictionary_enabled(false);
+    let mut writer = ArrowWriter::try_new(vec![], batch.schema(), Some(properties.build())).unwrap();
+    writer.write(&batch).unwrap();
+    writer.into_inner().unwrap()
+}
+
+#[test]
+fn nearby_ranges_share_a_request_and_pruned_pages_are_not_fetched() {
+    // Two requests open the file and read its metadata. The size of the others depends on the number of cores.
+    for (group_rows, filter, sum, most_requests, most_bytes) in
+        [(5000, "", 9_999_900_000u64, 5, 2_600_000), (100_000, "WHERE a = 70000", 140_000, 4, 100_000)]
+    {
+        let (file, (sender, sizes)) = (numbers(0, group_rows), std::sync::mpsc::channel());
+        let url = serve(move |_, range| {
+            let response = response(&file, range, "ETag: \"1\"");
+            sender.send(response.len()).unwrap();
+            response
+        });
+        assert_eq!(Place::new().csv(&format!("SELECT sum(a + c) AS s FROM '{url}/a.parquet' {filter}")), format!("s\n{sum}\n"));
+        let sizes: Vec<usize> = sizes.try_iter().collect();
+        assert!(sizes.len() <= most_requests && sizes.iter().sum::<usize>() <= most_bytes, "{sizes:?}");
+    }
+}
+
+#[test]
+fn cached_footers_outlive_neither_content_nor_access() {
+    let (files, mut opened) = ([numbers(0, 50_000), numbers(100_000, 50_000)], 0);
+    let url = serve(move |target, range| {
+        let is_opening = range.as_ref().is_some_and(|range| range.start == 0);
+        opened += usize::from(is_opening);
+        if target.ends_with("expired") && !is_opening {
+            return b"HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\n".to_vec();
+        }
+        response(&files[usize::from(opened > 1)], range, "ETag: \"unchanged\"")
+    });
+    let count = format!("SELECT count(*) AS n FROM '{url}/a.parquet' WHERE a >= 150000;");
+    let output = Place::new().run(&format!("{count} {count} SELECT count(*) FROM '{url}/a.parquet?expired'"));
+    assert_eq!(String::from_utf8_lossy(&output.stdout).split_whitespace().collect::<Vec<_>>(), ["n", "0", "n", "50000"]);
+    assert!(String::from_utf8_lossy(&output.stderr).contains("403 Forbidden"));
 }
 
 #[test]

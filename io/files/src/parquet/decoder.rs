@@ -92,7 +92,7 @@ impl Projected {
             Purpose::HandedOn => (32 * 1024, None),
             Purpose::Operators => (OPERATOR_ROWS, self.with_codes(part.group)),
         };
-        let bytes = file.bytes.again(&file.path).map_err(Error::file(&file.path))?;
+        let bytes = file.bytes.clone();
         let pages = Pages::new(bytes, file.metadata.metadata(), part.group);
         let mut reader =
             ParquetRecordBatchReaderBuilder::new_with_metadata(pages, metadata.unwrap_or_else(|| file.metadata.clone()))

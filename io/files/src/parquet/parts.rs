@@ -145,7 +145,7 @@ impl Projected {
         let file = &self.file;
         file.filters.counters.lock().rows += part.rows;
         if let Bytes::Remote(blocks) = &file.bytes {
-            blocks.prefetch(self.leaves.iter().map(|leaf| file.group_of(part).column(*leaf).byte_range().0));
+            blocks.prefetch(self.leaves.iter().flat_map(|leaf| file.byte_ranges(part, *leaf)).map(|range| range.start));
         }
     }
 }

@@ -4,7 +4,7 @@ mod blocks;
 mod requests;
 
 use std::fs::File;
-use std::io::{self, BufReader, Read, Seek, SeekFrom};
+use std::io::{self, BufReader, Read};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -121,15 +121,6 @@ impl Bytes {
         Ok(Bytes::Remote(Arc::new(Blocks::new(file))))
     }
 
-    /// The same file for another thread. Clones of a local one share its position, and another thread would move it between a seek and its
-    /// read: it is opened again.
-    pub fn again(&self, path: &Path) -> io::Result<Bytes> {
-        match self {
-            Bytes::Local(_) => Ok(Bytes::Local(Arc::new(File::open(path)?))),
-            Bytes::Remote(blocks) => Ok(Bytes::Remote(blocks.clone())),
-        }
-    }
-
     /// Fills a buffer from an offset, without moving the position of the file.
     pub fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         match self {
@@ -148,13 +139,21 @@ impl Bytes {
 
     fn reader(&self, start: u64) -> io::Result<Box<dyn Read + Send>> {
         match self {
-            Bytes::Local(file) => {
-                let mut file = file.clone();
-                file.seek(SeekFrom::Start(start))?;
-                Ok(Box::new(file))
-            }
+            Bytes::Local(file) => Ok(Box::new(Positioned { file: file.clone(), offset: start })),
             Bytes::Remote(blocks) => Ok(Box::new(blocks.clone().reader(start))),
         }
+    }
+}
+
+/// A reader with an offset of its own. Threads share one handle, so they all read the same file even if its path is replaced.
+struct Positioned {
+    file: Arc<File>,
+    offset: u64,
+}
+
+impl Read for Positioned {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.file.read_at(buffer, self.offset).inspect(|read| self.offset += *read as u64)
     }
 }
 
@@ -185,9 +184,8 @@ impl ChunkReader for Bytes {
         found.try_reserve_exact(length).map_err(io::Error::from)?;
         match self {
             Bytes::Local(file) => {
-                let mut file = &**file;
-                file.seek(SeekFrom::Start(start))?;
-                file.take(length as u64).read_to_end(&mut found)?;
+                found.resize(length, 0);
+                file.read_exact_at(&mut found, start)?;
             }
             Bytes::Remote(blocks) => {
                 while found.len() < length {
@@ -195,6 +193,6 @@ impl ChunkReader for Bytes {
                 }
             }
         }
-        if found.len() == length { Ok(found.into()) } else { Err(truncated(found.len() as u64)) }
+        Ok(found.into())
     }
 }

@@ -88,7 +88,7 @@ impl Scanner {
             of: of.clone(),
             group: part.group,
             ranges: ranges(part),
-            input: Input::new(file.bytes.again(&file.path).map_err(Error::file(&file.path))?),
+            input: Input::new(file.bytes.clone()),
             returned: filters.map_or(readers.len(), |filters| filters.returned),
             readers,
             library: None,
