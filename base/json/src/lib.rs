@@ -2,7 +2,9 @@
 
 mod keys;
 mod scan;
+mod template;
 mod valid;
 
 pub use scan::{Elements, Kind, Members, Value, quote, skip_whitespace, string_end, unescape_into, unescaped, value_end};
+pub use template::{PADDING, Template};
 pub use valid::{is_valid, special};

@@ -42,6 +42,11 @@ impl<'a> Value<'a> {
         Value { document, start, end: document.trim_ascii_end().len().max(start) }
     }
 
+    #[inline]
+    pub(crate) fn within(document: &'a str, Range { start, end }: Range<usize>) -> Value<'a> {
+        Value { document, start, end }
+    }
+
     /// Its JSON text.
     #[inline]
     pub fn text(self) -> &'a str {

@@ -14,11 +14,11 @@ pub fn special(bytes: &[u8], at: usize) -> usize {
 
 /// Whether a text is surely JSON.
 pub fn is_valid(text: &str) -> bool {
-    document(text.as_bytes()) == Some(text.len())
+    any_value(text.as_bytes()).is_some_and(|end| next(text.as_bytes(), end).is_none())
 }
 
-/// Where a value ends, with the blanks around it. One loop without calls keeps the place in a register.
-fn document(bytes: &[u8]) -> Option<usize> {
+/// Where the first value ends. One loop without calls keeps the place in a register.
+pub(crate) fn any_value(bytes: &[u8]) -> Option<usize> {
     // Below a leading bit, one for each container that is open: whether it is an object.
     let (mut open, mut at) = (1u64, 0);
     loop {
@@ -42,7 +42,7 @@ fn document(bytes: &[u8]) -> Option<usize> {
         };
         loop {
             if open == 1 {
-                return Some(next(bytes, at).map_or(bytes.len(), |(_, behind)| behind - 1));
+                return Some(at);
             }
             let byte;
             (byte, at) = next(bytes, at)?;
@@ -69,7 +69,7 @@ fn next(bytes: &[u8], mut at: usize) -> Option<(u8, usize)> {
 
 /// Where the string ends whose content begins at a place.
 #[inline(always)]
-fn string(bytes: &[u8], mut at: usize) -> Option<usize> {
+pub(crate) fn string(bytes: &[u8], mut at: usize) -> Option<usize> {
     loop {
         at = special(bytes, at);
         match bytes[at..] {
@@ -96,7 +96,7 @@ pub(crate) fn digits(bytes: &[u8], from: usize) -> Option<usize> {
 }
 
 #[inline(always)]
-fn number(bytes: &[u8], start: usize) -> Option<usize> {
+pub(crate) fn number(bytes: &[u8], start: usize) -> Option<usize> {
     let mut at = start + usize::from(bytes[start] == b'-');
     at = if *bytes.get(at)? == b'0' { at + 1 } else { digits(bytes, at)? };
     if bytes.get(at) == Some(&b'.') {

@@ -100,7 +100,11 @@ impl Compiler<'_> {
             }
             Expr::Function { function, args, ty } => {
                 let args = args.iter().map(below).collect::<Result<Vec<_>>>()?;
-                call(*function, args, *ty)
+                let mut compiled = call(*function, args, *ty)?;
+                if let Node::Call(call) = &mut compiled.node {
+                    call.may_fuse = !self.settings.no_fast_paths;
+                }
+                Ok(compiled)
             }
         }
     }

@@ -6,10 +6,10 @@ use arrow::array::{AsArray, Float64Array};
 use arrow::datatypes::{DataType as Arrow, Int64Type};
 use stoa_functions::{Argument, SeededRandom};
 use stoa_plan::DataType;
-use stoa_plan::functions::{Function, MySqlFunction, OperatorFunction, Volatility};
+use stoa_plan::functions::{Function, JsonFunction, MySqlFunction, OperatorFunction, Volatility};
 
 use super::cast::cast_array;
-use super::node::Compiled;
+use super::node::{Compiled, Node};
 use super::value::Evaluated;
 use crate::{Batch, Bounds, Error, Result};
 
@@ -23,6 +23,8 @@ pub(crate) struct Call {
     ty: DataType,
     /// The state of `RAND(seed)`, which continues from batch to batch.
     generator: Mutex<Option<SeededRandom>>,
+    /// Whether it may be evaluated together with the call that is its first argument.
+    pub(crate) may_fuse: bool,
 }
 
 /// What is known of a call.
@@ -44,7 +46,7 @@ impl Call {
         // Elements of nested values keep their canonical width.
         let form = if let Function::Nested(_) = function { DataType::to_arrow } else { argument_type };
         let passed = types.into_iter().map(form).collect();
-        Ok((Call { function, args, passed, ty, generator: Mutex::default() }, properties))
+        Ok((Call { function, args, passed, ty, generator: Mutex::default(), may_fuse: false }, properties))
     }
 
     /// The bounds of a result that constant arguments limit.
@@ -59,9 +61,20 @@ impl Call {
         &mut self.args
     }
 
+    /// The function and the unparsed string, if this extracts a constant path from `json_parse` of that string.
+    fn fused_json(&self) -> Option<(JsonFunction, &Compiled)> {
+        use JsonFunction::{Extract, ExtractText, Parse, Part};
+        let Function::Json(function @ (Extract | Part | ExtractText)) = self.function else { return None };
+        let [Compiled { node: Node::Call(inner), .. }, paths @ ..] = &self.args[..] else { return None };
+        let (Function::Json(Parse), [text]) = (inner.function, &inner.args[..]) else { return None };
+        let are_constant = paths.iter().all(|path| path.constant().is_some_and(|path| path.logical_null_count() == 0));
+        (self.may_fuse && are_constant && text.ty == DataType::Utf8).then_some((function, text))
+    }
+
     pub(crate) fn evaluate(&self, batch: &Batch) -> Result<Evaluated> {
         let mut arguments = Vec::with_capacity(self.args.len());
-        for (arg, ty) in self.args.iter().zip(&self.passed) {
+        let (fused, first) = self.fused_json().unzip();
+        for (arg, ty) in first.or(self.args.first()).into_iter().chain(self.args.iter().skip(1)).zip(&self.passed) {
             let value = arg.canonical(batch)?;
             let array = cast_array(value.array(), ty, false)?;
             arguments.push(if value.is_scalar() { Argument::Constant(array) } else { Argument::Column(array) });
@@ -82,7 +95,10 @@ impl Call {
         let varies = arguments.is_empty() || self.function.signature().volatility == Volatility::Volatile;
         let constant = !varies && arguments.iter().all(|a| matches!(a, Argument::Constant(_)));
         let rows = if constant { 1 } else { batch.rows };
-        let result = stoa_functions::evaluate_as(self.function, &arguments, rows, self.ty)?;
+        let result = match fused.filter(|_| arguments[0].array().logical_null_count() < arguments[0].array().len()) {
+            Some(function) => stoa_functions::json::parse_and_extract(function, &arguments, rows)?,
+            None => stoa_functions::evaluate_as(self.function, &arguments, rows, self.ty)?,
+        };
         let result = cast_array(&result, &self.ty.to_arrow(), false)?;
         Ok(if constant { Evaluated::Scalar(result) } else { Evaluated::Array(result) })
     }

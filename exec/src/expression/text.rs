@@ -1,8 +1,9 @@
 //! Strings: substring and concatenation.
 
+use std::hint::select_unpredictable;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, StringViewArray, make_view};
+use arrow::array::{Array, ArrayRef, AsArray, StringViewArray};
 use arrow::buffer::{Buffer, NullBuffer};
 use stoa_functions::budget;
 use stoa_kernels::views::{INLINE, view};
@@ -31,27 +32,33 @@ impl Substring {
         let skip = usize::try_from(self.start.saturating_sub(1).max(0)).unwrap_or(usize::MAX);
         let end =
             self.length.map(|n| usize::try_from(self.start.saturating_sub(1).saturating_add(n).max(0)).unwrap_or(usize::MAX));
-        let data: Vec<&[u8]> = strings.data_buffers().iter().map(Buffer::as_slice).collect();
+        // Inline strings are read from the buffer of views, so that no row branches on its length.
+        let buffers = std::iter::once(strings.views().inner()).chain(strings.data_buffers());
+        let (data, mut longest): (Vec<&[u8]>, u32) = (buffers.map(Buffer::as_slice).collect(), 0);
+        let end = end.unwrap_or(usize::MAX).max(skip);
+        let high_bits = u128::from_le_bytes(std::array::from_fn(|at| u8::from(at < end) << 7));
         let mut views = Vec::with_capacity(strings.len());
-        for view in strings.views() {
-            let len = *view as u32 as usize;
-            let inline = view.to_le_bytes();
-            let (index, offset) = ((view >> 64) as u32, (view >> 96) as u32);
-            let bytes =
-                if len <= 12 { &inline[4..4 + len] } else { &data[index as usize][offset as usize..offset as usize + len] };
-            let (from, to) = cut(bytes, skip, end);
-            views.push(make_view(&bytes[from..to], index, offset.wrapping_add(from as u32)));
+        for (row, own) in strings.views().iter().enumerate() {
+            let (length, index, offset) = (*own as u32 as usize, (own >> 64) as u32, (own >> 96) as usize);
+            let (buffer, start) =
+                select_unpredictable(length <= INLINE as usize, (0, row * 16 + 4), (index as usize + 1, offset));
+            let bytes = &data[buffer][start..];
+            let is_ascii = end <= 16 && bytes.first_chunk().is_some_and(|first| u128::from_le_bytes(*first) & high_bits == 0);
+            let (from, to) = if is_ascii { (skip.min(length), end.min(length)) } else { cut(&bytes[..length], skip, end) };
+            let length = (to - from) as u32;
+            longest = longest.max(length);
+            let start = select_unpredictable(length > INLINE, start as u128, 0);
+            views.push(view(bytes, index, from as u32, length).wrapping_add(start << 96));
         }
+        let buffers = if longest > INLINE { strings.data_buffers().to_vec() } else { vec![] };
         // SAFETY: each view is of a part of a string in the same buffer, which is cut between characters.
-        let result =
-            unsafe { StringViewArray::new_unchecked(views.into(), strings.data_buffers().to_vec(), strings.nulls().cloned()) };
+        let result = unsafe { StringViewArray::new_unchecked(views.into(), buffers, strings.nulls().cloned()) };
         Ok(value.with(Arc::new(result)))
     }
 }
 
 /// The bytes of the characters `skip..end`.
-fn cut(bytes: &[u8], skip: usize, end: Option<usize>) -> (usize, usize) {
-    let end = end.unwrap_or(usize::MAX).max(skip);
+fn cut(bytes: &[u8], skip: usize, end: usize) -> (usize, usize) {
     if bytes[..end.min(bytes.len())].is_ascii() {
         return (skip.min(bytes.len()), end.min(bytes.len()));
     }

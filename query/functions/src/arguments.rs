@@ -95,6 +95,14 @@ impl<'a> Texts<'a> {
         self.array.views()[row * self.step]
     }
 
+    /// The bytes of a row and `more` after them, if its buffer has as many.
+    #[inline]
+    pub(crate) fn padded(self, row: usize, more: usize) -> Option<&'a [u8]> {
+        let view = self.view(row);
+        let (length, offset) = (view as u32 as usize, (view >> 96) as usize);
+        self.buffers().get((view >> 64) as u32 as usize).filter(|_| length > 12)?.get(offset..offset + length + more)
+    }
+
     /// Whether all are known to be ASCII by one look at their buffers, which is taken if these hold little else.
     pub(crate) fn are_ascii(self) -> bool {
         let (length, inline) = elementwise::fold(self.views(), (0, 0), |(length, inline), view| {
@@ -102,7 +110,8 @@ impl<'a> Texts<'a> {
             (length + view as u32 as usize, inline | std::hint::select_unpredictable(view as u32 <= 12, bytes, 0))
         });
         let held: usize = self.buffers().iter().map(Buffer::len).sum();
-        held <= 4 * length && u64::to_le_bytes(inline).is_ascii() && self.buffers().iter().all(|buffer| buffer.is_ascii())
+        let is_ascii = |buffer: &Buffer| elementwise::fold(buffer.as_slice(), 0u8, |any, byte| any | byte).is_ascii();
+        held <= 4 * length && u64::to_le_bytes(inline).is_ascii() && self.buffers().iter().all(is_ascii)
     }
 
     /// One for each row, or one for all of a constant.

@@ -13,6 +13,7 @@ mod path;
 mod scan;
 mod search;
 pub(crate) mod table;
+mod unparsed;
 
 use arrow::array::{Array, ArrayRef, BooleanArray};
 use arrow::datatypes::{DataType, Float64Type, Int64Type};
@@ -33,6 +34,7 @@ use path::Path;
 pub use path::{PathStep, check_path, path_steps};
 use scan::Elements;
 pub(crate) use scan::{Kind, Value, quote};
+pub use unparsed::parse_and_extract;
 
 /// Characters of a text that an error shows.
 const SHOWN: usize = 60;
@@ -40,7 +42,7 @@ const SHOWN: usize = 60;
 pub(crate) fn evaluate(function: JsonFunction, arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let document = |at: usize, row: usize| Value::of(arguments.texts(at).at(row));
     match function {
-        JsonFunction::Parse => parse(arguments),
+        JsonFunction::Parse => validate(arguments).and_then(|()| Ok(arguments.expanded()?.swap_remove(0))),
         JsonFunction::ToJson => to_json(arguments),
         JsonFunction::Extract | JsonFunction::Part | JsonFunction::ExtractText => extract(function, arguments),
         JsonFunction::ExtractInteger => integers(arguments),
@@ -139,17 +141,16 @@ fn placed(error: &serde_json::Error) -> String {
     format!("{what} ({line}character {})", error.column())
 }
 
-fn parse(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+fn validate(arguments: &Arguments<'_>) -> Result<()> {
     let texts = arguments.texts(0);
-    for row in (0..arguments.rows).filter(|row| arguments.is_valid(*row)) {
-        let text = texts.at(row);
-        if let Err(error) = check(text) {
-            let more = if text.chars().nth(SHOWN).is_some() { "..." } else { "" };
-            let shown: String = text.chars().take(SHOWN).collect();
-            return refused_for(Cause::WrongValue, format!("'{shown}{more}' is not valid JSON: {}", placed(&error)));
-        }
-    }
-    Ok(arguments.expanded()?.swap_remove(0))
+    (0..arguments.rows).filter(|row| arguments.is_valid(*row)).try_for_each(|row| require_valid(texts.at(row)))
+}
+
+fn require_valid(text: &str) -> Result<()> {
+    let Err(error) = check(text) else { return Ok(()) };
+    let more = if text.chars().nth(SHOWN).is_some() { "..." } else { "" };
+    let shown: String = text.chars().take(SHOWN).collect();
+    refused_for(Cause::WrongValue, format!("'{shown}{more}' is not valid JSON: {}", placed(&error)))
 }
 
 fn to_json(arguments: &Arguments<'_>) -> Result<ArrayRef> {
@@ -224,24 +225,26 @@ fn extract(function: JsonFunction, arguments: &Arguments<'_>) -> Result<ArrayRef
                 return Ok(Made::Written);
             }
         };
-        let Some(found) = found else { return Ok(Made::Nothing) };
-        let range = found.range();
-        if function == JsonFunction::Extract {
-            return Ok(Made::Part(range.start, range.end));
-        }
-        Ok(match found.kind() {
-            Kind::Null => Made::Nothing,
-            _ if function == JsonFunction::Part => Made::Part(range.start, range.end),
-            Kind::String => match found.string() {
-                Some(std::borrow::Cow::Owned(text)) => {
-                    out.push_str(&text);
-                    Made::Written
-                }
-                _ => Made::Part(range.start + 1, range.end - 1),
-            },
-            _ => Made::Part(range.start, range.end),
-        })
+        Ok(extracted(function, found, out))
     })
+}
+
+/// The result of an extracting function, given the value at its path.
+#[inline]
+fn extracted(function: JsonFunction, found: Option<Value<'_>>, out: &mut String) -> Made {
+    let Some(found) = found else { return Made::Nothing };
+    let range = found.range();
+    match found.kind() {
+        Kind::Null if function != JsonFunction::Extract => Made::Nothing,
+        Kind::String if function == JsonFunction::ExtractText => match found.string() {
+            Some(std::borrow::Cow::Owned(text)) => {
+                out.push_str(&text);
+                Made::Written
+            }
+            _ => Made::Part(range.start + 1, range.end - 1),
+        },
+        _ => Made::Part(range.start, range.end),
+    }
 }
 
 /// Reads the number that a value is, or has as its text; false for others.

@@ -72,6 +72,11 @@ impl Path {
         matches!(self.steps.last(), Some(Step::Index(_)))
     }
 
+    /// Whether every step selects a child of a container. An index may also select a scalar itself.
+    pub(super) fn has_only_keys(&self) -> bool {
+        self.steps.iter().all(|step| matches!(step, Step::Key(_) | Step::Either(_)))
+    }
+
     /// Whether it may be several places.
     pub(crate) fn is_plural(&self) -> bool {
         self.steps.iter().any(|step| matches!(step, Step::Each(_) | Step::Range(..) | Step::Descendants))

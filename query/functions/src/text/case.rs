@@ -3,9 +3,13 @@
 use std::sync::LazyLock;
 
 use arrow::array::ArrayRef;
+use arrow::buffer::Buffer;
+use stoa_kernels::elementwise;
+use stoa_kernels::views::INLINE;
 
 use crate::Result;
 use crate::arguments::Arguments;
+use crate::results::text_array;
 
 /// Characters that take one or two bytes: the Latin, Greek and Cyrillic letters are among them.
 const SHORT: u32 = 0x800;
@@ -26,16 +30,20 @@ fn letters<I: ExactSizeIterator<Item = char>>(other: fn(char) -> I) -> Letters {
 }
 
 pub(super) fn upper(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    case(arguments, str::make_ascii_uppercase, &CAPITALS, str::to_uppercase)
+    case(arguments, b'a', &CAPITALS, str::to_uppercase)
 }
 
 pub(super) fn lower(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    case(arguments, str::make_ascii_lowercase, &SMALL, str::to_lowercase)
+    case(arguments, b'A', &SMALL, str::to_lowercase)
 }
 
-/// `all` is for texts with other characters than ASCII's and the `letters`.
-fn case(arguments: &Arguments<'_>, ascii: fn(&mut str), letters: &[Option<char>], all: fn(&str) -> String) -> Result<ArrayRef> {
+/// `first` is the first ASCII letter that changes. `all` is for texts with other characters than ASCII's and the `letters`.
+fn case(arguments: &Arguments<'_>, first: u8, letters: &[Option<char>], all: fn(&str) -> String) -> Result<ArrayRef> {
     let texts = arguments.texts(0);
+    if arguments.is_column(0) && texts.are_ascii() {
+        return ascii_case(arguments, first);
+    }
+    let ascii: fn(&mut str) = if first == b'a' { str::make_ascii_uppercase } else { str::make_ascii_lowercase };
     arguments.write_texts(|row, out| {
         let (text, start) = (texts.at(row), out.len());
         if text.is_ascii() {
@@ -47,6 +55,24 @@ fn case(arguments: &Arguments<'_>, ascii: fn(&mut str), letters: &[Option<char>]
         }
         Ok(())
     })
+}
+
+/// Converts whole buffers and views, which keep their lengths and offsets.
+fn ascii_case(arguments: &Arguments<'_>, first: u8) -> Result<ArrayRef> {
+    let texts = arguments.texts(0);
+    arguments.account(texts.buffers().iter().map(Buffer::len).sum())?;
+    let flip = move |byte: u8| u8::from(byte.wrapping_sub(first) < 26) << 5;
+    let buffers =
+        texts.buffers().iter().map(|own| Buffer::from_vec(elementwise::map(own.as_slice(), move |byte| byte ^ flip(byte))));
+    // Sums of ASCII bytes do not carry, and their high bits are the comparisons.
+    const ONES: u64 = u64::MAX / 0xff;
+    let (from_first, after_last) = (ONES * u64::from(0x80 - first), ONES * u64::from(0x80 - first - 26));
+    let flips = move |word: u64| u128::from(((word + from_first) ^ (word + after_last)) >> 2 & (ONES * 0x20));
+    let views = elementwise::map(texts.views(), move |view| {
+        let rest = std::hint::select_unpredictable(view as u32 <= INLINE, (view >> 64) as u64, 0);
+        view ^ (flips(rest) << 64 | flips(view as u64 >> 32) << 32)
+    });
+    Ok(text_array(views, buffers.collect(), arguments.nulls.clone()))
 }
 
 /// Appends a text in the other case; `None` at a character that the table does not decide.
