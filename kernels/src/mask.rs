@@ -1,5 +1,6 @@
 //! Masks: one bit a row, least significant bit first, bits past the last row are 0.
 
+use crate::compare::bits::{Level, run_level};
 use crate::isa::{Isa, isa};
 
 /// Words that a mask over `rows` rows has.
@@ -48,6 +49,12 @@ pub fn popcount_with(isa: Isa, mask: &[u64]) -> usize {
     )
 }
 
+/// Whether any row is set. It has no early exit, which suits the mask of a block.
+#[inline(always)]
+pub fn any(mask: &[u64]) -> bool {
+    mask.iter().fold(0, |any, word| any | word) != 0
+}
+
 /// Whether all of the first `rows` rows are set.
 pub fn all(mask: &[u64], rows: usize) -> bool {
     let full = rows / 64;
@@ -87,6 +94,9 @@ pub fn to_selection_with(isa: Isa, mask: &[u64], selection: &mut Vec<u32>) {
     // The levels are proven by `usable`.
     unsafe {
         match isa.usable() {
+            _ if count * 4 < mask.len() * 3 => selection_sparse::<2>(isa, mask, out),
+            _ if count * 2 < mask.len() * 5 => selection_sparse::<4>(isa, mask, out),
+            _ if count < mask.len() * 5 => selection_sparse::<7>(isa, mask, out),
             #[cfg(target_arch = "x86_64")]
             Isa::Avx512 => x86::selection_avx512(mask, out),
             #[cfg(target_arch = "x86_64")]
@@ -95,6 +105,35 @@ pub fn to_selection_with(isa: Isa, mask: &[u64], selection: &mut Vec<u32>) {
         }
         selection.set_len(start + count);
     }
+}
+
+/// Visits the words that are not 0 and writes `STEP` rows at a time. Few words have more, so the branches are predictable.
+///
+/// # Safety
+/// `out` has room for `STEP` more numbers than there are bits set.
+unsafe fn selection_sparse<const STEP: usize>(isa: Isa, mask: &[u64], out: *mut u32) {
+    run_level!(isa, level => {
+        let mut out = out;
+        for (chunk, words) in mask.chunks(64).enumerate() {
+            let mut occupied = words.first_chunk().map_or(tail(words.len()), |words| !level.in_range(words, 0, 0));
+            while occupied != 0 {
+                let index = occupied.trailing_zeros();
+                occupied &= occupied - 1;
+                let (base, mut rest, mut into) = ((chunk as u32 * 64 + index) * 64, words[index as usize], out);
+                // SAFETY: one number is written for each bit set, and fewer than `STEP` after them.
+                unsafe {
+                    out = out.add(rest.count_ones() as usize);
+                    while rest != 0 {
+                        for _ in 0..STEP {
+                            // Volatile, because LLVM would assemble a vector, which is slower.
+                            into.write_volatile(base + rest.trailing_zeros());
+                            (into, rest) = (into.add(1), rest & rest.wrapping_sub(1));
+                        }
+                    }
+                }
+            }
+        }
+    });
 }
 
 /// # Safety
@@ -145,13 +184,14 @@ mod x86 {
             if *word == 0 {
                 continue;
             }
-            let base = index as u32 * 64;
+            let mut base = _mm256_set1_epi32(index as i32 * 64);
             for eighth in 0..8 {
                 let bits = (*word >> (8 * eighth)) as u8;
                 // SAFETY: the table's entries are 8 bytes; at most 8 numbers of slack are overwritten.
                 unsafe {
                     let lanes = _mm_loadl_epi64(crate::mask::POSITIONS[bits as usize].as_ptr().cast());
-                    let rows = _mm256_add_epi32(_mm256_cvtepu8_epi32(lanes), _mm256_set1_epi32((base + 8 * eighth) as i32));
+                    let rows = _mm256_add_epi32(_mm256_cvtepu8_epi32(lanes), base);
+                    base = _mm256_add_epi32(base, _mm256_set1_epi32(8));
                     _mm256_storeu_si256(out.cast(), rows);
                     out = out.add(bits.count_ones() as usize);
                 }

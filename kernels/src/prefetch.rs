@@ -1,24 +1,25 @@
-//! Software prefetching of mapped files. The processor's own prefetcher stops at the end of each page, and needs some misses to start again.
+//! Software prefetching. The processor's own prefetcher stops at the end of each page, and needs some misses to start again.
 
-/// Bytes of a page.
-const PAGE: usize = 4096;
-/// Cache lines that start the processor's prefetcher.
-const LINES: usize = 4;
-
-/// Asks for the first cache lines of the page that begins next in `bytes`, if there is one.
-#[inline]
-pub fn next_page(bytes: &[u8]) {
-    let page = bytes.get(bytes.as_ptr().align_offset(PAGE)..).unwrap_or_default();
-    page.iter().step_by(64).take(LINES).for_each(line);
+/// Prefetches the cache line at an address, which need not be valid.
+#[inline(always)]
+pub fn address<T>(address: *const T) {
+    #[cfg(target_arch = "x86_64")]
+    // SAFETY: every x86-64 has SSE, and a prefetch neither faults nor changes anything that a program can see.
+    unsafe {
+        std::arch::x86_64::_mm_prefetch::<{ std::arch::x86_64::_MM_HINT_T0 }>(address.cast());
+    }
+    #[cfg(target_arch = "aarch64")]
+    // SAFETY: a prefetch neither faults nor changes anything that a program can see.
+    unsafe {
+        std::arch::asm!("prfm pldl1keep, [{}]", in(reg) address, options(nostack, readonly, preserves_flags));
+    }
+    #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
+    let _ = address;
 }
 
-#[inline(always)]
-fn line(byte: &u8) {
-    #[cfg(target_arch = "x86_64")]
-    // SAFETY: every x86-64 has SSE, and a prefetch changes nothing that a program can see.
-    unsafe {
-        std::arch::x86_64::_mm_prefetch::<{ std::arch::x86_64::_MM_HINT_T1 }>(std::ptr::from_ref(byte).cast());
-    }
-    #[cfg(not(target_arch = "x86_64"))]
-    let _ = byte;
+/// Prefetches the first cache lines of the page that begins next in `bytes`, if there is one.
+#[inline]
+pub fn next_page(bytes: &[u8]) {
+    let page = bytes.get(bytes.as_ptr().align_offset(4096)..).unwrap_or_default();
+    page.iter().step_by(64).take(4).for_each(|byte| address(byte));
 }

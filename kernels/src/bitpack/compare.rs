@@ -1,7 +1,8 @@
 //! Predicates on packed blocks: a word of the mask at a time, 64 values are unpacked to registers or the stack, compared,
 //! and forgotten.
 
-use super::lane::{Lane, LaneType, row};
+use super::lane::{Lane, LaneType};
+use super::word::{retain, unpack_word};
 use super::{BLOCK, packed_block_bytes};
 use crate::compare::bits::{Bits, Level};
 use crate::isa::{Isa, isa};
@@ -10,32 +11,6 @@ use crate::probe::{SPARSE, members, probe_sparse};
 
 /// Words of the mask of a block.
 const WORDS: usize = BLOCK / 64;
-
-/// Unpacks the 64 values of a word of the mask.
-///
-/// # Safety
-/// `packed` points to a whole block of `width` bits, `width` is in `1..=T::BITS`, and the CPU has the level.
-#[inline(always)]
-unsafe fn unpack_word<T: Lane>(level: Isa, packed: *const u8, width: usize, word: usize, out: &mut [T; 64]) {
-    let chunk = T::LANES.min(64);
-    for part in 0..64 / chunk {
-        let first = word * 64 + part * chunk;
-        #[cfg(target_arch = "x86_64")]
-        if level > Isa::Scalar {
-            // SAFETY: the CPU has the level, and a row of the lanes that have vectors of their own is `chunk` values.
-            let done = unsafe {
-                let into = out.as_mut_ptr().add(part * chunk);
-                T::row_x86(packed, width, first / T::LANES, level == Isa::Avx512, into)
-            };
-            if done {
-                continue;
-            }
-        }
-        let into = &mut out[part * chunk..][..chunk];
-        // SAFETY: `chunk` values from the lane of the first one are within a row.
-        unsafe { row::<T>(packed, width, first / T::LANES, first % T::LANES, chunk, |index, value| into[index] = value) };
-    }
-}
 
 /// Sets the bit of each value of the block that is at least `low` and at most `high`, unsigned, and clears the others.
 pub fn compare_packed(packed: &[u8], width: usize, low: u64, high: u64, mask: &mut [u64; WORDS]) {
@@ -63,15 +38,10 @@ pub fn compare_packed_with(isa: Isa, packed: &[u8], width: usize, low: u64, high
 }
 
 fn compare_lanes<T: Lane + Bits>(isa: Isa, packed: &[u8], width: usize, low: u64, high: u64, mask: &mut [u64; WORDS]) {
-    let (low, span) = (T::truncate(low), T::truncate(high - low));
-    let usable = isa.usable();
-    crate::compare::bits::run_level!(usable, level => {
-        for (word, into) in mask.iter_mut().enumerate() {
-            let mut values = [T::default(); 64];
-            // SAFETY: `compare_packed_with` checked the block and chose the lane type of the width.
-            unsafe { unpack_word::<T>(usable, packed.as_ptr(), width, word, &mut values) };
-            *into = level.in_range(&values, low, span);
-        }
+    mask.fill(u64::MAX);
+    crate::compare::bits::run_level!(isa, level => {
+        // SAFETY: `compare_packed_with` checked the block and chose the lane type of the width.
+        unsafe { retain::<T>(level, packed.as_ptr(), width, (low, high), 0, mask) };
     });
 }
 
@@ -104,12 +74,11 @@ pub fn in_packed_with(isa: Isa, packed: &[u8], width: usize, offset: i64, set: &
 }
 
 fn in_bytes(isa: Isa, packed: &[u8], width: usize, table: [u64; 4], mask: &mut [u64; WORDS]) {
-    let usable = isa.usable();
-    crate::compare::bits::run_level!(usable, level => {
+    crate::compare::bits::run_level!(isa, level => {
         for (word, into) in mask.iter_mut().enumerate() {
             let mut values = [0u8; 64];
             // SAFETY: `in_packed_with` checked the block, and the width is at most 8.
-            unsafe { unpack_word::<u8>(usable, packed.as_ptr(), width, word, &mut values) };
+            unsafe { unpack_word::<u8>(level.isa(), packed.as_ptr(), width, word, &mut values) };
             *into &= level.in_set(&values, &table);
         }
     });
@@ -117,12 +86,11 @@ fn in_bytes(isa: Isa, packed: &[u8], width: usize, table: [u64; 4], mask: &mut [
 
 #[inline(always)]
 fn in_lanes<T: Lane>(isa: Isa, packed: &[u8], width: usize, place: impl Fn(u64) -> u32, set: &[u64], mask: &mut [u64; WORDS]) {
-    let usable = isa.usable();
-    crate::compare::bits::run_level!(usable, level => {
+    crate::compare::bits::run_level!(isa, level => {
         for (word, into) in mask.iter_mut().enumerate().filter(|(_, into)| **into != 0) {
             let (mut values, mut places) = ([T::default(); 64], [0; 64]);
             // SAFETY: `in_packed_with` checked the block and chose the lane type of the width.
-            unsafe { unpack_word::<T>(usable, packed.as_ptr(), width, word, &mut values) };
+            unsafe { unpack_word::<T>(level.isa(), packed.as_ptr(), width, word, &mut values) };
             for (into, value) in places.iter_mut().zip(&values) {
                 *into = place((*value).into());
             }

@@ -12,14 +12,22 @@ fn check(packed: &[u8], width: usize) {
 #[inline]
 pub fn get(packed: &[u8], width: usize, index: usize) -> u64 {
     check(packed, width);
-    // SAFETY: the block is whole; the width belongs to the lane type.
+    // SAFETY: the block is whole.
+    unsafe { value_at(packed.as_ptr(), width, index) }
+}
+
+/// # Safety
+/// `packed` points to a whole block of `width` bits, at most 64.
+#[inline(always)]
+pub(super) unsafe fn value_at(packed: *const u8, width: usize, index: usize) -> u64 {
+    // SAFETY: by the contract; the width belongs to the lane type.
     unsafe {
         match LaneType::of(width) {
             LaneType::None => 0,
-            LaneType::U8 => value::<u8>(packed.as_ptr(), width, index),
-            LaneType::U16 => value::<u16>(packed.as_ptr(), width, index),
-            LaneType::U32 => value::<u32>(packed.as_ptr(), width, index),
-            LaneType::U64 => value::<u64>(packed.as_ptr(), width, index),
+            LaneType::U8 => value::<u8>(packed, width, index),
+            LaneType::U16 => value::<u16>(packed, width, index),
+            LaneType::U32 => value::<u32>(packed, width, index),
+            LaneType::U64 => value::<u64>(packed, width, index),
         }
     }
 }
@@ -31,9 +39,12 @@ unsafe fn value<T: Lane>(packed: *const u8, width: usize, index: usize) -> u64 {
     let (lane, position) = (index % T::LANES, index % super::BLOCK / T::LANES);
     let (word, shift) = (position * width / T::BITS, position * width % T::BITS);
     // A value in one word reads that one again, as the next is in another cache line: those bits are cut off below.
-    let next = word + usize::from(shift + width > T::BITS);
+    let next = (position * width + width - 1) / T::BITS;
     // SAFETY: both words are below `width` and the lane is below `LANES`.
     let (first, second) = unsafe { (T::load(packed, word * T::LANES + lane), T::load(packed, next * T::LANES + lane)) };
+    if T::BITS < 64 {
+        return (first.into() | second.into() << (T::BITS % 64)) >> shift & !(u64::MAX << width);
+    }
     // Two shifts, as `BITS - shift` is out of range for a shift of 0.
     ((first >> shift | second << 1 << (T::BITS - 1 - shift)) & T::low_bits(width)).into()
 }

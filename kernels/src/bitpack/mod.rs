@@ -15,13 +15,19 @@
 //! a position is the same shift for a whole row of 128 bytes. Plain loops over rows vectorize at every level.
 //! The layout is the idea of Afroozeh and Boncz, "The FastLanes Compression Layout", VLDB 2023, in natural order.
 
+mod blocks;
 mod compare;
+mod extract;
 mod gather;
 mod lane;
+mod read;
 mod unpack;
+mod word;
 
+pub use blocks::{Block, Blocks, Directory};
 pub use compare::{compare_packed, compare_packed_with, in_packed, in_packed_with};
 pub use gather::{gather_u64, get};
+pub use read::{Affine, Output};
 pub use unpack::{
     unpack_i32, unpack_i32_with, unpack_i64, unpack_i64_with, unpack_u32, unpack_u32_with, unpack_u64, unpack_u64_with,
 };

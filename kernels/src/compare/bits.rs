@@ -23,6 +23,13 @@ pub(crate) trait Bits: Copy + PartialOrd {
 
 /// How a level makes words of masks.
 pub(crate) trait Level: Copy {
+    /// The level that the token proves.
+    const ISA: crate::Isa;
+    /// The same, from a token.
+    #[inline(always)]
+    fn isa(self) -> crate::Isa {
+        Self::ISA
+    }
     /// Bit `i` is set if `values[i] - low <= span`, wrapping, unsigned.
     fn in_range<T: Bits>(self, values: &[T; 64], low: T, span: T) -> u64;
     /// Bit `i` is set if bit `codes[i]` of `set` is.
@@ -65,6 +72,8 @@ pub(crate) use run_level;
 pub(crate) struct Scalar;
 
 impl Level for Scalar {
+    const ISA: crate::Isa = crate::Isa::Scalar;
+
     #[inline(always)]
     fn in_range<T: Bits>(self, values: &[T; 64], low: T, span: T) -> u64 {
         T::scalar(values, low, span)
@@ -149,6 +158,8 @@ mod x86 {
     }
 
     impl Level for Avx2 {
+        const ISA: crate::Isa = crate::Isa::Avx2;
+
         #[inline(always)]
         fn in_range<T: Bits>(self, values: &[T; 64], low: T, span: T) -> u64 {
             // SAFETY: the token proves AVX2.
@@ -163,6 +174,8 @@ mod x86 {
     }
 
     impl Level for Avx512 {
+        const ISA: crate::Isa = crate::Isa::Avx512;
+
         #[inline(always)]
         fn in_range<T: Bits>(self, values: &[T; 64], low: T, span: T) -> u64 {
             // SAFETY: the token proves AVX-512.
@@ -235,6 +248,13 @@ mod x86 {
         };
     }
 
+    /// The sign bits of 64 bytes.
+    #[inline]
+    #[target_feature(enable = "avx2")]
+    fn signs(first: __m256i, second: __m256i) -> u64 {
+        u64::from(_mm256_movemask_epi8(first).cast_unsigned()) | u64::from(_mm256_movemask_epi8(second).cast_unsigned()) << 32
+    }
+
     impl Bits for u8 {
         scalar!(u8);
         avx512!(u8, 64, _mm512_set1_epi8, i8, _mm512_sub_epi8, _mm512_cmple_epu8_mask);
@@ -242,14 +262,10 @@ mod x86 {
         #[inline]
         #[target_feature(enable = "avx2")]
         unsafe fn avx2(values: &[u8; 64], low: u8, span: u8) -> u64 {
-            let (low, span) = (_mm256_set1_epi8(low.cast_signed()), _mm256_set1_epi8(span.cast_signed()));
-            let mut bits = 0;
-            for part in 0..2 {
-                let value = _mm256_sub_epi8(load!(values, part * 32), low);
-                let within = _mm256_cmpeq_epi8(_mm256_min_epu8(value, span), value);
-                bits |= u64::from(_mm256_movemask_epi8(within).cast_unsigned()) << (part * 32);
-            }
-            bits
+            let low = _mm256_set1_epi8(low.cast_signed() ^ i8::MIN);
+            let span = _mm256_set1_epi8(span.cast_signed() ^ i8::MIN);
+            let above = |at: usize| _mm256_cmpgt_epi8(_mm256_sub_epi8(load!(values, at), low), span);
+            !signs(above(0), above(32))
         }
     }
 
@@ -260,18 +276,12 @@ mod x86 {
         #[inline]
         #[target_feature(enable = "avx2")]
         unsafe fn avx2(values: &[u16; 64], low: u16, span: u16) -> u64 {
-            let (low, span) = (_mm256_set1_epi16(low.cast_signed()), _mm256_set1_epi16(span.cast_signed()));
-            let mut bits = 0;
-            for part in 0..2 {
-                let a = _mm256_sub_epi16(load!(values, part * 32), low);
-                let b = _mm256_sub_epi16(load!(values, part * 32 + 16), low);
-                let a = _mm256_cmpeq_epi16(_mm256_min_epu16(a, span), a);
-                let b = _mm256_cmpeq_epi16(_mm256_min_epu16(b, span), b);
-                // Packing interleaves the 128-bit halves of its operands: put them back in order.
-                let both = _mm256_permute4x64_epi64(_mm256_packs_epi16(a, b), 0b11_01_10_00);
-                bits |= u64::from(_mm256_movemask_epi8(both).cast_unsigned()) << (part * 32);
-            }
-            bits
+            let low = _mm256_set1_epi16(low.cast_signed() ^ i16::MIN);
+            let span = _mm256_set1_epi16(span.cast_signed() ^ i16::MIN);
+            let above = |at: usize| _mm256_cmpgt_epi16(_mm256_sub_epi16(load!(values, at), low), span);
+            // Packing interleaves the 128-bit halves of its operands: put them back in order.
+            let bytes = |at| _mm256_permute4x64_epi64(_mm256_packs_epi16(above(at), above(at + 16)), 0b11_01_10_00);
+            !signs(bytes(0), bytes(32))
         }
     }
 
@@ -282,14 +292,13 @@ mod x86 {
         #[inline]
         #[target_feature(enable = "avx2")]
         unsafe fn avx2(values: &[u32; 64], low: u32, span: u32) -> u64 {
-            let (low, span) = (_mm256_set1_epi32(low.cast_signed()), _mm256_set1_epi32(span.cast_signed()));
-            let mut bits = 0;
-            for part in 0..8 {
-                let value = _mm256_sub_epi32(load!(values, part * 8), low);
-                let within = _mm256_castsi256_ps(_mm256_cmpeq_epi32(_mm256_min_epu32(value, span), value));
-                bits |= u64::from(_mm256_movemask_ps(within).cast_unsigned()) << (part * 8);
-            }
-            bits
+            let low = _mm256_set1_epi32(low.cast_signed() ^ i32::MIN);
+            let span = _mm256_set1_epi32(span.cast_signed() ^ i32::MIN);
+            let above = |at: usize| _mm256_cmpgt_epi32(_mm256_sub_epi32(load!(values, at), low), span);
+            let halves = |at| _mm256_packs_epi32(above(at), above(at + 8));
+            let order = _mm256_setr_epi32(0, 4, 1, 5, 2, 6, 3, 7);
+            let bytes = |at| _mm256_permutevar8x32_epi32(_mm256_packs_epi16(halves(at), halves(at + 16)), order);
+            !signs(bytes(0), bytes(32))
         }
     }
 

@@ -3,6 +3,7 @@
 
 mod aggregate;
 mod bitpack;
+mod blocks;
 mod compare;
 mod distance;
 mod elementwise;
