@@ -31,6 +31,8 @@ pub mod lanes;
 pub mod mask;
 pub mod prefetch;
 pub mod probe;
+pub mod runs;
+pub mod scatter;
 pub mod snappy;
 pub mod views;
 pub mod window;

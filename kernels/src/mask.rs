@@ -52,7 +52,8 @@ pub fn popcount_with(isa: Isa, mask: &[u64]) -> usize {
 /// Whether any row is set. It has no early exit, which suits the mask of a block.
 #[inline(always)]
 pub fn any(mask: &[u64]) -> bool {
-    mask.iter().fold(0, |any, word| any | word) != 0
+    let or = |words: &[u64]| words.iter().fold(0, |any, word| any | word) != 0;
+    <&[u64; 16]>::try_from(mask).map_or_else(|_| or(mask), |block| or(block))
 }
 
 /// Whether all of the first `rows` rows are set.

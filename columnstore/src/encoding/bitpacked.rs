@@ -9,7 +9,6 @@ use super::condition::IntCondition;
 use super::layout::Reader;
 use super::packed::{self, PackedBlocks};
 use super::residual::{Frame, Integer, ResidualCondition, Residuals, value};
-use super::span;
 use super::width::{PACKED, WORDS};
 
 /// A bit-packed column.
@@ -43,11 +42,7 @@ impl BitPacked {
 
     /// Reads rows.
     pub(super) fn read<T: Integer>(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Vec<T> {
-        let frame = &self.frame;
-        let get = |block: usize, picks: &[u32], out: &mut Vec<T>| {
-            self.blocks.gather(block, picks, out, |residual| value(frame, residual));
-        };
-        span::collect(first_row, rows, selection, |block, out| T::decode(&self.blocks, block, frame, out), Some(&get))
+        T::read(&self.blocks, &self.frame, first_row, rows, selection)
     }
 
     /// The value of a row.

@@ -209,6 +209,7 @@ impl Body {
     }
 
     /// Which rows of a block of `rows` rows may pass; those of `current` are of interest. Not of NULL rows.
+    /// For the plans that [`super::bulk::filter`] declines.
     pub(super) fn mask(
         &self,
         kind: Kind,
@@ -222,7 +223,6 @@ impl Body {
             (Body::Constant(_), FilterPlan::Entries(set), _) => {
                 *out = [if set.word_from(0) & 1 == 1 { u64::MAX } else { 0 }; WORDS];
             }
-            (Body::RunLength(body), FilterPlan::Entries(set), _) => body.mask(set, block, out),
             (Body::Dictionary(body), FilterPlan::Entries(set), _) => body.mask(set, block, out),
             (Body::BitPacked(body), FilterPlan::Residuals(c), _) => body.mask(c, block, current, out),
             (Body::Delta(body), FilterPlan::Residuals(c), _) => body.mask(c, block, out),

@@ -75,23 +75,23 @@ impl Delta {
 
     /// Reads rows.
     pub(super) fn read<T: Integer>(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Vec<T> {
-        let mut residuals = [0; PACKED];
-        // Steps that are all equal need no sum.
-        let equal_steps = (first_row / PACKED..(first_row + rows).div_ceil(PACKED)).all(|block| self.steps.width(block) == 0);
-        let get = |block: usize, picks: &[u32], out: &mut Vec<T>| {
-            let (first, step) = (self.firsts[block], self.steps.base(block));
-            out.extend(picks.iter().map(|&i| value::<T>(&self.frame, first.wrapping_add(step.wrapping_mul(i.into())))));
-        };
-        span::collect(
-            first_row,
-            rows,
-            selection,
-            |block, out| {
-                self.decode(block, &mut residuals);
-                stoa_kernels::elementwise::update_by(out, &residuals, |_, residual| value(&self.frame, residual));
-            },
-            if equal_steps { Some(&get) } else { None },
-        )
+        let (mut out, mut decoded, frame) = (Vec::with_capacity(selection.map_or(rows, <[u32]>::len)), None, self.frame);
+        for span in span::spans(first_row, rows, selection) {
+            if self.steps.width(span.block) == 0 {
+                // Equal steps need no sum.
+                let (first, step) = (self.firsts[span.block], self.steps.base(span.block));
+                span.extend(&mut out, move |at| value::<T>(&frame, first.wrapping_add(step.wrapping_mul(at as u64))));
+                continue;
+            }
+            let residuals = decoded.get_or_insert_with(|| vec![[0; PACKED]]);
+            self.decode(span.block, &mut residuals[0]);
+            let residuals = &residuals[0];
+            match frame.divisor {
+                1 => span.extend(&mut out, move |at| T::value(frame.base, residuals[at])),
+                _ => span.extend(&mut out, move |at| value::<T>(&frame, residuals[at])),
+            }
+        }
+        out
     }
 
     /// The value of a row.

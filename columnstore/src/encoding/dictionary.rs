@@ -13,12 +13,12 @@ use arrow::array::{Array, ArrayRef, DictionaryArray, UInt32Array};
 use arrow::buffer::{NullBuffer, ScalarBuffer};
 use arrow::datatypes::{DataType, UInt32Type};
 use hashbrown::{DefaultHashBuilder, HashTable};
+use stoa_kernels::bitpack::Affine;
 
 use super::condition::Kind;
 use super::entries::{self, EntrySet, Shape};
 use super::layout::{self, Reader};
 use super::packed::{self, PackedBlocks};
-use super::span;
 use super::values::Keys;
 use super::width::{PACKED, WORDS};
 use super::{Encoded, estimate};
@@ -166,10 +166,7 @@ impl Dictionary {
         selection: Option<&[u32]>,
         nulls: Option<NullBuffer>,
     ) -> Result<ArrayRef> {
-        let get = |block: usize, picks: &[u32], out: &mut Vec<u32>| {
-            self.codes.gather(block, picks, out, |code| code as u32);
-        };
-        let codes = span::collect(first_row, rows, selection, |block, out| self.codes.decode_u32(block, out), Some(&get));
+        let codes: Vec<u32> = self.codes.reader().read(first_row, rows, selection, Affine::IDENTITY);
         if kind == Kind::Utf8 {
             return Ok(dictionary_array(codes, &self.entries, nulls));
         }

@@ -10,6 +10,7 @@
 
 mod bitpacked;
 mod body;
+mod bulk;
 mod codes;
 mod compressed;
 mod condition;
@@ -29,6 +30,7 @@ mod plain;
 mod residual;
 mod rows;
 mod runlength;
+mod selection;
 pub mod shredded;
 mod single;
 mod span;
@@ -50,6 +52,7 @@ use condition::{Condition, Kind};
 pub(crate) use estimate::{encode_plain, encode_uuids, encode_validity};
 use nulls::Nulls;
 pub(crate) use rows::{read_rows, write_rows};
+pub use selection::Selection;
 use stoa_kernels::mask as kernels;
 use width::WORDS;
 
@@ -305,9 +308,12 @@ impl EncodedColumn {
 
     /// Block by block, in the encoded form.
     fn filter_blocks(&self, prepared: &PreparedPredicate, first_row: usize, rows: usize, mask: &mut [u64]) {
+        if bulk::filter(&self.body, &prepared.plan, first_row, mask) {
+            return;
+        }
         let mut passing = [0; WORDS];
         for (i, words) in mask[..rows.div_ceil(64)].chunks_mut(WORDS).enumerate() {
-            if words.iter().all(|word| *word == 0) {
+            if !kernels::any(words) {
                 continue;
             }
             let block = first_row / BLOCK_ROWS + i;
@@ -361,6 +367,20 @@ impl EncodedColumn {
         }
         let nulls = self.nulls.read(first_row, rows, selection);
         self.body.read(&self.ty, self.kind, first_row, rows, selection, nulls)
+    }
+
+    /// As [`EncodedColumn::read`], and faster. `first_row` is a multiple of 64, and the selection was made from a mask over `rows` rows.
+    ///
+    /// # Errors
+    /// As [`EncodedColumn::read`].
+    pub fn read_selected(&self, first_row: usize, rows: usize, selection: &Selection) -> Result<ArrayRef> {
+        self.check_range(first_row, rows)?;
+        let exceeds = selection.rows().last().is_some_and(|last| *last as usize >= rows);
+        if exceeds || !first_row.is_multiple_of(64) || selection.mask().len() != rows.div_ceil(64) {
+            return Err(Error::Invalid(format!("the selection does not match rows {first_row}+{rows}")));
+        }
+        let nulls = self.nulls.read_selected(first_row, rows, selection);
+        self.body.read(&self.ty, self.kind, first_row, rows, Some(selection.rows()), nulls)
     }
 
     /// Whether [`EncodedColumn::value`] supports the type. Nested values and intervals have no [`Datum`].

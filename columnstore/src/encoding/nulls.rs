@@ -12,6 +12,7 @@ use arrow::buffer::{BooleanBuffer, Buffer, MutableBuffer, NullBuffer};
 use roaring::RoaringBitmap;
 
 use super::layout::Reader;
+use super::selection::Selection;
 
 /// The NULL rows of a column.
 #[derive(Debug)]
@@ -111,6 +112,18 @@ impl Nulls {
         }
     }
 
+    /// The same a word at a time, where that is faster. `first_row` is a multiple of 64.
+    pub(super) fn read_selected(&self, first_row: usize, rows: usize, selection: &Selection) -> Option<NullBuffer> {
+        let (count, mask) = (selection.rows().len(), selection.mask());
+        if !matches!(self, Nulls::Some(_)) || count * 64 < rows {
+            return self.read(first_row, rows, Some(selection.rows()));
+        }
+        let mut valid = mask.to_vec();
+        self.retain(true, first_row, rows, &mut valid);
+        (valid != mask)
+            .then(|| NullBuffer::new(BooleanBuffer::new(stoa_kernels::scatter::compress(&valid, mask).into(), 0, count)))
+    }
+
     /// Clears the bits of NULL rows (`valid`), or of those that are not NULL. `first_row` is a multiple of 8.
     pub(super) fn retain(&self, valid: bool, first_row: usize, rows: usize, mask: &mut [u64]) {
         match self {
@@ -122,7 +135,12 @@ impl Nulls {
                 let first = (nulls.offset() + first_row) / 8;
                 let bytes = bits.as_slice().get(first..).unwrap_or_default();
                 let flip = if valid { 0 } else { u64::MAX };
-                for (i, word) in mask.iter_mut().take(rows.div_ceil(64)).enumerate() {
+                let whole = (bytes.len() / 8).min(rows / 64).min(mask.len());
+                let words = &bytes.as_chunks().0[..whole];
+                stoa_kernels::elementwise::update_by(&mut mask[..whole], words, move |word, bits| {
+                    word & (u64::from_le_bytes(bits) ^ flip)
+                });
+                for (i, word) in mask.iter_mut().take(rows.div_ceil(64)).enumerate().skip(whole) {
                     *word &= word_at(bytes, i * 8) ^ flip;
                 }
             }

@@ -9,15 +9,13 @@ use arrow::buffer::Buffer;
 
 use super::layout::Reader;
 use super::width::{PACKED, WORDS, width_max};
-use stoa_kernels::bitpack::{self, packed_block_bytes};
+use stoa_kernels::bitpack::{self, Blocks, Directory, packed_block_bytes};
 use stoa_kernels::{elementwise, probe};
 
 /// Packed blocks, checked.
 #[derive(Debug)]
 pub(super) struct PackedBlocks {
-    bases: Vec<u64>,
-    widths: Vec<u8>,
-    starts: Vec<usize>,
+    directory: Directory,
     data: Buffer,
 }
 
@@ -56,74 +54,62 @@ impl PackedBlocks {
         if let Some(width) = widths.iter().find(|w| **w > 64) {
             return Err(format!("invalid bit width {width}"));
         }
-        let mut starts = Vec::with_capacity(blocks);
-        let mut end = 0;
-        for &width in &widths {
-            starts.push(end);
-            end += packed_block_bytes(width.into());
-        }
-        Ok(PackedBlocks { bases, widths, starts, data: reader.take(end)? })
+        let directory = Directory::new(&bases, &widths).ok_or("too many packed blocks")?;
+        Ok(PackedBlocks { data: reader.take(directory.bytes())?, directory })
+    }
+
+    /// The kernels for many blocks.
+    #[inline]
+    pub(super) fn reader(&self) -> Blocks<'_> {
+        self.directory.over(&self.data)
     }
 
     /// Blocks.
     pub(super) fn blocks(&self) -> usize {
-        self.widths.len()
+        self.directory.blocks().len()
     }
 
     /// Smallest and largest width, as text.
     pub(super) fn describe(&self) -> String {
-        let (min, max) = self.widths.iter().fold((64, 0), |(min, max), &w| (w.min(min), w.max(max)));
+        let (min, max) =
+            self.directory.blocks().iter().map(|block| block.width).fold((64, 0), |(min, max), w| (w.min(min), w.max(max)));
         if min >= max { format!("{max} bits") } else { format!("{min}..{max} bits") }
     }
 
     /// The base of a block.
+    #[inline]
     pub(super) fn base(&self, block: usize) -> u64 {
-        self.bases[block]
+        self.directory.blocks()[block].base
     }
 
     /// The width of a block.
+    #[inline]
     pub(super) fn width(&self, block: usize) -> u8 {
-        self.widths[block]
+        self.directory.blocks()[block].width
     }
 
     /// No value of a block is above this.
+    #[inline]
     pub(super) fn max(&self, block: usize) -> u64 {
-        self.bases[block].saturating_add(width_max(self.widths[block]))
+        self.base(block).saturating_add(width_max(self.width(block)))
     }
 
     /// The packed bytes of a block.
+    #[inline]
     pub(super) fn packed(&self, block: usize) -> &[u8] {
-        &self.data[self.starts[block]..self.starts[block] + packed_block_bytes(self.widths[block].into())]
-    }
-
-    /// The same for a reader of all values, which will read the blocks behind it next.
-    fn streamed(&self, block: usize) -> &[u8] {
-        let packed = self.packed(block);
-        stoa_kernels::prefetch::next_page(self.data.get(self.starts[block] + 2 * packed.len()..).unwrap_or_default());
-        packed
+        &self.data[self.directory.blocks()[block].start()..][..packed_block_bytes(self.width(block).into())]
     }
 
     /// One value.
     #[inline]
     pub(super) fn get(&self, block: usize, i: usize) -> u64 {
-        self.bases[block].wrapping_add(bitpack::get(self.packed(block), self.widths[block].into(), i))
-    }
-
-    /// Appends a function of some values of a block.
-    #[inline]
-    pub(super) fn gather<T>(&self, block: usize, picks: &[u32], out: &mut Vec<T>, convert: impl Fn(u64) -> T) {
-        let (mut values, base) = ([0; 64], self.bases[block]);
-        for picks in picks.chunks(64) {
-            let values = &mut values[..picks.len()];
-            bitpack::gather_u64(self.packed(block), self.widths[block].into(), picks, values);
-            out.extend(values.iter().map(|&value| convert(base.wrapping_add(value))));
-        }
+        self.base(block).wrapping_add(bitpack::get(self.packed(block), self.width(block).into(), i))
     }
 
     /// All values of a block.
     pub(super) fn decode(&self, block: usize, out: &mut [u64; PACKED]) {
-        bitpack::unpack_u64(self.streamed(block), self.widths[block].into(), out);
-        let base = self.bases[block];
+        bitpack::unpack_u64(self.packed(block), self.width(block).into(), out);
+        let base = self.base(block);
         if base != 0 {
             elementwise::update(out, |v| v.wrapping_add(base));
         }
@@ -131,33 +117,18 @@ impl PackedBlocks {
 
     /// All values of a block, plus a base.
     pub(super) fn decode_i64(&self, block: usize, base: i64, out: &mut [i64; PACKED]) {
-        bitpack::unpack_i64(self.streamed(block), self.widths[block].into(), base.wrapping_add(self.bases[block] as i64), out);
+        bitpack::unpack_i64(self.packed(block), self.width(block).into(), base.wrapping_add(self.base(block) as i64), out);
     }
 
     /// All values of a block, plus a base, truncated.
     pub(super) fn decode_i32(&self, block: usize, base: i32, out: &mut [i32; PACKED]) {
-        let width = self.widths[block];
+        let width = self.width(block);
         if width <= 32 {
-            return bitpack::unpack_i32(self.streamed(block), width.into(), base.wrapping_add(self.bases[block] as i32), out);
+            return bitpack::unpack_i32(self.packed(block), width.into(), base.wrapping_add(self.base(block) as i32), out);
         }
         let mut wide = [0; PACKED];
         self.decode_i64(block, i64::from(base), &mut wide);
         out.iter_mut().zip(wide).for_each(|(to, from)| *to = from as i32);
-    }
-
-    /// All values of a block, truncated.
-    pub(super) fn decode_u32(&self, block: usize, out: &mut [u32; PACKED]) {
-        let (width, base) = (self.widths[block], self.bases[block] as u32);
-        if width <= 32 {
-            bitpack::unpack_u32(self.streamed(block), width.into(), out);
-        } else {
-            let mut wide = [0; PACKED];
-            bitpack::unpack_u64(self.streamed(block), width.into(), &mut wide);
-            out.iter_mut().zip(wide).for_each(|(to, from)| *to = from as u32);
-        }
-        if base != 0 {
-            elementwise::update(out, |v| v.wrapping_add(base));
-        }
     }
 
     /// Which values of a block are within inclusive bounds.
@@ -168,9 +139,9 @@ impl PackedBlocks {
         } else if low <= base && high >= max {
             *out = [u64::MAX; WORDS];
         } else {
-            let width = self.widths[block];
+            let width = self.width(block);
             let high = (high - base).min(width_max(width));
-            bitpack::compare_packed(self.streamed(block), width.into(), low.saturating_sub(base), high, out);
+            bitpack::compare_packed(self.packed(block), width.into(), low.saturating_sub(base), high, out);
         }
     }
 
@@ -185,7 +156,7 @@ impl PackedBlocks {
         if let Ok(offset) = i64::try_from(i128::from(self.base(block)) - first)
             && set.len() < probe::MOST_WORDS
         {
-            return bitpack::in_packed(self.streamed(block), self.width(block).into(), offset, set, mask);
+            return bitpack::in_packed(self.packed(block), self.width(block).into(), offset, set, mask);
         }
         let (mut values, before) = ([0; PACKED], *mask);
         self.decode(block, &mut values);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::ArrowNativeType;
+use stoa_kernels::bitpack::Affine;
 use stoa_kernels::elementwise;
 
 use super::condition::{IntCondition, key_passes};
@@ -180,8 +181,8 @@ impl ResidualCondition {
         }
     }
 
-    /// Which decoded residuals pass.
-    pub(super) fn decoded(&self, frame: &Frame, values: &[u64; PACKED], out: &mut [u64; WORDS]) {
+    /// Which of up to a block of decoded residuals pass.
+    pub(super) fn decoded(&self, frame: &Frame, values: &[u64], out: &mut [u64; WORDS]) {
         match self {
             ResidualCondition::Nothing => *out = [0; WORDS],
             ResidualCondition::Range(low, high) => {
@@ -250,8 +251,7 @@ fn packed_keys(keys: &KeySet, frame: &Frame, blocks: &PackedBlocks, block: usize
         out[..current.len()].copy_from_slice(current);
         return blocks.probe(block, i128::from(keys.min) - frame.base, used_words(keys, bits), out);
     }
-    let mut values = [0i64; PACKED];
-    i64::decode(blocks, block, frame, &mut values);
+    let values = i64::read(blocks, frame, block * PACKED, PACKED, None);
     probe(keys, &values, current, out);
 }
 
@@ -281,8 +281,8 @@ pub(super) trait Integer: ArrowNativeType + Default {
     /// base + scaled, wrapping.
     fn value(base: i128, scaled: u64) -> Self;
 
-    /// Decodes the values of a block.
-    fn decode(blocks: &PackedBlocks, block: usize, frame: &Frame, out: &mut [Self; PACKED]);
+    /// Decodes rows.
+    fn read(blocks: &PackedBlocks, frame: &Frame, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Vec<Self>;
 }
 
 macro_rules! narrow {
@@ -293,37 +293,13 @@ macro_rules! narrow {
                 (base as u64).wrapping_add(scaled) as $ty
             }
 
-            fn decode(blocks: &PackedBlocks, block: usize, frame: &Frame, out: &mut [Self; PACKED]) {
-                let mut wide = [0; PACKED];
-                i32::decode(blocks, block, frame, &mut wide);
-                elementwise::update_by(out, &wide, |_, value| value as $ty);
+            fn read(blocks: &PackedBlocks, frame: &Frame, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Vec<Self> {
+                blocks.reader().read(first_row, rows, selection, Affine { base: frame.base as u64, factor: frame.divisor })
             }
         }
     )*};
 }
-narrow!(i8, i16);
-
-/// Integers that blocks are unpacked into directly.
-macro_rules! unpacked {
-    ($($ty:ty: $decode:ident),*) => {$(
-        impl Integer for $ty {
-            #[inline]
-            fn value(base: i128, scaled: u64) -> Self {
-                (base as u64).wrapping_add(scaled) as $ty
-            }
-
-            fn decode(blocks: &PackedBlocks, block: usize, frame: &Frame, out: &mut [Self; PACKED]) {
-                let (base, divisor) = (frame.base as $ty, frame.divisor as $ty);
-                if divisor == 1 {
-                    return blocks.$decode(block, base, out);
-                }
-                blocks.$decode(block, 0, out);
-                elementwise::update(out, |residual| residual.wrapping_mul(divisor).wrapping_add(base));
-            }
-        }
-    )*};
-}
-unpacked!(i32: decode_i32, i64: decode_i64);
+narrow!(i8, i16, i32, i64);
 
 impl Integer for i128 {
     #[inline]
@@ -331,10 +307,9 @@ impl Integer for i128 {
         base.wrapping_add(i128::from(scaled))
     }
 
-    fn decode(blocks: &PackedBlocks, block: usize, frame: &Frame, out: &mut [Self; PACKED]) {
-        let mut residuals = [0; PACKED];
-        blocks.decode(block, &mut residuals);
-        out.iter_mut().zip(&residuals).for_each(|(out, residual)| *out = value(frame, *residual));
+    fn read(blocks: &PackedBlocks, frame: &Frame, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Vec<Self> {
+        let residuals: Vec<u64> = blocks.reader().read(first_row, rows, selection, Affine::IDENTITY);
+        residuals.iter().map(|residual| value(frame, *residual)).collect()
     }
 }
 

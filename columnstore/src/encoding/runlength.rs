@@ -8,6 +8,7 @@
 use arrow::array::{Array, ArrayRef};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::DataType;
+use stoa_kernels::runs::RunStarts;
 
 use super::condition::Kind;
 use super::entries::{self, EntryOfRows, EntrySet};
@@ -23,7 +24,15 @@ use crate::Result;
 pub(super) struct RunLength {
     entries: ArrayRef,
     how: String,
-    ends: Vec<u32>,
+    runs: Runs,
+}
+
+/// The boundaries of the runs, in the smaller form.
+#[derive(Debug)]
+enum Runs {
+    Short(RunStarts),
+    /// The row after each run.
+    Long(Vec<u32>),
 }
 
 /// The rows at which runs end.
@@ -103,12 +112,12 @@ impl RunLength {
         if !ends.is_sorted_by(|a, b| a < b) || ends.last().map_or(0, |&end| end as usize) != rows {
             return Err("runs do not cover the rows".into());
         }
-        Ok(RunLength { entries, how, ends })
+        Ok(RunLength { entries, how, runs: RunStarts::new(&ends).map_or(Runs::Long(ends), Runs::Short) })
     }
 
     /// Its parameters, for EXPLAIN and `stoa inspect`.
     pub(super) fn describe(&self) -> String {
-        format!("{} runs {}", self.ends.len(), self.how)
+        format!("{} runs {}", self.entries.len(), self.how)
     }
 
     /// The value of each run.
@@ -118,7 +127,10 @@ impl RunLength {
 
     /// The run that a row is in.
     pub(super) fn run_of(&self, row: usize) -> usize {
-        self.ends.partition_point(|end| *end as usize <= row)
+        match &self.runs {
+            Runs::Short(starts) => starts.run_of(row),
+            Runs::Long(ends) => ends.partition_point(|end| *end as usize <= row),
+        }
     }
 
     /// Reads rows.
@@ -131,14 +143,28 @@ impl RunLength {
         nulls: Option<NullBuffer>,
     ) -> Result<ArrayRef> {
         let count = selection.map_or(rows, <[u32]>::len);
-        let wanted = WantedRows { ends: &self.ends, first: first_row, rows, selection };
+        let wanted = WantedRows { runs: &self.runs, first: first_row, rows, selection };
         entries::fixed(&self.entries, kind, &wanted, count, nulls)
     }
 
+    /// Keeps the rows that are in a run of the set. The mask starts at a block.
+    pub(super) fn retain(&self, set: &EntrySet, first_row: usize, mask: &mut [u64]) {
+        match &self.runs {
+            Runs::Short(starts) => starts.retain(&set.bits, first_row / 64, mask),
+            Runs::Long(ends) => {
+                let mut passing = [0; WORDS];
+                for (block, words) in (first_row / PACKED..).zip(mask.chunks_mut(WORDS)) {
+                    RunLength::mask(ends, set, block, &mut passing);
+                    words.iter_mut().zip(passing).for_each(|(word, passing)| *word &= passing);
+                }
+            }
+        }
+    }
+
     /// Which rows of a block are in a run of the set.
-    pub(super) fn mask(&self, set: &EntrySet, block: usize, out: &mut [u64; WORDS]) {
+    fn mask(ends: &[u32], set: &EntrySet, block: usize, out: &mut [u64; WORDS]) {
         // A bit where the answer changes, then a prefix XOR: runs with the answer of the one before cost nothing.
-        let (first, ends) = ends_within(&self.ends, block * PACKED, PACKED);
+        let (first, ends) = ends_within(ends, block * PACKED, PACKED);
         *out = [0; WORDS];
         out[0] = set.word_from(first) & 1;
         for (run, ends) in (first..).step_by(64).zip(ends.chunks(64)) {
@@ -166,7 +192,7 @@ fn ends_within(ends: &[u32], first: usize, rows: usize) -> (usize, &[u32]) {
 
 /// The rows of a read, and where the runs end.
 struct WantedRows<'a> {
-    ends: &'a [u32],
+    runs: &'a Runs,
     first: usize,
     rows: usize,
     selection: Option<&'a [u32]>,
@@ -178,11 +204,11 @@ const SHORT: usize = 16;
 const FAR: usize = 16;
 
 impl WantedRows<'_> {
-    /// The values of all rows, the first of which is in this run. A run gets `STEP` rows at once, and the next one overwrites what was too
+    /// The values of all rows, the first of which is in the first run. A run gets `STEP` rows at once, and the next one overwrites what was too
     /// much: most runs are not longer, and a copy of a fixed size needs no loop.
-    fn all<T: Copy, const STEP: usize>(&self, entries: &[T], first_run: usize) -> Vec<T> {
+    fn all<T: Copy, const STEP: usize>(&self, ends: &[u32], entries: &[T]) -> Vec<T> {
         let mut values = Vec::with_capacity(self.rows + STEP);
-        for (end, entry) in self.ends[first_run..].iter().zip(&entries[first_run..]) {
+        for (end, entry) in ends.iter().zip(entries) {
             let end = (*end as usize - self.first).min(self.rows);
             values.extend_from_slice(&[*entry; STEP]);
             if end > values.len() {
@@ -194,6 +220,14 @@ impl WantedRows<'_> {
             }
         }
         values
+    }
+
+    fn expand<T: Copy>(&self, ends: &[u32], entries: &[T]) -> Vec<T> {
+        match size_of::<T>() {
+            ..=2 => self.all::<T, { 4 * SHORT }>(ends, entries),
+            4 => self.all::<T, { 2 * SHORT }>(ends, entries),
+            _ => self.all::<T, SHORT>(ends, entries),
+        }
     }
 
     /// How many of these runs end at or before each selected row: its rank in a bitmap of the ends.
@@ -215,27 +249,31 @@ impl WantedRows<'_> {
 
 impl EntryOfRows for WantedRows<'_> {
     fn values<T: Copy>(&self, entries: &[T]) -> Vec<T> {
-        let (mut run, ends) = ends_within(self.ends, self.first, self.rows);
+        let all_ends = match (self.runs, self.selection) {
+            _ if self.rows == 0 => return Vec::new(),
+            (Runs::Short(starts), Some(selection)) => return starts.take(entries, self.first, selection),
+            (Runs::Short(starts), None) => {
+                return self.expand(&starts.ends(self.first, self.rows), &entries[starts.run_of(self.first)..]);
+            }
+            (Runs::Long(ends), _) => ends,
+        };
+        let (mut run, ends) = ends_within(all_ends, self.first, self.rows);
         if let Some(selection) = self.selection.filter(|selection| selection.len() * FAR >= ends.len() + self.rows / 64) {
             return self.ranks(ends, selection).iter().map(|rank| entries[run + *rank as usize]).collect();
         }
         if let Some(selection) = self.selection {
             let value = |&row: &u32| {
                 let row = self.first + row as usize;
-                if self.ends.get(run + FAR).is_some_and(|&end| end as usize <= row) {
-                    run += FAR + self.ends[run + FAR..].partition_point(|&end| end as usize <= row);
+                if all_ends.get(run + FAR).is_some_and(|&end| end as usize <= row) {
+                    run += FAR + all_ends[run + FAR..].partition_point(|&end| end as usize <= row);
                 }
-                while self.ends[run] as usize <= row {
+                while all_ends[run] as usize <= row {
                     run += 1;
                 }
                 entries[run]
             };
             return selection.iter().map(value).collect();
         }
-        match size_of::<T>() {
-            ..=2 => self.all::<T, { 4 * SHORT }>(entries, run),
-            4 => self.all::<T, { 2 * SHORT }>(entries, run),
-            _ => self.all::<T, SHORT>(entries, run),
-        }
+        self.expand(&all_ends[run..], &entries[run..])
     }
 }

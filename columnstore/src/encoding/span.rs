@@ -46,18 +46,13 @@ impl BlockSpan<'_> {
         }
     }
 
-    /// Appends the selected values of a block. Where nearly all are selected, most follow each other and are copied eight at a time.
-    fn pick<T: Copy>(&self, picks: &[u32], values: &[T; PACKED], out: &mut Vec<T>) {
-        let (eights, rest) = if picks.len() * 32 > self.rows * 31 { picks.as_chunks::<8>() } else { (&[][..], picks) };
-        for eight in eights {
-            if eight[7] - eight[0] == 7 {
-                out.extend_from_slice(&values[self.position(eight[0])..][..8]);
-            } else {
-                out.extend(eight.iter().map(|&pick| values[self.position(pick)]));
-            }
+    /// Appends a function of the position of each wanted row.
+    #[inline]
+    pub(super) fn extend<T>(self, out: &mut Vec<T>, value: impl Fn(usize) -> T) {
+        match self.picks {
+            None => out.extend((self.skip..(self.skip + self.rows).min(PACKED)).map(value)),
+            Some(picks) => out.extend(picks.iter().map(move |&pick| value(self.position(pick)))),
         }
-        let span = *self;
-        out.extend(rest.iter().map(move |&pick| values[span.position(pick)]));
     }
 
     /// The position of a selected row within the block. The mask lets the compiler drop the bounds check.
@@ -90,53 +85,4 @@ pub(super) fn spans<'a>(first_row: usize, rows: usize, selection: Option<&'a [u3
         let span = BlockSpan { block, skip, rows, picks, shift: first_row as isize - start as isize };
         (span.len() > 0).then_some(span)
     })
-}
-
-/// Values of a whole block that are unpacked in the time of a single one.
-const SPARSE: usize = 12;
-
-/// Appends the values of some rows of a block.
-pub(super) type Gather<'a, T> = &'a dyn Fn(usize, &[u32], &mut Vec<T>);
-
-/// Collects fixed-width values: whole blocks straight into the result, dense selections by way of a decoded block, sparse ones value
-/// by value if `get` is given.
-pub(super) fn collect<T: Copy + Default>(
-    first_row: usize,
-    rows: usize,
-    selection: Option<&[u32]>,
-    mut decode: impl FnMut(usize, &mut [T; PACKED]),
-    get: Option<Gather<'_, T>>,
-) -> Vec<T> {
-    let total = selection.map_or(rows, <[u32]>::len);
-    if selection.is_none() && first_row.is_multiple_of(PACKED) {
-        let mut out: Vec<[T; PACKED]> = Vec::with_capacity(rows.div_ceil(PACKED));
-        for block in 0..rows.div_ceil(PACKED) {
-            // Cleared block by block, so that it is in the first-level cache when it is written.
-            out.resize_with(block + 1, || [T::default(); PACKED]);
-            decode(first_row / PACKED + block, &mut out[block]);
-        }
-        let mut out = out.into_flattened();
-        out.truncate(rows);
-        return out;
-    }
-    let mut out = Vec::with_capacity(total);
-    let mut decoded = None;
-    let mut picks = Vec::new();
-    for span in spans(first_row, rows, selection) {
-        match get {
-            Some(get) if !span.has_one_in(SPARSE) => {
-                span.positions(&mut picks);
-                get(span.block, &picks, &mut out);
-            }
-            _ => {
-                let decoded = decoded.get_or_insert_with(|| [T::default(); PACKED]);
-                decode(span.block, decoded);
-                match span.picks {
-                    None => out.extend_from_slice(&decoded[span.skip..span.skip + span.rows]),
-                    Some(picks) => span.pick(picks, decoded, &mut out),
-                }
-            }
-        }
-    }
-    out
 }

@@ -16,6 +16,8 @@ use crate::values::types::domain;
 use crate::{BLOCK_ROWS, Predicate, Result};
 
 const BLOCK_WORDS: usize = BLOCK_ROWS / 64;
+/// Blocks to be filtered are handled in one call if at most this many rows are between them, none of which is selected.
+const GAP: usize = 8 * BLOCK_ROWS;
 
 /// A column of a segment. Its bytes were checked against their checksum when it was opened.
 pub struct Column {
@@ -26,6 +28,8 @@ pub struct Column {
     segment_span: KeySpan,
     space: KeySpace,
     blocks: Option<BlockZones>,
+    /// A predicate that this span does not decide is not decided by the zone map of any full block.
+    overlap: Option<KeySpan>,
     index: Option<ValueIndex>,
     rows: usize,
 }
@@ -124,7 +128,18 @@ impl Column {
             None
         };
         let index = index.map(|index| ValueIndex::open(index, &footer.ty, rows)).transpose()?;
-        Ok(Column { encoded, json_schema: OnceLock::new(), segment_span: space.span(&zone), zone, space, blocks, index, rows })
+        let overlap = blocks.as_ref().and_then(BlockZones::overlap);
+        Ok(Column {
+            encoded,
+            json_schema: OnceLock::new(),
+            segment_span: space.span(&zone),
+            zone,
+            space,
+            blocks,
+            overlap,
+            index,
+            rows,
+        })
     }
 
     /// The encoded values.
@@ -202,48 +217,47 @@ impl Column {
         mask: &mut [u64],
         counters: &mut FilterCounters,
     ) -> Result<()> {
-        let mut open = 0..0;
+        let zones_are_useless = rows > BLOCK_ROWS && self.overlap.is_some_and(|span| filter.test.verdict(&span) == Verdict::Some);
+        let (mut open, mut blocks, mut reach) = (0..0, 0, 0);
         for (i, first) in (0..rows).step_by(BLOCK_ROWS).enumerate() {
             let end = (first + BLOCK_ROWS).min(rows);
             let words = i * BLOCK_WORDS..(i * BLOCK_WORDS + BLOCK_WORDS).min(mask.len());
             let Some(block_mask) = mask.get_mut(words) else { break };
             let verdict = match filter.verdict {
-                _ if block_mask.iter().all(|w| *w == 0) => Verdict::All,
-                Verdict::Some => {
-                    let verdict = filter.test.verdict(&self.span(first_row / BLOCK_ROWS + i));
-                    counters.count(verdict);
-                    verdict
-                }
-                verdict => {
-                    counters.count(verdict);
-                    verdict
-                }
+                _ if !stoa_kernels::mask::any(block_mask) => continue,
+                Verdict::Some if zones_are_useless && end - first == BLOCK_ROWS => Verdict::Some,
+                Verdict::Some => filter.test.verdict(&self.span(first_row / BLOCK_ROWS + i)),
+                verdict => verdict,
             };
+            counters.count(verdict);
             match verdict {
                 Verdict::None => block_mask.fill(0),
-                Verdict::All => {}
-                Verdict::Some if open.end == first && !open.is_empty() => open.end = end,
+                Verdict::All => reach = 0,
                 Verdict::Some => {
-                    self.filter_open(filter, first_row, std::mem::replace(&mut open, first..end), mask, counters)?;
+                    if first >= reach {
+                        self.filter_open(filter, first_row, (open, blocks), mask, counters)?;
+                        (open, blocks) = (first..end, 0);
+                    }
+                    (open.end, blocks, reach) = (end, blocks + 1, end + GAP);
                 }
             }
         }
-        self.filter_open(filter, first_row, open, mask, counters)
+        self.filter_open(filter, first_row, (open, blocks), mask, counters)
     }
 
     /// Filters rows that zone maps leave open; `range` is relative to `first_row` and starts at a block.
+    /// `blocks` counts its blocks with selected rows.
     fn filter_open(
         &self,
         filter: &PreparedFilter,
         first_row: usize,
-        range: Range<usize>,
+        (range, blocks): (Range<usize>, u64),
         mask: &mut [u64],
         counters: &mut FilterCounters,
     ) -> Result<()> {
         if range.is_empty() {
             return Ok(());
         }
-        let blocks = range.len().div_ceil(BLOCK_ROWS) as u64;
         let (first, rows) = (first_row + range.start, range.len());
         let mask = &mut mask[range.start / 64..range.end.div_ceil(64)];
         match self.method(filter)? {

@@ -9,7 +9,7 @@ use arrow::buffer::{Buffer, NullBuffer, ScalarBuffer};
 use arrow::compute::filter;
 use arrow::datatypes::{ArrowNativeType, DataType as Arrow, UInt32Type};
 use arrow::downcast_primitive_array;
-use stoa_functions::masks::{flags_of, passing, words_of};
+use stoa_functions::masks::{bits_of, words_of};
 use stoa_kernels::filter::Fixed;
 
 use crate::Result;
@@ -79,8 +79,9 @@ impl<'a> Kept<'a> {
     }
 
     fn nulls(&self, column: &dyn Array) -> Option<NullBuffer> {
-        let flags = flags_of(column.nulls().filter(|nulls| nulls.null_count() > 0)?.inner());
-        Some(NullBuffer::new(passing(&self.values(&flags), |flag| flag != 0))).filter(|nulls| nulls.null_count() > 0)
+        let valid = words_of(column.nulls().filter(|nulls| nulls.null_count() > 0)?.inner());
+        Some(NullBuffer::new(bits_of(stoa_kernels::scatter::compress(&valid, &self.words), self.count)))
+            .filter(|nulls| nulls.null_count() > 0)
     }
 
     fn primitive<T: ArrowPrimitiveType>(&self, column: &PrimitiveArray<T>) -> Option<PrimitiveArray<T>> {

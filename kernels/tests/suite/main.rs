@@ -12,6 +12,7 @@ mod lanes;
 mod mask;
 mod moves;
 mod probe;
+mod runs;
 mod snappy;
 
 use stoa_kernels::Isa;

@@ -119,6 +119,15 @@ impl BlockZones {
         KeySpan { min, max, nulls, rows }
     }
 
+    /// The keys that are within the span of every full block, if there are any. It has NULLs if all those blocks do.
+    pub(crate) fn overlap(&self) -> Option<KeySpan> {
+        let mut spans = (0..self.rows / BLOCK_ROWS).map(|block| self.get(block));
+        spans.try_fold(KeySpan { min: i128::MIN, max: i128::MAX, nulls: 1, rows: BLOCK_ROWS }, |all, span| {
+            let all = KeySpan { min: all.min.max(span.min), max: all.max.min(span.max), nulls: all.nulls.min(span.nulls), ..all };
+            (all.min <= all.max).then_some(all)
+        })
+    }
+
     /// The first block from `from` on that may have keys within bounds. Of a block of NULLs it is not certain that it has none.
     pub(crate) fn next_within(&self, from: usize, (low, high): (i128, i128)) -> Option<usize> {
         let within = match self.width {

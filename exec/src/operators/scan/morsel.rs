@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use arrow::array::ArrayRef;
 use roaring::RoaringBitmap;
+use stoa_columnstore::encoding::Selection;
 use stoa_columnstore::{BLOCK_ROWS, FilterCounters, Segment};
 use stoa_kernels::mask;
 
@@ -32,6 +33,7 @@ pub(crate) struct ScanState {
     done: usize,
     /// A batch that is handed out in parts.
     rest: Option<Batch>,
+    passed: Selection,
     selection: Vec<u32>,
     /// The bound of a sort above, in the terms of the segment with this number.
     pub(super) bound: Option<(usize, PreparedBound)>,
@@ -54,6 +56,7 @@ impl ScanSource {
             mask: Vec::new(),
             done: 0,
             rest: None,
+            passed: Selection::default(),
             selection: Vec::new(),
             bound: None,
         }
@@ -87,7 +90,6 @@ impl ScanSource {
         state.counters.blocks_skipped += initial_mask(&mut state.mask, morsel, candidates, source.scanned.deleted.as_deref());
         state.counters.blocks_skipped += self.within_top(state, &source.scanned.segment, morsel)?;
         state.counters.blocks_skipped += self.apply(state, &source.scanned.segment, prepared, morsel)?;
-        state.counters.rows_selected += count(&state.mask);
         state.morsel = Some(morsel);
         state.done = 0;
         state.rest = None;
@@ -109,8 +111,8 @@ impl ScanSource {
         }
         order.sort_by(|a, b| a.0.total_cmp(&b.0));
         let mut blocks = FilterCounters::default();
+        let mut rows_in = count(&state.mask);
         for (_, i, slot) in order {
-            let rows_in = count(&state.mask);
             if rows_in == 0 {
                 break;
             }
@@ -127,7 +129,9 @@ impl ScanSource {
             if blocks.blocks_evaluated + blocks.bitmap_index_used > evaluated || rows_out < rows_in {
                 state.measured[i].add(rows_in, rows_out, started.elapsed().as_nanos() as u64);
             }
+            rows_in = rows_out;
         }
+        state.counters.rows_selected += rows_in;
         state.counters.blocks_by_index += blocks.bitmap_index_used;
         Ok(blocks.blocks_skipped)
     }
@@ -171,13 +175,13 @@ impl ScanSource {
 
     /// The next blocks that together have about a batch of selected rows; blocks without any are passed over.
     fn piece(&self, state: &ScanState, blocks: usize) -> Option<(usize, usize)> {
-        let selected = |block: usize| {
-            let end = ((block + 1) * BLOCK_WORDS).min(state.mask.len());
-            count(&state.mask[block * BLOCK_WORDS..end]) as usize
-        };
-        let first = (state.done..blocks).find(|b| selected(*b) > 0)?;
-        let mut rows = selected(first);
-        let mut end = first + 1;
+        let words = |first: usize, end: usize| &state.mask[first * BLOCK_WORDS..(end * BLOCK_WORDS).min(state.mask.len())];
+        let selected = |block: usize| count(words(block, block + 1)) as usize;
+        let first = (state.done..blocks).find(|block| mask::any(words(*block, block + 1)))?;
+        let (mut rows, mut end) = (selected(first), first + 1);
+        if rows * (blocks - first) <= 2 * self.batch_rows && count(words(first, blocks)) as usize <= self.batch_rows {
+            return Some((first, blocks));
+        }
         while end < blocks {
             let more = selected(end);
             if rows + more > self.batch_rows {
@@ -196,16 +200,23 @@ impl ScanSource {
         let rows = (end * BLOCK_ROWS).min(morsel.rows) - first * BLOCK_ROWS;
         let words = first * BLOCK_WORDS..first * BLOCK_WORDS + rows.div_ceil(64);
         let (segment_paths, selected) = (&self.prepared(morsel.segment)?.paths, count(&state.mask[words.clone()]) as usize);
-        let piece = Piece { scanned, first_row, rows, paths: &self.paths, segment_paths, decoded: RefCell::default() };
+        let piece =
+            Piece { scanned, first_row, rows, passed: None, paths: &self.paths, segment_paths, decoded: RefCell::default() };
         let residual = self.residual.as_ref().filter(|residual| residual.open(segment_paths).next().is_some());
         if residual.is_none() && self.top.is_none() && (selected == rows || self.outputs.is_empty()) {
             state.counters.values_decoded += (selected * self.outputs.len()) as u64;
             let columns = self.outputs.iter().map(|ordinal| piece.read(*ordinal, None)).collect::<Result<_>>()?;
             return Ok(Batch { columns, rows: selected });
         }
+        state.passed.assign(&state.mask[words]);
+        let (piece, passed) = (Piece { passed: Some(&state.passed), ..piece }, state.passed.rows());
+        if residual.is_none() && self.top.is_none() {
+            state.counters.values_decoded += (selected * self.outputs.len()) as u64;
+            let columns = self.outputs.iter().map(|ordinal| piece.read(*ordinal, Some(passed))).collect::<Result<_>>()?;
+            return Ok(Batch { columns, rows: selected });
+        }
         let mut selection = std::mem::take(&mut state.selection);
-        selection.clear();
-        mask::to_selection(&state.mask[words], &mut selection);
+        passed.clone_into(&mut selection);
         let read = match residual {
             None => vec![],
             Some(residual) => self.evaluate_residual(&piece, residual, &mut selection, &mut state.counters)?,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, UInt64Array};
 use stoa_columnstore::Scanned;
+use stoa_columnstore::encoding::Selection;
 use stoa_columnstore::encoding::shredded::RowSpan;
 use stoa_plan::ROW_ADDRESS;
 
@@ -17,6 +18,8 @@ pub(super) struct Piece<'a> {
     pub scanned: &'a Scanned,
     pub first_row: usize,
     pub rows: usize,
+    /// The rows that passed the predicates, unless all did.
+    pub passed: Option<&'a Selection>,
     pub paths: &'a Paths,
     pub segment_paths: &'a SegmentPaths,
     /// Stored columns that several paths may need.
@@ -48,7 +51,11 @@ impl Piece<'_> {
     fn stored(&self, ordinal: usize, selection: Option<&[u32]>) -> Result<ArrayRef> {
         let mut decoded = self.decoded.borrow_mut();
         let Some(known) = decoded.iter().find(|known| known.ordinal == ordinal) else {
-            let values = self.scanned.segment.column(ordinal)?.read(self.first_row, self.rows, selection)?;
+            let column = self.scanned.segment.column(ordinal)?.encoded();
+            let values = match self.passed.filter(|passed| selection.is_some_and(|rows| rows.len() == passed.rows().len())) {
+                Some(passed) => column.read_selected(self.first_row, self.rows, passed)?,
+                None => column.read(self.first_row, self.rows, selection)?,
+            };
             if self.paths.reads(ordinal) {
                 decoded.push(Decoded { ordinal, selection: selection.map(Vec::from), values: values.clone() });
             }

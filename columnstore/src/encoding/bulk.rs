@@ -1,0 +1,79 @@
+//! Filters that handle all blocks of a mask in one step.
+
+use stoa_kernels::bitpack::Affine;
+use stoa_kernels::{compare, mask, probe};
+
+use super::body::{Body, FilterPlan};
+use super::entries::Shape;
+use super::packed::PackedBlocks;
+use super::residual::ResidualCondition;
+use super::width::PACKED;
+
+/// With at most one selected row in this many, gathering the rows is faster than comparing whole blocks.
+const SPARSE_FOR_RANGES: usize = 256;
+/// The same for lookups in a set.
+const SPARSE_FOR_SETS: usize = 16;
+
+/// Clears the bits of the rows that fail, or declines and returns false. The mask starts at a block and has no NULL rows.
+pub(super) fn filter(body: &Body, plan: &FilterPlan, first_row: usize, mask: &mut [u64]) -> bool {
+    match (body, plan) {
+        (Body::BitPacked(body), FilterPlan::Residuals(condition)) => match condition {
+            ResidualCondition::Range(low, high) => range(&body.blocks, first_row, (*low, *high), false, mask),
+            ResidualCondition::NotEqual(value) => range(&body.blocks, first_row, (*value, *value), true, mask),
+            _ if is_sparse(mask, SPARSE_FOR_SETS) => gathered(&body.blocks, first_row, mask, &|values, passes| {
+                condition.decoded(&body.frame, values, passes);
+            }),
+            _ => return false,
+        },
+        (Body::Dictionary(body), FilterPlan::Entries(set)) => match set.shape {
+            Shape::Range(low, high) => range(&body.codes, first_row, (low, high), false, mask),
+            Shape::Outside(low, high) => range(&body.codes, first_row, (low, high), true, mask),
+            // Codes of one byte are looked up in registers, as fast as they are compared.
+            Shape::Scattered
+                if is_sparse(mask, if body.entries().len() <= 256 { SPARSE_FOR_RANGES } else { SPARSE_FOR_SETS }) =>
+            {
+                gathered(&body.codes, first_row, mask, &|codes, passes| probe::bitset_probe(codes, 0, &set.bits, passes));
+            }
+            _ => return false,
+        },
+        (Body::RunLength(body), FilterPlan::Entries(set)) => body.retain(set, first_row, mask),
+        _ => return false,
+    }
+    true
+}
+
+fn is_sparse(words: &[u64], one_in: usize) -> bool {
+    // The first block alone rules out most masks.
+    let limit = words.len() * 64 / one_in;
+    mask::popcount(&words[..words.len().min(PACKED / 64)]) <= 4 * PACKED / one_in && mask::popcount(words) <= limit
+}
+
+fn range(blocks: &PackedBlocks, first_row: usize, (low, high): (u64, u64), negated: bool, mask: &mut [u64]) {
+    if !negated && is_sparse(mask, SPARSE_FOR_RANGES) {
+        gathered(blocks, first_row, mask, &|values, passes| compare::range(values, low, high, passes));
+    } else {
+        blocks.reader().retain_range(first_row / PACKED, (low, high), negated, mask);
+    }
+}
+
+/// Clears the bits of the values that fail, in a mask of ones.
+type Test<'a> = &'a dyn Fn(&[u64], &mut [u64; PACKED / 64]);
+
+/// Tests the values of the selected rows only.
+fn gathered(blocks: &PackedBlocks, first_row: usize, words: &mut [u64], test: Test<'_>) {
+    let mut selection = Vec::new();
+    mask::to_selection(words, &mut selection);
+    words.fill(0);
+    for rows in selection.chunks(PACKED) {
+        let mut passes = [u64::MAX; PACKED / 64];
+        test(&blocks.reader().read(first_row, words.len() * 64, Some(rows), Affine::IDENTITY), &mut passes);
+        for (rows, passes) in rows.chunks(64).zip(passes) {
+            let mut rest = passes & mask::tail(rows.len());
+            while rest != 0 {
+                let row = rows[rest.trailing_zeros() as usize];
+                words[row as usize / 64] |= 1 << (row % 64);
+                rest &= rest - 1;
+            }
+        }
+    }
+}

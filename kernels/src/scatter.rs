@@ -1,0 +1,65 @@
+//! Moves bits between the rows of a mask and a dense sequence with one bit per selected row.
+
+use crate::compare::bits::{Level, run_level};
+use crate::isa::{Isa, isa};
+use crate::mask::{popcount_with, words};
+
+/// Places the low bits of `bits` at the positions that are set in `mask`.
+#[inline(always)]
+pub(crate) fn deposit(level: impl Level, mut bits: u64, mut mask: u64) -> u64 {
+    match level.isa() {
+        #[cfg(target_arch = "x86_64")]
+        // SAFETY: the token proves BMI2.
+        Isa::Avx2 | Isa::Avx512 => unsafe { std::arch::x86_64::_pdep_u64(bits, mask) },
+        _ => {
+            let mut placed = 0;
+            while mask != 0 && bits != 0 {
+                placed |= mask & mask.wrapping_neg() & (bits & 1).wrapping_neg();
+                (bits, mask) = (bits >> 1, mask & (mask - 1));
+            }
+            placed
+        }
+    }
+}
+
+/// The inverse of [`deposit`].
+#[inline(always)]
+fn extract(level: impl Level, bits: u64, mask: u64) -> u64 {
+    match level.isa() {
+        #[cfg(target_arch = "x86_64")]
+        // SAFETY: the token proves BMI2.
+        Isa::Avx2 | Isa::Avx512 => unsafe { std::arch::x86_64::_pext_u64(bits, mask) },
+        _ => {
+            // Validity bitmaps have few zeros, so only those are visited.
+            let (mut dense, mut zeros) = (!u64::MAX.unbounded_shl(mask.count_ones()), mask & !bits);
+            while zeros != 0 {
+                dense ^= 1 << (mask & (zeros - 1) & !zeros).count_ones();
+                zeros &= zeros - 1;
+            }
+            dense
+        }
+    }
+}
+
+/// The bits of the rows that are set in `mask`, as a mask over those rows.
+pub fn compress(bits: &[u64], mask: &[u64]) -> Vec<u64> {
+    compress_with(isa(), bits, mask)
+}
+
+/// [`compress`] at a given level.
+pub fn compress_with(isa: Isa, bits: &[u64], mask: &[u64]) -> Vec<u64> {
+    let (bits, count) = (&bits[..mask.len()], popcount_with(isa, mask));
+    let mut dense = vec![0; count / 64 + 1];
+    run_level!(isa, level => {
+        let (dense, mut at, mut open) = (&mut dense[..], 0, 0);
+        for (bits, mask) in bits.iter().zip(mask) {
+            let (new, next) = (u128::from(extract(level, *bits, *mask)) << (at % 64), at + mask.count_ones() as usize);
+            open |= new as u64;
+            dense[at / 64] = open;
+            (open, at) = (std::hint::select_unpredictable(next / 64 > at / 64, (new >> 64) as u64, open), next);
+        }
+        dense[at / 64] = open;
+    });
+    dense.truncate(words(count));
+    dense
+}
