@@ -1,9 +1,13 @@
 //! Predicates over one column, in the column's own terms, evaluated on encoded data.
 
+mod text;
+
 use std::fmt;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray};
+
+pub use text::{Candidate, LikePattern, TextFilter, TextTest};
 
 /// A constant in the domain of a column.
 #[derive(Clone, Debug, PartialEq)]

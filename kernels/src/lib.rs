@@ -33,6 +33,7 @@ pub mod prefetch;
 pub mod probe;
 pub mod runs;
 pub mod scatter;
+pub mod search;
 pub mod snappy;
 pub mod views;
 pub mod window;

@@ -163,7 +163,7 @@ impl Body {
     }
 
     /// Lengths and groups of strings.
-    fn framing(&self) -> Option<&Framing> {
+    pub(super) fn framing(&self) -> Option<&Framing> {
         match self {
             Body::Plain(body) => body.framing(),
             Body::Fsst(body) => Some(body.framing()),

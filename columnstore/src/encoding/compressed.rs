@@ -10,12 +10,14 @@ use std::cell::RefCell;
 use arrow::buffer::Buffer;
 
 use super::layout::Reader;
-use super::text::{self, Framing, Slices, Store};
+use super::text::{self, Framing, Run, Slices, Store};
 use super::width::PACKED;
 use crate::{Error, Result};
 
 /// zstd's level: beyond it, sizes of text of 30 KB a block hardly fall.
 const LEVEL: i32 = 3;
+/// Bytes that are reserved on the word of stored lengths alone.
+const MOST_RESERVED: usize = 4 << 20;
 
 thread_local! {
     /// A context costs as much as a small block does.
@@ -62,7 +64,15 @@ pub(super) fn write(codec: Codec, values: &[&[u8]], out: &mut Vec<u8>) -> Result
 }
 
 impl Store for Codec {
-    fn decode(&self, stored: &[u8], length: usize, out: &mut Vec<u8>) -> std::result::Result<(), String> {
+    fn decode(&self, stored: &[u8], runs: &[Run], length: usize) -> std::result::Result<Vec<u8>, String> {
+        let mut out = Vec::with_capacity(length.min(MOST_RESERVED));
+        runs.iter().try_for_each(|run| self.decode_block(&stored[run.stored.clone()], run.length, &mut out))?;
+        Ok(out)
+    }
+}
+
+impl Codec {
+    fn decode_block(self, stored: &[u8], length: usize, out: &mut Vec<u8>) -> std::result::Result<(), String> {
         let at = out.len();
         out.try_reserve(length).map_err(|e| e.to_string())?;
         match self {
@@ -81,10 +91,6 @@ impl Store for Codec {
             }
         }
         Ok(())
-    }
-
-    fn streams(&self) -> bool {
-        false
     }
 }
 

@@ -10,15 +10,20 @@ use std::fmt;
 
 use arrow::buffer::Buffer;
 use fsst::{Compressor, Decompressor, Symbol};
+use stoa_kernels::prefetch;
 
 use super::layout::Reader;
-use super::text::{self, Framing, Slices, Store};
+use super::text::{self, Framing, Run, Slices, Store};
 use crate::{Error, Result};
 
 /// Rows that decode together: reading one row decodes this many. Each group costs an offset of four bytes.
 pub(super) const GROUP: usize = 8;
 /// Rows per call of the compressor, which spreads its output over twice the input size and then compacts it. That should fit in cache.
 const COMPRESSED_TOGETHER: usize = 256 * GROUP;
+/// Codes per call of the decompressor, which needs room for eight bytes each.
+const PIECE: usize = 1024;
+/// How many runs ahead their codes are prefetched.
+const RUNS_AHEAD: usize = 8;
 
 struct SymbolTable {
     symbols: Box<[Symbol; 255]>,
@@ -68,26 +73,58 @@ pub(super) fn write(values: &[&[u8]], compressor: &Compressor, out: &mut Vec<u8>
 }
 
 impl Store for SymbolTable {
-    fn decode(&self, stored: &[u8], length: usize, out: &mut Vec<u8>) -> std::result::Result<(), String> {
-        // An escape must not be the last byte. A run of 255 begins at a code, so an odd run at the end is an escape without literal.
-        let escapes = stored.iter().rev().take_while(|b| **b == fsst::ESCAPE_CODE).count();
-        if escapes % 2 == 1 {
-            return Err("a compressed string is truncated".into());
-        }
-        if length > stored.len() * 8 {
+    fn decode(&self, stored: &[u8], runs: &[Run], length: usize) -> std::result::Result<Vec<u8>, String> {
+        let codes: usize = runs.iter().map(|run| run.stored.len()).sum();
+        if length > codes * 8 {
             return Err("decoded string length mismatch".into());
         }
-        let decompressor = Decompressor::new(&self.symbols, &self.lengths);
-        out.reserve(decompressor.max_decompression_capacity(stored));
-        let at = out.len();
-        let decoded = decompressor.decompress_into(stored, out.spare_capacity_mut());
-        // SAFETY: `decompress_into` initialized this many bytes of the spare capacity, which was at least the most it may write.
-        unsafe { out.set_len(at + decoded) };
-        Ok(())
+        let mut out = Vec::with_capacity((length + 8 * PIECE).min(8 * codes) + 8);
+        // Short runs are copied together, because the decompressor is slow on the last codes of a call.
+        let mut pending = Vec::with_capacity(if runs.len() > 1 { codes.min(2 * PIECE) } else { 0 });
+        for (number, run) in runs.iter().enumerate() {
+            if let Some(Run { stored: later, .. }) = runs.get(number + RUNS_AHEAD) {
+                for at in [later.start, later.start.midpoint(later.end), later.end] {
+                    prefetch::address(stored.as_ptr().wrapping_add(at));
+                }
+            }
+            let codes = &stored[run.stored.clone()];
+            let is_short = runs.len() > 1 && codes.len() < PIECE;
+            if pending.len() + codes.len() >= PIECE {
+                self.append(&pending, false, &mut out)?;
+                pending.clear();
+            }
+            if is_short {
+                pending.extend_from_slice(codes);
+            } else {
+                self.append(codes, codes.len() >= PIECE, &mut out)?;
+            }
+        }
+        self.append(&pending, false, &mut out)?;
+        Ok(out)
     }
+}
 
-    fn streams(&self) -> bool {
-        true
+impl SymbolTable {
+    fn append(&self, mut codes: &[u8], prefetches: bool, out: &mut Vec<u8>) -> std::result::Result<(), String> {
+        let decompressor = Decompressor::new(&self.symbols, &self.lengths);
+        while !codes.is_empty() {
+            if prefetches {
+                (PIECE..2 * PIECE).step_by(64).for_each(|at| prefetch::address(codes.as_ptr().wrapping_add(at)));
+            }
+            // An escape must not be the last byte. A run of 255 begins at a code, so an odd run at the end lacks a literal.
+            let end = codes.len().min(PIECE);
+            let escapes = codes[..end].iter().rev().take_while(|code| **code == fsst::ESCAPE_CODE).count();
+            let (piece, rest) = codes.split_at(end - escapes % 2);
+            if piece.is_empty() {
+                return Err("a compressed string is truncated".into());
+            }
+            out.reserve(decompressor.max_decompression_capacity(piece));
+            let decoded = decompressor.decompress_into(piece, out.spare_capacity_mut());
+            // SAFETY: `decompress_into` initialized this many bytes of the spare capacity, which was at least the most it may write.
+            unsafe { out.set_len(out.len() + decoded) };
+            codes = rest;
+        }
+        Ok(())
     }
 }
 
@@ -115,6 +152,17 @@ impl Fsst {
     /// The framing.
     pub(super) fn framing(&self) -> &Framing {
         &self.framing
+    }
+
+    /// The codes of all rows.
+    pub(super) fn stored(&self) -> &[u8] {
+        &self.stored
+    }
+
+    /// The bytes of each code.
+    pub(super) fn symbols(&self) -> Vec<Vec<u8>> {
+        let all = self.table.symbols.iter().zip(self.table.lengths.iter()).take(self.count);
+        all.map(|(symbol, length)| symbol.to_u64().to_le_bytes()[..usize::from(*length)].to_vec()).collect()
     }
 
     /// Its parameters, for EXPLAIN and `stoa inspect`.

@@ -11,6 +11,7 @@
 mod bitpacked;
 mod body;
 mod bulk;
+mod code_search;
 mod codes;
 mod compressed;
 mod condition;
@@ -35,6 +36,7 @@ pub mod shredded;
 mod single;
 mod span;
 mod text;
+mod text_filter;
 mod uuid;
 mod values;
 mod width;
@@ -45,6 +47,7 @@ use arrow::array::ArrayRef;
 use arrow::buffer::Buffer;
 use arrow::datatypes::DataType;
 
+use crate::predicate::TextFilter;
 use crate::{BLOCK_ROWS, Datum, Error, Predicate, Result};
 use body::{Body, FilterPlan};
 pub use codes::{CodeMapping, PackedCodes};
@@ -54,6 +57,7 @@ use nulls::Nulls;
 pub(crate) use rows::{read_rows, write_rows};
 pub use selection::Selection;
 use stoa_kernels::mask as kernels;
+use text_filter::TextPlan;
 use width::WORDS;
 
 /// How a blob holds its column. The discriminant is the tag on disk.
@@ -173,13 +177,15 @@ pub struct PreparedPredicate {
     condition: Condition,
     plan: FilterPlan,
     kernel: &'static str,
+    /// Takes the place of `plan`.
+    text: Option<Arc<TextPlan>>,
 }
 
 impl PreparedPredicate {
     /// The name of the kernel that decides blocks, for EXPLAIN.
     #[must_use]
     pub fn kernel(&self) -> &'static str {
-        self.kernel
+        self.text.as_deref().map_or(self.kernel, TextPlan::kernel)
     }
 }
 
@@ -256,11 +262,21 @@ impl EncodedColumn {
     pub fn prepare(&self, predicate: &Predicate) -> Result<PreparedPredicate> {
         let condition = Condition::compile(predicate, self.kind)?;
         if matches!(condition, Condition::IsNull | Condition::IsNotNull) {
-            return Ok(PreparedPredicate { condition, plan: FilterPlan::Values, kernel: "validity" });
+            return Ok(PreparedPredicate { condition, plan: FilterPlan::Values, kernel: "validity", text: None });
         }
         let plan = self.body.plan(&condition, self.null_count() > 0)?;
         let kernel = self.body.kernel(&plan);
-        Ok(PreparedPredicate { condition, plan, kernel })
+        Ok(PreparedPredicate { condition, plan, kernel, text: None })
+    }
+
+    /// As [`EncodedColumn::prepare`], given a text filter with the same meaning as the predicate.
+    ///
+    /// # Errors
+    /// As [`EncodedColumn::prepare`].
+    pub fn prepare_text(&self, predicate: &Predicate, text: Option<&Arc<TextFilter>>) -> Result<PreparedPredicate> {
+        let prepared = self.prepare(predicate)?;
+        let text = text.filter(|_| prepared.plan.reads() && self.body.framing().is_some());
+        Ok(PreparedPredicate { text: text.map(|text| Arc::new(TextPlan::new(Arc::clone(text)))), ..prepared })
     }
 
     /// `mask` &= the predicate over rows `first_row..first_row + rows`; see [`EncodedColumn::filter_prepared`].
@@ -282,6 +298,9 @@ impl EncodedColumn {
             return Err(Error::Invalid(format!("a mask of {} words for rows {first_row}+{rows}", mask.len())));
         }
         kernels::clear_tail(mask, rows);
+        if let Some(text) = &prepared.text {
+            return self.filter_text(prepared, text, (first_row, rows), mask);
+        }
         match (&prepared.condition, &prepared.plan) {
             (Condition::IsNull, _) => self.nulls.retain(false, first_row, rows, mask),
             (Condition::IsNotNull, _) => self.nulls.retain(true, first_row, rows, mask),

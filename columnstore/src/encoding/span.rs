@@ -23,11 +23,6 @@ impl BlockSpan<'_> {
         self.picks.map_or(self.rows, <[u32]>::len)
     }
 
-    /// Whether at least one row in so many is wanted.
-    pub(super) fn has_one_in(&self, rows: usize) -> bool {
-        self.picks.is_none_or(|picks| picks.len() * rows >= PACKED.min(self.skip + self.rows))
-    }
-
     /// Replaces `out` by the positions of the wanted rows within the block.
     pub(super) fn positions(&self, out: &mut Vec<u32>) {
         out.clear();

@@ -9,10 +9,11 @@
 use std::ops::Range;
 
 use arrow::buffer::Buffer;
+use stoa_kernels::elementwise;
 
 use super::layout::Reader;
 use super::packed::{self, PackedBlocks};
-use super::span::spans;
+use super::span::{BlockSpan, spans};
 use super::width::PACKED;
 
 /// Lengths and starts, checked.
@@ -33,13 +34,41 @@ pub(super) struct Slices {
     pub(super) places: Vec<(u32, u32)>,
 }
 
+/// Consecutive groups of one block.
+#[derive(Clone, Debug)]
+pub(super) struct Run {
+    /// Their stored bytes.
+    pub(super) stored: Range<usize>,
+    /// Their decoded length.
+    pub(super) length: usize,
+}
+
+/// The groups that a read needs, and the places of its strings.
+#[derive(Default)]
+struct Located {
+    /// Whether places refer to the stored bytes. Otherwise they refer to the decoded runs, concatenated.
+    in_place: bool,
+    runs: Vec<Run>,
+    /// The decoded length of all runs.
+    length: usize,
+    places: Vec<(u32, u32)>,
+}
+
+impl Located {
+    /// Adds a run, and passes the offset of its first string to `place`, which returns that of its end.
+    #[inline]
+    fn add(&mut self, from: u32, to: u32, place: impl FnOnce(usize, &mut Vec<(u32, u32)>) -> usize) {
+        let start = if self.in_place { from as usize } else { self.length };
+        let length = place(start, &mut self.places) - start;
+        self.runs.push(Run { stored: from as usize..to as usize, length });
+        self.length += length;
+    }
+}
+
 /// Where groups' bytes come from.
 pub(super) trait Store {
-    /// Decodes the stored bytes of consecutive groups, `length` bytes when decoded, to the end of `out`.
-    fn decode(&self, stored: &[u8], length: usize, out: &mut Vec<u8>) -> Result<(), String>;
-
-    /// Whether consecutive groups may be decoded as one stream.
-    fn streams(&self) -> bool;
+    /// Decodes and concatenates runs. The caller checks that the result has `length` bytes.
+    fn decode(&self, stored: &[u8], runs: &[Run], length: usize) -> Result<Vec<u8>, String>;
 }
 
 /// Writes the framing.
@@ -77,6 +106,11 @@ impl Framing {
         &self.lengths
     }
 
+    /// The offset of each group's stored bytes and of their end; `None` unless groups have this many rows.
+    pub(super) fn starts(&self, group: usize) -> Option<&[u32]> {
+        (self.group == group).then_some(&self.starts[..])
+    }
+
     /// Places in the stored bytes themselves, which are not encoded.
     pub(super) fn in_place(
         &self,
@@ -85,10 +119,10 @@ impl Framing {
         rows: usize,
         selection: Option<&[u32]>,
     ) -> Result<Slices, String> {
-        let mut places = Vec::with_capacity(selection.map_or(rows, <[u32]>::len));
-        self.walk(first_row, rows, selection, &mut places, |from, to, length| {
-            if to - from == length { Ok(from) } else { Err("string lengths and offsets differ".to_string()) }
-        })?;
+        let Located { runs, places, .. } = self.locate(true, first_row, rows, selection)?;
+        if runs.iter().any(|run| run.stored.len() != run.length) {
+            return Err("string lengths and offsets differ".into());
+        }
         Ok(Slices { buffer: stored.clone(), places })
     }
 
@@ -101,141 +135,153 @@ impl Framing {
         rows: usize,
         selection: Option<&[u32]>,
     ) -> Result<Slices, String> {
-        let mut places = Vec::with_capacity(selection.map_or(rows, <[u32]>::len));
-        // Growing would copy what is decoded so far. Strings take about three times their stored bytes, and come with their groups.
-        let expected = selection.map_or(0, |wanted| rows.min(wanted.len() * self.group) * (3 * stored.len() / self.rows.max(1)));
-        let mut out = Vec::with_capacity(expected.min(MOST_RESERVED));
-        self.walk_by(store.streams(), first_row, rows, selection, &mut places, |from, to, length| {
-            let at = out.len();
-            if at + length > u32::MAX as usize {
-                return Err(TOO_LONG.to_string());
-            }
-            if at == 0 && selection.is_none() && rows > PACKED {
-                // Other blocks are about as long as the first, and a decoder wants room behind the last.
-                out.reserve((length * (rows / PACKED + 4)).min(MOST_RESERVED));
-            }
-            store.decode(&stored[from..to], length, &mut out)?;
-            if out.len() != at + length { Err("decoded string length mismatch".into()) } else { Ok(at) }
-        })?;
-        Ok(Slices { buffer: Buffer::from_vec(out), places })
+        let Located { runs, length, places, .. } = self.locate(false, first_row, rows, selection)?;
+        Ok(Slices { buffer: Buffer::from_vec(decode_checked(store, stored, &runs, length)?), places })
     }
 
     /// The string of a row, of stored bytes that are not encoded.
     pub(super) fn one_in_place(&self, stored: &[u8], row: usize) -> Result<Vec<u8>, String> {
-        let (group, length, own) = self.group_of(stored, row)?;
-        if group.len() == length { Ok(group[own].to_vec()) } else { Err("string lengths and offsets differ".into()) }
+        let (run, own) = self.group_of(row)?;
+        if run.stored.len() == run.length {
+            Ok(stored[run.stored][own].to_vec())
+        } else {
+            Err("string lengths and offsets differ".into())
+        }
     }
 
     /// The decoded string of a row.
     pub(super) fn decode_one(&self, store: &impl Store, stored: &[u8], row: usize) -> Result<Vec<u8>, String> {
-        let ((group, length, own), mut out) = (self.group_of(stored, row)?, Vec::new());
-        store.decode(group, length, &mut out)?;
-        if out.len() != length {
-            return Err("decoded string length mismatch".into());
-        }
-        Ok(out[own].to_vec())
+        let (run, own) = self.group_of(row)?;
+        Ok(decode_checked(store, stored, std::slice::from_ref(&run), run.length)?[own].to_vec())
     }
 
-    /// The stored bytes of the group of a row, their length when decoded, and where the row is then.
-    fn group_of<'a>(&self, stored: &'a [u8], row: usize) -> Result<(&'a [u8], usize, Range<usize>), String> {
+    /// The group of a row, and the row's place in its decoded bytes.
+    fn group_of(&self, row: usize) -> Result<(Run, Range<usize>), String> {
         let group = row >> self.group.trailing_zeros();
         let first = group * self.group;
-        let mut offsets = vec![0; self.group.min(self.rows - first) + 1];
-        self.offsets(first / PACKED, first % PACKED, &mut offsets)?;
-        let length = u32::try_from(offsets[offsets.len() - 1]).map_err(|_| TOO_LONG)?;
-        let own = offsets[row - first] as usize..offsets[row - first + 1] as usize;
-        Ok((&stored[self.starts[group] as usize..self.starts[group + 1] as usize], length as usize, own))
+        let mut lengths = vec![0; self.group.min(self.rows - first)];
+        self.unpack(first / PACKED, first % PACKED, &mut lengths)?;
+        let sum = |rows: usize| lengths[..rows].iter().map(|length| *length as usize).sum::<usize>();
+        let run = Run { stored: self.starts[group] as usize..self.starts[group + 1] as usize, length: sum(lengths.len()) };
+        u32::try_from(run.length).map_err(|_| TOO_LONG)?;
+        Ok((run, sum(row - first)..sum(row - first + 1)))
     }
 
-    fn walk(
-        &self,
-        first_row: usize,
-        rows: usize,
-        selection: Option<&[u32]>,
-        places: &mut Vec<(u32, u32)>,
-        place: impl FnMut(usize, usize, usize) -> Result<usize, String>,
-    ) -> Result<(), String> {
-        self.walk_by(true, first_row, rows, selection, places, place)
-    }
-
-    /// Visits runs of groups that hold wanted rows: `place(from, to, decoded length)` of stored bytes answers where the run's decoded
-    /// bytes begin.
-    fn walk_by(
-        &self,
-        streams: bool,
-        first_row: usize,
-        rows: usize,
-        selection: Option<&[u32]>,
-        places: &mut Vec<(u32, u32)>,
-        mut place: impl FnMut(usize, usize, usize) -> Result<usize, String>,
-    ) -> Result<(), String> {
-        // Those of a whole block are not cleared for a lookup of a few rows.
-        let (mut of_few, mut of_block) = ([0; FEW + 1], None);
-        let mut wanted = Vec::new();
-        let bits = self.group.trailing_zeros();
+    fn locate(&self, in_place: bool, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Result<Located, String> {
+        let places = Vec::with_capacity(selection.map_or(rows, <[u32]>::len));
+        let mut located = Located { in_place, places, ..Located::default() };
+        let mut scratch = Scratch::default();
         for span in spans(first_row, rows, selection) {
-            span.positions(&mut wanted);
-            let in_block = (self.rows - span.block * PACKED).min(PACKED);
-            let (Some(first), Some(last)) = (wanted.first(), wanted.last()) else { continue };
-            let around = (first >> bits << bits) as usize..((((last >> bits) + 1) << bits) as usize).min(in_block);
-            let are_few = around.len() <= FEW;
-            let (from, offsets): (usize, &mut [u64]) = if are_few {
-                (around.start, &mut of_few[..=around.len()])
+            if span.len() == PACKED {
+                self.locate_block(span.block, &mut scratch.lengths, &mut located)?;
             } else {
-                (0, of_block.get_or_insert_with(|| vec![0; PACKED + 1]))
-            };
-            self.offsets(span.block, from, offsets)?;
-            let offsets = &*offsets;
-            let mut run = |wanted: &[u32]| {
-                let (Some(&first), Some(&last)) = (wanted.first(), wanted.last()) else { return Ok(()) };
-                let groups = (first >> bits) as usize..(last >> bits) as usize + 1;
-                let starts = &self.starts[(span.block * PACKED) >> bits..];
-                let low = offsets[(groups.start << bits) - from];
-                let total = u32::try_from(offsets[(groups.end << bits).min(in_block) - from] - low).map_err(|_| TOO_LONG)?;
-                // The sum of the run's lengths is below 2^32, and so is the end of the run's place.
-                let at = place(starts[groups.start] as usize, starts[groups.end] as usize, total as usize)? as u64;
-                places.extend(wanted.iter().map(|row| {
-                    let row = *row as usize - from;
-                    ((at + offsets[row] - low) as u32, (offsets[row + 1] - offsets[row]) as u32)
-                }));
-                Ok::<(), String>(())
-            };
-            // Most groups have a wanted row then, or the others are mostly empty.
-            let bytes = || wanted.iter().map(|row| offsets[*row as usize + 1] - offsets[*row as usize]).sum::<u64>();
-            if streams && (span.has_one_in(DENSE) || !are_few && bytes() * DENSE as u64 >= offsets[in_block]) {
-                run(&wanted)?;
-            } else {
-                wanted.chunk_by(|a, b| a >> bits == b >> bits).try_for_each(run)?;
+                self.locate_rows(&span, &mut scratch, &mut located)?;
             }
+            u32::try_from(located.length).map_err(|_| TOO_LONG)?;
         }
+        Ok(located)
+    }
+
+    fn locate_block(&self, block: usize, lengths: &mut Vec<u32>, located: &mut Located) -> Result<(), String> {
+        lengths.resize(PACKED, 0);
+        self.unpack(block, 0, lengths)?;
+        let groups = PACKED / self.group;
+        located.add(self.starts[block * groups], self.starts[(block + 1) * groups], |start, places| {
+            let mut end = start as u32;
+            places.extend(lengths.iter().map(move |&length| {
+                let at = end;
+                end = at.wrapping_add(length);
+                (at, length)
+            }));
+            elementwise::fold(lengths, start, |sum, length| sum + length as usize)
+        });
         Ok(())
     }
 
-    /// Where the strings of a block begin among their decoded bytes, from a row on, and where the last one ends.
-    fn offsets(&self, block: usize, from: usize, offsets: &mut [u64]) -> Result<(), String> {
-        if self.lengths.max(block) >> 40 != 0 {
+    fn locate_rows(&self, span: &BlockSpan<'_>, scratch: &mut Scratch, located: &mut Located) -> Result<(), String> {
+        let Scratch { wanted, groups, lengths, offsets } = scratch;
+        span.positions(wanted);
+        let (bits, in_block) = (self.group.trailing_zeros(), (self.rows - span.block * PACKED).min(PACKED));
+        let (Some(first), Some(last)) = (wanted.first(), wanted.last()) else { return Ok(()) };
+        let around = (first >> bits) as usize..(last >> bits) as usize + 1;
+        let rows_of = move |groups: &Range<usize>| groups.start << bits..(groups.end << bits).min(in_block);
+        let unpacked = Some(rows_of(&around)).filter(|rows| rows.len() <= FEW).unwrap_or(0..PACKED);
+        lengths.resize(unpacked.len(), 0);
+        offsets.resize(unpacked.len(), 0);
+        let (from, lengths, offsets) = (unpacked.start, &mut lengths[..], &mut offsets[..unpacked.len()]);
+        self.unpack(span.block, from, lengths)?;
+        let starts = &self.starts[(span.block * PACKED) >> bits..];
+        let is_sparse = wanted.len() * 4 < rows_of(&around).len() * 3 && {
+            distinct_groups(wanted, bits, groups);
+            let cost = groups.iter().map(|&group| (starts[group + 1] - starts[group]) as usize + RUN_COST);
+            cost.sum::<usize>() < (starts[around.end] - starts[around.start]) as usize + rows_of(&around).len()
+        };
+        let (firsts, count) = if is_sparse { (&groups[..], 1) } else { (std::slice::from_ref(&around.start), around.len()) };
+        located.runs.reserve(firsts.len());
+        for &first in firsts {
+            let rows = rows_of(&(first..first + count));
+            let rows = rows.start - from..rows.end - from;
+            located.add(starts[first], starts[first + count], |start, _| {
+                prefix_sums(start, &lengths[rows.clone()], &mut offsets[rows])
+            });
+        }
+        located.places.extend(wanted.iter().map(move |&row| (offsets[row as usize - from], lengths[row as usize - from])));
+        Ok(())
+    }
+
+    /// The lengths of a block, from a row on.
+    fn unpack(&self, block: usize, from: usize, lengths: &mut [u32]) -> Result<(), String> {
+        if self.lengths.max(block) >> 33 != 0 {
             return Err("a string is too long".into());
         }
-        let ends = &mut offsets[1..];
-        match ends.as_mut_array() {
-            Some(all) => self.lengths.decode(block, all),
-            None => (from..).zip(&mut *ends).for_each(|(row, end)| *end = self.lengths.get(block, row)),
-        }
-        let mut sum = 0;
-        for end in ends {
-            sum += *end;
-            *end = sum;
+        match lengths.as_mut_array() {
+            Some(all) => self.lengths.decode_u32(block, all),
+            None => (from..).zip(lengths).for_each(|(row, length)| *length = self.lengths.get(block, row) as u32),
         }
         Ok(())
     }
 }
 
-/// Bytes that are reserved for decoded strings on a guess.
-const MOST_RESERVED: usize = 4 << 20;
+/// Buffers that the blocks of a read share.
+#[derive(Default)]
+struct Scratch {
+    wanted: Vec<u32>,
+    groups: Vec<usize>,
+    lengths: Vec<u32>,
+    offsets: Vec<u32>,
+}
+
+/// The groups of ascending rows, without a branch per row.
+fn distinct_groups(rows: &[u32], bits: u32, groups: &mut Vec<usize>) {
+    groups.resize(rows.len(), 0);
+    let (all, mut count, mut previous) = (&mut groups[..], 0, usize::MAX);
+    for group in rows.iter().map(|row| (row >> bits) as usize) {
+        all[count] = group;
+        count += usize::from(group != previous);
+        previous = group;
+    }
+    groups.truncate(count);
+}
+
+/// Writes the offset of each string, truncated to 32 bits, and returns the end of the last.
+#[inline]
+fn prefix_sums(mut end: usize, lengths: &[u32], offsets: &mut [u32]) -> usize {
+    for (offset, length) in offsets.iter_mut().zip(lengths) {
+        *offset = end as u32;
+        end += *length as usize;
+    }
+    end
+}
+
+fn decode_checked(store: &impl Store, stored: &[u8], runs: &[Run], length: usize) -> Result<Vec<u8>, String> {
+    let decoded = store.decode(stored, runs, length)?;
+    if decoded.len() == length { Ok(decoded) } else { Err("decoded string length mismatch".into()) }
+}
+
 /// Lengths up to which they are unpacked one by one.
-const FEW: usize = 64;
-/// A block is decoded whole if one string in so many is wanted.
-const DENSE: usize = 8;
+const FEW: usize = 16;
+/// A separate run costs as much as decoding this many stored bytes.
+const RUN_COST: usize = 40;
 
 /// The error of a read that is too large for one array.
-pub(super) const TOO_LONG: &str = "more than 4 GiB of strings at once";
+const TOO_LONG: &str = "more than 4 GiB of strings at once";

@@ -74,7 +74,7 @@ fn checked_views(bytes: &[u8], places: &[(u32, u32)]) -> Result<Vec<u128>> {
     let is_sparse = |first: &[(u32, u32); SAMPLE]| first.iter().filter(|(_, length)| *length > 0).count() * 3 < SAMPLE;
     if !places.first_chunk().is_some_and(is_sparse) {
         check_utf8(bytes, places)?;
-        return Ok(places.iter().map(|&(at, length)| view(bytes, 0, at, length)).collect());
+        return Ok(stoa_kernels::views::of_places(bytes, places));
     }
     let (mut filled, mut rows) = (vec![0; places.len().div_ceil(64)], vec![]);
     elementwise::test(places, &mut filled, |(_, length)| length > 0);
@@ -93,15 +93,18 @@ fn slice(bytes: &[u8], at: u32, length: u32) -> Result<&[u8]> {
 
 /// Checks that every string is in the buffer and UTF-8: all at once if what they span is not much more than they are, else one by one.
 fn check_utf8(bytes: &[u8], places: &[(u32, u32)]) -> Result<()> {
-    let (first, end, total) = elementwise::fold(places, (u32::MAX, 0, 0), |(first, end, total), (at, length)| {
-        (first.min(at), (at as usize + length as usize).max(end), total + length as usize)
+    // The total only chooses the method, so it may wrap.
+    let (first, end, total) = elementwise::fold(places, (u32::MAX, 0, 0u32), |(first, end, total), (at, length)| {
+        (first.min(at), at.saturating_add(length).max(end), total.wrapping_add(length))
     });
-    if let Some(all) = bytes.get(first as usize..end).filter(|all| all.len() <= 8 * total + 64 * places.len() + 4096) {
+    let is_dense = |all: &&[u8]| end < u32::MAX && all.len() <= 8 * total as usize + 64 * places.len() + 4096;
+    if let Some(all) = bytes.get(first as usize..end as usize).filter(is_dense) {
         let are_whole = |text: &str| {
             let is_boundary = |at: u32, length: u32| text.is_char_boundary((at - first) as usize + length as usize);
             places.iter().all(|&(at, length)| is_boundary(at, 0) && is_boundary(at, length))
         };
-        if all.is_ascii() || simdutf8::basic::from_utf8(all).is_ok_and(are_whole) {
+        if elementwise::fold(all, 0u8, |any, byte| any | byte).is_ascii() || simdutf8::basic::from_utf8(all).is_ok_and(are_whole)
+        {
             return Ok(());
         }
     }

@@ -12,6 +12,7 @@ use crate::encoding::shredded::Schema;
 use crate::encoding::{EncodedColumn, PreparedPredicate};
 use crate::index::bitmap_index::{PassingValues, ValueIndex};
 use crate::index::zone::{BlockZones, KeySpace, KeySpan, Verdict, Zone, ZoneTest};
+use crate::predicate::TextFilter;
 use crate::values::types::domain;
 use crate::{BLOCK_ROWS, Predicate, Result};
 
@@ -61,6 +62,7 @@ impl FilterCounters {
 #[derive(Debug)]
 pub struct PreparedFilter {
     predicate: Predicate,
+    text: Option<Arc<TextFilter>>,
     test: ZoneTest,
     verdict: Verdict,
     method: OnceLock<FilterMethod>,
@@ -74,6 +76,12 @@ enum FilterMethod {
 }
 
 impl PreparedFilter {
+    /// Adds a text filter with the same meaning as the predicate.
+    #[must_use]
+    pub fn with_text(self, text: Option<Arc<TextFilter>>) -> PreparedFilter {
+        PreparedFilter { text, ..self }
+    }
+
     /// The verdict of the segment's zone map.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
@@ -200,7 +208,7 @@ impl Column {
     pub fn prepare(&self, predicate: &Predicate) -> PreparedFilter {
         let test = ZoneTest::new(predicate, &self.space);
         let verdict = test.verdict(&self.segment_span);
-        PreparedFilter { predicate: predicate.clone(), test, verdict, method: OnceLock::new() }
+        PreparedFilter { predicate: predicate.clone(), text: None, test, verdict, method: OnceLock::new() }
     }
 
     /// `mask` &= the predicate over rows `first_row..first_row + rows`, where `first_row` is a multiple of [`BLOCK_ROWS`], the mask
@@ -291,7 +299,7 @@ impl Column {
         };
         let method = match passing {
             Some(values) => FilterMethod::Index(values),
-            None => FilterMethod::Encoded(self.encoded.prepare(&filter.predicate)?),
+            None => FilterMethod::Encoded(self.encoded.prepare_text(&filter.predicate, filter.text.as_ref())?),
         };
         Ok(filter.method.get_or_init(|| method))
     }

@@ -30,6 +30,7 @@ mod stored_nans;
 #[cfg(test)]
 mod tests;
 mod text;
+mod text_filter;
 mod value;
 
 use std::sync::Arc;
@@ -43,6 +44,7 @@ pub(crate) use entries::same;
 pub(crate) use predicate::{datum, intersect};
 pub use predicate::{native_predicate, scan_predicate};
 pub(crate) use stored_nans::in_sql_order;
+pub(crate) use text_filter::text_filter;
 pub use value::literal;
 pub(crate) use value::{Evaluated, Ints, from_i64, from_i128, heap_bytes, int_at, integer, total_order};
 

@@ -10,7 +10,9 @@ use hashbrown::hash_map::Entry;
 use memchr::memmem::Finder;
 use parking_lot::Mutex;
 use regex::{Regex, RegexBuilder};
+use stoa_columnstore::predicate::{Candidate, LikePattern};
 use stoa_functions::budget;
+use stoa_kernels::search::Marks;
 use stoa_plan::DataType;
 
 use super::node::Compiled;
@@ -18,11 +20,15 @@ use super::value::Evaluated;
 use crate::{Batch, Error, Result};
 
 /// The escape character of a LIKE that names none.
-const ESCAPE: char = '\\';
+pub(super) const ESCAPE: char = '\\';
 /// Matchers of the patterns of rows that are kept.
 const KEPT: usize = 1024;
 /// Rows with one pattern that are worth a matcher of it.
 const MANY_ROWS: usize = 256;
+/// Rows per buffer from which whole buffers are searched.
+const BULK_ROWS: usize = 16;
+/// A buffer is searched if it is at most this many times as large as its strings.
+const MAX_SPREAD: usize = 8;
 
 /// `input [NOT] LIKE pattern` or `input ~ pattern`.
 #[derive(Debug)]
@@ -48,27 +54,25 @@ pub(crate) enum Language {
 
 /// A pattern ready to be matched.
 #[derive(Debug)]
-pub(crate) enum Matcher {
+pub(crate) struct Matcher {
+    single: Single,
+    /// Matches all strings of a buffer at once.
+    bulk: Option<LikePattern>,
+}
+
+/// Matches one string.
+#[derive(Debug)]
+enum Single {
     /// The literal pieces of a LIKE with `%` only: anchored at the start, at the end, and those between in order.
     Pieces { prefix: String, middle: Vec<Finder<'static>>, suffix: String },
     /// No `%` at all.
     Exact(String),
-    /// An ILIKE, with the longest run of ASCII in its pattern in small letters; `is_all`: the pattern asks for nothing else.
-    Caseless { regex: Regex, piece: Box<Finder<'static>>, is_all: bool },
     /// The rest.
     Regex(Regex),
 }
 
-impl Matcher {
-    pub(crate) fn new(pattern: &str, language: Language) -> Result<Matcher> {
-        budget::check_pattern(pattern)?;
-        match language {
-            Language::Regex { case_insensitive } => regex(pattern, case_insensitive).map(Matcher::Regex),
-            Language::Like { escape, case_insensitive } => Matcher::like(pattern, escape.unwrap_or(ESCAPE), case_insensitive),
-        }
-    }
-
-    fn like(pattern: &str, escape: char, case_insensitive: bool) -> Result<Matcher> {
+impl Single {
+    fn like(pattern: &str, escape: char, case_insensitive: bool) -> Result<Single> {
         let mut pieces = vec![String::new()];
         let mut expression = String::new();
         let mut plain = !case_insensitive;
@@ -99,30 +103,22 @@ impl Matcher {
             let ends = begins.trim_end_matches(".*");
             let end = if ends.len() == begins.len() && !(begins.is_empty() && start.is_empty()) { "$" } else { "" };
             let regex = regex(&format!("(?s){start}{ends}{end}"), case_insensitive)?;
-            return Ok(if case_insensitive { Matcher::caseless(regex, pattern, escape) } else { Matcher::Regex(regex) });
+            return Ok(Single::Regex(regex));
         }
         let suffix = pieces.pop().unwrap_or_default();
         if pieces.is_empty() {
-            return Ok(Matcher::Exact(suffix));
+            return Ok(Single::Exact(suffix));
         }
         let prefix = pieces.remove(0);
         let middle = pieces.iter().filter(|p| !p.is_empty()).map(|p| Finder::new(p.as_bytes()).into_owned()).collect();
-        Ok(Matcher::Pieces { prefix, middle, suffix })
+        Ok(Single::Pieces { prefix, middle, suffix })
     }
 
-    fn caseless(regex: Regex, pattern: &str, escape: char) -> Matcher {
-        let runs = pattern.split(|c: char| !c.is_ascii() || ['%', '_', escape].contains(&c));
-        let Some(run) = runs.max_by_key(|run| run.len()).filter(|run| !run.is_empty()) else { return Matcher::Regex(regex) };
-        let is_all = escape != '%' && pattern.strip_prefix('%').and_then(|rest| rest.strip_suffix('%')) == Some(run);
-        Matcher::Caseless { regex, piece: Box::new(Finder::new(&run.to_ascii_lowercase()).into_owned()), is_all }
-    }
-
-    pub(crate) fn is_match(&self, text: &str) -> bool {
+    fn is_match(&self, text: &str) -> bool {
         match self {
-            Matcher::Exact(exact) => text == exact,
-            Matcher::Caseless { piece, .. } if text.len() < piece.needle().len() => false,
-            Matcher::Regex(regex) | Matcher::Caseless { regex, .. } => regex.is_match(text),
-            Matcher::Pieces { prefix, middle, suffix } => {
+            Single::Exact(exact) => text == exact,
+            Single::Regex(regex) => regex.is_match(text),
+            Single::Pieces { prefix, middle, suffix } => {
                 let bytes = text.as_bytes();
                 // Most texts differ in their first or last byte, which takes no call to compare.
                 if bytes.len() < prefix.len() + suffix.len()
@@ -143,62 +139,59 @@ impl Matcher {
 }
 
 impl Matcher {
-    /// Which strings match; NULLs do not.
-    fn matches(&self, strings: &StringViewArray) -> BooleanBuffer {
-        let searched = match (self, strings.data_buffers()) {
-            (Matcher::Pieces { middle, .. }, [bytes]) => {
-                let rarest = middle.iter().max_by_key(|piece| piece.needle().len());
-                rarest.and_then(|rarest| self.search(strings, bytes, rarest, false))
+    pub(crate) fn new(pattern: &str, language: Language) -> Result<Matcher> {
+        budget::check_pattern(pattern)?;
+        Ok(match language {
+            Language::Regex { case_insensitive } => {
+                Matcher { single: Single::Regex(regex(pattern, case_insensitive)?), bulk: None }
             }
-            (Matcher::Caseless { piece, is_all, .. }, [bytes]) if can_be_lowered(bytes, strings) => {
-                self.search(strings, &bytes.to_ascii_lowercase(), piece, *is_all)
-            }
-            _ => None,
-        };
-        if let Some(hits) = searched {
-            return hits;
-        }
-        let valid = |row| strings.nulls().is_none_or(|n| n.is_valid(row));
-        BooleanBuffer::collect_bool(strings.len(), |row| valid(row) && self.is_match(strings.value(row)))
+            Language::Like { escape, case_insensitive } => Matcher {
+                single: Single::like(pattern, escape.unwrap_or(ESCAPE), case_insensitive)?,
+                bulk: LikePattern::parse(pattern, escape.unwrap_or(ESCAPE), case_insensitive),
+            },
+        })
     }
 
-    /// Searches one piece in the bytes of all strings at once and looks closer at the few strings that have it. Declines (`None`) if
-    /// the strings do not lie in order in their buffer, as decoded ones do. `is_all`: a string matches if it has the piece.
-    fn search(&self, strings: &StringViewArray, bytes: &[u8], piece: &Finder<'static>, is_all: bool) -> Option<BooleanBuffer> {
-        let valid = |row| strings.nulls().is_none_or(|n| n.is_valid(row));
-        let mut hits = MutableBuffer::from_len_zeroed(strings.len().div_ceil(64) * 8);
-        let mut set = |row| bit_util::set_bit(hits.as_slice_mut(), row);
-        // `next` is where the next hit begins; everything before `searched` is known to hold none but that one.
-        let (mut searched, mut next) = (0, None);
-        for (row, view) in strings.views().iter().enumerate() {
-            let length = *view as u32;
-            if length <= MAX_INLINE_VIEW_LEN {
-                if valid(row) && self.is_match(strings.value(row)) {
-                    set(row);
-                }
-                continue;
-            }
-            let start = (*view >> 96) as usize;
-            if start < searched {
-                return None;
-            }
-            searched = start + length as usize;
-            if next.is_none_or(|next| next < start) {
-                next = Some(piece.find(bytes.get(start..)?).map_or(usize::MAX, |at| start + at));
-            }
-            let has_piece = next.is_some_and(|next| next.saturating_add(piece.needle().len()) <= searched);
-            if has_piece && valid(row) && (is_all || self.is_match(strings.value(row))) {
-                set(row);
+    pub(crate) fn is_match(&self, text: &str) -> bool {
+        self.single.is_match(text)
+    }
+
+    /// Which strings match; NULLs do not.
+    fn matches(&self, strings: &StringViewArray) -> BooleanBuffer {
+        let bulk = self.bulk.as_ref().filter(|_| strings.len() >= BULK_ROWS * strings.data_buffers().len().max(1));
+        let has_small_offsets = strings.data_buffers().iter().chain([strings.views().inner()]).all(|own| own.len() >> 32 == 0);
+        let Some(bulk) = bulk.filter(|_| has_small_offsets) else {
+            return BooleanBuffer::collect_bool(strings.len(), |row| strings.is_valid(row) && self.is_match(strings.value(row)));
+        };
+        let (mut hits, mut marks) = (MutableBuffer::from_len_zeroed(strings.len().div_ceil(64) * 8), Marks::default());
+        let buffers = std::iter::once(strings.views().inner()).chain(strings.data_buffers());
+        for (buffer, mut candidates) in buffers.zip(by_buffer(strings)) {
+            // The strings may cover only a part of a large buffer, such as a Parquet page.
+            let (from, to, used) = candidates.iter().fold((u32::MAX, 0, 0), |(from, to, used), own| {
+                (own.start.min(from), own.end.max(to), used + (own.end - own.start) as usize + size_of::<u128>())
+            });
+            candidates.iter_mut().for_each(|own| (own.start, own.end) = (own.start - from, own.end - from));
+            let covered = buffer.get(from as usize..to as usize).filter(|covered| covered.len() <= MAX_SPREAD * used);
+            let is_exact = covered.is_some_and(|covered| bulk.retain(covered, &mut candidates, &mut marks)) && bulk.is_exact();
+            let rows = candidates.iter().map(|own| own.row as usize);
+            for row in rows.filter(|&row| strings.is_valid(row) && (is_exact || self.is_match(strings.value(row)))) {
+                bit_util::set_bit(hits.as_slice_mut(), row);
             }
         }
-        Some(BooleanBuffer::new(hits.into(), 0, strings.len()))
+        BooleanBuffer::new(hits.into(), 0, strings.len())
     }
 }
 
-/// Whether a buffer has little but the strings, and neither of the two characters beyond ASCII that are a letter of ASCII in another case.
-fn can_be_lowered(bytes: &[u8], strings: &StringViewArray) -> bool {
-    let has = |character: &str| memchr::memmem::find(bytes, character.as_bytes()).is_some();
-    bytes.len() <= 4 * strings.total_buffer_bytes_used() && !has("\u{17f}") && !has("\u{212a}")
+/// The inline strings, as places in the buffer of views, and then the strings of each data buffer.
+fn by_buffer(strings: &StringViewArray) -> Vec<Vec<Candidate>> {
+    let buffers = strings.data_buffers().len();
+    let mut all: Vec<Vec<Candidate>> = (0..=buffers).map(|_| Vec::with_capacity(strings.len() / buffers.max(1))).collect();
+    for (row, view) in (0u32..).zip(strings.views()) {
+        let (length, stored) = (*view as u32, ((view >> 64) as u32 as usize + 1, (view >> 96) as u32));
+        let (buffer, start) = std::hint::select_unpredictable(length <= MAX_INLINE_VIEW_LEN, (0, row * 16 + 4), stored);
+        all[buffer].push(Candidate { row, start, end: start + length });
+    }
+    all
 }
 
 fn regex(pattern: &str, case_insensitive: bool) -> Result<Regex> {

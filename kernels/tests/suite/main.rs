@@ -13,6 +13,7 @@ mod mask;
 mod moves;
 mod probe;
 mod runs;
+mod search;
 mod snappy;
 
 use stoa_kernels::Isa;

@@ -20,6 +20,7 @@ mod top;
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
+use stoa_columnstore::predicate::TextFilter;
 use stoa_columnstore::{BLOCK_ROWS, Datum, Encoding, Predicate, Scanned, Table};
 use stoa_plan::barrier::may_fail;
 use stoa_plan::{ColumnId, DataType, Expr, NodeId, ROW_ADDRESS, Scan, ScanColumn};
@@ -142,6 +143,14 @@ impl ScanInput<'_> {
         Ok(scan_predicate(filter, std::slice::from_ref(column), self.parameters, self.settings)?.map(|(_, predicate)| predicate))
     }
 
+    /// The text filter of a predicate, or else of the conjunct that it came from.
+    fn text(&self, predicate: &Predicate, filter: Option<&Expr>) -> Option<Arc<TextFilter>> {
+        if self.settings.no_fast_paths || self.selective {
+            return None;
+        }
+        TextFilter::of(predicate).or_else(|| crate::expression::text_filter(filter?, self.parameters)).map(Arc::new)
+    }
+
     /// Adds the run-time filters that are worth their cost.
     fn add_runtime_filters(&self, scan: &Scan, predicates: &mut Vec<ScanPredicate>, conditions: &mut KeyConditions) {
         for (id, keys) in &self.filters {
@@ -157,7 +166,12 @@ impl ScanInput<'_> {
                 FilterKeys::Strings(strings)
                     if self.selective || are_selective(strings.len(), table, ordinal, self.columns.len()) =>
                 {
-                    keys.list().map(|predicate| ScanPredicate { ordinal, predicate, optional: true })
+                    keys.list().map(|predicate| ScanPredicate {
+                        ordinal,
+                        text: self.text(&predicate, None),
+                        predicate,
+                        optional: true,
+                    })
                 }
                 FilterKeys::Strings(_) => None,
             });
@@ -211,7 +225,8 @@ impl ScanSource {
                         Predicate::Function(_) => conditions.add_filter(scan, filter, parameters, settings),
                         _ => conditions.add(column, &predicate),
                     }
-                    ScanPredicate::add(&mut predicates, column.ordinal as usize, predicate);
+                    let text = input.text(&predicate, Some(filter));
+                    ScanPredicate::add(&mut predicates, column.ordinal as usize, predicate, text);
                 }
                 None => {
                     conditions.add_filter(scan, filter, parameters, settings);

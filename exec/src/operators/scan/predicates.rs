@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stoa_columnstore::predicate::KeyMembers;
+use stoa_columnstore::predicate::{KeyMembers, TextFilter};
 use stoa_columnstore::{Datum, KeySet, Predicate, PreparedFilter, Segment, Verdict};
 
 use super::keys::{Candidates, IndexFilter};
@@ -21,18 +21,20 @@ pub(super) struct ScanPredicate {
     pub predicate: Predicate,
     /// A run-time filter other than a range: rows that it lets pass in error are dropped later, so it may be skipped where it does not help.
     pub optional: bool,
+    /// The same condition, for strings without a dictionary.
+    pub text: Option<Arc<TextFilter>>,
 }
 
 impl ScanPredicate {
     /// Adds a conjunct of the query. A lower and an upper bound of one column become one range.
-    pub fn add(all: &mut Vec<ScanPredicate>, ordinal: usize, predicate: Predicate) {
+    pub fn add(all: &mut Vec<ScanPredicate>, ordinal: usize, predicate: Predicate, text: Option<Arc<TextFilter>>) {
         for known in all.iter_mut().filter(|known| known.ordinal == ordinal) {
             if let Some(both) = crate::expression::intersect(&known.predicate, &predicate) {
-                known.predicate = both;
+                (known.predicate, known.text) = (both, None);
                 return;
             }
         }
-        all.push(ScanPredicate { ordinal, predicate, optional: false });
+        all.push(ScanPredicate { ordinal, predicate, optional: false, text });
     }
 
     /// A run-time filter; nothing if it excludes few of the values within `bounds`.
@@ -53,7 +55,7 @@ impl ScanPredicate {
             KeyMembers::Bits(_) | KeyMembers::Bloom(_) => Predicate::KeySet(keys),
         };
         // A range costs next to nothing, and zone maps skip blocks by it.
-        Some(ScanPredicate { ordinal, optional: !matches!(predicate, Predicate::Range { .. }), predicate })
+        Some(ScanPredicate { ordinal, optional: !matches!(predicate, Predicate::Range { .. }), predicate, text: None })
     }
 }
 
@@ -123,7 +125,7 @@ impl Prepared {
             if !may_open(p.ordinal) {
                 return Ok(None);
             }
-            let filter = segment.column(p.ordinal)?.prepare(&predicate);
+            let filter = segment.column(p.ordinal)?.prepare(&predicate).with_text(p.text.clone());
             match filter.verdict() {
                 Verdict::None => return nothing(None),
                 Verdict::All => {}

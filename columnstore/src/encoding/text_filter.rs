@@ -1,0 +1,187 @@
+//! Evaluates a [`TextFilter`] on a string column without a dictionary. Each step sees only the rows that the previous one leaves:
+//! packed lengths, a search in FSST codes, decoded bytes, and the original predicate if the filter is not exact.
+
+use std::sync::{Arc, OnceLock};
+
+use stoa_kernels::mask::{popcount, to_selection};
+use stoa_kernels::search::{Fingerprint, Marks};
+
+use super::body::Body;
+use super::code_search::CodeSearch;
+use super::fsst::{Fsst, GROUP};
+use super::plain::Plain;
+use super::text::Slices;
+use super::values::damaged;
+use super::width::{PACKED, WORDS};
+use super::{EncodedColumn, PreparedPredicate};
+use crate::Result;
+use crate::predicate::{Candidate, LikePattern, TextFilter, TextTest};
+
+/// The cost of a search in the codes, relative to decoding and testing all rows.
+const SEARCH_COST: f64 = 0.1;
+/// Each value or pattern needs a search of its own.
+const MAX_ALTERNATIVES: usize = 8;
+/// The needles of a pattern that are considered.
+const MAX_NEEDLES: usize = 3;
+/// Preparing a search takes about as long as decoding this many stored bytes.
+const MIN_STORED: usize = 32 << 10;
+/// Decoding the groups of this many rows of a block costs as much as a search.
+const MIN_ROWS: usize = 8;
+
+/// A filter prepared for one column.
+#[derive(Debug)]
+pub(super) struct TextPlan {
+    filter: Arc<TextFilter>,
+    /// The least and greatest length of a string that passes the test.
+    lengths: (u64, u64),
+    /// For each value or pattern, searches that all find each of its matches. Empty if searching does not pay.
+    searches: OnceLock<Vec<Vec<CodeSearch>>>,
+}
+
+impl TextPlan {
+    pub(super) fn new(filter: Arc<TextFilter>) -> TextPlan {
+        let (low, high) = match &filter.test {
+            TextTest::OneOf(values) => (values.iter().map(Vec::len).min(), values.iter().map(Vec::len).max()),
+            TextTest::Like(patterns) => (patterns.iter().map(LikePattern::min_length).min(), Some(usize::MAX)),
+        };
+        TextPlan { filter, lengths: (low.unwrap_or(1) as u64, high.unwrap_or(0) as u64), searches: OnceLock::new() }
+    }
+
+    /// The name of the method, for EXPLAIN.
+    pub(super) fn kernel(&self) -> &'static str {
+        if self.searches.get().is_some_and(|searches| !searches.is_empty()) { "FSST codes" } else { "string bytes" }
+    }
+
+    fn plan_searches(&self, column: &Fsst) -> Option<Vec<Vec<CodeSearch>>> {
+        let alternatives: Vec<(Vec<&[u8]>, bool)> = match &self.filter.test {
+            TextTest::OneOf(values) => values.iter().take(MAX_ALTERNATIVES + 1).map(|value| (vec![&value[..]], false)).collect(),
+            TextTest::Like(patterns) => patterns.iter().map(|own| (own.needles().collect(), own.ignores_case)).collect(),
+        };
+        let (stored, starts) = (column.stored(), column.framing().starts(GROUP)?);
+        if !(1..=MAX_ALTERNATIVES.min(stored.len() / MIN_STORED)).contains(&alternatives.len()) || !Fingerprint::is_vectorized() {
+            return None;
+        }
+        let sample = stored.chunks_exact(stored.len() / 16).map(|part| &part[..512]).collect::<Vec<_>>().concat();
+        let (symbols, group_bytes) = (column.symbols(), stored.len() as f64 / starts.len() as f64);
+        let (mut all, mut cost) = (vec![], 0.0);
+        for (mut needles, ignores_case) in alternatives {
+            needles.sort_by_key(|needle| std::cmp::Reverse(needle.len()));
+            let search = |needle: &[u8]| CodeSearch::new(&symbols, needle, ignores_case, &sample);
+            let mut searches: Vec<CodeSearch> = needles.into_iter().take(MAX_NEEDLES).filter_map(search).collect();
+            searches.sort_by(|a, b| a.rate.total_cmp(&b.rate));
+            // The share of groups that remain, if matches are independent.
+            let mut remaining = 1.0;
+            searches.retain(|search| {
+                let excluded = remaining * (-search.rate * group_bytes).exp();
+                remaining -= if excluded > SEARCH_COST { excluded } else { 0.0 };
+                excluded > SEARCH_COST
+            });
+            cost += remaining + SEARCH_COST * searches.len() as f64;
+            all.push(searches);
+        }
+        (cost < 1.0).then_some(all)
+    }
+
+    /// Clears the rows of a block whose group has no match in its codes.
+    fn search_codes(&self, column: &Fsst, block: usize, hits: &mut [u64], marks: &mut Marks) {
+        const GROUPS: usize = PACKED / GROUP;
+        let rows = popcount(hits);
+        let Some(starts) = column.framing().starts(GROUP).filter(|_| rows >= MIN_ROWS) else { return };
+        let alternatives = self.searches.get_or_init(|| self.plan_searches(column).unwrap_or_default());
+        if alternatives.is_empty() || rows < MIN_ROWS * alternatives.len() {
+            return;
+        }
+        let starts = &starts[block * GROUPS..starts.len().min((block + 1) * GROUPS + 1)];
+        // A group has one byte of the mask.
+        let mut any = [0u64; WORDS];
+        for searches in alternatives {
+            let mut groups = [u8::MAX; GROUPS];
+            searches.iter().for_each(|search| search.retain_groups(column.stored(), starts, marks, &mut groups));
+            any.iter_mut().zip(groups.as_chunks::<8>().0).for_each(|(any, groups)| *any |= u64::from_le_bytes(*groups));
+        }
+        hits.iter_mut().zip(any).for_each(|(hits, any)| *hits &= any);
+    }
+
+    /// The mask of the rows whose strings pass the test; `None` if a pattern declines.
+    fn test(&self, strings: &Slices, rows: &[u32], marks: &mut Marks) -> Option<[u64; WORDS]> {
+        let (first, last) = (strings.places.first()?.0, strings.places.last()?);
+        let buffer = &strings.buffer[first as usize..(last.0 + last.1) as usize];
+        let all = rows.iter().zip(&strings.places);
+        let all = all.map(move |(&row, &(at, length))| Candidate { row, start: at - first, end: at - first + length });
+        let mut hits = [0; WORDS];
+        let mut set = |own: Candidate| hits[own.row as usize / 64] |= 1 << (own.row % 64);
+        match &self.filter.test {
+            TextTest::OneOf(values) => all.filter(|own| values.contains(own.bytes(buffer))).for_each(set),
+            TextTest::Like(patterns) => {
+                for pattern in patterns {
+                    let mut candidates: Vec<Candidate> = all.clone().collect();
+                    if !pattern.retain(buffer, &mut candidates, marks) {
+                        return None;
+                    }
+                    candidates.into_iter().for_each(&mut set);
+                }
+            }
+        }
+        Some(hits)
+    }
+}
+
+impl EncodedColumn {
+    /// `mask` &= the filter, over rows that start at a block.
+    pub(super) fn filter_text(
+        &self,
+        prepared: &PreparedPredicate,
+        plan: &TextPlan,
+        (first_row, rows): (usize, usize),
+        mask: &mut [u64],
+    ) -> Result<()> {
+        self.nulls.retain(true, first_row, rows, mask);
+        let (mut marks, mut selection, mut undecided) = (Marks::default(), vec![], vec![0; mask.len()]);
+        let blocks = mask.chunks_mut(WORDS).zip(undecided.chunks_mut(WORDS));
+        for (block, (mask, undecided)) in (first_row / PACKED..).zip(blocks) {
+            let mut hits = [0; WORDS];
+            hits[..mask.len()].copy_from_slice(mask);
+            let is_exact = self.test_block(plan, block, &mut hits, &mut marks, &mut selection)?;
+            for ((mask, undecided), hits) in mask.iter_mut().zip(undecided).zip(hits) {
+                *undecided = if is_exact { 0 } else { hits };
+                *mask &= if plan.filter.negated { !hits } else { hits & !*undecided };
+            }
+        }
+        self.filter_read(prepared, first_row, rows, &mut undecided)?;
+        mask.iter_mut().zip(undecided).for_each(|(mask, passing)| *mask |= passing);
+        Ok(())
+    }
+
+    /// Clears rows that fail the test. Returns whether all others pass it.
+    fn test_block(
+        &self,
+        plan: &TextPlan,
+        block: usize,
+        hits: &mut [u64; WORDS],
+        marks: &mut Marks,
+        selection: &mut Vec<u32>,
+    ) -> Result<bool> {
+        let Some(framing) = self.body.framing().filter(|_| *hits != [0; WORDS]) else { return Ok(false) };
+        if let Body::Fsst(column) = &self.body {
+            plan.search_codes(column, block, hits, marks);
+        }
+        let mut fitting = [0; WORDS];
+        if *hits != [0; WORDS] {
+            framing.lengths().range(block, plan.lengths.0, plan.lengths.1, &mut fitting);
+        }
+        hits.iter_mut().zip(fitting).for_each(|(hits, fitting)| *hits &= fitting);
+        selection.clear();
+        to_selection(hits, selection);
+        let Some(rows) = selection.last().map(|last| *last as usize + 1) else { return Ok(true) };
+        let (first, wanted) = (block * PACKED, (selection.len() < rows).then_some(&selection[..]));
+        let strings = match &self.body {
+            Body::Fsst(body) => body.read(first, rows, wanted),
+            Body::Compressed(body) => body.read(first, rows, wanted),
+            Body::Plain(Plain::Text(_, stored)) => framing.in_place(stored, first, rows, wanted),
+            _ => return Ok(false),
+        };
+        let Some(passing) = plan.test(&strings.map_err(damaged)?, selection, marks) else { return Ok(false) };
+        *hits = passing;
+        Ok(plan.filter.test.is_exact())
+    }
+}

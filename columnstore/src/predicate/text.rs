@@ -1,0 +1,209 @@
+//! String filters that run on stored bytes: lists of values and LIKE patterns.
+
+use hashbrown::HashSet;
+use memchr::memmem::{self, Finder};
+use stoa_kernels::search::Marks;
+
+use super::{Datum, Predicate};
+
+/// A pass over so many bytes costs as much as a search in one string.
+const BYTES_PER_SEARCH: usize = 192;
+
+/// The meaning of a [`Predicate`] on strings, in a form that needs no Arrow array. A NULL never passes.
+#[derive(Debug)]
+pub struct TextFilter {
+    /// What is tested.
+    pub test: TextTest,
+    /// Whether the strings that fail the test pass the filter.
+    pub negated: bool,
+}
+
+/// A test of one string.
+#[derive(Debug)]
+pub enum TextTest {
+    /// It equals one of these.
+    OneOf(HashSet<Vec<u8>>),
+    /// It matches one of these.
+    Like(Vec<LikePattern>),
+}
+
+impl TextFilter {
+    /// The filter of `=`, `<>` or IN on strings; `None` for other predicates.
+    #[must_use]
+    pub fn of(predicate: &Predicate) -> Option<TextFilter> {
+        let (values, negated) = match predicate {
+            Predicate::Range { low: Some((low, true)), high: Some((high, true)) } if low == high => {
+                (std::slice::from_ref(low), false)
+            }
+            Predicate::NotEqual(value) => (std::slice::from_ref(value), true),
+            Predicate::In(values) => (&values[..], false),
+            _ => return None,
+        };
+        let values = values.iter().map(|value| if let Datum::Bytes(bytes) = value { Some(bytes.clone()) } else { None });
+        Some(TextFilter { test: TextTest::OneOf(values.collect::<Option<_>>()?), negated })
+    }
+}
+
+impl TextTest {
+    /// If false, strings that pass are only candidates.
+    pub(crate) fn is_exact(&self) -> bool {
+        !matches!(self, TextTest::Like(patterns) if patterns.iter().any(|pattern| !pattern.is_exact))
+    }
+}
+
+/// The part of a string that remains to be matched, as positions in a buffer.
+#[derive(Clone, Copy, Debug)]
+pub struct Candidate {
+    /// Identifies the string.
+    pub row: u32,
+    /// Inclusive.
+    pub start: u32,
+    /// Exclusive.
+    pub end: u32,
+}
+
+impl Candidate {
+    #[inline]
+    pub(crate) fn bytes(self, buffer: &[u8]) -> &[u8] {
+        &buffer[self.start as usize..self.end as usize]
+    }
+}
+
+/// Literals with arbitrary text between them.
+#[derive(Debug)]
+pub struct LikePattern {
+    prefix: Vec<u8>,
+    middle: Vec<Finder<'static>>,
+    suffix: Vec<u8>,
+    /// If true, the literals are ASCII in lower case.
+    pub(crate) ignores_case: bool,
+    is_exact: bool,
+}
+
+impl LikePattern {
+    /// Parses a pattern of LIKE or ILIKE; `None` if it has no literal. `_`, and non-ASCII characters in ILIKE, are widened to `%`.
+    #[must_use]
+    pub fn parse(pattern: &str, escape: char, ignores_case: bool) -> Option<LikePattern> {
+        let (mut pieces, mut open, mut is_exact, mut chars) = (vec![], String::new(), true, pattern.chars());
+        while let Some(next) = chars.next() {
+            let literal = match next {
+                '%' | '_' => None,
+                _ if next == escape => chars.next().or(Some(next)),
+                _ => Some(next),
+            };
+            match literal {
+                Some(literal) if !ignores_case => open.push(literal),
+                Some(literal) if literal.is_ascii() => open.push(literal.to_ascii_lowercase()),
+                _ => {
+                    is_exact &= next == '%';
+                    pieces.push(std::mem::take(&mut open));
+                }
+            }
+        }
+        let middle = pieces.iter().skip(1).filter(|piece| !piece.is_empty()).map(|piece| Finder::new(piece).into_owned());
+        let parsed = LikePattern {
+            prefix: pieces.first().cloned().unwrap_or_default().into_bytes(),
+            middle: middle.collect(),
+            suffix: open.into_bytes(),
+            ignores_case,
+            is_exact: is_exact && !pieces.is_empty(),
+        };
+        (parsed.min_length() > 0).then_some(parsed)
+    }
+
+    /// If false, the pattern was widened, and its matches are only candidates.
+    #[must_use]
+    pub fn is_exact(&self) -> bool {
+        self.is_exact
+    }
+
+    fn literals(&self) -> impl Iterator<Item = &[u8]> {
+        self.middle.iter().map(Finder::needle).chain([&self.prefix[..], &self.suffix[..]])
+    }
+
+    pub(crate) fn min_length(&self) -> usize {
+        self.literals().map(<[u8]>::len).sum()
+    }
+
+    /// Substrings of every match, up to ASCII case. `k` and `s` also match the Kelvin sign and the long s.
+    pub(crate) fn needles(&self) -> impl Iterator<Item = &[u8]> {
+        self.literals().flat_map(|literal| literal.split(|byte| self.ignores_case && matches!(byte, b'k' | b's')))
+    }
+
+    /// Keeps the candidates that match. Returns false, and changes nothing, if ASCII case folding is not enough for this buffer.
+    #[must_use]
+    pub fn retain(&self, buffer: &[u8], candidates: &mut Vec<Candidate>, marks: &mut Marks) -> bool {
+        if !self.ignores_case {
+            self.retain_folded(buffer, candidates, marks);
+        } else if buffer.is_ascii() || ["\u{17f}", "\u{212a}"].iter().all(|sign| memmem::find(buffer, sign.as_bytes()).is_none())
+        {
+            self.retain_folded(&stoa_kernels::elementwise::map(buffer, |byte| byte.to_ascii_lowercase()), candidates, marks);
+        } else {
+            return false;
+        }
+        true
+    }
+
+    fn retain_folded(&self, buffer: &[u8], candidates: &mut Vec<Candidate>, marks: &mut Marks) {
+        retain_at_edge::<false>(buffer, &self.prefix, candidates, |_| false);
+        retain_at_edge::<true>(buffer, &self.suffix, candidates, |_| false);
+        for piece in &self.middle {
+            let length = piece.needle().len();
+            let search =
+                |own: &mut Candidate| piece.find(own.bytes(buffer)).map(|at| own.start += (at + length) as u32).is_some();
+            if candidates.len() * BYTES_PER_SEARCH <= buffer.len() || u32::try_from(buffer.len()).is_err() {
+                compact(candidates, search);
+            } else if marks.find_needle(buffer, piece.needle()) {
+                let marks = &*marks;
+                compact(candidates, |own| {
+                    own.start = marks.first_from(own.start);
+                    own.start as usize + length <= own.end as usize
+                });
+                retain_at_edge::<false>(buffer, piece.needle(), candidates, search);
+            } else {
+                candidates.clear();
+            }
+        }
+    }
+}
+
+/// Removes a literal from the start or the end of each candidate. `otherwise` decides on those that lack it.
+fn retain_at_edge<const AT_END: bool>(
+    buffer: &[u8],
+    literal: &[u8],
+    candidates: &mut Vec<Candidate>,
+    otherwise: impl Fn(&mut Candidate) -> bool,
+) {
+    if literal.is_empty() {
+        return;
+    }
+    let (head, tail) = literal.split_at(literal.len().min(16));
+    let (word, used) =
+        (head.iter().rev().fold(0, |word, byte| word << 8 | u128::from(*byte)), u128::MAX >> (128 - 8 * head.len()));
+    compact(candidates, |own| {
+        let at = if AT_END { (own.end as usize).saturating_sub(literal.len()) } else { own.start as usize };
+        let is_there = match buffer[at..].split_first_chunk() {
+            Some((first, rest)) => u128::from_le_bytes(*first) & used == word && (tail.is_empty() || rest.starts_with(tail)),
+            None => buffer[at..].starts_with(literal),
+        };
+        if !is_there || ((own.end - own.start) as usize) < literal.len() {
+            return otherwise(own);
+        }
+        *own =
+            if AT_END { Candidate { end: at as u32, ..*own } } else { Candidate { start: (at + literal.len()) as u32, ..*own } };
+        true
+    });
+}
+
+/// [`Vec::retain_mut`] without a branch on the result.
+#[inline]
+fn compact(candidates: &mut Vec<Candidate>, keep: impl Fn(&mut Candidate) -> bool) {
+    let (all, mut kept) = (candidates.as_mut_slice(), 0);
+    for at in 0..all.len() {
+        let mut own = all[at];
+        let stays = keep(&mut own);
+        all[kept] = own;
+        kept += usize::from(stays);
+    }
+    candidates.truncate(kept);
+}
