@@ -37,6 +37,9 @@ mod single;
 mod span;
 mod text;
 mod text_filter;
+mod text_lengths;
+#[cfg(test)]
+mod text_tests;
 mod uuid;
 mod values;
 mod width;

@@ -116,7 +116,9 @@ impl PerEntry {
         let Some(results) = known.results else { return self.inner.evaluate(batch) };
         if *results.data_type() == Arrow::Utf8View && known.for_null.is_none() && results.null_count() == 0 {
             let keys = if known.with_null { without_nulls(keys, results.len() - 1) } else { keys.clone() };
-            return Ok(Evaluated::Array(Arc::new(DictionaryArray::<UInt32Type>::new(keys, results))));
+            assert!(results.len() >= entries.len(), "an entry without a result");
+            // SAFETY: each key is that of an entry or of the last result, and every entry has a result.
+            return Ok(Evaluated::Array(Arc::new(unsafe { DictionaryArray::<UInt32Type>::new_unchecked(keys, results) })));
         }
         if let Some(truths) = results.as_boolean_opt().filter(|truths| truths.null_count() == 0 && known.for_null.is_none()) {
             let mut words = vec![u64::MAX; keys.len().div_ceil(64)];

@@ -1,0 +1,126 @@
+//! Text filters and character counts against decoded strings.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray, Int32Array, StringViewArray};
+use arrow::compute::kernels::comparison::{ilike, like, nilike, nlike};
+use stoa_kernels::search::{Fingerprint, Marks};
+
+use super::code_search::CodeSearch;
+use super::{EncodedColumn, Encoding, encode_as};
+use crate::predicate::{LikePattern, TextFilter, TextTest, ValueFunction};
+use crate::{Datum, Predicate};
+
+const ROWS: usize = 5000;
+
+struct Random(u64);
+
+impl Random {
+    fn below(&mut self, bound: usize) -> usize {
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (self.0 >> 33) as usize % bound
+    }
+}
+
+fn strings(rare: &[&str]) -> ArrayRef {
+    let mut random = Random(1);
+    let words = ["special ", "requests", "Ask", "aaab", "50%", "https://example.org/"];
+    let texts = (0..ROWS).map(|row| {
+        let text: String = (0..random.below(12)).map(|_| format!("{}{}", words[random.below(6)], random.below(9999))).collect();
+        (row % 11 != 5).then(|| if row % 1500 == 0 { text + rare[row / 1500 % rare.len()] } else { text })
+    });
+    Arc::new(texts.collect::<StringViewArray>())
+}
+
+fn encoded(encoding: Encoding, array: &ArrayRef) -> EncodedColumn {
+    let bytes = encode_as(encoding, array).unwrap().unwrap().bytes;
+    EncodedColumn::open(encoding, array.data_type(), array.len(), bytes.into()).unwrap()
+}
+
+/// Returns the kernel.
+fn check(column: &EncodedColumn, predicate: &Predicate, filter: TextFilter) -> &'static str {
+    let prepared = column.prepare_text(predicate, Some(&Arc::new(filter))).unwrap();
+    for (first, word) in [(0, u64::MAX), (3072, 0x8000_0100_0000_0031)] {
+        let mut expected = vec![word; (ROWS - first).div_ceil(64)];
+        let mut mask = expected.clone();
+        column.filter(predicate, first, ROWS - first, &mut expected).unwrap();
+        column.filter_prepared(&prepared, first, ROWS - first, &mut mask).unwrap();
+        assert_eq!(mask, expected, "{predicate:?} on {:?}", column.encoding());
+    }
+    prepared.kernel()
+}
+
+#[test]
+fn text_filters_agree_with_their_predicates() {
+    let array = strings(&["Zoë~", "zOË~", "a\u{17f}\u{212a}!", "ASK!"]);
+    let value = |row: usize| Datum::Bytes(array.as_string_view().value(row).into());
+    for encoding in [Encoding::Fsst, Encoding::Plain, Encoding::Zstd] {
+        let column = encoded(encoding, &array);
+        let selective = if encoding == Encoding::Fsst && Fingerprint::is_vectorized() { "FSST codes" } else { "string bytes" };
+        let equal = Predicate::Range { low: Some((value(0), true)), high: Some((value(0), true)) };
+        for predicate in [equal, Predicate::NotEqual(value(4500)), Predicate::In(vec![value(1500), value(3000)])] {
+            assert_eq!(check(&column, &predicate, TextFilter::of(&predicate).unwrap()), selective);
+        }
+        let many = Predicate::In((ROWS - 40..ROWS).map(value).chain([Datum::Bytes(vec![])]).collect());
+        check(&column, &many, TextFilter::of(&many).unwrap());
+        let patterns = ["%Zoë~%", "%ask!", "%special%requests%", "Ask%aab%7", "%0\\%1_3%", "%https://example.org/12%", "%77%77%"];
+        for (pattern, variant) in patterns.into_iter().flat_map(|pattern| (0..4usize).map(move |variant| (pattern, variant))) {
+            let compare = [like, nlike, ilike, nilike][variant];
+            let function = Arc::new(move |own: &ArrayRef| Ok(compare(own, &StringViewArray::new_scalar(pattern))?));
+            let predicate = Predicate::Function(ValueFunction { description: format!("{pattern} {variant}"), function });
+            let test = TextTest::Like(vec![LikePattern::parse(pattern, '\\', variant >= 2).unwrap()]);
+            let kernel = check(&column, &predicate, TextFilter { test, negated: variant % 2 == 1 });
+            assert!(kernel == selective || pattern != patterns[0]);
+        }
+    }
+}
+
+/// The codes are random, so they include every encoding of a string that any compressor could choose.
+#[test]
+fn code_search_finds_every_encoding() {
+    let (mut random, mut excluded) = (Random(2), 0);
+    for round in 0..300 {
+        let alphabet = &b"a\xffA\0bcdefg"[..2 + round % 9];
+        let symbols: Vec<Vec<u8>> = (0..=random.below(255))
+            .map(|_| (0..=random.below(8)).map(|_| alphabet[random.below(alphabet.len())]).collect())
+            .collect();
+        let (mut stored, mut starts, mut groups) = (vec![], vec![0], vec![Vec::<u8>::new(); 24]);
+        for text in &mut groups {
+            for _ in 0..random.below(20) {
+                let (code, literal) = (random.below(symbols.len() * 5 / 4 + 1), [alphabet[random.below(alphabet.len())]]);
+                stored.extend(if code < symbols.len() { vec![code as u8] } else { vec![255, literal[0]] });
+                text.extend_from_slice(symbols.get(code).map_or(&literal[..], Vec::as_slice));
+            }
+            starts.push(stored.len() as u32);
+        }
+        let ignores_case = round % 2 == 1;
+        groups.iter_mut().filter(|_| ignores_case).for_each(|text| text.make_ascii_lowercase());
+        let source = &groups[round % 24];
+        let needle: Vec<u8> =
+            source.iter().skip(random.below(9)).take(1 + random.below([4, 12, 60][round % 7 % 3])).copied().collect();
+        let Some(search) = CodeSearch::new(&symbols, &needle, ignores_case, &stored[..stored.len() / 4]) else { continue };
+        let mut found = [u8::MAX; 24];
+        search.retain_groups(&stored, &starts, &mut Marks::default(), &mut found);
+        for (text, _) in groups.iter().zip(found).filter(|(_, found)| *found == 0) {
+            assert!(!text.windows(needle.len()).any(|own| own == needle), "round {round}");
+            excluded += 1;
+        }
+    }
+    assert!(excluded > 1000);
+}
+
+#[test]
+fn character_counts_are_known_only_for_ascii() {
+    // The long values give zstd frames of several blocks.
+    let (run, numbers) = ("x".repeat(300_000), (0..40_000).map(|number| number.to_string()).collect::<String>());
+    let array = strings(&[&run, &numbers, "~", "é"]);
+    let selection: Vec<u32> = (0..3000).step_by(7).collect();
+    let count = |row: usize| array.is_valid(row).then(|| array.as_string_view().value(row).chars().count() as i32);
+    for encoding in [Encoding::Fsst, Encoding::Plain, Encoding::Zstd] {
+        assert_eq!(encoded(encoding, &array).character_counts(4499, 2, None), None);
+        let column = encoded(encoding, &array.slice(0, 4099));
+        assert_eq!(column.character_counts(0, 4099, None), Some((0..4099).map(count).collect::<Int32Array>()));
+        let selected: Int32Array = selection.iter().map(|row| count(*row as usize + 1001)).collect();
+        assert_eq!(column.character_counts(1001, 3000, Some(&selection)), Some(selected));
+    }
+}
