@@ -10,6 +10,7 @@ use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, ScalarBuffer};
 use arrow::compute::concat;
 use arrow::datatypes::{ArrowNativeType, DataType as Arrow, UInt32Type};
 use stoa_functions::masks::{flags_of, passing, rows_of};
+use stoa_kernels::{elementwise, prefetch};
 
 use crate::batch::codes::is_coded;
 use crate::batch::columns::{SameCodes, gather, gather_batch, own_bytes};
@@ -126,50 +127,55 @@ pub(crate) struct Scatter {
     pub parts: Vec<Range<usize>>,
 }
 
-/// The parts of rows, and how many rows of its part came before each.
-#[derive(Debug)]
+/// The parts of rows.
+#[derive(Debug, Default)]
 pub(crate) struct Ranks {
     parts: Vec<u8>,
-    ranks: Vec<u32>,
-    counts: [u32; PARTS],
-}
-
-impl Default for Ranks {
-    fn default() -> Ranks {
-        Ranks { parts: vec![], ranks: vec![], counts: [0; PARTS] }
-    }
 }
 
 impl Ranks {
     /// Adds rows with these hashes.
     pub fn extend(&mut self, hashes: &[u64]) {
         assert!(u32::try_from(self.len() + hashes.len()).is_ok(), "rows of one batch");
-        self.parts.extend(hashes.iter().map(|hash| part_of(*hash) as u8));
-        self.ranks.extend(hashes.iter().map(|hash| {
-            let count = &mut self.counts[part_of(*hash)];
-            std::mem::replace(count, *count + 1)
-        }));
+        self.parts.extend(elementwise::map(hashes, |hash| part_of(hash) as u8));
     }
 
     /// Number of rows.
     pub fn len(&self) -> usize {
-        self.ranks.len()
+        self.parts.len()
     }
 
     /// Where the rows go.
     pub fn scatter(self) -> Scatter {
-        let Ranks { parts, ranks: mut places, counts } = self;
-        let mut end = 0;
-        let starts = counts.map(|count| {
-            end += count;
-            end - count
+        // Each quarter of the rows has its own counters, so that consecutive increments rarely wait for each other.
+        let (parts, quarter) = (self.parts.as_slice(), self.len() / 4);
+        let mut next = [[0u32; PARTS]; 4];
+        interleaved(parts, quarter, |lane, _, part| next[lane][part] += 1);
+        let (mut end, mut ranges) = (0, Vec::with_capacity(PARTS));
+        for part in 0..PARTS {
+            let start = end;
+            next.iter_mut().for_each(|counts| end += std::mem::replace(&mut counts[part], end));
+            ranges.push(start as usize..end as usize);
+        }
+        let mut places = vec![0; parts.len()];
+        interleaved(parts, quarter, |lane, row, part| {
+            places[row] = next[lane][part];
+            next[lane][part] += 1;
         });
-        places.iter_mut().zip(parts).for_each(|(place, part)| *place += starts[usize::from(part) % PARTS]);
-        Scatter {
-            places,
-            parts: starts.iter().zip(counts).map(|(start, count)| *start as usize..(start + count) as usize).collect(),
+        Scatter { places, parts: ranges }
+    }
+}
+
+/// Visits the four quarters of the rows in turns, with the quarter, the row and its part. The last quarter includes the remainder.
+#[inline(always)]
+fn interleaved(parts: &[u8], quarter: usize, mut visit: impl FnMut(usize, usize, usize)) {
+    let lanes: [&[u8]; 4] = std::array::from_fn(|lane| &parts[lane * quarter..][..quarter]);
+    for at in 0..quarter {
+        for (lane, parts) in lanes.iter().enumerate() {
+            visit(lane, lane * quarter + at, usize::from(parts[at]) % PARTS);
         }
     }
+    (4 * quarter..parts.len()).for_each(|row| visit(3, row, usize::from(parts[row]) % PARTS));
 }
 
 impl Scatter {
@@ -181,14 +187,20 @@ impl Scatter {
     }
 
     /// The values of all rows at their new places.
-    pub fn values<'a, T: Copy + Default + 'a>(&self, pieces: impl IntoIterator<Item = &'a [T]>) -> Vec<T> {
-        // Filling brings the memory into the cache in one stream. The processor does not prefetch for a stream of each part.
-        let (mut out, mut left) = (vec![T::default(); self.places.len()], self.places.as_slice());
+    pub fn values<'a, T: Copy + 'a>(&self, pieces: impl IntoIterator<Item = &'a [T]>) -> Vec<T> {
+        let (mut out, mut left) = (Vec::<T>::with_capacity(self.places.len()), self.places.as_slice());
+        let room = out.spare_capacity_mut();
         for values in pieces {
-            values.iter().zip(left).for_each(|(value, place)| out[*place as usize] = *value);
+            for (value, place) in values.iter().zip(left) {
+                // The processor does not prefetch for so many streams.
+                let written = room[*place as usize].write(*value);
+                prefetch::address(std::ptr::from_mut(written).cast_const().wrapping_byte_add(64));
+            }
             left = &left[values.len()..];
         }
         assert!(left.is_empty(), "a value for each row");
+        // SAFETY: the places are a permutation, and each was written.
+        unsafe { out.set_len(self.places.len()) };
         out
     }
 

@@ -7,9 +7,9 @@ use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, UInt32Array};
 use arrow::datatypes::UInt32Type;
 use stoa_plan::DataType;
 
-use super::determined::first_rows;
 use super::groups::Choice;
 use super::packed::PackedGroups;
+use super::wide::split_first_rows;
 use crate::batch::columns::codes;
 use crate::expression::same;
 use crate::{Bounds, Result};
@@ -93,7 +93,7 @@ impl RowGroups {
             return Ok(None);
         }
         let known = self.groups.len();
-        let fresh = if self.combinations.len() > known { first_rows(ids, known) } else { vec![] };
+        let fresh = if self.combinations.len() > known { split_first_rows(ids, known).0 } else { vec![] };
         Ok(Some(fresh.into()))
     }
 

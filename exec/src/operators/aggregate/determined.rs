@@ -11,6 +11,7 @@ use stoa_plan::DataType;
 use super::groups::Choice;
 use super::packed::PackedGroups;
 use super::texts::{Texts, Views, as_views};
+use super::wide::split_first_rows;
 use crate::{Bounds, Result};
 
 /// The groups so far.
@@ -63,17 +64,13 @@ impl DeterminedGroups {
         if !self.packed.assign(&integers, rows, ids)? {
             return Ok(false);
         }
-        let fresh = first_rows(ids, self.len);
+        let (fresh, others) = split_first_rows(ids, self.len);
+        let known: Vec<u32> = others.iter().map(|row| ids[*row as usize]).collect();
         for (texts, position) in self.texts.iter_mut().zip(&self.strings) {
             let strings = as_views(&keys[*position], DataType::Utf8)?;
             let strings = Views::of(&strings)?;
             texts.extend(&strings, &fresh);
-            let mut determined = true;
-            texts.differing(&strings, ids, |_| {
-                determined = false;
-                false
-            });
-            if !determined {
+            if !texts.differing(&strings, (!fresh.is_empty()).then_some(&others[..]), &known).is_empty() {
                 return Ok(false);
             }
         }
@@ -96,19 +93,6 @@ impl DeterminedGroups {
         all.sort_by_key(|(position, _)| *position);
         Ok(all.into_iter().map(|(_, key)| key).collect())
     }
-}
-
-/// The first row of each group from `known` on; groups are numbered in the order in which they appear.
-pub(super) fn first_rows(ids: &[u32], known: usize) -> Vec<u32> {
-    let mut next = known as u32;
-    let mut rows = Vec::new();
-    for (row, id) in ids.iter().enumerate() {
-        if *id == next {
-            rows.push(row as u32);
-            next += 1;
-        }
-    }
-    rows
 }
 
 #[cfg(test)]

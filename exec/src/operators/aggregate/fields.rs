@@ -3,7 +3,7 @@
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::Int32Type;
-use stoa_functions::masks::{fill_nulls, passing};
+use stoa_functions::masks::{fill_nulls, or_else, passing};
 use stoa_kernels::elementwise;
 use stoa_plan::DataType;
 
@@ -29,6 +29,15 @@ impl BitField {
         word >> self.shift & self.limit()
     }
 
+    /// Writes the code of each value to the word of its row. The first field creates the words.
+    pub fn set<T: Copy>(self, words: &mut Vec<u64>, values: &[T], code: impl Fn(T) -> u64) {
+        if words.is_empty() {
+            *words = elementwise::map(values, move |value| code(value) << self.shift);
+        } else {
+            elementwise::update_by(words, values, move |word, value| word | code(value) << self.shift);
+        }
+    }
+
     /// NULL where it is 0.
     pub fn nulls(self, words: &[u64]) -> Option<NullBuffer> {
         Some(NullBuffer::new(passing(words, move |word| self.of(word) != 0))).filter(|nulls| nulls.null_count() > 0)
@@ -36,19 +45,25 @@ impl BitField {
 }
 
 /// Adds a key to the words of its rows.
-pub(super) fn pack(key: &ArrayRef, base: i64, field: BitField, words: &mut [u64]) -> Result<()> {
+pub(super) fn pack(key: &ArrayRef, base: i64, field: BitField, words: &mut Vec<u64>) -> Result<()> {
     let distance = move |value: i64| value.wrapping_sub(base) as u64;
-    let mut distances = match key.as_primitive_opt::<Int32Type>() {
-        Some(narrow) => elementwise::map(narrow.values(), |value| distance(value.into())),
-        None => elementwise::map(Ints::<i64>::of(&Evaluated::Array(key.clone()))?.slice().unwrap_or_default(), distance),
-    };
-    let nulls = key.logical_nulls();
-    fill_nulls(&mut distances, nulls.as_ref(), 0);
-    if elementwise::fold(&distances, 0, |all, distance| all | distance | distance.wrapping_add(1)) > field.limit() {
-        return Err(Error::Internal("a group key is outside its bounds".into()));
+    let check = |fits: bool| if fits { Ok(()) } else { Err(Error::Internal("a group key is outside its bounds".into())) };
+    let nulls = key.logical_nulls().filter(|nulls| nulls.null_count() > 0);
+    if let (Some(narrow), None) = (key.as_primitive_opt::<Int32Type>(), &nulls) {
+        let fits = |(low, high): (i32, i32)| i64::from(low) >= base && distance(high.into()) < field.limit();
+        check(elementwise::extremes(narrow.values()).is_none_or(fits))?;
+        field.set(words, narrow.values(), move |value| distance(value.into()).wrapping_add(1));
+        return Ok(());
     }
-    fill_nulls(&mut distances, nulls.as_ref(), u64::MAX);
-    elementwise::update_by(words, &distances, move |word, distance| word | distance.wrapping_add(1) << field.shift);
+    let key = Evaluated::Array(key.clone());
+    let ints = Ints::<i64>::of(&key)?;
+    let mut values = or_else(ints.slice().unwrap_or_default(), nulls.as_ref(), base);
+    let code = move |value: i64| distance(value).wrapping_add(1);
+    check(elementwise::fold(&values, 0, move |all, value| all | distance(value) | code(value)) <= field.limit())?;
+    if nulls.is_some() {
+        fill_nulls(values.to_mut(), nulls.as_ref(), base.wrapping_sub(1));
+    }
+    field.set(words, &values, code);
     Ok(())
 }
 

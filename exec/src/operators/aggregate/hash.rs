@@ -21,8 +21,26 @@ pub(crate) fn combine(seed: u64, value: u64) -> u64 {
     fold(seed.rotate_left(23) ^ value ^ 0xA076_1D64_78BD_642F, K)
 }
 
+/// One hash per row of columns of words.
+pub(super) fn hash_words<W: AsRef<[u64]>>(words: &[W], rows: usize) -> Vec<u64> {
+    // The prefetch also keeps LLVM from vectorizing around the scalar multiplication, which is slower.
+    let next = |hash: u64, word: &u64| {
+        stoa_kernels::prefetch::address(std::ptr::from_ref(word).wrapping_add(64));
+        combine(hash, *word)
+    };
+    let mut hashes: Vec<u64> = match words {
+        [] => vec![0; rows],
+        [only] => only.as_ref().iter().map(|word| next(0, word)).collect(),
+        [a, b, ..] => a.as_ref().iter().zip(b.as_ref()).map(|(a, b)| next(next(0, a), b)).collect(),
+    };
+    for word in words.iter().skip(2) {
+        hashes.iter_mut().zip(word.as_ref()).for_each(|(hash, word)| *hash = next(*hash, word));
+    }
+    hashes
+}
+
 #[inline]
-fn fold(a: u64, b: u64) -> u64 {
+pub(super) fn fold(a: u64, b: u64) -> u64 {
     let product = u128::from(a) * u128::from(b);
     (product as u64) ^ (product >> 64) as u64
 }

@@ -2,27 +2,36 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, BinaryViewBuilder, DictionaryArray};
+use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, UInt32Array};
 use arrow::datatypes::UInt32Type;
 use stoa_functions::masks::or_else;
+use stoa_plan::DataType;
 
-use super::bytes::ByteSet;
+use super::groups::Choice;
+use super::table::{FREE, without_group};
+use super::wide::WideGroups;
+use crate::batch::columns::gather;
 use crate::expression::same;
-use crate::{CancelToken, Result};
+use crate::{Bounds, Result};
 
 /// The distinct strings seen, numbered from 0 in order of appearance.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Interner {
-    set: ByteSet,
+    set: WideGroups,
     /// Codes of the entries of dictionaries seen, and behind them that of NULL.
     dictionaries: Vec<(ArrayRef, Vec<u32>)>,
 }
 
 const REMEMBERED: usize = 8;
 /// The code of an entry that no row has had yet.
-const UNKNOWN: u32 = u32::MAX;
+const UNKNOWN: u32 = FREE;
 
 impl Interner {
+    pub(crate) fn new(choice: &Choice) -> Interner {
+        let choice = Choice { strings: vec![], ..choice.clone() };
+        Interner { set: WideGroups::new(&[(DataType::Utf8, Bounds::default())], &choice), dictionaries: vec![] }
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.set.len()
     }
@@ -34,27 +43,25 @@ impl Interner {
 
     /// The number of each row's string plus one; 0 for NULL. Entries are looked up when a row has them for the first time; all other rows
     /// take the known code of their entry.
-    pub(crate) fn codes(&mut self, dictionary: &DictionaryArray<UInt32Type>, hash_zero: bool, out: &mut Vec<u32>) -> Result<()> {
-        out.clear();
+    pub(crate) fn codes(&mut self, dictionary: &DictionaryArray<UInt32Type>) -> Result<Vec<u32>> {
         let entries = dictionary.values();
-        let keys = dictionary.keys();
-        let mut map = self.take_map(entries);
-        out.extend(or_else(keys.values(), keys.nulls(), entries.len() as u32).iter().map(|key| map[*key as usize]));
-        if stoa_kernels::elementwise::fold(out, 0, u32::max) == UNKNOWN {
-            let strings = crate::batch::canonical(entries, stoa_plan::DataType::Utf8)?;
-            let strings = strings.as_string_view();
-            for (code, key) in out.iter_mut().zip(keys.values()).filter(|(code, _)| **code == UNKNOWN) {
-                let known = &mut map[*key as usize];
-                if *known == UNKNOWN {
-                    let entry = *key as usize;
-                    *known =
-                        if strings.is_null(entry) { 0 } else { self.set.number(strings.value(entry).as_bytes(), hash_zero) + 1 };
-                }
-                *code = *known;
-            }
+        let keys = or_else(dictionary.keys().values(), dictionary.keys().nulls(), entries.len() as u32);
+        let mut owned = self.take_map(entries);
+        let (keys, map) = (&keys[..], &mut owned[..]);
+        let mut codes: Vec<u32> = keys.iter().map(|key| map[*key as usize]).collect();
+        let unknown = without_group(&codes);
+        if !unknown.is_empty() {
+            let mut fresh: Vec<u32> = unknown.iter().map(|row| keys[*row as usize]).collect();
+            let nulls = entries.logical_nulls();
+            let is_valid = |entry: usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(entry));
+            fresh.retain(|entry| std::mem::replace(&mut map[*entry as usize], 0) == UNKNOWN && is_valid(*entry as usize));
+            let (fresh, mut numbers) = (UInt32Array::from(fresh), vec![]);
+            self.set.assign(&[gather(entries, &fresh)?], fresh.len(), &mut numbers)?;
+            fresh.values().iter().zip(numbers).for_each(|(entry, number)| map[*entry as usize] = number + 1);
+            unknown.iter().for_each(|row| codes[*row as usize] = map[keys[*row as usize] as usize]);
         }
-        self.dictionaries.push((entries.clone(), map));
-        Ok(())
+        self.dictionaries.push((entries.clone(), owned));
+        Ok(codes)
     }
 
     fn take_map(&mut self, entries: &ArrayRef) -> Vec<u32> {
@@ -68,11 +75,9 @@ impl Interner {
     }
 
     /// All strings, by number.
-    pub(crate) fn strings(&self, cancel: &CancelToken) -> Result<ArrayRef> {
-        let mut builder = BinaryViewBuilder::with_capacity(self.set.len());
-        for piece in cancel.pieces(self.set.len()) {
-            piece?.for_each(|id| builder.append_value(self.set.get(id as u32)));
-        }
-        Ok(Arc::new(builder.finish().to_string_view()?))
+    pub(crate) fn strings(&self) -> Result<ArrayRef> {
+        let strings = self.set.keys(0..1)?.remove(0);
+        // The result must not keep whole dictionaries alive.
+        Ok(Arc::new(strings.as_string_view().gc()))
     }
 }

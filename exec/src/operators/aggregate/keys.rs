@@ -8,11 +8,10 @@ use arrow::buffer::{NullBuffer, ScalarBuffer};
 use arrow::datatypes::{DataType as Arrow, Float32Type, Float64Type, IntervalMonthDayNanoType};
 use stoa_functions::floats::{normal, normalized};
 use stoa_functions::masks::{fill_nulls, flags_of};
-use stoa_kernels::elementwise;
 use stoa_plan::DataType;
 
 use super::fields::{BitField, pack, unpack};
-use super::hash::combine;
+use super::hash::hash_words;
 use super::numbers::StringNumbers;
 use super::texts::{Texts, Views, as_views};
 use crate::batch::columns::gather;
@@ -79,11 +78,7 @@ impl KeyRows {
 
     /// A hash of the keys of each row.
     pub(crate) fn hashes(&self, rows: usize) -> Result<Vec<u64>> {
-        let first = self.words.first();
-        let mut hashes = first.map_or_else(|| vec![0; rows], |first| first.iter().map(|word| combine(0, *word)).collect());
-        for word in self.words.iter().skip(1) {
-            hashes.iter_mut().zip(word.iter()).for_each(|(hash, word)| *hash = combine(*hash, *word));
-        }
+        let mut hashes = hash_words(&self.words, rows);
         for text in &self.texts {
             Views::of(text)?.hash(&mut hashes);
         }
@@ -177,7 +172,7 @@ impl KeyFormat {
 
     /// Whether hashes are kept with keys. Those of a word or two are computed again faster than they are stored and loaded.
     pub(crate) fn keeps_hashes(&self) -> bool {
-        self.texts > 0 || self.words > 2
+        self.texts > 0 || !matches!(self.words, 1 | 2)
     }
 
     /// An empty store of keys.
@@ -187,7 +182,7 @@ impl KeyFormat {
 
     /// The keys of rows.
     pub(crate) fn encode(&self, keys: &[ArrayRef], rows: usize) -> Result<KeyRows> {
-        let (mut out, mut texts) = (vec![vec![0; rows]; self.words], Vec::with_capacity(self.texts));
+        let (mut out, mut texts) = (vec![Vec::<u64>::new(); self.words], Vec::with_capacity(self.texts));
         for (key, (ty, place)) in keys.iter().zip(&self.keys) {
             match place {
                 KeyEncoding::Packed { base, at } => pack(key, *base, at.field, &mut out[at.word])?,
@@ -198,13 +193,10 @@ impl KeyFormat {
                         fill_nulls(word, nulls.as_ref(), 0);
                     }
                     let flags = nulls.map_or_else(|| vec![1; rows], |nulls| flags_of(nulls.inner()));
-                    elementwise::update_by(&mut out[valid.word], &flags, |word, flag| {
-                        word | u64::from(flag) << valid.field.shift
-                    });
+                    valid.field.set(&mut out[valid.word], &flags, u64::from);
                 }
                 KeyEncoding::Numbered { strings, at } => {
-                    let numbers = strings.of(key)?;
-                    out[at.word].iter_mut().zip(numbers).for_each(|(word, number)| *word |= u64::from(number) << at.field.shift);
+                    at.field.set(&mut out[at.word], &strings.of(key)?, u64::from);
                 }
                 KeyEncoding::Text(_) => texts.push(as_views(key, *ty)?),
                 KeyEncoding::Nothing => {}
@@ -216,6 +208,12 @@ impl KeyFormat {
     /// A hash of the keys of each row: the same for the same keys on every worker.
     pub(crate) fn hashes(&self, rows: &KeyRows, count: usize) -> Result<Vec<u64>> {
         if self.hash_zero { Ok(vec![0; count]) } else { rows.hashes(count) }
+    }
+
+    /// The same of stored groups whose keys have no strings.
+    pub(super) fn stored_hashes(&self, store: &KeyStore, groups: Range<usize>) -> Vec<u64> {
+        let words: Vec<&[u64]> = store.words.iter().map(|word| &word[groups.clone()]).collect();
+        if self.hash_zero { vec![0; groups.len()] } else { hash_words(&words, groups.len()) }
     }
 
     /// Some of the keys of groups as columns.

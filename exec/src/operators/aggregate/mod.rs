@@ -10,7 +10,6 @@
 
 mod by_group;
 mod by_row;
-mod bytes;
 mod calls;
 mod determined;
 mod distinct;
@@ -25,6 +24,7 @@ mod hash;
 mod inputs;
 mod intern;
 mod keys;
+mod long_strings;
 mod merging;
 mod moments;
 mod numbers;

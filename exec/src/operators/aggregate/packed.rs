@@ -14,6 +14,7 @@ use super::MOST_DENSE_BITS;
 use super::entries::EntryGroups;
 use super::fields::{BitField, pack, unpack};
 use super::groups::Choice;
+use super::hash::hash_words;
 use super::intern::Interner;
 use super::ordered::Ascending;
 use super::table::{FREE, GroupTable, without_group};
@@ -40,8 +41,6 @@ pub(crate) struct PackedGroups {
     /// Is there as long as the codes came in order: the index has none of them then.
     ascending: Option<Ascending>,
     hash_zero: bool,
-    scratch: Vec<u64>,
-    text: Vec<u32>,
     /// Largest number of bits for which the index is a direct array.
     dense_bits: u32,
     /// The number of codes looked up so far.
@@ -58,6 +57,8 @@ enum Index {
     Hash(GroupTable),
 }
 
+/// Codes that are hashed and looked up together.
+const HASHED: usize = 1024;
 /// Bits of a string key at first.
 const TEXT_BITS: u32 = 6;
 /// Groups up to which their order is not worth a mention.
@@ -72,7 +73,7 @@ impl PackedGroups {
         let mut shift = 0;
         for (ty, known) in keys {
             let (bits, base, strings) = if *ty == DataType::Utf8 {
-                (TEXT_BITS, 0, Some(Interner::default()))
+                (TEXT_BITS, 0, Some(Interner::new(choice)))
             } else {
                 let (low, high) = bounds::effective(*known, *ty)?;
                 if !bounds::fits_i64((low, high)) || high < low {
@@ -93,14 +94,12 @@ impl PackedGroups {
             index: Index::Dense(vec![]),
             ascending: None,
             hash_zero: choice.hash_zero,
-            scratch: vec![],
-            text: vec![],
             dense_bits: choice.dense_bits,
             rows: 0,
             entries: EntryGroups::default(),
             cancel: choice.cancel.clone(),
         };
-        groups.reindex().ok()?;
+        groups.reindex();
         groups.ascending = groups.parts.iter().all(|part| part.strings.is_none()).then(Ascending::default);
         Some(groups)
     }
@@ -150,7 +149,7 @@ impl PackedGroups {
             Index::Hash(table) => table.memory(),
         };
         let strings: usize = self.parts.iter().filter_map(|p| p.strings.as_ref()).map(Interner::memory).sum();
-        index + self.codes.capacity() * 8 + strings + self.scratch.capacity() * 8
+        index + self.codes.capacity() * 8 + strings
     }
 
     /// The group of every row. `false` if the keys no longer fit 64 bits, or a string key is not dictionary encoded: nothing was added
@@ -170,33 +169,26 @@ impl PackedGroups {
     }
 
     fn assign_codes(&mut self, keys: &[ArrayRef], rows: usize, ids: &mut Vec<u32>) -> Result<bool> {
-        self.scratch.clear();
-        self.scratch.resize(rows, 0);
         let mut texts: Vec<Vec<u32>> = Vec::new();
         for (part, key) in self.parts.iter_mut().zip(keys) {
             if let Some(strings) = &mut part.strings {
                 let Some(key) = key.as_dictionary_opt::<UInt32Type>() else { return Ok(false) };
-                let mut out = std::mem::take(&mut self.text);
-                strings.codes(key, self.hash_zero, &mut out)?;
-                texts.push(out);
+                texts.push(strings.codes(key)?);
             }
         }
-        if !self.widen()? {
+        if !self.widen() {
             return Ok(false);
         }
-        let mut texts = texts.into_iter();
+        let (mut texts, mut codes) = (texts.into_iter(), vec![]);
         for (part, key) in self.parts.iter().zip(keys) {
             if part.strings.is_some() {
-                let codes = texts.next().unwrap_or_default();
-                elementwise::update_by(&mut self.scratch, &codes, |code, id| code | u64::from(id) << part.field.shift);
-                self.text = codes;
+                part.field.set(&mut codes, &texts.next().unwrap_or_default(), u64::from);
             } else {
-                pack(key, part.base, part.field, &mut self.scratch)?;
+                pack(key, part.base, part.field, &mut codes)?;
             }
         }
-        let codes = std::mem::take(&mut self.scratch);
+        codes.resize(rows, 0);
         self.assign_packed(&codes, ids)?;
-        self.scratch = codes;
         Ok(true)
     }
 
@@ -210,29 +202,35 @@ impl PackedGroups {
                 return Ok(());
             }
             self.ascending = None;
-            self.reindex()?;
+            self.reindex();
         } else if matches!(self.index, Index::Hash(_)) && self.wants_array() {
-            self.reindex()?;
+            self.reindex();
         }
         let bits = self.total_bits();
         match &mut self.index {
             Index::Dense(map) => dense(map, bits, &mut self.codes, codes, ids),
-            Index::Hash(table) => table.assign(&mut self.codes, codes, ids, &self.cancel)?,
+            Index::Hash(table) => {
+                let hash = |codes: &[u64]| if self.hash_zero { vec![0; codes.len()] } else { hash_words(&[codes], codes.len()) };
+                for (codes, ids) in codes.chunks(HASHED).zip(ids.chunks_mut(HASHED)) {
+                    table.reserve((self.codes.len(), codes.len()), &|groups| hash(&self.codes[groups]), &self.cancel)?;
+                    table.assign([&mut self.codes], [codes], &hash(codes), ids);
+                }
+            }
         }
         Ok(())
     }
 
     /// Gives string keys the bits that they need now.
-    fn widen(&mut self) -> Result<bool> {
+    fn widen(&mut self) -> bool {
         let needed =
             |p: &PackedKey| p.strings.as_ref().map_or(p.field.bits, |s| (s.len() as u64).checked_ilog2().map_or(1, |n| n + 1));
         if self.parts.iter().all(|p| needed(p) <= p.field.bits) {
-            return Ok(true);
+            return true;
         }
         let bits: Vec<u32> =
             self.parts.iter().map(|p| if needed(p) > p.field.bits { needed(p) + 2 } else { p.field.bits }).collect();
         if bits.iter().sum::<u32>() > 64 {
-            return Ok(false);
+            return false;
         }
         let old: Vec<BitField> = self.parts.iter().map(|p| p.field).collect();
         let mut shift = 0;
@@ -244,11 +242,11 @@ impl PackedGroups {
             let was = *code;
             *code = old.iter().zip(&self.parts).fold(0, |new, (old, part)| new | old.of(was) << part.field.shift);
         }
-        self.reindex()?;
-        Ok(true)
+        self.reindex();
+        true
     }
 
-    fn reindex(&mut self) -> Result<()> {
+    fn reindex(&mut self) {
         if self.wants_array() {
             let mut map = Vec::new();
             let mut ids = vec![FREE; self.codes.len()];
@@ -256,9 +254,9 @@ impl PackedGroups {
             dense(&mut map, self.total_bits(), &mut self.codes, &codes, &mut ids);
             self.index = Index::Dense(map);
         } else {
-            self.index = Index::Hash(GroupTable::new(&self.codes, self.hash_zero, &self.cancel)?);
+            // The next lookup fills it.
+            self.index = Index::Hash(GroupTable::default());
         }
-        Ok(())
     }
 
     /// Some of the keys of all groups, one column per key.
@@ -274,7 +272,7 @@ impl PackedGroups {
         }
         let keys = self.codes.iter().map(|code| (part.field.of(*code) as u32).saturating_sub(1));
         let keys = UInt32Array::new(keys.collect(), part.field.nulls(&self.codes));
-        Ok(Arc::new(DictionaryArray::try_new(keys, strings.strings(&self.cancel)?)?))
+        Ok(Arc::new(DictionaryArray::try_new(keys, strings.strings()?)?))
     }
 }
 

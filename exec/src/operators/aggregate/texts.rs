@@ -1,5 +1,6 @@
 //! The string keys of groups: views of buffers that are shared with the batches where they came from.
 
+use std::borrow::Cow;
 use std::hint::select_unpredictable;
 use std::sync::Arc;
 
@@ -8,10 +9,11 @@ use arrow::buffer::{Buffer, NullBuffer, ScalarBuffer};
 use arrow::compute::cast;
 use arrow::datatypes::DataType as Arrow;
 use hashbrown::HashMap;
-use stoa_kernels::hash::hash_bytes;
+use stoa_functions::masks::{or_else, passing};
 use stoa_plan::DataType;
 
 use super::hash::combine;
+use super::long_strings;
 use super::values::flattened;
 use crate::{Error, Result};
 
@@ -19,8 +21,10 @@ use crate::{Error, Result};
 const NULL: u128 = u128::MAX;
 /// Bytes that buffers may hold besides the strings of groups before the strings are copied out of them.
 const SLACK: usize = 64 << 20;
-/// Bytes of strings that are in the cache.
-const CACHED: usize = 1 << 20;
+/// The prefetch distance, in strings.
+const AHEAD: usize = 12;
+/// Rows that are hashed or compared together.
+const CHUNK: usize = 256;
 
 /// One string or byte string per group.
 #[derive(Debug, Default)]
@@ -33,6 +37,7 @@ pub(crate) struct Texts {
     own: usize,
     /// Bytes of the buffers.
     held: usize,
+    may_have_nulls: bool,
 }
 
 fn length(view: u128) -> usize {
@@ -52,15 +57,55 @@ fn with_buffer(view: u128, number: u32) -> u128 {
 }
 
 /// The bytes of a long view.
+#[inline]
 fn bytes(view: u128, buffers: &[Buffer]) -> Option<&[u8]> {
     let start = (view >> 96) as usize;
     buffers.get(buffer_of(view))?.as_slice().get(start..start + length(view))
 }
 
-/// Loads long strings into the cache. Nothing waits for one of these loads, where a comparison would.
-fn touch(views: &[u128], buffers: &[Buffer]) {
-    let strings = views.iter().filter(|view| is_long(**view)).filter_map(|view| bytes(*view, buffers));
-    std::hint::black_box(strings.fold(0, |all, bytes| all ^ bytes[0] ^ bytes[bytes.len() - 1]));
+/// The positions within a chunk that pass, without a branch on each.
+#[inline(always)]
+fn positions(passes: impl Iterator<Item = bool>, room: &mut [u8; CHUNK]) -> &[u8] {
+    let mut count = 0;
+    for (at, passes) in passes.enumerate() {
+        room[count % CHUNK] = at as u8;
+        count += usize::from(passes);
+    }
+    &room[..count]
+}
+
+/// The positions at which two lists of views, each with its buffers, have different strings, in no particular order.
+fn mismatches((a, of_a): (&[u128], &[Buffer]), (b, of_b): (&[u128], &[Buffer])) -> Vec<usize> {
+    let (mut differing, mut room) = (vec![], [0; CHUNK]);
+    let mut pairs: Vec<(usize, &[u8], &[u8])> = vec![(0, &[], &[]); a.len().min(CHUNK)];
+    for (chunk, (a, b)) in a.chunks(CHUNK).zip(b.chunks(CHUNK)).enumerate() {
+        let mut count = 0;
+        for at in positions(a.iter().zip(b).map(|(a, b)| is_long(*a) | (a != b)), &mut room) {
+            let (a, b, at) = (a[usize::from(*at)], b[usize::from(*at)], chunk * CHUNK + usize::from(*at));
+            if is_long(a)
+                && a as u64 == b as u64
+                && let (Some(a), Some(b)) = (bytes(a, of_a), bytes(b, of_b))
+            {
+                pairs[count] = (at, a, b);
+                count += usize::from(a.as_ptr() != b.as_ptr());
+            } else {
+                differing.push(at);
+            }
+        }
+        let prefetch = |(_, a, b): &(usize, &[u8], &[u8])| {
+            long_strings::prefetch(a);
+            long_strings::prefetch(b);
+        };
+        let pairs = &pairs[..count];
+        pairs.iter().take(AHEAD).for_each(prefetch);
+        for (next, (at, a, b)) in (AHEAD..).zip(pairs) {
+            pairs.get(next).into_iter().for_each(prefetch);
+            if !long_strings::equal(a, b) {
+                differing.push(*at);
+            }
+        }
+    }
+    differing
 }
 
 /// Whether two views, each with its buffers, are of the same string.
@@ -105,25 +150,44 @@ impl<'a> Views<'a> {
         if self.nulls.is_some_and(|nulls| nulls.is_null(row)) { NULL } else { self.views[row] }
     }
 
-    /// Clears the flag of each pair of one of these rows and one of `other` whose strings differ. The views of `other` are loaded first,
-    /// then a byte of each string, so that cache misses overlap.
-    pub(crate) fn compare(&self, other: &Views<'_>, pairs: &[(u32, u32)], equal: &mut [bool]) {
-        let known: Vec<u128> = pairs.iter().map(|(_, row)| other.at(*row as usize)).collect();
-        touch(&known, other.buffers);
-        for ((equal, (row, _)), known) in equal.iter_mut().zip(pairs).zip(known) {
-            *equal &= are_equal((self.at(*row as usize), self.buffers), (known, other.buffers));
+    /// The views of all rows, [`NULL`] for NULL.
+    fn all(&self) -> Cow<'a, [u128]> {
+        or_else(self.views, self.nulls, NULL)
+    }
+
+    /// The same of some rows.
+    fn pick(&self, rows: impl Iterator<Item = u32>) -> Vec<u128> {
+        let views = self.views;
+        match self.nulls {
+            None => rows.map(|row| views[row as usize]).collect(),
+            Some(nulls) => rows.map(|row| select_unpredictable(nulls.is_null(row as usize), NULL, views[row as usize])).collect(),
         }
     }
 
-    /// A hash of the string of each row, combined with those so far.
+    /// Clears the flag of each pair of one of these rows and one of `other` whose strings differ.
+    pub(crate) fn compare(&self, other: &Views<'_>, pairs: &[(u32, u32)], equal: &mut [bool]) {
+        let (ours, theirs) = (self.pick(pairs.iter().map(|pair| pair.0)), other.pick(pairs.iter().map(|pair| pair.1)));
+        mismatches((&ours, self.buffers), (&theirs, other.buffers)).into_iter().for_each(|at| equal[at] = false);
+    }
+
+    /// A hash of the string of each row, combined with those so far. Long strings have a loop of their own, which prefetches them.
     pub(crate) fn hash(&self, hashes: &mut [u64]) {
-        for (row, hash) in hashes.iter_mut().enumerate() {
-            let view = self.at(row);
-            let long = if is_long(view) { bytes(view, self.buffers) } else { None };
-            *hash = match long {
-                Some(bytes) => combine(*hash, hash_bytes(bytes)),
-                None => combine(combine(*hash, view as u64), (view >> 64) as u64),
-            };
+        let (mut long, mut strings) = ([0u8; CHUNK], Vec::new());
+        for (views, hashes) in self.all().chunks(CHUNK).zip(hashes.chunks_mut(CHUNK)) {
+            let mut count = 0;
+            for (at, (view, hash)) in views.iter().zip(hashes.iter_mut()).enumerate() {
+                let head = combine(*hash, *view as u64);
+                *hash = select_unpredictable(is_long(*view), head, combine(head, (view >> 64) as u64));
+                long[count % CHUNK] = at as u8;
+                count += usize::from(is_long(*view));
+            }
+            strings.clear();
+            strings.extend(long[..count].iter().map(|at| bytes(views[usize::from(*at)], self.buffers).unwrap_or(&[0; 8])));
+            strings.iter().copied().take(AHEAD).for_each(long_strings::prefetch);
+            for (next, (at, string)) in (AHEAD..).zip(long.iter().zip(&strings)) {
+                strings.get(next).copied().into_iter().for_each(long_strings::prefetch);
+                hashes[usize::from(*at)] = combine(hashes[usize::from(*at)], long_strings::hash(string));
+            }
         }
     }
 }
@@ -149,44 +213,33 @@ impl Texts {
 
     /// Adds the strings of the rows `fresh`, each of which is a new group.
     pub(crate) fn extend(&mut self, strings: &Views<'_>, fresh: &[u32]) {
-        // The last number is for strings that are in their views: which are is a branch that no processor predicts.
-        let (mut ours, inline) = (vec![FOREIGN; strings.buffers.len() + 1], strings.buffers.len());
-        ours[inline] = 0;
+        let first = self.views.len();
+        self.views.extend(strings.pick(fresh.iter().copied()));
+        self.may_have_nulls |= strings.nulls.is_some();
+        if strings.buffers.is_empty() || fresh.is_empty() {
+            return;
+        }
         let (mut views, mut own) = (std::mem::take(&mut self.views), 0);
-        views.extend(fresh.iter().map(|row| {
-            let view = strings.at(*row as usize);
-            let long = is_long(view);
-            let at = select_unpredictable(long, buffer_of(view), inline);
-            if ours[at] == FOREIGN {
-                ours[at] = self.keep(&strings.buffers[at]);
+        let (mut ours, mut room) = (vec![FOREIGN; strings.buffers.len()], [0; CHUNK]);
+        for views in views[first..].chunks_mut(CHUNK) {
+            for at in positions(views.iter().map(|view| is_long(*view)), &mut room) {
+                let view = &mut views[usize::from(*at)];
+                let number = &mut ours[buffer_of(*view)];
+                if *number == FOREIGN {
+                    *number = self.keep(&strings.buffers[buffer_of(*view)]);
+                }
+                own += length(*view);
+                *view = with_buffer(*view, *number);
             }
-            own += select_unpredictable(long, length(view), 0);
-            with_buffer(view, select_unpredictable(long, ours[at], buffer_of(view) as u32))
-        }));
+        }
         (self.views, self.own) = (views, self.own + own);
     }
 
-    /// The string of each group.
-    pub(crate) fn views(&self) -> Views<'_> {
-        Views { views: &self.views, buffers: &self.buffers, nulls: None }
-    }
-
-    /// Calls `differs` with each row whose string is not that of its group, until it returns false.
-    pub(crate) fn differing(&self, strings: &Views<'_>, ids: &[u32], mut differs: impl FnMut(usize) -> bool) {
-        let known: Vec<u128> = ids.iter().map(|id| self.views[*id as usize]).collect();
-        if self.held > CACHED {
-            // A row that has just made its group is not compared.
-            let far = |(row, known): &(usize, &u128)| strings.views[*row] >> 96 != **known >> 96;
-            let (ours, theirs): (Vec<u128>, Vec<u128>) =
-                known.iter().enumerate().filter(far).map(|(row, known)| (*known, strings.at(row))).unzip();
-            touch(&ours, &self.buffers);
-            touch(&theirs, strings.buffers);
-        }
-        for (row, known) in known.into_iter().enumerate() {
-            if !are_equal((strings.at(row), strings.buffers), (known, &self.buffers)) && !differs(row) {
-                return;
-            }
-        }
+    /// The positions in `ids` whose group has another string than the row. `rows` has the row of each; `None` stands for all rows.
+    pub(crate) fn differing(&self, strings: &Views<'_>, rows: Option<&[u32]>, ids: &[u32]) -> Vec<usize> {
+        let known = Views { views: &self.views, buffers: &self.buffers, nulls: None }.pick(ids.iter().copied());
+        let given = rows.map_or_else(|| strings.all(), |rows| strings.pick(rows.iter().copied()).into());
+        mismatches((&given, strings.buffers), (&known, &self.buffers))
     }
 
     /// Whether the string of a row is that of a group.
@@ -227,8 +280,9 @@ impl Texts {
     /// The strings of the first `groups` groups as bytes.
     pub(crate) fn strings(&self, groups: usize) -> BinaryViewArray {
         let views = &self.views[..groups];
-        let nulls = views.contains(&NULL).then(|| NullBuffer::from_iter(views.iter().map(|view| *view != NULL)));
-        let views: Vec<u128> = views.iter().map(|view| if *view == NULL { 0 } else { *view }).collect();
+        let nulls = self.may_have_nulls.then(|| NullBuffer::new(passing(views, |view| view != NULL)));
+        let nulls = nulls.filter(|nulls| nulls.null_count() > 0);
+        let views = or_else(views, nulls.as_ref(), 0).into_owned();
         // SAFETY: every view is a valid view of a batch, its buffer number replaced by that of the same buffer in `buffers`, or the
         // view of the empty string.
         unsafe { BinaryViewArray::new_unchecked(ScalarBuffer::from(views), self.buffers.clone(), nulls) }
@@ -270,13 +324,10 @@ mod tests {
         texts.let_go();
         assert!(texts.held < SLACK);
         assert_eq!(&texts.array(1000, DataType::Utf8).unwrap(), &batch);
-        texts.differing(&strings, &ids, |row| panic!("row {row}"));
-        let mut others = vec![];
+        assert!(texts.differing(&strings, None, &ids).is_empty());
         let rotated: Vec<u32> = (0..1000).map(|n| (n + 1) % 1000).collect();
-        texts.differing(&strings, &rotated, |row| {
-            others.push(row);
-            true
-        });
+        let mut others = texts.differing(&strings, Some(&ids), &rotated);
+        others.sort_unstable();
         assert_eq!(others, (0..1000).collect::<Vec<_>>());
     }
 }

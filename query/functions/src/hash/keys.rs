@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, Int32Array};
+use arrow::array::{Array, ArrayRef, AsArray, Int32Array, StringViewArray};
 use arrow::datatypes::{ArrowNativeType, DataType, Int64Type};
 use arrow::error::ArrowError;
-use stoa_kernels::elementwise;
 use stoa_kernels::hash::{hash_bytes, hash_one};
+use stoa_kernels::{elementwise, prefetch};
 
 use crate::Result;
 use crate::arguments::Arguments;
@@ -17,15 +17,7 @@ pub(crate) fn of_keys(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (keys, seed) = (arguments.array(0), hash_one(arguments.values::<Int64Type>(1).at(0) as u64, 1));
     let hash = move |word: u64| hash_one(word, seed) as i32;
     let mut hashes = match (keys.data_type(), keys.data_type().primitive_width()) {
-        (DataType::Utf8View, _) => {
-            let texts = keys.as_string_view();
-            // Many columns have empty strings at random, and a branch on them would be mispredicted.
-            let mut hashes = vec![hash(0); texts.len()];
-            for row in rows_of(&passing(texts.views(), |view| view as u32 > 0)) {
-                hashes[row as usize] = hash(hash_bytes(texts.value(row as usize).as_bytes()));
-            }
-            hashes
-        }
+        (DataType::Utf8View, _) => elementwise::map(&of_strings(keys.as_string_view()), hash),
         (DataType::Binary, _) => {
             keys.as_binary::<i32>().iter().map(|bytes| hash(hash_bytes(bytes.unwrap_or_default()))).collect()
         }
@@ -39,6 +31,24 @@ pub(crate) fn of_keys(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     };
     fill_nulls(&mut hashes, keys.nulls(), hash(u64::MAX));
     Ok(Arc::new(Int32Array::from(hashes)))
+}
+
+/// The unseeded hash of each string, and 0 for empty ones.
+fn of_strings(texts: &StringViewArray) -> Vec<u64> {
+    /// The prefetch distance, in strings. Those of a dictionary are scattered in memory.
+    const AHEAD: usize = 12;
+    // Many columns have empty strings at random, and a branch on them would be mispredicted.
+    let rows = rows_of(&passing(texts.views(), |view| view as u32 > 0));
+    let strings: Vec<&[u8]> = rows.iter().map(|row| texts.value(*row as usize).as_bytes()).collect();
+    let mut hashes = vec![0; texts.len()];
+    for (at, (row, string)) in rows.iter().zip(&strings).enumerate() {
+        if let Some(ahead) = strings.get(at + AHEAD) {
+            prefetch::address(ahead.as_ptr());
+            prefetch::address(ahead.as_ptr_range().end);
+        }
+        hashes[*row as usize] = hash_bytes(string);
+    }
+    hashes
 }
 
 /// Of values whose bits are those of a `T`.
