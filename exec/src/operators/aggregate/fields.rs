@@ -1,6 +1,8 @@
 //! Integer keys as bit fields of words: `value - base + 1`, and 0 for NULL.
 
-use arrow::array::{Array, ArrayRef, AsArray};
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, UInt32Array, new_null_array};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::Int32Type;
 use stoa_functions::masks::{fill_nulls, or_else, passing};
@@ -40,7 +42,8 @@ impl BitField {
 
     /// NULL where it is 0.
     pub fn nulls(self, words: &[u64]) -> Option<NullBuffer> {
-        Some(NullBuffer::new(passing(words, move |word| self.of(word) != 0))).filter(|nulls| nulls.null_count() > 0)
+        let any = elementwise::fold(words, 0, move |any, word| any | u64::from(self.of(word) == 0));
+        (any != 0).then(|| NullBuffer::new(passing(words, move |word| self.of(word) != 0)))
     }
 }
 
@@ -71,4 +74,17 @@ pub(super) fn pack(key: &ArrayRef, base: i64, field: BitField, words: &mut Vec<u
 pub(super) fn unpack(words: &[u64], base: i64, field: BitField, ty: DataType) -> Result<ArrayRef> {
     let values = elementwise::map(words, move |word| (field.of(word).wrapping_sub(1) as i64).wrapping_add(base));
     from_i64(values, field.nulls(words), ty)
+}
+
+/// The key of words that hold a position in `strings` plus one.
+pub(super) fn unpack_strings(words: &[u64], field: BitField, strings: ArrayRef) -> Result<ArrayRef> {
+    if strings.is_empty() {
+        return Ok(new_null_array(&DataType::Utf8.to_arrow(), words.len()));
+    }
+    let codes = elementwise::map(words, move |word| (field.of(word) as u32).saturating_sub(1));
+    if elementwise::fold(&codes, 0, u32::max) as usize >= strings.len() {
+        return Err(Error::Internal("a group key is outside its dictionary".into()));
+    }
+    // SAFETY: all codes are within the strings.
+    Ok(Arc::new(unsafe { DictionaryArray::new_unchecked(UInt32Array::new(codes.into(), field.nulls(words)), strings) }))
 }

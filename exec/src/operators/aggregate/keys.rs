@@ -10,7 +10,7 @@ use stoa_functions::floats::{normal, normalized};
 use stoa_functions::masks::{fill_nulls, flags_of};
 use stoa_plan::DataType;
 
-use super::fields::{BitField, pack, unpack};
+use super::fields::{BitField, pack, unpack, unpack_strings};
 use super::hash::hash_words;
 use super::numbers::StringNumbers;
 use super::texts::{Texts, Views, as_views};
@@ -225,9 +225,7 @@ impl KeyFormat {
                 let words: Vec<&[u64]> = store.words[*first..first + words].iter().map(|word| &word[..groups]).collect();
                 from_words(&words, nulls, *ty)
             }
-            KeyEncoding::Numbered { strings, at } => {
-                strings.column(store.words[at.word][..groups].iter().map(|word| at.field.of(*word) as u32))
-            }
+            KeyEncoding::Numbered { strings, at } => unpack_strings(&store.words[at.word][..groups], at.field, strings.column()?),
             KeyEncoding::Text(at) => store.texts[*at].array(groups, *ty),
             KeyEncoding::Nothing => Ok(arrow::array::new_null_array(&ty.to_arrow(), groups)),
         };

@@ -342,6 +342,7 @@ impl MergedParts {
             }
         }
         for rows in &waiting.rows {
+            rows.prefetch();
             if !all.take_waiting(rows, share)? {
                 return Ok(None);
             }

@@ -3,8 +3,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, UInt32Array, new_null_array};
-use arrow::buffer::NullBuffer;
+use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::UInt32Type;
 use parking_lot::Mutex;
 use stoa_functions::masks::or_else;
@@ -57,19 +56,13 @@ impl StringNumbers {
             return self.0.lock().number(strings);
         };
         let keys = or_else(dictionary.keys().values(), dictionary.nulls(), dictionary.values().len() as u32);
-        Ok(keys.iter().map(|key| numbers[*key as usize]).collect())
+        let numbers = &numbers[..];
+        Ok(keys.iter().map(move |key| numbers[*key as usize]).collect())
     }
 
-    /// The strings of numbers as [`StringNumbers::of`] gives them.
-    pub(crate) fn column(&self, numbers: impl Iterator<Item = u32> + Clone) -> Result<ArrayRef> {
-        let strings = self.0.lock().column()?;
-        let nulls =
-            numbers.clone().any(|number| number == 0).then(|| NullBuffer::from_iter(numbers.clone().map(|number| number != 0)));
-        let keys = UInt32Array::new(numbers.map(|number| number.saturating_sub(1)).collect(), nulls);
-        if strings.is_empty() {
-            return Ok(new_null_array(&DataType::Utf8.to_arrow(), keys.len()));
-        }
-        Ok(Arc::new(DictionaryArray::try_new(keys, strings)?))
+    /// All strings so far, by number.
+    pub(crate) fn column(&self) -> Result<ArrayRef> {
+        self.0.lock().column()
     }
 }
 
@@ -111,7 +104,7 @@ impl Known {
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::StringViewArray;
+    use arrow::array::{DictionaryArray, StringViewArray, UInt32Array, new_null_array};
 
     use super::super::groups::Groups;
     use super::*;

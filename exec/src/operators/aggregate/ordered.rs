@@ -76,8 +76,8 @@ impl Ascending {
     }
 }
 
-/// Makes groups of ascending codes, of which none is known. No branch depends on a code.
-fn append(known: &mut Vec<u64>, codes: &[u64], ids: &mut [u32]) {
+/// Makes a new group of each run of equal codes. No branch depends on a code.
+pub(super) fn append(known: &mut Vec<u64>, codes: &[u64], ids: &mut [u32]) {
     let (mut next, mut last) = (known.len(), codes[0].wrapping_sub(1));
     known.resize(next + codes.len(), 0);
     let all = known.as_mut_slice();

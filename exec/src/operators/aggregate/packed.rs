@@ -3,20 +3,19 @@
 //! A large array replaces the table only after enough rows have arrived to justify clearing it.
 
 use std::ops::Range;
-use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, DictionaryArray, UInt32Array};
+use arrow::array::{ArrayRef, AsArray};
 use arrow::datatypes::UInt32Type;
 use stoa_kernels::elementwise;
 use stoa_plan::DataType;
 
 use super::MOST_DENSE_BITS;
 use super::entries::EntryGroups;
-use super::fields::{BitField, pack, unpack};
+use super::fields::{BitField, pack, unpack, unpack_strings};
 use super::groups::Choice;
 use super::hash::hash_words;
 use super::intern::Interner;
-use super::ordered::Ascending;
+use super::ordered::{Ascending, append};
 use super::table::{FREE, GroupTable, without_group};
 use crate::expression::bounds;
 use crate::{CancelToken, Result};
@@ -211,10 +210,21 @@ impl PackedGroups {
             Index::Dense(map) => dense(map, bits, &mut self.codes, codes, ids),
             Index::Hash(table) => {
                 let hash = |codes: &[u64]| if self.hash_zero { vec![0; codes.len()] } else { hash_words(&[codes], codes.len()) };
-                for (codes, ids) in codes.chunks(HASHED).zip(ids.chunks_mut(HASHED)) {
-                    table.reserve((self.codes.len(), codes.len()), &|groups| hash(&self.codes[groups]), &self.cancel)?;
-                    table.assign([&mut self.codes], [codes], &hash(codes), ids);
+                let mut assign = |codes: &[u64], ids: &mut [u32]| -> Result<()> {
+                    for (codes, ids) in codes.chunks(HASHED).zip(ids.chunks_mut(HASHED)) {
+                        table.reserve((self.codes.len(), codes.len()), &|groups| hash(&self.codes[groups]), &self.cancel)?;
+                        table.assign([&mut self.codes], [codes], &hash(codes), ids);
+                    }
+                    Ok(())
+                };
+                if !has_runs(codes) {
+                    return assign(codes, ids);
                 }
+                let mut runs = vec![];
+                append(&mut runs, codes, ids);
+                let mut groups = vec![0; runs.len()];
+                assign(&runs, &mut groups)?;
+                ids.iter_mut().for_each(|id| *id = groups[*id as usize]);
             }
         }
         Ok(())
@@ -267,13 +277,14 @@ impl PackedGroups {
     fn key(&self, part: &PackedKey) -> Result<ArrayRef> {
         self.cancel.check()?;
         let Some(strings) = &part.strings else { return unpack(&self.codes, part.base, part.field, part.ty) };
-        if strings.len() == 0 {
-            return Ok(arrow::array::new_null_array(&part.ty.to_arrow(), self.codes.len()));
-        }
-        let keys = self.codes.iter().map(|code| (part.field.of(*code) as u32).saturating_sub(1));
-        let keys = UInt32Array::new(keys.collect(), part.field.nulls(&self.codes));
-        Ok(Arc::new(DictionaryArray::try_new(keys, strings.strings()?)?))
+        unpack_strings(&self.codes, part.field, strings.strings()?)
     }
+}
+
+/// Whether most of the first codes repeat the one before, as in the lines of an order. Each run is then looked up once.
+fn has_runs(codes: &[u64]) -> bool {
+    const SAMPLE: usize = 64;
+    codes.windows(2).take(SAMPLE).filter(|pair| pair[0] == pair[1]).count() > SAMPLE * 5 / 8
 }
 
 /// Codes up to which a direct array grows with its largest code; then it gets its full size at once, of pages that are zero anyway.
@@ -292,7 +303,7 @@ fn make_room(map: &mut Vec<u32>, bits: u32, code: usize) {
 }
 
 fn dense(map: &mut Vec<u32>, bits: u32, known: &mut Vec<u64>, codes: &[u64], ids: &mut [u32]) {
-    let most = elementwise::fold(codes, 0, |all, code| all | code) as usize;
+    let most = if map.len() >> bits > 0 { 0 } else { elementwise::fold(codes, 0, |all, code| all | code) as usize };
     if most >= map.len() && !codes.is_empty() {
         make_room(map, bits, most);
     }

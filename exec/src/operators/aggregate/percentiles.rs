@@ -20,6 +20,9 @@ use super::rows::Collected;
 use crate::expression::{Evaluated, Ints, bounds};
 use crate::{CancelToken, Result};
 
+/// The prefetch distance for the places of values, in rows.
+const AHEAD: usize = 24;
+
 /// The percentile of every group, with linear interpolation. The median of exact numbers whose type is exact is exact, truncated.
 pub(super) fn percentiles(call: &CallPlan, rows: &Collected, groups: usize, cancel: &CancelToken) -> Result<ArrayRef> {
     let p = match call.constant {
@@ -124,7 +127,11 @@ impl<T: Copy + Default + Send> ByGroup<T> {
         for (ids, chunk) in rows.first_column() {
             cancel.check()?;
             let of_chunk = read(chunk)?;
-            each_valid(chunk, |row| {
+            let (of_chunk, values, next) = (&of_chunk[..], &mut values[..], &mut next[..]);
+            each_valid(chunk, move |row| {
+                if let Some(ahead) = ids.get(row + AHEAD) {
+                    stoa_kernels::prefetch::address(values.as_ptr().wrapping_add(next[*ahead as usize]));
+                }
                 let place = &mut next[ids[row] as usize];
                 values[*place] = of_chunk[row];
                 *place += 1;

@@ -6,6 +6,7 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, UInt32Array, UInt64Ar
 use arrow::buffer::ScalarBuffer;
 use arrow::compute::take;
 use arrow::datatypes::UInt64Type;
+use stoa_kernels::prefetch;
 use stoa_plan::DataType;
 
 use super::GroupedAggregation;
@@ -86,6 +87,17 @@ impl EncodedRows {
             keys: self.keys.slice(start, rows),
             hashes: self.hashes.as_ref().map(|hashes| hashes.slice(start, rows)),
             inputs: Inputs { computed: sliced(&self.inputs.computed), masks },
+        }
+    }
+
+    /// Prefetches the start of each column. A partition's pieces are too short for the hardware prefetcher to get ahead.
+    pub(super) fn prefetch(&self) {
+        const MOST_LINES: usize = 256;
+        let lines = |bytes: &[u8]| bytes.chunks(64).take(MOST_LINES).for_each(|line| prefetch::address(line.as_ptr()));
+        self.keys.words.iter().chain(&self.hashes).for_each(|word| lines(word.inner()));
+        self.keys.texts.iter().filter_map(AsArray::as_string_view_opt).for_each(|text| lines(text.views().inner()));
+        for input in self.inputs.computed.iter().filter(|input| input.data_type().is_primitive()) {
+            input.to_data().buffers().iter().for_each(|values| lines(values));
         }
     }
 
