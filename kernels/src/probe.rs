@@ -49,14 +49,14 @@ pub fn bitset_probe_with<K: Key>(isa: Isa, keys: &[K], base: i64, bits: &[u64], 
 }
 
 /// Up to so many of 64 keys are looked up one by one.
-pub(crate) const SPARSE: u32 = 16;
+const SPARSE: u32 = 16;
 /// Words of a set whose places all have 32 bits.
 pub const MOST_WORDS: usize = 1 << 26;
 
 /// Which of 64 places are set in `bits`, which has some words and fewer than [`MOST_WORDS`]. Only the loads are scalar, and nothing
 /// branches on whether a place is inside.
 #[inline(always)]
-pub(crate) fn members(level: impl Level, places: &[u32; 64], bits: &[u64]) -> u64 {
+fn members(level: impl Level, places: &[u32; 64], bits: &[u64]) -> u64 {
     assert!((1..MOST_WORDS).contains(&bits.len()), "a set of {} words", bits.len());
     let last = (bits.len() * 64 - 1) as u32;
     let mut found = [0u32; 64];
@@ -80,7 +80,7 @@ fn member<K: Key>(key: K, base: i64, bits: &[u64]) -> u64 {
 }
 
 #[inline(always)]
-pub(crate) fn probe_sparse<K: Key>(word: u64, keys: &[K], base: i64, bits: &[u64]) -> u64 {
+fn probe_sparse<K: Key>(word: u64, keys: &[K], base: i64, bits: &[u64]) -> u64 {
     let (mut rest, mut found) = (word, 0);
     while rest != 0 {
         let index = rest.trailing_zeros();

@@ -5,12 +5,16 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, new_null_array};
 use arrow::buffer::{Buffer, NullBuffer};
 use arrow::datatypes::DataType;
+use stoa_kernels::compare::{self, Element};
+use stoa_kernels::mask;
+use stoa_kernels::probe::{self, Key};
 
-use super::condition::{Condition, Kind};
+use super::condition::{Condition, IntCondition, Kind};
 use super::layout::Reader;
 use super::values::{damaged, evaluate, fixed_array};
 use super::{EncodedColumn, Encoding};
 use crate::Result;
+use crate::predicate::KeyMembers;
 
 /// Entries that pass, and whether NULLs do.
 #[derive(Clone, Debug)]
@@ -41,13 +45,14 @@ pub(super) enum Shape {
 impl EntrySet {
     /// Evaluates a condition on every entry.
     pub(super) fn evaluate(condition: &Condition, entries: &ArrayRef, nulls: bool) -> Result<EntrySet> {
-        let passes = evaluate(condition, entries)?;
+        let mut bits = vec![0u64; entries.len().next_power_of_two().div_ceil(64)];
+        if !test_integers(condition, entries, &mut bits) {
+            stoa_kernels::elementwise::test(&evaluate(condition, entries)?, &mut bits, |pass| pass);
+        }
         let null_passes = nulls
             && matches!(condition, Condition::Function(_))
             && evaluate(condition, &new_null_array(entries.data_type(), 1))?[0];
-        let mut bits = vec![0u64; passes.len().next_power_of_two().div_ceil(64)];
-        stoa_kernels::elementwise::test(&passes, &mut bits, |pass| pass);
-        Ok(EntrySet { bits, shape: shape(&passes), null_passes })
+        Ok(EntrySet { shape: shape(&bits, entries.len()), bits, null_passes })
     }
 
     /// Which of 64 entries pass.
@@ -56,11 +61,46 @@ impl EntrySet {
     }
 }
 
-fn shape(passes: &[bool]) -> Shape {
+/// Evaluates ranges and key bitmaps on 32-bit and 64-bit entries in place. Returns false for anything else.
+fn test_integers(condition: &Condition, entries: &ArrayRef, bits: &mut [u64]) -> bool {
+    fn test<T: Element + Key + TryFrom<i128>>(condition: &IntCondition, values: &[T], bits: &mut [u64]) -> bool {
+        match condition {
+            IntCondition::Range(low, high) => {
+                let limit = 1i128 << (8 * size_of::<T>() - 1);
+                if let (Ok(low), Ok(high)) = (T::try_from((*low).max(-limit)), T::try_from((*high).min(limit - 1))) {
+                    compare::range(values, low, high, bits);
+                }
+            }
+            IntCondition::Keys(keys) => {
+                let (KeyMembers::Bits(set), false) = (&keys.members, keys.is_empty()) else { return false };
+                test(&IntCondition::Range(keys.min.into(), keys.max.into()), values, bits);
+                probe::bitset_probe(values, keys.min, set, bits);
+            }
+            IntCondition::NotEqual(_) | IntCondition::In(_) => return false,
+        }
+        true
+    }
+    let Condition::Int(condition) = condition else { return false };
+    let (data, count) = (entries.to_data(), entries.len());
+    let is_tested = match Kind::of(entries.data_type()) {
+        Some(Kind::Int { bytes: 4, signed: true }) => test(condition, &data.buffer::<i32>(0)[..count], bits),
+        Some(Kind::Int { bytes: 8, signed: true }) => test(condition, &data.buffer::<i64>(0)[..count], bits),
+        _ => false,
+    };
+    if let Some(nulls) = entries.nulls() {
+        bits.iter_mut().zip(nulls.inner().bit_chunks().iter_padded()).for_each(|(word, valid)| *word &= valid);
+    }
+    is_tested
+}
+
+fn shape(bits: &[u64], entries: usize) -> Shape {
+    let (words, passing) = (mask::words(entries), mask::popcount(bits));
     let bounds = |of: bool| {
-        let first = passes.iter().position(|&p| p == of)?;
-        let last = passes.iter().rposition(|&p| p == of)?;
-        Some((first, last, passes[first..=last].iter().all(|&p| p == of)))
+        let used = |at: usize| if at + 1 == words { mask::tail(entries) } else { u64::MAX };
+        let word = |at: usize| if of { bits[at] } else { !bits[at] & used(at) };
+        let (first, last) = ((0..words).find(|at| word(*at) != 0)?, (0..words).rfind(|at| word(*at) != 0)?);
+        let (first, last) = (64 * first + word(first).trailing_zeros() as usize, 64 * last + word(last).ilog2() as usize);
+        Some((first, last, last - first + 1 == if of { passing } else { entries - passing }))
     };
     match (bounds(true), bounds(false)) {
         (None, _) => Shape::Nothing,

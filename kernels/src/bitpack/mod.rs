@@ -20,13 +20,16 @@ mod compare;
 mod extract;
 mod gather;
 mod lane;
+mod lookup;
+mod members;
 mod read;
 mod unpack;
 mod word;
 
 pub use blocks::{Block, Blocks, Directory};
-pub use compare::{compare_packed, compare_packed_with, in_packed, in_packed_with};
+pub use compare::{compare_packed, compare_packed_with};
 pub use gather::{gather_u64, get};
+pub use members::{in_packed, in_packed_with};
 pub use read::{Affine, Output};
 pub use unpack::{
     unpack_i32, unpack_i32_with, unpack_i64, unpack_i64_with, unpack_u32, unpack_u32_with, unpack_u64, unpack_u64_with,

@@ -1,6 +1,6 @@
 //! Bit sets.
 use crate::{LENGTHS, Numbers, is_set, levels, mask_of};
-use stoa_kernels::probe;
+use stoa_kernels::{bitpack, probe};
 
 #[test]
 fn bit_sets() {
@@ -17,6 +17,30 @@ fn bit_sets() {
                 probe::bitset_probe_with(isa, &keys, -100, &bits, &mut after);
                 assert_eq!(after, expected);
             }
+        }
+    }
+}
+
+/// Blocks of every lane type whose neighbours are close, around the limit of the shuffles, or unrelated.
+#[test]
+fn packed_keys_of_any_locality() {
+    let mut numbers = Numbers(1);
+    for _ in 0..4000 {
+        let mut pick = |choices: &[u64]| choices[numbers.draw() as usize % choices.len()];
+        let (width, words) = (pick(&[9, 11, 14, 15, 16, 16, 17, 31, 32, 40]), pick(&[1, 3, 4, 27, 28, 29, 200, 1024, 1100]));
+        let (step, jitter, of_16) = (pick(&[0, 1, 4, 26, 28, 64]), pick(&[1, 50, 1700, u64::MAX]), pick(&[1, 4, 16]));
+        let start = numbers.draw();
+        let value = |row: u64| start.wrapping_add(row * step).wrapping_add(numbers.draw() % jitter) % (1 << width);
+        let values: Vec<u64> = (0..1024).map(value).collect();
+        let offset = (numbers.draw() % (64 * words + 200)) as i64 - 100 - values[numbers.draw() as usize % 1024] as i64;
+        let (set, before, mut packed) = (numbers.take(words as usize), numbers.mask(1024, of_16), vec![]);
+        bitpack::pack(&values, width as usize, &mut packed);
+        let has = |place: u64| place < 64 * words && is_set(&set, place as usize);
+        let expected = mask_of((0..1024).map(|row| is_set(&before, row) && has(values[row].wrapping_add_signed(offset))));
+        for isa in levels() {
+            let mut mask: [u64; 16] = before.clone().try_into().unwrap();
+            bitpack::in_packed_with(isa, &packed, width as usize, offset, &set, &mut mask);
+            assert_eq!(mask[..], expected, "width {width}, {words} words, offset {offset}, step {step}, {isa:?}");
         }
     }
 }
