@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, RecordBatch, StringViewArray, UInt32Array, make_view,
-    new_empty_array, new_null_array,
+    new_empty_array,
 };
 use arrow::buffer::{Buffer, NullBuffer, ScalarBuffer};
 use arrow::compute::{concat, take};
@@ -241,11 +241,6 @@ pub(crate) fn concat_nulls(arrays: &[ArrayRef], total: usize) -> Option<NullBuff
         }
     }
     Some(NullBuffer::new(builder.finish()))
-}
-
-/// `rows` NULLs in every column of a layout.
-pub(crate) fn null_columns<'a>(types: impl Iterator<Item = &'a DataType>, rows: usize) -> Vec<ArrayRef> {
-    types.map(|ty| new_null_array(&ty.to_arrow(), rows)).collect()
 }
 
 /// Bytes that batches hold, shared buffers counted once.

@@ -129,6 +129,7 @@ impl TablePlan {
             band,
             alternatives,
             ranks,
+            exact_keys: None,
             null_keys: nulls.as_ref().is_some_and(|n| n.null_count() > 0),
             matched: Bits::new(if self.shape.build == Fate::Drop { 0 } else { all.rows }),
             probed: AtomicBool::new(false),

@@ -1,8 +1,8 @@
 //! A hash table that gives keys of any kind dense codes: the code of a key is one of the build rows that have it.
 //!
 //! Open addressing with linear probing. A slot has 32 bits: the row plus one, and in the bits that rows leave free a tag from the hash.
-//! Keys stay in their columns. All rows of a batch take one step at a time, without a branch, and their keys are compared column by
-//! column, so that cache misses overlap (vectorized probing). Threads insert at once, by compare-and-swap.
+//! Keys stay in their columns. A batch first loads all of its home slots without a branch, so that cache misses overlap. Only collisions
+//! walk on, and keys are compared column by column. Threads insert at once, by compare-and-swap.
 //!
 //! Joins on strings or wide keys use this table. Workers build it together, and each dictionary entry is looked up once.
 
@@ -10,15 +10,19 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use arrow::buffer::NullBuffer;
 use rayon::prelude::*;
-use stoa_functions::masks::rows_of;
+use stoa_functions::masks::words_of;
 use stoa_kernels::{elementwise, mask};
 
 use super::keys::NO_CODE;
+use super::misses::MissFilter;
 use crate::operators::aggregate::{KeyRows, Views};
-use crate::{CancelToken, Result};
+use crate::{CancelToken, QueryContext, Result};
 
 /// Slots for each build row, at least: most lookups end at their first slot.
 const SLOTS_PER_ROW: usize = 3;
+/// The same from so many rows on, where cache misses cost more than collisions.
+const LARGE: usize = 1 << 16;
+const LARGE_SLOTS_PER_ROW: usize = 2;
 /// Rows that take their steps together: the slots that they touch stay in the cache.
 const CHUNK: usize = 2048;
 /// Chunks that are worth a thread.
@@ -35,23 +39,30 @@ pub(crate) struct KeyTable {
     /// For each word of the keys, whether all rows have the same.
     constant: Vec<bool>,
     hash_zero: bool,
+    rows: usize,
+    filter: MissFilter,
+    cancel: CancelToken,
 }
 
 impl KeyTable {
     /// The table of the rows that are valid, and the code of each row.
-    pub fn new(
-        keys: KeyRows,
-        rows: u32,
-        valid: Option<&NullBuffer>,
-        hash_zero: bool,
-        cancel: &CancelToken,
-    ) -> Result<(KeyTable, Vec<u64>)> {
-        let size = (rows as usize * SLOTS_PER_ROW).next_power_of_two().max(64);
+    pub fn new(keys: KeyRows, rows: u32, valid: Option<&NullBuffer>, ctx: &QueryContext) -> Result<(KeyTable, Vec<u64>)> {
+        let (hash_zero, cancel) = (ctx.settings.hash_zero, &ctx.cancel);
+        let per_row = if (rows as usize) < LARGE { SLOTS_PER_ROW } else { LARGE_SLOTS_PER_ROW };
+        let size = (rows as usize * per_row).next_power_of_two().max(64);
         let table = KeyTable {
             slots: std::iter::repeat_with(AtomicU32::default).take(size).collect(),
             shift: 64 - size.trailing_zeros(),
             row_mask: u32::MAX >> rows.max(1).leading_zeros(),
             constant: keys.words.iter().map(|word| word.iter().all(|value| *value == word[0])).collect(),
+            rows: rows as usize,
+            // Strings cost too much to hash again.
+            filter: MissFilter::new(if keys.texts.is_empty() && !hash_zero && !ctx.settings.no_fast_paths {
+                rows as usize
+            } else {
+                0
+            }),
+            cancel: cancel.clone(),
             keys,
             hash_zero,
         };
@@ -60,7 +71,7 @@ impl KeyTable {
             cancel.check()?;
             let first = chunk * CHUNK;
             let valid = valid.map(|valid| valid.slice(first, codes.len()));
-            table.search(&table.keys.slice(first, codes.len()), valid.as_ref(), Some(first as u32), codes)
+            table.search(&table.keys.slice(first, codes.len()), valid.as_ref(), Some(first as u32), codes).map(drop)
         })?;
         Ok((table, codes))
     }
@@ -68,42 +79,71 @@ impl KeyTable {
     /// The codes of probe rows; [`NO_CODE`] where a key is not there, or a row not valid.
     pub fn codes(&self, keys: &KeyRows, rows: usize, valid: Option<&NullBuffer>) -> Result<Vec<u64>> {
         let mut codes = vec![NO_CODE; rows];
-        self.search(keys, valid, None, &mut codes)?;
+        let hits = self.search(keys, valid, None, &mut codes)?;
+        if self.filter.is_due(rows - valid.map_or(0, NullBuffer::null_count), hits) {
+            self.filter.build((0..self.rows).step_by(CHUNK).map(|first| {
+                self.cancel.check()?;
+                let rows = CHUNK.min(self.rows - first);
+                self.keys.slice(first, rows).hashes(rows)
+            }))?;
+        }
         Ok(codes)
     }
 
-    /// Finds the codes of rows. If they are the build rows from `first` on, those whose key is not there take a slot.
-    fn search(&self, keys: &KeyRows, valid: Option<&NullBuffer>, first: Option<u32>, codes: &mut [u64]) -> Result<()> {
-        let mut hashes = if self.hash_zero { vec![0; codes.len()] } else { keys.hashes(codes.len())? };
-        let mut open: Vec<u32> = (0..codes.len() as u32).collect();
-        if let Some(valid) = valid {
-            open = rows_of(valid.inner());
-            hashes = at_places(&hashes, &open);
-        }
+    /// The rows that may have a match, and their hashes.
+    fn candidates(&self, keys: &KeyRows, rows: usize, valid: Option<&NullBuffer>) -> Result<(Vec<u32>, Vec<u64>)> {
+        let hashes = if self.hash_zero { vec![0; rows] } else { keys.hashes(rows)? };
+        let masks = self.filter.candidates(&hashes).into_iter().chain(valid.map(|valid| words_of(valid.inner())));
+        let Some(passing) = masks.reduce(|a, b| a.iter().zip(b).map(|(a, b)| a & b).collect()) else {
+            return Ok(((0..rows as u32).collect(), hashes));
+        };
+        let mut open = vec![];
+        mask::to_selection(&passing, &mut open);
+        let hashes = at_places(&hashes, &open);
+        Ok((open, hashes))
+    }
+
+    /// Finds the codes of rows, and returns how many keys were there. If they are the build rows from `first` on, the others take a slot.
+    fn search(&self, keys: &KeyRows, valid: Option<&NullBuffer>, first: Option<u32>, codes: &mut [u64]) -> Result<usize> {
+        let (mut open, hashes) = self.candidates(keys, codes.len(), valid)?;
         let (slots, shift, row_mask) = (self.slots.as_slice(), self.shift, self.row_mask);
-        let mut step = 0;
+        let slot = move |place: usize| &slots[place & (slots.len() - 1)];
+        let mut at_slot = elementwise::map(&hashes, move |hash| (hash >> shift) as usize);
+        let mut tags = elementwise::map(&hashes, move |hash| hash as u32 & !row_mask);
+        let collides = move |found: u32, tag: u32| (found != 0) & (found & !row_mask != tag);
+        let mut count = 0;
         while !open.is_empty() {
-            let slot = move |hash: u64| &slots[((hash >> shift) as usize + step) & (slots.len() - 1)];
-            let tag = move |hash: u64| hash as u32 & !row_mask;
-            let mut found: Vec<u32> = hashes.iter().map(|hash| slot(*hash).load(Relaxed)).collect();
+            let mut found: Vec<u32> = at_slot.iter().map(move |place| slot(*place).load(Relaxed)).collect();
+            let mut walking = places(&found, &tags, collides);
+            while !walking.is_empty() {
+                let mut kept = 0;
+                for next in 0..walking.len() {
+                    let at = walking[next] as usize;
+                    at_slot[at] += 1;
+                    found[at] = slot(at_slot[at]).load(Relaxed);
+                    walking[kept] = at as u32;
+                    kept += usize::from(collides(found[at], tags[at]));
+                }
+                walking.truncate(kept);
+            }
             if let Some(first) = first {
-                for at in places(&found, &hashes, |found, _| found == 0) {
-                    let (row, hash) = (open[at as usize], hashes[at as usize]);
-                    codes[row as usize] = u64::from(first + row);
-                    let taken = slot(hash).compare_exchange(0, tag(hash) | (first + row + 1), Relaxed, Relaxed);
-                    found[at as usize] = taken.unwrap_or_else(|other| other);
+                for at in places(&found, &tags, |found, _| found == 0).into_iter().map(|at| at as usize) {
+                    let row = first + open[at];
+                    codes[open[at] as usize] = u64::from(row);
+                    let taken = slot(at_slot[at]).compare_exchange(0, tags[at] | (row + 1), Relaxed, Relaxed);
+                    found[at] = taken.unwrap_or_else(|other| other);
                 }
             }
-            let hits = places(&found, &hashes, move |found, hash| (found != 0) & (found & !row_mask == tag(hash)));
-            let mut others = places(&found, &hashes, move |found, hash| (found != 0) & (found & !row_mask != tag(hash)));
+            let (hits, mut others) = (places(&found, &tags, |found, _| found != 0), vec![]);
             let pairs: Vec<_> = hits.iter().map(|at| (open[*at as usize], (found[*at as usize] & row_mask) - 1)).collect();
             for ((at, (row, known)), equal) in hits.iter().zip(&pairs).zip(self.equal(keys, &pairs)?) {
                 if equal { codes[*row as usize] = u64::from(*known) } else { others.push(*at) }
             }
-            (open, hashes) = (at_places(&open, &others), at_places(&hashes, &others));
-            step += 1;
+            count += hits.len() - others.len();
+            at_slot = others.iter().map(|at| at_slot[*at as usize] + 1).collect();
+            (open, tags) = (at_places(&open, &others), at_places(&tags, &others));
         }
-        Ok(())
+        Ok(count)
     }
 
     /// For each pair of a row of `keys` and a build row, whether they have the same keys.
@@ -128,15 +168,15 @@ impl KeyTable {
 
     /// Bytes that it holds beside the columns of the keys.
     pub fn memory(&self) -> usize {
-        self.slots.len() * 4 + self.keys.words.iter().map(|word| word.len() * 8).sum::<usize>()
+        self.slots.len() * 4 + self.filter.memory() + self.keys.words.iter().map(|word| word.len() * 8).sum::<usize>()
     }
 }
 
-/// The places of the slots that pass with the hashes of their rows. In a loop that moved rows together, each load would wait for the store
+/// The places of the slots that pass with the tags of their rows. In a loop that moved rows together, each load would wait for the store
 /// before it.
-fn places(found: &[u32], hashes: &[u64], passes: impl Fn(u32, u64) -> bool) -> Vec<u32> {
+fn places(found: &[u32], tags: &[u32], passes: impl Fn(u32, u32) -> bool) -> Vec<u32> {
     let (mut passing, mut places) = (vec![0; found.len().div_ceil(64)], vec![]);
-    elementwise::test_pairs(found, hashes, &mut passing, passes);
+    elementwise::test_pairs(found, tags, &mut passing, passes);
     mask::to_selection(&passing, &mut places);
     places
 }

@@ -10,12 +10,11 @@
 //!   that are there, which for probe rows in the order of the key walks through memory once;
 //! - **all**: every row, where there is no equality.
 
-use stoa_kernels::{elementwise, filter, mask};
-
 use super::band::{Band, Span};
 use super::extremes::{Comparison, Extremes};
 use super::keys::Integers;
 use super::members::Members;
+use super::unique;
 use crate::{CancelToken, Result};
 
 /// A dense array may have this many slots for each build row,
@@ -24,8 +23,6 @@ const DENSE_SLOTS_PER_ROW: usize = 4;
 const DENSE_SLOTS_ANYWAY: usize = 1 << 17;
 /// Rows of a key from which on it pays not to pair a probe row with all of them.
 const MANY_ROWS: usize = 8;
-/// The row of a code that has none.
-const NO_ROW: u32 = u32::MAX;
 
 /// From keys to build rows.
 pub(crate) enum Index {
@@ -173,14 +170,7 @@ impl Index {
                 in_rounds(cursor, wanted)
             }
             Index::All(rows) => all_pairs((*rows).min(most), codes.len(), cursor, wanted.limit),
-            Index::Identity(rows) => {
-                let rows = *rows as u64;
-                (unique_pairs(elementwise::map(codes, |code| if code < rows { code as u32 } else { NO_ROW })), false)
-            }
-            Index::DenseUnique(slots) => {
-                let row = |code: &u64| slots[(*code as usize).min(slots.len() - 1)].wrapping_sub(1);
-                (unique_pairs(codes.iter().map(row).collect()), false)
-            }
+            Index::Identity(_) | Index::DenseUnique(_) => (unique::pairs(unique::rows(self, codes, 0)), false),
             Index::Dense { offsets, rows } => {
                 if cursor.left.is_empty() {
                     cursor.left = ranges(offsets, codes, band, most);
@@ -247,19 +237,6 @@ fn ranges(offsets: &[u32], codes: &[u64], band: Option<(&Band, &[Span])>, most: 
     }
     ranges.iter_mut().for_each(|(start, end)| *end = (*end).min(start.saturating_add(most)));
     ranges
-}
-
-/// The pairs of probe rows each of which has one build row, or [`NO_ROW`].
-fn unique_pairs(found: Vec<u32>) -> Pairs {
-    let (mut pairs, mut matched) = (Pairs::default(), vec![0; mask::words(found.len())]);
-    stoa_kernels::compare::range(&found, 0, NO_ROW - 1, &mut matched);
-    mask::to_selection(&matched, &mut pairs.probe);
-    if pairs.probe.len() == found.len() {
-        pairs.build = found;
-    } else {
-        filter::filter(&found, &matched, &mut pairs.build);
-    }
-    pairs
 }
 
 /// Every build row with every probe row.

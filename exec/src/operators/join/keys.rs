@@ -15,6 +15,7 @@ use arrow::datatypes::{
 };
 use stoa_functions::masks::{fill_nulls, nulls_of, or_else, passing};
 use stoa_kernels::elementwise;
+use stoa_kernels::probe::Key;
 use stoa_plan::DataType;
 
 use super::hashed::KeyTable;
@@ -168,7 +169,7 @@ impl KeyForm {
             }
         };
         let (keys, valid) = form.encode(columns, rows as usize)?;
-        let (table, codes) = KeyTable::new(keys, rows, valid.as_ref(), hash_zero, &ctx.cancel)?;
+        let (table, codes) = KeyTable::new(keys, rows, valid.as_ref(), ctx)?;
         Ok((KeyForm::Hashed(form, table), codes, rows as usize))
     }
 
@@ -230,32 +231,38 @@ impl HashedKeys {
 fn packed(parts: &[KeyCode], columns: &[ArrayRef], rows: usize) -> Result<Vec<u64>> {
     let mut codes: Option<Vec<u64>> = None;
     for (part, column) in parts.iter().zip(columns) {
-        let mut own = part.codes(column)?;
-        if let Some(before) = codes {
-            // All bits of no code are set, and stay so.
-            elementwise::update_by(&mut own, &before, |own, before| own | before);
-        }
-        codes = Some(own);
+        codes = Some(part.codes(column, codes)?);
     }
     Ok(codes.unwrap_or_else(|| vec![0; rows]))
 }
 
 impl KeyCode {
-    /// The part of this key in the code of each row.
-    fn codes(self, column: &ArrayRef) -> Result<Vec<u64>> {
-        let code = move |value: i64| {
-            let distance = value.wrapping_sub(self.min) as u64;
-            if distance <= self.range { distance << self.shift } else { NO_CODE }
-        };
+    /// Adds the part of this key to the codes of the keys before it. All bits of [`NO_CODE`] are set, and stay so.
+    fn codes(self, column: &ArrayRef, before: Option<Vec<u64>>) -> Result<Vec<u64>> {
+        // The code of NULL replaces only this part.
+        let (before, apart) = if self.null.is_some() { (None, before) } else { (before, None) };
         let mut codes = if let Some(narrow) = column.as_primitive_opt::<Int32Type>() {
-            elementwise::map(narrow.values(), |value| code(value.into()))
+            self.add(&narrow.values()[..], before)
         } else {
             let wrong = || Error::Internal(format!("a join key of type {}", column.data_type()));
-            elementwise::map(&integers(column, true).ok_or_else(wrong)?.values, code)
+            self.add(&integers(column, true).ok_or_else(wrong)?.values[..], before)
         };
         too_wide(column).into_iter().for_each(|row| codes[row] = NO_CODE);
         fill_nulls(&mut codes, column.nulls(), self.null.map_or(NO_CODE, |null| null << self.shift));
+        if let Some(before) = apart {
+            elementwise::update_by(&mut codes, &before, |own, before| own | before);
+        }
         Ok(codes)
+    }
+
+    fn add<K: Key>(self, values: &[K], before: Option<Vec<u64>>) -> Vec<u64> {
+        let code = move |value: K| {
+            let distance = value.distance(self.min);
+            if distance <= self.range { distance << self.shift } else { NO_CODE }
+        };
+        let Some(mut codes) = before else { return elementwise::map(values, code) };
+        elementwise::update_by(&mut codes, values, move |before, value| before | code(value));
+        codes
     }
 }
 

@@ -53,14 +53,33 @@ impl Members {
 
     /// Replaces codes by their positions among those that are there, others by [`NO_CODE`](super::keys::NO_CODE).
     pub fn replace(&self, codes: &mut [u64]) {
-        let (words, ranks) = (self.words.as_slice(), &self.ranks[..self.words.len()]);
-        let Some(last) = words.len().checked_sub(1) else { return codes.fill(u64::MAX) };
-        elementwise::update(codes, |code| {
+        if self.words.is_empty() {
+            return codes.fill(u64::MAX);
+        }
+        elementwise::update(codes, self.ranker());
+    }
+
+    /// The rank of each key's distance from `min`, or `u32::MAX`.
+    pub fn ranks_of<K: probe::Key>(&self, keys: &[K], min: i64) -> Vec<u32> {
+        if self.words.is_empty() {
+            return vec![u32::MAX; keys.len()];
+        }
+        let rank = self.ranker();
+        elementwise::map(keys, move |key| rank(key.distance(min)) as u32)
+    }
+
+    /// [`Members::rank`] without branches, for a set that has words: all bits are set for a missing code.
+    #[inline(always)]
+    fn ranker(&self) -> impl Fn(u64) -> u64 {
+        assert!(!self.words.is_empty() && self.ranks.len() == self.words.len(), "a rank for each word");
+        let (words, ranks, last) = (self.words.as_slice(), self.ranks.as_slice(), self.words.len() - 1);
+        move |code| {
             let at = (code / 64) as usize;
-            let (word, before) = (words[at.min(last)], ranks[at.min(last)]);
-            let absent = (word >> (code % 64) & u64::from(at <= last)).wrapping_sub(1);
-            absent | u64::from(before + (word & ((1 << (code % 64)) - 1)).count_ones())
-        });
+            // SAFETY: both slices have `last + 1` elements.
+            let (word, before) = unsafe { (*words.get_unchecked(at.min(last)), *ranks.get_unchecked(at.min(last))) };
+            let up_to = std::hint::select_unpredictable(at <= last, word, 0) << (!code % 64);
+            (u64::from(before + up_to.count_ones()) & (up_to.cast_signed() >> 63).cast_unsigned()).wrapping_sub(1)
+        }
     }
 
     /// Bytes that it holds.

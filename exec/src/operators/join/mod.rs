@@ -12,11 +12,13 @@ pub(crate) mod hashed;
 pub(crate) mod index;
 pub(crate) mod keys;
 pub(crate) mod members;
+mod misses;
 pub(crate) mod parted;
 pub(crate) mod partitioning;
 pub(crate) mod probe;
 pub(crate) mod runtime_filter;
 pub(crate) mod table;
+mod unique;
 
 use stoa_plan::{Join, JoinKind, Side};
 

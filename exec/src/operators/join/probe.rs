@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use arrow::array::{Array, ArrayRef, BooleanArray, DictionaryArray, UInt32Array};
+use arrow::array::{Array, ArrayRef, BooleanArray, DictionaryArray, UInt32Array, new_null_array};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::datatypes::DataType as Arrow;
 use stoa_functions::masks::{bits_of, nulls_of, passing};
@@ -16,7 +16,7 @@ use super::index::{Cursor, Index, Pairs, Wanted, pairs_of_build_row};
 use super::keys::{EntryCodes, integers};
 use super::table::JoinTable;
 use super::{Fate, Shape};
-use crate::batch::columns::{SameCodes, filter_batch, gather, null_columns};
+use crate::batch::columns::{SameCodes, filter_batch, gather};
 use crate::batch::nested;
 use crate::batch::selected::Kept;
 use crate::expression::Expression;
@@ -80,7 +80,7 @@ pub(crate) struct ProbeState {
     spans: Option<Vec<Span>>,
     lookup: Option<Lookup>,
     cursor: Cursor,
-    /// Candidate pairs that did not fit one batch, in reverse order, each with whether more follow.
+    /// Candidate pairs that are known already, in reverse order, each with whether more follow.
     waiting: Vec<(Pairs, bool)>,
     matched: Vec<u64>,
     phase: Phase,
@@ -132,9 +132,11 @@ impl Probe {
             Some(alternatives) => alternatives.look_up(&self.how.alternatives, &keys, &batch)?,
             None => None,
         };
-        state.codes = self.table.form.codes(&keys, batch.rows, &mut state.entries)?;
-        if let Some(ranks) = &self.table.ranks {
-            ranks.replace(&mut state.codes);
+        if let Some(pairs) = self.table.direct_pairs(&keys) {
+            state.waiting.push((pairs, false));
+        } else {
+            state.codes = self.table.form.codes(&keys, batch.rows, &mut state.entries)?;
+            self.table.ranks.iter().for_each(|ranks| ranks.replace(&mut state.codes));
         }
         if self.how.shape.probe != Fate::Drop {
             state.matched.clear();
@@ -212,9 +214,11 @@ impl Probe {
             pairs = self.check(residual, batch, pairs, in_place)?;
         }
         if self.how.shape.build != Fate::Drop {
-            pairs.build.iter().for_each(|row| self.table.matched.set(*row as usize));
+            self.table.matched.set(&pairs.build);
         }
-        if self.how.shape.probe != Fate::Drop {
+        if self.how.shape.probe != Fate::Drop && unique && pairs.probe.len() == batch.rows {
+            state.matched.fill(u64::MAX);
+        } else if self.how.shape.probe != Fate::Drop {
             for rows in pairs.probe.chunk_by(|a, b| a / 64 == b / 64) {
                 state.matched[rows[0] as usize / 64] |= rows.iter().fold(0, |word, row| word | 1 << (row % 64));
             }
@@ -354,10 +358,12 @@ impl Probe {
             self.how.origins.iter().enumerate().filter_map(|(i, origin)| column(origin).map(|c| (i, c))).collect();
         let own = Batch { columns: there.iter().map(|(_, c)| c.clone()).collect(), rows };
         let own = filter_batch(&own, &BooleanArray::new(keep, None))?;
-        let mut columns = null_columns(self.how.types.iter(), own.rows);
-        for ((i, _), column) in there.iter().zip(own.columns) {
-            columns[*i] = column;
-        }
+        let mut present = there.iter().map(|(at, _)| *at).zip(own.columns).peekable();
+        let column = |(at, ty): (usize, &DataType)| match present.next_if(|(own, _)| *own == at) {
+            Some((_, column)) => column,
+            None => new_null_array(&ty.to_arrow(), own.rows),
+        };
+        let columns = self.how.types.iter().enumerate().map(column).collect();
         Ok(Batch { columns, rows: own.rows })
     }
 

@@ -53,6 +53,14 @@ impl FilterKeys {
         })
     }
 
+    /// The set of integers, if it has no false positives.
+    pub fn exact(&self) -> Option<Arc<KeySet>> {
+        match self {
+            FilterKeys::Integers(set, _) if !matches!(set.members, KeyMembers::Bloom(_)) => Some(set.clone()),
+            _ => None,
+        }
+    }
+
     /// An `IN` list that contains all keys, if they are few and known.
     pub fn list(&self) -> Option<Predicate> {
         let int = |key: i64| Datum::Int(key.into());

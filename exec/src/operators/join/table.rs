@@ -1,9 +1,11 @@
 //! The build side of a join, complete.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use arrow::array::{ArrayRef, BooleanArray};
 use arrow::buffer::BooleanBuffer;
+use stoa_columnstore::KeySet;
 
 use super::alternatives::Alternatives;
 use super::band::Band;
@@ -32,6 +34,8 @@ pub(crate) struct JoinTable {
     pub alternatives: Option<Alternatives>,
     /// Turns the codes of keys into those of the index, where it has others.
     pub ranks: Option<Members>,
+    /// The runtime filter of the only key, if it has no false positives.
+    pub exact_keys: Option<Arc<KeySet>>,
     /// Whether a build row has a NULL among its keys.
     pub null_keys: bool,
     /// One bit a row: it has a match. Empty unless build rows are output.
@@ -74,21 +78,19 @@ impl Bits {
         Bits((0..bits.div_ceil(64)).map(|_| AtomicU64::new(0)).collect())
     }
 
-    /// Sets a bit.
-    #[inline]
-    pub fn set(&self, bit: usize) {
-        let word = &self.0[bit / 64];
-        let mask = 1 << (bit % 64);
-        if word.load(Ordering::Relaxed) & mask == 0 {
-            word.fetch_or(mask, Ordering::Relaxed);
+    /// Sets bits. Neighbours in one word share an atomic operation.
+    pub fn set(&self, bits: &[u32]) {
+        for bits in bits.chunk_by(|a, b| a / 64 == b / 64) {
+            let (word, mask) = (&self.0[bits[0] as usize / 64], bits.iter().fold(0u64, |mask, bit| mask | 1 << (bit % 64)));
+            if word.load(Ordering::Relaxed) & mask != mask {
+                word.fetch_or(mask, Ordering::Relaxed);
+            }
         }
     }
 
     /// The bits `start..start + len`.
     pub fn range(&self, start: usize, len: usize) -> BooleanBuffer {
-        BooleanBuffer::collect_bool(len, |i| {
-            let bit = start + i;
-            self.0[bit / 64].load(Ordering::Relaxed) >> (bit % 64) & 1 == 1
-        })
+        let words = self.0[start / 64..(start + len).div_ceil(64)].iter().map(|word| word.load(Ordering::Relaxed));
+        BooleanBuffer::new(words.collect::<Vec<u64>>().into(), start % 64, len)
     }
 }

@@ -162,7 +162,13 @@ impl ScanInput<'_> {
                 conditions.add(column, &list);
             }
             predicates.extend(match keys {
-                FilterKeys::Integers(keys, _) => ScanPredicate::of_keys(ordinal, keys.clone(), self.layout_column(column).bounds),
+                FilterKeys::Integers(keys, _) => {
+                    // NULL keys cost nothing to drop here, while the join would copy all columns for them.
+                    let has_nulls = || !self.selective && table.column_statistics(ordinal).is_some_and(|known| known.nulls > 0);
+                    let not_null =
+                        || has_nulls().then_some(ScanPredicate { ordinal, predicate: Predicate::IsNotNull, optional: false });
+                    ScanPredicate::of_keys(ordinal, keys.clone(), self.layout_column(column).bounds).or_else(not_null)
+                }
                 FilterKeys::Strings(strings)
                     if self.selective || are_selective(strings.len(), table, ordinal, self.columns.len()) =>
                 {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use stoa_columnstore::predicate::{KeyMembers, TextFilter};
 use stoa_columnstore::{Datum, KeySet, Predicate, PreparedFilter, Segment, Verdict};
 
+use super::ScanSource;
 use super::keys::{Candidates, IndexFilter};
 use super::paths::{Paths, SegmentPaths};
 use crate::Bounds;
@@ -47,15 +48,41 @@ impl ScanPredicate {
         let predicate = match &keys.members {
             _ if keys.is_empty() => Predicate::KeySet(keys),
             KeyMembers::All if covers => return None,
-            KeyMembers::All => Predicate::Range {
-                low: Some((Datum::Int(i128::from(keys.min)), true)),
-                high: Some((Datum::Int(i128::from(keys.max)), true)),
-            },
+            KeyMembers::All => range_of(&keys),
             KeyMembers::Bits(_) if most => return None,
             KeyMembers::Bits(_) | KeyMembers::Bloom(_) => Predicate::KeySet(keys),
         };
         // A range costs next to nothing, and zone maps skip blocks by it.
         Some(ScanPredicate { ordinal, optional: !matches!(predicate, Predicate::Range { .. }), predicate, text: None })
+    }
+}
+
+fn range_of(keys: &KeySet) -> Predicate {
+    Predicate::Range { low: Some((Datum::Int(keys.min.into()), true)), high: Some((Datum::Int(keys.max.into()), true)) }
+}
+
+impl ScanSource {
+    /// Keeps exactly the rows whose output column has one of the keys, which are no Bloom filter. Returns false if it cannot.
+    pub fn require_keys(&mut self, output: usize, keys: &Arc<KeySet>) -> bool {
+        let ordinal = self.outputs[output];
+        let is_stored = ordinal < self.table.def.columns.len() && self.paths.get(ordinal).is_none();
+        if !is_stored || self.segments.iter().any(|segment| segment.prepared.get().is_some()) {
+            return false;
+        }
+        let predicate = if matches!(keys.members, KeyMembers::All) { range_of(keys) } else { Predicate::KeySet(keys.clone()) };
+        let is_same = |known: &Predicate| match (known, &predicate) {
+            (Predicate::KeySet(known), Predicate::KeySet(own)) => Arc::ptr_eq(known, own),
+            (Predicate::Range { low, high }, Predicate::Range { low: from, high: to }) => (low, high) == (from, to),
+            _ => false,
+        };
+        self.predicates.retain(|known| known.ordinal != ordinal || !is_same(&known.predicate));
+        self.predicates.push(ScanPredicate { ordinal, predicate, optional: false });
+        true
+    }
+
+    /// Stops yielding a column.
+    pub fn remove_output(&mut self, output: usize) {
+        self.outputs.remove(output);
     }
 }
 

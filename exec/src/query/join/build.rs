@@ -49,14 +49,20 @@ pub(super) fn build(exec: &Executor<'_>, plan: &Plan, join: &Join, choice: Choic
     }
     let all = table_plan.concat(&batches, &exec.ctx.cancel)?;
     drop(batches);
+    let mut exact_keys = None;
     if choice.side == join.build {
         for (id, keys) in runtime_filters(join, &table_plan.keys(&all), &exec.ctx.cancel)? {
+            exact_keys = keys.exact().filter(|_| join.on.len() == 1);
             exec.publish(scope, id, keys);
         }
     }
     let mut reservation = exec.ctx.memory.reserve("a join");
     reservations.into_iter().for_each(|other| reservation.take_over(other));
     let mut table = table_plan.table(exec.ctx, all, reservation)?;
+    table.exact_keys = exact_keys;
+    if table_plan.shape.build == Fate::Drop && !exec.ctx.settings.no_fast_paths {
+        table.order_by_key(plan.rows)?;
+    }
     for position in table_plan.by_row(&mut table, plan.rows)? {
         layout.columns[position].numbered = true;
     }

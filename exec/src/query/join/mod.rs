@@ -4,6 +4,7 @@ mod alternatives;
 mod band;
 mod build;
 mod distance;
+mod key_filters;
 mod swap;
 #[cfg(test)]
 mod tests;
@@ -25,6 +26,7 @@ use crate::query::exchange::{build_side, probe_side};
 use crate::query::executor::{Executor, Scope};
 use crate::{Layout, LayoutColumn, Result};
 use build::Choice;
+use key_filters::KeyFilter;
 pub(crate) use swap::most_rows;
 
 /// The build side of a join, complete.
@@ -39,6 +41,11 @@ pub(crate) enum Built {
 
 /// The pipeline of a join: the probe side's, with a probe stage.
 pub(crate) fn open(exec: &Executor<'_>, plan: &Plan, join: &Join, scope: &Scope) -> Result<Pipeline> {
+    open_filtered(exec, plan, join, scope, &mut vec![])
+}
+
+/// The same below joins that offer their keys to the scan.
+fn open_filtered(exec: &Executor<'_>, plan: &Plan, join: &Join, scope: &Scope, filters: &mut Vec<KeyFilter>) -> Result<Pipeline> {
     build_chain(exec, plan, scope)?;
     let (mut built, mut build) = table_of(exec, plan, join, scope)?;
     let mut side = join.build;
@@ -48,11 +55,18 @@ pub(crate) fn open(exec: &Executor<'_>, plan: &Plan, join: &Join, scope: &Scope)
         (built, build) = build::build(exec, plan, join, Choice { side, may_swap: false }, scope)?;
         probing
     } else {
-        (exec.open(probe_side(join), scope)?, join.on.iter().map(|pair| side_key(pair, side.other())).collect())
+        let (pipeline, is_joined) = match &built {
+            Built::Table(table) => key_filters::open_probe_side(exec, (plan, join), (table, &build), scope, filters)?,
+            _ => (exec.open(probe_side(join), scope)?, false),
+        };
+        if is_joined {
+            return Ok(pipeline);
+        }
+        (pipeline, join.on.iter().map(|pair| side_key(pair, side.other())).collect())
     };
     let positions = if let Built::Stored(_) = built { keys_as_columns(exec, plan, &mut pipeline, &mut keys)? } else { vec![] };
     let keys = keys.iter().map(|key| exec.compile(key, &pipeline.layout)).collect::<Result<_>>()?;
-    let (how, layout) = probe_plan(exec, plan, (join, side), (&build, &pipeline.layout), keys)?;
+    let (how, layout) = probe_plan(exec, plan, (join, side), (&build, &pipeline.layout), keys, filters)?;
     match built {
         Built::Swapped(_) => return Err(crate::Error::Internal("a join was swapped twice".into())),
         Built::Table(table) => {
@@ -111,11 +125,12 @@ fn probe_plan(
     (join, side): (&Join, Side),
     (build, input): (&Layout, &Layout),
     keys: Vec<Expression>,
+    filters: &[KeyFilter],
 ) -> Result<(ProbePlan, Layout)> {
     let mut origins = Vec::new();
     let mut columns = Vec::new();
     for field in join.fields() {
-        if !exec.required.wants(plan, field.id) {
+        if !exec.required.wants(plan, field.id) || filters.iter().any(|filter| filter.removes(field.id)) {
             continue;
         }
         let (origin, column) = match (&join.kind, origin(build, input, field.id)) {
