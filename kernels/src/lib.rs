@@ -17,6 +17,7 @@
 //!   from a file, such as dictionary codes, is checked and reported as a value.
 
 pub mod bitpack;
+pub mod buckets;
 pub mod calendar;
 pub mod compare;
 pub mod distance;

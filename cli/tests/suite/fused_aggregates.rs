@@ -39,10 +39,10 @@ const CONDITIONS: &[&str] = &[
 const KEYS: &[&str] = &["tag", "small", "holes, flag", "tag, rate", "sparse", "late", "small % 3, tag", "ROLLUP (tag, small)"];
 
 /// The same data with and without fast paths.
-struct Pair([(Session, tempfile::TempDir); 2]);
+pub struct Pair([(Session, tempfile::TempDir); 2]);
 
 impl Pair {
-    fn new() -> Pair {
+    pub fn new() -> Pair {
         Pair([false, true].map(|no_fast_paths| {
             let folder = tempfile::tempdir().unwrap();
             let options = Options { default_partitions: 1, fsync: false, ..Options::default() };
@@ -52,13 +52,13 @@ impl Pair {
     }
 
     /// Returns whether the statement succeeds.
-    fn compare(&self, sql: &str) -> bool {
+    pub fn compare(&self, sql: &str) -> bool {
         let [fast, general] = self.0.each_ref().map(|(session, _)| sorted_rows(session, sql));
         assert_eq!(fast, general, "{sql}");
         fast.is_some()
     }
 
-    fn notes(&self, sql: &str, note: &str) -> bool {
+    pub fn notes(&self, sql: &str, note: &str) -> bool {
         crate::profile::run(&self.0[0].0, &format!("EXPLAIN ANALYZE {sql}")).unwrap().contains(note)
     }
 }

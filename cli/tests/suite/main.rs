@@ -43,6 +43,7 @@ mod garbled_answers;
 mod identity;
 mod index_scans;
 mod isolation;
+mod join_paths;
 mod json_paths;
 mod large_changes;
 #[path = "../leaves/mod.rs"]

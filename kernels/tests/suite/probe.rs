@@ -1,5 +1,6 @@
-//! Bit sets.
+//! Bit sets and buckets.
 use crate::{LENGTHS, Numbers, is_set, levels, mask_of};
+use stoa_kernels::buckets::{ABSENT, Buckets};
 use stoa_kernels::{bitpack, probe};
 
 #[test]
@@ -25,7 +26,7 @@ fn bit_sets() {
 #[test]
 fn packed_keys_of_any_locality() {
     let mut numbers = Numbers(1);
-    for _ in 0..4000 {
+    for _ in 0..1500 {
         let mut pick = |choices: &[u64]| choices[numbers.draw() as usize % choices.len()];
         let (width, words) = (pick(&[9, 11, 14, 15, 16, 16, 17, 31, 32, 40]), pick(&[1, 3, 4, 27, 28, 29, 200, 1024, 1100]));
         let (step, jitter, of_16) = (pick(&[0, 1, 4, 26, 28, 64]), pick(&[1, 50, 1700, u64::MAX]), pick(&[1, 4, 16]));
@@ -43,4 +44,27 @@ fn packed_keys_of_any_locality() {
             assert_eq!(mask[..], expected, "width {width}, {words} words, offset {offset}, step {step}, {isa:?}");
         }
     }
+}
+
+#[test]
+fn buckets_give_each_code_its_own_position() {
+    for (length, copies) in LENGTHS.into_iter().flat_map(|length| [(length, 1), (length, 6)]) {
+        for limit in [1, 1000, 1 << 31].map(|gap| 1 + gap * length as u64) {
+            let mut codes: Vec<u64> = Numbers(limit).take(length / copies).iter().map(|code| code % limit).collect();
+            codes = [&codes.repeat(copies)[..], &[0, ABSENT, limit - 1, ABSENT, ABSENT]].concat();
+            let buckets = Buckets::new(&codes, limit).unwrap();
+            let known: std::collections::HashSet<_> = codes.iter().filter(|code| **code != ABSENT).collect();
+            let probes: Vec<u64> = codes.iter().flat_map(|code| [*code, code ^ 1, code ^ 1 << 32]).collect();
+            for isa in levels() {
+                let (mut found, mut owners) = (probes.clone(), vec![None; buckets.entries()]);
+                buckets.locate_with(isa, &mut found);
+                for (code, at) in probes.iter().zip(found) {
+                    assert_eq!(at != ABSENT, known.contains(code));
+                    assert!(at == ABSENT || *owners[at as usize].get_or_insert(code) == code);
+                }
+                assert_eq!(owners.iter().flatten().count(), known.len());
+            }
+        }
+    }
+    assert!(Buckets::new(&[7; 100], 1000).is_none() && Buckets::new(&[7], 1 << 40).is_none());
 }

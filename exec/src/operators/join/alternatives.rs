@@ -59,9 +59,8 @@ impl Alternatives {
 
     /// Bytes that it holds.
     pub fn memory(&self) -> usize {
-        let hashed = |one: &Alternative| one.form.table().map_or(0, super::hashed::KeyTable::memory);
         let ranks = |one: &Alternative| one.ranks.as_ref().map_or(0, Members::memory);
-        self.0.iter().map(|one| one.index.memory() + one.codes.len() * 8 + hashed(one) + ranks(one)).sum()
+        self.0.iter().map(|one| one.index.memory() + one.codes.len() * 8 + one.form.memory() + ranks(one)).sum()
     }
 
     /// Starts on a batch with these keys. `None` if one of them cannot be computed.

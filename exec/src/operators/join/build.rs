@@ -12,7 +12,6 @@ use stoa_plan::{DataType, Join};
 use super::alternatives::Alternatives;
 use super::band::{Band, BandColumns};
 use super::extremes::Comparison;
-use super::hashed::KeyTable;
 use super::index::{Index, Question};
 use super::keys::{KeyForm, integers};
 use super::members::Members;
@@ -118,7 +117,7 @@ impl TablePlan {
         all.columns.truncate(if matches!(index, Index::Members(_) | Index::Extremes(_)) { 0 } else { self.kept });
         let more = ranks.as_ref().map_or(0, Members::memory) + band.as_ref().map_or(0, Band::memory);
         let more = more + alternatives.as_ref().map_or(0, Alternatives::memory);
-        reservation.resize(held + index.memory() + form.table().map_or(0, KeyTable::memory) + more)?;
+        reservation.resize(held + index.memory() + form.memory() + more)?;
         Ok(JoinTable {
             columns: all.columns,
             by_row: vec![],

@@ -2,8 +2,8 @@
 //!
 //! Keys that are integers at heart (integers, dates, timestamps, decimals of 64 bits, booleans, floats by their bits) are packed into
 //! one `u64` code a row: each key's distance from the build side's minimum, side by side. A probe row whose key is outside the build
-//! side's range has no code, nor has one with a NULL unless NULLs are equal. Packed codes that are too sparse, and all other keys,
-//! get their codes from a hash table.
+//! side's range has no code, nor has one with a NULL unless NULLs are equal. Packed codes that are too sparse are replaced with
+//! their positions in buckets. Skewed ones, and all other keys, get their codes from a hash table.
 
 use std::borrow::Cow;
 
@@ -13,7 +13,9 @@ use arrow::datatypes::{
     DataType as Arrow, Date32Type, Decimal64Type, Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type,
     Int64Type, Time64MicrosecondType, TimestampMicrosecondType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
 };
+use rayon::prelude::*;
 use stoa_functions::masks::{fill_nulls, nulls_of, or_else, passing};
+use stoa_kernels::buckets::{self, Buckets};
 use stoa_kernels::elementwise;
 use stoa_kernels::probe::Key;
 use stoa_plan::DataType;
@@ -24,7 +26,7 @@ use crate::operators::aggregate::{KeyFormat, KeyRows};
 use crate::{Bounds, Error, QueryContext, Result};
 
 /// The code of a row that matches nothing.
-pub(crate) const NO_CODE: u64 = u64::MAX;
+pub(crate) const NO_CODE: u64 = buckets::ABSENT;
 
 /// The type in which two key expressions are compared.
 pub(crate) fn common_type(a: DataType, b: DataType) -> DataType {
@@ -45,11 +47,17 @@ pub(crate) fn common_type(a: DataType, b: DataType) -> DataType {
 const DENSE_CODES_PER_ROW: u64 = 256;
 /// or so many in any case: a megabyte of bits.
 const DENSE_CODES_ANYWAY: u64 = 1 << 23;
+/// One thread fills buckets. Beyond so many rows, a hash table is built in parallel instead, unless the codes are clustered;
+const SCATTERED_BUCKET_ROWS: usize = 1 << 19;
+/// and beyond so many in any case.
+const MOST_BUCKET_ROWS: usize = 1 << 24;
 
 /// How keys get their codes, chosen by the build side.
 pub(crate) enum KeyForm {
     /// Packed integers are the codes. Without keys, all rows have the code 0.
     Dense(Vec<KeyCode>),
+    /// The positions of packed integers are the codes.
+    Bucketed(Vec<KeyCode>, Buckets),
     /// A hash table has them.
     Hashed(HashedKeys, KeyTable),
 }
@@ -156,19 +164,33 @@ impl KeyForm {
     ) -> Result<(KeyForm, Vec<u64>, usize)> {
         let hash_zero = ctx.settings.hash_zero;
         let most = (u64::from(rows) * DENSE_CODES_PER_ROW).max(DENSE_CODES_ANYWAY);
-        let count = |parts: &[KeyCode]| parts.last().map_or(1, |p| (p.null.unwrap_or(p.range) + 1) << p.shift);
-        let form = match packed_parts(columns, null_equals_null) {
-            Some(parts) if parts.is_empty() || count(&parts) <= most && !ctx.settings.no_fast_paths && !hash_zero => {
+        let count = |parts: &[KeyCode]| parts.iter().map(|part| (part.largest() + 1) << part.shift).max().unwrap_or(1);
+        let is_fast = !ctx.settings.no_fast_paths && !hash_zero;
+        let ((keys, valid), form) = match packed_parts(columns, null_equals_null) {
+            Some(parts) if parts.is_empty() || count(&parts) <= most && is_fast => {
                 let (codes, count) = (packed(&parts, columns, rows as usize)?, count(&parts) as usize);
                 return Ok((KeyForm::Dense(parts), codes, count));
             }
-            Some(parts) => HashedKeys::Packed(parts),
+            Some(mut parts) => {
+                put_widest_highest(&mut parts);
+                let (mut codes, limit) = (packed(&parts, columns, rows as usize)?, count(&parts));
+                if is_fast
+                    && suit_buckets(&codes, limit)
+                    && let Some(buckets) = Buckets::new(&codes, limit)
+                {
+                    ctx.cancel.check()?;
+                    codes.par_chunks_mut(1 << 16).for_each(|codes| buckets.locate(codes));
+                    let entries = buckets.entries();
+                    return Ok((KeyForm::Bucketed(parts, buckets), codes, entries));
+                }
+                (packed_rows(codes), HashedKeys::Packed(parts))
+            }
             None => {
                 let types: Vec<_> = types.iter().map(|ty| (*ty, Bounds::default())).collect();
-                HashedKeys::Wide { format: KeyFormat::new(&types, hash_zero), null_equals_null }
+                let form = HashedKeys::Wide { format: KeyFormat::new(&types, hash_zero), null_equals_null };
+                (form.encode(columns, rows as usize)?, form)
             }
         };
-        let (keys, valid) = form.encode(columns, rows as usize)?;
         let (table, codes) = KeyTable::new(keys, rows, valid.as_ref(), ctx)?;
         Ok((KeyForm::Hashed(form, table), codes, rows as usize))
     }
@@ -197,6 +219,11 @@ impl KeyForm {
     fn look_up(&self, columns: &[ArrayRef], rows: usize) -> Result<Vec<u64>> {
         match self {
             KeyForm::Dense(parts) => packed(parts, columns, rows),
+            KeyForm::Bucketed(parts, buckets) => {
+                let mut codes = packed(parts, columns, rows)?;
+                buckets.locate(&mut codes);
+                Ok(codes)
+            }
             KeyForm::Hashed(form, table) => {
                 let (keys, valid) = form.encode(columns, rows)?;
                 table.codes(&keys, rows, valid.as_ref())
@@ -204,27 +231,50 @@ impl KeyForm {
         }
     }
 
-    /// The hash table, if there is one.
-    pub fn table(&self) -> Option<&KeyTable> {
-        if let KeyForm::Hashed(_, table) = self { Some(table) } else { None }
+    /// Bytes that it holds.
+    pub fn memory(&self) -> usize {
+        match self {
+            KeyForm::Dense(_) => 0,
+            KeyForm::Bucketed(_, buckets) => buckets.memory(),
+            KeyForm::Hashed(_, table) => table.memory(),
+        }
     }
 }
 
 impl HashedKeys {
     /// The keys of rows, and which of them may have a match.
     fn encode(&self, columns: &[ArrayRef], rows: usize) -> Result<(KeyRows, Option<NullBuffer>)> {
-        let (keys, valid) = match self {
-            HashedKeys::Packed(parts) => {
-                let codes = packed(parts, columns, rows)?;
-                let valid = NullBuffer::new(passing(&codes, |code| code != NO_CODE));
-                (KeyRows { words: vec![codes.into()], texts: vec![] }, Some(valid))
-            }
+        Ok(match self {
+            HashedKeys::Packed(parts) => packed_rows(packed(parts, columns, rows)?),
             HashedKeys::Wide { format, null_equals_null } => {
-                (format.encode(columns, rows)?, nulls_of(columns).filter(|_| !null_equals_null))
+                (format.encode(columns, rows)?, nulls_of(columns).filter(|valid| !null_equals_null && valid.null_count() > 0))
             }
-        };
-        Ok((keys, valid.filter(|valid| valid.null_count() > 0)))
+        })
     }
+}
+
+/// Packed codes as the keys of a hash table, and which rows have one.
+fn packed_rows(codes: Vec<u64>) -> (KeyRows, Option<NullBuffer>) {
+    let valid = NullBuffer::new(passing(&codes, |code| code != NO_CODE));
+    (KeyRows { words: vec![codes.into()], texts: vec![] }, Some(valid).filter(|valid| valid.null_count() > 0))
+}
+
+/// Lets the key with the largest range choose the bucket. It tends to have the most values, and to be the one that tables are sorted by.
+fn put_widest_highest(parts: &mut [KeyCode]) {
+    let mut ascending: Vec<&mut KeyCode> = parts.iter_mut().collect();
+    ascending.sort_by_key(|part| part.range);
+    let mut shift = 0;
+    for part in ascending {
+        part.shift = shift;
+        shift += u64::BITS - part.largest().leading_zeros();
+    }
+}
+
+/// Whether one thread can fill buckets quickly. A sample tells whether neighbouring rows have close codes.
+fn suit_buckets(codes: &[u64], limit: u64) -> bool {
+    const SAMPLE: usize = 256;
+    let close = || codes.array_windows().step_by(codes.len() / SAMPLE).filter(|[a, b]| a.abs_diff(*b) < limit / 1024).count();
+    codes.len() <= SCATTERED_BUCKET_ROWS || codes.len() <= MOST_BUCKET_ROWS && close() > SAMPLE * 3 / 4
 }
 
 /// Integer keys side by side, or [`NO_CODE`].
@@ -237,6 +287,11 @@ fn packed(parts: &[KeyCode], columns: &[ArrayRef], rows: usize) -> Result<Vec<u6
 }
 
 impl KeyCode {
+    /// Its largest code, before the shift.
+    fn largest(self) -> u64 {
+        self.null.unwrap_or(self.range)
+    }
+
     /// Adds the part of this key to the codes of the keys before it. All bits of [`NO_CODE`] are set, and stay so.
     fn codes(self, column: &ArrayRef, before: Option<Vec<u64>>) -> Result<Vec<u64>> {
         // The code of NULL replaces only this part.

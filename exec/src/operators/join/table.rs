@@ -57,10 +57,11 @@ impl JoinTable {
         if let Some(alternatives) = &self.alternatives {
             return format!("join by one of {} keys", alternatives.count());
         }
-        let form = match self.form.table() {
-            Some(table) if self.index.is_unique() => format!("hash join, unique keys, {} slots", table.slots()),
-            Some(table) => format!("hash join, {} slots", table.slots()),
-            None => self.index.description(),
+        let unique = if self.index.is_unique() { ", unique keys" } else { "" };
+        let form = match &self.form {
+            KeyForm::Hashed(_, table) => format!("hash join{unique}, {} slots", table.slots()),
+            KeyForm::Bucketed(_, buckets) => format!("bucket join{unique}, {} entries", buckets.entries()),
+            KeyForm::Dense(_) => self.index.description(),
         };
         let by_rank = if self.ranks.is_some() { ", by rank" } else { "" };
         let in_order = if self.band.is_some() { ", in the order of a value" } else { "" };

@@ -1,0 +1,60 @@
+//! The fast paths of joins give the results of plain hash joins.
+
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use crate::fused_aggregates::Pair;
+
+/// Keys that are scattered, sorted, in runs and constant, with NULLs, deleted rows and rows in memory.
+fn tables() -> Pair {
+    let pair = Pair::new();
+    assert!(pair.compare(
+        "CREATE TABLE f AS SELECT i, nullif(i * 7919 % 3001, 7) - 50 AS a, i // 13 AS b, nullif(i // 9 * 31 % 997, 62) AS c,
+             CAST(4 AS BIGINT) AS e FROM range(40000) s (i);
+         CREATE TABLE d AS SELECT i * 77 % 3000 - 40 AS k, nullif(i % 7, 3) AS v, 'name ' || i % 5 AS name FROM range(3000) s (i);
+         DELETE FROM f WHERE i % 41 = 0;
+         INSERT INTO f VALUES (-1, 5, NULL, 5, 9223372036854775807), (-2, NULL, -40, 2959, -9223372036854775807)"
+    ));
+    pair
+}
+
+#[test]
+fn scans_evaluate_filtering_joins() {
+    let (pair, mut rng) = (tables(), StdRng::seed_from_u64(1));
+    let mut pick = |choices: &[&'static str]| choices[rng.random_range(0..choices.len())];
+    let (keys, filters) =
+        (["a", "b", "c", "e"], ["true", "v = 1", "v <> 1", "k BETWEEN 0 AND 700", "k % 400 = 4", "v + k = -99"]);
+    let mut evaluated = 0;
+    for _ in 0..60 {
+        let mut sql =
+            format!("SELECT count(*), {} FROM f", pick(&["1", "sum(i)", "sum(a), sum(b)", "sum(x.v)", "min(y.name), sum(c)"]));
+        for name in ["x", "y"] {
+            let (kind, key) = (pick(&["", "", "", "LEFT", "RIGHT", "FULL"]), pick(&["k", "k", "k", "k // 2"]));
+            let (filter, own, rest) = (pick(&filters), pick(&keys), pick(&["", "", "", "AND a > $.v"]).replace('$', name));
+            sql +=
+                &format!(" {kind} JOIN (SELECT {key} AS id, v, name FROM d WHERE {filter}) {name} ON {own} = {name}.id {rest}");
+        }
+        sql += &format!(" WHERE {} {} (SELECT k FROM d WHERE {})", pick(&keys), pick(&["IN", "IN", "NOT IN"]), pick(&filters));
+        assert!(pair.compare(&sql), "{sql}");
+        evaluated += usize::from(pair.notes(&sql, "evaluated by the scan"));
+    }
+    assert!(evaluated > 20, "{evaluated}");
+    assert!(pair.notes("SELECT count(*) FROM f JOIN d ON a = k WHERE v = 1", "values decoded=0"));
+    assert!(pair.notes("SELECT sum(v * i) FROM f JOIN d ON a = k", "join by position"));
+}
+
+#[test]
+fn sparse_keys_use_buckets_unless_they_are_skewed() {
+    let pair = tables();
+    for (on, note) in [
+        ("x.i = y.i + 3001 AND x.a = y.a", "bucket join, unique keys"),
+        ("x.i // 3 * 100003 = y.i // 2 * 100003", "bucket join"),
+        // Nearly all lookups miss, so that the table gets its Bloom filter.
+        ("x.i * x.i * x.i = y.i * y.i * 8000", "hash join"),
+    ] {
+        for kind in ["INNER", "FULL"] {
+            let sql = format!("SELECT count(*), sum(x.i * y.i), sum(x.c), sum(y.a) FROM f x {kind} JOIN f y ON {on}");
+            assert!(pair.compare(&sql) && pair.notes(&sql, note), "{sql}");
+        }
+    }
+}
