@@ -22,7 +22,7 @@ pub struct Source {
 }
 
 enum Content {
-    Parquet(parquet::File),
+    Parquet(Box<parquet::File>),
     Arrow(Box<arrow_file::File>),
     Json(Box<json::File>),
     Delimited(Box<delimited::File>),
@@ -55,7 +55,7 @@ impl Source {
 
     fn of_input(input: Input, path: &Path, options: &Options, table: Option<&Table>, progress: Progress) -> Result<Source> {
         let content = match input {
-            Input::Parquet => Content::Parquet(parquet::File::open(path, &options.cancel)?),
+            Input::Parquet => Content::Parquet(Box::new(parquet::File::open(path, &options.cancel)?)),
             Input::Arrow(input) => Content::Arrow(Box::new(arrow_file::File::open(path, input)?)),
             Input::Json(text) => Content::Json(Box::new(json::File::open(path, text, table)?)),
             Input::Text(text) => Content::Delimited(Box::new(delimited::File::open(path, text, options, table)?)),
@@ -160,7 +160,7 @@ impl Source {
 
     /// The file, if it is a Parquet file.
     pub(crate) fn into_parquet(self) -> Option<parquet::File> {
-        if let Content::Parquet(file) = self.content { Some(file) } else { None }
+        if let Content::Parquet(file) = self.content { Some(*file) } else { None }
     }
 
     /// How the file is written, as options that say so; `None` if it says that itself.

@@ -44,10 +44,7 @@ impl Input {
         if self.buffer.len() < length {
             self.buffer = vec![0; length + length / 8];
         }
-        match parquet::file::reader::ChunkReader::get_read(&self.file, offset)
-            .map_err(|_| Declined)?
-            .read_exact(&mut self.buffer[..length])
-        {
+        match self.file.read_exact_at(&mut self.buffer[..length], offset) {
             Ok(()) => Ok(&self.buffer[..length]),
             Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => Err(Declined),
             Err(error) => Err(Stop::Io(error)),
