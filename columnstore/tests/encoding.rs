@@ -11,6 +11,7 @@ use arrow::array::{
 use arrow::buffer::Buffer;
 use arrow::datatypes::{DataType, Float32Type, Float64Type};
 use proptest::prelude::*;
+use stoa_columnstore::encoding::Selection;
 use stoa_columnstore::predicate::{KeyMembers, ValueFunction};
 use stoa_columnstore::{BLOCK_ROWS, Datum, EncodedColumn, Encoding, KeySet, Predicate, encode, encode_as};
 
@@ -179,7 +180,7 @@ fn masks(rows: usize) -> Vec<Vec<u64>> {
     let mut all =
         vec![vec![u64::MAX; rows.div_ceil(64)], vec![0x8000_0100_0000_0001; rows.div_ceil(64)], vec![0; rows.div_ceil(64)]];
     let mut sparse = vec![0u64; rows.div_ceil(64)];
-    (0..rows).step_by(97).for_each(|row| sparse[row / 64] |= 1 << (row % 64));
+    (0..rows).step_by(331).for_each(|row| sparse[row / 64] |= 1 << (row % 64));
     all.push(sparse);
     for mask in &mut all {
         if !rows.is_multiple_of(64) {
@@ -204,6 +205,13 @@ fn check_reads(column: &EncodedColumn, array: &ArrayRef, what: &str) {
             let taken = arrow::compute::take(&array.slice(first, n), &UInt32Array::from(selection.clone()), None).unwrap();
             assert!(same(&flat(&read(first, n, Some(&selection))), &taken), "{what}: rows {first}+{n} by {step}");
         }
+    }
+    let (mut selection, first) = (Selection::default(), rows / 200 * 64);
+    for mask in masks(rows - first) {
+        selection.assign(&mask);
+        let taken = arrow::compute::take(&array.slice(first, rows - first), &UInt32Array::from(selection.rows().to_vec()), None);
+        assert!(same(&flat(&column.read_selected(first, rows - first, &selection).unwrap()), &taken.unwrap()), "{what}: masked");
+        assert!(column.read_selected(0, 0, &selection).is_err());
     }
     for row in (0..rows).step_by(rows / 50 + 1).chain([1023, 1024, rows - 1]).filter(|row| *row < rows) {
         // As text, so that NaN equals itself and the two zeros differ.

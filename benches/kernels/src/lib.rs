@@ -12,6 +12,7 @@ pub type Visitor<'a> = dyn FnMut(&str, &mut dyn FnMut(Isa)) + 'a;
 /// Visits all cases.
 pub fn visit(case: &mut Visitor<'_>) {
     bit_packing(case);
+    selective_reads(case);
     comparisons(case);
     moves(case);
     aggregates(case);
@@ -70,6 +71,20 @@ fn bit_packing(case: &mut Visitor<'_>) {
             bitpack::in_packed_with(isa, &bytes, width, 0, &set, black_box(&mut out));
         });
     }
+}
+
+fn selective_reads(case: &mut Visitor<'_>) {
+    let (bytes, directory) = (packed(21), bitpack::Directory::new(&[9], &[21]).expect("a valid width"));
+    for step in [64, 3] {
+        let rows: Vec<u32> = (0..BLOCK as u32).step_by(step).collect();
+        case(&format!("read_packed/1_in_{step}"), &mut |isa| {
+            black_box(directory.over_with(isa, &bytes).read::<i64>(0, BLOCK, Some(&rows), bitpack::Affine::IDENTITY));
+        });
+    }
+    let ends: Vec<u32> = (8..=BLOCK as u32).step_by(8).collect();
+    let runs = stoa_kernels::runs::RunStarts::new(&ends).expect("short runs");
+    let (passing, mut out) = (Numbers(1).mask(50), [u64::MAX; BLOCK / 64]);
+    case("retain_runs", &mut |isa| runs.retain_with(isa, &passing, 0, black_box(&mut out)));
 }
 
 fn comparisons(case: &mut Visitor<'_>) {

@@ -26,6 +26,8 @@ pub(super) fn filter(body: &Body, plan: &FilterPlan, first_row: usize, mask: &mu
             _ => return false,
         },
         (Body::Dictionary(body), FilterPlan::Entries(set)) => match set.shape {
+            Shape::Nothing => mask.fill(0),
+            Shape::Everything => {}
             Shape::Range(low, high) => range(&body.codes, first_row, (low, high), false, mask),
             Shape::Outside(low, high) => range(&body.codes, first_row, (low, high), true, mask),
             // Codes of one byte are looked up in registers, as fast as they are compared.
@@ -34,7 +36,7 @@ pub(super) fn filter(body: &Body, plan: &FilterPlan, first_row: usize, mask: &mu
             {
                 gathered(&body.codes, first_row, mask, &|codes, passes| probe::bitset_probe(codes, 0, &set.bits, passes));
             }
-            _ => return false,
+            Shape::Scattered => return false,
         },
         (Body::RunLength(body), FilterPlan::Entries(set)) => body.retain(set, first_row, mask),
         _ => return false,
