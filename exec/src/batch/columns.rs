@@ -13,7 +13,7 @@ use hashbrown::HashMap;
 use stoa_nested::{children, is_nested};
 use stoa_plan::DataType;
 
-use crate::batch::selected::Kept;
+use crate::batch::selected::{Kept, taken};
 use crate::batch::{canonical, nested};
 use crate::{Batch, Error, Layout, Result};
 
@@ -26,6 +26,11 @@ pub(crate) fn gather(column: &ArrayRef, indices: &UInt32Array) -> Result<ArrayRe
         // Each repeated index copies its value.
         let bytes: usize = indices.iter().flatten().map(|row| values.value(row as usize).len()).sum();
         stoa_functions::budget::check_available(bytes.saturating_sub(values.value_data().len()))?;
+    }
+    if indices.null_count() == 0
+        && let Some(rows) = taken(column, indices.values())
+    {
+        return Ok(rows);
     }
     Ok(take(column, indices, None)?)
 }

@@ -1,4 +1,4 @@
-//! The rows of columns whose bit in a mask is set, by the compress kernels where values are of fixed width.
+//! Selects rows of columns by a mask or by positions, with one loop per byte width.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ impl<'a> Kept<'a> {
         if self.count == self.mask.len() {
             return Ok(column.clone());
         }
-        match self.compressed(column) {
+        match self.fixed_width(column) {
             Some(compressed) => Ok(compressed),
             None if stoa_nested::is_nested(column.data_type()) => {
                 super::nested::gather(column, &stoa_functions::masks::rows_of(self.mask.values()).into())
@@ -49,17 +49,83 @@ impl<'a> Kept<'a> {
         stoa_kernels::filter::filter(values, &self.words, &mut kept);
         kept
     }
+}
+
+impl Picker for Kept<'_> {
+    fn input_rows(&self) -> usize {
+        self.mask.len()
+    }
+
+    fn output_rows(&self) -> usize {
+        self.count
+    }
+
+    fn pick<T: Fixed>(&self, values: &[T]) -> Vec<T> {
+        self.values(values)
+    }
+
+    fn nulls(&self, column: &dyn Array) -> Option<NullBuffer> {
+        let valid = words_of(column.nulls().filter(|nulls| nulls.null_count() > 0)?.inner());
+        Some(NullBuffer::new(bits_of(stoa_kernels::scatter::compress(&valid, &self.words), self.count)))
+            .filter(|nulls| nulls.null_count() > 0)
+    }
+}
+
+/// The rows of a fixed-width column at some positions. `None` for other columns, or if a position is out of range.
+pub(super) fn taken(column: &ArrayRef, positions: &[u32]) -> Option<ArrayRef> {
+    let is_inside = (stoa_kernels::elementwise::fold(positions, 0, u32::max) as usize) < column.len();
+    is_inside.then(|| Positions { positions, rows: column.len() }.fixed_width(column))?
+}
+
+/// Positions that are all below `rows`.
+struct Positions<'a> {
+    positions: &'a [u32],
+    rows: usize,
+}
+
+impl Picker for Positions<'_> {
+    fn input_rows(&self) -> usize {
+        self.rows
+    }
+
+    fn output_rows(&self) -> usize {
+        self.positions.len()
+    }
+
+    fn pick<T: Fixed>(&self, values: &[T]) -> Vec<T> {
+        let values = &values[..self.rows];
+        // SAFETY: all positions are below `rows`.
+        self.positions.iter().map(move |at| unsafe { *values.get_unchecked(*at as usize) }).collect()
+    }
+
+    fn nulls(&self, column: &dyn Array) -> Option<NullBuffer> {
+        let nulls = column.nulls().filter(|nulls| nulls.null_count() > 0)?;
+        let (bytes, offset) = (nulls.validity(), nulls.offset());
+        let found: Vec<u8> = self.positions.iter().map(move |at| bytes[(*at as usize + offset) / 8]).collect();
+        let mut words = vec![0; found.len().div_ceil(64)];
+        let is_valid = move |byte: u8, at: u32| u32::from(byte) >> (at.wrapping_add(offset as u32) % 8) & 1 == 1;
+        stoa_kernels::elementwise::test_pairs(&found, self.positions, &mut words, is_valid);
+        Some(NullBuffer::new(bits_of(words, found.len()))).filter(|nulls| nulls.null_count() > 0)
+    }
+}
+
+/// A choice of rows, which is applied to the buffers of a column.
+trait Picker {
+    fn input_rows(&self) -> usize;
+    fn output_rows(&self) -> usize;
+    fn pick<T: Fixed>(&self, values: &[T]) -> Vec<T>;
+    fn nulls(&self, column: &dyn Array) -> Option<NullBuffer>;
 
     /// The rows of a column whose values are of fixed width.
-    fn compressed(&self, column: &ArrayRef) -> Option<ArrayRef> {
-        if column.len() != self.mask.len() {
+    fn fixed_width(&self, column: &ArrayRef) -> Option<ArrayRef> {
+        if column.len() != self.input_rows() {
             return None;
         }
         let column: &dyn Array = column;
         match column.data_type() {
             Arrow::Utf8View => {
                 let strings = column.as_string_view();
-                let views = self.values(strings.views());
+                let views = self.pick(strings.views());
                 // SAFETY: each view is a view of the input, whose buffers are the same.
                 Some(Arc::new(unsafe {
                     StringViewArray::new_unchecked(views.into(), strings.data_buffers().to_vec(), self.nulls(column))
@@ -78,12 +144,6 @@ impl<'a> Kept<'a> {
         }
     }
 
-    fn nulls(&self, column: &dyn Array) -> Option<NullBuffer> {
-        let valid = words_of(column.nulls().filter(|nulls| nulls.null_count() > 0)?.inner());
-        Some(NullBuffer::new(bits_of(stoa_kernels::scatter::compress(&valid, &self.words), self.count)))
-            .filter(|nulls| nulls.null_count() > 0)
-    }
-
     fn primitive<T: ArrowPrimitiveType>(&self, column: &PrimitiveArray<T>) -> Option<PrimitiveArray<T>> {
         let buffer = column.values().inner().clone();
         let kept = match size_of::<T::Native>() {
@@ -94,13 +154,13 @@ impl<'a> Kept<'a> {
             16 if align_of::<T::Native>() == align_of::<u128>() => self.buffer::<u128>(buffer),
             _ => return None,
         };
-        let values = ScalarBuffer::<T::Native>::new(kept, 0, self.count);
+        let values = ScalarBuffer::<T::Native>::new(kept, 0, self.output_rows());
         Some(PrimitiveArray::<T>::new(values, self.nulls(column)).with_data_type(column.data_type().clone()))
     }
 
     fn buffer<T: Fixed + ArrowNativeType>(&self, values: Buffer) -> Buffer {
-        let values = ScalarBuffer::<T>::new(values, 0, self.mask.len());
-        Buffer::from_vec(self.values(&values))
+        let values = ScalarBuffer::<T>::new(values, 0, self.input_rows());
+        Buffer::from_vec(self.pick(&values))
     }
 }
 
@@ -129,6 +189,19 @@ mod tests {
             Arc::new(BooleanArray::from_iter(i.map(|i| Some(i % 7 > 2)))),
             Arc::new(DictionaryArray::new(keys, values)),
         ]
+    }
+
+    #[test]
+    fn as_arrow_takes() {
+        for count in [0, 1, 64, 700] {
+            let positions = UInt32Array::from_iter_values((0..count).map(|i| i * i % 97));
+            for column in columns(110).iter().map(|column| column.slice(11, 97)) {
+                let expected = arrow::compute::take(&column, &positions, None).expect("take");
+                let is_fixed = !matches!(column.data_type(), Arrow::Utf8 | Arrow::Boolean);
+                assert_eq!(taken(&column, positions.values()), is_fixed.then_some(expected));
+                assert!(taken(&column, &[97]).is_none());
+            }
+        }
     }
 
     #[test]
