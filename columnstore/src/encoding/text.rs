@@ -9,6 +9,7 @@
 use std::ops::Range;
 
 use arrow::buffer::Buffer;
+use stoa_kernels::bitpack::Affine;
 use stoa_kernels::elementwise;
 
 use super::layout::Reader;
@@ -159,8 +160,7 @@ impl Framing {
     fn group_of(&self, row: usize) -> Result<(Run, Range<usize>), String> {
         let group = row >> self.group.trailing_zeros();
         let first = group * self.group;
-        let mut lengths = vec![0; self.group.min(self.rows - first)];
-        self.unpack(first / PACKED, first % PACKED, &mut lengths)?;
+        let lengths = self.unpack(first / PACKED, first % PACKED, self.group.min(self.rows - first))?;
         let sum = |rows: usize| lengths[..rows].iter().map(|length| *length as usize).sum::<usize>();
         let run = Run { stored: self.starts[group] as usize..self.starts[group + 1] as usize, length: sum(lengths.len()) };
         u32::try_from(run.length).map_err(|_| TOO_LONG)?;
@@ -173,7 +173,7 @@ impl Framing {
         let mut scratch = Scratch::default();
         for span in spans(first_row, rows, selection) {
             if span.len() == PACKED {
-                self.locate_block(span.block, &mut scratch.lengths, &mut located)?;
+                self.locate_block(span.block, &mut located)?;
             } else {
                 self.locate_rows(&span, &mut scratch, &mut located)?;
             }
@@ -182,9 +182,8 @@ impl Framing {
         Ok(located)
     }
 
-    fn locate_block(&self, block: usize, lengths: &mut Vec<u32>, located: &mut Located) -> Result<(), String> {
-        lengths.resize(PACKED, 0);
-        self.unpack(block, 0, lengths)?;
+    fn locate_block(&self, block: usize, located: &mut Located) -> Result<(), String> {
+        let lengths = &self.unpack(block, 0, PACKED)?[..];
         let groups = PACKED / self.group;
         located.add(self.starts[block * groups], self.starts[(block + 1) * groups], |start, places| {
             let mut end = start as u32;
@@ -199,17 +198,16 @@ impl Framing {
     }
 
     fn locate_rows(&self, span: &BlockSpan<'_>, scratch: &mut Scratch, located: &mut Located) -> Result<(), String> {
-        let Scratch { wanted, groups, lengths, offsets } = scratch;
+        let Scratch { wanted, groups, offsets } = scratch;
         span.positions(wanted);
         let (bits, in_block) = (self.group.trailing_zeros(), (self.rows - span.block * PACKED).min(PACKED));
         let (Some(first), Some(last)) = (wanted.first(), wanted.last()) else { return Ok(()) };
         let around = (first >> bits) as usize..(last >> bits) as usize + 1;
         let rows_of = move |groups: &Range<usize>| groups.start << bits..(groups.end << bits).min(in_block);
-        let unpacked = Some(rows_of(&around)).filter(|rows| rows.len() <= FEW).unwrap_or(0..PACKED);
-        lengths.resize(unpacked.len(), 0);
+        let unpacked = Some(rows_of(&around)).filter(|rows| rows.len() <= FEW).unwrap_or(0..in_block);
         offsets.resize(unpacked.len(), 0);
-        let (from, lengths, offsets) = (unpacked.start, &mut lengths[..], &mut offsets[..unpacked.len()]);
-        self.unpack(span.block, from, lengths)?;
+        let (from, offsets) = (unpacked.start, &mut offsets[..unpacked.len()]);
+        let lengths = &self.unpack(span.block, from, unpacked.len())?[..];
         let starts = &self.starts[(span.block * PACKED) >> bits..];
         let is_sparse = wanted.len() * 4 < rows_of(&around).len() * 3 && {
             distinct_groups(wanted, bits, groups);
@@ -230,15 +228,14 @@ impl Framing {
     }
 
     /// The lengths of a block, from a row on.
-    fn unpack(&self, block: usize, from: usize, lengths: &mut [u32]) -> Result<(), String> {
+    fn unpack(&self, block: usize, from: usize, rows: usize) -> Result<Vec<u32>, String> {
         if self.lengths.max(block) >> 33 != 0 {
             return Err("a string is too long".into());
         }
-        match lengths.as_mut_array() {
-            Some(all) => self.lengths.decode_u32(block, all),
-            None => (from..).zip(lengths).for_each(|(row, length)| *length = self.lengths.get(block, row) as u32),
+        if rows <= FEW {
+            return Ok((from..from + rows).map(|row| self.lengths.get(block, row) as u32).collect());
         }
-        Ok(())
+        Ok(self.lengths.reader().read(block * PACKED + from, rows, None, Affine::IDENTITY))
     }
 }
 
@@ -247,7 +244,6 @@ impl Framing {
 struct Scratch {
     wanted: Vec<u32>,
     groups: Vec<usize>,
-    lengths: Vec<u32>,
     offsets: Vec<u32>,
 }
 

@@ -203,7 +203,7 @@ pub fn length_only_columns<'a>(exprs: impl IntoIterator<Item = &'a Expr> + Clone
     }
     if !uses.is_empty() {
         exprs.into_iter().for_each(|expr| {
-            expr.walk(&mut |part| part.as_column().into_iter().for_each(|id| *uses.entry(id).or_default() -= 1))
+            expr.walk(&mut |part| part.as_column().into_iter().for_each(|id| *uses.entry(id).or_default() -= 1));
         });
     }
     uses.into_iter().filter(|(_, others)| *others == 0).map(|(id, _)| id).collect()

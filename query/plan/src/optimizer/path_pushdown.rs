@@ -9,7 +9,7 @@ pub fn run(query: &mut Query) {
     let mut found = false;
     for plan in query.plans() {
         plan.walk(&mut |node| {
-            found = found || node.expressions().into_iter().any(has_path) || !aggregated_lengths(node).is_empty()
+            found = found || node.expressions().into_iter().any(has_path) || !aggregated_lengths(node).is_empty();
         });
     }
     if found {
