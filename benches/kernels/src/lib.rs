@@ -4,6 +4,7 @@
 
 use std::hint::black_box;
 use stoa_kernels::bitpack::{self, BLOCK};
+use stoa_kernels::search::{Fingerprint, Marks};
 use stoa_kernels::{Isa, compare, filter, grouped, mask, probe};
 
 /// Receives the name of a case and a function that runs it once at an instruction set level.
@@ -17,6 +18,7 @@ pub fn visit(case: &mut Visitor<'_>) {
     moves(case);
     aggregates(case);
     probes(case);
+    searches(case);
 }
 
 /// Reproducible numbers (splitmix64).
@@ -85,6 +87,14 @@ fn selective_reads(case: &mut Visitor<'_>) {
     let runs = stoa_kernels::runs::RunStarts::new(&ends).expect("short runs");
     let (passing, mut out) = (Numbers(1).mask(50), [u64::MAX; BLOCK / 64]);
     case("retain_runs", &mut |isa| runs.retain_with(isa, &passing, 0, black_box(&mut out)));
+}
+
+/// Strings of 16 bytes.
+fn searches(case: &mut Visitor<'_>) {
+    let text: Vec<u8> = Numbers(6).below(256, 16 * BLOCK).into_iter().map(|byte| byte as u8).collect();
+    let (mut marks, fingerprint) = (Marks::default(), Fingerprint::default());
+    case("search/needle", &mut |isa| assert!(marks.find_needle_with(isa, &text, black_box(&text[100..108]))));
+    case("search/fingerprint", &mut |isa| assert!(!marks.find_fingerprint_with(isa, &text, black_box(&fingerprint))));
 }
 
 fn comparisons(case: &mut Visitor<'_>) {

@@ -111,6 +111,12 @@ impl LikePattern {
         (parsed.min_length() > 0).then_some(parsed)
     }
 
+    /// The same pattern as a necessary condition only.
+    #[must_use]
+    pub fn widened(self) -> LikePattern {
+        LikePattern { is_exact: false, ..self }
+    }
+
     /// If false, the pattern was widened, and its matches are only candidates.
     #[must_use]
     pub fn is_exact(&self) -> bool {

@@ -194,6 +194,12 @@ fn by_buffer(strings: &StringViewArray) -> Vec<Vec<Candidate>> {
     all
 }
 
+/// The literals that a case-sensitive regular expression requires, if they are long enough to exclude many strings.
+pub(super) fn regex_prefilter(pattern: &str) -> Option<LikePattern> {
+    let like = stoa_functions::like_superset(pattern).filter(|like| like.matches(ESCAPE).count() >= 3)?;
+    LikePattern::parse(&like, ESCAPE, false).map(LikePattern::widened)
+}
+
 fn regex(pattern: &str, case_insensitive: bool) -> Result<Regex> {
     let built = RegexBuilder::new(pattern).case_insensitive(case_insensitive).dot_matches_new_line(true).build();
     built.map_err(|e| Error::User(format!("invalid regular expression '{pattern}': {e}")))

@@ -1,17 +1,17 @@
 //! Recognizes the conjuncts that storage can evaluate on the bytes of strings.
 
 use stoa_columnstore::predicate::{LikePattern, TextFilter, TextTest};
-use stoa_plan::functions::{Function, TextFunction};
+use stoa_plan::functions::{Function, PatternFunction, TextFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, UnaryOp, Value};
 
 use super::Parameters;
-use super::pattern::ESCAPE;
+use super::pattern::{ESCAPE, regex_prefilter};
 
 /// The depth of NOT and OR that is followed.
 const MAX_DEPTH: usize = 16;
 
-/// The text filter of a conjunct over one column: IN, LIKE, ILIKE and substring tests with constants, their negations, and
-/// disjunctions of patterns.
+/// The text filter of a conjunct over one column: IN, LIKE, ILIKE, regular expressions and substring tests with constants, their
+/// negations, and disjunctions of patterns.
 pub(crate) fn text_filter(expr: &Expr, parameters: &Parameters) -> Option<TextFilter> {
     recognize(expr, parameters, MAX_DEPTH)
 }
@@ -28,6 +28,14 @@ fn recognize(expr: &Expr, parameters: &Parameters, depth: usize) -> Option<TextF
                 _ => None,
             };
             like(patterns(left)?.into_iter().chain(patterns(right)?).collect(), false)
+        }
+        Expr::Binary { op: op @ (BinaryOp::RegexMatch | BinaryOp::RegexNotMatch), left, right, .. } if is_column(left) => {
+            like(vec![regex_prefilter(constant(right, parameters)?)?], *op == BinaryOp::RegexNotMatch)
+        }
+        Expr::Function { function: Function::Pattern(PatternFunction::Like), args, .. }
+            if args.len() == 2 && is_column(&args[0]) =>
+        {
+            like(vec![regex_prefilter(constant(&args[1], parameters)?)?], false)
         }
         Expr::InList { input, list, negated } if is_column(input) => {
             let values = list.iter().map(|item| constant(item, parameters).map(|text| text.as_bytes().to_vec()));

@@ -56,6 +56,7 @@ pub use interval::{by_length, in_words, write_interval, write_time};
 pub use mysql::SeededRandom;
 pub use number::scaled_quotient;
 pub use operator::SEVERAL_ROWS;
+pub use regexp::literals::like_superset;
 pub use regexp::{check_regex, regex};
 pub use text::digits_behind_point;
 pub use time::at;

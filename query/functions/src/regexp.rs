@@ -3,6 +3,7 @@
 
 mod characters;
 pub(crate) mod lists;
+pub(crate) mod literals;
 pub(crate) mod occurrences;
 mod runs;
 

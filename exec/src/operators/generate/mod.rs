@@ -102,7 +102,8 @@ impl Args {
         match self {
             Args::Series { start, .. } => Values::numbers(start.data_type(), room),
             Args::Elements(elements, ty) => Values::elements(elements, *ty),
-            Args::Texts { .. } | Args::Json { .. } => Values::texts(room),
+            Args::Texts { texts, .. } => Values::Pieces(texts.as_string_view(), Vec::with_capacity(room)),
+            Args::Json { .. } => Values::texts(room),
         }
     }
 

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, StringViewArray};
 use regex::Regex;
+use stoa_kernels::views::{INLINE, view};
+use stoa_kernels::window::{BYTES, Window};
 use stoa_plan::TableFunction;
 
 use crate::{Error, Result};
@@ -76,8 +78,37 @@ impl By {
 }
 
 impl Pieces {
+    /// Appends the views of the next pieces of a row, at most `most`. They refer to the buffers of `texts`.
+    pub fn take(&mut self, texts: &StringViewArray, row: usize, most: usize, out: &mut Vec<u128>) {
+        let (text, own, full) = (texts.value(row), texts.views()[row], out.len().saturating_add(most));
+        let (bytes, buffer, offset) = if own as u32 <= INLINE {
+            (&texts.views().inner()[row * 16..], 0, 4)
+        } else {
+            (texts.data_buffers()[(own >> 64) as u32 as usize].as_slice(), (own >> 64) as u32, (own >> 96) as u32)
+        };
+        let view_of = move |piece: Range<usize>| view(bytes, buffer, offset + piece.start as u32, piece.len() as u32);
+        // One mask has the separators of several short pieces.
+        if let (Separator::Byte(byte @ 1..), Some(mut start)) = (&self.by, self.next) {
+            for at in (start..text.len()).step_by(BYTES) {
+                let mut separators = Window::at(text.as_bytes(), at).equal(*byte);
+                while separators != 0 && out.len() < full {
+                    let end = at + separators.trailing_zeros() as usize;
+                    out.push(view_of(start..end));
+                    (start, separators) = (end + 1, separators & (separators - 1));
+                }
+                if out.len() == full {
+                    break;
+                }
+            }
+            self.next = (out.len() == full).then_some(start);
+            out.extend(self.next.is_none().then(|| view_of(start..text.len())));
+        } else {
+            out.extend(std::iter::from_fn(|| self.next(text)).take(most).map(view_of));
+        }
+    }
+
     /// The next piece of the text.
-    pub fn next<'t>(&mut self, text: &'t str) -> Option<&'t str> {
+    fn next(&mut self, text: &str) -> Option<Range<usize>> {
         let start = self.next?;
         let rest = &text[start..];
         let between = match &self.by {
@@ -88,7 +119,7 @@ impl Pieces {
             Separator::Regex(regex) => following(regex, text, start),
         };
         self.next = between.as_ref().map(|between| between.end);
-        Some(&text[start..between.map_or(text.len(), |between| between.start)])
+        Some(start..between.map_or(text.len(), |between| between.start))
     }
 }
 
@@ -111,7 +142,7 @@ mod tests {
 
     fn split(text: &str, by: Separator) -> Vec<&str> {
         let mut pieces = Pieces { by, next: Some(0) };
-        std::iter::from_fn(|| pieces.next(text)).collect()
+        std::iter::from_fn(|| pieces.next(text)).map(|piece| &text[piece]).collect()
     }
 
     #[test]

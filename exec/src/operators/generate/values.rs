@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, Int64Array, StringViewBuilder, TimestampMicrosecondArray, new_null_array};
+use arrow::array::{Array, ArrayRef, Int64Array, StringViewArray, StringViewBuilder, TimestampMicrosecondArray, new_null_array};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::datatypes::DataType as Arrow;
 use stoa_plan::DataType;
@@ -17,6 +17,8 @@ pub(super) enum Values<'a> {
     /// Argument and row of each.
     Elements(&'a [ArrayRef], DataType, Vec<(usize, usize)>),
     Texts(StringViewBuilder),
+    /// Views of substrings.
+    Pieces(&'a StringViewArray, Vec<u128>),
 }
 
 impl<'a> Values<'a> {
@@ -42,10 +44,10 @@ impl<'a> Values<'a> {
                 *next += count;
                 count
             }
-            (Values::Texts(out), Cursor::Pieces(pieces), Args::Texts { texts, .. }) => {
-                let texts = texts.as_string_view();
-                let pieces = std::iter::from_fn(|| pieces.next(texts.value(row))).take(most);
-                pieces.map(|piece| out.append_value(piece)).count()
+            (Values::Pieces(texts, out), Cursor::Pieces(pieces), Args::Texts { .. }) => {
+                let before = out.len();
+                pieces.take(texts, row, most, out);
+                out.len() - before
             }
             (Values::Texts(out), Cursor::Made(values), _) => values.take(most).map(|value| out.append_value(value)).count(),
             _ => 0,
@@ -58,6 +60,7 @@ impl<'a> Values<'a> {
             Values::Integers(out) | Values::Times(out) => out.push(0),
             Values::Elements(elements, _, out) => out.push((elements.len(), 0)),
             Values::Texts(out) => out.append_null(),
+            Values::Pieces(_, out) => out.push(0),
         }
     }
 
@@ -72,6 +75,12 @@ impl<'a> Values<'a> {
                 arrow::compute::interleave(&arrays, &out)?
             }
             Values::Texts(mut out) => Arc::new(out.finish()),
+            Values::Pieces(texts, out) => {
+                let are_inline = out.iter().all(|view| *view as u32 <= stoa_kernels::views::INLINE);
+                let buffers = if are_inline { vec![] } else { texts.data_buffers().to_vec() };
+                // SAFETY: each view is empty, or of a part of a string in these buffers that is cut between characters.
+                Arc::new(unsafe { StringViewArray::new_unchecked(out.into(), buffers, nulls) })
+            }
         })
     }
 }
