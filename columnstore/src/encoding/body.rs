@@ -223,7 +223,7 @@ impl Body {
             (Body::Constant(_), FilterPlan::Entries(set), _) => {
                 *out = [if set.word_from(0) & 1 == 1 { u64::MAX } else { 0 }; WORDS];
             }
-            (Body::Dictionary(body), FilterPlan::Entries(set), _) => body.mask(set, block, out),
+            (Body::Dictionary(body), FilterPlan::Entries(set), _) => body.mask(set, block, current, out),
             (Body::BitPacked(body), FilterPlan::Residuals(c), _) => body.mask(c, block, current, out),
             (Body::Delta(body), FilterPlan::Residuals(c), _) => body.mask(c, block, out),
             (Body::Plain(body), FilterPlan::Values, _) => body.mask(kind, condition, block, out),

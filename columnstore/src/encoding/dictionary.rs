@@ -16,7 +16,7 @@ use hashbrown::{DefaultHashBuilder, HashTable};
 use stoa_kernels::bitpack::Affine;
 
 use super::condition::Kind;
-use super::entries::{self, EntrySet, Shape};
+use super::entries::{self, EntrySet};
 use super::layout::{self, Reader};
 use super::packed::{self, PackedBlocks};
 use super::values::Keys;
@@ -173,18 +173,10 @@ impl Dictionary {
         entries::gather(&self.entries, kind, &codes, nulls)
     }
 
-    /// Which rows of a block have an entry of the set.
-    pub(super) fn mask(&self, set: &EntrySet, block: usize, out: &mut [u64; WORDS]) {
-        match set.shape {
-            Shape::Nothing => *out = [0; WORDS],
-            Shape::Everything => *out = [u64::MAX; WORDS],
-            Shape::Range(low, high) => self.codes.range(block, low, high, out),
-            Shape::Outside(low, high) => {
-                self.codes.range(block, low, high, out);
-                out.iter_mut().for_each(|word| *word = !*word);
-            }
-            Shape::Scattered => self.codes.members(block, &set.bits, out),
-        }
+    /// Which of the `current` rows of a block have an entry of the set.
+    pub(super) fn mask(&self, set: &EntrySet, block: usize, current: &[u64], out: &mut [u64; WORDS]) {
+        out[..current.len()].copy_from_slice(current);
+        self.codes.probe(block, 0, &set.bits, out);
     }
 }
 

@@ -145,12 +145,6 @@ impl PackedBlocks {
         }
     }
 
-    /// Which values of a block have their bit set in `set`; the set has a bit for every value that occurs.
-    pub(super) fn members(&self, block: usize, set: &[u64], out: &mut [u64; WORDS]) {
-        *out = [u64::MAX; WORDS];
-        self.probe(block, 0, set, out);
-    }
-
     /// Clears the bits of the values of a block that are not in a set, whose first bit stands for the value `first`.
     pub(super) fn probe(&self, block: usize, first: i128, set: &[u64], mask: &mut [u64; WORDS]) {
         if let Ok(offset) = i64::try_from(i128::from(self.base(block)) - first)
