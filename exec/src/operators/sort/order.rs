@@ -48,9 +48,7 @@ impl OrderKeys {
         let (word, second) = Word::new(&pieces);
         let words = |second: Word| {
             let mut words = vec![0; rows];
-            let fill = |(words, keys): (&mut [u64], &Rows)| {
-                words.iter_mut().zip(keys).for_each(|(word, key)| *word = second.of(key.data()));
-            };
+            let fill = |(words, keys): (&mut [u64], &Rows)| second.fill(keys, words, |slot, _, word| *slot = word);
             words.par_chunks_mut(PIECE).zip(&pieces).for_each(fill);
             words
         };
@@ -82,9 +80,7 @@ impl OrderKeys {
     pub fn all(&self) -> Vec<Prefixed> {
         let mut all = vec![(0, 0); self.pieces.iter().map(Rows::num_rows).sum()];
         let fill = |(piece, (rows, keys)): (usize, (&mut [Prefixed], &Rows))| {
-            for ((row, key), number) in rows.iter_mut().zip(keys).zip((piece * PIECE) as u32..) {
-                *row = (self.word.of(key.data()), number);
-            }
+            self.word.fill(keys, rows, |slot, row, word| *slot = (word, (piece * PIECE + row) as u32));
         };
         match self.pieces.len() {
             0 | 1 => all.chunks_mut(PIECE).zip(&self.pieces).enumerate().for_each(fill),
@@ -233,6 +229,7 @@ mod tests {
         let converter = RowConverter::new(vec![SortField::new(DataType::Utf8View)]).unwrap();
         let keys = OrderKeys::new(&converter, &[column], texts.len(), cancel)?;
         let mut rows: Vec<Prefixed> = (0..texts.len() as u32).map(|row| keys.prefixed(row)).collect();
+        assert_eq!(rows, keys.all());
         keys.sort(&mut rows, cancel)?;
         Ok(rows.into_iter().map(|(_, row)| row).collect())
     }

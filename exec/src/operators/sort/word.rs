@@ -32,8 +32,10 @@ struct Group {
 }
 
 impl Group {
-    fn of(self, key: &[u8]) -> u64 {
-        (piece(key, self.piece) >> self.shift) & (u64::MAX >> (64 - self.bits))
+    /// A group of 64 bits is the only one, so the word is still zero when the shift wraps.
+    #[inline]
+    fn append(self, word: u64, piece: u64) -> u64 {
+        word.wrapping_shl(self.bits) | ((piece >> self.shift) & (u64::MAX >> (64 - self.bits)))
     }
 }
 
@@ -116,9 +118,27 @@ impl Word {
         self.groups.is_empty()
     }
 
+    /// Calls `set` with the word of each key and its slot. Extracting one group from many keys at a time vectorizes.
+    pub fn fill<T>(&self, keys: &Rows, slots: &mut [T], set: impl Fn(&mut T, usize, u64)) {
+        const STEP: usize = 128;
+        let (mut keys, mut loaded, mut pieces) = (keys.iter(), [&[][..]; STEP], [0; STEP]);
+        for (step, slots) in slots.chunks_mut(STEP).enumerate() {
+            let (loaded, mut words) = (&mut loaded[..slots.len()], [0u64; STEP]);
+            loaded.iter_mut().zip(&mut keys).for_each(|(loaded, key)| *loaded = key.data());
+            for groups in self.groups.chunk_by(|a, b| a.piece == b.piece) {
+                pieces.iter_mut().zip(&*loaded).for_each(|(bits, key)| *bits = piece(key, groups[0].piece));
+                for group in groups {
+                    words.iter_mut().zip(&pieces[..slots.len()]).for_each(|(word, piece)| *word = group.append(*word, *piece));
+                }
+            }
+            slots.iter_mut().zip(&words).enumerate().for_each(|(at, (slot, word))| set(slot, step * STEP + at, *word));
+        }
+    }
+
     /// The word of a key.
+    #[inline]
     pub fn of(&self, key: &[u8]) -> u64 {
-        self.groups.iter().fold(0, |word, group| word.checked_shl(group.bits).unwrap_or(0) | group.of(key))
+        self.groups.iter().fold(0, |word, group| group.append(word, piece(key, group.piece)))
     }
 }
 
@@ -136,6 +156,7 @@ fn next_gap(bits: u64, top: u32) -> u32 {
 }
 
 /// The eight bytes of a key from a multiple of eight on, with zeros behind its end.
+#[inline]
 pub(super) fn piece(key: &[u8], at: usize) -> u64 {
     let start = at * 8;
     if let Some(bytes) = key.get(start..start + 8) {

@@ -15,7 +15,7 @@ pub(super) fn column(call: &Call, sorted: &Sorted<'_>) -> Result<ArrayRef> {
     let places = &sorted.places;
     let mut ranks = Vec::with_capacity(sorted.rows.rows);
     match call.function {
-        RowNumber => places.partitions().for_each(|partition| ranks.extend(1..=partition.len() as i64)),
+        RowNumber => places.partitions().for_each(|partition| ranks.extend((0..partition.len()).map(|row| row as i64 + 1))),
         Rank => each(sorted, |partition, peers, _| {
             ranks.resize(peers.end, (peers.start - partition.start + 1) as i64);
         }),
