@@ -2,12 +2,13 @@
 
 use arrow::array::{Array, ArrayRef, AsArray, Int32Array, IntervalMonthDayNanoArray, TimestampMicrosecondArray};
 use arrow::buffer::NullBuffer;
-use arrow::datatypes::{DataType as Arrow, IntervalMonthDayNano, IntervalMonthDayNanoType, TimestampMicrosecondType};
+use arrow::datatypes::{DataType as Arrow, Date32Type, IntervalMonthDayNano, IntervalMonthDayNanoType, TimestampMicrosecondType};
 use stoa_functions::calendar::{DAY, civil, days_of, iso_week, moved, weekday};
 use stoa_functions::masks::extremes;
 use stoa_functions::unit::Unit;
 use stoa_kernels::calendar::ZERO_DAY;
 use stoa_kernels::divide::Divisor;
+use stoa_kernels::elementwise;
 use stoa_plan::DataType;
 
 use super::arithmetic::{both_nulls, nothing};
@@ -90,6 +91,14 @@ impl Part {
         }
     }
 
+    /// The first day of a range of dates or timestamps and the part of each day, unless the range exceeds `max_days`.
+    fn table(self, (low, high): (i128, i128), ty: DataType, max_days: i128) -> Option<(i64, Vec<i32>)> {
+        let unit = i128::from(if ty == DataType::Timestamp { DAY } else { 1 });
+        let (low, high) = (low.div_euclid(unit), high.div_euclid(unit));
+        (self.is_of_days() && high >= low && high - low < max_days)
+            .then(|| (low as i64, (low as i64..=high as i64).map(|day| self.of_day(day) as i32).collect()))
+    }
+
     /// The values that the part takes for days of a range, or for timestamps.
     pub(crate) fn range(self, (low, high): (i128, i128), ty: DataType) -> Option<(i128, i128)> {
         let unit = i128::from(if ty == DataType::Timestamp { DAY } else { 1 });
@@ -132,14 +141,7 @@ const TABLE_DAYS: i128 = 25_600;
 
 impl DatePart {
     pub(crate) fn new(part: Part, input: Compiled, ty: DataType) -> DatePart {
-        let unit = i128::from(if input.ty == DataType::Timestamp { DAY } else { 1 });
-        let days = input.bounds.range.map(|(low, high)| (low.div_euclid(unit), high.div_euclid(unit)));
-        let table = match days {
-            Some((low, high)) if part.is_of_days() && high >= low && high - low < TABLE_DAYS => {
-                Some((low as i64, (low as i64..=high as i64).map(|day| part.of_day(day) as i32).collect()))
-            }
-            _ => None,
-        };
+        let table = input.bounds.range.and_then(|range| part.table(range, input.ty, TABLE_DAYS));
         DatePart { part, input, ty, table }
     }
 
@@ -149,16 +151,27 @@ impl DatePart {
         if let Part::Start(unit) = self.part {
             return starts(unit, &value);
         }
-        if let (Some((first, table)), Arrow::Date32) = (&self.table, value.array().data_type()) {
-            let days = value.array().as_primitive::<arrow::datatypes::Date32Type>().values();
+        let own = if self.table.is_none() && self.part.is_of_days() { self.table_of_batch(value.array()) } else { None };
+        let table = self.table.as_ref().or(own.as_ref());
+        if let (Some((first, table)), Arrow::Date32) = (table, value.array().data_type()) {
+            let days = value.array().as_primitive::<Date32Type>().values();
             let first = *first as i32;
             let out: Vec<i32> =
                 days.iter().map(|d| table.get(d.wrapping_sub(first) as u32 as usize).copied().unwrap_or(0)).collect();
             return self.of_type(&value, Int32Array::new(out.into(), nulls));
         }
         let ints = Ints::<i64>::of(&value)?;
-        let out = self.values(ints.all());
+        let out = self.values(ints.all(), table);
         self.of_type(&value, Int32Array::new(out.into(), nulls))
+    }
+
+    /// Even without known bounds, a batch often spans far fewer days than it has rows.
+    fn table_of_batch(&self, array: &ArrayRef) -> Option<(i64, Vec<i32>)> {
+        let (low, high) = match array.as_primitive_opt::<Date32Type>() {
+            Some(days) => elementwise::extremes(days.values()).map(|(low, high)| (i64::from(low), i64::from(high)))?,
+            None => extremes(array.as_primitive_opt::<TimestampMicrosecondType>()?.values(), array.nulls())?,
+        };
+        self.part.table((low.into(), high.into()), self.input.ty, array.len() as i128 / 2)
     }
 
     fn of_type(&self, value: &Evaluated, out: Int32Array) -> Result<Evaluated> {
@@ -167,9 +180,9 @@ impl DatePart {
     }
 
     /// The part of each day or time.
-    fn values(&self, values: &[i64]) -> Vec<i32> {
+    fn values(&self, values: &[i64], table: Option<&(i64, Vec<i32>)>) -> Vec<i32> {
         let day = |value: &i64| if self.input.ty == DataType::Timestamp { value.div_euclid(DAY) } else { *value };
-        match (self.part, &self.table) {
+        match (self.part, table) {
             (Part::Hour, _) => clock::<3_600_000_000, 24>(values),
             (Part::Minute, _) => clock::<60_000_000, 60>(values),
             (Part::Second, _) => clock::<1_000_000, 60>(values),
@@ -262,7 +275,7 @@ impl IntervalArithmetic {
         // Without months an interval is one step for all rows, which fails for none if it does not for the extremes.
         if right.is_scalar()
             && let Some(step) = moved(0, spans.value(0), sign).filter(|_| spans.value(0).months == 0)
-            && let Some(ends) = stoa_kernels::elementwise::extremes(ints.all())
+            && let Some(ends) = elementwise::extremes(ints.all())
             && [ends.0, ends.1].iter().all(|end| end.checked_mul(unit).and_then(|time| time.checked_add(step)).is_some())
         {
             let times = ints.all().iter().map(|value| value * unit + step);
@@ -310,10 +323,16 @@ impl IntervalArithmetic {
         let days = left.1 == DataType::Date && right.1 == DataType::Date;
         let unit = |ty| if ty == DataType::Date && !days { DAY } else { 1 };
         let (a, b) = (unit(left.1), unit(right.1));
-        let values: Vec<i64> =
-            (0..rows).map(|row| at(&l, row).wrapping_mul(a).wrapping_sub(at(&r, row).wrapping_mul(b))).collect();
+        let values: Vec<i64> = if a == b && l.all().len() == r.all().len() {
+            elementwise::zip(l.all(), r.all(), i64::wrapping_sub)
+        } else {
+            (0..rows).map(|row| at(&l, row).wrapping_mul(a).wrapping_sub(at(&r, row).wrapping_mul(b))).collect()
+        };
         if self.ty != DataType::Interval {
             return from_i64(values, nulls, self.ty);
+        }
+        if !days && elementwise::fold(&values, true, |all, micros| all & (1 - DAY..DAY).contains(&micros)) {
+            return Ok(spans(elementwise::map(&values, |micros| IntervalMonthDayNano::new(0, 0, micros * 1000)), nulls));
         }
         let span = |v: i64| {
             let (d, micros) = if days { (v, 0) } else { (v / DAY, v % DAY) };

@@ -15,12 +15,17 @@ pub fn by_length(array: ArrayRef) -> ArrayRef {
     if *array.data_type() != DataType::Interval(IntervalUnit::MonthDayNano) {
         return array;
     }
-    let spans: IntervalMonthDayNanoArray = array.as_primitive::<IntervalMonthDayNanoType>().unary(whole);
-    Arc::new(spans)
+    let spans: &IntervalMonthDayNanoArray = array.as_primitive();
+    if spans.values().iter().all(is_normalized) { array } else { Arc::new(spans.unary::<_, IntervalMonthDayNanoType>(whole)) }
+}
+
+#[inline]
+fn is_normalized(span: &IntervalMonthDayNano) -> bool {
+    span.months == 0 && (0..30).contains(&span.days) && (0..DAY).contains(&span.nanoseconds)
 }
 
 fn whole(span: IntervalMonthDayNano) -> IntervalMonthDayNano {
-    if span.months == 0 && (0..30).contains(&span.days) && (0..DAY).contains(&span.nanoseconds) {
+    if is_normalized(&span) {
         return span;
     }
     let (days, nanos) = (i64::from(span.months) * 30 + i64::from(span.days) + span.nanoseconds / DAY, span.nanoseconds % DAY);
