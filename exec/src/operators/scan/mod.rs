@@ -165,8 +165,14 @@ impl ScanInput<'_> {
                 FilterKeys::Integers(keys, _) => {
                     // NULL keys cost nothing to drop here, while the join would copy all columns for them.
                     let has_nulls = || !self.selective && table.column_statistics(ordinal).is_some_and(|known| known.nulls > 0);
-                    let not_null =
-                        || has_nulls().then_some(ScanPredicate { ordinal, predicate: Predicate::IsNotNull, optional: false });
+                    let not_null = || {
+                        has_nulls().then_some(ScanPredicate {
+                            ordinal,
+                            predicate: Predicate::IsNotNull,
+                            optional: false,
+                            text: None,
+                        })
+                    };
                     ScanPredicate::of_keys(ordinal, keys.clone(), self.layout_column(column).bounds).or_else(not_null)
                 }
                 FilterKeys::Strings(strings)

@@ -76,7 +76,7 @@ impl ScanSource {
             _ => false,
         };
         self.predicates.retain(|known| known.ordinal != ordinal || !is_same(&known.predicate));
-        self.predicates.push(ScanPredicate { ordinal, predicate, optional: false });
+        self.predicates.push(ScanPredicate { ordinal, predicate, optional: false, text: None });
         true
     }
 
