@@ -1,12 +1,12 @@
 //! From 64 comparisons to one word of a mask: the step that LLVM does not find by itself.
 //!
-//! A [`Level`] is a token that proves its CPU features; [`run_level`] makes one and compiles a body for it. The scalar
-//! token is the specification.
+//! A [`Level`] is a token that proves its CPU features; [`run_level`] makes one and compiles a body for it. The portable
+//! [`Baseline`] is the specification; aarch64 has its own.
 
 /// Unsigned integers that ranges are compared as: 1, 2, 4 or 8 bytes.
 pub(crate) trait Bits: Copy + PartialOrd {
     /// Bit `i` is set if `values[i] - low <= span`, wrapping, unsigned.
-    fn scalar(values: &[Self; 64], low: Self, span: Self) -> u64;
+    fn baseline(values: &[Self; 64], low: Self, span: Self) -> u64;
     /// The same with AVX2.
     ///
     /// # Safety
@@ -59,7 +59,7 @@ macro_rules! run_level {
                 )
             }
             _ => {
-                let $level = $crate::compare::bits::Scalar;
+                let $level = $crate::compare::bits::Baseline;
                 $body
             }
         }
@@ -67,16 +67,21 @@ macro_rules! run_level {
 }
 pub(crate) use run_level;
 
-/// The token of the lowest level.
-#[derive(Clone, Copy)]
-pub(crate) struct Scalar;
+#[cfg(target_arch = "aarch64")]
+pub(crate) use super::neon::Baseline;
 
-impl Level for Scalar {
+/// The token of the lowest level.
+#[cfg(not(target_arch = "aarch64"))]
+#[derive(Clone, Copy)]
+pub(crate) struct Baseline;
+
+#[cfg(not(target_arch = "aarch64"))]
+impl Level for Baseline {
     const ISA: crate::Isa = crate::Isa::Scalar;
 
     #[inline(always)]
     fn in_range<T: Bits>(self, values: &[T; 64], low: T, span: T) -> u64 {
-        T::scalar(values, low, span)
+        T::baseline(values, low, span)
     }
 
     #[inline(always)]
@@ -90,6 +95,7 @@ impl Level for Scalar {
 }
 
 /// Eight flags become a byte by one multiplication: the product's top byte gathers them without carries.
+#[cfg(not(target_arch = "aarch64"))]
 #[inline(always)]
 fn pack_bytes(flags: &[u8; 64]) -> u64 {
     let mut bits = 0;
@@ -102,10 +108,11 @@ fn pack_bytes(flags: &[u8; 64]) -> u64 {
     bits
 }
 
+#[cfg(not(target_arch = "aarch64"))]
 macro_rules! scalar {
     ($type:ty) => {
         #[inline(always)]
-        fn scalar(values: &[$type; 64], low: $type, span: $type) -> u64 {
+        fn baseline(values: &[$type; 64], low: $type, span: $type) -> u64 {
             let mut flags = [0u8; 64];
             for (flag, value) in flags.iter_mut().zip(values) {
                 *flag = u8::from(value.wrapping_sub(low) <= span);
@@ -115,7 +122,7 @@ macro_rules! scalar {
     };
 }
 
-#[cfg(not(target_arch = "x86_64"))]
+#[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod portable {
     use super::{Bits, pack_bytes};
     macro_rules! portable { ($($type:ty),*) => { $(impl Bits for $type { scalar!($type); })* }; }

@@ -5,6 +5,8 @@
 
 pub(crate) mod bits;
 mod element;
+#[cfg(target_arch = "aarch64")]
+mod neon;
 
 pub use element::Element;
 

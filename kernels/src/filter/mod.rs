@@ -1,5 +1,8 @@
 //! Compress: the values whose mask bit is set, by byte width.
 
+#[cfg(target_arch = "aarch64")]
+mod neon;
+
 use crate::isa::{Isa, isa};
 use crate::mask::{popcount_with, words};
 
@@ -184,6 +187,9 @@ macro_rules! width {
                         Isa::Avx512 => $avx512(values, mask, out.cast()),
                         #[cfg(target_arch = "x86_64")]
                         Isa::Avx2 => $avx2(values, mask, out.cast()),
+                        #[cfg(target_arch = "aarch64")]
+                        _ => neon::compress::<$as>(values, mask, out.cast()),
+                        #[cfg(not(target_arch = "aarch64"))]
                         _ => plain::<$as>(values, mask, out.cast()),
                     }
                 }
@@ -195,6 +201,7 @@ macro_rules! width {
 
 /// # Safety
 /// As [`sealed::Width::filter`].
+#[cfg(not(target_arch = "aarch64"))]
 unsafe fn plain<T: Copy>(values: &[T], mask: &[u64], out: *mut T) {
     // SAFETY: what the caller promises.
     unsafe { scalar(values, mask, out) }
