@@ -1,6 +1,6 @@
 # What the steps of .ci/run need: `install_STEP` runs before `step_STEP`, usually while the compiler works.
 
-# Installs Debian's package $1 if that is possible.
+# Installs Debian's package $1 if that is possible. Further arguments go to apt-get.
 install() {
     command -v apt-get >/dev/null || return
     local sudo=""
@@ -9,7 +9,7 @@ install() {
         sudo="sudo -n"
     fi
     echo "installing $1"
-    { $sudo apt-get update -qq && DEBIAN_FRONTEND=noninteractive $sudo apt-get install -qq -y "$1"; } >/dev/null || return
+    { $sudo apt-get update -qq && DEBIAN_FRONTEND=noninteractive $sudo apt-get install -qq -y "$@"; } >/dev/null || return
 }
 
 # Whether the program $1 is there, installing Debian's package $2 if it is not and that is possible.
@@ -67,6 +67,26 @@ install_tests() {
     { have ip iproute2 && have unshare util-linux && have nsenter util-linux; } ||
         skipped "network partitions and full disks need ip, unshare and nsenter"
 }
+
+arm_target=aarch64-unknown-linux-gnu
+
+rust_targets_arm() { [ -d "$(rustc --print sysroot)/lib/rustlib/$arm_target" ]; }
+
+# A standard library only works with the compiler that built it, so conda-forge's comes with a second toolchain.
+install_conda_rust() {
+    micromamba create --quiet --yes --prefix "$tools/rust-aarch64" --override-channels --channel conda-forge \
+        rust=1.94.0 "rust-std-$arm_target=1.94.0"
+}
+
+install_arm() {
+    # The recommended packages would register the emulator with the kernel.
+    { command -v qemu-aarch64 >/dev/null || install qemu-user --no-install-recommends; } &&
+        have aarch64-linux-gnu-gcc gcc-aarch64-linux-gnu &&
+        { [ -e /usr/aarch64-linux-gnu/lib/libc.so ] || install libc6-dev-arm64-cross; } &&
+        { rust_targets_arm || [ -x "$tools/rust-aarch64/bin/cargo" ] || timeout 120 rustup target add "$arm_target" || install_conda_rust; }
+}
+
+install_arm_full() { install_arm; }
 
 # dbt needs another version of a driver, so it has its own environment.
 install_mysql() {

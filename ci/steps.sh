@@ -29,6 +29,19 @@ step_js_lints() {
     checked '*.js' '*.mjs' '*.cjs' | NODE_PATH="$tools/eslint/node_modules" xargs "$tools/eslint/node_modules/.bin/eslint" --config ci/eslint.config.cjs
 }
 
+# `cargo test` for aarch64, under emulation.
+arm_test() (
+    if ! rust_targets_arm; then
+        # The toolchain of `install_conda_rust` is one release older than `if let` guards.
+        export PATH="$tools/rust-aarch64/bin:$PATH" RUSTC_BOOTSTRAP=1 RUSTFLAGS="-Zcrate-attr=feature(if_let_guard)"
+    fi
+    cargo test --config ci/arm.toml --profile emulated --target-dir "$target/arm" --locked --ignore-rust-version "$@"
+)
+
+step_arm() {
+    arm_test --package stoa-kernels --tests
+}
+
 step_wheel() {
     rm -rf "$tools/wheels"
     "$tools/main/bin/maturin" build --manifest-path python/Cargo.toml --profile dev --features after-tests --out "$tools/wheels"

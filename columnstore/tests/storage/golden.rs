@@ -1,6 +1,6 @@
 //! The format pinned: what this program writes is what this version always wrote, and what older ones wrote it reads.
 //!
-//! `STOA_REGENERATE=1 cargo test -p stoa-columnstore golden` writes the files again. Files of a released format are never replaced:
+//! `STOA_REGENERATE=1 cargo test -p stoa-columnstore TEST` rewrites the files of a test. Files of a released format are never replaced:
 //! a change of the format gets a new version and files of its own, and fields that are added to messages get files of their own.
 
 use std::fs;
@@ -15,7 +15,7 @@ const ROWS: i64 = 1500;
 /// and the empty fields for child columns and declarations.
 const WRITTEN: &str = "v3-declarations";
 
-fn golden(name: &str) -> PathBuf {
+pub fn golden(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name)
 }
 
@@ -70,7 +70,7 @@ fn files(root: &Path, folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     found
 }
 
-fn copy(from: &Path, to: &Path) {
+pub fn copy(from: &Path, to: &Path) {
     for (path, bytes) in files(from, from) {
         let path = to.join(path);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -82,11 +82,20 @@ fn copy(from: &Path, to: &Path) {
 fn golden_files_are_written_byte_for_byte() {
     let folder = tempfile::tempdir().unwrap();
     write(folder.path());
-    if std::env::var("STOA_REGENERATE").is_ok_and(|v| v == "1") {
-        let _ = fs::remove_dir_all(golden(WRITTEN));
-        copy(folder.path(), &golden(WRITTEN));
+    assert_written(folder.path(), WRITTEN);
+}
+
+pub fn regenerates() -> bool {
+    std::env::var("STOA_REGENERATE").is_ok_and(|v| v == "1")
+}
+
+/// Compares a data directory with the golden one of this name.
+pub fn assert_written(root: &Path, name: &str) {
+    if regenerates() {
+        let _ = fs::remove_dir_all(golden(name));
+        copy(root, &golden(name));
     }
-    let (written, pinned) = (files(folder.path(), folder.path()), files(&golden(WRITTEN), &golden(WRITTEN)));
+    let (written, pinned) = (files(root, root), files(&golden(name), &golden(name)));
     let names = |files: &[(PathBuf, Vec<u8>)]| files.iter().map(|f| f.0.clone()).collect::<Vec<_>>();
     assert_eq!(names(&written), names(&pinned));
     for ((path, written), (_, pinned)) in written.iter().zip(&pinned) {

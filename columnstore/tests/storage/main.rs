@@ -8,6 +8,7 @@ mod golden;
 mod limits;
 mod maintenance;
 mod nested;
+mod portable;
 mod replication;
 mod rows;
 mod snapshot_order;
