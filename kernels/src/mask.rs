@@ -102,6 +102,9 @@ pub fn to_selection_with(isa: Isa, mask: &[u64], selection: &mut Vec<u32>) {
             Isa::Avx512 => x86::selection_avx512(mask, out),
             #[cfg(target_arch = "x86_64")]
             Isa::Avx2 => x86::selection_avx2(mask, out),
+            #[cfg(target_arch = "aarch64")]
+            _ => selection_neon(mask, out),
+            #[cfg(not(target_arch = "aarch64"))]
             _ => selection_scalar(mask, out),
         }
         selection.set_len(start + count);
@@ -139,6 +142,7 @@ unsafe fn selection_sparse<const STEP: usize>(isa: Isa, mask: &[u64], out: *mut 
 
 /// # Safety
 /// `out` has room for as many numbers as there are bits set.
+#[cfg(not(target_arch = "aarch64"))]
 unsafe fn selection_scalar(mask: &[u64], mut out: *mut u32) {
     for (index, word) in mask.iter().enumerate() {
         let base = index as u32 * 64;
@@ -150,6 +154,27 @@ unsafe fn selection_scalar(mask: &[u64], mut out: *mut u32) {
                 out = out.add(1);
             }
             rest &= rest - 1;
+        }
+    }
+}
+
+/// # Safety
+/// `out` has room for 8 more numbers than there are bits set.
+#[cfg(target_arch = "aarch64")]
+unsafe fn selection_neon(mask: &[u64], mut out: *mut u32) {
+    use std::arch::aarch64::*;
+    for (index, word) in mask.iter().enumerate().filter(|(_, word)| **word != 0) {
+        // SAFETY: aarch64 has NEON. The table's entries are 8 bytes, and each step writes 8 numbers after those that are done.
+        unsafe {
+            let counts = vget_lane_u64::<0>(vreinterpret_u64_u8(vcnt_u8(vcreate_u8(*word))));
+            let mut base = vdupq_n_u32(index as u32 * 64);
+            for eighth in 0..8 {
+                let byte = |word: u64| usize::from((word >> (8 * eighth)) as u8);
+                let lanes = vmovl_u8(vld1_u8(POSITIONS[byte(*word)].as_ptr()));
+                vst1q_u32(out, vaddw_u16(base, vget_low_u16(lanes)));
+                vst1q_u32(out.add(4), vaddw_high_u16(base, lanes));
+                (out, base) = (out.add(byte(counts)), vaddq_u32(base, vdupq_n_u32(8)));
+            }
         }
     }
 }
@@ -202,7 +227,7 @@ mod x86 {
 }
 
 /// For every byte the positions of its set bits, ascending, then zeros.
-#[cfg(target_arch = "x86_64")]
+#[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
 pub(crate) static POSITIONS: [[u8; 8]; 256] = {
     let mut table = [[0u8; 8]; 256];
     let mut byte = 0;

@@ -6,19 +6,45 @@ use crate::mask::{popcount_with, words};
 
 /// Places the low bits of `bits` at the positions that are set in `mask`.
 #[inline(always)]
-pub(crate) fn deposit(level: impl Level, mut bits: u64, mut mask: u64) -> u64 {
+pub(crate) fn deposit(level: impl Level, bits: u64, mask: u64) -> u64 {
     match level.isa() {
         #[cfg(target_arch = "x86_64")]
         // SAFETY: the token proves BMI2.
         Isa::Avx2 | Isa::Avx512 => unsafe { std::arch::x86_64::_pdep_u64(bits, mask) },
+        #[cfg(target_arch = "aarch64")]
+        _ => deposit_neon(bits, mask),
+        #[cfg(not(target_arch = "aarch64"))]
         _ => {
-            let mut placed = 0;
+            let (mut bits, mut mask, mut placed) = (bits, mask, 0);
             while mask != 0 && bits != 0 {
                 placed |= mask & mask.wrapping_neg() & (bits & 1).wrapping_neg();
                 (bits, mask) = (bits >> 1, mask & (mask - 1));
             }
             placed
         }
+    }
+}
+
+/// Gives each byte of the mask its share of the bits, then places one bit in all bytes at a time.
+#[cfg(target_arch = "aarch64")]
+#[inline(always)]
+fn deposit_neon(bits: u64, mask: u64) -> u64 {
+    use std::arch::aarch64::*;
+    // SAFETY: aarch64 has NEON.
+    unsafe {
+        let word = |bytes| vget_lane_u64::<0>(vreinterpret_u64_u8(bytes));
+        let (mut mask, mut placed) = (vcreate_u8(mask), vdup_n_u8(0));
+        // The product sums the counts of all lower bytes.
+        let before = vcreate_u8(word(vcnt_u8(mask)).wrapping_mul(0x0101_0101_0101_0100));
+        let (byte, bit) = (vshr_n_u8::<3>(before), vreinterpret_s8_u8(vand_u8(before, vdup_n_u8(7))));
+        let part = |bits, left| vshl_u8(vtbl1_u8(vcreate_u8(bits), byte), vsub_s8(vdup_n_s8(left), bit));
+        let shares = vorr_u8(part(bits, 0), part(bits >> 8, 8));
+        for step in 0..8 {
+            // This also writes the higher positions, which later steps overwrite.
+            placed = vbsl_u8(mask, vtst_u8(shares, vdup_n_u8(1 << step)), placed);
+            mask = vand_u8(mask, vsub_u8(mask, vdup_n_u8(1)));
+        }
+        word(placed)
     }
 }
 

@@ -87,11 +87,28 @@ fn any_of(part: &[u8; PART], [a, b]: [u8; 2], up_to: Option<u8>) -> u32 {
     }
 }
 
-#[cfg(not(target_arch = "x86_64"))]
+/// The same with NEON.
+#[cfg(target_arch = "aarch64")]
+#[inline(always)]
+fn any_of(part: &[u8; PART], [a, b]: [u8; 2], up_to: Option<u8>) -> u32 {
+    use std::arch::aarch64::*;
+    // SAFETY: aarch64 has NEON, and the load reads the 16 bytes of the part.
+    unsafe {
+        let own = vld1q_u8(part.as_ptr());
+        let mut found = vorrq_u8(vceqq_u8(own, vdupq_n_u8(a)), vceqq_u8(own, vdupq_n_u8(b)));
+        if let Some(most) = up_to {
+            found = vorrq_u8(found, vcleq_u8(own, vdupq_n_u8(most)));
+        }
+        let bits = vandq_u8(found, vreinterpretq_u8_u64(vdupq_n_u64(0x8040_2010_0804_0201)));
+        vaddvq_u16(vreinterpretq_u16_u8(vzip1q_u8(bits, vextq_u8::<8>(bits, bits)))).into()
+    }
+}
+
+#[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
 use any_of_by_words as any_of;
 
 /// The same by arithmetic on words.
-#[cfg(any(test, not(target_arch = "x86_64")))]
+#[cfg(any(test, not(any(target_arch = "x86_64", target_arch = "aarch64"))))]
 #[inline(always)]
 fn any_of_by_words(part: &[u8; PART], [a, b]: [u8; 2], up_to: Option<u8>) -> u32 {
     const ONES: u64 = u64::MAX / 0xff;

@@ -90,6 +90,7 @@ lane!(u8, u16, u32, u64);
 ///
 /// # Safety
 /// `packed` points to a whole block of `width` bits, `width` is in `1..=T::BITS`, and `lane + count <= T::LANES`.
+#[cfg(not(target_arch = "aarch64"))]
 #[inline(always)]
 pub(super) unsafe fn row<T: Lane>(
     packed: *const u8,

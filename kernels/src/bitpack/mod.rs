@@ -22,6 +22,8 @@ mod gather;
 mod lane;
 mod lookup;
 mod members;
+#[cfg(target_arch = "aarch64")]
+mod neon;
 mod read;
 mod unpack;
 mod word;

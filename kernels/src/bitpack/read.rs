@@ -283,8 +283,8 @@ unsafe fn decode_lanes<T: Lane, O: Lane, L: Level>(
         let mut values = [T::default(); 64];
         // SAFETY: by the contract; the token proves the level.
         unsafe { unpack_word::<T>(L::ISA, packed, width, word, &mut values) };
-        // Widening from memory takes half the shuffles.
-        let values = if O::BITS > 2 * T::BITS { std::hint::black_box(&values) } else { &values };
+        // With AVX, widening from memory takes half the shuffles.
+        let values = if L::ISA > crate::Isa::Scalar && O::BITS > 2 * T::BITS { std::hint::black_box(&values) } else { &values };
         match map.factor as u32 {
             1 => Affine { factor: 1, ..map }.write(values, out),
             factor => Affine { factor: factor.into(), ..map }.write(values, out),

@@ -1,8 +1,8 @@
 //! Unpacks 64 values, the rows of one mask word, to registers. Every kernel that reads whole blocks is a loop over this step.
 //!
-//! On x86, a value is first shifted to the top of its lane, above arbitrary bits. That is enough to compare it, and needs no mask.
+//! With intrinsics, a value can be shifted to the top of its lane, above arbitrary bits. That is enough to compare it, and needs no mask.
 
-use super::lane::{Lane, row};
+use super::lane::Lane;
 use crate::compare::bits::{Bits, Level};
 use crate::isa::Isa;
 use crate::prefetch;
@@ -33,7 +33,7 @@ pub(super) unsafe fn retain<T: Lane + Bits>(
     flip: u64,
     mask: &mut [u64],
 ) {
-    let below = if level.isa() == Isa::Scalar { 0 } else { T::BITS - width };
+    let below = if level.isa() == Isa::Scalar && !cfg!(target_arch = "aarch64") { 0 } else { T::BITS - width };
     let (low, span) = (T::truncate(range.0 << below), T::truncate(!(!(range.1 - range.0) << below)));
     for (word, into) in mask.iter_mut().enumerate() {
         let mut values = [T::default(); 64];
@@ -43,7 +43,7 @@ pub(super) unsafe fn retain<T: Lane + Bits>(
     }
 }
 
-/// With `AT_TOP`, the x86 levels leave the values at the top of their lanes.
+/// With `AT_TOP`, AVX2, AVX-512 and NEON leave the values at the top of their lanes.
 ///
 /// # Safety
 /// As [`unpack_word`].
@@ -64,7 +64,10 @@ unsafe fn load<T: Lane, const AT_TOP: bool>(level: Isa, packed: *const u8, width
                 Isa::Avx512 => x86::avx512::<T, AT_TOP>(packed, width, position, lane, into),
                 #[cfg(target_arch = "x86_64")]
                 Isa::Avx2 => x86::avx2::<T, AT_TOP>(packed, width, position, lane, into),
-                _ => row::<T>(packed, width, position, lane, chunk, |index, value| into[index] = value),
+                #[cfg(target_arch = "aarch64")]
+                _ => super::neon::row::<T, AT_TOP>(packed, width, position, lane, into),
+                #[cfg(not(target_arch = "aarch64"))]
+                _ => super::lane::row::<T>(packed, width, position, lane, chunk, |index, value| into[index] = value),
             }
         }
     }

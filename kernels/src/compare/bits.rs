@@ -1,7 +1,7 @@
 //! From 64 comparisons to one word of a mask: the step that LLVM does not find by itself.
 //!
 //! A [`Level`] is a token that proves its CPU features; [`run_level`] makes one and compiles a body for it. The portable
-//! [`Baseline`] is the specification; aarch64 has its own.
+//! [`Scalar`] is the specification; aarch64 has its own.
 
 /// Unsigned integers that ranges are compared as: 1, 2, 4 or 8 bytes.
 pub(crate) trait Bits: Copy + PartialOrd {
@@ -59,7 +59,7 @@ macro_rules! run_level {
                 )
             }
             _ => {
-                let $level = $crate::compare::bits::Baseline;
+                let $level = $crate::compare::bits::Scalar;
                 $body
             }
         }
@@ -68,15 +68,15 @@ macro_rules! run_level {
 pub(crate) use run_level;
 
 #[cfg(target_arch = "aarch64")]
-pub(crate) use super::neon::Baseline;
+pub(crate) use super::neon::Scalar;
 
 /// The token of the lowest level.
 #[cfg(not(target_arch = "aarch64"))]
 #[derive(Clone, Copy)]
-pub(crate) struct Baseline;
+pub(crate) struct Scalar;
 
 #[cfg(not(target_arch = "aarch64"))]
-impl Level for Baseline {
+impl Level for Scalar {
     const ISA: crate::Isa = crate::Isa::Scalar;
 
     #[inline(always)]

@@ -7,9 +7,9 @@ use super::bits::{Bits, Level};
 
 /// The token of the only level on aarch64.
 #[derive(Clone, Copy)]
-pub(crate) struct Baseline;
+pub(crate) struct Scalar;
 
-impl Level for Baseline {
+impl Level for Scalar {
     const ISA: crate::Isa = crate::Isa::Scalar;
 
     #[inline(always)]

@@ -51,6 +51,9 @@ fn add(isa: Isa, groups: &[u32], values: [&[i64]; 4], starts: [usize; 4], totals
         // SAFETY: `usable` proves AVX2.
         #[cfg(target_arch = "x86_64")]
         Isa::Avx2 | Isa::Avx512 => unsafe { add_avx2(groups, values, starts, totals) },
+        #[cfg(target_arch = "aarch64")]
+        _ => add_neon(groups, values, starts, totals),
+        #[cfg(not(target_arch = "aarch64"))]
         _ => 0,
     };
     for (row, group) in groups.iter().enumerate().skip(done) {
@@ -75,6 +78,29 @@ fn add_avx2(groups: &[u32], values: [&[i64]; 4], starts: [usize; 4], totals: &mu
                 for (row, vector) in [(row, _mm256_unpacklo_epi64(even, odd)), (row + 1, _mm256_unpackhi_epi64(even, odd))] {
                     let total = totals.0[(starts[row] + four[row] as usize) % ACCUMULATORS].as_mut_ptr().cast();
                     _mm256_store_si256(total, _mm256_add_epi64(_mm256_load_si256(total), vector));
+                }
+            }
+        }
+    }
+    fours.len() * 4
+}
+
+/// Transposes two rows of two columns at a time; returns how many rows it has added.
+#[cfg(target_arch = "aarch64")]
+#[inline(never)]
+fn add_neon(groups: &[u32], values: [&[i64]; 4], starts: [usize; 4], totals: &mut Totals) -> usize {
+    use std::arch::aarch64::*;
+    let fours = groups.as_chunks::<4>().0;
+    let [a, b, c, d] = values.map(|values| &values.as_chunks::<4>().0[..fours.len()]);
+    for (four, (first, second)) in fours.iter().zip(a.iter().zip(b).zip(c.iter().zip(d))) {
+        for row in 0..4 {
+            let total = totals.0[(starts[row] + four[row] as usize) % ACCUMULATORS].as_mut_ptr();
+            for (at, (a, b)) in [(0, first), (2, second)] {
+                // SAFETY: aarch64 has NEON, and each access is to one half of an array of four values.
+                unsafe {
+                    let (a, b) = (vld1q_s64(a.as_ptr().add(row & 2)), vld1q_s64(b.as_ptr().add(row & 2)));
+                    let pair = if row % 2 == 0 { vzip1q_s64(a, b) } else { vzip2q_s64(a, b) };
+                    vst1q_s64(total.add(at), vaddq_s64(vld1q_s64(total.add(at)), pair));
                 }
             }
         }

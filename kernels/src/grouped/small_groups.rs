@@ -9,6 +9,7 @@ use crate::isa::Isa;
 pub const MAX_GROUPS: usize = 8;
 
 /// `sums[group] += value`, wrapping; rows of groups past the sums are left out. `false` if it declines: nothing was added then.
+#[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables))]
 pub fn sum_with(isa: Isa, groups: &[u32], values: &[i64], sums: &mut [i64]) -> bool {
     assert_eq!(groups.len(), values.len(), "one value for each group number");
     match isa.usable() {
@@ -20,6 +21,7 @@ pub fn sum_with(isa: Isa, groups: &[u32], values: &[i64], sums: &mut [i64]) -> b
 }
 
 /// `counts[group] += 1`; rows of groups past the counts are left out. `false` if it declines: nothing was counted then.
+#[cfg_attr(not(target_arch = "x86_64"), expect(unused_variables))]
 pub fn count_with(isa: Isa, groups: &[u32], counts: &mut [i64]) -> bool {
     match isa.usable() {
         #[cfg(target_arch = "x86_64")]

@@ -3,6 +3,8 @@
 //! Integer operations wrap, and the caller picks lanes that its bounds prove wide enough. Operations work on multiples of 64 rows,
 //! so lanes past the last row hold arbitrary values. A register of the wrong kind is an error of the caller and panics.
 
+#[cfg(target_arch = "aarch64")]
+mod neon;
 mod operations;
 mod records;
 mod reduce;
@@ -97,6 +99,7 @@ fn bits(value: f64) -> i64 {
 }
 
 /// For each byte of a mask, its bits as lanes of all ones or all zeros. Widening loads expand these on every instruction set.
+#[cfg(not(target_arch = "aarch64"))]
 static EXPANDED: [[i8; 8]; 256] = {
     let (mut table, mut at) = ([[0; 8]; 256], 0);
     while at < 256 * 8 {
@@ -113,6 +116,9 @@ fn expand(isa: crate::Isa, mask: &Mask) -> Lanes<i8> {
         // SAFETY: `usable` proves AVX2.
         #[cfg(target_arch = "x86_64")]
         level if level >= crate::Isa::Avx2 => unsafe { expand_avx2(mask) },
+        #[cfg(target_arch = "aarch64")]
+        _ => neon::expand(mask),
+        #[cfg(not(target_arch = "aarch64"))]
         _ => {
             let mut out = Lanes([0; BLOCK]);
             for (out, word) in out.0.as_chunks_mut::<8>().0.chunks_exact_mut(8).zip(mask) {

@@ -101,6 +101,10 @@ impl Records {
             match (isa.usable(), self.combine) {
                 #[cfg(target_arch = "x86_64")]
                 (level, combine) if level >= Isa::Avx2 && width > 1 => x86::update(combine, words, width, rows, values),
+                #[cfg(target_arch = "aarch64")]
+                (_, combine) if width == 2 => super::neon::update::<2>(combine, words, rows, values),
+                #[cfg(target_arch = "aarch64")]
+                (_, combine) if width == 4 => super::neon::update::<4>(combine, words, rows, values),
                 (_, Combine::Sum) => update(words, width, rows, values, |a, b| Combine::Sum.of(a, b)),
                 (_, Combine::FloatSum) => update(words, width, rows, values, |a, b| Combine::FloatSum.of(a, b)),
                 (_, Combine::Min) => update(words, width, rows, values, |a, b| Combine::Min.of(a, b)),
