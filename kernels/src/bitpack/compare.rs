@@ -2,9 +2,9 @@
 //! and forgotten.
 
 use super::lane::{Lane, LaneType};
-use super::word::{retain, unpack_word};
+use super::word::retain;
 use super::{BLOCK, packed_block_bytes};
-use crate::compare::bits::{Bits, Level};
+use crate::compare::bits::Bits;
 use crate::isa::{Isa, isa};
 
 /// Words of the mask of a block.
