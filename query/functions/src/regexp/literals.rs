@@ -20,7 +20,7 @@ pub fn like_superset(expression: &str) -> Option<String> {
 fn append(hir: &Hir, pattern: &mut String) {
     match hir.kind() {
         HirKind::Literal(literal) if let Ok(text) = str::from_utf8(&literal.0) => {
-            pattern.extend(text.chars().flat_map(|own| ['\\', own]))
+            pattern.extend(text.chars().flat_map(|own| ['\\', own]));
         }
         HirKind::Capture(group) => append(&group.sub, pattern),
         HirKind::Concat(parts) => parts.iter().for_each(|part| append(part, pattern)),
