@@ -24,6 +24,8 @@ pub(crate) struct RowGroups {
     combinations: PackedGroups,
     /// The group of each.
     groups: Vec<u32>,
+    /// Whether any combination has another number than its group.
+    is_renumbered: bool,
     /// Rows that were grouped.
     rows: usize,
 }
@@ -65,7 +67,7 @@ impl RowGroups {
         }
         let combinations = PackedGroups::new(&packed, choice)?;
         let strings = keys.iter().map(|key| dictionary(key).map(|key| key.values().clone())).collect();
-        Some(RowGroups { strings, combined, combinations, groups: vec![], rows: 0 })
+        Some(RowGroups { strings, combined, combinations, groups: vec![], is_renumbered: false, rows: 0 })
     }
 
     /// Whether keys come from the same dictionaries, in the same combination.
@@ -99,8 +101,12 @@ impl RowGroups {
 
     /// Takes the groups of new combinations, and replaces those of rows by their groups.
     pub(crate) fn learn(&mut self, groups: &[u32], ids: &mut [u32]) {
+        self.is_renumbered |= (self.groups.len() as u32..).zip(groups).any(|(combination, group)| combination != *group);
         self.groups.extend_from_slice(groups);
-        ids.iter_mut().for_each(|id| *id = self.groups[*id as usize]);
+        let groups = self.groups.as_slice();
+        if self.is_renumbered {
+            ids.iter_mut().for_each(|id| *id = groups[*id as usize]);
+        }
     }
 
     /// Whether most rows have a combination of their own.

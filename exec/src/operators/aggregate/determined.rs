@@ -81,11 +81,7 @@ impl DeterminedGroups {
 
     /// The keys of all groups, one column per key.
     pub(crate) fn keys(&self) -> Result<Vec<ArrayRef>> {
-        let integers = self
-            .integers
-            .iter()
-            .copied()
-            .zip(self.packed.keys(0..self.integers.len())?.into_iter().map(|key| key.slice(0, self.len)));
+        let integers = self.integers.iter().copied().zip(self.packed.keys(0..self.integers.len(), 0..self.len)?);
         let mut all: Vec<(usize, ArrayRef)> = integers.collect();
         for (position, texts) in self.strings.iter().zip(&self.texts) {
             all.push((*position, texts.array(self.len, DataType::Utf8)?));

@@ -14,9 +14,9 @@ use super::ordered::Ascending;
 use super::packed::PackedGroups;
 use super::wide::WideGroups;
 use crate::batch::codes::is_coded;
-use crate::batch::columns::gather;
+use crate::batch::columns::{distinct_bytes, gather};
 use crate::context::PIECE;
-use crate::{Bounds, CancelToken, Error, Result};
+use crate::{Batch, Bounds, CancelToken, Error, Result};
 
 /// Rows with codes, for each group, after which keys are packed again.
 const CODED_ROWS_A_GROUP: usize = 8;
@@ -40,6 +40,8 @@ enum Kind {
     Packed(Box<PackedGroups>),
     Determined(Box<DeterminedGroups>),
     Wide(Box<WideGroups>),
+    /// Distinct keys without an index: a slice of other groups.
+    Listed(Batch),
 }
 
 /// How groups are to be found.
@@ -96,6 +98,7 @@ impl Groups {
             Kind::Packed(packed) => packed.len(),
             Kind::Determined(determined) => determined.len(),
             Kind::Wide(wide) => wide.len(),
+            Kind::Listed(keys) => keys.rows,
         }
     }
 
@@ -107,6 +110,7 @@ impl Groups {
                 Kind::Packed(packed) => packed.memory(),
                 Kind::Determined(determined) => determined.memory(),
                 Kind::Wide(wide) => wide.memory(),
+                Kind::Listed(keys) => distinct_bytes(keys),
             }
     }
 
@@ -115,6 +119,7 @@ impl Groups {
             Kind::One => "no keys".into(),
             Kind::Packed(packed) => packed.describe(),
             Kind::Determined(determined) => determined.describe(),
+            Kind::Listed(_) => "list of keys".into(),
             Kind::Wide(_) => "hash table over words and strings of keys".into(),
         }
     }
@@ -135,6 +140,35 @@ impl Groups {
         const FEW_THREADS: usize = 8;
         let bits = if let Kind::Packed(packed) = &self.kind { packed.array_bits() } else { None };
         bits.is_some_and(|bits| bits <= most) && rayon::current_num_threads() <= FEW_THREADS
+    }
+
+    /// Whether the keys are in a bitmap, and so few threads have one that merging these is faster than partitioning.
+    pub(crate) fn has_bitmap(&self) -> bool {
+        const FEW_THREADS: usize = 4;
+        matches!(&self.kind, Kind::Packed(packed) if packed.has_bitmap()) && rayon::current_num_threads() <= FEW_THREADS
+    }
+
+    /// A range of packed groups.
+    pub(crate) fn slice(&self, groups: Range<usize>) -> Result<Groups> {
+        let Kind::Packed(packed) = &self.kind else { return Err(Error::Internal("a slice of groups of another kind".into())) };
+        let kind = Kind::Listed(Batch { rows: groups.len(), columns: packed.keys(0..self.types.len(), groups)? });
+        Ok(Groups { types: self.types.clone(), kind, by_row: None, coded_rows: None, choice: self.choice.clone() })
+    }
+
+    /// Adds the keys of rows that do not need their groups.
+    pub(crate) fn insert(&mut self, keys: &[ArrayRef], rows: usize) -> Result<()> {
+        for piece in self.choice.cancel.clone().pieces(rows) {
+            let piece = piece?;
+            let keys: Vec<ArrayRef> = keys.iter().map(|key| key.slice(piece.start, piece.len())).collect();
+            let is_done = match &mut self.kind {
+                Kind::Packed(packed) if !share_rows(&keys) => packed.insert(&keys, piece.len())?,
+                _ => false,
+            };
+            if !is_done {
+                self.assign_piece(&keys, piece.len(), &mut vec![])?;
+            }
+        }
+        Ok(())
     }
 
     /// Numbers that stand for the keys of the groups, if the rows came in their order.
@@ -252,6 +286,7 @@ impl Groups {
                 ids.resize(rows, 0);
                 true
             }
+            Kind::Listed(_) => false,
             Kind::Packed(groups) => groups.assign(keys, rows, ids)?,
             Kind::Determined(groups) => groups.assign(keys, rows, ids)?,
             Kind::Wide(groups) => {
@@ -284,7 +319,8 @@ impl Groups {
     pub(crate) fn keys_among(&self, wanted: Range<usize>) -> Result<Vec<ArrayRef>> {
         match &self.kind {
             Kind::One => Ok(vec![]),
-            Kind::Packed(packed) => packed.keys(wanted),
+            Kind::Packed(packed) => packed.keys(wanted, 0..packed.len()),
+            Kind::Listed(keys) => Ok(keys.columns[wanted].to_vec()),
             Kind::Determined(determined) => Ok(determined.keys()?[wanted].to_vec()),
             Kind::Wide(wide) => wide.keys(wanted),
         }

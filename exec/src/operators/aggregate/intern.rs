@@ -1,6 +1,6 @@
 //! Strings to small numbers, once per dictionary entry.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, UInt32Array};
 use arrow::datatypes::UInt32Type;
@@ -20,6 +20,8 @@ pub(crate) struct Interner {
     set: WideGroups,
     /// Codes of the entries of dictionaries seen, and behind them that of NULL.
     dictionaries: Vec<(ArrayRef, Vec<u32>)>,
+    /// All strings, so that slices of the groups share one dictionary.
+    column: OnceLock<ArrayRef>,
 }
 
 const REMEMBERED: usize = 8;
@@ -29,7 +31,11 @@ const UNKNOWN: u32 = FREE;
 impl Interner {
     pub(crate) fn new(choice: &Choice) -> Interner {
         let choice = Choice { strings: vec![], ..choice.clone() };
-        Interner { set: WideGroups::new(&[(DataType::Utf8, Bounds::default())], &choice), dictionaries: vec![] }
+        Interner {
+            set: WideGroups::new(&[(DataType::Utf8, Bounds::default())], &choice),
+            dictionaries: vec![],
+            column: OnceLock::new(),
+        }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -51,6 +57,7 @@ impl Interner {
         let mut codes: Vec<u32> = keys.iter().map(|key| map[*key as usize]).collect();
         let unknown = without_group(&codes);
         if !unknown.is_empty() {
+            self.column.take();
             let mut fresh: Vec<u32> = unknown.iter().map(|row| keys[*row as usize]).collect();
             let nulls = entries.logical_nulls();
             let is_valid = |entry: usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(entry));
@@ -76,8 +83,11 @@ impl Interner {
 
     /// All strings, by number.
     pub(crate) fn strings(&self) -> Result<ArrayRef> {
+        if let Some(column) = self.column.get() {
+            return Ok(column.clone());
+        }
         let strings = self.set.keys(0..1)?.remove(0);
         // The result must not keep whole dictionaries alive.
-        Ok(Arc::new(strings.as_string_view().gc()))
+        Ok(self.column.get_or_init(|| Arc::new(strings.as_string_view().gc())).clone())
     }
 }

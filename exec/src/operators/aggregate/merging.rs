@@ -27,6 +27,8 @@ use crate::{Batch, Error, Result};
 
 /// Groups, or rows that calls keep, from which on states are merged in parallel.
 const PARALLEL: usize = 100_000;
+/// Groups of a slice: their keys fit the cache.
+const SLICE: usize = 16 * 1024;
 /// Bits of keys up to which the groups of one part have a direct array.
 const PART_DENSE_BITS: u32 = 14;
 
@@ -55,6 +57,8 @@ enum Cut {
     Waiting(Vec<Split>, Arc<RadixPartitions>),
     /// All states have their groups in order: the runs of each part.
     Ordered(Vec<Vec<Run>>),
+    /// One state without slots has all groups.
+    Sliced,
 }
 
 impl GroupedAggregation {
@@ -139,11 +143,11 @@ fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Re
         for state in states {
             all.merge(state)?;
         }
-        return Ok(Merged::Whole(Box::new(all)));
+        return Ok(whole(all));
     }
     if are_merged_in_place(&states) {
         let all = states.into_par_iter().map(Ok).try_reduce_with(|mut all, state| all.merge(state).map(|()| all));
-        return Ok(Merged::Whole(Box::new(all.transpose()?.unwrap_or_else(|| plan.new_state()))));
+        return Ok(whole(all.transpose()?.unwrap_or_else(|| plan.new_state())));
     }
     if states.iter().any(|state| state.groups.leading().is_none()) {
         let split = states.par_iter_mut().map(AggregateState::split_to_parts).collect::<Result<Vec<_>>>()?;
@@ -154,6 +158,14 @@ fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Re
     Ok(Merged::Parts(MergedParts::new(states, Cut::Hashed(split))))
 }
 
+/// The state that has all groups. The keys of a large bitmap are unpacked in slices, in parallel.
+fn whole(state: AggregateState) -> Merged {
+    if state.groups.has_bitmap() && state.groups() >= PARALLEL {
+        return Merged::Parts(MergedParts::new(vec![state], Cut::Sliced));
+    }
+    Merged::Whole(Box::new(state))
+}
+
 fn kept_rows(states: &[AggregateState]) -> usize {
     states.iter().flat_map(|state| &state.slots).map(Slot::kept_rows).sum()
 }
@@ -161,7 +173,9 @@ fn kept_rows(states: &[AggregateState]) -> usize {
 /// Whether states are numbers in direct arrays, which are merged without hashes, and there is memory for all of their rows at once.
 fn are_merged_in_place(states: &[AggregateState]) -> bool {
     let is_number = |slot: &Slot| matches!(slot, Slot::Count(_) | Slot::Ints(_) | Slot::Floats(_));
-    let is_plain = |state: &AggregateState| state.groups.has_array_of(MOST_DENSE_BITS) && state.slots.iter().all(is_number);
+    let is_plain = |state: &AggregateState| {
+        state.groups.has_bitmap() || state.groups.has_array_of(MOST_DENSE_BITS) && state.slots.iter().all(is_number)
+    };
     let Some(overflow) = states[0].overflow.as_ref().filter(|_| states.iter().all(is_plain)) else { return false };
     let ctx = &overflow.parts().ctx;
     let bytes = 4 * states.iter().map(AggregateState::memory).sum::<usize>();
@@ -184,6 +198,19 @@ enum Keys {
 }
 
 impl AggregateState {
+    /// The number of its slices.
+    pub(super) fn slices(&self) -> usize {
+        self.groups().div_ceil(SLICE)
+    }
+
+    /// Some of the groups of a state without slots, whose keys are packed.
+    pub(super) fn slice(&self, at: usize) -> Result<AggregateState> {
+        let groups = self.groups.slice(at * SLICE..self.groups().min((at + 1) * SLICE))?;
+        let mut slice = AggregateState::of(&self.plan, &self.plan.choice, groups)?;
+        (slice.used, slice.has_all_sets) = (true, true);
+        Ok(slice)
+    }
+
     /// The groups of each part, by hash of the keys that determine the others.
     fn split(&mut self, parts: usize) -> Result<Split> {
         self.slots.iter_mut().try_for_each(Slot::prepare_parts)?;
@@ -244,6 +271,7 @@ impl MergedParts {
         match &self.cut {
             Cut::Hashed(split) | Cut::Waiting(split, _) => split.first().map_or(0, |split| split.lists.len()),
             Cut::Ordered(runs) => runs.len(),
+            Cut::Sliced => self.states[0].slices(),
         }
     }
 
@@ -257,6 +285,7 @@ impl MergedParts {
     pub(crate) fn each(&self, part: usize, take: &mut dyn FnMut(AggregateState) -> Result<bool>) -> Result<bool> {
         let (split, parts) = match &self.cut {
             Cut::Ordered(runs) => return take(ordered::merge(&self.states, &runs[part])?),
+            Cut::Sliced => return take(self.states[0].slice(part)?),
             Cut::Hashed(split) => {
                 let merged = self.hashed(split, part)?;
                 return if merged.groups() > 0 { take(merged) } else { Ok(true) };

@@ -8,6 +8,7 @@
 //! DISTINCT within groups is a separate aggregation. Coarser grouping sets are computed from the finest one. Strings from a
 //! join's build side that serve only as group keys arrive as build row numbers.
 
+mod bitmap;
 mod by_group;
 mod by_row;
 mod calls;

@@ -2,7 +2,7 @@
 //! As long as the keys of rows ascend, neither is used: a row is of the last group or of a new one.
 //! A large array replaces the table only after enough rows have arrived to justify clearing it.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use arrow::array::{ArrayRef, AsArray};
 use arrow::datatypes::UInt32Type;
@@ -10,12 +10,14 @@ use stoa_kernels::elementwise;
 use stoa_plan::DataType;
 
 use super::MOST_DENSE_BITS;
+use super::bitmap::KeyBitmap;
 use super::entries::EntryGroups;
 use super::fields::{BitField, pack, unpack, unpack_strings};
 use super::groups::Choice;
 use super::hash::hash_words;
 use super::intern::Interner;
 use super::ordered::{Ascending, append};
+use super::parts::CHEAP_BITS;
 use super::table::{FREE, GroupTable, without_group};
 use crate::expression::bounds;
 use crate::{CancelToken, Result};
@@ -44,6 +46,8 @@ pub(crate) struct PackedGroups {
     dense_bits: u32,
     /// The number of codes looked up so far.
     rows: usize,
+    /// Whether a bitmap had to be replaced because rows needed their groups.
+    needs_groups: bool,
     /// Groups by dictionary entries, where all keys are such.
     entries: EntryGroups,
     cancel: CancelToken,
@@ -54,12 +58,18 @@ enum Index {
     /// Group by code, plus one; 0 for none.
     Dense(Vec<u32>),
     Hash(GroupTable),
+    /// Only while no row needs its group.
+    Bitmap(KeyBitmap),
 }
 
 /// Codes that are hashed and looked up together.
 const HASHED: usize = 1024;
-/// Bits of a string key at first.
-const TEXT_BITS: u32 = 6;
+/// The bits that a string key must be able to widen to.
+const TEXT_BITS: u32 = 16;
+/// Up to this many strings of a key are cheap to look up again when states are merged.
+const FEW_STRINGS: usize = 4096;
+/// Below these bits a direct array fits the cache; above them a bitmap exceeds 8 MiB.
+const BITMAP_BITS: RangeInclusive<u32> = 15..=26;
 /// Groups up to which their order is not worth a mention.
 const FEW_ASCENDING: usize = 1024;
 /// The slots of a direct array that each row pays for. Hashing the first rows then costs a fraction of clearing the array.
@@ -72,7 +82,7 @@ impl PackedGroups {
         let mut shift = 0;
         for (ty, known) in keys {
             let (bits, base, strings) = if *ty == DataType::Utf8 {
-                (TEXT_BITS, 0, Some(Interner::new(choice)))
+                (1, 0, Some(Interner::new(choice)))
             } else {
                 let (low, high) = bounds::effective(*known, *ty)?;
                 if !bounds::fits_i64((low, high)) || high < low {
@@ -83,7 +93,7 @@ impl PackedGroups {
             parts.push(PackedKey { ty: *ty, field: BitField { shift, bits }, base, strings });
             shift += bits;
         }
-        let widest: u32 = parts.iter().map(|p| if p.strings.is_some() { p.field.bits + 10 } else { p.field.bits }).sum();
+        let widest: u32 = parts.iter().map(|p| if p.strings.is_some() { TEXT_BITS } else { p.field.bits }).sum();
         if widest > 64 {
             return None;
         }
@@ -95,6 +105,7 @@ impl PackedGroups {
             hash_zero: choice.hash_zero,
             dense_bits: choice.dense_bits,
             rows: 0,
+            needs_groups: false,
             entries: EntryGroups::default(),
             cancel: choice.cancel.clone(),
         };
@@ -111,15 +122,29 @@ impl PackedGroups {
         self.parts.iter().map(|p| p.field.bits).sum()
     }
 
+    /// String keys are often correlated, so a large array over them would be mostly empty.
+    fn most_array_bits(&self) -> u32 {
+        if self.parts.iter().any(|part| part.strings.is_some()) { self.dense_bits.min(CHEAP_BITS) } else { self.dense_bits }
+    }
+
     /// Whether the index should be a direct array by now.
     fn wants_array(&self) -> bool {
         let bits = self.total_bits();
-        bits <= self.dense_bits && bits <= self.rows.saturating_mul(SLOTS_PER_ROW).max(GROWS_UP_TO).ilog2()
+        bits <= self.most_array_bits() && bits <= self.rows.saturating_mul(SLOTS_PER_ROW).max(GROWS_UP_TO).ilog2()
     }
 
-    /// The bits of the direct array over integers alone that these groups have, or will have after more rows.
+    /// The bits of the direct array over integers and few strings that these groups have, or will have after more rows.
     pub(crate) fn array_bits(&self) -> Option<u32> {
-        (self.total_bits() <= self.dense_bits && self.parts.iter().all(|part| part.strings.is_none())).then(|| self.total_bits())
+        (self.total_bits() <= self.most_array_bits() && self.has_few_strings()).then(|| self.total_bits())
+    }
+
+    fn has_few_strings(&self) -> bool {
+        self.parts.iter().filter_map(|part| part.strings.as_ref()).all(|strings| strings.len() <= FEW_STRINGS)
+    }
+
+    /// Whether the keys are in a bitmap over integers and few strings.
+    pub(crate) fn has_bitmap(&self) -> bool {
+        matches!(self.index, Index::Bitmap(_)) && self.has_few_strings()
     }
 
     /// The codes of all groups, if these came in order. They compare with those of other groups by the same keys.
@@ -138,6 +163,7 @@ impl PackedGroups {
         };
         match &self.index {
             Index::Dense(_) => format!("{entries}direct array over {} bits of keys", self.total_bits()),
+            Index::Bitmap(_) => format!("bitmap over {} bits of keys", self.total_bits()),
             Index::Hash(_) => format!("{entries}hash table over {} bits of packed keys", self.total_bits()),
         }
     }
@@ -146,6 +172,7 @@ impl PackedGroups {
         let index = match &self.index {
             Index::Dense(map) => map.capacity() * 4,
             Index::Hash(table) => table.memory(),
+            Index::Bitmap(bitmap) => bitmap.memory(),
         };
         let strings: usize = self.parts.iter().filter_map(|p| p.strings.as_ref()).map(Interner::memory).sum();
         index + self.codes.capacity() * 8 + strings
@@ -158,25 +185,45 @@ impl PackedGroups {
         if by_entries && self.entries.assign(keys, ids) {
             return Ok(true);
         }
-        if !self.assign_codes(keys, rows, ids)? {
-            return Ok(false);
-        }
+        let Some(codes) = self.encode(keys, rows)? else { return Ok(false) };
+        self.assign_packed(&codes, ids)?;
         if by_entries {
             self.entries.learn(keys, ids);
         }
         Ok(true)
     }
 
-    fn assign_codes(&mut self, keys: &[ArrayRef], rows: usize, ids: &mut Vec<u32>) -> Result<bool> {
+    /// As [`PackedGroups::assign`], if the rows do not need their groups.
+    pub(crate) fn insert(&mut self, keys: &[ArrayRef], rows: usize) -> Result<bool> {
+        if self.needs_groups || self.total_bits() < *BITMAP_BITS.start() {
+            return self.assign(keys, rows, &mut vec![]);
+        }
+        let Some(codes) = self.encode(keys, rows)? else { return Ok(false) };
+        let (bits, paid) = (self.total_bits(), (self.rows + rows).saturating_mul(32 * SLOTS_PER_ROW).max(1).ilog2());
+        if BITMAP_BITS.contains(&bits) && bits <= paid.min(self.dense_bits + 3) && !matches!(self.index, Index::Bitmap(_)) {
+            if self.ascending.as_mut().is_some_and(|ascending| ascending.assign(&mut self.codes, &codes, &mut vec![0; rows])) {
+                self.rows += rows;
+                return Ok(true);
+            }
+            (self.ascending, self.index) = (None, Index::Bitmap(KeyBitmap::new(bits, &self.codes)));
+        }
+        let Index::Bitmap(bitmap) = &mut self.index else { return self.assign_packed(&codes, &mut vec![]).map(|()| true) };
+        self.rows += rows;
+        bitmap.insert(&mut self.codes, codes);
+        Ok(true)
+    }
+
+    /// The code of every row, unless the keys cannot be packed.
+    fn encode(&mut self, keys: &[ArrayRef], rows: usize) -> Result<Option<Vec<u64>>> {
         let mut texts: Vec<Vec<u32>> = Vec::new();
         for (part, key) in self.parts.iter_mut().zip(keys) {
             if let Some(strings) = &mut part.strings {
-                let Some(key) = key.as_dictionary_opt::<UInt32Type>() else { return Ok(false) };
+                let Some(key) = key.as_dictionary_opt::<UInt32Type>() else { return Ok(None) };
                 texts.push(strings.codes(key)?);
             }
         }
         if !self.widen() {
-            return Ok(false);
+            return Ok(None);
         }
         let (mut texts, mut codes) = (texts.into_iter(), vec![]);
         for (part, key) in self.parts.iter().zip(keys) {
@@ -187,8 +234,7 @@ impl PackedGroups {
             }
         }
         codes.resize(rows, 0);
-        self.assign_packed(&codes, ids)?;
-        Ok(true)
+        Ok(Some(codes))
     }
 
     /// The group of every code.
@@ -207,6 +253,11 @@ impl PackedGroups {
         }
         let bits = self.total_bits();
         match &mut self.index {
+            Index::Bitmap(_) => {
+                self.needs_groups = true;
+                self.reindex();
+                return self.assign_packed(codes, ids);
+            }
             Index::Dense(map) => dense(map, bits, &mut self.codes, codes, ids),
             Index::Hash(table) => {
                 let hash = |codes: &[u64]| if self.hash_zero { vec![0; codes.len()] } else { hash_words(&[codes], codes.len()) };
@@ -237,8 +288,10 @@ impl PackedGroups {
         if self.parts.iter().all(|p| needed(p) <= p.field.bits) {
             return true;
         }
+        // Spare bits make this rarer, but each would double a direct array.
+        let spare = if self.parts.iter().map(|p| needed(p).max(p.field.bits)).sum::<u32>() <= MOST_DENSE_BITS { 0 } else { 2 };
         let bits: Vec<u32> =
-            self.parts.iter().map(|p| if needed(p) > p.field.bits { needed(p) + 2 } else { p.field.bits }).collect();
+            self.parts.iter().map(|p| if needed(p) > p.field.bits { needed(p) + spare } else { p.field.bits }).collect();
         if bits.iter().sum::<u32>() > 64 {
             return false;
         }
@@ -252,7 +305,8 @@ impl PackedGroups {
             let was = *code;
             *code = old.iter().zip(&self.parts).fold(0, |new, (old, part)| new | old.of(was) << part.field.shift);
         }
-        self.reindex();
+        // The next lookup builds the right index.
+        self.index = Index::Hash(GroupTable::default());
         true
     }
 
@@ -269,15 +323,15 @@ impl PackedGroups {
         }
     }
 
-    /// Some of the keys of all groups, one column per key.
-    pub(crate) fn keys(&self, wanted: Range<usize>) -> Result<Vec<ArrayRef>> {
-        self.parts[wanted].iter().map(|part| self.key(part)).collect()
+    /// Some of the keys of some groups, one column per key.
+    pub(crate) fn keys(&self, wanted: Range<usize>, groups: Range<usize>) -> Result<Vec<ArrayRef>> {
+        self.parts[wanted].iter().map(|part| self.key(part, &self.codes[groups.clone()])).collect()
     }
 
-    fn key(&self, part: &PackedKey) -> Result<ArrayRef> {
+    fn key(&self, part: &PackedKey, codes: &[u64]) -> Result<ArrayRef> {
         self.cancel.check()?;
-        let Some(strings) = &part.strings else { return unpack(&self.codes, part.base, part.field, part.ty) };
-        unpack_strings(&self.codes, part.field, strings.strings()?)
+        let Some(strings) = &part.strings else { return unpack(codes, part.base, part.field, part.ty) };
+        unpack_strings(codes, part.field, strings.strings()?)
     }
 }
 

@@ -101,7 +101,7 @@ pub(super) struct Overflow {
 }
 
 /// Bits of a direct array that costs less than parts do, however many groups it has.
-const CHEAP_BITS: u32 = 21;
+pub(super) const CHEAP_BITS: u32 = 21;
 
 impl Overflow {
     pub(super) fn new(parts: Arc<RadixPartitions>, able: bool, keeps_order: bool) -> Overflow {
@@ -130,8 +130,10 @@ impl Overflow {
     pub(super) fn note(&mut self, rows: usize, (groups, slots): (&Groups, &[Slot]), keep: bool) {
         // Rows that calls keep would be merged group by group, each from another place.
         let collects = slots.iter().any(|slot| slot.kept_rows() > 0);
-        let is_cheap =
-            keep || groups.has_array_of(if collects { CACHED.ilog2() } else { CHEAP_BITS }) || groups.ascending().is_some();
+        let is_cheap = keep
+            || groups.has_bitmap()
+            || groups.has_array_of(if collects { CACHED.ilog2() } else { CHEAP_BITS })
+            || groups.ascending().is_some();
         self.route.grouped(rows, groups.len(), is_cheap || !self.able);
         self.route.to_parts |= self.able && self.parts.ctx.settings.spill;
     }

@@ -158,10 +158,14 @@ impl AggregateState {
             let inputs = inputs.whole(&self.plan, rows)?;
             return overflow.add(EncodedRows { rows, keys, hashes: kept, inputs }, &hashes, &self.plan.input_types);
         }
-        if !self.groups.is_one() {
-            self.groups.assign(keys, rows, &mut self.ids)?;
+        if self.slots.is_empty() {
+            self.groups.insert(keys, rows)?;
+        } else {
+            if !self.groups.is_one() {
+                self.groups.assign(keys, rows, &mut self.ids)?;
+            }
+            self.feed(rows, inputs)?;
         }
-        self.feed(rows, inputs)?;
         let keeps_rows = self.keeps_rows();
         self.overflow.iter_mut().for_each(|overflow| overflow.note(rows, (&self.groups, &self.slots), keeps_rows));
         Ok(())
@@ -271,6 +275,12 @@ impl AggregateState {
             *self = other;
             return Ok(());
         }
+        if other.groups.has_bitmap() {
+            return (0..other.slices()).try_for_each(|at| {
+                let slice = other.slice(at)?;
+                self.merge_groups(&slice, &slice.groups.keys()?, None)
+            });
+        }
         let keys = other.groups.keys()?;
         self.merge_groups(&other, &keys, None)?;
         self.lists.iter_mut().zip(other.lists).try_for_each(|(ours, theirs)| ours.merge(theirs))
@@ -283,6 +293,9 @@ impl AggregateState {
             return Err(Error::Internal("aggregate states of different plans".into()));
         }
         (self.used, self.has_all_sets) = (true, true);
+        if self.slots.is_empty() {
+            return self.groups.insert(keys, rows);
+        }
         self.groups.assign(keys, rows, &mut self.ids)?;
         self.merge_slots(other, listed)
     }

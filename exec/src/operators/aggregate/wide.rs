@@ -192,7 +192,8 @@ impl WideGroups {
     }
 }
 
-fn picked<'a, T: Copy>(values: &'a [T], rows: Option<&[u32]>) -> Cow<'a, [T]> {
+/// The values of the listed rows, or all.
+pub(super) fn picked<'a, T: Copy>(values: &'a [T], rows: Option<&[u32]>) -> Cow<'a, [T]> {
     rows.map_or(Cow::Borrowed(values), |rows| rows.iter().map(|row| values[*row as usize]).collect())
 }
 
