@@ -5,7 +5,7 @@
 //! differs ends this way of grouping. Most comparisons need no look at the strings, since the rows of a group mostly come from one
 //! row of a join's build side and then have the same views of the same buffers.
 
-use arrow::array::{Array, ArrayRef};
+use arrow::array::ArrayRef;
 use stoa_plan::DataType;
 
 use super::groups::Choice;
@@ -95,7 +95,7 @@ impl DeterminedGroups {
 mod tests {
     use std::sync::Arc;
 
-    use arrow::array::{Int64Array, StringViewArray};
+    use arrow::array::{Array, Int64Array, StringViewArray};
 
     use super::super::groups::Groups;
     use super::*;
