@@ -63,7 +63,7 @@ fn bit_packing(case: &mut Visitor<'_>) {
     for width in [3, 7, 12, 21, 40] {
         let (bytes, mut out, high) = (packed(width), [0; 16], 1 << (width - 1));
         case(&format!("compare_packed/{width}"), &mut |isa| {
-            bitpack::compare_packed_with(isa, &bytes, width, 1, high, black_box(&mut out))
+            bitpack::compare_packed_with(isa, &bytes, width, 1, high, black_box(&mut out));
         });
     }
     for width in [3, 8, 11] {
