@@ -9,6 +9,7 @@ mod encoded;
 mod extremes;
 pub(crate) mod keys;
 mod morsel;
+mod order;
 mod paths;
 mod piece;
 mod predicates;

@@ -10,8 +10,9 @@ use stoa_columnstore::encoding::Selection;
 use stoa_columnstore::{BLOCK_ROWS, FilterCounters, Segment};
 use stoa_kernels::mask;
 
+use super::order::Measured;
 use super::piece::Piece;
-use super::predicates::{Measured, Prepared, guess};
+use super::predicates::{Prepared, guess};
 use super::top::Read;
 use super::{Morsel, Residual, ScanSource};
 use crate::batch::selected::Kept;
@@ -127,7 +128,7 @@ impl ScanSource {
             }
             let rows_out = count(&state.mask);
             if blocks.blocks_evaluated + blocks.bitmap_index_used > evaluated || rows_out < rows_in {
-                state.measured[i].add(rows_in, rows_out, started.elapsed().as_nanos() as u64);
+                state.measured[i].add(morsel.rows, rows_in, rows_out, started.elapsed().as_nanos() as u64);
             }
             rows_in = rows_out;
         }

@@ -1,4 +1,4 @@
-//! The predicates of a scan: in the terms of a segment, and in the order that costs least.
+//! The predicates of a scan, and their form in the terms of a segment.
 
 use std::sync::Arc;
 
@@ -162,58 +162,4 @@ impl Prepared {
         let Some(paths) = SegmentPaths::new(paths, segment)? else { return nothing(None) };
         Ok(Some(Prepared { none: false, open, candidates, paths }))
     }
-}
-
-/// What one worker has measured of a predicate.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Measured {
-    rows_in: u64,
-    rows_out: u64,
-    nanos: u64,
-    /// Morsels since the predicate was given up, those that tried it again included.
-    skipped: u32,
-}
-
-/// A run-time filter that has dropped next to nothing is tried on one morsel in so many: in a table that is in the order of its column, the
-/// first rows may all pass.
-const RETRY: u32 = 4;
-
-impl Measured {
-    /// Cost of a row over the share of rows that it drops: the lower, the earlier.
-    pub fn rank(&self, guess: u32) -> f64 {
-        if self.rows_in < 4096 {
-            return f64::from(guess);
-        }
-        let rows = self.rows_in as f64;
-        let dropped = (rows - self.rows_out as f64) / rows;
-        self.nanos as f64 / rows / dropped.max(0.001)
-    }
-
-    /// Whether an optional predicate is left out for the next morsel.
-    pub fn skips(&mut self) -> bool {
-        if !self.is_useless() {
-            return false;
-        }
-        self.skipped += 1;
-        !self.skipped.is_multiple_of(RETRY)
-    }
-
-    /// Adds a morsel. If the predicate seemed useless and is not here, what was measured before does not count.
-    pub fn add(&mut self, rows_in: u64, rows_out: u64, nanos: u64) {
-        if self.is_useless() && drops(rows_in, rows_out) {
-            *self = Measured::default();
-        }
-        self.rows_in += rows_in;
-        self.rows_out += rows_out;
-        self.nanos += nanos;
-    }
-
-    fn is_useless(&self) -> bool {
-        self.rows_in > 64 * 1024 && !drops(self.rows_in, self.rows_out)
-    }
-}
-
-/// Whether a predicate drops enough rows to be worth its cost.
-fn drops(rows_in: u64, rows_out: u64) -> bool {
-    rows_out as f64 <= 0.95 * rows_in as f64
 }
