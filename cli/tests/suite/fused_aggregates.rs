@@ -10,7 +10,8 @@ use stoa_engine::{Embedded, Outcome, Session};
 use stoa_exec::{CancelToken, Progress, Settings};
 
 /// Name, type and value of each column in row `i`. Doubles are multiples of 1/4, so their sums are exact.
-const COLUMNS: [(&str, &str, &str); 12] = [
+const COLUMNS: [(&str, &str, &str); 13] = [
+    ("moment", "TIMESTAMP", "TIMESTAMP '1969-12-29' + nullif(i * 37 % 9973, 7) * INTERVAL '1 minute'"),
     ("tag", "TEXT", "nullif('t' || i * 7 % (5 + i / 9000), 't3')"),
     ("small", "SMALLINT", "i * 31 % 11 - 4"),
     ("holes", "INT", "nullif(i * 17 % 23, 5) * 100 - 700"),
@@ -36,7 +37,20 @@ const CONDITIONS: &[&str] = &[
     "(small < holes AND NOT flag)",
     "true",
 ];
-const KEYS: &[&str] = &["tag", "small", "holes, flag", "tag, rate", "sparse", "late", "small % 3, tag", "ROLLUP (tag, small)"];
+const KEYS: &[&str] = &[
+    "tag",
+    "small",
+    "holes, flag",
+    "tag, rate",
+    "sparse",
+    "late",
+    "small % 3, tag",
+    "floor(f / 8)",
+    "odd + 1",
+    "date_trunc('hour', moment)",
+    "date_trunc('month', moment), flag",
+    "ROLLUP (tag, small)",
+];
 
 /// The same data with and without fast paths.
 pub struct Pair([(Session, tempfile::TempDir); 2]);
@@ -143,6 +157,6 @@ fn full_fields_do_not_carry_into_their_neighbours() {
     assert!(pair.compare(&format!(
         "CREATE TABLE t AS SELECT {columns} FROM (SELECT i, least(i, 1) AS k FROM generate_series(0, 150000) g(i)) s"
     )));
-    let sql = "SELECT k, count(*), sum(a), sum(b), sum(c), avg(d), sum(a * b) FROM t GROUP BY k";
+    let sql = "SELECT k, count(*), sum(a), sum(b), avg(c), avg(d), sum(a * b) FROM t GROUP BY k";
     assert!(pair.compare(sql) && pair.notes(sql, "fused on"));
 }

@@ -116,15 +116,15 @@ impl Arithmetic {
             _ => {
                 divisor_check(&passing(r, |v| v == 0), nulls.as_ref(), rows)?;
                 match (self.op, if let [one] = r { Divisor::new(*one) } else { None }) {
-                    (BinaryOp::Div, Some(by)) => l.iter().map(|v| by.quotient(*v)).collect(),
-                    (_, Some(by)) => l.iter().map(|v| by.remainder(*v)).collect(),
+                    (BinaryOp::Div, Some(by)) => by.quotients(l, false),
+                    (_, Some(by)) => by.remainders(l),
                     (BinaryOp::Div, None) => zip(l, r, |a, b| if b == 0 { 0 } else { a.wrapping_div(b) }),
                     (_, None) => zip(l, r, |a, b| if b == 0 { 0 } else { a.wrapping_rem(b) }),
                 }
             }
         };
         if let Some(by) = Divisor::new(self.divisor as i64).filter(|_| self.divisor != 1) {
-            out.iter_mut().for_each(|v| *v = by.nearest(*v));
+            out = by.quotients(&out, true);
         }
         from_i64(out, nulls, self.ty)
     }

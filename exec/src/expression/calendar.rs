@@ -69,6 +69,15 @@ impl Part {
         })
     }
 
+    /// A divisor of the difference between any two of its values.
+    pub(crate) fn step(self) -> i64 {
+        match self {
+            Part::Start(Unit::Fixed(length, _)) => length,
+            Part::Start(Unit::Months(..)) => DAY,
+            _ => 1,
+        }
+    }
+
     /// Whether all times of a day have the same.
     fn is_of_days(self) -> bool {
         !matches!(self, Part::Hour | Part::Minute | Part::Second | Part::Start(_))
@@ -181,23 +190,31 @@ impl DatePart {
 
     /// The part of each day or time.
     fn values(&self, values: &[i64], table: Option<&(i64, Vec<i32>)>) -> Vec<i32> {
-        let day = |value: &i64| if self.input.ty == DataType::Timestamp { value.div_euclid(DAY) } else { *value };
+        let days = || if self.input.ty == DataType::Timestamp { floors(values, DAY) } else { values.to_vec() };
         match (self.part, table) {
-            (Part::Hour, _) => clock::<3_600_000_000, 24>(values),
-            (Part::Minute, _) => clock::<60_000_000, 60>(values),
-            (Part::Second, _) => clock::<1_000_000, 60>(values),
+            (Part::Hour, _) => clock(values, 3_600_000_000, 24),
+            (Part::Minute, _) => clock(values, 60_000_000, 60),
+            (Part::Second, _) => clock(values, 1_000_000, 60),
             (_, Some((first, table))) => {
-                let of_day = |v: &i64| table.get((day(v) - first) as usize).copied().unwrap_or(0);
-                values.iter().map(of_day).collect()
+                let (first, table) = (*first, table.as_slice());
+                days().iter().map(move |day| table.get((day - first) as usize).copied().unwrap_or(0)).collect()
             }
-            (part, None) => values.iter().map(|v| part.of_day(day(v)) as i32).collect(),
+            (part, None) => days().iter().map(|day| part.of_day(*day) as i32).collect(),
         }
     }
 }
 
-/// How often a unit of `LENGTH` microseconds has passed, of which the next larger one has `COUNT`.
-fn clock<const LENGTH: i64, const COUNT: i64>(micros: &[i64]) -> Vec<i32> {
-    micros.iter().map(|micros| micros.div_euclid(LENGTH).rem_euclid(COUNT) as i32).collect()
+/// How often a unit of `length` microseconds has passed, of which the next larger one has `count`.
+fn clock(micros: &[i64], length: i64, count: i32) -> Vec<i32> {
+    let units = floors(micros, length);
+    elementwise::zip(&units, &floors(&units, count.into()), move |unit, larger| {
+        (unit as i32).wrapping_sub((larger as i32).wrapping_mul(count))
+    })
+}
+
+/// The quotients by a positive length, rounded down.
+fn floors(values: &[i64], length: i64) -> Vec<i64> {
+    Divisor::new(length).map_or_else(Vec::new, |by| by.floors(values))
 }
 
 /// The starts of the units that contain timestamps.
@@ -210,7 +227,9 @@ fn starts(unit: Unit, value: &Evaluated) -> Result<Evaluated> {
     let (first, values) = (start(low)?, timestamps.values().iter().map(|micros| (*micros).clamp(low, high)));
     let out: Vec<i64> = match (unit, high.checked_sub(first)) {
         (Unit::Fixed(length, _), Some(_)) if let Some(by) = Divisor::new(length) => {
-            values.map(|micros| first + by.floor(micros - first) * length).collect()
+            let mut starts = by.floors(&elementwise::map(timestamps.values(), move |micros| micros.max(low).min(high) - first));
+            elementwise::update(&mut starts, move |number| first + number * length);
+            starts
         }
         (Unit::Months(..), Some(span)) if span / DAY < 8 * values.len() as i64 => {
             let (mut by_day, mut number) = (Vec::new(), unit.number(low));

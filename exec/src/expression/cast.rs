@@ -139,8 +139,7 @@ impl Cast {
         let small = |mut ints: Ints<i64>| {
             scale_up(&mut ints, factor as i64);
             let out = match Divisor::new(divisor as i64).filter(|_| divisor != 1) {
-                Some(by) if round => ints.all().iter().map(|v| by.nearest(*v)).collect(),
-                Some(by) => ints.all().iter().map(|v| by.quotient(*v)).collect(),
+                Some(by) => by.quotients(ints.all(), round),
                 None => ints.all().to_vec(),
             };
             from_i64(out, ints.nulls, self.ty)

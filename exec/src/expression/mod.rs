@@ -152,6 +152,11 @@ impl Expression {
         &self.root.columns
     }
 
+    /// A divisor of the difference between any two of its values, and between these and its bounds.
+    pub(crate) fn step(&self) -> i64 {
+        if let node::Node::DatePart(node) = &self.root.node { node.part.step() } else { 1 }
+    }
+
     /// Whether it may fail for some values.
     pub(crate) fn is_fallible(&self) -> bool {
         self.root.fallible

@@ -1,11 +1,12 @@
 //! The inputs of a program for some rows: their shapes, and how their blocks are loaded into registers.
 
-use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::array::{Array, ArrayRef, AsArray, Float64Array};
 use arrow::buffer::ScalarBuffer;
 use arrow::datatypes::{Date32Type, Float64Type, Int32Type, UInt32Type};
 use stoa_columnstore::encoding::{CodeMapping, PackedCodes};
 use stoa_columnstore::{BLOCK_ROWS, Column, Datum};
-use stoa_functions::masks::words_of;
+use stoa_functions::masks::{or_else, words_of};
+use stoa_kernels::divide::Divisor;
 use stoa_kernels::elementwise;
 use stoa_kernels::lanes::{Mask, Register};
 
@@ -140,7 +141,11 @@ impl<'a> Operand<'a> {
                 (Shape::of((0, 0)), Values::Wide(bits.into()), array.logical_nulls())
             }
             _ => {
-                let (shape, values) = integers(input, &array)?;
+                let (shape, values) = match (input.role, array.as_primitive_opt::<Float64Type>(), input.expression.step()) {
+                    (Role::Key, Some(floats), _) => integral(floats)?,
+                    (Role::Key, None, step @ 2..) => in_steps(integers(input, &array)?, step)?,
+                    _ => integers(input, &array)?,
+                };
                 (shape, values, array.logical_nulls())
             }
         };
@@ -186,6 +191,24 @@ fn integers<'a>(input: &Input, array: &ArrayRef) -> Option<(Shape, Values<'a>)> 
         None => Ints::measured(&value).map(|(ints, range)| (ints, measured(range)))?,
     };
     Some((shape, Values::Wide(ints.into_buffer())))
+}
+
+/// Doubles that are all small integers, such as the bins of a histogram.
+fn integral<'a>(floats: &Float64Array) -> Option<(Shape, Values<'a>)> {
+    /// Adding it leaves the nearest integer in the low bits.
+    const ROUNDER: f64 = (3u64 << 51) as f64;
+    let (floats, integer) = (or_else(floats.values(), floats.nulls(), 0.0), |value: f64| (value + ROUNDER).to_bits() as i32);
+    let differences = elementwise::fold(&floats, 0, |bits, value| bits | (f64::from(integer(value)).to_bits() ^ value.to_bits()));
+    let values = (differences == 0).then(|| elementwise::map(&floats, integer))?;
+    let (low, high) = elementwise::extremes(&values)?;
+    Some((Shape { is_measured: true, ..Shape::of((low.into(), high.into())) }, Values::Narrow(values.into())))
+}
+
+/// Integers that are a multiple of `step` apart, such as truncated timestamps, as consecutive numbers.
+fn in_steps<'a>((shape, values): (Shape, Values<'_>), step: i64) -> Option<(Shape, Values<'a>)> {
+    let (Values::Wide(values), (low, high), scale) = (values, shape.range, i128::from(step)) else { return None };
+    let shape = Shape { range: (low.div_euclid(scale), high.div_euclid(scale)), scale, offset: low.rem_euclid(scale), ..shape };
+    Some((shape, Values::Wide(Divisor::new(step)?.floors(&values).into())))
 }
 
 #[inline]

@@ -101,6 +101,9 @@ pub(super) fn key_column(shape: &Shape, ty: DataType, digits: Vec<u32>) -> Resul
             Ok(Arc::new(DictionaryArray::try_new(UInt32Array::new(digits.into(), nulls), entries.clone())?))
         }
         Some(entries) => gather(entries, &UInt32Array::new(digits.into(), nulls)),
+        None if ty == DataType::Float64 => {
+            Ok(Arc::new(Float64Array::new(digits.iter().map(|digit| shape.range.0 as f64 + f64::from(*digit)).collect(), nulls)))
+        }
         None => from_i128(
             digits.iter().map(|digit| shape.offset + shape.scale * (shape.range.0 + i128::from(*digit))).collect(),
             nulls,
