@@ -73,7 +73,7 @@ impl Store for Codec {
 
 impl Codec {
     /// Appends a block of `length` decoded bytes.
-    pub(super) fn decode_block(self, stored: &[u8], length: usize, out: &mut Vec<u8>) -> std::result::Result<(), String> {
+    fn decode_block(self, stored: &[u8], length: usize, out: &mut Vec<u8>) -> std::result::Result<(), String> {
         let at = out.len();
         out.try_reserve(length).map_err(|e| e.to_string())?;
         match self {
@@ -107,11 +107,6 @@ impl Compressed {
     /// The framing.
     pub(super) fn framing(&self) -> &Framing {
         &self.framing
-    }
-
-    /// The compressed blocks, if they have this codec.
-    pub(super) fn stored_as(&self, codec: Codec) -> Option<&[u8]> {
-        (self.codec == codec).then_some(self.stored.as_slice())
     }
 
     /// The string of a row.

@@ -165,10 +165,6 @@ impl Fsst {
         all.map(|(symbol, length)| symbol.to_u64().to_le_bytes()[..usize::from(*length)].to_vec()).collect()
     }
 
-    pub(super) fn has_ascii_symbols(&self) -> bool {
-        self.table.symbols.iter().fold(0u64, |any, symbol| any | symbol.to_u64()).to_le_bytes().is_ascii()
-    }
-
     /// Its parameters, for EXPLAIN and `stoa inspect`.
     pub(super) fn describe(&self) -> String {
         format!("{} symbols", self.count)

@@ -37,7 +37,6 @@ mod single;
 mod span;
 mod text;
 mod text_filter;
-mod text_lengths;
 #[cfg(test)]
 mod text_tests;
 mod uuid;

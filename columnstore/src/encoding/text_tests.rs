@@ -1,8 +1,8 @@
-//! Text filters and character counts against decoded strings.
+//! Text filters against decoded strings.
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, Int32Array, StringViewArray};
+use arrow::array::{ArrayRef, AsArray, StringViewArray};
 use arrow::compute::kernels::comparison::{ilike, like, nilike, nlike};
 use stoa_kernels::search::{Fingerprint, Marks};
 
@@ -107,20 +107,4 @@ fn code_search_finds_every_encoding() {
         }
     }
     assert!(excluded > 1000);
-}
-
-#[test]
-fn character_counts_are_known_only_for_ascii() {
-    // The long values give zstd frames of several blocks.
-    let (run, numbers) = ("x".repeat(300_000), (0..40_000).map(|number| number.to_string()).collect::<String>());
-    let array = strings(&[&run, &numbers, "~", "é"]);
-    let selection: Vec<u32> = (0..3000).step_by(7).collect();
-    let count = |row: usize| array.is_valid(row).then(|| array.as_string_view().value(row).chars().count() as i32);
-    for encoding in [Encoding::Fsst, Encoding::Plain, Encoding::Zstd] {
-        assert_eq!(encoded(encoding, &array).character_counts(4499, 2, None), None);
-        let column = encoded(encoding, &array.slice(0, 4099));
-        assert_eq!(column.character_counts(0, 4099, None), Some((0..4099).map(count).collect::<Int32Array>()));
-        let selected: Int32Array = selection.iter().map(|row| count(*row as usize + 1001)).collect();
-        assert_eq!(column.character_counts(1001, 3000, Some(&selection)), Some(selected));
-    }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stoa_columnstore::Reads;
-use stoa_plan::paths::{has_path, length_only_columns};
+use stoa_plan::paths::has_path;
 use stoa_plan::{Aggregate, Expr, Field, FilterId, Node, NodeId, Phase, Plan, Scan};
 
 use crate::batch::columns::distinct_bytes;
@@ -258,11 +258,9 @@ impl<'a> Executor<'a> {
 
     fn project(&self, plan: &Plan, input: &Plan, exprs: &[(Field, Expr)], scope: &Scope) -> Result<Pipeline> {
         let wanted = || exprs.iter().filter(|(field, _)| self.required.wants(plan, field.id));
-        let has_paths =
-            || wanted().any(|(_, expr)| has_path(expr)) || !length_only_columns(wanted().map(|(_, expr)| expr)).is_empty();
         let mut rewritten = vec![];
         let mut pipeline = match &input.node {
-            Node::Scan(scan) if has_paths() && self.storage.external(&scan.table).is_none() => {
+            Node::Scan(scan) if wanted().any(|(_, expr)| has_path(expr)) && self.storage.external(&scan.table).is_none() => {
                 rewritten.extend(wanted().map(|(_, expr)| expr.clone()));
                 self.table_scan(input, scan, &mut rewritten, scope)?
             }

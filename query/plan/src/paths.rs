@@ -10,10 +10,8 @@
 //! failure = CASE WHEN cast IS NULL THEN text END
 //! ```
 //! Each is NULL where its column is NULL, so it may move below an outer join.
-//!
-//! The length of a string column is also stored apart from its values. It is a path only for [`replace_lengths`].
 
-use crate::functions::{Function, JsonFunction, NestedFunction, OperatorFunction, TextFunction};
+use crate::functions::{Function, JsonFunction, NestedFunction, OperatorFunction};
 use crate::{BinaryOp, ColumnId, DataType, Expr, Literal, UnaryOp, Value};
 
 /// Longer chains of calls are not followed, which keeps the search linear.
@@ -64,18 +62,6 @@ impl<'a> Path<'a> {
             Expr::InList { input, list, .. } if !list.is_empty() => Path::of_comparison(input, list),
             _ => Path::of_value(expr),
         }
-    }
-
-    fn of_length(value: &'a Expr) -> Option<Path<'a>> {
-        let Expr::Function { function: LENGTH, args, .. } = value else { return None };
-        let [Expr::Column(column, DataType::Utf8)] = &args[..] else { return None };
-        Some(Path { column: *column, calls: vec![(LENGTH, &args[1..])], value, casts: vec![], usage: Usage::Value })
-    }
-
-    /// Whether it is the length of a string.
-    #[must_use]
-    pub fn is_length(&self) -> bool {
-        self.function() == LENGTH
     }
 
     fn of_comparison(key: &'a Expr, others: &[Expr]) -> Option<Path<'a>> {
@@ -150,7 +136,6 @@ impl<'a> Path<'a> {
 }
 
 const FIELD: Function = Function::Nested(NestedFunction::StructExtract);
-const LENGTH: Function = Function::Text(TextFunction::Length);
 
 fn returns_json(function: Function) -> bool {
     matches!(function, Function::Json(JsonFunction::Extract | JsonFunction::Part))
@@ -193,30 +178,6 @@ pub fn has_path(expr: &Expr) -> bool {
     let mut found = false;
     expr.walk(&mut |part| found = found || matches!(part, Expr::Function { .. }) && Path::of(part).is_some());
     found
-}
-
-/// The string columns of which the expressions read only the length.
-pub fn length_only_columns<'a>(exprs: impl IntoIterator<Item = &'a Expr> + Clone) -> Vec<ColumnId> {
-    let mut uses = std::collections::HashMap::<ColumnId, isize>::new();
-    for expr in exprs.clone() {
-        expr.walk(&mut |part| Path::of_length(part).into_iter().for_each(|path| *uses.entry(path.column).or_default() += 1));
-    }
-    if !uses.is_empty() {
-        exprs.into_iter().for_each(|expr| {
-            expr.walk(&mut |part| part.as_column().into_iter().for_each(|id| *uses.entry(id).or_default() -= 1));
-        });
-    }
-    uses.into_iter().filter(|(_, others)| *others == 0).map(|(id, _)| id).collect()
-}
-
-/// Replaces the lengths of the columns `of` by the columns that `column` returns for them.
-pub fn replace_lengths(expr: &mut Expr, of: &[ColumnId], column: &mut dyn FnMut(&Expr, &Path<'_>) -> Option<ColumnId>) {
-    let replacement = Path::of_length(expr).filter(|path| of.contains(&path.column)).and_then(|path| column(expr, &path));
-    if let Some(id) = replacement {
-        *expr = Expr::Column(id, expr.data_type());
-    } else if !of.is_empty() {
-        expr.children_mut().into_iter().for_each(|child| crate::stack::recurse(|| replace_lengths(child, of, column)));
-    }
 }
 
 /// Replaces the outermost paths in an expression by the columns that `column` returns for them.

@@ -1,27 +1,19 @@
 //! Path pushdown: JSON paths and struct fields move into a projection directly above their scan, which then reads them from child
-//! columns. Joins, sorts and exchanges carry only the extracted values. String lengths move only from an aggregation directly above.
+//! columns. Joins, sorts and exchanges carry only the extracted values.
 
-use crate::paths::{Path, has_path, length_only_columns, replace_lengths, replace_paths};
+use crate::paths::{Path, has_path, replace_paths};
 use crate::{ColumnId, Expr, Field, Node, Plan, Query, Scan};
 
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query) {
     let mut found = false;
     for plan in query.plans() {
-        plan.walk(&mut |node| {
-            found = found || node.expressions().into_iter().any(has_path) || !aggregated_lengths(node).is_empty();
-        });
+        plan.walk(&mut |node| found = found || node.expressions().into_iter().any(has_path));
     }
     if found {
         let mut next = query.next_column();
         query.plans_mut().into_iter().for_each(|plan| rewrite(plan, &mut next));
     }
-}
-
-/// The columns of a scan of which the aggregation above it needs only the lengths.
-fn aggregated_lengths(plan: &Plan) -> Vec<ColumnId> {
-    let is_eligible = matches!(plan.node, Node::Aggregate(_)) && matches!(plan.inputs()[..], [Plan { node: Node::Scan(_), .. }]);
-    if is_eligible { length_only_columns(plan.expressions()) } else { vec![] }
 }
 
 /// Works bottom-up, so that a node sees its scan before any projection is put between them.
@@ -31,7 +23,6 @@ fn rewrite(plan: &mut Plan, next: &mut ColumnId) {
     if above_scan && matches!(plan.node, Node::Project { .. }) {
         return;
     }
-    let lengths = aggregated_lengths(plan);
     let mut inputs: Vec<Plan> = plan.inputs_mut().into_iter().map(Plan::take).collect();
     let mut column =
         |expr: &Expr, path: &Path<'_>| inputs.iter_mut().find_map(|input| push(input, expr, path, next)).map(|field| field.id);
@@ -41,7 +32,6 @@ fn rewrite(plan: &mut Plan, next: &mut ColumnId) {
             call.filter.iter_mut().for_each(|filter| replace_paths(filter, above_scan, &mut column));
             let same_rows = above_scan && call.filter.is_none();
             call.expressions_mut().into_iter().for_each(|expr| replace_paths(expr, same_rows, &mut column));
-            call.expressions_mut().into_iter().for_each(|expr| replace_lengths(expr, &lengths, &mut column));
         }
     } else {
         let same_rows = above_scan && matches!(plan.node, Node::Sort { .. });

@@ -134,12 +134,6 @@ impl SegmentPaths {
             (Access::Field(child), _) => Ok(segment.child(column.ordinal, child)?.read(span.first, span.rows, span.selection)?),
             (Access::Slot(slot), Kind::Json(json)) => slot.read(json, span),
             (Access::Pruned(documents), _) => evaluate(&column.whole, documents.read(span)?),
-            (_, Kind::Length) => {
-                match segment.column(column.ordinal)?.encoded().character_counts(span.first, span.rows, span.selection) {
-                    Some(counts) => Ok(Arc::new(counts)),
-                    None => evaluate(&column.whole, whole()?),
-                }
-            }
             _ => evaluate(&column.whole, whole()?),
         }
     }
@@ -147,9 +141,6 @@ impl SegmentPaths {
     /// The child of the stored column that a path column reads, and the name of the access method unless it is that child's encoding.
     pub fn source(&self, paths: &Paths, ordinal: usize) -> (Vec<usize>, Option<&'static str>) {
         match &self.accesses[ordinal - paths.first] {
-            Access::Whole if matches!(paths.columns[ordinal - paths.first].kind, Kind::Length) => {
-                (vec![], Some("stored lengths if ASCII"))
-            }
             Access::Whole => (vec![], Some("whole values")),
             Access::Field(child) => (child.clone(), None),
             Access::Slot(slot) => (vec![slot.path.child], None),

@@ -9,7 +9,7 @@ mod json;
 
 use stoa_columnstore::{Datum, Encoding, Segment, Table};
 use stoa_plan::barrier::may_fail;
-use stoa_plan::paths::{Path, has_path, length_only_columns, replace_lengths, replace_paths};
+use stoa_plan::paths::{Path, has_path, replace_paths};
 use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Scan, ScanColumn, Value};
 
 use super::{ScanInput, stored_columns};
@@ -44,33 +44,29 @@ enum Kind {
     /// The positions of nested struct fields.
     Field(Vec<usize>),
     Json(Box<JsonPath>),
-    /// The number of characters of a string.
-    Length,
 }
 
 impl Paths {
     /// Replaces the paths in the filters and in `outputs` by new filter columns of the returned scan; `None` if there are no paths.
     pub fn extract(scan: &Scan, outputs: &mut [Expr], input: &ScanInput<'_>) -> Result<Option<(Scan, Paths)>> {
-        let lengths = length_only_columns(&*outputs);
-        let has_paths = scan.filters.iter().chain(&*outputs).any(has_path);
-        if !has_paths && (lengths.is_empty() || input.selective) {
+        if !scan.filters.iter().chain(&*outputs).any(has_path) {
             return Ok(None);
         }
         let (mut paths, mut rewritten) = (Paths { first: input.table.def.columns.len(), ..Paths::default() }, scan.clone());
         // Filters that cannot fail run first, whether or not a segment turns them into predicates.
-        rewritten.filters.sort_by_cached_key(|filter| has_paths && may_fail(filter));
+        rewritten.filters.sort_by_cached_key(may_fail);
         let is_free = |id: &ColumnId| scan.columns.iter().chain(&scan.filter_columns).all(|column| column.field.id != *id);
         let mut free = (0..u32::MAX).map(ColumnId).filter(is_free);
-        let mut column = |expr: &Expr, path: &Path<'_>| {
-            if let Some(known) = paths.columns.iter().find(|known| known.expr == *expr) {
-                return Some(known.field.id);
-            }
-            let (stored, id) = (stored_columns(scan).find(|column| column.field.id == path.column)?, free.next()?);
-            paths.columns.push(PathColumn::new(id, expr, path, stored, input)?);
-            Some(id)
-        };
-        rewritten.filters.iter_mut().chain(&mut *outputs).for_each(|expr| replace_paths(expr, true, &mut column));
-        outputs.iter_mut().for_each(|expr| replace_lengths(expr, &lengths, &mut column));
+        for expr in rewritten.filters.iter_mut().chain(outputs) {
+            replace_paths(expr, true, &mut |expr, path| {
+                if let Some(known) = paths.columns.iter().find(|known| known.expr == *expr) {
+                    return Some(known.field.id);
+                }
+                let (stored, id) = (stored_columns(scan).find(|column| column.field.id == path.column)?, free.next()?);
+                paths.columns.push(PathColumn::new(id, expr, path, stored, input)?);
+                Some(id)
+            });
+        }
         let ordinals = paths.first as u32..;
         rewritten
             .filter_columns
@@ -114,9 +110,7 @@ impl PathColumn {
         let name = stoa_plan::explain::expression(expr, std::slice::from_ref(&stored.field));
         let field = Field { id, name, ty: expr.data_type(), nullable: true };
         let whole = compile(expr, &stored.field, input)?;
-        let kind = if path.is_length() {
-            Kind::Length
-        } else if path.is_field() {
+        let kind = if path.is_field() {
             Kind::Field(path.calls.iter().map(|(_, args)| position(args)).collect::<Option<_>>()?)
         } else {
             Kind::Json(Box::new(JsonPath::new(expr, path, &field, input)?))
@@ -127,7 +121,6 @@ impl PathColumn {
     /// The child that has its values, and whether that child omits rows.
     fn child(&self, segment: &Segment) -> stoa_columnstore::Result<Option<(Vec<usize>, bool)>> {
         match &self.kind {
-            Kind::Length => Ok(None),
             Kind::Field(fields) => Ok((segment.child_count(self.ordinal, &[])? > 0).then(|| (fields.clone(), false))),
             Kind::Json(json) => {
                 let Some(path) = segment.shredded_path(self.ordinal, &json.keys)?.filter(|path| !path.has_untyped) else {
