@@ -11,7 +11,7 @@ use crate::isa::{Isa, isa};
 /// Values of a packed group.
 const GROUP: usize = 8;
 /// Repeated values that are stored at once. The output has room for as many after its end.
-const SLACK: usize = 32;
+pub const SLACK: usize = 32;
 /// A value up to this width lies within 4 bytes.
 const MAX_VECTOR_WIDTH: usize = 25;
 /// Bytes that the vector code may read from the start of a group.

@@ -40,12 +40,13 @@ impl RowGroups {
     /// Some rows with their position in the files; `None`: all that are left are of row groups that other threads have begun.
     pub fn any(&self, files: &Files, columns: &[u32], filters: &Filters) -> Result<Option<(usize, RecordBatch)>> {
         let thread = std::thread::current().id();
+        let mut finished = None;
         loop {
             let own = self.begun.lock().extract_if(.., |(of, ..)| *of == thread).next();
             let (position, mut decoder) = match own {
                 Some((_, position, decoder)) => (position, decoder),
                 None => match self.next_part(files, columns, filters)? {
-                    Some((position, projected, part)) => (position, Scanner::new(&projected, &part)?),
+                    Some((position, projected, part)) => (position, Scanner::new(&projected, &part)?.reusing(finished.take())),
                     None => return Ok(None),
                 },
             };
@@ -53,6 +54,7 @@ impl RowGroups {
                 self.begun.lock().push((thread, position + 1, decoder));
                 return Ok(Some((position, rows)));
             }
+            finished = Some(decoder);
         }
     }
 

@@ -8,21 +8,20 @@ use arrow::buffer::{Buffer, NullBuffer};
 use arrow::datatypes::{DataType, UInt32Type};
 use parquet::basic::Encoding;
 use stoa_functions::Zone;
-use stoa_kernels::elementwise;
-use stoa_kernels::hybrid::Cursor;
+use stoa_kernels::hybrid::{self, Cursor};
 
 use super::Rows;
 use super::Stop::{self, Declined};
 use super::pages::{DataPage, Input, Pages};
 use super::plain::{Format, Position};
 use super::validity::{Validity, decode_levels};
-use super::vectors::{gather, select, spread};
+use super::vectors::{gather, largest, select, spread, take_into};
 use crate::arrays::Meaning;
 use crate::fitted;
 use crate::parquet::Projected;
 
 /// Codes are unpacked one by one if at most one row in so many is selected.
-const SPARSE: usize = 8;
+const SPARSE: usize = 10;
 /// Strings stay dictionary-encoded if the chunk has so many rows per entry.
 const ROWS_PER_ENTRY: usize = 8;
 
@@ -141,7 +140,7 @@ impl ColumnReader {
     /// Decodes at least one row. The rows are after those of earlier calls.
     pub fn read(&mut self, input: &mut Input, rows: &Rows<'_>) -> Result<Vector, Stop> {
         // Writers switch from codes to plain values when the dictionary is full, and never back.
-        let (mut codes, mut plain) = (vec![], vec![]);
+        let (mut codes, mut plain) = (Vec::with_capacity(rows.len() + hybrid::SLACK), vec![]);
         let (mut valid, mut done, mut values) = (BooleanBufferBuilder::new(0), 0, 0);
         while let Some(row) = rows.get(done) {
             self.page.take_if(|page| page.rows.end <= row);
@@ -178,7 +177,7 @@ impl ColumnReader {
     fn assemble(&mut self, input: &mut Input, codes: Vec<u32>, mut plain: Vec<ArrayRef>) -> Result<Vector, Stop> {
         if !codes.is_empty() {
             let dictionary = self.dictionary(input)?;
-            if elementwise::fold(&codes, 0, u32::max) as usize >= dictionary.entries.len() {
+            if largest(&codes) as usize >= dictionary.entries.len() {
                 return Err(Declined);
             }
             if plain.is_empty() {
@@ -212,8 +211,10 @@ fn read_codes(cursor: &mut Cursor, bytes: &[u8], rows: &Rows<'_>, out: &mut Vec<
         Some(selection) => {
             let mut all = vec![];
             cursor.read(bytes, rows.range.clone(), &mut all)?;
-            let all = &all[..];
-            out.extend(selection.iter().map(move |row| all[*row as usize]));
+            match &rows.mask {
+                Some(mask) => stoa_kernels::filter::filter(&all, mask, out),
+                None => take_into(&all, selection, out),
+            }
             Some(())
         }
     }

@@ -102,6 +102,15 @@ impl Scanner {
         Ok(scanner)
     }
 
+    /// Takes over the read buffer and the decompressor of a scanner that has finished.
+    pub fn reusing(mut self, finished: Option<Scanner>) -> Scanner {
+        if let Some(finished) = finished {
+            self.input = finished.input;
+            self.input.file = self.of.file.bytes.clone();
+        }
+        self
+    }
+
     /// The rows of the next batch that pass the filters, which may be none.
     pub fn next(&mut self) -> Result<Option<RecordBatch>> {
         let Some(range) = self.ranges.front().cloned() else {
@@ -185,14 +194,16 @@ impl Scanner {
                 decode(&mut self.readers[*position], &mut self.input, rows, &mut vectors[*position])?;
             }
             let Some(passing) = step.run(vectors, rows.len(), batches)? else { continue };
+            let mut positions = vec![];
+            stoa_kernels::mask::to_selection(&passing, &mut positions);
             for (position, vector) in vectors.iter_mut().enumerate() {
                 if let Some(vector) = vector
                     && (position < self.returned || later.iter().any(|step| step.filter.columns().contains(&position)))
                 {
-                    vector.retain(&passing).ok_or(Declined)?;
+                    vector.retain(&positions).ok_or(Declined)?;
                 }
             }
-            rows.retain(passing);
+            rows.retain(positions, passing);
         }
         Ok(())
     }

@@ -29,7 +29,7 @@ const RLE_DICTIONARY: usize = 8;
 
 /// A file, with the state that its columns share.
 pub(super) struct Input {
-    file: Bytes,
+    pub file: Bytes,
     buffer: Vec<u8>,
     zstd: Option<zstd::bulk::Decompressor<'static>>,
 }

@@ -5,10 +5,11 @@ use std::time::Instant;
 
 use arrow::array::{Array, ArrayRef, UInt32Array, new_null_array};
 use arrow::buffer::BooleanBuffer;
-use stoa_kernels::{mask, probe};
+use stoa_kernels::{elementwise, mask};
 
 use super::Stop::{self, Declined};
 use super::column::Vector;
+use super::vectors::take_into;
 use crate::RowFilter;
 
 /// An optional filter that passes a larger share of a batch is skipped for [`PAUSE`] batches.
@@ -16,13 +17,49 @@ const WEAK: f64 = 0.8;
 const PAUSE: usize = 7;
 /// The fixed cost of an evaluation, in rows. Without it, a filter that gets few rows would look slow and stay last.
 const CALL_ROWS: usize = 256;
-/// A dictionary is filtered if so many rows per entry are expected to reach the filter.
-const ROWS_PER_ENTRY: usize = 2;
+
+/// The entries of a dictionary that pass.
+enum EntrySet {
+    None,
+    All,
+    /// A bit for each of up to 32.
+    Bits(u32),
+    /// A byte for each.
+    Flags(Vec<u8>),
+}
+
+impl EntrySet {
+    fn new(passing: &BooleanBuffer) -> EntrySet {
+        let bits = words(passing);
+        match mask::popcount(&bits) {
+            0 => EntrySet::None,
+            count if count == passing.len() => EntrySet::All,
+            _ if passing.len() <= 32 => EntrySet::Bits(bits[0] as u32),
+            _ => EntrySet::Flags(elementwise::flags_of(&bits, passing.len())),
+        }
+    }
+
+    /// A mask of the codes that are in the set.
+    fn matches(&self, codes: &[u32]) -> Vec<u64> {
+        let mut passing = vec![0; mask::words(codes.len())];
+        match *self {
+            EntrySet::None => {}
+            EntrySet::All => passing.fill(u64::MAX),
+            EntrySet::Bits(bits) => elementwise::test(codes, &mut passing, move |code| bits.wrapping_shr(code) & 1 != 0),
+            EntrySet::Flags(ref flags) => {
+                let mut found = vec![];
+                take_into(flags, codes, &mut found);
+                elementwise::test(&found, &mut passing, |flag| flag != 0);
+            }
+        }
+        mask::clear_tail(&mut passing, codes.len());
+        passing
+    }
+}
 
 pub(super) struct Step {
     pub filter: Arc<dyn RowFilter>,
-    /// A mask of the dictionary entries that pass.
-    entries: Option<Vec<u64>>,
+    entries: Option<EntrySet>,
     passes_null: Option<bool>,
     /// Nanoseconds per row: an estimate for decoding, and the least that an evaluation has taken.
     decoding_cost: f64,
@@ -51,11 +88,11 @@ impl Step {
         skips
     }
 
-    /// The positions of the rows that pass; `None`: all. Its columns are decoded and have `rows` rows. About `batches` are left.
-    pub fn run(&mut self, vectors: &mut [Option<Vector>], rows: usize, batches: usize) -> Result<Option<Vec<u32>>, Stop> {
+    /// A mask of the rows that pass; `None`: all. Its columns are decoded and have `rows` rows. About `batches` are left.
+    pub fn run(&mut self, vectors: &mut [Option<Vector>], rows: usize, batches: usize) -> Result<Option<Vec<u64>>, Stop> {
         let passing = if let [column] = self.filter.columns()
             && let Some((codes, entries)) = vectors[*column].as_ref().and_then(Vector::codes)
-            && (self.entries.is_some() || entries.len() * ROWS_PER_ENTRY <= rows * batches)
+            && (self.entries.is_some() || entries.len() <= rows * batches)
         {
             self.filter_codes(codes, entries)?
         } else {
@@ -72,23 +109,15 @@ impl Step {
             self.paused = PAUSE;
             return Ok(None);
         }
-        Ok((passed < rows).then(|| {
-            let mut positions = vec![];
-            mask::to_selection(&passing, &mut positions);
-            positions
-        }))
+        Ok((passed < rows).then_some(passing))
     }
 
     fn filter_codes(&mut self, codes: &UInt32Array, entries: &ArrayRef) -> Result<Vec<u64>, Stop> {
         let set = match &mut self.entries {
             Some(set) => set,
-            empty => empty.insert(words(&self.filter.evaluate(std::slice::from_ref(entries))?)),
+            empty => empty.insert(EntrySet::new(&self.filter.evaluate(std::slice::from_ref(entries))?)),
         };
-        let mut passing = vec![if set.iter().all(|word| *word == 0) { 0 } else { u64::MAX }; mask::words(codes.len())];
-        mask::clear_tail(&mut passing, codes.len());
-        if !mask::all(set, entries.len()) {
-            probe::bitset_probe::<u32>(codes.values(), 0, set, &mut passing);
-        }
+        let mut passing = set.matches(codes.values());
         if let Some(nulls) = codes.nulls() {
             let passes_null = match &mut self.passes_null {
                 Some(passes) => *passes,

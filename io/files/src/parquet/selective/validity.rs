@@ -59,6 +59,6 @@ impl Validity {
         let mut indexes = Vec::with_capacity(selection.len());
         indexes
             .extend(selected.set_indices().map(|at| (self.values_before(first + selection[at] as usize) - range.start) as u32));
-        Rows { range, selection: Some(indexes.into()) }
+        Rows { range, selection: Some(indexes.into()), mask: None }
     }
 }

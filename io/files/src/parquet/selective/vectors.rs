@@ -56,5 +56,18 @@ pub(super) fn gather(array: &ArrayRef, positions: &[u32], nulls: Option<NullBuff
 }
 
 fn take<T: ArrowNativeType>(values: &[T], positions: &[u32]) -> Buffer {
-    Buffer::from_vec(positions.iter().map(|at| values[*at as usize]).collect::<Vec<T>>())
+    let mut taken = vec![];
+    take_into(values, positions, &mut taken);
+    Buffer::from_vec(taken)
+}
+
+/// Appends the values at some positions.
+pub(super) fn take_into<T: Copy>(values: &[T], positions: &[u32], out: &mut Vec<T>) {
+    assert!(positions.is_empty() || (largest(positions) as usize) < values.len(), "a position is out of range");
+    // SAFETY: all positions are in range.
+    out.extend(positions.iter().map(move |at| unsafe { *values.get_unchecked(*at as usize) }));
+}
+
+pub(super) fn largest(positions: &[u32]) -> u32 {
+    stoa_kernels::elementwise::fold(positions, 0, u32::max)
 }
