@@ -10,7 +10,7 @@ pub(super) struct Rows<'a> {
     pub range: Range<usize>,
     /// Ascending, and relative to the start of the range; `None`: all.
     pub selection: Option<Cow<'a, [u32]>>,
-    /// The selection as a mask, if it is dense and comes from a single filter.
+    /// The selection as a mask, if one is at hand and is not known to be sparse.
     pub mask: Option<Vec<u64>>,
 }
 

@@ -9,7 +9,7 @@ use stoa_kernels::{elementwise, mask};
 
 use super::Stop::{self, Declined};
 use super::column::Vector;
-use super::vectors::take_into;
+use super::vectors::{take_into, words};
 use crate::RowFilter;
 
 /// An optional filter that passes a larger share of a batch is skipped for [`PAUSE`] batches.
@@ -130,8 +130,4 @@ impl Step {
         }
         Ok(passing)
     }
-}
-
-fn words(bits: &BooleanBuffer) -> Vec<u64> {
-    bits.bit_chunks().iter_padded().take(mask::words(bits.len())).collect()
 }

@@ -3,8 +3,11 @@
 use arrow::array::BooleanBufferBuilder;
 use arrow::buffer::BooleanBuffer;
 use stoa_kernels::hybrid::{Cursor, Run};
+use stoa_kernels::mask;
+use stoa_kernels::scatter::compress;
 
 use super::Rows;
+use super::vectors::words;
 
 /// The non-NULL rows of a page.
 pub(super) struct Validity {
@@ -54,11 +57,18 @@ impl Validity {
             valid.append_buffer(&self.bits.slice(first, rows.range.len()));
             return Rows::all(range);
         };
-        let selected = BooleanBuffer::collect_bool(selection.len(), |at| self.bits.value(first + selection[at] as usize));
-        valid.append_buffer(&selected);
-        let mut indexes = Vec::with_capacity(selection.len());
-        indexes
-            .extend(selected.set_indices().map(|at| (self.values_before(first + selection[at] as usize) - range.start) as u32));
-        Rows { range, selection: Some(indexes.into()), mask: None }
+        let selected = rows.mask.clone().unwrap_or_else(|| {
+            let mut selected = vec![0; mask::words(rows.range.len())];
+            for row in selection {
+                selected[*row as usize / 64] |= 1 << (row % 64);
+            }
+            selected
+        });
+        let present = words(&self.bits.slice(first, rows.range.len()));
+        valid.append_buffer(&BooleanBuffer::new(compress(&present, &selected).into(), 0, selection.len()));
+        let (mut values, mut indexes) = (compress(&selected, &present), vec![]);
+        values.resize(mask::words(range.len()), 0);
+        mask::to_selection(&values, &mut indexes);
+        Rows { range, selection: Some(indexes.into()), mask: Some(values) }
     }
 }

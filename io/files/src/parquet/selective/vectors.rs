@@ -71,3 +71,8 @@ pub(super) fn take_into<T: Copy>(values: &[T], positions: &[u32], out: &mut Vec<
 pub(super) fn largest(positions: &[u32]) -> u32 {
     stoa_kernels::elementwise::fold(positions, 0, u32::max)
 }
+
+/// Bits as a mask of the kernels.
+pub(super) fn words(bits: &BooleanBuffer) -> Vec<u64> {
+    bits.bit_chunks().iter_padded().take(stoa_kernels::mask::words(bits.len())).collect()
+}
