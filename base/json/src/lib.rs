@@ -6,5 +6,5 @@ mod template;
 mod valid;
 
 pub use scan::{Elements, Kind, Members, Value, quote, skip_whitespace, string_end, unescape_into, unescaped, value_end};
-pub use template::{PADDING, Template};
+pub use template::{MISMATCH, Template};
 pub use valid::{is_valid, special};

@@ -42,8 +42,9 @@ impl<'a> Value<'a> {
         Value { document, start, end: document.trim_ascii_end().len().max(start) }
     }
 
+    /// The value that has this range of a valid document.
     #[inline]
-    pub(crate) fn within(document: &'a str, Range { start, end }: Range<usize>) -> Value<'a> {
+    pub fn within(document: &'a str, Range { start, end }: Range<usize>) -> Value<'a> {
         Value { document, start, end }
     }
 

@@ -69,7 +69,7 @@ fn next(bytes: &[u8], mut at: usize) -> Option<(u8, usize)> {
 
 /// Where the string ends whose content begins at a place.
 #[inline(always)]
-pub(crate) fn string(bytes: &[u8], mut at: usize) -> Option<usize> {
+fn string(bytes: &[u8], mut at: usize) -> Option<usize> {
     loop {
         at = special(bytes, at);
         match bytes[at..] {
@@ -80,13 +80,19 @@ pub(crate) fn string(bytes: &[u8], mut at: usize) -> Option<usize> {
     }
 }
 
+/// A word whose lowest set bit is in the first byte that is not a digit.
+#[inline(always)]
+pub(crate) fn non_digits(eight: [u8; 8]) -> u64 {
+    let values = u64::from_le_bytes(eight) ^ (ONES * u64::from(b'0'));
+    (values | values.wrapping_add(ONES * (0x80 - 10))) & HIGH
+}
+
 /// Where one or more digits end. Eight are looked at together: a branch for each would be mispredicted at the last.
 #[inline(always)]
 pub(crate) fn digits(bytes: &[u8], from: usize) -> Option<usize> {
     let mut at = from;
     while let Some(eight) = bytes[at..].first_chunk() {
-        let values = u64::from_le_bytes(*eight) ^ (ONES * u64::from(b'0'));
-        let others = (values | values.wrapping_add(ONES * (0x80 - 10))) & HIGH;
+        let others = non_digits(*eight);
         if others != 0 {
             return Some(at + others.trailing_zeros() as usize / 8).filter(|end| *end > from);
         }
@@ -96,7 +102,7 @@ pub(crate) fn digits(bytes: &[u8], from: usize) -> Option<usize> {
 }
 
 #[inline(always)]
-pub(crate) fn number(bytes: &[u8], start: usize) -> Option<usize> {
+fn number(bytes: &[u8], start: usize) -> Option<usize> {
     let mut at = start + usize::from(bytes[start] == b'-');
     at = if *bytes.get(at)? == b'0' { at + 1 } else { digits(bytes, at)? };
     if bytes.get(at) == Some(&b'.') {

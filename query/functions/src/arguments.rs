@@ -5,7 +5,7 @@ use arrow::buffer::{Buffer, NullBuffer};
 use arrow::compute::take;
 use arrow::datatypes::ArrowNativeType;
 use arrow::error::ArrowError;
-use stoa_kernels::elementwise;
+use stoa_kernels::{elementwise, views};
 use stoa_plan::functions::Function;
 
 use crate::{Result, budget, footprint};
@@ -95,12 +95,17 @@ impl<'a> Texts<'a> {
         self.array.views()[row * self.step]
     }
 
-    /// The bytes of a row and `more` after them, if its buffer has as many.
-    #[inline]
-    pub(crate) fn padded(self, row: usize, more: usize) -> Option<&'a [u8]> {
+    /// The view of a range of a row's text. It reads from the whole buffer, so that it does not branch on the length of the range.
+    #[inline(always)]
+    pub(crate) fn part(self, row: usize, from: usize, to: usize) -> u128 {
         let view = self.view(row);
-        let (length, offset) = (view as u32 as usize, (view >> 96) as usize);
-        self.buffers().get((view >> 64) as u32 as usize).filter(|_| length > 12)?.get(offset..offset + length + more)
+        assert!(from <= to && to <= view as u32 as usize, "a range outside its string");
+        let (bytes, offset) = if view as u32 <= views::INLINE {
+            (&self.array.views().inner()[row * self.step * 16..], 4)
+        } else {
+            (self.buffers()[(view >> 64) as u32 as usize].as_slice(), (view >> 96) as u32)
+        };
+        views::view(bytes, (view >> 64) as u32, offset + from as u32, (to - from) as u32)
     }
 
     /// Whether all are known to be ASCII by one look at their buffers, which is taken if these hold little else.

@@ -18,7 +18,7 @@ use arrow::util::display::FormatOptions;
 use crate::calendar::DAY;
 use crate::convert::{convert, logical_type, target_type};
 use crate::digits::Number;
-use crate::integer_texts::short_texts;
+use crate::integer_texts::{short_integers, short_texts};
 use crate::interval::in_words;
 use crate::{CLOCK, overflow, timestamp};
 
@@ -85,6 +85,15 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
             if let Some(times) = midnights(array.as_primitive()) =>
         {
             Ok(Arc::new(times))
+        }
+        (DataType::Utf8View, DataType::Int32 | DataType::Int64)
+            if let Some(integers) = short_integers(array.as_string_view()) =>
+        {
+            Ok(if *to == DataType::Int32 {
+                Arc::new(integers)
+            } else {
+                Arc::new(integers.unary::<_, arrow::datatypes::Int64Type>(i64::from))
+            })
         }
         _ if is_text(to) => to_strings(array, to, safe),
         _ => by_arrow(array, to, safe),

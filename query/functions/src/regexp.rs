@@ -350,12 +350,12 @@ fn substring(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 }
 
 fn extract(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    let (texts, mut expressions) = (arguments.texts(0), Expressions::new(arguments, 3));
-    arguments.write_texts(|row, out| {
-        let group = number(arguments, 2, row, 0, 0)?;
-        let text = texts.at(row);
-        out.push_str(expressions.at(row)?.nth(text, 1, group).map_or("", |found| &text[found]));
-        Ok(())
+    let mut expressions = Expressions::new(arguments, 3);
+    let is_constant = arguments.len() <= 2 || !arguments.is_column(2);
+    let constant = is_constant.then(|| number(arguments, 2, 0, 0, 0).ok()).flatten();
+    arguments.cut_texts(|row, text| {
+        let group = constant.map_or_else(|| number(arguments, 2, row, 0, 0), Ok)?;
+        Ok(expressions.at(row)?.nth(text, 1, group).map_or((0, 0), |found| (found.start, found.end)))
     })
 }
 

@@ -76,7 +76,7 @@ impl Arguments<'_> {
             self.begin_row()?;
             let text = texts.at(row);
             let (from, to) = cut(row, text)?;
-            views.push(part(texts.view(row), text, from, to));
+            views.push(texts.part(row, from, to));
         }
         Ok(text_array(views, texts.buffers().to_vec(), self.nulls.clone()))
     }
@@ -95,7 +95,7 @@ impl Arguments<'_> {
             let (text, start) = (source.at(row), texts.open.len());
             match make(row, text, &mut texts.open)? {
                 Made::Written => texts.close(start)?,
-                Made::Part(from, to) => texts.views.push(part(source.view(row), text, from, to)),
+                Made::Part(from, to) => texts.views.push(source.part(row, from, to)),
                 Made::Nothing => {
                     texts.views.push(0);
                     missing.push(row);

@@ -230,7 +230,7 @@ fn extract(function: JsonFunction, arguments: &Arguments<'_>) -> Result<ArrayRef
 }
 
 /// The result of an extracting function, given the value at its path.
-#[inline]
+#[inline(always)]
 fn extracted(function: JsonFunction, found: Option<Value<'_>>, out: &mut String) -> Made {
     let Some(found) = found else { return Made::Nothing };
     let range = found.range();

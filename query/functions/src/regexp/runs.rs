@@ -48,6 +48,8 @@ enum Step {
     },
     /// The longest run up to a character of ASCII, or to the end, of at least so many bytes: `[^/]+`.
     Until(u8, usize),
+    /// The longest run of some bytes, of at least so many: `[0-9]+`.
+    While(Box<[bool; 256]>, usize),
     /// All the rest, of at least so many bytes: `.*$`.
     Rest(usize),
     /// A character of ASCII, if it is there: `s?`.
@@ -170,6 +172,7 @@ fn by_bytes(step: Step) -> Step {
     let Step::Run { of, class, least, most, tries: Tries::Longest } = &step else { return step };
     match (of, *least, *most, class.literal().as_deref()) {
         (Characters::But(byte), ..=1, usize::MAX, _) => Step::Until(*byte, *least),
+        (Characters::Bytes(bytes), ..=1, usize::MAX, _) => Step::While(bytes.clone(), *least),
         (Characters::All, ..=1, usize::MAX, _) => Step::Rest(*least),
         (_, 0, 1, Some([byte])) => Step::Optional(*byte),
         _ => step,
@@ -234,6 +237,17 @@ impl Runs {
     }
 }
 
+/// The position of the next such byte, or the end. Most runs are too short to repay the call of `memchr`.
+#[inline(always)]
+fn until(byte: u8, text: &[u8], from: usize) -> usize {
+    let at = stoa_kernels::window::next_mark(text, from, [byte; 2]);
+    if text.get(at).is_none_or(|own| *own == byte) {
+        at
+    } else {
+        memchr::memchr(byte, &text[at..]).map_or(text.len(), |more| at + more)
+    }
+}
+
 /// Bytes from which on only the first match of a text is searched for here.
 const LONG: usize = 512;
 
@@ -261,7 +275,12 @@ impl Search<'_> {
                 Step::Literal(_) | Step::Beginning | Step::End | Step::Rest(_) => return None,
                 Step::Optional(byte) => at += usize::from(rest.first() == Some(byte)),
                 Step::Until(byte, least) => {
-                    let run = memchr::memchr(*byte, rest).unwrap_or(rest.len());
+                    let run = until(*byte, bytes, at) - at;
+                    self.work = self.work.saturating_sub(run);
+                    at += (run >= *least).then_some(run)?;
+                }
+                Step::While(members, least) => {
+                    let run = rest.iter().position(|byte| !members[usize::from(*byte)]).unwrap_or(rest.len());
                     self.work = self.work.saturating_sub(run);
                     at += (run >= *least).then_some(run)?;
                 }
