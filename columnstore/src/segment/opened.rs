@@ -4,7 +4,7 @@
 //! differs. Readers borrow columns without a lock, so a repair does not replace an [`Opened`] but appends a successor.
 
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 use std::sync::{LazyLock, OnceLock};
 use std::time::Instant;
 
@@ -129,6 +129,8 @@ impl Opened {
         for (at, footer) in self.footers.iter().enumerate().filter(|(at, _)| !self.is_changed(*at)) {
             if footer.blobs().into_iter().any(|blob| blob.length > 0 && self.file.blob(blob, "").is_err()) {
                 self.changed[at].store(true, Ordering::SeqCst);
+                // A reader opens the column and then checks the flag. Arm may move the acquire load below before the store.
+                fence(Ordering::SeqCst);
                 if self.columns[at].is_used() {
                     self.tainted.fetch_max(self.compared().max(1), Ordering::AcqRel);
                 }
