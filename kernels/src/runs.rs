@@ -1,8 +1,9 @@
 //! Short runs of rows as a bitmap of their starts with a rank index. No operation searches, or branches per run.
 
-use crate::compare::bits::run_level;
+use crate::compare::bits::{Level, run_level};
+use crate::filter::Fixed;
 use crate::isa::{Isa, isa};
-use crate::mask::{to_selection, words};
+use crate::mask::{popcount_with, words};
 use crate::scatter::deposit;
 
 /// The division of rows into runs, which are numbered from 0.
@@ -41,15 +42,29 @@ impl RunStarts {
         crate::elementwise::map(selection, move |row| entries[rank(starts, before, first_row + row as usize)])
     }
 
-    /// The ends of the runs that overlap a range of rows. The last one is the end of the range.
-    pub fn ends(&self, first_row: usize, rows: usize) -> Vec<u32> {
-        let (mut ends, first, end) = (Vec::new(), first_row as u32, (first_row + rows) as u32);
-        to_selection(&self.starts[first_row / 64..words(first_row + rows)], &mut ends);
-        ends.iter_mut().for_each(|row| *row += first / 64 * 64);
-        ends.truncate(ends.partition_point(|row| *row < end));
-        ends.drain(..ends.partition_point(|row| *row <= first));
-        ends.push(end);
-        ends
+    /// The entry of the run of each row that is set in `mask`, which starts at row `64 * first_word`. For dense masks.
+    pub fn expand<T: Fixed>(&self, entries: &[T], first_word: usize, mask: &[u64]) -> Vec<T> {
+        self.expand_with(isa(), entries, first_word, mask)
+    }
+
+    /// [`RunStarts::expand`] at a given level.
+    pub fn expand_with<T: Fixed>(&self, isa: Isa, entries: &[T], first_word: usize, mask: &[u64]) -> Vec<T> {
+        let mut out = Vec::<T>::with_capacity(popcount_with(isa, mask) + 4);
+        run_level!(isa, level => {
+            for (word, &selected) in (first_word..).zip(mask).filter(|(_, selected)| **selected != 0) {
+                let Some(near) = entries[self.before[word] as usize..].first_chunk() else {
+                    let rows = (0..64).filter(|row| selected >> row & 1 == 1);
+                    out.extend(rows.map(|row| entries[self.run_of(word * 64 + row)]));
+                    continue;
+                };
+                // SAFETY: there is room for the selected rows and four more, and the selected ones are written.
+                unsafe {
+                    expand_word(level, near, self.starts[word], selected, out.as_mut_ptr().add(out.len()));
+                    out.set_len(out.len() + selected.count_ones() as usize);
+                }
+            }
+        });
+        out
     }
 
     /// Keeps the rows whose run has its bit set in `passing`. The mask starts at row `64 * first_word`.
@@ -74,4 +89,63 @@ impl RunStarts {
 #[inline(always)]
 fn rank(starts: &[u64], before: &[u32], row: usize) -> usize {
     (before[row / 64] + (starts[row / 64] << (63 - row % 64)).count_ones()) as usize
+}
+
+/// How to expand four rows.
+#[derive(Clone, Copy)]
+#[repr(C, align(16))]
+struct Quad {
+    /// `runs` as the numbers of 32-bit halves.
+    halves: [u8; 8],
+    /// The run of each selected row, relative to that of the first row.
+    runs: [u8; 4],
+    selected: u8,
+    ended: u8,
+}
+
+/// Indexed by the rows that end a run (low four bits) and the selected rows (high four bits).
+static QUADS: [Quad; 256] = {
+    let (mut table, mut at) = ([Quad { halves: [0; 8], runs: [0; 4], selected: 0, ended: 0 }; 256], 0);
+    while at < 256 * 4 {
+        let (quad, bits) = (&mut table[at / 4], (at / 4) >> (at % 4));
+        let (slot, run) = (quad.selected as usize, quad.ended);
+        (quad.runs[slot], quad.halves[2 * slot], quad.halves[2 * slot + 1]) = (run, 2 * run, 2 * run + 1);
+        quad.selected += (bits >> 4 & 1) as u8;
+        quad.ended += (bits & 1) as u8;
+        at += 1;
+    }
+    table
+};
+
+/// Writes the entries of the selected rows of a word. `entries` starts at the run of the row before the word.
+///
+/// # Safety
+/// `out` has room for four more values than are selected.
+#[inline(always)]
+unsafe fn expand_word<T: Fixed>(level: impl Level, entries: &[T; 65], starts: u64, selected: u64, mut out: *mut T) {
+    const LOW: u64 = 0x0f0f_0f0f_0f0f_0f0f;
+    let (ends, mut from) = (starts >> 1, entries[starts as usize & 1..].as_ptr());
+    let indexes = [ends & LOW | (selected & LOW) << 4, ends >> 4 & LOW | selected & !LOW];
+    for at in 0..16 {
+        let quad = &QUADS[usize::from((indexes[at % 2] >> (at / 2 * 8)) as u8)];
+        // SAFETY: at most 61 runs start up to the first row of the last quad, so four entries follow. The token proves the level.
+        unsafe {
+            #[cfg(target_arch = "x86_64")]
+            use std::arch::x86_64::*;
+            match (level.isa(), size_of::<T>()) {
+                #[cfg(target_arch = "x86_64")]
+                (Isa::Avx2 | Isa::Avx512, 8) => {
+                    let halves = _mm256_cvtepu8_epi32(_mm_loadl_epi64(quad.halves.as_ptr().cast()));
+                    _mm256_storeu_si256(out.cast(), _mm256_permutevar8x32_epi32(_mm256_loadu_si256(from.cast()), halves));
+                }
+                #[cfg(target_arch = "x86_64")]
+                (Isa::Avx2 | Isa::Avx512, 4) => {
+                    let runs = _mm_cvtepu8_epi32(_mm_cvtsi32_si128(i32::from_le_bytes(quad.runs)));
+                    _mm_storeu_ps(out.cast(), _mm_permutevar_ps(_mm_loadu_ps(from.cast()), runs));
+                }
+                _ => (0..4).for_each(|row| out.add(row).write(*from.add(quad.runs[row].into()))),
+            }
+            (from, out) = (from.add(quad.ended.into()), out.add(quad.selected.into()));
+        }
+    }
 }

@@ -6,6 +6,7 @@ use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, new_null_array};
 use arrow::buffer::{Buffer, NullBuffer};
 use arrow::datatypes::DataType;
 use stoa_kernels::compare::{self, Element};
+use stoa_kernels::filter::Fixed;
 use stoa_kernels::mask;
 use stoa_kernels::probe::{self, Key};
 
@@ -129,11 +130,11 @@ pub(super) fn open(reader: &mut Reader, ty: &DataType) -> std::result::Result<(A
 /// Which entry each of some rows has.
 pub(super) trait EntryOfRows {
     /// The value of each row, of those of the entries.
-    fn values<T: Copy>(&self, entries: &[T]) -> Vec<T>;
+    fn values<T: Fixed>(&self, entries: &[T]) -> Vec<T>;
 }
 
 impl EntryOfRows for [u32] {
-    fn values<T: Copy>(&self, entries: &[T]) -> Vec<T> {
+    fn values<T: Fixed>(&self, entries: &[T]) -> Vec<T> {
         let Some(last) = entries.len().checked_sub(1) else { return vec![] };
         // No code is above it, but without a branch for each the loop is unrolled.
         self.iter().map(|&code| entries[last.min(code as usize)]).collect()

@@ -401,6 +401,11 @@ impl EncodedColumn {
             return Err(Error::Invalid(format!("the selection does not match rows {first_row}+{rows}")));
         }
         let nulls = self.nulls.read_selected(first_row, rows, selection);
+        if let Body::RunLength(body) = &self.body
+            && let Some(masked) = body.masked(first_row, selection)
+        {
+            return entries::fixed(body.entries(), self.kind, &masked, selection.rows().len(), nulls);
+        }
         self.body.read(&self.ty, self.kind, first_row, rows, Some(selection.rows()), nulls)
     }
 

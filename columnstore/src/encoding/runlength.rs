@@ -8,12 +8,14 @@
 use arrow::array::{Array, ArrayRef};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::DataType;
+use stoa_kernels::filter::Fixed;
 use stoa_kernels::runs::RunStarts;
 
 use super::condition::Kind;
 use super::entries::{self, EntryOfRows, EntrySet};
 use super::layout::{self, Reader};
 use super::packed::{self, PackedBlocks};
+use super::selection::Selection;
 use super::values::Keys;
 use super::width::{PACKED, WORDS};
 use super::{Encoded, estimate};
@@ -147,6 +149,14 @@ impl RunLength {
         entries::fixed(&self.entries, kind, &wanted, count, nulls)
     }
 
+    /// The rows of a selection that starts at a word, if expanding runs by its mask is faster than a lookup per row.
+    pub(super) fn masked<'a>(&'a self, first_row: usize, selection: &'a Selection) -> Option<MaskedRows<'a>> {
+        let (Runs::Short(starts), mask) = (&self.runs, selection.mask()) else { return None };
+        let is_dense = |words: usize| selection.rows().len() >= DENSE_WORD * words;
+        let pays = is_dense(mask.len()) || is_dense(mask.len() / 16) && is_dense(mask.iter().filter(|word| **word != 0).count());
+        pays.then_some(MaskedRows { starts, first_word: first_row / 64, mask })
+    }
+
     /// Keeps the rows that are in a run of the set. The mask starts at a block.
     pub(super) fn retain(&self, set: &EntrySet, first_row: usize, mask: &mut [u64]) {
         match &self.runs {
@@ -188,6 +198,22 @@ fn ends_within(ends: &[u32], first: usize, rows: usize) -> (usize, &[u32]) {
     let run = ends.partition_point(|&end| end as usize <= first);
     let near = &ends[run..ends.len().min(run + rows)];
     (run, &near[..near.partition_point(|&end| (end as usize) < first + rows)])
+}
+
+/// Selected rows of a mask word from which all of it is expanded.
+const DENSE_WORD: usize = 12;
+
+/// The rows of a mask, in short runs.
+pub(super) struct MaskedRows<'a> {
+    starts: &'a RunStarts,
+    first_word: usize,
+    mask: &'a [u64],
+}
+
+impl EntryOfRows for MaskedRows<'_> {
+    fn values<T: Fixed>(&self, entries: &[T]) -> Vec<T> {
+        self.starts.expand(entries, self.first_word, self.mask)
+    }
 }
 
 /// The rows of a read, and where the runs end.
@@ -248,12 +274,16 @@ impl WantedRows<'_> {
 }
 
 impl EntryOfRows for WantedRows<'_> {
-    fn values<T: Copy>(&self, entries: &[T]) -> Vec<T> {
+    fn values<T: Fixed>(&self, entries: &[T]) -> Vec<T> {
         let all_ends = match (self.runs, self.selection) {
             _ if self.rows == 0 => return Vec::new(),
             (Runs::Short(starts), Some(selection)) => return starts.take(entries, self.first, selection),
             (Runs::Short(starts), None) => {
-                return self.expand(&starts.ends(self.first, self.rows), &entries[starts.run_of(self.first)..]);
+                let (skip, rows) = (self.first % 64, self.first % 64 + self.rows);
+                let mut mask = vec![u64::MAX; rows.div_ceil(64)];
+                mask[0] <<= skip;
+                stoa_kernels::mask::clear_tail(&mut mask, rows);
+                return starts.expand(entries, self.first / 64, &mask);
             }
             (Runs::Long(ends), _) => ends,
         };

@@ -13,10 +13,14 @@ fn runs_of_rows() {
         let (runs, run_of) = (RunStarts::new(&ends).unwrap(), |row: usize| ends.partition_point(|end| *end as usize <= row));
         assert!((0..rows).all(|row| runs.run_of(row) == run_of(row)));
         assert_eq!(runs.take(&ends, 70, &[0, 500]), [ends[run_of(70)], ends[run_of(570)]]);
-        assert_eq!(runs.ends(70, 500), [&ends[run_of(70)..run_of(569)], &[570]].concat());
         let (passing, before) = (numbers.mask(ends.len(), 8), numbers.mask(rows, 14));
         let expected = mask_of((64..rows).map(|row| is_set(&before, row) && is_set(&passing, run_of(row))));
         for isa in levels() {
+            let selected = (64..rows).filter(|row| is_set(&before, *row)).map(run_of);
+            let (wide, bytes) = (numbers.take(ends.len()), ends.iter().map(|end| *end as u8).collect::<Vec<_>>());
+            assert!(selected.clone().map(|run| wide[run]).eq(runs.expand_with(isa, &wide, 1, &before[1..])));
+            assert!(selected.clone().map(|run| ends[run]).eq(runs.expand_with(isa, &ends, 1, &before[1..])));
+            assert!(selected.map(|run| bytes[run]).eq(runs.expand_with(isa, &bytes, 1, &before[1..])));
             let mut mask = before[1..].to_vec();
             runs.retain_with(isa, &passing, 1, &mut mask);
             assert_eq!(mask, expected, "{isa:?}");
