@@ -25,7 +25,7 @@ const COLUMNS: [(&str, &str, &str); 13] = [
     ("f", "DOUBLE", "CAST(nullif(i * 11 % 407, 9) - 200 AS DOUBLE) / 4"),
     ("odd", "DOUBLE", "CASE WHEN i % 1999 = 0 THEN CAST('NaN' AS DOUBLE) ELSE i % 50 + 1 END"),
 ];
-const NUMBERS: &[&str] = &["small", "holes", "price", "rate", "sparse", "late", "small", "3", "-2.5", "edge", "huge"];
+const NUMBERS: &[&str] = &["small", "holes", "price", "rate", "sparse", "late", "CAST(flag AS INT)", "3", "-2.5", "edge", "huge"];
 const FLOATS: &[&str] = &["f", "odd", "CAST(2 AS DOUBLE)"];
 const CONDITIONS: &[&str] = &[
     "flag",

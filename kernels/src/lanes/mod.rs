@@ -3,12 +3,14 @@
 //! Integer operations wrap, and the caller picks lanes that its bounds prove wide enough. Operations work on multiples of 64 rows,
 //! so lanes past the last row hold arbitrary values. A register of the wrong kind is an error of the caller and panics.
 
+mod lookup;
 #[cfg(target_arch = "aarch64")]
 mod neon;
 mod operations;
 mod records;
 mod reduce;
 
+pub use lookup::look_up;
 pub use operations::{Op, apply};
 pub use records::{Positions, Records};
 pub use reduce::reduce;

@@ -80,7 +80,7 @@ fn slices_divide_exactly_at_every_magnitude() {
     let mut divisors = vec![1, 2, 3, 7, 10, 16, 49, 1_000_000, 86_400_000_000, (1 << 48) - 1, 1 << 60, 1 << 62, i64::MAX, -1, -6];
     divisors.extend((1..63).map(|shift| (numbers.draw() >> shift) as i64 + 1));
     for (divisor, shift) in divisors.into_iter().flat_map(|divisor| (0..64).map(move |shift| (divisor, shift))) {
-        let by = stoa_kernels::divide::Divisor::new(divisor).unwrap();
+        let by = Divisor::new(divisor).unwrap();
         let multiples = numbers.take(8).into_iter().map(|bits| (bits as i64 >> shift) / divisor * divisor);
         let values: Vec<i64> =
             multiples.flat_map(|own| [-1, 0, 1, divisor / 2, divisor / 2 + 1].map(|step| own.wrapping_add(step))).collect();

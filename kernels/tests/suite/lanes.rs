@@ -1,6 +1,6 @@
 //! Operations on registers, reductions and records against plain loops.
 
-use stoa_kernels::lanes::{Combine, Kind, Lanes, Mask, Op, Positions, Records, Register, apply, reduce};
+use stoa_kernels::lanes::{Combine, Kind, Lanes, Mask, Op, Positions, Records, Register, apply, look_up, reduce};
 
 use crate::{Numbers, is_set, levels};
 
@@ -142,5 +142,17 @@ fn records_ignore_filtered_rows_and_invalid_groups() {
                 assert_eq!(&found, record, "{combine:?} {isa:?} {groups}");
             }
         }
+    }
+}
+
+#[test]
+fn codes_become_entries() {
+    let mut numbers = Numbers(4);
+    for (isa, size) in levels().flat_map(|isa| [8, 16, 32, 64, 4096].map(|size| (isa, size))) {
+        let entries: Vec<i32> = (0..size).map(|_| numbers.draw() as i32).collect();
+        let mut codes = Lanes(std::array::from_fn(|_| numbers.draw() as i32));
+        let expected = codes.0.map(|code| entries[code as usize % size]);
+        look_up(isa, &entries, &mut codes);
+        assert_eq!(codes.0, expected, "{isa:?} {size}");
     }
 }

@@ -169,6 +169,12 @@ impl IntFold {
     /// Adds partial sums of `rows` inputs in all.
     pub(crate) fn add_sums(&mut self, ids: &[u32], sums: impl Iterator<Item = i128>, rows: i128) -> Result<()> {
         self.expect(rows, 0);
+        if self.wide.is_none() {
+            ids.iter()
+                .zip(sums)
+                .for_each(|(id, sum)| self.small[*id as usize] = self.small[*id as usize].wrapping_add(sum as i64));
+            return Ok(());
+        }
         ids.iter().zip(sums).try_for_each(|(id, sum)| self.add(*id as usize, sum, 0, false))
     }
 

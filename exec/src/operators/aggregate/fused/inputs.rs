@@ -2,13 +2,13 @@
 
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array};
 use arrow::buffer::ScalarBuffer;
-use arrow::datatypes::{Date32Type, Float64Type, Int32Type, UInt32Type};
+use arrow::datatypes::{DataType as Arrow, Date32Type, Float64Type, Int8Type, Int16Type, Int32Type, UInt32Type};
 use stoa_columnstore::encoding::{CodeMapping, PackedCodes};
 use stoa_columnstore::{BLOCK_ROWS, Column, Datum};
-use stoa_functions::masks::{or_else, words_of};
+use stoa_functions::masks::{flags_of, or_else, words_of};
 use stoa_kernels::divide::Divisor;
 use stoa_kernels::elementwise;
-use stoa_kernels::lanes::{Mask, Register};
+use stoa_kernels::lanes::{Kind, Mask, Register, look_up};
 
 use super::terms::{Input, Role};
 use crate::Batch;
@@ -17,6 +17,8 @@ use crate::expression::{Evaluated, Ints, same};
 
 /// Dictionaries up to this size are compared by value, so that a program can outlive a segment.
 const COMPARED_ENTRIES: usize = 1024;
+/// Integer dictionaries up to this size are converted to lanes for each morsel.
+const LOOKED_UP_ENTRIES: usize = 2048;
 
 /// What a program assumes about an input. A lane stands for `offset + scale * lane`, or for an entry of a dictionary.
 #[derive(Clone, Debug)]
@@ -82,7 +84,8 @@ impl Shape {
 #[derive(Clone)]
 enum Values<'a> {
     None,
-    Packed(&'a Column, PackedCodes<'a>),
+    /// With the lane of each code, if that is not the code itself.
+    Packed(&'a Column, PackedCodes<'a>, Option<ScalarBuffer<i32>>),
     Narrow(ScalarBuffer<i32>),
     Wide(ScalarBuffer<i64>),
 }
@@ -108,8 +111,17 @@ impl<'a> Operand<'a> {
     pub fn packed(input: &Input, columns: &[&'a Column]) -> Option<Operand<'a>> {
         let column = columns[input.expression.column()?];
         let codes = column.encoded().codes()?;
+        let mut table = None;
         let shape = match (codes.mapping, input.role, &column.zone().max) {
             (CodeMapping::Entries(entries), Role::Key, _) => Shape::of_entries(entries),
+            (CodeMapping::Entries(entries), Role::Integer, _) if entries.len() <= LOOKED_UP_ENTRIES => {
+                let (ints, (low, high)) = Ints::measured(&Evaluated::Array(entries.clone()))?;
+                let last = i32::try_from(high - low).ok()?;
+                let mut lanes = elementwise::map(ints.all(), |value| (value - low as i64) as i32);
+                lanes.resize(lanes.len().next_power_of_two().max(8), 0);
+                table = Some(lanes.into());
+                Shape { offset: low, ..Shape::of((0, last.into())) }
+            }
             (CodeMapping::Linear { base, step }, Role::Key | Role::Integer, Some(Datum::Int(max))) if base <= *max => {
                 let last = i32::try_from(max.checked_sub(base)? / i128::from(step)).ok()?;
                 Shape { scale: step.into(), offset: base, ..Shape::of((0, last.into())) }
@@ -117,7 +129,7 @@ impl<'a> Operand<'a> {
             _ => return None,
         };
         let shape = Shape { nullable: column.encoded().null_count() > 0, ..shape };
-        Some(Operand { shape, values: Values::Packed(column, codes), valid: None })
+        Some(Operand { shape, values: Values::Packed(column, codes, table), valid: None })
     }
 
     /// The rows that pass a condition.
@@ -157,13 +169,21 @@ impl<'a> Operand<'a> {
     pub fn load(&self, block: Block, out: &mut Register) {
         let first = block.in_batch * BLOCK_ROWS;
         match (&self.values, out) {
-            (Values::Packed(column, _), Register::Mask(out)) => column.encoded().validity(block.in_segment, out),
+            (Values::Packed(column, ..), Register::Mask(out)) => column.encoded().validity(block.in_segment, out),
             (_, Register::Mask(out)) => **out = self.valid.as_ref().map_or([u64::MAX; _], |all| block_mask(all, block.in_batch)),
-            (Values::Packed(_, codes), Register::Narrow(out)) => codes.unpack(block.in_segment, &mut out.0),
-            (Values::Packed(_, codes), Register::Wide(out)) => {
-                let mut narrow = [0; BLOCK_ROWS];
-                codes.unpack(block.in_segment, &mut narrow);
-                convert(&narrow, &mut out.0, i64::from);
+            (Values::Packed(_, codes, table), Register::Narrow(out)) => {
+                codes.unpack(block.in_segment, &mut out.0);
+                if let Some(table) = table {
+                    look_up(stoa_kernels::isa(), table, out);
+                }
+            }
+            // The program was compiled for a segment with a wider range.
+            (Values::Packed(..), Register::Wide(out)) => {
+                let mut narrow = Register::new(Kind::Narrow);
+                self.load(block, &mut narrow);
+                if let Register::Narrow(narrow) = narrow {
+                    convert(&narrow.0, &mut out.0, i64::from);
+                }
             }
             (Values::Narrow(values), Register::Narrow(out)) => convert(&values[first..], &mut out.0, |value| value),
             (Values::Narrow(values), Register::Wide(out)) => convert(&values[first..], &mut out.0, i64::from),
@@ -180,8 +200,15 @@ fn integers<'a>(input: &Input, array: &ArrayRef) -> Option<(Shape, Values<'a>)> 
     let is_useful = |range: &Range| range.0 <= range.1 && bounds::fits_i64(*range) && *range != limits;
     let known = if limits == (0, 1) { Some(limits) } else { input.expression.bounds().range.filter(is_useful) };
     let measured = |range: Range| Shape { is_measured: true, ..Shape::of(range) };
-    let dates = array.as_primitive_opt::<Date32Type>().map(|dates| dates.values().clone());
-    if let Some(values) = array.as_primitive_opt::<Int32Type>().map(|ints| ints.values().clone()).or(dates) {
+    let narrow: Option<ScalarBuffer<i32>> = match array.data_type() {
+        Arrow::Boolean => Some(elementwise::map(&flags_of(array.as_boolean().values()), i32::from).into()),
+        Arrow::Int8 => Some(elementwise::map(array.as_primitive::<Int8Type>().values(), i32::from).into()),
+        Arrow::Int16 => Some(elementwise::map(array.as_primitive::<Int16Type>().values(), i32::from).into()),
+        Arrow::Int32 => Some(array.as_primitive::<Int32Type>().values().clone()),
+        Arrow::Date32 => Some(array.as_primitive::<Date32Type>().values().clone()),
+        _ => None,
+    };
+    if let Some(values) = narrow {
         let extremes = || elementwise::extremes(&values).map(|(low, high)| measured((low.into(), high.into())));
         return Some((known.map(Shape::of).or_else(extremes)?, Values::Narrow(values)));
     }

@@ -122,17 +122,18 @@ impl Program {
         }
     }
 
-    /// Moves the totals into the general state.
-    pub fn flush(&mut self, plan: &FusedPlan, state: &mut AggregateState) -> Result<()> {
+    /// Moves the totals into the general state. Returns the number of groups.
+    pub fn flush(&mut self, plan: &FusedPlan, state: &mut AggregateState) -> Result<usize> {
         if std::mem::take(&mut self.rows) == 0 {
-            return Ok(());
+            return Ok(0);
         }
         if plan.keys == 0 {
             let take = |(total, own): (&mut i128, &Accumulator)| vec![std::mem::replace(total, own.combine.identity().into())];
             let totals: Vec<Vec<i128>> = self.totals.iter_mut().zip(&self.accumulators).map(take).collect();
-            return state.add_totals(&[], &self.outputs, &totals);
+            return state.add_totals(&[], &self.outputs, &totals).map(|()| 1);
         }
-        for groups in self.occupied().chunks(FLUSHED_GROUPS) {
+        let occupied = self.occupied();
+        for groups in occupied.chunks(FLUSHED_GROUPS) {
             let (mut keys, mut stride) = (vec![], 1);
             for (shape, input) in self.shapes.iter().zip(&plan.inputs).take(plan.keys) {
                 let radix = shape.cardinality() as u32;
@@ -144,7 +145,7 @@ impl Program {
             state.reserve_or_spill()?;
         }
         self.tables.iter_mut().for_each(|(records, _)| records.clear());
-        Ok(())
+        Ok(occupied.len())
     }
 
     fn words(&self) -> impl Iterator<Item = (&Records, usize, &Word)> {

@@ -232,6 +232,9 @@ impl Builder<'_> {
                     self.term(Term::Coalesce(before, next))
                 })
             }
+            Expr::Cast { input, .. } if input.data_type() == DataType::Bool && ty.to_arrow().is_integer() => {
+                self.number(input, place)
+            }
             _ if ty == DataType::Float64 && expr.children().iter().all(|child| child.data_type() == ty) => {
                 self.floats(expr, place)
             }

@@ -13,10 +13,12 @@ use crate::operators::scan::EncodedMorsel;
 use crate::{Batch, QueryContext, Reservation, Result};
 
 /// The most combinations of key values, and the most bytes of a program: about the second-level cache.
-const MOST_GROUPS: usize = 1 << 16;
+const MOST_GROUPS: usize = 1 << 15;
 const MOST_BYTES: usize = 2 << 20;
 /// A compilation must be paid for by this many rows per combination, because a flush visits each.
 const ROWS_A_GROUP: usize = 4;
+/// Flushing a group that has rows costs about as much as fusing saves on this many rows.
+const ROWS_A_FLUSHED_GROUP: usize = 16;
 /// Rows of a morsel that are decoded together.
 const CHUNK_ROWS: usize = 4 * BLOCK_ROWS;
 
@@ -24,8 +26,9 @@ const CHUNK_ROWS: usize = 4 * BLOCK_ROWS;
 pub(super) struct Worker {
     program: Option<Program>,
     memory: Reservation,
-    /// Rows that were offered, minus the cost of the compilations.
-    credit: usize,
+    /// Rows that were offered, and the cost of compilations and their last flushes, in rows.
+    offered: usize,
+    spent: usize,
     /// Exponential backoff: the rows still to decline, and their number after the last failure.
     paused: usize,
     backoff: usize,
@@ -42,7 +45,15 @@ pub(super) struct Target<'a> {
 
 impl Worker {
     pub fn new(ctx: &QueryContext) -> Worker {
-        Worker { program: None, memory: ctx.memory.reserve("an aggregation"), credit: 0, paused: 0, backoff: 0, is_used: false }
+        Worker {
+            program: None,
+            memory: ctx.memory.reserve("an aggregation"),
+            offered: 0,
+            spent: 0,
+            paused: 0,
+            backoff: 0,
+            is_used: false,
+        }
     }
 
     /// The combinations of key values in its program.
@@ -104,15 +115,15 @@ impl Worker {
     pub fn finish(&mut self, target: &mut Target<'_>) -> Result<Vec<Shape>> {
         let Some(mut program) = self.program.take() else { return Ok(vec![]) };
         self.memory.resize(0)?;
-        program.flush(target.plan, target.state)?;
+        self.spent += program.flush(target.plan, target.state)? * ROWS_A_FLUSHED_GROUP;
         Ok(program.shapes)
     }
 
     /// Counts rows. Returns whether to attempt them.
     fn offer(&mut self, rows: usize, ctx: &QueryContext) -> bool {
         let is_paused = self.paused > 0;
-        (self.credit, self.paused) = (self.credit + rows, self.paused.saturating_sub(rows));
-        !is_paused && (self.program.is_some() || self.credit > ctx.settings.vector_size)
+        (self.offered, self.paused) = (self.offered + rows, self.paused.saturating_sub(rows));
+        !is_paused && (self.program.is_some() || self.offered > self.spent + ctx.settings.vector_size)
     }
 
     fn add(
@@ -143,8 +154,8 @@ impl Worker {
             let mut shapes: Vec<Shape> = operands.iter().map(|operand| operand.shape.clone()).collect();
             shapes.iter_mut().zip(self.finish(target)?).for_each(|(shape, earlier)| shape.include(&earlier));
             let groups = shapes[..target.plan.keys].iter().map(Shape::cardinality).fold(1, usize::saturating_mul);
-            if groups <= MOST_GROUPS && groups * ROWS_A_GROUP <= self.credit {
-                self.credit = self.credit.saturating_sub(groups * ROWS_A_GROUP + target.ctx.settings.vector_size);
+            if groups <= MOST_GROUPS && self.spent + groups * ROWS_A_GROUP <= self.offered {
+                self.spent += groups * ROWS_A_GROUP + target.ctx.settings.vector_size;
                 // Programs cannot spill, so those of all threads take a small share of the memory.
                 let most = MOST_BYTES.min(target.ctx.memory.allowance() / 16 / rayon::current_num_threads());
                 self.program =
