@@ -44,10 +44,11 @@ pub(super) fn filter(body: &Body, plan: &FilterPlan, first_row: usize, mask: &mu
     true
 }
 
+/// Estimates the density from every eighth block.
 fn is_sparse(words: &[u64], one_in: usize) -> bool {
-    // The first block alone rules out most masks.
-    let limit = words.len() * 64 / one_in;
-    mask::popcount(&words[..words.len().min(PACKED / 64)]) <= 4 * PACKED / one_in && mask::popcount(words) <= limit
+    let sample = || words.chunks(PACKED / 64).step_by(8);
+    let limit = sample().map(<[u64]>::len).sum::<usize>() * 64 / one_in;
+    sample().try_fold(limit, |left, block| left.checked_sub(mask::popcount(block))).is_some()
 }
 
 fn range(blocks: &PackedBlocks, first_row: usize, (low, high): (u64, u64), negated: bool, mask: &mut [u64]) {

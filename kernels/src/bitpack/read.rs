@@ -284,10 +284,12 @@ unsafe fn decode_lanes<T: Lane, O: Lane, L: Level>(
         // SAFETY: by the contract; the token proves the level.
         unsafe { unpack_word::<T>(L::ISA, packed, width, word, &mut values) };
         // With AVX, widening from memory takes half the shuffles.
-        let values = if L::ISA > crate::Isa::Scalar && O::BITS > 2 * T::BITS { std::hint::black_box(&values) } else { &values };
+        if L::ISA > crate::Isa::Scalar && O::BITS > 2 * T::BITS {
+            std::hint::black_box(&mut values);
+        }
         match map.factor as u32 {
-            1 => Affine { factor: 1, ..map }.write(values, out),
-            factor => Affine { factor: factor.into(), ..map }.write(values, out),
+            1 => Affine { factor: 1, ..map }.write(&values, out),
+            factor => Affine { factor: factor.into(), ..map }.write(&values, out),
         }
     }
 }

@@ -149,12 +149,12 @@ impl ScanSource {
             }
             let Some(morsel) = state.morsel else { return Ok(None) };
             let blocks = morsel.rows.div_ceil(BLOCK_ROWS);
-            let Some((first, end)) = self.piece(state, blocks) else {
+            let Some((first, end, selected)) = self.piece(state, blocks) else {
                 state.morsel = None;
                 return Ok(None);
             };
             state.done = end;
-            let batch = self.read(state, morsel, first, end)?;
+            let batch = self.read(state, morsel, first, end, selected)?;
             if batch.rows > 0 {
                 state.rest = Some(batch);
             }
@@ -174,14 +174,17 @@ impl ScanSource {
         Some(batch.slice(0, self.batch_rows))
     }
 
-    /// The next blocks that together have about a batch of selected rows; blocks without any are passed over.
-    fn piece(&self, state: &ScanState, blocks: usize) -> Option<(usize, usize)> {
+    /// The next blocks that together have about a batch of selected rows, and that number; blocks without any are passed over.
+    fn piece(&self, state: &ScanState, blocks: usize) -> Option<(usize, usize, usize)> {
         let words = |first: usize, end: usize| &state.mask[first * BLOCK_WORDS..(end * BLOCK_WORDS).min(state.mask.len())];
         let selected = |block: usize| count(words(block, block + 1)) as usize;
         let first = (state.done..blocks).find(|block| mask::any(words(*block, block + 1)))?;
         let (mut rows, mut end) = (selected(first), first + 1);
-        if rows * (blocks - first) <= 2 * self.batch_rows && count(words(first, blocks)) as usize <= self.batch_rows {
-            return Some((first, blocks));
+        if rows * (blocks - first) <= 2 * self.batch_rows {
+            let all = count(words(first, blocks)) as usize;
+            if all <= self.batch_rows {
+                return Some((first, blocks, all));
+            }
         }
         while end < blocks {
             let more = selected(end);
@@ -191,16 +194,16 @@ impl ScanSource {
             rows += more;
             end += 1;
         }
-        Some((first, end))
+        Some((first, end, rows))
     }
 
     /// Reads the selected rows of blocks `first..end` of a morsel.
-    fn read(&self, state: &mut ScanState, morsel: Morsel, first: usize, end: usize) -> Result<Batch> {
+    fn read(&self, state: &mut ScanState, morsel: Morsel, first: usize, end: usize, selected: usize) -> Result<Batch> {
         let scanned = &self.segments[morsel.segment].scanned;
         let first_row = morsel.first_row + first * BLOCK_ROWS;
         let rows = (end * BLOCK_ROWS).min(morsel.rows) - first * BLOCK_ROWS;
         let words = first * BLOCK_WORDS..first * BLOCK_WORDS + rows.div_ceil(64);
-        let (segment_paths, selected) = (&self.prepared(morsel.segment)?.paths, count(&state.mask[words.clone()]) as usize);
+        let segment_paths = &self.prepared(morsel.segment)?.paths;
         let piece =
             Piece { scanned, first_row, rows, passed: None, paths: &self.paths, segment_paths, decoded: RefCell::default() };
         let residual = self.residual.as_ref().filter(|residual| residual.open(segment_paths).next().is_some());
