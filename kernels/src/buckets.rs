@@ -10,8 +10,8 @@ use crate::prefetch;
 
 /// The code and the position of a missing key.
 pub const ABSENT: u64 = u64::MAX;
-/// Entries that are compared at once.
-const LANES: usize = 8;
+/// Bytes of entries that are compared at once.
+const STEP: usize = 32;
 /// The most entries of any bucket, and of the bucket of an average entry.
 const LARGEST: u32 = 128;
 const TYPICAL: u64 = 16;
@@ -27,8 +27,10 @@ pub struct Buckets {
     shift: u32,
     /// Where each bucket starts, and the last one ends. That one is empty, and stands for all codes beyond the limit.
     offsets: Vec<u32>,
-    /// The low 32 bits of each code, and [`LANES`] of padding.
-    entries: Vec<u32>,
+    /// Bytes of an entry: 2 or 4.
+    width: usize,
+    /// The low bytes of each code, little-endian, and a [`STEP`] of padding.
+    entries: Vec<u8>,
 }
 
 impl Buckets {
@@ -55,23 +57,27 @@ impl Buckets {
         if squares > TYPICAL * u64::from(sum) {
             return None;
         }
-        let mut entries = vec![0; sum as usize + LANES];
+        let width = if shift <= u16::BITS { 2 } else { 4 };
+        let mut entries = vec![0; sum as usize * width + STEP];
         for code in present().rev() {
             let offset = &mut offsets[(code >> shift) as usize];
             *offset -= 1;
-            entries[*offset as usize] = code as u32;
+            match width {
+                2 => entries.as_chunks_mut().0[*offset as usize] = (code as u16).to_le_bytes(),
+                _ => entries.as_chunks_mut().0[*offset as usize] = (code as u32).to_le_bytes(),
+            }
         }
-        Some(Buckets { shift, offsets, entries })
+        Some(Buckets { shift, offsets, width, entries })
     }
 
     /// The number of entries, which all positions are below.
     pub fn entries(&self) -> usize {
-        self.entries.len() - LANES
+        (self.entries.len() - STEP) / self.width
     }
 
     /// Bytes that it holds.
     pub fn memory(&self) -> usize {
-        4 * (self.offsets.len() + self.entries.len())
+        4 * self.offsets.len() + self.entries.len()
     }
 
     /// Replaces each code with the position of its first entry, or with [`ABSENT`].
@@ -81,6 +87,10 @@ impl Buckets {
 
     /// [`Buckets::locate`] at a given level.
     pub fn locate_with(&self, isa: Isa, codes: &mut [u64]) {
+        if self.width == 2 { self.locate_as::<2>(isa, codes) } else { self.locate_as::<4>(isa, codes) }
+    }
+
+    fn locate_as<const WIDTH: usize>(&self, isa: Isa, codes: &mut [u64]) {
         let (shift, offsets, entries) = (self.shift, &self.offsets[..], &self.entries[..]);
         isa.write(
             codes,
@@ -93,10 +103,10 @@ impl Buckets {
                         *span = unsafe { *offsets.as_ptr().add((code >> shift).min(last) as usize).cast() };
                     }
                     for (code, ([start, end], [later, _])) in codes.iter_mut().zip(spans.iter().zip(&spans[AHEAD..])) {
-                        prefetch::address(entries.as_ptr().wrapping_add(*later as usize));
-                        prefetch::address(entries.as_ptr().wrapping_add(*later as usize + LANES - 1));
+                        prefetch::address(entries.as_ptr().wrapping_add(*later as usize * WIDTH));
+                        prefetch::address(entries.as_ptr().wrapping_add(*later as usize * WIDTH + STEP - 1));
                         // SAFETY: offsets ascend, and the padding follows the last one.
-                        *code = unsafe { search(entries, *start as usize, *end as usize, *code as u32) };
+                        *code = unsafe { search::<WIDTH>(entries, *start as usize, *end as usize, *code as u32) };
                     }
                 }
             },
@@ -107,36 +117,48 @@ impl Buckets {
 /// The first position of a value in `start..end`, or [`ABSENT`].
 ///
 /// # Safety
-/// `start <= end`, and [`LANES`] entries follow `end`.
+/// `start <= end`, and a [`STEP`] of bytes follows entry `end`.
 #[inline(always)]
-unsafe fn search(entries: &[u32], mut start: usize, end: usize, value: u32) -> u64 {
+unsafe fn search<const WIDTH: usize>(entries: &[u8], mut start: usize, end: usize, value: u32) -> u64 {
     loop {
         // SAFETY: `start` never exceeds `end`.
-        let lane = first_equal(unsafe { &*entries.as_ptr().add(start).cast() }, value);
-        // One branch, which does not depend on the result for a short bucket.
-        if lane.min((end - start).saturating_sub(1)) < LANES {
+        let lane = first_equal::<WIDTH>(unsafe { &*entries.as_ptr().add(start * WIDTH).cast() }, value);
+        if end - start <= STEP / WIDTH {
             return select_unpredictable(start + lane < end, (start + lane) as u64, ABSENT);
         }
-        start += LANES;
+        if lane < STEP / WIDTH {
+            return (start + lane) as u64;
+        }
+        start += STEP / WIDTH;
     }
 }
 
-/// The first lane that has a value, or [`LANES`].
+/// The first entry that equals the low bytes of a value, or the number of entries.
 #[cfg(not(target_arch = "x86_64"))]
 #[inline(always)]
-fn first_equal(lanes: &[u32; LANES], value: u32) -> usize {
-    u64::from_le_bytes(lanes.map(|lane| u8::from(lane == value))).trailing_zeros() as usize / 8
+fn first_equal<const WIDTH: usize>(bytes: &[u8; STEP], value: u32) -> usize {
+    let mut flags = [1u8; 16];
+    for (lane, flag) in flags.iter_mut().enumerate().take(STEP / WIDTH) {
+        *flag = u8::from(match WIDTH {
+            2 => u16::from_le_bytes(bytes.as_chunks().0[lane]) == value as u16,
+            _ => u32::from_le_bytes(bytes.as_chunks().0[lane]) == value,
+        });
+    }
+    u128::from_le_bytes(flags).trailing_zeros() as usize / 8
 }
 
 #[cfg(target_arch = "x86_64")]
 #[inline(always)]
-fn first_equal(lanes: &[u32; LANES], value: u32) -> usize {
+fn first_equal<const WIDTH: usize>(bytes: &[u8; STEP], value: u32) -> usize {
     use std::arch::x86_64::*;
     // SAFETY: every x86-64 CPU has SSE2, and the sizes are equal.
     let bits = unsafe {
-        let ([low, high], value) =
-            (std::mem::transmute::<[u32; LANES], [__m128i; 2]>(*lanes), _mm_set1_epi32(value.cast_signed()));
-        _mm_movemask_epi8(_mm_packs_epi32(_mm_cmpeq_epi32(low, value), _mm_cmpeq_epi32(high, value)))
+        let [low, high] = std::mem::transmute::<[u8; STEP], [__m128i; 2]>(*bytes);
+        let equal = |lanes| match WIDTH {
+            2 => _mm_cmpeq_epi16(lanes, _mm_set1_epi16(value as i16)),
+            _ => _mm_cmpeq_epi32(lanes, _mm_set1_epi32(value.cast_signed())),
+        };
+        _mm_movemask_epi8(_mm_packs_epi16(equal(low), equal(high)))
     };
-    (bits as u16).trailing_zeros() as usize / 2
+    (bits as u16).trailing_zeros() as usize / (WIDTH / 2)
 }

@@ -81,12 +81,23 @@ impl Bits {
 
     /// Sets bits. Neighbours in one word share an atomic operation.
     pub fn set(&self, bits: &[u32]) {
-        for bits in bits.chunk_by(|a, b| a / 64 == b / 64) {
-            let (word, mask) = (&self.0[bits[0] as usize / 64], bits.iter().fold(0u64, |mask, bit| mask | 1 << (bit % 64)));
-            if word.load(Ordering::Relaxed) & mask != mask {
-                word.fetch_or(mask, Ordering::Relaxed);
+        let words = self.0.as_slice();
+        let flush = |at: usize, mask: u64| {
+            if mask != 0 {
+                words[at].fetch_or(mask, Ordering::Relaxed);
+            }
+        };
+        let (mut current, mut pending) = (0, 0);
+        for (at, mask) in bits.iter().map(|bit| (*bit as usize / 64, 1u64 << (bit % 64))) {
+            if words[at].load(Ordering::Relaxed) & mask == 0 {
+                if at != current {
+                    flush(current, pending);
+                    (current, pending) = (at, 0);
+                }
+                pending |= mask;
             }
         }
+        flush(current, pending);
     }
 
     /// The bits `start..start + len`.

@@ -18,6 +18,8 @@ use crate::batch::columns::gather;
 const NO_ROW: u32 = u32::MAX;
 /// Matches per build value from which reordering the build side costs less than it saves.
 const MATCHES_PER_VALUE: f64 = 2.0;
+/// The index of fewer rows stays in the first-level cache.
+const LEAST_REORDERED: usize = 2048;
 
 impl JoinTable {
     /// All pairs of a batch, if the table has one unique integer key.
@@ -41,13 +43,12 @@ impl JoinTable {
     }
 
     /// Puts the rows in key order if their codes have no gaps, which saves a random access for each of the expected matches.
-    /// The join must not output build rows on their own.
     pub fn order_by_key(&mut self, matches: f64) -> Result<()> {
         let Index::DenseUnique(slots) = &self.index else { return Ok(()) };
         let slots = &slots[..slots.len() - 1];
-        let pays = matches >= MATCHES_PER_VALUE * (self.rows * self.columns.len()) as f64;
+        let pays = self.rows >= LEAST_REORDERED && matches >= MATCHES_PER_VALUE * (self.rows * self.columns.len()) as f64;
         let is_cheap = |column: &ArrayRef| !column.data_type().is_nested() && column.as_binary_opt::<i32>().is_none();
-        if !pays || slots.len() != self.rows || !self.columns.iter().all(is_cheap) || slots.contains(&0) {
+        if !pays || self.null_keys || slots.len() != self.rows || !self.columns.iter().all(is_cheap) || slots.contains(&0) {
             return Ok(());
         }
         // The order, and one column at a time, are held twice.

@@ -60,7 +60,7 @@ pub(super) fn build(exec: &Executor<'_>, plan: &Plan, join: &Join, choice: Choic
     reservations.into_iter().for_each(|other| reservation.take_over(other));
     let mut table = table_plan.table(exec.ctx, all, reservation)?;
     table.exact_keys = exact_keys;
-    if table_plan.shape.build == Fate::Drop && !exec.ctx.settings.no_fast_paths {
+    if !exec.ctx.settings.no_fast_paths {
         table.order_by_key(plan.rows)?;
     }
     for position in table_plan.by_row(&mut table, plan.rows)? {
