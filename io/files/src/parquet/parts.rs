@@ -10,6 +10,11 @@ use crate::error::catch_panic;
 use crate::filter::Bounds;
 use crate::remote::Bytes;
 
+/// Blocks of a remote file that are requested before their row group begins.
+const MAX_READ_AHEAD: u64 = 8;
+/// A larger part would evict those blocks from the cache before they are used.
+const SMALL_PART_BYTES: u64 = 8 << 20;
+
 impl File {
     /// The parts that the filters do not exclude. `leaves` are the columns that will be read.
     pub(super) fn parts(&mut self, leaves: &[usize]) -> Vec<Part> {
@@ -70,7 +75,7 @@ impl File {
                 bloom::range(self.group_of(part).column(leaf)).filter(|range| range.end - range.start <= data / 2)
             };
             blocks.announce(parts.iter().filter_map(fetched), 1);
-            blocks.prefetch(parts.iter().filter_map(fetched).map(|range| range.start));
+            blocks.prefetch(parts.iter().filter_map(fetched).map(|range| range.start), 0);
             parts.retain(|part| fetched(part).is_none() || !excludes(part));
         }
     }
@@ -143,9 +148,16 @@ impl Projected {
     /// Prepares to read a part.
     pub fn begin(&self, part: &Part) {
         let file = &self.file;
-        file.filters.counters.lock().rows += part.rows;
+        let mut counters = file.filters.counters.lock();
+        let earlier_parts = counters.rows / part.rows.max(1);
+        counters.rows = counters.rows.saturating_add(part.rows);
+        drop(counters);
         if let Bytes::Remote(blocks) = &file.bytes {
-            blocks.prefetch(self.leaves.iter().flat_map(|leaf| file.byte_ranges(part, *leaf)).map(|range| range.start));
+            let ranges: Vec<_> = self.leaves.iter().flat_map(|leaf| file.byte_ranges(part, *leaf)).collect();
+            let is_small = ranges.iter().map(|range| range.end - range.start).fold(0, u64::saturating_add) <= SMALL_PART_BYTES;
+            // Read-ahead starts slowly, since a LIMIT may end the scan.
+            let ahead = if is_small && file.filters.top.is_none() { (earlier_parts / 2).min(MAX_READ_AHEAD) } else { 0 };
+            blocks.prefetch(ranges.iter().map(|range| range.start), ahead as usize);
         }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::io::{self, Read};
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -31,6 +32,7 @@ struct Announced {
 
 struct Block {
     range: Range<u64>,
+    is_requested: AtomicBool,
     /// Locked during the request, so that concurrent readers fetch a block once.
     bytes: Mutex<Option<Bytes>>,
 }
@@ -62,25 +64,23 @@ impl Blocks {
         *self.announced.lock() = Announced { ranges: std::iter::once(from..u64::MAX).collect(), block_bytes: MIN_BLOCK };
     }
 
-    /// Fetches the announced blocks at some offsets concurrently. An error is left to the read that needs the block.
-    pub fn prefetch(&self, offsets: impl Iterator<Item = u64>) {
-        let mut starts: Vec<u64> = offsets.filter_map(|offset| Some(self.announced_block(offset)?.start)).collect();
-        starts.dedup();
-        let (mut missing, mut bytes) = (vec![], 0);
-        for block in starts.into_iter().map(|start| self.block(start, 1)) {
-            bytes += block.range.end - block.range.start;
-            if block.bytes.try_lock().is_some_and(|slot| slot.is_none()) {
-                missing.push(block);
-            }
-            if bytes >= PREFETCHED_BYTES || missing.len() == PREFETCHED_BLOCKS {
+    /// Starts to fetch the announced blocks at some offsets, and `ahead` blocks after them. An error is left to the read that needs the block.
+    pub fn prefetch(self: &Arc<Self>, offsets: impl Iterator<Item = u64>, ahead: usize) {
+        let mut ranges: Vec<Range<u64>> = offsets.filter_map(|offset| self.announced_from(offset)).collect();
+        ranges.dedup();
+        let following = std::iter::successors(ranges.last().cloned(), |last| self.announced_from(last.end));
+        ranges.extend(following.skip(1).take(ahead));
+        let mut bytes = 0;
+        for range in ranges.into_iter().take(PREFETCHED_BLOCKS) {
+            bytes += range.end - range.start;
+            if bytes > PREFETCHED_BYTES {
                 break;
             }
-        }
-        std::thread::scope(|scope| {
-            for block in missing.iter().filter(|_| missing.len() > 1) {
-                drop(std::thread::Builder::new().spawn_scoped(scope, move || drop(self.fetch(block))));
+            let (blocks, block) = (self.clone(), self.block(range.start, 1));
+            if !block.is_requested.swap(true, Ordering::Relaxed) {
+                drop(std::thread::Builder::new().spawn(move || drop(blocks.fetch(&block))));
             }
-        });
+        }
     }
 
     pub fn reader(self: Arc<Self>, offset: u64) -> impl Read + Send {
@@ -103,6 +103,7 @@ impl Blocks {
     }
 
     fn fetch(&self, block: &Block) -> io::Result<Bytes> {
+        block.is_requested.store(true, Ordering::Relaxed);
         let (mut slot, length) = (block.bytes.lock(), (block.range.end - block.range.start) as usize);
         let bytes = match &mut *slot {
             Some(bytes) => bytes,
@@ -114,11 +115,12 @@ impl Blocks {
         Ok(bytes.slice(..length))
     }
 
-    fn announced_block(&self, offset: u64) -> Option<Range<u64>> {
+    /// The announced block that contains an offset, or else the next one.
+    fn announced_from(&self, offset: u64) -> Option<Range<u64>> {
         let Announced { ranges, block_bytes } = &*self.announced.lock();
         let range = ranges.get(ranges.partition_point(|range| range.end <= offset))?;
-        let start = offset - offset.checked_sub(range.start)? % block_bytes;
-        (offset < self.size()).then(|| start..range.end.min(start.saturating_add(*block_bytes)))
+        let start = range.start + offset.saturating_sub(range.start) / block_bytes * block_bytes;
+        (start < self.size()).then(|| start..range.end.min(start.saturating_add(*block_bytes)))
     }
 
     /// The block that contains an offset.
@@ -127,7 +129,8 @@ impl Blocks {
         if let Some(block) = cache.iter().rev().find(|block| block.range.contains(&from)) {
             return block.clone();
         }
-        let Range { start, end } = self.announced_block(from).unwrap_or(from..from.saturating_add(wanted.min(MAX_BLOCK)));
+        let announced = self.announced_from(from).filter(|range| range.contains(&from));
+        let Range { start, end } = announced.unwrap_or(from..from.saturating_add(wanted.min(MAX_BLOCK)));
         let mut cached: u64 = cache.iter().map(|block| block.range.end - block.range.start).sum();
         while (cached >= CACHED_BYTES || cache.len() >= CACHED_BLOCKS)
             && let Some(oldest) = cache.pop_front()
@@ -135,7 +138,7 @@ impl Blocks {
             cached -= oldest.range.end - oldest.range.start;
         }
         let range = start..end.min(self.size());
-        let block = Arc::new(Block { range, bytes: Mutex::default() });
+        let block = Arc::new(Block { range, is_requested: AtomicBool::new(false), bytes: Mutex::default() });
         cache.push_back(block.clone());
         block
     }
