@@ -146,6 +146,9 @@ fn random_aggregates_match_the_general_path() {
     }
     assert!(fused.iter().all(|count| *count >= 5), "{fused:?}");
     assert!(pair.compare("SELECT tag, sum(holes % small) FROM t WHERE small <> 0 GROUP BY tag"));
+    assert!(pair.compare("SELECT tag, sum(CASE WHEN small <> 0 THEN holes % small ELSE late END) FROM t GROUP BY tag"));
+    assert!(pair.compare("SELECT tag, max(CASE WHEN f <> 0 THEN 8 / coalesce(f, 0) END) FROM t GROUP BY tag"));
+    assert!(!pair.compare("SELECT tag, sum(CASE WHEN small <> 1 THEN holes % small END) FROM t GROUP BY tag"));
     assert!(!pair.compare("SELECT tag, sum(holes % small) FROM t GROUP BY tag"));
     assert!(!pair.compare("SELECT tag, sum(huge * small) FROM t GROUP BY tag"));
 }

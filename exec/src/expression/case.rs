@@ -1,10 +1,10 @@
-//! CASE and COALESCE: a branch is evaluated only for the rows that take it, unless it is cheap and cannot fail.
+//! CASE and COALESCE: a branch is evaluated only for the rows that take it, unless it is cheap. Other rows never cause an error.
 
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, BooleanArray, DictionaryArray, UInt32Array, new_null_array};
 use arrow::buffer::BooleanBuffer;
-use arrow::compute::is_null;
+use arrow::compute::{is_null, nullif};
 use stoa_functions::masks::{replaced, rows_of};
 use stoa_plan::DataType;
 
@@ -37,6 +37,8 @@ pub(crate) struct Form {
 
 /// Branches up to which each overwrites the rows that it takes; the values of more are gathered.
 const BLENDED: usize = 4;
+/// The cost up to which a branch that most rows take is evaluated for all.
+const MASKED_COST: u32 = 16;
 
 impl Case {
     pub(crate) fn new(branches: Vec<(Compiled, Compiled)>, otherwise: Compiled, form: Form) -> Case {
@@ -71,17 +73,10 @@ impl Case {
             })));
         }
         taken.retain(|(_, rows)| rows.count_set_bits() > 0);
-        let blends = taken.len() <= BLENDED && self.form.is_fixed() && taken.iter().all(|(result, _)| self.form.is_eager(result));
-        if !blends || taken.is_empty() {
-            return self.form.gathered(batch, None, &taken).map(Evaluated::Array);
+        match self.form.blended(batch, &taken) {
+            Some(values) => Ok(Evaluated::Array(values)),
+            None => self.form.gathered(batch, None, &taken).map(Evaluated::Array),
         }
-        // A constant is better written over a column than expanded to one.
-        taken.sort_by_key(|(result, _)| result.columns.is_empty());
-        let mut values = self.form.of(taken[0].0, batch)?.into_array(batch.rows)?;
-        for (result, rows) in &taken[1..] {
-            values = replaced(&values, rows, self.form.of(result, batch)?.array())?;
-        }
-        Ok(Evaluated::Array(values))
     }
 }
 
@@ -103,6 +98,37 @@ impl Form {
             _ => canonical(value.array(), self.ty)?,
         };
         Ok(value.with(array))
+    }
+
+    /// Evaluates each branch for all rows and keeps those that take it. A short branch that may fail, such as a guarded division, sees
+    /// NULL in the other rows. Any error declines, because it might still stem from one of those.
+    fn blended(self, batch: &Batch, taken: &[(&Compiled, BooleanBuffer)]) -> Option<ArrayRef> {
+        let is_maskable = |part: &Compiled, rows: &BooleanBuffer| {
+            let reads_numbers = part.columns.iter().all(|column| batch.columns[*column].data_type().is_primitive());
+            self.eager && !part.volatile && part.cost <= MASKED_COST && reads_numbers && rows.count_set_bits() * 2 >= batch.rows
+        };
+        if taken.len() > BLENDED
+            || !self.is_fixed()
+            || !taken.iter().all(|(part, rows)| self.is_eager(part) || is_maskable(part, rows))
+        {
+            return None;
+        }
+        let evaluate = |part: &Compiled, rows: &BooleanBuffer| {
+            if !part.fallible {
+                return self.of(part, batch).ok();
+            }
+            let (mut masked, others) = (batch.clone(), BooleanArray::from(!rows));
+            for column in &part.columns {
+                masked.columns[*column] = nullif(&batch.columns[*column], &others).ok()?;
+            }
+            self.of(part, &masked).ok()
+        };
+        // A constant is better written over a column than expanded to one.
+        let mut ordered = taken.to_vec();
+        ordered.sort_by_key(|(part, _)| part.columns.is_empty());
+        let ((first, rows), others) = ordered.split_first()?;
+        let values = evaluate(first, rows)?.into_array(batch.rows).ok()?;
+        others.iter().try_fold(values, |values, (part, rows)| replaced(&values, rows, evaluate(part, rows)?.array()).ok())
     }
 
     /// The values of branches, each evaluated for the rows that take it; the other rows keep what they have `before`.

@@ -123,6 +123,7 @@ impl<'a> Operand<'a> {
                 Shape { offset: low, ..Shape::of((0, last.into())) }
             }
             (CodeMapping::Linear { base, step }, Role::Key | Role::Integer, Some(Datum::Int(max))) if base <= *max => {
+                bounds::of_type(input.expression.data_type())?;
                 let last = i32::try_from(max.checked_sub(base)? / i128::from(step)).ok()?;
                 Shape { scale: step.into(), offset: base, ..Shape::of((0, last.into())) }
             }
