@@ -15,9 +15,14 @@ pub(crate) struct Coalescer {
 }
 
 impl Coalescer {
+    /// Whether a batch costs more to copy than merging it would save.
+    pub fn is_full_enough(batch: &Batch, target: usize) -> bool {
+        batch.rows * 4 > target
+    }
+
     /// Takes a batch: gives back one of about `target` rows when enough are there.
     pub fn add(&mut self, batch: Batch, types: &[DataType], target: usize) -> Result<Option<Batch>> {
-        if self.rows == 0 && batch.rows * 2 > target {
+        if self.rows == 0 && Coalescer::is_full_enough(&batch, target) {
             return Ok(Some(batch));
         }
         let nested = batch.columns.iter().filter(|column| stoa_nested::is_nested(column.data_type()));

@@ -317,6 +317,11 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
             Operator::Coalesce(types) => {
                 let target = self.context.query.settings.vector_size;
                 let OperatorState::Coalesce(pending) = &mut worker.states[k] else { return Err(mismatch()) };
+                if Coalescer::is_full_enough(&batch, target)
+                    && let Some(earlier) = pending.take(types)?
+                {
+                    return Ok(self.push(worker, k + 1, earlier, order)? && self.push(worker, k + 1, batch, order)?);
+                }
                 match pending.add(batch, types, target)? {
                     Some(batch) => self.push(worker, k + 1, batch, order),
                     None => Ok(true),

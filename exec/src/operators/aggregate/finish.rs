@@ -29,11 +29,19 @@ pub(crate) fn finish(call: &CallPlan, slots: &[&Slot], groups: usize, cancel: &C
     match (call.function, slots) {
         (_, [Slot::Count(counts)]) => from_i64(counts.0.clone(), None, ty),
         (F::Avg, [sums, Slot::Count(counts)]) => average(call, sums, &counts.0),
-        (_, [Slot::Ints(ints), Slot::Count(counts)]) if let Some(values) = ints.small().filter(|_| takes_64_bits(call)) => {
+        (_, [Slot::Ints(ints), Slot::Count(counts)])
+            if let Some(values) = ints.small().filter(|values| takes_64_bits(call, values)) =>
+        {
             let nulls = empty(&counts.0);
             canonical(&from_i64(or_else(values, nulls.as_ref(), 0).into_owned(), nulls, ty)?, ty)
         }
         (_, [Slot::Ints(ints), Slot::Count(counts)]) => {
+            if let Some((low, high)) = bounds::of_type(ty).filter(|_| bounds::scale(call.arg_types[0]) == bounds::scale(ty)) {
+                let values: Vec<i128> = counts.0.iter().enumerate().map(|(g, n)| if *n > 0 { ints.get(g) } else { 0 }).collect();
+                if values.iter().all(|value| (low..=high).contains(value)) {
+                    return from_i128(values, empty(&counts.0), ty);
+                }
+            }
             let values: Vec<Option<i128>> = counts.0.iter().enumerate().map(|(g, n)| (*n > 0).then(|| ints.get(g))).collect();
             integers(values, call.arg_types[0], ty, call.function)
         }
@@ -66,10 +74,12 @@ fn empty(counts: &[i64]) -> Option<NullBuffer> {
 }
 
 /// Whether what a slot has in 64 bits is the value of its call as it is.
-fn takes_64_bits(call: &CallPlan) -> bool {
+fn takes_64_bits(call: &CallPlan, values: &[i64]) -> bool {
     let (from, all) = (call.arg_types[0], (i64::MIN.into(), i64::MAX.into()));
     let is_one_of_them = matches!(call.function, F::Min | F::Max) && from == call.ty;
-    let fits = is_one_of_them || bounds::of_type(call.ty).is_some_and(|limits| bounds::within(all, limits));
+    let measured = || stoa_kernels::elementwise::extremes(values).map_or((0, 0), |(low, high)| (low.into(), high.into()));
+    let fits = is_one_of_them
+        || bounds::of_type(call.ty).is_some_and(|limits| bounds::within(all, limits) || bounds::within(measured(), limits));
     fits && bounds::scale(from) == bounds::scale(call.ty) && bounds::narrow(call.ty, all)
 }
 
