@@ -26,8 +26,10 @@ fn scans_evaluate_filtering_joins() {
         (["a", "b", "c", "e"], ["true", "v = 1", "v <> 1", "k BETWEEN 0 AND 700", "k % 400 = 4", "v + k = -99"]);
     let mut evaluated = 0;
     for _ in 0..60 {
-        let mut sql =
-            format!("SELECT count(*), {} FROM f", pick(&["1", "sum(i)", "sum(a), sum(b)", "sum(x.v)", "min(y.name), sum(c)"]));
+        let mut sql = format!(
+            "SELECT count(*), {} FROM f",
+            pick(&["1", "sum(i)", "sum(a), sum(b)", "sum(x.v), sum(y.id)", "min(y.name), sum(c)"])
+        );
         for name in ["x", "y"] {
             let (kind, key) = (pick(&["", "", "", "LEFT", "RIGHT", "FULL"]), pick(&["k", "k", "k", "k // 2"]));
             let (filter, own, rest) = (pick(&filters), pick(&keys), pick(&["", "", "", "AND a > $.v"]).replace('$', name));

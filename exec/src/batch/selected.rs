@@ -100,8 +100,10 @@ impl Picker for Positions<'_> {
 
     fn nulls(&self, column: &dyn Array) -> Option<NullBuffer> {
         let nulls = column.nulls().filter(|nulls| nulls.null_count() > 0)?;
-        let (bytes, offset) = (nulls.validity(), nulls.offset());
-        let found: Vec<u8> = self.positions.iter().map(move |at| bytes[(*at as usize + offset) / 8]).collect();
+        let (bytes, offset) = (&nulls.validity()[..(nulls.offset() + self.rows).div_ceil(8)], nulls.offset());
+        // SAFETY: all positions are below `rows`.
+        let found: Vec<u8> =
+            self.positions.iter().map(move |at| unsafe { *bytes.get_unchecked((*at as usize + offset) / 8) }).collect();
         let mut words = vec![0; found.len().div_ceil(64)];
         let is_valid = move |byte: u8, at: u32| u32::from(byte) >> (at.wrapping_add(offset as u32) % 8) & 1 == 1;
         stoa_kernels::elementwise::test_pairs(&found, self.positions, &mut words, is_valid);

@@ -35,8 +35,8 @@ const ROWS_AN_ENTRY: usize = 16;
 const REPEATED: f64 = 4.0;
 /// Bytes of a string with its view, about.
 const STRING_BYTES: usize = 40;
-/// From here on columns are concatenated on all threads.
-const PARALLEL_ROWS: usize = 64 * 1024;
+/// From so many rows on, the steps of a build use several threads.
+pub(crate) const PARALLEL_ROWS: usize = 64 * 1024;
 
 /// How the table of a join is made, whatever its rows.
 pub(crate) struct TablePlan {

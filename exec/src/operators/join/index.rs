@@ -10,7 +10,10 @@
 //!   that are there, which for probe rows in the order of the key walks through memory once;
 //! - **all**: every row, where there is no equality.
 
+use rayon::prelude::*;
+
 use super::band::{Band, Span};
+use super::build::PARALLEL_ROWS;
 use super::extremes::{Comparison, Extremes};
 use super::keys::Integers;
 use super::members::Members;
@@ -98,7 +101,7 @@ impl Index {
             Question::Rows => {
                 let mut members = Members::new(row_codes, slots, |_| true);
                 let count = members.count();
-                members.replace(row_codes);
+                row_codes.par_chunks_mut(PARALLEL_ROWS).for_each(|codes| members.replace(codes));
                 return Ok((dense(row_codes, count, cancel)?, Some(members)));
             }
         };
@@ -170,7 +173,7 @@ impl Index {
                 in_rounds(cursor, wanted)
             }
             Index::All(rows) => all_pairs((*rows).min(most), codes.len(), cursor, wanted.limit),
-            Index::Identity(_) | Index::DenseUnique(_) => (unique::pairs(unique::rows(self, codes, 0)), false),
+            Index::Identity(_) | Index::DenseUnique(_) => (unique::pairs(unique::rows(self, codes, 0)).0, false),
             Index::Dense { offsets, rows } => {
                 if cursor.left.is_empty() {
                     cursor.left = ranges(offsets, codes, band, most);

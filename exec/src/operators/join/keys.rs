@@ -20,6 +20,7 @@ use stoa_kernels::elementwise;
 use stoa_kernels::probe::Key;
 use stoa_plan::DataType;
 
+use super::build::PARALLEL_ROWS;
 use super::hashed::KeyTable;
 use crate::expression::same;
 use crate::operators::aggregate::{KeyFormat, KeyRows};
@@ -179,7 +180,7 @@ impl KeyForm {
                     && let Some(buckets) = Buckets::new(&codes, limit)
                 {
                     ctx.cancel.check()?;
-                    codes.par_chunks_mut(1 << 16).for_each(|codes| buckets.locate(codes));
+                    codes.par_chunks_mut(PARALLEL_ROWS).for_each(|codes| buckets.locate(codes));
                     let entries = buckets.entries();
                     return Ok((KeyForm::Bucketed(parts, buckets), codes, entries));
                 }

@@ -82,6 +82,8 @@ pub(crate) struct ProbeState {
     cursor: Cursor,
     /// Candidate pairs that are known already, in reverse order, each with whether more follow.
     waiting: Vec<(Pairs, bool)>,
+    /// The mask of the probe rows that have a candidate, if keys are unique and it is known.
+    found: Option<Vec<u64>>,
     matched: Vec<u64>,
     phase: Phase,
 }
@@ -111,6 +113,7 @@ impl Probe {
     pub fn begin(&self, state: &mut ProbeState, batch: Batch) -> Result<()> {
         state.cursor = Cursor::default();
         state.waiting.clear();
+        state.found = None;
         state.phase = Phase::Pairs;
         if self.table.rows == 0 && matches!(self.how.shape.probe, Fate::Drop | Fate::IfMatched) {
             state.phase = Phase::Done;
@@ -132,7 +135,8 @@ impl Probe {
             Some(alternatives) => alternatives.look_up(&self.how.alternatives, &keys, &batch)?,
             None => None,
         };
-        if let Some(pairs) = self.table.direct_pairs(&keys) {
+        if let Some((pairs, found)) = self.table.direct_pairs(&keys) {
+            state.found = Some(found);
             state.waiting.push((pairs, false));
         } else {
             state.codes = self.table.form.codes(&keys, batch.rows, &mut state.entries)?;
@@ -216,8 +220,11 @@ impl Probe {
         if self.how.shape.build != Fate::Drop {
             self.table.matched.set(&pairs.build);
         }
-        if self.how.shape.probe != Fate::Drop && unique && pairs.probe.len() == batch.rows {
-            state.matched.fill(u64::MAX);
+        let found = state.found.take().filter(|found| mask::popcount(found) == pairs.probe.len());
+        if self.how.shape.probe != Fate::Drop
+            && let Some(found) = &found
+        {
+            state.matched.clone_from(found);
         } else if self.how.shape.probe != Fate::Drop {
             for rows in pairs.probe.chunk_by(|a, b| a / 64 == b / 64) {
                 state.matched[rows[0] as usize / 64] |= rows.iter().fold(0, |word, row| word | 1 << (row % 64));
@@ -227,7 +234,7 @@ impl Probe {
             return Ok(None);
         }
         let in_place = (unique || by_build_row) && pairs.probe.len() == batch.rows;
-        Ok(Some(self.output(batch, pairs, in_place)?))
+        Ok(Some(self.output(batch, pairs, found, in_place)?))
     }
 
     /// How many of these pairs make a batch. Each pair copies its lists, whose size is estimated from a sample.
@@ -295,10 +302,11 @@ impl Probe {
     }
 
     /// The output rows of pairs; `in_place` if they are all rows of the batch, each once.
-    fn output(&self, batch: &Batch, pairs: Pairs, in_place: bool) -> Result<Batch> {
+    fn output(&self, batch: &Batch, pairs: Pairs, found: Option<Vec<u64>>, in_place: bool) -> Result<Batch> {
         let rows = pairs.probe.len();
         let is_probed = |origin: &Origin| matches!(origin, Origin::Probe(_));
-        let most = (!in_place && self.how.origins.iter().any(is_probed)).then(|| most_rows(&pairs.probe, batch.rows)).flatten();
+        let most =
+            (!in_place && self.how.origins.iter().any(is_probed)).then(|| most_rows(&pairs.probe, found, batch.rows)).flatten();
         let kept = most.as_ref().map(Kept::new);
         let (probe, build) = (UInt32Array::from(pairs.probe), UInt32Array::from(pairs.build));
         let matched = |column: &ArrayRef| kept.as_ref().map_or_else(|| gather(column, &probe), |kept| kept.column(column));
@@ -374,8 +382,11 @@ impl Probe {
 }
 
 /// The mask of some of so many rows, if they are most of them and each once: columns are compressed faster than gathered then.
-fn most_rows(some: &[u32], rows: usize) -> Option<BooleanArray> {
-    (some.len() * 2 > rows && mask::ascends(some)).then(|| {
+fn most_rows(some: &[u32], known: Option<Vec<u64>>, rows: usize) -> Option<BooleanArray> {
+    (some.len() * 2 > rows && (known.is_some() || mask::ascends(some))).then(|| {
+        if let Some(known) = known {
+            return BooleanArray::new(bits_of(known, rows), None);
+        }
         let mut flags = vec![0u8; rows];
         some.iter().for_each(|row| flags[*row as usize] = 1);
         BooleanArray::new(passing(&flags, |flag| flag != 0), None)

@@ -22,8 +22,8 @@ const MATCHES_PER_VALUE: f64 = 2.0;
 const LEAST_REORDERED: usize = 2048;
 
 impl JoinTable {
-    /// All pairs of a batch, if the table has one unique integer key.
-    pub fn direct_pairs(&self, keys: &[ArrayRef]) -> Option<Pairs> {
+    /// All pairs of a batch and the mask of their probe rows, if the table has one unique integer key.
+    pub fn direct_pairs(&self, keys: &[ArrayRef]) -> Option<(Pairs, Vec<u64>)> {
         let (KeyForm::Dense(parts), Index::Identity(_) | Index::DenseUnique(_)) = (&self.form, &self.index) else { return None };
         let ([KeyCode { min, null: None, .. }], [column]) = (&parts[..], keys) else { return None };
         let mut rows = match column.as_primitive_opt::<Int32Type>() {
@@ -85,14 +85,14 @@ fn look_up<K: Key>(slots: &[u32], keys: &[K], min: i64) -> Vec<u32> {
         .collect()
 }
 
-/// The pairs of probe rows that each have one build row, or none.
-pub(super) fn pairs(rows: Vec<u32>) -> Pairs {
+/// The pairs of probe rows that each have one build row or none, and the mask of those that have one.
+pub(super) fn pairs(rows: Vec<u32>) -> (Pairs, Vec<u64>) {
     let (mut pairs, mut matched) = (Pairs::default(), vec![0; mask::words(rows.len())]);
     compare::range(&rows, 0, NO_ROW - 1, &mut matched);
     if mask::all(&matched, rows.len()) {
-        return Pairs { probe: (0..rows.len() as u32).collect(), build: rows };
+        return (Pairs { probe: (0..rows.len() as u32).collect(), build: rows }, matched);
     }
     mask::to_selection(&matched, &mut pairs.probe);
     filter::filter(&rows, &matched, &mut pairs.build);
-    pairs
+    (pairs, matched)
 }

@@ -9,7 +9,7 @@ use super::band::Bands;
 use super::{Built, alternatives, side_key, swap};
 use crate::context::profile::LocalCounts;
 use crate::operators::join::band::BandColumns;
-use crate::operators::join::build::{BuildRows, BuildSink, TablePlan};
+use crate::operators::join::build::{BuildRows, BuildSink, PARALLEL_ROWS, TablePlan};
 use crate::operators::join::extremes::Comparison;
 use crate::operators::join::parted::StoredBuild;
 use crate::operators::join::runtime_filter::{FilterKeys, runtime_filters};
@@ -42,24 +42,23 @@ pub(super) fn build(exec: &Executor<'_>, plan: &Plan, join: &Join, choice: Choic
         }
     };
     let started = Instant::now();
-    let rows = batches.iter().map(|batch| batch.rows).sum();
+    let rows: usize = batches.iter().map(|batch| batch.rows).sum();
     if choice.may_swap && swap::is_better(exec, join, rows) {
         exec.recorder.note(plan.id, format!("sides swapped: {rows} rows to build"));
         return Ok((Built::Swapped(Arc::new(swap::SwappedBuild::new(table_plan, batches, reservations))), layout));
     }
     let all = table_plan.concat(&batches, &exec.ctx.cancel)?;
     drop(batches);
-    let mut exact_keys = None;
-    if choice.side == join.build {
-        for (id, keys) in runtime_filters(join, &table_plan.keys(&all), &exec.ctx.cancel)? {
-            exact_keys = keys.exact().filter(|_| join.on.len() == 1);
-            exec.publish(scope, id, keys);
-        }
-    }
     let mut reservation = exec.ctx.memory.reserve("a join");
     reservations.into_iter().for_each(|other| reservation.take_over(other));
-    let mut table = table_plan.table(exec.ctx, all, reservation)?;
-    table.exact_keys = exact_keys;
+    let (ctx, keys) = (exec.ctx, if choice.side == join.build { table_plan.keys(&all) } else { vec![] });
+    let (table, filters) = (|| table_plan.table(ctx, all, reservation), move || runtime_filters(join, &keys, &ctx.cancel));
+    let (table, filters) = if rows < PARALLEL_ROWS { (table(), filters()) } else { rayon::join(table, filters) };
+    let mut table = table?;
+    for (id, keys) in filters? {
+        table.exact_keys = keys.exact().filter(|_| join.on.len() == 1);
+        exec.publish(scope, id, keys);
+    }
     if !exec.ctx.settings.no_fast_paths {
         table.order_by_key(plan.rows)?;
     }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use stoa_columnstore::KeySet;
-use stoa_plan::{ColumnId, DataType, Join, Node, Plan};
+use stoa_plan::{ColumnId, DataType, Expr, Join, Node, Plan};
 
 use super::side_key;
 use crate::operators::join::table::JoinTable;
@@ -36,9 +36,7 @@ impl KeyFilter {
             Shape { pairs: true, probe: Fate::Drop, build: Fate::Drop } => table.index.is_unique() && build.columns.is_empty(),
             shape => shape.probe == Fate::IfMatched,
         };
-        let ty = pair.0.data_type();
-        let is_integer = matches!(ty, DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64 | DataType::Date);
-        if !only_filters || !is_integer || ty != pair.1.data_type() || exec.selective || exec.ctx.settings.no_fast_paths {
+        if !only_filters || !are_same_integers(&pair.0, &pair.1) || exec.selective || exec.ctx.settings.no_fast_paths {
             return None;
         }
         let (column, keys) = (side_key(pair, join.build.other()).as_column()?, table.exact_keys.clone()?);
@@ -49,6 +47,12 @@ impl KeyFilter {
     pub fn removes(&self, column: ColumnId) -> bool {
         self.is_applied && !self.is_read && self.column == column
     }
+}
+
+/// Whether two keys have the same signed integer or date type.
+pub(super) fn are_same_integers(a: &Expr, b: &Expr) -> bool {
+    let ty = a.data_type();
+    ty == b.data_type() && matches!(ty, DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64 | DataType::Date)
 }
 
 /// Opens the probe side of a join with the filters of the joins above it. Also returns whether the pipeline is that of the whole join.

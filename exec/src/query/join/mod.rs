@@ -139,7 +139,11 @@ fn probe_plan(
             }
             (kind, Some((origin, column))) => {
                 let pads = matches!(kind, JoinKind::Left | JoinKind::Right | JoinKind::Full);
-                (origin, LayoutColumn { field, without_nulls: column.without_nulls && !pads, ..*column })
+                let equal = equal_probe_key(join, side, input, field.id).filter(|_| !exec.ctx.settings.no_fast_paths);
+                (
+                    equal.map_or(origin, Origin::Probe),
+                    LayoutColumn { field, without_nulls: column.without_nulls && !pads, ..*column },
+                )
             }
             _ => return Err(crate::Error::Internal(format!("a join lacks column {}", field.id.0))),
         };
@@ -159,6 +163,14 @@ fn probe_plan(
         cancel: exec.ctx.cancel.clone(),
     };
     Ok((how, Layout { columns }))
+}
+
+/// The probe column that equals an integer key of the build side in every output row, and so saves gathering it.
+fn equal_probe_key(join: &Join, build: Side, probe: &Layout, id: stoa_plan::ColumnId) -> Option<usize> {
+    let sides = join.on.iter().map(|(left, right)| if build == Side::Left { (left, right) } else { (right, left) });
+    let (own, other) = sides.filter(|_| matches!(join.kind, JoinKind::Inner)).find(|(own, _)| own.as_column() == Some(id))?;
+    let other = other.as_column().filter(|_| key_filters::are_same_integers(own, other))?;
+    probe.columns.iter().position(|column| column.field.id == other)
 }
 
 /// Where a column comes from, and what is known of it.
