@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, UInt32Array, new_null_array};
+use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, Int32Array, UInt32Array, new_null_array};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::Int32Type;
 use stoa_functions::masks::{fill_nulls, or_else, passing};
@@ -72,8 +72,11 @@ pub(super) fn pack(key: &ArrayRef, base: i64, field: BitField, words: &mut Vec<u
 
 /// The key that words have.
 pub(super) fn unpack(words: &[u64], base: i64, field: BitField, ty: DataType) -> Result<ArrayRef> {
-    let values = elementwise::map(words, move |word| (field.of(word).wrapping_sub(1) as i64).wrapping_add(base));
-    from_i64(values, field.nulls(words), ty)
+    let value = move |word| (field.of(word).wrapping_sub(1) as i64).wrapping_add(base);
+    if ty == DataType::Int32 {
+        return Ok(Arc::new(Int32Array::new(elementwise::map(words, move |word| value(word) as i32).into(), field.nulls(words))));
+    }
+    from_i64(elementwise::map(words, value), field.nulls(words), ty)
 }
 
 /// The key of words that hold a position in `strings` plus one.

@@ -29,24 +29,24 @@ pub(crate) fn finish(call: &CallPlan, slots: &[&Slot], groups: usize, cancel: &C
     match (call.function, slots) {
         (_, [Slot::Count(counts)]) => from_i64(counts.0.clone(), None, ty),
         (F::Avg, [sums, Slot::Count(counts)]) => average(call, sums, &counts.0),
-        (_, [Slot::Ints(ints), Slot::Count(counts)])
-            if let Some(values) = ints.small().filter(|values| takes_64_bits(call, values)) =>
-        {
-            let nulls = empty(&counts.0);
+        (_, [Slot::Ints(ints), counts]) if let Some(values) = ints.small().filter(|values| takes_64_bits(call, values)) => {
+            let nulls = without_values(counts);
             canonical(&from_i64(or_else(values, nulls.as_ref(), 0).into_owned(), nulls, ty)?, ty)
         }
-        (_, [Slot::Ints(ints), Slot::Count(counts)]) => {
+        (_, [Slot::Ints(ints), counts]) => {
+            let nulls = without_values(counts);
+            let value = |group: usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(group)).then(|| ints.get(group));
             if let Some((low, high)) = bounds::of_type(ty).filter(|_| bounds::scale(call.arg_types[0]) == bounds::scale(ty)) {
-                let values: Vec<i128> = counts.0.iter().enumerate().map(|(g, n)| if *n > 0 { ints.get(g) } else { 0 }).collect();
+                let values: Vec<i128> = (0..groups).map(|group| value(group).unwrap_or(0)).collect();
                 if values.iter().all(|value| (low..=high).contains(value)) {
-                    return from_i128(values, empty(&counts.0), ty);
+                    return from_i128(values, nulls, ty);
                 }
             }
-            let values: Vec<Option<i128>> = counts.0.iter().enumerate().map(|(g, n)| (*n > 0).then(|| ints.get(g))).collect();
+            let values: Vec<Option<i128>> = (0..groups).map(value).collect();
             integers(values, call.arg_types[0], ty, call.function)
         }
-        (_, [Slot::Floats(floats), Slot::Count(counts)]) => {
-            let nulls = empty(&counts.0);
+        (_, [Slot::Floats(floats), counts]) => {
+            let nulls = without_values(counts);
             as_type(Arc::new(Float64Array::new(or_else(&floats.values, nulls.as_ref(), 0.0).into_owned().into(), nulls)), ty)
         }
         (_, [Slot::Bytes(bytes)]) => as_type(bytes.values(call.arg_types[0] == DataType::Utf8)?, ty),
@@ -71,6 +71,11 @@ pub(crate) fn finish(call: &CallPlan, slots: &[&Slot], groups: usize, cancel: &C
 /// NULL for the groups without a value.
 fn empty(counts: &[i64]) -> Option<NullBuffer> {
     Some(NullBuffer::new(passing(counts, |count| count > 0))).filter(|nulls| nulls.null_count() > 0)
+}
+
+/// The same of counts or [`Slot::Present`].
+fn without_values(counts: &Slot) -> Option<NullBuffer> {
+    if let Slot::Count(counts) = counts { empty(&counts.0) } else { None }
 }
 
 /// Whether what a slot has in 64 bits is the value of its call as it is.

@@ -127,9 +127,9 @@ fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Re
     }
     states.sort_by_key(|s| std::cmp::Reverse(s.groups()));
     let total: usize = states.iter().map(AggregateState::groups).sum();
-    if let Some(runs) =
-        (total >= PARALLEL && states.len() > 1 && !plan.serialize_states).then(|| ordered::parts(&states)).flatten()
-    {
+    // Numbers are cheap to copy, and in parts their final values stay in the cache.
+    let gains = states.len() > 1 || states.iter().flat_map(|state| &state.slots).all(|slot| slot.can_append(slot));
+    if let Some(runs) = (total >= PARALLEL && gains && !plan.serialize_states).then(|| ordered::parts(&states)).flatten() {
         states.par_iter_mut().try_for_each(|state| state.slots.iter_mut().try_for_each(Slot::prepare_parts))?;
         return Ok(Merged::Parts(MergedParts::new(states, Cut::Ordered(runs))));
     }
@@ -172,7 +172,7 @@ fn kept_rows(states: &[AggregateState]) -> usize {
 
 /// Whether states are numbers in direct arrays, which are merged without hashes, and there is memory for all of their rows at once.
 fn are_merged_in_place(states: &[AggregateState]) -> bool {
-    let is_number = |slot: &Slot| matches!(slot, Slot::Count(_) | Slot::Ints(_) | Slot::Floats(_));
+    let is_number = |slot: &Slot| matches!(slot, Slot::Count(_) | Slot::Present(_) | Slot::Ints(_) | Slot::Floats(_));
     let is_plain = |state: &AggregateState| {
         state.groups.has_bitmap() || state.groups.has_array_of(MOST_DENSE_BITS) && state.slots.iter().all(is_number)
     };

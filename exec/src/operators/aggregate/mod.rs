@@ -39,6 +39,7 @@ mod powers;
 mod room;
 mod route;
 mod rows;
+mod runs;
 mod sets;
 mod sketch;
 mod slot;
@@ -209,6 +210,14 @@ impl GroupedAggregation {
             serialize_states: false,
             budget: Budget::current(),
         })
+    }
+
+    /// Whether counts only decide which results are NULL, so that [`slot::Slot::Present`] can stand in for them.
+    fn counts_only_presence(&self) -> bool {
+        use AggregateFunction::{BoolAnd, BoolOr, Max, Min, Sum};
+        self.choice.pack
+            && !self.keys.is_empty()
+            && self.functions.iter().all(|call| matches!(call, Sum | Min | Max | BoolAnd | BoolOr))
     }
 
     /// An empty state.

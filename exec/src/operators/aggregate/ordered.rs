@@ -7,8 +7,10 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use super::groups::Groups;
+use super::runs::{append, is_sorted};
 use super::state::AggregateState;
 use crate::Result;
 
@@ -45,7 +47,7 @@ impl Ascending {
 
     /// The groups of codes; new ones are added to `known`. False if the codes are not in order: only some may have been added then.
     pub(super) fn assign(&mut self, known: &mut Vec<u64>, codes: &[u64], mut ids: &mut [u32]) -> bool {
-        if codes.is_sorted() {
+        if is_sorted(codes) {
             return self.assign_sorted(known, codes, ids);
         }
         codes.chunk_by(|a, b| a <= b).enumerate().all(|(at, codes)| {
@@ -74,19 +76,6 @@ impl Ascending {
         }
         codes.is_empty()
     }
-}
-
-/// Makes a new group of each run of equal codes. No branch depends on a code.
-pub(super) fn append(known: &mut Vec<u64>, codes: &[u64], ids: &mut [u32]) {
-    let (mut next, mut last) = (known.len(), codes[0].wrapping_sub(1));
-    known.resize(next + codes.len(), 0);
-    let all = known.as_mut_slice();
-    for (id, code) in ids.iter_mut().zip(codes) {
-        all[next] = *code;
-        next += usize::from(*code != last);
-        (*id, last) = (next as u32 - 1, *code);
-    }
-    known.truncate(next);
 }
 
 /// Groups that follow each other in a state, and whose codes ascend.
@@ -135,10 +124,18 @@ pub(super) fn merge(states: &[AggregateState], runs: &[Run]) -> Result<Aggregate
     let plan = &states[0].plan;
     let mut merged = AggregateState::of(plan, &plan.choice, Groups::new(&plan.keys, plan.choice.clone())?)?;
     (merged.used, merged.has_all_sets) = (true, true);
+    let groups = runs.iter().map(|run| run.groups.len()).sum();
+    merged.slots.iter_mut().for_each(|slot| slot.expect(groups));
     for run in runs {
+        let before = merged.groups();
         let state = &states[run.state];
         let codes = state.groups.ascending().map_or(&[][..], |(codes, _)| codes);
         merged.groups.assign_packed(&codes[run.groups.clone()], &mut merged.ids)?;
+        let are_new = merged.groups() == before + run.groups.len() && Arc::ptr_eq(plan, &state.plan);
+        if are_new && merged.slots.iter().zip(&state.slots).all(|(ours, theirs)| ours.can_append(theirs)) {
+            merged.slots.iter_mut().zip(&state.slots).for_each(|(ours, theirs)| ours.append(theirs, run.groups.clone()));
+            continue;
+        }
         merged.merge_slots(state, Some(&(run.groups.start as u32..run.groups.end as u32).collect::<Vec<_>>()))?;
     }
     Ok(merged)

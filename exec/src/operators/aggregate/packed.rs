@@ -16,8 +16,9 @@ use super::fields::{BitField, pack, unpack, unpack_strings};
 use super::groups::Choice;
 use super::hash::hash_words;
 use super::intern::Interner;
-use super::ordered::{Ascending, append};
+use super::ordered::Ascending;
 use super::parts::CHEAP_BITS;
+use super::runs::{append, has_runs};
 use super::table::{FREE, GroupTable, without_group};
 use crate::expression::bounds;
 use crate::{CancelToken, Result};
@@ -333,12 +334,6 @@ impl PackedGroups {
         let Some(strings) = &part.strings else { return unpack(codes, part.base, part.field, part.ty) };
         unpack_strings(codes, part.field, strings.strings()?)
     }
-}
-
-/// Whether most of the first codes repeat the one before, as in the lines of an order. Each run is then looked up once.
-fn has_runs(codes: &[u64]) -> bool {
-    const SAMPLE: usize = 64;
-    codes.windows(2).take(SAMPLE).filter(|pair| pair[0] == pair[1]).count() > SAMPLE * 5 / 8
 }
 
 /// Codes up to which a direct array grows with its largest code; then it gets its full size at once, of pages that are zero anyway.

@@ -60,6 +60,9 @@ pub(crate) enum SlotKind {
 #[derive(Debug)]
 pub(crate) enum Slot {
     Count(Counts),
+    /// A count of 1 for so many groups, without memory. It stands in for counts that only decide whether a result is NULL, as long as
+    /// every group has a value. [`Slot::resize`] turns it into counts.
+    Present(usize),
     Ints(IntFold),
     Floats(FloatFold),
     Bytes(BytesFold),
@@ -95,6 +98,7 @@ impl Slot {
     pub(crate) fn resize(&mut self, groups: usize) {
         match self {
             Slot::Count(slot) => slot.0.resize(groups, 0),
+            Slot::Present(known) => *self = Slot::Count(Counts((0..groups).map(|group| i64::from(group < *known)).collect())),
             Slot::Ints(slot) => slot.resize(groups),
             Slot::Floats(slot) => slot.resize(groups),
             Slot::Bytes(slot) => slot.resize(groups),
@@ -112,7 +116,7 @@ impl Slot {
             Slot::Ints(slot) => slot.reserve(groups),
             Slot::Floats(slot) => slot.values.reserve_exact(groups),
             Slot::Moments(slot) => slot.0.reserve_exact(groups),
-            Slot::Bytes(_) | Slot::Collect(_) | Slot::Pick(_) | Slot::Sketch(_) => {}
+            Slot::Present(_) | Slot::Bytes(_) | Slot::Collect(_) | Slot::Pick(_) | Slot::Sketch(_) => {}
         }
     }
 
@@ -120,6 +124,7 @@ impl Slot {
     pub(crate) fn numbers(&self, groups: usize) -> Option<ArrayRef> {
         Some(match self {
             Slot::Count(slot) => Arc::new(Int64Array::from(slot.0.get(..groups)?.to_vec())),
+            Slot::Present(_) => Arc::new(Int64Array::from(vec![1; groups])),
             Slot::Ints(slot) => Arc::new(Int64Array::from(slot.small()?.get(..groups)?.to_vec())),
             Slot::Floats(slot) => Arc::new(Float64Array::from(slot.values.get(..groups)?.to_vec())),
             _ => return None,
@@ -145,6 +150,7 @@ impl Slot {
     pub(crate) fn memory(&self) -> usize {
         match self {
             Slot::Count(slot) => slot.0.capacity() * 8,
+            Slot::Present(_) => 0,
             Slot::Ints(slot) => slot.memory(),
             Slot::Floats(slot) => slot.values.capacity() * 8,
             Slot::Bytes(slot) => slot.memory(),
@@ -159,6 +165,7 @@ impl Slot {
     pub(crate) fn update(&mut self, ids: &Ids<'_>, args: &[ArrayRef]) -> Result<()> {
         let first = || args.first().ok_or_else(mismatch);
         match self {
+            Slot::Present(_) => return Err(mismatch()),
             Slot::Count(slot) => slot.add(ids, nulls_of(args).as_ref()),
             Slot::Ints(slot) => slot.update(ids, first()?)?,
             Slot::Floats(slot) => slot.update(ids, first()?),
@@ -174,10 +181,33 @@ impl Slot {
         Ok(())
     }
 
+    /// Whether groups of another slot can be copied to the end of this one.
+    pub(crate) fn can_append(&self, other: &Slot) -> bool {
+        match (self, other) {
+            (Slot::Ints(a), Slot::Ints(b)) => a.small().is_some() && b.small().is_some(),
+            pair => matches!(
+                pair,
+                (Slot::Count(_), Slot::Count(_)) | (Slot::Present(_), Slot::Present(_)) | (Slot::Floats(_), Slot::Floats(_))
+            ),
+        }
+    }
+
+    /// Copies groups of a slot that passed [`Slot::can_append`].
+    pub(crate) fn append(&mut self, other: &Slot, groups: std::ops::Range<usize>) {
+        match (self, other) {
+            (Slot::Count(a), Slot::Count(b)) => a.0.extend_from_slice(&b.0[groups]),
+            (Slot::Present(known), _) => *known += groups.len(),
+            (Slot::Ints(a), Slot::Ints(b)) => a.append(b, groups),
+            (Slot::Floats(a), Slot::Floats(b)) => a.values.extend_from_slice(&b.values[groups]),
+            _ => {}
+        }
+    }
+
     /// Adds groups of another slot: pairs of its group and the group here.
     pub(crate) fn merge(&mut self, other: &Slot, pairs: &[(u32, u32)]) -> Result<()> {
         match (self, other) {
             (Slot::Count(a), Slot::Count(b)) => pairs.iter().for_each(|(from, to)| a.0[*to as usize] += b.0[*from as usize]),
+            (Slot::Count(a), Slot::Present(_)) => pairs.iter().for_each(|(_, to)| a.0[*to as usize] += 1),
             (Slot::Ints(a), Slot::Ints(b)) => a.merge(b, pairs)?,
             (Slot::Floats(a), Slot::Floats(b)) => a.merge(b, pairs),
             (Slot::Bytes(a), Slot::Bytes(b)) => a.merge(b, pairs),
@@ -202,6 +232,7 @@ impl Slot {
     /// The state of every group as bytes.
     pub(crate) fn write(&self, groups: usize) -> Result<Written> {
         match self {
+            Slot::Present(_) => written(groups, |_, out| put_int(1, out)),
             Slot::Count(slot) => written(groups, |group, out| put_int(slot.0[group].into(), out)),
             Slot::Ints(slot) => written(groups, |group, out| slot.write(group, out)),
             Slot::Floats(slot) => written(groups, |group, out| slot.write(group, out)),
@@ -216,6 +247,7 @@ impl Slot {
     /// Adds one group's state from bytes; [`Slot::flush`] must follow.
     pub(crate) fn read(&mut self, group: usize, ty: DataType, from: &mut Cursor<'_>) -> Result<()> {
         match self {
+            Slot::Present(_) => return Err(mismatch()),
             Slot::Count(slot) => {
                 let count = i64::try_from(from.int()?).ok().filter(|n| *n >= 0).and_then(|n| slot.0[group].checked_add(n));
                 slot.0[group] = count.ok_or_else(|| Error::Internal("a serialized count is damaged".into()))?;

@@ -8,12 +8,13 @@ use arrow::datatypes::UInt32Type;
 use stoa_plan::{AggregateFunction as F, Phase};
 
 use super::GroupedAggregation;
+use super::calls::SlotPlan;
 use super::finish::finish;
 use super::groups::{Choice, Groups};
 use super::inputs::Inputs;
 use super::one_row;
 use super::parts::{Overflow, RadixPartitions};
-use super::slot::{Ids, Slot};
+use super::slot::{Ids, Slot, SlotKind};
 use super::sparse::without_repeats;
 use super::sums;
 use super::waiting::EncodedRows;
@@ -57,6 +58,14 @@ impl AggregateState {
     pub(super) fn of(plan: &Arc<GroupedAggregation>, choice: &Choice, groups: Groups) -> Result<AggregateState> {
         let mut slots = plan.calls.slots.iter().map(|s| Slot::new(&s.kind, &s.arg_types)).collect::<Result<Vec<_>>>()?;
         slots.iter_mut().for_each(|s| s.resize(groups.len()));
+        if groups.len() == 0 && plan.counts_only_presence() {
+            let counts_all = |of: &SlotPlan| of.kind == SlotKind::Count && of.filter.is_none() && of.list.is_none();
+            slots
+                .iter_mut()
+                .zip(&plan.calls.slots)
+                .filter(|(_, of)| counts_all(of))
+                .for_each(|(slot, _)| *slot = Slot::Present(0));
+        }
         let lists = plan.lists.iter().map(|list| list.new_state(choice)).collect::<Result<_>>()?;
         Ok(AggregateState {
             plan: plan.clone(),
@@ -211,6 +220,12 @@ impl AggregateState {
         let mut filtered: Vec<Option<Vec<u32>>> = vec![None; inputs.masks.len()];
         let (few, mut together) = (!one && self.plan.choice.pack && count * ROWS_A_GROUP <= rows, vec![]);
         for (slot, plan) in self.slots.iter_mut().zip(&self.plan.calls.slots) {
+            if let Slot::Present(known) = slot
+                && plan.args.iter().all(|arg| inputs.computed[*arg].logical_null_count() == 0)
+            {
+                *known = count;
+                continue;
+            }
             slot.resize(count);
             if plan.list.is_some() {
                 continue;
@@ -304,7 +319,7 @@ impl AggregateState {
     pub(super) fn merge_slots(&mut self, other: &AggregateState, listed: Option<&[u32]>) -> Result<()> {
         let ids = std::mem::take(&mut self.ids);
         let count = self.groups.len();
-        self.slots.iter_mut().for_each(|s| s.resize(count));
+        self.slots.iter_mut().filter(|s| !matches!(s, Slot::Present(_))).for_each(|s| s.resize(count));
         let from = |i: usize| listed.map_or(i as u32, |l| l[i]);
         let pairs: Vec<(u32, u32)> = ids.iter().enumerate().map(|(i, to)| (from(i), *to)).collect();
         self.ids = ids;
@@ -313,7 +328,13 @@ impl AggregateState {
             for (to, from) in ours.all_slots().zip(theirs.all_slots()) {
                 if !std::mem::replace(&mut done[*to], true) {
                     self.plan.choice.cancel.check()?;
-                    self.slots[*to].merge(&other.slots[*from], &pairs)?;
+                    match (&mut self.slots[*to], &other.slots[*from]) {
+                        (Slot::Present(known), Slot::Present(_)) => *known = count,
+                        (ours, theirs) => {
+                            ours.resize(count);
+                            ours.merge(theirs, &pairs)?;
+                        }
+                    }
                 }
             }
         }

@@ -21,8 +21,6 @@ use crate::{Error, Result};
 const NULL: u128 = u128::MAX;
 /// Bytes that buffers may hold besides the strings of groups before the strings are copied out of them.
 const SLACK: usize = 64 << 20;
-/// The prefetch distance, in strings.
-const AHEAD: usize = 12;
 /// Rows that are hashed or compared together.
 const CHUNK: usize = 256;
 
@@ -87,19 +85,18 @@ fn mismatches((a, of_a): (&[u128], &[Buffer]), (b, of_b): (&[u128], &[Buffer])) 
                 && let (Some(a), Some(b)) = (bytes(a, of_a), bytes(b, of_b))
             {
                 pairs[count] = (at, a, b);
-                count += usize::from(a.as_ptr() != b.as_ptr());
+                let is_copy = a.as_ptr() != b.as_ptr();
+                count += usize::from(is_copy);
+                // Strings at one address are never read.
+                if count > 0 {
+                    long_strings::prefetch(a);
+                    long_strings::prefetch(b);
+                }
             } else {
                 differing.push(at);
             }
         }
-        let prefetch = |(_, a, b): &(usize, &[u8], &[u8])| {
-            long_strings::prefetch(a);
-            long_strings::prefetch(b);
-        };
-        let pairs = &pairs[..count];
-        pairs.iter().take(AHEAD).for_each(prefetch);
-        for (next, (at, a, b)) in (AHEAD..).zip(pairs) {
-            pairs.get(next).into_iter().for_each(prefetch);
+        for (at, a, b) in &pairs[..count] {
             if !long_strings::equal(a, b) {
                 differing.push(*at);
             }
@@ -172,21 +169,24 @@ impl<'a> Views<'a> {
 
     /// A hash of the string of each row, combined with those so far. Long strings have a loop of their own, which prefetches them.
     pub(crate) fn hash(&self, hashes: &mut [u64]) {
-        let (mut long, mut strings) = ([0u8; CHUNK], Vec::new());
+        let (mut room, mut strings) = ([0; CHUNK], vec![&[0u8; 8][..]; hashes.len().min(CHUNK)]);
         for (views, hashes) in self.all().chunks(CHUNK).zip(hashes.chunks_mut(CHUNK)) {
-            let mut count = 0;
-            for (at, (view, hash)) in views.iter().zip(hashes.iter_mut()).enumerate() {
-                let head = combine(*hash, *view as u64);
-                *hash = select_unpredictable(is_long(*view), head, combine(head, (view >> 64) as u64));
-                long[count % CHUNK] = at as u8;
-                count += usize::from(is_long(*view));
+            let long = if self.buffers.is_empty() { &[] } else { positions(views.iter().map(|view| is_long(*view)), &mut room) };
+            for (string, at) in strings.iter_mut().zip(long) {
+                *string = bytes(views[usize::from(*at)], self.buffers).unwrap_or(&[0; 8]);
+                long_strings::prefetch(string);
             }
-            strings.clear();
-            strings.extend(long[..count].iter().map(|at| bytes(views[usize::from(*at)], self.buffers).unwrap_or(&[0; 8])));
-            strings.iter().copied().take(AHEAD).for_each(long_strings::prefetch);
-            for (next, (at, string)) in (AHEAD..).zip(long.iter().zip(&strings)) {
-                strings.get(next).copied().into_iter().for_each(long_strings::prefetch);
-                hashes[usize::from(*at)] = combine(hashes[usize::from(*at)], long_strings::hash(string));
+            if long.len() < views.len() {
+                for (view, hash) in views.iter().zip(hashes.iter_mut()) {
+                    // As in `hash_words`, this also keeps the loop scalar.
+                    stoa_kernels::prefetch::address(std::ptr::from_ref(view).wrapping_add(CHUNK));
+                    *hash =
+                        select_unpredictable(is_long(*view), *hash, combine(combine(*hash, *view as u64), (view >> 64) as u64));
+                }
+            }
+            for (at, string) in long.iter().zip(&strings) {
+                let hash = &mut hashes[usize::from(*at)];
+                *hash = combine(*hash, long_strings::hash(string) ^ string.len() as u64);
             }
         }
     }

@@ -35,18 +35,20 @@ pub(crate) fn of_keys(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 
 /// The unseeded hash of each string, and 0 for empty ones.
 fn of_strings(texts: &StringViewArray) -> Vec<u64> {
-    /// The prefetch distance, in strings. Those of a dictionary are scattered in memory.
-    const AHEAD: usize = 12;
+    /// Strings that are prefetched together. Those of a dictionary are scattered in memory.
+    const CHUNK: usize = 32;
     // Many columns have empty strings at random, and a branch on them would be mispredicted.
     let rows = rows_of(&passing(texts.views(), |view| view as u32 > 0));
-    let strings: Vec<&[u8]> = rows.iter().map(|row| texts.value(*row as usize).as_bytes()).collect();
-    let mut hashes = vec![0; texts.len()];
-    for (at, (row, string)) in rows.iter().zip(&strings).enumerate() {
-        if let Some(ahead) = strings.get(at + AHEAD) {
-            prefetch::address(ahead.as_ptr());
-            prefetch::address(ahead.as_ptr_range().end);
+    let (mut hashes, mut strings) = (vec![0; texts.len()], [&[0u8][..]; CHUNK]);
+    for rows in rows.chunks(CHUNK) {
+        for (string, row) in strings.iter_mut().zip(rows) {
+            *string = texts.value(*row as usize).as_bytes();
+            prefetch::address(string.as_ptr());
+            prefetch::address(string.as_ptr_range().end);
         }
-        hashes[*row as usize] = hash_bytes(string);
+        for (string, row) in strings.iter().zip(rows) {
+            hashes[*row as usize] = hash_bytes(string);
+        }
     }
     hashes
 }

@@ -129,6 +129,33 @@ fn distributed(whole: &Aggregate, all: &Batch, parts: u64, settings: &Settings, 
     merged(whole, settings, &messages).finish().unwrap()
 }
 
+/// Sums keep no counts until a NULL arrives: in a later batch, from another state, or over the wire.
+#[test]
+fn groups_without_values_are_null_after_any_merge() {
+    let of = |keys: std::ops::Range<i64>, value: Option<i16>| {
+        batch(
+            &keys.map(|key| (None, Some(key), None, value.map(i64::from), value, None, None, None)).collect::<Vec<Row>>(),
+            false,
+        )
+    };
+    let calls = vec![call(F::Sum, vec![column(4)], DataType::Float64), call(F::Max, vec![column(3)], MONEY)];
+    let whole = aggregate(&[1], vec![], calls, Phase::Single);
+    let partial = Aggregate { phase: Phase::Partial, ..whole.clone() };
+    let (fast, slow) = (Settings::default(), Settings { no_fast_paths: true, ..Settings::default() });
+    for (first, second) in [(Some(1), Some(2)), (Some(1), None), (None, Some(2))] {
+        let batches = [of(0..6, first), of(3..9, second)];
+        let expected = shown(&single(&plan(&whole, true, slow.clone()), &batches).finish().unwrap(), 1);
+        let compiled = plan(&whole, true, fast.clone());
+        let mut both = single(&compiled, &batches[..1]);
+        both.merge(single(&compiled, &batches[1..])).unwrap();
+        assert_eq!(matches!(both.slots[1], crate::operators::aggregate::slot::Slot::Present(9)), first.and(second).is_some());
+        let send = |rows: &[Batch]| sent(single(&plan(&partial, true, fast.clone()), rows), &partial.fields());
+        for state in [both, single(&compiled, &batches), merged(&whole, &fast, &[send(&batches[..1]), send(&batches[1..])])] {
+            assert_eq!(shown(&state.finish().unwrap(), 1), expected);
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
