@@ -38,8 +38,13 @@ arm_test() (
     cargo test --config ci/arm.toml --profile emulated --target-dir "$target/arm" --locked --ignore-rust-version "$@"
 )
 
-step_arm() {
-    arm_test --package stoa-kernels --tests
+step_arm() { arm_test --package stoa-kernels --tests; }
+
+# Runs only when it is named.
+step_arm_full() {
+    step_arm
+    arm_test --package stoa-columnstore --test storage -- portable:: golden:: unreadable::
+    arm_test --package stoa-columnstore --test encoding
 }
 
 step_wheel() {

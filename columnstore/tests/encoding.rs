@@ -297,16 +297,24 @@ fn noise(row: usize) -> u64 {
     (row as u64 + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(29).wrapping_mul(0xBF58_476D_1CE4_E5B9)
 }
 
-const LENGTHS: [usize; 5] = [1, 63, 1024, 1025, 3500];
+/// Set by `ci/arm.toml`. Unoptimized code under an emulator has time for only a sample of the cases.
+const EMULATED: bool = option_env!("EMULATED").is_some();
+const LENGTHS: &[usize] = if EMULATED { &[1, 1025] } else { &[1, 63, 1024, 1025, 3500] };
+/// The distance between the damaged bytes that are tried.
+const DAMAGE_STEP: usize = if EMULATED { 101 } else { 1 };
 
 /// The encodings that some column of the type was accepted by.
 fn check_all(make: impl Fn(usize) -> Vec<ArrayRef>) -> Vec<Encoding> {
     let mut seen: Vec<Encoding> = vec![];
-    for rows in LENGTHS {
-        for array in make(rows) {
-            for array in if rows > 1000 { with_nulls(&array)[..3].to_vec() } else { with_nulls(&array) } {
-                seen.extend(check_conformance(&array));
-            }
+    for &rows in LENGTHS {
+        for (at, array) in make(rows).iter().enumerate() {
+            let variants = with_nulls(array);
+            let variants = match rows {
+                _ if EMULATED => &variants[at % 3..][..1],
+                0..=1000 => &variants[..],
+                _ => &variants[..3],
+            };
+            seen.extend(variants.iter().flat_map(check_conformance));
         }
     }
     seen.sort_by_key(|e| e.tag());
@@ -547,12 +555,12 @@ fn damaged_blobs_are_errors_or_values_but_never_panics() {
         for encoding in Encoding::ALL {
             let Some(encoded) = encode_as(encoding, &array).unwrap() else { continue };
             let open = |bytes: Vec<u8>| EncodedColumn::open(encoding, array.data_type(), rows, Buffer::from_vec(bytes));
-            for end in 0..encoded.bytes.len() {
+            for end in (0..encoded.bytes.len()).step_by(DAMAGE_STEP) {
                 if let Ok(column) = open(encoded.bytes[..end].to_vec()) {
                     exercise(&column, &array);
                 }
             }
-            for at in 0..encoded.bytes.len() {
+            for at in (0..encoded.bytes.len()).step_by(DAMAGE_STEP) {
                 for flip in [0x01, 0x80, 0xFF] {
                     let mut bytes = encoded.bytes.clone();
                     bytes[at] ^= flip;
@@ -584,7 +592,7 @@ fn integers() -> impl Strategy<Value = Vec<Option<i64>>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: if EMULATED { 1 } else { 24 }, ..ProptestConfig::default() })]
 
     #[test]
     fn any_integers(values in integers()) {

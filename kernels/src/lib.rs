@@ -11,8 +11,8 @@
 //! - Each kernel has a dispatching form (`mask::popcount`) and a `_with` form that takes the [`Isa`] (`mask::popcount_with`),
 //!   so that one process can test every level that the CPU has.
 //! - The scalar body is the specification. Most kernels are that body compiled once for each level ([`isa`] explains
-//!   how), so that LLVM vectorizes it; on aarch64 this is how NEON is reached. Intrinsics stand only where a benchmark
-//!   in `benches/` shows that they are needed.
+//!   how), so that LLVM vectorizes it. x86 intrinsics are used where a benchmark in `benches/` shows a gain, and NEON
+//!   intrinsics where LLVM leaves a loop scalar. NEON is part of aarch64's only level, [`Isa::Scalar`].
 //! - Wrong lengths (for example a mask that is too short for its values) are errors of the caller and panic, like indexing. What can come
 //!   from a file, such as dictionary codes, is checked and reported as a value.
 
