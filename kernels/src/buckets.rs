@@ -134,7 +134,7 @@ unsafe fn search<const WIDTH: usize>(entries: &[u8], mut start: usize, end: usiz
 }
 
 /// The first entry that equals the low bytes of a value, or the number of entries.
-#[cfg(not(target_arch = "x86_64"))]
+#[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
 #[inline(always)]
 fn first_equal<const WIDTH: usize>(bytes: &[u8; STEP], value: u32) -> usize {
     let mut flags = [1u8; 16];
@@ -161,4 +161,21 @@ fn first_equal<const WIDTH: usize>(bytes: &[u8; STEP], value: u32) -> usize {
         _mm_movemask_epi8(_mm_packs_epi16(equal(low), equal(high)))
     };
     (bits as u16).trailing_zeros() as usize / (WIDTH / 2)
+}
+
+#[cfg(target_arch = "aarch64")]
+#[inline(always)]
+fn first_equal<const WIDTH: usize>(bytes: &[u8; STEP], value: u32) -> usize {
+    use std::arch::aarch64::*;
+    // SAFETY: aarch64 has NEON, and the sizes are equal.
+    let bits = unsafe {
+        let [low, high] = std::mem::transmute::<[u8; STEP], [uint8x16_t; 2]>(*bytes);
+        let equal = |lanes| match WIDTH {
+            2 => vreinterpretq_u8_u16(vceqq_u16(vreinterpretq_u16_u8(lanes), vdupq_n_u16(value as u16))),
+            _ => vreinterpretq_u8_u32(vceqq_u32(vreinterpretq_u32_u8(lanes), vdupq_n_u32(value))),
+        };
+        // Narrowing twice leaves two bits for each byte.
+        vget_lane_u64::<0>(vreinterpret_u64_u8(vshrn_n_u16::<4>(vreinterpretq_u16_u8(vuzp1q_u8(equal(low), equal(high))))))
+    };
+    bits.trailing_zeros() as usize / (2 * WIDTH)
 }

@@ -117,6 +117,19 @@ static QUADS: [Quad; 256] = {
     table
 };
 
+/// The `runs` of each of [`QUADS`] as byte positions, for four entries of `BYTES` bytes in all.
+#[cfg(target_arch = "aarch64")]
+const fn byte_shuffles<const BYTES: usize>() -> &'static [[u8; BYTES]; 256] {
+    &const {
+        let (mut table, mut at, width) = ([[0; BYTES]; 256], 0, BYTES / 4);
+        while at < 256 * BYTES {
+            table[at / BYTES][at % BYTES] = QUADS[at / BYTES].runs[at / width % 4] * width as u8 + (at % width) as u8;
+            at += 1;
+        }
+        table
+    }
+}
+
 /// Writes the entries of the selected rows of a word. `entries` starts at the run of the row before the word.
 ///
 /// # Safety
@@ -127,7 +140,8 @@ unsafe fn expand_word<T: Fixed>(level: impl Level, entries: &[T; 65], starts: u6
     let (ends, mut from) = (starts >> 1, entries[starts as usize & 1..].as_ptr());
     let indexes = [ends & LOW | (selected & LOW) << 4, ends >> 4 & LOW | selected & !LOW];
     for at in 0..16 {
-        let quad = &QUADS[usize::from((indexes[at % 2] >> (at / 2 * 8)) as u8)];
+        let index = usize::from((indexes[at % 2] >> (at / 2 * 8)) as u8);
+        let quad = &QUADS[index];
         // SAFETY: at most 61 runs start up to the first row of the last quad, so four entries follow. The token proves the level.
         unsafe {
             #[cfg(target_arch = "x86_64")]
@@ -143,6 +157,10 @@ unsafe fn expand_word<T: Fixed>(level: impl Level, entries: &[T; 65], starts: u6
                     let runs = _mm_cvtepu8_epi32(_mm_cvtsi32_si128(i32::from_le_bytes(quad.runs)));
                     _mm_storeu_ps(out.cast(), _mm_permutevar_ps(_mm_loadu_ps(from.cast()), runs));
                 }
+                #[cfg(target_arch = "aarch64")]
+                (_, 8) => crate::filter::neon::shuffle(from, &byte_shuffles::<32>()[index], out),
+                #[cfg(target_arch = "aarch64")]
+                (_, 4) => crate::filter::neon::shuffle(from, &byte_shuffles::<16>()[index], out),
                 _ => (0..4).for_each(|row| out.add(row).write(*from.add(quad.runs[row].into()))),
             }
             (from, out) = (from.add(quad.ended.into()), out.add(quad.selected.into()));

@@ -1,7 +1,7 @@
 //! Compress: the values whose mask bit is set, by byte width.
 
 #[cfg(target_arch = "aarch64")]
-mod neon;
+pub(crate) mod neon;
 
 use crate::isa::{Isa, isa};
 use crate::mask::{popcount_with, words};

@@ -47,8 +47,8 @@ pub(super) unsafe fn compress<T: Copy>(values: &[T], mask: &[u64], mut out: *mut
         let count = word.count_ones() as usize;
         // SAFETY: the word has 64 values, there is room for `count` of them, and a store of at most 32 bytes fits the slack.
         unsafe {
-            // A shuffle takes about as many instructions as copying one value.
-            if count <= 64 / lanes || count == 64 {
+            // Up to about this count, copying single values takes fewer instructions.
+            if count <= 8 + 2 * size_of::<T>() || count == 64 {
                 scalar(values, &[word], out);
                 out = out.add(count);
                 continue;
@@ -56,7 +56,13 @@ pub(super) unsafe fn compress<T: Copy>(values: &[T], mask: &[u64], mut out: *mut
             let counts = field_counts(word, lanes);
             for part in 0..64 / lanes {
                 let field = |word: u64| (word >> (part * lanes)) as usize & ((1 << lanes) - 1);
-                shuffle(values.as_ptr().add(part * lanes), field(word), out);
+                let from = values.as_ptr().add(part * lanes);
+                match size_of::<T>() {
+                    1 => shuffle(from, &SHUFFLES_8[field(word)], out),
+                    2 => shuffle(from, &SHUFFLES_16[field(word)], out),
+                    4 => shuffle(from, &SHUFFLES_32[field(word)], out),
+                    _ => shuffle(from, &SHUFFLES_64[field(word)], out),
+                }
                 out = out.add(field(counts));
             }
         }
@@ -65,22 +71,24 @@ pub(super) unsafe fn compress<T: Copy>(values: &[T], mask: &[u64], mut out: *mut
     unsafe { scalar(&values[whole * 64..], &mask[whole..], out) };
 }
 
+/// Copies the bytes at 8, 16 or 32 positions.
+///
 /// # Safety
-/// Both pointers are valid for eight values of 1 or 2 bytes, or four of 4 or 8 bytes.
+/// Both pointers are valid for `BYTES` bytes.
 #[inline(always)]
-unsafe fn shuffle<T>(from: *const T, bits: usize, out: *mut T) {
-    let (from, out) = (from.cast::<u8>(), out.cast::<u8>());
-    // SAFETY: aarch64 has NEON. Each arm reads and writes the size of its table's entries, which the caller guarantees.
+pub(crate) unsafe fn shuffle<T, const BYTES: usize>(from: *const T, positions: &[u8; BYTES], out: *mut T) {
+    const { assert!(matches!(BYTES, 8 | 16 | 32)) };
+    let (from, positions, out) = (from.cast::<u8>(), positions.as_ptr(), out.cast::<u8>());
+    // SAFETY: aarch64 has NEON, and each arm accesses `BYTES` bytes through each pointer.
     unsafe {
-        match size_of::<T>() {
-            1 => vst1_u8(out, vtbl1_u8(vld1_u8(from), vld1_u8(SHUFFLES_8[bits].as_ptr()))),
-            2 => vst1q_u8(out, vqtbl1q_u8(vld1q_u8(from), vld1q_u8(SHUFFLES_16[bits].as_ptr()))),
-            4 => vst1q_u8(out, vqtbl1q_u8(vld1q_u8(from), vld1q_u8(SHUFFLES_32[bits].as_ptr()))),
+        match BYTES {
+            8 => vst1_u8(out, vtbl1_u8(vld1_u8(from), vld1_u8(positions))),
+            16 => vst1q_u8(out, vqtbl1q_u8(vld1q_u8(from), vld1q_u8(positions))),
             _ => {
                 let values = uint8x16x2_t(vld1q_u8(from), vld1q_u8(from.add(16)));
-                for half in [0, 16] {
-                    vst1q_u8(out.add(half), vqtbl2q_u8(values, vld1q_u8(SHUFFLES_64[bits].as_ptr().add(half))));
-                }
+                let (low, high) = (vqtbl2q_u8(values, vld1q_u8(positions)), vqtbl2q_u8(values, vld1q_u8(positions.add(16))));
+                vst1q_u8(out, low);
+                vst1q_u8(out.add(16), high);
             }
         }
     }

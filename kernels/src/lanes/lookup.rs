@@ -10,6 +10,8 @@ pub fn look_up(isa: Isa, entries: &[i32], codes: &mut Lanes<i32>) {
         // SAFETY: `usable` proves AVX2.
         #[cfg(target_arch = "x86_64")]
         level if level >= Isa::Avx2 && entries.len() <= 32 => unsafe { look_up_avx2(entries.as_chunks().0, codes) },
+        #[cfg(target_arch = "aarch64")]
+        _ if entries.len() <= 32 => super::neon::look_up(entries, codes),
         _ => codes.0.iter_mut().for_each(|code| *code = entries[code.cast_unsigned() as usize & (entries.len() - 1)]),
     }
 }

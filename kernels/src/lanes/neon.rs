@@ -1,4 +1,4 @@
-//! Record updates and mask expansion with NEON.
+//! Record updates, mask expansion and dictionary lookup with NEON.
 
 use std::arch::aarch64::*;
 
@@ -60,6 +60,22 @@ unsafe fn each<const N: usize>(
                     vst1q_s64(total, combine(vld1q_s64(total), if row % 2 == 0 { vzip1q_s64(a, b) } else { vzip2q_s64(a, b) }));
                 }
             }
+        }
+    }
+}
+
+/// Replaces each code with one of 8, 16 or 32 entries. Each byte of the entries has its own table, so a shuffle serves 16 codes.
+pub(super) fn look_up(entries: &[i32], codes: &mut Lanes<i32>) {
+    let entries: [i32; 32] = std::array::from_fn(|at| entries[at & (entries.len() - 1)]);
+    // SAFETY: aarch64 has NEON, and each load and store is of 16 integers of an array.
+    unsafe {
+        let (low, high) = (vld4q_u8(entries.as_ptr().cast()), vld4q_u8(entries[16..].as_ptr().cast()));
+        for codes in codes.0.as_chunks_mut::<16>().0 {
+            let uint8x16x4_t(a, b, c, d) = vld1q_u8_x4(codes.as_ptr().cast());
+            let index = vandq_u8(vuzp1q_u8(vuzp1q_u8(a, b), vuzp1q_u8(c, d)), vdupq_n_u8(31));
+            let byte = |low, high| vqtbl2q_u8(uint8x16x2_t(low, high), index);
+            let bytes = uint8x16x4_t(byte(low.0, high.0), byte(low.1, high.1), byte(low.2, high.2), byte(low.3, high.3));
+            vst4q_u8(codes.as_mut_ptr().cast(), bytes);
         }
     }
 }
