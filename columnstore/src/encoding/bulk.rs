@@ -45,7 +45,7 @@ pub(super) fn filter(body: &Body, plan: &FilterPlan, first_row: usize, mask: &mu
 }
 
 /// Estimates the density from every eighth block.
-fn is_sparse(words: &[u64], one_in: usize) -> bool {
+pub(super) fn is_sparse(words: &[u64], one_in: usize) -> bool {
     let sample = || words.chunks(PACKED / 64).step_by(8);
     let limit = sample().map(<[u64]>::len).sum::<usize>() * 64 / one_in;
     sample().try_fold(limit, |left, block| left.checked_sub(mask::popcount(block))).is_some()
@@ -60,16 +60,24 @@ fn range(blocks: &PackedBlocks, first_row: usize, (low, high): (u64, u64), negat
 }
 
 /// Clears the bits of the values that fail, in a mask of ones.
-type Test<'a> = &'a dyn Fn(&[u64], &mut [u64; PACKED / 64]);
+type Test<'a, T> = &'a dyn Fn(&[T], &mut [u64; PACKED / 64]);
 
 /// Tests the values of the selected rows only.
-fn gathered(blocks: &PackedBlocks, first_row: usize, words: &mut [u64], test: Test<'_>) {
+fn gathered(blocks: &PackedBlocks, first_row: usize, words: &mut [u64], test: Test<'_, u64>) {
+    let rows = words.len() * 64;
+    retain_selected(words, &|selection, passes| {
+        test(&blocks.reader().read(first_row, rows, Some(selection), Affine::IDENTITY), passes)
+    });
+}
+
+/// Tests the selected rows by their numbers, up to 1024 at a time.
+pub(super) fn retain_selected(words: &mut [u64], test: Test<'_, u32>) {
     let mut selection = Vec::new();
     mask::to_selection(words, &mut selection);
     words.fill(0);
     for rows in selection.chunks(PACKED) {
         let mut passes = [u64::MAX; PACKED / 64];
-        test(&blocks.reader().read(first_row, words.len() * 64, Some(rows), Affine::IDENTITY), &mut passes);
+        test(rows, &mut passes);
         for (rows, passes) in rows.chunks(64).zip(passes) {
             let mut rest = passes & mask::tail(rows.len());
             while rest != 0 {

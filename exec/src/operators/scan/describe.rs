@@ -31,6 +31,9 @@ impl ScanSource {
         for note in self.visited().flat_map(|(_, prepared)| prepared.paths.describe(&self.paths)).collect::<BTreeSet<_>>() {
             recorder.note(self.node, note);
         }
+        if self.visited().any(|(_, prepared)| !prepared.compounds.is_empty()) {
+            recorder.note(self.node, "compound filter on encoded data".to_string());
+        }
         if let Some(top) = &self.top {
             let key = match &top.key {
                 PushedKey::Column(ordinal) => self.name(*ordinal).unwrap_or_default(),

@@ -32,7 +32,7 @@ impl ScanSource {
     pub fn encoded<'a>(&'a self, state: &'a mut ScanState) -> Option<EncodedMorsel<'a>> {
         let is_stored = |ordinal: &usize| *ordinal != ROW_ADDRESS as usize && self.paths.get(*ordinal).is_none();
         let morsel =
-            state.morsel.filter(|_| self.residual.is_none() && self.top.is_none() && self.outputs.iter().all(is_stored))?;
+            state.morsel.filter(|morsel| self.is_decided(morsel) && self.top.is_none() && self.outputs.iter().all(is_stored))?;
         Some(EncodedMorsel {
             segment: &self.segments[morsel.segment].scanned.segment,
             ordinals: &self.outputs,

@@ -4,6 +4,7 @@
 //! cheap and selective ones first, in an order that follows what was measured so far. What no column can decide alone is evaluated on
 //! the decoded columns of the rows that are left. Output columns are read for those rows only.
 
+mod compound;
 mod describe;
 mod encoded;
 mod extremes;
@@ -31,6 +32,7 @@ use crate::expression::{Expression, Parameters, native_predicate, scan_predicate
 use crate::operators::join::runtime_filter::FilterKeys;
 use crate::{Bounds, Error, Layout, LayoutColumn, Result, Settings};
 
+use compound::Compound;
 pub(crate) use encoded::EncodedMorsel;
 pub(crate) use extremes::asks_for_extremes;
 use keys::{IndexFilter, KeyConditions};
@@ -61,6 +63,8 @@ pub(crate) struct ScanSource {
     /// The only output is a bitmap of row addresses for each morsel.
     yields_row_sets: bool,
     predicates: Vec<ScanPredicate>,
+    /// Conjuncts of the residual that segments may decide, with their positions among the filters.
+    compounds: Vec<(usize, Compound)>,
     indexes: IndexFilter,
     paths: Paths,
     residual: Option<Residual>,
@@ -93,7 +97,7 @@ struct Residual {
 }
 
 impl Residual {
-    /// The conjuncts that the predicates on a segment's child columns do not decide.
+    /// The conjuncts that a segment does not decide on its encoded data.
     fn open<'a>(&'a self, paths: &'a SegmentPaths) -> impl Iterator<Item = &'a Conjunct> {
         self.conjuncts.iter().filter(|conjunct| !paths.decided.contains(&conjunct.filter))
     }
@@ -228,8 +232,11 @@ impl ScanSource {
             return Err(Error::Internal(format!("table '{}' has no column {}", scan.table, bad.ordinal)));
         }
         let (mut predicates, mut rest, mut conditions) = (Vec::new(), Vec::new(), KeyConditions::default());
+        let mut compounds = Vec::new();
         for (at, filter) in scan.filters.iter().enumerate() {
-            let column = only_column(scan, filter).filter(is_stored);
+            let compound = Compound::new(filter, scan, input, &paths);
+            let column = only_column(scan, filter).filter(|column| compound.is_none() && is_stored(column));
+            compounds.extend(compound.map(|compound| (at, compound)));
             match column.zip(column.map_or(Ok(None), |column| input.predicate(filter, column))?) {
                 // Predicates are reordered and see whole dictionaries. The residual runs in order, on the remaining rows only.
                 Some((_, Predicate::Function(_))) if may_fail(filter) && (at > 0 || has_deleted(table)?) => rest.push(at),
@@ -261,6 +268,7 @@ impl ScanSource {
             outputs,
             yields_row_sets: row_sets::is_requested(&input.columns)?,
             predicates,
+            compounds,
             indexes: conditions.index_filter(&table.def),
             paths,
             pruned: ScanCounters::default(),

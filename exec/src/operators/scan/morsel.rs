@@ -22,11 +22,13 @@ use crate::{Batch, Error, Result};
 
 /// Words of a block's mask.
 const BLOCK_WORDS: usize = BLOCK_ROWS / 64;
+/// The rank of a compound condition before it is measured: after simple predicates, and before functions.
+const COMPOUND_GUESS: u32 = 6;
 
 /// A worker's state: the current morsel and what it has measured.
 pub(crate) struct ScanState {
     counters: ScanCounters,
-    /// One for each predicate, then for each filter on a path.
+    /// One for each predicate, then for each filter on a path, then for each compound condition.
     measured: Vec<Measured>,
     pub(super) morsel: Option<Morsel>,
     pub(super) mask: Vec<u64>,
@@ -52,7 +54,7 @@ impl ScanSource {
     pub fn state(&self) -> ScanState {
         ScanState {
             counters: ScanCounters::default(),
-            measured: vec![Measured::default(); self.predicates.len() + self.paths.filter_count()],
+            measured: vec![Measured::default(); self.predicates.len() + self.paths.filter_count() + self.compounds.len()],
             morsel: None,
             mask: Vec::new(),
             done: 0,
@@ -66,8 +68,18 @@ impl ScanSource {
     /// The filters in the terms of a segment.
     pub(super) fn prepared(&self, segment: usize) -> Result<&Prepared> {
         let source = &self.segments[segment];
-        let prepare = || Prepared::new(&self.predicates, &self.indexes, &self.paths, &source.scanned.segment).map_err(Arc::new);
+        let prepare = || {
+            Prepared::new(&self.predicates, &self.compounds, &self.indexes, &self.paths, &source.scanned.segment)
+                .map_err(Arc::new)
+        };
         source.prepared.get_or_init(prepare).as_ref().map_err(|e| storage_error(e))
+    }
+
+    /// Whether the mask of a morsel is final, because its segment leaves no conjunct to the residual.
+    pub(super) fn is_decided(&self, morsel: &Morsel) -> bool {
+        let is_closed =
+            |residual: &Residual| self.prepared(morsel.segment).is_ok_and(|own| residual.open(&own.paths).next().is_none());
+        self.residual.as_ref().is_none_or(is_closed)
     }
 
     /// Starts on a morsel: computes its mask.
@@ -110,6 +122,10 @@ impl ScanSource {
             let i = self.predicates.len() + filter.index;
             order.push((state.measured[i].rank(filter.guess()), i, slot));
         }
+        let first_compound = state.measured.len() - self.compounds.len();
+        for (slot, (i, _)) in prepared.compounds.iter().enumerate() {
+            order.push((state.measured[first_compound + i].rank(COMPOUND_GUESS), first_compound + i, slot));
+        }
         order.sort_by(|a, b| a.0.total_cmp(&b.0));
         let mut blocks = FilterCounters::default();
         let mut rows_in = count(&state.mask);
@@ -122,6 +138,9 @@ impl ScanSource {
             if let Some(predicate) = self.predicates.get(i) {
                 let column = segment.column(predicate.ordinal)?;
                 column.filter_prepared(&prepared.open[slot].1, morsel.first_row, morsel.rows, &mut state.mask, &mut blocks)?;
+            } else if i >= first_compound {
+                prepared.compounds[slot].1.apply(segment, morsel.first_row, morsel.rows, &mut state.mask)?;
+                blocks.blocks_evaluated += morsel.rows.div_ceil(BLOCK_ROWS) as u64;
             } else {
                 let (paths, rows) = (&prepared.paths, (morsel.first_row, morsel.rows));
                 paths.filter(&paths.filters[slot], segment, rows, &mut state.mask, &mut blocks)?;

@@ -6,6 +6,7 @@ use stoa_columnstore::predicate::{KeyMembers, TextFilter};
 use stoa_columnstore::{Datum, KeySet, Predicate, PreparedFilter, Segment, Verdict};
 
 use super::ScanSource;
+use super::compound::{Compound, PreparedCompound};
 use super::keys::{Candidates, IndexFilter};
 use super::paths::{Paths, SegmentPaths};
 use crate::Bounds;
@@ -109,6 +110,8 @@ pub(super) struct Prepared {
     pub none: bool,
     /// The predicates that the segment's zone maps leave open, by their index.
     pub open: Vec<(usize, PreparedFilter)>,
+    /// The compound conditions that the segment decides, by their index.
+    pub compounds: Vec<(usize, PreparedCompound)>,
     /// The only rows that can pass, if an index was used.
     pub candidates: Option<Candidates>,
     pub paths: SegmentPaths,
@@ -118,15 +121,25 @@ impl Prepared {
     /// Asks the segment's zone maps and indexes, and prepares the predicates that remain.
     pub fn new(
         predicates: &[ScanPredicate],
+        compounds: &[(usize, Compound)],
         indexes: &IndexFilter,
         paths: &Paths,
         segment: &Segment,
     ) -> stoa_columnstore::Result<Prepared> {
         let prepared = Prepared::new_if(predicates, indexes, paths, segment, &|_| true)?;
-        prepared.ok_or_else(|| stoa_columnstore::Error::Invalid("a scan declined to open a column".into()))
+        let mut prepared = prepared.ok_or_else(|| stoa_columnstore::Error::Invalid("a scan declined to open a column".into()))?;
+        for (i, (conjunct, compound)) in compounds.iter().enumerate() {
+            if !prepared.none
+                && let Some(compound) = compound.prepare(segment)?
+            {
+                prepared.compounds.push((i, compound));
+                prepared.paths.decided.push(*conjunct);
+            }
+        }
+        Ok(prepared)
     }
 
-    /// The same; `None` if it needs a column that it may not open.
+    /// The same without compound conditions; `None` if it needs a column that it may not open.
     pub fn new_if(
         predicates: &[ScanPredicate],
         indexes: &IndexFilter,
@@ -134,7 +147,9 @@ impl Prepared {
         segment: &Segment,
         may_open: &dyn Fn(usize) -> bool,
     ) -> stoa_columnstore::Result<Option<Prepared>> {
-        let nothing = |candidates| Ok(Some(Prepared { none: true, open: vec![], candidates, paths: SegmentPaths::default() }));
+        let nothing = |candidates| {
+            Ok(Some(Prepared { none: true, open: vec![], compounds: vec![], candidates, paths: SegmentPaths::default() }))
+        };
         let mut undecided = vec![];
         for (i, p) in predicates.iter().enumerate() {
             let predicate = in_sql_order(&p.predicate, segment.zone(p.ordinal)?);
@@ -160,6 +175,6 @@ impl Prepared {
             }
         }
         let Some(paths) = SegmentPaths::new(paths, segment)? else { return nothing(None) };
-        Ok(Some(Prepared { none: false, open, candidates, paths }))
+        Ok(Some(Prepared { none: false, open, compounds: vec![], candidates, paths }))
     }
 }
