@@ -18,6 +18,7 @@ mod cluster_locks;
 mod cluster_processes;
 mod command_line;
 mod compatibility;
+mod compound_filters;
 mod coordinators;
 mod correlated;
 mod cut_off;

@@ -107,7 +107,8 @@ impl Compound {
     /// The tree of a conjunct that is not a single predicate. A condition on one string column is faster once per dictionary entry.
     pub fn new(filter: &Expr, scan: &Scan, input: &ScanInput<'_>, paths: &Paths) -> Option<Compound> {
         let is_text = || only_column(scan, filter).is_some_and(|column| column.field.ty == DataType::Utf8);
-        if input.selective || input.settings.no_fast_paths || may_fail(filter) || is_text() {
+        let is_list = matches!(filter, Expr::InList { negated: false, .. });
+        if is_list || input.selective || input.settings.no_fast_paths || may_fail(filter) || is_text() {
             return None;
         }
         Builder { scan, input, paths, nodes: MAX_NODES }.tree(filter, false).filter(|tree| !matches!(tree, Tree::Leaf(..)))

@@ -1,0 +1,44 @@
+//! Compound filters on encoded data select the rows that expressions select.
+
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use crate::fused_aggregates::Pair;
+
+fn pick(rng: &mut StdRng, choices: &[&'static str]) -> &'static str {
+    choices[rng.random_range(0..choices.len())]
+}
+
+fn condition(rng: &mut StdRng, depth: usize) -> String {
+    let [left, right] = [(); 2].map(|()| pick(rng, &["a", "a", "b", "b", "wide", "huge", "runs", "i"]));
+    let (op, constant) = (pick(rng, &["=", "<>", "<", "<=", ">", ">="]), pick(rng, &["-50", "0", "30", "900", "NULL"]));
+    match rng.random_range(if depth == 0 { 0..6 } else { 4..10 }) {
+        0 => format!("{left} {op} {constant}"),
+        1 => format!("{left} NOT IN (3, 10, {constant})"),
+        2 => format!("f {op} {constant}"),
+        3 => pick(rng, &["s = 'n1'", "a IS NULL", "a = 77", "b NOT BETWEEN 0 AND 50"]).into(),
+        4 | 5 => format!("{left} {op} {right}"),
+        6 => format!("NOT ({})", condition(rng, depth - 1)),
+        _ => format!("({} {} {})", condition(rng, depth - 1), pick(rng, &["OR", "OR", "AND"]), condition(rng, depth - 1)),
+    }
+}
+
+#[test]
+fn random_conditions() {
+    let (pair, mut rng) = (Pair::new(), StdRng::seed_from_u64(1));
+    assert!(pair.compare(
+        "CREATE TABLE t AS SELECT i, nullif(i * 7919 % 301, 7) - 50 AS a, i * 31 % 61 * 5 - 100 AS b, i * i % 70001 - 35000 AS wide,
+             i * i * i % 9000000001 - 4000000000 AS huge, nullif(i // 9 * 31 % 997, 62) AS runs, 'n' || nullif(i % 5, 2) AS s,
+             CASE WHEN i % 97 = 0 THEN CAST('NaN' AS DOUBLE) ELSE CAST(i % 90 - 45 AS DOUBLE) END AS f FROM range(40000) r (i);
+         DELETE FROM t WHERE i % 41 = 0;
+         INSERT INTO t (i, a, b) VALUES (-1, 9223372036854775807, -9223372036854775807), (-2, NULL, 3)"
+    ));
+    let mut encoded = 0;
+    for _ in 0..100 {
+        let first = pick(&mut rng, &["true", "true", "b = 0"]);
+        let sql = format!("SELECT count(*), sum(i), sum(runs) FROM t WHERE {first} AND {}", condition(&mut rng, 2));
+        assert!(pair.compare(&sql), "{sql}");
+        encoded += usize::from(pair.notes(&sql, "compound filter on encoded data"));
+    }
+    assert!(encoded > 15, "{encoded}");
+}
