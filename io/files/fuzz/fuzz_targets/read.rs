@@ -57,6 +57,7 @@ fn read(bytes: &[u8]) -> Result<(), Box<dyn std::error::Error>> {
         drop(files.statistics());
         let columns: Vec<u32> = (0..files.columns().len() as u32).collect();
         drop(files.read(&columns, &Filters::default(), 1, &mut Discard));
+        drop(files.read(&columns, &Filters::default().with_row_filters(vec![], columns.len()), 1, &mut Discard));
     }
     Ok(())
 }
