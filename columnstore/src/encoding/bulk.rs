@@ -66,7 +66,7 @@ type Test<'a, T> = &'a dyn Fn(&[T], &mut [u64; PACKED / 64]);
 fn gathered(blocks: &PackedBlocks, first_row: usize, words: &mut [u64], test: Test<'_, u64>) {
     let rows = words.len() * 64;
     retain_selected(words, &|selection, passes| {
-        test(&blocks.reader().read(first_row, rows, Some(selection), Affine::IDENTITY), passes)
+        test(&blocks.reader().read(first_row, rows, Some(selection), Affine::IDENTITY), passes);
     });
 }
 
