@@ -1,6 +1,7 @@
 //! Groups whose keys pack into 64 bits: found through a direct array where the bits are few, else through an open-addressing table.
 //! As long as the keys of rows ascend, neither is used: a row is of the last group or of a new one.
 //! A large array replaces the table only after enough rows have arrived to justify clearing it.
+//! Rows that need no group number, as in DISTINCT, use a bitmap instead.
 
 use std::ops::{Range, RangeInclusive};
 

@@ -247,7 +247,7 @@ impl Slot {
     /// Adds one group's state from bytes; [`Slot::flush`] must follow.
     pub(crate) fn read(&mut self, group: usize, ty: DataType, from: &mut Cursor<'_>) -> Result<()> {
         match self {
-            Slot::Present(_) => return Err(mismatch()),
+            Slot::Present(_) => Err(mismatch()),
             Slot::Count(slot) => {
                 let count = i64::try_from(from.int()?).ok().filter(|n| *n >= 0).and_then(|n| slot.0[group].checked_add(n));
                 slot.0[group] = count.ok_or_else(|| Error::Internal("a serialized count is damaged".into()))?;
