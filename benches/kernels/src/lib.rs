@@ -18,6 +18,7 @@ pub fn visit(case: &mut Visitor<'_>) {
     moves(case);
     aggregates(case);
     probes(case);
+    join_keys(case);
     searches(case);
 }
 
@@ -165,4 +166,19 @@ fn probes(case: &mut Visitor<'_>) {
             probe::bitset_probe_with(isa, &keys, 0, &bits, black_box(&mut mask));
         });
     }
+}
+
+fn join_keys(case: &mut Visitor<'_>) {
+    let (mut sorted, mut out, set) = (vec![], [0; 16], Numbers(5).below(u64::MAX, 32));
+    bitpack::pack(&(0..BLOCK as u64).collect::<Vec<_>>(), 11, &mut sorted);
+    case("in_packed/sorted", &mut |isa| {
+        out.fill(u64::MAX);
+        bitpack::in_packed_with(isa, &sorted, 11, 0, &set, black_box(&mut out));
+    });
+    let (codes, mut found) = (Numbers(7).below(1 << 24, BLOCK), [0; BLOCK]);
+    let buckets = stoa_kernels::buckets::Buckets::new(&codes, 1 << 24).expect("evenly spread codes");
+    case("locate_in_buckets", &mut |isa| {
+        found.copy_from_slice(&codes);
+        buckets.locate_with(isa, black_box(&mut found));
+    });
 }
