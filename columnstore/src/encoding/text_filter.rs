@@ -137,11 +137,16 @@ impl EncodedColumn {
     ) -> Result<()> {
         self.nulls.retain(true, first_row, rows, mask);
         let (mut marks, mut selection, mut undecided) = (Marks::default(), vec![], vec![0; mask.len()]);
+        // Undecided rows are decoded twice, so a test that leaves many of them is skipped for the remaining blocks.
+        let (mut tested, mut left) = (0, 0);
         let blocks = mask.chunks_mut(WORDS).zip(undecided.chunks_mut(WORDS));
         for (block, (mask, undecided)) in (first_row / PACKED..).zip(blocks) {
             let mut hits = [0; WORDS];
             hits[..mask.len()].copy_from_slice(mask);
-            let is_exact = self.test_block(plan, block, &mut hits, &mut marks, &mut selection)?;
+            let pays = left * 3 <= tested + MIN_ROWS;
+            let is_exact = pays && self.test_block(plan, block, &mut hits, &mut marks, &mut selection)?;
+            tested += popcount(mask);
+            left += if is_exact { 0 } else { popcount(&hits) };
             for ((mask, undecided), hits) in mask.iter_mut().zip(undecided).zip(hits) {
                 *undecided = if is_exact { 0 } else { hits };
                 *mask &= if plan.filter.negated { !hits } else { hits & !*undecided };

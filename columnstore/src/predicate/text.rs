@@ -123,6 +123,16 @@ impl LikePattern {
         self.is_exact
     }
 
+    /// Whether it is likely faster than matching decoded strings one by one. Short literals of a widened pattern exclude few strings.
+    #[must_use]
+    pub fn pays_in_bulk(&self) -> bool {
+        if self.is_exact {
+            self.ignores_case || !self.middle.is_empty()
+        } else {
+            self.literals().any(|literal| literal.len() >= 3)
+        }
+    }
+
     fn literals(&self) -> impl Iterator<Item = &[u8]> {
         self.middle.iter().map(Finder::needle).chain([&self.prefix[..], &self.suffix[..]])
     }

@@ -147,7 +147,7 @@ impl Matcher {
             }
             Language::Like { escape, case_insensitive } => Matcher {
                 single: Single::like(pattern, escape.unwrap_or(ESCAPE), case_insensitive)?,
-                bulk: LikePattern::parse(pattern, escape.unwrap_or(ESCAPE), case_insensitive),
+                bulk: LikePattern::parse(pattern, escape.unwrap_or(ESCAPE), case_insensitive).filter(LikePattern::pays_in_bulk),
             },
         })
     }
@@ -357,7 +357,7 @@ mod tests {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             (state >> 33) % n
         };
-        let patterns = ["%ab%", "%aba%b%", "a%bb%a", "%a%bab%", "%b%a", "b%", "%AbaBb%", "%K%", "%a_éB%", "%a\\b%"];
+        let patterns = ["%ab%", "%aba%b%", "a%bb%a", "%a%bab%", "%b%a", "b%", "%AbaBb%", "%K%", "%a_éB%", "%aba_b%", "%a\\b%"];
         for (pattern, case_insensitive) in patterns.into_iter().flat_map(|pattern| [(pattern, false), (pattern, true)]) {
             let matcher = Matcher::new(pattern, Language::Like { escape: None, case_insensitive }).unwrap();
             for round in 0..200 {
