@@ -100,6 +100,15 @@ fn pruned_scans_agree_with_stored_tables() {
 }
 
 #[test]
+fn failing_constants_stay_behind_their_guards() {
+    let fixture = Fixture::new();
+    let column: ArrayRef = Arc::new(Int64Array::from_iter_values(0..1000));
+    fixture.write(vec![("a", column.clone()), ("b", column)]);
+    assert_eq!(fixture.run("SELECT count(*) FROM $f WHERE a * 2 = 1 AND b = 1 / (SELECT min(a) FROM $f)"), "0");
+    fixture.assert_plan("SELECT count(*) FROM $f WHERE b = 1 + (SELECT min(a) FROM $f)", "filtered while decoding");
+}
+
+#[test]
 fn wrong_statistics_do_not_change_aggregates() {
     let fixture = Fixture::new();
     fixture.write(vec![("a", Arc::new(Int64Array::from(vec![Some(1), None, Some(1 << 40), Some(-7)])))]);

@@ -11,7 +11,7 @@ use crate::operators::external::{ExternalSource, ExternalTable, Reader};
 use crate::operators::parquet::{ParquetScan, add_claims};
 use crate::pipeline::{Operator, Pipeline, Source, Stage};
 use crate::query::executor::{Executor, Scope};
-use crate::{Layout, Result};
+use crate::{Batch, Layout, Result};
 
 /// The conjuncts of a scan, by where they are evaluated.
 #[derive(Default)]
@@ -72,7 +72,12 @@ impl Executor<'_> {
         let (mut conjuncts, layout) = (Conjuncts::default(), layout_of(scan.columns.iter().chain(&scan.filter_columns)));
         for filter in scan.filters.iter().cloned() {
             let columns = filter.columns();
-            if !can_push || columns.is_empty() || may_fail(&filter) || self.compile(&filter, &layout)?.is_volatile() {
+            if !can_push
+                || columns.is_empty()
+                || may_fail(&filter)
+                || self.compile(&filter, &layout)?.is_volatile()
+                || self.has_failing_constant(&filter)
+            {
                 conjuncts.residual.push(filter);
             } else if let Some((_, known)) = conjuncts.pushed.iter_mut().find(|(known, _)| *known == columns) {
                 *known = both(known.clone(), filter);
@@ -81,6 +86,16 @@ impl Executor<'_> {
             }
         }
         Ok(conjuncts)
+    }
+
+    /// Whether a part without columns fails, as `1 / (SELECT 0)` does. [`may_fail`] covers only errors that depend on the row.
+    fn has_failing_constant(&self, expr: &Expr) -> bool {
+        let children = expr.children();
+        if children.is_empty() || !expr.columns().is_empty() {
+            return children.into_iter().any(|child| self.has_failing_constant(child));
+        }
+        let row = Batch { columns: vec![], rows: 1 };
+        self.compile(expr, &Layout::default()).and_then(|constant| constant.evaluate(&row)).is_err()
     }
 
     /// The filters for statistics, in which the results of scalar subqueries are constants.
