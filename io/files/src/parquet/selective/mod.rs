@@ -28,12 +28,15 @@ use self::column::{ColumnReader, Vector};
 use self::pages::Input;
 use self::rows::Rows;
 use self::step::Step;
+use self::vectors::compact;
 use super::decoder::{BATCH_BYTES, OPERATOR_ROWS};
 use super::{Decoder, Part, Projected};
 use crate::{Error, Result};
 
 /// Selective filters get batches up to so many times larger, which spreads the fixed cost of later operators.
 const MAX_GROWTH: usize = 4;
+/// Strings are copied out of their pages if at most one row in so many passes.
+const COPY_RATIO: usize = 8;
 
 /// Why a batch was not decoded.
 enum Stop {
@@ -170,6 +173,9 @@ impl Scanner {
             } else {
                 decode(&mut self.readers[position], &mut self.input, &rows, vector)?.materialize().ok_or(Declined)?
             });
+        }
+        if rows.len() * COPY_RATIO <= count {
+            columns.iter_mut().for_each(compact);
         }
         let batch = self.batch(columns, rows.len())?;
         self.batch_rows = OPERATOR_ROWS * (count / (2 * rows.len()).max(1)).clamp(1, MAX_GROWTH);

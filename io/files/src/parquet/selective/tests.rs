@@ -193,6 +193,37 @@ fn a_dictionary_is_filtered_once_and_unused_pages_are_not_read() {
 }
 
 #[test]
+fn few_strings_do_not_keep_their_pages() {
+    let strings: ArrayRef = Arc::new(StringArray::from_iter_values((0..2000).map(|row| format!("{row:0100}"))));
+    let batch = RecordBatch::try_from_iter([("s", strings)]).unwrap();
+    let mut writer = ArrowWriter::try_new(vec![], batch.schema(), None).unwrap();
+    writer.write(&batch).unwrap();
+    let file = stored(&writer.into_inner().unwrap());
+    let (of, part) = open(file.path(), vec![share(vec![0], 2)], 1, false);
+    let rows = Scanner::new(&of, &part).unwrap().next().unwrap().unwrap();
+    assert_eq!(rows.columns().to_vec(), expected(&of, &part).unwrap().1);
+    assert!(rows.get_array_memory_size() < 200 * rows.num_rows());
+}
+
+#[test]
+fn the_library_resumes_at_the_declined_batch() {
+    let mut fallbacks = 0;
+    for seed in 0..10 {
+        let file = stored(&Random(seed << 32).file(500));
+        let (of, part) = open(file.path(), vec![share(vec![2], 60)], TYPES.len(), seed % 2 == 0);
+        let mut scanner = Scanner::new(&of, &part).unwrap();
+        scanner.max_rows = 37;
+        let mut first = scanner.next().unwrap();
+        // Further pages seem truncated, but not to the library.
+        scanner.input.file = crate::remote::Bytes::Local(Arc::new(tempfile::tempfile().unwrap()));
+        let rows = collect(&of, || if first.is_some() { Ok(first.take()) } else { scanner.next() });
+        assert_eq!(rows.unwrap(), expected(&of, &part).unwrap(), "seed {seed}");
+        fallbacks += usize::from(scanner.readers.iter().all(Option::is_none));
+    }
+    assert!(fallbacks > 0);
+}
+
+#[test]
 fn damaged_pages_give_an_error_or_valid_arrays() {
     for seed in 0..12 {
         let mut random = Random(seed << 32);

@@ -21,6 +21,15 @@ pub(super) fn select(array: &ArrayRef, positions: &[u32]) -> Option<ArrayRef> {
     gather(array, positions, array.nulls().map(selected).map(NullBuffer::new))
 }
 
+/// Copies strings that use less than half of their buffers. Operators account only for the bytes in use.
+pub(super) fn compact(array: &mut ArrayRef) {
+    if let Some(strings) = array.as_string_view_opt()
+        && 2 * strings.total_buffer_bytes_used() < strings.data_buffers().iter().map(Buffer::len).sum::<usize>()
+    {
+        *array = Arc::new(strings.gc());
+    }
+}
+
 /// Spreads values over the valid rows.
 pub(super) fn spread(values: &ArrayRef, nulls: NullBuffer) -> Option<ArrayRef> {
     let mut positions = vec![0; nulls.len()];
