@@ -42,3 +42,24 @@ fn random_conditions() {
     }
     assert!(encoded > 15, "{encoded}");
 }
+
+#[test]
+fn only_suitable_encodings_take_a_pass_per_test() {
+    let pair = Pair::new();
+    assert!(pair.compare(
+        "CREATE TABLE t AS SELECT i * 7919 % 301 AS packed, (i // 50) * (i // 50) * 7919 % 1000003 AS runs,
+             CAST('n' || i * 7919 AS BLOB) AS bytes FROM range(70000) r (i)"
+    ));
+    for (condition, is_compound) in [
+        ("packed NOT IN (3, 10, 20)", true),
+        ("runs NOT IN (0, 10, 7919)", false),
+        ("runs < 9000 OR packed = 3", true),
+        ("bytes < CAST('n2' AS BLOB) OR packed = 3", false),
+    ] {
+        let sql = format!("SELECT count(*) FROM t WHERE {condition}");
+        assert!(pair.compare(&sql), "{sql}");
+        assert_eq!(pair.notes(&sql, "compound filter on encoded data"), is_compound, "{sql}");
+    }
+    assert!(pair.compare("DELETE FROM t WHERE runs < 9000 OR packed = 3"));
+    assert!(pair.compare("SELECT count(*), sum(packed), sum(runs) FROM t"));
+}

@@ -4,7 +4,7 @@
 //! evaluates it for the segments whose encodings do not suit.
 
 use stoa_columnstore::encoding::{PairFilter, Relation};
-use stoa_columnstore::{Encoding, FilterCounters, Predicate, PreparedFilter, Result, Segment};
+use stoa_columnstore::{Encoding, FilterCounters, Predicate, PreparedFilter, Result, Segment, Table};
 use stoa_plan::barrier::may_fail;
 use stoa_plan::{BinaryOp, DataType, Expr, Scan, ScanColumn, UnaryOp};
 
@@ -46,7 +46,7 @@ impl<'a> Builder<'a> {
         let column = self.column(expr)?;
         // The residual reports an error.
         let predicate = native_predicate(expr, column, self.input.parameters, self.input.settings).ok()??;
-        Some(Tree::Leaf(column.ordinal as usize, Box::new((predicate, column.field.ty == DataType::Utf8))))
+        Some(Tree::Leaf(column.ordinal as usize, Box::new((predicate, holds_strings(column)))))
     }
 
     fn tree(&mut self, expr: &Expr, negated: bool) -> Option<Compound> {
@@ -87,6 +87,17 @@ impl<'a> Builder<'a> {
     }
 }
 
+fn holds_strings(column: &ScanColumn) -> bool {
+    matches!(column.field.ty, DataType::Utf8 | DataType::Binary)
+}
+
+/// Whether a condition on only this column is faster as one expression, evaluated once per string, run or dictionary entry.
+fn prefers_one_pass(table: &Table, column: &ScanColumn) -> bool {
+    let largest = table.segments().max_by_key(|segment| segment.rows());
+    let encoding = largest.map(|segment| segment.encoding(column.ordinal as usize));
+    holds_strings(column) || matches!(encoding, Some(Ok(Encoding::Dictionary | Encoding::RunLength)))
+}
+
 fn comparison(op: BinaryOp, left: &Expr, right: &Expr) -> Expr {
     Expr::Binary { op, left: Box::new(left.clone()), right: Box::new(right.clone()), ty: DataType::Bool }
 }
@@ -104,14 +115,15 @@ fn opposite(op: BinaryOp) -> Option<BinaryOp> {
 }
 
 impl Compound {
-    /// The tree of a conjunct that is not a single predicate. A condition on one string column is faster once per dictionary entry.
+    /// The tree of a conjunct that is not a single predicate.
     pub fn new(filter: &Expr, scan: &Scan, input: &ScanInput<'_>, paths: &Paths) -> Option<Compound> {
-        let is_text = || only_column(scan, filter).is_some_and(|column| column.field.ty == DataType::Utf8);
         let is_list = matches!(filter, Expr::InList { negated: false, .. });
-        if is_list || input.selective || input.settings.no_fast_paths || may_fail(filter) || is_text() {
+        if is_list || input.selective || input.settings.no_fast_paths || may_fail(filter) {
             return None;
         }
-        Builder { scan, input, paths, nodes: MAX_NODES }.tree(filter, false).filter(|tree| !matches!(tree, Tree::Leaf(..)))
+        let mut builder = Builder { scan, input, paths, nodes: MAX_NODES };
+        let tree = builder.tree(filter, false).filter(|tree| !matches!(tree, Tree::Leaf(..)))?;
+        builder.column(filter).is_none_or(|column| !prefers_one_pass(&input.table, column)).then_some(tree)
     }
 
     /// Declines if a test would have to decode its columns.

@@ -24,7 +24,7 @@ impl ScanSource {
     pub(super) fn next_row_set(&self, state: &mut ScanState) -> Result<Option<Batch>> {
         let Some(morsel) = state.morsel else { return Ok(None) };
         let first = self.segments[morsel.segment].scanned.address + morsel.first_row as u64;
-        if self.residual.is_some() {
+        if !self.is_decided(&morsel) {
             let mut mask = vec![0; state.mask.len()];
             while let Some(batch) = self.next_rows(state)? {
                 for row in batch.columns[0].as_primitive::<UInt64Type>().values().iter().map(|address| address - first) {
