@@ -1,6 +1,5 @@
 //! Columns of results, made row by row. Rows in which an argument is NULL are NULL and are not computed.
 
-use std::hint::select_unpredictable;
 use std::sync::Arc;
 
 use arrow::array::{
@@ -8,7 +7,6 @@ use arrow::array::{
 };
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer};
 use stoa_error::Cause;
-use stoa_kernels::views;
 
 use crate::arguments::Arguments;
 use crate::{Result, refused, refused_for};
@@ -163,20 +161,6 @@ pub(crate) enum Made {
     Part(usize, usize),
     /// What was appended.
     Written,
-}
-
-/// The view of a part of a text that has a view.
-#[inline]
-pub(crate) fn part(view: u128, text: &str, from: usize, to: usize) -> u128 {
-    let (buffer, offset) = ((view >> 64) as u32, (view >> 96) as u32);
-    // The part is a text too: the slice ends between characters.
-    let bytes = text.as_bytes();
-    if bytes.len() - from < 16 {
-        return make_view(&bytes[from..to], buffer, offset.wrapping_add(from as u32));
-    }
-    // One load, and no branch on the length.
-    let own = views::view(&bytes[from..], buffer, 0, (to - from) as u32);
-    own | u128::from(select_unpredictable(to - from > views::INLINE as usize, offset + from as u32, 0)) << 96
 }
 
 /// The array of views that were each made of a text in one of the buffers. They are not validated again, which would cost more than most

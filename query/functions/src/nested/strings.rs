@@ -7,14 +7,15 @@ use stoa_plan::DataType;
 
 use super::gather::{ACCOUNTING_STEP, list_array, offset, reserve_elements};
 use super::lists::Lists;
-use crate::arguments::Arguments;
-use crate::results::{part, text_array};
+use crate::arguments::{Arguments, Texts};
+use crate::results::text_array;
 use crate::{Result, budget};
 
 /// The elements of lists of substrings.
 pub(crate) struct Parts<'a> {
-    /// The string of the current row, and its view.
-    source: (&'a str, u128),
+    texts: Texts<'a>,
+    /// The row of the current string.
+    row: usize,
     views: Vec<u128>,
     nulls: NullBufferBuilder,
 }
@@ -23,9 +24,8 @@ impl Parts<'_> {
     /// Appends a range of the current string, which must start and end between characters, or a NULL.
     #[inline]
     pub(crate) fn push(&mut self, range: Option<Range<usize>>) -> Result<()> {
-        let (text, view) = self.source;
         self.nulls.append(range.is_some());
-        self.views.push(range.map_or(0, |range| part(view, text, range.start, range.end)));
+        self.views.push(range.map_or(0, |range| self.texts.part(self.row, range.start, range.end)));
         if self.views.len().is_multiple_of(ACCOUNTING_STEP) {
             reserve_elements(ACCOUNTING_STEP, 2 * size_of::<u128>())?;
         }
@@ -40,7 +40,7 @@ impl Parts<'_> {
             self.push(Some(start..separator.start))?;
             start = separator.end;
         }
-        self.push(Some(start..self.source.0.len()))
+        self.push(Some(start..self.texts.at(self.row).len()))
     }
 }
 
@@ -50,12 +50,12 @@ pub(crate) fn substrings(
     mut cut: impl FnMut(usize, &str, &mut Parts<'_>) -> Result<bool>,
 ) -> Result<ArrayRef> {
     let (texts, mut offsets, mut nulls) = (call.texts(0), Vec::with_capacity(call.rows + 1), NullBufferBuilder::new(call.rows));
-    let mut parts = Parts { source: ("", 0), views: Vec::with_capacity(call.rows), nulls: NullBufferBuilder::new(0) };
+    let mut parts = Parts { texts, row: 0, views: Vec::with_capacity(call.rows), nulls: NullBufferBuilder::new(0) };
     offsets.push(0);
     for row in 0..call.rows {
         call.begin_row()?;
-        parts.source = (texts.at(row), texts.view(row));
-        nulls.append(call.is_valid(row) && cut(row, parts.source.0, &mut parts)?);
+        parts.row = row;
+        nulls.append(call.is_valid(row) && cut(row, texts.at(row), &mut parts)?);
         offsets.push(offset(parts.views.len())?);
     }
     let values = text_array(parts.views, texts.buffers().to_vec(), parts.nulls.finish());
