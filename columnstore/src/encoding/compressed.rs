@@ -16,7 +16,7 @@ use crate::{Error, Result};
 
 /// zstd's level: beyond it, sizes of text of 30 KB a block hardly fall.
 const LEVEL: i32 = 3;
-/// Bytes that are reserved on the word of stored lengths alone.
+/// The limit of the initial allocation, because stored lengths may be corrupt.
 const MOST_RESERVED: usize = 4 << 20;
 
 thread_local! {

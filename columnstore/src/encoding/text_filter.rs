@@ -108,17 +108,23 @@ impl TextPlan {
         let buffer = &strings.buffer[first as usize..(last.0 + last.1) as usize];
         let all = rows.iter().zip(&strings.places);
         let all = all.map(move |(&row, &(at, length))| Candidate { row, start: at - first, end: at - first + length });
-        let mut hits = [0; WORDS];
-        let mut set = |own: Candidate| hits[own.row as usize / 64] |= 1 << (own.row % 64);
+        let mut hits = [0u64; WORDS];
+        let set = |hits: &mut [u64; WORDS], own: Candidate| hits[own.row as usize / 64] |= 1 << (own.row % 64);
         match &self.filter.test {
-            TextTest::OneOf(values) => all.filter(|own| values.contains(own.bytes(buffer))).for_each(set),
+            TextTest::OneOf(values) => all.filter(|own| values.contains(own.bytes(buffer))).for_each(|own| set(&mut hits, own)),
             TextTest::Like(patterns) => {
                 for pattern in patterns {
                     let mut candidates: Vec<Candidate> = all.clone().collect();
+                    if popcount(&hits) * 2 > rows.len() {
+                        candidates.retain(|own| hits[own.row as usize / 64] >> (own.row % 64) & 1 == 0);
+                    }
+                    if candidates.is_empty() {
+                        break;
+                    }
                     if !pattern.retain(buffer, &mut candidates, marks) {
                         return None;
                     }
-                    candidates.into_iter().for_each(&mut set);
+                    candidates.into_iter().for_each(|own| set(&mut hits, own));
                 }
             }
         }
@@ -167,14 +173,12 @@ impl EncodedColumn {
         selection: &mut Vec<u32>,
     ) -> Result<bool> {
         let Some(framing) = self.body.framing().filter(|_| *hits != [0; WORDS]) else { return Ok(false) };
+        let mut fitting = [0; WORDS];
+        framing.lengths().range(block, plan.lengths.0, plan.lengths.1, &mut fitting);
+        hits.iter_mut().zip(fitting).for_each(|(hits, fitting)| *hits &= fitting);
         if let Body::Fsst(column) = &self.body {
             plan.search_codes(column, block, hits, marks);
         }
-        let mut fitting = [0; WORDS];
-        if *hits != [0; WORDS] {
-            framing.lengths().range(block, plan.lengths.0, plan.lengths.1, &mut fitting);
-        }
-        hits.iter_mut().zip(fitting).for_each(|(hits, fitting)| *hits &= fitting);
         selection.clear();
         to_selection(hits, selection);
         let Some(rows) = selection.last().map(|last| *last as usize + 1) else { return Ok(true) };

@@ -75,6 +75,13 @@ fn text_filters_agree_with_their_predicates() {
     }
 }
 
+#[test]
+fn codes_are_not_searched_for_rows_that_lengths_exclude() {
+    let predicate = Predicate::In(vec![Datum::Bytes(b"Zo~".to_vec())]);
+    let column = encoded(Encoding::Fsst, &strings(&["rare"]));
+    assert_eq!(check(&column, &predicate, TextFilter::of(&predicate).unwrap()), "string bytes");
+}
+
 /// The codes are random, so they include every encoding of a string that any compressor could choose.
 #[test]
 fn code_search_finds_every_encoding() {

@@ -196,8 +196,8 @@ fn by_buffer(strings: &StringViewArray) -> Vec<Vec<Candidate>> {
 
 /// The literals that a case-sensitive regular expression requires, if they are long enough to exclude many strings.
 pub(super) fn regex_prefilter(pattern: &str) -> Option<LikePattern> {
-    let like = stoa_functions::like_superset(pattern).filter(|like| like.matches(ESCAPE).count() >= 3)?;
-    LikePattern::parse(&like, ESCAPE, false).map(LikePattern::widened)
+    let like = stoa_functions::like_superset(pattern)?;
+    LikePattern::parse(&like, ESCAPE, false).map(LikePattern::widened).filter(LikePattern::pays_in_bulk)
 }
 
 fn regex(pattern: &str, case_insensitive: bool) -> Result<Regex> {
