@@ -67,13 +67,25 @@ mod tests {
                 groups.assign(&keys, 1000, &mut ids).unwrap();
                 assert_eq!(ids, expected);
             } else {
-                groups.insert(&keys, 1000).unwrap();
+                groups.insert(&keys, 1000, usize::MAX).unwrap();
             }
             assert_eq!(groups.describe().starts_with("bitmap"), batch < 6, "batch {batch}");
             let slice = groups.slice(5..groups.len()).unwrap();
             for ((key, expected), (ty, _)) in slice.keys().unwrap().iter().zip(reference.keys().unwrap()).zip(types) {
                 assert_eq!(&canonical(key, ty).unwrap(), &expected.slice(5, expected.len() - 5));
             }
+        }
+    }
+
+    #[test]
+    fn a_large_bitmap_needs_many_keys_and_enough_memory() {
+        let types = [(DataType::Int32, Bounds { range: Some((0, 8_000_000)) })];
+        let choice = Choice { dense_bits: 20, pack: true, hash_zero: false, strings: vec![], cancel: CancelToken::default() };
+        for (distinct, most_bytes, has_bitmap) in [(5, usize::MAX, false), (1000, 64 << 10, false), (1000, 1 << 20, true)] {
+            let keys: [ArrayRef; 1] = [Arc::new(Int32Array::from_iter_values((0..4096).rev().map(|row| row % distinct * 7919)))];
+            let mut groups = Groups::new(&types, choice.clone()).unwrap();
+            (0..3).for_each(|_| groups.insert(&keys, 4096, most_bytes).unwrap());
+            assert_eq!((groups.len(), groups.memory() >= 1 << 20), (distinct as usize, has_bitmap));
         }
     }
 }

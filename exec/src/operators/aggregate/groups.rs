@@ -155,13 +155,13 @@ impl Groups {
         Ok(Groups { types: self.types.clone(), kind, by_row: None, coded_rows: None, choice: self.choice.clone() })
     }
 
-    /// Adds the keys of rows that do not need their groups.
-    pub(crate) fn insert(&mut self, keys: &[ArrayRef], rows: usize) -> Result<()> {
+    /// Adds the keys of rows that do not need their groups. A bitmap of up to `bitmap_bytes` may replace the hash table.
+    pub(crate) fn insert(&mut self, keys: &[ArrayRef], rows: usize, bitmap_bytes: usize) -> Result<()> {
         for piece in self.choice.cancel.clone().pieces(rows) {
             let piece = piece?;
             let keys: Vec<ArrayRef> = keys.iter().map(|key| key.slice(piece.start, piece.len())).collect();
             let is_done = match &mut self.kind {
-                Kind::Packed(packed) if !share_rows(&keys) => packed.insert(&keys, piece.len())?,
+                Kind::Packed(packed) if !share_rows(&keys) => packed.insert(&keys, piece.len(), bitmap_bytes)?,
                 _ => false,
             };
             if !is_done {

@@ -72,6 +72,8 @@ const TEXT_BITS: u32 = 16;
 const FEW_STRINGS: usize = 4096;
 /// Below these bits a direct array fits the cache; above them a bitmap exceeds 8 MiB.
 const BITMAP_BITS: RangeInclusive<u32> = 15..=26;
+/// The bytes of a bitmap that each distinct key pays for, where the alternative is a hash table.
+const BITMAP_BYTES_PER_KEY: usize = 4096;
 /// Groups up to which their order is not worth a mention.
 const FEW_ASCENDING: usize = 1024;
 /// The slots of a direct array that each row pays for. Hashing the first rows then costs a fraction of clearing the array.
@@ -135,6 +137,18 @@ impl PackedGroups {
         bits <= self.most_array_bits() && bits <= self.rows.saturating_mul(SLOTS_PER_ROW).max(GROWS_UP_TO).ilog2()
     }
 
+    /// Whether a bitmap should take `rows` further rows. It is always smaller than a direct array, but may be far larger than a
+    /// hash table, which it replaces only for enough distinct keys and within `most_bytes`.
+    fn wants_bitmap(&self, rows: usize, most_bytes: usize) -> bool {
+        let bits = self.total_bits();
+        let paid = if bits <= self.most_array_bits() {
+            (self.rows + rows).saturating_mul(SLOTS_PER_ROW * size_of::<u32>())
+        } else {
+            self.codes.len().saturating_mul(BITMAP_BYTES_PER_KEY).min(most_bytes)
+        };
+        BITMAP_BITS.contains(&bits) && bits <= self.dense_bits + 3 && (1 << bits) / 8 <= paid
+    }
+
     /// The bits of the direct array over integers and few strings that these groups have, or will have after more rows.
     pub(crate) fn array_bits(&self) -> Option<u32> {
         (self.total_bits() <= self.most_array_bits() && self.has_few_strings()).then(|| self.total_bits())
@@ -196,18 +210,17 @@ impl PackedGroups {
     }
 
     /// As [`PackedGroups::assign`], if the rows do not need their groups.
-    pub(crate) fn insert(&mut self, keys: &[ArrayRef], rows: usize) -> Result<bool> {
+    pub(crate) fn insert(&mut self, keys: &[ArrayRef], rows: usize, bitmap_bytes: usize) -> Result<bool> {
         if self.needs_groups || self.total_bits() < *BITMAP_BITS.start() {
             return self.assign(keys, rows, &mut vec![]);
         }
         let Some(codes) = self.encode(keys, rows)? else { return Ok(false) };
-        let (bits, paid) = (self.total_bits(), (self.rows + rows).saturating_mul(32 * SLOTS_PER_ROW).max(1).ilog2());
-        if BITMAP_BITS.contains(&bits) && bits <= paid.min(self.dense_bits + 3) && !matches!(self.index, Index::Bitmap(_)) {
+        if !matches!(self.index, Index::Bitmap(_)) && self.wants_bitmap(rows, bitmap_bytes) {
             if self.ascending.as_mut().is_some_and(|ascending| ascending.assign(&mut self.codes, &codes, &mut vec![0; rows])) {
                 self.rows += rows;
                 return Ok(true);
             }
-            (self.ascending, self.index) = (None, Index::Bitmap(KeyBitmap::new(bits, &self.codes)));
+            (self.ascending, self.index) = (None, Index::Bitmap(KeyBitmap::new(self.total_bits(), &self.codes)));
         }
         let Index::Bitmap(bitmap) = &mut self.index else { return self.assign_packed(&codes, &mut vec![]).map(|()| true) };
         self.rows += rows;

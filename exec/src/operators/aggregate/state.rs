@@ -168,7 +168,7 @@ impl AggregateState {
             return overflow.add(EncodedRows { rows, keys, hashes: kept, inputs }, &hashes, &self.plan.input_types);
         }
         if self.slots.is_empty() {
-            self.groups.insert(keys, rows)?;
+            self.insert_keys(keys, rows)?;
         } else {
             if !self.groups.is_one() {
                 self.groups.assign(keys, rows, &mut self.ids)?;
@@ -178,6 +178,12 @@ impl AggregateState {
         let keeps_rows = self.keeps_rows();
         self.overflow.iter_mut().for_each(|overflow| overflow.note(rows, (&self.groups, &self.slots), keeps_rows));
         Ok(())
+    }
+
+    /// Adds keys to a state without slots.
+    fn insert_keys(&mut self, keys: &[ArrayRef], rows: usize) -> Result<()> {
+        let bitmap_bytes = self.overflow.as_ref().map_or(usize::MAX, |overflow| overflow.parts().ctx.memory.buffer_bytes());
+        self.groups.insert(keys, rows, bitmap_bytes)
     }
 
     /// Feeds the slots of a list with its distinct rows, or keeps these for partial states.
@@ -309,7 +315,7 @@ impl AggregateState {
         }
         (self.used, self.has_all_sets) = (true, true);
         if self.slots.is_empty() {
-            return self.groups.insert(keys, rows);
+            return self.insert_keys(keys, rows);
         }
         self.groups.assign(keys, rows, &mut self.ids)?;
         self.merge_slots(other, listed)
