@@ -73,7 +73,7 @@ fn empty(counts: &[i64]) -> Option<NullBuffer> {
     Some(NullBuffer::new(passing(counts, |count| count > 0))).filter(|nulls| nulls.null_count() > 0)
 }
 
-/// The same of counts or [`Slot::Present`].
+/// As [`empty`], for a slot of counts. With [`Slot::Present`] every group has a value.
 fn without_values(counts: &Slot) -> Option<NullBuffer> {
     if let Slot::Count(counts) = counts { empty(&counts.0) } else { None }
 }

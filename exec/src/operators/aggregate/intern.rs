@@ -25,6 +25,8 @@ pub(crate) struct Interner {
 }
 
 const REMEMBERED: usize = 8;
+/// Each batch with new strings adds a buffer. Beyond this many, they are joined for the result.
+const FEW_BUFFERS: usize = 64;
 /// The code of an entry that no row has had yet.
 const UNKNOWN: u32 = FREE;
 
@@ -32,7 +34,7 @@ impl Interner {
     pub(crate) fn new(choice: &Choice) -> Interner {
         let choice = Choice { strings: vec![], ..choice.clone() };
         Interner {
-            set: WideGroups::new(&[(DataType::Utf8, Bounds::default())], &choice),
+            set: WideGroups::new(&[(DataType::Utf8, Bounds::default())], &choice).copying(),
             dictionaries: vec![],
             column: OnceLock::new(),
         }
@@ -86,8 +88,36 @@ impl Interner {
         if let Some(column) = self.column.get() {
             return Ok(column.clone());
         }
-        let strings = self.set.keys(0..1)?.remove(0);
-        // The result must not keep whole dictionaries alive.
-        Ok(self.column.get_or_init(|| Arc::new(strings.as_string_view().gc())).clone())
+        let mut strings = self.set.keys(0..1)?.remove(0);
+        if strings.as_string_view().data_buffers().len() > FEW_BUFFERS {
+            strings = Arc::new(strings.as_string_view().gc());
+        }
+        Ok(self.column.get_or_init(|| strings).clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::StringViewArray;
+
+    use super::*;
+    use crate::CancelToken;
+
+    #[test]
+    fn strings_do_not_keep_their_dictionaries_alive() {
+        let text = |n: u32| if n.is_multiple_of(3) { n.to_string() } else { format!("a string too long for a view {n}") };
+        for hash_zero in [false, true] {
+            let choice = Choice { dense_bits: 20, pack: true, hash_zero, strings: vec![], cancel: CancelToken::default() };
+            let (mut interner, mut buffers) = (Interner::new(&choice), Vec::new());
+            for first in (0..240u32).step_by(3) {
+                let entries = StringViewArray::from_iter_values((first..first + 20).map(text));
+                buffers.push(entries.data_buffers()[0].clone());
+                let rows = DictionaryArray::new(UInt32Array::from_iter_values(0..6), Arc::new(entries));
+                assert!(interner.codes(&rows).unwrap().into_iter().eq(first + 1..first + 7));
+                let expected = StringViewArray::from_iter_values((0..first + 6).map(text));
+                assert_eq!(interner.strings().unwrap().as_string_view(), &expected);
+            }
+            assert_eq!(buffers.iter().filter(|buffer| buffer.strong_count() > 1).count(), REMEMBERED);
+        }
     }
 }

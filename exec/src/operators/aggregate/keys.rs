@@ -210,7 +210,7 @@ impl KeyFormat {
         if self.hash_zero { Ok(vec![0; count]) } else { rows.hashes(count) }
     }
 
-    /// The same of stored groups whose keys have no strings.
+    /// The hashes of stored groups whose keys have no strings.
     pub(super) fn stored_hashes(&self, store: &KeyStore, groups: Range<usize>) -> Vec<u64> {
         let words: Vec<&[u64]> = store.words.iter().map(|word| &word[groups.clone()]).collect();
         if self.hash_zero { vec![0; groups.len()] } else { hash_words(&words, groups.len()) }

@@ -60,7 +60,7 @@ pub(crate) enum SlotKind {
 #[derive(Debug)]
 pub(crate) enum Slot {
     Count(Counts),
-    /// A count of 1 for so many groups, without memory. It stands in for counts that only decide whether a result is NULL, as long as
+    /// A count of 1 for this many groups, without memory. It stands in for counts that only decide whether a result is NULL, as long as
     /// every group has a value. [`Slot::resize`] turns it into counts.
     Present(usize),
     Ints(IntFold),

@@ -36,6 +36,8 @@ pub(crate) struct Texts {
     /// Bytes of the buffers.
     held: usize,
     may_have_nulls: bool,
+    /// Whether new strings are copied instead of sharing the buffers of their batch.
+    pub(super) copies: bool,
 }
 
 fn length(view: u128) -> usize {
@@ -152,7 +154,7 @@ impl<'a> Views<'a> {
         or_else(self.views, self.nulls, NULL)
     }
 
-    /// The same of some rows.
+    /// The views of these rows, [`NULL`] for NULL.
     fn pick(&self, rows: impl Iterator<Item = u32>) -> Vec<u128> {
         let views = self.views;
         match self.nulls {
@@ -216,7 +218,7 @@ impl Texts {
         let first = self.views.len();
         self.views.extend(strings.pick(fresh.iter().copied()));
         self.may_have_nulls |= strings.nulls.is_some();
-        if strings.buffers.is_empty() || fresh.is_empty() {
+        if strings.buffers.is_empty() || fresh.is_empty() || self.copies && self.copy_from(first, strings.buffers) {
             return;
         }
         let (mut views, mut own) = (std::mem::take(&mut self.views), 0);
@@ -233,6 +235,23 @@ impl Texts {
             }
         }
         (self.views, self.own) = (views, self.own + own);
+    }
+
+    /// Copies the strings from group `first` on, whose views refer to `buffers`, into one new buffer. False if they do not fit one.
+    fn copy_from(&mut self, first: usize, buffers: &[Buffer]) -> bool {
+        let total: usize = self.views[first..].iter().filter(|view| is_long(**view)).map(|view| length(*view)).sum();
+        if total == 0 || i32::try_from(total).is_err() {
+            return total == 0;
+        }
+        let (mut copy, number) = (Vec::<u8>::with_capacity(total), self.buffers.len() as u32);
+        for view in self.views[first..].iter_mut().filter(|view| is_long(**view)) {
+            let string = &buffers[buffer_of(*view)].as_slice()[(*view >> 96) as usize..][..length(*view)];
+            *view = with_buffer(u128::from(*view as u64) | ((copy.len() as u128) << 96), number);
+            copy.extend_from_slice(string);
+        }
+        self.buffers.push(Buffer::from_vec(copy));
+        (self.own, self.held) = (self.own + total, self.held + total);
+        true
     }
 
     /// The positions in `ids` whose group has another string than the row. `rows` has the row of each; `None` stands for all rows.
@@ -266,7 +285,7 @@ impl Texts {
     }
 
     /// Copies the strings out of the buffers of batches.
-    pub(crate) fn copy_out(&mut self) {
+    fn copy_out(&mut self) {
         let (views, buffers, nulls) = self.strings(self.views.len()).gc().into_parts();
         self.views = views.to_vec();
         for row in nulls.iter().flat_map(|nulls| (!nulls.inner()).set_indices().collect::<Vec<_>>()) {
@@ -284,7 +303,7 @@ impl Texts {
         let nulls = nulls.filter(|nulls| nulls.null_count() > 0);
         let views = or_else(views, nulls.as_ref(), 0).into_owned();
         // SAFETY: every view is a valid view of a batch, its buffer number replaced by that of the same buffer in `buffers`, or the
-        // view of the empty string.
+        // view of a copy in `buffers`, or that of the empty string.
         unsafe { BinaryViewArray::new_unchecked(ScalarBuffer::from(views), self.buffers.clone(), nulls) }
     }
 

@@ -32,7 +32,7 @@ pub(crate) struct WideGroups {
 
 /// Up to this many expected groups, the table gets twice the room.
 const SPARSE: usize = 16 * 1024;
-/// The table reserves a key for each row of a batch, whether it is new or not.
+/// Extra capacity for keys: the table needs room for each row of a batch, whether its key is new or not.
 const SPARE_KEYS: usize = 2048;
 
 impl WideGroups {
@@ -40,6 +40,12 @@ impl WideGroups {
         let format = KeyFormat::with_numbers(keys, &choice.strings, choice.hash_zero);
         let (keys, cancel) = (format.store(), choice.cancel.clone());
         WideGroups { keys, hashes: vec![], format, len: 0, table: GroupTable::default(), cancel }
+    }
+
+    /// The same groups, which copy new strings and so keep no buffer of a batch alive.
+    pub(super) fn copying(mut self) -> WideGroups {
+        self.keys.texts.iter_mut().for_each(|texts| texts.copies = true);
+        self
     }
 
     pub(crate) fn len(&self) -> usize {
