@@ -163,3 +163,15 @@ fn full_fields_do_not_carry_into_their_neighbours() {
     let sql = "SELECT k, count(*), sum(a), sum(b), avg(c), avg(d), sum(a * b) FROM t GROUP BY k";
     assert!(pair.compare(sql) && pair.notes(sql, "fused on"));
 }
+
+#[test]
+fn long_cases_and_keys_without_calls_are_fused() {
+    let pair = Pair::new();
+    assert!(pair.compare("CREATE TABLE t AS SELECT i % 3 AS k, i * 7919 % 211 AS v FROM generate_series(0, 20000) g(i)"));
+    // Split into terms, these branches would exceed the memory limit of a program.
+    let branches = (0..200).map(|at| format!("WHEN v = {at} THEN {}", at * at % 97)).collect::<Vec<_>>().join(" ");
+    let long = format!("SELECT k, sum(CASE {branches} END) FROM t GROUP BY k");
+    for sql in [long.as_str(), "SELECT DISTINCT k, v FROM t", "SELECT k, v FROM t GROUP BY CUBE (k, v)"] {
+        assert!(pair.compare(sql) && pair.notes(sql, "fused on"), "{sql}");
+    }
+}

@@ -17,6 +17,8 @@ use crate::expression::{Expression, int_at};
 const MOST_TERMS: usize = 1024;
 /// Deeper subexpressions become inputs.
 const MOST_DEPTH: usize = 24;
+/// A longer CASE becomes an input. Terms compute every branch for every row, while the general evaluator may use a lookup table.
+const MOST_BRANCHES: usize = 12;
 
 /// How an input is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -213,6 +215,7 @@ impl Builder<'_> {
     fn operation(&mut self, expr: &Expr, place: Place) -> Option<usize> {
         let (ty, guarded) = (expr.data_type(), Place { is_guarded: true, ..place });
         match expr {
+            Expr::Case { branches, .. } if branches.len() > MOST_BRANCHES => None,
             Expr::Case { branches, otherwise, .. } => {
                 let mut otherwise = match otherwise {
                     Some(otherwise) => self.number_as(otherwise, ty, guarded)?,

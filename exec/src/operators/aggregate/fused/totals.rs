@@ -121,6 +121,11 @@ impl AggregateState {
         let of_sets = sets.iter().map(|set| plan.sets[*set].keys(keys, &plan.keys, rows));
         for keys in of_sets.chain(plan.sets.is_empty().then(|| keys.to_vec())) {
             self.used = true;
+            if self.slots.is_empty() {
+                // Asking for group numbers would replace a bitmap of keys with a larger index.
+                self.groups.insert(&keys, rows)?;
+                continue;
+            }
             self.groups.assign(&keys, rows, &mut self.ids)?;
             for (slot, output) in self.slots.iter_mut().zip(outputs) {
                 slot.resize(self.groups.len());

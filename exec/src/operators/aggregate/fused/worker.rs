@@ -114,6 +114,7 @@ impl Worker {
     /// Moves all totals into the general state, and frees the program. Returns its shapes.
     pub fn finish(&mut self, target: &mut Target<'_>) -> Result<Vec<Shape>> {
         let Some(mut program) = self.program.take() else { return Ok(vec![]) };
+        // Released early, so that the general state has room for the totals.
         self.memory.resize(0)?;
         self.spent += program.flush(target.plan, target.state)? * ROWS_A_FLUSHED_GROUP;
         Ok(program.shapes)
