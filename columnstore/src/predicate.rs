@@ -38,7 +38,8 @@ pub enum Predicate {
     NotEqual(Datum),
     /// `IN` a list.
     In(Vec<Datum>),
-    /// A run-time join filter: the integer value is in the set. False positives are allowed, false negatives are not.
+    /// A run-time join filter: the integer value is in the set. Only a Bloom filter may have false positives: joins skip
+    /// their probe after the other forms.
     KeySet(Arc<KeySet>),
     /// Any boolean function of the value: evaluated once per dictionary entry where the column has a dictionary, else on the
     /// decoded values of the rows still selected. It receives an array of the column's canonical type and answers one boolean per

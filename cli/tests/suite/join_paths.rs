@@ -60,3 +60,25 @@ fn sparse_keys_use_buckets_unless_they_are_skewed() {
         }
     }
 }
+
+#[test]
+fn key_sets_are_exact_in_integer_encodings() {
+    let pair = Pair::new();
+    for (encoding, key) in [
+        ("run-length", "nullif(i // 90 * 31 % 997, 62)"),
+        ("dictionary", "(i * 7919 % 53) * (i * 7919 % 53) * 1009 + i * 7919 % 53"),
+        ("delta", "i * 3 + i % 2 - 999"),
+        ("bit-packed", "i * i * 7919 % 65521 - 32768"),
+        ("plain", "CASE WHEN i % 7 < 3 THEN i * i * 2654435761 % 4294967291 - 2147483648 ELSE i END"),
+    ] {
+        assert!(pair.compare(&format!(
+            "CREATE OR REPLACE TABLE f AS SELECT i, CAST({key} AS INT) AS k FROM range(20000) s (i);
+             OPTIMIZE TABLE f FULL;
+             CREATE OR REPLACE TABLE d AS SELECT k FROM f WHERE i % 700 = 4 UNION SELECT CAST(-7 AS INT)"
+        )));
+        let sql = "SELECT count(*), sum(i) FROM f WHERE k IN (SELECT k FROM d)";
+        assert!(pair.notes(sql, "evaluated by the scan") && pair.notes(sql, &format!("filtered k ({encoding})")), "{encoding}");
+        assert!(pair.compare(sql));
+        assert!(pair.compare("DELETE FROM f WHERE k IN (SELECT k FROM d); SELECT count(*), sum(i) FROM f"));
+    }
+}

@@ -71,3 +71,26 @@ impl MissFilter {
         Some(mask)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
+    use super::*;
+
+    #[test]
+    fn is_built_once_after_misses_and_keeps_all_keys() {
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        let hashes: Vec<u64> = (0..2 * LEAST_ROWS).map(|key| hasher.hash_one(key)).collect();
+        let (present, absent) = hashes.split_at(LEAST_ROWS);
+        let filter = MissFilter::new(LEAST_ROWS);
+        assert!(!filter.is_due(LEAST_ROWS, LEAST_ROWS / 2));
+        assert!(filter.is_due(LEAST_ROWS, 0));
+        assert!(!filter.is_due(LEAST_ROWS, 0));
+        assert!(filter.candidates(present).is_none());
+        filter.build(present.chunks(1000).map(|chunk| Ok(chunk.to_vec()))).unwrap();
+        let passing = |hashes: &[u64]| stoa_kernels::mask::popcount(&filter.candidates(hashes).unwrap());
+        assert_eq!(passing(present), LEAST_ROWS);
+        assert!(passing(absent) < LEAST_ROWS / 10);
+    }
+}

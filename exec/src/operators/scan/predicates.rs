@@ -63,7 +63,7 @@ fn range_of(keys: &KeySet) -> Predicate {
 }
 
 impl ScanSource {
-    /// Keeps exactly the rows whose output column has one of the keys, which are no Bloom filter. Returns false if it cannot.
+    /// Keeps exactly the rows whose output column has one of the keys, which must be an exact set. Returns false if it cannot.
     pub fn require_keys(&mut self, output: usize, keys: &Arc<KeySet>) -> bool {
         let ordinal = self.outputs[output];
         let is_stored = ordinal < self.table.def.columns.len() && self.paths.get(ordinal).is_none();
