@@ -170,7 +170,7 @@ fn kept_rows(states: &[AggregateState]) -> usize {
     states.iter().flat_map(|state| &state.slots).map(Slot::kept_rows).sum()
 }
 
-/// Whether states are numbers in direct arrays, which are merged without hashes, and there is memory for all of their rows at once.
+/// Whether states are bitmaps or numbers in direct arrays, which are merged without hashes, and there is memory for the result.
 fn are_merged_in_place(states: &[AggregateState]) -> bool {
     let is_number = |slot: &Slot| matches!(slot, Slot::Count(_) | Slot::Present(_) | Slot::Ints(_) | Slot::Floats(_));
     let is_plain = |state: &AggregateState| {
@@ -178,7 +178,8 @@ fn are_merged_in_place(states: &[AggregateState]) -> bool {
     };
     let Some(overflow) = states[0].overflow.as_ref().filter(|_| states.iter().all(is_plain)) else { return false };
     let ctx = &overflow.parts().ctx;
-    let bytes = 4 * states.iter().map(AggregateState::memory).sum::<usize>();
+    // The keys of a bitmap are merged and read in slices, so only the growth of its codes needs room.
+    let bytes = states.iter().map(|state| state.memory() * if state.groups.has_bitmap() { 1 } else { 4 }).sum::<usize>();
     matches!(ctx.hold(&mut ctx.memory.reserve("an aggregation"), bytes), Ok(true))
 }
 
