@@ -35,7 +35,7 @@ pub(crate) fn finish(call: &CallPlan, slots: &[&Slot], groups: usize, cancel: &C
         }
         (_, [Slot::Ints(ints), counts]) => {
             let nulls = without_values(counts);
-            let value = |group: usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(group)).then(|| ints.get(group));
+            let value = |group: usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(group)).then(|| ints.result(group));
             if let Some((low, high)) = bounds::of_type(ty).filter(|_| bounds::scale(call.arg_types[0]) == bounds::scale(ty)) {
                 let values: Vec<i128> = (0..groups).map(|group| value(group).unwrap_or(0)).collect();
                 if values.iter().all(|value| (low..=high).contains(value)) {

@@ -123,6 +123,13 @@ impl IntFold {
         }
     }
 
+    /// The result of a group that has an input. Widening and serialization treat a minimum of `i64::MAX` or a maximum of
+    /// `i64::MIN` as no input, so the 128-bit start stands for that value here.
+    pub(crate) fn result(&self, group: usize) -> i128 {
+        let value = self.get(group);
+        if value == self.fold.start_wide() { self.fold.start().into() } else { value }
+    }
+
     fn promote(&mut self) {
         if self.wide.is_none() {
             let wide = |v: &i64| if *v == self.fold.start() { self.fold.start_wide() } else { i128::from(*v) };

@@ -84,7 +84,11 @@ impl Slot {
             SlotKind::Count => Slot::Count(Counts::default()),
             SlotKind::Ints(fold) => {
                 let (ty, known) = first()?;
-                Slot::Ints(IntFold::new(*fold, bounds::effective(known, ty).ok_or_else(mismatch)?))
+                let range = bounds::effective(known, ty).ok_or_else(mismatch)?;
+                // In 64 bits such an extreme looks like no input, and would lose to wider values from another node.
+                let reaches_start = *fold == Fold::Min && range.1 == i128::from(i64::MAX)
+                    || *fold == Fold::Max && range.0 == i128::from(i64::MIN);
+                Slot::Ints(IntFold::new(*fold, bounds::of_type(ty).filter(|_| reaches_start).unwrap_or(range)))
             }
             SlotKind::Floats(fold) => Slot::Floats(FloatFold::new(*fold)),
             SlotKind::Bytes { max } => Slot::Bytes(BytesFold::new(*max)),

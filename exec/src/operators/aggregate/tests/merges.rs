@@ -156,6 +156,33 @@ fn groups_without_values_are_null_after_any_merge() {
     }
 }
 
+#[test]
+fn extremes_at_the_limits_of_64_bits_survive_the_wire() {
+    let values = [Some(i64::MIN), Some(i64::MAX), Some(7), None];
+    let rows: Vec<Row> = (0..).zip(values).map(|(key, value)| (Some(key), value, None, None, None, None, None, None)).collect();
+    let calls = vec![call(F::Min, vec![column(1)], DataType::Int64), call(F::Max, vec![column(1)], DataType::Int64)];
+    let (whole, batches) = (aggregate(&[0], vec![], calls, Phase::Single), [batch(&rows, false)]);
+    let partial = Aggregate { phase: Phase::Partial, ..whole.clone() };
+    let state = |of: &Aggregate| single(&plan(of, false, Settings::default()), &batches);
+    let received = merged(&whole, &Settings::default(), &[sent(state(&partial), &partial.fields())]);
+    assert_eq!(shown(&received.finish().unwrap(), 1), shown(&state(&whole).finish().unwrap(), 1));
+}
+
+#[test]
+fn the_largest_64_bit_minimum_beats_wider_values() {
+    use crate::operators::aggregate::folds::Fold;
+    use crate::operators::aggregate::slot::{Ids, Slot, SlotKind};
+    let [mut wider, narrow] = [u64::MAX, u64::MAX / 2].map(|value| {
+        let argument = (DataType::UInt64, Bounds { range: Some((0, value.into())) });
+        let mut slot = Slot::new(&SlotKind::Ints(Fold::Min), &[argument]).unwrap();
+        slot.resize(1);
+        slot.update(&Ids::One(1), &[Arc::new(arrow::array::UInt64Array::from(vec![value]))]).unwrap();
+        slot
+    });
+    wider.merge(&narrow, &[(0, 0)]).unwrap();
+    assert!(matches!(&wider, Slot::Ints(least) if least.result(0) == i128::from(i64::MAX)));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
