@@ -43,9 +43,14 @@ impl Fixture {
         writer.close().unwrap();
     }
 
-    /// The result as text. `$f` stands for the file.
+    /// `$f` stands for the file.
+    fn with_path(&self, sql: &str) -> String {
+        sql.replace("$f", &format!("'{}'", self.path))
+    }
+
+    /// The result as text.
     fn run(&self, sql: &str) -> String {
-        let (sql, mut values) = (sql.replace("$f", &format!("'{}'", self.path)), vec![]);
+        let (sql, mut values) = (self.with_path(sql), vec![]);
         let ran = self.session.run(&sql, &CancelToken::default(), &Progress::default(), &mut |outcome| {
             if let Outcome::Rows { batches, .. } | Outcome::More(batches) = outcome {
                 for (batch, row) in batches.iter().flat_map(|batch| (0..batch.num_rows()).map(move |row| (batch, row))) {
@@ -61,7 +66,7 @@ impl Fixture {
     }
 
     fn assert_plan(&self, sql: &str, expected: &str) {
-        let plan = self.run(&format!("EXPLAIN ANALYZE {sql}"));
+        let plan = crate::profile::run(&self.session, &format!("EXPLAIN ANALYZE {}", self.with_path(sql))).unwrap();
         assert!(plan.contains(expected), "{sql}: no '{expected}' in {plan}");
     }
 }
