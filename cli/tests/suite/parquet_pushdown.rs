@@ -52,7 +52,9 @@ impl Fixture {
     fn run(&self, sql: &str) -> String {
         let (sql, mut values) = (self.with_path(sql), vec![]);
         let ran = self.session.run(&sql, &CancelToken::default(), &Progress::default(), &mut |outcome| {
-            if let Outcome::Rows { batches, .. } | Outcome::More(batches) = outcome {
+            if let Outcome::Plan(plan) = outcome {
+                values.push(plan);
+            } else if let Outcome::Rows { batches, .. } | Outcome::More(batches) = outcome {
                 for (batch, row) in batches.iter().flat_map(|batch| (0..batch.num_rows()).map(move |row| (batch, row))) {
                     values.extend(
                         batch.columns().iter().map(|column| arrow::util::display::array_value_to_string(column, row).unwrap()),
