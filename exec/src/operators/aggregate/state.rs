@@ -181,7 +181,7 @@ impl AggregateState {
     }
 
     /// Adds keys to a state without slots.
-    fn insert_keys(&mut self, keys: &[ArrayRef], rows: usize) -> Result<()> {
+    pub(super) fn insert_keys(&mut self, keys: &[ArrayRef], rows: usize) -> Result<()> {
         let bitmap_bytes = self.overflow.as_ref().map_or(usize::MAX, |overflow| overflow.parts().ctx.memory.buffer_bytes());
         self.groups.insert(keys, rows, bitmap_bytes)
     }

@@ -123,7 +123,7 @@ impl AggregateState {
             self.used = true;
             if self.slots.is_empty() {
                 // Asking for group numbers would replace a bitmap of keys with a larger index.
-                self.groups.insert(&keys, rows)?;
+                self.insert_keys(&keys, rows)?;
                 continue;
             }
             self.groups.assign(&keys, rows, &mut self.ids)?;
