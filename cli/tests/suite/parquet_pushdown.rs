@@ -68,7 +68,7 @@ impl Fixture {
     }
 
     fn assert_plan(&self, sql: &str, expected: &str) {
-        let plan = crate::profile::run(&self.session, &format!("EXPLAIN ANALYZE {}", self.with_path(sql))).unwrap();
+        let plan = self.run(&format!("EXPLAIN ANALYZE {sql}"));
         assert!(plan.contains(expected), "{sql}: no '{expected}' in {plan}");
     }
 }
