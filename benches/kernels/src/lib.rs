@@ -4,8 +4,9 @@
 
 use std::hint::black_box;
 use stoa_kernels::bitpack::{self, BLOCK};
+use stoa_kernels::lanes::{self, Combine, Kind, Lanes, Op, Positions, Records, Register};
 use stoa_kernels::search::{Fingerprint, Marks};
-use stoa_kernels::{Isa, compare, filter, grouped, mask, probe};
+use stoa_kernels::{Isa, compare, filter, grouped, hybrid, mask, probe, snappy};
 
 /// Receives the name of a case and a function that runs it once at an instruction set level.
 pub type Visitor<'a> = dyn FnMut(&str, &mut dyn FnMut(Isa)) + 'a;
@@ -20,6 +21,8 @@ pub fn visit(case: &mut Visitor<'_>) {
     probes(case);
     join_keys(case);
     searches(case);
+    fused_aggregates(case);
+    parquet_pages(case);
 }
 
 /// Reproducible numbers (splitmix64).
@@ -181,4 +184,33 @@ fn join_keys(case: &mut Visitor<'_>) {
         found.copy_from_slice(&codes);
         buckets.locate_with(isa, black_box(&mut found));
     });
+}
+
+fn fused_aggregates(case: &mut Visitor<'_>) {
+    let mut numbers = Numbers(9);
+    let groups = Register::Narrow(Box::new(Lanes(std::array::from_fn(|_| (numbers.draw() % 6) as i32))));
+    let (mut values, mut positions) = (Register::new(Kind::Wide), Positions::new(6));
+    case("lanes/product", &mut |isa| lanes::apply(isa, Op::Product(1, 100), [&groups; 2], black_box(&mut values), BLOCK));
+    let mask = std::array::from_fn(|_| numbers.draw());
+    positions.locate(Isa::Scalar, &groups, &mask, BLOCK);
+    case("lanes/locate", &mut |isa| black_box(&mut positions).locate(isa, &groups, &mask, BLOCK));
+    for words in [1, 2, 4] {
+        let mut records = Records::new(Combine::Sum, words, &positions);
+        case(&format!("lanes/sum/{words}"), &mut |isa| black_box(&mut records).update(isa, &positions, [&values; 4]));
+    }
+}
+
+fn parquet_pages(case: &mut Visitor<'_>) {
+    // The header of one bit-packed run of 128 groups, and random values.
+    let (run, mut out) = ([vec![0x81, 0x02], packed(12)].concat(), Vec::with_capacity(2 * BLOCK));
+    case("parquet/hybrid", &mut |isa| {
+        out.clear();
+        assert!(
+            hybrid::Cursor::new(12).and_then(|mut cursor| cursor.read_with(isa, &run, 0..BLOCK, black_box(&mut out))).is_some()
+        );
+    });
+    // The size and a literal of 8 bytes. Each further integer is a literal of 2 bytes and a copy of 6.
+    let mut block = vec![0x80, 0x40, 7 << 2, 0, 0, 0, 0, 0, 0, 0, 0];
+    block.extend((1..BLOCK).flat_map(|value| [1 << 2, value as u8, (value >> 8) as u8, (2 << 2) | 1, 8]));
+    case("parquet/snappy", &mut |isa| assert!(black_box(snappy::decompress_with(isa, &block, 8 * BLOCK)).is_some()));
 }
