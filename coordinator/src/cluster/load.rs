@@ -228,6 +228,8 @@ impl Rows for ClusterRows {
         // The threads that had it too have ended.
         let lasts = || Error::Node(Failure::new(FailureKind::Fatal, "the load has already finished"));
         let mut transaction = Arc::into_inner(transaction).ok_or_else(lasts)?;
+        // Unlike `loads`, these include the copies that received no rows.
+        let copies = if def.reference { transaction.homes(&def)? } else { vec![] };
         transaction.touch(loads.iter().map(|(place, _)| place.clone()));
         Box::new(transaction).commit(&CancelToken::default()).map_err(|error| match error {
             Error::Node(failure) => given_up(failure).into(),
@@ -236,7 +238,7 @@ impl Rows for ClusterRows {
         if let Some((admin, _claim)) = creates {
             // A joining leaf gets only the tables that are in the catalog.
             let _steady = def.reference.then(|| admin.steady());
-            let is_loaded = |leaf: &String| loads.iter().any(|(place, _)| place.0 == *leaf);
+            let is_loaded = |leaf: &String| copies.iter().any(|place| place.0 == *leaf);
             if def.reference && !admin.database(&database)?.leaves.iter().all(is_loaded) {
                 return Err(Error::retryable(format!("a leaf joined while '{}' was being created: try again", def.name)));
             }
