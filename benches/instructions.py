@@ -8,6 +8,7 @@ instruction set are only reported.
 
 import argparse
 import json
+import os
 import pathlib
 import platform
 import re
@@ -33,6 +34,8 @@ def total(profile: pathlib.Path) -> int:
 
 def count_kernels(work: pathlib.Path) -> tuple[str, Counts]:
     """The instruction set level under Valgrind, which has no AVX-512, and the counts."""
+    # Incremental builds split the code differently, which changes inlining.
+    os.environ["CARGO_INCREMENTAL"] = "0"
     messages = output("cargo", "build", "--release", "--locked", "-p", "stoa-kernel-cases", "--message-format=json-render-diagnostics")
     program = next(path for line in messages.splitlines() if (path := json.loads(line).get("executable")))
     function = "count_kernels::counted"
