@@ -108,6 +108,10 @@ pub(super) fn negated(operand: Expr) -> Result<Expr, SqlError> {
     let operand = as_number(operand);
     let operand = match operand.data_type() {
         DataType::Utf8 | DataType::JsonMember => as_operand(operand, DataType::Int64)?,
+        // A negative constant below the range of BIGINT is a DECIMAL, as in MySQL and PostgreSQL.
+        _ if matches!(operand, Expr::Literal(Literal { value: Value::UInt(value), .. }) if i64::try_from(value).is_err()) => {
+            cast(operand, DataType::Decimal { precision: 20, scale: 0 })?
+        }
         ty if ty.is_integer() => cast(operand, DataType::Int64)?,
         _ => operand,
     };
