@@ -17,6 +17,7 @@ import platform
 import subprocess
 import sys
 import time
+import unittest.mock
 from collections.abc import Callable
 
 import duckdb
@@ -29,6 +30,8 @@ from suites.layouts import SHARD_KEYS
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 DEFAULT_SUITES = "tpch,tpch:cluster,tpch:parquet,star,windows,logs"
+TPCH_QUERY_FILES = ("reports", "joins", "shortcuts", "first_rows")
+"""Suites that run other queries on the TPC-H tables."""
 BASELINES = {"": ["duckdb file", "duckdb memory"], "cluster": ["duckdb file", "duckdb memory"], "parquet": ["duckdb parquet"]}
 """The DuckDB configurations that each mode of Stoa is compared with. The fastest counts for each query."""
 
@@ -64,6 +67,8 @@ class Dataset(contextlib.ExitStack):
 
     def __init__(self, name: str, tables: Tables, args: argparse.Namespace) -> None:
         super().__init__()
+        if name == "nested":
+            self.enter_context(unittest.mock.patch.dict(os.environ, STOA_NATIVE_TYPES="true"))
         self.name, self.tables, self.args = name, tables, args
         self.folder: pathlib.Path = args.work / f"{name}-{args.scale:g}-loaded"
         self.folder.mkdir(exist_ok=True)
@@ -132,7 +137,7 @@ def generate(name: str, args: argparse.Namespace) -> tuple[Tables, dict[str, str
     """The Parquet files of a suite, generated if they are missing, and its queries."""
     if name == "tpcds":
         return shapes.open_suite(str(args.tpcds.resolve()), args.scale, args.work)
-    if name not in ("tpch", "reports"):
+    if name not in ("tpch", *TPCH_QUERY_FILES):
         return shapes.open_suite(name, args.scale, args.work)
     folder = args.work / f"tpch-{args.scale:g}"
     if not folder.exists():
@@ -141,8 +146,8 @@ def generate(name: str, args: argparse.Namespace) -> tuple[Tables, dict[str, str
         output(installed if installed.exists() else installed.name, "parquet", "-s", f"{args.scale:g}", "--output-dir", partial)
         partial.rename(folder)
     tables, _ = shapes.open_suite(str(folder), args.scale, args.work)
-    if name == "reports":
-        return tables, shapes.named_queries(ROOT / "benches/suites/reports.sql")
+    if name in TPCH_QUERY_FILES:
+        return tables, shapes.named_queries(ROOT / f"benches/suites/{name}.sql")
     return tables, shapes.open_suite(str(ROOT / "datasets/tpch"), args.scale, args.work)[1]
 
 
@@ -179,13 +184,13 @@ def measure(suite: str, query: str, text: str, engines: dict[str, Query], runs: 
 def run_suite(name: str, modes: list[str], args: argparse.Namespace, report: Report) -> None:
     began = time.perf_counter()
     tables, queries = generate(name, args)
-    with Dataset(name, tables, args) as dataset:
+    with Dataset("tpch" if name in TPCH_QUERY_FILES else name, tables, args) as dataset:
         engines = {mode: dataset.open_stoa(mode) for mode in modes}
         engines |= {baseline: dataset.open_duckdb(baseline) for baseline in sorted({each for mode in modes for each in BASELINES[mode]})}
         print(f"{name}: loaded after {time.perf_counter() - began:.0f} s", file=sys.stderr)
         for query, text in queries.items():
             report.timings += measure(name, query, text, engines, args.runs)
-        if "" in modes:
+        if "" in modes and name == dataset.name:
             seconds, sizes = dataset.load_seconds, dataset.sizes
             rows = sum(pyarrow.parquet.read_metadata(file).num_rows for file in tables.values())
             report.loads.append(Load(name, rows, seconds.get("stoa"), seconds.get("duck"), sizes["stoa"], sizes["duck"]))
