@@ -46,7 +46,7 @@ impl Alternatives {
             let Ok(column) = key.evaluate(rows) else { return Ok(None) };
             let (columns, types) = ([common, &[column]].concat(), [types, &[key.data_type()]].concat());
             let (form, codes, slots) = KeyForm::new(&columns, &types, rows.rows as u32, false, ctx)?;
-            let (index, ranks) = Index::new(&mut codes.clone(), slots, Question::Rows, &ctx.cancel)?;
+            let (index, ranks) = Index::new(codes.clone(), slots, Question::Rows, ctx)?;
             all.push(Alternative { form, index, ranks, codes, slots: slots as u64 });
         }
         Ok(Some(Alternatives(all)))

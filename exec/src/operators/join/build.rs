@@ -1,30 +1,23 @@
-//! The build side of a hash join: its rows are collected, and then its table is made.
+//! The build side of a hash join: the plan of its table, and the sink that collects its rows.
 
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
+use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::UInt32Type;
-use rayon::iter::{IntoParallelIterator, ParallelIterator};
-use stoa_functions::masks::nulls_of;
 use stoa_plan::{DataType, Join};
 
-use super::alternatives::Alternatives;
-use super::band::{Band, BandColumns};
+use super::Shape;
+use super::band::BandColumns;
 use super::extremes::Comparison;
-use super::index::{Index, Question};
-use super::keys::{KeyForm, integers};
-use super::members::Members;
 use super::parted::{Gathered, StoredSide, room};
 use super::partitioning::Partitioning;
 use super::runtime_filter::GrowingFilters;
-use super::table::{Bits, JoinTable};
-use super::{Fate, Shape};
+use super::table::JoinTable;
 use crate::batch::canonical;
-use crate::batch::columns::{concat_column, distinct_bytes};
+use crate::batch::columns::distinct_bytes;
 use crate::expression::Expression;
 use crate::operators::sink::{Collected, Sink, in_order};
-use crate::{Batch, Bounds, CancelToken, Error, Layout, LayoutColumn, QueryContext, Reservation, Result};
+use crate::{Batch, Bounds, Layout, LayoutColumn, QueryContext, Reservation, Result};
 
 /// Bits of the numbers of dictionary entries that are grouped by directly.
 const FEW_BITS: u32 = 12;
@@ -33,6 +26,8 @@ const CODED_REPEATS: f64 = 8.0;
 const ROWS_AN_ENTRY: usize = 16;
 /// A string that so many rows of a join have is worth a number of its own.
 const REPEATED: f64 = 4.0;
+/// Longer strings are not encoded, because memory accounting ignores the entries of dictionaries.
+const SHORT_STRING: u32 = 128;
 /// Bytes of a string with its view, about.
 const STRING_BYTES: usize = 40;
 /// From so many rows on, the steps of a build use several threads.
@@ -77,65 +72,9 @@ impl TablePlan {
         StoredSide::new(ctx, self.columns.clone(), self.keys.iter().map(|(at, _)| *at).collect(), Arc::new(partitioning))
     }
 
-    /// All rows as one batch; large ones on all threads, a column each.
-    pub fn concat(&self, batches: &[Batch], cancel: &CancelToken) -> Result<Batch> {
-        let count: usize = batches.iter().map(|b| b.rows).sum();
-        let column = |i: usize| {
-            cancel.check()?;
-            concat_column(batches, i, self.columns.columns[i].field.ty)
-        };
-        let columns = 0..self.columns.columns.len();
-        let columns: Result<Vec<ArrayRef>> =
-            if count < PARALLEL_ROWS { columns.map(column).collect() } else { columns.into_par_iter().map(column).collect() };
-        Ok(Batch { columns: columns?, rows: count })
-    }
-
     /// The columns of the keys.
     pub fn keys(&self, rows: &Batch) -> Vec<ArrayRef> {
         self.keys.iter().map(|(i, _)| rows.columns[*i].clone()).collect()
-    }
-
-    /// The table of these rows. The reservation is for all that making it takes.
-    pub fn table(&self, ctx: &QueryContext, mut all: Batch, mut reservation: Reservation) -> Result<JoinTable> {
-        ctx.cancel.check()?;
-        let held = distinct_bytes(&all);
-        let types: Vec<DataType> = self.keys.iter().map(|(_, ty)| *ty).collect();
-        let keys = self.keys(&all);
-        let rows = u32::try_from(all.rows).ok().filter(|rows| *rows < u32::MAX);
-        let rows = rows.ok_or_else(|| Error::Unsupported("join build sides of more than 4 billion rows".into()))?;
-        let (form, codes, slots) = KeyForm::new(&keys, &types, rows, self.null_equals_null, ctx)?;
-        let nulls = nulls_of(&keys);
-        let (mut index, ranks) = if keys.is_empty() { (Index::All(rows), None) } else { self.index(ctx, codes, slots, &all)? };
-        let alternatives = match !self.alternatives.is_empty() && index.has_many_rows_a_key() {
-            true => Alternatives::new(&self.alternatives, (&keys, &types), &all, ctx)?,
-            false => None,
-        };
-        let band = match self.band.filter(|_| !ctx.settings.no_fast_paths && alternatives.is_none()) {
-            Some(columns) => Band::new(&mut index, columns, &all, &ctx.cancel)?,
-            None => None,
-        };
-        all.columns.truncate(if matches!(index, Index::Members(_) | Index::Extremes(_)) { 0 } else { self.kept });
-        let more = ranks.as_ref().map_or(0, Members::memory) + band.as_ref().map_or(0, Band::memory);
-        let more = more + alternatives.as_ref().map_or(0, Alternatives::memory);
-        reservation.resize(held + index.memory() + form.memory() + more)?;
-        Ok(JoinTable {
-            columns: all.columns,
-            by_row: vec![],
-            rows: all.rows,
-            is_empty: all.rows == 0,
-            form,
-            index,
-            band,
-            alternatives,
-            ranks,
-            exact_keys: None,
-            null_keys: nulls.as_ref().is_some_and(|n| n.null_count() > 0),
-            matched: Bits::new(if self.shape.build == Fate::Drop { 0 } else { all.rows }),
-            probed: AtomicBool::new(false),
-            probed_null: AtomicBool::new(false),
-            null_rows: nulls.filter(|_| self.marks_build).map(|n| BooleanArray::new(!n.inner(), None)),
-            reservation,
-        })
     }
 
     /// Has strings that are only grouped by leave as numbers of their rows, if the join gives about so many rows. Each string is looked at
@@ -161,17 +100,19 @@ impl TablePlan {
         Ok(numbered)
     }
 
-    /// The index over the keys, as far as the join asks for it.
-    fn index(&self, ctx: &QueryContext, mut codes: Vec<u64>, slots: usize, rows: &Batch) -> Result<(Index, Option<Members>)> {
-        let comparison = self.comparison.filter(|_| self.shape.first_match_only());
-        let values = comparison.and_then(|c| Some((c, integers(&rows.columns[c.build], false)?)));
-        let question = match &values {
-            _ if ctx.settings.no_fast_paths => Question::Rows,
-            Some((comparison, values)) => Question::Compares(*comparison, values),
-            None if self.shape.first_match_only() && !self.has_residual => Question::Any,
-            None => Question::Rows,
-        };
-        Index::new(&mut codes, slots, question, &ctx.cancel)
+    /// Lets the short strings of a small table leave as dictionary codes, if they repeat among the expected rows of the join. Later
+    /// operators then move 4 bytes instead of 16, and work on each string once.
+    pub fn encode_repeated_strings(table: &mut JoinTable, rows: f64) {
+        if table.rows > 1 << FEW_BITS || (table.rows * ROWS_AN_ENTRY) as f64 > rows {
+            return;
+        }
+        for (at, column) in table.columns.iter().enumerate() {
+            let is_short =
+                column.as_string_view_opt().is_some_and(|strings| strings.lengths().all(|length| length <= SHORT_STRING));
+            if is_short && column.null_count() == 0 && !table.by_row.contains(&at) {
+                table.by_row.push(at);
+            }
+        }
     }
 }
 

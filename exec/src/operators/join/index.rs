@@ -10,20 +10,15 @@
 //!   that are there, which for probe rows in the order of the key walks through memory once;
 //! - **all**: every row, where there is no equality.
 
-use rayon::prelude::*;
-
 use super::band::{Band, Span};
-use super::build::PARALLEL_ROWS;
 use super::extremes::{Comparison, Extremes};
+use super::indexing::Indexer;
 use super::keys::Integers;
 use super::members::Members;
+use super::pieces::Pieces;
 use super::unique;
-use crate::{CancelToken, Result};
+use crate::{QueryContext, Result};
 
-/// A dense array may have this many slots for each build row,
-const DENSE_SLOTS_PER_ROW: usize = 4;
-/// or this many in any case: they fit a second-level cache.
-const DENSE_SLOTS_ANYWAY: usize = 1 << 17;
 /// Rows of a key from which on it pays not to pair a probe row with all of them.
 const MANY_ROWS: usize = 8;
 
@@ -48,6 +43,8 @@ pub(crate) enum Index {
 pub(crate) enum Question<'a> {
     /// The rows of a key.
     Rows,
+    /// How many there are. The row numbers may be arbitrary.
+    Count,
     /// Whether there is one.
     Any,
     /// Whether there is one whose value compares so with the probe row's.
@@ -84,25 +81,17 @@ pub(crate) struct Pairs {
 }
 
 impl Index {
-    /// An index over codes, all below `slots`; rows without one are left out. With members, it is over their ranks, by which the codes
-    /// have been replaced.
-    pub fn new(
-        row_codes: &mut [u64],
-        slots: usize,
-        question: Question<'_>,
-        cancel: &CancelToken,
-    ) -> Result<(Index, Option<Members>)> {
-        cancel.check()?;
-        let fits = slots <= (row_codes.len() * DENSE_SLOTS_PER_ROW).max(DENSE_SLOTS_ANYWAY);
+    /// An index over codes, all below `slots`; rows without one are left out. With members, it is over their ranks.
+    pub fn new(codes: Vec<u64>, slots: usize, question: Question<'_>, ctx: &QueryContext) -> Result<(Index, Option<Members>)> {
+        ctx.cancel.check()?;
         let index = match question {
-            Question::Any => Index::Members(Members::new(row_codes, slots, |_| true)),
-            Question::Compares(comparison, values) => Index::Extremes(Extremes::new(row_codes, slots, values, comparison)),
-            Question::Rows if fits => dense(row_codes, slots, cancel)?,
-            Question::Rows => {
-                let mut members = Members::new(row_codes, slots, |_| true);
-                let count = members.count();
-                row_codes.par_chunks_mut(PARALLEL_ROWS).for_each(|codes| members.replace(codes));
-                return Ok((dense(row_codes, count, cancel)?, Some(members)));
+            Question::Any => Index::Members(Members::new(&codes, slots, |_| true)),
+            Question::Compares(comparison, values) => Index::Extremes(Extremes::new(&codes, slots, values, comparison)),
+            _ if codes.iter().copied().eq(0..codes.len() as u64) => Index::Identity(codes.len()),
+            _ => {
+                let pieces = Pieces::of_codes(&codes, slots);
+                drop(codes);
+                return Indexer::new(pieces, ctx)?.finish(question);
             }
         };
         Ok((index, None))
@@ -180,7 +169,10 @@ impl Index {
                     let entries = || cursor.left.iter().map(|(start, end)| (end - start) as usize).sum::<usize>();
                     cursor.share = u32::from(wanted.matched.is_some() && entries() > MANY_ROWS * codes.len());
                 }
-                let (mut pairs, more) = if cursor.share > 0 { in_rounds(cursor, wanted) } else { expand(cursor, wanted.limit) };
+                if cursor.share == 0 {
+                    return expand(cursor, rows, wanted.limit);
+                }
+                let (mut pairs, more) = in_rounds(cursor, wanted);
                 pairs.build.iter_mut().for_each(|entry| *entry = rows[*entry as usize]);
                 (pairs, more)
             }
@@ -189,56 +181,21 @@ impl Index {
     }
 }
 
-/// An array of one slot a code: of row numbers if each code has but one, else of offsets.
-fn dense(row_codes: &[u64], slots: usize, cancel: &CancelToken) -> Result<Index> {
-    if row_codes.iter().copied().eq(0..row_codes.len() as u64) {
-        return Ok(Index::Identity(row_codes.len()));
-    }
-    let mut array = vec![0u32; slots + 2];
-    for (row, code) in row_codes.iter().enumerate() {
-        if let Some(slot) = array.get_mut(*code as usize)
-            && std::mem::replace(slot, row as u32 + 1) != 0
-        {
-            array.fill(0);
-            return dense_offsets(row_codes, array, cancel);
-        }
-    }
-    array.pop();
-    Ok(Index::DenseUnique(array))
-}
-
-/// Offsets and rows by code; `offsets` has a zero for each code, and two.
-fn dense_offsets(row_codes: &[u64], mut offsets: Vec<u32>, cancel: &CancelToken) -> Result<Index> {
-    let slots = offsets.len() - 2;
-    for piece in cancel.pieces(row_codes.len()) {
-        for code in row_codes[piece?].iter().filter(|code| (**code as usize) < slots) {
-            offsets[*code as usize] += 1;
-        }
-    }
-    let mut sum = 0;
-    for offset in &mut offsets {
-        sum += *offset;
-        *offset = sum;
-    }
-    let mut rows = vec![0u32; sum as usize];
-    for piece in cancel.pieces(row_codes.len()).rev() {
-        for row in piece?.rev().filter(|row| (row_codes[*row] as usize) < slots) {
-            let offset = &mut offsets[row_codes[row] as usize];
-            *offset -= 1;
-            rows[*offset as usize] = row as u32;
-        }
-    }
-    Ok(Index::Dense { offsets, rows })
-}
-
 /// The entries of each code, so many at most. They are looked up all at once, so that cache misses overlap.
 fn ranges(offsets: &[u32], codes: &[u64], band: Option<(&Band, &[Span])>, most: u32) -> Vec<(u32, u32)> {
-    let places = codes.iter().map(|code| (*code as usize).min(offsets.len() - 2));
-    let mut ranges: Vec<(u32, u32)> = places.map(|at| (offsets[at], offsets[at + 1])).collect();
+    let last = offsets[2..].len();
+    let range = move |code: &u64| {
+        // SAFETY: two offsets start at `last`.
+        let [start, end] = unsafe { *offsets.as_ptr().add((*code as usize).min(last)).cast::<[u32; 2]>() };
+        (start, end)
+    };
+    let mut ranges: Vec<(u32, u32)> = codes.iter().map(range).collect();
     if let Some((band, spans)) = band {
         band.narrow(&mut ranges, spans);
     }
-    ranges.iter_mut().for_each(|(start, end)| *end = (*end).min(start.saturating_add(most)));
+    if most < u32::MAX {
+        ranges.iter_mut().for_each(|(start, end)| *end = (*end).min(start.saturating_add(most)));
+    }
     ranges
 }
 
@@ -285,17 +242,28 @@ fn in_rounds(cursor: &mut Cursor, wanted: Wanted<'_>) -> (Pairs, bool) {
 }
 
 /// The next pairs of probe rows with the entries that are left to them.
-fn expand(cursor: &mut Cursor, limit: usize) -> (Pairs, bool) {
+fn expand(cursor: &mut Cursor, entries: &[u32], limit: usize) -> (Pairs, bool) {
     /// Pairs that are written at once, however few a row has: the next row overwrites the others, and no branch depends on the number.
     const STEP: usize = 8;
-    let (mut probe, mut build, mut count) = (vec![0; limit + STEP], vec![0; limit + STEP], 0);
-    let mut row = cursor.row;
+    let (mut probe, mut build) = (Vec::<u32>::with_capacity(limit + STEP), Vec::<u32>::with_capacity(limit + STEP));
+    let (ranges, mut row, mut count) = (&mut cursor.left[..], cursor.row, 0);
     while count < limit
-        && let Some((start, end)) = cursor.left.get_mut(row)
+        && let Some((start, end)) = ranges.get_mut(row)
     {
-        probe[count..count + STEP].fill(row as u32);
-        build[count..count + STEP].iter_mut().zip(0..STEP as u32).for_each(|(entry, step)| *entry = start.wrapping_add(step));
         let left = (*end - *start) as usize;
+        // Missing keys point to the end of the entries, and should not take the slow branch.
+        let first = std::hint::select_unpredictable(left == 0, 0, *start as usize);
+        // SAFETY: both vectors have room for a step after `count`, and no more than that is copied.
+        unsafe {
+            probe.as_mut_ptr().add(count).cast::<[u32; STEP]>().write([row as u32; STEP]);
+            match entries.get(first..first + STEP) {
+                Some(step) => build.as_mut_ptr().add(count).cast::<[u32; STEP]>().write(*step.as_ptr().cast()),
+                None => entries[first..first + left]
+                    .iter()
+                    .zip(count..)
+                    .for_each(|(entry, at)| build.as_mut_ptr().add(at).write(*entry)),
+            }
+        }
         if left <= STEP {
             (count, row) = (count + left, row + 1);
         } else {
@@ -303,7 +271,10 @@ fn expand(cursor: &mut Cursor, limit: usize) -> (Pairs, bool) {
         }
     }
     cursor.row = row;
-    probe.truncate(count);
-    build.truncate(count);
+    // SAFETY: `count` has advanced only over pairs that were written.
+    unsafe {
+        probe.set_len(count);
+        build.set_len(count);
+    }
     (Pairs { probe, build }, row < cursor.left.len())
 }

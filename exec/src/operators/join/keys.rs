@@ -53,6 +53,11 @@ const SCATTERED_BUCKET_ROWS: usize = 1 << 19;
 /// and beyond so many in any case.
 const MOST_BUCKET_ROWS: usize = 1 << 24;
 
+/// The largest range of packed codes that counts as dense.
+pub(super) fn most_dense_codes(rows: u32) -> u64 {
+    (u64::from(rows) * DENSE_CODES_PER_ROW).clamp(DENSE_CODES_ANYWAY, u32::MAX.into())
+}
+
 /// How keys get their codes, chosen by the build side.
 pub(crate) enum KeyForm {
     /// Packed integers are the codes. Without keys, all rows have the code 0.
@@ -164,7 +169,7 @@ impl KeyForm {
         ctx: &QueryContext,
     ) -> Result<(KeyForm, Vec<u64>, usize)> {
         let hash_zero = ctx.settings.hash_zero;
-        let most = (u64::from(rows) * DENSE_CODES_PER_ROW).max(DENSE_CODES_ANYWAY);
+        let most = most_dense_codes(rows);
         let count = |parts: &[KeyCode]| parts.iter().map(|part| (part.largest() + 1) << part.shift).max().unwrap_or(1);
         let is_fast = !ctx.settings.no_fast_paths && !hash_zero;
         let ((keys, valid), form) = match packed_parts(columns, null_equals_null) {

@@ -3,12 +3,17 @@
 //! A semi, anti or mark join without a further condition asks no more than that, so it keeps neither rows nor their numbers. With
 //! ranks, a code that is there also has a position among those that are: sparse codes become dense ones, of which an array is short.
 
+use std::sync::Arc;
+
+use stoa_columnstore::KeySet;
+use stoa_columnstore::predicate::KeyMembers;
 use stoa_kernels::{elementwise, probe};
 
 /// A set of codes.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Members {
-    words: Vec<u64>,
+    /// A bitmap, which a runtime filter may share.
+    set: Arc<KeySet>,
     /// Codes before each word; empty unless asked for.
     ranks: Vec<u32>,
 }
@@ -22,7 +27,18 @@ impl Members {
                 *word |= u64::from(kept(row)) << (code % 64);
             }
         }
-        Members { words, ranks: Vec::new() }
+        let keys = stoa_kernels::mask::popcount(&words);
+        Members::of_bitmap(Arc::new(KeySet { min: 0, max: slots as i64 - 1, keys, members: KeyMembers::Bits(words) }))
+    }
+
+    /// The codes that are the bits of a key set.
+    pub fn of_bitmap(set: Arc<KeySet>) -> Members {
+        Members { set, ranks: Vec::new() }
+    }
+
+    #[inline]
+    fn words(&self) -> &[u64] {
+        if let KeyMembers::Bits(words) = &self.set.members { words } else { &[] }
     }
 
     /// Counts the codes before each word, so that [`Members::rank`] answers: how many codes there are.
@@ -32,28 +48,28 @@ impl Members {
             sum += count;
             sum - count
         };
-        self.ranks = elementwise::map(&self.words, u64::count_ones).into_iter().map(before).collect();
+        self.ranks = elementwise::map(self.words(), u64::count_ones).into_iter().map(before).collect();
         sum as usize
     }
 
     /// Writes the mask of the rows whose code is there.
     pub fn mark(&self, codes: &[u64], matched: &mut [u64]) {
         matched.fill(u64::MAX);
-        probe::bitset_probe(codes, 0, &self.words, matched);
+        probe::bitset_probe(codes, 0, self.words(), matched);
     }
 
     /// The position of a code among those that are there.
     #[inline]
     pub fn rank(&self, code: u64) -> Option<usize> {
         let at = (code / 64) as usize;
-        let word = *self.words.get(at)?;
+        let word = *self.words().get(at)?;
         let below = word & ((1 << (code % 64)) - 1);
         (word >> (code % 64) & 1 == 1).then(|| (self.ranks[at] + below.count_ones()) as usize)
     }
 
     /// Replaces codes by their positions among those that are there, others by [`NO_CODE`](super::keys::NO_CODE).
     pub fn replace(&self, codes: &mut [u64]) {
-        if self.words.is_empty() {
+        if self.words().is_empty() {
             return codes.fill(u64::MAX);
         }
         elementwise::update(codes, self.ranker());
@@ -61,18 +77,26 @@ impl Members {
 
     /// The rank of each key's distance from `min`, or `u32::MAX`.
     pub fn ranks_of<K: probe::Key>(&self, keys: &[K], min: i64) -> Vec<u32> {
-        if self.words.is_empty() {
+        if self.words().is_empty() {
             return vec![u32::MAX; keys.len()];
         }
         let rank = self.ranker();
         elementwise::map(keys, move |key| rank(key.distance(min)) as u32)
     }
 
+    /// The ranks of codes that are all members.
+    pub fn ranks_of_members(&self, codes: &[u32]) -> Vec<u32> {
+        let (words, ranks) = (self.words(), &self.ranks[..self.words().len()]);
+        elementwise::map(codes, move |code| {
+            ranks[code as usize / 64] + (words[code as usize / 64] & ((1 << (code % 64)) - 1)).count_ones()
+        })
+    }
+
     /// [`Members::rank`] without branches, for a set that has words: all bits are set for a missing code.
     #[inline(always)]
     fn ranker(&self) -> impl Fn(u64) -> u64 {
-        assert!(!self.words.is_empty() && self.ranks.len() == self.words.len(), "a rank for each word");
-        let (words, ranks, last) = (self.words.as_slice(), self.ranks.as_slice(), self.words.len() - 1);
+        assert!(!self.words().is_empty() && self.ranks.len() == self.words().len(), "a rank for each word");
+        let (words, ranks, last) = (self.words(), self.ranks.as_slice(), self.words().len() - 1);
         move |code| {
             let at = (code / 64) as usize;
             // SAFETY: both slices have `last + 1` elements.
@@ -84,12 +108,12 @@ impl Members {
 
     /// Bytes that it holds.
     pub fn memory(&self) -> usize {
-        self.words.len() * 8 + self.ranks.len() * 4
+        self.words().len() * 8 + self.ranks.len() * 4
     }
 
     /// Number of codes that could be there.
     pub fn slots(&self) -> usize {
-        self.words.len() * 64
+        self.words().len() * 64
     }
 }
 

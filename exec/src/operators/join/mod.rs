@@ -5,16 +5,20 @@
 //! the kind and on which side is built, and nothing below asks for the kind again.
 
 pub(crate) mod alternatives;
+mod assemble;
 pub(crate) mod band;
 pub(crate) mod build;
 pub(crate) mod extremes;
 pub(crate) mod hashed;
 pub(crate) mod index;
+mod indexing;
 pub(crate) mod keys;
 pub(crate) mod members;
 mod misses;
+mod narrow;
 pub(crate) mod parted;
 pub(crate) mod partitioning;
+mod pieces;
 pub(crate) mod probe;
 pub(crate) mod runtime_filter;
 pub(crate) mod table;

@@ -316,7 +316,7 @@ impl Probe {
                 Origin::Probe(i) if in_place => batch.columns[*i].clone(),
                 Origin::Probe(i) => probed.column(&batch.columns[*i], matched)?,
                 Origin::Build(i) if self.table.by_row.contains(i) => by_row(&self.table.columns[*i], &build)?,
-                Origin::Build(i) => gather(&self.table.columns[*i], &build)?,
+                Origin::Build(i) => self.table.decode(*i, gather(&self.table.columns[*i], &build)?)?,
                 Origin::Mark => return Err(crate::Error::Internal("pairs have no mark".into())),
             });
         }
@@ -438,8 +438,10 @@ impl Tail<'_> {
             let unknown = |i: usize| any_null || table.null_rows.as_ref().is_some_and(|n| n.value(start + i));
             self.probe.mark(&matched, table.probed.load(Ordering::Relaxed), unknown)
         });
+        let decoded = table.columns.iter().enumerate().map(|(i, column)| table.decode(i, column.slice(start, rows)));
+        let decoded = decoded.collect::<Result<Vec<ArrayRef>>>()?;
         let columns = |origin: &Origin| match origin {
-            Origin::Build(i) => Some(table.columns[*i].slice(start, rows)),
+            Origin::Build(i) => Some(decoded[*i].clone()),
             Origin::Probe(_) => None,
             Origin::Mark => mark.clone(),
         };

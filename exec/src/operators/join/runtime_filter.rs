@@ -19,7 +19,7 @@ use crate::expression::bounds;
 use crate::{Bounds, CancelToken, Result};
 
 /// A range of at most this many keys is a bitmap: 8 MB.
-const MOST_BITS: u64 = 1 << 26;
+pub(super) const MOST_BITS: u64 = 1 << 26;
 /// Bits of a Bloom filter for each key.
 const BLOOM_BITS: usize = 16;
 /// The most rows of a build side whose strings make a filter: each segment looks all of them up.
@@ -53,6 +53,16 @@ impl FilterKeys {
         })
     }
 
+    /// The filter that shares the bitmap of an index, or a range if that has no gaps.
+    pub fn of_bitmap(set: &Arc<KeySet>) -> FilterKeys {
+        let KeySet { min, max, keys, .. } = **set;
+        let is_full = keys as u64 > max.abs_diff(min);
+        FilterKeys::Integers(
+            if is_full { Arc::new(KeySet { min, max, keys, members: KeyMembers::All }) } else { set.clone() },
+            None,
+        )
+    }
+
     /// The set of integers, if it has no false positives.
     pub fn exact(&self) -> Option<Arc<KeySet>> {
         match self {
@@ -79,12 +89,9 @@ impl FilterKeys {
     }
 }
 
-/// The run-time filters of a join over its build side's keys.
+/// The run-time filters over the build keys of a join that [`drops_probe_rows`].
 pub(crate) fn runtime_filters(join: &Join, keys: &[ArrayRef], cancel: &CancelToken) -> Result<Vec<(FilterId, FilterKeys)>> {
     let mut filters = Vec::new();
-    if !drops_probe_rows(join) {
-        return Ok(filters);
-    }
     for (id, on) in &join.publishes {
         let Some((keys, (key, _))) = keys.get(*on as usize).zip(join.on.get(*on as usize)) else { continue };
         filters.extend(FilterKeys::of(std::slice::from_ref(keys), key.data_type())?.map(|keys| (*id, keys)));
@@ -220,7 +227,7 @@ fn no_keys() -> KeySet {
 }
 
 /// The keys, if they are integers in the terms of a column.
-fn column_integers(array: &ArrayRef) -> Option<Integers<'_>> {
+pub(super) fn column_integers(array: &ArrayRef) -> Option<Integers<'_>> {
     match array.data_type() {
         Arrow::Float32 | Arrow::Float64 | Arrow::Boolean => None,
         Arrow::UInt64 => integers(array, false).filter(|integers| extremes(integers).is_none_or(|(min, _)| min >= 0)),

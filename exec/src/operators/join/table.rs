@@ -12,12 +12,15 @@ use super::band::Band;
 use super::index::Index;
 use super::keys::KeyForm;
 use super::members::Members;
-use crate::Reservation;
+use super::narrow::Frame;
+use crate::{Reservation, Result};
 
 /// The build side of a join: its rows, and an index from keys to them.
 pub(crate) struct JoinTable {
     /// The columns that are read above the build or by the residual, contiguous.
     pub columns: Vec<ArrayRef>,
+    /// The frame of each column that is stored as offsets; may be empty.
+    pub frames: Vec<Option<Frame>>,
     /// Positions of strings that leave as numbers of their rows.
     pub by_row: Vec<usize>,
     /// Number of rows.
@@ -52,6 +55,14 @@ pub(crate) struct JoinTable {
 }
 
 impl JoinTable {
+    /// The values of rows that were taken from a column.
+    pub fn decode(&self, column: usize, stored: ArrayRef) -> Result<ArrayRef> {
+        match self.frames.get(column) {
+            Some(Some(frame)) => frame.widen(&stored),
+            _ => Ok(stored),
+        }
+    }
+
     /// For people.
     pub fn description(&self) -> String {
         if let Some(alternatives) = &self.alternatives {
@@ -65,7 +76,9 @@ impl JoinTable {
         };
         let by_rank = if self.ranks.is_some() { ", by rank" } else { "" };
         let in_order = if self.band.is_some() { ", in the order of a value" } else { "" };
-        format!("{form}{by_rank}{in_order}")
+        let narrowed = if self.frames.iter().any(Option::is_some) { ", narrowed columns" } else { "" };
+        let coded = if self.by_row.is_empty() { "" } else { ", strings as codes" };
+        format!("{form}{by_rank}{in_order}{narrowed}{coded}")
     }
 }
 

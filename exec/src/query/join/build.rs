@@ -9,10 +9,10 @@ use super::band::Bands;
 use super::{Built, alternatives, side_key, swap};
 use crate::context::profile::LocalCounts;
 use crate::operators::join::band::BandColumns;
-use crate::operators::join::build::{BuildRows, BuildSink, PARALLEL_ROWS, TablePlan};
+use crate::operators::join::build::{BuildRows, BuildSink, TablePlan};
 use crate::operators::join::extremes::Comparison;
 use crate::operators::join::parted::StoredBuild;
-use crate::operators::join::runtime_filter::{FilterKeys, runtime_filters};
+use crate::operators::join::runtime_filter::FilterKeys;
 use crate::operators::join::{Fate, Shape};
 use crate::operators::project::Output;
 use crate::pipeline::{Operator, Pipeline, Stage};
@@ -47,15 +47,11 @@ pub(super) fn build(exec: &Executor<'_>, plan: &Plan, join: &Join, choice: Choic
         exec.recorder.note(plan.id, format!("sides swapped: {rows} rows to build"));
         return Ok((Built::Swapped(Arc::new(swap::SwappedBuild::new(table_plan, batches, reservations))), layout));
     }
-    let all = table_plan.concat(&batches, &exec.ctx.cancel)?;
-    drop(batches);
     let mut reservation = exec.ctx.memory.reserve("a join");
     reservations.into_iter().for_each(|other| reservation.take_over(other));
-    let (ctx, keys) = (exec.ctx, if choice.side == join.build { table_plan.keys(&all) } else { vec![] });
-    let (table, filters) = (|| table_plan.table(ctx, all, reservation), move || runtime_filters(join, &keys, &ctx.cancel));
-    let (table, filters) = if rows < PARALLEL_ROWS { (table(), filters()) } else { rayon::join(table, filters) };
-    let mut table = table?;
-    for (id, keys) in filters? {
+    let (mut table, filters) =
+        table_plan.assemble(exec.ctx, batches, (choice.side == join.build).then_some(join), reservation)?;
+    for (id, keys) in filters {
         table.exact_keys = keys.exact().filter(|_| join.on.len() == 1);
         exec.publish(scope, id, keys);
     }
@@ -64,6 +60,9 @@ pub(super) fn build(exec: &Executor<'_>, plan: &Plan, join: &Join, choice: Choic
     }
     for position in table_plan.by_row(&mut table, plan.rows)? {
         layout.columns[position].numbered = true;
+    }
+    if !exec.ctx.settings.no_fast_paths {
+        TablePlan::encode_repeated_strings(&mut table, plan.rows);
     }
     exec.recorder.note(plan.id, table.description());
     exec.recorder.note(plan.id, format!("build rows={} time={:.3?}", table.rows, started.elapsed()));

@@ -1,0 +1,182 @@
+//! Builds an [`Index`] from dense codes, in parallel by ranges of codes.
+//!
+//! The first pass sets a bit for each code. The bitmap tells whether keys are unique and where each range starts in the index. It
+//! also serves as the runtime filter. Further passes place the rows, if the join reads them.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use stoa_columnstore::KeySet;
+use stoa_columnstore::predicate::KeyMembers;
+use stoa_kernels::mask;
+
+use super::index::{Index, Question};
+use super::members::Members;
+use super::pieces::{Pieces, map_tasks};
+use crate::{CancelToken, QueryContext, Result};
+
+/// A dense array may have this many slots for each build row,
+const DENSE_SLOTS_PER_ROW: usize = 4;
+/// or this many in any case: they fit a second-level cache.
+const DENSE_SLOTS_ANYWAY: usize = 1 << 17;
+/// An array of fewer rows is cheap to build, and faster to probe than ranks.
+const FEW_ROWS: usize = 4096;
+
+/// An index after the first pass.
+pub(crate) struct Indexer<'a> {
+    pieces: Pieces,
+    parts: Vec<Part>,
+    cancel: &'a CancelToken,
+    /// The keys as a bitmap.
+    pub keys: Arc<KeySet>,
+}
+
+/// A range of codes, with the numbers of its rows and distinct keys.
+struct Part {
+    codes: Range<usize>,
+    rows: usize,
+    keys: usize,
+}
+
+impl Part {
+    fn slots(&self, by_rank: bool) -> usize {
+        if by_rank { self.keys } else { self.codes.len() }
+    }
+}
+
+impl<'a> Indexer<'a> {
+    /// Runs the first pass.
+    pub fn new(pieces: Pieces, ctx: &'a QueryContext) -> Result<Indexer<'a>> {
+        let (cancel, mut words) = (&ctx.cancel, vec![0u64; mask::words(pieces.slots)]);
+        let step = words.len().div_ceil(if ctx.settings.no_fast_paths { 1 } else { pieces.useful_ranges() }).max(1);
+        let tasks: Vec<(usize, &mut [u64])> = words.chunks_mut(step).enumerate().collect();
+        let parts: Result<Vec<Part>> = map_tasks(tasks, pieces.rows, |(at, words)| -> Result<Part> {
+            let (codes, mut rows) = (at * step * 64..pieces.slots.min((at + 1) * step * 64), 0);
+            pieces.visit(&codes, cancel, &mut |codes, _| {
+                rows += codes.len();
+                set_bits(words, at * step, codes);
+            })?;
+            Ok(Part { codes, rows, keys: mask::popcount(words) })
+        });
+        let (parts, min, max) = (parts?, pieces.min, pieces.min + (pieces.slots as i64 - 1));
+        let keys = KeySet { min, max, keys: parts.iter().map(|part| part.keys).sum(), members: KeyMembers::Bits(words) };
+        Ok(Indexer { pieces, parts, cancel, keys: Arc::new(keys) })
+    }
+
+    /// The index, and the members whose ranks it is over, if codes are sparse.
+    pub fn finish(self, question: Question<'_>) -> Result<(Index, Option<Members>)> {
+        let mut members = Members::of_bitmap(self.keys.clone());
+        if matches!(question, Question::Any) {
+            return Ok((Index::Members(members), None));
+        }
+        let (rows, slots, keys) = (self.pieces.rows, self.pieces.slots, self.keys.keys);
+        let is_unique = keys == self.pieces.keyed_rows();
+        let skips_rows = is_unique && matches!(question, Question::Count) && rows >= FEW_ROWS;
+        let by_rank = slots > (rows * DENSE_SLOTS_PER_ROW).max(DENSE_SLOTS_ANYWAY) || skips_rows && keys < slots;
+        let slots = if by_rank { members.count() } else { slots };
+        let ranks = by_rank.then_some(members);
+        let index = if !is_unique {
+            self.offsets(slots, ranks.as_ref())?
+        } else if skips_rows || slots == rows && self.pieces.ascend() {
+            Index::Identity(slots)
+        } else {
+            self.unique(slots, ranks.as_ref())?
+        };
+        Ok((index, ranks))
+    }
+
+    /// Calls `each` with the slots and rows of a part.
+    fn visit(&self, part: &Part, ranks: Option<&Members>, each: &mut dyn FnMut(&[u32], &[u32])) -> Result<()> {
+        self.pieces.visit(&part.codes, self.cancel, &mut |codes, rows| match ranks {
+            Some(ranks) => each(&ranks.ranks_of_members(codes), rows),
+            None => each(codes, rows),
+        })
+    }
+
+    fn unique(&self, slots: usize, ranks: Option<&Members>) -> Result<Index> {
+        let mut array = vec![0u32; slots + 1];
+        let shares = split(&mut array, self.parts.iter().map(|part| part.slots(ranks.is_some())));
+        let tasks: Vec<_> = self.parts.iter().zip(shares).collect();
+        map_tasks::<_, _, Result<()>>(tasks, self.pieces.rows, |(part, mut share)| {
+            self.visit(part, ranks, &mut |slots, rows| share.store(slots, rows))
+        })?;
+        Ok(Index::DenseUnique(array))
+    }
+
+    /// A counting sort. The cursor of each slot is the next slot's offset, where it comes to rest.
+    fn offsets(&self, slots: usize, ranks: Option<&Members>) -> Result<Index> {
+        let (mut offsets, mut rows) = (vec![0u32; slots + 2], vec![0u32; self.pieces.keyed_rows()]);
+        let cursors = split(&mut offsets[1..], self.parts.iter().map(|part| part.slots(ranks.is_some())));
+        let entries = split(&mut rows, self.parts.iter().map(|part| part.rows));
+        let tasks: Vec<_> = self.parts.iter().zip(cursors).zip(entries).collect();
+        map_tasks::<_, _, Result<()>>(tasks, self.pieces.rows, |((part, mut cursors), mut entries)| -> Result<()> {
+            self.visit(part, ranks, &mut |slots, _| cursors.count(slots))?;
+            let mut sum = entries.first;
+            for cursor in cursors.values.iter_mut() {
+                (*cursor, sum) = (sum, sum + *cursor);
+            }
+            self.visit(part, ranks, &mut |slots, rows| cursors.append(slots, rows, &mut entries))
+        })?;
+        offsets[slots + 1] = rows.len() as u32;
+        Ok(Index::Dense { offsets, rows })
+    }
+}
+
+/// Sets bits in the words from `first` on. Distant codes take turns, because updates of one word wait for each other.
+fn set_bits(words: &mut [u64], first: usize, codes: &[u32]) {
+    let mut set = |code: u32| words[code as usize / 64 - first] |= 1 << (code % 64);
+    let (left, right) = codes.split_at(codes.len() / 2);
+    for (a, b) in left.iter().zip(right) {
+        set(*a);
+        set(*b);
+    }
+    right[left.len()..].iter().copied().for_each(set);
+}
+
+/// The elements of an array that one part writes, from position `first` on.
+struct Share<'a> {
+    first: u32,
+    values: &'a mut [u32],
+}
+
+fn split(mut array: &mut [u32], lengths: impl Iterator<Item = usize>) -> Vec<Share<'_>> {
+    let (mut shares, mut first) = (vec![], 0);
+    for length in lengths {
+        let (values, rest) = array.split_at_mut(length);
+        shares.push(Share { first, values });
+        array = rest;
+        first += length as u32;
+    }
+    shares
+}
+
+impl Share<'_> {
+    fn store(&mut self, slots: &[u32], rows: &[u32]) {
+        let (first, values) = (self.first, &mut *self.values);
+        for (slot, row) in slots.iter().zip(rows) {
+            values[(slot - first) as usize] = row + 1;
+        }
+    }
+
+    fn count(&mut self, slots: &[u32]) {
+        let (first, values) = (self.first, &mut *self.values);
+        for slot in slots {
+            values[(slot - first) as usize] += 1;
+        }
+    }
+
+    /// Writes rows at the cursors of their slots. With two loops, no store waits for a cache miss to learn its address.
+    fn append(&mut self, slots: &[u32], rows: &[u32], entries: &mut Share<'_>) {
+        let (first, cursors) = (self.first, &mut *self.values);
+        let advance = move |slot: &u32| {
+            let cursor = &mut cursors[(slot - first) as usize];
+            *cursor += 1;
+            *cursor - 1
+        };
+        let positions: Vec<u32> = slots.iter().map(advance).collect();
+        let (first, values) = (entries.first, &mut *entries.values);
+        for (position, row) in positions.iter().zip(rows) {
+            values[(position - first) as usize] = *row;
+        }
+    }
+}
