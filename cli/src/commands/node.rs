@@ -224,6 +224,7 @@ fn shared(
     let leaves = Arc::new(LeafPool::new(Io::start("stoa-leaves")?, security.clone()).with_silence(node.leaf_silence()));
     let (memory_limit, query_memory) = node.memory(defaults.memory_limit);
     crate::huge_pages::configure(memory_limit);
+    stoa_files::limit_footer_cache(memory_limit);
     let memory = MemoryBudget::with_disk(memory_limit, TemporarySpace::new(&node.data));
     node.limit_temporary(&memory);
     Ok(Shared {

@@ -146,6 +146,7 @@ impl Leaf {
         let integrity = Integrity::with_source(repair.clone());
         setup.storage.integrity = integrity.clone();
         setup.storage = setup.storage.with_memory_limit(setup.memory_limit);
+        stoa_files::limit_footer_cache(setup.memory_limit);
         let databases = Databases::open(&directory.join("databases"), &setup.storage)?;
         let kept = CatalogBackup::open(directory, setup.storage.fsync);
         let runner = Arc::new(Runner::new(directory, setup, peers)?);

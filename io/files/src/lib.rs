@@ -52,3 +52,5 @@ pub use sink::{BadRow, Place, Rejected, Sink};
 pub use source::Source;
 pub use table::{Column, Table};
 pub use write::{CopyWriter, OutputFile, RowWriter, Texts, output_format};
+
+pub use self::parquet::limit_footer_cache;

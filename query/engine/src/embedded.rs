@@ -74,6 +74,7 @@ impl Embedded {
     pub fn with_database(database: Arc<Database>, settings: Settings, threads: usize, memory_limit: usize) -> Result<Embedded> {
         let scheduler = database.options().scheduler.clone();
         scheduler.start(threads).map_err(|e| Error::Invalid(format!("cannot start {threads} threads: {e}")))?;
+        stoa_files::limit_footer_cache(memory_limit);
         let space = TemporarySpace::new(database.root());
         let unlimited = AdmissionLimits { running: usize::MAX, waiting: 0, queue_timeout: Duration::ZERO };
         let admission = Admission::with_pool_memory(unlimited, MemoryBudget::with_disk(usize::MAX, space.clone()), memory_limit);

@@ -3,78 +3,65 @@
 //! An entry only saves decoding. Every reader opens the file itself, reads the footer and compares its bytes with those of the entry.
 //! An entry therefore cannot be stale, whatever timestamps and ETags say, and gives nothing to a reader without access to the file.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
+use lru::LruCache;
 use parking_lot::Mutex;
 
 use super::footer::Footer;
 use crate::remote::without_query;
 
 /// Memory of all entries, encoded and decoded.
-const CAPACITY: usize = 32 << 20;
+const MAX_BYTES: usize = 32 << 20;
+/// The cache takes at most one byte in so many of the memory limit.
+const LIMIT_RATIO: usize = 32;
 
-static FOOTERS: Mutex<Lru<Arc<Footer>>> = Mutex::new(Lru::new(CAPACITY));
+static FOOTERS: LazyLock<Mutex<Cache<Arc<Footer>>>> = LazyLock::new(|| Mutex::new(Cache::new(MAX_BYTES)));
+
+/// Sizes the process's cache of Parquet footers for a memory limit. The last call applies.
+pub fn limit_footer_cache(memory_limit: usize) {
+    FOOTERS.lock().resize(MAX_BYTES.min(memory_limit / LIMIT_RATIO));
+}
 
 /// The footer that the file had when it was last read.
 pub(super) fn candidate(path: &Path) -> Option<Arc<Footer>> {
-    FOOTERS.lock().get(without_query(path))
+    FOOTERS.lock().entries.get(without_query(path)).map(|(footer, _)| footer.clone())
 }
 
 /// Adds a footer, or updates its size. The query string of a URL may hold a signature and is not kept.
 pub(super) fn keep(path: &Path, footer: &Arc<Footer>) {
-    let bytes = footer.memory() + 2 * path.as_os_str().len();
+    let bytes = footer.memory() + path.as_os_str().len();
     FOOTERS.lock().insert(without_query(path), footer.clone(), bytes);
 }
 
-struct Entry<T> {
-    value: T,
-    bytes: usize,
-    used: u64,
-}
-
-struct Lru<T> {
-    entries: BTreeMap<PathBuf, Entry<T>>,
-    by_use: BTreeMap<u64, PathBuf>,
-    clock: u64,
+/// Values with their sizes in bytes, whose sum is within the capacity.
+struct Cache<T> {
+    entries: LruCache<PathBuf, (T, usize)>,
     bytes: usize,
     capacity: usize,
 }
 
-impl<T: Clone> Lru<T> {
-    const fn new(capacity: usize) -> Lru<T> {
-        Lru { entries: BTreeMap::new(), by_use: BTreeMap::new(), clock: 0, bytes: 0, capacity }
-    }
-
-    fn get(&mut self, path: &Path) -> Option<T> {
-        let entry = self.entries.get_mut(path)?;
-        self.clock += 1;
-        let key = self.by_use.remove(&std::mem::replace(&mut entry.used, self.clock))?;
-        self.by_use.insert(self.clock, key);
-        Some(entry.value.clone())
+impl<T> Cache<T> {
+    fn new(capacity: usize) -> Cache<T> {
+        Cache { entries: LruCache::unbounded(), bytes: 0, capacity }
     }
 
     fn insert(&mut self, path: &Path, value: T, bytes: usize) {
-        self.remove(path);
-        if bytes > self.capacity {
-            return;
+        self.bytes -= self.entries.pop(path).map_or(0, |(_, bytes)| bytes);
+        if bytes <= self.capacity {
+            self.entries.put(path.to_owned(), (value, bytes));
+            self.bytes += bytes;
+            self.resize(self.capacity);
         }
-        while self.bytes + bytes > self.capacity
-            && let Some((_, oldest)) = self.by_use.pop_first()
-        {
-            self.remove(&oldest);
-        }
-        self.clock += 1;
-        self.bytes += bytes;
-        self.by_use.insert(self.clock, path.to_owned());
-        self.entries.insert(path.to_owned(), Entry { value, bytes, used: self.clock });
     }
 
-    fn remove(&mut self, path: &Path) {
-        if let Some(entry) = self.entries.remove(path) {
-            self.by_use.remove(&entry.used);
-            self.bytes -= entry.bytes;
+    fn resize(&mut self, capacity: usize) {
+        self.capacity = capacity;
+        while self.bytes > capacity
+            && let Some((_, (_, bytes))) = self.entries.pop_lru()
+        {
+            self.bytes -= bytes;
         }
     }
 }
@@ -85,13 +72,15 @@ mod tests {
 
     #[test]
     fn the_least_recently_used_entries_are_evicted() {
-        let (mut cache, [a, b, c]) = (Lru::new(10), ["a", "b", "c"].map(Path::new));
+        let (mut cache, [a, b, c]) = (Cache::new(10), ["a", "b", "c"].map(Path::new));
         cache.insert(a, 1, 4);
         cache.insert(b, 2, 4);
-        assert_eq!(cache.get(a), Some(1));
+        assert_eq!(cache.entries.get(a), Some(&(1, 4)));
         cache.insert(c, 3, 4);
-        assert_eq!([a, b, c].map(|path| cache.get(path)), [Some(1), None, Some(3)]);
+        assert_eq!([a, b, c].map(|path| cache.entries.contains(path)), [true, false, true]);
         cache.insert(a, 4, 11);
-        assert_eq!((cache.get(a), cache.bytes, cache.by_use.len()), (None, 4, 1));
+        assert_eq!((cache.entries.contains(a), cache.bytes), (false, 4));
+        cache.resize(3);
+        assert_eq!((cache.entries.len(), cache.bytes), (0, 0));
     }
 }

@@ -28,6 +28,7 @@ use parquet::schema::types::Type;
 use stoa_functions::Zone;
 use stoa_plan::DataType;
 
+pub use self::cache::limit_footer_cache;
 use self::decoder::Decoder;
 pub(crate) use self::decoder::Projected;
 use self::footer::Footer;
