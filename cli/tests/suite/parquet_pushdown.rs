@@ -112,6 +112,10 @@ fn failing_constants_stay_behind_their_guards() {
     let column: ArrayRef = Arc::new(Int64Array::from_iter_values(0..1000));
     fixture.write(vec![("a", column.clone()), ("b", column)]);
     assert_eq!(fixture.run("SELECT count(*) FROM $f WHERE a * 2 = 1 AND b = 1 / (SELECT min(a) FROM $f)"), "0");
+    fixture.run("CREATE TABLE t AS SELECT range a, range b, range % 5 c FROM range(5000)");
+    for rows in ["t WHERE a + b = 1 AND", "(SELECT * FROM t WHERE a + b = 1) WHERE"] {
+        assert_eq!(fixture.run(&format!("SELECT count(*) FROM {rows} c = 1 / (SELECT min(a) FROM t)")), "0");
+    }
     fixture.assert_plan("SELECT count(*) FROM $f WHERE b = 1 + (SELECT min(a) FROM $f)", "filtered while decoding");
 }
 

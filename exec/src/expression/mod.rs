@@ -17,6 +17,7 @@ mod compare;
 mod compile;
 mod describe;
 mod entries;
+mod fallible;
 mod function;
 mod lambda;
 mod list;
@@ -41,6 +42,7 @@ use stoa_plan::{DataType, Expr, Literal, ParameterId};
 
 pub(crate) use compare::compare;
 pub(crate) use entries::same;
+pub(crate) use fallible::may_fail;
 pub(crate) use predicate::{datum, intersect};
 pub use predicate::{native_predicate, scan_predicate};
 pub(crate) use stored_nans::in_sql_order;

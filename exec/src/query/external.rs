@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use stoa_files::{ColumnRequest, Files, Filters};
-use stoa_plan::barrier::may_fail;
 use stoa_plan::functions::{Function, NestedFunction};
+use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Node, Phase, Plan, Scan, ScanColumn, Value};
 
+use crate::expression::may_fail;
 use crate::operators::external::{ExternalSource, ExternalTable, Reader};
 use crate::operators::parquet::{ParquetScan, add_claims};
 use crate::pipeline::{Operator, Pipeline, Source, Stage};
 use crate::query::executor::{Executor, Scope};
-use crate::{Batch, Layout, Result};
+use crate::{Layout, Result};
 
 /// The conjuncts of a scan, by where they are evaluated.
 #[derive(Default)]
@@ -26,7 +27,7 @@ impl Executor<'_> {
     /// The pipeline over an external table. Fragments of other tables run once a partition: the first of them has all of its rows.
     pub fn external(&self, plan: &Plan, scan: &Scan, table: &dyn ExternalTable, scope: &Scope) -> Result<Pipeline> {
         let parquet = table.files().filter(|files| !self.ctx.settings.no_fast_paths && files.are_parquet());
-        let Conjuncts { pushed, residual } = self.split_filters(scan, parquet.is_some())?;
+        let Conjuncts { pushed, residual } = self.split_filters(scan, parquet.is_some());
         let mut all: Vec<&ScanColumn> = scan.columns.iter().filter(|column| self.required.wants(plan, column.field.id)).collect();
         let produced = all.len();
         add_inputs(&mut all, scan, &residual);
@@ -68,15 +69,12 @@ impl Executor<'_> {
         Ok(pipeline)
     }
 
-    fn split_filters(&self, scan: &Scan, can_push: bool) -> Result<Conjuncts> {
-        let (mut conjuncts, layout) = (Conjuncts::default(), layout_of(scan.columns.iter().chain(&scan.filter_columns)));
+    fn split_filters(&self, scan: &Scan, can_push: bool) -> Conjuncts {
+        let (mut conjuncts, budget) = (Conjuncts::default(), self.ctx.budget());
+        let _budget = budget.enter();
         for filter in scan.filters.iter().cloned() {
             let columns = filter.columns();
-            if !can_push
-                || columns.is_empty()
-                || may_fail(&filter)
-                || self.compile(&filter, &layout)?.is_volatile()
-                || self.has_failing_constant(&filter)
+            if !can_push || columns.is_empty() || is_volatile(&filter) || may_fail(&filter, &self.parameters, &self.ctx.settings)
             {
                 conjuncts.residual.push(filter);
             } else if let Some((_, known)) = conjuncts.pushed.iter_mut().find(|(known, _)| *known == columns) {
@@ -85,17 +83,7 @@ impl Executor<'_> {
                 conjuncts.pushed.push((columns, filter));
             }
         }
-        Ok(conjuncts)
-    }
-
-    /// Whether a part without columns fails, as `1 / (SELECT 0)` does. [`may_fail`] covers only errors that depend on the row.
-    fn has_failing_constant(&self, expr: &Expr) -> bool {
-        let children = expr.children();
-        if children.is_empty() || !expr.columns().is_empty() {
-            return children.into_iter().any(|child| self.has_failing_constant(child));
-        }
-        let row = Batch { columns: vec![], rows: 1 };
-        self.compile(expr, &Layout::default()).and_then(|constant| constant.evaluate(&row)).is_err()
+        conjuncts
     }
 
     /// The filters for statistics, in which the results of scalar subqueries are constants.

@@ -13,9 +13,25 @@ use crate::optimizer::fallible::operator_may_fail;
 use crate::unnest::free_columns;
 use crate::{BinaryOp, ColumnId, Expr, JoinKind, Node, Plan, Query};
 
-/// Whether an expression may raise an error for some rows and not for others.
+/// Whether an expression may raise an error. `constant_fails` decides for the parts without columns, such as `1 / (SELECT 0)`, whose
+/// values are known only at run time.
 #[must_use]
-pub fn may_fail(expr: &Expr) -> bool {
+pub fn may_fail(expr: &Expr, constant_fails: &dyn Fn(&Expr) -> bool) -> bool {
+    may_fail_by_row(expr) || any_constant(expr, constant_fails)
+}
+
+/// Tests the largest computed parts that read no column.
+fn any_constant(expr: &Expr, test: &dyn Fn(&Expr) -> bool) -> bool {
+    match expr {
+        Expr::Column(..) | Expr::Literal(_) | Expr::Parameter(..) => false,
+        _ if expr.columns().is_empty() => test(expr),
+        _ => expr.children().into_iter().any(|child| any_constant(child, test)),
+    }
+}
+
+/// Whether an expression may raise an error for some rows and not for others. Barriers let failing constants through: their errors show
+/// no hidden value, and `x > 2 * (SELECT ...)` has to reach its scan.
+pub(crate) fn may_fail_by_row(expr: &Expr) -> bool {
     !fallible_columns(expr).is_empty()
 }
 

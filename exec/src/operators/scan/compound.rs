@@ -5,7 +5,6 @@
 
 use stoa_columnstore::encoding::{PairFilter, Relation};
 use stoa_columnstore::{Encoding, FilterCounters, Predicate, PreparedFilter, Result, Segment, Table};
-use stoa_plan::barrier::may_fail;
 use stoa_plan::{BinaryOp, DataType, Expr, Scan, ScanColumn, UnaryOp};
 
 use super::{Paths, ScanInput, only_column};
@@ -118,7 +117,7 @@ impl Compound {
     /// The tree of a conjunct that is not a single predicate.
     pub fn new(filter: &Expr, scan: &Scan, input: &ScanInput<'_>, paths: &Paths) -> Option<Compound> {
         let is_list = matches!(filter, Expr::InList { negated: false, .. });
-        if is_list || input.selective || input.settings.no_fast_paths || may_fail(filter) {
+        if is_list || input.selective || input.settings.no_fast_paths || input.may_fail(filter) {
             return None;
         }
         let mut builder = Builder { scan, input, paths, nodes: MAX_NODES };

@@ -24,7 +24,6 @@ use std::sync::{Arc, OnceLock};
 
 use stoa_columnstore::predicate::TextFilter;
 use stoa_columnstore::{BLOCK_ROWS, Datum, Encoding, Predicate, Scanned, Table};
-use stoa_plan::barrier::may_fail;
 use stoa_plan::{ColumnId, DataType, Expr, NodeId, ROW_ADDRESS, Scan, ScanColumn};
 
 use crate::context::profile::ScanCounters;
@@ -140,6 +139,10 @@ impl ScanInput<'_> {
         LayoutColumn { without_nulls, ..LayoutColumn::new(column.field.clone(), bounds(&self.table, column.ordinal as usize)) }
     }
 
+    fn may_fail(&self, filter: &Expr) -> bool {
+        crate::expression::may_fail(filter, self.parameters, self.settings)
+    }
+
     /// A filter on one column as a predicate of that column.
     fn predicate(&self, filter: &Expr, column: &ScanColumn) -> Result<Option<Predicate>> {
         if self.selective {
@@ -239,7 +242,7 @@ impl ScanSource {
             compounds.extend(compound.map(|compound| (at, compound)));
             match column.zip(column.map_or(Ok(None), |column| input.predicate(filter, column))?) {
                 // Predicates are reordered and see whole dictionaries. The residual runs in order, on the remaining rows only.
-                Some((_, Predicate::Function(_))) if may_fail(filter) && (at > 0 || has_deleted(table)?) => rest.push(at),
+                Some((_, Predicate::Function(_))) if input.may_fail(filter) && (at > 0 || has_deleted(table)?) => rest.push(at),
                 Some((column, predicate)) => {
                     match predicate {
                         Predicate::Function(_) => conditions.add_filter(scan, filter, parameters, settings),

@@ -7,7 +7,7 @@ use super::predicates::{
     can_inline, conjunction, constant, factor, fold, implied_lists, is_volatile, split_conjuncts, substitute,
 };
 use super::{outer_join_simplification, region};
-use crate::barrier::may_fail;
+use crate::barrier::may_fail_by_row;
 use crate::{Aggregate, BinaryOp, ColumnId, DataType, Expr, Field, Generate, JoinKind, Node, Plan, Window};
 
 /// Rewrites plans of one query.
@@ -85,7 +85,7 @@ impl Rewriter<'_> {
 
     /// Predicates that may fail stay above a [barrier](crate::barrier), which has then served its purpose.
     fn barrier(&self, input: Plan, predicates: Vec<Expr>, groups: &[(ColumnId, DataType)]) -> Plan {
-        let (mut above, below) = predicates.into_iter().partition(may_fail);
+        let (mut above, below) = predicates.into_iter().partition(may_fail_by_row);
         let mut plan = self.rewrite(input, below, groups);
         self.key_products(&mut plan, &mut above);
         filtered(plan, above)

@@ -12,7 +12,7 @@ use super::predicates::{can_inline, is_volatile, substitute};
 use super::runtime_filters::filterable;
 use super::two_steps::{as_it_is, is_exact};
 use super::window_to_join::rows_read;
-use crate::barrier::may_fail;
+use crate::barrier::may_fail_by_row;
 use crate::distribute::joins::row_bytes;
 use crate::nameless::is_repeatable;
 use crate::unnest::{copied, rename};
@@ -26,7 +26,7 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
 
 /// The rule pushes predicates down again, and the barriers that held such a predicate back are gone by now.
 fn has_fallible_predicate(plan: &Plan) -> bool {
-    let is_own = matches!(plan.node, Node::Filter { .. } | Node::Join(_)) && plan.expressions().into_iter().any(may_fail);
+    let is_own = matches!(plan.node, Node::Filter { .. } | Node::Join(_)) && plan.expressions().into_iter().any(may_fail_by_row);
     is_own || plan.inputs().into_iter().any(has_fallible_predicate)
 }
 

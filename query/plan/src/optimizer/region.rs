@@ -12,7 +12,7 @@ use super::fallible::is_total;
 use super::filter_pushdown::{Rewriter, filtered};
 use super::predicates::{binary, factor, implied, is_volatile, split_conjuncts};
 use super::{join_order, outer_join_simplification};
-use crate::barrier::may_fail;
+use crate::barrier::may_fail_by_row;
 use crate::{BinaryOp, ColumnId, DataType, Expr, Join, JoinKind, Node, Plan};
 
 /// A set of items.
@@ -80,7 +80,7 @@ struct JoinInputs {
 /// Orders the joins of the region at `plan`, with `predicates` above it; its rows will be grouped by `groups`.
 pub fn rewrite(rewriter: &Rewriter<'_>, plan: Plan, predicates: Vec<Expr>, groups: &[(ColumnId, DataType)]) -> Plan {
     // Predicates that may fail come after the join conditions, which may guard them.
-    let (fallible, conjuncts): (Vec<Expr>, Vec<Expr>) = predicates.into_iter().partition(may_fail);
+    let (fallible, conjuncts): (Vec<Expr>, Vec<Expr>) = predicates.into_iter().partition(may_fail_by_row);
     let mut parts = JoinInputs { conjuncts, ..JoinInputs::default() };
     flatten(plan, &mut parts);
     parts.conjuncts.extend(fallible);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hashbrown::HashMap;
 
 use super::{Result, Unnester, outer_columns};
-use crate::barrier::may_fail;
+use crate::barrier::may_fail_by_row;
 use crate::optimizer::fallible::can_fail;
 use crate::optimizer::predicates::{conjunction, is_volatile, split_conjuncts};
 use crate::{
@@ -151,7 +151,7 @@ fn smallest<'p>(plan: &'p Plan, ids: &[ColumnId], same: bool) -> &'p Plan {
 /// The part of the left side that the right one needs. An expression may fail for a value that no outer row has.
 fn source<'p>(join: &'p Join, ids: &[ColumnId]) -> &'p Plan {
     let mut fallible = false;
-    join.right.walk(&mut |node| fallible |= node.expressions().iter().any(|expr| can_fail(expr) || may_fail(expr)));
+    join.right.walk(&mut |node| fallible |= node.expressions().iter().any(|expr| can_fail(expr) || may_fail_by_row(expr)));
     smallest(&join.left, ids, fallible)
 }
 

@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 use super::domain::{Outside, Round};
 use super::pull::{has, reads_below};
 use super::{Result, StandIns, Unnester, column, is_not_distinct, join_of, refused, with};
-use crate::barrier::{self, may_fail};
+use crate::barrier::{self, may_fail_by_row};
 use crate::functions::Function;
 use crate::optimizer::predicates::{binary, conjunction, is_volatile, split_conjuncts};
 use crate::optimizer::region::turned;
@@ -84,7 +84,7 @@ impl Unnester<'_> {
     }
 
     fn push_barrier(&mut self, input: Plan, outside: &mut Outside, equal: &[Equal]) -> Result<(Plan, StandIns)> {
-        let known: Vec<Equal> = equal.iter().filter(|(_, expr)| !may_fail(expr)).cloned().collect();
+        let known: Vec<Equal> = equal.iter().filter(|(_, expr)| !may_fail_by_row(expr)).cloned().collect();
         let (input, stand_ins) = self.push(input, outside, &known)?;
         Ok((barrier::above(input), stand_ins))
     }

@@ -2,7 +2,6 @@
 
 use stoa_columnstore::encoding::shredded::{JsonType, ShreddedPath};
 use stoa_columnstore::{Datum, Predicate, Zone};
-use stoa_plan::barrier::may_fail;
 use stoa_plan::functions::JsonFunction;
 use stoa_plan::paths::Usage;
 use stoa_plan::{DataType, Expr, Field, ScanColumn};
@@ -30,8 +29,9 @@ impl PathFilter {
         let Field { id, ty: own_type, .. } = column.field;
         let of_type = |ty| ScanColumn { ordinal: 0, field: Field { ty, ..column.field.clone() } };
         // Predicates are reordered and see whole dictionaries, so they must not fail.
-        let own =
-            input.predicate(expr, &of_type(own_type))?.filter(|own| !matches!(own, Predicate::Function(_)) || !may_fail(expr));
+        let own = input
+            .predicate(expr, &of_type(own_type))?
+            .filter(|own| !matches!(own, Predicate::Function(_)) || !input.may_fail(expr));
         let mut filter = PathFilter { conjunct, column: at, own, by_type: Default::default() };
         let (Kind::Json(json), Some(own)) = (&column.kind, &filter.own) else { return Ok(filter) };
         for ty in JsonType::ALL {

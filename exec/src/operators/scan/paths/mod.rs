@@ -8,7 +8,6 @@ mod filter;
 mod json;
 
 use stoa_columnstore::{Datum, Encoding, Segment, Table};
-use stoa_plan::barrier::may_fail;
 use stoa_plan::paths::{Path, has_path, replace_paths};
 use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Scan, ScanColumn, Value};
 
@@ -54,7 +53,7 @@ impl Paths {
         }
         let (mut paths, mut rewritten) = (Paths { first: input.table.def.columns.len(), ..Paths::default() }, scan.clone());
         // Filters that cannot fail run first, whether or not a segment turns them into predicates.
-        rewritten.filters.sort_by_cached_key(may_fail);
+        rewritten.filters.sort_by_cached_key(|filter| input.may_fail(filter));
         let is_free = |id: &ColumnId| scan.columns.iter().chain(&scan.filter_columns).all(|column| column.field.id != *id);
         let mut free = (0..u32::MAX).map(ColumnId).filter(is_free);
         for expr in rewritten.filters.iter_mut().chain(outputs) {
