@@ -3,7 +3,9 @@
 use std::fs::{self, File};
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, Float64Array, Int32Array, Int64Array, RecordBatch, StringArray};
+use arrow::array::{
+    ArrayRef, FixedSizeBinaryArray, Float64Array, Int32Array, Int64Array, RecordBatch, StringArray, TimestampMillisecondArray,
+};
 use parquet::arrow::ArrowWriter;
 use parquet::file::metadata::{ParquetMetaDataReader, ParquetMetaDataWriter};
 use parquet::file::properties::WriterProperties;
@@ -148,4 +150,16 @@ fn cached_footers_are_never_stale() {
         assert_eq!(fixture.run(sql), count);
     }
     assert_eq!(sizes, [sizes[0]; 3]);
+}
+
+#[test]
+fn fixed_size_binary_and_zoned_timestamps_widen_to_text() {
+    let fixture = Fixture::new();
+    fixture.write(vec![
+        ("b", Arc::new(FixedSizeBinaryArray::try_from_iter(std::iter::once(b"ab")).unwrap())),
+        ("t", Arc::new(TimestampMillisecondArray::from(vec![60_000]).with_timezone("Europe/Berlin"))),
+    ]);
+    let other = fixture.path.replace("f.parquet", "g.parquet");
+    fixture.run(&format!("COPY (SELECT 'x' AS b, 'y' AS t) TO '{other}'"));
+    assert_eq!(fixture.run(&format!("SELECT * FROM read_parquet([$f, '{other}'])")), "ab 1970-01-01T00:01:00Z x y");
 }

@@ -210,10 +210,20 @@ pub fn fitted(array: &ArrayRef, ty: &ArrowType) -> Result<ArrayRef, arrow::error
         return Ok(array.clone());
     }
     let strict = CastOptions { safe: false, ..CastOptions::default() };
-    if *ty == ArrowType::Utf8View && !arrow::compute::can_cast_types(array.data_type(), ty) {
-        return cast(&cast_with_options(array, &ArrowType::Utf8, &strict)?, ty);
+    match array.data_type() {
+        _ if *ty != ArrowType::Utf8View => cast_with_options(array, ty, &strict),
+        ArrowType::FixedSizeBinary(_) => fitted(&cast(array, &ArrowType::Binary)?, ty),
+        // The library knows offsets but no zone names.
+        ArrowType::Timestamp(unit, Some(zone)) if !zone.starts_with(['+', '-']) => {
+            fitted(&cast(array, &ArrowType::Timestamp(*unit, Some("+00:00".into())))?, ty)
+        }
+        ArrowType::Dictionary(_, values) if matches!(**values, ArrowType::FixedSizeBinary(_) | ArrowType::Timestamp(..)) => {
+            let codes = array.as_any_dictionary();
+            fitted(&arrow::compute::take(codes.values(), codes.keys(), None)?, ty)
+        }
+        own if !arrow::compute::can_cast_types(own, ty) => cast(&cast_with_options(array, &ArrowType::Utf8, &strict)?, ty),
+        _ => cast_with_options(array, ty, &strict),
     }
-    cast_with_options(array, ty, &strict)
 }
 
 /// Whether a cast never puts a smaller value above a larger one.
