@@ -18,6 +18,7 @@ const BATCH_BITS: u32 = 32;
 
 /// The row groups that are left, each with the position of its next batch.
 pub(super) struct RowGroups {
+    workers_per_file: usize,
     left: Mutex<Left>,
     /// Those that are begun, by the thread that has read them last.
     begun: Mutex<Vec<(ThreadId, usize, Scanner)>>,
@@ -33,8 +34,12 @@ struct Left {
 
 impl RowGroups {
     /// Those of the files with these numbers.
-    pub fn new(files: Vec<usize>) -> RowGroups {
-        RowGroups { left: Mutex::new(Left { files: files.into_iter(), taken: 0, parts: vec![] }), begun: Mutex::default() }
+    pub fn new(files: Vec<usize>, workers: usize) -> RowGroups {
+        RowGroups {
+            workers_per_file: workers.div_ceil(files.len().max(1)),
+            left: Mutex::new(Left { files: files.into_iter(), taken: 0, parts: vec![] }),
+            begun: Mutex::default(),
+        }
     }
 
     /// Some rows with their position in the files; `None`: all that are left are of row groups that other threads have begun.
@@ -77,6 +82,7 @@ impl RowGroups {
                 let (projected, mut parts) =
                     parquet.projected(files.table(columns.iter().map(|at| *at as usize), &filters.requests, file))?;
                 projected.sort_for_top(&mut parts);
+                let parts = projected.split(parts, if filters.rows.is_some() { self.workers_per_file } else { 1 });
                 left.parts.extend(parts.into_iter().rev().map(|part| (projected.clone(), part)));
             }
         }

@@ -120,7 +120,7 @@ impl Stream {
             let Wanted { files, filters, .. } = &*self.wanted;
             let numbers = files.wanted(filters);
             if numbers.iter().all(|file| files.target.is_none() && is_named_parquet(&files.paths[*file], &files.options)) {
-                return Reading::RowGroups(RowGroups::new(numbers));
+                return Reading::RowGroups(RowGroups::new(numbers, self.threads));
             }
             let readers = self.threads.clamp(1, numbers.len());
             let (each, left) = (self.threads.div_ceil(readers), Arc::new(Mutex::new(numbers.into_iter())));

@@ -124,7 +124,10 @@ impl Decoder {
     /// Begins on a part. The library panics on some damaged files, which is an error here.
     fn new(of: &Arc<Projected>, part: &Part, positions: &[usize], purpose: Purpose) -> Result<Decoder> {
         let groups = of.file.metadata.metadata().row_groups();
-        let first = groups[..part.group].iter().map(|group| group.num_rows().unsigned_abs()).fold(1, u64::saturating_add);
+        let first = groups[..part.group]
+            .iter()
+            .map(|group| group.num_rows().unsigned_abs())
+            .fold(1 + part.rows_before, u64::saturating_add);
         let columns: Vec<_> = positions.iter().map(|at| of.columns[*at]).collect();
         let wanted = positions.iter().map(|at| of.table.columns[*at].clone()).collect();
         let table = Table { name: of.table.name.clone(), columns: wanted, order: None, ..of.table };

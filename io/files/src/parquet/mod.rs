@@ -112,6 +112,8 @@ pub(crate) struct Part {
     /// The rows that may pass the filters; `None`: all.
     selection: Option<RowSelection>,
     rows: u64,
+    /// The rows of its row group that earlier parts cover.
+    rows_before: u64,
 }
 
 impl File {

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use arrow::compute::{SortOptions, rank};
+use parquet::arrow::arrow_reader::RowSelection;
 use parquet::file::metadata::RowGroupMetaData;
 
 use super::{File, Part, Projected, bloom, pruning};
@@ -14,13 +15,32 @@ use crate::remote::Bytes;
 const MAX_READ_AHEAD: u64 = 8;
 /// A larger part would evict those blocks from the cache before they are used.
 const SMALL_PART_BYTES: u64 = 8 << 20;
+/// A row group is not split into smaller parts, since each part decodes the dictionaries again.
+const MIN_SPLIT_ROWS: u64 = 32 << 10;
+
+impl Part {
+    /// Consecutive parts of about equal size.
+    pub(super) fn split(self, count: u64) -> Vec<Part> {
+        if count <= 1 {
+            return vec![self];
+        }
+        let (all, size) = (self.rows as usize, self.rows.div_ceil(count) as usize);
+        let piece = |start: usize| {
+            let rows = size.min(all - start);
+            let own = RowSelection::from_consecutive_ranges(std::iter::once(start..start + rows), all);
+            let selection = self.selection.as_ref().map(|pages| pages.and_then(&own)).or(Some(own));
+            Part { group: self.group, selection, rows: rows as u64, rows_before: start as u64 }
+        };
+        (0..all).step_by(size).map(piece).collect()
+    }
+}
 
 impl File {
     /// The parts that the filters do not exclude. `leaves` are the columns that will be read.
     pub(super) fn parts(&mut self, leaves: &[usize]) -> Vec<Part> {
         let groups = self.metadata.metadata().row_groups();
         let kept = self.filters.keep(groups.len(), &|name| pruning::groups(&self.metadata, &self.stored, name, groups));
-        let whole = |group: usize| Part { group, selection: None, rows: groups[group].num_rows().unsigned_abs() };
+        let whole = |group: usize| Part { group, selection: None, rows: groups[group].num_rows().unsigned_abs(), rows_before: 0 };
         let mut parts: Vec<Part> = self.own_groups().into_iter().map(whole).collect();
         let all = parts.len();
         parts.retain(|part| kept[part.group]);
@@ -132,6 +152,17 @@ impl Projected {
         }
     }
 
+    /// Splits the parts that exceed one worker's share. In a remote file, each worker would fetch all pages before its own.
+    pub fn split(&self, parts: Vec<Part>, workers: usize) -> Vec<Part> {
+        let workers = if matches!(self.file.bytes, Bytes::Remote(_)) { 1 } else { workers.max(1) as u64 };
+        let share = (parts.iter().map(|part| part.rows).fold(0, u64::saturating_add) / workers).max(1);
+        let split = |part: Part| {
+            let count = (part.rows.saturating_add(share / 2) / share).min(part.rows / MIN_SPLIT_ROWS);
+            part.split(count)
+        };
+        parts.into_iter().flat_map(split).collect()
+    }
+
     /// Whether the threshold of a top-N has come to exclude a part.
     pub fn skips(&self, part: &Part) -> bool {
         let file = &self.file;
@@ -139,7 +170,7 @@ impl Projected {
             && let Some(bounds) = file.top_bounds(std::slice::from_ref(file.group_of(part)))
             && key.may_pass(&bounds).is_some_and(|kept| kept == [false])
         {
-            file.filters.counters.lock().by_statistics += 1;
+            file.filters.counters.lock().by_statistics += usize::from(part.rows_before == 0);
             return true;
         }
         false

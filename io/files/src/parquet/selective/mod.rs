@@ -132,7 +132,8 @@ impl Scanner {
                 self.readers.fill_with(|| None);
                 let end = self.ranges.back().map_or(0, |range| range.end);
                 let selection = RowSelection::from_consecutive_ranges(self.ranges.iter().cloned(), end);
-                self.open_library(&Part { group: self.group, rows: selection.row_count() as u64, selection: Some(selection) })?;
+                let (rows, rows_before) = (selection.row_count() as u64, self.ranges[0].start as u64);
+                self.open_library(&Part { group: self.group, selection: Some(selection), rows, rows_before })?;
                 self.next()
             }
         }

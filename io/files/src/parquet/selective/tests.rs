@@ -256,3 +256,20 @@ fn short_decimals_keep_their_sign() {
         assert_eq!(decoded.to_data().buffer::<i64>(0), values);
     }
 }
+
+#[test]
+fn split_parts_have_the_rows_of_the_whole() {
+    for seed in 0..8 {
+        let file = stored(&Random(seed << 32).file(500));
+        let (of, mut part) = open(file.path(), vec![share(vec![2], 60)], TYPES.len(), seed % 2 == 0);
+        if seed >= 4 {
+            (part.rows, part.selection) = (400, Some(RowSelection::from_consecutive_ranges([0..100, 200..500].into_iter(), 500)));
+        }
+        let whole = expected(&of, &part).unwrap();
+        let scanners = part.split(3).into_iter().map(|part| Scanner::new(&of, &part).unwrap());
+        let mut batches = scanners.flat_map(|mut scanner| std::iter::from_fn(move || scanner.next().unwrap()));
+        assert_eq!(collect(&of, || Ok(batches.next())).unwrap(), whole, "seed {seed}");
+        let pieces = |rows| of.split(vec![Part { group: 0, selection: None, rows, rows_before: 0 }], 4).len();
+        assert_eq!([0, 1000, 70_000, 1_000_001].map(pieces), [1, 1, 2, 4]);
+    }
+}
