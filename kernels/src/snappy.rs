@@ -81,17 +81,28 @@ pub fn decompress(input: &[u8], size: usize) -> Option<Vec<u8>> {
 
 /// [`decompress`] at a given level.
 pub fn decompress_with(isa: Isa, input: &[u8], size: usize) -> Option<Vec<u8>> {
-    let (_, mut at) = varint(input, 0).filter(|(declared, _)| *declared as usize == size && size / MAX_RATIO <= input.len())?;
-    let mut out = Vec::new();
-    out.try_reserve_exact(size).ok()?;
-    while at < input.len() {
+    let (elements, mut out) = (&input[header(input, size).filter(|_| size / MAX_RATIO <= input.len())?..], Vec::new());
+    (append(isa, elements, &mut out, size)? == elements.len()).then_some(out)
+}
+
+/// The length of a block's header, if it declares `size` bytes.
+pub fn header(input: &[u8], size: usize) -> Option<usize> {
+    varint(input, 0).filter(|(declared, _)| *declared as usize == size).map(|(_, length)| length)
+}
+
+/// Appends `count` bytes from the first elements, and returns the length of those elements. `None` if they are malformed, copy from before
+/// the start of `out`, or do not end at that count.
+pub fn append(isa: Isa, elements: &[u8], out: &mut Vec<u8>, count: usize) -> Option<usize> {
+    out.try_reserve_exact(count).ok()?;
+    let (mut at, size) = (0, out.len() + count);
+    while out.len() < size {
         at = isa.run(
             #[inline(always)]
-            || common_elements(input, at, &mut out),
+            || common_elements(elements, at, out, size),
         );
-        at = element(input, at, &mut out, size)?;
+        at = element(elements, at, out, size)?;
     }
-    (out.len() == size).then_some(out)
+    Some(at)
 }
 
 /// The specification: appends the element at an offset, and returns the offset after it.
@@ -131,8 +142,8 @@ struct Ends {
 
 /// Appends elements up to the first one that is rare, invalid or near an end. Returns its offset.
 #[inline(always)]
-fn common_elements(input: &[u8], at: usize, out: &mut Vec<u8>) -> usize {
-    let (input_limit, output_limit) = (input.len().saturating_sub(MARGIN), out.capacity().saturating_sub(MARGIN));
+fn common_elements(input: &[u8], at: usize, out: &mut Vec<u8>, size: usize) -> usize {
+    let (input_limit, output_limit) = (input.len().saturating_sub(MARGIN), size.min(out.capacity()).saturating_sub(MARGIN));
     let mut ends = Ends { source: input.as_ptr(), target: out.as_mut_ptr(), at, written: out.len(), input_limit, output_limit };
     // The search for words backs off while it finds few.
     let mut pause = 1;

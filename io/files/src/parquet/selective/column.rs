@@ -13,7 +13,7 @@ use stoa_kernels::hybrid::{self, Cursor};
 use super::Rows;
 use super::Stop::{self, Declined};
 use super::pages::{DataPage, Input, Pages};
-use super::plain::{Format, Position};
+use super::plain::{Format, PlainPage};
 use super::validity::{Validity, decode_levels};
 use super::vectors::{gather, largest, select, spread, take_into};
 use crate::arrays::Meaning;
@@ -70,26 +70,25 @@ impl Vector {
 }
 
 enum Values {
-    Codes(Cursor),
-    Plain(Position),
+    Codes(Cursor, Buffer),
+    Plain(PlainPage),
 }
 
 struct Page {
     rows: Range<usize>,
     validity: Option<Validity>,
-    bytes: Buffer,
     values: Values,
 }
 
 impl Page {
-    fn new(DataPage { rows, levels, values: bytes, has_codes }: DataPage) -> Option<Page> {
+    fn new(DataPage { rows, levels, values: bytes, rest, has_codes }: DataPage) -> Option<Page> {
         let validity = match levels {
             Some(levels) => Validity::new(decode_levels(&levels, rows.len())?),
             None => None,
         };
         Some(match bytes.first().filter(|_| has_codes) {
-            Some(width) => Page { rows, validity, values: Values::Codes(Cursor::new(*width)?), bytes: bytes.slice(1) },
-            None => Page { rows, validity, values: Values::Plain(Position::default()), bytes },
+            Some(width) => Page { rows, validity, values: Values::Codes(Cursor::new(*width)?, bytes.slice(1)) },
+            None => Page { rows, validity, values: Values::Plain(PlainPage::new(bytes, rest)) },
         })
     }
 }
@@ -157,10 +156,10 @@ impl ColumnReader {
             (done, values) = (done + count, values + wanted.len());
             match &mut page.values {
                 _ if wanted.len() == 0 => {}
-                Values::Codes(_) if !plain.is_empty() => return Err(Declined),
-                Values::Codes(cursor) => read_codes(cursor, &page.bytes, &wanted, &mut codes).ok_or(Declined)?,
-                Values::Plain(position) => {
-                    let decoded = self.format.decode(&page.bytes, position, &wanted).ok_or(Declined)?;
+                Values::Codes(..) if !plain.is_empty() => return Err(Declined),
+                Values::Codes(cursor, bytes) => read_codes(cursor, bytes, &wanted, &mut codes).ok_or(Declined)?,
+                Values::Plain(page) => {
+                    let decoded = self.format.decode(page, &wanted)?;
                     plain.push(fitted(&decoded, &self.ty)?);
                 }
             }
@@ -197,7 +196,7 @@ impl ColumnReader {
             return Ok(dictionary.clone());
         }
         let (bytes, count) = self.pages.dictionary(input)?;
-        let entries = self.format.decode(&bytes, &mut Position::default(), &Rows::all(0..count)).ok_or(Declined)?;
+        let entries = self.format.decode(&mut PlainPage::new(bytes, None), &Rows::all(0..count))?;
         let entries = Some(fitted(&entries, &self.ty)?).filter(|entries| entries.null_count() == 0).ok_or(Declined)?;
         let stays_encoded = self.ty == DataType::Utf8View && count * ROWS_PER_ENTRY <= self.rows;
         Ok(self.dictionary.insert(Dictionary { entries, stays_encoded }).clone())

@@ -13,6 +13,7 @@ mod step;
 mod tests;
 mod validity;
 mod vectors;
+mod windows;
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -39,6 +40,7 @@ const MAX_GROWTH: usize = 4;
 const COPY_RATIO: usize = 8;
 
 /// Why a batch was not decoded.
+#[derive(Debug)]
 enum Stop {
     /// A page is damaged or uses a feature that only the library has.
     Declined,
@@ -49,6 +51,12 @@ enum Stop {
 impl From<Error> for Stop {
     fn from(error: Error) -> Stop {
         Stop::Failed(error)
+    }
+}
+
+impl From<std::io::Error> for Stop {
+    fn from(error: std::io::Error) -> Stop {
+        if error.kind() == std::io::ErrorKind::UnexpectedEof { Declined } else { Stop::Io(error) }
     }
 }
 

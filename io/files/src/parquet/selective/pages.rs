@@ -4,11 +4,12 @@ use std::io::Read;
 use std::ops::Range;
 
 use arrow::buffer::Buffer;
-use parquet::basic::Compression;
+use parquet::basic::{Compression, Type};
 use parquet::file::metadata::ColumnChunkMetaData;
 use parquet::file::page_index::offset_index::PageLocation;
 
 use super::Stop::{self, Declined};
+use super::windows::{WINDOW, Windows};
 use crate::parquet::thrift;
 use crate::remote::Bytes;
 
@@ -44,11 +45,8 @@ impl Input {
         if self.buffer.len() < length {
             self.buffer = vec![0; length + length / 8];
         }
-        match self.file.read_exact_at(&mut self.buffer[..length], offset) {
-            Ok(()) => Ok(&self.buffer[..length]),
-            Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => Err(Declined),
-            Err(error) => Err(Stop::Io(error)),
-        }
+        self.file.read_exact_at(&mut self.buffer[..length], offset)?;
+        Ok(&self.buffer[..length])
     }
 
     /// Decompresses a range of the buffer.
@@ -124,6 +122,8 @@ pub(super) struct DataPage {
     /// Definition levels, if the column is optional.
     pub levels: Option<Buffer>,
     pub values: Buffer,
+    /// Further values of a large page of strings.
+    pub rest: Option<Windows>,
     pub has_codes: bool,
 }
 
@@ -133,6 +133,7 @@ pub(super) struct Pages {
     rows: usize,
     codec: Compression,
     is_optional: bool,
+    has_strings: bool,
     /// The offset index; empty if it is not loaded.
     index: Vec<PageLocation>,
     /// The offset and first row of the next page, and its header if that was read with the previous page.
@@ -152,6 +153,7 @@ impl Pages {
             rows,
             codec,
             is_optional,
+            has_strings: chunk.column_type() == Type::BYTE_ARRAY,
             index,
             offset,
             row: 0,
@@ -188,10 +190,7 @@ impl Pages {
                 return Err(Declined);
             }
             if rows.contains(&row) {
-                let ahead = if self.index.is_empty() { self.available(self.offset, HEADER_READS[0]) } else { 0 };
-                self.header =
-                    Header::parse(&input.read(header.body, header.stored_size + ahead)?[header.stored_size..], self.offset);
-                return self.data_page(input, &header, rows).ok_or(Declined);
+                return self.data_page(input, &header, rows);
             }
         }
     }
@@ -212,23 +211,38 @@ impl Pages {
         Err(Declined)
     }
 
-    /// Splits the page that was just read into levels and values.
-    fn data_page(&self, input: &mut Input, header: &Header, rows: Range<usize>) -> Option<DataPage> {
-        let has_codes = matches!(header.encoding, PLAIN_DICTIONARY | RLE_DICTIONARY);
+    /// Decompresses a page, or the first window of it. Levels of version 2 are left at the start of the input's buffer.
+    fn body(&mut self, input: &mut Input, header: &Header) -> Result<(Buffer, Option<Windows>), Stop> {
         let codec = if header.is_uncompressed { Compression::UNCOMPRESSED } else { self.codec };
-        let prefix = header.definition_bytes;
-        let body = input.decompress(codec, prefix..header.stored_size, header.size - prefix)?;
+        let (prefix, size) = (header.definition_bytes, header.size - header.definition_bytes);
+        let is_large = self.has_strings && header.encoding == PLAIN && size > 2 * WINDOW;
+        // The block cache of a remote file could evict a page between two windows.
+        if is_large && codec == Compression::SNAPPY && matches!(input.file, Bytes::Local(_)) {
+            input.read(header.body, prefix)?;
+            let mut windows = Windows::new(input.file.clone(), header.body + prefix as u64..header.end(), size);
+            return Ok((windows.next(&[])?, Some(windows)));
+        }
+        let ahead = if self.index.is_empty() { self.available(self.offset, HEADER_READS[0]) } else { 0 };
+        self.header = Header::parse(&input.read(header.body, header.stored_size + ahead)?[header.stored_size..], self.offset);
+        Ok((input.decompress(codec, prefix..header.stored_size, size).ok_or(Declined)?, None))
+    }
+
+    /// Reads a page, and splits it into levels and values.
+    fn data_page(&mut self, input: &mut Input, header: &Header, rows: Range<usize>) -> Result<DataPage, Stop> {
+        let has_codes = matches!(header.encoding, PLAIN_DICTIONARY | RLE_DICTIONARY);
+        let (mut body, mut rest) = self.body(input, header)?;
         let (levels, values) = if !self.is_optional {
             (None, body)
         } else if header.kind == DATA_PAGE_V2 {
-            (Some(Buffer::from(&input.buffer[..prefix])), body)
+            (Some(Buffer::from(&input.buffer[..header.definition_bytes])), body)
         } else {
-            let length = u32::from_le_bytes(*body.first_chunk()?) as usize;
-            if header.level_encoding != RLE || 4 + length > body.len() {
-                return None;
+            let length =
+                u32::from_le_bytes(*body.first_chunk().filter(|_| header.level_encoding == RLE).ok_or(Declined)?) as usize;
+            while 4 + length > body.len() {
+                body = rest.as_mut().ok_or(Declined)?.next(&body)?;
             }
             (Some(body.slice_with_length(4, length)), body.slice(4 + length))
         };
-        (has_codes || header.encoding == PLAIN).then_some(DataPage { rows, levels, values, has_codes })
+        (has_codes || header.encoding == PLAIN).then_some(DataPage { rows, levels, values, rest, has_codes }).ok_or(Declined)
     }
 }

@@ -10,7 +10,9 @@ use parquet::schema::types::ColumnDescriptor;
 use stoa_kernels::views::view;
 
 use super::Rows;
+use super::Stop::{self, Declined};
 use super::vectors::primitive;
+use super::windows::Windows;
 
 #[derive(Clone, Copy)]
 enum Layout {
@@ -27,9 +29,16 @@ pub(super) struct Format {
     pub ty: DataType,
 }
 
-/// A forward-only position in a page of strings.
+/// A page of plain values.
+pub(super) struct PlainPage {
+    bytes: Buffer,
+    rest: Option<Windows>,
+    position: Position,
+}
+
+/// The next string: its index in the page, and its offset in the window.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Position {
+struct Position {
     index: usize,
     offset: usize,
 }
@@ -59,11 +68,15 @@ impl Format {
         cfg!(target_endian = "little").then_some(Format { layout, ty })
     }
 
-    /// `None` if the page is damaged.
-    pub fn decode(&self, page: &Buffer, position: &mut Position, rows: &Rows<'_>) -> Option<ArrayRef> {
-        let (Layout::LittleEndian(stored) | Layout::BigEndian(stored)) = self.layout else {
-            return strings(page, position, rows);
-        };
+    /// Decodes values that are after those of earlier calls.
+    pub fn decode(&self, page: &mut PlainPage, rows: &Rows<'_>) -> Result<ArrayRef, Stop> {
+        match self.layout {
+            Layout::LittleEndian(stored) | Layout::BigEndian(stored) => self.numbers(&page.bytes, stored, rows).ok_or(Declined),
+            Layout::Strings => page.strings(rows),
+        }
+    }
+
+    fn numbers(&self, page: &Buffer, stored: usize, rows: &Rows<'_>) -> Option<ArrayRef> {
         let (bytes, width) = (page.get(rows.range.start * stored..rows.range.end * stored)?, self.ty.primitive_width()?);
         let values = match (self.layout, width) {
             (Layout::BigEndian(_), 8) => big_endian(bytes, stored, rows, |bytes| i64::from_be_bytes(bytes) >> (64 - 8 * stored)),
@@ -112,41 +125,63 @@ fn big_endian<const N: usize, T: ArrowNativeType>(
 }
 
 impl Position {
-    /// Passes a string, and returns its length.
+    /// Passes a string, if the window has all of it, and returns its length.
     #[inline(always)]
-    fn advance(&mut self, page: &[u8]) -> Option<u32> {
-        let length = u32::from_le_bytes(*page.get(self.offset..self.offset + 4)?.first_chunk()?);
-        *self = Position { index: self.index + 1, offset: self.offset + 4 + length as usize };
-        (self.offset <= page.len()).then_some(length)
+    fn advance(&mut self, window: &[u8]) -> Option<u32> {
+        let length = u32::from_le_bytes(*window.get(self.offset..self.offset + 4)?.first_chunk()?);
+        let offset = Some(self.offset + 4 + length as usize).filter(|end| *end <= window.len())?;
+        *self = Position { index: self.index + 1, offset };
+        Some(length)
     }
 }
 
-fn strings(page: &Buffer, position: &mut Position, rows: &Rows<'_>) -> Option<ArrayRef> {
-    let views = match rows.selection.as_deref() {
-        Some(selection) => views(page, position, selection.iter().map(|row| rows.range.start + *row as usize)),
-        None => views(page, position, rows.range.clone()),
-    }?;
-    // SAFETY: `views` has checked that each string is within the page and is UTF-8.
-    Some(Arc::new(unsafe { StringViewArray::new_unchecked(views.into(), vec![page.clone()], None) }))
-}
-
-/// Validates UTF-8 in spans of many strings. A length whose bytes are ASCII can be part of a span, since no character can cross it.
-fn views(page: &[u8], position: &mut Position, indexes: impl ExactSizeIterator<Item = usize>) -> Option<Vec<u128>> {
-    let (mut views, mut at, mut unchecked) = (vec![0; indexes.len()], *position, position.offset);
-    for (slot, index) in views.iter_mut().zip(indexes) {
-        let (start, length) = loop {
-            let (start, length) = (at.offset + 4, at.advance(page)?);
-            if length & 0x8080_8080 != 0 {
-                simdutf8::basic::from_utf8(&page[unchecked..start - 4]).ok()?;
-                unchecked = start;
-            }
-            if at.index > index {
-                break (start, length);
-            }
-        };
-        *slot = view(page, 0, start as u32, length);
+impl PlainPage {
+    pub fn new(bytes: Buffer, rest: Option<Windows>) -> PlainPage {
+        PlainPage { bytes, rest, position: Position::default() }
     }
-    simdutf8::basic::from_utf8(&page[unchecked..at.offset]).ok()?;
-    *position = at;
-    Some(views)
+
+    fn strings(&mut self, rows: &Rows<'_>) -> Result<ArrayRef, Stop> {
+        let (mut views, mut buffers, mut done) = (vec![0; rows.len()], Vec::<Buffer>::new(), 0);
+        loop {
+            let (buffer, first, out) = (buffers.len() as u32, rows.range.start, &mut views[done..]);
+            let count = match rows.selection.as_deref() {
+                Some(selection) => self.views(buffer, selection[done..].iter().map(|row| first + *row as usize), out),
+                None => self.views(buffer, first + done..rows.range.end, out),
+            };
+            let count = count.ok_or(Declined)?;
+            buffers.extend((count > 0).then(|| self.bytes.clone()));
+            done += count;
+            if done == views.len() {
+                // SAFETY: `views` has checked that each string is within its buffer and is UTF-8.
+                return Ok(Arc::new(unsafe { StringViewArray::new_unchecked(views.into(), buffers, None) }));
+            }
+            self.bytes = self.rest.as_mut().ok_or(Declined)?.next(&self.bytes[self.position.offset..])?;
+            self.position.offset = 0;
+        }
+    }
+
+    /// Writes the views of the strings that are in this window, and returns their number.
+    ///
+    /// Validates UTF-8 in spans of many strings. A length whose bytes are ASCII can be part of a span, since no character can cross it.
+    fn views(&mut self, buffer: u32, indexes: impl Iterator<Item = usize>, out: &mut [u128]) -> Option<usize> {
+        let (window, mut at, mut unchecked, mut count) = (self.bytes.as_slice(), self.position, self.position.offset, 0);
+        'window: for (slot, index) in out.iter_mut().zip(indexes) {
+            let (start, length) = loop {
+                let start = at.offset + 4;
+                let Some(length) = at.advance(window) else { break 'window };
+                if length & 0x8080_8080 != 0 {
+                    simdutf8::basic::from_utf8(&window[unchecked..start - 4]).ok()?;
+                    unchecked = start;
+                }
+                if at.index > index {
+                    break (start, length);
+                }
+            };
+            *slot = view(window, buffer, start as u32, length);
+            count += 1;
+        }
+        simdutf8::basic::from_utf8(&window[unchecked..at.offset]).ok()?;
+        self.position = at;
+        Some(count)
+    }
 }

@@ -252,7 +252,7 @@ fn short_decimals_keep_their_sign() {
         let values = [-99i64, 0, 99, -1, 1, 50, -50, 7, -7];
         let page: Vec<u8> = values.iter().flat_map(|value| value.to_be_bytes().into_iter().skip(8 - width)).collect();
         let format = plain::Format::new(&column, &DataType::Decimal128(2, 0)).unwrap();
-        let decoded = format.decode(&page.into(), &mut plain::Position::default(), &Rows::all(0..values.len())).unwrap();
+        let decoded = format.decode(&mut plain::PlainPage::new(page.into(), None), &Rows::all(0..values.len())).unwrap();
         assert_eq!(decoded.to_data().buffer::<i64>(0), values);
     }
 }
@@ -272,4 +272,48 @@ fn split_parts_have_the_rows_of_the_whole() {
         let pieces = |rows| of.split(vec![Part { group: 0, selection: None, rows, rows_before: 0 }], 4).len();
         assert_eq!([0, 1000, 70_000, 1_000_001].map(pieces), [1, 1, 2, 4]);
     }
+}
+
+#[test]
+fn large_pages_of_strings_are_read_in_windows() {
+    let mut random = Random(0);
+    let strings = (0..4000).map(|row| {
+        let words = if row == 3000 { 40_000 } else { random.pick(&[0, 1, 5, 50]) };
+        (row % 7 > 0).then(|| (0..words).map(|_| format!("é{}", random.below(1 << 50))).collect::<Vec<_>>().concat())
+    });
+    let (ids, strings): (ArrayRef, ArrayRef) =
+        (Arc::new(Int64Array::from_iter_values(0..4000)), Arc::new(strings.collect::<StringArray>()));
+    let batch = RecordBatch::try_from_iter([("id", ids), ("s", strings)]).unwrap();
+    for version in [WriterVersion::PARQUET_1_0, WriterVersion::PARQUET_2_0] {
+        let properties = WriterProperties::builder()
+            .set_compression(Compression::SNAPPY)
+            .set_writer_version(version)
+            .set_encoding(Encoding::PLAIN)
+            .set_dictionary_enabled(false)
+            .set_data_page_size_limit(8 << 20);
+        let mut writer = ArrowWriter::try_new(vec![], batch.schema(), Some(properties.build())).unwrap();
+        writer.write(&batch).unwrap();
+        let file = stored(&writer.into_inner().unwrap());
+        for (percent, max_rows) in [(1, 4000), (60, 300), (100, 4000)] {
+            let (of, part) = open(file.path(), vec![share(vec![0], percent)], 2, false);
+            let mut scanner = Scanner::new(&of, &part).unwrap();
+            scanner.max_rows = max_rows;
+            let rows = collect(&of, || scanner.next()).unwrap();
+            assert!(rows == expected(&of, &part).unwrap() && scanner.library.is_none());
+            assert!(percent < 100 || rows.1[1].as_string_view().data_buffers().len() > 3);
+        }
+    }
+}
+
+#[test]
+fn copies_across_windows_need_the_whole_page() {
+    // 1 MiB: a literal of 64 bytes, and copies of the previous 64.
+    let literal: Vec<u8> = (0..64).collect();
+    let block = [vec![0x80, 0x80, 0x40, 0xf0, 63], literal.clone(), [0xfe, 64, 0].repeat((1 << 14) - 1)].concat();
+    let file = crate::remote::Bytes::Local(Arc::new(stored(&block).into_file()));
+    let mut windows = windows::Windows::new(file, 0..block.len() as u64, 1 << 20);
+    let first = windows.next(&[]).unwrap();
+    let (used, tail) = first.split_at(windows::WINDOW - 5);
+    assert_eq!([used, windows.next(tail).unwrap().as_slice()].concat(), literal.repeat(1 << 14));
+    assert!(windows.next(&[]).is_err());
 }
