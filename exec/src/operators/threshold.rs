@@ -14,6 +14,7 @@ use arrow::compute::kernels::cmp::{gt, gt_eq, lt, lt_eq};
 use arrow::row::{RowConverter, SortField};
 use parking_lot::Mutex;
 use stoa_columnstore::{BLOCK_ROWS, Column, Encoding, FilterCounters, Predicate, PreparedFilter, Verdict};
+use stoa_functions::by_length;
 use stoa_functions::floats::with_one_nan;
 use stoa_functions::masks::rows_of;
 use stoa_plan::DataType;
@@ -32,6 +33,8 @@ pub(crate) struct Threshold {
     options: SortOptions,
     converter: RowConverter,
     wanted: usize,
+    /// Whether keys may be packed to select the first ones.
+    pub packs: bool,
     bound: Mutex<Option<Arc<Bound>>>,
     /// What decides between rows with the same first key, if there are further ones.
     pub ties: Option<Ties>,
@@ -60,7 +63,7 @@ impl Threshold {
     /// A threshold for the first `wanted` rows by a key of this type, which lets everything pass.
     pub fn new(ty: DataType, options: SortOptions, wanted: usize) -> Result<Threshold> {
         let converter = RowConverter::new(vec![SortField::new_with_options(ty.to_arrow(), options)])?;
-        Ok(Threshold { ty, options, converter, wanted, bound: Mutex::new(None), ties: None })
+        Ok(Threshold { ty, options, converter, wanted, packs: false, bound: Mutex::new(None), ties: None })
     }
 
     /// How many rows are the first ones.
@@ -95,7 +98,7 @@ impl Threshold {
 
     /// Takes the first key of the last of `wanted` rows, an array of one element.
     pub fn lower(&self, last: &ArrayRef) -> Result<()> {
-        let last = with_one_nan(&canonical(last, self.ty)?);
+        let last = by_length(with_one_nan(&canonical(last, self.ty)?));
         let key = self.order_keys(&last)?.row(0).as_ref().into();
         let mut bound = self.bound.lock();
         if bound.as_ref().is_none_or(|known| key < known.key)
@@ -112,6 +115,10 @@ impl Threshold {
         if last.is_null(0) {
             // NULLs behind all values: everything passes.
             return Ok(nulls.then_some(Bound { key, last, values: None, nulls }));
+        }
+        if self.ty == DataType::Interval {
+            // Storage cannot compare intervals, so they are compared after decoding.
+            return Ok(Some(Bound { key, last, values: Some(Predicate::IsNotNull), nulls }));
         }
         let Some(value) = datum(&last, self.ty)? else { return Ok(None) };
         let value = Some((value, true));
@@ -139,7 +146,8 @@ impl Threshold {
             (false, true) => lt_eq,
             (false, false) => lt,
         };
-        let (passes, nulls) = compare(&with_one_nan(&canonical(keys, self.ty)?), &Scalar::new(bound.last.clone()))?.into_parts();
+        let keys = by_length(with_one_nan(&canonical(keys, self.ty)?));
+        let (passes, nulls) = compare(&keys, &Scalar::new(bound.last.clone()))?.into_parts();
         Ok(Some(match nulls {
             Some(nulls) if bound.nulls => &passes | &!nulls.inner(),
             Some(nulls) => &passes & nulls.inner(),
@@ -151,16 +159,22 @@ impl Threshold {
     /// lower the bound, if enough of them sort before it.
     pub fn candidates(&self, keys: &ArrayRef) -> Result<Option<BooleanArray>> {
         let keys = canonical(keys, self.ty)?;
-        if let Some(before) = self.before(&keys)?.filter(|before| before.len() > self.wanted) {
+        let Some(passes) = self.compared(&keys, true)? else { return self.first_of(&keys) };
+        if passes.count_set_bits() > self.wanted
+            && let Some(before) = self.before(&keys)?.filter(|before| before.len() > self.wanted)
+        {
             self.least(&before)?;
+            return Ok(Some(self.compared(&keys, true)?.unwrap_or(passes).into()));
         }
-        self.compared(&keys, true)?.map_or_else(|| self.first_of(&keys), |passes| Ok(Some(passes.into())))
+        Ok(Some(passes.into()))
     }
 
     /// The least `wanted` of more keys than that, which lower the bound.
     pub fn least(&self, keys: &ArrayRef) -> Result<ArrayRef> {
         let keys = canonical(keys, self.ty)?;
-        let least = least(&self.order_keys(&keys)?, self.wanted);
+        let pack = || OrderKeys::packed(std::slice::from_ref(&keys), &[self.options], keys.len(), &CancelToken::default());
+        let packed = self.packs.then(pack).transpose()?.flatten();
+        let least = least(&packed.map_or_else(|| self.order_keys(&keys), Ok)?, self.wanted);
         let least = gather(&keys, &least.into_iter().map(|(_, row)| row).collect())?;
         self.lower(&least.slice(self.wanted - 1, 1))?;
         Ok(least)

@@ -9,14 +9,14 @@ use stoa_plan::distribute::sorted_below;
 use stoa_plan::{ColumnId, Field, Node, Plan, SortKey};
 
 use crate::batch::columns::{concat_batches, distinct_bytes, gather_batch};
-use crate::context::held::{Held, Rows, cut, load, rows as count};
+use crate::context::held::{Held, Rows, load};
 use crate::operators::project::Output;
 use crate::operators::pushed_key::PushedKey;
 use crate::operators::sink::{Collect, in_order};
 use crate::operators::sort::cutoff::Cutoff;
 use crate::operators::sort::runs::{LaterRuns, StoredRun};
 use crate::operators::sort::ties::Ties;
-use crate::operators::sort::{Order, ROOM, Sorted, Sorting, TopK, Unsorted};
+use crate::operators::sort::{Order, ROOM, Sorted, Sorting, TopK, Unsorted, page};
 use crate::operators::threshold::Threshold;
 use crate::pipeline::later::Later;
 use crate::pipeline::{Operator, Pipeline, Source, Stage};
@@ -98,10 +98,11 @@ impl<'a> SortInput<'a> {
         let mut first = SortInput { exec, keys, wanted, threshold: None, cutoff: None };
         let (Some(wanted @ 1..), Some(key)) = (wanted, keys.first()) else { return Ok(first) };
         let mut threshold = Threshold::new(key.expr.data_type(), options(key), wanted)?;
+        threshold.packs = !exec.ctx.settings.no_fast_paths;
         if keys.len() > 1 && wanted <= TOP_K_LIMIT {
             let (types, options): (_, Vec<_>) =
                 keys.iter().enumerate().map(|(at, key)| ((at, key.expr.data_type()), options(key))).unzip();
-            threshold.ties = Some(Ties::new(Order::new(0, types, &options, Layout::default())?, wanted));
+            threshold.ties = Some(Ties::new(Order::new(0, types, &options, Layout::default(), exec.ctx)?, wanted));
         }
         let threshold = first.threshold.insert(Arc::new(threshold));
         first.cutoff = Cutoff::new(threshold.clone(), input.rows, exec.ctx).filter(|_| wanted > TOP_K_LIMIT);
@@ -157,28 +158,30 @@ fn merged(exec: &Executor<'_>, plan: &Plan, rows: Unsorted, fetch: Option<u64>, 
     if runs > 1 {
         exec.recorder.note(plan.id, format!("merge of {runs} runs"));
     }
-    let sorted = rows.sorted(cancel)?;
+    let page = usize::try_from(skip).unwrap_or(usize::MAX)..wanted(fetch, skip).unwrap_or(usize::MAX);
+    let sorted = rows.sorted(&page, cancel)?;
     if !sorted.stored.is_empty() {
         return merged_later(exec, plan, sorted, fetch, skip);
     }
-    let Sorted { layout, batches, runs, mut reservations, .. } = sorted;
+    let Sorted { layout, batches, runs, dropped, mut reservations, .. } = sorted;
     let held: usize = batches.iter().map(distinct_bytes).sum();
     let reserved: usize = reservations.iter().map(Reservation::bytes).sum();
     let mut more = exec.ctx.memory.reserve("a sort");
     more.grow(held.saturating_mul(ROOM).saturating_sub(reserved))?;
-    let parts = runs.merge(wanted(fetch, skip), cancel)?;
+    let page = page.start - dropped..page.end - dropped;
+    let mut parts = runs.merge(Some(page.end), cancel)?;
     drop(runs);
+    page::trim(&mut parts, &page);
+    let batches = page::drop_unlisted(batches, &mut parts, cancel)?;
     let all = concat_batches(&batches, &layout)?;
     drop(batches);
-    let gathered = parts.into_par_iter().filter(|rows| !rows.is_empty()).map(|rows| {
+    let gathered = parts.into_par_iter().map(|rows| {
         cancel.check()?;
         gather_batch(&all, &UInt32Array::from(rows))
     });
-    let mut batches = gathered.map(|batch| batch.map(Held::from)).collect::<Result<Vec<Held>>>()?;
+    let batches = gathered.map(|batch| batch.map(Held::from)).collect::<Result<Vec<Held>>>()?;
     reservations.clear();
     more.resize(held)?;
-    let skip = usize::try_from(skip).unwrap_or(usize::MAX).min(count(&batches));
-    cut(&mut batches, skip, fetch);
     exec.count(plan, &batches);
     exec.recorder.memory(plan.id, held);
     Ok(exec.rows(Rows { layout, batches, reservations: vec![more] }, true))
@@ -186,7 +189,7 @@ fn merged(exec: &Executor<'_>, plan: &Plan, rows: Unsorted, fetch: Option<u64>, 
 
 /// As [`merged`], where runs are on disk: the others go there too, and all are merged when they are read.
 fn merged_later(exec: &Executor<'_>, plan: &Plan, sorted: Sorted, fetch: Option<u64>, skip: u64) -> Result<Pipeline> {
-    let Sorted { layout, batches, runs, mut stored, reservations } = sorted;
+    let Sorted { layout, batches, runs, mut stored, reservations, .. } = sorted;
     let all = concat_batches(&batches, &layout)?;
     drop(batches);
     for run in runs.runs.iter().filter(|run| !run.is_empty()) {
@@ -223,5 +226,5 @@ pub(crate) fn compute_keys(exec: &Executor<'_>, plan: &Plan, keys: &[SortKey], p
     }
     pipeline.layout = layout.clone();
     pipeline.stages.push(Stage { node: plan.id, operator: Operator::Project(outputs), counted: false });
-    Order::new(payload, positions, &keys.iter().map(options).collect::<Vec<_>>(), layout)
+    Order::new(payload, positions, &keys.iter().map(options).collect::<Vec<_>>(), layout, exec.ctx)
 }

@@ -40,6 +40,14 @@ impl SortedRuns {
         Ok(SortedRuns { keys, runs })
     }
 
+    /// One run that includes the sorted positions in `page`, and the number of rows that were dropped before it.
+    pub fn around(keys: OrderKeys, page: &Range<usize>, cancel: &CancelToken) -> Result<(SortedRuns, usize)> {
+        let mut run = keys.all();
+        let dropped = super::page::narrow(&mut run, page, cancel)?;
+        keys.sort_unless_sorted(&mut run, cancel)?;
+        Ok((SortedRuns { keys, runs: vec![run] }, dropped))
+    }
+
     fn head(&self, run: usize, (word, row): Prefixed) -> Head<'_> {
         Head { word, rest: self.keys.rest(row), run, row }
     }
@@ -103,7 +111,7 @@ impl SortedRuns {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Head<'a> {
     word: u64,
-    rest: Option<Row<'a>>,
+    rest: (u64, Option<Row<'a>>),
     run: usize,
     row: u32,
 }

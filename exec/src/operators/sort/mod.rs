@@ -6,11 +6,15 @@ pub(crate) mod cutoff;
 pub(crate) mod heap;
 pub(crate) mod merge;
 pub(crate) mod order;
+mod packed;
+pub(crate) mod page;
 pub(crate) mod radix;
 mod refine;
 pub(crate) mod runs;
 pub(crate) mod ties;
 mod word;
+
+use std::ops::Range;
 
 use arrow::array::ArrayRef;
 use arrow::buffer::{BooleanBuffer, NullBuffer};
@@ -65,17 +69,22 @@ impl Unsorted {
         LocalCounts { rows: rows as u64, batches: (self.batches.len() + self.stored.len()) as u64, nanos: 0 }
     }
 
-    /// Puts the rows of each part in order.
-    pub fn sorted(self, cancel: &CancelToken) -> Result<Sorted> {
+    /// Puts the rows of each part in order. Those whose positions are outside `page` may be dropped.
+    pub fn sorted(self, page: &Range<usize>, cancel: &CancelToken) -> Result<Sorted> {
         let Unsorted { order, mut batches, parts, stored, reservations } = self;
-        let column = |(at, ty): &(usize, DataType)| canonical(&concat_column(&batches, *at, *ty)?, *ty);
-        let columns = order.keys.iter().map(column).collect::<Result<Vec<ArrayRef>>>()?;
+        let columns = order.keys.iter().map(|(at, ty)| concat_column(&batches, *at, *ty)).collect::<Result<Vec<_>>>()?;
         let rows = batches.iter().map(|batch| batch.rows).sum();
-        let runs = SortedRuns::new(OrderKeys::new(&order.converter, &columns, rows, cancel)?, &parts, cancel)?;
+        // A merge with runs on disk needs all rows, in the row format.
+        let is_fast = order.fast_paths && stored.is_empty();
+        let keys = order.keys_of(columns, rows, is_fast, cancel)?;
+        let (runs, dropped) = match is_fast && parts.len() == 1 {
+            true => SortedRuns::around(keys, page, cancel)?,
+            false => (SortedRuns::new(keys, &parts, cancel)?, 0),
+        };
         batches.iter_mut().for_each(|batch| batch.columns.truncate(order.payload));
         let mut layout = order.layout;
         layout.columns.truncate(order.payload);
-        Ok(Sorted { layout, batches, runs, stored, reservations })
+        Ok(Sorted { layout, batches, runs, dropped, stored, reservations })
     }
 }
 
@@ -86,6 +95,8 @@ pub(crate) struct Sorted {
     pub batches: Vec<Batch>,
     /// The rows of the batches.
     pub runs: SortedRuns,
+    /// The number of first rows that the runs lack.
+    pub dropped: usize,
     /// Runs on disk.
     pub stored: Vec<StoredRun>,
     pub reservations: Vec<Reservation>,
@@ -158,21 +169,44 @@ pub(crate) struct Order {
     /// How each key sorts.
     options: Vec<SortOptions>,
     converter: RowConverter,
+    fast_paths: bool,
     pub layout: Layout,
 }
 
 impl Order {
     /// An order of the rows of a layout by the keys at these positions.
-    pub fn new(payload: usize, keys: Vec<(usize, DataType)>, options: &[SortOptions], layout: Layout) -> Result<Order> {
+    pub fn new(
+        payload: usize,
+        keys: Vec<(usize, DataType)>,
+        options: &[SortOptions],
+        layout: Layout,
+        ctx: &QueryContext,
+    ) -> Result<Order> {
         let fields = keys.iter().zip(options).map(|((_, ty), options)| SortField::new_with_options(ty.to_arrow(), *options));
         let converter = RowConverter::new(fields.collect())?;
-        Ok(Order { payload, keys, options: options.to_vec(), converter, layout })
+        Ok(Order { payload, keys, options: options.to_vec(), converter, fast_paths: !ctx.settings.no_fast_paths, layout })
     }
 
     /// The keys of a batch in a form whose bytes compare as the keys do.
     pub fn rows(&self, batch: &Batch, cancel: &CancelToken) -> Result<OrderKeys> {
-        let columns = self.keys.iter().map(|(i, ty)| canonical(&batch.columns[*i], *ty)).collect::<Result<Vec<ArrayRef>>>()?;
-        OrderKeys::new(&self.converter, &columns, batch.rows, cancel)
+        self.keys_of(self.key_columns(batch), batch.rows, false, cancel)
+    }
+
+    /// The keys of a batch, for comparisons within it.
+    fn local_keys(&self, batch: &Batch, cancel: &CancelToken) -> Result<OrderKeys> {
+        self.keys_of(self.key_columns(batch), batch.rows, self.fast_paths, cancel)
+    }
+
+    fn key_columns(&self, batch: &Batch) -> Vec<ArrayRef> {
+        self.keys.iter().map(|(at, _)| batch.columns[*at].clone()).collect()
+    }
+
+    fn keys_of(&self, columns: Vec<ArrayRef>, rows: usize, may_pack: bool, cancel: &CancelToken) -> Result<OrderKeys> {
+        if may_pack && let Some(keys) = OrderKeys::packed(&columns, &self.options, rows, cancel)? {
+            return Ok(keys);
+        }
+        let columns = columns.into_iter().zip(&self.keys).map(|(column, (_, ty))| canonical(&column, *ty));
+        OrderKeys::new(&self.converter, &columns.collect::<Result<Vec<_>>>()?, rows, cancel)
     }
 
     /// Leaves out rows that do not sort before the row `last`, key by key as long as there are ties and values alone decide.
@@ -193,7 +227,7 @@ impl Order {
 
     /// The first `limit` rows of a batch in order.
     fn first(&self, batch: &Batch, limit: usize, cancel: &CancelToken) -> Result<Vec<u32>> {
-        let keys = self.rows(batch, cancel)?;
+        let keys = self.local_keys(batch, cancel)?;
         cancel.check()?;
         let mut rows = least(&keys, limit);
         keys.sort(&mut rows, cancel)?;
@@ -205,7 +239,11 @@ impl Order {
 pub(super) fn least(keys: &OrderKeys, limit: usize) -> Vec<Prefixed> {
     let mut rows = keys.all();
     if let Some(last) = limit.min(rows.len()).checked_sub(1) {
-        rows.select_nth_unstable_by(last, |a, b| keys.compare(a, b));
+        match keys.is_one_word() {
+            // One wide comparison has no branch.
+            true => rows.select_nth_unstable_by_key(last, |row| u128::from(row.0) << 64 | u128::from(row.1)),
+            false => rows.select_nth_unstable_by(last, |a, b| keys.compare(a, b)),
+        };
     }
     rows.truncate(limit);
     rows
@@ -307,7 +345,7 @@ impl<'a> TopK<'a> {
     /// Keeps the best `wanted` candidates and lowers the threshold.
     fn compact(&self, local: &mut Candidates) -> Result<()> {
         let all = concat_batches(&local.batches, &self.order.layout)?;
-        let rows = least(&self.order.rows(&all, &self.ctx.cancel)?, self.wanted);
+        let rows = least(&self.order.local_keys(&all, &self.ctx.cancel)?, self.wanted);
         let best = gather_batch(&all, &rows.into_iter().map(|(_, row)| row).collect())?;
         if best.rows == self.wanted {
             let last = best.slice(best.rows - 1, 1);

@@ -3,11 +3,13 @@
 use std::cmp::Ordering;
 
 use arrow::array::ArrayRef;
+use arrow::compute::SortOptions;
 use arrow::row::{Row, RowConverter, Rows};
 use rayon::iter::{IndexedParallelIterator, IntoParallelIterator, ParallelIterator};
 use rayon::slice::{ParallelSlice, ParallelSliceMut};
 use stoa_functions::floats::with_one_nan;
 
+use super::packed::{Words, pack, per_piece};
 use super::radix;
 use super::word::{Word, piece};
 use crate::context::PIECE;
@@ -18,57 +20,75 @@ pub(super) const RUN: usize = 32 * 1024;
 /// Rows of a merge between two looks at the cancel token.
 const MERGE_ROWS: usize = 8 * 1024;
 
-/// Keys of rows in arrow's row format, whose bytes compare as the keys do.
+/// Sort keys, either packed into words or in Arrow's row format, whose bytes compare as the keys do.
 pub(crate) struct OrderKeys {
-    /// [`PIECE`] rows each, but the last.
+    /// The row format: [`PIECE`] rows each, but the last. Empty for packed keys.
     pieces: Vec<Rows>,
     word: Word,
+    /// The first word of packed keys.
+    first: Option<Words>,
     /// The second word of each row, where two are all of the keys: ties are decided by one load.
-    pub(super) second: Option<Vec<u64>>,
+    pub(super) second: Option<Words>,
 }
 
 /// A row with the word of its key.
 pub(crate) type Prefixed = (u64, u32);
 
 impl OrderKeys {
-    /// The keys of `rows` rows.
+    /// The keys of `rows` rows in the row format.
     pub fn new(converter: &RowConverter, columns: &[ArrayRef], rows: usize, cancel: &CancelToken) -> Result<OrderKeys> {
-        let convert = |piece: usize| {
-            cancel.check()?;
-            let start = piece * PIECE;
-            let part = |column: &ArrayRef| stoa_functions::by_length(with_one_nan(&column.slice(start, PIECE.min(rows - start))));
+        let pieces = per_piece(rows, cancel, &|start, rows| {
+            let part = |column: &ArrayRef| stoa_functions::by_length(with_one_nan(&column.slice(start, rows)));
             Ok(converter.convert_columns(&columns.iter().map(part).collect::<Vec<_>>())?)
-        };
-        let pieces = rows.div_ceil(PIECE);
-        let pieces: Result<Vec<Rows>> = match pieces {
-            0 | 1 => (0..pieces).map(convert).collect(),
-            _ => (0..pieces).into_par_iter().map(convert).collect(),
-        };
-        let pieces = pieces?;
+        })?;
         let (word, second) = Word::new(&pieces);
         let words = |second: Word| {
-            let mut words = vec![0; rows];
-            let fill = |(words, keys): (&mut [u64], &Rows)| second.fill(keys, words, |slot, _, word| *slot = word);
-            words.par_chunks_mut(PIECE).zip(&pieces).for_each(fill);
-            words
+            per_piece(rows, cancel, &|start, rows| {
+                let mut words = vec![0; rows];
+                second.fill(&pieces[start / PIECE], &mut words, |slot, _, word| *slot = word);
+                Ok(words)
+            })
         };
         // Fewer rows are in the cache.
-        Ok(OrderKeys { word, second: second.filter(|_| pieces.len() > 1).map(words), pieces })
+        let second = second.filter(|_| pieces.len() > 1).map(words).transpose()?.map(Words);
+        Ok(OrderKeys { pieces, word, first: None, second })
     }
 
-    /// The key of a row.
+    /// Packed keys of columns in any encoding, if they fit. They compare only with each other, and have no [`OrderKeys::row`].
+    pub fn packed(columns: &[ArrayRef], options: &[SortOptions], rows: usize, cancel: &CancelToken) -> Result<Option<OrderKeys>> {
+        Ok(pack(columns, options, rows, cancel)?.map(|(first, second)| OrderKeys {
+            pieces: vec![],
+            word: Word::packed(second.is_none()),
+            first: Some(first),
+            second,
+        }))
+    }
+
+    /// Whether rows with equal words have equal keys.
+    pub fn is_one_word(&self) -> bool {
+        self.word.exact
+    }
+
+    /// The key of a row in the row format.
     pub fn row(&self, row: u32) -> Row<'_> {
         self.pieces[row as usize / PIECE].row(row as usize % PIECE)
     }
 
-    /// The key of a row, if its word is not all of it.
-    pub fn rest(&self, row: u32) -> Option<Row<'_>> {
-        (!self.word.exact).then(|| self.row(row))
+    /// The part of a key that orders rows with equal words.
+    pub fn rest(&self, row: u32) -> (u64, Option<Row<'_>>) {
+        match &self.second {
+            Some(second) => (second.get(row), None),
+            None => (0, (!self.word.exact).then(|| self.row(row))),
+        }
     }
 
     /// A row in the form that sorts fast among the rows of these keys.
+    #[inline]
     pub fn prefixed(&self, row: u32) -> Prefixed {
-        (self.word.of(self.row(row).data()), row)
+        match &self.first {
+            Some(first) => (first.get(row), row),
+            None => (self.word.of(self.row(row).data()), row),
+        }
     }
 
     /// The first bytes of the key of a row.
@@ -78,6 +98,14 @@ impl OrderKeys {
 
     /// All rows in that form.
     pub fn all(&self) -> Vec<Prefixed> {
+        if let Some(first) = &self.first {
+            let (rows, prefixed) = (0..first.0.iter().map(Vec::len).sum::<usize>() as u32, |row| (first.get(row), row));
+            return if rows.len() > 2 * RUN {
+                rows.into_par_iter().map(prefixed).collect()
+            } else {
+                rows.map(prefixed).collect()
+            };
+        }
         let mut all = vec![(0, 0); self.pieces.iter().map(Rows::num_rows).sum()];
         let fill = |(piece, (rows, keys)): (usize, (&mut [Prefixed], &Rows))| {
             self.word.fill(keys, rows, |slot, row, word| *slot = (word, (piece * PIECE + row) as u32));
@@ -90,19 +118,23 @@ impl OrderKeys {
     }
 
     /// The order of two rows; equal keys are in the order of the rows.
+    #[inline]
     pub fn compare(&self, a: &Prefixed, b: &Prefixed) -> Ordering {
         a.0.cmp(&b.0).then_with(|| self.compare_rests(a.1, b.1)).then(a.1.cmp(&b.1))
     }
 
     /// The order of the keys of two rows whose words are equal.
+    #[inline]
     fn compare_rests(&self, a: u32, b: u32) -> Ordering {
         match &self.second {
-            Some(second) => second[a as usize].cmp(&second[b as usize]),
-            None => self.rest(a).cmp(&self.rest(b)),
+            Some(second) => second.get(a).cmp(&second.get(b)),
+            None if self.word.exact => Ordering::Equal,
+            None => self.row(a).cmp(&self.row(b)),
         }
     }
 
     /// Whether two rows have equal keys.
+    #[inline]
     pub fn same(&self, a: &Prefixed, b: &Prefixed) -> bool {
         a.0 == b.0 && self.compare_rests(a.1, b.1).is_eq()
     }

@@ -5,7 +5,7 @@
 //! A row's word consists of the bits in which the sort keys differ.
 
 use rayon::iter::{IndexedParallelIterator, IntoParallelIterator, ParallelIterator};
-use rayon::slice::{ParallelSlice, ParallelSliceMut};
+use rayon::slice::ParallelSlice;
 
 use super::order::{Prefixed, RUN};
 use crate::{CancelToken, Result};
@@ -23,7 +23,7 @@ pub(crate) fn sort(rows: &mut [Prefixed], cancel: &CancelToken) -> Result<()> {
         rows.sort_unstable();
         return Ok(());
     }
-    sort_large(rows, &mut vec![(0, 0); rows.len()], cancel)
+    sort_large(rows, cancel)
 }
 
 /// The bits of a word that choose its bucket.
@@ -68,32 +68,39 @@ fn range(rows: &[Prefixed]) -> (u64, u64) {
 }
 
 /// Sorts rows on all threads: each divides pieces of them, whose buckets are then put together and sorted.
-fn sort_large(rows: &mut [Prefixed], scratch: &mut [Prefixed], cancel: &CancelToken) -> Result<()> {
+fn sort_large(rows: &mut [Prefixed], cancel: &CancelToken) -> Result<()> {
     cancel.check()?;
     if rows.len() <= RUN {
-        sort_small(rows, scratch);
+        sort_small(rows, &mut vec![(0, 0); rows.len()]);
         return Ok(());
     }
     let range = rows.par_chunks(RUN).map(range).reduce(|| EMPTY, |a, b| (a.0.min(b.0), a.1.max(b.1)));
     let Some(digit) = Digit::new(range, WIDE_BITS) else {
         return if rows.is_sorted() { Ok(()) } else { super::order::sort(rows, Ord::cmp, cancel) };
     };
-    let pieces = rows.par_chunks(RUN).zip(scratch.par_chunks_mut(RUN));
-    let starts: Vec<Vec<u32>> =
-        pieces.map(|(rows, to)| cancel.check().map(|()| digit.scatter(rows, to))).collect::<Result<_>>()?;
-    let size = |bucket: usize| starts.iter().map(|starts| (starts[bucket + 1] - starts[bucket]) as usize).sum();
+    let pieces = rows.par_chunks(RUN).map(|rows| {
+        // Zeroing brings the memory into the cache faster than scattered writes would.
+        let mut scattered = vec![(0, 0); rows.len()];
+        let starts = digit.scatter(rows, &mut scattered);
+        cancel.check().map(|()| (scattered, starts))
+    });
+    let pieces: Vec<(Vec<Prefixed>, Vec<u32>)> = pieces.collect::<Result<_>>()?;
+    let size = |bucket: usize| pieces.iter().map(|(_, starts)| (starts[bucket + 1] - starts[bucket]) as usize).sum();
     let sizes: Vec<usize> = (0..digit.buckets).map(size).collect();
-    cut(rows, &sizes).into_par_iter().enumerate().try_for_each(|(bucket, mut to)| {
-        for (piece, starts) in scratch.chunks(RUN).zip(&starts) {
+    cut(rows, &sizes).into_par_iter().enumerate().try_for_each(|(bucket, rows)| {
+        let mut filled = 0;
+        for (piece, starts) in &pieces {
             let own = &piece[starts[bucket] as usize..starts[bucket + 1] as usize];
-            let (next, rest) = to.split_at_mut(own.len());
-            next.copy_from_slice(own);
-            to = rest;
+            rows[filled..][..own.len()].copy_from_slice(own);
+            filled += own.len();
         }
-        cancel.check()
+        // A small bucket is still in the cache. Large ones wait until the pieces are freed.
+        if filled <= RUN { sort(rows, cancel) } else { cancel.check() }
     })?;
-    let buckets = cut(rows, &sizes).into_par_iter().zip(cut(scratch, &sizes));
-    buckets.try_for_each(|(rows, scratch)| sort_large(rows, scratch, cancel))
+    drop(pieces);
+    let mut large = cut(rows, &sizes);
+    large.retain(|rows| rows.len() > RUN);
+    large.into_par_iter().try_for_each(|rows| sort_large(rows, cancel))
 }
 
 /// Slices of these sizes.

@@ -34,7 +34,7 @@ impl OrderKeys {
         let word = run[0].0;
         match &self.second {
             Some(second) => {
-                run.iter_mut().for_each(|row| row.0 = second[row.1 as usize]);
+                run.iter_mut().for_each(|row| row.0 = second.get(row.1));
                 sort(run, cancel)?;
             }
             None => self.refine_behind(run, from, cancel)?,

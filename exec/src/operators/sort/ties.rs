@@ -49,7 +49,7 @@ impl Ties {
             rows = self.order.before(&rows, &last)?;
         }
         if rows.rows > self.wanted {
-            let first = least(&self.order.rows(&rows, &CancelToken::default())?, self.wanted);
+            let first = least(&self.order.local_keys(&rows, &CancelToken::default())?, self.wanted);
             rows = gather_batch(&rows, &first.into_iter().map(|(_, row)| row).collect())?;
             self.lower(rows.slice(self.wanted - 1, 1))?;
         }

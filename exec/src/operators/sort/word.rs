@@ -82,6 +82,11 @@ impl Word {
         (word, second)
     }
 
+    /// Describes words that were not extracted from the row format.
+    pub fn packed(exact: bool) -> Word {
+        Word { exact, ..Word::default() }
+    }
+
     /// The word for keys that are the same up to the piece `from`.
     pub fn behind<'k>(keys: impl Iterator<Item = &'k [u8]> + Clone, from: usize) -> Word {
         let Some(first) = keys.clone().next() else { return Word::default() };
