@@ -1,9 +1,9 @@
 //! Windows as pipelines: the input is gathered at once, and the rows are computed when they are read.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use arrow::compute::SortOptions;
-use stoa_plan::{ColumnId, Expr, Field, Frame, Plan, Window, WindowCall, WindowFunction};
+use stoa_plan::{ColumnId, ExchangeKind, Expr, Field, Frame, Node, Plan, Window, WindowCall, WindowFunction};
 
 use crate::operators::aggregate::{constant_argument, for_function};
 use crate::operators::project::Output;
@@ -11,16 +11,30 @@ use crate::operators::window::{Call, Compiled, LaterWindow, Parts};
 use crate::pipeline::later::Later;
 use crate::pipeline::{Operator, Pipeline, Source, Stage};
 use crate::query::executor::{Executor, Scope};
-use crate::{Layout, LayoutColumn, Result};
+use crate::{Error, Layout, LayoutColumn, Result};
+
+/// From this many estimated rows, local fragments feed a window directly. Fewer are gathered first, which keeps the order of ties repeatable.
+const DIRECT_ROWS: f64 = 256.0 * 1024.0;
 
 /// The pipeline over the rows of a window.
 pub(crate) fn open(exec: &Executor<'_>, plan: &Plan, window: &Window, scope: &Scope) -> Result<Pipeline> {
-    let mut pipeline = exec.open(&window.input, scope)?;
-    let compiled = Arc::new(compile(exec, plan, window, &mut pipeline)?);
-    let parts = Parts::new(exec.ctx, &compiled);
-    for mut gathered in pipeline.run(exec.context(), plan.id, &parts)? {
-        parts.flush(&mut gathered)?;
+    let parts = OnceLock::new();
+    let feed = |input: &Plan, scope: &Scope| -> Result<()> {
+        let mut pipeline = exec.open(input, scope)?;
+        let compiled = Arc::new(compile(exec, plan, window, &mut pipeline)?);
+        let parts = parts.get_or_init(|| Parts::new(exec.ctx, &compiled));
+        pipeline.run(exec.context(), plan.id, parts)?.iter_mut().try_for_each(|gathered| parts.flush(gathered))
+    };
+    let is_direct =
+        exec.leaves.is_none() && exec.small.is_none() && !exec.ctx.settings.no_fast_paths && !window.partition_by.is_empty();
+    match &window.input.node {
+        Node::Exchange { input, kind: ExchangeKind::Gather } if is_direct && input.rows >= DIRECT_ROWS => {
+            exec.fragments(input, |scope| feed(input, scope))?;
+        }
+        _ => feed(&window.input, scope)?,
     }
+    let parts = parts.into_inner().ok_or_else(|| Error::Internal("a window without fragments".into()))?;
+    let compiled = parts.compiled.clone();
     exec.recorder.written(plan.id, parts.written());
     let layout = compiled.output.clone();
     let later = LaterWindow { compiled, parts, node: plan.id };

@@ -1,9 +1,9 @@
 //! Puts the rows of a part in order: partitions side by side, the rows of each by the ORDER BY keys.
 
-use std::cmp::Ordering;
+use std::hint::select_unpredictable;
 use std::ops::Range;
 
-use arrow::array::{Array, ArrayRef, UInt32Array};
+use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::SortOptions;
 use arrow::row::{RowConverter, SortField};
 use rayon::prelude::*;
@@ -11,12 +11,11 @@ use rayon::prelude::*;
 use super::compiled::Compiled;
 use super::number;
 use crate::batch::canonical;
-use crate::expression::{Evaluated, Ints, bounds};
 use crate::operators::aggregate::{Choice, Groups, grouped};
 use crate::operators::sort::order::{OrderKeys, Prefixed};
 use crate::operators::sort::radix;
-use crate::{Batch, CancelToken, Result};
-use stoa_plan::{FirstRows, WindowFunction};
+use crate::{Batch, CancelToken, QueryContext, Result};
+use stoa_plan::{DataType, FirstRows, WindowFunction};
 
 /// Rows from which on work is shared between threads.
 const LARGE: usize = 64 * 1024;
@@ -44,13 +43,23 @@ fn ranges(starts: &[u32]) -> impl Iterator<Item = Range<usize>> {
 }
 
 /// The order of the rows, if it is not their own, and where partitions and peers begin in it.
-pub(super) fn arrange(compiled: &Compiled, rows: &Batch, cancel: &CancelToken) -> Result<(Option<UInt32Array>, Arranged)> {
-    let (order, partitions) = partitions(compiled, rows, cancel)?;
-    let (order, arranged) = if compiled.order_by.is_empty() {
-        let peers = partitions.clone();
-        (order, Arranged { partitions, peers })
-    } else {
-        by_keys(compiled, rows, order, partitions, cancel)?
+pub(super) fn arrange(compiled: &Compiled, rows: &Batch, ctx: &QueryContext) -> Result<(Option<UInt32Array>, Arranged)> {
+    let ids = partition_ids(compiled, rows, &ctx.cancel)?;
+    let keys = (!compiled.order_by.is_empty()).then(|| local_keys(compiled, rows, ctx)).transpose()?;
+    if let (Some((ids, count)), Some(keys), Some(first)) = (&ids, &keys, compiled.first)
+        && first.rank == 1
+        && !ctx.settings.no_fast_paths
+    {
+        let (order, partitions) = first_rank(first.by, ids, *count, keys, &ctx.cancel)?;
+        return Ok((Some(order.into()), Arranged { peers: partitions.clone(), partitions }));
+    }
+    let (order, partitions) = match ids.map(|(ids, count)| by_partition(&ids, count)) {
+        Some((order, partitions)) => (Some(order), partitions),
+        None => (None, if rows.rows == 0 { vec![0] } else { vec![0, number(rows.rows)] }),
+    };
+    let (order, arranged) = match keys {
+        Some(keys) => sorted(order, partitions, compiled.first, &keys, &ctx.cancel)?,
+        None => (order, Arranged { peers: partitions.clone(), partitions }),
     };
     let (order, arranged) = match compiled.first {
         Some(first) => first_rows(first, order.as_deref(), &arranged),
@@ -59,23 +68,36 @@ pub(super) fn arrange(compiled: &Compiled, rows: &Batch, cancel: &CancelToken) -
     Ok((order.map(UInt32Array::from), arranged))
 }
 
-/// Sorts the rows of each partition by the ORDER BY keys.
-fn by_keys(
-    compiled: &Compiled,
-    rows: &Batch,
-    order: Option<Vec<u32>>,
-    partitions: Vec<u32>,
+/// The rows with rank 1, and where each partition begins among them. A running minimum per partition replaces the sort.
+fn first_rank(
+    by: WindowFunction,
+    ids: &[u32],
+    count: usize,
+    keys: &OrderKeys,
     cancel: &CancelToken,
-) -> Result<(Option<Vec<u32>>, Arranged)> {
-    let is_own = order.is_none();
-    let partitioned = (order.unwrap_or_else(|| (0..number(rows.rows)).collect()), partitions);
-    let first = compiled.first;
-    let (order, arranged) = match packed(compiled, rows)? {
-        Some(keys) => sorted(partitioned, first, &keys, cancel)?,
-        None => sorted(partitioned, first, &order_keys(compiled, &compiled.order_by, rows, cancel)?, cancel)?,
-    };
-    let is_own = is_own && order.len() == rows.rows && order.is_sorted();
-    Ok(((!is_own).then_some(order), arranged))
+) -> Result<(Vec<u32>, Vec<u32>)> {
+    const UNSEEN: Prefixed = (u64::MAX, u32::MAX);
+    let (all, mut best) = (keys.all(), vec![UNSEEN; count]);
+    for piece in cancel.pieces(ids.len()) {
+        let piece = piece?;
+        for (id, row) in ids[piece.clone()].iter().zip(&all[piece]) {
+            let known = &mut best[*id as usize];
+            if row.0 != known.0 {
+                *known = select_unpredictable(row.0 < known.0, *row, *known);
+            } else if *known == UNSEEN || keys.compare(row, known).is_lt() {
+                *known = *row;
+            }
+        }
+    }
+    if by == WindowFunction::RowNumber {
+        let rows: Vec<u32> = best.iter().map(|row| row.1).filter(|row| *row != UNSEEN.1).collect();
+        let partitions = (0..=number(rows.len())).collect();
+        return Ok((rows, partitions));
+    }
+    let peers = ids.iter().zip(&all).filter(|(id, row)| keys.same(row, &best[**id as usize]));
+    let (ids, rows): (Vec<u32>, Vec<u32>) = peers.map(|(id, row)| (*id, row.1)).unzip();
+    let (order, partitions) = by_partition(&ids, count);
+    Ok((order.into_iter().map(|at| rows[at as usize]).collect(), partitions))
 }
 
 /// The rows up to a rank; those with the last one all, but where rows are numbered.
@@ -109,11 +131,10 @@ fn first_rows(first: FirstRows, order: Option<&[u32]>, all: &Arranged) -> (Optio
     (Some(kept), Arranged { partitions, peers })
 }
 
-/// The rows of all partitions, one behind the other, and where each begins.
-fn partitions(compiled: &Compiled, rows: &Batch, cancel: &CancelToken) -> Result<(Option<Vec<u32>>, Vec<u32>)> {
-    let end = number(rows.rows);
+/// The partition of each row, and the number of partitions. `None` without PARTITION BY.
+fn partition_ids(compiled: &Compiled, rows: &Batch, cancel: &CancelToken) -> Result<Option<(Vec<u32>, usize)>> {
     if compiled.partition_by.is_empty() {
-        return Ok((None, if end == 0 { vec![0] } else { vec![0, end] }));
+        return Ok(None);
     }
     let columns = &compiled.layout.columns;
     let types: Vec<_> = compiled.partition_by.iter().map(|at| (columns[*at].field.ty, columns[*at].bounds)).collect();
@@ -123,74 +144,41 @@ fn partitions(compiled: &Compiled, rows: &Batch, cancel: &CancelToken) -> Result
     let mut ids = vec![];
     let mut groups = Groups::new(&types, choice)?;
     groups.assign(&keys, rows.rows, &mut ids)?;
-    let (order, mut starts) = grouped(&ids, groups.len());
+    Ok(Some((ids, groups.len())))
+}
+
+/// The rows ordered by partition, and where each partition begins.
+fn by_partition(ids: &[u32], count: usize) -> (Vec<u32>, Vec<u32>) {
+    let (order, mut starts) = grouped(ids, count);
     starts.dedup();
-    Ok((Some(order), starts.into_iter().map(number).collect()))
+    (order, starts.into_iter().map(number).collect())
 }
 
-/// The ORDER BY keys of rows, each as a word.
-trait Keys: Sync {
-    fn of(&self, row: u32) -> Prefixed;
-    fn compare(&self, a: &Prefixed, b: &Prefixed) -> Ordering;
-    fn same(&self, a: &Prefixed, b: &Prefixed) -> bool;
-    fn sort(&self, rows: &mut [Prefixed], cancel: &CancelToken) -> Result<()>;
-}
-
-/// Words that are all of their keys.
-impl Keys for Vec<u64> {
-    fn of(&self, row: u32) -> Prefixed {
-        (self[row as usize], row)
-    }
-
-    fn compare(&self, a: &Prefixed, b: &Prefixed) -> Ordering {
-        a.cmp(b)
-    }
-
-    fn same(&self, a: &Prefixed, b: &Prefixed) -> bool {
-        a.0 == b.0
-    }
-
-    fn sort(&self, rows: &mut [Prefixed], cancel: &CancelToken) -> Result<()> {
-        if rows.is_sorted() { Ok(()) } else { radix::sort(rows, cancel) }
-    }
-}
-
-impl Keys for OrderKeys {
-    fn of(&self, row: u32) -> Prefixed {
-        self.prefixed(row)
-    }
-
-    fn compare(&self, a: &Prefixed, b: &Prefixed) -> Ordering {
-        OrderKeys::compare(self, a, b)
-    }
-
-    fn same(&self, a: &Prefixed, b: &Prefixed) -> bool {
-        OrderKeys::same(self, a, b)
-    }
-
-    fn sort(&self, rows: &mut [Prefixed], cancel: &CancelToken) -> Result<()> {
-        self.sort_unless_sorted(rows, cancel)
-    }
-}
-
-/// Sorts the rows of each partition, of which the first ranks may be enough. Large ones use all threads.
+/// Sorts the rows of each partition, of which the first ranks may be enough. Large ones use all threads. An order of `None` is the input order.
 fn sorted(
-    (rows, partitions): (Vec<u32>, Vec<u32>),
+    order: Option<Vec<u32>>,
+    partitions: Vec<u32>,
     first: Option<FirstRows>,
-    by: &impl Keys,
+    by: &OrderKeys,
     cancel: &CancelToken,
-) -> Result<(Vec<u32>, Arranged)> {
-    let mut keys: Vec<Prefixed> = match rows.len() > LARGE {
-        true => rows.into_par_iter().map(|row| by.of(row)).collect(),
-        false => rows.into_iter().map(|row| by.of(row)).collect(),
+) -> Result<(Option<Vec<u32>>, Arranged)> {
+    let mut keys: Vec<Prefixed> = match order {
+        None => by.all(),
+        Some(rows) if rows.len() > LARGE => rows.into_par_iter().map(|row| by.prefixed(row)).collect(),
+        Some(rows) => rows.into_iter().map(|row| by.prefixed(row)).collect(),
     };
+    let rows = keys.len();
     let partitions = match first {
         Some(first) => select(first, &mut keys, partitions, by, cancel)?,
         None => partitions,
     };
     let mut peers = Vec::new();
     for partition in ranges(&partitions) {
-        by.sort(&mut keys[partition.clone()], cancel)?;
+        match &mut keys[partition.clone()] {
+            own if !by.is_one_word() => by.sort_unless_sorted(own, cancel)?,
+            own if own.is_sorted() => {}
+            own => radix::sort(own, cancel)?,
+        }
         peers.push(number(partition.start));
         let (others, begins) = (partition.start + 1..partition.end, |at: &usize| !by.same(&keys[at - 1], &keys[*at]));
         match partition.len() > LARGE {
@@ -199,7 +187,12 @@ fn sorted(
         }
     }
     peers.push(number(keys.len()));
-    Ok((keys.iter().map(|key| key.1).collect(), Arranged { partitions, peers }))
+    let order = match keys.len() {
+        kept if kept == rows && keys.is_sorted_by_key(|key| key.1) => None,
+        kept if kept > LARGE => Some(keys.par_iter().map(|key| key.1).collect()),
+        _ => Some(keys.iter().map(|key| key.1).collect()),
+    };
+    Ok((order, Arranged { partitions, peers }))
 }
 
 /// Keeps the rows of each partition that can have one of the first ranks: the others need no sorting. Gives where partitions begin then.
@@ -207,7 +200,7 @@ fn select(
     first: FirstRows,
     keys: &mut Vec<Prefixed>,
     partitions: Vec<u32>,
-    by: &impl Keys,
+    by: &OrderKeys,
     cancel: &CancelToken,
 ) -> Result<Vec<u32>> {
     let wanted = usize::try_from(first.rank).unwrap_or(usize::MAX);
@@ -249,39 +242,20 @@ pub(super) fn order_keys(
     OrderKeys::new(&RowConverter::new(fields)?, &columns, rows.rows, cancel)
 }
 
-/// The ORDER BY keys of each row in one word that compares as they do, if their bounds leave room.
-fn packed(compiled: &Compiled, rows: &Batch) -> Result<Option<Vec<u64>>> {
-    let (mut words, mut free) = (vec![0; rows.rows], 64);
-    for (at, options) in &compiled.order_by {
-        let column = &compiled.layout.columns[*at];
-        let Some(range) = bounds::effective(column.bounds, column.field.ty).filter(|range| bounds::fits_i64(*range)) else {
-            return Ok(None);
+/// The ORDER BY keys, for comparisons among these rows.
+fn local_keys(compiled: &Compiled, rows: &Batch, ctx: &QueryContext) -> Result<OrderKeys> {
+    if !ctx.settings.no_fast_paths {
+        let column = |(at, _): &(usize, SortOptions)| match compiled.layout.columns[*at].field.ty {
+            ty @ (DataType::Float32 | DataType::Float64) => {
+                Ok(stoa_functions::floats::normalized(&canonical(&rows.columns[*at], ty)?))
+            }
+            _ => Ok(rows.columns[*at].clone()),
         };
-        let (low, high) = (range.0.min(range.1), range.1);
-        let values = rows.columns[*at].logical_null_count() > 0;
-        // A code for each value, and one for NULL.
-        let codes = (high - low + 1 + i128::from(values)).max(1);
-        let bits = 128 - (codes - 1).leading_zeros();
-        if bits > free {
-            return Ok(None);
-        }
-        free -= bits;
-        let shift = free % 64;
-        let ints = Ints::<i64>::of(&Evaluated::Array(rows.columns[*at].clone()))?;
-        let first = u64::from(values && options.nulls_first);
-        let null = if options.nulls_first { 0 } else { (codes - 1) as u64 };
-        let (low, high) = (low as i64, high as i64);
-        let code = |value: i64| match options.descending {
-            false => (value.wrapping_sub(low) as u64).wrapping_add(first),
-            true => (high.wrapping_sub(value) as u64).wrapping_add(first),
-        };
-        let ints_of = ints.slice().unwrap_or_default();
-        match ints.nulls.as_ref().filter(|nulls| nulls.null_count() > 0) {
-            None => words.iter_mut().zip(ints_of).for_each(|(word, value)| *word |= code(*value) << shift),
-            Some(nulls) => words.iter_mut().zip(ints_of).zip(nulls.iter()).for_each(|((word, value), valid)| {
-                *word |= if valid { code(*value) } else { null } << shift;
-            }),
+        let columns = compiled.order_by.iter().map(column).collect::<Result<Vec<_>>>()?;
+        let options: Vec<SortOptions> = compiled.order_by.iter().map(|key| key.1).collect();
+        if let Some(keys) = OrderKeys::packed(&columns, &options, rows.rows, &ctx.cancel)? {
+            return Ok(keys);
         }
     }
-    Ok(Some(words))
+    order_keys(compiled, &compiled.order_by, rows, &ctx.cancel)
 }

@@ -23,6 +23,14 @@ pub(crate) struct Compiled {
 }
 
 impl Compiled {
+    /// Whether the window only numbers the rows in their input order.
+    pub fn is_streaming(&self) -> bool {
+        self.partition_by.is_empty()
+            && self.order_by.is_empty()
+            && self.first.is_none()
+            && self.calls.iter().all(|call| call.function == WindowFunction::RowNumber)
+    }
+
     /// The frame of a call that returns many different strings or lists, each up to the size of the partition.
     pub fn growing_frame(&self, call: &Call) -> Option<&Frame> {
         let frame = &self.frames[call.frame?];

@@ -32,11 +32,11 @@ mod whole;
 use std::sync::Arc;
 use std::time::Instant;
 
-use arrow::array::ArrayRef;
-use stoa_plan::{NodeId, WindowFunction};
+use arrow::array::{ArrayRef, NullArray, UInt32Array};
+use stoa_plan::{FrameUnits, NodeId, WindowFunction};
 
 use crate::batch::canonical;
-use crate::batch::columns::{gather_batch, own_bytes};
+use crate::batch::columns::{SameCodes, gather, own_bytes};
 use crate::context::OperatorContext;
 use crate::context::profile::LocalCounts;
 use crate::operators::Each;
@@ -95,6 +95,7 @@ impl LaterWindow {
                 drop(rows);
                 emit(all)
             }
+            Partitions::Streamed(rows) => ranks::stream_row_numbers(&self.compiled, rows, &mut emit),
             Partitions::Oversized(rows) => chunks::compute(&self.compiled, (context, self.node), rows, &mut emit),
         })
     }
@@ -128,11 +129,27 @@ impl Compiled {
         Ok(bytes)
     }
 
+    /// The rows in an order. Columns that were only needed to find that order become NULL.
+    fn reordered(&self, rows: &Batch, order: &UInt32Array) -> Result<Batch> {
+        let range_key = self.order_by.first().filter(|_| self.frames.iter().any(|frame| frame.units == FrameUnits::Range));
+        let is_read = |at: usize| {
+            at < self.payload
+                || range_key.is_some_and(|key| key.0 == at)
+                || self.calls.iter().any(|call| call.args.contains(&at) || call.filter == Some(at))
+        };
+        let mut codes = SameCodes::default();
+        let columns = rows.columns.iter().enumerate().map(|(at, own)| match is_read(at) {
+            true => codes.column(own, |own| gather(own, order)),
+            false => Ok(column(NullArray::new(order.len()))),
+        });
+        Ok(Batch { columns: columns.collect::<Result<_>>()?, rows: order.len() })
+    }
+
     /// The output columns of whole partitions.
     fn compute(&self, rows: &Batch, ctx: &QueryContext) -> Result<Batch> {
         ctx.cancel.check()?;
-        let (order, places) = arrange::arrange(self, rows, &ctx.cancel)?;
-        let rows = order.map_or(Ok(rows.clone()), |order| gather_batch(rows, &order))?;
+        let (order, places) = arrange::arrange(self, rows, ctx)?;
+        let rows = order.map_or(Ok(rows.clone()), |order| self.reordered(rows, &order))?;
         let sorted = Sorted { rows, places, ctx };
         let frames = self.frames.iter().map(|frame| Frames::new(frame, self, &sorted)).collect::<Result<Vec<_>>>()?;
         let mut columns: Vec<ArrayRef> = sorted.rows.columns[..self.payload].to_vec();

@@ -5,9 +5,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-use arrow::array::{ArrayRef, AsArray, UInt64Array};
+use arrow::array::ArrayRef;
 use arrow::buffer::ScalarBuffer;
-use arrow::datatypes::UInt64Type;
 use parking_lot::Mutex;
 use stoa_plan::DataType;
 
@@ -22,8 +21,8 @@ use crate::operators::radix::{PARTS, Scatter, Share};
 use crate::operators::sink::Sink;
 use crate::{Batch, Error, QueryContext, Reservation, Result};
 
-/// Rows that one worker gathers before it scatters them.
-const SCATTERED: usize = 256 * 1024;
+/// Rows that one worker gathers before it scatters them. A column of them fits the L2 cache.
+const SCATTERED: usize = 64 * 1024;
 /// Rows among which a worker looks for the first ones: few, since that is in vain where partitions are small.
 const THINNED: usize = 32 * 1024;
 
@@ -31,7 +30,7 @@ const THINNED: usize = 32 * 1024;
 pub(crate) struct Parts {
     ctx: QueryContext,
     /// Without PARTITION BY keys there is one part.
-    compiled: Arc<Compiled>,
+    pub compiled: Arc<Compiled>,
     /// Whether only first rows are wanted, and most rows have been none so far.
     thins: AtomicBool,
     format: KeyFormat,
@@ -55,6 +54,8 @@ pub(crate) struct Gathered {
 pub(super) enum Partitions<'a> {
     /// With the memory to compute them.
     Loaded(Batch, Reservation),
+    /// The input of a streaming window.
+    Streamed(&'a mut dyn Iterator<Item = Result<Batch>>),
     /// Too many for memory.
     Oversized(&'a mut dyn Iterator<Item = Result<Batch>>),
 }
@@ -95,8 +96,7 @@ impl Parts {
         let columns = &compiled.layout.columns;
         let keys: Vec<_> = compiled.partition_by.iter().map(|at| (columns[*at].field.ty, columns[*at].bounds)).collect();
         let count = if keys.is_empty() { 1 } else { PARTS };
-        let mut types: Vec<DataType> = columns.iter().map(|column| column.field.ty).collect();
-        types.extend((!keys.is_empty()).then_some(DataType::UInt64));
+        let types: Vec<DataType> = columns.iter().map(|column| column.field.ty).collect();
         Parts {
             ctx: ctx.clone(),
             compiled: compiled.clone(),
@@ -128,8 +128,8 @@ impl Parts {
     /// Keeps the first rows of each partition among those that a worker has gathered: a row has no higher rank among some rows than among
     /// all. Whether they are so few that they stay with the worker, to be compared with the next ones.
     fn thin(&self, gathered: &mut Gathered) -> Result<bool> {
-        let all = concat_typed(&gathered.batches, &self.types[..self.compiled.layout.columns.len()])?;
-        let (Some(first), _) = arrange(&self.compiled, &all, &self.ctx.cancel)? else { return Ok(false) };
+        let all = concat_typed(&gathered.batches, &self.types)?;
+        let (Some(first), _) = arrange(&self.compiled, &all, &self.ctx)? else { return Ok(false) };
         if first.len() * 2 > all.rows {
             self.thins.store(false, Ordering::Relaxed);
             return Ok(false);
@@ -160,18 +160,21 @@ impl Parts {
         if self.compiled.partition_by.is_empty() {
             return batches.into_iter().try_for_each(|batch| self.add(0, batch, fits));
         }
-        let mut all = concat_typed(&batches, &self.types[..self.types.len() - 1])?;
+        let all = concat_typed(&batches, &self.types)?;
         drop(batches);
-        let keys: Vec<ArrayRef> = self.compiled.partition_by.iter().map(|at| all.columns[*at].clone()).collect();
-        let hashes = self.format.hashes(&self.format.encode(&keys, rows)?, rows)?;
-        let scatter = Scatter::new(&hashes);
-        all.columns.push(Arc::new(UInt64Array::from(hashes)));
+        let scatter = Scatter::new(&self.hashes(&all)?);
         let all = scatter.batch(&all)?;
         for (part, range) in scatter.parts.into_iter().enumerate().filter(|(_, range)| !range.is_empty()) {
             self.ctx.cancel.check()?;
             self.add(part, all.slice(range.start, range.len()), fits)?;
         }
         Ok(())
+    }
+
+    /// The hashes of the PARTITION BY keys. They are not stored, because only oversized parts need them again.
+    fn hashes(&self, rows: &Batch) -> Result<ScalarBuffer<u64>> {
+        let keys: Vec<ArrayRef> = self.compiled.partition_by.iter().map(|at| rows.columns[*at].clone()).collect();
+        Ok(self.format.hashes(&self.format.encode(&keys, rows.rows)?, rows.rows)?.into())
     }
 
     fn add(&self, part: usize, batch: Batch, in_memory: bool) -> Result<()> {
@@ -209,6 +212,9 @@ impl Parts {
         if held.is_empty() {
             return Ok(());
         }
+        if self.compiled.is_streaming() && !self.ctx.settings.no_fast_paths {
+            return each(Partitions::Streamed(&mut held.into_iter().map(|held| held.load()))).map(drop);
+        }
         let on_disk = held.iter().any(Held::is_on_disk);
         let mut work = |share: Share, held: &Vec<Held>| {
             let divisible = on_disk && !self.compiled.partition_by.is_empty() && share.is_divisible();
@@ -220,17 +226,16 @@ impl Parts {
             }
         };
         let rewrite = |share: Share, held: &Vec<Held>| {
-            share.rewritten(&self.ctx, held.iter().map(Held::load), last_hashes, |batch| self.store(batch))
+            share.rewritten(&self.ctx, held.iter().map(Held::load), |batch| self.hashes(batch), |batch| self.store(batch))
         };
         Share::default().each(&held, &mut work, &rewrite).map(drop)
     }
 
-    /// The rows of a share in one batch, without their hashes.
+    /// The rows of a share in one batch.
     fn read(&self, held: &Held, share: Share) -> Result<Batch> {
         self.ctx.cancel.check()?;
-        let mut batch = held.load()?;
-        let chosen = if share.bits > 0 { share.rows(&last_hashes(&batch)?) } else { None };
-        batch.columns.truncate(self.compiled.layout.columns.len());
+        let batch = held.load()?;
+        let chosen = if share.bits > 0 { share.rows(&self.hashes(&batch)?) } else { None };
         chosen.map_or(Ok(batch.clone()), |chosen| gather_batch(&batch, &chosen))
     }
 
@@ -264,7 +269,7 @@ impl Parts {
         if u32::try_from(rows).is_err() {
             return Err(Error::Unsupported("4 billion rows in one partition of a window".into()));
         }
-        let rows = concat_typed(&batches, &self.types[..self.compiled.layout.columns.len()])?;
+        let rows = concat_typed(&batches, &self.types)?;
         match memory.resize(self.compiled.room(rows.rows, distinct_bytes(&rows))) {
             Err(_) if can_spill => Ok(Load::Spill),
             grown => grown.map(|()| Load::Done(rows, memory)),
@@ -279,10 +284,4 @@ impl Parts {
         let workers = rayon::current_num_threads().max(1);
         self.compiled.room(rows, bytes).saturating_add(bytes) > self.ctx.memory.limit() / 2 / workers
     }
-}
-
-/// The hashes of rows, which are their last column.
-fn last_hashes(batch: &Batch) -> Result<ScalarBuffer<u64>> {
-    let hashes = batch.columns.last().and_then(|hashes| hashes.as_primitive_opt::<UInt64Type>());
-    hashes.map(|hashes| hashes.values().clone()).ok_or_else(|| Error::Internal("rows in parts have no hashes".into()))
 }

@@ -6,9 +6,10 @@ use arrow::array::{Array, ArrayRef, AsArray, Float64Array, Int64Array};
 use arrow::datatypes::Int64Type;
 use stoa_plan::WindowFunction;
 
-use super::{Call, Sorted, column as boxed};
+use super::{Call, Compiled, Sorted, column as boxed};
 use crate::expression::from_i64;
-use crate::{Error, Result};
+use crate::operators::Each;
+use crate::{Batch, Error, Result};
 
 pub(super) fn column(call: &Call, sorted: &Sorted<'_>) -> Result<ArrayRef> {
     use WindowFunction::{CumeDist, DenseRank, Ntile, PercentRank, Rank, RowNumber};
@@ -35,6 +36,27 @@ pub(super) fn column(call: &Call, sorted: &Sorted<'_>) -> Result<ArrayRef> {
         other => return Err(Error::Internal(format!("{} is not a rank", other.name()))),
     }
     from_i64(ranks, None, call.ty)
+}
+
+/// Computes a streaming window batch by batch. Returns false once `emit` does.
+pub(super) fn stream_row_numbers(
+    compiled: &Compiled,
+    rows: &mut dyn Iterator<Item = Result<Batch>>,
+    emit: &mut Each<'_>,
+) -> Result<bool> {
+    let mut next = 1;
+    for batch in rows {
+        let mut batch = batch?;
+        batch.columns.truncate(compiled.payload);
+        for call in &compiled.calls {
+            batch.columns.push(from_i64((0..batch.rows).map(|row| next + row as i64).collect(), None, call.ty)?);
+        }
+        next += batch.rows as i64;
+        if !emit(batch)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// The position of a chunk in its spilled partition.
