@@ -2,13 +2,14 @@
 
 use std::sync::LazyLock;
 
-use arrow::array::ArrayRef;
+use arrow::array::{ArrayRef, ByteView};
 use arrow::buffer::Buffer;
 use stoa_kernels::elementwise;
 use stoa_kernels::views::INLINE;
 
 use crate::Result;
 use crate::arguments::Arguments;
+use crate::masks::{passing, rows_of};
 use crate::results::text_array;
 
 /// Characters that take one or two bytes: the Latin, Greek and Cyrillic letters are among them.
@@ -43,6 +44,13 @@ fn case(arguments: &Arguments<'_>, first: u8, letters: &[Option<char>], all: fn(
     if arguments.is_column(0) && texts.are_ascii() {
         return ascii_case(arguments, first);
     }
+    let held: usize = texts.buffers().iter().map(Buffer::len).sum();
+    if arguments.is_column(0) && held <= 2 * texts.views().iter().map(|view| *view as u32 as usize).sum::<usize>() {
+        arguments.account(held)?;
+        if let Some((views, buffers)) = same_length_case(texts.views(), texts.buffers(), first, letters) {
+            return Ok(text_array(views, buffers, arguments.nulls.clone()));
+        }
+    }
     let ascii: fn(&mut str) = if first == b'a' { str::make_ascii_uppercase } else { str::make_ascii_lowercase };
     arguments.write_texts(|row, out| {
         let (text, start) = (texts.at(row), out.len());
@@ -73,6 +81,49 @@ fn ascii_case(arguments: &Arguments<'_>, first: u8) -> Result<ArrayRef> {
         view ^ (flips(rest) << 64 | flips(view as u64 >> 32) << 32)
     });
     Ok(text_array(views, buffers.collect(), arguments.nulls.clone()))
+}
+
+/// Converts whole buffers and views of any script. `None` if a character changes its length or the table does not decide it.
+fn same_length_case(views: &[u128], buffers: &[Buffer], first: u8, letters: &[Option<char>]) -> Option<(Vec<u128>, Vec<Buffer>)> {
+    let buffers = buffers.iter().map(|own| same_length_bytes(own, first, letters)).collect::<Option<Vec<_>>>()?;
+    // The length of an inline string is no letter, and separates it from the previous one.
+    let inline = elementwise::map(views, |view| std::hint::select_unpredictable(view as u32 <= INLINE, view, 0).to_le_bytes());
+    let inline = same_length_bytes(inline.as_flattened(), first, letters)?;
+    let mut converted = elementwise::map(inline.as_chunks::<16>().0, u128::from_le_bytes);
+    for row in rows_of(&passing(views, |view| view as u32 > INLINE)) {
+        let view = ByteView::from(views[row as usize]);
+        let prefix = buffers.get(view.buffer_index as usize)?.get(view.offset as usize..)?.first_chunk()?;
+        converted[row as usize] = ByteView { prefix: u32::from_le_bytes(*prefix), ..view }.as_u128();
+    }
+    Some((converted, buffers.into_iter().map(Buffer::from_vec).collect()))
+}
+
+/// Converts all ASCII letters in one pass, then patches the other characters. The bytes between strings need not be UTF-8: a lead byte is
+/// only changed together with a continuation byte, which cannot begin a string.
+fn same_length_bytes(bytes: &[u8], first: u8, letters: &[Option<char>]) -> Option<Vec<u8>> {
+    const STEP: usize = 8 << 10;
+    let mut out = Vec::with_capacity(bytes.len());
+    for (start, chunk) in (0..).step_by(STEP).zip(bytes.chunks(STEP)) {
+        // One byte ahead, for a character that crosses into the next chunk.
+        let ahead = &bytes[out.len()..bytes.len().min(start + STEP + 1)];
+        out.extend(elementwise::map(ahead, move |byte| byte ^ (u8::from(byte.wrapping_sub(first) < 26) << 5)));
+        // The lead bytes E3 to E9 are those of U+3000 to U+9FFF, which have no case.
+        for at in rows_of(&passing(chunk, |byte| (byte >= 0xc2) & !(0xe3..=0xe9).contains(&byte))) {
+            let at = start + at as usize;
+            let (lead, Some(next @ 0x80..=0xbf)) = (bytes[at], bytes.get(at + 1).copied()) else { continue };
+            match (lead, next) {
+                (..0xe0, _) => {
+                    let other = letters[usize::from(lead & 0x1f) << 6 | usize::from(next & 0x3f)]
+                        .filter(|other| other.len_utf8() == 2)?;
+                    out[at..at + 2].copy_from_slice(&[0xc0 | (other as u32 >> 6) as u8, 0x80 | (other as u8 & 0x3f)]);
+                }
+                // Indic scripts and Thai, punctuation, Hangul and emoji.
+                (0xe0 | 0xeb..=0xed, _) | (0xe2, ..=0x83) | (0xea, 0xb0..) | (0xf0, 0x9f) => {}
+                _ => return None,
+            }
+        }
+    }
+    Some(out)
 }
 
 /// Appends a text in the other case; `None` at a character that the table does not decide.
@@ -141,6 +192,25 @@ fn sound(letter: char) -> Option<char> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn whole_buffers_are_converted_as_unicode_defines() {
+        use arrow::array::{AsArray, StringViewArray};
+        for (first, letters, expected) in
+            [(b'a', &CAPITALS, str::to_uppercase as fn(&str) -> String), (b'A', &SMALL, str::to_lowercase)]
+        {
+            let is_decided = |text: &String| same_length_bytes(text.as_bytes(), first, letters).is_some();
+            let decided = ('\0'..'\u{20000}').map(String::from).filter(is_decided);
+            let texts: Vec<String> = decided.enumerate().map(|(row, text)| text + &"aZяЖ".repeat(row % 4)).collect();
+            assert!(texts.len() > 40_000);
+            let array = StringViewArray::from_iter_values(&texts);
+            let (views, buffers) = same_length_case(array.views(), array.data_buffers(), first, letters).unwrap();
+            let found = text_array(views, buffers, None);
+            found.to_data().validate_full().unwrap();
+            assert!(found.as_string_view().iter().flatten().eq(texts.iter().map(|text| expected(text))));
+        }
+        assert_eq!(same_length_bytes(b"\xd0a\xd0", b'a', &CAPITALS).unwrap(), b"\xd0A\xd0");
+    }
 
     #[test]
     fn the_tables_agree_with_unicode_on_every_character_that_they_decide() {
