@@ -210,6 +210,13 @@ impl IntFold {
             }
             return Ok(());
         }
+        // Narrow values are compared in their own width.
+        if let (Ids::One(_), Fold::Min | Fold::Max, Some(..8)) = (ids, self.fold, values.data_type().primitive_width())
+            && let Some((low, high)) = crate::Bounds::of([values]).range
+        {
+            self.update_small(&Ids::One(2), &[low as i64, high as i64]);
+            return Ok(());
+        }
         let ints = Ints::<i64>::of(&value)?;
         // In place of NULL stands the value that changes nothing.
         self.update_small(ids, &or_else(ints.slice().unwrap_or_default(), ints.nulls.as_ref(), self.fold.start()));
