@@ -316,7 +316,9 @@ impl Sink for TopK<'_> {
             local.rows += batch.rows;
             local.batches.push(batch);
         }
-        if local.rows >= self.wanted.saturating_mul(2).max(1024) {
+        // After a selective filter, the scan would otherwise get its threshold late or never.
+        let is_sparse = self.scanned.is_some() && local.batches.len() >= 8;
+        if local.rows >= self.wanted.saturating_mul(2) && (local.rows >= 1024 || is_sparse) {
             self.compact(local)?;
         }
         Ok(true)
