@@ -1,7 +1,7 @@
 //! An index over sparse integer codes, which are partitioned by their high bits.
 //!
 //! Unlike a hash table it preserves locality: clustered codes are built and looked up sequentially. It stores only the low bits of each
-//! code, and compares those of a bucket at once. Skewed codes are declined.
+//! code, and compares those of a bucket at once. Skewed codes make it slow.
 
 use std::hint::select_unpredictable;
 
@@ -12,16 +12,13 @@ use crate::prefetch;
 pub const ABSENT: u64 = u64::MAX;
 /// Bytes of entries that are compared at once.
 const STEP: usize = 32;
-/// The most entries of any bucket, and of the bucket of an average entry.
-const LARGEST: u32 = 128;
-const TYPICAL: u64 = 16;
 /// Lookups between the prefetch of a bucket and its use.
 const AHEAD: usize = 16;
 /// Codes whose buckets are located together.
 const CHUNK: usize = 512;
 
 /// Codes in the order of their buckets.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct Buckets {
     /// A code's bucket is `code >> shift`.
     shift: u32,
@@ -34,40 +31,36 @@ pub struct Buckets {
 }
 
 impl Buckets {
-    /// Indexes codes that are below `limit` or [`ABSENT`]. `None` if they are too sparse or skewed.
+    /// Bytes that follow the last entry.
+    pub const PADDING: usize = STEP;
+
+    /// The low bits that the codes of a bucket differ in, for so many codes below `limit`. `None` if they are too sparse.
+    pub fn shift(codes: usize, limit: u64) -> Option<u32> {
+        let shift = (limit / u64::from(u32::try_from(codes).ok()?.max(1))).max(1).ilog2() + 1;
+        (shift <= u32::BITS).then_some(shift)
+    }
+
+    /// Bytes of an entry.
+    pub fn width(shift: u32) -> usize {
+        if shift <= u16::BITS { 2 } else { 4 }
+    }
+
+    /// Indexes codes that are below `limit` or [`ABSENT`]. This specifies the layout for builders that use [`Buckets::from_parts`].
     pub fn new(codes: &[u64], limit: u64) -> Option<Buckets> {
-        let shift = (limit / u64::from(u32::try_from(codes.len()).ok()?.max(1))).max(1).ilog2() + 1;
-        if shift > u32::BITS {
-            return None;
-        }
-        let mut offsets = vec![0u32; (limit >> shift) as usize + 3];
-        let present = || codes.iter().copied().filter(move |code| *code < limit);
-        for code in present() {
-            let count = &mut offsets[(code >> shift) as usize];
-            *count += 1;
-            if *count > LARGEST {
-                return None;
-            }
-        }
-        let (mut sum, mut squares) = (0, 0);
-        for offset in &mut offsets {
-            (sum, squares) = (sum + *offset, squares + u64::from(*offset * *offset));
-            *offset = sum;
-        }
-        if squares > TYPICAL * u64::from(sum) {
-            return None;
-        }
-        let width = if shift <= u16::BITS { 2 } else { 4 };
-        let mut entries = vec![0; sum as usize * width + STEP];
-        for code in present().rev() {
-            let offset = &mut offsets[(code >> shift) as usize];
-            *offset -= 1;
-            match width {
-                2 => entries.as_chunks_mut().0[*offset as usize] = (code as u16).to_le_bytes(),
-                _ => entries.as_chunks_mut().0[*offset as usize] = (code as u32).to_le_bytes(),
-            }
-        }
-        Some(Buckets { shift, offsets, width, entries })
+        let shift = Buckets::shift(codes.len(), limit)?;
+        let mut codes: Vec<u64> = codes.iter().copied().filter(|code| *code < limit).collect();
+        codes.sort_by_key(|code| code >> shift);
+        let offsets = (0..(limit >> shift) + 3).map(|bucket| codes.partition_point(|code| code >> shift < bucket) as u32);
+        let entries = codes.iter().flat_map(|code| code.to_le_bytes().into_iter().take(Buckets::width(shift)));
+        Some(Buckets::from_parts(shift, offsets.collect(), entries.chain([0; STEP]).collect()))
+    }
+
+    /// An index of filled buckets. Panics if the offsets do not fit the entries.
+    pub fn from_parts(shift: u32, offsets: Vec<u32>, entries: Vec<u8>) -> Buckets {
+        let width = Buckets::width(shift);
+        let fits = matches!(offsets[..], [.., start, end] if start == end && end as usize * width + STEP == entries.len());
+        assert!(fits && offsets.is_sorted(), "offsets ascend to an empty last bucket");
+        Buckets { shift, offsets, width, entries }
     }
 
     /// The number of entries, which all positions are below.

@@ -66,5 +66,5 @@ fn buckets_give_each_code_its_own_position() {
             }
         }
     }
-    assert!(Buckets::new(&[7; 100], 1000).is_none() && Buckets::new(&[7], 1 << 40).is_none());
+    assert!(Buckets::new(&[7], 1 << 40).is_none());
 }

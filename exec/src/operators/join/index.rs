@@ -89,7 +89,7 @@ impl Index {
             Question::Compares(comparison, values) => Index::Extremes(Extremes::new(&codes, slots, values, comparison)),
             _ if codes.iter().copied().eq(0..codes.len() as u64) => Index::Identity(codes.len()),
             _ => {
-                let pieces = Pieces::of_codes(&codes, slots);
+                let pieces = Pieces::of_codes(&codes, 0, slots);
                 drop(codes);
                 return Indexer::new(pieces, ctx)?.finish(question);
             }

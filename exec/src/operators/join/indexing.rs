@@ -98,7 +98,7 @@ impl<'a> Indexer<'a> {
         let shares = split(&mut array, self.parts.iter().map(|part| part.slots(ranks.is_some())));
         let tasks: Vec<_> = self.parts.iter().zip(shares).collect();
         map_tasks::<_, _, Result<()>>(tasks, self.pieces.rows, |(part, mut share)| {
-            self.visit(part, ranks, &mut |slots, rows| share.store(slots, rows))
+            self.visit(part, ranks, &mut |slots, rows| share.store(slots, rows, 1))
         })?;
         Ok(Index::DenseUnique(array))
     }
@@ -111,11 +111,8 @@ impl<'a> Indexer<'a> {
         let tasks: Vec<_> = self.parts.iter().zip(cursors).zip(entries).collect();
         map_tasks::<_, _, Result<()>>(tasks, self.pieces.rows, |((part, mut cursors), mut entries)| -> Result<()> {
             self.visit(part, ranks, &mut |slots, _| cursors.count(slots))?;
-            let mut sum = entries.first;
-            for cursor in cursors.values.iter_mut() {
-                (*cursor, sum) = (sum, sum + *cursor);
-            }
-            self.visit(part, ranks, &mut |slots, rows| cursors.append(slots, rows, &mut entries))
+            cursors.accumulate(entries.first);
+            self.visit(part, ranks, &mut |slots, rows| entries.store(&cursors.advance(slots), rows, 0))
         })?;
         offsets[slots + 1] = rows.len() as u32;
         Ok(Index::Dense { offsets, rows })
@@ -134,12 +131,12 @@ fn set_bits(words: &mut [u64], first: usize, codes: &[u32]) {
 }
 
 /// The elements of an array that one part writes, from position `first` on.
-struct Share<'a> {
-    first: u32,
-    values: &'a mut [u32],
+pub(super) struct Share<'a, T> {
+    pub first: u32,
+    pub values: &'a mut [T],
 }
 
-fn split(mut array: &mut [u32], lengths: impl Iterator<Item = usize>) -> Vec<Share<'_>> {
+pub(super) fn split<T>(mut array: &mut [T], lengths: impl Iterator<Item = usize>) -> Vec<Share<'_, T>> {
     let (mut shares, mut first) = (vec![], 0);
     for length in lengths {
         let (values, rest) = array.split_at_mut(length);
@@ -150,33 +147,36 @@ fn split(mut array: &mut [u32], lengths: impl Iterator<Item = usize>) -> Vec<Sha
     shares
 }
 
-impl Share<'_> {
-    fn store(&mut self, slots: &[u32], rows: &[u32]) {
+impl Share<'_, u32> {
+    fn store(&mut self, slots: &[u32], rows: &[u32], bias: u32) {
         let (first, values) = (self.first, &mut *self.values);
         for (slot, row) in slots.iter().zip(rows) {
-            values[(slot - first) as usize] = row + 1;
+            values[(slot - first) as usize] = row + bias;
         }
     }
 
-    fn count(&mut self, slots: &[u32]) {
+    pub fn count(&mut self, slots: &[u32]) {
         let (first, values) = (self.first, &mut *self.values);
         for slot in slots {
             values[(slot - first) as usize] += 1;
         }
     }
 
-    /// Writes rows at the cursors of their slots. With two loops, no store waits for a cache miss to learn its address.
-    fn append(&mut self, slots: &[u32], rows: &[u32], entries: &mut Share<'_>) {
+    /// Turns counts into cursors that start at `sum`.
+    pub fn accumulate(&mut self, mut sum: u32) {
+        for cursor in self.values.iter_mut() {
+            (*cursor, sum) = (sum, sum + *cursor);
+        }
+    }
+
+    /// The next position of each slot. This is a loop of its own, so that no store waits for a cache miss to learn its address.
+    pub fn advance(&mut self, slots: &[u32]) -> Vec<u32> {
         let (first, cursors) = (self.first, &mut *self.values);
         let advance = move |slot: &u32| {
             let cursor = &mut cursors[(slot - first) as usize];
             *cursor += 1;
             *cursor - 1
         };
-        let positions: Vec<u32> = slots.iter().map(advance).collect();
-        let (first, values) = (entries.first, &mut *entries.values);
-        for (position, row) in positions.iter().zip(rows) {
-            values[(position - first) as usize] = *row;
-        }
+        slots.iter().map(advance).collect()
     }
 }

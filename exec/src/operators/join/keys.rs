@@ -48,7 +48,7 @@ pub(crate) fn common_type(a: DataType, b: DataType) -> DataType {
 const DENSE_CODES_PER_ROW: u64 = 256;
 /// or so many in any case: a megabyte of bits.
 const DENSE_CODES_ANYWAY: u64 = 1 << 23;
-/// One thread fills buckets. Beyond so many rows, a hash table is built in parallel instead, unless the codes are clustered;
+/// Beyond so many rows, scattered codes get a hash table, which all threads can build;
 const SCATTERED_BUCKET_ROWS: usize = 1 << 19;
 /// and beyond so many in any case.
 const MOST_BUCKET_ROWS: usize = 1 << 24;
@@ -182,10 +182,11 @@ impl KeyForm {
                 let (mut codes, limit) = (packed(&parts, columns, rows as usize)?, count(&parts));
                 if is_fast
                     && suit_buckets(&codes, limit)
-                    && let Some(buckets) = Buckets::new(&codes, limit)
+                    && let Some(buckets) = super::bucketing::buckets(&codes, limit, &ctx.cancel)?
                 {
-                    ctx.cancel.check()?;
-                    codes.par_chunks_mut(PARALLEL_ROWS).for_each(|codes| buckets.locate(codes));
+                    codes
+                        .par_chunks_mut(PARALLEL_ROWS / 4)
+                        .try_for_each(|codes| ctx.cancel.check().map(|()| buckets.locate(codes)))?;
                     let entries = buckets.entries();
                     return Ok((KeyForm::Bucketed(parts, buckets), codes, entries));
                 }
@@ -276,7 +277,7 @@ fn put_widest_highest(parts: &mut [KeyCode]) {
     }
 }
 
-/// Whether one thread can fill buckets quickly. A sample tells whether neighbouring rows have close codes.
+/// Whether buckets can be filled quickly. A sample tells whether neighbouring rows have close codes.
 fn suit_buckets(codes: &[u64], limit: u64) -> bool {
     const SAMPLE: usize = 256;
     let close = || codes.array_windows().step_by(codes.len() / SAMPLE).filter(|[a, b]| a.abs_diff(*b) < limit / 1024).count();

@@ -7,6 +7,7 @@
 pub(crate) mod alternatives;
 mod assemble;
 pub(crate) mod band;
+mod bucketing;
 pub(crate) mod build;
 pub(crate) mod extremes;
 pub(crate) mod hashed;

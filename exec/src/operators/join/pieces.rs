@@ -89,11 +89,11 @@ impl Pieces {
         (range < most).then(|| Pieces { pieces, min, slots: range as usize + 1, rows })
     }
 
-    /// The pieces of codes that are below `slots` or [`NO_CODE`].
-    pub fn of_codes(codes: &[u64], slots: usize) -> Pieces {
+    /// The pieces of the codes other than [`NO_CODE`], shifted right to be below `slots`.
+    pub fn of_codes(codes: &[u64], shift: u32, slots: usize) -> Pieces {
         let chunks: Vec<(usize, &[u64])> = codes.chunks(PIECE_ROWS).enumerate().collect();
         let pieces: Vec<Option<Piece>> = map_tasks(chunks, codes.len(), |(at, codes)| {
-            let values = elementwise::map(codes, u64::cast_signed);
+            let values = elementwise::map(codes, move |code| (code >> shift).cast_signed());
             let has_gaps = elementwise::fold(codes, 0, |all, code| all | code) == NO_CODE;
             Piece::new(at * PIECE_ROWS, &values, has_gaps.then(|| NullBuffer::new(passing(codes, |code| code != NO_CODE))))
         });
