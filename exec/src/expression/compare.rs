@@ -139,7 +139,7 @@ fn compare_nulls(op: BinaryOp, right: &Evaluated, rows: usize) -> Result<Boolean
     Ok(null)
 }
 
-/// Compares a column of numbers of up to 64 bits by the kernels; `None` declines.
+/// Compares a column of numbers by the kernels; `None` declines.
 fn of_numbers(op: BinaryOp, left: &Evaluated, right: &Evaluated) -> Option<BooleanArray> {
     if left.is_scalar() {
         return if right.is_scalar() { None } else { of_numbers(op.mirrored()?, right, left) };
@@ -155,6 +155,7 @@ fn of_numbers(op: BinaryOp, left: &Evaluated, right: &Evaluated) -> Option<Boole
     let bits = match l.data_type() {
         Arrow::Int32 | Arrow::Date32 => in_order(wanted, l, r, |value: i32| value),
         Arrow::Int64 | Arrow::Timestamp(..) | Arrow::Time64(_) => in_order(wanted, l, r, |value: i64| value),
+        Arrow::Decimal128(..) => in_order(wanted, l, r, |value: i128| value),
         Arrow::Float64 => in_order(wanted, l, r, |bits: i64| comparison_key(f64::from_bits(bits.cast_unsigned()))),
         _ => return None,
     };

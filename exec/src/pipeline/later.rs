@@ -9,17 +9,19 @@ use crate::Result;
 use crate::context::OperatorContext;
 use crate::context::profile::LocalCounts;
 use crate::operators::Each;
-use crate::operators::aggregate::{GroupedAggregation, MergedParts};
+use crate::operators::aggregate::{AggregateState, GroupedAggregation, MergedParts};
 use crate::operators::generate::LaterSeries;
 use crate::operators::join::parted::LaterJoin;
 use crate::operators::radix::PARTS;
 use crate::operators::sort::runs::LaterRuns;
 use crate::operators::window::LaterWindow;
+use crate::pipeline::range_groups::RangeGroups;
 use crate::pipeline::union::LaterUnion;
 
 /// What makes them.
 pub(crate) enum Later {
-    Groups(LaterGroups),
+    Groups(MergedParts, GroupOutput),
+    Ranges(Box<RangeGroups>, GroupOutput),
     Runs(LaterRuns),
     Join(LaterJoin),
     Series(LaterSeries),
@@ -31,7 +33,8 @@ impl Later {
     /// Number of parts.
     pub fn parts(&self) -> usize {
         match self {
-            Later::Groups(groups) => groups.groups.count(),
+            Later::Groups(groups, _) => groups.count(),
+            Later::Ranges(ranges, _) => ranges.parts(),
             Later::Runs(runs) => runs.parts(),
             Later::Join(_) => PARTS,
             Later::Series(series) => series.parts(),
@@ -43,7 +46,8 @@ impl Later {
     /// About how many rows there are; more rather than less.
     pub fn rows(&self) -> usize {
         match self {
-            Later::Groups(groups) => groups.groups.rows(),
+            Later::Groups(groups, _) => groups.rows(),
+            Later::Ranges(ranges, _) => ranges.input.source_rows(),
             Later::Runs(runs) => runs.rows(),
             Later::Join(_) => usize::MAX,
             Later::Series(series) => series.rows(),
@@ -55,7 +59,11 @@ impl Later {
     /// Makes the rows of a part, which is asked for once.
     pub fn part(&self, context: OperatorContext<'_>, index: usize, each: &mut Each<'_>) -> Result<()> {
         match self {
-            Later::Groups(groups) => groups.part(context, index, each),
+            Later::Groups(groups, output) => {
+                let mut started = Instant::now();
+                groups.each(index, &mut |state| output.emit(context, state, &mut started, each)).map(drop)
+            }
+            Later::Ranges(ranges, output) => ranges.part(context, index, output, each),
             Later::Runs(runs) => runs.part(context, index, each),
             Later::Join(join) => join.part(context, index, each),
             Later::Series(series) => series.part(context, index, each),
@@ -65,9 +73,8 @@ impl Later {
     }
 }
 
-/// The results of an aggregation.
-pub(crate) struct LaterGroups {
-    pub groups: MergedParts,
+/// Turns merged groups into the rows of an aggregation.
+pub(crate) struct GroupOutput {
     pub aggregation: Arc<GroupedAggregation>,
     /// The output columns that are read.
     pub keep: Vec<usize>,
@@ -76,24 +83,25 @@ pub(crate) struct LaterGroups {
     pub counted: bool,
 }
 
-impl LaterGroups {
-    fn part(&self, context: OperatorContext<'_>, index: usize, each: &mut Each<'_>) -> Result<()> {
-        let mut started = Instant::now();
-        let taken = self.groups.each(index, &mut |state| {
-            let batches = self.aggregation.rows(state)?;
-            let rows = if self.counted { batches.iter().map(|b| b.rows as u64).sum() } else { 0 };
-            let nanos = started.elapsed().as_nanos() as u64;
-            context
-                .recorder
-                .add(self.node, &LocalCounts { rows, batches: u64::from(self.counted) * batches.len() as u64, nanos });
-            for batch in batches {
-                if !each(batch.columns_at(&self.keep))? {
-                    return Ok(false);
-                }
+impl GroupOutput {
+    /// Passes on the rows of a state, and counts the time since `started`. False if no more are wanted.
+    pub fn emit(
+        &self,
+        context: OperatorContext<'_>,
+        state: AggregateState,
+        started: &mut Instant,
+        each: &mut Each<'_>,
+    ) -> Result<bool> {
+        let batches = self.aggregation.rows(state)?;
+        let rows = if self.counted { batches.iter().map(|b| b.rows as u64).sum() } else { 0 };
+        let nanos = started.elapsed().as_nanos() as u64;
+        context.recorder.add(self.node, &LocalCounts { rows, batches: u64::from(self.counted) * batches.len() as u64, nanos });
+        for batch in batches {
+            if !each(batch.columns_at(&self.keep))? {
+                return Ok(false);
             }
-            started = Instant::now();
-            Ok(true)
-        });
-        taken.map(drop)
+        }
+        *started = Instant::now();
+        Ok(true)
     }
 }

@@ -7,6 +7,7 @@
 //! A pipeline may also run in rounds ([`crate::pipeline::rounds`]), between which its workers are free and the caller takes what they made.
 
 pub(crate) mod later;
+pub(crate) mod range_groups;
 pub(crate) mod rounds;
 pub(crate) mod run;
 pub(crate) mod source;

@@ -1,6 +1,7 @@
 //! Runs a whole query: subplans in order, then the root.
 
 pub(crate) mod admission;
+mod aggregate;
 mod ahead;
 pub(crate) mod delivery;
 pub(crate) mod exchange;

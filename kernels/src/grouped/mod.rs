@@ -6,6 +6,7 @@
 //!
 //! A group number past the accumulators panics, like indexing. Rows that a mask excludes need a valid number too.
 
+pub mod changes;
 pub mod columns;
 pub mod small_groups;
 

@@ -31,7 +31,11 @@ pub(crate) fn finish(call: &CallPlan, slots: &[&Slot], groups: usize, cancel: &C
         (F::Avg, [sums, Slot::Count(counts)]) => average(call, sums, &counts.0),
         (_, [Slot::Ints(ints), counts]) if let Some(values) = ints.small().filter(|values| takes_64_bits(call, values)) => {
             let nulls = without_values(counts);
-            canonical(&from_i64(or_else(values, nulls.as_ref(), 0).into_owned(), nulls, ty)?, ty)
+            let values = or_else(values, nulls.as_ref(), 0);
+            if matches!(ty, DataType::Decimal { precision: 19.., .. }) {
+                return from_i128(stoa_kernels::elementwise::map(&values, i128::from), nulls, ty);
+            }
+            canonical(&from_i64(values.into_owned(), nulls, ty)?, ty)
         }
         (_, [Slot::Ints(ints), counts]) => {
             let nulls = without_values(counts);

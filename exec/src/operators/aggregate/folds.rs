@@ -7,7 +7,6 @@ use stoa_functions::floats::with_one_nan;
 use stoa_functions::masks::{or_else, words_of};
 use stoa_kernels::{elementwise, grouped};
 
-use super::runs;
 use super::slot::Ids;
 use super::values::{Cursor, put_float, put_int};
 use crate::expression::{Evaluated, Ints, total_order};
@@ -22,7 +21,6 @@ impl Counts {
         let nulls = nulls.filter(|n| n.null_count() > 0);
         match (ids, nulls) {
             (Ids::One(rows), _) => self.0[0] += (rows - nulls.map_or(0, NullBuffer::null_count)) as i64,
-            (Ids::Many(ids), None) if runs::sum(ids, ids.iter().map(|_| 1), &mut self.0) => {}
             (Ids::Many(ids), None) => grouped::count(ids, None, &mut self.0),
             (Ids::Many(ids), Some(nulls)) => grouped::count(ids, Some(&words_of(nulls.inner())), &mut self.0),
         }
@@ -340,7 +338,6 @@ fn each(out: &mut [i64], ids: &Ids<'_>, values: &[i64], f: impl Fn(i64, i64) -> 
 fn sum(sums: &mut [i64], ids: &Ids<'_>, values: &[i64]) {
     match ids {
         Ids::One(_) => each(sums, ids, values, i64::wrapping_add),
-        Ids::Many(ids) if runs::sum(ids, values.iter().copied(), sums) => {}
         Ids::Many(ids) => grouped::wrapping_sum(ids, values, None, sums),
     }
 }

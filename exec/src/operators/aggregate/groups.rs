@@ -68,16 +68,21 @@ impl Choice {
 
 impl Groups {
     pub(crate) fn new(keys: &[(DataType, Bounds)], choice: Choice) -> Result<Groups> {
-        let packed = if choice.pack { PackedGroups::new(keys, &choice) } else { None };
+        Ok(Groups::within(keys, keys, choice))
+    }
+
+    /// Groups that pack keys by `narrow`er bounds. Encoded keys have the format of `keys`.
+    pub(super) fn within(keys: &[(DataType, Bounds)], narrow: &[(DataType, Bounds)], choice: Choice) -> Groups {
+        let packed = if choice.pack { PackedGroups::new(narrow, &choice) } else { None };
         let kind = match packed {
             _ if keys.is_empty() => Kind::One,
             Some(packed) => Kind::Packed(Box::new(packed)),
-            None => match DeterminedGroups::new(keys, &choice).filter(|_| choice.pack && !choice.numbers_all(keys)) {
+            None => match DeterminedGroups::new(narrow, &choice).filter(|_| choice.pack && !choice.numbers_all(keys)) {
                 Some(determined) => Kind::Determined(Box::new(determined)),
                 None => Kind::Wide(Box::new(WideGroups::new(keys, &choice))),
             },
         };
-        Ok(Groups { types: keys.to_vec(), kind, by_row: None, coded_rows: None, choice })
+        Groups { types: keys.to_vec(), kind, by_row: None, coded_rows: None, choice }
     }
 
     /// Groups that take encoded rows.
@@ -124,9 +129,15 @@ impl Groups {
         }
     }
 
-    /// Makes room for so many groups in all, where a hash table would grow to it.
+    /// Makes room for so many groups in all.
     pub(crate) fn expect(&mut self, groups: usize) -> Result<()> {
-        if let Kind::Wide(wide) = &mut self.kind { wide.expect(groups.saturating_sub(wide.len())) } else { Ok(()) }
+        let more = groups.saturating_sub(self.len());
+        match &mut self.kind {
+            Kind::Wide(wide) => wide.expect(more)?,
+            Kind::Packed(packed) => packed.expect(more),
+            Kind::One | Kind::Determined(_) | Kind::Listed(_) => {}
+        }
+        Ok(())
     }
 
     /// Whether there is exactly one group always.
@@ -146,6 +157,11 @@ impl Groups {
     pub(crate) fn has_bitmap(&self) -> bool {
         const FEW_THREADS: usize = 4;
         matches!(&self.kind, Kind::Packed(packed) if packed.has_bitmap()) && rayon::current_num_threads() <= FEW_THREADS
+    }
+
+    /// Whether the keys are packed integers and few strings, which are cheap to unpack and to look up elsewhere.
+    pub(crate) fn is_packed(&self) -> bool {
+        matches!(&self.kind, Kind::Packed(packed) if packed.has_few_strings())
     }
 
     /// A range of packed groups.

@@ -137,7 +137,10 @@ fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Re
     let concatenates =
         plan.functions.iter().any(|call| matches!(call, AggregateFunction::StringAgg | AggregateFunction::ArrayAgg));
     let has_many_rows = concatenates && total >= PARTS && kept_rows(&states) >= PARALLEL;
-    if total < PARALLEL && !has_many_rows || states.len() < 2 || plan.serialize_states {
+    // The keys of the largest state stay in place. Partitioning would copy and hash all keys again.
+    let adds_few_keys = states.iter().all(AggregateState::is_key_set)
+        && states.iter().skip(1).map(AggregateState::groups).sum::<usize>() < PARALLEL;
+    if total < PARALLEL && !has_many_rows || adds_few_keys || states.len() < 2 || plan.serialize_states {
         let mut states = states.into_iter();
         let mut all = states.next().unwrap_or_else(|| plan.new_state());
         for state in states {
@@ -158,9 +161,9 @@ fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Re
     Ok(Merged::Parts(MergedParts::new(states, Cut::Hashed(split))))
 }
 
-/// The state that has all groups. The keys of a large bitmap are unpacked in slices, in parallel.
+/// The state that has all groups. The keys of a large set are unpacked in slices, in parallel.
 fn whole(state: AggregateState) -> Merged {
-    if state.groups.has_bitmap() && state.groups() >= PARALLEL {
+    if state.is_key_set() && state.groups() >= PARALLEL {
         return Merged::Parts(MergedParts::new(vec![state], Cut::Sliced));
     }
     Merged::Whole(Box::new(state))
@@ -199,6 +202,11 @@ enum Keys {
 }
 
 impl AggregateState {
+    /// Whether it has only packed keys, so that it can be read in slices.
+    pub(super) fn is_key_set(&self) -> bool {
+        self.slots.is_empty() && self.groups.is_packed()
+    }
+
     /// The number of its slices.
     pub(super) fn slices(&self) -> usize {
         self.groups().div_ceil(SLICE)
@@ -406,7 +414,7 @@ impl AggregateState {
         let rows = own.as_ref().unwrap_or(rows);
         (self.used, self.has_all_sets) = (true, true);
         self.groups.assign_encoded(&rows.keys, &hashes, &mut self.ids)?;
-        self.feed(rows.rows, &rows.inputs.clone().selected(&plan)?)?;
+        self.feed(rows.rows, &rows.inputs.clone().selected(&plan)?, None)?;
         self.has_room(share)
     }
 }

@@ -36,6 +36,7 @@ mod partial;
 mod parts;
 mod percentiles;
 mod powers;
+mod ranges;
 mod room;
 mod route;
 mod rows;

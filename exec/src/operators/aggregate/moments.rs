@@ -110,9 +110,6 @@ impl MomentFold {
             std::hint::black_box(moments.fold(0, |all, moments| all ^ moments.n.to_bits() ^ moments.xy.to_bits()));
         }
         let Some(y) = args.get(1).and_then(|a| a.as_primitive_opt::<Float64Type>()) else {
-            if x.len() >= SETTLED.max(ROWS_A_GROUP * self.0.len()) {
-                return self.update_few(ids, x);
-            }
             let add = |row: usize| self.0[ids.at(row)].add_one(x.values()[row]);
             return match x.nulls().filter(|nulls| nulls.null_count() > 0) {
                 None => (0..x.len()).for_each(add),
@@ -124,6 +121,13 @@ impl MomentFold {
                 self.0[ids.at(row)].add(x.value(row), y.value(row));
             }
         }
+    }
+
+    /// The fast path of [`MomentFold::update`]. Declines unless there is one variable and few groups.
+    pub(crate) fn update_batched(&mut self, ids: &Ids<'_>, args: &[ArrayRef]) -> bool {
+        let [x] = args else { return false };
+        let x = x.as_primitive_opt::<Float64Type>().filter(|x| x.len() >= SETTLED.max(ROWS_A_GROUP * self.0.len()));
+        x.inspect(|x| self.update_few(ids, x)).is_some()
     }
 
     /// One variable over few groups: a division per group instead of one per row.

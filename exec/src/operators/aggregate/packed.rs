@@ -122,13 +122,18 @@ impl PackedGroups {
         self.codes.len()
     }
 
+    pub(super) fn expect(&mut self, more: usize) {
+        self.codes.reserve_exact(more);
+    }
+
     fn total_bits(&self) -> u32 {
         self.parts.iter().map(|p| p.field.bits).sum()
     }
 
-    /// String keys are often correlated, so a large array over them would be mostly empty.
+    /// String keys are often correlated, so a large array over them would be mostly empty. They may also outgrow it.
     fn most_array_bits(&self) -> u32 {
-        if self.parts.iter().any(|part| part.strings.is_some()) { self.dense_bits.min(CHEAP_BITS) } else { self.dense_bits }
+        let has_strings = self.parts.iter().any(|part| part.strings.is_some());
+        if has_strings { self.dense_bits.saturating_sub(2).min(CHEAP_BITS) } else { self.dense_bits }
     }
 
     /// Whether the index should be a direct array by now.
@@ -141,7 +146,7 @@ impl PackedGroups {
     /// hash table, which it replaces only for enough distinct keys and within `most_bytes`.
     fn wants_bitmap(&self, rows: usize, most_bytes: usize) -> bool {
         let bits = self.total_bits();
-        let paid = if bits <= self.most_array_bits() {
+        let paid = if bits <= self.most_array_bits().max(self.dense_bits.min(CHEAP_BITS)) {
             (self.rows + rows).saturating_mul(SLOTS_PER_ROW * size_of::<u32>())
         } else {
             self.codes.len().saturating_mul(BITMAP_BYTES_PER_KEY).min(most_bytes)
@@ -154,7 +159,7 @@ impl PackedGroups {
         (self.total_bits() <= self.most_array_bits() && self.has_few_strings()).then(|| self.total_bits())
     }
 
-    fn has_few_strings(&self) -> bool {
+    pub(super) fn has_few_strings(&self) -> bool {
         self.parts.iter().filter_map(|part| part.strings.as_ref()).all(|strings| strings.len() <= FEW_STRINGS)
     }
 

@@ -27,6 +27,8 @@ pub(super) struct Route {
     pub(super) to_parts: bool,
     /// The rows that the worker is thought to get, until its first look.
     expected: Option<usize>,
+    /// The first look chose the partitions, but the table was cheap. String keys may soon outgrow a direct array.
+    postponed: bool,
     /// Rows since the last look, and groups at that time.
     seen: usize,
     groups: usize,
@@ -53,9 +55,11 @@ impl Route {
             // By the birthday problem. Where some keys are more frequent than others, there are more.
             let repeats = self.seen.saturating_sub(groups);
             let keys = self.seen * self.seen / (2 * repeats).max(1);
-            self.to_parts = !stays && 5 * repeats < self.seen && keys > (expected / REPEATED).min(2 * CACHED);
+            self.postponed = 5 * repeats < self.seen && keys > (expected / REPEATED).min(2 * CACHED);
         }
+        self.to_parts |= self.postponed && !stays;
         if self.seen >= LOOK {
+            self.postponed &= groups.saturating_sub(self.groups) * 3 > self.seen;
             let are_many = groups > CACHED.max(2 * self.repeating);
             self.to_parts |= !stays && are_many && groups.saturating_sub(self.groups) * 3 > self.seen;
             (self.seen, self.groups) = (0, groups);
@@ -128,6 +132,15 @@ mod tests {
     fn new_keys_leave_the_table_at_the_first_look() {
         assert_eq!(sent(early(), ROWS, true, |row| row), ROWS - 8192);
         assert_eq!(sent(Route::new(None), ROWS, false, |row| row), ROWS - 3 * LOOK as u64);
+    }
+
+    #[test]
+    fn new_keys_leave_a_table_once_it_stops_being_cheap() {
+        let mut route = early();
+        for batch in 1..=5 {
+            route.grouped(4096, batch * 4096, batch < 5);
+            assert_eq!(route.to_parts, batch == 5);
+        }
     }
 
     #[test]

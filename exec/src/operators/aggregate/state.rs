@@ -1,5 +1,6 @@
 //! The state of an aggregation: groups and slots.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, UInt32Array, new_null_array};
@@ -14,6 +15,7 @@ use super::groups::{Choice, Groups};
 use super::inputs::Inputs;
 use super::one_row;
 use super::parts::{Overflow, RadixPartitions};
+use super::runs::Runs;
 use super::slot::{Ids, Slot, SlotKind};
 use super::sparse::without_repeats;
 use super::sums;
@@ -167,13 +169,18 @@ impl AggregateState {
             let inputs = inputs.whole(&self.plan, rows)?;
             return overflow.add(EncodedRows { rows, keys, hashes: kept, inputs }, &hashes, &self.plan.input_types);
         }
+        // Few groups are cheap to find, and their sums are taken together.
+        let has_many = self.groups.len() * ROWS_A_GROUP > rows || self.is_ordered();
+        let runs = (self.plan.choice.pack && has_many).then(|| Runs::of(keys, rows)).flatten();
+        let of_runs = runs.as_ref().map(|runs| runs.keys(keys)).transpose()?;
+        let (keys, lookups) = of_runs.as_ref().map_or((keys, rows), |batch| (&batch.columns[..], batch.rows));
         if self.slots.is_empty() {
-            self.insert_keys(keys, rows)?;
+            self.insert_keys(keys, lookups)?;
         } else {
             if !self.groups.is_one() {
-                self.groups.assign(keys, rows, &mut self.ids)?;
+                self.groups.assign(keys, lookups, &mut self.ids)?;
             }
-            self.feed(rows, inputs)?;
+            self.feed(rows, inputs, runs.as_ref())?;
         }
         let keeps_rows = self.keeps_rows();
         self.overflow.iter_mut().for_each(|overflow| overflow.note(rows, (&self.groups, &self.slots), keeps_rows));
@@ -219,12 +226,14 @@ impl AggregateState {
         lists.iter().enumerate().try_for_each(|(at, list)| self.take_list(at, list, partial))
     }
 
-    /// Has the slots take in rows whose groups are known.
-    pub(super) fn feed(&mut self, rows: usize, inputs: &Inputs) -> Result<()> {
+    /// Has the slots take in rows whose groups are in `ids`: one for each run if there are `runs`, or else for each row.
+    pub(super) fn feed(&mut self, rows: usize, inputs: &Inputs, runs: Option<&Runs>) -> Result<()> {
         let one = self.groups.is_one();
         let count = self.groups.len();
         let mut filtered: Vec<Option<Vec<u32>>> = vec![None; inputs.masks.len()];
-        let (few, mut together) = (!one && self.plan.choice.pack && count * ROWS_A_GROUP <= rows, vec![]);
+        let (fast, expanded) = (self.plan.choice.pack, OnceCell::new());
+        let of_rows = || runs.map_or(&self.ids, |runs| expanded.get_or_init(|| runs.expand(&self.ids)));
+        let (few, mut together) = (!one && fast && runs.is_none() && count * ROWS_A_GROUP <= rows, vec![]);
         for (slot, plan) in self.slots.iter_mut().zip(&self.plan.calls.slots) {
             if let Slot::Present(known) = slot
                 && plan.args.iter().all(|arg| inputs.computed[*arg].logical_null_count() == 0)
@@ -237,19 +246,30 @@ impl AggregateState {
                 continue;
             }
             let args: Vec<ArrayRef> = plan.args.iter().map(|a| inputs.computed[*a].clone()).collect();
+            if let (Some(runs), None) = (runs, plan.filter)
+                && runs.update(slot, &self.ids, &args)?
+            {
+                continue;
+            }
             let ids = match plan.filter {
                 None if one => Ids::One(rows),
                 None if few && sums::is_sum(slot, rows) => {
                     together.push((slot, args));
                     continue;
                 }
-                None => Ids::Many(&self.ids),
+                None => Ids::Many(of_rows()),
                 Some(f) if one => Ids::One(inputs.masks[f].true_count()),
                 Some(f) => {
-                    let kept = || Kept::new(&inputs.masks[f]).values(&self.ids);
+                    let kept = || Kept::new(&inputs.masks[f]).values(of_rows());
                     Ids::Many(filtered[f].get_or_insert_with(kept))
                 }
             };
+            if fast
+                && let Slot::Moments(moments) = slot
+                && moments.update_batched(&ids, &args)
+            {
+                continue;
+            }
             slot.update(&ids, &args)?;
         }
         if few {
@@ -296,7 +316,7 @@ impl AggregateState {
             *self = other;
             return Ok(());
         }
-        if other.groups.has_bitmap() {
+        if other.is_key_set() {
             return (0..other.slices()).try_for_each(|at| {
                 let slice = other.slice(at)?;
                 self.merge_groups(&slice, &slice.groups.keys()?, None)

@@ -15,6 +15,7 @@ impl ScanSource {
         if counted.is_some() || self.pruned.blocks > 0 {
             let mut counted = counted.unwrap_or_default();
             counted.add(&self.pruned);
+            self.discount_overlaps(&mut counted);
             recorder.add_scan(self.node, &ScanCounters { bytes: self.bytes_read(&counted), ..counted });
         }
         let path = |source: &SegmentSource| Some(source.prepared.get()?.as_ref().ok()?.candidates.as_ref()?.path);

@@ -8,6 +8,7 @@ mod compound;
 mod describe;
 mod encoded;
 mod extremes;
+pub(crate) mod key_ranges;
 pub(crate) mod keys;
 mod morsel;
 mod order;
@@ -56,6 +57,7 @@ pub(crate) struct ScanSource {
     table: Arc<Table>,
     segments: Vec<SegmentSource>,
     morsels: Vec<Morsel>,
+    morsel_keys: Option<key_ranges::MorselKeys>,
     rows: usize,
     /// Ordinals of the output columns.
     outputs: Vec<usize>,
@@ -266,6 +268,7 @@ impl ScanSource {
             table: table.clone(),
             segments: input.segments(scan, &conditions)?,
             morsels: Vec::new(),
+            morsel_keys: None,
             rows: 0,
             residual: residual(scan, input, &rest, &outputs)?,
             outputs,

@@ -101,6 +101,7 @@ impl ScanSource {
             return Ok(());
         }
         state.counters.blocks_skipped += initial_mask(&mut state.mask, morsel, candidates, source.scanned.deleted.as_deref());
+        self.within_range(index, &mut state.mask)?;
         state.counters.blocks_skipped += self.within_top(state, &source.scanned.segment, morsel)?;
         state.counters.blocks_skipped += self.apply(state, &source.scanned.segment, prepared, morsel)?;
         state.morsel = Some(morsel);
