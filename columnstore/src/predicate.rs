@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray};
 
+pub(crate) use text::compact;
 pub use text::{Candidate, LikePattern, TextFilter, TextTest};
 
 /// A constant in the domain of a column.

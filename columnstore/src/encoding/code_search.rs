@@ -5,9 +5,13 @@
 //! overlap it. A [`Fingerprint`] accepts all such sequences, with one alternative for each offset of the anchor in its symbol. The anchor
 //! with the fewest matches in a sample of the column is used.
 
+use std::ops::Range;
+
 use fsst::ESCAPE_CODE as ESCAPE;
 use stoa_kernels::search::{Fingerprint, Marks};
 
+/// The cost of a search in the codes, relative to decoding and testing all rows.
+pub(super) const SEARCH_COST: f64 = 0.1;
 /// Only the end of a longer needle is searched.
 const MAX_NEEDLE: usize = 40;
 /// The longest symbol. Positions are shifted by this, because a symbol may begin before the needle.
@@ -36,6 +40,8 @@ struct Boundary {
 #[derive(Clone, Debug)]
 pub(super) struct CodeSearch {
     fingerprint: Fingerprint,
+    /// The position of the anchor in the needle.
+    pub(super) anchor: usize,
     /// Matches per stored byte of the sample.
     pub(super) rate: f64,
 }
@@ -43,14 +49,18 @@ pub(super) struct CodeSearch {
 impl CodeSearch {
     /// `None` for an empty needle. With `ignores_case`, the needle is in lower case.
     pub(super) fn new(symbols: &[Vec<u8>], needle: &[u8], ignores_case: bool, sample: &[u8]) -> Option<CodeSearch> {
-        let needle = &needle[needle.len().saturating_sub(MAX_NEEDLE)..];
+        let (skipped, needle) = needle.split_at(needle.len().saturating_sub(MAX_NEEDLE));
         let (boundaries, mut marks) = (boundaries(symbols, needle, ignores_case), Marks::default());
         let mut best: Option<CodeSearch> = None;
         for anchor in (0..needle.len()).map(|at| MARGIN + (at + needle.len() / 2) % needle.len()) {
             let fingerprint = fingerprint(&boundaries, anchor);
             let is_found = marks.find_fingerprint(sample, &fingerprint);
             let rate = marks.count() as f64 / sample.len().max(1) as f64;
-            best = best.filter(|best| best.rate <= rate).or(Some(CodeSearch { fingerprint, rate }));
+            best = best.filter(|best| best.rate <= rate).or(Some(CodeSearch {
+                fingerprint,
+                anchor: skipped.len() + anchor - MARGIN,
+                rate,
+            }));
             if !is_found {
                 break;
             }
@@ -58,12 +68,17 @@ impl CodeSearch {
         best
     }
 
+    /// Marks the codes that may cover the anchor, relative to the first, and returns whether there are any. `None` for the first codes
+    /// of a column, which lack the preceding bytes.
+    pub(super) fn mark(&self, stored: &[u8], codes: Range<u32>, marks: &mut Marks) -> Option<bool> {
+        Some(marks.find_fingerprint(&stored[codes.start.checked_sub(LEAD)? as usize..codes.end as usize], &self.fingerprint))
+    }
+
     /// Clears the byte of each group that cannot contain the needle. `starts` also has the end of the last group.
     pub(super) fn retain_groups(&self, stored: &[u8], starts: &[u32], marks: &mut Marks, found: &mut [u8]) {
-        // The first codes of a column lack the preceding bytes.
         let skipped = starts[..starts.len() - 1].iter().take_while(|start| **start < LEAD).count();
         let [first, .., end] = starts[skipped..] else { return };
-        if marks.find_fingerprint(&stored[(first - LEAD) as usize..end as usize], &self.fingerprint) {
+        if self.mark(stored, first..end, marks) == Some(true) {
             for (found, group) in found[skipped..].iter_mut().zip(starts[skipped..].windows(2)) {
                 *found &= u8::from(marks.first_from(group[0] - first) < group[1] - first).wrapping_neg();
             }

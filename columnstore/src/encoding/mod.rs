@@ -11,6 +11,7 @@
 mod bitpacked;
 mod body;
 mod bulk;
+mod code_match;
 mod code_search;
 mod codes;
 mod compressed;
@@ -280,7 +281,7 @@ impl EncodedColumn {
     pub fn prepare_text(&self, predicate: &Predicate, text: Option<&Arc<TextFilter>>) -> Result<PreparedPredicate> {
         let prepared = self.prepare(predicate)?;
         let text = text.filter(|_| prepared.plan.reads() && self.body.framing().is_some());
-        Ok(PreparedPredicate { text: text.map(|text| Arc::new(TextPlan::new(Arc::clone(text)))), ..prepared })
+        Ok(PreparedPredicate { text: text.map(|text| Arc::new(TextPlan::new(Arc::clone(text), self.kind))), ..prepared })
     }
 
     /// `mask` &= the predicate over rows `first_row..first_row + rows`; see [`EncodedColumn::filter_prepared`].

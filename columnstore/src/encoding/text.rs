@@ -112,6 +112,15 @@ impl Framing {
         (self.group == group).then_some(&self.starts[..])
     }
 
+    /// The decoded offset of each row in its block, padded with the block's length; `None` if that exceeds 32 bits.
+    pub(super) fn offsets(&self, block: usize) -> Option<[u32; PACKED + 1]> {
+        let lengths = self.unpack(block, 0, (self.rows - block * PACKED).min(PACKED)).ok()?;
+        let mut offsets = [0; PACKED + 1];
+        let end = u32::try_from(prefix_sums(0, &lengths, &mut offsets)).ok()?;
+        offsets[lengths.len()..].fill(end);
+        Some(offsets)
+    }
+
     /// Places in the stored bytes themselves, which are not encoded.
     pub(super) fn in_place(
         &self,

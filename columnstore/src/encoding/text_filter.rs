@@ -7,7 +7,9 @@ use stoa_kernels::mask::{popcount, to_selection};
 use stoa_kernels::search::{Fingerprint, Marks};
 
 use super::body::Body;
-use super::code_search::CodeSearch;
+use super::code_match::CodeMatcher;
+use super::code_search::{CodeSearch, SEARCH_COST};
+use super::condition::Kind;
 use super::fsst::{Fsst, GROUP};
 use super::plain::Plain;
 use super::text::Slices;
@@ -17,8 +19,6 @@ use super::{EncodedColumn, PreparedPredicate};
 use crate::Result;
 use crate::predicate::{Candidate, LikePattern, TextFilter, TextTest};
 
-/// The cost of a search in the codes, relative to decoding and testing all rows.
-const SEARCH_COST: f64 = 0.1;
 /// Each value or pattern needs a search of its own.
 const MAX_ALTERNATIVES: usize = 8;
 /// The needles of a pattern that are considered.
@@ -34,25 +34,51 @@ pub(super) struct TextPlan {
     filter: Arc<TextFilter>,
     /// The least and greatest length of a string that passes the test.
     lengths: (u64, u64),
-    /// For each value or pattern, searches that all find each of its matches. Empty if searching does not pay.
-    searches: OnceLock<Vec<Vec<CodeSearch>>>,
+    kind: Kind,
+    /// `None` if searching does not pay.
+    searches: OnceLock<Option<Searches>>,
+}
+
+/// How FSST codes are searched, with one entry per value or pattern.
+#[derive(Debug)]
+enum Searches {
+    /// The groups that all searches of an entry find are decoded.
+    Groups(Vec<Vec<CodeSearch>>),
+    /// Nothing is decoded.
+    Rows(Vec<CodeMatcher>),
+}
+
+/// Keeps the searches that exclude enough groups, and returns their cost with that of decoding the other groups.
+fn plan_groups(searches: &mut Vec<(usize, CodeSearch)>, group_bytes: f64) -> f64 {
+    // The share of groups that remain, if matches are independent.
+    let mut remaining = 1.0;
+    searches.retain(|(_, search)| {
+        let excluded = remaining * (-search.rate * group_bytes).exp();
+        remaining -= if excluded > SEARCH_COST { excluded } else { 0.0 };
+        excluded > SEARCH_COST
+    });
+    remaining + SEARCH_COST * searches.len() as f64
 }
 
 impl TextPlan {
-    pub(super) fn new(filter: Arc<TextFilter>) -> TextPlan {
+    pub(super) fn new(filter: Arc<TextFilter>, kind: Kind) -> TextPlan {
         let (low, high) = match &filter.test {
             TextTest::OneOf(values) => (values.iter().map(Vec::len).min(), values.iter().map(Vec::len).max()),
             TextTest::Like(patterns) => (patterns.iter().map(LikePattern::min_length).min(), Some(usize::MAX)),
         };
-        TextPlan { filter, lengths: (low.unwrap_or(1) as u64, high.unwrap_or(0) as u64), searches: OnceLock::new() }
+        TextPlan { filter, lengths: (low.unwrap_or(1) as u64, high.unwrap_or(0) as u64), kind, searches: OnceLock::new() }
     }
 
     /// The name of the method, for EXPLAIN.
     pub(super) fn kernel(&self) -> &'static str {
-        if self.searches.get().is_some_and(|searches| !searches.is_empty()) { "FSST codes" } else { "string bytes" }
+        match self.searches.get() {
+            Some(Some(Searches::Groups(_))) => "FSST codes",
+            Some(Some(Searches::Rows(_))) => "FSST codes, automaton",
+            _ => "string bytes",
+        }
     }
 
-    fn plan_searches(&self, column: &Fsst) -> Option<Vec<Vec<CodeSearch>>> {
+    fn plan_searches(&self, column: &Fsst) -> Option<Searches> {
         let alternatives: Vec<(Vec<&[u8]>, bool)> = match &self.filter.test {
             TextTest::OneOf(values) => values.iter().take(MAX_ALTERNATIVES + 1).map(|value| (vec![&value[..]], false)).collect(),
             TextTest::Like(patterns) => patterns.iter().map(|own| (own.needles().collect(), own.ignores_case)).collect(),
@@ -63,43 +89,65 @@ impl TextPlan {
         }
         let sample = stored.chunks_exact(stored.len() / 16).map(|part| &part[..512]).collect::<Vec<_>>().concat();
         let (symbols, group_bytes) = (column.symbols(), stored.len() as f64 / starts.len() as f64);
-        let (mut all, mut cost) = (vec![], 0.0);
-        for (mut needles, ignores_case) in alternatives {
-            needles.sort_by_key(|needle| std::cmp::Reverse(needle.len()));
-            let search = |needle: &[u8]| CodeSearch::new(&symbols, needle, ignores_case, &sample);
-            let mut searches: Vec<CodeSearch> = needles.into_iter().take(MAX_NEEDLES).filter_map(search).collect();
-            searches.sort_by(|a, b| a.rate.total_cmp(&b.rate));
-            // The share of groups that remain, if matches are independent.
-            let mut remaining = 1.0;
-            searches.retain(|search| {
-                let excluded = remaining * (-search.rate * group_bytes).exp();
-                remaining -= if excluded > SEARCH_COST { excluded } else { 0.0 };
-                excluded > SEARCH_COST
-            });
-            cost += remaining + SEARCH_COST * searches.len() as f64;
+        let mut all = vec![];
+        for (needles, ignores_case) in &alternatives {
+            let mut longest: Vec<usize> = (0..needles.len()).collect();
+            longest.sort_by_key(|at| std::cmp::Reverse(needles[*at].len()));
+            let search = |at: usize| Some((at, CodeSearch::new(&symbols, needles[at], *ignores_case, &sample)?));
+            let mut searches: Vec<(usize, CodeSearch)> = longest.into_iter().take(MAX_NEEDLES).filter_map(search).collect();
+            searches.sort_by(|a, b| a.1.rate.total_cmp(&b.1.rate));
             all.push(searches);
         }
-        (cost < 1.0).then_some(all)
+        let mut of_groups = all.clone();
+        let cost: f64 = of_groups.iter_mut().map(|searches| plan_groups(searches, group_bytes)).sum();
+        // Building automata pays only if there is some decoding to save.
+        if self.fits_automata() && (cost - SEARCH_COST * all.len() as f64) * stored.len() as f64 >= MIN_STORED as f64 {
+            let matchers = alternatives.iter().zip(&all).map(|((literals, ignores_case), searches)| {
+                CodeMatcher::new(&symbols, (literals, *ignores_case), searches, group_bytes)
+            });
+            if let Some((matchers, costs)) = matchers.collect::<Option<(Vec<CodeMatcher>, Vec<f64>)>>()
+                && costs.iter().sum::<f64>() < cost.min(1.0)
+            {
+                return Some(Searches::Rows(matchers));
+            }
+        }
+        let of_groups = of_groups.into_iter().map(|searches| searches.into_iter().map(|(_, search)| search).collect());
+        (cost < 1.0).then(|| Searches::Groups(of_groups.collect()))
     }
 
-    /// Clears the rows of a block whose group has no match in its codes.
-    fn search_codes(&self, column: &Fsst, block: usize, hits: &mut [u64], marks: &mut Marks) {
+    /// Automata need UTF-8, and patterns for which ASCII case folding is enough.
+    fn fits_automata(&self) -> bool {
+        self.kind == Kind::Utf8
+            && matches!(&self.filter.test, TextTest::Like(all) if all.iter().all(|own| own.needles().eq(own.literals())))
+    }
+
+    /// Clears rows of a block whose codes rule out a match. Returns whether all others match.
+    fn search_codes(&self, column: &Fsst, block: usize, hits: &mut [u64; WORDS], marks: &mut Marks) -> bool {
         const GROUPS: usize = PACKED / GROUP;
-        let rows = popcount(hits);
-        let Some(starts) = column.framing().starts(GROUP).filter(|_| rows >= MIN_ROWS) else { return };
-        let alternatives = self.searches.get_or_init(|| self.plan_searches(column).unwrap_or_default());
-        if alternatives.is_empty() || rows < MIN_ROWS * alternatives.len() {
-            return;
-        }
+        let (rows, stored) = (popcount(hits), column.stored());
+        let Some(starts) = column.framing().starts(GROUP).filter(|_| rows >= MIN_ROWS) else { return false };
         let starts = &starts[block * GROUPS..starts.len().min((block + 1) * GROUPS + 1)];
-        // A group has one byte of the mask.
-        let mut any = [0u64; WORDS];
-        for searches in alternatives {
-            let mut groups = [u8::MAX; GROUPS];
-            searches.iter().for_each(|search| search.retain_groups(column.stored(), starts, marks, &mut groups));
-            any.iter_mut().zip(groups.as_chunks::<8>().0).for_each(|(any, groups)| *any |= u64::from_le_bytes(*groups));
+        match self.searches.get_or_init(|| self.plan_searches(column)) {
+            Some(Searches::Rows(matchers)) if rows >= MIN_ROWS * matchers.len() => {
+                let (mut open, offsets) = (*hits, || column.framing().offsets(block));
+                if matchers.iter().all(|own| own.clear_matches((stored, starts), offsets, marks, &mut open).is_some()) {
+                    hits.iter_mut().zip(open).for_each(|(hits, open)| *hits &= !open);
+                    return true;
+                }
+            }
+            Some(Searches::Groups(alternatives)) if rows >= MIN_ROWS * alternatives.len() => {
+                // A group has one byte of the mask.
+                let mut any = [0u64; WORDS];
+                for searches in alternatives {
+                    let mut groups = [u8::MAX; GROUPS];
+                    searches.iter().for_each(|search| search.retain_groups(stored, starts, marks, &mut groups));
+                    any.iter_mut().zip(groups.as_chunks::<8>().0).for_each(|(any, groups)| *any |= u64::from_le_bytes(*groups));
+                }
+                hits.iter_mut().zip(any).for_each(|(hits, any)| *hits &= any);
+            }
+            _ => {}
         }
-        hits.iter_mut().zip(any).for_each(|(hits, any)| *hits &= any);
+        false
     }
 
     /// The mask of the rows whose strings pass the test; `None` if a pattern declines.
@@ -176,8 +224,10 @@ impl EncodedColumn {
         let mut fitting = [0; WORDS];
         framing.lengths().range(block, plan.lengths.0, plan.lengths.1, &mut fitting);
         hits.iter_mut().zip(fitting).for_each(|(hits, fitting)| *hits &= fitting);
-        if let Body::Fsst(column) = &self.body {
-            plan.search_codes(column, block, hits, marks);
+        if let Body::Fsst(column) = &self.body
+            && plan.search_codes(column, block, hits, marks)
+        {
+            return Ok(plan.filter.test.is_exact());
         }
         selection.clear();
         to_selection(hits, selection);

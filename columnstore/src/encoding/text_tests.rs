@@ -6,6 +6,7 @@ use arrow::array::{ArrayRef, AsArray, StringViewArray};
 use arrow::compute::kernels::comparison::{ilike, like, nilike, nlike};
 use stoa_kernels::search::{Fingerprint, Marks};
 
+use super::code_match::CodeMatcher;
 use super::code_search::CodeSearch;
 use super::{EncodedColumn, Encoding, encode_as};
 use crate::predicate::{LikePattern, TextFilter, TextTest, ValueFunction};
@@ -70,7 +71,7 @@ fn text_filters_agree_with_their_predicates() {
             let predicate = Predicate::Function(ValueFunction { description: format!("{pattern} {variant}"), function });
             let test = TextTest::Like(vec![LikePattern::parse(pattern, '\\', variant >= 2).unwrap()]);
             let kernel = check(&column, &predicate, TextFilter { test, negated: variant % 2 == 1 });
-            assert!(kernel == selective || pattern != patterns[0]);
+            assert!(kernel.starts_with(selective) || pattern != patterns[0]);
         }
     }
 }
@@ -80,6 +81,70 @@ fn codes_are_not_searched_for_rows_that_lengths_exclude() {
     let predicate = Predicate::In(vec![Datum::Bytes(b"Zo~".to_vec())]);
     let column = encoded(Encoding::Fsst, &strings(&["rare"]));
     assert_eq!(check(&column, &predicate, TextFilter::of(&predicate).unwrap()), "string bytes");
+}
+
+/// Random symbols, and a block of rows of random codes: its strings, codes and group offsets.
+fn random_block(random: &mut Random, alphabet: &[u8]) -> (Vec<Vec<u8>>, StringViewArray, Vec<u8>, Vec<u32>) {
+    let symbols: Vec<Vec<u8>> = (0..=random.below(255))
+        .map(|_| (0..=random.below(8)).map(|_| alphabet[random.below(alphabet.len())]).collect())
+        .collect();
+    let (mut stored, mut starts) = (vec![0, 0], vec![2]);
+    let mut rows = vec![Vec::<u8>::new(); [1, 61, 200, 1024][random.below(4)]];
+    for group in rows.chunks_mut(8) {
+        let most = [1, 3, 12][random.below(3)];
+        for text in group {
+            for _ in 0..random.below(most) {
+                let (code, literal) = (random.below(symbols.len() + 3), [alphabet[random.below(alphabet.len())]]);
+                stored.extend(if code < symbols.len() { vec![code as u8] } else { vec![255, literal[0]] });
+                text.extend_from_slice(symbols.get(code).map_or(&literal[..], Vec::as_slice));
+            }
+        }
+        starts.push(stored.len() as u32);
+    }
+    (symbols, StringViewArray::from_iter_values(rows.iter().map(|row| str::from_utf8(row).unwrap())), stored, starts)
+}
+
+#[test]
+fn automata_agree_with_like() {
+    let (mut random, mut matches) = (Random(3), 0);
+    for round in 0..400 {
+        let (alphabet, ignores_case) = (&b"abA\0c"[..2 + round % 4], round % 3 == 0);
+        let (symbols, rows, mut stored, starts) = random_block(&mut random, alphabet);
+        let pattern: String = (0..=random.below(10))
+            .map(|_| char::from(*alphabet.get(random.below(alphabet.len() + 1)).unwrap_or(&b'%')))
+            .collect();
+        let pattern = format!("{}{pattern}{}", &"%%"[random.below(3)..], &"%%"[random.below(3)..]);
+        let Some(parsed) = LikePattern::parse(&pattern, '\\', ignores_case).filter(LikePattern::is_exact) else { continue };
+        let literals: Vec<&[u8]> = parsed.literals().collect();
+        let search = |at: usize| Some((at, CodeSearch::new(&symbols, literals[at], ignores_case, &stored)?));
+        let mut searches: Vec<_> = (0..literals.len()).map(|at| (at + round / 12) % literals.len()).filter_map(search).collect();
+        searches[0].1.rate = random.below(2) as f64;
+        let (matcher, _) = CodeMatcher::new(&symbols, (&literals, ignores_case), &searches, 1.0).unwrap();
+        let (mut offsets, mut lengths) = ([0; 1025], rows.lengths());
+        (0..1024).for_each(|row| offsets[row + 1] = offsets[row] + lengths.next().unwrap_or(0));
+        let mut expected = [0xFFFF_00FF_F7FF_5AFF; 16];
+        let (mut open, mut marks) = (expected, Marks::default());
+        matcher.clear_matches((&stored, &starts), || Some(offsets), &mut marks, &mut open).unwrap();
+        let matching = [like, ilike][usize::from(ignores_case)](&rows, &StringViewArray::new_scalar(&pattern)).unwrap();
+        matching.values().set_indices().for_each(|row| expected[row / 64] &= !(1 << (row % 64)));
+        assert_eq!(open, expected, "round {round}: {pattern}");
+        matches += matching.true_count();
+        // Damaged codes must not cause a panic.
+        stored.iter_mut().step_by(1 + random.below(30)).for_each(|code| *code = random.below(500).min(255) as u8);
+        let _ = matcher.clear_matches((&stored, &starts), || Some(offsets), &mut marks, &mut [u64::MAX; 16]);
+    }
+    assert!(matches > 3000);
+}
+
+#[test]
+fn frequent_literals_are_matched_by_an_automaton() {
+    let (array, pattern) = (strings(&["rare"]), "%special 1%requests%");
+    let array = arrow::compute::concat(&[array.as_ref(); 4]).unwrap();
+    let function = Arc::new(move |own: &ArrayRef| Ok(nlike(own, &StringViewArray::new_scalar(pattern))?));
+    let predicate = Predicate::Function(ValueFunction { description: pattern.into(), function });
+    let test = TextTest::Like(vec![LikePattern::parse(pattern, '\\', false).unwrap()]);
+    let kernel = check(&encoded(Encoding::Fsst, &array), &predicate, TextFilter { test, negated: true });
+    assert_eq!(kernel == "FSST codes, automaton", Fingerprint::is_vectorized());
 }
 
 /// The codes are random, so they include every encoding of a string that any compressor could choose.

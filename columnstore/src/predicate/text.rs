@@ -133,8 +133,9 @@ impl LikePattern {
         }
     }
 
-    fn literals(&self) -> impl Iterator<Item = &[u8]> {
-        self.middle.iter().map(Finder::needle).chain([&self.prefix[..], &self.suffix[..]])
+    /// The prefix, the inner literals and the suffix.
+    pub(crate) fn literals(&self) -> impl Iterator<Item = &[u8]> {
+        std::iter::once(&self.prefix[..]).chain(self.middle.iter().map(Finder::needle)).chain([&self.suffix[..]])
     }
 
     pub(crate) fn min_length(&self) -> usize {
@@ -213,7 +214,7 @@ fn retain_at_edge<const AT_END: bool>(
 
 /// [`Vec::retain_mut`] without a branch on the result.
 #[inline]
-fn compact(candidates: &mut Vec<Candidate>, keep: impl Fn(&mut Candidate) -> bool) {
+pub(crate) fn compact<T: Copy>(candidates: &mut Vec<T>, mut keep: impl FnMut(&mut T) -> bool) {
     let (all, mut kept) = (candidates.as_mut_slice(), 0);
     for at in 0..all.len() {
         let mut own = all[at];

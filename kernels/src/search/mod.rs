@@ -82,6 +82,13 @@ impl Marks {
         }
     }
 
+    /// One bit per position.
+    #[inline]
+    #[must_use]
+    pub fn words(&self) -> &[u64] {
+        &self.words
+    }
+
     /// The number of marks.
     #[must_use]
     pub fn count(&self) -> usize {
