@@ -331,4 +331,11 @@ impl<'a> Executor<'a> {
         let rows = Arc::new(make()?);
         Ok(self.broadcasts.lock().entry(node).or_insert(rows).clone())
     }
+
+    /// Drops the rows of a broadcast once a join has taken them for all fragments.
+    pub fn release_broadcast(&self, node: NodeId, scope: &Scope) {
+        if std::ptr::eq(scope, &raw const self.once) {
+            self.broadcasts.lock().remove(&node);
+        }
+    }
 }

@@ -32,6 +32,8 @@ pub(super) fn build(exec: &Executor<'_>, plan: &Plan, join: &Join, choice: Choic
     let mut layout = table_plan.layout();
     let sink = BuildSink::new(exec.ctx, &table_plan, join, join.side(choice.side).rows);
     let locals = pipeline.run(exec.context(), plan.id, &sink)?;
+    drop(pipeline);
+    exec.release_broadcast(join.side(choice.side).id, scope);
     let (batches, reservations) = match sink.finish(locals)? {
         BuildRows::InMemory(batches, reservations) => (batches, reservations),
         BuildRows::OnDisk(rows) => {
