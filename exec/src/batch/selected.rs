@@ -95,7 +95,7 @@ impl Picker for Positions<'_> {
     fn pick<T: Fixed>(&self, values: &[T]) -> Vec<T> {
         let values = &values[..self.rows];
         // SAFETY: all positions are below `rows`.
-        self.positions.iter().map(move |at| unsafe { *values.get_unchecked(*at as usize) }).collect()
+        stoa_kernels::prefetch::look_up(self.positions, values, |at| at as usize, move |at| unsafe { *values.get_unchecked(at) })
     }
 
     fn nulls(&self, column: &dyn Array) -> Option<NullBuffer> {

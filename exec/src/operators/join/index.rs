@@ -184,12 +184,12 @@ impl Index {
 /// The entries of each code, so many at most. They are looked up all at once, so that cache misses overlap.
 fn ranges(offsets: &[u32], codes: &[u64], band: Option<(&Band, &[Span])>, most: u32) -> Vec<(u32, u32)> {
     let last = offsets[2..].len();
-    let range = move |code: &u64| {
-        // SAFETY: two offsets start at `last`.
-        let [start, end] = unsafe { *offsets.as_ptr().add((*code as usize).min(last)).cast::<[u32; 2]>() };
+    let range = move |at: usize| {
+        // SAFETY: the position is at most `last`, where two offsets start.
+        let [start, end] = unsafe { *offsets.as_ptr().add(at).cast::<[u32; 2]>() };
         (start, end)
     };
-    let mut ranges: Vec<(u32, u32)> = codes.iter().map(range).collect();
+    let mut ranges = stoa_kernels::prefetch::look_up(codes, offsets, move |code| (code as usize).min(last), range);
     if let Some((band, spans)) = band {
         band.narrow(&mut ranges, spans);
     }

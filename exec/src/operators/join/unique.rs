@@ -6,7 +6,7 @@ use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{Int32Type, Int64Type};
 use stoa_functions::masks::fill_nulls;
 use stoa_kernels::probe::Key;
-use stoa_kernels::{compare, elementwise, filter, mask};
+use stoa_kernels::{compare, elementwise, filter, mask, prefetch};
 
 use super::index::{Index, Pairs};
 use super::keys::{KeyCode, KeyForm};
@@ -79,10 +79,9 @@ pub(super) fn rows<K: Key>(index: &Index, keys: &[K], min: i64) -> Vec<u32> {
 
 fn look_up<K: Key>(slots: &[u32], keys: &[K], min: i64) -> Vec<u32> {
     let Some(last) = slots.len().checked_sub(1) else { return vec![NO_ROW; keys.len()] };
+    let position = move |key: K| key.distance(min).min(last as u64) as usize;
     // SAFETY: the position is at most that of the last slot.
-    keys.iter()
-        .map(move |key| unsafe { slots.get_unchecked(key.distance(min).min(last as u64) as usize) }.wrapping_sub(1))
-        .collect()
+    prefetch::look_up(keys, slots, position, move |at| unsafe { slots.get_unchecked(at) }.wrapping_sub(1))
 }
 
 /// The pairs of probe rows that each have one build row or none, and the mask of those that have one.
