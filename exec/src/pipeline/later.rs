@@ -9,7 +9,7 @@ use crate::Result;
 use crate::context::OperatorContext;
 use crate::context::profile::LocalCounts;
 use crate::operators::Each;
-use crate::operators::aggregate::{AggregateState, GroupedAggregation, MergedParts};
+use crate::operators::aggregate::{AggregateState, DirectGroups, GroupedAggregation, MergedParts};
 use crate::operators::generate::LaterSeries;
 use crate::operators::join::parted::LaterJoin;
 use crate::operators::radix::PARTS;
@@ -22,6 +22,7 @@ use crate::pipeline::union::LaterUnion;
 pub(crate) enum Later {
     Groups(MergedParts, GroupOutput),
     Ranges(Box<RangeGroups>, GroupOutput),
+    Direct(DirectGroups, GroupOutput),
     Runs(LaterRuns),
     Join(LaterJoin),
     Series(LaterSeries),
@@ -35,6 +36,7 @@ impl Later {
         match self {
             Later::Groups(groups, _) => groups.count(),
             Later::Ranges(ranges, _) => ranges.parts(),
+            Later::Direct(groups, _) => groups.slices(),
             Later::Runs(runs) => runs.parts(),
             Later::Join(_) => PARTS,
             Later::Series(series) => series.parts(),
@@ -48,6 +50,7 @@ impl Later {
         match self {
             Later::Groups(groups, _) => groups.rows(),
             Later::Ranges(ranges, _) => ranges.input.source_rows(),
+            Later::Direct(groups, _) => groups.keys(),
             Later::Runs(runs) => runs.rows(),
             Later::Join(_) => usize::MAX,
             Later::Series(series) => series.rows(),
@@ -64,6 +67,10 @@ impl Later {
                 groups.each(index, &mut |state| output.emit(context, state, &mut started, each)).map(drop)
             }
             Later::Ranges(ranges, output) => ranges.part(context, index, output, each),
+            Later::Direct(groups, output) => {
+                let mut started = Instant::now();
+                output.emit(context, groups.slice(index)?, &mut started, each).map(drop)
+            }
             Later::Runs(runs) => runs.part(context, index, each),
             Later::Join(join) => join.part(context, index, each),
             Later::Series(series) => series.part(context, index, each),

@@ -4,7 +4,7 @@
 //! merged, and a thread holds the groups of one range at a time.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -68,11 +68,22 @@ pub(crate) struct RangeGroups {
     /// The number of finished ranges, and the groups of the last one.
     done: AtomicUsize,
     expected: AtomicUsize,
+    /// Bytes that ranges have spilled.
+    written: AtomicU64,
 }
 
 impl RangeGroups {
     pub fn new(node: NodeId, aggregation: Arc<GroupedAggregation>, input: Pipeline, division: Division) -> RangeGroups {
-        RangeGroups { node, aggregation, input, division, state: RunState::default(), done: 0.into(), expected: 0.into() }
+        RangeGroups {
+            node,
+            aggregation,
+            input,
+            division,
+            state: RunState::default(),
+            done: 0.into(),
+            expected: 0.into(),
+            written: 0.into(),
+        }
     }
 
     /// Number of ranges.
@@ -87,8 +98,10 @@ impl RangeGroups {
         let sink = RangeSink(Mutex::new(state.with_parts(&parts)));
         let run = PipelineRun::new(context, &self.input, &sink, &self.state);
         range.morsels.clone().try_for_each(|morsel| run.one_morsel(morsel))?;
+        self.written.fetch_add(parts.written(), Ordering::Relaxed);
         if self.done.fetch_add(1, Ordering::AcqRel) + 1 == self.parts() {
             run.finish(self.node)?;
+            context.recorder.written(output.node, self.written.load(Ordering::Relaxed));
         }
         let (state, recorder, mut started) = (sink.0.into_inner(), context.recorder, Instant::now());
         self.expected.store(state.groups(), Ordering::Relaxed);
@@ -101,7 +114,6 @@ impl RangeGroups {
             }
             output.emit(context, state, &mut started, each)
         })?;
-        recorder.written(output.node, parts.written());
         Ok(())
     }
 }

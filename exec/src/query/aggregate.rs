@@ -1,4 +1,4 @@
-//! Runs an aggregation: into states that are then merged, or streamed by ranges of a key.
+//! Runs an aggregation: into states that are then merged, into direct tables, or streamed by ranges of a key.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use stoa_plan::{Aggregate, Node, Phase, Plan};
 use crate::batch::columns::distinct_bytes;
 use crate::context::held::{Held, Rows};
 use crate::context::profile::LocalCounts;
-use crate::operators::aggregate::{AggregateState, GroupedAggregation, Merged, RadixPartitions};
+use crate::operators::aggregate::{AggregateState, DirectGroups, DirectSink, GroupedAggregation, Merged, RadixPartitions};
 use crate::operators::first_groups::GroupFilter;
 use crate::operators::project::Output;
 use crate::operators::pushed_key::PushedKey;
@@ -67,10 +67,15 @@ impl Executor<'_> {
             Some(scope) => Some(run(scope)?),
             None => self.fragments(&aggregate.input, run)?.pop(),
         };
-        let (aggregation, ranges) = ran.ok_or_else(|| Error::Internal("a fragment did not run".into()))?;
+        let (aggregation, deferred) = ran.ok_or_else(|| Error::Internal("a fragment did not run".into()))?;
         let states: Vec<AggregateState> = states.into_inner();
-        let groups = states.iter().map(|state| state.groups() as u64).sum();
-        if states.is_empty() && ranges.is_none() {
+        let mut groups = states.iter().map(|state| state.groups() as u64).sum();
+        if let Some(Deferred::Direct(direct)) = &deferred {
+            groups = direct.partial_groups();
+            self.recorder.groups(plan.id, "direct array of accumulators".into(), groups);
+            self.recorder.memory(plan.id, direct.memory());
+        }
+        if states.is_empty() && deferred.is_none() {
             self.recorder.note(plan.id, aggregation.strategy());
         }
         for state in states.iter().map(AggregateState::filled) {
@@ -80,7 +85,7 @@ impl Executor<'_> {
         if aggregate.phase == Phase::Partial {
             self.recorder.add(plan.id, &LocalCounts { rows: groups, batches: states.len() as u64, nanos: 0 });
         }
-        Ok(Grouped { aggregation, states, parts, ranges })
+        Ok(Grouped { aggregation, states, parts, deferred })
     }
 
     /// Runs the input of an aggregation in a scope. Workers go on with states that others have left, and leave theirs: groups that several
@@ -93,7 +98,7 @@ impl Executor<'_> {
         is_alone: bool,
         states: &Mutex<Vec<AggregateState>>,
         parts: &Arc<RadixPartitions>,
-    ) -> Result<(Arc<GroupedAggregation>, Option<Box<RangeGroups>>)> {
+    ) -> Result<(Arc<GroupedAggregation>, Option<Deferred>)> {
         let mut pipeline = self.open(&aggregate.input, scope)?;
         let known = self.aggregations.lock().get(&plan.id).cloned();
         let aggregation = match known {
@@ -111,7 +116,10 @@ impl Executor<'_> {
             && self.gains_by_streaming(plan, aggregate, &pipeline)
             && let Some(division) = pipeline.divide(aggregate)?
         {
-            return Ok((aggregation.clone(), Some(Box::new(RangeGroups::new(plan.id, aggregation, pipeline, division)))));
+            return Ok((
+                aggregation.clone(),
+                Some(Deferred::Ranges(Box::new(RangeGroups::new(plan.id, aggregation, pipeline, division)))),
+            ));
         }
         let sink = AggregateSink {
             aggregation: aggregation.clone(),
@@ -121,6 +129,12 @@ impl Executor<'_> {
             parts,
             enough: self.passing.enough(plan),
         };
+        if scope.partition.is_none()
+            && let Some(direct) = self.direct_sink(plan, aggregate, &pipeline, &sink)
+        {
+            let locals = pipeline.run(self.context(), plan.id, &direct)?;
+            return Ok((aggregation, direct.finish(locals)?.map(Deferred::Direct)));
+        }
         if asks_for_extremes(aggregate)
             && pipeline.stages.iter().all(keeps_columns)
             && let Source::Scan(scan) = &mut pipeline.source
@@ -133,6 +147,20 @@ impl Executor<'_> {
         let locals = self.run_aggregation(plan.id, &pipeline, sink)?;
         states.lock().extend(locals);
         Ok((aggregation, None))
+    }
+
+    /// The sink for a dense integer key, if all groups are needed.
+    fn direct_sink<'s>(
+        &'s self,
+        plan: &Plan,
+        aggregate: &Aggregate,
+        input: &Pipeline,
+        general: &'s AggregateSink<'s>,
+    ) -> Option<DirectSink<'s>> {
+        if self.ctx.settings.no_fast_paths || general.merge || general.first.is_some() || general.enough < usize::MAX {
+            return None;
+        }
+        DirectSink::new(general, input.source_rows().min(aggregate.input.rows as usize), plan.rows as usize, self.ctx)
     }
 
     /// Whether the estimated groups are many, and all of them are needed.
@@ -159,15 +187,17 @@ impl Executor<'_> {
 
     /// The pipeline over what leaves an aggregation. Of many groups, the rows are made when they are read.
     pub fn grouped(&self, plan: &Plan, aggregate: &Aggregate, grouped: Grouped) -> Result<Pipeline> {
-        let Grouped { aggregation, states, parts, ranges } = grouped;
+        let Grouped { aggregation, states, parts, deferred } = grouped;
         let started = std::time::Instant::now();
         let partial = aggregate.phase == Phase::Partial;
         let mut layout = Layout::of(&aggregate.fields(), &if partial { vec![] } else { aggregation.output_bounds() });
         let keep = if partial { (0..layout.columns.len()).collect() } else { self.narrow(plan, &mut layout) };
         let output = || GroupOutput { aggregation: aggregation.clone(), keep: keep.clone(), node: plan.id, counted: !partial };
         let later = |later, layout| Pipeline { source: Source::Later(Box::new(later)), stages: vec![], layout, ordered: false };
-        if let Some(ranges) = ranges {
-            return Ok(later(Later::Ranges(ranges, output()), layout));
+        match deferred {
+            Some(Deferred::Ranges(ranges)) => return Ok(later(Later::Ranges(ranges, output()), layout)),
+            Some(Deferred::Direct(groups)) => return Ok(later(Later::Direct(groups, output()), layout)),
+            None => {}
         }
         let pipeline = match aggregation.merge(states)? {
             Merged::Whole(state) => {
@@ -199,6 +229,12 @@ pub(crate) struct Grouped {
     aggregation: Arc<GroupedAggregation>,
     states: Vec<AggregateState>,
     parts: Arc<RadixPartitions>,
-    /// If it streams, its input has not run yet and there are no states.
-    ranges: Option<Box<RangeGroups>>,
+    deferred: Option<Deferred>,
+}
+
+/// Groups that are in no state yet.
+enum Deferred {
+    /// The input has not run.
+    Ranges(Box<RangeGroups>),
+    Direct(DirectGroups),
 }

@@ -162,6 +162,11 @@ impl IntFold {
         self.fold == Fold::Sum && self.wide.is_none() && (self.rows + rows as i128).saturating_mul(self.most) <= i64::MAX.into()
     }
 
+    /// Whether this many inputs may need 128 bits.
+    pub(crate) fn may_widen(&self, rows: usize) -> bool {
+        self.wide.is_some() || self.fold == Fold::Sum && !self.has_room(rows)
+    }
+
     /// How far from zero the sum of so many inputs may be.
     pub(crate) fn most_of(&self, rows: usize) -> i128 {
         self.most.saturating_mul(rows as i128)

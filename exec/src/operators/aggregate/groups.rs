@@ -167,8 +167,13 @@ impl Groups {
     /// A range of packed groups.
     pub(crate) fn slice(&self, groups: Range<usize>) -> Result<Groups> {
         let Kind::Packed(packed) = &self.kind else { return Err(Error::Internal("a slice of groups of another kind".into())) };
-        let kind = Kind::Listed(Batch { rows: groups.len(), columns: packed.keys(0..self.types.len(), groups)? });
-        Ok(Groups { types: self.types.clone(), kind, by_row: None, coded_rows: None, choice: self.choice.clone() })
+        let keys = Batch { rows: groups.len(), columns: packed.keys(0..self.types.len(), groups)? };
+        Ok(Groups::listed(&self.types, &self.choice, keys))
+    }
+
+    /// Groups with these distinct keys.
+    pub(super) fn listed(types: &[(DataType, Bounds)], choice: &Choice, keys: Batch) -> Groups {
+        Groups { types: types.to_vec(), kind: Kind::Listed(keys), by_row: None, coded_rows: None, choice: choice.clone() }
     }
 
     /// Adds the keys of rows that do not need their groups. A bitmap of up to `bitmap_bytes` may replace the hash table.
