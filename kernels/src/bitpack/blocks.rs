@@ -36,7 +36,6 @@ impl Block {
 pub struct Directory {
     blocks: Vec<Block>,
     bytes: usize,
-    is_narrow: bool,
 }
 
 impl Directory {
@@ -47,8 +46,7 @@ impl Directory {
             blocks.push(Block { base, width, before });
             before = before.checked_add(width.into()).filter(|_| width <= 64)?;
         }
-        let is_narrow = (1..1 << 25).contains(&before) && widths.iter().all(|width| *width <= 32);
-        Some(Directory { blocks, is_narrow, bytes: (before as usize).checked_mul(packed_block_bytes(1))? })
+        Some(Directory { blocks, bytes: (before as usize).checked_mul(packed_block_bytes(1))? })
     }
 
     /// The blocks.
@@ -72,7 +70,7 @@ impl Directory {
     #[inline]
     pub fn over_with<'a>(&'a self, isa: Isa, data: &'a [u8]) -> Blocks<'a> {
         assert!(data.len() >= self.bytes, "packed blocks too short");
-        Blocks { isa: isa.usable(), blocks: &self.blocks, data, is_narrow: self.is_narrow }
+        Blocks { isa: isa.usable(), blocks: &self.blocks, data }
     }
 }
 
@@ -82,8 +80,6 @@ pub struct Blocks<'a> {
     pub(super) isa: Isa,
     pub(super) blocks: &'a [Block],
     pub(super) data: &'a [u8],
-    /// No block is wider than 32 bits, and the size is a positive 32-bit number.
-    pub(super) is_narrow: bool,
 }
 
 impl Blocks<'_> {

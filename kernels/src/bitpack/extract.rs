@@ -1,86 +1,74 @@
-//! Extracts scattered values of many blocks, of up to 32 bits.
+//! Extracts scattered values of many blocks.
 //!
-//! Offsets and shifts are computed in vector registers. The loads are a loop of their own, so short that many cache misses overlap.
+//! Nearly every value is a cache miss. Each step prefetches a later row, so memory stays busy while values are shifted and masked.
 
-use std::hint::black_box;
+use std::mem::MaybeUninit;
 
 use super::BLOCK;
 use super::blocks::Blocks;
+use super::gather::{value, words_of};
+use super::lane::{Lane, LaneType};
+use super::read::Affine;
+use crate::prefetch;
 
-/// Values per call.
-pub(super) const CHUNK: usize = 64;
+/// The prefetch distance, in selected rows.
+const AHEAD: usize = 20;
 
-/// Where a value is in its block.
-struct Place {
-    lane_bits: u32,
-    /// The first bit of its lane within a row of 128 bytes.
-    lane: u32,
-    /// The row with its first bit.
-    row: u32,
-    shift: u32,
-}
-
-impl Place {
-    #[inline(always)]
-    fn of(index: u32, width: u32) -> Place {
-        let log = 3 + u32::from(width > 8) + u32::from(width > 16);
-        let (unpacked, lane_bits) = ((index % BLOCK as u32) << log, 1 << log);
-        let bit = (unpacked / 1024).wrapping_mul(width);
-        Place { lane_bits, lane: unpacked % 1024, row: bit >> log, shift: bit & (lane_bits - 1) }
-    }
-}
-
-/// The packed values of some rows, and the bases of their blocks.
-#[repr(align(64))]
-pub(super) struct Extracted {
-    pub values: [u32; CHUNK],
-    pub bases: [u64; CHUNK],
-    widths: [u32; CHUNK],
-    continued: [u32; CHUNK],
-}
-
-impl Extracted {
-    pub fn new() -> Extracted {
-        Extracted { values: [0; CHUNK], bases: [0; CHUNK], widths: [0; CHUNK], continued: [0; CHUNK] }
-    }
-
-    /// Reads up to [`CHUNK`] rows of blocks that are [`Blocks::is_narrow`].
+impl Blocks<'_> {
+    /// Fills `out` with the values of the leading picks. `continues` says that the previous call prefetched the first ones.
     #[inline(never)]
-    pub fn fill(&mut self, blocks: &Blocks<'_>, rows: &[u32]) {
-        blocks.isa.write(
-            std::slice::from_mut(self),
+    pub(super) fn extract<O: Lane>(self, picks: &[u32], map: Affine, continues: bool, out: &mut [MaybeUninit<O>]) {
+        self.isa.write(
+            out,
             #[inline(always)]
-            |this| this[0].passes(*blocks, &rows[..rows.len().min(CHUNK)]),
+            move |out| {
+                let mut done = 0;
+                while done < out.len() {
+                    let (picks, out, is_cold) = (&picks[done..], &mut out[done..], done == 0 && !continues);
+                    let block = self.blocks[picks[0] as usize / BLOCK];
+                    done += match LaneType::of(block.width.into()) {
+                        LaneType::None => {
+                            out[0].write(map.of(block.base));
+                            1
+                        }
+                        LaneType::U8 => self.extract_lanes::<u8, O>(picks, map, is_cold, out),
+                        LaneType::U16 => self.extract_lanes::<u16, O>(picks, map, is_cold, out),
+                        LaneType::U32 => self.extract_lanes::<u32, O>(picks, map, is_cold, out),
+                        LaneType::U64 => self.extract_lanes::<u64, O>(picks, map, is_cold, out),
+                    };
+                }
+            },
         );
     }
 
+    /// Stops at a block with another lane type. Returns the number of values written.
     #[inline(always)]
-    fn passes(&mut self, blocks: Blocks<'_>, rows: &[u32]) {
-        let words = blocks.data.as_chunks::<4>().0;
-        let Some(last) = words.len().checked_sub(1).map(|last| last.min(u32::MAX as usize) as u32) else { return };
-        for (at, row) in rows.iter().enumerate() {
-            let block = blocks.blocks[*row as usize / BLOCK];
-            (self.bases[at], self.widths[at], self.values[at]) = (block.base, block.width.into(), block.before);
+    fn extract_lanes<T: Lane, O: Lane>(self, picks: &[u32], map: Affine, is_cold: bool, out: &mut [MaybeUninit<O>]) -> usize {
+        if is_cold {
+            picks.iter().take(AHEAD).for_each(|pick| self.prefetch::<T>(*pick as usize));
         }
-        for (at, row) in rows.iter().enumerate() {
-            let Place { lane_bits, lane, row, shift } = Place::of(*row, self.widths[at]);
-            let word = (self.values[at] + row) * 32 + lane / 32;
-            // A block of width 0 has no bytes, and may be the last.
-            self.values[at] = word.min(last);
-            self.continued[at] = (word + if shift + self.widths[at] > lane_bits { 32 } else { 0 }).min(last);
-        }
-        black_box(&mut *self);
-        for at in 0..rows.len() {
-            for word in [&mut self.values[at], &mut self.continued[at]] {
-                // SAFETY: the previous loop wrote a word number of at most `last`.
-                *word = u32::from_le_bytes(unsafe { *words.get_unchecked(*word as usize) });
+        let widths = if T::BITS == 8 { 1 } else { T::BITS / 2 + 1 }..=T::BITS;
+        for (at, (pick, into)) in picks[..out.len()].iter().zip(&mut *out).enumerate() {
+            if let Some(later) = picks.get(at + AHEAD) {
+                self.prefetch::<T>(*later as usize);
             }
+            let block = self.blocks[*pick as usize / BLOCK];
+            if !widths.contains(&block.width.into()) {
+                return at;
+            }
+            // SAFETY: the block is whole, and its width belongs to the lane type.
+            let packed = unsafe { value::<T>(self.packed(block), block.width.into(), *pick as usize) };
+            into.write(map.of(block.base.wrapping_add(packed)));
         }
-        for (at, row) in rows.iter().enumerate() {
-            let Place { lane_bits, lane, shift, .. } = Place::of(*row, self.widths[at]);
-            let first = self.values[at] >> ((lane + shift) % 32) & !u32::MAX.unbounded_shl(lane_bits - shift);
-            let second = (self.continued[at] >> (lane % 32)).unbounded_shl(lane_bits - shift);
-            self.values[at] = (first | second) & !u32::MAX.unbounded_shl(self.widths[at]);
+        out.len()
+    }
+
+    /// For a block with another lane type, this fetches a wrong line.
+    #[inline(always)]
+    fn prefetch<T: Lane>(self, row: usize) {
+        let block = self.blocks[row / BLOCK];
+        for word in words_of::<T>(block.width.into(), row) {
+            prefetch::address(self.packed(block).cast::<T>().wrapping_add(word));
         }
     }
 }

@@ -35,18 +35,23 @@ pub(super) unsafe fn value_at(packed: *const u8, width: usize, index: usize) -> 
 /// # Safety
 /// `packed` points to a whole block of `width` bits and `width` is in `1..=T::BITS`.
 #[inline(always)]
-unsafe fn value<T: Lane>(packed: *const u8, width: usize, index: usize) -> u64 {
-    let (lane, position) = (index % T::LANES, index % super::BLOCK / T::LANES);
-    let (word, shift) = (position * width / T::BITS, position * width % T::BITS);
-    // A value in one word reads that one again, as the next is in another cache line: those bits are cut off below.
-    let next = (position * width + width - 1) / T::BITS;
-    // SAFETY: both words are below `width` and the lane is below `LANES`.
-    let (first, second) = unsafe { (T::load(packed, word * T::LANES + lane), T::load(packed, next * T::LANES + lane)) };
+pub(super) unsafe fn value<T: Lane>(packed: *const u8, width: usize, index: usize) -> u64 {
+    let ([word, next], shift) = (words_of::<T>(width, index), index % super::BLOCK / T::LANES * width % T::BITS);
+    // SAFETY: the words with the bits of a value are in its block.
+    let (first, second) = unsafe { (T::load(packed, word), T::load(packed, next)) };
     if T::BITS < 64 {
         return (first.into() | second.into() << (T::BITS % 64)) >> shift & !(u64::MAX << width);
     }
     // Two shifts, as `BITS - shift` is out of range for a shift of 0.
     ((first >> shift | second << 1 << (T::BITS - 1 - shift)) & T::low_bits(width)).into()
+}
+
+/// The words with the first and the last bit of a value. If these differ, they are in different cache lines.
+#[inline(always)]
+pub(super) fn words_of<T: Lane>(width: usize, index: usize) -> [usize; 2] {
+    let first = index % super::BLOCK / T::LANES * width;
+    let word = |bit: usize| (bit / T::BITS).wrapping_mul(T::LANES) + index % T::LANES;
+    [word(first), word((first + width).wrapping_sub(1))]
 }
 
 #[inline(always)]

@@ -22,6 +22,16 @@ pub(super) trait Lookup: Level {
         values.iter().rev().fold(0, |word, value| word << 1 | has(value))
     }
 
+    /// The same for a table of one step, and values below 256.
+    #[inline(always)]
+    fn in_step(self, values: &[u16; 64], table: &[u64; STEP_WORDS]) -> u64 {
+        let mut codes = [0; 64];
+        for (code, value) in codes.iter_mut().zip(values) {
+            *code = *value as u8;
+        }
+        self.in_set(&codes, table)
+    }
+
     /// Bit `i` is set if bit `places[i]` of the set is, where `halves[i]` is `places[i] / 32`. `P` has 16 or 32 bits.
     ///
     /// # Safety
@@ -78,7 +88,7 @@ mod x86 {
     use std::arch::x86_64::*;
 
     use super::{Lane, Lookup, STEP_WORDS};
-    use crate::compare::bits::{Avx2, Avx512};
+    use crate::compare::bits::{Avx2, Avx512, Level};
 
     /// Byte `i` is `1 << i`.
     const POWERS: i64 = 0x8040_2010_0804_0201_u64.cast_signed();
@@ -97,6 +107,12 @@ mod x86 {
                 }
 
                 #[inline(always)]
+                fn in_step(self, values: &[u16; 64], table: &[u64; STEP_WORDS]) -> u64 {
+                    // SAFETY: the token proves AVX2.
+                    self.in_set(&unsafe { narrow(values) }, table)
+                }
+
+                #[inline(always)]
                 unsafe fn load_bits<P: Lane>(self, row: &[[P; 64]; 2], set: &[u64]) -> u64 {
                     // SAFETY: by the contract; the token proves AVX2.
                     unsafe { load_bits(row, set) }
@@ -105,6 +121,17 @@ mod x86 {
         )* };
     }
     lookup!(Avx2, Avx512);
+
+    #[inline]
+    #[target_feature(enable = "avx2")]
+    fn narrow(values: &[u16; 64]) -> [u8; 64] {
+        let pack = |a, b| _mm256_permute4x64_epi64(_mm256_packus_epi16(a, b), 0b11_01_10_00);
+        // SAFETY: the sizes are equal, and all bit patterns are valid.
+        unsafe {
+            let [a, b, c, d] = std::mem::transmute::<[u16; 64], [__m256i; 4]>(*values);
+            std::mem::transmute::<[__m256i; 2], [u8; 64]>([pack(a, b), pack(c, d)])
+        }
+    }
 
     #[inline]
     #[target_feature(enable = "avx2")]

@@ -11,31 +11,31 @@ use std::mem::MaybeUninit;
 use super::lane::{Lane, LaneType};
 use super::lookup::{Lookup, STEP_WORDS, TABLE_WORDS};
 use super::word::unpack_word;
-use super::{BLOCK, compare_packed_with, get, packed_block_bytes};
+use super::{BLOCK, ascending, compare_packed_with, get, packed_block_bytes};
 use crate::compare::bits::{Level, run_level};
 use crate::isa::{Isa, isa};
 use crate::mask::window;
 
 /// Words of the mask of a block.
-const WORDS: usize = BLOCK / 64;
+pub(super) const WORDS: usize = BLOCK / 64;
 /// If a block has fewer selected rows, only those are looked up.
 const SPARSE: u32 = 160;
 
 /// A buffer whose vectors do not straddle cache lines.
 #[repr(align(64))]
-struct Aligned<T>(T);
+pub(super) struct Aligned<T>(pub T);
 
 /// A packed block whose length was checked.
 #[derive(Clone, Copy)]
-struct Block<'a> {
-    packed: &'a [u8],
-    width: usize,
+pub(super) struct Block<'a> {
+    pub packed: &'a [u8],
+    pub width: usize,
 }
 
 impl Block<'_> {
     /// The values of one word of the mask.
     #[inline(always)]
-    fn word<T: Lane>(self, level: impl Level, word: usize) -> [T; 64] {
+    pub(super) fn word<T: Lane>(self, level: impl Level, word: usize) -> [T; 64] {
         assert!((1..=T::BITS).contains(&self.width) && word < WORDS);
         let mut values = [T::default(); 64];
         // SAFETY: the block is whole, the width fits the lanes, and the token proves the level.
@@ -60,6 +60,9 @@ pub fn in_packed_with(isa: Isa, packed: &[u8], width: usize, offset: i64, set: &
     assert!(width <= 64 && packed.len() >= packed_block_bytes(width), "packed block too short");
     assert!(set.len() < crate::probe::MOST_WORDS, "a set of {} words", set.len());
     let block = Block { packed, width };
+    if ascending::retain(isa, block, offset, set, mask) {
+        return;
+    }
     // Only the words that the values can reach matter.
     let first = (offset.max(0) / 64) as usize;
     let end = ((i128::from(offset) + i128::from(block.largest()) + 64) >> 6).clamp(0, set.len() as i128) as usize;
@@ -170,16 +173,15 @@ fn by_loads<T: Lane, P: Lane + Ord>(isa: Isa, block: Block<'_>, offset: i64, set
             }
             return;
         }
-        let mut rows = Aligned([MaybeUninit::<[[P; 64]; 2]>::uninit(); WORDS]);
-        for (word, row) in rows.0.iter_mut().enumerate().filter(|(word, _)| mask[*word] != 0) {
-            let (values, [places, halves]) = (block.word::<T>(level, word), row.write([[P::default(); 64]; 2]));
+        // One word at a time, which leaves the first-level cache to the set.
+        let (block, set, mut row) = (block, set, Aligned([[P::default(); 64]; 2]));
+        for (word, into) in mask.iter_mut().enumerate().filter(|(_, into)| **into != 0) {
+            let (values, [places, halves]) = (block.word::<T>(level, word), &mut row.0);
             for ((at, half), value) in places.iter_mut().zip(halves).zip(&values) {
                 (*at, *half) = (place(*value), place(*value) >> 5);
             }
-        }
-        for (into, row) in mask.iter_mut().zip(&rows.0).filter(|(into, _)| **into != 0) {
-            // SAFETY: the first pass wrote the rows of all words that are not 0, and no place exceeds the last one of the set.
-            *into &= unsafe { level.load_bits(row.assume_init_ref(), set) };
+            // SAFETY: no place exceeds the last one of the set.
+            *into &= unsafe { level.load_bits(std::hint::black_box(&row.0), set) };
         }
     });
 }

@@ -15,6 +15,7 @@
 //! a position is the same shift for a whole row of 128 bytes. Plain loops over rows vectorize at every level.
 //! The layout is the idea of Afroozeh and Boncz, "The FastLanes Compression Layout", VLDB 2023, in natural order.
 
+mod ascending;
 mod blocks;
 mod compare;
 mod extract;

@@ -7,8 +7,6 @@ use std::mem::MaybeUninit;
 
 use super::BLOCK;
 use super::blocks::{Block, Blocks};
-use super::extract::{CHUNK, Extracted};
-use super::gather::value_at;
 use super::lane::{Lane, LaneType};
 use super::word::unpack_word;
 use crate::compare::bits::{Level, run_level};
@@ -27,7 +25,7 @@ impl Affine {
     pub const IDENTITY: Affine = Affine { base: 0, factor: 1 };
 
     #[inline(always)]
-    fn of<O: Lane>(self, value: impl Into<u64>) -> O {
+    pub(super) fn of<O: Lane>(self, value: impl Into<u64>) -> O {
         O::truncate(value.into()).mul_add(O::truncate(self.factor), O::truncate(self.base))
     }
 
@@ -88,13 +86,17 @@ output! {
 
 /// Selected rows that are handled in one step.
 const GROUP: usize = 8;
+/// Rows that are extracted before the density is checked again.
+const EXTRACTED: usize = 96;
 /// Above this many selected rows of a block, testing groups for consecutive rows pays.
 const NEARLY_ALL: usize = BLOCK - BLOCK / 32;
 
-/// The number of selected rows above which a block is unpacked.
+/// Whether extracting the next picks is faster than unpacking their blocks. The density is averaged over several blocks, because each
+/// change of method interrupts the prefetching.
 #[inline(always)]
-fn sparse_limit(block: Block) -> usize {
-    GROUP + 4 + usize::from(block.width) / 2
+fn is_sparse(picks: &[u32], block: Block) -> bool {
+    let (count, per_block) = (picks.len().min(EXTRACTED), GROUP + 2 + usize::from(block.width) * 2 / 3);
+    count < per_block * ((picks[count - 1] as usize / BLOCK).saturating_sub(picks[0] as usize / BLOCK) + 1)
 }
 
 /// An unpacked block.
@@ -136,46 +138,22 @@ impl Blocks<'_> {
         let shifted = (skip > 0).then(|| selection.iter().map(|pick| pick + skip).collect::<Vec<_>>());
         let (this, selection) =
             (Blocks { blocks: &self.blocks[first_row / BLOCK..], ..self }, shifted.as_deref().unwrap_or(selection));
-        let (mut done, mut scratch) = (0, None);
+        let (mut done, mut extracted) = (0, None);
         while done < selection.len() {
             let (picks, out) = (&selection[done..], &mut out[done..]);
             let block = this.blocks[picks[0] as usize / BLOCK];
             done += match LaneType::of(block.width.into()) {
-                _ if !has_more_than(picks, sparse_limit(block)) => this.extract(picks, map, &mut scratch, out),
+                _ if is_sparse(picks, block) => {
+                    let count = picks.len().min(EXTRACTED);
+                    this.extract(picks, map, extracted.replace(done + count) == Some(done), &mut out[..count]);
+                    count
+                }
                 LaneType::None | LaneType::U8 => this.pick::<u8, O>(block, picks, map, out),
                 LaneType::U16 => this.pick::<u16, O>(block, picks, map, out),
                 LaneType::U32 => this.pick::<u32, O>(block, picks, map, out),
                 LaneType::U64 => this.pick::<u64, O>(block, picks, map, out),
             };
         }
-    }
-
-    /// Writes the values of some leading picks, and returns their number.
-    #[inline(always)]
-    fn extract<O: Lane>(&self, picks: &[u32], map: Affine, scratch: &mut Option<Extracted>, out: &mut [MaybeUninit<O>]) -> usize {
-        let out = &mut out[..picks.len().min(CHUNK)];
-        if self.is_narrow && picks.len() >= GROUP {
-            let found = scratch.get_or_insert_with(Extracted::new);
-            found.fill(self, picks);
-            self.isa.write(
-                out,
-                #[inline(always)]
-                |out| {
-                    for ((into, base), value) in out.iter_mut().zip(&found.bases).zip(&found.values) {
-                        into.write(map.of(base.wrapping_add((*value).into())));
-                    }
-                },
-            );
-            return out.len();
-        }
-        for (into, pick) in out.iter_mut().zip(picks) {
-            let block = self.blocks[*pick as usize / BLOCK];
-            // SAFETY: the block is whole.
-            into.write(
-                map.of(block.base.wrapping_add(unsafe { value_at(self.packed(block), block.width.into(), *pick as usize) })),
-            );
-        }
-        out.len()
     }
 
     /// Writes the values of the leading picks that are in one block, and returns their number.
