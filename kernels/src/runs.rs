@@ -78,12 +78,30 @@ impl RunStarts {
             let word = |at: usize| u128::from(passing.get(at).copied().unwrap_or(0));
             for ((into, starts), run) in mask.iter_mut().zip(&self.starts[first_word..]).zip(&self.before[first_word..]) {
                 let passes = (word(*run as usize / 64 + 1) << 64 | word(*run as usize / 64)) >> (run % 64);
-                // The bits of a run are 2^end - 2^start. The run that continues from the previous word starts at bit 0.
-                let (ends, begins) = (deposit(level, passes as u64, *starts), deposit(level, (passes >> 1) as u64, *starts));
-                *into &= ends.wrapping_sub(begins).wrapping_sub(passes as u64 & 1);
+                *into &= spread(level, passes, *starts);
             }
         });
     }
+}
+
+/// Keeps the rows whose run has its bit set in `passing`, without an index. `before` is the run before the first start, and may be out of range.
+pub fn retain_from(isa: Isa, starts: &[u64], before: i64, passing: &[u64], mask: &mut [u64]) {
+    run_level!(isa, level => {
+        let word = |at: i64| usize::try_from(at).ok().and_then(|at| passing.get(at)).map_or(0, |word| u128::from(*word));
+        let mut run = before;
+        for (into, starts) in mask.iter_mut().zip(starts) {
+            *into &= spread(level, (word((run >> 6) + 1) << 64 | word(run >> 6)) >> (run & 63), *starts);
+            run = run.saturating_add(starts.count_ones().into());
+        }
+    });
+}
+
+/// The rows of a word from a bit per run, starting with the run that continues from the previous word.
+#[inline(always)]
+fn spread(level: impl Level, passes: u128, starts: u64) -> u64 {
+    // The bits of a run are 2^end - 2^start.
+    let (ends, begins) = (deposit(level, passes as u64, starts), deposit(level, (passes >> 1) as u64, starts));
+    ends.wrapping_sub(begins).wrapping_sub(passes as u64 & 1)
 }
 
 #[inline(always)]

@@ -63,3 +63,25 @@ fn only_suitable_encodings_take_a_pass_per_test() {
     assert!(pair.compare("DELETE FROM t WHERE runs < 9000 OR packed = 3"));
     assert!(pair.compare("SELECT count(*), sum(packed), sum(runs) FROM t"));
 }
+
+#[test]
+fn functions_of_small_ranges_use_a_lookup_table() {
+    let pair = Pair::new();
+    assert!(pair.compare(
+        "CREATE TABLE t AS SELECT i, nullif(i * 7919 % 301, 7) - 50 AS a, CAST(i * 31 % 1021 * 0.05 - 9 AS DECIMAL(30, 2)) AS d,
+             DATE '1969-06-01' + CAST(i * 37 % 2000 AS INT) AS day FROM range(40000) r (i)"
+    ));
+    for (condition, has_table) in [
+        ("a % 7 = -3", true),
+        ("coalesce(a, 0) % 5 = 0", true),
+        ("abs(a) > 20", true),
+        ("round(d) % 2 = 1", true),
+        ("month(day) = 2", true),
+        ("1000 // (a + 43) > 9", false),
+    ] {
+        let sql = format!("SELECT count(*), sum(i) FROM t WHERE {condition}");
+        assert!(pair.compare(&sql), "{sql}");
+        assert_eq!(pair.notes(&sql, "by lookup table"), has_table, "{sql}");
+    }
+    assert!(!pair.compare("SELECT count(*) FROM t WHERE 1000 // a > 9"));
+}

@@ -223,9 +223,8 @@ impl Body {
             (Body::Constant(_), FilterPlan::Entries(set), _) => {
                 *out = [if set.word_from(0) & 1 == 1 { u64::MAX } else { 0 }; WORDS];
             }
-            (Body::Dictionary(body), FilterPlan::Entries(set), _) => body.mask(set, block, current, out),
             (Body::BitPacked(body), FilterPlan::Residuals(c), _) => body.mask(c, block, current, out),
-            (Body::Delta(body), FilterPlan::Residuals(c), _) => body.mask(c, block, out),
+            (Body::Delta(body), FilterPlan::Residuals(c), _) => body.mask(c, block, current, out),
             (Body::Plain(body), FilterPlan::Values, _) => body.mask(kind, condition, block, out),
             (Body::ScaledFloat(body), FilterPlan::Residuals(r), Condition::Float(c)) => body.packed_mask(c, r, block, out),
             (Body::ScaledFloat(body), FilterPlan::Values, Condition::Float(c)) => body.mask(c, block, rows, out),

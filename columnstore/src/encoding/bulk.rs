@@ -4,10 +4,10 @@ use stoa_kernels::bitpack::Affine;
 use stoa_kernels::{compare, mask, probe};
 
 use super::body::{Body, FilterPlan};
-use super::entries::Shape;
+use super::entries::{EntrySet, Shape};
 use super::packed::PackedBlocks;
 use super::residual::ResidualCondition;
-use super::width::PACKED;
+use super::width::{PACKED, WORDS};
 
 /// With at most one selected row in this many, gathering the rows is faster than comparing whole blocks.
 const SPARSE_FOR_RANGES: usize = 256;
@@ -20,24 +20,14 @@ pub(super) fn filter(body: &Body, plan: &FilterPlan, first_row: usize, mask: &mu
         (Body::BitPacked(body), FilterPlan::Residuals(condition)) => match condition {
             ResidualCondition::Range(low, high) => range(&body.blocks, first_row, (*low, *high), false, mask),
             ResidualCondition::NotEqual(value) => range(&body.blocks, first_row, (*value, *value), true, mask),
+            _ if let Some((first, bits)) = condition.bitmap(&body.frame) => members(&body.blocks, first_row, first, bits, mask),
             _ if is_sparse(mask, SPARSE_FOR_SETS) => gathered(&body.blocks, first_row, mask, &|values, passes| {
                 condition.decoded(&body.frame, values, passes);
             }),
             _ => return false,
         },
-        (Body::Dictionary(body), FilterPlan::Entries(set)) => match set.shape {
-            Shape::Nothing => mask.fill(0),
-            Shape::Everything => {}
-            Shape::Range(low, high) => range(&body.codes, first_row, (low, high), false, mask),
-            Shape::Outside(low, high) => range(&body.codes, first_row, (low, high), true, mask),
-            // Codes of one byte are looked up in registers, as fast as they are compared.
-            Shape::Scattered
-                if is_sparse(mask, if body.entries().len() <= 256 { SPARSE_FOR_RANGES } else { SPARSE_FOR_SETS }) =>
-            {
-                gathered(&body.codes, first_row, mask, &|codes, passes| probe::bitset_probe(codes, 0, &set.bits, passes));
-            }
-            Shape::Scattered => return false,
-        },
+        (Body::BitPacked(body), FilterPlan::Entries(set)) => entries(&body.blocks, first_row, set, mask),
+        (Body::Dictionary(body), FilterPlan::Entries(set)) => entries(&body.codes, first_row, set, mask),
         (Body::RunLength(body), FilterPlan::Entries(set)) => body.retain(set, first_row, mask),
         _ => return false,
     }
@@ -56,6 +46,34 @@ fn range(blocks: &PackedBlocks, first_row: usize, (low, high): (u64, u64), negat
         gathered(blocks, first_row, mask, &|values, passes| compare::range(values, low, high, passes));
     } else {
         blocks.reader().retain_range(first_row / PACKED, (low, high), negated, mask);
+    }
+}
+
+fn entries(codes: &PackedBlocks, first_row: usize, set: &EntrySet, mask: &mut [u64]) {
+    match set.shape {
+        Shape::Nothing => mask.fill(0),
+        Shape::Everything => {}
+        Shape::Range(low, high) => range(codes, first_row, (low, high), false, mask),
+        Shape::Outside(low, high) => range(codes, first_row, (low, high), true, mask),
+        Shape::Scattered => members(codes, first_row, 0, &set.bits, mask),
+    }
+}
+
+/// Keeps the values in a set, whose first bit stands for the value `first`.
+fn members(blocks: &PackedBlocks, first_row: usize, first: i128, set: &[u64], words: &mut [u64]) {
+    // A small set is looked up in registers, as fast as values are compared.
+    if is_sparse(words, if set.len() <= 4 { SPARSE_FOR_RANGES } else { SPARSE_FOR_SETS }) {
+        return gathered(blocks, first_row, words, &|values, passes| probe::bitset_probe(values, first as i64, set, passes));
+    }
+    for (block, words) in (first_row / PACKED..).zip(words.chunks_mut(WORDS)).filter(|(_, words)| mask::any(words)) {
+        if let Some(whole) = words.first_chunk_mut() {
+            blocks.probe(block, first, set, whole);
+        } else {
+            let (mut padded, used) = ([0; WORDS], words.len());
+            padded[..used].copy_from_slice(words);
+            blocks.probe(block, first, set, &mut padded);
+            words.copy_from_slice(&padded[..used]);
+        }
     }
 }
 

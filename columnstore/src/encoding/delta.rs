@@ -6,6 +6,8 @@
 //! Residual 0 of a block is its first; residual i is residual i-1 plus step i. Step 0 repeats step 1, so that a block of equal steps
 //! packs into nothing. A block's residuals lie between its first and the next block's, which is all that a filter needs to skip it.
 
+use stoa_kernels::{elementwise, probe, runs};
+
 use super::condition::IntCondition;
 use super::layout::Reader;
 use super::packed::{self, PackedBlocks};
@@ -73,14 +75,39 @@ impl Delta {
         }
     }
 
+    /// The rows at which the residual grows, if no step of the block exceeds 1. This is typical of ordered primary and foreign keys.
+    fn increments(&self, block: usize) -> Option<[u64; WORDS]> {
+        (self.steps.max(block) <= 1).then(|| {
+            let mut rows = [0; WORDS];
+            self.steps.range(block, 1, 1, &mut rows);
+            rows[0] &= !1;
+            rows
+        })
+    }
+
     /// Reads rows.
     pub(super) fn read<T: Integer>(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Vec<T> {
         let (mut out, mut decoded, frame) = (Vec::with_capacity(selection.map_or(rows, <[u32]>::len)), None, self.frame);
+        let mut positions = Vec::new();
         for span in span::spans(first_row, rows, selection) {
             if self.steps.width(span.block) == 0 {
                 // Equal steps need no sum.
                 let (first, step) = (self.firsts[span.block], self.steps.base(span.block));
                 span.extend(&mut out, move |at| value::<T>(&frame, first.wrapping_add(step.wrapping_mul(at as u64))));
+                continue;
+            }
+            if span.len() < PACKED / 2
+                && let Some(increments) = self.increments(span.block)
+            {
+                let mut before = [self.firsts[span.block]; WORDS];
+                for word in 1..WORDS {
+                    before[word] = before[word - 1].wrapping_add(increments[word - 1].count_ones().into());
+                }
+                span.positions(&mut positions);
+                out.extend(elementwise::map(&positions, |at| {
+                    let word = at as usize / 64 % WORDS;
+                    value::<T>(&frame, before[word].wrapping_add((increments[word] << (63 - at % 64)).count_ones().into()))
+                }));
                 continue;
             }
             let residuals = decoded.get_or_insert_with(|| vec![[0; PACKED]]);
@@ -110,8 +137,8 @@ impl Delta {
         self.frame.condition(condition)
     }
 
-    /// Which rows of a block pass.
-    pub(super) fn mask(&self, condition: &ResidualCondition, block: usize, out: &mut [u64; WORDS]) {
+    /// Which rows of a block pass. Only those of `current` matter.
+    pub(super) fn mask(&self, condition: &ResidualCondition, block: usize, current: &[u64], out: &mut [u64; WORDS]) {
         let first = self.firsts[block];
         let next = self.firsts.get(block + 1).copied().unwrap_or(u64::MAX);
         if let ResidualCondition::Range(low, high) = condition {
@@ -124,8 +151,20 @@ impl Delta {
                 return;
             }
         }
+        let bitmap = condition.bitmap(&self.frame);
+        *out = [0; WORDS];
+        out[..current.len()].copy_from_slice(current);
+        if let Some((start, bits)) = bitmap
+            && let Ok(place) = i64::try_from(i128::from(first) - start)
+            && let Some(increments) = self.increments(block)
+        {
+            return runs::retain_from(stoa_kernels::isa(), &increments, place, bits, out);
+        }
         let mut residuals = [0; PACKED];
         self.decode(block, &mut residuals);
-        condition.decoded(&self.frame, &residuals, out);
+        match bitmap {
+            Some((start, bits)) => probe::bitset_probe(&residuals, start as i64, bits, out),
+            None => condition.decoded(&self.frame, &residuals, out),
+        }
     }
 }

@@ -16,7 +16,7 @@ use hashbrown::{DefaultHashBuilder, HashTable};
 use stoa_kernels::bitpack::Affine;
 
 use super::condition::Kind;
-use super::entries::{self, EntrySet};
+use super::entries;
 use super::layout::{self, Reader};
 use super::packed::{self, PackedBlocks};
 use super::values::Keys;
@@ -171,12 +171,6 @@ impl Dictionary {
             return Ok(dictionary_array(codes, &self.entries, nulls));
         }
         entries::gather(&self.entries, kind, &codes, nulls)
-    }
-
-    /// Which of the `current` rows of a block have an entry of the set.
-    pub(super) fn mask(&self, set: &EntrySet, block: usize, current: &[u64], out: &mut [u64; WORDS]) {
-        out[..current.len()].copy_from_slice(current);
-        self.codes.probe(block, 0, &set.bits, out);
     }
 }
 

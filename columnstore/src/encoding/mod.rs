@@ -37,6 +37,7 @@ mod selection;
 pub mod shredded;
 mod single;
 mod span;
+mod tabulated;
 mod text;
 mod text_filter;
 #[cfg(test)]
@@ -62,6 +63,7 @@ pub use pairs::{PairFilter, Relation};
 pub(crate) use rows::{read_rows, write_rows};
 pub use selection::Selection;
 use stoa_kernels::mask as kernels;
+pub(crate) use tabulated::Tabulation;
 use text_filter::TextPlan;
 use width::WORDS;
 

@@ -163,6 +163,18 @@ impl ResidualCondition {
         }
     }
 
+    /// The condition as a bit per residual, with the residual of the first bit.
+    pub(super) fn bitmap(&self, frame: &Frame) -> Option<(i128, &[u64])> {
+        match self {
+            ResidualCondition::Bits(first, bits) => Some(((*first).into(), bits)),
+            ResidualCondition::Keys(keys) if frame.divisor == 1 && !keys.is_empty() => {
+                let (KeyMembers::Bits(bits), Ok(_)) = (&keys.members, i64::try_from(frame.base)) else { return None };
+                Some((i128::from(keys.min) - frame.base, used_words(keys, bits)))
+            }
+            _ => None,
+        }
+    }
+
     /// Which residuals of a packed block pass. Only rows of `current` matter.
     pub(super) fn packed(&self, frame: &Frame, blocks: &PackedBlocks, block: usize, current: &[u64], out: &mut [u64; WORDS]) {
         match self {
@@ -246,10 +258,6 @@ fn packed_keys(keys: &KeySet, frame: &Frame, blocks: &PackedBlocks, block: usize
             }
         }
         return;
-    }
-    if let (KeyMembers::Bits(bits), true) = (&keys.members, fits && divisor == 1) {
-        out[..current.len()].copy_from_slice(current);
-        return blocks.probe(block, i128::from(keys.min) - frame.base, used_words(keys, bits), out);
     }
     let values = i64::read(blocks, frame, block * PACKED, PACKED, None);
     probe(keys, &values, current, out);

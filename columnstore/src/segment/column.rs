@@ -9,7 +9,7 @@ use arrow::buffer::Buffer;
 use super::file::{Blob, SegmentFile};
 use super::footer::ColumnFooter;
 use crate::encoding::shredded::Schema;
-use crate::encoding::{EncodedColumn, PreparedPredicate};
+use crate::encoding::{EncodedColumn, PreparedPredicate, Tabulation};
 use crate::index::bitmap_index::{PassingValues, ValueIndex};
 use crate::index::zone::{BlockZones, KeySpace, KeySpan, Verdict, Zone, ZoneTest};
 use crate::predicate::TextFilter;
@@ -66,6 +66,7 @@ pub struct PreparedFilter {
     test: ZoneTest,
     verdict: Verdict,
     method: OnceLock<FilterMethod>,
+    tabulation: Option<Box<Tabulation>>,
 }
 
 /// How to filter blocks that zone maps do not decide.
@@ -82,6 +83,13 @@ impl PreparedFilter {
         PreparedFilter { text, ..self }
     }
 
+    /// Allows evaluating a function for every integer in the column's range, including those that no row has.
+    #[must_use]
+    pub fn with_lookup_table(self, is_allowed: bool) -> PreparedFilter {
+        let applies = is_allowed && matches!(self.predicate, Predicate::Function(_));
+        PreparedFilter { tabulation: applies.then(Box::default), ..self }
+    }
+
     /// The verdict of the segment's zone map.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
@@ -93,7 +101,7 @@ impl PreparedFilter {
     pub fn kernel(&self) -> Option<&'static str> {
         self.method.get().map(|method| match method {
             FilterMethod::Index(_) => "bitmap index",
-            FilterMethod::Encoded(prepared) => prepared.kernel(),
+            FilterMethod::Encoded(prepared) => self.tabulation.as_deref().and_then(Tabulation::get).unwrap_or(prepared).kernel(),
         })
     }
 }
@@ -208,7 +216,7 @@ impl Column {
     pub fn prepare(&self, predicate: &Predicate) -> PreparedFilter {
         let test = ZoneTest::new(predicate, &self.space);
         let verdict = test.verdict(&self.segment_span);
-        PreparedFilter { predicate: predicate.clone(), text: None, test, verdict, method: OnceLock::new() }
+        PreparedFilter { predicate: predicate.clone(), text: None, test, verdict, method: OnceLock::new(), tabulation: None }
     }
 
     /// `mask` &= the predicate over rows `first_row..first_row + rows`, where `first_row` is a multiple of [`BLOCK_ROWS`], the mask
@@ -278,7 +286,9 @@ impl Column {
             }
             FilterMethod::Encoded(prepared) => {
                 counters.blocks_evaluated += blocks;
-                self.encoded.filter_prepared(prepared, first, rows, mask)
+                let tabulated =
+                    filter.tabulation.as_ref().and_then(|own| own.offer(&self.encoded, self.zone.max.as_ref()?, prepared, mask));
+                self.encoded.filter_prepared(tabulated.unwrap_or(prepared), first, rows, mask)
             }
         }
     }

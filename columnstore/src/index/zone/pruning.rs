@@ -157,16 +157,19 @@ fn any_bit(bits: &[u64], first: u64, last: u64) -> bool {
     if last_word - first_word > MAX_WORDS {
         return true;
     }
-    (first_word..=last_word).any(|i| {
-        let mut word = bits.get(i as usize).copied().unwrap_or(0);
-        if i == first_word {
-            word &= u64::MAX << (first & 63);
-        }
-        if i == last_word {
-            word &= u64::MAX >> (63 - (last & 63));
-        }
-        word != 0
-    })
+    // Testing many words at once avoids a mispredicted branch for the first key.
+    let inner = bits.get(first_word as usize + 1..bits.len().min(last_word as usize)).unwrap_or_default();
+    inner.chunks(16).any(stoa_kernels::mask::any)
+        || [first_word, last_word].into_iter().any(|i| {
+            let mut word = bits.get(i as usize).copied().unwrap_or(0);
+            if i == first_word {
+                word &= u64::MAX << (first & 63);
+            }
+            if i == last_word {
+                word &= u64::MAX >> (63 - (last & 63));
+            }
+            word != 0
+        })
 }
 
 #[cfg(test)]

@@ -74,6 +74,7 @@ pub(crate) struct ScanSource {
     /// A sort with a limit above it.
     top: Option<Top>,
     batch_rows: usize,
+    fast_paths: bool,
 }
 
 /// A segment and what the predicates are in its terms, once a worker has asked.
@@ -279,6 +280,7 @@ impl ScanSource {
             paths,
             pruned: ScanCounters::default(),
             top: None,
+            fast_paths: !settings.no_fast_paths,
             batch_rows: settings.vector_size.max(1),
         })
     }

@@ -125,9 +125,11 @@ impl Prepared {
         indexes: &IndexFilter,
         paths: &Paths,
         segment: &Segment,
+        fast_paths: bool,
     ) -> stoa_columnstore::Result<Prepared> {
         let prepared = Prepared::new_if(predicates, indexes, paths, segment, &|_| true)?;
         let mut prepared = prepared.ok_or_else(|| stoa_columnstore::Error::Invalid("a scan declined to open a column".into()))?;
+        prepared.open = prepared.open.into_iter().map(|(i, filter)| (i, filter.with_lookup_table(fast_paths))).collect();
         for (i, (conjunct, compound)) in compounds.iter().enumerate() {
             if !prepared.none
                 && let Some(compound) = compound.prepare(segment)?
