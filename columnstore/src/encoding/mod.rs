@@ -25,6 +25,7 @@ mod float;
 mod fsst;
 
 mod layout;
+mod long_matches;
 mod nested;
 mod nulls;
 mod packed;
