@@ -8,7 +8,7 @@ use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::compute::cast;
 use arrow::compute::kernels::cmp;
 use arrow::datatypes::{ArrowNativeType, DataType as Arrow, Decimal128Type};
-use stoa_functions::floats::{comparison_key, normalized};
+use stoa_functions::floats::normalized;
 use stoa_functions::masks::bits_of;
 use stoa_kernels::elementwise;
 use stoa_plan::{BinaryOp, DataType};
@@ -153,10 +153,17 @@ fn of_numbers(op: BinaryOp, left: &Evaluated, right: &Evaluated) -> Option<Boole
         _ => return None,
     };
     let bits = match l.data_type() {
-        Arrow::Int32 | Arrow::Date32 => in_order(wanted, l, r, |value: i32| value),
-        Arrow::Int64 | Arrow::Timestamp(..) | Arrow::Time64(_) => in_order(wanted, l, r, |value: i64| value),
+        Arrow::Int32 | Arrow::Date32 => in_order(wanted, l, r, |a: i32, b| a < b, |a, b| a == b),
+        Arrow::Int64 | Arrow::Timestamp(..) | Arrow::Time64(_) => in_order(wanted, l, r, |a: i64, b| a < b, |a, b| a == b),
         Arrow::Decimal128(..) => in_order(wanted, l, r, |value: i128| value),
-        Arrow::Float64 => in_order(wanted, l, r, |bits: i64| comparison_key(f64::from_bits(bits.cast_unsigned()))),
+        // NaN is equal to itself and greater than all numbers.
+        Arrow::Float64 => in_order(
+            wanted,
+            l,
+            r,
+            |a: f64, b: f64| (a < b) | (b.is_nan() & !a.is_nan()),
+            |a: f64, b: f64| (a == b) | (a.is_nan() & b.is_nan()),
+        ),
         _ => return None,
     };
     let nulls = NullBuffer::union(l.nulls(), r.nulls().filter(|_| !right.is_scalar()));
@@ -164,16 +171,16 @@ fn of_numbers(op: BinaryOp, left: &Evaluated, right: &Evaluated) -> Option<Boole
 }
 
 /// The rows whose keys are in this order; a single right value stands for all rows.
-fn in_order<T: ArrowNativeType + Ord>(
+fn in_order<T: ArrowNativeType>(
     wanted: Ordering,
     left: &ArrayRef,
     right: &ArrayRef,
-    key: impl Fn(T) -> T,
+    less: impl Fn(T, T) -> bool,
+    equal: impl Fn(T, T) -> bool,
 ) -> BooleanBuffer {
     let (left, right) = (left.to_data(), right.to_data());
     let (l, r) = (&left.buffer::<T>(0)[..left.len()], &right.buffer::<T>(0)[..right.len()]);
     let mut words = vec![0; l.len().div_ceil(64)];
-    let (less, equal) = (|a, b| key(a) < key(b), |a, b| key(a) == key(b));
     match (wanted, r) {
         (Ordering::Equal, &[b]) => elementwise::test(l, &mut words, move |a| equal(a, b)),
         (Ordering::Less, &[b]) => elementwise::test(l, &mut words, move |a| less(a, b)),

@@ -11,12 +11,13 @@ use arrow::array::{Array, ArrayRef, BooleanArray, Scalar, UInt32Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::SortOptions;
 use arrow::compute::kernels::cmp::{gt, gt_eq, lt, lt_eq};
+use arrow::datatypes::DataType as Arrow;
 use arrow::row::{RowConverter, SortField};
 use parking_lot::Mutex;
 use stoa_columnstore::{BLOCK_ROWS, Column, Encoding, FilterCounters, Predicate, PreparedFilter, Verdict};
 use stoa_functions::by_length;
 use stoa_functions::floats::with_one_nan;
-use stoa_functions::masks::rows_of;
+use stoa_functions::masks::{passing, rows_of};
 use stoa_plan::DataType;
 
 use crate::batch::canonical;
@@ -24,6 +25,7 @@ use crate::batch::columns::gather;
 use crate::expression::{datum, in_sql_order};
 use crate::operators::sort::least;
 use crate::operators::sort::order::OrderKeys;
+use crate::operators::sort::packed::ordinals;
 use crate::operators::sort::ties::Ties;
 use crate::{CancelToken, Result};
 
@@ -33,7 +35,7 @@ pub(crate) struct Threshold {
     options: SortOptions,
     converter: RowConverter,
     wanted: usize,
-    /// Whether keys may be packed to select the first ones.
+    /// Whether keys may be compared as integers.
     pub packs: bool,
     bound: Mutex<Option<Arc<Bound>>>,
     /// What decides between rows with the same first key, if there are further ones.
@@ -146,8 +148,10 @@ impl Threshold {
             (false, true) => lt_eq,
             (false, false) => lt,
         };
-        let keys = by_length(with_one_nan(&canonical(keys, self.ty)?));
-        let (passes, nulls) = compare(&keys, &Scalar::new(bound.last.clone()))?.into_parts();
+        let (passes, nulls) = match self.compared_as_integers(keys, &bound.last, peers) {
+            Some(passes) => (passes, keys.nulls().cloned()),
+            None => compare(&by_length(with_one_nan(&canonical(keys, self.ty)?)), &Scalar::new(bound.last.clone()))?.into_parts(),
+        };
         Ok(Some(match nulls {
             Some(nulls) if bound.nulls => &passes | &!nulls.inner(),
             Some(nulls) => &passes & nulls.inner(),
@@ -155,16 +159,27 @@ impl Threshold {
         }))
     }
 
+    /// The vectorized comparison, which does not widen 64-bit decimals and ignores NULLs.
+    fn compared_as_integers(&self, keys: &ArrayRef, last: &ArrayRef, peers: bool) -> Option<BooleanBuffer> {
+        let same_unit = match (keys.data_type(), last.data_type()) {
+            (Arrow::Decimal64(_, a), Arrow::Decimal64(_, b) | Arrow::Decimal128(_, b)) => a == b,
+            (a, b) => a == b,
+        };
+        let last = (self.packs && same_unit).then(|| last.to_data())?;
+        let flip = -i64::from(self.options.descending);
+        let end = (ordinals(&last)?[0] ^ flip).checked_add(i64::from(peers))?;
+        Some(passing(&ordinals(&keys.to_data())?, move |key: i64| (key ^ flip) < end))
+    }
+
     /// Which of the rows with these first keys may be among the first ones, if not all. Only for rows that all reach the sort: they
     /// lower the bound, if enough of them sort before it.
     pub fn candidates(&self, keys: &ArrayRef) -> Result<Option<BooleanArray>> {
-        let keys = canonical(keys, self.ty)?;
-        let Some(passes) = self.compared(&keys, true)? else { return self.first_of(&keys) };
+        let Some(passes) = self.compared(keys, true)? else { return self.first_of(&canonical(keys, self.ty)?) };
         if passes.count_set_bits() > self.wanted
-            && let Some(before) = self.before(&keys)?.filter(|before| before.len() > self.wanted)
+            && let Some(before) = self.before(keys)?.filter(|before| before.len() > self.wanted)
         {
             self.least(&before)?;
-            return Ok(Some(self.compared(&keys, true)?.unwrap_or(passes).into()));
+            return Ok(Some(self.compared(keys, true)?.unwrap_or(passes).into()));
         }
         Ok(Some(passes.into()))
     }

@@ -160,9 +160,8 @@ fn of_times(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
         }
         (DataType::Timestamp(TimeUnit::Microsecond, None), DataType::Date32) => {
             // Every TIMESTAMP has a day of 32 bits.
-            let days: Date32Array =
-                array.as_primitive::<TimestampMicrosecondType>().unary(|micros| micros.div_euclid(DAY) as i32);
-            Ok(Arc::new(days))
+            let days = crate::unit::Unit::Fixed(DAY, 0).numbers(array.as_primitive::<TimestampMicrosecondType>().values());
+            Ok(Arc::new(Date32Array::new(stoa_kernels::elementwise::map(&days, |day| day as i32).into(), array.nulls().cloned())))
         }
         (DataType::Timestamp(..), DataType::Time64(TimeUnit::Microsecond)) => {
             let micros = by_arrow(array, &MICROS, safe)?;

@@ -272,10 +272,14 @@ fn date_trunc(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 fn date_diff(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     if !arguments.is_column(0)
         && arguments.nulls.as_ref().is_none_or(|nulls| nulls.null_count() < nulls.len())
-        && let unit @ Unit::Months(..) = Unit::parse(arguments.texts(0).at(0))?
+        && let unit @ (Unit::Months(..) | Unit::Fixed(1000.., _)) = Unit::parse(arguments.texts(0).at(0))?
     {
         let times = |at: usize| arguments.array(at).as_primitive::<TimestampMicrosecondType>().values();
         let numbers = [1, 2].map(|at| Int64Array::from(unit.numbers(times(at))));
+        if arguments.is_column(1) && arguments.is_column(2) {
+            let spans = stoa_kernels::elementwise::zip(numbers[0].values(), numbers[1].values(), |from: i64, to: i64| to - from);
+            return Ok(Arc::new(Int64Array::new(spans.into(), arguments.nulls.clone())));
+        }
         let [from, to] = [1, 2].map(|at| Values::of(&numbers[at - 1], arguments.is_column(at)));
         return arguments.compute::<Int64Type>(|row| to.at(row) - from.at(row));
     }

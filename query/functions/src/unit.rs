@@ -1,5 +1,7 @@
 //! Units of time, as `date_trunc` has them.
 
+use stoa_kernels::divide::Divisor;
+
 use crate::calendar::{DAY, civil, days_of};
 use crate::{Result, refused};
 
@@ -68,8 +70,13 @@ impl Unit {
         }
     }
 
-    /// The numbers of many timestamps, for a unit of months: from a table by day, if they are few days apart.
+    /// The numbers of many timestamps. Units of months use a table by day, if the timestamps are few days apart.
     pub(crate) fn numbers(self, micros: &[i64]) -> Vec<i64> {
+        if let Unit::Fixed(length, 0) = self
+            && let Some(divisor) = Divisor::new(length)
+        {
+            return divisor.floors(micros);
+        }
         let (low, high) = stoa_kernels::elementwise::extremes(micros).unwrap_or_default();
         let (first, last) = (low.div_euclid(DAY), high.div_euclid(DAY));
         let (Unit::Months(length, origin), true) = (self, last - first < 4 * micros.len() as i64) else {
@@ -112,7 +119,7 @@ mod tests {
 
     #[test]
     fn a_table_gives_the_numbers_of_single_timestamps() {
-        for name in ["month", "quarter", "year", "century"] {
+        for name in ["millisecond", "second", "hour", "day", "week", "month", "quarter", "year", "century"] {
             let unit = Unit::parse(name).unwrap();
             for first in [-400 * DAY, 11_000 * DAY, i64::MIN, i64::MAX - 999 * DAY] {
                 let micros: Vec<i64> = (0..2000).map(|at| first + at * 7 % 1999 * (DAY / 2 - 1)).collect();

@@ -27,10 +27,11 @@ impl Inputs {
             computed.push(match of.filter {
                 _ if *ty == DataType::Null => Arc::new(NullArray::new(rows)),
                 None => array.clone(),
+                Some(_) if array.len() == rows => array.clone(),
                 Some(filter) => {
-                    let mut next = 0..;
-                    let place = |kept: bool| if kept { next.next() } else { None };
-                    let places: UInt32Array = self.masks[filter].values().iter().map(place).collect();
+                    let (kept, mut places) = (self.masks[filter].values(), vec![0u32; rows]);
+                    kept.set_indices().zip(0..).for_each(|(row, place)| places[row] = place);
+                    let places = UInt32Array::new(places.into(), Some(kept.clone().into()));
                     take(array, &places, None)?
                 }
             });

@@ -63,9 +63,7 @@ fn by_number(call: &CallPlan, keys: &[ArrayRef], ids: &[u32], groups: usize) -> 
         let mut best = vec![(T::default(), NONE); groups];
         for (row, (id, key)) in ids.iter().zip(keys).enumerate() {
             let (known, key) = (&mut best[*id as usize], if greatest { !key } else { key });
-            if key < known.0 || known.1 == NONE {
-                *known = (key, row as u32);
-            }
+            *known = std::hint::select_unpredictable((key < known.0) | (known.1 == NONE), (key, row as u32), *known);
         }
         best.into_iter().map(|(_, row)| (row != NONE).then_some(row)).collect()
     }

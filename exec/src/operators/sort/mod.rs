@@ -6,7 +6,7 @@ pub(crate) mod cutoff;
 pub(crate) mod heap;
 pub(crate) mod merge;
 pub(crate) mod order;
-mod packed;
+pub(crate) mod packed;
 pub(crate) mod page;
 pub(crate) mod radix;
 mod refine;

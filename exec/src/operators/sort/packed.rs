@@ -9,7 +9,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayData, ArrayRef, AsArray, Int64Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::SortOptions;
-use arrow::datatypes::{ArrowNativeType, DataType as Arrow, UInt32Type};
+use arrow::datatypes::{ArrowNativeType, DataType as Arrow, IntervalMonthDayNano, IntervalUnit, UInt32Type};
 use rayon::iter::{IntoParallelIterator, ParallelIterator};
 use stoa_functions::floats::sort_key;
 use stoa_functions::masks::{extremes, fill_nulls, flags_of};
@@ -149,7 +149,7 @@ fn numeric(column: &ArrayRef) -> Option<ArrayRef> {
 }
 
 /// Integers that sort as the values do.
-fn ordinals(data: &ArrayData) -> Option<Cow<'_, [i64]>> {
+pub(crate) fn ordinals(data: &ArrayData) -> Option<Cow<'_, [i64]>> {
     fn values<T: ArrowNativeType>(data: &ArrayData) -> &[T] {
         &data.buffer::<T>(0)[..data.len()]
     }
@@ -172,15 +172,27 @@ fn ordinals(data: &ArrayData) -> Option<Cow<'_, [i64]>> {
         Arrow::Decimal128(..) if values::<i128>(data).iter().all(|value| i64::try_from(*value).is_ok()) => {
             elementwise::map(values::<i128>(data), |value| value as i64)
         }
+        Arrow::Interval(IntervalUnit::MonthDayNano) => nanoseconds(values(data))?,
         _ => return None,
     }))
+}
+
+/// The lengths of intervals, with 30 days per month. `None` if one may overflow.
+fn nanoseconds(intervals: &[IntervalMonthDayNano]) -> Option<Vec<i64>> {
+    const DAY: i64 = 86_400_000_000_000;
+    let days = |interval: IntervalMonthDayNano| i64::from(interval.months) * 30 + i64::from(interval.days);
+    // Zero for up to 2^15 days and 2^62 nanoseconds in either direction.
+    let excess = elementwise::fold(intervals, 0, move |excess: i64, interval| {
+        excess | ((days(interval) + (1 << 15)) & !0xffff) | (interval.nanoseconds.wrapping_add(1 << 62) & i64::MIN)
+    });
+    (excess == 0).then(|| elementwise::map(intervals, move |interval| days(interval) * DAY + interval.nanoseconds))
 }
 
 #[cfg(test)]
 mod tests {
     use arrow::array::{
-        BooleanArray, Decimal128Array, DictionaryArray, Float32Array, Float64Array, Int8Array, StringViewArray, UInt32Array,
-        UInt64Array,
+        BooleanArray, Decimal128Array, DictionaryArray, Float32Array, Float64Array, Int8Array, IntervalMonthDayNanoArray,
+        StringViewArray, UInt32Array, UInt64Array,
     };
     use arrow::row::{RowConverter, SortField};
 
@@ -193,7 +205,10 @@ mod tests {
         let floats = [f64::NAN, -f64::NAN, f64::INFINITY, f64::NEG_INFINITY, 0.0, -0.0, 0.1, -0.1, 1e-45, -1e-45, 3.0];
         let entries = StringViewArray::from(vec![Some("b"), None, Some(""), Some("b"), Some("a string in a buffer")]);
         let codes: UInt32Array = nullable(8).map(|n| Some(n? as u32 % 5)).collect();
-        let columns: [ArrayRef; 9] = [
+        let interval =
+            |n: usize| IntervalMonthDayNano::new(n as i32 % 3 - 1, n as i32 % 61 - 30, (n as i64 % 7 - 3) * 43_200_000_000_000);
+        let columns: [ArrayRef; 10] = [
+            Arc::new(nullable(9).map(|n| n.map(interval)).collect::<IntervalMonthDayNanoArray>()),
             Arc::new(nullable(1).map(|n| Some(n? as i8)).collect::<Int8Array>()),
             Arc::new(nullable(2).map(|n| Some([i64::MIN, -1, i64::MAX - 1][n? % 3])).collect::<Int64Array>()),
             Arc::new(UInt64Array::from_iter_values(random(3).map(|n| [0, 1, 1 << 63, u64::MAX][n % 4]))),
@@ -210,10 +225,10 @@ mod tests {
     #[test]
     fn packed_keys_sort_as_the_row_format_does() {
         let (small, large, cancel) = (columns(200), columns(PIECE + 9), CancelToken::default());
-        for case in 0..9 * 9 * 4 {
-            let all = if case % 100 == 34 { &large } else { &small };
-            let (columns, rows) = ([all[case % 9].clone(), all[case / 9 % 9].clone()], all[0].len());
-            let options = [case / 81, case].map(|n| SortOptions { descending: n & 1 > 0, nulls_first: n & 2 > 0 });
+        for case in 0..400 {
+            let all = if case % 200 == 48 { &large } else { &small };
+            let (columns, rows) = ([all[case % 10].clone(), all[case / 10 % 10].clone()], all[0].len());
+            let options = [case / 100, case / 3].map(|n| SortOptions { descending: n & 1 > 0, nulls_first: n & 2 > 0 });
             let plain = columns.each_ref().map(|column| arrow::array::make_array(decoded(column, 0, rows).unwrap()));
             let fields = [0, 1].map(|at| SortField::new_with_options(plain[at].data_type().clone(), options[at]));
             let sorted = |keys: OrderKeys| {
