@@ -9,6 +9,7 @@ use stoa_functions::masks::{bits_of, passing};
 
 use super::bounds;
 use super::node::Compiled;
+use super::string_set::StringSet;
 use super::value::{Evaluated, Ints, int_at};
 use crate::{Batch, Result};
 
@@ -32,7 +33,7 @@ pub(crate) enum Set {
     /// Integers in 128 bits.
     Wide(HashSet<i128>),
     /// Strings.
-    Strings(HashSet<String>),
+    Strings(StringSet),
 }
 
 /// Longest range kept as bits.
@@ -47,7 +48,7 @@ impl Set {
         if input.ty == stoa_plan::DataType::Utf8 {
             let strings: Option<HashSet<String>> =
                 valid().map(|(c, _)| Some(c.as_string_view_opt()?.value(0).to_owned())).collect();
-            return Some((Set::Strings(strings?), has_null));
+            return Some((Set::Strings(StringSet::new(strings?)), has_null));
         }
         let range = bounds::effective(input.bounds, input.ty)?;
         let scale = bounds::scale(input.ty);
@@ -84,8 +85,7 @@ impl InList {
         let found: BooleanBuffer = match &self.set {
             Set::Strings(set) => {
                 let array = crate::batch::canonical(value.array(), stoa_plan::DataType::Utf8)?;
-                let strings = array.as_string_view();
-                BooleanBuffer::collect_bool(rows, |row| set.contains(strings.value(row)))
+                set.find(array.as_string_view())
             }
             Set::Wide(set) => {
                 let array = Evaluated::Array(value.array().clone());

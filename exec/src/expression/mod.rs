@@ -28,6 +28,7 @@ mod pattern;
 mod predicate;
 pub(crate) mod sequences;
 mod stored_nans;
+mod string_set;
 #[cfg(test)]
 mod tests;
 mod text;

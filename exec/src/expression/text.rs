@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, StringViewArray};
 use arrow::buffer::{Buffer, NullBuffer};
 use stoa_functions::budget;
+use stoa_kernels::elementwise;
 use stoa_kernels::views::{INLINE, view};
 use stoa_plan::DataType;
 
@@ -32,10 +33,13 @@ impl Substring {
         let skip = usize::try_from(self.start.saturating_sub(1).max(0)).unwrap_or(usize::MAX);
         let end =
             self.length.map(|n| usize::try_from(self.start.saturating_sub(1).saturating_add(n).max(0)).unwrap_or(usize::MAX));
+        let end = end.unwrap_or(usize::MAX).max(skip);
+        if let Some(result) = cut_prefixes(strings, skip, end) {
+            return Ok(value.with(Arc::new(result)));
+        }
         // Inline strings are read from the buffer of views, so that no row branches on its length.
         let buffers = std::iter::once(strings.views().inner()).chain(strings.data_buffers());
         let (data, mut longest): (Vec<&[u8]>, u32) = (buffers.map(Buffer::as_slice).collect(), 0);
-        let end = end.unwrap_or(usize::MAX).max(skip);
         let high_bits = u128::from_le_bytes(std::array::from_fn(|at| u8::from(at < end) << 7));
         let mut views = Vec::with_capacity(strings.len());
         for (row, own) in strings.views().iter().enumerate() {
@@ -55,6 +59,20 @@ impl Substring {
         let result = unsafe { StringViewArray::new_unchecked(views.into(), buffers, strings.nulls().cloned()) };
         Ok(value.with(Arc::new(result)))
     }
+}
+
+/// The characters `skip..end`, if they are ASCII and within the four bytes that every view holds.
+fn cut_prefixes(strings: &StringViewArray, skip: usize, end: usize) -> Option<StringViewArray> {
+    let kept = (end <= 4).then(|| (1u64 << (8 * end)) - 1)?;
+    if elementwise::fold(strings.views(), 0, |any, view| any | view as u64) >> 32 & kept & 0x8080_8080 != 0 {
+        return None;
+    }
+    let views = elementwise::map(strings.views(), move |view| {
+        let length = (view as u32).min(end as u32).saturating_sub(skip as u32);
+        u128::from((view as u64 >> 32 & kept) >> (8 * skip) << 32 | u64::from(length))
+    });
+    // SAFETY: each view holds at most four ASCII bytes, followed by zeros.
+    Some(unsafe { StringViewArray::new_unchecked(views.into(), Vec::<Buffer>::new(), strings.nulls().cloned()) })
 }
 
 /// The bytes of the characters `skip..end`.
@@ -140,6 +158,17 @@ fn append(strings: &StringViewArray, row: usize, out: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn prefixes_are_cut_in_their_views() {
+        let all = ["", "a", "abc", "abcdé", "longer than a view"];
+        for (skip, end) in (0..=4).flat_map(|end| (0..=end).map(move |skip| (skip, end))) {
+            let expected = all.map(|own| own.chars().take(end).skip(skip).collect::<String>());
+            let parts = cut_prefixes(&StringViewArray::from_iter_values(all), skip, end).unwrap();
+            assert_eq!(parts.views(), StringViewArray::from_iter_values(expected).views());
+            assert_eq!(cut_prefixes(&StringViewArray::from_iter_values(["abé"]), skip, end).is_some(), end <= 2);
+        }
+    }
 
     #[test]
     fn strings_of_all_lengths_are_joined() {
