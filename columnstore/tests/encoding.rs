@@ -333,6 +333,7 @@ fn integers_of_eight_bytes() {
             Arc::new((0..rows).map(|i| Some(noise(i) as i64 % 1000 - 500)).collect::<Int64Array>()),
             Arc::new((0..rows).map(|i| Some(i as i64 / 4 * 32 + i as i64 % 4)).collect::<Int64Array>()),
             Arc::new((0..rows).map(|i| Some(i as i64)).collect::<Int64Array>()),
+            Arc::new((0..rows).map(|i| Some(i as i64 * 3 / 7 - 90)).collect::<Int64Array>()),
             Arc::new((0..rows).map(|i| Some(if i % 1000 == 7 { i64::MAX } else { i64::MIN })).collect::<Int64Array>()),
             Arc::new((0..rows).map(|_| Some(-7)).collect::<Int64Array>()),
         ]

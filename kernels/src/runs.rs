@@ -113,7 +113,7 @@ fn rank(starts: &[u64], before: &[u32], row: usize) -> usize {
 #[derive(Clone, Copy)]
 #[repr(C, align(16))]
 struct Quad {
-    /// `runs` as the numbers of 32-bit halves.
+    /// `runs` as the numbers of half entries.
     halves: [u8; 8],
     /// The run of each selected row, relative to that of the first row.
     runs: [u8; 4],
@@ -174,6 +174,21 @@ unsafe fn expand_word<T: Fixed>(level: impl Level, entries: &[T; 65], starts: u6
                 (Isa::Avx2 | Isa::Avx512, 4) => {
                     let runs = _mm_cvtepu8_epi32(_mm_cvtsi32_si128(i32::from_le_bytes(quad.runs)));
                     _mm_storeu_ps(out.cast(), _mm_permutevar_ps(_mm_loadu_ps(from.cast()), runs));
+                }
+                #[cfg(target_arch = "x86_64")]
+                (Isa::Avx2 | Isa::Avx512, 2) => {
+                    let bytes = _mm_loadl_epi64(quad.halves.as_ptr().cast());
+                    _mm_storeu_si64(out.cast(), _mm_shuffle_epi8(_mm_loadu_si64(from.cast()), bytes));
+                }
+                #[cfg(target_arch = "x86_64")]
+                (Isa::Avx2 | Isa::Avx512, 1) => {
+                    let bytes = _mm_cvtsi32_si128(i32::from_le_bytes(quad.runs));
+                    _mm_storeu_si32(out.cast(), _mm_shuffle_epi8(_mm_loadu_si32(from.cast()), bytes));
+                }
+                #[cfg(target_arch = "aarch64")]
+                (_, 2) => {
+                    use std::arch::aarch64::{vld1_u8, vst1_u8, vtbl1_u8};
+                    vst1_u8(out.cast(), vtbl1_u8(vld1_u8(from.cast()), vld1_u8(quad.halves.as_ptr())));
                 }
                 #[cfg(target_arch = "aarch64")]
                 (_, 8) => crate::filter::neon::shuffle(from, &byte_shuffles::<32>()[index], out),

@@ -57,9 +57,13 @@ pub struct Pair([(Session, tempfile::TempDir); 2]);
 
 impl Pair {
     pub fn new() -> Pair {
+        Pair::partitioned(1)
+    }
+
+    fn partitioned(default_partitions: u32) -> Pair {
         Pair([false, true].map(|no_fast_paths| {
             let folder = tempfile::tempdir().unwrap();
-            let options = Options { default_partitions: 1, fsync: false, ..Options::default() };
+            let options = Options { default_partitions, fsync: false, ..Options::default() };
             let settings = Settings { no_fast_paths, vector_size: 1024, ..Settings::default() };
             (Session::new(Arc::new(Embedded::open(folder.path(), options, settings, 2, 1 << 30).unwrap())), folder)
         }))
@@ -173,5 +177,17 @@ fn long_cases_and_keys_without_calls_are_fused() {
     let long = format!("SELECT k, sum(CASE {branches} END) FROM t GROUP BY k");
     for sql in [long.as_str(), "SELECT DISTINCT k, v FROM t", "SELECT k, v FROM t GROUP BY CUBE (k, v)"] {
         assert!(pair.compare(sql) && pair.notes(sql, "fused on"), "{sql}");
+    }
+}
+
+#[test]
+fn programs_continue_in_later_partitions() {
+    let pair = Pair::partitioned(8);
+    assert!(pair.compare("CREATE TABLE t (i BIGINT, k INT, tag TEXT, v BIGINT, SHARD KEY (i))"));
+    assert!(pair.compare("INSERT INTO t SELECT i, i * 7919 % 1801, 't' || i % 7, i * i % 99991 FROM range(48000) r (i)"));
+    // One partition has too few rows to pay for a program with this many groups.
+    for key in ["k", "tag"] {
+        let sql = format!("SELECT {key}, sum(v), count(*) FILTER (WHERE i > 20000) FROM t GROUP BY {key}");
+        assert!(pair.compare(&sql) && pair.notes(&sql, "fused on"), "{sql}");
     }
 }

@@ -8,7 +8,9 @@ use stoa_plan::{Aggregate, Node, Phase, Plan};
 use crate::batch::columns::distinct_bytes;
 use crate::context::held::{Held, Rows};
 use crate::context::profile::LocalCounts;
-use crate::operators::aggregate::{AggregateState, DirectGroups, DirectSink, GroupedAggregation, Merged, RadixPartitions};
+use crate::operators::aggregate::{
+    AggregateState, DirectGroups, DirectSink, FusedState, GroupedAggregation, Merged, RadixPartitions,
+};
 use crate::operators::first_groups::GroupFilter;
 use crate::operators::project::Output;
 use crate::operators::pushed_key::PushedKey;
@@ -30,6 +32,13 @@ const STREAMED_VECTORS: usize = 4;
 const STREAMED_ROWS_PER_GROUP: f64 = 32.0;
 /// With more scanned rows per group, the groups of a range do not pay for its state.
 const SCANNED_ROWS_PER_GROUP: f64 = 128.0;
+
+/// The states that no worker is using. Those of a later partition continue them.
+#[derive(Default)]
+struct IdleStates {
+    general: Mutex<Vec<AggregateState>>,
+    fused: Mutex<Vec<FusedState>>,
+}
 
 impl Executor<'_> {
     /// The pipeline over the rows of an aggregation.
@@ -60,7 +69,7 @@ impl Executor<'_> {
         let needs_table = self.passing.enough(plan) < usize::MAX || !aggregate.grouping_sets.is_empty();
         let rows = Some(self.local_rows(&aggregate.input)).filter(|rows| *rows > MANY_ROWS && !needs_table);
         let parts = RadixPartitions::new(self.ctx, rows.map(|rows| rows as usize / rayon::current_num_threads()));
-        let states = Mutex::new(Vec::new());
+        let states = IdleStates::default();
         let is_alone = |own: &Scope| scope.is_some() || own.partition.is_none();
         let run = |own: &Scope| self.aggregate_into(plan, aggregate, own, is_alone(own), &states, &parts);
         let ran = match scope {
@@ -68,7 +77,8 @@ impl Executor<'_> {
             None => self.fragments(&aggregate.input, run)?.pop(),
         };
         let (aggregation, deferred) = ran.ok_or_else(|| Error::Internal("a fragment did not run".into()))?;
-        let states: Vec<AggregateState> = states.into_inner();
+        let flushed = self.finish_aggregation(plan.id, states.fused.into_inner())?;
+        let states: Vec<AggregateState> = states.general.into_inner().into_iter().chain(flushed).collect();
         let mut groups = states.iter().map(|state| state.groups() as u64).sum();
         if let Some(Deferred::Direct(direct)) = &deferred {
             groups = direct.partial_groups();
@@ -96,7 +106,7 @@ impl Executor<'_> {
         aggregate: &Aggregate,
         scope: &Scope,
         is_alone: bool,
-        states: &Mutex<Vec<AggregateState>>,
+        states: &IdleStates,
         parts: &Arc<RadixPartitions>,
     ) -> Result<(Arc<GroupedAggregation>, Option<Deferred>)> {
         let mut pipeline = self.open(&aggregate.input, scope)?;
@@ -125,7 +135,7 @@ impl Executor<'_> {
             aggregation: aggregation.clone(),
             merge,
             first,
-            left: states,
+            left: &states.general,
             parts,
             enough: self.passing.enough(plan),
         };
@@ -142,10 +152,9 @@ impl Executor<'_> {
         {
             let mut state = sink.local()?;
             state.update(&batch)?;
-            states.lock().push(state);
+            states.general.lock().push(state);
         }
-        let locals = self.run_aggregation(plan.id, &pipeline, sink)?;
-        states.lock().extend(locals);
+        self.run_aggregation(plan.id, &pipeline, sink, &states.fused)?;
         Ok((aggregation, None))
     }
 

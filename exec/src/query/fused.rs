@@ -1,5 +1,8 @@
 //! Runs a pipeline into an aggregation, fused if the input is large enough to pay for the compilation.
 
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 use rayon::prelude::*;
 use stoa_plan::{Expr, NodeId, ScanColumn};
 
@@ -14,8 +17,14 @@ use crate::query::executor::Executor;
 const LEAST_VECTORS: usize = 4;
 
 impl Executor<'_> {
-    /// Returns the states of the workers that took part.
-    pub fn run_aggregation(&self, node: NodeId, pipeline: &Pipeline, general: AggregateSink<'_>) -> Result<Vec<AggregateState>> {
+    /// Runs one partition. Its workers take their states from `idle`, and return them there.
+    pub fn run_aggregation(
+        &self,
+        node: NodeId,
+        pipeline: &Pipeline,
+        general: AggregateSink<'_>,
+        idle: &Mutex<Vec<FusedState>>,
+    ) -> Result<()> {
         let settings = &self.ctx.settings;
         let reads_all_rows = !general.merge && general.first.is_none() && general.enough == usize::MAX;
         let may_fuse =
@@ -27,10 +36,16 @@ impl Executor<'_> {
             let column = ScanColumn { ordinal: 0, field: pipeline.layout.columns[at].field.clone() };
             native_predicate(condition, &column, &self.parameters, settings).ok()?
         };
-        let plan = plan.map(|plan| plan.with_predicates(predicate));
-        let (sink, recorder) = (FusedSink { general, plan, ctx: self.ctx }, &self.recorder);
-        let locals = pipeline.run(self.context(), node, &sink)?;
-        let finish = |local| sink.finish(local, |text| recorder.note(node, text.to_owned()));
+        let plan = plan.map(|plan| Arc::new(plan.with_predicates(predicate)));
+        let locals = pipeline.run(self.context(), node, &FusedSink { general, plan, idle, ctx: self.ctx })?;
+        idle.lock().extend(locals);
+        Ok(())
+    }
+
+    /// Flushes the programs after the last partition.
+    pub fn finish_aggregation(&self, node: NodeId, locals: Vec<FusedState>) -> Result<Vec<AggregateState>> {
+        let (ctx, recorder) = (self.ctx, &self.recorder);
+        let finish = |local: FusedState| local.finish(ctx, |text| recorder.note(node, text.to_owned()));
         if locals.len() > 1 && locals.iter().any(FusedState::has_many_groups) {
             locals.into_par_iter().map(finish).collect()
         } else {

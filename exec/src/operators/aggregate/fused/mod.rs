@@ -17,6 +17,9 @@ mod terms;
 mod totals;
 mod worker;
 
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 pub(crate) use terms::FusedPlan;
 use worker::{Target, Worker};
 
@@ -28,13 +31,16 @@ use crate::{Batch, QueryContext, Result};
 /// Feeds an aggregation, through fused programs where possible.
 pub(crate) struct FusedSink<'a> {
     pub general: AggregateSink<'a>,
-    pub plan: Option<FusedPlan>,
+    pub plan: Option<Arc<FusedPlan>>,
+    /// The workers of earlier partitions, whose programs and totals are continued.
+    pub idle: &'a Mutex<Vec<FusedState>>,
     pub ctx: &'a QueryContext,
 }
 
 /// The state of one worker.
 pub(crate) struct FusedState {
     general: AggregateState,
+    plan: Option<Arc<FusedPlan>>,
     morsels: Worker,
     batches: Worker,
     filters: reader::SegmentFilters,
@@ -45,19 +51,17 @@ impl FusedState {
     pub fn has_many_groups(&self) -> bool {
         self.morsels.groups() + self.batches.groups() > program::FLUSHED_GROUPS
     }
-}
 
-impl FusedSink<'_> {
     /// Flushes a worker's programs, and reports those that took rows.
-    pub fn finish(&self, mut local: FusedState, note: impl Fn(&str)) -> Result<AggregateState> {
-        let Some(plan) = &self.plan else { return Ok(local.general) };
-        for (mut worker, text) in [(local.morsels, "fused on encoded blocks"), (local.batches, "fused on batches")] {
-            worker.finish(&mut Target { plan, ctx: self.ctx, state: &mut local.general })?;
+    pub fn finish(mut self, ctx: &QueryContext, note: impl Fn(&str)) -> Result<AggregateState> {
+        let Some(plan) = &self.plan else { return Ok(self.general) };
+        for (mut worker, text) in [(self.morsels, "fused on encoded blocks"), (self.batches, "fused on batches")] {
+            worker.finish(&mut Target { plan, ctx, state: &mut self.general })?;
             if worker.is_used {
                 note(text);
             }
         }
-        Ok(local.general)
+        Ok(self.general)
     }
 }
 
@@ -67,8 +71,19 @@ impl Sink for FusedSink<'_> {
     const KEEPS_ROWS: bool = false;
 
     fn local(&self) -> Result<FusedState> {
+        let earlier = self.idle.lock().pop();
+        let fits = |state: &FusedState| {
+            self.plan.as_ref().is_none_or(|own| state.plan.as_ref().is_some_and(|other| own.is_equivalent(other)))
+        };
+        let general = match earlier {
+            // Segment numbers start again in each partition.
+            Some(state) if fits(&state) => return Ok(FusedState { filters: Default::default(), ..state }),
+            Some(state) => state.finish(self.ctx, |_| ())?,
+            None => self.general.local()?,
+        };
         Ok(FusedState {
-            general: self.general.local()?,
+            general,
+            plan: self.plan.clone(),
             morsels: Worker::new(self.ctx),
             batches: Worker::new(self.ctx),
             filters: Default::default(),

@@ -128,6 +128,14 @@ impl FusedPlan {
         Some(builder.plan)
     }
 
+    /// Whether two plans of one aggregation can share their programs. The layouts of their inputs may differ.
+    pub(super) fn is_equivalent(&self, other: &FusedPlan) -> bool {
+        let operands = |measure: &Measure| (measure.argument, measure.filter);
+        self.terms == other.terms
+            && self.measures.iter().map(operands).eq(other.measures.iter().map(operands))
+            && self.inputs.iter().map(|own| (own.role, &own.expr)).eq(other.inputs.iter().map(|own| (own.role, &own.expr)))
+    }
+
     /// Lets the conditions on one column run on encoded data. `translate` gets each with the position of its column.
     pub fn with_predicates(mut self, translate: impl Fn(&Expr, usize) -> Option<Predicate>) -> FusedPlan {
         for input in self.inputs.iter_mut().filter(|input| input.role == Role::Condition) {
