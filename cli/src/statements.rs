@@ -11,15 +11,15 @@ use crate::{Error, Result};
 
 /// Bytes that are read at once.
 const BLOCK: usize = 1 << 20;
-/// The same from a pipe, which holds no more. The room for them is cleared for each read.
+/// The same from a pipe, which holds no more.
 const PIPED: usize = 1 << 16;
 
 /// A text of statements.
 pub(crate) struct Statements {
     input: Box<dyn Read>,
     name: PathBuf,
-    /// More is on its way until the end is read, as in a file.
-    ready: bool,
+    /// Room for one read from a pipe. A file has none: it is read in whole blocks.
+    piped: Vec<u8>,
     buffer: Vec<u8>,
     scan: Scan,
     over: bool,
@@ -37,12 +37,12 @@ impl Statements {
     /// Reads from a file, whose text is there.
     pub fn of_file(input: Box<dyn Read>, name: PathBuf) -> Statements {
         let input = Box::new(CopiedRows::new(input));
-        Statements { input, name, ready: true, buffer: vec![], scan: Scan::default(), over: false, place: (0, 0) }
+        Statements { input, name, piped: vec![], buffer: vec![], scan: Scan::default(), over: false, place: (0, 0) }
     }
 
     /// Reads what others write, as they do.
     pub fn of_pipe(input: Box<dyn Read>) -> Statements {
-        Statements { ready: false, ..Statements::of_file(input, "standard input".into()) }
+        Statements { piped: vec![0; PIPED], ..Statements::of_file(input, "standard input".into()) }
     }
 
     /// The next statements that are whole, as many as there are; at the end what is left.
@@ -61,23 +61,21 @@ impl Statements {
     }
 
     fn fill(&mut self) -> Result<()> {
-        let (before, first) = (self.buffer.len(), self.buffer.is_empty() && self.place == (0, 0));
+        let (is_file, first) = (self.piped.is_empty(), self.buffer.is_empty() && self.place == (0, 0));
         let mut input = self.input.by_ref().take(BLOCK as u64);
-        let read = if self.ready {
+        let read = if is_file {
             input.read_to_end(&mut self.buffer)
         } else {
-            self.buffer.resize(before + PIPED, 0);
             let read = loop {
-                match input.read(&mut self.buffer[before..]) {
+                match input.read(&mut self.piped) {
                     Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                     read => break read,
                 }
             };
-            self.buffer.truncate(before + *read.as_ref().unwrap_or(&0));
-            read
+            read.inspect(|read| self.buffer.extend_from_slice(&self.piped[..*read]))
         };
         let read = read.map_err(Error::file(&self.name))?;
-        self.over = read == 0 || (self.ready && read < BLOCK);
+        self.over = read == 0 || (is_file && read < BLOCK);
         if first && self.buffer.starts_with(b"\xef\xbb\xbf") {
             self.buffer.drain(..3);
         }

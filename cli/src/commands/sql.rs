@@ -11,6 +11,7 @@ use stoa_exec::CancelToken;
 use crate::args::{Format, SqlArgs};
 use crate::connection::Connection;
 use crate::engine::Outcome;
+use crate::output::stdout::RawStdout;
 use crate::statements::{Part, Statements};
 use crate::{Error, Result, output, progress, shell};
 
@@ -46,7 +47,7 @@ pub fn run(args: &SqlArgs) -> Result<()> {
     let (on_interrupt, over) = (cancel.clone(), ended.clone());
     // A second handler in one process would fail; the first one serves then.
     let _ = ctrlc::set_handler(move || interrupted(&on_interrupt, &over));
-    let mut out = io::BufWriter::new(Cancellable { out: io::stdout().lock(), cancel: &cancel });
+    let mut out = io::BufWriter::new(Cancellable { out: RawStdout::new()?, cancel: &cancel });
     let (mut outcome, mut summary) = (Ok(()), Summary::default());
     while let (Ok(()), Some(part)) = (&outcome, &next) {
         outcome = run_part(&connection, part, args.format, &cancel, &mut out, &mut summary);

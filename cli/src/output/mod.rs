@@ -1,5 +1,6 @@
 //! Results as text or Arrow, in the formats of `stoa sql --format`.
 
+pub(crate) mod stdout;
 mod table;
 
 use std::io::{self, Write};
