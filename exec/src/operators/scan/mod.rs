@@ -5,6 +5,7 @@
 //! the decoded columns of the rows that are left. Output columns are read for those rows only.
 
 mod compound;
+mod cutting;
 mod describe;
 mod encoded;
 mod extremes;
@@ -33,6 +34,7 @@ use crate::operators::join::runtime_filter::FilterKeys;
 use crate::{Bounds, Error, Layout, LayoutColumn, Result, Settings};
 
 use compound::Compound;
+use cutting::MORSEL_BLOCKS;
 pub(crate) use encoded::EncodedMorsel;
 pub(crate) use extremes::asks_for_extremes;
 use keys::{IndexFilter, KeyConditions};
@@ -44,10 +46,6 @@ use predicates::{Prepared, ScanPredicate};
 pub(crate) use selective::Effort;
 use top::Top;
 
-/// Blocks of a morsel: many, so that selective scans give full batches, but enough morsels for every worker to get some.
-const MORSEL_BLOCKS: std::ops::RangeInclusive<usize> = 8..=64;
-/// Morsels that each worker should get at least.
-const MORSELS_PER_WORKER: usize = 8;
 /// Rows per dictionary entry from which strings are grouped by their codes.
 const STRING_REPEATS: u64 = 8;
 
@@ -219,7 +217,8 @@ impl ScanSource {
     pub fn new(node: NodeId, scan: &Scan, input: &ScanInput<'_>, paths: Paths) -> Result<ScanSource> {
         let mut source = ScanSource::with_paths(node, scan, input, paths)?;
         if !input.selective || !source.select_morsels(Effort { rows: usize::MAX, may_wait: true })? {
-            (source.morsels, source.rows) = morsels(&source.segments);
+            let rows: Vec<usize> = source.segments.iter().map(|source| source.scanned.segment.rows()).collect();
+            (source.morsels, source.rows) = (cutting::morsels(&rows, rayon::current_num_threads()), rows.iter().sum());
             source.pruned = ScanCounters::default();
         }
         Ok(source)
@@ -394,18 +393,4 @@ fn residual(scan: &Scan, input: &ScanInput<'_>, conjuncts: &[usize], outputs: &[
         });
     }
     Ok(Some(Residual { conjuncts: compiled, columns: read.iter().map(|c| c.ordinal as usize).collect() }))
-}
-
-/// Cuts segments into morsels.
-fn morsels(segments: &[SegmentSource]) -> (Vec<Morsel>, usize) {
-    let mut morsels = Vec::new();
-    let total = segments.iter().map(|s| s.scanned.segment.rows()).sum::<usize>();
-    let wanted = rayon::current_num_threads() * MORSELS_PER_WORKER;
-    let step = (total / BLOCK_ROWS / wanted).clamp(*MORSEL_BLOCKS.start(), *MORSEL_BLOCKS.end()) * BLOCK_ROWS;
-    for (i, source) in segments.iter().enumerate() {
-        let rows = source.scanned.segment.rows();
-        let cut = (0..rows).step_by(step).map(|first_row| Morsel { segment: i, first_row, rows: step.min(rows - first_row) });
-        morsels.extend(cut);
-    }
-    (morsels, total)
 }
