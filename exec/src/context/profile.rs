@@ -278,8 +278,13 @@ impl Recorder {
         }
     }
 
-    /// The profile so far.
+    /// Takes the profile.
     pub fn finish(&self, wall: Duration, peak_memory: usize) -> Profile {
-        Profile { nodes: self.nodes.lock().clone(), wall, peak_memory: peak_memory as u64, kernels: stoa_kernels::isa().name() }
+        Profile {
+            nodes: std::mem::take(&mut *self.nodes.lock()),
+            wall,
+            peak_memory: peak_memory as u64,
+            kernels: stoa_kernels::isa().name(),
+        }
     }
 }

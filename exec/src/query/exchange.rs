@@ -4,6 +4,7 @@
 //! rows that are the same in every fragment is built once, and a fragment with a shuffle below it runs once over all partitions,
 //! where moving rows between fragments is nothing at all.
 
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -71,13 +72,25 @@ impl Executor<'_> {
         if partitions <= 1 || runs_once(plan) || self.prepare(plan)? {
             return Ok(vec![run(&Scope::default())?]);
         }
-        if rows < SMALL_FRAGMENTS {
-            return (0..partitions).map(|p| run(&Scope::of_partition(p))).collect();
+        self.partitioned.fetch_add(1, Ordering::SeqCst);
+        let results = if rows < SMALL_FRAGMENTS {
+            (0..partitions).map(|p| run(&Scope::of_partition(p))).collect()
+        } else {
+            Self::in_parallel(partitions, &run)
+        };
+        // Later pipelines reuse the memory of its tables. Inside another fragment, a sibling partition may still need them.
+        if self.partitioned.fetch_sub(1, Ordering::SeqCst) == 1 {
+            let mut joins = Vec::new();
+            shared_builds(plan, &mut joins);
+            joins.iter().for_each(|(join, _)| self.once.release_table(join.id));
         }
+        results
+    }
+
+    fn in_parallel<T: Send>(partitions: usize, run: &(impl Fn(&Scope) -> Result<T> + Sync)) -> Result<Vec<T>> {
         let results: Vec<Mutex<Option<Result<T>>>> = (0..partitions).map(|_| Mutex::new(None)).collect();
         rayon::scope(|threads| {
             for (p, slot) in results.iter().enumerate() {
-                let run = &run;
                 threads.spawn(move |_| {
                     *slot.lock() = Some(run(&Scope::of_partition(p)));
                     stoa_scheduler::release();

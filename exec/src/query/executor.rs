@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 
 use parking_lot::Mutex;
 use stoa_columnstore::Reads;
@@ -49,6 +50,8 @@ pub(crate) struct Executor<'a> {
     pub shared: HashMap<u32, Arc<Rows>>,
     /// What is the same in every fragment.
     pub once: Scope,
+    /// How many fragments are running once a partition.
+    pub partitioned: AtomicUsize,
     pub aggregations: Mutex<HashMap<NodeId, Arc<GroupedAggregation>>>,
     broadcasts: Mutex<HashMap<NodeId, Arc<Rows>>>,
     /// Rows that pass through the plan in parts.
@@ -83,6 +86,11 @@ impl Scope {
         self.filters.lock().insert(id, keys);
     }
 
+    /// Drops the build side of a join. Pipelines that probe it keep it alive.
+    pub fn release_table(&self, node: NodeId) {
+        self.tables.lock().remove(&node);
+    }
+
     /// Keeps the build side of the join with this number, and the layout of its columns.
     pub fn keep_table(&self, node: NodeId, built: (Built, Layout)) {
         self.tables.lock().insert(node, built);
@@ -104,6 +112,7 @@ impl<'a> Executor<'a> {
             parameter_memory: vec![],
             shared: HashMap::new(),
             once: Scope::default(),
+            partitioned: AtomicUsize::new(0),
             aggregations: Mutex::default(),
             broadcasts: Mutex::default(),
             passing: Passing::default(),

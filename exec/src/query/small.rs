@@ -58,6 +58,8 @@ pub struct SmallQuery {
     rows: usize,
     bare: Option<BareScan>,
     refused: AtomicU32,
+    /// It is estimated to combine many rows, so one refusal counts as [`REFUSALS`].
+    seems_large: bool,
 }
 
 /// A plan that only projects and limits the rows of a scan, and so needs no executor.
@@ -99,7 +101,13 @@ impl SmallQuery {
         }
         let rows = MOST_ROWS.checked_shr(2 * joins).unwrap_or_default();
         is_small &= rows > 0 && (scans > 0 || is_constant(plan));
-        is_small.then(|| SmallQuery { plan: plan.clone(), rows, bare: BareScan::of(plan), refused: AtomicU32::new(0) })
+        is_small.then(|| SmallQuery {
+            plan: plan.clone(),
+            rows,
+            bare: BareScan::of(plan),
+            refused: AtomicU32::new(0),
+            seems_large: seems_large(plan),
+        })
     }
 
     /// Its plan, with parameters.
@@ -193,13 +201,27 @@ impl SmallQuery {
         let refused = self.refused.load(Ordering::Relaxed);
         let waits = refused >= REFUSALS && !refused.is_multiple_of(AGAIN) || settings.no_fast_paths;
         let found = if waits { None } else { search() };
-        let now = if found.is_none() { refused.wrapping_add(1) } else { 0 };
+        let least = if self.seems_large { REFUSALS } else { 0 };
+        let now = if found.is_none() { refused.wrapping_add(1).max(least) } else { 0 };
         // Threads that run one plan share this cache line.
         if now != refused {
             self.refused.store(now, Ordering::Relaxed);
         }
         found
     }
+}
+
+/// Whether an aggregation or sort is estimated to read more rows than a scan of a small query may yield.
+fn seems_large(query: &Query) -> bool {
+    let mut is_large = false;
+    for part in query.plans() {
+        part.walk(&mut |plan| match &plan.node {
+            Node::Aggregate(aggregate) => is_large |= aggregate.input.rows > MOST_ROWS as f64,
+            Node::Sort { input, .. } => is_large |= input.rows > MOST_ROWS as f64,
+            _ => {}
+        });
+    }
+    is_large
 }
 
 /// Whether a query computes nothing, as the `SELECT 1` by which pools check their connections.
