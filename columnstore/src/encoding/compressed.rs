@@ -19,6 +19,8 @@ use crate::{Error, Result};
 const LEVEL: i32 = 3;
 /// Blocks between two comparisons of the match finders.
 const TRIAL_INTERVAL: usize = 64;
+/// In a shorter column, the comparison takes more time than it saves.
+const MIN_BLOCKS: usize = 8;
 /// The limit of the initial allocation, because stored lengths may be corrupt.
 const MOST_RESERVED: usize = 4 << 20;
 
@@ -87,7 +89,7 @@ fn zstd_error(error: impl std::fmt::Display) -> Error {
 /// Writes the payload.
 pub(super) fn write(codec: Codec, values: &[&[u8]], out: &mut Vec<u8>) -> Result<()> {
     let (mut bytes, mut starts) = (Vec::new(), vec![0u32]);
-    let mut zstd = (codec == Codec::Zstd).then(ZstdWriter::new).transpose()?;
+    let mut zstd = (codec == Codec::Zstd && values.len() >= MIN_BLOCKS * PACKED).then(ZstdWriter::new).transpose()?;
     for (number, values) in values.chunks(PACKED).enumerate() {
         bytes.extend(match &mut zstd {
             Some(zstd) => zstd.block(number, &values.concat())?,
@@ -155,5 +157,26 @@ impl Compressed {
     /// Reads rows.
     pub(super) fn read(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> std::result::Result<Slices, String> {
         self.framing.decode(&self.codec, &self.stored, first_row, rows, selection)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::long_matches::tests::lines;
+    use super::*;
+
+    #[test]
+    fn the_match_finder_follows_the_data() {
+        let (structured, numbers) = (lines(PACKED), (0..3000).map(|n| format!("key={n};")).collect::<String>());
+        let mut writer = ZstdWriter::new().unwrap();
+        let blocks = [(&structured[..], true), (numbers.as_bytes(), false), (&structured, true), (&[], false)];
+        for (trial, (bytes, is_long)) in blocks.into_iter().enumerate() {
+            for number in [trial * TRIAL_INTERVAL, trial * TRIAL_INTERVAL + 1] {
+                let (frame, mut out) = (writer.block(number, bytes).unwrap(), vec![]);
+                Codec::Zstd.decode_block(&frame, bytes.len(), &mut out).unwrap();
+                assert!(out == bytes && writer.prefers_long == is_long, "block {number}");
+                assert_eq!(frame.len() < block(Codec::Zstd, &[bytes]).unwrap().len(), is_long);
+            }
+        }
     }
 }

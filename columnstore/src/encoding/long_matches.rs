@@ -151,7 +151,7 @@ fn match_end(input: &[u8], source: usize, mut at: usize) -> usize {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
     fn scrambled(number: usize) -> usize {
@@ -159,7 +159,7 @@ mod tests {
         (mixed ^ mixed >> 29).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32
     }
 
-    fn lines(count: usize) -> Vec<u8> {
+    pub(crate) fn lines(count: usize) -> Vec<u8> {
         let line =
             |n: usize| format!("client={} datacenter={} latency={} result={} cached=no;", n % 99991, n % 5, n % 997, n % 3);
         (0..count).map(scrambled).map(line).collect::<String>().into_bytes()
@@ -177,11 +177,5 @@ mod tests {
             }
         }
         assert!(compressor.compress(&[]).is_none() && compressor.compress(&vec![0; MAX_INPUT + 1]).is_none());
-    }
-
-    #[test]
-    fn structured_text_gets_smaller() {
-        let input = lines(1024);
-        assert!(LongMatches::new().unwrap().compress(&input).unwrap().len() < zstd::bulk::compress(&input, 3).unwrap().len());
     }
 }
