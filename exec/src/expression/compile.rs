@@ -86,7 +86,7 @@ impl Compiler<'_> {
             Expr::Case { branches, otherwise, ty } => self.case(branches, otherwise.as_deref(), *ty, depth),
             Expr::InList { input, list, negated } => {
                 let list = list.iter().map(below).collect::<Result<Vec<_>>>()?;
-                in_list(below(input)?, list, *negated, &|| below(input))
+                in_list(&|| below(input), list, *negated, !self.settings.no_fast_paths)
             }
             Expr::Like { input, pattern, escape, negated, case_insensitive } => {
                 let language = Language::Like { escape: *escape, case_insensitive: *case_insensitive };
@@ -101,8 +101,10 @@ impl Compiler<'_> {
             Expr::Function { function, args, ty } => {
                 let args = args.iter().map(below).collect::<Result<Vec<_>>>()?;
                 let mut compiled = call(*function, args, *ty)?;
-                if let Node::Call(call) = &mut compiled.node {
-                    call.may_fuse = !self.settings.no_fast_paths;
+                match &mut compiled.node {
+                    Node::Call(call) => call.may_fuse = !self.settings.no_fast_paths,
+                    Node::Substring(substring) => substring.fast_paths = !self.settings.no_fast_paths,
+                    _ => {}
                 }
                 Ok(compiled)
             }
@@ -352,8 +354,9 @@ fn unary(op: UnaryOp, input: Compiled) -> Result<Compiled> {
     arithmetic(op, constant(&Literal { ty, value: zero })?, input, ty)
 }
 
-fn in_list(input: Compiled, list: Vec<Compiled>, negated: bool, again: &dyn Fn() -> Result<Compiled>) -> Result<Compiled> {
-    if let Some((set, has_null)) = Set::of(&input, &list) {
+fn in_list(operand: &dyn Fn() -> Result<Compiled>, list: Vec<Compiled>, negated: bool, fast_paths: bool) -> Result<Compiled> {
+    let input = operand()?;
+    if let Some((set, has_null)) = Set::of(&input, &list, fast_paths) {
         return try_inner(vec![input], DataType::Bool, 2, |mut parts| {
             let input = parts.pop().ok_or_else(|| Error::Internal("no operand".into()))?;
             Ok(Node::InList(Box::new(InList { input, set, has_null, negated })))
@@ -362,7 +365,7 @@ fn in_list(input: Compiled, list: Vec<Compiled>, negated: bool, again: &dyn Fn()
     let mut parts = Vec::new();
     let mut input = Some(input);
     for candidate in list {
-        let left = input.take().map_or_else(again, Ok)?;
+        let left = input.take().map_or_else(operand, Ok)?;
         parts.push(try_inner(vec![left, candidate], DataType::Bool, 1, |parts| {
             let [left, right] = two(parts)?;
             Compare::compile(BinaryOp::Eq, left, right)
@@ -421,7 +424,7 @@ fn call(function: Function, mut args: Vec<Compiled>, ty: DataType) -> Result<Com
             {
                 return try_inner(args, ty, 10, |parts| {
                     let input = parts.into_iter().next().ok_or_else(|| Error::Internal("no operand".into()))?;
-                    Ok(Node::Substring(Box::new(Substring { input, start, length: length.flatten() })))
+                    Ok(Node::Substring(Box::new(Substring { input, start, length: length.flatten(), fast_paths: false })))
                 });
             }
         }

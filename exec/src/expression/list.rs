@@ -41,14 +41,14 @@ const BITS: i128 = 1 << 16;
 
 impl Set {
     /// The set of the constants in the input's own terms, and whether a NULL is among them. `None` if there is no set for the type.
-    pub(crate) fn of(input: &Compiled, list: &[Compiled]) -> Option<(Set, bool)> {
+    pub(crate) fn of(input: &Compiled, list: &[Compiled], fast_paths: bool) -> Option<(Set, bool)> {
         let constants: Vec<&ArrayRef> = list.iter().map(Compiled::constant).collect::<Option<_>>()?;
         let has_null = constants.iter().any(|c| c.logical_null_count() > 0);
         let valid = || constants.iter().zip(list).filter(|(c, _)| c.logical_null_count() == 0);
         if input.ty == stoa_plan::DataType::Utf8 {
             let strings: Option<HashSet<String>> =
                 valid().map(|(c, _)| Some(c.as_string_view_opt()?.value(0).to_owned())).collect();
-            return Some((Set::Strings(StringSet::new(strings?)), has_null));
+            return Some((Set::Strings(StringSet::new(strings?, fast_paths)), has_null));
         }
         let range = bounds::effective(input.bounds, input.ty)?;
         let scale = bounds::scale(input.ty);

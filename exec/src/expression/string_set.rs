@@ -23,8 +23,8 @@ pub(crate) struct StringSet {
 }
 
 impl StringSet {
-    pub(crate) fn new(strings: HashSet<String>) -> StringSet {
-        StringSet { table: ViewTable::of(&strings), strings }
+    pub(crate) fn new(strings: HashSet<String>, fast_paths: bool) -> StringSet {
+        StringSet { table: ViewTable::of(&strings).filter(|_| fast_paths), strings }
     }
 
     /// The rows that are in the set. The bits of NULLs are arbitrary.
@@ -88,7 +88,7 @@ mod tests {
         let all: Vec<String> = (0..90).map(|row| "a".repeat(row / 5) + ["", "\0", "b", "é", "7"][row % 5]).collect();
         let array = StringViewArray::from_iter_values(&all).slice(1, 89);
         for (count, step) in (0..40).flat_map(|count| [1, 2, 7].map(|step| (count, step))) {
-            let set = StringSet::new(all.iter().step_by(step).take(count).cloned().collect());
+            let set = StringSet::new(all.iter().step_by(step).take(count).cloned().collect(), true);
             assert_eq!(set.table.is_some(), set.strings.len() <= MAX_STRINGS);
             assert!(set.find(&array).iter().eq(all[1..].iter().map(|own| set.strings.contains(own))));
         }

@@ -23,6 +23,7 @@ pub(crate) struct Substring {
     pub(crate) input: Compiled,
     pub(crate) start: i64,
     pub(crate) length: Option<i64>,
+    pub(crate) fast_paths: bool,
 }
 
 impl Substring {
@@ -34,7 +35,9 @@ impl Substring {
         let end =
             self.length.map(|n| usize::try_from(self.start.saturating_sub(1).saturating_add(n).max(0)).unwrap_or(usize::MAX));
         let end = end.unwrap_or(usize::MAX).max(skip);
-        if let Some(result) = cut_prefixes(strings, skip, end) {
+        if self.fast_paths
+            && let Some(result) = cut_prefixes(strings, skip, end)
+        {
             return Ok(value.with(Arc::new(result)));
         }
         // Inline strings are read from the buffer of views, so that no row branches on its length.
