@@ -13,13 +13,17 @@ use super::lookup::{Lookup, STEP_WORDS, TABLE_WORDS};
 use super::word::unpack_word;
 use super::{BLOCK, ascending, compare_packed_with, get, packed_block_bytes};
 use crate::compare::bits::{Level, run_level};
+use crate::filter::Fixed;
 use crate::isa::{Isa, isa};
 use crate::mask::window;
+use crate::scatter::deposit;
 
 /// Words of the mask of a block.
 pub(super) const WORDS: usize = BLOCK / 64;
-/// If a block has fewer selected rows, only those are looked up.
-const SPARSE: u32 = 160;
+/// If a block has fewer selected rows, they are looked up one by one.
+const SPARSE: u32 = 48;
+/// Compacting the selected values of a block costs as much as this many lookups.
+const COMPACTION: u32 = 512;
 
 /// A buffer whose vectors do not straddle cache lines.
 #[repr(align(64))]
@@ -153,7 +157,7 @@ fn clear_outside(isa: Isa, block: Block<'_>, offset: i64, set: &[u64], mask: &mu
 }
 
 /// Looks up lanes of type `T` with a load each. All places of the set, which is not empty, fit `P`.
-fn by_loads<T: Lane, P: Lane + Ord>(isa: Isa, block: Block<'_>, offset: i64, set: &[u64], mask: &mut [u64; WORDS]) {
+fn by_loads<T: Lane + Fixed, P: Lane + Ord>(isa: Isa, block: Block<'_>, offset: i64, set: &[u64], mask: &mut [u64; WORDS]) {
     // Places outside of the set are clamped to its last bit, which is usually 0.
     if set[set.len() - 1] >> 63 == 1 || block.width >= P::BITS {
         clear_outside(isa, block, offset, set, mask);
@@ -161,7 +165,8 @@ fn by_loads<T: Lane, P: Lane + Ord>(isa: Isa, block: Block<'_>, offset: i64, set
     run_level!(isa, level => {
         let last = P::truncate(64 * set.len() as u64 - 1);
         let place = move |value: T| P::truncate(value.into().wrapping_add_signed(offset)).min(last);
-        if mask.iter().map(|word| word.count_ones()).sum::<u32>() < SPARSE {
+        let (block, set, selected) = (block, set, mask.iter().map(|word| word.count_ones()).sum::<u32>());
+        if selected < SPARSE {
             for (word, into) in mask.iter_mut().enumerate().filter(|(_, into)| **into != 0) {
                 let (values, mut rest, mut found) = (Aligned(block.word::<T>(level, word)), *into, 0);
                 while rest != 0 {
@@ -173,15 +178,65 @@ fn by_loads<T: Lane, P: Lane + Ord>(isa: Isa, block: Block<'_>, offset: i64, set
             }
             return;
         }
-        // One word at a time, which leaves the first-level cache to the set.
-        let (block, set, mut row) = (block, set, Aligned([[P::default(); 64]; 2]));
-        for (word, into) in mask.iter_mut().enumerate().filter(|(_, into)| **into != 0) {
-            let (values, [places, halves]) = (block.word::<T>(level, word), &mut row.0);
-            for ((at, half), value) in places.iter_mut().zip(halves).zip(&values) {
-                (*at, *half) = (place(*value), place(*value) >> 5);
+        let probe = Probe { place, set };
+        if selected + COMPACTION < 64 * mask.iter().map(|word| u32::from(*word != 0)).sum::<u32>() {
+            return probe.compacted(level, block, mask);
+        }
+        for (word, into) in mask.iter_mut().enumerate() {
+            if *into != 0 {
+                *into &= probe.word(level, &block.word::<T>(level, word));
             }
-            // SAFETY: no place exceeds the last one of the set.
-            *into &= unsafe { level.load_bits(std::hint::black_box(&row.0), set) };
         }
     });
+}
+
+/// Looks up one word at a time, which leaves the first-level cache to the set.
+struct Probe<'a, F> {
+    /// Maps every value to a place within the set.
+    place: F,
+    set: &'a [u64],
+}
+
+impl<F> Probe<'_, F> {
+    #[inline(always)]
+    fn word<T: Lane, P: Lane>(&self, level: impl Lookup, values: &[T; 64]) -> u64
+    where
+        F: Fn(T) -> P,
+    {
+        let mut row = Aligned([[P::default(); 64]; 2]);
+        let [places, halves] = &mut row.0;
+        for ((at, half), value) in places.iter_mut().zip(halves).zip(values) {
+            *at = (self.place)(*value);
+            *half = *at >> 5;
+        }
+        // SAFETY: all places are within the set.
+        unsafe { level.load_bits(std::hint::black_box(&row.0), self.set) }
+    }
+
+    /// Moves the selected values together, looks them up, and deposits the results in the mask.
+    #[inline(always)]
+    fn compacted<T: Lane + Fixed, P: Lane>(&self, level: impl Lookup, block: Block<'_>, mask: &mut [u64; WORDS])
+    where
+        F: Fn(T) -> P,
+    {
+        let (mut dense, mut found) = (Aligned([MaybeUninit::<[T; 64]>::uninit(); WORDS + 1]), [0; WORDS + 2]);
+        let (out, mut count) = (dense.0.as_mut_ptr().cast::<T>(), 0);
+        for (word, selected) in mask.iter().enumerate() {
+            // SAFETY: the buffer has room for a block and 64 more values. The token proves the level.
+            unsafe { T::filter(level.isa(), &block.word::<T>(level, word), &[*selected], out.add(count)) };
+            count += selected.count_ones() as usize;
+        }
+        // SAFETY: as above.
+        unsafe { out.add(count).write_bytes(0, 64) };
+        for (found, values) in found.iter_mut().zip(&dense.0[..count.div_ceil(64)]) {
+            // SAFETY: `count + 64` values were written.
+            *found = self.word(level, unsafe { values.assume_init_ref() });
+        }
+        let mut at = 0;
+        for word in mask {
+            let bits = (u128::from(found[at / 64 + 1]) << 64 | u128::from(found[at / 64])) >> (at % 64);
+            at += word.count_ones() as usize;
+            *word = deposit(level, bits as u64, *word);
+        }
+    }
 }

@@ -13,6 +13,7 @@ mod sealed {
     pub trait Width: Sized {
         /// # Safety
         /// `out` has room for the values whose bits are set and `SLACK` bytes more; the mask's bits are of `values`.
+        /// The CPU has the level.
         unsafe fn filter(isa: crate::Isa, values: &[Self], mask: &[u64], out: *mut Self);
     }
 }
@@ -37,9 +38,9 @@ pub fn filter_with<T: Fixed>(isa: Isa, values: &[T], mask: &[u64], out: &mut Vec
     let count = popcount_with(isa, mask);
     out.reserve(count + SLACK / size_of::<T>());
     let length = out.len();
-    // SAFETY: the room was reserved, the mask has no bits but those of values, and `count` values are written.
+    // SAFETY: the level is usable, the room was reserved, the mask has no bits but those of values, and `count` values are written.
     unsafe {
-        T::filter(isa, values, mask, out.as_mut_ptr().add(length));
+        T::filter(isa.usable(), values, mask, out.as_mut_ptr().add(length));
         out.set_len(length + count);
     }
 }
@@ -104,6 +105,36 @@ mod x86 {
     compress!(avx512_u32, u32, 16, u16, _mm512_maskz_loadu_epi32, _mm512_maskz_compress_epi32);
     compress!(avx512_u64, u64, 8, u8, _mm512_maskz_loadu_epi64, _mm512_maskz_compress_epi64);
 
+    /// For every 8 bits the bytes of the set 16-bit lanes.
+    static BYTES: [u128; 256] = {
+        let (mut table, mut at) = ([0; 256], 0);
+        while at < 256 * 16 {
+            table[at / 16] |= (2 * POSITIONS[at / 16][at % 16 / 2] as u128 + at as u128 % 2) << (at % 16 * 8);
+            at += 1;
+        }
+        table
+    };
+
+    /// # Safety
+    /// As `Width::filter`; the CPU has AVX2.
+    #[inline]
+    #[target_feature(enable = "avx2,popcnt,bmi1")]
+    pub(super) unsafe fn avx2_u16(values: &[u16], mask: &[u64], mut out: *mut u16) {
+        let (whole, rest) = values.as_chunks::<64>();
+        for (values, word) in whole.iter().zip(mask).filter(|(_, word)| **word != 0) {
+            for (eight, bits) in values.as_chunks::<8>().0.iter().zip(word.to_le_bytes()) {
+                // SAFETY: both loads are of 16 bytes; a vector fits the slack.
+                unsafe {
+                    let bytes = _mm_loadu_si128((&raw const BYTES[usize::from(bits)]).cast());
+                    _mm_storeu_si128(out.cast(), _mm_shuffle_epi8(_mm_loadu_si128(eight.as_ptr().cast()), bytes));
+                    out = out.add(bits.count_ones() as usize);
+                }
+            }
+        }
+        // SAFETY: what is left of the values and of the room.
+        unsafe { super::scalar(rest, &mask[whole.len()..], out) };
+    }
+
     /// For every 4 bits the halves of the set 64-bit lanes, as 32-bit lane numbers.
     static PAIRS: [[u32; 8]; 16] = {
         let mut table = [[0u32; 8]; 16];
@@ -125,6 +156,7 @@ mod x86 {
 
     /// # Safety
     /// As `Width::filter`; the CPU has AVX2.
+    #[inline]
     #[target_feature(enable = "avx2,popcnt,bmi1")]
     pub(super) unsafe fn avx2_u32(values: &[u32], mask: &[u64], mut out: *mut u32) {
         let whole = values.len() / 64;
@@ -176,13 +208,13 @@ mod x86 {
 macro_rules! width {
     ($($type:ty)* => $as:ty, $avx2:expr, $avx512:expr) => { $(
         impl sealed::Width for $type {
-            #[inline]
+            #[inline(always)]
             unsafe fn filter(isa: Isa, values: &[Self], mask: &[u64], out: *mut Self) {
                 // SAFETY: the types have the same size, and the alignment of `$as` is not above that of its source.
                 let values = unsafe { std::slice::from_raw_parts(values.as_ptr().cast::<$as>(), values.len()) };
-                // SAFETY: what the caller promises; `usable` proves the level.
+                // SAFETY: what the caller promises.
                 unsafe {
-                    match isa.usable() {
+                    match isa {
                         #[cfg(target_arch = "x86_64")]
                         Isa::Avx512 => $avx512(values, mask, out.cast()),
                         #[cfg(target_arch = "x86_64")]
@@ -217,7 +249,7 @@ unsafe fn bits<T: Copy>(values: &[T], mask: &[u64], out: *mut T) {
 }
 
 width!(u8 i8 => u8, bits::<u8>, x86::avx512_u8);
-width!(u16 i16 => u16, bits::<u16>, x86::avx512_u16);
+width!(u16 i16 => u16, x86::avx2_u16, x86::avx512_u16);
 width!(u32 i32 f32 => u32, x86::avx2_u32, x86::avx512_u32);
 width!(u64 i64 f64 => u64, x86::avx2_u64, x86::avx512_u64);
 width!(u128 i128 => u128, bits::<u128>, bits::<u128>);

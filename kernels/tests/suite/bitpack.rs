@@ -118,8 +118,9 @@ fn sets_in_the_packed_domain() {
         let bytes = &packed(&values, width)[1..];
         let (set, to_first) = (Numbers(7).mask(words * 64, 9), (values[3] as i64).wrapping_neg());
         for offset in [0, 1, -1, 70, -200, 6390, 6400, to_first, i32::MIN.into(), 1 << 32, -(1 << 32), i64::MIN, i64::MAX] {
-            for of_16 in [0, 2, 12, 16] {
-                let before = Numbers(of_16).mask(BLOCK, of_16);
+            for of_16 in [0, 1, 3, 12, 16] {
+                let mut before = Numbers(of_16).mask(BLOCK, of_16);
+                before[..if of_16 == 1 { 8 } else { 1 }].fill(0);
                 let place =
                     |value: u64| usize::try_from(i128::from(value) + i128::from(offset)).ok().filter(|place| *place < words * 64);
                 let stays = |(row, value): (usize, &u64)| {

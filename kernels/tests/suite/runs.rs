@@ -20,6 +20,8 @@ fn runs_of_rows() {
             let (wide, bytes) = (numbers.take(ends.len()), ends.iter().map(|end| *end as u8).collect::<Vec<_>>());
             assert!(selected.clone().map(|run| wide[run]).eq(runs.expand_with(isa, &wide, 1, &before[1..])));
             assert!(selected.clone().map(|run| ends[run]).eq(runs.expand_with(isa, &ends, 1, &before[1..])));
+            let halves: Vec<u16> = wide.iter().map(|value| *value as u16).collect();
+            assert!(selected.clone().map(|run| halves[run]).eq(runs.expand_with(isa, &halves, 1, &before[1..])));
             assert!(selected.map(|run| bytes[run]).eq(runs.expand_with(isa, &bytes, 1, &before[1..])));
             let mut mask = before[1..].to_vec();
             runs.retain_with(isa, &passing, 1, &mut mask);
@@ -35,5 +37,23 @@ fn bits_of_selected_rows() {
         let (bits, mask) = (numbers.mask(rows, 10), numbers.mask(rows, of_16));
         let expected = mask_of((0..rows).filter(|row| is_set(&mask, *row)).map(|row| is_set(&bits, row)));
         levels().for_each(|isa| assert_eq!(scatter::compress_with(isa, &bits, &mask), expected, "{isa:?}"));
+    }
+}
+
+#[test]
+fn runs_without_an_index() {
+    let mut numbers = Numbers(6);
+    for (of_16, before) in [0, 5, 16].into_iter().flat_map(|of_16| [-2000, -70, -1, 0, 63, 600].map(|before| (of_16, before))) {
+        let (starts, passing, selected) = (numbers.mask(1024, of_16), numbers.mask(640, 8), numbers.mask(1024, 14));
+        let mut run = before;
+        let expected = mask_of((0..1024).map(|row| {
+            run += i64::from(is_set(&starts, row));
+            is_set(&selected, row) && (0..640).contains(&run) && is_set(&passing, run as usize)
+        }));
+        for isa in levels() {
+            let mut mask = selected.clone();
+            stoa_kernels::runs::retain_from(isa, &starts, before, &passing, &mut mask);
+            assert_eq!(mask, expected, "{isa:?}, from {before}");
+        }
     }
 }
