@@ -43,6 +43,7 @@ mod fused_aggregates;
 mod garbled_answers;
 mod identity;
 mod index_scans;
+mod integer_key_groups;
 mod isolation;
 mod join_paths;
 mod json_paths;

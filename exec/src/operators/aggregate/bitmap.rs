@@ -34,6 +34,10 @@ impl KeyBitmap {
             all[fresh] = code;
             fresh += usize::from(before != *word);
         }
+        // Doubling would take more memory than the partitioned rows that a bitmap replaces.
+        if known.capacity() - known.len() < fresh {
+            known.reserve_exact(fresh.max(known.len() / 4));
+        }
         known.extend_from_slice(&all[..fresh]);
     }
 }

@@ -154,7 +154,8 @@ impl<'a> DirectSink<'a> {
         let mut tables = locals.iter_mut().flat_map(|local| std::mem::take(&mut local.tables)).collect();
         locals.iter().flat_map(|local| &local.buffered).try_for_each(|inputs| self.shape.add(&mut tables, inputs))?;
         let mut groups = DirectGroups { shape: self.shape, tables, memory };
-        groups.memory.resize(groups.memory())?;
+        // Counts without NULLs, and workers without rows, have not used their share.
+        groups.memory.resize(groups.memory().min(self.bytes))?;
         Ok(Some(groups))
     }
 }
@@ -176,7 +177,7 @@ impl Sink for DirectSink<'_> {
         }
         if self.memory.get().is_none() {
             let mut memory = self.ctx.memory.reserve("an aggregation");
-            let fits = self.ctx.hold(&mut memory, self.bytes)?;
+            let fits = matches!(self.ctx.hold(&mut memory, self.bytes), Ok(true));
             self.memory.get_or_init(|| fits.then_some(memory));
         }
         match self.memory.get() {
