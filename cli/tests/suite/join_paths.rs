@@ -82,3 +82,32 @@ fn key_sets_are_exact_in_integer_encodings() {
         assert!(pair.compare("DELETE FROM f WHERE k IN (SELECT k FROM d); SELECT count(*), sum(i) FROM f"));
     }
 }
+
+#[test]
+fn large_build_sides_are_narrowed_and_indexed_by_ranges() {
+    let pair = Pair::new();
+    assert!(pair.compare(
+        "CREATE TABLE t AS SELECT i, nullif(i % 3, 1) // 2 * 65535 - 9 AS short, i % 2 * 65536 AS medium,
+             CAST((i % 2 * 4294967295 - 77) * 0.01 AS DECIMAL(15,2)) AS price, i % 2 * 4294967296 AS wide,
+             DATE '1969-01-01' + CAST(i % 999 AS INT) AS day FROM range(40000) s (i)"
+    ));
+    // Ascending across 2^32, two sorted runs with duplicates and NULLs, and scattered.
+    for key in ["$.i * 9 + 4294900000", "nullif($.i % 25000, 77) * 11 - 999", "$.i * 7919 % 40009 * 20"] {
+        let on = format!("{} = {}", key.replace('$', "x"), key.replace("$.i", "(y.i + 5000)"));
+        let sums =
+            ["x", "y"].map(|side| "sum($.short * x.i), sum($.medium), sum($.price), sum($.wide), min($.day)".replace('$', side));
+        let sql = format!("SELECT count(*), {} FROM t x FULL JOIN t y ON {on}", sums.join(", "));
+        assert!(pair.compare(&sql) && pair.notes(&sql, "narrowed columns"), "{sql}");
+        assert!(pair.compare(&format!("SELECT count(*) FROM t x JOIN t y ON {on}")));
+    }
+}
+
+#[test]
+fn small_build_sides_output_strings_as_codes() {
+    let pair = tables();
+    assert!(pair.compare(
+        "CREATE TABLE n AS SELECT i AS k, CASE WHEN i < 0 THEN 'unmatched' ELSE '1' || i END AS s FROM range(-1, 900) r (i)"
+    ));
+    let sql = "SELECT count(s), max(s || i), sum(CAST(s AS INT)) FROM f LEFT JOIN n ON c = k";
+    assert!(pair.compare(sql) && pair.notes(sql, "strings as codes"));
+}
