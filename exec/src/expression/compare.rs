@@ -155,7 +155,7 @@ fn of_numbers(op: BinaryOp, left: &Evaluated, right: &Evaluated) -> Option<Boole
     let bits = match l.data_type() {
         Arrow::Int32 | Arrow::Date32 => in_order(wanted, l, r, |a: i32, b| a < b, |a, b| a == b),
         Arrow::Int64 | Arrow::Timestamp(..) | Arrow::Time64(_) => in_order(wanted, l, r, |a: i64, b| a < b, |a, b| a == b),
-        Arrow::Decimal128(..) => in_order(wanted, l, r, |value: i128| value),
+        Arrow::Decimal128(..) => in_order(wanted, l, r, |a: i128, b| a < b, |a, b| a == b),
         // NaN is equal to itself and greater than all numbers.
         Arrow::Float64 => in_order(
             wanted,
