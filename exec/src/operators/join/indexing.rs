@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
-use stoa_kernels::mask;
+use stoa_kernels::{mask, prefetch};
 
 use super::index::{Index, Question};
 use super::members::Members;
@@ -21,6 +21,8 @@ const DENSE_SLOTS_PER_ROW: usize = 4;
 const DENSE_SLOTS_ANYWAY: usize = 1 << 17;
 /// An array of fewer rows is cheap to build, and faster to probe than ranks.
 const FEW_ROWS: usize = 4096;
+/// Updates between the prefetch of a slot and its use.
+const AHEAD: usize = 24;
 
 /// An index after the first pass.
 pub(crate) struct Indexer<'a> {
@@ -148,18 +150,26 @@ pub(super) fn split<T>(mut array: &mut [T], lengths: impl Iterator<Item = usize>
 }
 
 impl Share<'_, u32> {
-    fn store(&mut self, slots: &[u32], rows: &[u32], bias: u32) {
+    /// Updates the elements of slots, with the index of each. Shares beyond the second-level cache are prefetched.
+    #[inline]
+    fn update(&mut self, slots: &[u32], mut change: impl FnMut(usize, &mut u32)) {
         let (first, values) = (self.first, &mut *self.values);
-        for (slot, row) in slots.iter().zip(rows) {
-            values[(slot - first) as usize] = row + bias;
+        let later = slots.get(AHEAD..).filter(|_| values.len() > DENSE_SLOTS_ANYWAY).unwrap_or_default();
+        for (at, slot) in slots.iter().enumerate() {
+            if let Some(later) = later.get(at) {
+                prefetch::address(values.as_ptr().wrapping_add((later - first) as usize));
+            }
+            change(at, &mut values[(slot - first) as usize]);
         }
     }
 
+    fn store(&mut self, slots: &[u32], rows: &[u32], bias: u32) {
+        let rows = &rows[..slots.len()];
+        self.update(slots, move |at, value| *value = rows[at] + bias);
+    }
+
     pub fn count(&mut self, slots: &[u32]) {
-        let (first, values) = (self.first, &mut *self.values);
-        for slot in slots {
-            values[(slot - first) as usize] += 1;
-        }
+        self.update(slots, |_, count| *count += 1);
     }
 
     /// Turns counts into cursors that start at `sum`.
@@ -171,12 +181,8 @@ impl Share<'_, u32> {
 
     /// The next position of each slot. This is a loop of its own, so that no store waits for a cache miss to learn its address.
     pub fn advance(&mut self, slots: &[u32]) -> Vec<u32> {
-        let (first, cursors) = (self.first, &mut *self.values);
-        let advance = move |slot: &u32| {
-            let cursor = &mut cursors[(slot - first) as usize];
-            *cursor += 1;
-            *cursor - 1
-        };
-        slots.iter().map(advance).collect()
+        let mut positions = vec![0; slots.len()];
+        self.update(slots, |at, cursor| (positions[at], *cursor) = (*cursor, *cursor + 1));
+        positions
     }
 }
