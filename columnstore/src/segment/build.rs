@@ -71,7 +71,7 @@ pub(crate) fn build_segment(
     let mut writer = SegmentWriter::create(disk, path)?;
     let footers: Vec<_> = built.into_iter().map(|column| write_column(&mut writer, column?)).collect::<Result<_>>()?;
     let (buffered, written) = writer.finish(&encode_footer(columns.first().map_or(0, |c| c.len()), &footers))?;
-    let file = buffered.into_inner().map_err(|e| crate::error::io_error(path)(e.into_error()))?;
+    let file = buffered.into_inner().map_err(crate::error::io_error(path))?;
     Ok(BuiltSegment { file: file.0, written, native: footers.iter().any(ColumnFooter::is_native) })
 }
 

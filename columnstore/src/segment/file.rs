@@ -1,11 +1,12 @@
 //! The bytes of a segment file: header, blobs, footer, trailer; see docs/format.md.
 
-use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use arrow::buffer::Buffer;
 
 use super::FileFingerprint;
+use super::aligned::AlignedWriter;
 use crate::Result;
 use crate::checksum::checksum;
 use crate::disk::{Disk, DiskFile, FileBytes};
@@ -51,10 +52,10 @@ pub(crate) struct SegmentWriter<W: Write> {
     position: u64,
 }
 
-impl SegmentWriter<BufWriter<Appending>> {
+impl SegmentWriter<AlignedWriter<Appending>> {
     pub(crate) fn create(disk: &dyn Disk, path: &Path) -> Result<Self> {
         let file = disk.create(path).map_err(io_error(path))?;
-        SegmentWriter::new(path, BufWriter::with_capacity(1 << 16, Appending(file)))
+        SegmentWriter::new(path, AlignedWriter::new(Appending(file)))
     }
 }
 

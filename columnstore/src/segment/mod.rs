@@ -1,6 +1,7 @@
 //! A segment: up to 2^20 rows of a partition in one immutable file, read through a memory map. Rows that are not in a file yet are
 //! read as a segment too, whose bytes are in memory.
 
+mod aligned;
 mod build;
 mod children;
 mod column;
