@@ -137,8 +137,8 @@ fn automata_agree_with_like() {
 }
 
 #[test]
-fn frequent_literals_are_matched_by_an_automaton() {
-    let (array, pattern) = (strings(&["rare"]), "%special 1%requests%");
+fn selective_patterns_are_matched_by_an_automaton() {
+    let (array, pattern) = (strings(&["rare"]), "%special 12%requests%");
     let array = arrow::compute::concat(&[array.as_ref(); 4]).unwrap();
     let function = Arc::new(move |own: &ArrayRef| Ok(nlike(own, &StringViewArray::new_scalar(pattern))?));
     let predicate = Predicate::Function(ValueFunction { description: pattern.into(), function });
