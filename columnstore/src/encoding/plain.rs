@@ -203,6 +203,11 @@ fn narrow_mask<T: Copy>(values: &[T], key: impl Fn(T) -> i64, c: &IntCondition, 
                 elementwise::test(values, out, |v| key(v).wrapping_sub(low) as u64 <= width);
             }
         }
+        IntCondition::Keys(keys) if !keys.is_empty() => {
+            let (values, mut in_range) = (elementwise::map(values, key), [0; WORDS]);
+            stoa_kernels::compare::range(&values, keys.min, keys.max, &mut in_range);
+            super::residual::probe(keys, &values, &in_range, out);
+        }
         other => elementwise::test(values, out, |v| other.passes(key(v).into())),
     }
 }

@@ -270,7 +270,7 @@ fn used_words<'a>(keys: &KeySet, bits: &'a [u64]) -> &'a [u64] {
 }
 
 /// Which keys may be in the set; only those of `current` matter.
-fn probe(keys: &KeySet, values: &[i64], current: &[u64], out: &mut [u64; WORDS]) {
+pub(super) fn probe(keys: &KeySet, values: &[i64], current: &[u64], out: &mut [u64; WORDS]) {
     match &keys.members {
         KeyMembers::All => stoa_kernels::compare::range(values, keys.min, keys.max, out),
         KeyMembers::Bits(bits) => {
