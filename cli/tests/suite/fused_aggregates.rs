@@ -185,6 +185,7 @@ fn programs_continue_in_later_partitions() {
     let pair = Pair::partitioned(8);
     assert!(pair.compare("CREATE TABLE t (i BIGINT, k INT, tag TEXT, v BIGINT, SHARD KEY (i))"));
     assert!(pair.compare("INSERT INTO t SELECT i, i * 7919 % 1801, 't' || i % 7, i * i % 99991 FROM range(48000) r (i)"));
+    assert!(pair.compare("OPTIMIZE TABLE t FLUSH"));
     // One partition has too few rows to pay for a program with this many groups.
     for key in ["k", "tag"] {
         let sql = format!("SELECT {key}, sum(v), count(*) FILTER (WHERE i > 20000) FROM t GROUP BY {key}");

@@ -1,16 +1,16 @@
 //! Comparisons of two bit-packed columns, by the sign of their difference in the narrowest integer that holds it.
 
-use stoa_kernels::bitpack::{Affine, Output};
+use stoa_kernels::bitpack::{Affine, Output, retain_difference};
 use stoa_kernels::{compare, elementwise, mask};
 
 use super::bitpacked::BitPacked;
 use super::body::Body;
-use super::width::{PACKED, WORDS};
+use super::width::PACKED;
 use super::{EncodedColumn, bulk};
 use crate::{Error, Result};
 
 /// With at most one selected row in this many, only those rows are decoded.
-const SPARSE: usize = 16;
+const SPARSE: usize = 128;
 
 /// How the left value relates to the right one.
 #[derive(Clone, Copy, Debug)]
@@ -79,26 +79,23 @@ impl PairFilter {
     }
 }
 
-fn retain<T: Output + compare::Element>(
+fn retain<T: Output + compare::Element + Into<u64>>(
     columns: [&BitPacked; 2],
     first_row: usize,
     (low, high): (T, T),
     subtract: impl Fn(T, T) -> T + Copy,
     words: &mut [u64],
 ) {
-    let test = |first_row: usize, rows: usize, selection: Option<&[u32]>, passes: &mut [u64; WORDS]| {
-        let [mut left, right] = columns.map(|BitPacked { frame, blocks }| {
-            blocks.reader().read::<T>(first_row, rows, selection, Affine { base: frame.base as u64, factor: frame.divisor })
-        });
+    let columns =
+        columns.map(|BitPacked { frame, blocks }| (blocks.reader(), Affine { base: frame.base as u64, factor: frame.divisor }));
+    // Wider differences take longer per block.
+    if !bulk::is_sparse(words, SPARSE * 2 / size_of::<T>()) {
+        return retain_difference(columns, size_of::<T>(), (low.into(), high.into()), first_row / PACKED, words);
+    }
+    let rows = words.len() * 64;
+    bulk::retain_selected(words, &|selection, passes| {
+        let [mut left, right] = columns.map(|(blocks, map)| blocks.read::<T>(first_row, rows, Some(selection), map));
         elementwise::update_by(&mut left, &right, subtract);
         compare::range(&left, low, high, passes);
-    };
-    let (rows, mut passes) = (words.len() * 64, [0; WORDS]);
-    if bulk::is_sparse(words, SPARSE) {
-        return bulk::retain_selected(words, &|selection, passes| test(first_row, rows, Some(selection), passes));
-    }
-    for (block, words) in words.chunks_mut(WORDS).enumerate().filter(|(_, words)| mask::any(words)) {
-        test(first_row + block * PACKED, PACKED, None, &mut passes);
-        words.iter_mut().zip(passes).for_each(|(word, passes)| *word &= passes);
-    }
+    });
 }

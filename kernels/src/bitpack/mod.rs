@@ -18,6 +18,7 @@
 mod ascending;
 mod blocks;
 mod compare;
+mod difference;
 mod extract;
 mod gather;
 mod lane;
@@ -31,6 +32,7 @@ mod word;
 
 pub use blocks::{Block, Blocks, Directory};
 pub use compare::{compare_packed, compare_packed_with};
+pub use difference::retain_difference;
 pub use gather::{gather_u64, get};
 pub use members::{in_packed, in_packed_with};
 pub use read::{Affine, Output};

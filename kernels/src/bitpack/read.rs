@@ -38,7 +38,7 @@ impl Affine {
 
     /// The same function of the packed values of a block.
     #[inline(always)]
-    fn within(self, block: Block) -> Affine {
+    pub(super) fn within(self, block: Block) -> Affine {
         Affine { base: self.of(block.base), ..self }
     }
 }
@@ -127,7 +127,7 @@ impl Blocks<'_> {
     }
 
     #[inline(always)]
-    fn decode<O: Lane>(&self, block: Block, map: Affine, out: &mut [MaybeUninit<O>; BLOCK]) {
+    pub(super) fn decode<O: Lane>(&self, block: Block, map: Affine, out: &mut [MaybeUninit<O>; BLOCK]) {
         // SAFETY: the block is whole.
         unsafe { decode(self.isa, self.packed(block), block.width.into(), map, out) }
     }

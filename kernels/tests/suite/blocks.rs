@@ -70,3 +70,24 @@ fn selections_of_sparse_masks() {
         }
     }
 }
+
+#[test]
+fn differences_of_two_columns() {
+    let (all, before) = (columns().collect::<Vec<_>>(), Numbers(4).mask(2 * BLOCK - 100, 13));
+    for (left, right) in
+        [(0, 3), (8, 9), (9, 16), (12, 13), (17, 16), (17, 32), (39, 47), (64, 33)].map(|(a, b)| (&all[a], &all[b]))
+    {
+        for (bytes, factor) in [2, 4, 8].into_iter().flat_map(|bytes| [(bytes, 1), (bytes, 3)]) {
+            let max = u64::MAX >> (64 - 8 * bytes);
+            let difference = |row: usize| left.2[row].wrapping_mul(factor).wrapping_sub(right.2[row]).wrapping_sub(5) & max;
+            let stays = |row| is_set(&before, row) && (1..=max / 2).contains(&difference(BLOCK + row));
+            let expected = mask_of((0..2 * BLOCK - 100).map(stays));
+            for isa in levels() {
+                let (a, b, mut mask) = (left.0.over_with(isa, &left.1), right.0.over_with(isa, &right.1), before.clone());
+                let operands = [(a, Affine { base: 2, factor }), (b, Affine { base: 7, factor: 1 })];
+                bitpack::retain_difference(operands, bytes, (1, max / 2), 1, &mut mask);
+                assert_eq!(mask, expected, "{:?}, {bytes} bytes, {isa:?}", left.0);
+            }
+        }
+    }
+}
