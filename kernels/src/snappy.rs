@@ -11,6 +11,9 @@ use crate::isa::{Isa, isa};
 
 /// Bytes of a fixed-size move.
 const MOVE: usize = 16;
+/// Moves have this size once there was a longer element per [`WIDE_INTERVAL`] bytes, as in URLs. It is slower for prose and numbers.
+const WIDE_MOVE: usize = 32;
+const WIDE_INTERVAL: usize = 128;
 /// The longest copy, and the longest literal that the main loop handles.
 const LONGEST: usize = 64;
 /// The main loop stays this far from the ends of input and output.
@@ -40,7 +43,7 @@ struct Tag {
 }
 
 impl Tag {
-    const fn new(tag: u8) -> Tag {
+    const fn new(tag: u8, width: usize) -> Tag {
         let (length, offset_mask, offset_high) = match (tag % 4, tag / 4) {
             (0, high @ ..60) => (high + 1, 0, 0),
             (1, high) => (high % 8 + 4, 0xff, high as u32 / 8 * 256),
@@ -48,9 +51,9 @@ impl Tag {
             _ => (0, 0, 0),
         };
         let min_offset = match length as usize {
-            1..=MOVE if offset_mask == 0 => 0,
-            1..=MOVE => length as u32,
-            _ => u32::MAX,
+            bytes if bytes == 0 || bytes > width => u32::MAX,
+            _ if offset_mask == 0 => 0,
+            _ => length as u32,
         };
         let (word_tag, word_mask) = match length {
             4..8 if offset_mask != 0 => ((7 - length as u32) * 4, u32::MAX >> (8 * (length - 4))),
@@ -65,14 +68,17 @@ impl Tag {
     }
 }
 
-static TAGS: [Tag; 256] = {
-    let (mut tags, mut tag) = ([Tag::new(0); 256], 0);
+static TAGS: [Tag; 256] = tags(MOVE);
+static WIDE_TAGS: [Tag; 256] = tags(WIDE_MOVE);
+
+const fn tags(width: usize) -> [Tag; 256] {
+    let (mut tags, mut tag) = ([Tag::new(0, width); 256], 0);
     while tag < 256 {
-        tags[tag] = Tag::new(tag as u8);
+        tags[tag] = Tag::new(tag as u8, width);
         tag += 1;
     }
     tags
-};
+}
 
 /// The content of a block; `None` if it is malformed or does not have `size` bytes.
 pub fn decompress(input: &[u8], size: usize) -> Option<Vec<u8>> {
@@ -138,20 +144,25 @@ struct Ends {
     /// Offsets below these have [`MARGIN`] bytes after them.
     input_limit: usize,
     output_limit: usize,
+    /// Elements that one move did not cover, but a wide one would.
+    long: usize,
 }
 
 /// Appends elements up to the first one that is rare, invalid or near an end. Returns its offset.
 #[inline(always)]
 fn common_elements(input: &[u8], at: usize, out: &mut Vec<u8>, size: usize) -> usize {
     let (input_limit, output_limit) = (input.len().saturating_sub(MARGIN), size.min(out.capacity()).saturating_sub(MARGIN));
-    let mut ends = Ends { source: input.as_ptr(), target: out.as_mut_ptr(), at, written: out.len(), input_limit, output_limit };
+    let mut ends =
+        Ends { source: input.as_ptr(), target: out.as_mut_ptr(), at, written: out.len(), input_limit, output_limit, long: 0 };
     // The search for words backs off while it finds few.
-    let mut pause = 1;
+    let (mut pause, mut is_wide) = (1, false);
     loop {
         let before = ends.written;
         ends.words();
         pause = if ends.written - before >= 4 * WORD { 1 } else { (pause + pause / 2 + 1).min(MAX_PAUSE) };
-        if !ends.elements(pause) {
+        is_wide |= pause >= 4 * WIDE_INTERVAL && ends.long * WIDE_INTERVAL > ends.written - out.len();
+        let goes_on = if is_wide { ends.elements::<WIDE_MOVE>(pause) } else { ends.elements::<MOVE>(pause) };
+        if !goes_on {
             break;
         }
     }
@@ -198,21 +209,23 @@ impl Ends {
 
     /// Appends elements for at least `bytes` bytes. False if it stops before.
     #[inline(always)]
-    fn elements(&mut self, bytes: usize) -> bool {
-        let end = self.written + bytes;
+    fn elements<const WIDTH: usize>(&mut self, bytes: usize) -> bool {
+        let (end, tags) = (self.written + bytes, if WIDTH == WIDE_MOVE { &WIDE_TAGS } else { &TAGS });
         let limit = self.limit().min(end);
         // SAFETY: an iteration touches less than `MARGIN` bytes from both offsets. A copy starts within the output, and each move takes
         // the bytes that count from initialized ones. Surplus bytes are moved untyped.
         unsafe {
             while self.written < limit {
                 let tag = usize::from(*self.source.add(self.at));
-                let (about, from, to) = (&TAGS[tag], self.source.add(self.at + 1), self.target.add(self.written));
+                let (about, from, to) = (&tags[tag], self.source.add(self.at + 1), self.target.add(self.written));
                 let (offset, is_literal) = (about.offset(load(from)), tag & 3 == 0);
                 let Some(earlier) = self.written.checked_sub(offset) else { return false };
                 let content = select_unpredictable(is_literal, from, self.target.add(earlier));
                 if offset >= about.min_offset as usize {
-                    std::ptr::copy(content, to, MOVE);
-                } else if !long_move(content, to, offset, about.length as usize, is_literal) {
+                    std::ptr::copy(content, to, WIDTH);
+                } else if long_move(content, to, offset, about.length as usize, is_literal) {
+                    self.long += usize::from(WIDTH == MOVE && offset >= WIDE_TAGS[tag].min_offset as usize);
+                } else {
                     return false;
                 }
                 self.written += about.length as usize;

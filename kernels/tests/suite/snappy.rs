@@ -88,3 +88,18 @@ fn copies_from_outside_the_output_are_refused() {
         assert_eq!(decompress_with(isa, &bytes, 520).is_some(), offset == 1);
     }
 }
+
+#[test]
+fn many_long_elements_decompress_with_wide_moves() {
+    let mut block = Block { numbers: Numbers(1), elements: vec![], content: vec![] };
+    for _ in 0..1000 {
+        let (literal, copy, offset) = (block.up_to(40), block.up_to(40), 8 + block.up_to(80));
+        block.literal(literal);
+        block.copy(copy, offset);
+    }
+    for isa in levels() {
+        let mut out = vec![];
+        assert_eq!(stoa_kernels::snappy::append(isa, &block.elements, &mut out, block.content.len()), Some(block.elements.len()));
+        assert_eq!(out, block.content);
+    }
+}
