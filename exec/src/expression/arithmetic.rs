@@ -71,6 +71,10 @@ impl Arithmetic {
         Ok((Node::Arithmetic(Box::new(node)), Bounds { range: Some(range) }, !safe))
     }
 
+    pub(crate) fn operands(&self) -> [&Compiled; 2] {
+        [&self.left, &self.right]
+    }
+
     pub(crate) fn operands_mut(&mut self) -> Vec<&mut Compiled> {
         vec![&mut self.left, &mut self.right]
     }

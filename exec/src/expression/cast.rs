@@ -103,6 +103,10 @@ impl Cast {
         (How::Rescale { factor, divisor, round, proven }, range, !inside)
     }
 
+    pub(crate) fn input(&self) -> &Compiled {
+        &self.input
+    }
+
     pub(crate) fn input_mut(&mut self) -> &mut Compiled {
         &mut self.input
     }

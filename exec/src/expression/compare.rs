@@ -69,6 +69,10 @@ impl Compare {
         Ok(Node::Compare(Box::new(Compare { op, left, right, domain })))
     }
 
+    pub(crate) fn operands(&self) -> [&Compiled; 2] {
+        [&self.left, &self.right]
+    }
+
     pub(crate) fn operands_mut(&mut self) -> Vec<&mut Compiled> {
         vec![&mut self.left, &mut self.right]
     }

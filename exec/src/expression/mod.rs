@@ -120,6 +120,11 @@ impl Expression {
         Ok(BooleanArray::new(logic::truths(&value), None))
     }
 
+    /// Whether a column of its batches may be a single value that stands for all rows.
+    pub(crate) fn takes_scalar(&self, column: usize) -> bool {
+        self.root.takes_scalar(column)
+    }
+
     /// What is known of its values.
     #[must_use]
     pub fn bounds(&self) -> Bounds {

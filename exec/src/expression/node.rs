@@ -78,6 +78,7 @@ impl Compiled {
     #[inline]
     fn evaluate_node(&self, batch: &Batch) -> Result<Evaluated> {
         match &self.node {
+            Node::Column(position) if is_scalar(batch, *position) => Ok(Evaluated::Scalar(batch.columns[*position].clone())),
             Node::Column(position) => Ok(Evaluated::Array(batch.columns[*position].clone())),
             Node::Constant(array) => Ok(Evaluated::Scalar(array.clone())),
             Node::Arithmetic(node) => node.evaluate(batch),
@@ -133,16 +134,35 @@ impl Compiled {
         !self.fallible && !self.volatile && self.cost <= 8
     }
 
+    /// Whether every node that reads a column accepts a scalar in its place.
+    pub(crate) fn takes_scalar(&self, column: usize) -> bool {
+        let takes = |operand: &Compiled| operand.ty != DataType::Null && operand.takes_scalar(column);
+        match &self.node {
+            _ if !self.columns.contains(&column) => true,
+            Node::Column(_) => true,
+            Node::Arithmetic(node) => node.operands().into_iter().all(takes),
+            Node::Compare(node) => node.operands().into_iter().all(takes),
+            Node::Cast(node) => takes(node.input()),
+            Node::Logic(node) => node.parts.iter().all(takes),
+            _ => false,
+        }
+    }
+
     /// The constant, if it is one.
     pub(crate) fn constant(&self) -> Option<&ArrayRef> {
         if let Node::Constant(array) = &self.node { Some(array) } else { None }
     }
 }
 
+/// Whether a column has one value for all rows: see [`Compiled::takes_scalar`].
+fn is_scalar(batch: &Batch, column: usize) -> bool {
+    batch.rows > 1 && batch.columns[column].len() == 1
+}
+
 /// The rows of `batch` where `keep` is true; only `columns` are filtered, the others must not be read.
 pub(crate) fn select(batch: &Batch, columns: &[usize], keep: &BooleanArray) -> Result<Batch> {
     let (mut selected, kept) = (batch.columns.clone(), Kept::new(keep));
-    for column in columns {
+    for column in columns.iter().filter(|column| !is_scalar(batch, **column)) {
         selected[*column] = kept.column(&batch.columns[*column])?;
     }
     Ok(Batch { columns: selected, rows: kept.count })

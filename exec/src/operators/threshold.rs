@@ -7,17 +7,17 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, BooleanArray, Scalar, UInt32Array};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Scalar, UInt32Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::SortOptions;
 use arrow::compute::kernels::cmp::{gt, gt_eq, lt, lt_eq};
-use arrow::datatypes::DataType as Arrow;
+use arrow::datatypes::{DataType as Arrow, UInt32Type};
 use arrow::row::{RowConverter, SortField};
 use parking_lot::Mutex;
 use stoa_columnstore::{BLOCK_ROWS, Column, Encoding, FilterCounters, Predicate, PreparedFilter, Verdict};
 use stoa_functions::by_length;
 use stoa_functions::floats::with_one_nan;
-use stoa_functions::masks::{passing, rows_of};
+use stoa_functions::masks::{flags_of, passing, rows_of};
 use stoa_plan::DataType;
 
 use crate::batch::canonical;
@@ -142,6 +142,14 @@ impl Threshold {
     /// Which keys sort before the bound, if that is a value; with `peers` also its own. To compare values takes far less than the row format.
     pub fn compared(&self, keys: &ArrayRef, peers: bool) -> Result<Option<BooleanBuffer>> {
         let Some(bound) = self.bound().filter(|bound| bound.values.is_some()) else { return Ok(None) };
+        if let Some(coded) = keys.as_dictionary_opt::<UInt32Type>()
+            && self.packs
+            && coded.keys().null_count() == 0
+            && coded.values().len() <= keys.len() / 2
+        {
+            let entries = self.compared(coded.values(), peers)?.map(|passes| flags_of(&passes));
+            return Ok(entries.map(|entries| passing(coded.keys().values(), |code: u32| entries[code as usize] != 0)));
+        }
         let compare = match (self.options.descending, peers) {
             (true, true) => gt_eq,
             (true, false) => gt,

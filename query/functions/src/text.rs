@@ -88,7 +88,12 @@ fn characters(text: &str) -> usize {
         ((word >> 7) & !(word >> 6) & 0x0101_0101_0101_0101).wrapping_mul(0x0101_0101_0101_0101).to_be_bytes()[0] as usize
     };
     let more: usize = eights.iter().map(|eight| continued(u64::from_le_bytes(*eight))).sum();
-    text.len() - more - rest.iter().filter(|byte| **byte & 0xc0 == 0x80).count()
+    let in_rest = match text.as_bytes().last_chunk::<8>() {
+        // An overlapping load avoids a loop of unpredictable length.
+        Some(last) => continued(u64::from_le_bytes(*last) & !(u64::MAX >> (8 * rest.len()))),
+        None => rest.iter().filter(|byte| **byte & 0xc0 == 0x80).count(),
+    };
+    text.len() - more - in_rest
 }
 
 fn length(arguments: &Arguments<'_>) -> Result<ArrayRef> {

@@ -290,7 +290,10 @@ impl Probe {
                 Origin::Probe(i) if in_place => batch.columns[*i].clone(),
                 Origin::Probe(i) => gather(&batch.columns[*i], &probe)?,
                 Origin::Build(i) if in_place && matches!(self.table.index, Index::All(_)) => {
-                    repeated(&self.table.columns[*i], &build)?
+                    let value = self.table.columns[*i].slice(build.value(0) as usize, 1);
+                    let is_scalar =
+                        value.data_type().is_primitive() && value.is_valid(0) && residual.expression.takes_scalar(columns.len());
+                    if is_scalar { value } else { repeated(&value, build.len())? }
                 }
                 Origin::Build(i) => gather(&self.table.columns[*i], &build)?,
                 Origin::Mark => continue,
@@ -402,11 +405,10 @@ fn by_row(column: &ArrayRef, rows: &UInt32Array) -> Result<ArrayRef> {
     Ok(Arc::new(unsafe { DictionaryArray::new_unchecked(rows.clone(), column.clone()) }))
 }
 
-/// The value of one row, which all of `rows` are. A string is the only entry of a dictionary, so that it is worked on once.
-fn repeated(column: &ArrayRef, rows: &UInt32Array) -> Result<ArrayRef> {
-    let value = column.slice(rows.value(0) as usize, 1);
-    let first = UInt32Array::from(vec![0; rows.len()]);
-    if value.is_null(0) { gather(&value, &first) } else { by_row(&value, &first) }
+/// One value for so many rows. A string is the only entry of a dictionary, so that it is worked on once.
+fn repeated(value: &ArrayRef, rows: usize) -> Result<ArrayRef> {
+    let first = UInt32Array::from(vec![0; rows]);
+    if value.is_null(0) { gather(value, &first) } else { by_row(value, &first) }
 }
 
 /// Build rows as a source of a pipeline.

@@ -239,11 +239,7 @@ impl Order {
 pub(super) fn least(keys: &OrderKeys, limit: usize) -> Vec<Prefixed> {
     let mut rows = keys.all();
     if let Some(last) = limit.min(rows.len()).checked_sub(1) {
-        match keys.is_one_word() {
-            // One wide comparison has no branch.
-            true => rows.select_nth_unstable_by_key(last, |row| u128::from(row.0) << 64 | u128::from(row.1)),
-            false => rows.select_nth_unstable_by(last, |a, b| keys.compare(a, b)),
-        };
+        keys.select(&mut rows, last);
     }
     rows.truncate(limit);
     rows

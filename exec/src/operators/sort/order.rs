@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use arrow::array::ArrayRef;
 use arrow::compute::SortOptions;
 use arrow::row::{Row, RowConverter, Rows};
-use rayon::iter::{IndexedParallelIterator, IntoParallelIterator, ParallelIterator};
+use rayon::iter::{IndexedParallelIterator, IntoParallelRefIterator, ParallelIterator};
 use rayon::slice::{ParallelSlice, ParallelSliceMut};
 use stoa_functions::floats::with_one_nan;
 
@@ -91,6 +91,24 @@ impl OrderKeys {
         }
     }
 
+    /// Some rows in that form.
+    pub fn of_rows(&self, rows: &[u32]) -> Vec<Prefixed> {
+        match &self.first {
+            _ if rows.len() > 2 * RUN => rows.par_iter().map(|row| self.prefixed(*row)).collect(),
+            Some(first) => rows.iter().map(|row| (first.get(*row), *row)).collect(),
+            None => rows.iter().map(|row| self.prefixed(*row)).collect(),
+        }
+    }
+
+    /// Moves the row with a sorted position there, and the earlier ones before it.
+    pub fn select(&self, rows: &mut [Prefixed], position: usize) {
+        match self.word.exact {
+            // One wide comparison has no branch.
+            true => rows.select_nth_unstable_by_key(position, |row| u128::from(row.0) << 64 | u128::from(row.1)),
+            false => rows.select_nth_unstable_by(position, |a, b| self.compare(a, b)),
+        };
+    }
+
     /// The first bytes of the key of a row.
     pub fn first_bytes(&self, row: u32) -> u64 {
         prefix(self.row(row).data())
@@ -99,12 +117,7 @@ impl OrderKeys {
     /// All rows in that form.
     pub fn all(&self) -> Vec<Prefixed> {
         if let Some(first) = &self.first {
-            let (rows, prefixed) = (0..first.0.iter().map(Vec::len).sum::<usize>() as u32, |row| (first.get(row), row));
-            return if rows.len() > 2 * RUN {
-                rows.into_par_iter().map(prefixed).collect()
-            } else {
-                rows.map(prefixed).collect()
-            };
+            return first.numbered();
         }
         let mut all = vec![(0, 0); self.pieces.iter().map(Rows::num_rows).sum()];
         let fill = |(piece, (rows, keys)): (usize, (&mut [Prefixed], &Rows))| {

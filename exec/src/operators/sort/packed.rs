@@ -28,6 +28,20 @@ const MAX_ENTRIES: usize = 64 * 1024;
 pub(super) struct Words(pub Vec<Vec<u64>>);
 
 impl Words {
+    /// Each word with its row.
+    pub fn numbered(&self) -> Vec<(u64, u32)> {
+        let rows: usize = self.0.iter().map(Vec::len).sum();
+        if rows > 16 * PIECE {
+            return (0..rows as u32).into_par_iter().map(|row| (self.get(row), row)).collect();
+        }
+        let mut all = Vec::with_capacity(rows);
+        for words in &self.0 {
+            let start = all.len();
+            all.extend(words.iter().enumerate().map(|(at, word)| (*word, (start + at) as u32)));
+        }
+        all
+    }
+
     #[inline]
     pub fn get(&self, row: u32) -> u64 {
         self.0[row as usize / PIECE][row as usize % PIECE]

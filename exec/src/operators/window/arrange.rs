@@ -162,11 +162,7 @@ fn sorted(
     by: &OrderKeys,
     cancel: &CancelToken,
 ) -> Result<(Option<Vec<u32>>, Arranged)> {
-    let mut keys: Vec<Prefixed> = match order {
-        None => by.all(),
-        Some(rows) if rows.len() > LARGE => rows.into_par_iter().map(|row| by.prefixed(row)).collect(),
-        Some(rows) => rows.into_iter().map(|row| by.prefixed(row)).collect(),
-    };
+    let mut keys = order.map_or_else(|| by.all(), |rows| by.of_rows(&rows));
     let rows = keys.len();
     let partitions = match first {
         Some(first) => select(first, &mut keys, partitions, by, cancel)?,
@@ -214,10 +210,11 @@ fn select(
         cancel.check()?;
         let keys = &mut keys[partition];
         if is_worth(keys.len()) {
-            let (_, last, behind) = keys.select_nth_unstable_by(wanted - 1, |a, b| by.compare(a, b));
-            let peers: Vec<Prefixed> = behind.iter().filter(|key| by.same(last, key)).copied().collect();
+            by.select(keys, wanted - 1);
             kept.extend_from_slice(&keys[..wanted]);
-            kept.extend(peers);
+            if first.by != WindowFunction::RowNumber {
+                kept.extend(keys[wanted..].iter().filter(|key| by.same(&keys[wanted - 1], key)).copied());
+            }
         } else {
             kept.extend_from_slice(keys);
         }
