@@ -106,7 +106,7 @@ impl RangeGroups {
         let (state, recorder, mut started) = (sink.0.into_inner(), context.recorder, Instant::now());
         self.expected.store(state.groups(), Ordering::Relaxed);
         recorder.memory(self.node, state.memory());
-        state.into_merged(&mut |state| {
+        output.aggregation.merge_range(state, &mut |state| {
             let rows = state.groups() as u64;
             recorder.groups(self.node, "streamed by key ranges".into(), rows);
             if output.node != self.node || !output.counted {

@@ -19,6 +19,7 @@ use crate::operators::sink::{AggregateSink, Sink};
 use crate::pipeline::later::{GroupOutput, Later};
 use crate::pipeline::range_groups::RangeGroups;
 use crate::pipeline::{Operator, Pipeline, Source, Stage};
+use crate::query::exchange::is_one_pipeline;
 use crate::query::executor::{Executor, Scope};
 use crate::query::join::most_rows;
 use crate::{Batch, Error, Layout, Result};
@@ -72,9 +73,11 @@ impl Executor<'_> {
         let states = IdleStates::default();
         let is_alone = |own: &Scope| scope.is_some() || own.partition.is_none();
         let run = |own: &Scope| self.aggregate_into(plan, aggregate, own, is_alone(own), &states, &parts);
+        // Key ranges and direct tables span all partitions.
+        let together = self.has_many_groups(plan) && !needs_table && is_one_pipeline(&aggregate.input);
         let ran = match scope {
             Some(scope) => Some(run(scope)?),
-            None => self.fragments(&aggregate.input, run)?.pop(),
+            None => self.run_fragments(&aggregate.input, together, run)?.pop(),
         };
         let (aggregation, deferred) = ran.ok_or_else(|| Error::Internal("a fragment did not run".into()))?;
         let flushed = self.finish_aggregation(plan.id, states.fused.into_inner())?;
@@ -173,11 +176,15 @@ impl Executor<'_> {
     }
 
     /// Whether the estimated groups are many, and all of them are needed.
-    fn gains_by_streaming(&self, plan: &Plan, aggregate: &Aggregate, input: &Pipeline) -> bool {
+    fn has_many_groups(&self, plan: &Plan) -> bool {
         !self.ctx.settings.no_fast_paths
             && !self.selective
             && self.passing.enough(plan) == usize::MAX
             && plan.rows as usize / STREAMED_VECTORS >= self.ctx.settings.vector_size
+    }
+
+    fn gains_by_streaming(&self, plan: &Plan, aggregate: &Aggregate, input: &Pipeline) -> bool {
+        self.has_many_groups(plan)
             && plan.rows * STREAMED_ROWS_PER_GROUP >= aggregate.input.rows
             && plan.rows * SCANNED_ROWS_PER_GROUP >= input.source_rows() as f64
     }

@@ -68,12 +68,24 @@ impl Executor<'_> {
 
     /// Runs a fragment once a partition, partitions in parallel: the results in the order of partitions.
     pub fn fragments<T: Send>(&self, plan: &Plan, run: impl Fn(&Scope) -> Result<T> + Sync) -> Result<Vec<T>> {
+        self.run_fragments(plan, false, run)
+    }
+
+    /// As [`Executor::fragments`], but `together` they run once, over all partitions.
+    pub fn run_fragments<T: Send>(
+        &self,
+        plan: &Plan,
+        together: bool,
+        run: impl Fn(&Scope) -> Result<T> + Sync,
+    ) -> Result<Vec<T>> {
         let (partitions, rows) = self.partitions(plan)?;
         if partitions <= 1 || runs_once(plan) || self.prepare(plan)? {
             return Ok(vec![run(&Scope::default())?]);
         }
         self.partitioned.fetch_add(1, Ordering::SeqCst);
-        let results = if rows < SMALL_FRAGMENTS {
+        let results = if together {
+            run(&Scope::default()).map(|all| vec![all])
+        } else if rows < SMALL_FRAGMENTS {
             (0..partitions).map(|p| run(&Scope::of_partition(p))).collect()
         } else {
             Self::in_parallel(partitions, &run)
@@ -172,6 +184,17 @@ fn is_partitioned(plan: &Plan) -> bool {
         Node::Scan(scan) => !scan.reference,
         Node::Exchange { .. } => false,
         _ => plan.inputs().into_iter().any(is_partitioned),
+    }
+}
+
+/// Whether a fragment is one pipeline over a scan, with the same join tables in all partitions.
+pub(crate) fn is_one_pipeline(mut plan: &Plan) -> bool {
+    loop {
+        plan = match &plan.node {
+            Node::Filter { input, .. } | Node::Project { input, .. } => input,
+            Node::Join(join) if !has_tail(join) && !is_partitioned(build_side(join)) => probe_side(join),
+            node => return matches!(node, Node::Scan(_)),
+        };
     }
 }
 

@@ -13,36 +13,37 @@ pub fn mark_changes(values: &[u8], width: usize, mask: &mut [u64]) {
 /// [`mark_changes`] at a given level.
 pub fn mark_changes_with(isa: Isa, values: &[u8], width: usize, mask: &mut [u64]) {
     let pairs = (values.len() / width).saturating_sub(1);
-    let words = &mut mask[..pairs / 64];
-    let done = match width {
-        1 => whole_words(isa, values, words, u8::from_ne_bytes),
-        2 => whole_words(isa, values, words, u16::from_ne_bytes),
-        4 => whole_words(isa, values, words, u32::from_ne_bytes),
-        8 => whole_words(isa, values, words, u64::from_ne_bytes),
-        _ => 0,
-    };
-    for row in done..pairs {
-        let (own, next) = values[row * width..][..2 * width].split_at(width);
-        mask[row / 64] |= u64::from(own != next) << (row % 64);
+    match (width, pairs) {
+        (1, 64..) => by_words(isa, values, mask, u8::from_ne_bytes),
+        (2, 64..) => by_words(isa, values, mask, u16::from_ne_bytes),
+        (4, 64..) => by_words(isa, values, mask, u32::from_ne_bytes),
+        (8, 64..) => by_words(isa, values, mask, u64::from_ne_bytes),
+        _ => {
+            for row in 0..pairs {
+                let (own, next) = values[row * width..][..2 * width].split_at(width);
+                mask[row / 64] |= u64::from(own != next) << (row % 64);
+            }
+        }
     }
 }
 
-/// Marks all rows of `mask`, and returns their number.
-fn whole_words<T, const N: usize>(isa: Isa, values: &[u8], mask: &mut [u64], load: impl Fn([u8; N]) -> T) -> usize
+/// Compares 64 pairs at a time. The last ones overlap those before, so there must be that many.
+fn by_words<T, const N: usize>(isa: Isa, values: &[u8], mask: &mut [u64], load: impl Fn([u8; N]) -> T)
 where
     T: Bits + Default + BitXor<Output = T>,
 {
     let values = values.as_chunks::<N>().0;
+    let pairs = values.len() - 1;
     run_level!(isa, level => {
-        for (at, word) in mask.iter_mut().enumerate() {
-            let (values, mut differences) = (&values[at * 64..][..65], [T::default(); 64]);
+        for (at, word) in mask[..pairs.div_ceil(64)].iter_mut().enumerate() {
+            let first = (at * 64).min(pairs - 64);
+            let (values, mut differences) = (&values[first..][..65], [T::default(); 64]);
             for (row, difference) in differences.iter_mut().enumerate() {
                 *difference = load(values[row]) ^ load(values[row + 1]);
             }
-            *word |= !level.in_range(&differences, T::default(), T::default());
+            *word |= !level.in_range(&differences, T::default(), T::default()) >> (at * 64 - first);
         }
     });
-    mask.len() * 64
 }
 
 #[cfg(test)]

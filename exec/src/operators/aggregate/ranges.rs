@@ -24,18 +24,21 @@ impl GroupedAggregation {
         state.slots.iter_mut().for_each(|slot| slot.expect(room));
         Ok(state)
     }
-}
 
-impl AggregateState {
-    /// Passes on its groups, including spilled and partitioned ones, until `take` returns false.
-    pub(crate) fn into_merged(self, take: &mut dyn FnMut(AggregateState) -> Result<bool>) -> Result<bool> {
-        if !self.used {
+    /// Passes on the groups of a range, including spilled and partitioned ones, until `take` returns false. The phase of this
+    /// aggregation, not that of the state, decides whether distinct arguments are aggregated or kept for partial states.
+    pub(crate) fn merge_range(
+        self: &Arc<Self>,
+        state: AggregateState,
+        take: &mut dyn FnMut(AggregateState) -> Result<bool>,
+    ) -> Result<bool> {
+        if !state.used {
             return Ok(true);
         }
-        if self.lists.is_empty() && self.parts().is_none() {
-            return take(self);
+        if state.lists.is_empty() && state.parts().is_none() {
+            return take(state);
         }
-        match self.plan.clone().merge(vec![self])? {
+        match self.merge(vec![state])? {
             Merged::Whole(state) => take(*state),
             Merged::Parts(parts) => (0..parts.count()).try_fold(true, |more, part| Ok(more && parts.each(part, take)?)),
         }
