@@ -25,7 +25,6 @@ mod float;
 mod fsst;
 
 mod layout;
-mod long_matches;
 mod nested;
 mod nulls;
 mod packed;
