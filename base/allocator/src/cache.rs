@@ -7,7 +7,7 @@ use std::cell::Cell;
 use std::ptr::{NonNull, null_mut};
 
 /// Larger blocks are not kept.
-pub const LARGEST: usize = 8 << 10;
+const LARGEST: usize = 8 << 10;
 /// A list takes no further block once it has so many bytes, or so many blocks: a thread keeps less than a megabyte.
 const MOST_BYTES: usize = 32 << 10;
 const MOST_BLOCKS: usize = 64;

@@ -1,17 +1,15 @@
-//! The allocator of the program: a heap for large blocks, and mimalloc behind a thread cache for the rest.
+//! The allocator of the program: mimalloc behind a thread cache, which it fills by mimalloc's plain functions.
 //!
-//! It calls mimalloc's plain functions. The crate `mimalloc` uses the aligned ones, which take more than twice the instructions.
+//! The crate `mimalloc` asks for every block by the aligned functions, which take more than twice the instructions.
 //!
 //! Naming this crate installs the allocator, so only executables may do that. It is a separate crate so that debug builds can optimize it.
 
 mod cache;
-mod large;
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::ops::Range;
 use std::ptr::NonNull;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use cache::Class;
 use libmimalloc_sys as mi;
@@ -44,11 +42,8 @@ pub unsafe fn configure(server_limit: Option<usize>) {
     // SAFETY: by the contract.
     unsafe { mi::mi_option_set_default(PURGE_DELAY, delay) };
     // SAFETY: by the contract.
-    let delay = unsafe { mi::mi_option_get(PURGE_DELAY) };
-    AVOIDS_POOLS.store(delay == 0 && server_limit.is_some_and(|limit| limit < MIN_LIMIT_TO_POOL), Ordering::Relaxed);
-    if delay > 0 {
-        large::start(Duration::from_millis(delay as u64));
-    }
+    let purges_at_once = unsafe { mi::mi_option_get(PURGE_DELAY) } == 0;
+    AVOIDS_POOLS.store(purges_at_once && server_limit.is_some_and(|limit| limit < MIN_LIMIT_TO_POOL), Ordering::Relaxed);
 }
 
 /// The size to request. A padded block has its own page, which is purged when it is freed. Untouched padding takes no memory.
@@ -63,77 +58,55 @@ fn class(size: usize, align: usize) -> Option<Class> {
     Class::of(size).filter(|_| align <= PLAIN)
 }
 
-/// Allocates for a layout without a class.
-#[inline(never)]
-fn alloc_unclassed(layout: Layout, zeroed: bool) -> *mut u8 {
-    let (size, align) = (layout.size(), layout.align());
-    if let Some(block) = large::heap_for(layout).and_then(|heap| heap.alloc(size, zeroed)) {
-        return block;
-    }
-    // SAFETY: any size may be asked for; the alignment of a layout is a power of two. The block has at least `size` bytes.
-    unsafe {
-        if zeroed && padded(size) == size {
-            return mi::mi_zalloc_aligned(size, align).cast();
-        }
-        let block: *mut u8 =
-            if align <= PLAIN { mi::mi_malloc(padded(size)) } else { mi::mi_malloc_aligned(padded(size), align) }.cast();
-        if zeroed && !block.is_null() {
-            block.write_bytes(0, size);
-        }
-        block
-    }
-}
-
-/// Frees a block that the thread cache does not take.
-///
-/// # Safety
-/// As for [`GlobalAlloc::dealloc`].
-#[inline(never)]
-unsafe fn free(block: *mut u8, size: usize) {
-    // SAFETY: by the contract.
-    unsafe {
-        match large::heap_of(block) {
-            Some(heap) => heap.free(block, size),
-            None => mi::mi_free(block.cast()),
-        }
-    }
-}
-
-// SAFETY: both heaps give blocks of at least the size, aligned as asked for, and each block returns to its own heap. A block whose layout
-// has a class is from mimalloc and has the whole size of that class, so that it serves any other layout of it.
+// SAFETY: mimalloc gives blocks of at least the size, aligned as asked for or to `PLAIN`, and frees any of them by `mi_free`. A block
+// whose layout has a class always has the whole size of that class, so that it serves any other layout of it.
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        let Some(class) = class(layout.size(), layout.align()) else { return alloc_unclassed(layout, false) };
-        // SAFETY: any size may be asked for.
-        cache::take(class).map_or_else(|| unsafe { mi::mi_malloc(class.size).cast() }, NonNull::as_ptr)
+        let (size, align) = (layout.size(), layout.align());
+        // SAFETY: any size may be asked for; the alignment of a layout is a power of two.
+        unsafe {
+            match class(size, align) {
+                Some(class) => cache::take(class).map_or_else(|| mi::mi_malloc(class.size).cast(), NonNull::as_ptr),
+                None if align <= PLAIN => mi::mi_malloc(padded(size)).cast(),
+                None => mi::mi_malloc_aligned(padded(size), align).cast(),
+            }
+        }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        let Some(class) = class(layout.size(), layout.align()) else { return alloc_unclassed(layout, true) };
-        // SAFETY: as in `alloc`; a block of the class has at least the size of the layout.
+        let (size, align) = (layout.size(), layout.align());
+        // SAFETY: as in `alloc`; a block of the class has at least `size` bytes.
         unsafe {
-            cache::take(class)
-                .inspect(|block| block.write_bytes(0, layout.size()))
-                .map_or_else(|| mi::mi_zalloc(class.size).cast(), NonNull::as_ptr)
+            match class(size, align) {
+                Some(class) => cache::take(class)
+                    .inspect(|block| block.write_bytes(0, size))
+                    .map_or_else(|| mi::mi_zalloc(class.size).cast(), NonNull::as_ptr),
+                None if padded(size) > size => {
+                    let block = self.alloc(layout);
+                    if !block.is_null() {
+                        block.write_bytes(0, size);
+                    }
+                    block
+                }
+                None => mi::mi_zalloc_aligned(size, align).cast(),
+            }
         }
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        let (old, align) = (layout.size(), layout.align());
+        let align = layout.align();
         // SAFETY: the caller has the block from this allocator, and a size that makes a layout. Both blocks have the bytes that are copied.
         unsafe {
-            let wanted = Layout::from_size_align_unchecked(size, align);
-            match (class(old, align), class(size, align), large::heap_of(block)) {
-                (Some(old), Some(new), _) if old.size == new.size => block,
-                (_, _, Some(heap)) if heap.resize(block, old, size) => block,
+            match (class(layout.size(), align), class(size, align)) {
                 // Shrinking must not leave touched bytes in the padding.
-                (None, None, None) if large::heap_for(wanted).is_none() && (size >= old || padded(size) == size) => {
+                (None, None) if size >= layout.size() || padded(size) == size => {
                     mi::mi_realloc_aligned(block.cast(), padded(size), align).cast()
                 }
+                (Some(old), Some(new)) if old.size == new.size => block,
                 _ => {
-                    let new = self.alloc(wanted);
+                    let new = self.alloc(Layout::from_size_align_unchecked(size, align));
                     if !new.is_null() {
-                        new.copy_from_nonoverlapping(block, size.min(old));
+                        new.copy_from_nonoverlapping(block, size.min(layout.size()));
                         self.dealloc(block, layout);
                     }
                     new
@@ -146,7 +119,7 @@ unsafe impl GlobalAlloc for Allocator {
         // SAFETY: the caller has the block from this allocator, with this layout, and gives it up.
         unsafe {
             if !class(layout.size(), layout.align()).is_some_and(|class| cache::keep(class, block)) {
-                free(block, layout.size());
+                mi::mi_free(block.cast());
             }
         }
     }
