@@ -12,6 +12,7 @@ fn summary(key: &str, [a, b]: [&str; 2], rest: &str) -> String {
 
 fn table(key: &str, rows: usize) -> Pair {
     let pair = Pair::new();
+    assert!(pair.compare("CREATE DATABASE p PARTITIONS 2") && pair.compare("USE p"));
     assert!(pair.compare("CREATE TABLE t (k INT, v INT, s TEXT)"));
     let values = format!("{key}, nullif(i * 31 % 11, 3) - 4, 's' || i / 2 % 3");
     assert!(pair.compare(&format!("INSERT INTO t SELECT {values} FROM generate_series(1, {rows}) AS g(i)")));

@@ -143,7 +143,7 @@ fn compare_nulls(op: BinaryOp, right: &Evaluated, rows: usize) -> Result<Boolean
     Ok(null)
 }
 
-/// Compares a column of numbers by the kernels; `None` declines.
+/// Compares a column of numbers of up to 64 bits by the kernels; `None` declines.
 fn of_numbers(op: BinaryOp, left: &Evaluated, right: &Evaluated) -> Option<BooleanArray> {
     if left.is_scalar() {
         return if right.is_scalar() { None } else { of_numbers(op.mirrored()?, right, left) };
@@ -159,7 +159,6 @@ fn of_numbers(op: BinaryOp, left: &Evaluated, right: &Evaluated) -> Option<Boole
     let bits = match l.data_type() {
         Arrow::Int32 | Arrow::Date32 => in_order(wanted, l, r, |a: i32, b| a < b, |a, b| a == b),
         Arrow::Int64 | Arrow::Timestamp(..) | Arrow::Time64(_) => in_order(wanted, l, r, |a: i64, b| a < b, |a, b| a == b),
-        Arrow::Decimal128(..) => in_order(wanted, l, r, |a: i128, b| a < b, |a, b| a == b),
         // NaN is equal to itself and greater than all numbers.
         Arrow::Float64 => in_order(
             wanted,

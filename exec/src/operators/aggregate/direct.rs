@@ -9,7 +9,7 @@ use arrow::array::ArrayRef;
 use arrow::buffer::NullBuffer;
 use rayon::prelude::*;
 use stoa_functions::masks::{nulls_of, passing, rows_of};
-use stoa_kernels::elementwise;
+use stoa_kernels::{elementwise, prefetch};
 
 use super::calls::SlotPlan;
 use super::fields::{BitField, pack, unpack};
@@ -93,7 +93,14 @@ impl Shape {
 
 #[inline(never)]
 fn count(ids: &[u32], rows: &mut [u32]) -> Option<()> {
-    ids.iter().try_for_each(|id| rows.get_mut(*id as usize).map(|rows| *rows += 1))
+    const AHEAD: usize = 32;
+    for (row, id) in ids.iter().enumerate() {
+        if let Some(ahead) = ids.get(row + AHEAD) {
+            prefetch::address(rows.as_ptr().wrapping_add(*ahead as usize));
+        }
+        *rows.get_mut(*id as usize)? += 1;
+    }
+    Some(())
 }
 
 /// Feeds direct tables, or general states if memory is short or the rows are few.

@@ -33,7 +33,7 @@ pub(crate) fn finish(call: &CallPlan, slots: &[&Slot], groups: usize, cancel: &C
             let nulls = without_values(counts);
             let values = or_else(values, nulls.as_ref(), 0);
             if matches!(ty, DataType::Decimal { precision: 19.., .. }) {
-                return from_i128(stoa_kernels::elementwise::map(&values, i128::from), nulls, ty);
+                return from_i128(values.iter().map(|value| i128::from(*value)).collect(), nulls, ty);
             }
             canonical(&from_i64(values.into_owned(), nulls, ty)?, ty)
         }
