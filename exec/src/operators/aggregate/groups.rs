@@ -12,6 +12,7 @@ use super::keys::{KeyFormat, KeyRows};
 use super::numbers::StringNumbers;
 use super::ordered::Ascending;
 use super::packed::PackedGroups;
+use super::seen::SeenCodes;
 use super::wide::WideGroups;
 use crate::batch::codes::is_coded;
 use crate::batch::columns::{distinct_bytes, gather};
@@ -28,6 +29,7 @@ pub(crate) struct Groups {
     kind: Kind,
     /// Combinations of build rows whose groups are known.
     by_row: Option<Box<RowGroups>>,
+    seen: SeenCodes,
     /// Of keys that were packed once: the rows since the last batch that had strings without a dictionary.
     coded_rows: Option<usize>,
     choice: Choice,
@@ -82,19 +84,19 @@ impl Groups {
                 None => Kind::Wide(Box::new(WideGroups::new(keys, &choice))),
             },
         };
-        Groups { types: keys.to_vec(), kind, by_row: None, coded_rows: None, choice }
+        Groups { types: keys.to_vec(), kind, by_row: None, seen: SeenCodes::default(), coded_rows: None, choice }
     }
 
     /// Groups that take encoded rows.
     pub(crate) fn wide(keys: &[(DataType, Bounds)], choice: &Choice) -> Groups {
         let kind = Kind::Wide(Box::new(WideGroups::new(keys, choice)));
-        Groups { types: keys.to_vec(), kind, by_row: None, coded_rows: None, choice: choice.clone() }
+        Groups { types: keys.to_vec(), kind, by_row: None, seen: SeenCodes::default(), coded_rows: None, choice: choice.clone() }
     }
 
     /// One group without keys.
     pub(crate) fn one() -> Groups {
         let choice = Choice { dense_bits: 0, pack: false, hash_zero: false, strings: vec![], cancel: CancelToken::default() };
-        Groups { types: vec![], kind: Kind::One, by_row: None, coded_rows: None, choice }
+        Groups { types: vec![], kind: Kind::One, by_row: None, seen: SeenCodes::default(), coded_rows: None, choice }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -110,6 +112,7 @@ impl Groups {
     pub(crate) fn memory(&self) -> usize {
         let by_row = self.by_row.as_ref().map_or(0, |groups| groups.memory());
         by_row
+            + self.seen.memory()
             + match &self.kind {
                 Kind::One => 0,
                 Kind::Packed(packed) => packed.memory(),
@@ -173,11 +176,21 @@ impl Groups {
 
     /// Groups with these distinct keys.
     pub(super) fn listed(types: &[(DataType, Bounds)], choice: &Choice, keys: Batch) -> Groups {
-        Groups { types: types.to_vec(), kind: Kind::Listed(keys), by_row: None, coded_rows: None, choice: choice.clone() }
+        Groups {
+            types: types.to_vec(),
+            kind: Kind::Listed(keys),
+            by_row: None,
+            seen: SeenCodes::default(),
+            coded_rows: None,
+            choice: choice.clone(),
+        }
     }
 
     /// Adds the keys of rows that do not need their groups. A bitmap of up to `bitmap_bytes` may replace the hash table.
     pub(crate) fn insert(&mut self, keys: &[ArrayRef], rows: usize, bitmap_bytes: usize) -> Result<()> {
+        let new = if self.choice.pack { self.seen.new_rows(keys) } else { None };
+        let of_new = new.as_ref().map(|new| keys.iter().map(|key| gather(key, new)).collect::<Result<Vec<_>>>()).transpose()?;
+        let (keys, rows) = of_new.as_ref().map_or((keys, rows), |keys| (&keys[..], keys[0].len()));
         for piece in self.choice.cancel.clone().pieces(rows) {
             let piece = piece?;
             let keys: Vec<ArrayRef> = keys.iter().map(|key| key.slice(piece.start, piece.len())).collect();

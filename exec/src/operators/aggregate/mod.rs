@@ -44,6 +44,7 @@ mod rows;
 mod runs;
 mod sets;
 mod sketch;
+mod seen;
 mod slot;
 mod sparse;
 mod state;
