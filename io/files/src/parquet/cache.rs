@@ -14,7 +14,7 @@ use crate::remote::without_query;
 
 /// Memory of all entries, encoded and decoded.
 const MAX_BYTES: usize = 32 << 20;
-/// The cache takes at most one byte in so many of the memory limit.
+/// The capacity is at most the memory limit divided by this.
 const LIMIT_RATIO: usize = 32;
 
 static FOOTERS: LazyLock<Mutex<Cache<Arc<Footer>>>> = LazyLock::new(|| Mutex::new(Cache::new(MAX_BYTES)));

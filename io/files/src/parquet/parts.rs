@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use arrow::compute::{SortOptions, rank};
 use parquet::arrow::arrow_reader::RowSelection;
-use parquet::file::metadata::RowGroupMetaData;
+use parquet::file::metadata::{ColumnChunkMetaData, RowGroupMetaData};
 
-use super::{File, Part, Projected, bloom, pruning};
+use super::{File, Part, Projected, bloom, pruning, validate};
 use crate::error::catch_panic;
 use crate::filter::Bounds;
 use crate::remote::Bytes;
@@ -17,13 +17,12 @@ const MAX_READ_AHEAD: u64 = 8;
 const SMALL_PART_BYTES: u64 = 8 << 20;
 /// A row group is not split into smaller parts, since each part decodes the dictionaries again.
 const MIN_SPLIT_ROWS: u64 = 32 << 10;
+/// A row group with larger pages is not split, since several workers would decompress and hold the same page.
+const MAX_SPLIT_PAGE_BYTES: i64 = 4 << 20;
 
 impl Part {
     /// Consecutive parts of about equal size.
     pub(super) fn split(self, count: u64) -> Vec<Part> {
-        if count <= 1 {
-            return vec![self];
-        }
         let (all, size) = (self.rows as usize, self.rows.div_ceil(count) as usize);
         let piece = |start: usize| {
             let rows = size.min(all - start);
@@ -33,6 +32,12 @@ impl Part {
         };
         (0..all).step_by(size).map(piece).collect()
     }
+}
+
+/// The uncompressed size of a chunk's dictionary or of its first data page, whichever is larger.
+fn page_size(file: &Bytes, chunk: &ColumnChunkMetaData) -> Option<i64> {
+    let size = |offset| validate::header_field(file, offset, validate::UNCOMPRESSED_SIZE);
+    Some(size(chunk.byte_range().0)?.max(size(chunk.data_page_offset().unsigned_abs())?))
 }
 
 impl File {
@@ -158,9 +163,16 @@ impl Projected {
         let share = (parts.iter().map(|part| part.rows).fold(0, u64::saturating_add) / workers).max(1);
         let split = |part: Part| {
             let count = (part.rows.saturating_add(share / 2) / share).min(part.rows / MIN_SPLIT_ROWS);
-            part.split(count)
+            if count > 1 && self.has_small_pages(&part) { part.split(count) } else { vec![part] }
         };
         parts.into_iter().flat_map(split).collect()
+    }
+
+    fn has_small_pages(&self, part: &Part) -> bool {
+        let chunks = self.leaves.iter().filter_map(|leaf| self.file.group_of(part).columns().get(*leaf));
+        chunks
+            .filter(|chunk| chunk.uncompressed_size() > MAX_SPLIT_PAGE_BYTES)
+            .all(|chunk| page_size(&self.file.bytes, chunk).is_some_and(|size| size <= MAX_SPLIT_PAGE_BYTES))
     }
 
     /// Whether the threshold of a top-N has come to exclude a part.

@@ -7,7 +7,7 @@ use parquet::file::statistics::Statistics;
 use stoa_plan::{ColumnStatistics, DataType, Value};
 
 use super::codes::{dictionary_bytes, has_few_entries};
-use super::{thrift, validate};
+use super::validate;
 use crate::ColumnClaims;
 use crate::arrays::{Meaning, Stored};
 use crate::remote::Bytes;
@@ -175,8 +175,5 @@ fn dictionary_entries(chunk: &ColumnChunkMetaData, file: &Bytes) -> Option<u64> 
         let is_text = matches!(chunk.statistics(), Some(Statistics::ByteArray(_)) | None);
         return Some((bytes / ENTRY_BYTES).unsigned_abs()).filter(|entries| is_text && *entries <= values(chunk) / REPEATS);
     }
-    let (mut header, mut entries) = ([0; 32], None);
-    file.read_exact_at(&mut header, chunk.byte_range().0).ok()?;
-    thrift::walk(&header, |path, value| entries = entries.or(value.filter(|_| path == validate::DICTIONARY_VALUES)));
-    u64::try_from(entries?).ok()
+    u64::try_from(validate::header_field(file, chunk.byte_range().0, validate::DICTIONARY_VALUES)?).ok()
 }

@@ -24,7 +24,7 @@ const SCHEMA_ELEMENT: &[i64] = &[2];
 const TYPE_LENGTH: &[i64] = &[2, 2];
 const NUM_CHILDREN: &[i64] = &[2, 5];
 // The same from PageHeader.
-const UNCOMPRESSED_SIZE: &[i64] = &[2];
+pub(super) const UNCOMPRESSED_SIZE: &[i64] = &[2];
 pub(super) const DICTIONARY_VALUES: &[i64] = &[7, 1];
 
 fn damaged(what: &str) -> ParquetError {
@@ -74,6 +74,14 @@ pub(super) fn row_groups(metadata: &ParquetMetaData) -> Result<()> {
         is_valid(group.num_rows()) && counts.all(is_valid)
     });
     if are_valid { Ok(()) } else { Err(damaged("a row group has an invalid size")) }
+}
+
+/// A field near the start of the page header at an offset.
+pub(super) fn header_field(file: &Bytes, offset: u64, field: &[i64]) -> Option<i64> {
+    let (mut header, mut found) = ([0; 32], None);
+    file.read_exact_at(&mut header, offset).ok()?;
+    thrift::walk(&header, |path, value| found = found.or(value.filter(|_| path == field)));
+    found
 }
 
 /// Checks as much of a page header as `bytes` contains.

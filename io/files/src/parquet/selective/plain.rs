@@ -125,7 +125,7 @@ fn big_endian<const N: usize, T: ArrowNativeType>(
 }
 
 impl Position {
-    /// Passes a string, if the window has all of it, and returns its length.
+    /// Skips a string, if the window has all of it, and returns its length.
     #[inline(always)]
     fn advance(&mut self, window: &[u8]) -> Option<u32> {
         let length = u32::from_le_bytes(*window.get(self.offset..self.offset + 4)?.first_chunk()?);

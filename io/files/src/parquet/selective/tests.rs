@@ -275,6 +275,24 @@ fn split_parts_have_the_rows_of_the_whole() {
 }
 
 #[test]
+fn row_groups_with_large_pages_are_not_split() {
+    let strings: ArrayRef = Arc::new(StringArray::from_iter_values((0..70_000).map(|row| row.to_string().repeat(14))));
+    let batch = RecordBatch::try_from_iter([("s", strings)]).unwrap();
+    for (has_dictionary, page_bytes, parts) in [(false, 1 << 20, 2), (false, 8 << 20, 1), (true, 8 << 20, 1)] {
+        let properties = WriterProperties::builder()
+            .set_dictionary_enabled(has_dictionary)
+            .set_dictionary_page_size_limit(page_bytes)
+            .set_data_page_size_limit(page_bytes)
+            .set_data_page_row_count_limit(100_000);
+        let mut writer = ArrowWriter::try_new(vec![], batch.schema(), Some(properties.build())).unwrap();
+        writer.write(&batch).unwrap();
+        let file = stored(&writer.into_inner().unwrap());
+        let (of, part) = open(file.path(), vec![], 1, false);
+        assert_eq!(of.split(vec![part], 2).len(), parts);
+    }
+}
+
+#[test]
 fn large_pages_of_strings_are_read_in_windows() {
     let mut random = Random(0);
     let strings = (0..4000).map(|row| {

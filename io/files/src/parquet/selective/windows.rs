@@ -12,7 +12,7 @@ use crate::remote::Bytes;
 
 /// The usual compressors encode fragments of this size independently. The format does not require it.
 const FRAGMENT: usize = 64 << 10;
-/// More than they need for one fragment.
+/// An upper bound for the compressed size of such a fragment.
 const MAX_STORED_FRAGMENT: usize = FRAGMENT + FRAGMENT / 4;
 pub(super) const WINDOW: usize = 4 * FRAGMENT;
 
