@@ -69,7 +69,7 @@ fn functions_of_small_ranges_use_a_lookup_table() {
     let pair = Pair::new();
     assert!(pair.compare(
         "CREATE TABLE t AS SELECT i, nullif(i * 7919 % 301, 7) - 50 AS a, CAST(i * 31 % 1021 * 0.05 - 9 AS DECIMAL(30, 2)) AS d,
-             DATE '1969-06-01' + CAST(i * 37 % 2000 AS INT) AS day FROM range(40000) r (i)"
+             DATE '1969-06-01' + CAST(i * 37 % 5000 AS INT) AS day FROM range(40000) r (i)"
     ));
     for (condition, has_table) in [
         ("a % 7 = -3", true),
@@ -77,6 +77,8 @@ fn functions_of_small_ranges_use_a_lookup_table() {
         ("abs(a) > 20", true),
         ("round(d) % 2 = 1", true),
         ("month(day) = 2", true),
+        ("dayname(day) = 'Monday'", true),
+        ("repeat('x', a + 50) LIKE '%xxx'", false),
         ("1000 // (a + 43) > 9", false),
     ] {
         let sql = format!("SELECT count(*), sum(i) FROM t WHERE {condition}");

@@ -13,7 +13,7 @@ use stoa_kernels::probe::{self, Key};
 use super::condition::{Condition, IntCondition, Kind};
 use super::layout::Reader;
 use super::values::{damaged, evaluate, fixed_array};
-use super::{EncodedColumn, Encoding};
+use super::{EncodedColumn, Encoding, TESTED_TOGETHER};
 use crate::Result;
 use crate::predicate::KeyMembers;
 
@@ -48,7 +48,12 @@ impl EntrySet {
     pub(super) fn evaluate(condition: &Condition, entries: &ArrayRef, nulls: bool) -> Result<EntrySet> {
         let mut bits = vec![0u64; entries.len().next_power_of_two().div_ceil(64)];
         if !test_integers(condition, entries, &mut bits) {
-            stoa_kernels::elementwise::test(&evaluate(condition, entries)?, &mut bits, |pass| pass);
+            // A slice of strings keeps all their buffers, which some functions process whole.
+            let step = if entries.data_type().is_primitive() { TESTED_TOGETHER } else { 64 * bits.len() };
+            for (at, bits) in (0..entries.len()).step_by(step).zip(bits.chunks_mut(step / 64)) {
+                let passes = evaluate(condition, &entries.slice(at, step.min(entries.len() - at)))?;
+                stoa_kernels::elementwise::test(&passes, bits, |pass| pass);
+            }
         }
         let null_passes = nulls
             && matches!(condition, Condition::Function(_))

@@ -67,6 +67,9 @@ pub(crate) use tabulated::Tabulation;
 use text_filter::TextPlan;
 use width::WORDS;
 
+/// Decoded values per call of a predicate, which bounds the size of its intermediate results.
+const TESTED_TOGETHER: usize = 4 * BLOCK_ROWS;
+
 /// How a blob holds its column. The discriminant is the tag on disk.
 #[repr(u8)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -351,7 +354,7 @@ impl EncodedColumn {
 
     /// Reads the rows that are still selected and looks at each, as many at a time as stay in the cache.
     fn filter_read(&self, prepared: &PreparedPredicate, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<()> {
-        let pieces = kernels::popcount(mask).div_ceil(4 * BLOCK_ROWS).max(1);
+        let pieces = kernels::popcount(mask).div_ceil(TESTED_TOGETHER).max(1);
         let step = rows.div_ceil(pieces).max(1).next_multiple_of(BLOCK_ROWS);
         let mut pieces = (0..rows).step_by(step).zip(mask.chunks_mut(step / 64));
         pieces.try_for_each(|(at, mask)| self.filter_piece(prepared, first_row + at, step.min(rows - at), mask))

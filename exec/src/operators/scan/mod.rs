@@ -72,7 +72,8 @@ pub(crate) struct ScanSource {
     /// A sort with a limit above it.
     top: Option<Top>,
     batch_rows: usize,
-    fast_paths: bool,
+    /// Whether predicates may be evaluated for values that no row has.
+    may_tabulate: bool,
 }
 
 /// A segment and what the predicates are in its terms, once a worker has asked.
@@ -279,7 +280,7 @@ impl ScanSource {
             paths,
             pruned: ScanCounters::default(),
             top: None,
-            fast_paths: !settings.no_fast_paths,
+            may_tabulate: !settings.no_fast_paths && !scan.filters.iter().any(predicates::may_grow_with_value),
             batch_rows: settings.vector_size.max(1),
         })
     }

@@ -69,7 +69,8 @@ impl ScanSource {
     pub(super) fn prepared(&self, segment: usize) -> Result<&Prepared> {
         let source = &self.segments[segment];
         let prepare = || {
-            Prepared::new(&self.predicates, &self.compounds, &self.indexes, &self.paths, &source.scanned.segment, self.fast_paths)
+            let segment = &source.scanned.segment;
+            Prepared::new(&self.predicates, &self.compounds, &self.indexes, &self.paths, segment, self.may_tabulate)
                 .map_err(Arc::new)
         };
         source.prepared.get_or_init(prepare).as_ref().map_err(|e| storage_error(e))

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use stoa_columnstore::predicate::{KeyMembers, TextFilter};
 use stoa_columnstore::{Datum, KeySet, Predicate, PreparedFilter, Segment, Verdict};
+use stoa_plan::{DataType, Expr};
 
 use super::ScanSource;
 use super::compound::{Compound, PreparedCompound};
@@ -104,6 +105,19 @@ pub(super) fn guess(predicate: &Predicate) -> u32 {
     }
 }
 
+/// Whether a value may set the size of a string or list, as in `repeat('x', n)`. A lookup table could then cost far more than the rows.
+pub(super) fn may_grow_with_value(filter: &Expr) -> bool {
+    let mut grows = false;
+    filter.walk(&mut |expr| {
+        if let Expr::Function { args, ty, .. } = expr {
+            let is_string = matches!(ty, DataType::Utf8 | DataType::Binary | DataType::Collated(_));
+            let may_be_size = |arg: &Expr| matches!(ty, DataType::List(_)) || is_string && arg.data_type().is_numeric();
+            grows |= args.iter().any(|arg| may_be_size(arg) && !arg.columns().is_empty());
+        }
+    });
+    grows
+}
+
 /// The predicates in the terms of one segment.
 pub(super) struct Prepared {
     /// No row can pass.
@@ -125,11 +139,11 @@ impl Prepared {
         indexes: &IndexFilter,
         paths: &Paths,
         segment: &Segment,
-        fast_paths: bool,
+        may_tabulate: bool,
     ) -> stoa_columnstore::Result<Prepared> {
         let prepared = Prepared::new_if(predicates, indexes, paths, segment, &|_| true)?;
         let mut prepared = prepared.ok_or_else(|| stoa_columnstore::Error::Invalid("a scan declined to open a column".into()))?;
-        prepared.open = prepared.open.into_iter().map(|(i, filter)| (i, filter.with_lookup_table(fast_paths))).collect();
+        prepared.open = prepared.open.into_iter().map(|(i, filter)| (i, filter.with_lookup_table(may_tabulate))).collect();
         for (i, (conjunct, compound)) in compounds.iter().enumerate() {
             if !prepared.none
                 && let Some(compound) = compound.prepare(segment)?
