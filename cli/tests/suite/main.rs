@@ -98,5 +98,6 @@ mod unauthenticated;
 mod upserts;
 mod users;
 mod web_files;
+mod window_input;
 mod work;
 mod workbooks;

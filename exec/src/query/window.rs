@@ -19,9 +19,13 @@ const DIRECT_ROWS: f64 = 256.0 * 1024.0;
 /// The pipeline over the rows of a window.
 pub(crate) fn open(exec: &Executor<'_>, plan: &Plan, window: &Window, scope: &Scope) -> Result<Pipeline> {
     let parts = OnceLock::new();
-    let feed = |input: &Plan, scope: &Scope| -> Result<()> {
+    let feed = |input: &Plan, scope: &Scope, skips_gather: bool| -> Result<()> {
         let mut pipeline = exec.open(input, scope)?;
         let compiled = Arc::new(compile(exec, plan, window, &mut pipeline)?);
+        if skips_gather && let Some(projection) = pipeline.stages.last_mut() {
+            // The profile still shows the rows of the exchange.
+            (projection.node, projection.counted) = (window.input.id, true);
+        }
         let parts = parts.get_or_init(|| Parts::new(exec.ctx, &compiled));
         pipeline.run(exec.context(), plan.id, parts)?.iter_mut().try_for_each(|gathered| parts.flush(gathered))
     };
@@ -29,9 +33,10 @@ pub(crate) fn open(exec: &Executor<'_>, plan: &Plan, window: &Window, scope: &Sc
         exec.leaves.is_none() && exec.small.is_none() && !exec.ctx.settings.no_fast_paths && !window.partition_by.is_empty();
     match &window.input.node {
         Node::Exchange { input, kind: ExchangeKind::Gather } if is_direct && input.rows >= DIRECT_ROWS => {
-            exec.fragments(input, |scope| feed(input, scope))?;
+            exec.fragments(input, |scope| feed(input, scope, true))?;
+            exec.recorder.note(window.input.id, "streamed into the window".into());
         }
-        _ => feed(&window.input, scope)?,
+        _ => feed(&window.input, scope, false)?,
     }
     let parts = parts.into_inner().ok_or_else(|| Error::Internal("a window without fragments".into()))?;
     let compiled = parts.compiled.clone();
