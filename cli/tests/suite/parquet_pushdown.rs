@@ -153,6 +153,17 @@ fn cached_footers_are_never_stale() {
 }
 
 #[test]
+fn aggregates_see_one_row_group_in_order() {
+    let fixture = Fixture::new();
+    let column: ArrayRef = Arc::new(Int64Array::from_iter_values(0..70_000));
+    let batch = RecordBatch::try_from_iter([("a", column)]).unwrap();
+    let mut writer = ArrowWriter::try_new(File::create(&fixture.path).unwrap(), batch.schema(), None).unwrap();
+    writer.write(&batch).unwrap();
+    writer.close().unwrap();
+    assert_eq!(fixture.run("SELECT first(a), last(a) FROM $f"), "0 69999");
+}
+
+#[test]
 fn fixed_size_binary_and_zoned_timestamps_widen_to_text() {
     let fixture = Fixture::new();
     fixture.write(vec![

@@ -90,7 +90,11 @@ impl ParquetScan {
     /// Some rows. Unless they are sequential, their number ascends with their position in the files.
     pub fn next(&self, order: RowOrder) -> Result<Option<(usize, RecordBatch)>> {
         let stream = self.stream.get_or_init(|| self.open(order));
-        let rows = if order == RowOrder::Sequential { stream.next().map(|rows| Some((0, rows?))) } else { stream.numbered() };
+        let rows = match order {
+            RowOrder::Sequential => stream.next().map(|rows| Some((0, rows?))),
+            // Aggregates such as `first` and `list` see a row group in order, so only sinks that restore the order split one.
+            _ => stream.numbered(order == RowOrder::Numbered),
+        };
         rows.map_err(|error| self.error.lock().pop().unwrap_or_else(|| Error::Known(error.cause(), error.to_string())))
     }
 

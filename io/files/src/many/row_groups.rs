@@ -82,7 +82,7 @@ impl RowGroups {
                 let (projected, mut parts) =
                     parquet.projected(files.table(columns.iter().map(|at| *at as usize), &filters.requests, file))?;
                 projected.sort_for_top(&mut parts);
-                let parts = projected.split(parts, if filters.rows.is_some() { self.workers_per_file } else { 1 });
+                let parts = projected.split(parts, self.workers_per_file);
                 left.parts.extend(parts.into_iter().rev().map(|part| (projected.clone(), part)));
             }
         }

@@ -108,19 +108,20 @@ impl Stream {
     /// # Errors
     /// Those of [`Files::read`].
     pub fn any(&self) -> Result<Option<RecordBatch>> {
-        Ok(self.numbered()?.map(|(_, rows)| rows))
+        Ok(self.numbered(false)?.map(|(_, rows)| rows))
     }
 
     /// As [`Stream::any`]. If [`Files::are_parquet`], the numbers of the batches give their order in the files.
+    /// With `may_split`, several threads share a large row group.
     ///
     /// # Errors
     /// Those of [`Files::read`].
-    pub fn numbered(&self) -> Result<Option<(usize, RecordBatch)>> {
+    pub fn numbered(&self, may_split: bool) -> Result<Option<(usize, RecordBatch)>> {
         self.take(|| {
             let Wanted { files, filters, .. } = &*self.wanted;
             let numbers = files.wanted(filters);
             if numbers.iter().all(|file| files.target.is_none() && is_named_parquet(&files.paths[*file], &files.options)) {
-                return Reading::RowGroups(RowGroups::new(numbers, self.threads));
+                return Reading::RowGroups(RowGroups::new(numbers, if may_split { self.threads } else { 1 }));
             }
             let readers = self.threads.clamp(1, numbers.len());
             let (each, left) = (self.threads.div_ceil(readers), Arc::new(Mutex::new(numbers.into_iter())));

@@ -4,9 +4,10 @@ use std::ops::Range;
 
 use arrow::compute::{SortOptions, rank};
 use parquet::arrow::arrow_reader::RowSelection;
+use parquet::basic::{Encoding, Type};
 use parquet::file::metadata::{ColumnChunkMetaData, RowGroupMetaData};
 
-use super::{File, Part, Projected, bloom, pruning, validate};
+use super::{File, Part, Projected, Scanner, bloom, pruning, validate};
 use crate::error::catch_panic;
 use crate::filter::Bounds;
 use crate::remote::Bytes;
@@ -163,16 +164,22 @@ impl Projected {
         let share = (parts.iter().map(|part| part.rows).fold(0, u64::saturating_add) / workers).max(1);
         let split = |part: Part| {
             let count = (part.rows.saturating_add(share / 2) / share).min(part.rows / MIN_SPLIT_ROWS);
-            if count > 1 && self.has_small_pages(&part) { part.split(count) } else { vec![part] }
+            if count > 1 && self.can_split(&part) { part.split(count) } else { vec![part] }
         };
         parts.into_iter().flat_map(split).collect()
     }
 
-    fn has_small_pages(&self, part: &Part) -> bool {
-        let chunks = self.leaves.iter().filter_map(|leaf| self.file.group_of(part).columns().get(*leaf));
-        chunks
-            .filter(|chunk| chunk.uncompressed_size() > MAX_SPLIT_PAGE_BYTES)
-            .all(|chunk| page_size(&self.file.bytes, chunk).is_some_and(|size| size <= MAX_SPLIT_PAGE_BYTES))
+    fn can_split(&self, part: &Part) -> bool {
+        let is_small = |bytes: i64| bytes <= MAX_SPLIT_PAGE_BYTES;
+        let is_seekable = |chunk: &ColumnChunkMetaData| {
+            // The library fails to skip 32-bit deltas that wrap around.
+            let may_wrap =
+                chunk.column_type() == Type::INT32 && chunk.encodings().any(|used| used == Encoding::DELTA_BINARY_PACKED);
+            !may_wrap && (is_small(chunk.uncompressed_size()) || page_size(&self.file.bytes, chunk).is_some_and(is_small))
+        };
+        // Given a selection, the library does not notice rows beyond the declared count. A column reader does.
+        Scanner::has_column_reader(self, part.group)
+            && self.leaves.iter().all(|leaf| self.file.group_of(part).columns().get(*leaf).is_some_and(is_seekable))
     }
 
     /// Whether the threshold of a top-N has come to exclude a part.

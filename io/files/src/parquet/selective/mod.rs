@@ -2,7 +2,7 @@
 //! and the other columns are decoded last. Pages without such rows are not decompressed.
 //!
 //! Flat columns in the plain and dictionary encodings are decoded here, and the others by the library. After anything unexpected in a
-//! page, the library decodes the rest of the row group, so it alone decides whether a file is damaged.
+//! page, the library decodes the rest of the row group, and decides whether the page is damaged.
 
 mod column;
 mod pages;
@@ -44,6 +44,8 @@ const COPY_RATIO: usize = 8;
 enum Stop {
     /// A page is damaged or uses a feature that only the library has.
     Declined,
+    /// A page ends after its row group. The library would stop at the end of the selection and not notice.
+    ExtraRows,
     Io(std::io::Error),
     Failed(Error),
 }
@@ -113,6 +115,11 @@ impl Scanner {
         Ok(scanner)
     }
 
+    /// Whether any column of a row group is decoded without the library.
+    pub fn has_column_reader(of: &Projected, group: usize) -> bool {
+        of.file.filters.rows.is_some() && (0..of.columns.len()).any(|position| ColumnReader::new(of, group, position).is_some())
+    }
+
     /// Takes over the read buffer and the decompressor of a scanner that has finished.
     pub fn reusing(mut self, finished: Option<Scanner>) -> Scanner {
         if let Some(finished) = finished {
@@ -133,6 +140,7 @@ impl Scanner {
             Ok(batch) => Ok(Some(batch)),
             Err(Stop::Failed(error)) => Err(error),
             Err(Stop::Io(error)) => Err(Error::file(&self.of.file.path)(error)),
+            Err(Stop::ExtraRows) => Err(self.of.file.error("the file is damaged: a row group has more rows than it declares")),
             Err(Declined) if self.readers.iter().all(Option::is_none) => {
                 Err(self.of.file.error("the file is damaged and cannot be decoded"))
             }

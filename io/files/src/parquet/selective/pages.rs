@@ -186,7 +186,10 @@ impl Pages {
                 _ => return Err(Declined),
             };
             (self.offset, self.row) = (header.end(), rows.end);
-            if self.offset > self.bytes.end || self.row > self.rows {
+            if self.row > self.rows {
+                return Err(Stop::ExtraRows);
+            }
+            if self.offset > self.bytes.end {
                 return Err(Declined);
             }
             if rows.contains(&row) {

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use arrow::array::{Array, AsArray, Int64Array, StringArray};
+use arrow::array::{Array, AsArray, Int32Array, Int64Array, StringArray};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::{cast, concat};
 use arrow::datatypes::{DataType, TimeUnit};
@@ -290,6 +290,29 @@ fn row_groups_with_large_pages_are_not_split() {
         let (of, part) = open(file.path(), vec![], 1, false);
         assert_eq!(of.split(vec![part], 2).len(), parts);
     }
+}
+
+#[test]
+fn wrapping_deltas_are_not_split() {
+    let ids: ArrayRef = Arc::new(Int64Array::from_iter_values(0..70_000));
+    let hashes: ArrayRef = Arc::new(Int32Array::from_iter_values((0..70_000i32).map(|row| row.wrapping_mul(1_640_531_527))));
+    let batch = RecordBatch::try_from_iter([("id", ids), ("hash", hashes)]).unwrap();
+    let properties = WriterProperties::builder()
+        .set_dictionary_enabled(false)
+        .set_column_encoding("hash".into(), Encoding::DELTA_BINARY_PACKED);
+    let mut writer = ArrowWriter::try_new(vec![], batch.schema(), Some(properties.build())).unwrap();
+    writer.write(&batch).unwrap();
+    let file = stored(&writer.into_inner().unwrap());
+    let (of, part) = open(file.path(), vec![], 2, false);
+    assert_eq!(of.split(vec![part], 2).len(), 1);
+}
+
+#[test]
+fn rows_beyond_the_declared_count_are_an_error() {
+    let file = stored(&Random(0).file(50));
+    let (of, _) = open(file.path(), vec![], 0, false);
+    let mut pages = pages::Pages::new(of.file.metadata.metadata().row_group(0).column(2), 49, vec![]).unwrap();
+    assert!(matches!(pages.seek(&mut Input::new(of.file.bytes.clone()), 48), Err(Stop::ExtraRows)));
 }
 
 #[test]
