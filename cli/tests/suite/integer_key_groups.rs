@@ -48,3 +48,11 @@ fn dense_keys_index_their_accumulators() {
         assert!(pair.compare(&summary("k", calls, "WHERE k % 500 / 499 <> 0 GROUP BY k")));
     }
 }
+
+#[test]
+fn ordered_keys_need_no_direct_table() {
+    // The NULLs rule out streaming.
+    let pair = table("nullif(i / 6, 0)", 200_000);
+    let query = summary("k", ["sum(v)", "count(*)"], "GROUP BY k");
+    assert!(pair.compare(&query) && !pair.notes(&query, "direct array of accumulators"));
+}

@@ -16,6 +16,7 @@ use super::fields::{BitField, pack, unpack};
 use super::folds::Counts;
 use super::groups::Groups;
 use super::inputs::Inputs;
+use super::runs::{Runs, is_sorted};
 use super::slot::{Ids, Slot, SlotKind};
 use super::{AggregateState, GroupedAggregation};
 use crate::batch::selected::Kept;
@@ -61,10 +62,21 @@ impl Shape {
         &inputs.computed[self.plan.calls.keys[0]]
     }
 
+    fn positions(&self, key: &ArrayRef) -> Result<Vec<u64>> {
+        let mut positions = vec![];
+        pack(key, self.least, POSITION, &mut positions)?;
+        Ok(positions)
+    }
+
+    /// Whether the largest batch has ascending runs. Ordered aggregation then stores each group once, not once per worker.
+    fn is_ordered(&self, batches: &[Inputs]) -> Result<bool> {
+        let Some(key) = batches.iter().map(|inputs| self.key(inputs)).max_by_key(|key| key.len()) else { return Ok(false) };
+        Ok(Runs::of(std::slice::from_ref(key), key.len()).is_some() && is_sorted(&self.positions(key)?))
+    }
+
     /// Adds rows to the last table, or to a new one.
     fn add(&self, tables: &mut Vec<Table>, inputs: &Inputs) -> Result<()> {
-        let (mut positions, plans) = (vec![], &self.plan.calls.slots);
-        pack(self.key(inputs), self.least, POSITION, &mut positions)?;
+        let (positions, plans) = (self.positions(self.key(inputs))?, &self.plan.calls.slots);
         let ids = elementwise::map(&positions, |position| position as u32);
         let mut table = match tables.pop_if(|table| u32::try_from(table.total + ids.len()).is_ok()) {
             Some(table) => table,
@@ -103,7 +115,7 @@ fn count(ids: &[u32], rows: &mut [u32]) -> Option<()> {
     Some(())
 }
 
-/// Feeds direct tables, or general states if memory is short or the rows are few.
+/// Feeds direct tables, or general states if memory is short or the rows are few or ordered.
 pub(crate) struct DirectSink<'a> {
     shape: Shape,
     general: &'a AggregateSink<'a>,
@@ -161,8 +173,9 @@ impl<'a> DirectSink<'a> {
         let mut tables = locals.iter_mut().flat_map(|local| std::mem::take(&mut local.tables)).collect();
         locals.iter().flat_map(|local| &local.buffered).try_for_each(|inputs| self.shape.add(&mut tables, inputs))?;
         let mut groups = DirectGroups { shape: self.shape, tables, memory };
-        // Counts without NULLs, and workers without rows, have not used their share.
-        groups.memory.resize(groups.memory().min(self.bytes))?;
+        // Counts without NULLs, and workers without rows, have not used their share. Sums that widened may have used more.
+        let held = groups.memory();
+        self.ctx.hold(&mut groups.memory, held)?;
         Ok(Some(groups))
     }
 }
@@ -184,8 +197,9 @@ impl Sink for DirectSink<'_> {
         }
         if self.memory.get().is_none() {
             let mut memory = self.ctx.memory.reserve("an aggregation");
-            let fits = matches!(self.ctx.hold(&mut memory, self.bytes), Ok(true));
-            self.memory.get_or_init(|| fits.then_some(memory));
+            let is_direct =
+                !self.shape.is_ordered(&local.buffered)? && matches!(self.ctx.hold(&mut memory, self.bytes), Ok(true));
+            self.memory.get_or_init(|| is_direct.then_some(memory));
         }
         match self.memory.get() {
             Some(Some(_)) => local.buffered.drain(..).try_for_each(|inputs| self.shape.add(&mut local.tables, &inputs))?,
