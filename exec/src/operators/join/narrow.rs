@@ -25,6 +25,7 @@ pub(super) fn concat(arrays: &[ArrayRef], bounds: Bounds) -> Option<(ArrayRef, F
     if !(is_wide || matches!(ty, Arrow::Int32 | Arrow::Date32)) || arrays.iter().any(|array| array.data_type() != ty) {
         return None;
     }
+    debug_assert!(Bounds::of(arrays).range.is_none_or(|(min, max)| low <= min && max <= high), "values exceed their bounds");
     let base = i64::try_from(low).ok()?;
     let offsets = match high.checked_sub(low)? {
         0..=0xffff => offsets::<UInt16Type>(arrays, move |value| value.wrapping_sub(base) as u16),

@@ -95,3 +95,21 @@ pub(super) fn pairs(rows: Vec<u32>) -> (Pairs, Vec<u64>) {
     filter::filter(&rows, &matched, &mut pairs.build);
     (pairs, matched)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prefetched_lookups_keep_the_order_of_their_keys() {
+        let mut slots = vec![0u32; 2 << 20];
+        for row in 0..60u32 {
+            slots[row as usize * 30_000] = row + 1;
+        }
+        for count in [0, 31, 32, 33, 100] {
+            let keys: Vec<i64> = (0..count).map(|row: u32| i64::from(row) * 30_000 - 7).collect();
+            let expected: Vec<u32> = (0..count).map(|row| if row < 60 { row } else { NO_ROW }).collect();
+            assert_eq!(look_up(&slots, &keys, -7), expected);
+        }
+    }
+}
