@@ -31,8 +31,8 @@ const MANY_ROWS: f64 = 100_000.0;
 const STREAMED_VECTORS: usize = 4;
 /// With more input rows per group, fused aggregation saves more than streaming.
 const STREAMED_ROWS_PER_GROUP: f64 = 32.0;
-/// With more scanned rows per group, the groups of a range do not pay for its state.
-const SCANNED_ROWS_PER_GROUP: f64 = 128.0;
+/// With more scanned rows per group, the groups of a range may not pay for its state: estimates after joins are often too high.
+const SCANNED_ROWS_PER_GROUP: f64 = 16.0;
 
 /// The states that no worker is using. Those of a later partition continue them.
 #[derive(Default)]
