@@ -119,7 +119,12 @@ fn a_split_under_load_survives_the_loss_of_a_leaf_and_of_the_leader() {
     cluster.wait_for_replicas(2);
     let all = Vec::from_iter((0..3).map(|node| cluster.address(node))).join(",");
     let ok = |sql: &str| {
-        let output = cluster.command_at(&all, &["sql", "--format", "csv", "-c", sql]).output().unwrap();
+        let run = || cluster.command_at(&all, &["sql", "--format", "csv", "-c", sql]).output().unwrap();
+        let mut output = run();
+        // The client leaves the retry to its caller if the leader dies after rows were printed.
+        if text(&output).contains("after part of the result was delivered") {
+            output = run();
+        }
         assert!(output.status.success(), "{sql}: {}", text(&output));
         String::from_utf8(output.stdout).unwrap()
     };
