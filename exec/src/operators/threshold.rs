@@ -169,15 +169,6 @@ impl Threshold {
 
     /// The vectorized comparison, which does not widen 64-bit decimals and ignores NULLs.
     fn compared_as_integers(&self, keys: &ArrayRef, last: &ArrayRef, peers: bool) -> Option<BooleanBuffer> {
-        if let (Some(keys), Some(last), true) = (keys.as_boolean_opt(), last.as_boolean_opt(), self.packs) {
-            let bound_is_second = last.value(0) != self.options.descending;
-            return Some(match (bound_is_second, peers) {
-                (false, false) => BooleanBuffer::new_unset(keys.len()),
-                (true, true) => BooleanBuffer::new_set(keys.len()),
-                _ if self.options.descending => keys.values().clone(),
-                _ => !keys.values(),
-            });
-        }
         let same_unit = match (keys.data_type(), last.data_type()) {
             (Arrow::Decimal64(_, a), Arrow::Decimal64(_, b) | Arrow::Decimal128(_, b)) => a == b,
             (a, b) => a == b,
