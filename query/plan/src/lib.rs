@@ -25,6 +25,7 @@ mod nameless;
 pub mod names;
 pub mod optimizer;
 pub mod paths;
+pub mod pipeline;
 #[cfg(test)]
 mod sample;
 mod sequences;

@@ -1,0 +1,14 @@
+//! The part of a pipeline that runs wherever its data is read: on a leaf, or in the process of the session.
+//!
+//! A batch is a list of [`Slice`]s. A source reads a slice, a format decodes its records into fields, and a transform turns these into rows
+//! of the target table. The [`Report`] says how far each slice was read and which records were rejected. Nothing here stores offsets.
+
+mod error;
+pub mod format;
+mod slice;
+pub mod source;
+mod spec;
+
+pub use error::{Error, Result};
+pub use slice::{FileVersion, OffsetRange, Origin, RejectKind, Rejected, Report, Slice, SliceProgress};
+pub use spec::{FieldSpec, FormatSpec, Properties, SkipErrors, SourceSpec};

@@ -1,0 +1,3 @@
+//! The Kafka client of pipelines, built on librdkafka.
+
+#![cfg(feature = "librdkafka")]
