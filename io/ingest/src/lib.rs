@@ -8,7 +8,9 @@ pub mod format;
 mod slice;
 pub mod source;
 mod spec;
+mod task;
 
 pub use error::{Error, Result};
 pub use slice::{FileVersion, OffsetRange, Origin, RejectKind, Rejected, Report, Slice, SliceProgress};
 pub use spec::{FieldSpec, FormatSpec, Properties, SkipErrors, SourceSpec};
+pub use task::{CheckSpec, ComputedValue, Task, TransformSpec};

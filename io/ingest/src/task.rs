@@ -1,0 +1,54 @@
+//! The description of a batch, which a session runs itself or divides among the leaves.
+
+use stoa_plan::Query;
+
+use crate::{FormatSpec, SkipErrors, Slice, SourceSpec};
+
+/// Everything that a reader needs apart from the definition of the target table.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Task {
+    /// The source.
+    pub source: SourceSpec,
+    /// How records become fields.
+    pub format: FormatSpec,
+    /// How fields become rows.
+    pub transform: TransformSpec,
+    /// The errors that reject only their record.
+    pub skip: SkipErrors,
+    /// The parts to read. Of two rows with the same key, the one in the later slice is newer.
+    pub slices: Vec<Slice>,
+    /// The value of `pipeline_batch_id()`.
+    pub batch_id: u64,
+}
+
+/// Computes rows from fields. The values of a record are numbered *slots*: its fields, the name of its file, the batch ID, and then
+/// `values`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct TransformSpec {
+    /// The computed slots.
+    pub values: Vec<ComputedValue>,
+    /// The slot of the WHERE condition.
+    pub filter: Option<u32>,
+    /// The slot of each column of the table.
+    pub columns: Vec<u32>,
+    /// The CHECK constraints, in the order of the table's definition.
+    pub checks: Vec<CheckSpec>,
+}
+
+/// A slot that is computed from earlier ones.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ComputedValue {
+    /// The column that errors name.
+    pub column: Option<u32>,
+    /// A projection with one output, over a scan whose ordinals are slots.
+    pub query: Query,
+}
+
+/// A CHECK constraint.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckSpec {
+    /// The slot that is true if a row violates it.
+    pub slot: u32,
+    /// Its condition, as errors show it.
+    pub condition: String,
+}
