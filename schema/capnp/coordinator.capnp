@@ -177,6 +177,8 @@ interface Peer {
   announce @8 (address :Text) -> (result :Done);
   # A step of LOCK TABLES on another coordinator. The locks expire 10 seconds after the last call with their ID. Since version 1.9.
   tableLocks @9 (id :UInt64, step :TableLockStep, locks :List(TableLock)) -> (granted :Bool);
+  # The status of the pipelines that it runs, as JSON; `files`: with the names of pending files. Since version 1.9.
+  pipelines @10 (files :Bool) -> (statuses :Data);
 }
 
 enum TableLockStep {

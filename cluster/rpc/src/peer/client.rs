@@ -133,6 +133,14 @@ impl PeerService for RemotePeer {
         })
     }
 
+    fn pipelines(&self, files: bool) -> Result<Vec<u8>> {
+        self.remote.call(SHORT, move |peer| async move {
+            let mut request = peer.pipelines_request();
+            request.get().set_files(files);
+            Ok(request.send().promise.await.map_err(newer_call)?.get()?.get_statuses()?.to_vec())
+        })
+    }
+
     fn has_atomic_ddl(&self) -> bool {
         self.minor >= crate::ATOMIC_DDL
     }

@@ -56,6 +56,14 @@ pub trait PeerService: Send + Sync {
         Err(Failure::new(FailureKind::Retryable, "this node is not a coordinator"))
     }
 
+    /// The status of the pipelines that it runs, as a JSON array. `files`: with the names of pending files.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    fn pipelines(&self, _files: bool) -> Result<Vec<u8>> {
+        Err(Failure::new(FailureKind::Retryable, "this node is not a coordinator"))
+    }
+
     /// Whether it can apply batches of catalog commands.
     fn has_atomic_ddl(&self) -> bool {
         true

@@ -80,6 +80,13 @@ impl peer::Server for PeerServer {
         Ok(())
     }
 
+    async fn pipelines(self: Rc<Self>, params: peer::PipelinesParams, mut results: peer::PipelinesResults) -> capnp::Result<()> {
+        let (service, files) = (self.service()?, params.get()?.get_files());
+        let statuses = blocking(move || service.pipelines(files)).await?;
+        results.get().set_statuses(&statuses);
+        Ok(())
+    }
+
     async fn adopt(self: Rc<Self>, params: peer::AdoptParams, mut results: peer::AdoptResults) -> capnp::Result<()> {
         let (service, node) = (self.service()?, params.get()?.get_node());
         write_done(urgent(move || service.adopt(node)).await, results.get().init_result());
