@@ -42,6 +42,7 @@ pub use definition::computed::{Check, Computed};
 pub use definition::conform::{RowNames, RowNumbers, conform};
 pub use definition::indexes::IndexDef;
 pub use definition::kind::TableKind;
+pub use definition::pipeline::{Definer, PipelineDef, PipelineState};
 pub use definition::schema_change::{SchemaChange, TableState, TableVersion};
 pub use definition::ttl::Ttl;
 pub use definition::{BitmapIndex, ColumnDef, MAX_PARTITIONS, TableDef, UniqueKey};

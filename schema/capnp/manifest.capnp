@@ -68,6 +68,29 @@ struct Table {
   revision @17 :UInt64;      # of the previous definition, if only indexes changed since; 0: version + 1
   collation @18 :Text;       # the default for new text columns; empty: none
   declarations @19 :Declarations; # `required` has the bit of value 64 if a unique key has a prefix
+  pipeline @20 :Pipeline;    # the pipeline whose offsets the rows are; `required` then has the bit of value 128
+}
+
+# A continuous load into another table of the database.
+struct Pipeline {
+  id @0 :UInt64;             # distinguishes it from earlier pipelines of its name
+  sql @1 :Text;              # CREATE PIPELINE without secrets; a leading comment names the dialect
+  zone @2 :Text;             # the time zone
+  secrets @3 :List(Secret);
+  target @4 :Text;           # the table that it loads
+  columns @5 :List(Text);    # what a statement without a field list stood for at creation
+  definer @6 :Text;          # the user whose privileges background batches use
+  account @7 :UInt64;        # the catalog version at that user's creation; 0: there were no users
+  union {
+    stopped @8 :Void;
+    running @9 :Void;
+    failed @10 :Text;        # the error that stopped it
+  }
+
+  struct Secret {
+    key @0 :Text;
+    value @1 :Text;
+  }
 }
 
 # A row expires when its value of a column plus an interval is in the past.

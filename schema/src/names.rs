@@ -8,6 +8,7 @@ use std::borrow::Cow;
 const DATABASE_SEPARATOR: char = '\u{2}';
 const TAG_SEPARATOR: char = '\u{1}';
 const DROPPED_PREFIX: &str = "\u{1}#dropped:";
+const PIPELINE_PREFIX: &str = "\u{1}#pipeline:";
 
 /// The name of a table, view or sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,8 +46,14 @@ impl<'a> TableName<'a> {
     pub fn is_temporary(self) -> bool {
         match self.local() {
             LocalName::Temporary { .. } | LocalName::Displaced(_) | LocalName::Given(_) => true,
-            LocalName::Permanent(_) | LocalName::Database | LocalName::Dropped(_) => false,
+            LocalName::Permanent(_) | LocalName::Database | LocalName::Dropped(_) | LocalName::Pipeline(_) => false,
         }
+    }
+
+    /// Whether it is in the namespace of pipelines, which statements on tables and views cannot use.
+    #[must_use]
+    pub fn is_pipeline(self) -> bool {
+        matches!(self.local(), LocalName::Pipeline(_))
     }
 
     /// Whether the object or its database is in the recycle bin, where no statement can read or change it.
@@ -110,6 +117,8 @@ pub enum LocalName<'a> {
     Database,
     /// A table or sequence in the recycle bin.
     Dropped(DroppedName<'a>),
+    /// A pipeline, which may have the name of a table.
+    Pipeline(&'a str),
 }
 
 impl<'a> LocalName<'a> {
@@ -118,6 +127,9 @@ impl<'a> LocalName<'a> {
     pub fn decode(key: &'a str) -> LocalName<'a> {
         if let Some(name) = key.strip_suffix(TAG_SEPARATOR) {
             return LocalName::Given(name);
+        }
+        if let Some(name) = key.strip_prefix(PIPELINE_PREFIX).filter(|name| !has_reserved_character(name)) {
+            return LocalName::Pipeline(name);
         }
         match key.split_once(TAG_SEPARATOR) {
             Some(("", number)) => DroppedName::decode(key).map_or(LocalName::Displaced(number), LocalName::Dropped),
@@ -137,6 +149,7 @@ impl<'a> LocalName<'a> {
             LocalName::Given(name) => format!("{name}{TAG_SEPARATOR}"),
             LocalName::Database => String::new(),
             LocalName::Dropped(name) => name.encode(),
+            LocalName::Pipeline(name) => format!("{PIPELINE_PREFIX}{name}"),
         }
     }
 }
@@ -156,6 +169,7 @@ pub fn shown(text: &str) -> Cow<'_, str> {
 /// A text that contains keys, without the tags of the temporary ones.
 #[must_use]
 pub fn without_tags(text: &str) -> String {
+    let text = text.replace(PIPELINE_PREFIX, "pipeline ");
     let mut parts = text.split(TAG_SEPARATOR);
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |text, part| text + part.trim_start_matches(|c: char| c.is_ascii_hexdigit()))

@@ -34,7 +34,7 @@ impl Command {
             Command::CreateTable { definition, .. }
             | Command::AlterTable { definition, .. }
             | Command::RenameTable { definition, .. }
-                if definition.table().uses_native_types() =>
+                if definition.table().uses_native_types() || definition.table().pipeline().is_some() =>
             {
                 FeatureLevel::V1
             }

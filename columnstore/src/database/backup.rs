@@ -16,7 +16,6 @@ use super::Database;
 use super::insert::RecordBudget;
 use crate::catalog::{Catalog, Files};
 use crate::definition::TableDef;
-use crate::definition::ttl::Ttl;
 use crate::disk::{Disk, LocalDisk};
 use crate::error::{corrupt, io_error};
 use crate::log::{Change, SegmentEntry};
@@ -301,13 +300,13 @@ impl Database {
             true => Ok((changes, ())),
             false => Err(Error::Conflict("a table was created".into())),
         })?;
-        Ok(catalog.tables.len())
+        Ok(catalog.tables.values().filter(|table| table.def.pipeline().is_none()).count())
     }
 
     /// Fetches the segments of a table; `offsets` are added to its ID and to theirs.
     fn fetch_table(&self, table: &Table, offsets: (u64, u64), fetch: &mut FetchFile<'_>) -> Result<Table> {
         let (id, mut partitions) = (table.id + offsets.0, vec![]);
-        let def = Arc::new(TableDef::clone(&table.def).with_paused_ttl(Ttl::RESTORED));
+        let def = Arc::new(TableDef::clone(&table.def).restored());
         for (number, part) in table.partitions.iter().enumerate() {
             let mut part = Partition::clone(part);
             for stored in &mut part.segments {

@@ -15,6 +15,7 @@ use super::computed::{Check, Computed};
 use super::conform::{RowNames, canonical_column};
 use super::indexes::{IndexDef, Revision};
 use super::kind::TableKind;
+use super::pipeline::PipelineDef;
 use super::schema_change::TableState;
 use super::ttl::Ttl;
 use super::{ColumnDef, TableDef};
@@ -80,6 +81,7 @@ pub struct Layout {
     pub(crate) declarations: Box<stoa_types::declarations::Declarations>,
     pub(crate) revision: Revision,
     pub(crate) ttl: Option<Box<Ttl>>,
+    pub(crate) pipeline: Option<Box<PipelineDef>>,
     pub(crate) collation: Option<stoa_types::Collation>,
     /// See [`TableDef::series_timestamp`].
     pub(crate) series: Option<u32>,

@@ -9,6 +9,7 @@ use super::alter::{Layout, StoredColumn};
 use super::computed::{Check, Computed};
 use super::indexes::{IndexDef, Revision};
 use super::kind::TableKind;
+use super::pipeline::PipelineDef;
 use super::schema_change::TableState;
 use super::ttl::Ttl;
 use super::{BitmapIndex, ColumnDef, TableDef, UniqueKey, declarations};
@@ -19,6 +20,8 @@ use crate::{Error, Result};
 const REQUIRES_TTL: u64 = 1;
 /// The bit for unique keys on column prefixes.
 const REQUIRES_PREFIXES: u64 = 64;
+/// The bit for a pipeline.
+const REQUIRES_PIPELINE: u64 = 128;
 /// The bit for the types and encodings of format version 4.
 pub(crate) const REQUIRES_NATIVE: u64 = 4;
 
@@ -61,6 +64,11 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
         let required = to.reborrow().get_required();
         to.set_required(required | REQUIRES_TTL);
         ttl.write(to.reborrow().init_ttl());
+    }
+    if let Some(pipeline) = def.pipeline() {
+        let required = to.reborrow().get_required();
+        to.set_required(required | REQUIRES_PIPELINE);
+        pipeline.write(to.reborrow().init_pipeline());
     }
     def.collation().iter().for_each(|collation| to.set_collation(collation.name()));
     let extended = def.has_rules();
@@ -141,7 +149,7 @@ fn read_indexes(from: table::Reader<'_>, layout: &mut Layout) -> capnp::Result<(
 /// What is stored in place of the declared type of the first column.
 fn kind_marker(kind: TableKind) -> Option<&'static str> {
     match kind {
-        TableKind::Table => None,
+        TableKind::Table | TableKind::Pipeline => None,
         TableKind::Sequence { owned: false } => Some("SEQUENCE"),
         TableKind::Sequence { owned: true } => Some("IDENTITY"),
     }
@@ -198,7 +206,7 @@ fn read_index(from: column::Reader<'_>) -> capnp::Result<BitmapIndex> {
 
 /// The outer error is the message's, the inner one the content's.
 pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp::Result<std::result::Result<TableDef, String>> {
-    if from.get_required() & !(REQUIRES_TTL | REQUIRES_PREFIXES | REQUIRES_INDEXES | REQUIRES_NATIVE) != 0 {
+    if from.get_required() & !(REQUIRES_TTL | REQUIRES_PREFIXES | REQUIRES_INDEXES | REQUIRES_NATIVE | REQUIRES_PIPELINE) != 0 {
         return Ok(Err(format!("table '{}' needs a later version of Stoa", from.get_name()?.to_string()?)));
     }
     let mut columns = Vec::new();
@@ -246,6 +254,7 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
         partitions,
         layout,
     };
+    let def = if from.has_pipeline() { def.with_pipeline(PipelineDef::read(from.get_pipeline()?)?) } else { def };
     Ok(def.check().map(|()| def).map_err(|e| e.to_string()))
 }
 

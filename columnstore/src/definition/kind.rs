@@ -15,6 +15,8 @@ pub enum TableKind {
         /// Whether it belongs to a column and is dropped with it.
         owned: bool,
     },
+    /// The offsets and errors of the pipeline in [`TableDef::pipeline`].
+    Pipeline,
 }
 
 impl TableDef {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use stoa_backup::Place;
 use stoa_catalog::{Catalog, Command, Database, Definition, FeatureLevel, LeafState};
-use stoa_columnstore::{TableDef, Ttl};
+use stoa_columnstore::TableDef;
 use stoa_engine::{Definitions, Error, Origin, Result, count};
 use stoa_exec::CancelToken;
 use stoa_rpc::backup::BackupPlace;
@@ -118,11 +118,14 @@ fn planned(catalog: &Catalog, name: &str, definitions: &Definitions) -> Result<D
     if definitions.tables.iter().any(|table| table.table().uses_native_types()) {
         catalog.require(FeatureLevel::V1, "a table with native types").map_err(invalid)?;
     }
+    if definitions.tables.iter().any(|table| table.table().pipeline().is_some()) {
+        catalog.require(FeatureLevel::V1, "a pipeline").map_err(invalid)?;
+    }
     let collation = definitions.collation.clone();
     if collation.is_some() {
         catalog.require(FeatureLevel::V1, "a collation").map_err(invalid)?;
     }
-    let restored = |def: &TableDef| Definition::new(def.clone().with_paused_ttl(Ttl::RESTORED));
+    let restored = |def: &TableDef| Definition::new(def.clone().restored());
     let tables = definitions.tables.iter().map(|table| (table.table().name.to_lowercase(), restored(table.table())));
     let views = definitions.views.iter().map(|(name, sql)| (name.to_lowercase(), (name.clone(), sql.clone())));
     Ok(Database { tables: tables.collect(), views: views.collect::<BTreeMap<_, _>>(), collation, ..database })

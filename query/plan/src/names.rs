@@ -90,6 +90,7 @@ mod tests {
             ("t\u{1}1f_id_seq\u{1}2a", None, LocalName::Temporary { name: "t", tag: "1f_id_seq\u{1}2a" }, true),
             ("\u{1}7", None, LocalName::Displaced("7"), true),
             ("\u{1}#dropped:7:60:a:b", None, LocalName::Dropped(DroppedName { name: "a:b", id: 7, retention: 60 }), false),
+            ("d\u{2}\u{1}#pipeline:p", Some("d"), LocalName::Pipeline("p"), false),
             ("t\u{1}", None, LocalName::Given("t"), true),
         ] {
             let name = TableName::decode(key);

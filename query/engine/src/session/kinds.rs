@@ -26,6 +26,7 @@ impl Operation {
         match def.kind() {
             TableKind::Table => Ok(()),
             TableKind::Sequence { .. } => Err(self.refused(&def.name, "sequence", Cause::Other)),
+            TableKind::Pipeline => Err(self.refused(&def.name, "pipeline", Cause::Other)),
         }
     }
 
@@ -59,7 +60,7 @@ pub(super) fn or_view(error: Error, store: &dyn Store, name: &str, operation: Op
 /// Checks that users can change the rows of a table.
 ///
 /// # Errors
-/// If it is a sequence.
+/// If it is a sequence or a pipeline.
 pub fn check_modifiable(def: &TableDef) -> Result<()> {
     Operation::Modify.check(def)
 }
@@ -68,8 +69,8 @@ pub fn check_modifiable(def: &TableDef) -> Result<()> {
 pub(crate) fn is_listed(store: &dyn Store, name: &str) -> bool {
     let is_relation = store.table(name).is_none_or(|def| match def.kind() {
         TableKind::Table => true,
-        TableKind::Sequence { .. } => false,
+        TableKind::Sequence { .. } | TableKind::Pipeline => false,
     });
-    let is_hidden = is_temporary(name) || TableName::decode(name).is_dropped();
+    let is_hidden = is_temporary(name) || TableName::decode(name).is_dropped() || TableName::decode(name).is_pipeline();
     is_relation && !is_hidden && store.cluster().is_none_or(|cluster| cluster.lists(name))
 }
