@@ -609,6 +609,8 @@ struct WriteSetup {
   operator @3 :Data;         # a message of plan.capnp's WriteOperator
   addresses @4 :List(Text);  # the masters
   owners @5 :List(UInt32);   # for each partition a position in `addresses`
+  minSegmentBytes @6 :UInt32; # a partition that gets fewer bytes of a bulk insert logs its rows; 0: the default
+  spreads @7 :Bool;          # new rows without a shard key go to all leaves, instead of staying on the one that produced them
 }
 
 # A write operator on one leaf. It stages rows from fragments, and from `Leaf.receive` with the write as `query` and the step as `number`.
@@ -623,6 +625,9 @@ interface Write {
   assignIds @3 (ranges :List(IdRange)) -> (result :Done);
   # After `apply`: the next rows for RETURNING, as Arrow IPC streams. None at the end.
   returned @4 () -> (result :Done, chunks :List(Data));
+  # Reads slices of a pipeline's source as input of a step, and returns when their rows are staged. `task` and `outcome` are messages of
+  # ingest.capnp. The operator must not be applied unless every outcome is a report.
+  ingest @5 (step :UInt32, task :Data) -> (result :Done, outcome :Data);
 }
 
 struct IdDemand {

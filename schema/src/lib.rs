@@ -51,6 +51,11 @@ pub mod admin_capnp;
 pub mod files_capnp;
 
 #[rustfmt::skip]
+#[path = "generated/ingest_capnp.rs"]
+#[allow(missing_docs, clippy::all, clippy::pedantic, clippy::unimplemented, rust_2018_idioms)]
+pub mod ingest_capnp;
+
+#[rustfmt::skip]
 #[path = "generated/log_capnp.rs"]
 #[allow(missing_docs, clippy::all, clippy::pedantic, clippy::unimplemented, rust_2018_idioms)]
 pub mod log_capnp;

@@ -109,15 +109,6 @@ impl<'a> QueryOnLeaves<'a> {
         failure.into()
     }
 
-    /// Fails if a leaf of the query went offline. The other leaves would wait for its rows.
-    fn lost(&self, leaves: &[String]) -> Result<(), Failure> {
-        let Ok(now) = self.shared.admin.database(&self.database.name) else { return Ok(()) };
-        match leaves.iter().find(|leaf| !now.leaves.contains(leaf) && !now.detached.contains(leaf)) {
-            Some(gone) => Err(Failure::new(FailureKind::Retryable, format!("leaf {gone} is no longer online"))),
-            None => Ok(()),
-        }
-    }
-
     /// The leaves of the query; begins on them if it has not.
     fn leaves(&self, ctx: &QueryContext) -> stoa_exec::Result<Arc<Vec<OneLeaf>>> {
         let mut begun = self.begun.lock();
@@ -282,7 +273,7 @@ impl QueryOnLeaves<'_> {
 
     /// Fails if there is no point in waiting for these leaves.
     fn poll(&self, leaves: &[String], ctx: &QueryContext) -> Result<(), Failure> {
-        ctx.cancel.check().map_err(|_| Failure::cancelled()).and_then(|()| self.lost(leaves))
+        ctx.cancel.check().map_err(|_| Failure::cancelled()).and_then(|()| check_online(self.shared, &self.database.name, leaves))
     }
 
     /// Where the rows of the leaf at a place go.
@@ -341,6 +332,15 @@ impl QueryOnLeaves<'_> {
             profiles::of_leaves(started.addresses.iter().zip(&mut ran).collect(), started.leaves, &started.chain)
         };
         Ok(started.iter().map(of_fragment).collect())
+    }
+}
+
+/// Fails if a leaf of a query or write went offline. The other leaves would wait for its rows.
+pub(super) fn check_online(shared: &Shared, database: &str, leaves: &[String]) -> Result<(), Failure> {
+    let Ok(now) = shared.admin.database(database) else { return Ok(()) };
+    match leaves.iter().find(|leaf| !now.leaves.contains(leaf) && !now.detached.contains(leaf)) {
+        Some(gone) => Err(Failure::new(FailureKind::Retryable, format!("leaf {gone} is no longer online"))),
+        None => Ok(()),
     }
 }
 

@@ -8,6 +8,7 @@
 //!
 //! Loads ([`super::load`]) and TRUNCATE are such transactions too.
 
+mod ingest;
 mod leaf_writes;
 mod locks;
 mod other_databases;
@@ -27,7 +28,7 @@ use arrow::compute::take_record_batch;
 use parking_lot::Mutex;
 use stoa_catalog::FeatureLevel;
 use stoa_columnstore::{Clock, RowSet, TableDef};
-use stoa_engine::{Error, FileTables, LockWaiter, Result, Transaction, WriteSession, is_temporary};
+use stoa_engine::{Error, FileTables, LeafBatch, LockWaiter, Result, Transaction, WriteSession, is_temporary};
 use stoa_exec::write::WriteCounts;
 use stoa_exec::{CancelToken, FoundResult, Profile, Progress, ResultSink, SmallQuery};
 use stoa_plan::names::TableName;
@@ -369,6 +370,19 @@ impl Transaction for ClusterTransaction {
         progress: &Progress,
     ) -> Result<Option<WriteCounts>> {
         self.run_write(&*self.def(&write.table)?, write, session, cancel, progress)
+    }
+
+    fn master_leaves(&self) -> usize {
+        self.database().placement().map_or(0, |leaves| leaves.len())
+    }
+
+    fn ingest_on_leaves(
+        &mut self,
+        batch: LeafBatch<'_>,
+        session: &mut dyn WriteSession,
+        cancel: &CancelToken,
+    ) -> Result<Option<WriteCounts>> {
+        self.run_ingest(batch, session, cancel)
     }
 
     fn lock_writes(&mut self) -> Result<()> {

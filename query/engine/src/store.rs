@@ -22,7 +22,7 @@ use crate::session::{PlanBasis, Plans, Sequences};
 use crate::{
     ClientProcess, ClusterStore, DdlLocks, Error, FileTables, Granted, History, Outcome, RecycleBin, Result, TableLocks,
 };
-pub use transaction::{Transaction, WriteSession};
+pub use transaction::{LeafBatch, LeafShare, Transaction, WriteSession};
 
 /// Names of session variables, with their initial values on a server.
 pub type SessionDefaults = Arc<[(&'static str, String)]>;

@@ -18,6 +18,9 @@ use super::{Part, Transaction, refused};
 use crate::load::WriterMemory;
 use crate::write::{BulkSink, Node, Staging, WriteSink};
 
+/// Rows that are too few for segments take at most this fraction of the memory limit.
+const HELD_FRACTION: usize = 8;
+
 /// The coordinator's handle of a write operator.
 pub(super) struct OpenWrite {
     transaction: Arc<Transaction>,
@@ -28,18 +31,19 @@ pub(super) struct OpenWrite {
 
 impl OpenWrite {
     pub fn new(transaction: Arc<Transaction>, setup: WriteSetup) -> Result<OpenWrite> {
+        let min_segment_bytes = setup.min_segment_bytes as usize;
         let staging = transaction.runner.open_write(setup, transaction.setup.ordinals.clone())?;
         transaction.partitions.values().try_for_each(|part| transaction.settle(part, &staging.write.def().name))?;
         let (operator, open) =
             (staging.write.operator(), OpenWrite { transaction, staging: staging.clone(), unsent: Mutex::default() });
         if operator.bulk && operator.steps.iter().all(|step| step.kind == WriteKind::Insert) {
-            let sink = open.bulk_sink()?;
+            let sink = open.bulk_sink(min_segment_bytes)?;
             staging.bulk.get_or_init(|| sink);
         }
         Ok(open)
     }
 
-    fn bulk_sink(&self) -> Result<BulkSink> {
+    fn bulk_sink(&self, min_segment_bytes: usize) -> Result<BulkSink> {
         let (Transaction { runner, partitions, .. }, write) = (&*self.transaction, &self.staging.write);
         let _scope = self.staging.workers.task().enter();
         let open = |(ordinal, part): (&u32, &Arc<Part>)| {
@@ -47,7 +51,8 @@ impl OpenWrite {
             writer.table().def.check_revision(write.def().revision())?;
             Ok((*ordinal, writer, WriterMemory::new(runner, &write.context().memory, partitions.len())))
         };
-        partitions.iter().map(open).collect::<Result<_>>().map(BulkSink::new)
+        let affordable = write.context().memory.limit() / HELD_FRACTION / partitions.len().max(1);
+        Ok(BulkSink::new(partitions.iter().map(open).collect::<Result<_>>()?, min_segment_bytes.min(affordable)))
     }
 
     /// Attaches the segments of a bulk insert, and stages the rows of partitions that got few. Returns the attached rows by partition.

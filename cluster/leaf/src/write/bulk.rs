@@ -24,14 +24,15 @@ pub(crate) struct BulkSink(BTreeMap<u32, Mutex<Option<BulkPartition>>>);
 pub(crate) struct BulkPartition {
     pub writer: TableWriter,
     pub held: Vec<RecordBatch>,
-    bytes: usize,
+    /// The bytes that it still lacks for a segment.
+    lacks: usize,
     memory: WriterMemory,
 }
 
 impl BulkSink {
-    pub fn new(writers: Vec<(u32, TableWriter, WriterMemory)>) -> BulkSink {
-        let open =
-            |(ordinal, writer, memory)| (ordinal, Mutex::new(Some(BulkPartition { writer, held: vec![], bytes: 0, memory })));
+    pub fn new(writers: Vec<(u32, TableWriter, WriterMemory)>, min_segment_bytes: usize) -> BulkSink {
+        let lacks = min_segment_bytes.max(MIN_SEGMENT_BYTES);
+        let open = |(ordinal, writer, memory)| (ordinal, Mutex::new(Some(BulkPartition { writer, held: vec![], lacks, memory })));
         BulkSink(writers.into_iter().map(open).collect())
     }
 
@@ -44,12 +45,12 @@ impl BulkSink {
             stoa_exec::scheduler::release();
             partition.lock()
         });
-        let BulkPartition { writer, held, bytes, memory } = partition.as_mut().ok_or_else(Failure::cancelled)?;
-        if *bytes < MIN_SEGMENT_BYTES {
-            *bytes += row_bytes(&rows);
+        let BulkPartition { writer, held, lacks, memory } = partition.as_mut().ok_or_else(Failure::cancelled)?;
+        if *lacks > 0 {
+            *lacks = lacks.saturating_sub(row_bytes(&rows));
         }
         held.push(rows);
-        if *bytes >= MIN_SEGMENT_BYTES {
+        if *lacks == 0 {
             held.drain(..).try_for_each(|rows| memory.push(writer, &rows, None))?;
         }
         Ok(())

@@ -109,9 +109,12 @@ impl<'a> WriteSink<'a> {
 
     fn deliver(&mut self, Routed { deleted, rows }: Routed) -> Result<()> {
         self.staging.write.union(&mut self.deleted, &deleted)?;
-        rows.into_iter().try_for_each(|(ordinal, rows)| match self.owner(ordinal)? {
-            Some(leaf) => self.outbox.put(leaf, &[rows]),
-            None => self.staging.stage(ordinal, self.step, &rows),
+        rows.into_iter().try_for_each(|(ordinal, rows)| {
+            let ordinal = self.staging.destination(ordinal, rows.num_rows());
+            match self.owner(ordinal)? {
+                Some(leaf) => self.outbox.put(leaf, &[rows]),
+                None => self.staging.stage(ordinal, self.step, &rows),
+            }
         })
     }
 

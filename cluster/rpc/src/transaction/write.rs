@@ -8,7 +8,6 @@ use capnp::capability::Rc;
 use stoa_schema::leaf_capnp::{write, write_setup};
 use tokio::sync::oneshot;
 
-use crate::Result;
 use crate::connection::Remote;
 use crate::fragments::{CHECK_INTERVAL, within};
 use crate::io::{blocking, gone};
@@ -16,9 +15,15 @@ use crate::liveness::Liveness;
 use crate::messages::{read_done, read_texts, write_done};
 use crate::query::QueryLimits;
 use crate::query::messages::{read_limits, write_limits};
+use crate::{Failure, FailureKind, Result};
 
 /// An open write operator. Dropping it discards the rows that it has staged. After a failed call, the caller must undo the statement.
 pub trait LeafWrite: Send + Sync {
+    /// Reads slices of a pipeline's source as input of a step. The task and its outcome are messages of `ingest.capnp`.
+    fn ingest(&self, _step: u32, _task: Vec<u8>) -> WriteCall<Vec<u8>> {
+        WriteCall::from(Err(Failure::new(FailureKind::Fatal, "this leaf cannot run pipelines")))
+    }
+
     /// The demand of each auto-increment column, after the inputs have ended.
     fn count_ids(&self) -> WriteCall<Vec<IdCount>>;
 
@@ -44,11 +49,22 @@ impl<T> WriteCall<T> {
     ///
     /// # Errors
     /// Those of the call: a violated constraint, a conflict, cancellation or a lost leaf.
-    pub fn wait(mut self, mut meanwhile: impl FnMut()) -> Result<T> {
+    pub fn wait(self, mut meanwhile: impl FnMut()) -> Result<T> {
+        self.wait_while(|| {
+            meanwhile();
+            Ok(())
+        })
+    }
+
+    /// As [`WriteCall::wait`], but abandons the call when `check` fails.
+    ///
+    /// # Errors
+    /// Those of the call and of `check`.
+    pub fn wait_while(mut self, mut check: impl FnMut() -> Result<()>) -> Result<T> {
         loop {
             match within(CHECK_INTERVAL, |cx| Pin::new(&mut self.0).poll(cx)) {
                 Some(result) => return result.unwrap_or_else(|_| Err(gone())),
-                None => meanwhile(),
+                None => check()?,
             }
         }
     }
@@ -99,6 +115,10 @@ pub struct WriteSetup {
     pub addresses: Vec<String>,
     /// For each partition, a position in `addresses`.
     pub owners: Vec<u32>,
+    /// A partition that gets fewer bytes of a bulk insert logs its rows; 0: the default.
+    pub min_segment_bytes: u32,
+    /// New rows without a shard key go to all leaves, instead of staying on the one that produced them.
+    pub spreads: bool,
 }
 
 /// The effects of a write operator on one leaf.
@@ -126,6 +146,8 @@ impl WriteSetup {
         write_limits(&self.limits, to.reborrow().init_limits());
         to.set_definition(&self.definition);
         to.set_operator(&self.operator);
+        to.set_min_segment_bytes(self.min_segment_bytes);
+        to.set_spreads(self.spreads);
         to.set_addresses(&self.addresses[..])?;
         to.set_owners(&self.owners[..])
     }
@@ -138,6 +160,8 @@ impl WriteSetup {
             operator: from.get_operator()?.to_vec(),
             addresses: read_texts(from.get_addresses()?)?,
             owners: from.get_owners()?.iter().collect(),
+            min_segment_bytes: from.get_min_segment_bytes(),
+            spreads: from.get_spreads(),
         })
     }
 }
@@ -155,6 +179,17 @@ impl RemoteWrite {
 }
 
 impl LeafWrite for RemoteWrite {
+    fn ingest(&self, step: u32, task: Vec<u8>) -> WriteCall<Vec<u8>> {
+        self.start(move |write| async move {
+            let mut request = write.ingest_request();
+            request.get().set_step(step);
+            request.get().set_task(&task);
+            let response = request.send().promise.await?;
+            read_done(response.get()?.get_result()?)?;
+            Ok(response.get()?.get_outcome()?.to_vec())
+        })
+    }
+
     fn count_ids(&self) -> WriteCall<Vec<IdCount>> {
         self.start(|write| async move {
             let response = write.count_ids_request().send().promise.await?;
@@ -231,6 +266,16 @@ impl WriteServer {
 }
 
 impl write::Server for WriteServer {
+    async fn ingest(self: Rc<Self>, params: write::IngestParams, mut results: write::IngestResults) -> capnp::Result<()> {
+        let (step, task) = (params.get()?.get_step(), params.get()?.get_task()?.to_vec());
+        let read = self.call(move |write| write.ingest(step, task)).await;
+        if let Ok(outcome) = &read {
+            results.get().set_outcome(outcome);
+        }
+        write_done(read.map(drop), results.get().init_result());
+        Ok(())
+    }
+
     async fn count_ids(self: Rc<Self>, _: write::CountIdsParams, mut results: write::CountIdsResults) -> capnp::Result<()> {
         let counted = self.call(|write| write.count_ids()).await;
         if let Ok(counts) = &counted {

@@ -20,7 +20,7 @@ use crate::cluster::fragments::{all_or_worst, at, in_parallel, limits};
 use crate::cluster::routing;
 
 /// The operator on the leaf with an address.
-type Open = (String, Arc<dyn LeafWrite>);
+pub(super) type Open = (String, Arc<dyn LeafWrite>);
 
 impl ClusterTransaction {
     /// As [`stoa_engine::Transaction::write_on_leaves`]. The inputs of a blind transaction read committed data.
@@ -43,13 +43,30 @@ impl ClusterTransaction {
             if self.spans_databases(write) { own.pin().map(drop) } else { own.will_read(&leaves) }?;
         }
         let setup = self.write_setup(write, def, cancel)?;
-        let open = in_parallel(&leaves, |address| {
-            Ok((address.clone(), own.leaf(address)?.write(setup.clone()).map_err(|e| at(address, e))?))
-        })?;
+        let open = self.open_write(&leaves, &setup)?;
         for (step, input) in (0..).zip(&write.inputs) {
             let (over, to) = ((self.home.clone(), (!own.blind).then_some(own)), Destination::Write { write: setup.write, step });
             self.shared.feed_write(over, (input, &self.files), cancel, progress, to)?;
         }
+        self.finish_write(def, write, open, session, cancel).map(Some)
+    }
+
+    pub(super) fn open_write(&self, leaves: &[String], setup: &WriteSetup) -> stoa_rpc::Result<Vec<Open>> {
+        in_parallel(leaves, |address| {
+            Ok((address.clone(), self.participants.leaf(address)?.write(setup.clone()).map_err(|e| at(address, e))?))
+        })
+    }
+
+    /// Applies an operator whose inputs have ended.
+    pub(super) fn finish_write(
+        &mut self,
+        def: &TableDef,
+        write: &DistributedWrite,
+        open: Vec<Open>,
+        session: &mut dyn WriteSession,
+        cancel: &CancelToken,
+    ) -> Result<WriteCounts> {
+        let own = &self.participants;
         if write.operator.needs_ids() {
             assign_ids(id_columns(def).count() + write.operator.nextval.len(), &open, session, cancel)?;
         }
@@ -61,7 +78,7 @@ impl ClusterTransaction {
             _ => {}
         }
         let (mut counts, mut ids) = (WriteCounts::default(), vec![]);
-        for (address, written) in leaves.iter().zip(written?) {
+        for ((address, _), written) in open.iter().zip(written?) {
             let Written { ordinals, proposed, inserted, updated, removed, unchanged, insert_id } = written;
             ids.extend(insert_id);
             self.touch(ordinals.into_iter().map(|ordinal| (address.clone(), ordinal)));
@@ -72,7 +89,7 @@ impl ClusterTransaction {
         if !write.operator.returned.is_empty() {
             fetch_returned(open, session, cancel)?;
         }
-        Ok(Some(counts))
+        Ok(counts)
     }
 
     /// Whether all partitions that a write needs are online.
@@ -85,7 +102,7 @@ impl ClusterTransaction {
     }
 
     /// The leaves that produce or store rows, in the order of their partitions. `None` if a partition is offline.
-    fn leaves_of(&self, write: &DistributedWrite) -> Option<Vec<String>> {
+    pub(super) fn leaves_of(&self, write: &DistributedWrite) -> Option<Vec<String>> {
         let mut target = self.participants.database.clone();
         let mut sources = BTreeMap::new();
         if self.spans_databases(write) {
@@ -104,7 +121,7 @@ impl ClusterTransaction {
         Some(leaves.into_iter().map(|(address, _)| address).collect())
     }
 
-    fn write_setup(&self, write: &DistributedWrite, def: &TableDef, cancel: &CancelToken) -> Result<WriteSetup> {
+    pub(super) fn write_setup(&self, write: &DistributedWrite, def: &TableDef, cancel: &CancelToken) -> Result<WriteSetup> {
         let addresses: Vec<String> = self.database().serving().into_iter().cloned().collect();
         // No row goes to an offline partition, and a leaf refuses those of partitions that it does not have.
         let owner =
@@ -116,6 +133,8 @@ impl ClusterTransaction {
             operator: encode_write(&write.operator).map_err(|e| stoa_exec::Error::User(e.to_string()))?,
             owners: self.database().masters.iter().map(owner).collect(),
             addresses,
+            min_segment_bytes: 0,
+            spreads: false,
         })
     }
 
@@ -142,7 +161,7 @@ fn is_in_doubt(failure: &Failure) -> bool {
 }
 
 /// Starts a call on each leaf, by its position, and waits for all of them. Passes a cancellation on to the leaves meanwhile.
-fn call_all<T>(
+pub(super) fn call_all<T>(
     open: &[Open],
     cancel: &CancelToken,
     mut start: impl FnMut(usize, &dyn LeafWrite) -> WriteCall<T>,

@@ -30,6 +30,28 @@ pub trait WriteSession {
     fn take_returned(&mut self, rows: &RecordBatch) -> Result<()>;
 }
 
+/// A batch of a pipeline, divided among the leaves.
+pub struct LeafBatch<'a> {
+    /// The write operator, without inputs.
+    pub write: &'a DistributedWrite,
+    /// The shares, in the order of their slices.
+    pub shares: Vec<LeafShare>,
+    /// The shares are uneven, so rows without a shard key must not stay on the leaf that reads them.
+    pub spreads: bool,
+    /// Takes the encoded outcome of each share in turn, before any row is applied. False abandons the batch.
+    pub accept: &'a mut dyn FnMut(&[u8]) -> bool,
+}
+
+/// Consecutive slices of a batch that one leaf reads.
+pub struct LeafShare {
+    /// The position of the leaf among [`Transaction::master_leaves`], in the order of their addresses.
+    pub leaf: usize,
+    /// The step of the operator that takes the rows. A partition applies its steps in order.
+    pub step: u32,
+    /// The encoded task, which contains credentials.
+    pub task: Vec<u8>,
+}
+
 /// Statements that change rows, which others see together or not at all. Dropped before [`Transaction::commit`], nothing has happened.
 pub trait Transaction: Send {
     /// Resolves unqualified names in another database from now on.
@@ -154,6 +176,24 @@ pub trait Transaction: Send {
         _session: &mut dyn WriteSession,
         _cancel: &CancelToken,
         _progress: &Progress,
+    ) -> Result<Option<WriteCounts>> {
+        Ok(None)
+    }
+
+    /// The number of leaves that store its database; 0 outside a cluster, or if a partition is offline.
+    fn master_leaves(&self) -> usize {
+        0
+    }
+
+    /// Has the leaves read and write a batch of a pipeline. `None` if it was abandoned or cannot run there, and nothing has changed.
+    ///
+    /// # Errors
+    /// As [`Transaction::write_on_leaves`].
+    fn ingest_on_leaves(
+        &mut self,
+        _batch: LeafBatch<'_>,
+        _session: &mut dyn WriteSession,
+        _cancel: &CancelToken,
     ) -> Result<Option<WriteCounts>> {
         Ok(None)
     }
