@@ -14,7 +14,7 @@ use arrow::error::ArrowError;
 type Result<T> = std::result::Result<T, String>;
 
 /// Casts a column to any other type. `Err` describes the value that does not fit, or why none can.
-pub(super) fn cast(array: &ArrayRef, ty: &DataType) -> Result<ArrayRef> {
+pub fn cast(array: &ArrayRef, ty: &DataType) -> Result<ArrayRef> {
     let from = array.data_type();
     if from == ty {
         return check_digits(array).map(|()| Arc::clone(array));

@@ -68,7 +68,7 @@ impl Stored {
     }
 
     /// The values as the writer of the table can cast them to the column's type, or the first row that it cannot have.
-    fn converted(&self, array: &ArrayRef, column: &Column, zone: Zone) -> Result<ArrayRef, TypeMismatch> {
+    pub fn converted(&self, array: &ArrayRef, column: &Column, zone: Zone) -> Result<ArrayRef, TypeMismatch> {
         let is_text = column.ty == ArrowType::Utf8View;
         let broken = |error: ArrowError| TypeMismatch { row: 0, what: error.to_string(), cause: Cause::Other };
         match array.data_type() {

@@ -179,6 +179,28 @@ fn content(input: Box<dyn Read + Send>, path: &Path, options: &Options, stored: 
     Ok(if json { Input::Json(text) } else { Input::Text(text) })
 }
 
+/// A stream that is known to be text: decompressed, in UTF-8 and without a byte order mark. UTF-8 input is not validated.
+///
+/// # Errors
+/// If it cannot be read, or has a known binary format.
+pub fn text_stream(input: Box<dyn Read + Send>, options: &Options) -> io::Result<Box<dyn Read + Send>> {
+    let Decompressed { mut magic, rest, .. } = decompress(input, &options.cancel)?;
+    let binary: [(&[u8], &str); 3] =
+        [(b"PAR1", "a Parquet file"), (workbook::MAGIC, "a ZIP archive"), (arrow_file::MAGIC, "an Arrow file")];
+    if let Some((_, what)) = OTHERS.iter().chain(&binary).find(|(begin, _)| magic.starts_with(begin) && magic.contains(&0)) {
+        let what = what.split_once(':').map_or(*what, |(format, _advice)| format);
+        return Err(io::Error::new(io::ErrorKind::InvalidData, format!("expected text, but this is {what}")));
+    }
+    let detected = wide(&magic).filter(|_| !options.mysql_fields || Encoding::for_bom(&magic).is_some());
+    if let Some(encoding) = options.encoding.or(detected).filter(|encoding| *encoding != UTF_8) {
+        return Ok(Box::new(Decoded::new(Cursor::new(magic).chain(rest), encoding)));
+    }
+    if magic.starts_with(b"\xef\xbb\xbf") {
+        magic.drain(..3);
+    }
+    Ok(Box::new(Cursor::new(magic).chain(rest)))
+}
+
 /// A file without its layers of compression.
 struct Decompressed {
     /// The first bytes.

@@ -8,6 +8,8 @@ mod arrays;
 mod arrow_file;
 mod arrow_messages;
 mod cancel;
+#[doc(hidden)]
+pub mod decode;
 mod delimited;
 mod error;
 mod evidence;

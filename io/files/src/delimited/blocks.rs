@@ -72,7 +72,7 @@ impl Cutter {
 }
 
 /// Where the last record of a text probably ends; all of it if there is no such place.
-fn end_of_records(text: &[u8], quote: Option<u8>, newline: u8) -> usize {
+pub fn end_of_records(text: &[u8], quote: Option<u8>, newline: u8) -> usize {
     let end = match quote {
         None => memrchr(newline, text),
         Some(quote) => {

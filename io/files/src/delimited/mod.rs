@@ -19,7 +19,9 @@ use std::path::{Path, PathBuf};
 use stoa_functions::Zone;
 use stoa_plan::DataType;
 
-use self::records::{MAX_FIELDS, Splitter, Syntax, is_blank};
+pub use self::blocks::end_of_records;
+use self::records::MAX_FIELDS;
+pub use self::records::{Field, Flaw, Kind, Records, Splitter, Syntax, is_blank, line_end};
 pub use self::types::Note;
 use crate::input::Text;
 use crate::many::Found;
@@ -30,7 +32,7 @@ use crate::{Error, Options, Sink, Table, evidence, pasted};
 
 pub(crate) use self::blocks::{Cutter, Used, read};
 pub(crate) use self::dialect::{Dialect, extension};
-pub(crate) use self::records::{Field, Flaw, Kind, MAX_COLUMNS, Records};
+pub(crate) use self::records::MAX_COLUMNS;
 pub(crate) use self::rows::Layout;
 pub(crate) use self::types::{Sample, Types};
 

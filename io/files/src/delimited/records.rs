@@ -10,7 +10,7 @@ pub(super) const MAX_FIELDS: usize = 1 << 22;
 
 /// How fields are separated.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Syntax {
+pub struct Syntax {
     /// Between two fields.
     pub delimiter: u8,
     /// Encloses a field that contains delimiters, line breaks or quotes, which are written twice there. None: quotes are text.
@@ -69,7 +69,7 @@ impl Syntax {
 
 /// What a field is beside its text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub enum Kind {
     /// Without quotes.
     Plain,
     /// In quotes.
@@ -80,17 +80,21 @@ pub(crate) enum Kind {
 
 /// What is wrong with a record.
 #[derive(Debug)]
-pub(crate) struct Flaw {
+pub struct Flaw {
     /// Where it begins.
     pub line: u64,
+    /// The reason.
     pub what: String,
 }
 
 /// Where the text of a field is.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Field {
+pub struct Field {
+    /// Its first byte.
     pub start: u32,
+    /// The byte after its last one.
     pub end: u32,
+    /// Whether it is quoted or NULL.
     pub kind: Kind,
     /// In [`Records::unescaped`].
     pub unescaped: bool,
@@ -98,11 +102,12 @@ pub(crate) struct Field {
 
 /// Records, all of the same width once they are accepted.
 #[derive(Debug, Default)]
-pub(crate) struct Records {
+pub struct Records {
     /// The records as they are in the file, one after the other.
     pub raw: Vec<u8>,
     /// Texts of fields that are others than those in the file.
     pub unescaped: Vec<u8>,
+    /// The fields of all records, in order.
     pub fields: Vec<Field>,
     /// Where each record begins: its line, and its place in `raw`.
     lines: Vec<u64>,
@@ -174,7 +179,9 @@ impl Records {
     pub fn drop_record(&mut self, first: usize) {
         self.fields.truncate(first);
         self.lines.pop();
-        self.starts.pop();
+        if let Some(start) = self.starts.pop() {
+            self.raw.truncate(start as usize);
+        }
     }
 
     /// Keeps the first records only.
@@ -200,7 +207,7 @@ impl Records {
 }
 
 /// Splits a text, or a part of one that begins with a record.
-pub(crate) struct Splitter<'a> {
+pub struct Splitter<'a> {
     text: &'a [u8],
     syntax: &'a Syntax,
     special: [bool; 256],
@@ -223,6 +230,11 @@ impl<'a> Splitter<'a> {
     /// Where what is not split yet begins.
     pub fn at(&self) -> usize {
         self.at
+    }
+
+    /// Continues with the record at an offset, which is on `line`.
+    pub fn seek(&mut self, at: usize, line: u64) {
+        (self.at, self.line) = (at, line);
     }
 
     /// What was split since a place.
@@ -276,12 +288,12 @@ impl<'a> Splitter<'a> {
 }
 
 /// Whether a text has nothing but blanks, and what DOS and a loss of power leave at the end of a file.
-pub(super) fn is_blank(text: &[u8]) -> bool {
+pub fn is_blank(text: &[u8]) -> bool {
     text.iter().all(|byte| byte.is_ascii_whitespace() || matches!(byte, 0 | 0x1a))
 }
 
 /// The length of the first line of a text with its end; `None` if that is not known yet, or nothing is there.
-pub(crate) fn line_end(text: &[u8], over: bool) -> Option<usize> {
+pub fn line_end(text: &[u8], over: bool) -> Option<usize> {
     match memchr::memchr2(b'\n', b'\r', text) {
         Some(at) if text[at] == b'\r' => match text.get(at + 1) {
             Some(b'\n') => Some(at + 2),

@@ -16,6 +16,7 @@ use crate::names::unique;
 use crate::table::Known;
 use crate::{Error, Options, Result, Sink, Table, evidence};
 
+pub use self::objects::compact;
 pub(crate) use self::objects::{Keys, Objects};
 pub(crate) use self::shape::JsonShape;
 

@@ -339,7 +339,7 @@ fn unescaped_text(text: &[u8]) -> Parsed<String> {
 }
 
 /// Adds JSON without the blanks between its parts.
-fn compact(text: &[u8], out: &mut Vec<u8>) {
+pub fn compact(text: &[u8], out: &mut Vec<u8>) {
     let (mut quoted, mut escaped) = (false, false);
     for byte in text {
         if quoted || !byte.is_ascii_whitespace() {

@@ -118,7 +118,11 @@ pub(crate) struct Part {
 
 impl File {
     pub fn open(path: &Path, cancel: &Cancel) -> Result<File> {
-        let bytes = Bytes::open(path, cancel).map_err(Error::file(path))?;
+        File::of_bytes(path, Bytes::open(path, cancel).map_err(Error::file(path))?)
+    }
+
+    /// Reads the footer of a file that is already open.
+    pub fn of_bytes(path: &Path, bytes: Bytes) -> Result<File> {
         let (footer, is_cached) =
             catch_panic(path, || Footer::read(path, &bytes).map_err(|e| Error::content(path, e.to_string())))?;
         let (path, metadata, stored) = (path.to_owned(), footer.metadata.clone(), footer.stored.clone());

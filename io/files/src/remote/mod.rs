@@ -117,8 +117,11 @@ impl Bytes {
         if !is_address(path) {
             return Ok(Bytes::Local(Arc::new(File::open(path)?)));
         }
-        let file = store()?.open(&path.to_string_lossy(), cancel)?;
-        Ok(Bytes::Remote(Arc::new(Blocks::new(file))))
+        store()?.open(&path.to_string_lossy(), cancel).map(Bytes::remote)
+    }
+
+    pub fn remote(file: Arc<dyn RemoteFile>) -> Bytes {
+        Bytes::Remote(Arc::new(Blocks::new(file)))
     }
 
     /// Fills a buffer from an offset, without moving the position of the file.

@@ -35,6 +35,8 @@ use crate::mysql_times::{is_zero_date, long_time};
 const DATE: usize = 10;
 /// Characters of a value that a message shows.
 const SHOWN: usize = 60;
+/// Ends the message about a date in another format.
+pub(crate) const DATE_FORMAT_HINT: &str = ": use --date-format to set the order of day and month";
 
 /// A value that its column does not take.
 #[derive(Debug)]
@@ -139,9 +141,7 @@ impl<'a, C: Column<'a>> Texts<C> {
         let way_out = match &column.ty {
             DataType::Binary => ": binary values must be hexadecimal",
             _ if self.inferred => ", the type inferred from the first rows",
-            DataType::Date32 | DataType::Timestamp(..) if !dates::orders(text).orders.is_empty() => {
-                ": use --date-format to set the order of day and month"
-            }
+            DataType::Date32 | DataType::Timestamp(..) if !dates::orders(text).orders.is_empty() => DATE_FORMAT_HINT,
             _ => "",
         };
         let what = format!("'{shown}{more}' is not a valid {}{way_out}", column.sql_type);
