@@ -99,7 +99,10 @@ impl Transaction {
                 Err(Error::Known(Cause::RowChanged, _)) if began.elapsed() < timeout.max(CLAIM_TIMEOUT) => {
                     std::thread::sleep(RETRY_INTERVAL);
                 }
-                Err(Error::Conflict(_)) if began.elapsed() < timeout => std::thread::sleep(RETRY_INTERVAL),
+                Err(Error::Conflict(_)) if began.elapsed() < timeout => {
+                    self.check_committed_conflicts()?;
+                    std::thread::sleep(RETRY_INTERVAL);
+                }
                 done => return done,
             }
         }

@@ -223,6 +223,13 @@ impl Transaction {
         changed.spill(&self.database, largest(changed).1)
     }
 
+    /// Fails if it has lost against a transaction that is committed, so that waiting cannot help.
+    pub(super) fn check_committed_conflicts(&self) -> Result<()> {
+        let catalog = self.database.catalog();
+        let forwards = self.database.head.lock().forwards.clone();
+        self.pending().try_for_each(|(_, changed)| changed.validate(&catalog, &forwards).map(drop))
+    }
+
     /// Rebases large changes on the published state, so that only the commits after it are checked under the commit lock.
     pub(super) fn validate_early(&mut self) -> Result<()> {
         for changed in self.changed.values_mut().filter(|changed| changed.is_large() && !changed.table.def.is_temporary()) {
