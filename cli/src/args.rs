@@ -16,6 +16,8 @@ mod nodes;
 mod serve;
 #[cfg(feature = "cluster")]
 mod sessions;
+#[cfg(feature = "cluster")]
+mod sources;
 mod ttl;
 
 use std::ffi::OsString;
@@ -37,6 +39,8 @@ pub use nodes::{AdminArgs, ClusterCommand, CoordinatorArgs, LeafArgs, LogFormat,
 pub use serve::ServeArgs;
 #[cfg(feature = "cluster")]
 pub use sessions::SessionArgs;
+#[cfg(feature = "cluster")]
+pub use sources::SourceArgs;
 pub use ttl::TtlArgs;
 
 /// Stoa, a distributed SQL engine for analytics.

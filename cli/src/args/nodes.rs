@@ -104,6 +104,9 @@ pub struct LeafArgs {
     /// Directory that file queries may read, under the same path as on the coordinators; can be repeated
     #[arg(long, value_name = "DIR", env = "STOA_FILES", value_delimiter = ',')]
     pub files: Vec<PathBuf>,
+    /// Sources of pipelines.
+    #[command(flatten)]
+    pub sources: super::SourceArgs,
 }
 
 /// What is logged.
@@ -155,6 +158,9 @@ pub struct CoordinatorArgs {
     /// Directory (read and write) or URL prefix (read only) open to users with the FILE privilege; can be repeated
     #[arg(long, value_name = "DIR", env = "STOA_FILES", value_delimiter = ',')]
     pub files: Vec<PathBuf>,
+    /// Sources of pipelines.
+    #[command(flatten)]
+    pub sources: super::SourceArgs,
     /// Address for MySQL clients; uses the same users, limits and certificates as --listen
     #[arg(long, value_name = "HOST:PORT", env = "STOA_MYSQL_LISTEN")]
     pub mysql_listen: Option<String>,
@@ -215,6 +221,9 @@ pub enum ClusterCommand {
         /// Directory (read and write) or URL prefix (read only) that SQL may access on all nodes; can be repeated
         #[arg(long, value_name = "DIR", env = "STOA_FILES", value_delimiter = ',')]
         files: Vec<PathBuf>,
+        /// Sources of pipelines.
+        #[command(flatten)]
+        sources: super::SourceArgs,
     },
     /// Stop all nodes of a local cluster
     Stop {

@@ -25,6 +25,9 @@ pub struct ServeArgs {
     /// Directory (read and write) or URL prefix (read only) that SQL may access; also restricts backup locations; can be repeated
     #[arg(long, value_name = "DIR", env = "STOA_FILES", value_delimiter = ',')]
     pub files: Vec<PathBuf>,
+    /// Sources of pipelines.
+    #[command(flatten)]
+    pub sources: super::SourceArgs,
     /// Minimum level of messages logged to standard error
     #[arg(long, value_enum, env = "STOA_LOG_LEVEL", default_value_t = LogLevel::Info)]
     pub log_level: LogLevel,

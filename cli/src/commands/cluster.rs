@@ -1,6 +1,6 @@
 //! `stoa cluster`: a cluster on this machine, a process a node.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io::{Read, Write as _};
 use std::net::TcpStream;
@@ -16,7 +16,7 @@ use super::certificates::Certificates;
 use super::console::CONSOLE_LINE;
 use super::flight::FLIGHT_LINE;
 use super::node::MYSQL_LINE;
-use crate::args::ClusterCommand;
+use crate::args::{ClusterCommand, SourceArgs};
 use crate::output::{self, text_table};
 use crate::{Error, Result};
 
@@ -69,13 +69,13 @@ impl Node {
 /// If a node does not start or does not end.
 pub fn run(command: &ClusterCommand) -> Result<()> {
     match command {
-        ClusterCommand::Start { dir, coordinators, leaves, tls, threads, files } => {
+        ClusterCommand::Start { dir, coordinators, leaves, tls, threads, files, sources } => {
             fs::create_dir_all(dir).map_err(Error::file(dir))?;
             let folder = resolved(dir)?;
             if *tls && !Record::path(&folder).exists() {
                 Certificates::make(&folder)?;
             }
-            let (record, has_users) = start(&folder, (*coordinators, *leaves), *threads, files)?;
+            let (record, has_users) = start(&folder, (*coordinators, *leaves), *threads, &access_arguments(files, sources)?)?;
             writeln!(std::io::stdout(), "{} runs in {}; {}", record.describe(), dir.display(), record.entry(&folder, has_users))?;
             Ok(())
         }
@@ -179,8 +179,20 @@ impl Record {
     }
 }
 
-/// Starts what does not run; whether the cluster has users. `files`: folders whose files statements may use.
-fn start(dir: &Path, (coordinators, leaves): (u32, u32), threads: Option<usize>, files: &[PathBuf]) -> Result<(Record, bool)> {
+/// The arguments that give a node its allowed folders and pipeline sources.
+fn access_arguments(files: &[PathBuf], sources: &SourceArgs) -> Result<Vec<OsString>> {
+    let mut arguments: Vec<OsString> =
+        sources.allowed().iter().map(|source| format!("--pipeline-sources={source}").into()).collect();
+    for folder in files {
+        let is_address = stoa_files::is_address(folder);
+        let folder = if is_address { folder.clone() } else { std::path::absolute(folder).map_err(Error::file(folder))? };
+        arguments.extend(["--files".into(), folder.into_os_string()]);
+    }
+    Ok(arguments)
+}
+
+/// Starts what does not run; whether the cluster has users. `access`: arguments for all nodes.
+fn start(dir: &Path, (coordinators, leaves): (u32, u32), threads: Option<usize>, access: &[OsString]) -> Result<(Record, bool)> {
     let new = !Record::path(dir).exists();
     let mut record = if new { Record::new(coordinators, leaves)? } else { Record::load(dir)? };
     let count = record.leaves().count();
@@ -188,7 +200,7 @@ fn start(dir: &Path, (coordinators, leaves): (u32, u32), threads: Option<usize>,
     let threads = threads.unwrap_or_else(|| cores.div_ceil(count.max(1))).max(1);
     for at in 0..record.nodes.len() {
         if !running(dir, &record.nodes[at]) {
-            let started = start_node(dir, &record.nodes[at], &record.secret, threads, files);
+            let started = start_node(dir, &record.nodes[at], &record.secret, threads, access);
             record.nodes[at] = started?;
             record.store(dir)?;
         }
@@ -211,7 +223,7 @@ fn run_statement(client: &Client, sql: &str) -> Result<()> {
 }
 
 /// Starts a node and waits until it listens.
-fn start_node(dir: &Path, node: &Node, secret: &str, threads: usize, files: &[PathBuf]) -> Result<Node> {
+fn start_node(dir: &Path, node: &Node, secret: &str, threads: usize, access: &[OsString]) -> Result<Node> {
     let program = std::env::current_exe()?;
     let log_path = dir.join(format!("{}.log", node.name));
     let log = File::create(&log_path).map_err(Error::file(&log_path))?;
@@ -219,11 +231,7 @@ fn start_node(dir: &Path, node: &Node, secret: &str, threads: usize, files: &[Pa
     let mut command = Command::new(program);
     command.arg(if node.is_coordinator() { "coordinator" } else { "leaf" });
     command.arg("--data").arg(dir.join(&node.name)).arg("--listen").arg(node.address.as_deref().unwrap_or("127.0.0.1:0"));
-    for folder in files {
-        let is_address = stoa_files::is_address(folder);
-        let folder = if is_address { folder.clone() } else { std::path::absolute(folder).map_err(Error::file(folder))? };
-        command.arg("--files").arg(folder);
-    }
+    command.args(access);
     if node.is_coordinator() {
         command.arg("--mysql-listen").arg(node.mysql.as_deref().unwrap_or("127.0.0.1:0"));
         let console = node.console.as_deref().and_then(|url| url.split('/').nth(2));

@@ -140,7 +140,7 @@ pub fn leaf(args: &LeafArgs) -> Result<()> {
     // Rows to other leaves have an I/O thread of their own, which calls to this leaf do not delay.
     let peers = LeafPool::new(Io::start("stoa-peers")?, security.clone()).with_silence(args.node.leaf_silence());
     let copies = LeafPool::new(Io::start("stoa-copies")?, security.clone()).with_silence(args.node.leaf_silence());
-    let leaf = Arc::new(Leaf::open(&args.node.data, setup, peers, copies)?);
+    let leaf = Arc::new(Leaf::open(&args.node.data, setup, peers, copies)?.with_pipeline_sources(args.sources.allowed()));
     let _scrubbed = scrubbing::start(&args.scrub, leaf.clone(), leaf.integrity())?;
     let admission = leaf.admission().clone();
     args.node.limit_temporary(admission.memory());
@@ -232,6 +232,7 @@ fn shared(
             ClusterAdmin::new(membership.clone(), leaves.clone(), processes.clone())
                 .with_drop_retention(args.drop_retention)
                 .with_ttl(args.ttl.into())
+                .with_pipeline_sources(args.sources.allowed())
                 .with_session_defaults(args.sessions.defaults()),
         ),
         leaves,

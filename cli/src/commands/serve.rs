@@ -76,5 +76,6 @@ pub fn run(args: &ServeArgs) -> Result<()> {
 fn with_limits(store: Embedded, args: &ServeArgs) -> Embedded {
     let queue_timeout = Duration::from_secs_f64(args.queue_timeout);
     let queries = AdmissionLimits { running: args.queries, waiting: args.queue, queue_timeout };
+    let store = store.with_source_access(stoa_engine::SourceAccess::only(args.files.clone().into(), args.sources.allowed()));
     store.with_admission(queries, args.query_memory.unwrap_or(usize::MAX)).with_session_defaults(args.sessions.defaults())
 }

@@ -168,6 +168,13 @@ impl Leaf {
         })
     }
 
+    /// Sets the remote sources that pipelines may read. By default none are allowed.
+    #[must_use]
+    pub fn with_pipeline_sources(self, sources: Arc<[stoa_ingest::source::AllowedSource]>) -> Leaf {
+        *self.runner.pipeline_sources.lock() = sources;
+        self
+    }
+
     /// Tells the leaf where it listens. If the address is new, the leaf announces it to the coordinators that it remembers.
     ///
     /// # Errors

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use stoa_exec::scheduler::Workers;
 use stoa_exec::{Admission, CancelToken, MemoryBudget, Parameters, PoolLimits, QueryContext, SmallQuery, TemporarySpace};
+use stoa_ingest::source::{AllowedSource, SourceAccess};
 use stoa_plan::codec::decode;
 use stoa_rpc::ipc::small_chunk;
 use stoa_rpc::leaf::{Delivery, LeafQuery, QueryLimits, QuerySetup, WriteSetup};
@@ -36,6 +37,7 @@ pub(crate) struct Runner {
     pub changes_reference: AtomicBool,
     /// Calls that are waiting for a lock.
     pub lock_waiters: AtomicUsize,
+    pub pipeline_sources: Mutex<Arc<[AllowedSource]>>,
 }
 
 impl Runner {
@@ -58,6 +60,7 @@ impl Runner {
             transactions,
             changes_reference,
             lock_waiters: AtomicUsize::new(0),
+            pipeline_sources: Mutex::default(),
         })
     }
 
@@ -147,6 +150,11 @@ impl Runner {
     /// Folders whose files queries may read.
     pub fn files(&self) -> &[PathBuf] {
         &self.setup.files
+    }
+
+    /// The sources that pipelines may read on this leaf.
+    pub fn source_access(&self) -> SourceAccess {
+        SourceAccess::only(self.setup.files.clone(), self.pipeline_sources.lock().clone())
     }
 
     pub fn cancel_all(&self) {

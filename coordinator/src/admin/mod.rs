@@ -60,6 +60,7 @@ pub struct ClusterAdmin {
     /// How long dropped tables and databases are kept.
     pub(crate) drop_retention: Duration,
     pub(crate) session_defaults: SessionDefaults,
+    pub(crate) pipeline_sources: Arc<[stoa_engine::AllowedSource]>,
     pub(crate) ttl: stoa_engine::TtlOptions,
     supervision: Supervision,
     /// What leaves have reported while this coordinator led.
@@ -98,6 +99,7 @@ impl ClusterAdmin {
             partitions_per_leaf: cores,
             drop_retention: stoa_engine::DEFAULT_DROP_RETENTION,
             session_defaults: SessionDefaults::default(),
+            pipeline_sources: Arc::default(),
             ttl: stoa_engine::TtlOptions::default(),
             supervision: Supervision::default(),
             watermarks: Mutex::default(),
@@ -125,6 +127,12 @@ impl ClusterAdmin {
     #[must_use]
     pub fn with_session_defaults(self, session_defaults: SessionDefaults) -> ClusterAdmin {
         ClusterAdmin { session_defaults, ..self }
+    }
+
+    /// Sets the remote sources that pipelines may read. By default none are allowed.
+    #[must_use]
+    pub fn with_pipeline_sources(self, pipeline_sources: Arc<[stoa_engine::AllowedSource]>) -> ClusterAdmin {
+        ClusterAdmin { pipeline_sources, ..self }
     }
 
     /// Sets how this coordinator expires rows while it leads.

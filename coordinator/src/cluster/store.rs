@@ -421,6 +421,10 @@ impl Store for Cluster {
         self.shared.admin.catalog()
     }
 
+    fn source_access(&self) -> stoa_engine::SourceAccess {
+        stoa_engine::SourceAccess::only(self.shared.files.clone(), self.shared.admin.pipeline_sources.clone())
+    }
+
     fn session_defaults(&self) -> SessionDefaults {
         let is_client = self.user != crate::access::CLUSTER && !self.principal.is_forwarded();
         if is_client { self.shared.admin.session_defaults.clone() } else { SessionDefaults::default() }

@@ -8,7 +8,7 @@ use std::path::{Path as File, PathBuf};
 use std::time::Duration;
 
 use object_store::ClientOptions;
-use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredentialProvider};
 
 /// How long a request may go without an answer, or an answer without a further byte.
 const SILENCE: Duration = Duration::from_secs(120);
@@ -34,11 +34,40 @@ struct Keys {
     token: Option<String>,
 }
 
+/// Where the credentials of this process are.
+enum Found {
+    Nothing,
+    /// In the variables, or with a role that `object_store` assumes.
+    Environment,
+    File(Keys),
+}
+
 /// The store of a bucket's URL, as the environment describes the access to it.
 pub(crate) fn open(url: &url::Url) -> Result<AmazonS3, String> {
     let (variables, home) = (variables(std::env::vars_os()), std::env::home_dir());
     let keys = credentials(&variables, home.as_deref(), &|file| std::fs::read_to_string(file))?;
     builder(url, variables, keys).build().map_err(|e| e.to_string())
+}
+
+/// The settings in the environment, such as the endpoint and the region.
+pub(crate) fn settings(url: &url::Url) -> AmazonS3Builder {
+    builder(url, variables(std::env::vars_os()), None)
+}
+
+/// The credentials of this process, if it has any.
+pub(crate) fn provider(url: &url::Url) -> Result<Option<AwsCredentialProvider>, String> {
+    let (variables, home) = (variables(std::env::vars_os()), std::env::home_dir());
+    let keys = match find_credentials(&variables, home.as_deref(), &|file| std::fs::read_to_string(file))? {
+        Found::Nothing => return Ok(None),
+        Found::Environment => None,
+        Found::File(keys) => Some(keys),
+    };
+    Ok(Some(builder(url, variables, keys).build().map_err(|e| e.to_string())?.credentials().clone()))
+}
+
+/// The value of a boolean variable.
+pub(crate) fn is_true(value: &str) -> bool {
+    matches!(&*value.to_ascii_lowercase(), "true" | "1" | "on")
 }
 
 fn builder(url: &url::Url, variables: Variables, keys: Option<Keys>) -> AmazonS3Builder {
@@ -69,14 +98,25 @@ fn credentials(
     home: Option<&File>,
     read: &dyn Fn(&File) -> std::io::Result<String>,
 ) -> Result<Option<Keys>, String> {
+    match find_credentials(variables, home, read)? {
+        Found::Nothing => Err(format!("no credentials: {WAYS}")),
+        Found::Environment => Ok(None),
+        Found::File(keys) => Ok(Some(keys)),
+    }
+}
+
+fn find_credentials(
+    variables: &Variables,
+    home: Option<&File>,
+    read: &dyn Fn(&File) -> std::io::Result<String>,
+) -> Result<Found, String> {
     let set = |name: &str| variables.contains_key(name);
-    let is_true =
-        |name: &str| variables.get(name).is_some_and(|value| matches!(&*value.to_ascii_lowercase(), "true" | "1" | "on"));
+    let is_true = |name: &str| variables.get(name).is_some_and(|value| is_true(value));
     if is_true("AWS_SKIP_SIGNATURE") {
-        return Ok(None);
+        return Ok(Found::Environment);
     }
     match (set("AWS_ACCESS_KEY_ID"), set("AWS_SECRET_ACCESS_KEY")) {
-        (true, true) => return Ok(None),
+        (true, true) => return Ok(Found::Environment),
         (true, false) => return Err("AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not".into()),
         (false, true) => return Err("AWS_SECRET_ACCESS_KEY is set, but AWS_ACCESS_KEY_ID is not".into()),
         (false, false) => {}
@@ -86,7 +126,7 @@ fn credentials(
     let file = variables.get("AWS_SHARED_CREDENTIALS_FILE").map(PathBuf::from);
     if let Some(file) = file.or_else(|| Some(home?.join(".aws").join("credentials"))) {
         match read(&file).map_err(|e| e.to_string()).and_then(|text| profile_keys(&text, profile)) {
-            Ok(keys) => return Ok(Some(keys)),
+            Ok(keys) => return Ok(Found::File(keys)),
             Err(why) if named => return Err(format!("{}: {why}", file.display())),
             Err(_) => {}
         }
@@ -99,8 +139,8 @@ fn credentials(
     ];
     let has_role = || !is_true("AWS_EC2_METADATA_DISABLED") && is_ec2(read);
     match others.iter().any(|names| names.iter().all(|name| set(name))) || has_role() {
-        true => Ok(None),
-        false => Err(format!("no credentials: {WAYS}")),
+        true => Ok(Found::Environment),
+        false => Ok(Found::Nothing),
     }
 }
 

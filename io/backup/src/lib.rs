@@ -34,7 +34,7 @@ use stoa_columnstore::{BackupFile, BackupSource, Database, FetchFile};
 use stoa_error::{Failure, FailureKind};
 
 pub use check::Damage;
-pub use remote::{RemoteFile, list as list_files, list_cancellable as list_files_cancellable};
+pub use remote::{RemoteFile, bucket, list as list_files, list_cancellable as list_files_cancellable};
 pub use remove::Removed;
 
 /// The file that makes a backup of a data directory whole.

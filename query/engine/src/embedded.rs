@@ -28,8 +28,8 @@ use crate::resource_pools::{PoolFile, show_resource_pools};
 use crate::session::{PlanBasis, Plans, Sequences, repair_interrupted_ddl};
 use crate::ttl::TtlThread;
 use crate::{
-    Error, FileTables, History, NodeRows, Outcome, Result, Rows, SessionDefaults, Store, TableCheck, TableLocks, Transaction,
-    admin, information_schema,
+    Error, FileTables, History, NodeRows, Outcome, Result, Rows, SessionDefaults, SourceAccess, Store, TableCheck, TableLocks,
+    Transaction, admin, information_schema,
 };
 pub use tables::OneTable;
 use tables::{Committed, WithFiles};
@@ -47,6 +47,7 @@ pub struct Embedded {
     table_locks: Arc<TableLocks>,
     pools: Arc<PoolFile>,
     session_defaults: SessionDefaults,
+    source_access: SourceAccess,
     pub(crate) names: Names,
     pub(crate) drop_retention: Duration,
     _expiry: Option<Arc<ExpiryThread>>,
@@ -92,6 +93,7 @@ impl Embedded {
             table_locks: Arc::default(),
             pools,
             session_defaults,
+            source_access: SourceAccess::all(),
             names,
             drop_retention,
             _expiry: None,
@@ -129,6 +131,12 @@ impl Embedded {
     #[must_use]
     pub fn with_session_defaults(self, session_defaults: SessionDefaults) -> Embedded {
         Embedded { session_defaults, ..self }
+    }
+
+    /// Restricts the sources of pipelines. By default all are allowed.
+    #[must_use]
+    pub fn with_source_access(self, source_access: SourceAccess) -> Embedded {
+        Embedded { source_access, ..self }
     }
 
     fn on(&self, database: &str) -> Embedded {
@@ -407,6 +415,10 @@ impl Store for Embedded {
 
     fn resource_pools(&self) -> Arc<dyn AsRef<ResourcePools>> {
         self.pools.current()
+    }
+
+    fn source_access(&self) -> SourceAccess {
+        self.source_access.clone()
     }
 
     fn session_defaults(&self) -> SessionDefaults {

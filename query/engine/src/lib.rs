@@ -67,6 +67,7 @@ pub use session::{
 };
 pub use stoa_error::count;
 pub use stoa_files::has_long_times;
+pub use stoa_ingest::source::{AllowedSource, SourceAccess};
 pub use store::{LeafBatch, LeafShare, NodeRows, Rows, SessionDefaults, Store, TableCheck, Transaction, WriteSession, existing};
 pub use stored_values::conform;
 pub use table_locks::TableLocks;

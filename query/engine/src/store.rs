@@ -332,6 +332,11 @@ pub trait Store: Send + Sync {
         Arc::new(ResourcePools::default())
     }
 
+    /// The sources that pipelines may read.
+    fn source_access(&self) -> crate::SourceAccess {
+        crate::SourceAccess::default()
+    }
+
     /// The variables that a new session starts with, and that `SET name = DEFAULT` restores.
     fn session_defaults(&self) -> SessionDefaults {
         SessionDefaults::default()

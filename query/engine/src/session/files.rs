@@ -27,7 +27,7 @@ use super::write::Target;
 use super::{Outcome, Session, View, change, text_table};
 use crate::file_access::FileAccess;
 use crate::file_tables::{FileTables, WithFiles, file_options};
-use crate::{Error, FileRows, GivenTable, Result, Rows, Transaction, conform, count, file_table, with_folders};
+use crate::{Error, FileRows, GivenTable, Result, Rows, SourceAccess, Transaction, conform, count, file_table, with_folders};
 
 /// Opens a file that the client of a session has, by its name.
 pub type ClientFiles = Arc<dyn Fn(&str) -> std::io::Result<Box<dyn Read + Send>> + Send + Sync>;
@@ -117,6 +117,16 @@ impl Session {
             Some(cluster) => Ok(FileAccess::Below(cluster.file_folders()?)),
             None => Ok(self.access.clone()),
         }
+    }
+
+    /// The sources that the session's pipelines may read. A confined session does not inherit the access of an unrestricted store.
+    pub(crate) fn source_access(&self) -> Result<SourceAccess> {
+        let allowed = self.store.source_access();
+        Ok(match &self.access {
+            FileAccess::Below(folders) if allowed.is_unrestricted() => SourceAccess::only(folders.clone(), Arc::default()),
+            FileAccess::BackupsOnly if allowed.is_unrestricted() => SourceAccess::default(),
+            _ => allowed,
+        })
     }
 
     /// The tables that a statement sees.
