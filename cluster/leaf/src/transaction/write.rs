@@ -16,7 +16,7 @@ use stoa_rpc::{Failure, Result};
 
 use super::{Part, Transaction, refused};
 use crate::load::WriterMemory;
-use crate::write::{BulkSink, Node, Staging, WriteSink};
+use crate::write::{BulkSink, Node, Staging, WriteSink, ingest};
 
 /// Rows that are too few for segments take at most this fraction of the memory limit.
 const HELD_FRACTION: usize = 8;
@@ -136,6 +136,10 @@ impl Node for OpenWrite {
 }
 
 impl LeafWrite for OpenWrite {
+    fn ingest(&self, step: u32, task: Vec<u8>) -> WriteCall<Vec<u8>> {
+        ingest(self, &self.staging, step, &task, &self.transaction.runner.source_access()).into()
+    }
+
     fn count_ids(&self) -> WriteCall<Vec<IdCount>> {
         let demands = self.staging.write.id_demands().into_iter();
         WriteCall::from(Ok(Vec::from_iter(demands.map(|IdDemand { missing, largest }| IdCount { missing, largest }))))

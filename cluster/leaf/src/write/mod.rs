@@ -4,6 +4,7 @@
 //! changes nothing.
 
 mod bulk;
+mod ingest;
 mod sink;
 
 use std::collections::HashMap;
@@ -23,6 +24,7 @@ use stoa_rpc::leaf::{Delivery, WriteSetup};
 use stoa_rpc::{ChunkSink, Failure, FailureKind, Result};
 
 pub(crate) use bulk::BulkSink;
+pub(crate) use ingest::ingest;
 pub(crate) use sink::{Node, WriteSink};
 
 /// The number under which leaves send bitmaps of deleted rows. New rows have the number of their step.

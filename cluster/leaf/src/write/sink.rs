@@ -64,7 +64,7 @@ impl<'a> WriteSink<'a> {
         Ok(WriteSink::on(query, staging, step))
     }
 
-    fn on(node: &'a dyn Node, staging: Arc<Staging>, step: u32) -> WriteSink<'a> {
+    pub(super) fn on(node: &'a dyn Node, staging: Arc<Staging>, step: u32) -> WriteSink<'a> {
         WriteSink { outbox: outbox(node, &staging, step), node, staging, step, deleted: RowSet::default(), rows: 0 }
     }
 

@@ -23,7 +23,7 @@ use super::upsert::OnKey;
 use super::write::{input, insert_kind, may_change};
 use super::{Session, numbers};
 use crate::stored_values::needs_cast;
-use crate::{Error, Result, Rows, Transaction, WriteSession};
+use crate::{Error, LeafBatch, Result, Rows, Transaction, WriteSession};
 
 /// One input of a statement.
 pub(super) struct Input<'a> {
@@ -110,6 +110,25 @@ impl LeafWrite {
         let query = lifted.as_ref().unwrap_or(query);
         let mut write = LeafWrite::plan(session, def, &[Input { kind: &insert_kind(on_key), query, columns, returning }])?;
         (write.plan.operator.nextval, write.sequences) = calls.iter().cloned().unzip();
+        write.with_set_list(session, def, on_key)
+    }
+
+    /// The operator for the complete rows of a pipeline's batch. An upsert has a step for each share, which keeps the shares in order.
+    pub fn pipeline(session: &Session, def: &TableDef, on_key: Option<&OnKey>, shares: usize) -> Option<LeafWrite> {
+        session
+            .store
+            .cluster()
+            .filter(|cluster| !def.reference && def.kind() == TableKind::Table && cluster.writes_on_leaves())?;
+        let on_key = on_key.filter(|_| !def.unique_keys.is_empty());
+        let ids = id_columns(def).map(|ordinal| numbers::rule(session, def, ordinal)).collect();
+        let step = WriteStep { kind: insert_kind(on_key), rules: None, assignments: None, ids };
+        let bulk = on_key.is_none();
+        let operator = LeafOperator { steps: vec![step; if bulk { 1 } else { shares }], bulk, ..LeafOperator::default() };
+        let plan = DistributedWrite { table: def.name.clone(), operator, inputs: vec![], in_place: false };
+        LeafWrite { plan, sequences: vec![] }.with_set_list(session, def, on_key)
+    }
+
+    fn with_set_list(mut self, session: &Session, def: &TableDef, on_key: Option<&OnKey>) -> Option<LeafWrite> {
         if let Some(on_key) = on_key
             && let Some(set_list) = on_key.set_list()
         {
@@ -117,9 +136,26 @@ impl LeafWrite {
             if on_key.moves_rows || !RowProgram::supports(set_list) {
                 return None;
             }
-            write.plan.operator.steps[0].assignments = Some((set_list.clone(), rules(session, def, set_list, None).ok()?));
+            let rules = rules(session, def, set_list, None).ok()?;
+            for step in &mut self.plan.operator.steps {
+                step.assignments = Some((set_list.clone(), rules.clone()));
+            }
         }
-        Some(write)
+        Some(self)
+    }
+
+    /// Runs the operator of [`LeafWrite::pipeline`], as [`Transaction::ingest_on_leaves`] does.
+    pub fn ingest(
+        &self,
+        session: &Session,
+        transaction: &mut dyn Transaction,
+        def: &TableDef,
+        batch: LeafBatch<'_>,
+        cancel: &CancelToken,
+    ) -> Result<Option<WriteCounts>> {
+        let ctx = session.store.write_context(cancel);
+        let mut host = Host::new(self, session, def, Returned::new(None, session, def, &ctx), cancel);
+        transaction.ingest_on_leaves(batch, &mut host, cancel)
     }
 
     /// The same INSERT as the last statement of its transaction, which lets it write segments directly.
