@@ -1,6 +1,8 @@
 //! Authentication and authorization. As long as a cluster has no users, every client with its secret may do everything; once it has some,
 //! clients need only their password. A caller with the secret counts as a node, and may make the calls of one.
 
+mod pipelines;
+
 use std::sync::Arc;
 
 use argon2::password_hash::phc::PasswordHash;
@@ -183,6 +185,7 @@ impl AuthContext<'_> {
             Statement::Copy(Copy::To { .. }) | Statement::DescribeFile(_) => Ok(()),
             Statement::Admin(command) => self.check_command(command),
             Statement::Recycle(statement) => self.check_recycle(statement),
+            Statement::Pipeline(statement) => self.check_pipeline_statement(statement),
         }
     }
 
@@ -314,6 +317,7 @@ impl AuthContext<'_> {
             | Shown::ReplicaStatus
             | Shown::Triggers
             | Shown::Events
+            | Shown::Pipelines
             | Shown::Procedures
             | Shown::Functions
             | Shown::ProcessList

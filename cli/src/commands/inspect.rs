@@ -25,7 +25,8 @@ pub fn run(args: &InspectArgs) -> Result<()> {
     match &args.table {
         None => overview(&engine),
         Some(name) => {
-            let table = engine.database().table(name).ok_or_else(|| stoa_columnstore::Error::NoSuchTable(name.clone()))?;
+            let table = engine.database().table(name).filter(|table| table.def.pipeline().is_none());
+            let table = table.ok_or_else(|| stoa_columnstore::Error::NoSuchTable(name.clone()))?;
             for number in 0..table.partitions.len() {
                 for scanned in table.scanned(number)? {
                     show_segment(&table, number, &scanned.segment)?;
@@ -53,7 +54,8 @@ fn overview(engine: &Engine) -> Result<()> {
         "index",
     ]);
     let mut total = 0;
-    for table in engine.database().tables().into_iter().filter(|table| !table.def.is_dropped()) {
+    for table in engine.database().tables().into_iter().filter(|table| !table.def.is_dropped() && table.def.pipeline().is_none())
+    {
         let mut segments = Vec::new();
         for number in 0..table.partitions.len() {
             segments.extend(table.scanned(number)?.into_iter().map(|scanned| scanned.segment));

@@ -40,7 +40,8 @@ impl ClusterAdmin {
         };
         self.order(&addresses)?;
         self.wait_for_replicas(&stored.to_lowercase());
-        let (tables, partitions, redundancy) = (planned.tables.len(), planned.partitions.len(), planned.redundancy);
+        let tables = planned.tables.values().filter(|definition| definition.table().pipeline().is_none()).count();
+        let (partitions, redundancy) = (planned.partitions.len(), planned.redundancy);
         let (tables, partitions) = (count(tables, "table"), count(partitions, "partition"));
         Ok(format!("backup {backup}: {tables} restored to database {name}: {partitions}, redundancy {redundancy}"))
     }

@@ -22,10 +22,12 @@ pub(crate) enum TableClass {
     Renamed,
     /// With a TTL whose expiry is paused.
     Paused,
+    /// The hidden table of a pipeline.
+    Pipeline,
 }
 
 impl TableClass {
-    const ALL: [TableClass; 5] = [Self::Reference, Self::Dropped, Self::Unfinished, Self::Renamed, Self::Paused];
+    const ALL: [TableClass; 6] = [Self::Reference, Self::Dropped, Self::Unfinished, Self::Renamed, Self::Paused, Self::Pipeline];
 
     fn contains(self, def: &TableDef) -> bool {
         match self {
@@ -34,6 +36,7 @@ impl TableClass {
             TableClass::Unfinished => def.state() != TableState::Live,
             TableClass::Renamed => !def.former_names().is_empty(),
             TableClass::Paused => def.ttl().is_some_and(|ttl| ttl.paused.is_some()),
+            TableClass::Pipeline => def.pipeline().is_some() && !def.is_temporary(),
         }
     }
 }

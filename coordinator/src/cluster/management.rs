@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use stoa_admin::{LockScope, LockStep, TableLock};
 use stoa_catalog::{FeatureLevel, Privilege, Scope};
-use stoa_engine::{ClusterStore, Error, Outcome, Result, RetryLimit, SequenceAccess, Store, count};
+use stoa_columnstore::{Definer, PipelineDef};
+use stoa_engine::{ClusterStore, Error, Outcome, PipelineAccess, Result, RetryLimit, SequenceAccess, Store, count};
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
 use stoa_plan::names::has_reserved_character;
@@ -14,6 +15,7 @@ use stoa_rpc::peer::ForLeader;
 use stoa_sql::{SessionNames, Statement};
 
 use super::{Cluster, in_parallel, routing};
+use crate::principal::Principal;
 
 /// How long a statement waits for restarting leaves before the coordinator reads its files.
 const FILES_WAIT: Duration = Duration::from_secs(3);
@@ -66,6 +68,26 @@ impl ClusterStore for Cluster {
     fn check_ttl(&self, table: &str) -> Result<()> {
         self.auth().check_table(Privilege::Delete, table)?;
         self.shared.admin.catalog().require(FeatureLevel::V1, "TTL").map_err(|error| Error::Invalid(error.to_string()))
+    }
+
+    fn check_pipeline(&self, pipeline: &PipelineDef, access: PipelineAccess) -> Result<()> {
+        self.auth().check_pipeline(pipeline, access)
+    }
+
+    fn definer(&self) -> Option<Definer> {
+        self.auth().definer()
+    }
+
+    fn as_definer(&self, definer: &Definer) -> Result<Arc<dyn Store>> {
+        let auth = self.auth();
+        auth.check_definer(definer)?;
+        let principal = Arc::new(Principal::logged_in(&auth.catalog, &definer.name));
+        Ok(Arc::new(Cluster::named(&self.database, &definer.name, &self.shared).with_principal(principal)))
+    }
+
+    fn confirm_definition(&self, table: &str, cancel: &CancelToken) -> Result<()> {
+        let send = || self.table(table).map_or(Ok(()), |def| self.send_definition(&def));
+        self.shared.retry_limit.retry(cancel, || self.on_all_masters(send))
     }
 
     fn check_lock(&self, table: &str) -> Result<()> {

@@ -172,7 +172,7 @@ impl Cluster {
     }
 
     /// Fails if a failover may have let a partition miss what `send` sends.
-    fn on_all_masters(&self, send: impl FnOnce() -> Result<()>) -> Result<()> {
+    pub(super) fn on_all_masters(&self, send: impl FnOnce() -> Result<()>) -> Result<()> {
         let before = self.view()?;
         self.shared.admin.order(&before.leaves)?;
         send()?;

@@ -24,6 +24,7 @@ use super::Cluster;
 use super::elsewhere::plain;
 use super::fragments::{at, in_parallel};
 use super::transaction::ClusterTransaction;
+use crate::admin::TableClass;
 
 /// The statistics of the tables that a session sees.
 struct Statistics<'a>(&'a Cluster);
@@ -101,6 +102,10 @@ impl Store for Cluster {
         self.view()
             .map(|database| database.tables.values().filter(|def| !def.is_dropped()).cloned().collect())
             .unwrap_or_default()
+    }
+
+    fn pipeline_tables(&self) -> Vec<Arc<TableDef>> {
+        self.storage_name().map(|database| self.shared.admin.tables_of(&database, TableClass::Pipeline)).unwrap_or_default()
     }
 
     fn views(&self) -> Vec<(String, String)> {

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use stoa_admin::{LockStep, TableLock};
+use stoa_columnstore::{Definer, PipelineDef};
+use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
-use stoa_sql::{SessionNames, Statement};
+use stoa_sql::{OnDuplicate, SessionNames, Statement};
 
-use crate::{Outcome, Result};
+use crate::{Error, Outcome, Result, Store};
 
 /// What a statement does with a sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +20,21 @@ pub enum SequenceAccess {
     Advance,
     /// `setval`.
     Set,
+}
+
+/// What a statement does with an existing pipeline.
+#[derive(Clone, Copy, Debug)]
+pub enum PipelineAccess {
+    /// Starts, stops, tests or alters it.
+    Control,
+    /// Drops or replaces it.
+    Drop,
+    /// Reads its source and writes to its target.
+    Load(OnDuplicate),
+}
+
+fn no_pipelines() -> Error {
+    Error::Known(Cause::NotSupported, "this store does not support pipelines".into())
 }
 
 /// A cluster, as a session sees it beside its tables.
@@ -60,6 +77,35 @@ pub trait ClusterStore {
     /// # Errors
     /// If the session's user may not delete its rows, or a node is too old.
     fn check_ttl(&self, _table: &str) -> Result<()> {
+        Ok(())
+    }
+
+    /// Checks that the session's user may use a pipeline of the database.
+    ///
+    /// # Errors
+    /// If a privilege is missing, with the GRANT that gives it.
+    fn check_pipeline(&self, _pipeline: &PipelineDef, _access: PipelineAccess) -> Result<()> {
+        Err(no_pipelines())
+    }
+
+    /// The account of the session's user; `None` while there are no users.
+    fn definer(&self) -> Option<Definer> {
+        None
+    }
+
+    /// The same database with the privileges of a pipeline's definer.
+    ///
+    /// # Errors
+    /// If that account was dropped, even if another user has its name now.
+    fn as_definer(&self, _definer: &Definer) -> Result<Arc<dyn Store>> {
+        Err(no_pipelines())
+    }
+
+    /// Waits until all online masters have the current definition of a table, and so refuse writes that began under an earlier one.
+    ///
+    /// # Errors
+    /// If a master does not answer in time, or the statement is cancelled.
+    fn confirm_definition(&self, _table: &str, _cancel: &CancelToken) -> Result<()> {
         Ok(())
     }
 

@@ -187,6 +187,14 @@ impl Store for Embedded {
         own.map(|table| self.names.seen_def(&table.def)).collect()
     }
 
+    fn pipeline_tables(&self) -> Vec<Arc<TableDef>> {
+        let mut tables = self.database.tables();
+        tables.retain(|table| {
+            table.def.pipeline().is_some() && !table.def.is_temporary() && self.names.own(table.name()).is_some()
+        });
+        tables.iter().map(|table| self.names.seen_def(&table.def)).collect()
+    }
+
     fn views(&self) -> Vec<(String, String)> {
         let views = self.database.views().into_iter();
         views.filter_map(|(name, text)| Some((self.names.own(&name)?.to_owned(), text))).collect()

@@ -40,7 +40,7 @@ pub use activity::{Activity, percent};
 pub use backup::{Definitions, Origin, summary};
 #[cfg(feature = "backup")]
 pub use backups::{check_backups, manage_backups};
-pub use cluster_store::{ClusterStore, SequenceAccess};
+pub use cluster_store::{ClusterStore, PipelineAccess, SequenceAccess};
 pub use databases::{FIRST as FIRST_DATABASE, renamed, renamed_change};
 pub use ddl_locks::{DdlLocks, roll_back_abandoned_ddl, writable};
 pub use embedded::{Embedded, OneTable};

@@ -35,6 +35,11 @@ pub trait Store: Send + Sync {
     /// All tables.
     fn tables(&self) -> Vec<Arc<TableDef>>;
 
+    /// The hidden tables of the database's pipelines, which [`Store::tables`] includes.
+    fn pipeline_tables(&self) -> Vec<Arc<TableDef>> {
+        self.tables().into_iter().filter(|def| def.pipeline().is_some() && !def.is_temporary()).collect()
+    }
+
     /// All views: name and text.
     fn views(&self) -> Vec<(String, String)>;
 

@@ -182,6 +182,7 @@ fn publish(
     let replaced = store.table(&create.name).filter(|_| create.or_replace);
     if let Some(replaced) = &replaced {
         Operation::Drop.check(replaced)?;
+        super::pipelines::check_unreferenced(store, replaced, "replace")?;
         let is_unused = |name: &&str| !sequences::sequences_of(&def).any(|used| same_name(used, name));
         sequences::sequences_of(replaced)
             .filter(is_unused)

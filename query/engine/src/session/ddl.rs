@@ -240,6 +240,7 @@ pub(super) fn drop_tables(
     let mut transaction = SchemaTransaction::begin(store, &names.iter().map(String::as_str).collect::<Vec<_>>(), cancel)?;
     for name in names.iter().filter(|name| !if_exists || store.table(name).is_some()) {
         let def = Operation::Drop.target(store, name)?;
+        super::pipelines::check_unreferenced(store, &def, "drop")?;
         transaction.drop_table(&def);
         sequences::sequences_of(&def).try_for_each(|sequence| transaction.drop_owned_sequence(&def, sequence))?;
     }
@@ -351,7 +352,7 @@ pub(super) fn show_merge_status(session: &Session, table: Option<&str>) -> Resul
     }
     let mut rows = Vec::new();
     for status in session.store.merge_status()? {
-        if table.is_none_or(|table| status.table.eq_ignore_ascii_case(table)) {
+        if !TableName::decode(&status.table).is_pipeline() && table.is_none_or(|table| status.table.eq_ignore_ascii_case(table)) {
             let numbers = [status.segments, status.to_merge, status.rows_in_memory, status.deleted_rows].map(|n| n.to_string());
             let [segments, to_merge, in_memory, deleted] = numbers;
             let state = status.state.map_or("", |state| state.name()).to_owned();

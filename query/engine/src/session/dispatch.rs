@@ -28,6 +28,7 @@ impl Session {
         self.check_view_sources(statement)?;
         self.set_affected_rows(None);
         self.check_internal_names(statement, text)?;
+        self.check_pipeline_names(statement)?;
         if let Some(message) = self.drop_temporary_views(statement)? {
             return out.send(Outcome::Done(message));
         }
@@ -126,6 +127,7 @@ impl Session {
                 done(ddl::drop_tables(&*self.store, names, *if_exists, ddl::Disposal::Recycle, cancel)?)
             }
             Statement::Recycle(statement) => recycle::run(self, statement, cancel),
+            Statement::Pipeline(statement) => self.run_pipeline_statement(statement, cancel),
             Statement::DropTemporaryTable { .. } => return self.dispatch(statement, "", cancel, progress, out),
             Statement::DropIndex { names, table, if_exists } => {
                 done(self.drop_indexes((names, table.as_deref(), *if_exists), cancel, progress)?)

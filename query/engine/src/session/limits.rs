@@ -47,6 +47,9 @@ impl Workload {
                 | Statement::CheckTable { .. },
                 _,
             ) => Workload::Other,
+            (Statement::Pipeline(statement), _) if matches!(**statement, stoa_sql::PipelineStatement::Test { .. }) => {
+                Workload::Other
+            }
             (Statement::Show(Show { filter: Some(filter), .. }), _) => Workload::reading(filter.table_references()),
             // One reference is the list itself.
             (Statement::Session(OfSession::Show { query, .. }), _) => {

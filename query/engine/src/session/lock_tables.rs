@@ -230,6 +230,8 @@ impl Session {
                 self.write_intent(self.lock_scope("").map(|all| LockScope { database: name.to_lowercase(), ..all }), cancel)
             }
             Statement::CreateTemporaryView { .. } | Statement::Optimize { .. } => Ok(None),
+            // Each batch registers its own write, and STOP must work while the target is locked.
+            Statement::Pipeline(_) => Ok(None),
             _ => self.write_intent(statement.clone().names_mut().into_iter().filter_map(|name| self.lock_scope(name)), cancel),
         }
     }

@@ -44,6 +44,7 @@ mod numbers;
 mod open;
 mod optimize;
 mod outcome;
+mod pipelines;
 mod plans;
 mod prepared;
 mod privileges;

@@ -325,6 +325,7 @@ pub(super) fn between(
         Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => table.or_replace,
         Statement::CreateView { or_replace, .. } => *or_replace,
         Statement::CreateSequence(_) => false,
+        Statement::Pipeline(statement) => !matches!(**statement, stoa_sql::PipelineStatement::Create { or_replace: false, .. }),
         Statement::Alter(alter) => !std::iter::once(&alter.change).chain(&alter.more).all(adds),
         _ => true,
     };

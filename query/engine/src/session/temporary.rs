@@ -358,7 +358,8 @@ impl Session {
         let is_zoned = |column: &stoa_sql::ColumnDef| column.ty.contains(&|ty| ty == stoa_plan::DataType::Instant);
         let reads_zone =
             matches!(statement, Statement::CreateTable(table) if table.ttl.is_some() || table.columns.iter().any(is_zoned));
-        let computes = reads_zone || matches!(statement, Statement::CreateTableAs { .. } | Statement::Alter(_));
+        let computes =
+            reads_zone || matches!(statement, Statement::CreateTableAs { .. } | Statement::Alter(_) | Statement::Pipeline(_));
         if !computes {
             settings.clear();
         }

@@ -89,7 +89,7 @@ impl View<'_> {
 
 impl Catalog for View<'_> {
     fn table(&self, name: &str) -> Option<TableInfo> {
-        if self.is_temporary_view(name) {
+        if self.is_temporary_view(name) || TableName::decode(name).is_pipeline() {
             return None;
         }
         self.store.table(self.hidden(name).as_deref().unwrap_or(name)).map(|def| table_info(&def))
@@ -135,7 +135,8 @@ impl Catalog for View<'_> {
     }
 
     fn stored_relation(&self, name: &str) -> Option<CatalogEntry> {
-        let table = self.store.table(name).map(|def| CatalogEntry::Table(table_info(&def)));
+        let table =
+            self.store.table(name).filter(|def| def.pipeline().is_none()).map(|def| CatalogEntry::Table(table_info(&def)));
         table.or_else(|| self.store.view(name).map(CatalogEntry::View))
     }
 

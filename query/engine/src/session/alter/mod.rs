@@ -18,7 +18,7 @@ use stoa_sql::{Alter, AlterTable, AlterTtl, CreateSequence};
 use super::foreign_keys::Renames;
 use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
-use super::{Session, expressions, indexes, sequences, ttl};
+use super::{Session, expressions, indexes, pipelines, sequences, ttl};
 use crate::{Error, Result};
 pub(super) use counter::reset_auto_increment;
 use draft::Draft;
@@ -43,6 +43,7 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
     if let Some(name) = renamed {
         check_database(session, &table.name, name)?;
         if !same_name(name, &table.name) {
+            pipelines::check_unreferenced(&*session.store, &table, "rename")?;
             transaction.check_free(name)?;
         }
         draft.def = TableDef { name: name.clone(), ..expressions::unqualified(session, &draft.def)? };
@@ -124,6 +125,7 @@ pub(super) fn rename_tables(session: &Session, pairs: &[(String, String)], cance
     let renames = Renames { session, tables: moves.iter().map(|(table, name)| (&**table, *name)).collect(), columns: vec![] };
     renames.apply_to_children(&mut transaction)?;
     for (table, name) in moves.clone() {
+        pipelines::check_unreferenced(&*session.store, &table, "rename")?;
         let mut def = TableDef { name: name.to_owned(), ..expressions::unqualified(session, &table)? };
         renames.apply(&table, &mut def);
         expressions::check(session, &def)?;

@@ -1,0 +1,56 @@
+//! Privileges on pipelines. A pipeline has no grants of its own: its definer controls it, as do users with privileges on its database.
+
+use stoa_catalog::{FeatureLevel, Privilege, Scope};
+use stoa_columnstore::{Definer, PipelineDef};
+use stoa_engine::{Error, PipelineAccess, Result};
+use stoa_sql::{OnDuplicate, PipelineStatement};
+
+use super::{AuthContext, CLUSTER};
+
+impl AuthContext<'_> {
+    /// Statements on an existing pipeline are checked when it has been found.
+    pub(super) fn check_pipeline_statement(&self, statement: &PipelineStatement) -> Result<()> {
+        let PipelineStatement::Create { name, definition, .. } = statement else { return Ok(()) };
+        self.check(Privilege::Create, &self.place(name))?;
+        self.check_load(&definition.table, definition.on_duplicate)?;
+        self.catalog.require(FeatureLevel::V1, "CREATE PIPELINE").map_err(|error| Error::Invalid(error.to_string()))
+    }
+
+    /// The user may use a pipeline of the database.
+    pub fn check_pipeline(&self, pipeline: &PipelineDef, access: PipelineAccess) -> Result<()> {
+        let has_its_name = self.user.to_lowercase() == pipeline.definer.name.to_lowercase();
+        let privilege = match access {
+            PipelineAccess::Control => Privilege::Alter,
+            PipelineAccess::Drop => Privilege::Drop,
+            PipelineAccess::Load(on_duplicate) => {
+                if has_its_name && self.is_dropped() {
+                    self.check_definer(&pipeline.definer)?;
+                }
+                return self.check_load(&pipeline.target, on_duplicate);
+            }
+        };
+        if has_its_name && self.check_definer(&pipeline.definer).is_ok() {
+            return self.check_login();
+        }
+        self.check(privilege, &self.place(&pipeline.target))
+    }
+
+    fn check_load(&self, table: &str, on_duplicate: OnDuplicate) -> Result<()> {
+        self.check(Privilege::File, &Scope::Everywhere)?;
+        self.check_added(table, on_duplicate)
+    }
+
+    /// The user's account; `None` while the cluster has no users.
+    pub fn definer(&self) -> Option<Definer> {
+        self.catalog.user(self.user).map(|user| Definer { name: user.name.clone(), account: user.created })
+    }
+
+    /// The account still exists. A later user of the same name does not inherit its pipelines.
+    pub fn check_definer(&self, Definer { name, account }: &Definer) -> Result<()> {
+        let exists = self.catalog.user(name).is_some_and(|user| *account == 0 || user.created == *account);
+        if name != CLUSTER && (exists || self.catalog.users.is_empty()) {
+            return Ok(());
+        }
+        Err(Error::Denied(format!("the pipeline's definer '{name}' no longer exists: run START PIPELINE as another user")))
+    }
+}

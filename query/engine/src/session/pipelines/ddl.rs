@@ -1,0 +1,195 @@
+//! CREATE, ALTER and DROP PIPELINE. The session is on the pipeline's database.
+
+use std::sync::Arc;
+
+use stoa_columnstore::{Definer, PipelineDef, PipelineState, TableDef};
+use stoa_error::Cause;
+use stoa_exec::CancelToken;
+use stoa_ingest::source::Source;
+use stoa_plan::names::TableName;
+use stoa_plan::pipeline::SourceKind;
+use stoa_sql::{AlterPipeline, PipelineDefinition};
+
+use super::{BatchPlan, control, run};
+use crate::pipelines::{Pipeline, state};
+use crate::session::Session;
+use crate::session::kinds::Operation;
+use crate::session::schema::{SchemaTransaction, same_name};
+use crate::session::temporary::unique_number;
+use crate::{ClusterStore, Error, PipelineAccess, Result};
+
+pub(super) fn create(
+    session: &Session,
+    name: &str,
+    definition: &PipelineDefinition,
+    (or_replace, if_not_exists): (bool, bool),
+    cancel: &CancelToken,
+) -> Result<String> {
+    let (store, key) = (&*session.store, Pipeline::key(name));
+    let old = store.table(&key).map(Pipeline::load).transpose()?;
+    match &old {
+        Some(old) if or_replace => old.check(store, PipelineAccess::Drop)?,
+        Some(_) if if_not_exists => return Ok(format!("pipeline {name} already exists, skipping")),
+        Some(_) => return Err(Error::Known(Cause::TableExists, format!("pipeline '{name}' already exists"))),
+        None => {}
+    }
+    let target = Operation::Modify.target(store, TableName::decode(&definition.table).table)?;
+    let new = draft(name, entry(session, definition, &target)?)?;
+    validate(session, &new)?.probe(&stoa_files::Cancel(cancel.flag().clone()))?;
+    // The source may be slow to answer, so the names are locked only now.
+    let transaction = SchemaTransaction::begin(store, &[&key, &target.name], cancel)?;
+    let version = |name: &str| store.table(name).map(|def| def.version());
+    if version(&target.name) != Some(target.version()) || version(&key) != old.as_ref().map(|old| old.table.version()) {
+        return Err(stoa_columnstore::Error::Altered(target.name.clone()).into());
+    }
+    let outcome = publish(session, transaction, old.as_ref(), &new, cancel)?;
+    if let Ok(created) = Pipeline::find(store, name) {
+        run::survey(session, &created, cancel);
+    }
+    Ok(format!("pipeline {name} {outcome}"))
+}
+
+fn publish(
+    session: &Session,
+    mut transaction: SchemaTransaction<'_>,
+    old: Option<&Pipeline>,
+    new: &Pipeline,
+    cancel: &CancelToken,
+) -> Result<&'static str> {
+    let Some(old) = old else { return session.store.create_table(TableDef::clone(&new.table)).map(|()| "created") };
+    let (before, after) = (&old.definition, &new.definition);
+    let outcome = if same_name(&before.table, &after.table)
+        && before.source == after.source
+        && shares_offsets(after.source, &before.location, &after.location)
+    {
+        let state = if *old.state() == PipelineState::Running { PipelineState::Running } else { PipelineState::Stopped };
+        old.redefine(&*session.store, PipelineDef { id: old.stored().id, state, ..new.stored().clone() })?;
+        "replaced"
+    } else {
+        transaction.stage_table(&new.table, Some(&*old.table))?;
+        transaction.commit()?;
+        "replaced; it is stopped and its offsets are reset, because its source or table changed"
+    };
+    control::fence(session, old, cancel).map(|()| outcome)
+}
+
+/// Whether the files or offsets that were recorded for one location identify the same data in another.
+fn shares_offsets(kind: SourceKind, old: &str, new: &str) -> bool {
+    let [(old_host, old_path), (new_host, new_path)] = [old, new].map(|location| {
+        let location = location.split_once("://").map_or(location, |(_, rest)| rest);
+        location.split_once('/').unwrap_or((location, ""))
+    });
+    match kind {
+        // Files are recorded by their absolute paths.
+        SourceKind::Fs => true,
+        SourceKind::S3 => old_host == new_host,
+        SourceKind::Kafka => {
+            let is_known = |broker: &str| old_host.split(',').any(|known| known.trim().eq_ignore_ascii_case(broker.trim()));
+            old_path == new_path && new_host.split(',').any(is_known)
+        }
+    }
+}
+
+/// The catalog entry of a new pipeline.
+fn entry(session: &Session, definition: &PipelineDefinition, target: &TableDef) -> Result<PipelineDef> {
+    let mut definition = definition.clone();
+    definition.location = session.store.source_access().resolve_location(definition.source, &definition.location)?;
+    Ok(PipelineDef {
+        id: unique_number(),
+        sql: definition.stored_sql(),
+        zone: session.zone().name(),
+        secrets: definition.credentials.0.clone(),
+        target: target.name.clone(),
+        columns: if definition.has_field_list() { vec![] } else { Pipeline::implicit_columns(target) },
+        definer: current_user(session),
+        state: PipelineState::Stopped,
+    })
+}
+
+fn current_user(session: &Session) -> Definer {
+    session.store.cluster().and_then(ClusterStore::definer).unwrap_or_else(|| Definer { name: "root".into(), account: 0 })
+}
+
+/// Its catalog entry. The user takes over from a definer that does not exist, as after a restore into another cluster.
+pub(super) fn with_live_definer(session: &Session, pipeline: &Pipeline) -> PipelineDef {
+    let mut entry = pipeline.stored().clone();
+    if session.store.cluster().is_some_and(|cluster| cluster.as_definer(&entry.definer).is_err()) {
+        entry.definer = current_user(session);
+        session.warn(format!(
+            "the definer of pipeline '{}' no longer exists: it now runs as '{}'",
+            pipeline.name, entry.definer.name
+        ));
+    }
+    entry
+}
+
+/// A pipeline that is not stored yet, parsed from its entry as it will be after a restart.
+pub(super) fn draft(name: &str, entry: PipelineDef) -> Result<Pipeline> {
+    Pipeline::load(Arc::new(state::table(Pipeline::key(name)).with_pipeline(entry)))
+}
+
+/// Checks all that a background batch needs, without contacting the source.
+pub(super) fn validate(session: &Session, pipeline: &Pipeline) -> Result<Source> {
+    let definer = pipeline.definer_session(&session.store)?;
+    pipeline.check_privileges(&*definer.store)?;
+    let source = Source::open(&pipeline.source_spec(), &definer.store.source_access())?;
+    BatchPlan::new(&definer, pipeline)?;
+    Ok(source)
+}
+
+pub(super) fn alter(session: &Session, pipeline: &Pipeline, changes: &[AlterPipeline], cancel: &CancelToken) -> Result<()> {
+    let (old, mut definition) = (with_live_definer(session, pipeline), pipeline.definition.clone());
+    for change in changes {
+        if let AlterPipeline::ResourcePool(pool) = change {
+            session.check_pool_choice(pool)?;
+        }
+        definition.alter(change)?;
+    }
+    // CONFIG decides where the credentials are sent, and whether they are encrypted.
+    let redirects = definition.config.0 != pipeline.definition.config.0 && !old.secrets.is_empty();
+    let has_credentials = changes.iter().any(|change| matches!(change, AlterPipeline::Credentials(_)));
+    if redirects && !has_credentials && !same_name(&old.definer.name, &current_user(session).name) {
+        return Err(Error::Denied(
+            "permission denied: only the definer can change CONFIG without also setting CREDENTIALS".into(),
+        ));
+    }
+    let entry = PipelineDef { sql: definition.stored_sql(), secrets: definition.credentials.0.clone(), ..old };
+    validate(session, &draft(&pipeline.name, entry.clone())?)?;
+    pipeline.redefine(&*session.store, entry)?;
+    control::fence(session, pipeline, cancel)
+}
+
+pub(super) fn drop_pipeline(session: &Session, name: &str, if_exists: bool, cancel: &CancelToken) -> Result<String> {
+    let (store, key) = (&*session.store, Pipeline::key(name));
+    let _exclusive = SchemaTransaction::begin(store, &[&key], cancel)?;
+    let Some(table) = store.table(&key) else {
+        return if if_exists { Ok(format!("pipeline {name} does not exist, skipping")) } else { Err(Pipeline::missing(name)) };
+    };
+    if let (Some(cluster), Some(entry)) = (store.cluster(), table.pipeline()) {
+        cluster.check_pipeline(entry, PipelineAccess::Drop)?;
+        // A leaf that misses the drop could still commit a batch. A pipeline that cannot be parsed has none.
+        if let Ok(pipeline) = Pipeline::load(table.clone()) {
+            control::stop(session, &pipeline, true, cancel)?;
+        }
+    }
+    store.drop_table(&key, false)?;
+    Ok(format!("pipeline {name} dropped"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn offsets_belong_to_a_topic_or_a_bucket() {
+        for (kind, old, new, shared) in [
+            (SourceKind::Kafka, "a:1,b:1/t", "c:1, B:1/t", true),
+            (SourceKind::Kafka, "a:1/t", "a:1/u", false),
+            (SourceKind::Kafka, "a:1/t", "b:1/t", false),
+            (SourceKind::S3, "s3://logs/2025/", "logs", true),
+            (SourceKind::S3, "logs/a", "other/a", false),
+        ] {
+            assert_eq!(shares_offsets(kind, old, new), shared, "{old} -> {new}");
+        }
+    }
+}
