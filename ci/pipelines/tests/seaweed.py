@@ -1,0 +1,54 @@
+"""SeaweedFS on loopback, as an S3 store that checks signatures."""
+
+import itertools
+import json
+import os
+
+import boto3
+from botocore.config import Config
+from botocore.exceptions import BotoCoreError, ClientError
+from harness import HOST, Process, eventually, free_port
+
+KEY, SECRET = "stoa-test-key", "stoa-test-secret"
+CREDENTIALS = {"aws_access_key_id": KEY, "aws_secret_access_key": SECRET}
+
+
+def location(path, endpoint, credentials=CREDENTIALS, **config):
+    """The source clause of CREATE PIPELINE."""
+    return f"S3 '{path}' CONFIG '{json.dumps({'endpoint_url': endpoint, **config})}' CREDENTIALS '{json.dumps(credentials)}'"
+
+
+class SeaweedFS(Process):
+    def __init__(self, directory):
+        ports = {f"{part}.port{suffix}": free_port() for part in ("master", "volume", "filer", "s3") for suffix in ("", ".grpc")}
+        self.port = ports["s3.port"]
+        self.endpoint = f"http://{HOST}:{self.port}"
+        command = [os.environ.get("WEED", "weed"), f"-logdir={directory}", "server", f"-dir={directory}", f"-ip={HOST}", f"-ip.bind={HOST}"]
+        command += ["-master.telemetry=false", "-master.volumeSizeLimitMB=64", "-volume.max=1000", "-volume.minFreeSpace=0"]
+        command += ["-master.raftHashicorp", "-s3", "-s3.port.iceberg=0", *(f"-{name}={port}" for name, port in ports.items())]
+        keys = {name.upper(): value for name, value in CREDENTIALS.items()}
+        super().__init__(command, directory, keys, "Start Seaweed S3 API Server")
+        # The variables that make this the store of a Stoa process.
+        self.variables = keys | {"AWS_ENDPOINT_URL": self.endpoint, "AWS_ALLOW_HTTP": "true"}
+        config = Config(proxies={}, retries={"max_attempts": 0}, defaults_mode="legacy", request_checksum_calculation="when_required")
+        self.client = boto3.client("s3", endpoint_url=self.endpoint, region_name="us-east-1", config=config, **CREDENTIALS)
+        self.buckets = itertools.count()
+
+    def start(self):
+        super().start()
+        eventually(self.accepts_objects)
+
+    def accepts_objects(self):
+        try:
+            self.put(self.create_bucket(), "probe", "x")
+        except (BotoCoreError, ClientError):
+            return False
+        return True
+
+    def create_bucket(self):
+        name = f"bucket{next(self.buckets)}"
+        self.client.create_bucket(Bucket=name)
+        return name
+
+    def put(self, bucket, key, body):
+        self.client.put_object(Bucket=bucket, Key=key, Body=body)
