@@ -40,7 +40,7 @@ pub use definition::codec::{decode_definition, encode_definition};
 pub use definition::collation::comparison_key;
 pub use definition::computed::{Check, Computed};
 pub use definition::cast::cast as cast_column;
-pub use definition::conform::{RowNames, RowNumbers, conform};
+pub use definition::conform::{RowNames, RowNumbers, conform, conform_column};
 pub use definition::indexes::IndexDef;
 pub use definition::kind::TableKind;
 pub use definition::pipeline::{Definer, PipelineDef, PipelineState};

@@ -133,10 +133,25 @@ pub(crate) fn canonical_column(def: &TableDef, column: &ColumnDef, array: &Array
     })?;
     if !column.nullable && array.null_count() > 0 {
         let row = (0..array.len()).find(|i| array.is_null(*i)).unwrap_or(0);
-        return Err(refused(Violation::new(Cause::NullValue, row, "NULL in a NOT NULL column".into())));
+        return Err(refused(Violation::new(Cause::NullValue, row, NULL_VIOLATION.into())));
     }
     as_declared(column, array).map_err(refused)
 }
+
+/// As [`conform`] for one column, for callers that identify the row themselves.
+///
+/// # Errors
+/// Why some value does not fit.
+pub fn conform_column(column: &ColumnDef, array: &ArrayRef) -> std::result::Result<ArrayRef, String> {
+    let array = cast(array, &column.ty)?;
+    if !column.nullable && array.null_count() > 0 {
+        return Err(NULL_VIOLATION.into());
+    }
+    let reason = |Violation { path, what, .. }| if path.is_empty() { what } else { format!("{what} at {}{path}", column.name) };
+    as_declared(column, array).map_err(reason)
+}
+
+const NULL_VIOLATION: &str = "NULL in a NOT NULL column";
 
 /// A value that does not fit its declaration.
 struct Violation {

@@ -63,6 +63,14 @@ impl CommitMode {
 }
 
 impl Transaction {
+    /// A writer for [`Transaction::attach`], with the definition of the table that the transaction sees.
+    ///
+    /// # Errors
+    /// [`Error::NoSuchTable`].
+    pub fn table_writer(&self, name: &str) -> Result<TableWriter> {
+        Ok(TableWriter::new(Arc::clone(&self.database), self.existing(name)?, false))
+    }
+
     /// Adds the rows of a bulk load, which are on disk when this returns. The transaction can do nothing else with the table.
     ///
     /// # Errors

@@ -13,7 +13,7 @@ use arrow::array::{Array, ArrayRef, RecordBatch};
 
 use super::Database;
 use crate::definition::TableDef;
-use crate::definition::conform::{RowNames, canonical_columns, canonical_columns_trusting};
+use crate::definition::conform::{RowNames, canonical_columns_trusting};
 use crate::segment::Segment;
 use crate::table::Table;
 use crate::values::sizes::{pieces, slices};
@@ -139,7 +139,7 @@ impl TableWriter {
     /// # Errors
     /// As [`TableWriter::push`].
     pub fn push_from(&mut self, batch: &RecordBatch, origin: Option<Origin>) -> Result<()> {
-        let columns = canonical_columns(&self.table.def, batch, RowNames::default())?;
+        let columns = canonical_columns_trusting(&self.table.def, batch, RowNames::default(), &self.valid_json)?;
         self.push_columns(columns, origin)
     }
 

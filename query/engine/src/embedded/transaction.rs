@@ -7,7 +7,9 @@ use std::time::Duration;
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_columnstore::{RowNames, RowSet, Savepoint, Table, TableDef};
 use stoa_exec::write::{reserve_buffer, spill_threshold};
-use stoa_exec::{Answer, CancelToken, ExternalTable, FoundResult, Profile, Progress, Reservation, ResultSink, SmallQuery};
+use stoa_exec::{
+    Answer, CancelToken, ExternalTable, FoundResult, Profile, Progress, QueryContext, Reservation, ResultSink, SmallQuery,
+};
 use stoa_plan::{Literal, ParameterId, Query};
 
 use super::{Embedded, Workers, commit_error};
@@ -108,6 +110,28 @@ impl Transaction for EmbeddedTransaction {
     fn reinsert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
         let rows = self.transaction.reinsert(&self.names.kept(table), batch, RowNames::default())?;
         self.added(rows)
+    }
+
+    fn bulk_insert(
+        &mut self,
+        def: &TableDef,
+        rows: &mut dyn Iterator<Item = Result<RecordBatch>>,
+        ctx: &QueryContext,
+    ) -> Result<u64> {
+        let mut writer = self.transaction.table_writer(&self.names.kept(&def.name))?;
+        writer.assume_valid_json(&Vec::from_iter(0..def.columns.len()));
+        let (node, mut memory) = (self.workers.admission.memory(), ctx.memory.reserve("rows of a load"));
+        let threshold = spill_threshold(node.limit().min(ctx.memory.limit()), &ctx.settings);
+        for batch in rows {
+            writer.push_from(&batch?, None)?;
+            if !reserve_buffer(&mut memory, writer.buffered_bytes()?, threshold, node) {
+                writer.spill()?;
+                memory.resize(0)?;
+            }
+        }
+        let inserted = writer.rows();
+        self.workers.scheduler.workers().install(|| self.transaction.attach(writer))?;
+        Ok(inserted)
     }
 
     fn duplicates(&self, table: &str, batch: &RecordBatch) -> Result<Vec<(usize, u64)>> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_columnstore::{RowSet, TableDef};
 use stoa_exec::write::{IdDemand, IdRange, WriteCounts};
-use stoa_exec::{Answer, CancelToken, FoundResult, Profile, Progress, QueryResult, ResultSink, SmallQuery};
+use stoa_exec::{Answer, CancelToken, FoundResult, Profile, Progress, QueryContext, QueryResult, ResultSink, SmallQuery};
 use stoa_plan::write::DistributedWrite;
 use stoa_plan::{Literal, ParameterId, Query};
 
@@ -164,6 +164,20 @@ pub trait Transaction: Send {
     /// If a row does not fit.
     fn reinsert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
         self.insert(table, batch)
+    }
+
+    /// Inserts many rows that have passed [`crate::conform`], and returns their number. The store may write them straight to segments, so
+    /// the transaction must not use the table in any other way.
+    ///
+    /// # Errors
+    /// Those of `rows`, and as [`Transaction::insert`]. The commit may also find a duplicate key.
+    fn bulk_insert(
+        &mut self,
+        def: &TableDef,
+        rows: &mut dyn Iterator<Item = Result<RecordBatch>>,
+        _ctx: &QueryContext,
+    ) -> Result<u64> {
+        rows.map(|batch| self.insert(&def.name, &batch?)).sum()
     }
 
     /// Runs a write operator on the leaves of a cluster. `None` if it cannot run there, and nothing has changed.
