@@ -10,9 +10,9 @@ use stoa_error::Cause;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// It cannot be read or written.
-    #[error("{path}: {source}")]
+    #[error("{path}{}{source}", if .path.is_empty() { "" } else { ": " })]
     File {
-        /// The file.
+        /// The file; empty if the source names it.
         path: String,
         /// Why.
         source: io::Error,

@@ -1,5 +1,7 @@
 //! Why a batch fails, which decides whether it is retried.
 
+use stoa_error::FailureKind;
+
 use crate::Rejected;
 
 /// The failure of a batch. Messages never contain credentials.
@@ -26,6 +28,16 @@ pub enum Error {
     /// The batch was cancelled.
     #[error("the batch was cancelled")]
     Cancelled,
+}
+
+impl From<stoa_exec::Error> for Error {
+    fn from(error: stoa_exec::Error) -> Error {
+        match error.kind() {
+            FailureKind::Cancelled => Error::Cancelled,
+            FailureKind::Memory => Error::Memory(error.to_string()),
+            _ => Error::Invalid(error.to_string()),
+        }
+    }
 }
 
 /// The result of reading a batch.

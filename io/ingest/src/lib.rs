@@ -6,12 +6,15 @@
 pub mod codec;
 mod error;
 pub mod format;
+mod reader;
 mod slice;
 pub mod source;
 mod spec;
 mod task;
+mod transform;
 
 pub use error::{Error, Result};
+pub use reader::{BatchReader, Rejects, RowSink, SliceReader, SpooledRejects};
 pub use slice::{FileVersion, OffsetRange, Origin, RejectKind, Rejected, Report, Slice, SliceProgress};
 pub use spec::{FieldSpec, FormatSpec, Properties, SkipErrors, SourceSpec};
 pub use task::{CheckSpec, ComputedValue, Task, TransformSpec};

@@ -1,6 +1,6 @@
 //! The description of a batch, which a session runs itself or divides among the leaves.
 
-use stoa_plan::Query;
+use stoa_plan::{DataType, Query};
 
 use crate::{FormatSpec, SkipErrors, Slice, SourceSpec};
 
@@ -38,10 +38,19 @@ pub struct TransformSpec {
 /// A slot that is computed from earlier ones.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ComputedValue {
-    /// The column that errors name.
+    /// The column that errors name. If a field supplies that column, this is its default in records that lack the field.
     pub column: Option<u32>,
     /// A projection with one output, over a scan whose ordinals are slots.
     pub query: Query,
+}
+
+impl ComputedValue {
+    /// The slots that it reads, with their types.
+    #[must_use]
+    pub fn inputs(&self) -> Vec<(usize, DataType)> {
+        let scanned = self.query.scans().into_iter().flat_map(|scan| scan.columns.iter().chain(&scan.filter_columns));
+        scanned.map(|column| (column.ordinal as usize, column.field.ty)).collect()
+    }
 }
 
 /// A CHECK constraint.

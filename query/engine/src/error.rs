@@ -99,7 +99,8 @@ impl Error {
             Error::Exec(error) => error.kind(),
             Error::Storage(error) => error.kind(),
             Error::Sql(error) => error.kind,
-            Error::Plan(_) | Error::File(_) | Error::Invalid(_) | Error::Known(..) => FailureKind::User,
+            Error::File(_) => self.file_kind(),
+            Error::Plan(_) | Error::Invalid(_) | Error::Known(..) => FailureKind::User,
             Error::Denied(_) => FailureKind::Denied,
             Error::Unknown(_) | Error::Delivered(_) => FailureKind::Retryable,
         }

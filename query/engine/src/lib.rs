@@ -22,6 +22,7 @@ mod files;
 mod given_tables;
 mod history;
 mod information_schema;
+mod ingest_error;
 mod lock_wait;
 mod memory;
 mod recycle_bin;

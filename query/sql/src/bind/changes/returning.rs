@@ -67,6 +67,20 @@ impl Merge {
     }
 }
 
+impl TableInfo {
+    /// The plan of `RETURNING *`, which converts rows of this table for a client. Privileges are not checked.
+    ///
+    /// # Errors
+    /// If the statement is cancelled.
+    pub fn bind_result(self, dialect: crate::Dialect, catalog: &dyn Catalog) -> Result<Query, SqlError> {
+        let info = TableInfo { name: CHANGED.to_owned(), shard_key: vec![], unique_keys: vec![], reference: false, ..self };
+        let mut binder = Binder::new(catalog, dialect);
+        let rows = binder.scan(&info, false);
+        let shown = binder.shown(rows, Instants::Shown)?;
+        Ok(binder.finish(shown)?.0)
+    }
+}
+
 /// What RETURNING lists, and what the columns of the table are qualified with.
 type Returning = (Option<Vec<SelectItem>>, Ident);
 

@@ -1,0 +1,122 @@
+//! Reads one slice on the calling thread: source, decoder, transform.
+
+use arrow::array::{ArrayRef, RecordBatch};
+use stoa_columnstore::TableDef;
+use stoa_exec::{CancelToken, QueryContext};
+use stoa_files::Cancel;
+
+use crate::format::{Decoder, Locate, Misfit, RecordSink};
+use crate::source::{Source, SourceAccess};
+use crate::transform::{BadRecord, Transform, Transformed};
+use crate::{Error, RejectKind, Rejected, Result, SkipErrors, Slice, SliceProgress, Task};
+
+/// Receives the rows of a slice in order. An error from any method ends the reading.
+pub trait RowSink {
+    /// Takes at least one row of the table. Only auto-increment columns may still lack their values.
+    ///
+    /// # Errors
+    /// Those of the sink.
+    fn rows(&mut self, rows: RecordBatch, locate: Locate<'_>) -> Result<()>;
+
+    /// Takes a record that the pipeline skips.
+    ///
+    /// # Errors
+    /// Those of the sink.
+    fn skip(&mut self, rejected: Rejected) -> Result<()>;
+
+    /// May fill an auto-increment column before generated columns and constraints read it.
+    ///
+    /// # Errors
+    /// Those of its sequence.
+    fn fill_ids(&mut self, _ordinal: usize, values: ArrayRef) -> stoa_exec::Result<ArrayRef> {
+        Ok(values)
+    }
+}
+
+/// A compiled [`Task`].
+pub struct SliceReader {
+    source: Source,
+    decoder: Decoder,
+    transform: Transform,
+    skip: SkipErrors,
+    cancel: CancelToken,
+}
+
+impl SliceReader {
+    /// Compiles a task without reading from its source.
+    ///
+    /// # Errors
+    /// If the source is not allowed, or the task is invalid.
+    pub fn new(task: &Task, def: &TableDef, access: &SourceAccess, ctx: &QueryContext) -> Result<SliceReader> {
+        Ok(SliceReader {
+            source: Source::open(&task.source, access)?,
+            decoder: Decoder::new(&task.format, def, &task.source, access, &Cancel(ctx.cancel.flag().clone()))?,
+            transform: Transform::new(task, def, ctx)?,
+            skip: task.skip,
+            cancel: ctx.cancel.clone(),
+        })
+    }
+
+    /// Reads a slice. Up to `threads` threads decode a file.
+    ///
+    /// # Errors
+    /// Those of the source and the sink; the first bad record that is not skipped, after the rows that precede it.
+    pub fn read(&self, slice: &Slice, threads: usize, sink: &mut dyn RowSink) -> Result<SliceProgress> {
+        let mut records = Records { reader: self, file: None, sink, rows: 0, filtered: 0 };
+        let progress = match (&self.source, slice) {
+            (Source::Files(files), Slice::File(file)) => {
+                records.file = Some(&file.name);
+                let cancel = Cancel(self.cancel.flag().clone());
+                files.read(file, &cancel, |input| self.decoder.read_file(input, &file.name, threads, &mut records))?;
+                SliceProgress { bytes: file.size, ..SliceProgress::default() }
+            }
+            (Source::Kafka(topic), Slice::Offsets(range)) => {
+                let cancelled = || self.cancel.flag().load(std::sync::atomic::Ordering::Relaxed);
+                topic.read(range, &cancelled, &mut |messages| self.decoder.read_messages(messages, &mut records))?
+            }
+            _ => return Err(Error::Invalid("a slice does not match the source of its pipeline".into())),
+        };
+        Ok(SliceProgress { rows: records.rows, filtered: records.filtered, ..progress })
+    }
+}
+
+/// Transforms the records of one slice.
+struct Records<'a> {
+    reader: &'a SliceReader,
+    file: Option<&'a str>,
+    sink: &'a mut dyn RowSink,
+    rows: u64,
+    filtered: u64,
+}
+
+impl RecordSink for Records<'_> {
+    fn records(&mut self, fields: RecordBatch, locate: Locate<'_>) -> Result<()> {
+        self.records_with(fields, vec![], locate)
+    }
+
+    fn records_with(&mut self, fields: RecordBatch, misfits: Vec<Misfit>, locate: Locate<'_>) -> Result<()> {
+        self.reader.cancel.check()?;
+        let Transformed { mut rows, records, bad } =
+            self.reader
+                .transform
+                .apply(&fields, misfits, self.file, &mut |ordinal, values| self.sink.fill_ids(ordinal, values))?;
+        self.filtered += (fields.num_rows() - records.len() - bad.len()) as u64;
+        if let Some(first) = bad.first().filter(|_| !self.reader.skip.constraint) {
+            // The sink may find a duplicate key in an earlier row.
+            rows = rows.slice(0, records.partition_point(|record| *record < first.record));
+        }
+        if rows.num_rows() > 0 {
+            self.rows += rows.num_rows() as u64;
+            self.sink.rows(rows, &|row| locate(records[row]))?;
+        }
+        for BadRecord { record, column, reason } in bad {
+            let (origin, bytes) = locate(record)?;
+            self.reject(Rejected { origin, kind: RejectKind::Constraint, column, reason, bytes })?;
+        }
+        Ok(())
+    }
+
+    fn reject(&mut self, rejected: Rejected) -> Result<()> {
+        if self.reader.skip.covers(rejected.kind) { self.sink.skip(rejected) } else { Err(Error::Record(Box::new(rejected))) }
+    }
+}
