@@ -11,6 +11,7 @@ mod defaults;
 mod fixed;
 mod keys;
 mod nodes;
+mod pipelines;
 mod results;
 mod tables;
 mod ttl;
@@ -42,7 +43,7 @@ const CATALOG: &str = "def";
 type Row = Vec<Value>;
 type Rows = Result<Vec<Row>>;
 
-/// Name, columns, and what makes the rows. Columns with a `#` are numbers, with `~` fractions, with `@` points in time, the others texts.
+/// Name, columns and rows. A prefix gives a column's type: `#` BIGINT, `~` DOUBLE, `@` TIMESTAMP, `%` BLOB. The others are TEXT.
 type Definition = (&'static str, &'static str, fn(&Source<'_>) -> Rows);
 
 /// All tables, by name.
@@ -64,6 +65,10 @@ const TABLES: &[Definition] = &[
     ("METRICS", nodes::METRICS, nodes::metrics),
     ("PARAMETERS", fixed::PARAMETERS, nothing),
     ("PARTITIONS", tables::PARTITIONS, tables::partitions),
+    ("PIPELINES", pipelines::PIPELINES, pipelines::pipelines),
+    ("PIPELINES_CURSORS", pipelines::CURSORS, pipelines::cursors),
+    ("PIPELINES_ERRORS", pipelines::ERRORS, pipelines::errors),
+    ("PIPELINES_FILES", pipelines::FILES, pipelines::files),
     ("PLUGINS", fixed::PLUGINS, nothing),
     ("PROCESSLIST", "#ID USER HOST DB COMMAND #TIME STATE INFO ~PROGRESS ~TIME_MS RESOURCE_POOL", users::processes),
     ("REFERENTIAL_CONSTRAINTS", keys::REFERENTIAL, keys::referential),
@@ -147,8 +152,7 @@ impl Source<'_> {
     fn may_want(&self, table: &str) -> bool {
         let mut names = self.wanted.texts("TABLE_NAME");
         names.extend(self.view.show.and_then(|show| show.table.as_deref()).map(|name| TableName::decode(name).table.to_owned()));
-        let may_equal = |name: &String| !name.is_ascii() || name.trim_end().eq_ignore_ascii_case(table.trim_end());
-        names.is_empty() || !table.is_ascii() || names.iter().any(may_equal)
+        may_match(&names, table)
     }
 
     /// The tables, for listings that show statistics.
@@ -182,12 +186,19 @@ pub(crate) fn table(view: &View<'_>, (database, name): (&str, &str), wanted: &Wa
     Ok(Some(SystemTable { columns, rows: rows(&Source { view, wanted })? }))
 }
 
+/// Whether a value can equal one of the wanted names under some collation. An empty list wants all.
+fn may_match(names: &[String], value: &str) -> bool {
+    let may_equal = |name: &String| !name.is_ascii() || name.trim_end().eq_ignore_ascii_case(value.trim_end());
+    names.is_empty() || !value.is_ascii() || names.iter().any(may_equal)
+}
+
 /// The names and types of columns.
 fn typed(columns: &'static str) -> impl Iterator<Item = (&'static str, DataType)> {
     columns.split_whitespace().map(|name| match name.as_bytes()[0] {
         b'#' => (&name[1..], DataType::Int64),
         b'~' => (&name[1..], DataType::Float64),
         b'@' => (&name[1..], DataType::Timestamp),
+        b'%' => (&name[1..], DataType::Binary),
         // ODBC drivers compare it with lowercase strings.
         _ if name == "COLUMN_KEY" => (name, DataType::Collated(Collation::NOCASE)),
         _ => (name, DataType::Utf8),

@@ -21,7 +21,8 @@ const ROUTINES: &str = "ROUTINE_SCHEMA Db|ROUTINE_NAME Name|ROUTINE_TYPE Type|DE
     COLLATION_CONNECTION collation_connection|DATABASE_COLLATION Database Collation";
 
 const LISTS: &[List] = &[
-    (Shown::Tables, "TABLES", "TABLE_SCHEMA", "TABLE_NAME |TABLE_TYPE +Table_type"),
+    (Shown::Tables, "TABLES", "TABLE_SCHEMA", "TABLE_NAME Tables_in_|TABLE_TYPE +Table_type"),
+    (Shown::Pipelines, "PIPELINES", "DATABASE_NAME", "PIPELINE_NAME Pipelines_in_|STATE State"),
     (Shown::Databases, "SCHEMATA", "", "SCHEMA_NAME Database"),
     (
         Shown::Columns,
@@ -146,7 +147,7 @@ fn listing<'s>(session: &Session, show: &'s Show) -> Result<Listing<'s>> {
         let (value, name) = column.split_once(' ')?;
         match name.strip_prefix('+') {
             Some(name) => show.full.then(|| (value, name.to_owned())),
-            None if name.is_empty() => Some((value, format!("Tables_in_{database}"))),
+            None if name.ends_with("_in_") => Some((value, format!("{name}{database}"))),
             None => Some((value, name.to_owned())),
         }
     };

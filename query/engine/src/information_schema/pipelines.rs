@@ -1,0 +1,203 @@
+//! Pipelines with their cursors, files and errors. Committed progress comes from the state tables, and lag and rate from the runners.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+
+use stoa_columnstore::PipelineState;
+use stoa_exec::CancelToken;
+use stoa_ingest::Origin;
+use stoa_plan::Value;
+use stoa_plan::names::TableName;
+use stoa_plan::pipeline::SourceKind;
+
+use super::{Row, Rows, Source, number, text, texts, yes_no};
+use crate::pipelines::{Pipeline, PipelineStatus, state, statuses};
+use crate::{Result, Store};
+
+pub(super) const PIPELINES: &str = "DATABASE_NAME PIPELINE_NAME STATE SOURCE_TYPE SOURCE TABLE_NAME FORMAT DEFINER RESOURCE_POOL \
+    #BATCH_INTERVAL LAST_ERROR #RETRIES #LAG #LAG_BYTES @LAST_POLL_TIME ~ROWS_PER_SECOND ~LAST_BATCH_SECONDS LAST_BATCH_READER \
+    #BATCHES #ROWS_LOADED #BYTES_READ #ROWS_REJECTED #ROWS_FILTERED #TOMBSTONES @LAST_BATCH_TIME";
+pub(super) const CURSORS: &str = "DATABASE_NAME PIPELINE_NAME SOURCE_TYPE #SOURCE_PARTITION_ID #EARLIEST_OFFSET #LATEST_OFFSET #CURSOR_OFFSET #LAG @UPDATE_TIME";
+pub(super) const FILES: &str =
+    "DATABASE_NAME PIPELINE_NAME SOURCE_TYPE FILE_NAME FILE_STATE #FILE_SIZE #ROWS_LOADED #BATCH_ID @UPDATE_TIME";
+pub(super) const ERRORS: &str = "DATABASE_NAME PIPELINE_NAME #ERROR_ID #BATCH_ID @ERROR_TIME ERROR_KIND STOPPED FILE_NAME \
+    #LOAD_DATA_LINE_NUMBER #SOURCE_PARTITION_ID #SOURCE_OFFSET COLUMN_NAME ERROR_MESSAGE LOAD_DATA_LINE %RECORD";
+
+/// Replaces a message that may quote a record.
+const HIDDEN: &str = "the message requires the SELECT privilege on the table";
+
+/// A pipeline that the user may see.
+struct Visible {
+    store: Arc<dyn Store>,
+    pipeline: Pipeline,
+}
+
+impl Visible {
+    fn row(&self, values: impl IntoIterator<Item = Value>) -> Row {
+        texts([self.store.database_name(), &self.pipeline.name]).into_iter().chain(values).collect()
+    }
+
+    fn kind(&self) -> SourceKind {
+        self.pipeline.definition.source
+    }
+
+    fn status<'a>(&self, all: &'a [PipelineStatus]) -> Option<&'a PipelineStatus> {
+        all.iter().find(|status| status.is_of(self.store.database_name(), &self.pipeline.table))
+    }
+}
+
+/// Concatenates the rows of the visible pipelines.
+fn for_each(source: &Source<'_>, rows: &dyn Fn(&Visible) -> Rows) -> Rows {
+    let mut all = vec![];
+    for found in visible(source)? {
+        match rows(&found) {
+            // It was dropped in the meantime.
+            Err(_) if found.store.table(&found.pipeline.table.name).is_none() => {}
+            rows => all.extend(rows?),
+        }
+    }
+    Ok(all)
+}
+
+fn visible(source: &Source<'_>) -> Result<Vec<Visible>> {
+    let may_want = |column, name: &str| super::may_match(&source.wanted.texts(column), name);
+    let mut all = vec![];
+    for (_, store) in source.databases()?.into_iter().filter(|(name, _)| may_want("DATABASE_NAME", name)) {
+        let mut pipelines = Pipeline::list(&*store);
+        pipelines.retain(|pipeline| may_want("PIPELINE_NAME", &pipeline.name) && pipeline.is_visible(&*store));
+        pipelines.sort_by(|a, b| a.name.cmp(&b.name));
+        all.extend(pipelines.into_iter().map(|pipeline| Visible { store: store.clone(), pipeline }));
+    }
+    Ok(all)
+}
+
+pub(super) fn pipelines(source: &Source<'_>) -> Rows {
+    // SHOW PIPELINES needs only the catalog, so it answers while nodes are down.
+    let has_progress = source.view.show.is_none();
+    let statuses = if has_progress { statuses(source.view.store, false) } else { vec![] };
+    for_each(source, &|found| {
+        let status = found.status(&statuses);
+        let mut row = definition(found, status);
+        row.extend(progress(found.kind(), status));
+        let totals = has_progress.then(|| state::totals(&found.store, &found.pipeline.table, &CancelToken::default()));
+        // The state and the last error matter most when the totals cannot be read.
+        if let Some(Ok(totals)) = totals {
+            row.extend(
+                [totals.batches, totals.rows, totals.bytes, totals.rejected, totals.filtered, totals.tombstones].map(number),
+            );
+            row.push(time(totals.last_batch_time));
+        }
+        row.resize(super::typed(PIPELINES).count(), Value::Null);
+        Ok(vec![row])
+    })
+}
+
+/// The columns up to LAST_ERROR.
+fn definition(found: &Visible, status: Option<&PipelineStatus>) -> Row {
+    let Visible { store, pipeline } = found;
+    let (state, error) = match pipeline.state() {
+        PipelineState::Running => ("Running", status.and_then(|status| status.retry_error.as_deref())),
+        PipelineState::Stopped => ("Stopped", None),
+        PipelineState::Error(message) => ("Error", Some(message.as_str())),
+    };
+    let definition = &pipeline.definition;
+    let (table, definer) = (TableName::decode(&definition.table).table, &pipeline.stored().definer);
+    let mut row = found.row(texts([state, found.kind().name(), &definition.location, table, definition.format.name(), definer]));
+    row.extend([
+        definition.resource_pool.as_ref().map_or(Value::Null, text),
+        number(definition.batch_interval.as_millis() as u64),
+        error.map_or(Value::Null, |error| text(if pipeline.shows_records(&**store) { error } else { HIDDEN })),
+    ]);
+    row
+}
+
+/// The columns from RETRIES to LAST_BATCH_READER.
+fn progress(kind: SourceKind, status: Option<&PipelineStatus>) -> [Value; 7] {
+    let polled = status.filter(|status| status.last_poll > 0);
+    let loaded = status.filter(|status| status.last_batch_seconds > 0.0);
+    [
+        number(status.map_or(0, |status| status.retries)),
+        polled.map_or(Value::Null, |status| number(status.lag_offsets + status.lag_files)),
+        polled.filter(|_| kind != SourceKind::Kafka).map_or(Value::Null, |status| number(status.lag_bytes)),
+        polled.map_or(Value::Null, |status| time(status.last_poll)),
+        Value::Float(status.map_or(0.0, |status| status.rows_per_second)),
+        loaded.map_or(Value::Null, |status| Value::Float(status.last_batch_seconds)),
+        loaded.map_or(Value::Null, |status| text(if status.on_leaves { "leaves" } else { "session" })),
+    ]
+}
+
+pub(super) fn cursors(source: &Source<'_>) -> Rows {
+    let statuses = statuses(source.view.store, false);
+    for_each(source, &|found| {
+        let stored = state::cursors(&found.store, &found.pipeline.table, &CancelToken::default())?;
+        let mut cursors: BTreeMap<_, _> = stored.into_iter().map(|cursor| (cursor.partition, cursor)).collect();
+        if let Some(status) = found.status(&statuses) {
+            for seen in &status.partitions {
+                let cursor = cursors.entry(seen.partition).or_insert(state::Cursor { next: seen.earliest, ..Default::default() });
+                if cursor.time <= status.last_poll {
+                    (cursor.earliest, cursor.latest) = (seen.earliest, seen.latest);
+                }
+            }
+        }
+        let row = |(partition, cursor): (i32, state::Cursor)| {
+            let offsets = [partition.into(), cursor.earliest, cursor.latest, cursor.next, (cursor.latest - cursor.next).max(0)];
+            found.row([text(found.kind().name())].into_iter().chain(offsets.map(Value::Int)).chain([time(cursor.time)]))
+        };
+        Ok(cursors.into_iter().map(row).collect())
+    })
+}
+
+pub(super) fn files(source: &Source<'_>) -> Rows {
+    let statuses = statuses(source.view.store, true);
+    for_each(source, &|found| {
+        let row = |name: &str, state: &str, rest: [Value; 4]| {
+            found.row(texts([found.kind().name(), name, state]).into_iter().chain(rest))
+        };
+        let known = state::files(&found.store, &found.pipeline.table, &CancelToken::default())?;
+        let mut rows = Vec::from_iter(known.iter().map(|known| {
+            let rest = [number(known.file.size), number(known.rows), number(known.batch), time(known.time)];
+            row(&known.file.name, known.state.name(), rest)
+        }));
+        let names: HashSet<&String> = known.iter().map(|known| &known.file.name).collect();
+        let pending = found.status(&statuses).into_iter().flat_map(|status| &status.pending_files);
+        for (name, size) in pending.filter(|(name, _)| !names.contains(name)) {
+            rows.push(row(name, "Unloaded", [number(*size), Value::Null, Value::Null, Value::Null]));
+        }
+        Ok(rows)
+    })
+}
+
+pub(super) fn errors(source: &Source<'_>) -> Rows {
+    for_each(source, &|found| {
+        let shows_records = found.pipeline.shows_records(&*found.store);
+        let row = |error: state::ErrorRow| {
+            let mut row =
+                found.row([number(error.id), number(error.batch), time(error.time), text(error.kind), yes_no(error.stopped)]);
+            let has_record = matches!(error.origin, Some(Origin::Message { .. } | Origin::File { line: Some(_), .. }));
+            row.extend(origin(error.origin));
+            row.push(error.column.map_or(Value::Null, text));
+            row.push(text(if shows_records { &error.message } else { HIDDEN }));
+            let record = Some(error.record).filter(|_| shows_records && has_record);
+            row.push(record.as_ref().map_or(Value::Null, |bytes| text(String::from_utf8_lossy(bytes))));
+            row.push(record.map_or(Value::Null, Value::Bytes));
+            row
+        };
+        Ok(state::errors(&found.store, &found.pipeline.table, &CancelToken::default())?.into_iter().map(row).collect())
+    })
+}
+
+/// File, line, partition and offset.
+fn origin(origin: Option<Origin>) -> [Value; 4] {
+    match origin {
+        Some(Origin::File { name, line }) => [text(name), line.map_or(Value::Null, number), Value::Null, Value::Null],
+        Some(Origin::Message { partition, offset }) => {
+            [Value::Null, Value::Null, Value::Int(partition.into()), Value::Int(offset)]
+        }
+        None => [const { Value::Null }; 4],
+    }
+}
+
+/// Zero means never.
+fn time(microseconds: i64) -> Value {
+    if microseconds == 0 { Value::Null } else { Value::Int(microseconds) }
+}
