@@ -4,6 +4,7 @@ import { cluster } from "/cluster.js";
 import { editor } from "/editor.js";
 import { element } from "/elements.js";
 import { metrics } from "/metrics.js";
+import { pipelines } from "/pipelines.js";
 import { profile } from "/profile.js";
 import { queries } from "/queries.js";
 import { current, login, logout, whenLoggedOut } from "/server.js";
@@ -14,6 +15,7 @@ const VIEWS = [
   ["profile", "Profile", profile],
   ["queries", "Queries", queries],
   ["storage", "Storage", storage],
+  ["pipelines", "Pipelines", pipelines],
   ["metrics", "Metrics", metrics],
   ["cluster", "Cluster", cluster],
 ];

@@ -10,6 +10,8 @@ const WORDS = `SELECT FROM WHERE GROUP BY ORDER HAVING LIMIT JOIN LEFT INNER ON 
   COUNT SUM AVG MIN MAX OVER PARTITION`.split(/\s+/);
 /** Words that the list of completions shows. */
 const SHOWN = 12;
+/** Milliseconds between automatic refreshes. */
+const REFRESH = 1000;
 const KEPT = "stoa.sql";
 /** The session of this page: its transactions and settings are its own. */
 const TAB = Math.random().toString(36).slice(2);
@@ -132,6 +134,20 @@ function failed(error, area) {
   return element("div", {}, shown, element("button", { type: "button", onclick: find }, "Show the place"));
 }
 
+/** A checkbox that calls `refresh` periodically. */
+function autoRefresh(refresh) {
+  const box = element("input", { type: "checkbox" });
+  const timer = setInterval(() => box.checked && !document.hidden && refresh(), REFRESH);
+  return { label: element("label", { title: "Repeat the last query every second" }, box, " Auto-refresh"), end: () => clearInterval(timer) };
+}
+
+/** Replaces the results, and keeps showing charts in the same places. */
+function replace(results, sections) {
+  const charts = [...results.children].map((section) => section.querySelector("[aria-pressed=true]"));
+  results.replaceChildren(...sections);
+  sections.forEach((section, at) => charts[at] && section.querySelector("[aria-pressed]")?.click());
+}
+
 /** The view; its argument is the text that the address has. */
 export function editor(main, { argument, go }) {
   const area = element("textarea", {
@@ -143,22 +159,29 @@ export function editor(main, { argument, go }) {
   const rows = element("select", { "aria-label": "Rows to show" });
   for (const count of [100, 1000, 10_000, 100_000]) rows.append(element("option", { value: count, selected: count === 1000 }, `${grouped(count)} rows`));
   let running;
+  // The last text that ran, if it had only queries.
+  let repeatable;
   const stop = element("button", { type: "button", disabled: true, onclick: () => running?.cancel() }, "Cancel");
-  const start = async () => {
+  const start = () => {
     const chosen = area.value.slice(area.selectionStart, area.selectionEnd);
     const sql = chosen.trim() ? chosen : area.value;
     if (running || !sql.trim()) return;
     // Passwords stay out of the browser's storage and history.
-    const saved = /identified|password|(create|alter)\s+user\b/i.test(area.value) ? "" : area.value;
+    const saved = /identified|password|credentials|(create|alter|replace|aggregator)\s+(user|pipeline)\b/i.test(area.value) ? "" : area.value;
     localStorage.setItem(KEPT, saved);
     history.replaceState(null, "", `#/sql/${encodeURIComponent(saved)}`);
+    results.replaceChildren(element("p", { class: "dim" }, "Running …"));
+    execute(sql);
+  };
+  const execute = async (sql) => {
+    repeatable = undefined;
     running = run(sql, { rows: Number(rows.value), tab: TAB });
     [run_button.disabled, stop.disabled] = [true, false];
-    results.replaceChildren(element("p", { class: "dim" }, "Running …"));
     try {
       const answer = await running.answer;
-      results.replaceChildren(...answer.results.map((result) => shown(result, { profile: (text) => go("profile", text) })));
+      replace(results, answer.results.map((result) => shown(result, { profile: (text) => go("profile", text) })));
       if (answer.error) results.append(failed(answer.error, area));
+      else if (answer.results.every((result) => result.query)) repeatable = sql;
       state.textContent = `${answer.database}${answer.transaction ? ", a transaction is open" : ""}`;
       if (answer.results.some((result) => !result.columns)) learn().catch(() => {});
     } catch (error) {
@@ -175,12 +198,14 @@ export function editor(main, { argument, go }) {
       start();
     }
   });
+  const refresh = autoRefresh(() => repeatable && execute(repeatable));
   const hint = element("span", { class: "dim hint" }, "Ctrl+Enter runs, Ctrl+Space completes");
   main.append(
     element("div", { class: "editor" }, area, completing(area)),
-    element("div", { class: "row" }, run_button, stop, rows, state, hint),
+    element("div", { class: "row" }, run_button, stop, rows, refresh.label, state, hint),
     results,
   );
   learn().catch(() => {});
   if (!matchMedia("(pointer: coarse)").matches) area.focus();
+  return refresh.end;
 }
