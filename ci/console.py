@@ -288,8 +288,43 @@ def cluster(browser: Browser, url: str, secret: str, leaf: int, shots: Path | No
     page.wait_for_selector("[aria-label=Tables] >> text=stoa")
 
 
+def pipelines(browser: Browser, url: str, query: str, shots: Path | None) -> None:
+    """Events reach a query that refreshes itself, and the Pipelines view shows and controls their pipeline."""
+    page = open_page(browser, query)
+    page.check("text=Auto-refresh")
+    page.click("button:text-is('Run')")
+    page.wait_for_selector("#results >> text=checkout")
+    expect(page.locator(".grid")).not_to_have_text(page.text_content(".grid") or "", timeout=30_000)
+    page.uncheck("text=Auto-refresh")
+    expect(page.locator("button:text-is('Run')")).to_be_enabled()
+    run(page, """CREATE PIPELINE s AS LOAD DATA S3 'b' CREDENTIALS '{"aws_secret_access_key": "hush"}' INTO TABLE missing""")
+    assert "hush" not in page.url + page.evaluate("JSON.stringify(localStorage)")
+    page.click("nav >> text=Pipelines")
+    page.click("text=stoa.clicks")
+    page.wait_for_selector("[aria-label='Latest errors'] >> text=00000000.json, line 1")
+    page.wait_for_selector("[aria-label='Latest files'] td:text-is('Loaded')")
+    for button, state in (("Stop", "Stopped"), ("Start", "Running")):
+        page.click(f"button:text-is('{button}')")
+        page.wait_for_selector(f".tag:text-is('{state}')")
+    page.close()
+    views(browser, url, ["pipelines/stoa/clicks"], shots)
+
+
+def demo(browser: Browser, stoa: str, shots: Path | None) -> None:
+    """`stoa demo` prints working links, and leaves no files."""
+    with tempfile.TemporaryDirectory() as folder:
+        server = subprocess.Popen([stoa, "demo", "--http", "127.0.0.1:0"], stdout=subprocess.PIPE, text=True, env=os.environ | {"TMPDIR": folder})
+        try:
+            query = next(line.strip() for line in server.stdout or () if "#/sql/" in line)
+            pipelines(browser, query.partition("#")[0], query, shots)
+        finally:
+            server.terminate()
+            server.wait(30)
+        assert server.returncode == 0 and not os.listdir(folder)
+
+
 def main() -> None:
-    """Starts both servers and uses them."""
+    """Starts the servers and uses them."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--stoa", required=True, type=Path)
     parser.add_argument("--shots", type=Path)
@@ -309,6 +344,7 @@ def main() -> None:
         finally:
             server.terminate()
             server.wait(30)
+        demo(browser, stoa, shots)
         started = subprocess.run([stoa, "cluster", "start", "--dir", f"{folder}/c"], check=True, capture_output=True, text=True).stdout
         try:
             record = json.loads(Path(f"{folder}/c/cluster.json").read_text())

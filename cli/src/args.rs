@@ -8,6 +8,8 @@ mod backups;
 mod certificates;
 mod compatibility;
 #[cfg(feature = "cluster")]
+mod demo;
+#[cfg(feature = "cluster")]
 mod exclusive;
 mod load;
 #[cfg(feature = "cluster")]
@@ -32,6 +34,8 @@ pub use backups::BackupsCommand;
 #[cfg(feature = "cluster")]
 pub use certificates::CertificatesArgs;
 pub use compatibility::Compatibility;
+#[cfg(feature = "cluster")]
+pub use demo::DemoArgs;
 pub use load::{FileArgs, LoadArgs};
 #[cfg(feature = "cluster")]
 pub use nodes::{AdminArgs, ClusterCommand, CoordinatorArgs, LeafArgs, LogFormat, LogLevel, NodeArgs, ScrubArgs};
@@ -71,6 +75,9 @@ pub enum Command {
     /// Serve a data directory over the MySQL protocol, Arrow Flight SQL and the web console
     #[cfg(feature = "cluster")]
     Serve(ServeArgs),
+    /// Stream generated events through a pipeline, and query them in the web console
+    #[cfg(feature = "cluster")]
+    Demo(DemoArgs),
     /// Run a leaf node, which stores partitions and executes query fragments
     #[cfg(feature = "cluster")]
     Leaf(LeafArgs),

@@ -26,6 +26,8 @@ mod messages;
 #[cfg(feature = "cluster")]
 pub mod operations;
 pub mod output;
+#[cfg(feature = "cluster")]
+mod pipeline_metrics;
 mod progress;
 #[cfg(feature = "cluster")]
 mod samples;

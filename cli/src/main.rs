@@ -41,6 +41,8 @@ fn main() -> ExitCode {
         #[cfg(feature = "cluster")]
         Command::Serve(args) => commands::serve::run(args),
         #[cfg(feature = "cluster")]
+        Command::Demo(args) => commands::demo::run(args),
+        #[cfg(feature = "cluster")]
         Command::Leaf(args) => commands::node::leaf(args),
         #[cfg(feature = "cluster")]
         Command::Coordinator(args) => commands::node::coordinator(args),

@@ -2,7 +2,7 @@
 
 use metrics::{describe_counter, describe_gauge, describe_histogram};
 
-pub(crate) const COUNTERS: [(&str, &str); 12] = [
+pub(crate) const COUNTERS: [(&str, &str); 17] = [
     ("stoa_statements_total", "Client statements finished on this coordinator, by outcome."),
     ("stoa_read_restarts_total", "Queries that restarted with a later snapshot because a leaf had a newer commit."),
     ("stoa_lookups_total", "Point queries that this leaf answered directly, without query fragments."),
@@ -13,6 +13,11 @@ pub(crate) const COUNTERS: [(&str, &str); 12] = [
     ("stoa_scrubbed_bytes_total", "Bytes verified by the scrubber."),
     ("stoa_ttl_expired_rows_total", "Rows deleted by TTL expiry."),
     ("stoa_ttl_failures_total", "Failed attempts to expire the rows of a table."),
+    ("stoa_pipeline_batches_total", "Batches that a pipeline has committed."),
+    ("stoa_pipeline_rows_total", "Rows that a pipeline has loaded."),
+    ("stoa_pipeline_bytes_total", "Bytes of its source that a pipeline has consumed."),
+    ("stoa_pipeline_rejected_total", "Records that a pipeline has skipped because of errors."),
+    ("stoa_pipeline_failures_total", "Failed attempts of a pipeline to poll its source or load a batch."),
     ("stoa_connections_total", "Connections accepted by this node."),
     ("stoa_connections_refused_total", "Connections refused or closed because of a connection limit."),
 ];
@@ -22,7 +27,7 @@ pub(crate) const HISTOGRAMS: [(&str, &str); 2] = [
     ("stoa_fragment_seconds", "Query fragment duration on this leaf."),
 ];
 
-pub(crate) const GAUGES: [(&str, &str); 30] = [
+pub(crate) const GAUGES: [(&str, &str); 33] = [
     ("stoa_build_info", "Always 1; the label holds the Stoa version."),
     ("stoa_queries_running", "Queries running on this node."),
     ("stoa_queries_waiting", "Queries queued on this node."),
@@ -51,6 +56,9 @@ pub(crate) const GAUGES: [(&str, &str); 30] = [
     ("stoa_leaf_partitions", "Partition copies (masters and replicas) on this leaf."),
     ("stoa_damaged_files", "Files that are damaged or unreadable and not yet repaired."),
     ("stoa_ttl_paused_tables", "Tables whose TTL expiry is paused."),
+    ("stoa_pipeline_running", "1 if a pipeline is running."),
+    ("stoa_pipeline_failed", "1 if a pipeline has stopped because of an error."),
+    ("stoa_pipeline_lag", "Kafka offsets or files that a pipeline has yet to load."),
     ("stoa_leaf_bytes", "Size of the table data on this leaf."),
     ("process_start_time_seconds", "Process start time, in seconds since the Unix epoch."),
 ];

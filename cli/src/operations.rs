@@ -136,7 +136,7 @@ impl Measured for Pages {
         self.machine.record();
         self.node.record();
         self.handle.run_upkeep();
-        self.handle.render()
+        self.handle.render() + &crate::pipeline_metrics::render()
     }
 }
 

@@ -74,7 +74,7 @@ impl Measured for ServedDirectory {
         stoa_engine::ttl_counters().into_iter().for_each(|(name, value)| counter!(name).absolute(value));
         self.machine.record();
         self.handle.run_upkeep();
-        self.handle.render()
+        self.handle.render() + &crate::pipeline_metrics::render()
     }
 }
 

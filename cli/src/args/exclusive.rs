@@ -31,6 +31,7 @@ impl Cli {
                 }
                 return Ok(());
             }
+            Command::Demo(_) => return Ok(()),
             // It is about clusters only.
             Command::Admin(_) | Command::Check(_) | Command::Leaf(_) | Command::Cluster(_) | Command::Certificates(_) => {
                 return Ok(());

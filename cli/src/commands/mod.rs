@@ -10,6 +10,8 @@ pub mod cluster;
 #[cfg(feature = "cluster")]
 mod console;
 #[cfg(feature = "cluster")]
+pub mod demo;
+#[cfg(feature = "cluster")]
 mod flight;
 pub mod inspect;
 pub mod load;

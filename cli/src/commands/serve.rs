@@ -23,6 +23,11 @@ use crate::{Error, Result, scrubbing};
 /// # Errors
 /// If the data directory cannot be opened or the address not be listened on.
 pub fn run(args: &ServeArgs) -> Result<()> {
+    run_then(args, &|_, _| Ok(()))
+}
+
+/// As [`run`], and calls `ready` with the URL of the console once all ports are open.
+pub(super) fn run_then(args: &ServeArgs, ready: &dyn Fn(&Engine, &str) -> Result<()>) -> Result<()> {
     if !args.engine.connect.is_empty() {
         let what = "stoa serve requires a data directory: in a cluster, clients connect to the coordinators";
         return Err(Error::Invalid(what.into()));
@@ -57,6 +62,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
     writeln!(out, "connect with: mysql --host {} --port {} --user root", address.ip(), address.port())?;
     writeln!(out, "{console_line}")?;
     flight.iter().try_for_each(|flight| writeln!(out, "{}", flight.line()))?;
+    ready(&engine, console_line.trim_start_matches(console::CONSOLE_LINE))?;
     out.flush()?;
     // A signal came, or its handler is gone.
     let _ = signal.recv();

@@ -1,0 +1,27 @@
+//! The metrics of the pipelines that this process schedules.
+
+use metrics::{counter, gauge};
+use metrics_exporter_prometheus::PrometheusBuilder;
+use stoa_engine::PipelineStatus;
+
+/// Renders them for Prometheus. Each call uses a new recorder, so a series ends when its pipeline is dropped or the leader changes.
+pub(crate) fn render() -> String {
+    let recorder = PrometheusBuilder::new().build_recorder();
+    metrics::with_local_recorder(&recorder, || {
+        crate::measures::describe();
+        stoa_engine::pipeline_statuses(false).into_iter().for_each(record);
+    });
+    recorder.handle().render()
+}
+
+fn record(status: PipelineStatus) {
+    let labels = [("database", status.database), ("pipeline", status.name)];
+    gauge!("stoa_pipeline_running", &labels).set(u8::from(status.running));
+    gauge!("stoa_pipeline_failed", &labels).set(u8::from(status.failed));
+    gauge!("stoa_pipeline_lag", &labels).set((status.lag_offsets + status.lag_files) as f64);
+    counter!("stoa_pipeline_batches_total", &labels).absolute(status.batches);
+    counter!("stoa_pipeline_rows_total", &labels).absolute(status.rows);
+    counter!("stoa_pipeline_bytes_total", &labels).absolute(status.bytes);
+    counter!("stoa_pipeline_rejected_total", &labels).absolute(status.rejected);
+    counter!("stoa_pipeline_failures_total", &labels).absolute(status.failures);
+}
