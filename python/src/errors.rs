@@ -47,10 +47,13 @@ fn class(failure: &Failure) -> &'static str {
     }
 }
 
-/// The line of an error with a mark below its column.
+/// The line of an error with a mark below its column, unless the statement may contain a secret.
 fn excerpt(sql: &str, line: u64, column: u64) -> Option<String> {
     /// Characters of the line before and behind the column.
     const SHOWN: usize = 60;
+    if stoa_engine::has_password(sql) {
+        return None;
+    }
     let text = sql.lines().nth(usize::try_from(line).ok()?.checked_sub(1)?)?;
     let column = usize::try_from(column).ok()?.checked_sub(1)?;
     let from = column.saturating_sub(SHOWN);

@@ -76,7 +76,7 @@ pub fn error_without_password(text: &str, error: String) -> String {
     if has_password(text) { "(the error of a statement with a password)".to_owned() } else { error }
 }
 
-/// Whether a text may contain a password. It is not parsed, because mistyped statements contain passwords too.
+/// Whether a text may contain a password or credentials. It is not parsed, because mistyped statements contain passwords too.
 #[must_use]
 pub fn has_password(text: &str) -> bool {
     let upper = text.to_ascii_uppercase();
@@ -84,7 +84,10 @@ pub fn has_password(text: &str) -> bool {
         let mut found = upper.match_indices("USER").filter(|(at, _)| !upper[at + 4..].starts_with(['_', 'S']));
         found.any(|(at, _)| ["CREATE", "ALTER"].iter().any(|verb| upper[..at].trim_end().ends_with(verb)))
     };
-    upper.contains("IDENTIFIED") || upper.contains("PASSWORD") || upper.contains("USER") && defines_user()
+    upper.contains("IDENTIFIED")
+        || upper.contains("PASSWORD")
+        || upper.contains("USER") && defines_user()
+        || stoa_sql::has_credentials(text)
 }
 
 /// How many statements have ended, and the time that they took together.

@@ -42,6 +42,7 @@ mod with_changes;
 
 pub use bind::keys::lower_keys;
 pub use bind::stored_defaults::stored_constant;
+pub use bind::{BoundPipeline, PipelineField, bind_pipeline};
 pub use bind::{
     CHANGED, DEFINED, DUPLICATES, Defined, Lineage, Listing, MergeStep, ON_UPDATE, ResultColumn, SPELLINGS, Sharing, Spelling,
     bind_delete, bind_duplicate_update, bind_insert, bind_merge, bind_query, bind_query_once, bind_result, bind_shared,
@@ -63,10 +64,13 @@ pub use numbers::{NumberCall, sequence_of};
 pub use over::{bind_over, in_backquotes, rename_column};
 pub use parse::{ParsedStatement, parse, rename_tables, split, with_arguments};
 pub use prepared::{PreparedStatement, internal_statement, prepare};
-pub use redact::{redact_statement, redact_urls};
+pub use redact::{has_credentials, redact_statement, redact_urls};
 pub use schemas::{DEFAULT_SCHEMAS, without_schemas};
 pub use shape::Shape;
 pub use source::{Source, SourceBuf};
+pub use statement::pipeline::{
+    AlterPipeline, PipelineDefinition, PipelineOffsets, PipelineProperties, PipelineSkip, PipelineStatement,
+};
 pub use statement::{Access, Assignment, DroppedKind, DroppedObject, IsolationLevel, Recycle, SessionList, Setting};
 pub use statement::{
     Alter, AlterTable, BitmapIndex, Check, ColumnDef, Computed, Copy, CopyFrom, CreateSequence, CreateTable, Delete, FileOptions,

@@ -25,6 +25,11 @@ impl Statement {
                 table.columns.iter_mut().for_each(mark_column);
                 table.checks.iter_mut().for_each(|check| mark(&mut check.condition));
             }
+            Statement::Pipeline(statement) => {
+                if let crate::PipelineStatement::Create { definition, .. } = &mut **statement {
+                    definition.native_types = true;
+                }
+            }
             Statement::Alter(alter) => std::iter::once(&mut alter.change).chain(&mut alter.more).for_each(mark_change),
             _ => {}
         }

@@ -2,7 +2,9 @@
 
 use sqlparser::tokenizer::Token;
 
-use crate::{Dialect, token};
+use crate::parse::cursor::is_word;
+use crate::parse::pipeline;
+use crate::{Dialect, SqlError, token};
 
 /// Strings after a word that contains one of these are masked.
 const SENSITIVE: [&str; 7] = ["IDENTIFIED", "PASSWORD", "SECRET", "CREDENTIAL", "TOKEN", "ACCESS_KEY", "API_KEY"];
@@ -13,11 +15,20 @@ pub fn redact_statement(sql: &str) -> String {
     let (dialect, sql) = Dialect::of(sql);
     let tokens = token::lex(sql, dialect).unwrap_or_default();
     let (mut redacted, mut end, mut is_sensitive) = (String::new(), None, false);
+    let (is_pipeline, mut awaits_properties) = (pipeline::begins(&tokens), false);
     for token in tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_))) {
         if end.replace(token.span.end).is_some_and(|end| end != token.span.start) {
             redacted.push(' ');
         }
         let text = token.token.to_string();
+        // The argument of these clauses may be in double quotes, and a secret in CONFIG may have a misspelled key.
+        if token.token != Token::Eq {
+            let is_clause = is_pipeline && ["CONFIG", "CREDENTIALS"].iter().any(|word| is_word(Some(&token.token), word));
+            if std::mem::replace(&mut awaits_properties, is_clause) && text.ends_with(['\'', '"', '$']) {
+                redacted += "'***'";
+                continue;
+            }
+        }
         if matches!(token.token, Token::Word(_)) {
             is_sensitive |= SENSITIVE.iter().any(|word| text.to_ascii_uppercase().contains(word));
         } else if is_sensitive && text.ends_with(['\'', '"', '$']) {
@@ -27,6 +38,39 @@ pub fn redact_statement(sql: &str) -> String {
         redacted += &redact_urls(&text);
     }
     redacted
+}
+
+/// Whether a text may contain the credentials of a pipeline. It is not parsed, because mistyped statements contain credentials too.
+#[must_use]
+pub fn has_credentials(text: &str) -> bool {
+    let upper = text.to_ascii_uppercase();
+    let has_json = |clause: &str| {
+        let is_quoting = |c: char| c.is_whitespace() || "S='\"$\\".contains(c);
+        upper.contains(clause) && upper.split(clause).skip(1).any(|after| after.trim_start_matches(is_quoting).starts_with('{'))
+    };
+    if has_json("CREDENTIAL") || upper.contains("SECRET_ACCESS_KEY") {
+        return true;
+    }
+    if !upper.contains("PIPELINE") && !upper.contains("LOAD") && !upper.contains("ALTER") {
+        return false;
+    }
+    let words = || upper.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty());
+    let is_definition =
+        |pair| matches!(pair, (_, "PIPELINE") | ("DATA", "S3" | "KAFKA" | "FS") | ("SET", "CONFIG" | "CREDENTIALS"));
+    let has_user =
+        || upper.split(['\'', '"']).any(|part| part.contains(':') && !part.contains("<-") && part.rfind('@') > part.find(':'));
+    words().zip(words().skip(1)).any(is_definition)
+        && (["{", "CONFIG", "CREDENTIAL"].iter().any(|part| upper.contains(part)) || has_user() || redact_urls(text) != text)
+}
+
+/// A syntax error without the token that it quotes, if that may be a secret. Its position remains.
+pub(crate) fn syntax_error(text: &str, mut error: SqlError) -> SqlError {
+    let quoted = [", found ", " at or near ", " start with "].into_iter().filter_map(|words| error.message.find(words)).min();
+    if let Some(at) = quoted.filter(|_| has_credentials(text)) {
+        error.message =
+            if error.message[at..].starts_with(',') { error.message[..at].to_owned() } else { "syntax error".to_owned() };
+    }
+    error
 }
 
 /// A text whose URLs lack their user information, query and fragment.

@@ -8,6 +8,7 @@ mod declare;
 mod dumps;
 mod isolation;
 mod limit;
+pub(crate) mod pipeline;
 mod recycle;
 mod session;
 mod show;
@@ -203,6 +204,8 @@ pub enum Statement {
     Admin(AdminCommand),
     /// A statement about the recycle bin.
     Recycle(Recycle),
+    /// A statement about pipelines.
+    Pipeline(Box<pipeline::PipelineStatement>),
 }
 
 /// What is done with a savepoint of a transaction, which has a name.
@@ -256,6 +259,7 @@ impl Statement {
             Statement::RenameTables(pairs) => pairs.iter_mut().flat_map(|(from, to)| [from, to]).collect(),
             Statement::CreateSequence(sequence) => vec![&mut sequence.name],
             Statement::Recycle(statement) => statement.table_names_mut(),
+            Statement::Pipeline(statement) => statement.names_mut(),
             Statement::Insert(Insert { table, .. })
             | Statement::Update(Update { table, .. })
             | Statement::Delete(Delete { table, .. })
@@ -312,6 +316,7 @@ impl Statement {
             | Statement::Alter(_) => true,
             Statement::Admin(command) => command.effect() == Effect::Catalog,
             Statement::Recycle(statement) => !matches!(statement, Recycle::Show(_)),
+            Statement::Pipeline(statement) => statement.changes_catalog(),
             Statement::Query(_)
             | Statement::CreateTemporaryView { .. }
             | Statement::Explain { .. }

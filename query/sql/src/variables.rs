@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_plan::Literal;
 
+use crate::parse::pipeline;
 use crate::token::Lines;
 use crate::{Catalog, Dialect, Source, SourceBuf, SqlError, prepared};
 
@@ -65,6 +66,10 @@ impl Variable {
 pub fn inline_variables(source: Source<'_>, catalog: &dyn Catalog) -> Result<Option<SourceBuf>, SqlError> {
     let Source { text, dialect, .. } = source;
     let (tokens, lines) = (source.tokens()?, Lines::new(text));
+    // The variables of a pipeline are fields of its records.
+    if tokens.split(|token| token.token == Token::SemiColon).any(pipeline::begins) {
+        return Ok(None);
+    }
     let mut found = BTreeMap::new();
     for at in 0..tokens.len() {
         if let Some((variable, length)) = reference(&tokens, at, dialect) {
@@ -102,7 +107,7 @@ pub(crate) fn user_name<'t>(first: &Token, second: impl FnOnce() -> Option<&'t T
 
 /// Whether a statement refers to a variable.
 pub(crate) fn has_references(tokens: &[TokenWithSpan], dialect: Dialect) -> bool {
-    (0..tokens.len()).any(|at| reference(tokens, at, dialect).is_some())
+    !pipeline::begins(tokens) && (0..tokens.len()).any(|at| reference(tokens, at, dialect).is_some())
 }
 
 /// The variable that begins at a token, and its length in tokens.

@@ -112,7 +112,7 @@ impl Binder<'_> {
             None if matches!(name.as_str(), "charset" | "coercibility" | "collation") => {
                 self.arguments(&name, call).and_then(|args| self.collation_property(&name, args))
             }
-            None => Err(no_function(&name)),
+            None => self.pipeline_function(&name, call).unwrap_or_else(|| Err(no_function(&name))),
         }
     }
 
@@ -132,6 +132,9 @@ impl Binder<'_> {
 
     /// A call with bound arguments: typed by the table of functions, and computed if they are constants.
     pub(super) fn call(&mut self, function: Function, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
+        if let Some(value) = self.record_call(function, &mut args)? {
+            return Ok(value);
+        }
         match function {
             Function::COALESCE => args = self.times_chosen(args)?,
             Function::Condition(_) => args = self.times_compared(args)?,

@@ -89,6 +89,7 @@ impl Binder<'_> {
                 if modifiers.is_empty() && name.0.len() == 1 =>
             {
                 let value = self.expr(expr)?;
+                let value = self.record_document(value, written);
                 match (written, name.0[0].as_ident().filter(|_| self.has_keys(&value, written))) {
                     (_, Some(name)) => Ok(json::key(json::as_json(value)?, name)),
                     (Ast::Cast { data_type, .. }, None) => self.cast(value, data_type, false),

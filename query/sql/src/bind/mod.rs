@@ -57,6 +57,7 @@ mod order;
 mod overloads;
 mod pivot;
 mod query;
+mod records;
 mod recursion;
 mod reshaped;
 mod results;
@@ -103,8 +104,8 @@ use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, ParameterId, Pla
 
 pub(crate) use changes::ROW_COLUMN;
 pub use changes::{
-    CHANGED, DUPLICATES, MergeStep, ON_UPDATE, bind_delete, bind_duplicate_update, bind_insert, bind_merge, bind_shared_delete,
-    bind_shared_update, bind_update,
+    BoundPipeline, CHANGED, DUPLICATES, MergeStep, ON_UPDATE, PipelineField, bind_delete, bind_duplicate_update, bind_insert,
+    bind_merge, bind_pipeline, bind_shared_delete, bind_shared_update, bind_update,
 };
 use nodes::{boolean, column, extended, filter, integer, null, project, single_row};
 use recursion::Rounds;
@@ -365,6 +366,8 @@ pub(crate) struct Binder<'a> {
     definition: Option<view_text::Definition>,
     /// The tables that FOR UPDATE may cover, while the FROM of a locking query is bound.
     from_tables: Option<Vec<locking::FromTable>>,
+    /// The record that an expression of a pipeline reads.
+    record: Option<Box<records::Record>>,
 }
 
 impl<'a> Binder<'a> {
@@ -414,6 +417,7 @@ impl<'a> Binder<'a> {
             database: None,
             definition: None,
             from_tables: None,
+            record: None,
         }
     }
 

@@ -35,6 +35,9 @@ impl Binder<'_> {
             }
             _ => return None,
         };
+        if let (Some(record), Variable::User(name)) = (&self.record, &variable) {
+            return Some(record.variable(name));
+        }
         self.timeless = false;
         if let Variable::User(name) = &variable
             && let Some(value) = self.assigned_variable(name)

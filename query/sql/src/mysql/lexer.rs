@@ -282,6 +282,8 @@ impl<'a> Lexer<'a> {
         match self.peek(0) {
             quote @ (b'\'' | b'"' | b'`') => Ok(MySqlToken::User(self.quoted_text(quote, false)?)),
             byte if in_name(byte) => Ok(MySqlToken::User(Cow::Borrowed(self.take_word()?))),
+            // In the field list of a pipeline, it discards a field.
+            _ if before.iter().take(5).any(|part| part.token.is("PIPELINE")) => Ok(MySqlToken::Symbol(b'@')),
             _ => Err(self.error("expected a variable name after @", start)),
         }
     }

@@ -5,7 +5,7 @@ use stoa_admin::quote_identifier;
 use stoa_error::Cause;
 
 use super::cursor::{Cursor, is_word};
-use super::query;
+use super::{delimited, query};
 use crate::token::{self, Lines};
 use crate::{Copy, CopyFrom, FileOptions, OnDuplicate, QueryText, SqlError, Statement};
 
@@ -152,27 +152,14 @@ pub(super) fn load_data(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Sta
     let table = cursor.table()?;
     let mut options = vec![];
     let mut set = |name: &str, value: String| options.push((name.to_owned(), value));
-    if cursor.take_two("CHARACTER", "SET") || cursor.take("CHARSET") {
-        let name = text(&mut cursor).map_or_else(|| cursor.word(), Ok)?;
-        let is_verbatim = name.starts_with("utf8") || name.eq_ignore_ascii_case("binary");
-        set("encoding", if is_verbatim { "utf-8".to_owned() } else { name.replace("latin1", "windows-1252") });
+    if let Some(encoding) = delimited::encoding(&mut cursor)? {
+        set("encoding", encoding);
     }
     if cursor.take("FIELDS") || cursor.take("COLUMNS") {
         // The default of MySQL; a later one wins.
         set("escape", "\\".into());
-        loop {
-            let name = if cursor.take("TERMINATED") {
-                "delimiter"
-            } else if cursor.take("OPTIONALLY") || is_word(cursor.peek(), "ENCLOSED") {
-                cursor.expect("ENCLOSED")?;
-                "quote"
-            } else if cursor.take("ESCAPED") {
-                "escape"
-            } else {
-                break;
-            };
-            cursor.expect("BY")?;
-            set(name, unescaped(&text(&mut cursor).ok_or_else(|| cursor.error("expected a string"))?));
+        for (name, value) in delimited::fields(&mut cursor)? {
+            set(&name, value);
         }
     }
     let terminator = line_terminator(&mut cursor)?;
@@ -201,22 +188,14 @@ pub(super) fn load_data(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Sta
 fn line_terminator(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
     let mut terminator = "\n".to_owned();
     if cursor.take("LINES") {
-        while let Some(clause) = ["TERMINATED", "STARTING"].into_iter().find(|clause| cursor.take(clause)) {
-            cursor.expect("BY")?;
-            let value = unescaped(&text(cursor).ok_or_else(|| cursor.error("expected a string"))?);
-            match (clause, value.as_str()) {
-                ("STARTING", "") => {}
-                ("TERMINATED", "\n" | "\r\n" | "\r") => terminator = value,
+        for (name, value) in delimited::lines(cursor)? {
+            match (name.as_str(), value.as_str()) {
+                ("terminator", "\n" | "\r\n" | "\r") => terminator = value,
                 _ => return Err(cursor.error("custom line terminators and prefixes are not supported")),
             }
         }
     }
     Ok(terminator)
-}
-
-/// Backslashes are text in SQL strings here, and these stand for what they do in MySQL.
-fn unescaped(text: &str) -> String {
-    text.replace("\\\\", "\\").replace("\\t", "\t").replace("\\r", "\r").replace("\\n", "\n")
 }
 
 #[cfg(test)]

@@ -158,7 +158,7 @@ pub(crate) fn new_row(insert: &InsertAst) -> Ident {
 }
 
 /// The columns that are assigned, but for those that take their own new value: keys that are equal hold that already.
-fn assigned(assignments: &[Assignment], table: &Ident, new: &Ident) -> Result<Vec<String>, SqlError> {
+pub(crate) fn assigned(assignments: &[Assignment], table: &Ident, new: &Ident) -> Result<Vec<String>, SqlError> {
     let targets = set_targets(assignments, table)?;
     let same = |column: &Ident, value: &Expr| new_value(value, new).is_some_and(|name| folded(name) == folded(column));
     let others = targets

@@ -16,6 +16,7 @@ mod computed;
 mod copy;
 mod create_table;
 pub(crate) mod cursor;
+mod delimited;
 mod dumps;
 mod explain;
 mod ignored;
@@ -24,6 +25,7 @@ pub(crate) mod insert;
 mod keys;
 mod maintenance;
 pub(crate) mod merge;
+pub(crate) mod pipeline;
 mod recycle;
 mod resource_pools;
 mod sequence;
@@ -93,6 +95,10 @@ pub(crate) struct Script {
 }
 
 pub(crate) fn script(source: Source<'_>) -> Result<Script, SqlError> {
+    parse_script(source).map_err(|error| crate::redact::syntax_error(source.text, error))
+}
+
+fn parse_script(source: Source<'_>) -> Result<Script, SqlError> {
     let source @ Source { text, dialect, .. } = source.without_bom();
     if let Some((statement, text)) = insert::in_text(text, dialect) {
         return Ok(Script { statements: vec![ParsedStatement { statement, text, needs_inlining: false }], tokens: vec![] });
@@ -115,6 +121,7 @@ pub(crate) fn script(source: Source<'_>) -> Result<Script, SqlError> {
 pub(crate) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
     match session::statement(Cursor::new(tokens), lines) {
         Some(statement) => statement,
+        None if pipeline::begins(tokens) => pipeline::statement(tokens, lines),
         None => database_statement(tokens, lines),
     }
 }

@@ -9,10 +9,11 @@ use crate::token::Lines;
 use crate::{Show, ShowFilter, Shown, SqlError, Statement};
 
 const SHOWN: &str = "TABLES, COLUMNS FROM table, INDEX FROM table, CREATE TABLE, DATABASES, TABLE STATUS, USERS, GRANTS, PROCESSLIST, \
-                     DROPPED, COLUMNAR MERGE STATUS, and in a cluster LEAVES, AGGREGATORS, PARTITIONS, CLUSTER STATUS, REBALANCE STATUS";
+                     DROPPED, PIPELINES, COLUMNAR MERGE STATUS, and in a cluster LEAVES, AGGREGATORS, PARTITIONS, CLUSTER STATUS, REBALANCE STATUS";
 
 /// The words of each list; of two, the second one may be several.
-const LISTS: [(&[&str], Shown); 26] = [
+const LISTS: [(&[&str], Shown); 27] = [
+    (&["PIPELINES"], Shown::Pipelines),
     (&["MASTER", "STATUS"], Shown::BinaryLogStatus),
     (&["BINARY", "LOG", "STATUS"], Shown::BinaryLogStatus),
     (&["REPLICA", "STATUS"], Shown::ReplicaStatus),

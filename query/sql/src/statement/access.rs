@@ -61,6 +61,7 @@ impl Statement {
             Statement::Recycle(Recycle::Show(_)) => Access::Read,
             Statement::Recycle(Recycle::DropTables { .. }) => Access::Ddl,
             Statement::Recycle(_) => Access::Admin,
+            Statement::Pipeline(statement) => statement.access(),
             Statement::Admin(command) => match command.effect() {
                 Effect::None => Access::Read,
                 Effect::Outside | Effect::Catalog => Access::Admin,

@@ -77,4 +77,6 @@ pub enum Shown {
     BinaryLogStatus,
     /// `REPLICA STATUS`, `SLAVE STATUS`: empty, as Stoa is no replica of MySQL.
     ReplicaStatus,
+    /// `PIPELINES`.
+    Pipelines,
 }

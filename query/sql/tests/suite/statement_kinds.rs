@@ -40,6 +40,7 @@ kinds! {
     DropSequence: Statement::DropSequence { .. },
     Admin: Statement::Admin { .. },
     Recycle: Statement::Recycle { .. },
+    Pipeline: Statement::Pipeline { .. },
     Begin: Statement::Begin { .. } | Statement::BeginIsolated { .. },
     Savepoint: Statement::Savepoint { .. },
     CheckTable: Statement::CheckTable { .. },

@@ -92,7 +92,7 @@ fn is_default(expr: &Expr) -> bool {
 }
 
 /// What a column holds where nothing is given.
-fn default(column: &TableColumn) -> Result<Expr, SqlError> {
+pub(super) fn default(column: &TableColumn) -> Result<Expr, SqlError> {
     if let Some(expression) = &column.expression {
         let expression = template::expr_of_tokens(&template::stored_tokens(expression)?)?;
         return Ok(Expr::Nested(Box::new(expression)));

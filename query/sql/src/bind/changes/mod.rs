@@ -9,6 +9,7 @@ mod defaults;
 mod insert;
 mod merge;
 mod on_conflict;
+mod pipeline;
 mod returning;
 mod source_names;
 
@@ -27,6 +28,7 @@ use assignments::Assigned;
 pub use insert::bind_insert;
 pub use merge::{MergeStep, bind_merge};
 pub use on_conflict::{DUPLICATES, bind_duplicate_update};
+pub use pipeline::{BoundPipeline, PipelineField, bind_pipeline};
 pub use returning::CHANGED;
 
 use super::sharing::Lifting;

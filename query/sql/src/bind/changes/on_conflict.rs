@@ -10,7 +10,7 @@ use stoa_plan::Query;
 use super::source_names::{self, SourceName};
 use super::{Change, First, address, broken, changed_table, missing_column, position, quoted, reject, statement, table_as};
 use crate::parse::insert::{is_values, new_row, new_value};
-use crate::{Catalog, Insert, SqlError, TableColumn, TableInfo, walk};
+use crate::{Catalog, Dialect, Insert, SqlError, TableColumn, TableInfo, walk};
 
 /// The table that the plan of [`bind_duplicate_update`] scans.
 pub const DUPLICATES: &str = "$duplicates";
@@ -29,29 +29,26 @@ pub fn bind_duplicate_update(insert: &Insert, catalog: &dyn Catalog) -> Result<(
         let (Ast::Insert(ast), _) = statement(&insert.source)? else { return Err(SqlError::new("expected INSERT")) };
         let new = new_row(&ast);
         let sources = source_names::of(insert, &ast, catalog)?;
-        let (mut assignments, mut condition) = update(ast.on)?;
+        let (assignments, condition) = update(ast.on)?;
         let alias = insert.alias.clone().unwrap_or_else(|| quoted(&insert.table));
         let info = changed_table(&insert.table, &insert.source, catalog)?;
         catalog.may_read(&insert.table)?;
-        let mut new_values = NewValues { info: &info, alias: &alias, new: &new, sources: &sources };
-        for value in assignments.iter_mut().map(|assignment| &mut assignment.value).chain(condition.as_mut()) {
-            broken(walk::visit_mut(value, &mut new_values))?;
-        }
-        let dialect = insert.source.dialect();
-        let change = Change {
-            info: &info,
-            alias: &alias,
-            catalog,
-            dialect,
-            table: DUPLICATES,
-            with: None,
-            first: First::default(),
-            shape: None,
-        };
-        let (query, timeless) = change.new_rows(vec![table_as(DUPLICATES, &alias)?], assignments, condition)?;
+        let new_values = NewValues { info: &info, alias: &alias, new: &new, sources: &sources };
+        let (query, timeless) = new_values.bind(assignments, condition, insert.source.dialect(), catalog)?;
         // Source names depend on more than the text of this clause.
         Ok((query, timeless && sources.is_empty()))
     })
+}
+
+/// As [`bind_duplicate_update`], for an ON DUPLICATE KEY UPDATE that is not part of an INSERT.
+pub(super) fn bind_assignments(
+    assignments: Vec<Assignment>,
+    info: &TableInfo,
+    alias: &Ident,
+    dialect: Dialect,
+    catalog: &dyn Catalog,
+) -> Result<(Query, bool), SqlError> {
+    NewValues { info, alias, new: &quoted("excluded"), sources: &[] }.bind(assignments, None, dialect, catalog)
 }
 
 /// What is assigned, and under which condition.
@@ -95,6 +92,22 @@ struct NewValues<'a> {
 }
 
 impl NewValues<'_> {
+    fn bind(
+        mut self,
+        mut assignments: Vec<Assignment>,
+        mut condition: Option<Expr>,
+        dialect: Dialect,
+        catalog: &dyn Catalog,
+    ) -> Result<(Query, bool), SqlError> {
+        for value in assignments.iter_mut().map(|assignment| &mut assignment.value).chain(condition.as_mut()) {
+            broken(walk::visit_mut(value, &mut self))?;
+        }
+        let NewValues { info, alias, .. } = self;
+        let change =
+            Change { info, alias, catalog, dialect, table: DUPLICATES, with: None, first: First::default(), shape: None };
+        change.new_rows(vec![table_as(DUPLICATES, alias)?], assignments, condition)
+    }
+
     /// The column of the new row that a source name refers to. Columns of the table take precedence.
     fn source_column(&self, expr: &Expr) -> Option<usize> {
         let (table, name) = source_names::reference(expr)?;

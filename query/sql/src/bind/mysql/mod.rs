@@ -30,7 +30,7 @@ impl Binder<'_> {
     /// A value as a condition. In MySQL a number is true unless it is 0.
     pub(super) fn truth(&self, value: Expr) -> Result<Expr, SqlError> {
         let value = self.time_as_number(value)?;
-        let value = numbered::as_number(value);
+        let value = self.record_text_as(numbered::as_number(value), DataType::Bool);
         let value = if value.data_type() == DataType::Bool { value } else { self.as_member(value)? };
         if !self.dialect.is_mysql() || matches!(value.data_type(), DataType::Bool | DataType::Null) {
             return as_condition(value);
@@ -69,7 +69,7 @@ impl Binder<'_> {
     /// An operand of arithmetic. In MySQL truth values and texts are numbers.
     pub(super) fn number(&self, value: Expr) -> Result<Expr, SqlError> {
         let value = self.time_as_number(value)?;
-        let value = self.label_number(value);
+        let value = self.record_text_as(self.label_number(value), DataType::Float64);
         let value = plain_text(self.numeric_element(value)?);
         match value.data_type() {
             DataType::Bool if self.dialect.is_mysql() => cast(value, DataType::Int64),
@@ -144,6 +144,7 @@ impl Binder<'_> {
 
     /// `left op right` for `+ - * / %`.
     pub(super) fn arithmetic(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, SqlError> {
+        let (left, right) = self.record_operands(op, left, right);
         let (left, right) = self.element_operands(op, left, right)?;
         if !self.dialect.is_mysql() || self.is_calendar_arithmetic(op, &left, &right) {
             return numbers::arithmetic(op, left, right);

@@ -61,6 +61,7 @@ impl Binder<'_> {
 
     /// As [`Binder::number`], where a string constant cannot be an interval.
     pub(in crate::bind) fn numeric_operand(&self, value: Expr) -> Result<Expr, SqlError> {
+        let value = self.record_text_as(value, self.record_number_type());
         if !self.dialect.is_mysql() {
             return Ok(value);
         }

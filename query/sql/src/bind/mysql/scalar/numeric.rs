@@ -61,7 +61,7 @@ impl Binder<'_> {
     /// `& | ^ << >>`, which MySQL computes on unsigned 64-bit integers.
     pub(in crate::bind) fn bitwise(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, SqlError> {
         if !self.dialect.is_mysql() {
-            return numbers::bits(op, left, right);
+            return numbers::bits(op, self.record_text_as(left, DataType::Int64), self.record_text_as(right, DataType::Int64));
         }
         let (left, right) = (self.bit_operand(left, M::Signed)?, self.bit_operand(right, M::Signed)?);
         match op {

@@ -1,0 +1,323 @@
+//! The field list, SET, WHERE and ON DUPLICATE KEY UPDATE of a pipeline.
+//!
+//! A record is a row of numbered slots: its fields, the source file, the batch id, and then one slot per computed value. Each value has a
+//! query of its own over earlier slots, so that the reader can name the column of an error.
+
+use std::ops::ControlFlow;
+
+use sqlparser::ast::{Assignment, Expr as Ast, Ident, Query as Select, Visitor};
+use sqlparser::parser::Parser;
+use sqlparser::tokenizer::TokenWithSpan;
+use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, ScanColumn, names};
+
+use super::{broken, defaults, missing_column, on_conflict, position, quoted};
+use crate::bind::records::Record;
+use crate::bind::scope::{Clause, Scope, Visible};
+use crate::bind::{Binder, Relation, column, project, template};
+use crate::parse::change::set_targets;
+use crate::statement::pipeline::{FieldMapping, FieldTarget};
+use crate::{Catalog, PipelineDefinition, SessionNames, SqlError, TableColumn, TableInfo, Variable, token, walk};
+
+/// The table that the query of a value scans.
+const RECORDS: &str = "$records";
+
+/// A field to extract from each record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PipelineField {
+    /// The name of its column, `@variable`, or `@`.
+    pub name: String,
+    /// The ordinal of its column, which gives its type. Other fields are text.
+    pub column: Option<u32>,
+    /// Its member names; empty for the whole record.
+    pub path: Vec<String>,
+    /// The text or NULL that replaces a missing member.
+    pub default: Option<Option<String>>,
+}
+
+/// The result of [`bind_pipeline`].
+#[derive(Clone, Debug, Default)]
+pub struct BoundPipeline {
+    /// The first slots. The source file (text) and the batch id (BIGINT) follow them.
+    pub fields: Vec<PipelineField>,
+    /// The statement has no field list, so the fields are the columns that are not generated.
+    pub implicit: bool,
+    /// The remaining slots: the column that each is for, and a projection of earlier slots with one output.
+    pub values: Vec<(Option<usize>, Query)>,
+    /// The slot of the WHERE condition.
+    pub filter: Option<usize>,
+    /// The slot of each column of the table. The caller computes columns that have none.
+    pub columns: Vec<Option<usize>>,
+    /// The plan of [`crate::bind_duplicate_update`], and the columns of [`crate::Insert::assigned`].
+    pub update: Option<(Query, Vec<String>)>,
+    /// Whether later batches can reuse the plans. They cannot if an expression reads the clock.
+    pub cacheable: bool,
+}
+
+/// Binds a pipeline to its target table, whose `generated` columns cannot be loaded.
+///
+/// # Errors
+/// If a column or variable does not exist, or an expression is invalid or depends on more than the record.
+pub fn bind_pipeline(
+    definition: &PipelineDefinition,
+    table: &TableInfo,
+    generated: &[usize],
+    catalog: &dyn Catalog,
+) -> Result<BoundPipeline, SqlError> {
+    let columns = vec![None; table.columns.len()];
+    let now = catalog.timestamp().unwrap_or_else(|| chrono::Utc::now().timestamp_micros());
+    let mut binder = PipelineBinder {
+        definition,
+        table,
+        generated,
+        alias: Ident::with_quote('`', names::parted(&definition.table).1),
+        catalog: BatchCatalog { session: catalog.session(), native_types: definition.native_types, now },
+        bound: BoundPipeline { implicit: !definition.has_field_list(), columns, cacheable: true, ..BoundPipeline::default() },
+    };
+    binder.fields()?;
+    binder.clause("SET", definition.assignments.as_deref(), PipelineBinder::set)?;
+    binder.clause("WHERE", definition.condition.as_deref(), PipelineBinder::filter)?;
+    binder.clause("ON DUPLICATE KEY UPDATE", definition.update.as_deref(), PipelineBinder::update)?;
+    if definition.update.is_some() {
+        catalog.may_read(&table.name)?;
+    }
+    Ok(binder.bound)
+}
+
+struct PipelineBinder<'a> {
+    definition: &'a PipelineDefinition,
+    table: &'a TableInfo,
+    generated: &'a [usize],
+    alias: Ident,
+    catalog: BatchCatalog,
+    bound: BoundPipeline,
+}
+
+impl PipelineBinder<'_> {
+    fn fields(&mut self) -> Result<(), SqlError> {
+        let mut mappings = self.definition.fields.clone();
+        if self.bound.implicit {
+            let loaded = self.table.columns.iter().enumerate().filter(|(at, _)| !self.generated.contains(at));
+            mappings.extend(loaded.map(|(_, own)| FieldMapping {
+                target: FieldTarget::Column(own.name.clone()),
+                path: None,
+                default: None,
+            }));
+        }
+        for (slot, FieldMapping { target, path, default }) in mappings.into_iter().enumerate() {
+            let (name, column, own_path) = match target {
+                FieldTarget::Column(name) => {
+                    let at = self.loadable_column(&Ident::with_quote('`', name))?;
+                    let name = &self.table.columns[at].name;
+                    if self.bound.columns[at].replace(slot).is_some() {
+                        return Err(SqlError::new(format!("column '{name}' is specified more than once in the field list")));
+                    }
+                    (name.clone(), Some(at as u32), vec![name.clone()])
+                }
+                FieldTarget::Variable(name) => (format!("@{name}"), None, vec![name]),
+                FieldTarget::Discard => ("@".to_owned(), None, vec![]),
+            };
+            self.bound.fields.push(PipelineField { name, column, path: path.unwrap_or(own_path), default });
+        }
+        Ok(())
+    }
+
+    fn loadable_column(&self, name: &Ident) -> Result<usize, SqlError> {
+        let at = position(name, self.table).ok_or_else(|| missing_column(name, self.table))?;
+        if self.generated.contains(&at) {
+            return Err(SqlError::new(format!("cannot load generated column '{}'", name.value)));
+        }
+        Ok(at)
+    }
+
+    /// Binds the text of a clause. A position in it is not one in the statement, so errors name the clause instead.
+    fn clause(
+        &mut self,
+        name: &str,
+        text: Option<&str>,
+        bind: fn(&mut Self, &[TokenWithSpan]) -> Result<(), SqlError>,
+    ) -> Result<(), SqlError> {
+        let Some(text) = text else { return Ok(()) };
+        let tokens = token::tokenize_as(text, self.definition.dialect)?;
+        token::on_deep_stack(&tokens, || bind(self, &tokens)).map_err(|error| SqlError {
+            message: format!("in {name}: {}", error.message),
+            location: None,
+            ..error
+        })
+    }
+
+    fn set(&mut self, tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
+        let mut assignments = assignments(tokens)?;
+        defaults::in_assignments(&mut assignments, &self.alias, self.table)?;
+        for (target, assignment) in set_targets(&assignments, &self.alias)?.into_iter().zip(&assignments) {
+            let at = self.loadable_column(target.column)?;
+            if !target.fields.is_empty() {
+                return Err(SqlError::unsupported("assigning a struct field in a pipeline"));
+            }
+            self.bound.columns[at] = Some(self.value(&assignment.value, Some(at))?);
+        }
+        Ok(())
+    }
+
+    fn filter(&mut self, tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
+        self.bound.filter = Some(self.value(&template::expr_of_tokens(tokens)?, None)?);
+        Ok(())
+    }
+
+    fn update(&mut self, tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
+        let assignments = assignments(tokens)?;
+        let assigned = crate::parse::insert::assigned(&assignments, &self.alias, &quoted("excluded"))?;
+        let (query, cacheable) =
+            on_conflict::bind_assignments(assignments, self.table, &self.alias, self.definition.dialect, &self.catalog)?;
+        self.bound.cacheable &= cacheable;
+        self.bound.update = Some((query, assigned));
+        Ok(())
+    }
+
+    /// Adds the value of a column, or else a condition, and returns its slot.
+    fn value(&mut self, written: &Ast, target: Option<usize>) -> Result<usize, SqlError> {
+        broken(walk::visit(written, &mut NoSubqueries))?;
+        let catalog = self.catalog.clone();
+        let mut binder = Binder::new(&catalog, self.definition.dialect);
+        let ty = target.map(|at| self.table.columns[at].ty);
+        let (mut scanned, columns) = self.open_scope(&mut binder, ty);
+        let value = match ty {
+            Some(ty) => binder.value(written).and_then(|value| binder.loaded(value, ty))?,
+            None => binder.condition(written)?,
+        };
+        if !binder.subplans.is_empty()
+            || binder.scopes.pop().is_none_or(|scope| !scope.waiting.is_empty() || !scope.generated.is_empty())
+        {
+            return Err(SqlError::unsupported("a subquery or set-returning function in a pipeline"));
+        }
+        let read = value.columns();
+        scanned.retain(|slot| read.contains(&slot.field.id));
+        for (at, field) in columns.into_iter().enumerate().filter(|(_, field)| read.contains(&field.id)) {
+            scanned.push(ScanColumn { ordinal: self.slot_of(at)? as u32, field });
+        }
+        scanned.sort_by_key(|slot| slot.ordinal);
+        let records = TableInfo {
+            name: RECORDS.to_owned(),
+            columns: vec![],
+            shard_key: vec![],
+            unique_keys: vec![],
+            reference: false,
+            revision: 0,
+        };
+        let output = binder.field_of("value", &value);
+        let plan = project(Plan::new(Node::Scan(records.scan(scanned))), vec![(output.clone(), value)]);
+        let (query, cacheable) = binder.finish(Relation { plan, columns: vec![output] })?;
+        let slot = self.bound.fields.len() + 2 + self.bound.values.len();
+        self.bound.cacheable &= cacheable;
+        self.bound.values.push((target, query));
+        Ok(slot)
+    }
+
+    /// The slot of a column that an expression reads. A column without a value gets its default now.
+    fn slot_of(&mut self, at: usize) -> Result<usize, SqlError> {
+        if let Some(slot) = self.bound.columns[at] {
+            return Ok(slot);
+        }
+        let own = &self.table.columns[at];
+        if self.generated.contains(&at) || own.filled && own.expression.is_none() {
+            return Err(SqlError::new(format!(
+                "column '{}' cannot be read, because it is computed after SET and WHERE",
+                own.name
+            )));
+        }
+        let slot = self.value(&defaults::default(own)?, Some(at))?;
+        self.bound.columns[at] = Some(slot);
+        Ok(slot)
+    }
+
+    /// Makes the record visible. Returns the slots that are not columns, and a field for each column of the table.
+    fn open_scope(&self, binder: &mut Binder<'_>, target: Option<DataType>) -> (Vec<ScanColumn>, Vec<Field>) {
+        let (fields, mut slots) = (&self.bound.fields, vec![]);
+        let mut slot = |at: usize, name: &str, ty: DataType| {
+            let field = binder.field(name, ty, true);
+            slots.push(ScanColumn { ordinal: at as u32, field: field.clone() });
+            column(&field)
+        };
+        let variables = fields.iter().enumerate().filter(|(_, field)| field.column.is_none());
+        let variables = variables.map(|(at, field)| (field.name.clone(), slot(at, &field.name, DataType::Utf8))).collect();
+        let source_file = slot(fields.len(), "source_file", DataType::Utf8);
+        let batch_id = slot(fields.len() + 1, "batch_id", DataType::Int64);
+        binder.record = Some(Box::new(Record { variables, source_file, batch_id, target }));
+        binder.changes = true;
+        let ty = |own: &TableColumn| if own.array && own.ty == DataType::Json { DataType::JsonArray } else { own.ty };
+        let columns: Vec<Field> = self.table.columns.iter().map(|own| binder.field(&own.name, ty(own), true)).collect();
+        let visible = self.table.columns.iter().zip(&columns).map(|(own, field)| {
+            let value = column(field);
+            let value =
+                if own.interval { Expr::Cast { input: Box::new(value), ty: DataType::Interval, safe: false } } else { value };
+            Visible {
+                database: None,
+                table: Some(self.alias.value.clone()),
+                name: own.name.clone(),
+                value,
+                starred: true,
+                bare: true,
+            }
+        });
+        binder.scopes.push(Scope::new(visible.collect(), Clause::Rows("a pipeline")));
+        (slots, columns)
+    }
+}
+
+fn assignments(tokens: &[TokenWithSpan]) -> Result<Vec<Assignment>, SqlError> {
+    let mut parser = token::parser(tokens);
+    let assignments = parser.parse_comma_separated(Parser::parse_assignment).map_err(SqlError::from_parser)?;
+    token::expect_end(&parser).map(|()| assignments)
+}
+
+struct NoSubqueries;
+
+impl Visitor for NoSubqueries {
+    type Break = SqlError;
+
+    fn pre_visit_query(&mut self, _query: &Select) -> ControlFlow<SqlError> {
+        ControlFlow::Break(SqlError::unsupported("a subquery in a pipeline"))
+    }
+}
+
+/// The catalog of a batch has one current time, and no tables, sequences or session variables.
+#[derive(Clone)]
+struct BatchCatalog {
+    session: SessionNames,
+    native_types: bool,
+    now: i64,
+}
+
+impl Catalog for BatchCatalog {
+    fn table(&self, _name: &str) -> Option<TableInfo> {
+        None
+    }
+
+    fn view(&self, _name: &str) -> Option<String> {
+        None
+    }
+
+    fn names(&self) -> Vec<String> {
+        vec![]
+    }
+
+    fn variable(&self, variable: &Variable) -> Result<Literal, SqlError> {
+        Err(match variable {
+            Variable::User(name) => {
+                SqlError::new(format!("variable @{name} is not available: assign it to a column in SET, and use VALUES(column)"))
+            }
+            _ => SqlError::unsupported("a system variable or session function in a pipeline"),
+        })
+    }
+
+    fn timestamp(&self) -> Option<i64> {
+        Some(self.now)
+    }
+
+    fn native_types(&self) -> bool {
+        self.native_types
+    }
+
+    fn session(&self) -> SessionNames {
+        self.session.clone()
+    }
+}

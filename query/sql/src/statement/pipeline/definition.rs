@@ -1,0 +1,165 @@
+//! The definition of a pipeline. Invariant: only `credentials` contains secrets.
+
+use std::time::Duration;
+
+use stoa_plan::pipeline::{RecordFormat, SourceKind};
+
+use super::properties::is_secret;
+use super::{AlterPipeline, PipelineProperties, PipelineStatement};
+use crate::{Dialect, OnDuplicate, SqlError, Statement};
+
+/// SingleStore's default.
+const DEFAULT_BATCH_INTERVAL: Duration = Duration::from_millis(2500);
+
+/// The clauses of CREATE PIPELINE.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PipelineDefinition {
+    /// `AGGREGATOR`: the coordinator reads the source instead of the leaves.
+    pub aggregator: bool,
+    /// The kind of source.
+    pub source: SourceKind,
+    /// The path, bucket or topic.
+    pub location: String,
+    /// CONFIG without its secrets.
+    pub config: PipelineProperties,
+    /// CREDENTIALS, and the secrets of CONFIG.
+    pub credentials: PipelineProperties,
+    /// `BATCH_INTERVAL`, which may be zero.
+    pub batch_interval: Duration,
+    /// `MAX_PARTITIONS_PER_BATCH`, at least 1.
+    pub max_partitions_per_batch: Option<u64>,
+    /// `MAX_OFFSETS_PER_BATCH_PARTITION`, at least 1.
+    pub max_offsets_per_batch_partition: Option<u64>,
+    /// `RESOURCE POOL`.
+    pub resource_pool: Option<String>,
+    /// `STOP_ON_ERROR`.
+    pub stop_on_error: bool,
+    /// `REPLACE`, `IGNORE` or `ON DUPLICATE KEY UPDATE`.
+    pub on_duplicate: OnDuplicate,
+    /// `SKIP ... ERRORS`.
+    pub skip: PipelineSkip,
+    /// The target table.
+    pub table: String,
+    /// The format. CSV has only the options that the statement sets.
+    pub format: RecordFormat,
+    /// The dialect of the expressions.
+    pub dialect: Dialect,
+    /// The `native_types` setting of the expressions.
+    pub(crate) native_types: bool,
+    /// Empty without a field list.
+    pub(crate) fields: Vec<FieldMapping>,
+    /// The text after SET.
+    pub(crate) assignments: Option<String>,
+    /// The text after WHERE.
+    pub(crate) condition: Option<String>,
+    /// The text after ON DUPLICATE KEY UPDATE.
+    pub(crate) update: Option<String>,
+}
+
+/// The classes of errors that `SKIP ... ERRORS` names.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PipelineSkip {
+    /// `PARSER` or `ALL`.
+    pub parser: bool,
+    /// `CONSTRAINT` or `ALL`.
+    pub constraint: bool,
+    /// `DUPLICATE KEY` or `ALL`.
+    pub duplicate_key: bool,
+}
+
+impl PipelineSkip {
+    pub(crate) const ALL: PipelineSkip = PipelineSkip { parser: true, constraint: true, duplicate_key: true };
+}
+
+/// An entry of the field list: `target [<- path [DEFAULT literal]]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FieldMapping {
+    pub(crate) target: FieldTarget,
+    /// Empty for `%`.
+    pub(crate) path: Option<Vec<String>>,
+    /// The text of the literal, or NULL.
+    pub(crate) default: Option<Option<String>>,
+}
+
+/// The destination of a field.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum FieldTarget {
+    Column(String),
+    /// `@name`, in lower case and without the `@`.
+    Variable(String),
+    /// `@`.
+    Discard,
+}
+
+impl PipelineDefinition {
+    /// A definition with default settings and no table yet.
+    pub(crate) fn new(source: SourceKind, location: String, dialect: Dialect) -> Self {
+        PipelineDefinition {
+            aggregator: false,
+            source,
+            location,
+            config: PipelineProperties::default(),
+            credentials: PipelineProperties::default(),
+            batch_interval: DEFAULT_BATCH_INTERVAL,
+            max_partitions_per_batch: None,
+            max_offsets_per_batch_partition: None,
+            resource_pool: None,
+            stop_on_error: true,
+            on_duplicate: OnDuplicate::Refuse,
+            skip: PipelineSkip::default(),
+            table: String::new(),
+            format: RecordFormat::Csv(vec![]),
+            dialect,
+            native_types: false,
+            fields: vec![],
+            assignments: None,
+            condition: None,
+            update: None,
+        }
+    }
+
+    /// Parses the result of [`PipelineDefinition::stored_sql`]. The caller restores the credentials.
+    ///
+    /// # Errors
+    /// If the text is not a CREATE PIPELINE statement.
+    pub fn from_stored(sql: &str) -> Result<Self, SqlError> {
+        if let Some(Statement::Pipeline(statement)) = crate::parse(sql)?.pop()
+            && let PipelineStatement::Create { definition, .. } = *statement
+        {
+            return Ok(*definition);
+        }
+        Err(SqlError::new("the stored definition is not a pipeline"))
+    }
+
+    /// Whether the statement has a field list. Without one, the fields are the columns of the table.
+    #[must_use]
+    pub fn has_field_list(&self) -> bool {
+        !self.fields.is_empty()
+    }
+
+    /// Changes a setting.
+    ///
+    /// # Errors
+    /// If it does not apply to the source.
+    pub fn alter(&mut self, change: &AlterPipeline) -> Result<(), SqlError> {
+        match change {
+            AlterPipeline::BatchInterval(interval) => self.batch_interval = *interval,
+            AlterPipeline::MaxPartitionsPerBatch(count) => self.max_partitions_per_batch = Some(*count),
+            AlterPipeline::MaxOffsetsPerBatchPartition(_) if self.source != SourceKind::Kafka => {
+                return Err(SqlError::new("MAX_OFFSETS_PER_BATCH_PARTITION requires a KAFKA source"));
+            }
+            AlterPipeline::MaxOffsetsPerBatchPartition(count) => self.max_offsets_per_batch_partition = Some(*count),
+            AlterPipeline::ResourcePool(pool) => self.resource_pool = Some(pool.clone()),
+            AlterPipeline::StopOnError(stops) => self.stop_on_error = *stops,
+            AlterPipeline::Credentials(credentials) => self.credentials.clone_from(credentials),
+            AlterPipeline::Config(config) => {
+                self.config.0.clear();
+                for (key, value) in &config.0 {
+                    let properties = if is_secret(key) { &mut self.credentials } else { &mut self.config };
+                    properties.0.insert(key.clone(), value.clone());
+                }
+            }
+        }
+        Ok(())
+    }
+}
