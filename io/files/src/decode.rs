@@ -12,7 +12,7 @@ use stoa_error::Cause;
 use stoa_functions::Zone;
 
 use crate::arrays::{Meaning, Stored};
-pub use crate::delimited::{Field, Flaw, Kind, Records, Splitter, Syntax, end_of_records, is_blank, line_end};
+pub use crate::delimited::{Field, Flaw, Kind, Records, Splitter, Syntax, control, end_of_records, is_blank, line_end};
 pub use crate::input::text_stream;
 use crate::interchange::{PARQUET_INTERVAL, is_uuid};
 pub use crate::json::compact;

@@ -22,6 +22,7 @@ use stoa_plan::DataType;
 pub use self::blocks::end_of_records;
 use self::records::MAX_FIELDS;
 pub use self::records::{Field, Flaw, Kind, Records, Splitter, Syntax, is_blank, line_end};
+pub use self::scan::control;
 pub use self::types::Note;
 use crate::input::Text;
 use crate::many::Found;

@@ -297,7 +297,7 @@ fn blanks(text: &[u8]) -> usize {
 }
 
 /// What a character behind an escape stands for, in the text formats of PostgreSQL, MySQL and ClickHouse; `None`: nothing.
-fn control(byte: u8) -> Option<u8> {
+pub fn control(byte: u8) -> Option<u8> {
     Some(match byte {
         b'0' => 0,
         b'b' => 8,

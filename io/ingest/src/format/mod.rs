@@ -1,26 +1,26 @@
-//! Decodes files and messages into fields.
+//! Decodes files and messages into fields, with the splitter, value parsers and Parquet reader of COPY.
 
-use arrow::array::RecordBatch;
+mod avro;
+mod blocks;
+mod csv;
+mod decoder;
+mod fields;
+mod input;
+mod json;
+mod mapping;
+mod parquet;
+mod sink;
+mod text;
 
-use crate::{Origin, Rejected, Result};
+pub use self::decoder::Decoder;
+use self::mapping::row_json;
+pub use self::sink::{Locate, Misfit, RecordSink};
 
-/// Finds the position and the bytes of the record behind a decoded row. It is called only for rejected rows.
-pub type Locate<'a> = &'a (dyn Fn(usize) -> Result<(Origin, Vec<u8>)> + Sync);
+/// A local file or an object. An [`std::io::Error`] that wraps a [`crate::Error`] is passed on as that error.
+pub type FileInput = std::sync::Arc<dyn stoa_files::RemoteFile>;
 
-/// Receives the records of a slice in order.
-pub trait RecordSink {
-    /// Takes decoded records, with one column for each [`crate::FieldSpec`].
-    ///
-    /// # Errors
-    /// An error ends the reading.
-    fn records(&mut self, fields: RecordBatch, locate: Locate<'_>) -> Result<()>;
-
-    /// Takes a record that cannot be decoded.
-    ///
-    /// # Errors
-    /// If the pipeline does not skip it.
-    fn reject(&mut self, rejected: Rejected) -> Result<()>;
-}
+/// Without this error, a pipeline that lacks its field list would load rows of NULLs.
+const NO_MATCHING_FIELD: &str = "no field has the name of a column: add a field list such as (column <- field)";
 
 /// Consecutive messages of a Kafka partition, without tombstones.
 #[derive(Debug, Default)]

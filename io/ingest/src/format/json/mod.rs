@@ -1,0 +1,184 @@
+//! JSON records. Values keep their text until they are parsed as the type of their column, so numbers lose no digits.
+
+mod framing;
+
+use std::collections::HashMap;
+
+use arrow::datatypes::DataType as Arrow;
+use memchr::memrchr_iter;
+use stoa_files::decode::{Encoding, Field, Kind, Records, UTF_8, compact};
+use stoa_json::{Kind as JsonKind, Value};
+
+use self::framing::{Framing, indent};
+use super::fields::{Fields, IfAbsent, Target};
+use super::text::{Chunk, Cursor, State, TextFormat};
+
+/// Lines at the end of a block among which a record boundary is sought.
+const BOUNDARY_LINES: usize = 1024;
+
+/// The paths of the fields as a tree, so that each object is scanned once.
+#[derive(Default)]
+struct PathNode {
+    /// The fields whose paths end here.
+    fields: Vec<usize>,
+    members: Vec<(String, PathNode)>,
+    positions: HashMap<String, usize>,
+}
+
+impl PathNode {
+    fn add(&mut self, path: &[String], field: usize, ignores_case: bool) {
+        let mut node = self;
+        for name in path {
+            let key = if ignores_case { name.to_ascii_lowercase() } else { name.clone() };
+            let at = *node.positions.entry(key).or_insert(node.members.len());
+            if at == node.members.len() {
+                node.members.push((name.clone(), PathNode::default()));
+            }
+            node = &mut node.members[at].1;
+        }
+        node.fields.push(field);
+    }
+
+    /// Finds the values of the fields at and below this node. Of repeated keys, the last one counts.
+    fn extract<'a>(&self, value: Value<'a>, ignores_case: bool, found: &mut [Option<Value<'a>>]) {
+        self.fields.iter().for_each(|field| found[*field] = Some(value));
+        if self.members.is_empty() {
+            return;
+        }
+        let mut expected = 0;
+        for (key, value) in value.members() {
+            let key = key.string().unwrap_or_default();
+            // Members usually have the order of the fields.
+            if self.members.get(expected).is_none_or(|(name, _)| *name != key) {
+                let folded =
+                    (ignores_case && key.bytes().any(|byte| byte.is_ascii_uppercase())).then(|| key.to_ascii_lowercase());
+                let Some(at) = self.positions.get(folded.as_deref().unwrap_or(&key)) else { continue };
+                let (name, node) = &self.members[*at];
+                // An exact match takes precedence.
+                if *name != key && node.fields.iter().any(|field| found[*field].is_some()) {
+                    continue;
+                }
+                expected = *at;
+            }
+            self.members[expected].1.extract(value, ignores_case, found);
+            expected += 1;
+        }
+    }
+}
+
+/// The JSON format of a pipeline.
+pub(super) struct Json {
+    paths: PathNode,
+}
+
+/// The column at fault and the reason.
+type Refusal = (Option<String>, String);
+
+impl Json {
+    pub fn new(fields: &Fields) -> Json {
+        let mut paths = PathNode::default();
+        for (field, target) in fields.targets.iter().enumerate() {
+            paths.add(&target.path, field, fields.implicit);
+        }
+        Json { paths }
+    }
+
+    /// Adds the cells of a record.
+    fn cells<'a>(
+        &self,
+        fields: &Fields,
+        record: &'a str,
+        found: &mut [Option<Value<'a>>],
+        chunk: &mut Chunk,
+    ) -> Result<(), Refusal> {
+        let record = Value::of(record);
+        found.fill(None);
+        self.paths.extract(record, fields.implicit, found);
+        if fields.implicit && record.kind() != JsonKind::Object {
+            return Err((None, "the record is not a JSON object".into()));
+        }
+        if fields.implicit && found.iter().all(Option::is_none) && record.members().next().is_some() {
+            return Err((None, super::NO_MATCHING_FIELD.into()));
+        }
+        for (target, value) in fields.targets.iter().zip(&*found) {
+            let refusal = |reason| (Some(target.column.name.clone()), reason);
+            match value {
+                Some(value) => push_cell(target, *value, &mut chunk.records).map_err(refusal)?,
+                None if target.is_required() => return Err(refusal(target.missing())),
+                None => chunk.records.pad(1),
+            }
+        }
+        for (field, target) in fields.targets.iter().enumerate() {
+            if found[field].is_none() && !matches!(target.if_absent, IfAbsent::Null) {
+                chunk.set_absent(field);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Adds a value of the record that will be appended to `out.raw` next.
+fn push_cell(target: &Target, value: Value<'_>, out: &mut Records) -> Result<(), String> {
+    let (text, mut range, start) = (value.text(), value.range(), out.unescaped.len());
+    let mut kind = Kind::Plain;
+    match value.kind() {
+        JsonKind::Null => kind = Kind::Null,
+        JsonKind::Boolean if target.is_variable || target.column.ty.is_numeric() => {
+            out.unescaped.push(if text == "true" { b'1' } else { b'0' });
+        }
+        JsonKind::String if target.ty.is_json() => {}
+        JsonKind::String if text.contains('\\') => {
+            let text: String = serde_json::from_str(text).map_err(|_| "invalid JSON: unpaired surrogate in a string")?;
+            out.unescaped.extend_from_slice(text.as_bytes());
+        }
+        JsonKind::String => range = range.start + 1..range.end - 1,
+        JsonKind::Object | JsonKind::Array if target.ty.is_json() || !(target.is_variable || target.path.is_empty()) => {
+            compact(text.as_bytes(), &mut out.unescaped);
+        }
+        _ => {}
+    }
+    let (unescaped, base) = (out.unescaped.len() > start, out.raw.len());
+    let (start, end) = if unescaped { (start, out.unescaped.len()) } else { (base + range.start, base + range.end) };
+    out.fields.push(Field { start: start as u32, end: end as u32, kind, unescaped });
+    Ok(())
+}
+
+impl TextFormat for Json {
+    fn start(&self) -> State {
+        State::Records
+    }
+
+    fn split(&self, fields: &Fields, text: &[u8], is_last: bool, cursor: &mut Cursor, chunk: &mut Chunk) {
+        let framing = Framing { text, is_last, keeps_empty_array: self.paths.members.is_empty() };
+        let mut found = vec![None; fields.targets.len()];
+        while !chunk.is_full()
+            && let Some((line, frame)) = framing.next(cursor)
+        {
+            let first = chunk.records.fields();
+            match frame.map(|record| (record.as_bytes(), self.cells(fields, record, &mut found, chunk))) {
+                Ok((bytes, Ok(()))) => chunk.records.add(line, bytes),
+                Ok((bytes, Err((column, reason)))) => {
+                    chunk.records.fields.truncate(first);
+                    chunk.reject(line, column, reason, bytes);
+                }
+                Err((bytes, reason)) => chunk.reject(line, None, reason, bytes),
+            }
+        }
+    }
+
+    /// The last of the least indented lines that start an object.
+    fn boundary(&self, block: &[u8]) -> Option<(usize, State)> {
+        let lines = memrchr_iter(b'\n', block).take(BOUNDARY_LINES).map(|at| (at + 1, indent(&block[at + 1..])));
+        let (start, _) =
+            lines.filter(|(start, depth)| block.get(start + depth) == Some(&b'{')).min_by_key(|(_, depth)| *depth)?;
+        Some((start, if block[..start].trim_ascii_end().ends_with(b",") { State::InArray } else { State::Records }))
+    }
+
+    fn cell(&self, field: usize) -> Option<usize> {
+        Some(field)
+    }
+
+    fn raw_bytes(&self, target: &Target) -> Option<&'static Encoding> {
+        (target.path.is_empty() && target.column.ty == Arrow::Binary).then_some(UTF_8)
+    }
+}

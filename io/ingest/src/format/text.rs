@@ -1,0 +1,186 @@
+//! What CSV and JSON share: text is split into a chunk of records, whose fields are then parsed column by column.
+
+use arrow::array::RecordBatch;
+use stoa_files::decode::{Encoding, Kind, Records, UTF_8};
+
+use super::fields::{BatchBuilder, Fields, Target};
+use super::sink::deliver;
+use super::{Messages, Misfit, RecordSink};
+use crate::{Origin, RejectKind, Rejected, Result};
+
+/// Limits of a chunk. Absent fields take memory too, so the size of the text is no bound.
+const MAX_CELLS: usize = 1 << 20;
+const MAX_MALFORMED: usize = 1 << 14;
+const MAX_BYTES: usize = 4 << 20;
+/// The size of one record in a file.
+pub(super) const MAX_RECORD: usize = 256 << 20;
+
+/// A position between two records.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Cursor {
+    pub at: usize,
+    /// The lines before it.
+    pub line: u64,
+    pub state: State,
+}
+
+/// What the meaning of a text depends on, apart from the text itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum State {
+    #[default]
+    Records,
+    /// So many CSV lines are still to be ignored.
+    Ignoring(u64),
+    /// Within a top-level JSON array.
+    InArray,
+}
+
+/// A format of text.
+pub(super) trait TextFormat: Sync {
+    /// The state at the start of a file or message.
+    fn start(&self) -> State;
+
+    /// Adds records until the chunk is full or no complete one is left. `is_last`: nothing follows `text`.
+    fn split(&self, fields: &Fields, text: &[u8], is_last: bool, cursor: &mut Cursor, chunk: &mut Chunk);
+
+    /// A likely record boundary near the end of a block, and the likely state there. A wrong guess only costs time.
+    fn boundary(&self, block: &[u8]) -> Option<(usize, State)>;
+
+    /// The cell of each record that holds a field.
+    fn cell(&self, field: usize) -> Option<usize>;
+
+    /// The encoding of a field's binary values, unless they are hexadecimal.
+    fn raw_bytes(&self, target: &Target) -> Option<&'static Encoding>;
+
+    /// Whether a cell is NULL for this target, although other targets would take it as a value.
+    fn is_null(&self, _target: &Target, _text: &[u8]) -> bool {
+        false
+    }
+}
+
+struct Malformed {
+    position: u64,
+    column: Option<String>,
+    reason: String,
+    bytes: Vec<u8>,
+}
+
+/// Records that are converted together.
+#[derive(Default)]
+pub(super) struct Chunk {
+    /// The well-formed records, which have the same number of cells.
+    pub records: Records,
+    /// For each field, the rows that lack it and need a default.
+    absent: Vec<Vec<usize>>,
+    malformed: Vec<Malformed>,
+    /// The rows before the first malformed record.
+    before: Option<usize>,
+}
+
+impl Chunk {
+    pub fn is_full(&self) -> bool {
+        self.records.fields() >= MAX_CELLS || self.malformed.len() >= MAX_MALFORMED || self.records.raw.len() >= MAX_BYTES
+    }
+
+    /// Notes that the record which is being added lacks a field.
+    pub fn set_absent(&mut self, field: usize) {
+        if self.absent.len() <= field {
+            self.absent.resize(field + 1, vec![]);
+        }
+        self.absent[field].push(self.records.rows());
+    }
+
+    pub fn reject(&mut self, position: u64, column: Option<String>, reason: String, bytes: &[u8]) {
+        self.before.get_or_insert(self.records.rows());
+        self.malformed.push(Malformed { position, column, reason, bytes: bytes.to_vec() });
+    }
+
+    pub fn clear(&mut self) {
+        self.records.clear();
+        self.absent.clear();
+        self.malformed.clear();
+        self.before = None;
+    }
+
+    /// Parses the cells as the types of the fields.
+    pub fn convert(&self, format: &impl TextFormat, fields: &Fields) -> Result<(RecordBatch, Vec<Misfit>)> {
+        let rows = self.records.rows();
+        let width = self.records.fields() / rows.max(1);
+        let (mut batch, mut texts) = (BatchBuilder::new(fields, rows), Vec::with_capacity(rows));
+        for (field, target) in fields.targets.iter().enumerate() {
+            let all_rows: Vec<usize>;
+            texts.clear();
+            let absent = if let Some(cell) = format.cell(field) {
+                let cells = (0..rows).map(|row| self.records.field(row * width + cell));
+                texts.extend(cells.map(|(text, kind)| (kind != Kind::Null && !format.is_null(target, text)).then_some(text)));
+                self.absent.get(field).map(Vec::as_slice).unwrap_or_default()
+            } else {
+                all_rows = (0..rows).collect();
+                all_rows.as_slice()
+            };
+            batch.push(&|rows| target.parse(&texts[rows], fields.zone, format.raw_bytes(target)), absent)?;
+        }
+        batch.finish()
+    }
+
+    /// Passes on the result of [`Chunk::convert`] and empties the chunk. `origin` locates a line as the [`Cursor`] counts it.
+    pub fn deliver(
+        &mut self,
+        converted: (RecordBatch, Vec<Misfit>),
+        origin: &(dyn Fn(u64) -> Origin + Sync),
+        sink: &mut dyn RecordSink,
+    ) -> Result<()> {
+        let records = &self.records;
+        let malformed = self.malformed.drain(..).map(|Malformed { position, column, reason, bytes }| {
+            Ok(Rejected { origin: origin(position), kind: RejectKind::Parser, column, reason, bytes })
+        });
+        let locate = |row| Ok((origin(records.line(row)), records.text(row).to_vec()));
+        deliver(converted, self.before.unwrap_or(records.rows()), malformed, &locate, sink)?;
+        self.clear();
+        Ok(())
+    }
+}
+
+/// Splits each message on its own, so that none can run into the next, and converts their records together.
+pub(super) fn read_messages(
+    format: &impl TextFormat,
+    fields: &Fields,
+    encoding: Option<&'static Encoding>,
+    messages: &Messages,
+    sink: &mut dyn RecordSink,
+) -> Result<()> {
+    let mut flush = |chunk: &mut Chunk, first_lines: &[u64]| {
+        let origin = |line| {
+            let (offset, _) = messages.entries[first_lines.partition_point(|first| *first <= line) - 1];
+            Origin::Message { partition: messages.partition, offset }
+        };
+        let converted = chunk.convert(format, fields)?;
+        chunk.deliver(converted, &origin, sink)
+    };
+    // Lines are numbered through all messages, and no two messages share a number.
+    let (mut chunk, mut first_lines, mut cursor) = (Chunk::default(), vec![], Cursor::default());
+    for (_, range) in &messages.entries {
+        cursor = Cursor { at: 0, line: cursor.line + 1, state: format.start() };
+        first_lines.push(cursor.line);
+        let message = &messages.bytes[range.clone()];
+        let marked = Encoding::for_bom(message).filter(|(marked, _)| encoding.is_none_or(|given| given == *marked));
+        let (encoding, mark) = marked.unwrap_or((encoding.unwrap_or(UTF_8), 0));
+        let decoded = (encoding != UTF_8).then(|| encoding.decode_without_bom_handling_and_without_replacement(&message[mark..]));
+        let text = match &decoded {
+            None => &message[mark..],
+            Some(Some(text)) => text.as_bytes(),
+            Some(None) => {
+                chunk.reject(cursor.line, None, format!("the message is not valid {}", encoding.name()), message);
+                continue;
+            }
+        };
+        loop {
+            format.split(fields, text, true, &mut cursor, &mut chunk);
+            if !chunk.is_full() {
+                break;
+            }
+            flush(&mut chunk, &first_lines)?;
+        }
+    }
+    flush(&mut chunk, &first_lines)
+}
