@@ -38,7 +38,7 @@ pub struct TransformSpec {
 /// A slot that is computed from earlier ones.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ComputedValue {
-    /// The column that errors name. If a field supplies that column, this is its default in records that lack the field.
+    /// The column that errors name. A value that no column or other value uses is the default for records that lack this column's field.
     pub column: Option<u32>,
     /// A projection with one output, over a scan whose ordinals are slots.
     pub query: Query,

@@ -56,7 +56,7 @@ impl Transform {
     /// Validates the task, which may come from another node.
     pub fn new(task: &Task, def: &TableDef, ctx: &QueryContext) -> Result<Transform> {
         let (spec, first) = (&task.transform, task.format.fields.len() + 2);
-        let programs =
+        let mut programs =
             (first..).zip(&spec.values).map(|(slot, value)| Program::new(slot, value, ctx)).collect::<Result<Vec<_>>>()?;
         let mut decides = vec![false; first + programs.len()];
         let mut named = spec.columns.iter().chain(&spec.filter).chain(spec.checks.iter().map(|check| &check.slot));
@@ -73,6 +73,13 @@ impl Transform {
         for program in programs.iter().rev() {
             for (input, _) in &program.inputs {
                 decides[*input] |= decides[program.slot];
+            }
+        }
+        let read = programs.iter().flat_map(|program| &program.inputs).map(|(slot, _)| *slot as u32);
+        let used: Vec<u32> = read.chain(spec.columns.iter().copied()).collect();
+        for (program, value) in programs.iter_mut().zip(&spec.values) {
+            if value.column.is_some() && !used.contains(&(program.slot as u32)) {
+                program.default_of = task.format.fields.iter().position(|field| field.column == value.column);
             }
         }
         let mut loose = def.clone();
@@ -143,16 +150,11 @@ impl Transform {
         Ok(Frame { slots, records: (0..count).collect(), bad: vec![] })
     }
 
-    /// The field for which a program computes the default.
-    fn defaulted_field(&self, program: &Program) -> Option<usize> {
-        program.column.map(|ordinal| self.columns[ordinal]).filter(|slot| *slot < self.fields.len())
-    }
-
     /// Gives computed defaults to the records that lack a field.
     fn fill_absent(&self, frame: &mut Frame, absent: &[Misfit]) -> Result<()> {
         for program in &self.programs {
             let is_absent = |field: &usize| absent.iter().any(|misfit| misfit.field == *field);
-            let Some(field) = self.defaulted_field(program).filter(is_absent) else { continue };
+            let Some(field) = program.default_of.filter(is_absent) else { continue };
             let (given, mut mask) = (frame.slot(field), vec![false; frame.records.len()]);
             absent.iter().filter(|misfit| misfit.field == field).for_each(|misfit| mask[misfit.row] = true);
             let defaults = stoa_exec::cast(&program.run(frame, 0..mask.len())?, given.data_type(), false)?;
@@ -179,7 +181,7 @@ impl Transform {
         for (slot, is_computed) in self.decides.iter().enumerate() {
             if let Some(program) = programs.next_if(|program| program.slot == slot)
                 && !is_computed
-                && self.defaulted_field(program).is_none()
+                && program.default_of.is_none()
             {
                 self.compute(frame, program)?;
             }

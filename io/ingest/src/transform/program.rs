@@ -18,6 +18,8 @@ pub(super) struct Program {
     pub column: Option<usize>,
     /// The slots that it reads.
     pub inputs: Vec<(usize, DataType)>,
+    /// The field whose absent values it replaces.
+    pub default_of: Option<usize>,
     program: RowProgram,
 }
 
@@ -31,7 +33,7 @@ impl Program {
         let settings = Settings { no_fast_paths: false, ..ctx.settings.clone() };
         let ctx = QueryContext { settings, cancel: ctx.cancel.clone(), memory: ctx.memory.clone() };
         let program = RowProgram::compile(&value.query, &ctx)?.ok_or_else(malformed)?;
-        Ok(Program { slot, column: value.column.map(|ordinal| ordinal as usize), inputs, program })
+        Ok(Program { slot, column: value.column.map(|ordinal| ordinal as usize), inputs, default_of: None, program })
     }
 
     pub fn run(&self, frame: &Frame, rows: Range<usize>) -> Result<ArrayRef> {

@@ -111,6 +111,7 @@ pub use ingest::{IfExists, Ingest};
 pub use kinds::check_modifiable;
 pub(crate) use kinds::is_listed;
 pub use outcome::Outcome;
+pub(crate) use pipelines::{BatchPlan, Written};
 pub use plans::{PlanBasis, Plans};
 pub use prepared::Prepared;
 pub use repair::repair_interrupted_ddl;

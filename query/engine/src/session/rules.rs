@@ -271,7 +271,7 @@ pub(super) fn broken(def: &TableDef, check: &Check, columns: &[ArrayRef], row: u
 }
 
 /// The condition of a constraint as the user wrote it.
-fn condition(check: &Check) -> &str {
+pub(super) fn condition(check: &Check) -> &str {
     stoa_sql::Dialect::of(check.condition.trim_end_matches(stoa_sql::NATIVE_TYPES_MARK)).1
 }
 

@@ -55,6 +55,17 @@ impl OnKey {
         Ok(planned)
     }
 
+    /// ON DUPLICATE KEY UPDATE with a bound SET list.
+    pub fn of_set_list(session: &Session, def: &TableDef, bound: Query, assigned: &[String]) -> Result<OnKey> {
+        check_assigned(def, assigned)?;
+        let query = CastQuery::plan(session, bound)?;
+        Ok(OnKey {
+            on_conflict: OnConflict { action: ConflictAction::Update, key: None },
+            moves_rows: moves_rows(def, assigned, query.physical()),
+            assignments: Some((query, Rules::of(def))),
+        })
+    }
+
     /// An upsert without a SET list.
     pub fn of_rows(on_duplicate: OnDuplicate) -> Option<OnKey> {
         let action = match on_duplicate {

@@ -51,6 +51,8 @@ pub struct BoundPipeline {
     pub update: Option<(Query, Vec<String>)>,
     /// Whether later batches can reuse the plans. They cannot if an expression reads the clock.
     pub cacheable: bool,
+    /// The value of `now()` in the plans, in microseconds since the epoch.
+    pub now: i64,
 }
 
 /// Binds a pipeline to its target table, whose `generated` columns cannot be loaded.
@@ -71,7 +73,13 @@ pub fn bind_pipeline(
         generated,
         alias: Ident::with_quote('`', names::parted(&definition.table).1),
         catalog: BatchCatalog { session: catalog.session(), native_types: definition.native_types, now },
-        bound: BoundPipeline { implicit: !definition.has_field_list(), columns, cacheable: true, ..BoundPipeline::default() },
+        bound: BoundPipeline {
+            implicit: !definition.has_field_list(),
+            columns,
+            cacheable: true,
+            now,
+            ..BoundPipeline::default()
+        },
     };
     binder.fields()?;
     binder.clause("SET", definition.assignments.as_deref(), PipelineBinder::set)?;

@@ -1,0 +1,98 @@
+//! Binds a pipeline to its table.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use stoa_columnstore::TableDef;
+use stoa_ingest::{FieldSpec, FormatSpec, SkipErrors, Slice, SliceReader, Task};
+use stoa_sql::{PipelineDefinition, PipelineField};
+
+use super::on_leaves::OnLeaves;
+use super::transform::TransformPlanner;
+use crate::pipelines::Pipeline;
+use crate::session::expressions::is_generated;
+use crate::session::table_info;
+use crate::session::upsert::OnKey;
+use crate::{Result, Session};
+
+/// The plan of a pipeline's batches. It is valid until the pipeline or its table is altered.
+pub(crate) struct BatchPlan {
+    pub(super) pipeline: Pipeline,
+    def: Arc<TableDef>,
+    bound: Arc<Bound>,
+    pub(super) on_leaves: OnLeaves,
+    /// The table rejected records of the last batch, so the fast path would probably fail again.
+    pub(super) expects_rejects: AtomicBool,
+}
+
+/// The part of a plan that may depend on the time.
+pub(super) struct Bound {
+    task: Task,
+    pub on_key: Option<OnKey>,
+    /// A generated column or a constraint reads an auto-increment column, which only the session can fill that early.
+    pub reads_ids: bool,
+    cacheable: bool,
+}
+
+impl BatchPlan {
+    /// Plans and validates a pipeline, which need not be stored yet.
+    pub(crate) fn new(session: &Session, pipeline: &Pipeline) -> Result<BatchPlan> {
+        let def = pipeline.target(&*session.store)?;
+        let bound = Arc::new(Bound::new(session, pipeline, &def)?);
+        SliceReader::new(&bound.task, &def, &session.source_access()?, &session.store.write_context(&session.cancel_token()))?;
+        Ok(BatchPlan {
+            pipeline: pipeline.clone(),
+            def,
+            bound,
+            on_leaves: OnLeaves::default(),
+            expects_rejects: AtomicBool::new(false),
+        })
+    }
+
+    /// The table as it was planned.
+    pub(crate) fn target(&self) -> &Arc<TableDef> {
+        &self.def
+    }
+
+    /// The plan and the task of one batch, with the current value of `now()`.
+    pub(super) fn batch(&self, session: &Session, slices: Vec<Slice>, batch_id: u64) -> Result<(Arc<Bound>, Task)> {
+        let bound =
+            if self.bound.cacheable { self.bound.clone() } else { Arc::new(Bound::new(session, &self.pipeline, &self.def)?) };
+        let task = Task { slices, batch_id, ..bound.task.clone() };
+        Ok((bound, task))
+    }
+}
+
+impl Bound {
+    fn new(session: &Session, pipeline: &Pipeline, def: &TableDef) -> Result<Bound> {
+        let definition = &pipeline.definition_for(def);
+        let generated = Vec::from_iter((0..def.columns.len()).filter(|ordinal| is_generated(def, *ordinal)));
+        let bound = stoa_sql::bind_pipeline(definition, &table_info(def), &generated, &session.view())?;
+        let field = |PipelineField { name, column, path, default }| FieldSpec { name, column, path, default };
+        let fields = bound.fields.into_iter().map(field).collect();
+        let format =
+            FormatSpec { format: definition.format.clone(), fields, implicit: bound.implicit, zone: session.zone().name() };
+        let mut planner = TransformPlanner::new(session, def, &format, bound.now);
+        for (column, query) in bound.values {
+            planner.push(column, query)?;
+        }
+        let planned = planner.finish(bound.filter, &bound.columns)?;
+        let on_key = match bound.update {
+            Some((query, assigned)) => Some(OnKey::of_set_list(session, def, query, &assigned)?),
+            None => OnKey::of_rows(definition.on_duplicate),
+        };
+        let (source, skip) = (pipeline.source_spec(), skipped_errors(definition));
+        Ok(Bound {
+            task: Task { source, format, transform: planned.spec, skip, slices: vec![], batch_id: 0 },
+            on_key: on_key.filter(|_| !def.unique_keys.is_empty()),
+            reads_ids: planned.reads_ids,
+            cacheable: bound.cacheable && planned.cacheable,
+        })
+    }
+}
+
+/// `STOP_ON_ERROR OFF` skips the bad record, never its whole batch.
+fn skipped_errors(definition: &PipelineDefinition) -> SkipErrors {
+    let (skip, all) = (&definition.skip, !definition.stop_on_error);
+    SkipErrors { parser: all || skip.parser, constraint: all || skip.constraint, duplicate_key: all || skip.duplicate_key }
+}

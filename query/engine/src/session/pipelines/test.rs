@@ -1,0 +1,59 @@
+//! TEST PIPELINE: returns the rows of the next batch. It changes no table, offset or sequence, and checks no unique key.
+
+use arrow::array::RecordBatch;
+use stoa_columnstore::TableDef;
+use stoa_exec::write::id_columns;
+use stoa_exec::{CancelToken, row_bytes};
+use stoa_ingest::BatchReader;
+use stoa_sql::Dialect;
+
+use super::plan::BatchPlan;
+use super::write::decoder_threads;
+use crate::pipelines::{Pipeline, next_slices};
+use crate::session::expressions::is_generated;
+use crate::session::returning::rows_table;
+use crate::session::table_info;
+use crate::{Outcome, Result, Session, count};
+
+/// Rows that are converted at a time: few enough for one thread, which keeps their order.
+const RESULT_ROWS: usize = 4096;
+
+pub(super) fn run(session: &Session, pipeline: &Pipeline, limit: Option<u64>, cancel: &CancelToken) -> Result<Outcome> {
+    let plan = BatchPlan::new(session, pipeline)?;
+    let (slices, batch_id) = next_slices(session, pipeline, cancel)?;
+    let (bound, task) = plan.batch(session, slices, batch_id)?;
+    // Auto-increment values stay NULL, and so does what is generated from them.
+    let (target, mut def) = (plan.target(), TableDef::clone(plan.target()));
+    for (ordinal, column) in def.columns.iter_mut().enumerate() {
+        column.nullable |= id_columns(target).any(|id| id == ordinal) || (bound.reads_ids && is_generated(target, ordinal));
+    }
+    let dialect = if session.mysql { session.mysql_dialect() } else { Dialect::Stoa };
+    let query = session.physical(table_info(&def).bind_result(dialect, &session.view())?)?;
+    let convert = |rows: &RecordBatch| {
+        let columns = def.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect();
+        session.store.execute_over(&query, rows_table(&def, stoa_sql::CHANGED, columns, rows.columns().to_vec())?, cancel)
+    };
+    let ctx = session.store.write_context(cancel);
+    let mut reader = BatchReader::new(task, &def, &session.source_access()?, &ctx, decoder_threads())?;
+    let (mut batches, mut memory) = (vec![], ctx.memory.reserve("the result of TEST PIPELINE"));
+    let mut wanted = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
+    while wanted > 0
+        && let Some(rows) = reader.next_rows()?
+    {
+        let taken = rows.num_rows().min(wanted);
+        wanted -= taken;
+        for first in (0..taken).step_by(RESULT_ROWS) {
+            let result = convert(&rows.slice(first, RESULT_ROWS.min(taken - first)))?;
+            memory.grow(result.batches.iter().map(row_bytes).sum())?;
+            batches.extend(result.batches);
+        }
+    }
+    if wanted > 0 {
+        let (report, spooled) = reader.finish()?;
+        if let Some(first) = report.rejected.first() {
+            let skipped = count(report.rejected.len() as u64 + spooled.count(), "record");
+            session.warn(format!("the batch would skip {skipped}, starting with {first}"));
+        }
+    }
+    Ok(Outcome::Rows { schema: convert(&RecordBatch::new_empty(def.schema()))?.schema, batches })
+}

@@ -1,0 +1,173 @@
+//! Writes the rows of a batch in its transaction.
+//!
+//! The fast path, on the leaves or in the session, does not know which record a row came from. If the table refuses a row, the batch is
+//! undone and [`super::located`] reads it again.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use arrow::array::RecordBatch;
+use arrow::compute::concat_batches;
+use stoa_columnstore::TableDef;
+use stoa_error::FailureKind;
+use stoa_exec::write::{UpsertCounts, WriteCounts, spill_threshold};
+use stoa_exec::{CancelToken, QueryContext, row_bytes};
+use stoa_ingest::{BatchReader, Report, Slice, SpooledRejects, Task};
+use stoa_sql::OnDuplicate;
+
+use super::located;
+use super::plan::{BatchPlan, Bound};
+use crate::session::change::check_same;
+use crate::session::numbers;
+use crate::session::upsert::OnKey;
+use crate::session::write::Target;
+use crate::{Error, Result, Session, Transaction};
+
+/// Smaller chunks are merged, since each costs a call to the sequences and to every leaf.
+const CHUNK_BYTES: usize = 256 << 10;
+
+/// The result of a batch that is not committed yet.
+#[derive(Default)]
+pub(crate) struct Written {
+    pub report: Report,
+    /// The skipped records after those in the report.
+    pub spooled: SpooledRejects,
+    pub counts: WriteCounts,
+    /// Rows that IGNORE discarded.
+    pub ignored: u64,
+    pub on_leaves: bool,
+}
+
+/// The number of threads that decode a file.
+pub(super) fn decoder_threads() -> usize {
+    static THREADS: std::sync::OnceLock<usize> = std::sync::OnceLock::new();
+    *THREADS.get_or_init(|| std::thread::available_parallelism().map_or(1, usize::from))
+}
+
+pub(super) fn write_counts(proposed: u64, UpsertCounts { added, changed, unchanged }: UpsertCounts) -> WriteCounts {
+    WriteCounts { proposed, inserted: added, updated: changed, removed: 0, unchanged }
+}
+
+impl BatchPlan {
+    /// Reads slices into the table. The transaction must not use that table otherwise, and must be dropped after an error.
+    pub(crate) fn write(
+        &self,
+        session: &Session,
+        transaction: &mut dyn Transaction,
+        slices: Vec<Slice>,
+        batch_id: u64,
+        cancel: &CancelToken,
+    ) -> Result<Written> {
+        let def = &**self.target();
+        check_same(transaction, def)?;
+        session.forget_generated_ids();
+        let ((bound, task), ctx) = (self.batch(session, slices, batch_id)?, session.store.write_context(cancel));
+        if !bound.reads_ids && !self.expects_rejects.load(Relaxed) {
+            transaction.savepoint();
+            match self.write_fast(session, transaction, &bound, &task, &ctx) {
+                Err(error) if self.needs_locating(&error, &task) => transaction.undo(),
+                written => return written.map(|written| self.count_ignored(written)),
+            }
+        }
+        let (written, refused) = located::write(session, Target { transaction, def }, &bound, &task, &ctx)?;
+        self.expects_rejects.store(refused > 0, Relaxed);
+        Ok(self.count_ignored(written))
+    }
+
+    fn count_ignored(&self, written: Written) -> Written {
+        let ignores = self.pipeline.definition.on_duplicate == OnDuplicate::Skip;
+        Written { ignored: if ignores { written.counts.proposed.saturating_sub(written.counts.inserted) } else { 0 }, ..written }
+    }
+
+    /// Whether the table may have refused a row, or would refuse one before the bad record that the reader found.
+    fn needs_locating(&self, error: &Error, task: &Task) -> bool {
+        let on_duplicate = self.pipeline.definition.on_duplicate;
+        let updates = on_duplicate == OnDuplicate::Update;
+        let may_be_refused = match error.ingest() {
+            Some(stoa_ingest::Error::Record(_)) => updates || (on_duplicate == OnDuplicate::Refuse && !task.skip.duplicate_key),
+            Some(_) => false,
+            None => error.kind() == FailureKind::DuplicateKey || (updates && error.kind() == FailureKind::User),
+        };
+        may_be_refused && !self.target().unique_keys.is_empty()
+    }
+
+    fn write_fast(
+        &self,
+        session: &Session,
+        transaction: &mut dyn Transaction,
+        bound: &Bound,
+        task: &Task,
+        ctx: &QueryContext,
+    ) -> Result<Written> {
+        let (def, on_key) = (&**self.target(), bound.on_key.as_ref());
+        if !self.pipeline.definition.aggregator
+            && let Some(written) = self.on_leaves.write(session, transaction, def, on_key, task, &ctx.cancel)?
+        {
+            let (report, counts) = written?;
+            return Ok(Written { report, counts, on_leaves: true, ..Written::default() });
+        }
+        let mut reader = BatchReader::new(task.clone(), def, &session.source_access()?, ctx, decoder_threads())?;
+        let mut chunks = std::iter::from_fn(|| next_chunk(session, def, &mut reader, &ctx.cancel).transpose());
+        let counts = match on_key {
+            Some(on_key) => upsert(session, Target { transaction, def }, on_key, &mut chunks, ctx)?,
+            None => UpsertCounts { added: insert(session, transaction, def, &mut chunks, ctx)?, ..UpsertCounts::default() },
+        };
+        let (report, spooled) = reader.finish()?;
+        let counts = write_counts(report.slices.iter().map(|slice| slice.rows).sum(), counts);
+        Ok(Written { report, spooled, counts, ..Written::default() })
+    }
+}
+
+/// The next rows, with their auto-increment values.
+fn next_chunk(session: &Session, def: &TableDef, reader: &mut BatchReader, cancel: &CancelToken) -> Result<Option<RecordBatch>> {
+    let (mut parts, mut bytes) = (vec![], 0);
+    while bytes < CHUNK_BYTES
+        && let Some(rows) = reader.next_rows()?
+    {
+        bytes += row_bytes(&rows);
+        parts.push(rows);
+    }
+    let Some(first) = parts.first() else { return Ok(None) };
+    let rows = concat_batches(first.schema_ref(), &parts).map_err(stoa_exec::Error::from)?;
+    numbers::fill(session, def, &rows, cancel).map(Some)
+}
+
+type Chunks<'a> = dyn Iterator<Item = Result<RecordBatch>> + 'a;
+
+/// A small batch goes to the log and the rows in memory, and a large one straight to segments.
+fn insert(
+    session: &Session,
+    transaction: &mut dyn Transaction,
+    def: &TableDef,
+    chunks: &mut Chunks<'_>,
+    ctx: &QueryContext,
+) -> Result<u64> {
+    let (mut held, mut rows, mut bytes) = (Vec::<RecordBatch>::new(), 0, 0);
+    while rows < session.store.insert_rows() && bytes < spill_threshold(ctx.memory.limit(), &ctx.settings) / 4 {
+        let Some(chunk) = chunks.next().transpose()? else {
+            return held.into_iter().map(|chunk| transaction.insert(&def.name, &chunk)).sum();
+        };
+        rows += chunk.num_rows();
+        bytes += row_bytes(&chunk);
+        held.push(chunk);
+    }
+    transaction.bulk_insert(def, &mut held.into_iter().map(Ok).chain(chunks), ctx)
+}
+
+fn upsert(
+    session: &Session,
+    target: Target<'_>,
+    on_key: &OnKey,
+    chunks: &mut Chunks<'_>,
+    ctx: &QueryContext,
+) -> Result<UpsertCounts> {
+    // The operator's input cannot carry the class of a source's error.
+    let mut failure = None;
+    let mut input = chunks.map(|chunk| {
+        chunk.map_err(|error| {
+            failure = Some(error);
+            stoa_exec::Error::Cancelled
+        })
+    });
+    let counts = on_key.run(session, target, ctx, &mut input, &mut |_| Ok(()));
+    failure.map_or(counts, Err)
+}
