@@ -1,3 +1,48 @@
 //! The Kafka client of pipelines, built on librdkafka.
+//!
+//! It joins no consumer group and commits no offsets. A partition is fetched only while a range of it is being read, so memory depends on
+//! the number of concurrent readers, not on the backlog or the number of partitions.
 
 #![cfg(feature = "librdkafka")]
+
+mod config;
+mod native;
+mod pool;
+mod read;
+mod state;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stoa_ingest::source::kafka::{Cancelled, Client, MessageSink, Settings, TopicState, use_client};
+use stoa_ingest::{OffsetRange, Result, SliceProgress};
+
+/// Interval at which a waiting thread checks for cancellation.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Enables KAFKA pipelines in this process.
+pub fn register() {
+    use_client(&Librdkafka);
+}
+
+struct Librdkafka;
+
+impl Client for Librdkafka {
+    fn validate(&self, settings: &Settings) -> Result<()> {
+        config::build(settings).map(drop)
+    }
+
+    fn state(&self, settings: &Arc<Settings>, cancelled: Cancelled<'_>) -> Result<TopicState> {
+        pool::with_consumer(settings, None, |consumer| state::topic_state(consumer, cancelled))
+    }
+
+    fn read(
+        &self,
+        settings: &Arc<Settings>,
+        range: &OffsetRange,
+        cancelled: Cancelled<'_>,
+        sink: MessageSink<'_>,
+    ) -> Result<SliceProgress> {
+        pool::with_consumer(settings, Some(range.partition), |consumer| read::read(consumer, range, cancelled, sink))
+    }
+}

@@ -1,0 +1,134 @@
+//! Asynchronous ListOffsets and DescribeTopics requests.
+
+use std::ffi::c_char;
+use std::marker::PhantomData;
+use std::time::{Duration, Instant};
+
+use rdkafka::bindings::rd_kafka_IsolationLevel_t::RD_KAFKA_ISOLATION_LEVEL_READ_COMMITTED;
+use rdkafka::bindings::rd_kafka_admin_op_t::{RD_KAFKA_ADMIN_OP_DESCRIBETOPICS, RD_KAFKA_ADMIN_OP_LISTOFFSETS};
+use rdkafka::{Offset, TopicPartitionList, bindings as sys};
+use stoa_ingest::Result;
+
+use super::{Code, Consumer, Failure, Owned, SUCCESS, created, millis, slice, string};
+
+/// Requests whose replies arrive on one queue, in any order.
+pub(crate) struct Requests<'a> {
+    consumer: &'a Consumer,
+    queue: Owned<sys::rd_kafka_queue_t>,
+}
+
+impl<'a> Requests<'a> {
+    pub fn new(consumer: &'a Consumer) -> Result<Requests<'a>> {
+        Ok(Requests { consumer, queue: consumer.queue()? })
+    }
+
+    /// Asks for the first offsets or the last stable offsets of partitions.
+    pub fn list_offsets(&self, partitions: &[i32], which: Offset) -> Result<()> {
+        let mut list = TopicPartitionList::new();
+        for &partition in partitions {
+            list.add_partition(&self.consumer.settings().topic, partition);
+        }
+        created(list.set_all_offsets(which).ok())?;
+        let options = self.options(RD_KAFKA_ADMIN_OP_LISTOFFSETS)?;
+        // SAFETY: all objects are live, the caller owns the returned error, and the request copies its arguments.
+        unsafe {
+            let error = sys::rd_kafka_AdminOptions_set_isolation_level(options.pointer, RD_KAFKA_ISOLATION_LEVEL_READ_COMMITTED);
+            created(Owned::new(error, sys::rd_kafka_error_destroy).is_none().then_some(()))?;
+            sys::rd_kafka_ListOffsets(self.consumer.handle(), list.ptr(), options.pointer, self.queue.pointer);
+        }
+        Ok(())
+    }
+
+    /// Asks a broker for the topic's id.
+    pub fn describe_topic(&self, broker: i32) -> Result<()> {
+        let options = self.options(RD_KAFKA_ADMIN_OP_DESCRIBETOPICS)?;
+        let mut names = [self.consumer.topic_name.as_ptr()];
+        let mut text: [c_char; 128] = [0; 128];
+        // SAFETY: all objects are live, the arrays have the given lengths, and the request copies its arguments.
+        unsafe {
+            self.check(sys::rd_kafka_AdminOptions_set_broker(options.pointer, broker, text.as_mut_ptr(), text.len()))?;
+            let topics = sys::rd_kafka_TopicCollection_of_topic_names(names.as_mut_ptr(), names.len());
+            let topics = created(Owned::new(topics, sys::rd_kafka_TopicCollection_destroy))?;
+            sys::rd_kafka_DescribeTopics(self.consumer.handle(), topics.pointer, options.pointer, self.queue.pointer);
+        }
+        Ok(())
+    }
+
+    pub fn poll(&self, timeout: Duration) -> Option<Reply<'a>> {
+        // SAFETY: the queue is live, and the caller owns the returned event.
+        let event =
+            unsafe { Owned::new(sys::rd_kafka_queue_poll(self.queue.pointer, millis(timeout)), sys::rd_kafka_event_destroy) }?;
+        Some(Reply { event, consumer: PhantomData })
+    }
+
+    fn options(&self, operation: sys::rd_kafka_admin_op_t) -> Result<Owned<sys::rd_kafka_AdminOptions_t>> {
+        *self.consumer.requested.lock() = Some(Instant::now());
+        let timeout = millis(self.consumer.settings().timeout);
+        let mut text: [c_char; 128] = [0; 128];
+        // SAFETY: the handle is live, the caller owns the options, and `text` has the given length.
+        unsafe {
+            let options = sys::rd_kafka_AdminOptions_new(self.consumer.handle(), operation);
+            let options = created(Owned::new(options, sys::rd_kafka_AdminOptions_destroy))?;
+            self.check(sys::rd_kafka_AdminOptions_set_request_timeout(options.pointer, timeout, text.as_mut_ptr(), text.len()))?;
+            Ok(options)
+        }
+    }
+
+    fn check(&self, code: Code) -> Result<()> {
+        if code == SUCCESS { Ok(()) } else { Err(Failure::from(code).into_error(self.consumer.settings())) }
+    }
+}
+
+pub(crate) struct Reply<'a> {
+    event: Owned<sys::rd_kafka_event_t>,
+    consumer: PhantomData<&'a Consumer>,
+}
+
+impl Reply<'_> {
+    /// The result of `list_offsets` by partition, without those whose leader did not answer.
+    pub fn offsets(&self) -> Vec<(i32, std::result::Result<i64, Failure>)> {
+        let (mut offsets, mut count) = (Vec::new(), 0);
+        // SAFETY: the event is live and owns everything that the accessors return. The result is null for other events.
+        unsafe {
+            let result = sys::rd_kafka_event_ListOffsets_result(self.event.pointer);
+            if result.is_null() || sys::rd_kafka_event_error(self.event.pointer) != SUCCESS {
+                return offsets;
+            }
+            let infos = sys::rd_kafka_ListOffsets_result_infos(result, &raw mut count);
+            for &info in slice(infos.cast_const(), count) {
+                let listed = &*sys::rd_kafka_ListOffsetsResultInfo_topic_partition(info);
+                if listed.err != SUCCESS {
+                    offsets.push((listed.partition, Err(Failure::from(listed.err))));
+                } else if listed.offset >= 0 {
+                    offsets.push((listed.partition, Ok(listed.offset)));
+                }
+            }
+        }
+        offsets
+    }
+
+    /// The result of `describe_topic`, spelled as Kafka's tools do.
+    pub fn topic_id(&self) -> std::result::Result<Option<String>, Failure> {
+        let mut count = 0;
+        // SAFETY: the event is live and owns everything that the accessors return. The result is null for other events.
+        unsafe {
+            let result = sys::rd_kafka_event_DescribeTopics_result(self.event.pointer);
+            let code = sys::rd_kafka_event_error(self.event.pointer);
+            if result.is_null() || code != SUCCESS {
+                return Err(code.into());
+            }
+            let topics = sys::rd_kafka_DescribeTopics_result_topics(result, &raw mut count);
+            let topic = slice(topics.cast_const(), count).first().copied().filter(|topic| !topic.is_null());
+            let topic = topic.ok_or(Code::RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC)?;
+            let error = sys::rd_kafka_TopicDescription_error(topic);
+            if !error.is_null() {
+                return Err(sys::rd_kafka_error_code(error).into());
+            }
+            let id = sys::rd_kafka_TopicDescription_topic_id(topic);
+            if sys::rd_kafka_Uuid_most_significant_bits(id) == 0 && sys::rd_kafka_Uuid_least_significant_bits(id) == 0 {
+                return Ok(None);
+            }
+            Ok(Some(string(sys::rd_kafka_Uuid_base64str(id)).replace('+', "-").replace('/', "_")))
+        }
+    }
+}

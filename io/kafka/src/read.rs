@@ -1,0 +1,118 @@
+//! Reads a range of offsets.
+//!
+//! An offset counts as consumed only on evidence from the broker: its message, a later message or transaction marker, or the end of the
+//! partition. Silence is an error, never a gap.
+
+use std::time::{Duration, Instant};
+
+use stoa_ingest::format::Messages;
+use stoa_ingest::source::kafka::{Cancelled, MessageSink};
+use stoa_ingest::{Error, OffsetRange, Result, SliceProgress};
+
+use crate::native::{Code, Consumer, Failure, Fetch};
+use crate::{POLL_INTERVAL, state};
+
+const CHUNK_BYTES: usize = 1 << 20;
+const CHUNK_MESSAGES: usize = 8192;
+/// Interval at which a stalled reader looks for a new leader, or for the reason.
+const REFRESH_INTERVAL: Duration = Duration::from_millis(500);
+
+pub(crate) fn read(
+    consumer: &Consumer,
+    range: &OffsetRange,
+    cancelled: Cancelled<'_>,
+    sink: MessageSink<'_>,
+) -> Result<SliceProgress> {
+    if !consumer.knows_topic() {
+        state::leaders(consumer, cancelled)?;
+    }
+    let mut reader = Reader {
+        consumer,
+        range,
+        cancelled,
+        chunk: Messages { partition: range.partition, ..Messages::default() },
+        progress: SliceProgress { next_offset: range.offsets.start, ..SliceProgress::default() },
+    };
+    let fetch = Fetch::start(consumer, range.partition, range.offsets.start)?;
+    while reader.progress.next_offset < range.offsets.end && reader.progress.bytes < range.max_bytes.max(1) {
+        if reader.chunk.bytes.len() >= CHUNK_BYTES || reader.chunk.entries.len() >= CHUNK_MESSAGES {
+            sink(&reader.chunk)?;
+            reader.chunk.bytes.clear();
+            reader.chunk.entries.clear();
+        }
+        reader.advance(&fetch)?;
+    }
+    drop(fetch);
+    if !reader.chunk.entries.is_empty() {
+        sink(&reader.chunk)?;
+    }
+    Ok(reader.progress)
+}
+
+struct Reader<'a> {
+    consumer: &'a Consumer,
+    range: &'a OffsetRange,
+    cancelled: Cancelled<'a>,
+    chunk: Messages,
+    progress: SliceProgress,
+}
+
+impl Reader<'_> {
+    /// Waits until at least one more offset is consumed.
+    fn advance(&mut self, fetch: &Fetch<'_>) -> Result<()> {
+        let (partition, offset) = (self.range.partition, self.progress.next_offset);
+        let (mut stalled, mut refresh_at) = (None, POLL_INTERVAL);
+        while !(self.cancelled)() {
+            match fetch.poll(POLL_INTERVAL) {
+                Some(message) => match message.value() {
+                    Ok(value) => self.push(message.offset(), value),
+                    Err(failure) if failure.code == Code::RD_KAFKA_RESP_ERR__PARTITION_EOF => self.skip_to(message.offset()),
+                    Err(failure) => return Err(self.error(failure)),
+                },
+                None => self.skip_to(fetch.position().unwrap_or(offset)),
+            }
+            if self.progress.next_offset > offset {
+                return Ok(());
+            }
+            let waited = stalled.get_or_insert_with(Instant::now).elapsed();
+            if waited > self.consumer.settings().timeout {
+                return Err(self.consumer.unavailable(&format!("timed out reading partition {partition} at offset {offset}")));
+            }
+            if waited > refresh_at {
+                state::leaders(self.consumer, self.cancelled)?;
+                refresh_at = waited + REFRESH_INTERVAL;
+            }
+        }
+        Err(Error::Cancelled)
+    }
+
+    fn push(&mut self, offset: i64, value: Option<&[u8]>) {
+        if (self.progress.next_offset..self.range.offsets.end).contains(&offset) {
+            if let Some(value) = value {
+                let start = self.chunk.bytes.len();
+                self.chunk.bytes.extend_from_slice(value);
+                self.chunk.entries.push((offset, start..self.chunk.bytes.len()));
+                self.progress.bytes += value.len() as u64;
+            } else {
+                self.progress.tombstones += 1;
+            }
+        }
+        self.skip_to(offset.saturating_add(1));
+    }
+
+    fn skip_to(&mut self, offset: i64) {
+        self.progress.next_offset = offset.min(self.range.offsets.end).max(self.progress.next_offset);
+    }
+
+    fn error(&self, failure: Failure) -> Error {
+        let reason = match failure.code {
+            Code::RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET | Code::RD_KAFKA_RESP_ERR_OFFSET_OUT_OF_RANGE => {
+                "the offset is out of range because it has expired or the log was truncated (use ALTER PIPELINE ... SET OFFSETS)"
+                    .to_owned()
+            }
+            _ => failure.reason,
+        };
+        let reason = format!("partition {}, offset {}: {reason}", self.range.partition, self.progress.next_offset);
+        Failure { code: failure.code, reason }.into_error(self.consumer.settings())
+    }
+}

@@ -1,0 +1,140 @@
+//! The partitions of a topic, their offsets and the topic's id, in three round trips whatever the number of partitions.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use rdkafka::Offset;
+use rdkafka::metadata::Metadata;
+use stoa_ingest::source::kafka::{Cancelled, PartitionState, TopicState};
+use stoa_ingest::{Error, Result};
+
+use crate::POLL_INTERVAL;
+use crate::native::{Code, Consumer, Failure, Reply, Requests};
+
+/// The timeout of the first metadata request. Such a request cannot be cancelled, so it is repeated with growing timeouts.
+const FIRST_WAIT: Duration = Duration::from_millis(200);
+/// Time to try the other addresses of a host before "all brokers are down" is believed.
+const RECONNECT_WAIT: Duration = Duration::from_secs(1);
+
+/// The partitions of each live broker. `None` has those without a leader.
+type Leaders = BTreeMap<Option<i32>, Vec<i32>>;
+
+/// Refreshes the consumer's metadata, and checks that the topic exists and that its leaders are allowed.
+pub(crate) fn leaders(consumer: &Consumer, cancelled: Cancelled<'_>) -> Result<Leaders> {
+    let settings = consumer.settings();
+    let metadata = metadata(consumer, cancelled)?;
+    let topic = metadata.topics().first().ok_or_else(|| consumer.unavailable("the broker did not describe the topic"))?;
+    if let Some(code) = topic.error() {
+        return Err(match code {
+            // A broker that has just started may not know the topic yet. The retry asks again with a new consumer.
+            Code::RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART if consumer.knows_topic() => {
+                consumer.unavailable("the topic does not exist")
+            }
+            Code::RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART => Error::Invalid(settings.message("the topic does not exist")),
+            _ => Failure::from(code).into_error(settings),
+        });
+    }
+    let mut leaders = Leaders::new();
+    for partition in topic.partitions() {
+        let is_live = metadata.brokers().iter().any(|broker| broker.id() == partition.leader());
+        leaders.entry(is_live.then(|| partition.leader())).or_default().push(partition.id());
+    }
+    for broker in metadata.brokers().iter().filter(|broker| leaders.contains_key(&Some(broker.id()))) {
+        settings.check_advertised(&format!("{}:{}", broker.host(), broker.port()))?;
+    }
+    consumer.set_knows_topic();
+    Ok(leaders)
+}
+
+fn metadata(consumer: &Consumer, cancelled: Cancelled<'_>) -> Result<Metadata> {
+    let (started, timeout) = (Instant::now(), consumer.settings().timeout);
+    let mut wait = FIRST_WAIT;
+    while !cancelled() {
+        if let Some(metadata) = consumer.metadata(wait) {
+            return Ok(metadata);
+        }
+        let faults = consumer.faults();
+        if faults.denied.is_some() || started.elapsed() > timeout || (faults.all_down && started.elapsed() > RECONNECT_WAIT) {
+            return Err(consumer.unavailable("no broker is reachable"));
+        }
+        std::thread::sleep(POLL_INTERVAL);
+        wait = (wait * 2).min(timeout / 5).max(FIRST_WAIT);
+    }
+    Err(Error::Cancelled)
+}
+
+pub(crate) fn topic_state(consumer: &Consumer, cancelled: Cancelled<'_>) -> Result<TopicState> {
+    let leaders = leaders(consumer, cancelled)?;
+    let (earliest, latest) = (Requests::new(consumer)?, Requests::new(consumer)?);
+    let mut sent = 0;
+    for (_, partitions) in leaders.range(Some(0)..) {
+        earliest.list_offsets(partitions, Offset::Beginning)?;
+        latest.list_offsets(partitions, Offset::End)?;
+        sent += 1;
+    }
+    let mut deadline = Instant::now() + consumer.settings().timeout;
+    let mut earliest = offsets(consumer, &replies(consumer, &earliest, sent, &mut deadline, cancelled)?);
+    let mut latest = offsets(consumer, &replies(consumer, &latest, sent, &mut deadline, cancelled)?);
+
+    let (mut state, mut responsive) = (TopicState::default(), None);
+    for (&leader, partitions) in &leaders {
+        for &partition in partitions {
+            match (earliest.remove(&partition), latest.remove(&partition)) {
+                (Some(Ok(earliest)), Some(Ok(latest))) => {
+                    state.partitions.push(PartitionState { partition, earliest, latest: latest.max(earliest) });
+                    responsive = leader;
+                }
+                (Some(Err(Error::Unavailable(reason))), _) | (_, Some(Err(Error::Unavailable(reason)))) => {
+                    state.unavailable.push((partition, reason))
+                }
+                (Some(Err(error)), _) | (_, Some(Err(error))) => return Err(error),
+                _ => state.unavailable.push((partition, "its leader is not reachable".to_owned())),
+            }
+        }
+    }
+    state.partitions.sort_unstable_by_key(|partition| partition.partition);
+    state.unavailable.sort_unstable();
+    let broker = responsive.ok_or_else(|| consumer.unavailable("no partition has an available leader"))?;
+    // Asked last, so that the offsets of a recreated topic never come with the old id.
+    state.id = topic_id(consumer, broker, cancelled)?;
+    Ok(state)
+}
+
+fn offsets(consumer: &Consumer, replies: &[Reply<'_>]) -> BTreeMap<i32, Result<i64>> {
+    let listed = replies.iter().flat_map(Reply::offsets);
+    listed.map(|(partition, offset)| (partition, offset.map_err(|failure| failure.into_error(consumer.settings())))).collect()
+}
+
+fn topic_id(consumer: &Consumer, broker: i32, cancelled: Cancelled<'_>) -> Result<Option<String>> {
+    let requests = Requests::new(consumer)?;
+    requests.describe_topic(broker)?;
+    let mut deadline = Instant::now() + consumer.settings().timeout;
+    let reply = replies(consumer, &requests, 1, &mut deadline, cancelled)?.pop();
+    let reply = reply.ok_or_else(|| consumer.unavailable("the request for the topic's id timed out"))?;
+    reply.topic_id().map_err(|failure| failure.into_error(consumer.settings()))
+}
+
+/// Waits for up to `count` replies. The first one shortens the deadline, so that a hung broker delays the other partitions less.
+fn replies<'a>(
+    consumer: &Consumer,
+    requests: &Requests<'a>,
+    count: usize,
+    deadline: &mut Instant,
+    cancelled: Cancelled<'_>,
+) -> Result<Vec<Reply<'a>>> {
+    let mut replies = Vec::new();
+    while replies.len() < count {
+        if cancelled() {
+            return Err(Error::Cancelled);
+        }
+        if let Some(reply) = requests.poll(POLL_INTERVAL) {
+            replies.push(reply);
+            *deadline = (*deadline).min(Instant::now() + consumer.settings().timeout / 5);
+        } else if let Some(denied) = consumer.faults().denied {
+            return Err(denied);
+        } else if Instant::now() > *deadline {
+            break;
+        }
+    }
+    Ok(replies)
+}
