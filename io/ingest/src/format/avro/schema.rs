@@ -1,0 +1,222 @@
+//! Writer schemas, and the normalized schemas that `arrow-avro` decodes.
+//!
+//! | writer | normalized |
+//! |---|---|
+//! | named type | expanded in place |
+//! | enum, uuid | string |
+//! | fixed | bytes |
+//! | null | optional string |
+//! | record without fields | map |
+//! | union with one branch other than null | optional value |
+//! | other union | optional record with an optional field for each branch |
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use arrow::datatypes::{DECIMAL256_MAX_PRECISION, i256};
+use serde_json::{Value, json};
+
+use super::unions::{BRANCH, UNION};
+
+const MAX_DEPTH: usize = 32;
+/// References to named types can make a short schema expand exponentially.
+const MAX_TYPES: usize = 10_000;
+const MAX_NAME_BYTES: usize = 1024;
+
+type Parsed = Result<Arc<Type>, String>;
+pub(super) type Members = Vec<(String, Arc<Type>)>;
+
+pub(super) enum Kind {
+    Null,
+    Boolean,
+    Int,
+    Long,
+    /// With its size in bytes.
+    Float(usize),
+    String,
+    /// With the size of a `fixed`.
+    Bytes(Option<usize>),
+    /// `limit` is ten to the power of `precision`.
+    Decimal {
+        size: Option<usize>,
+        precision: u32,
+        scale: u64,
+        limit: i256,
+    },
+    FixedUuid,
+    Enum(Vec<String>),
+    Array(Arc<Type>),
+    Map(Arc<Type>),
+    Record(Members),
+    Union(Vec<Arc<Type>>),
+}
+
+pub(super) struct Type {
+    pub kind: Kind,
+    /// Its name as a branch of a union.
+    name: String,
+    /// The logical type of an int or a long.
+    logical: Option<String>,
+    /// The number of types in it, including itself.
+    pub width: usize,
+    depth: usize,
+}
+
+impl Type {
+    /// Parses a schema, which may use the named types of `references`.
+    pub fn parse(text: &str, references: &[String]) -> Parsed {
+        let mut names = Names::default();
+        let mut parse = |text: &str| names.parse(&serde_json::from_str::<Value>(text).map_err(|error| error.to_string())?, "");
+        let parsed = references.iter().try_for_each(|text| parse(text).map(drop)).and_then(|()| parse(text));
+        parsed.map_err(|reason| format!("invalid Avro schema: {reason}"))
+    }
+
+    fn checked(kind: Kind, name: &str, logical: Option<&str>) -> Parsed {
+        let children: Vec<&Arc<Type>> = match &kind {
+            Kind::Array(item) | Kind::Map(item) => vec![item],
+            Kind::Record(fields) => fields.iter().map(|(_, field)| field).collect(),
+            Kind::Union(branches) => branches.iter().collect(),
+            _ => Vec::new(),
+        };
+        let width = 1 + children.iter().map(|child| child.width).sum::<usize>();
+        let depth = 1 + children.iter().map(|child| child.depth).max().unwrap_or(0);
+        if width > MAX_TYPES || depth > MAX_DEPTH {
+            return Err(format!("it has more than {MAX_TYPES} types or {MAX_DEPTH} levels"));
+        }
+        Ok(Arc::new(Type { kind, name: name.to_owned(), logical: logical.map(str::to_owned), width, depth }))
+    }
+
+    pub fn is_null(&self) -> bool {
+        matches!(self.kind, Kind::Null)
+    }
+
+    /// The schema of the bytes that [`super::datum::normalize`] writes.
+    pub fn normalized(&self) -> Value {
+        match &self.kind {
+            Kind::Null => json!(["null", "string"]),
+            Kind::Int | Kind::Long if self.logical.is_some() => json!({"type": self.name, "logicalType": self.logical}),
+            Kind::Boolean | Kind::Int | Kind::Long | Kind::Float(_) => json!({"type": self.name}),
+            Kind::String | Kind::Enum(_) | Kind::FixedUuid => json!({"type": "string"}),
+            Kind::Bytes(_) => json!({"type": "bytes"}),
+            Kind::Decimal { precision, scale, .. } => {
+                json!({"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale})
+            }
+            Kind::Array(item) => json!({"type": "array", "items": item.normalized()}),
+            Kind::Map(item) => json!({"type": "map", "values": item.normalized()}),
+            Kind::Record(fields) if fields.is_empty() => json!({"type": "map", "values": "string"}),
+            Kind::Record(fields) => record(fields.iter().map(|(name, field)| (name.as_str(), field.normalized()))),
+            Kind::Union(branches) => {
+                let branches: Vec<&Arc<Type>> = branches.iter().filter(|branch| !branch.is_null()).collect();
+                let (mut value, key, label) = match branches.as_slice() {
+                    [] => return json!(["null", "string"]),
+                    [only] => (only.normalized(), BRANCH, only.name.as_str()),
+                    all => {
+                        (record(all.iter().map(|branch| (branch.name.as_str(), json!(["null", branch.normalized()])))), UNION, "")
+                    }
+                };
+                value[key] = label.into();
+                json!(["null", value])
+            }
+        }
+    }
+}
+
+pub(super) fn record<'a>(fields: impl IntoIterator<Item = (&'a str, Value)>) -> Value {
+    let fields: Vec<Value> = fields.into_iter().map(|(name, schema)| json!({"name": name, "type": schema})).collect();
+    json!({"type": "record", "name": "normalized", "fields": fields})
+}
+
+/// The named types by full name. `None`: the definition is still being parsed.
+#[derive(Default)]
+struct Names(HashMap<String, Option<Arc<Type>>>);
+
+impl Names {
+    fn parse(&mut self, schema: &Value, namespace: &str) -> Parsed {
+        let name = match (schema, &schema["type"]) {
+            (Value::Array(branches), _) => return self.union(branches, namespace),
+            (Value::String(name), _) | (_, Value::String(name)) => name.as_str(),
+            (_, Value::Null) => return Err("a type is missing".to_owned()),
+            (_, nested) => return self.parse(nested, namespace),
+        };
+        let kind = match name {
+            "null" => Kind::Null,
+            "boolean" => Kind::Boolean,
+            "int" => Kind::Int,
+            "long" => Kind::Long,
+            "float" => Kind::Float(4),
+            "double" => Kind::Float(8),
+            "string" => Kind::String,
+            "bytes" => binary(schema, None)?,
+            "array" if schema.is_object() => Kind::Array(self.parse(&schema["items"], namespace)?),
+            "map" if schema.is_object() => Kind::Map(self.parse(&schema["values"], namespace)?),
+            "record" | "error" | "enum" | "fixed" if schema.is_object() => return self.define(name, schema, namespace),
+            _ => {
+                let found = self.0.get(&full_name(name, namespace)).or_else(|| self.0.get(name));
+                let found = found.ok_or_else(|| format!("type '{name}' is not defined"))?;
+                return found.clone().ok_or_else(|| format!("recursive type '{name}' is not supported"));
+            }
+        };
+        Type::checked(kind, name, identifier(&schema["logicalType"]).ok())
+    }
+
+    fn union(&mut self, branches: &[Value], namespace: &str) -> Parsed {
+        let branches = branches.iter().map(|branch| self.parse(branch, namespace)).collect::<Result<Vec<_>, _>>()?;
+        if branches.iter().any(|branch| matches!(branch.kind, Kind::Union(_))) {
+            return Err("a union contains a union".to_owned());
+        }
+        Type::checked(Kind::Union(branches), "union", None)
+    }
+
+    fn define(&mut self, keyword: &str, schema: &Value, namespace: &str) -> Parsed {
+        let name = full_name(identifier(&schema["name"])?, identifier(&schema["namespace"]).unwrap_or(namespace));
+        let namespace = name.rsplit_once('.').map_or("", |(namespace, _)| namespace);
+        let missing = |key: &str| format!("type '{name}' has no valid '{key}'");
+        let list = |key: &str| schema[key].as_array().ok_or_else(|| missing(key));
+        self.0.insert(name.clone(), None);
+        let kind = match keyword {
+            "fixed" => binary(schema, Some(schema["size"].as_u64().ok_or_else(|| missing("size"))? as usize))?,
+            "enum" => {
+                Kind::Enum(list("symbols")?.iter().map(|symbol| identifier(symbol).map(str::to_owned)).collect::<Result<_, _>>()?)
+            }
+            _ => {
+                let mut fields = Members::new();
+                for field in list("fields")? {
+                    fields.push((identifier(&field["name"])?.to_owned(), self.parse(&field["type"], namespace)?));
+                }
+                Kind::Record(fields)
+            }
+        };
+        let defined = Type::checked(kind, &name, None)?;
+        self.0.insert(name, Some(Arc::clone(&defined)));
+        Ok(defined)
+    }
+}
+
+/// More lenient than the specification, as writers are. `arrow-avro` cannot read names that JSON has to escape.
+fn identifier(name: &Value) -> Result<&str, String> {
+    let is_valid =
+        |name: &&str| name.len() <= MAX_NAME_BYTES && !name.contains(|c: char| c.is_control() || c == '"' || c == '\\');
+    name.as_str().filter(is_valid).ok_or_else(|| "a name is missing or invalid".to_owned())
+}
+
+fn full_name(name: &str, namespace: &str) -> String {
+    if name.contains('.') || namespace.is_empty() { name.to_owned() } else { format!("{namespace}.{name}") }
+}
+
+fn binary(schema: &Value, size: Option<usize>) -> Result<Kind, String> {
+    match schema["logicalType"].as_str() {
+        Some("decimal") => {
+            let precision = schema["precision"].as_u64().unwrap_or(0);
+            let scale = schema.get("scale").map_or(Some(0), Value::as_u64).unwrap_or(u64::MAX);
+            if !(1..=u64::from(DECIMAL256_MAX_PRECISION)).contains(&precision) || scale > precision {
+                return Err(format!(
+                    "a decimal needs a precision of 1 to {DECIMAL256_MAX_PRECISION} and a scale that is not larger"
+                ));
+            }
+            let precision = precision as u32;
+            Ok(Kind::Decimal { size, precision, scale, limit: i256::from_i128(10).wrapping_pow(precision) })
+        }
+        Some("uuid") if size == Some(16) => Ok(Kind::FixedUuid),
+        _ => Ok(Kind::Bytes(size)),
+    }
+}
