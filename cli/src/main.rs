@@ -21,6 +21,8 @@ fn main() -> ExitCode {
         }
     };
     let cli = Cli::read(command, arguments).unwrap_or_else(|error| error.exit());
+    #[cfg(feature = "kafka")]
+    stoa_kafka::register();
     let server_limit = match &cli.command {
         #[cfg(feature = "cluster")]
         Command::Serve(args) => args.engine.memory_limit,

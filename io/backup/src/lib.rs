@@ -34,6 +34,7 @@ use stoa_columnstore::{BackupFile, BackupSource, Database, FetchFile};
 use stoa_error::{Failure, FailureKind};
 
 pub use check::Damage;
+pub use remote::document::get_document;
 pub use remote::{RemoteFile, bucket, list as list_files, list_cancellable as list_files_cancellable};
 pub use remove::Removed;
 

@@ -3,6 +3,7 @@
 //! All bytes come from one version of a file: a read fails if the file was replaced after it was opened.
 
 pub mod bucket;
+pub(crate) mod document;
 mod s3;
 mod web;
 

@@ -73,7 +73,7 @@ pub(super) fn split_bucket(location: &str) -> Option<(&str, &str)> {
 }
 
 /// The sources that pipelines may read. The default allows none.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SourceAccess {
     unrestricted: bool,
     folders: Arc<[PathBuf]>,

@@ -3,6 +3,7 @@
 mod access;
 mod files;
 mod folder;
+pub mod kafka;
 mod pattern;
 #[cfg(feature = "remote")]
 mod s3;
