@@ -8,6 +8,8 @@ mod pattern;
 #[cfg(feature = "remote")]
 mod s3;
 mod settings;
+#[cfg(test)]
+mod tests;
 
 use stoa_files::Cancel;
 use stoa_plan::pipeline::SourceKind;
