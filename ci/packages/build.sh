@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Packages of this checkout in a folder: an archive with container files and a Debian package of the program, a wheel and a source distribution
-# for Python, and their checksums. It needs dpkg-dev, and maturin for those of Python.
+# for Python, and their checksums. It needs dpkg-dev, g++, make, perl, python3 and maturin.
 #
 #   ci/packages/build.sh OUT [STOA [WHEEL]]     STOA, WHEEL: what is built already
 set -euo pipefail
@@ -8,7 +8,7 @@ out=$(realpath -m "${1:?the folder for the packages}")
 cd "$(dirname "$0")/../.."
 wheel=${3:+$(realpath "$3")}
 stoa=${2:-${CARGO_TARGET_DIR:-target}/dist/stoa}
-[ -n "${2:-}" ] || cargo build --profile dist --locked --package stoa
+[ -n "${2:-}" ] || cargo build --profile dist --locked --package stoa --features kafka-vendored
 version=$("$stoa" --version | cut -d' ' -f2)
 machine=$(uname -m)
 work=$(mktemp -d)
@@ -19,6 +19,7 @@ name="stoa-$version-linux-$machine"
 install -D -m 755 "$stoa" "$work/$name/stoa"
 strip "$work/$name/stoa"
 cp -r LICENSE README.md CHANGELOG.md docs ci/packages/{container,kubernetes} "$work/$name"
+python3 ci/packages/notices.py > "$work/$name/THIRD-PARTY-NOTICES"
 tar --create --gzip --owner=0 --group=0 --file "$out/$name.tar.gz" --directory "$work" "$name"
 
 architecture=$(dpkg --print-architecture)
@@ -27,6 +28,7 @@ install -D -m 755 "$work/$name/stoa" "$root/usr/bin/stoa"
 install -D -m 644 ci/packages/stoa.service "$root/lib/systemd/system/stoa.service"
 install -D -m 640 ci/packages/stoa.toml "$root/etc/stoa/stoa.toml"
 install -D -m 644 LICENSE "$root/usr/share/doc/stoa/copyright"
+install -m 644 "$work/$name/THIRD-PARTY-NOTICES" "$root/usr/share/doc/stoa"
 install -D -m 755 -t "$root/DEBIAN" ci/packages/{postinst,prerm,postrm}
 echo /etc/stoa/stoa.toml > "$root/DEBIAN/conffiles"
 # dpkg-shlibdeps finds the library versions that this build needs. It expects to run in a source package.
