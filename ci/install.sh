@@ -45,10 +45,21 @@ npm_install() {
     have npm npm && npm install --silent --no-audit --no-fund --prefix "$@"
 }
 
+# Whether librdkafka can be compiled.
+have_kafka_tools() {
+    have make make && have g++ g++ && have pkg-config pkg-config &&
+        { pkg-config --exists openssl || install libssl-dev; } && { pkg-config --exists zlib || install zlib1g-dev; }
+}
+
+# Installs packages of conda-forge into the folder $1.
+conda_install() {
+    micromamba create --quiet --yes --prefix "$1" --override-channels --channel conda-forge "${@:2}"
+}
+
 drivers=(PyMySQL==1.2.4 cryptography adbc-driver-flightsql==1.13.0 adbc-driver-manager==1.13.0 pyarrow pandas==3.1.2)
 
 install_format() { cargo fmt --version >/dev/null 2>&1 || rustup component add rustfmt; }
-install_lints() { cargo clippy --version >/dev/null 2>&1 || rustup component add clippy; }
+install_lints() { { cargo clippy --version >/dev/null 2>&1 || rustup component add clippy; } && have_kafka_tools; }
 install_python_lints() { pip_install "$tools/lints" ruff==0.17.8 mypy==2.5.0 pytest==9.2.0; }
 install_js_lints() { npm_install "$tools/eslint" eslint@9.39.1 @eslint/js@9.39.1 globals@17.15.1; }
 install_generated() { have capnp capnproto; }
@@ -68,14 +79,18 @@ install_tests() {
         skipped "network partitions and full disks need ip, unshare and nsenter"
 }
 
+install_pipelines() {
+    have_kafka_tools && { [ -x "$tools/seaweedfs/bin/weed" ] || conda_install "$tools/seaweedfs" seaweedfs=4.18; } &&
+        pip_install "$tools/pipelines" pytest==9.2.0 PyMySQL==1.2.4 cryptography pyarrow boto3==1.45.11 'confluent-kafka[avro,schemaregistry]==2.16.2'
+}
+
 arm_target=aarch64-unknown-linux-gnu
 
 rust_targets_arm() { [ -d "$(rustc --print sysroot)/lib/rustlib/$arm_target" ]; }
 
 # A standard library only works with the compiler that built it, so conda-forge's comes with a second toolchain.
 install_conda_rust() {
-    micromamba create --quiet --yes --prefix "$tools/rust-aarch64" --override-channels --channel conda-forge \
-        rust=1.94.0 "rust-std-$arm_target=1.94.0"
+    conda_install "$tools/rust-aarch64" rust=1.94.0 "rust-std-$arm_target=1.94.0"
 }
 
 install_arm() {

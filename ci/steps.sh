@@ -11,7 +11,8 @@ step_instructions() { python3 benches/instructions.py; }
 step_build() { cargo test --workspace --no-run --locked; }
 
 step_lints() {
-    cargo clippy --workspace --all-targets --locked -- -D warnings
+    # This runs the build script of librdkafka, whose output the step `pipelines` reuses.
+    cargo clippy --workspace --features stoa/kafka --all-targets --locked -- -D warnings
     # The engine alone, without clusters.
     cargo clippy --package stoa --no-default-features --locked -- -D warnings
 }
@@ -68,6 +69,17 @@ step_flight() { "$python" ci/flight.py --stoa "$stoa"; }
 step_statements() { "$python" ci/statements.py --stoa "$stoa"; }
 step_console() { "$python" ci/console.py --stoa "$stoa"; }
 step_dashboard() { "$python" ci/dashboard.py --stoa "$stoa" --prometheus "$tools/prometheus/usr/bin/prometheus"; }
+
+step_pipelines() (
+    export WEED="$tools/seaweedfs/bin/weed" PYTHONDONTWRITEBYTECODE=1
+    # Selecting a test of the workspace gives libraries the features that they have in `build`, so they are not compiled again.
+    cargo test --workspace --features stoa/kafka --no-run --locked --test sqllogictest
+    cp "$target/debug/stoa" "$work/stoa-kafka"
+    # The backup tests that do not edit the files of a backup. Cargo also puts the binary of `build` back.
+    "$tools/pipelines/bin/python" ci/pipelines/tests/seaweed.py cargo test --workspace --locked --test suite -- \
+        backup::a_backup_is_one_state backup::another_cluster backups::an_older_backup s3::backups_in s3::large_segments
+    STOA="$work/stoa-kafka" "$tools/pipelines/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/pipelines" ci/pipelines/tests
+)
 
 step_python() {
     pip_install "$tools/user" --force-reinstall "$tools"/wheels/*.whl

@@ -46,7 +46,7 @@ pub enum Takes {
 }
 
 /// All variables that are no options, those of tests included. docs/configuration.md has them from here.
-pub const VARIABLES: [Variable; 35] = [
+pub const VARIABLES: [Variable; 36] = [
     production("STOA_ISA", Takes::Level, "detected", "Highest SIMD instruction set to use"),
     production(
         "STOA_DURABILITY",
@@ -86,6 +86,7 @@ pub const VARIABLES: [Variable; 35] = [
     test("STOA_PLAN_CACHE_SEED", Takes::Number, "1", "Seed of the differential plan cache test"),
     test("STOA_CORRELATED_SEED", Takes::Number, "1", "Seed of the correlated subquery test"),
     test("STOA_FUZZ_CASES", Takes::Number, "400", "Number of mutated messages that the fuzz test sends to nodes"),
+    test("STOA_TEST_BUCKET", Takes::Path, "", "S3 bucket for the backup tests, on the store that the `AWS_*` variables name"),
     test("STOA_WRITER_DIRECTORY", Takes::Path, "", "Internal: data directory of the durability test's child process"),
     test("STOA_WRITER_ROUND", Takes::Number, "", "Internal: round number of the durability test's child process"),
     test("STOA_WRITE_GOLDEN", Takes::One, "", "Write missing golden messages in the `stoa-rpc` tests"),

@@ -1,13 +1,20 @@
-"""SeaweedFS on loopback, as an S3 store that checks signatures."""
+"""SeaweedFS on loopback, as an S3 store that checks signatures.
+
+`python seaweed.py COMMAND...` runs a command with the variables that point the backup tests at such a store.
+"""
 
 import itertools
 import json
 import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
 
 import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
-from harness import HOST, Process, eventually, free_port
+from harness import HOST, Process, environment, eventually, free_port
 
 KEY, SECRET = "stoa-test-key", "stoa-test-secret"
 CREDENTIALS = {"aws_access_key_id": KEY, "aws_secret_access_key": SECRET}
@@ -52,3 +59,13 @@ class SeaweedFS(Process):
 
     def put(self, bucket, key, body):
         self.client.put_object(Bucket=bucket, Key=key, Body=body)
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory(prefix="seaweedfs-") as data:
+        store = SeaweedFS(Path(data))
+        try:
+            store.start()
+            sys.exit(subprocess.call(sys.argv[1:], env=environment(Path.home()) | store.variables | {"STOA_TEST_BUCKET": store.create_bucket()}))
+        finally:
+            store.kill()

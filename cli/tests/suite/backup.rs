@@ -1,11 +1,11 @@
 //! BACKUP and RESTORE on clusters: a backup is one state, whatever is written meanwhile, and any cluster can take it.
 
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use stoa_client::Cancelled;
 
+use crate::backup_location::backup_location;
 use crate::nodes::{Cluster, text};
 
 const ACCOUNTS: u64 = 16;
@@ -60,15 +60,16 @@ fn admin(cluster: &Cluster, args: &[&str]) -> String {
     text(&output)
 }
 
-fn backup(cluster: &Cluster, place: &Path) -> String {
-    admin(cluster, &["backup", "stoa", "--incremental", "--to", place.to_str().unwrap()])
+fn backup(cluster: &Cluster, place: &str) -> String {
+    admin(cluster, &["backup", "stoa", "--incremental", "--to", place])
 }
 
 #[test]
 fn a_backup_is_one_state_of_all_leaves() {
     let cluster = Cluster::start(3);
     make_accounts(&cluster);
-    let places = tempfile::tempdir().unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let places = backup_location(&folder);
     let (ended, number, sure) = (AtomicBool::new(false), AtomicU64::new(0), AtomicU64::new(0));
     // As many as were acknowledged before each backup, and begun before its end.
     let mut bounds = Vec::new();
@@ -95,15 +96,15 @@ fn a_backup_is_one_state_of_all_leaves() {
                 std::thread::sleep(Duration::from_millis(10));
             }
             let before = sure.load(Ordering::Relaxed);
-            backup(&cluster, &places.path().join(round.to_string()));
+            backup(&cluster, &format!("{places}/{round}"));
             bounds.push((before, number.load(Ordering::Relaxed)));
         }
         ended.store(true, Ordering::Relaxed);
     });
     assert!(sure.load(Ordering::Relaxed) > 50, "{sure:?} transfers");
     for (round, (least, most)) in bounds.into_iter().enumerate() {
-        let (name, place) = (format!("copy_{round}"), places.path().join(round.to_string()));
-        cluster.ok(&format!("RESTORE DATABASE stoa AS {name} FROM '{}'", place.display()));
+        let (name, place) = (format!("copy_{round}"), format!("{places}/{round}"));
+        cluster.ok(&format!("RESTORE DATABASE stoa AS {name} FROM '{place}'"));
         let moves = check(&cluster, &name);
         assert!((least..=most).contains(&moves), "{moves} transfers of {least} to {most}");
     }
@@ -112,7 +113,8 @@ fn a_backup_is_one_state_of_all_leaves() {
 
 #[test]
 fn another_cluster_takes_it() {
-    let place = tempfile::tempdir().unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let place = backup_location(&folder);
     let rows = "SELECT count(*) AS n, sum(a) AS a, count(b) AS b FROM t";
     {
         let cluster = Cluster::start(2);
@@ -121,22 +123,22 @@ fn another_cluster_takes_it() {
              INSERT INTO r VALUES (1), (2), (3); INSERT INTO t VALUES {}; OPTIMIZE TABLE t FLUSH",
             (1..=4000).map(|a| format!("({a}, 'x')")).collect::<Vec<_>>().join(", ")
         ));
-        let first = backup(&cluster, place.path());
+        let first = backup(&cluster, &place);
         assert!(first.contains(" segments copied") && !first.contains(": 0 segments"), "{first}");
         // What is there already is not copied again; what is deleted is not in the second one.
         cluster.ok("DELETE FROM t WHERE a <= 10; INSERT INTO t VALUES (9000, NULL)");
-        let second = backup(&cluster, place.path());
+        let second = backup(&cluster, &place);
         assert!(second.contains(": 0 segments copied"), "{second}");
         assert_eq!(cluster.ok(rows), "n,a,b\n3991,8010945,3990\n");
-        cluster.fails(&format!("RESTORE DATABASE stoa FROM '{}'", place.path().display()), "already exists: DROP DATABASE stoa");
+        cluster.fails(&format!("RESTORE DATABASE stoa FROM '{place}'"), "already exists: DROP DATABASE stoa");
     }
     for leaves in [1, 3] {
         let cluster = Cluster::start(leaves);
-        let restore = |name: &str| format!("RESTORE DATABASE {name} FROM '{}'", place.path().display());
+        let restore = |name: &str| format!("RESTORE DATABASE {name} FROM '{place}'");
         cluster.fails(&restore("other"), "no backup of 'other' found, only of stoa");
         // The cluster's own first database is in the way.
         cluster.ok("DROP DATABASE stoa");
-        let done = admin(&cluster, &["restore", "stoa", "--from", place.path().to_str().unwrap()]);
+        let done = admin(&cluster, &["restore", "stoa", "--from", &place]);
         assert!(done.contains(&format!("redundancy {}", leaves.min(2))), "{done}");
         assert_eq!(cluster.ok(rows), "n,a,b\n3991,8010945,3990\n");
         assert_eq!(cluster.ok("SELECT sum(x) AS x FROM r JOIN t ON r.x + 2000 = t.a"), "x\n6\n");
@@ -154,7 +156,7 @@ fn what_cannot_be_restored_leaves_nothing() {
     let rows = (1..=1000).map(|a| format!("({a})")).collect::<Vec<_>>().join(", ");
     cluster.ok(&format!("CREATE TABLE t (a BIGINT); INSERT INTO t VALUES {rows}; OPTIMIZE TABLE t FLUSH"));
     cluster.fails("BEGIN; INSERT INTO t VALUES (1); BACKUP TO '/tmp/never'", "cannot run inside a transaction");
-    backup(&cluster, &place);
+    backup(&cluster, place.to_str().unwrap());
     let segment = std::fs::read_dir(place.join("segments")).unwrap().next().unwrap().unwrap().path();
     let whole = std::fs::read(&segment).unwrap();
     let mut damaged = whole.clone();

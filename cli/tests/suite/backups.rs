@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use stoa::engine::{Engine, Outcome, Setup};
 use stoa_exec::{CancelToken, Settings};
 
+use crate::backup_location::in_bucket;
 use crate::binary::stoa;
 
 /// A data directory with a place for its backups.
@@ -103,11 +104,13 @@ fn damage(file: &Path, keep_time: bool) {
 
 #[test]
 fn an_older_backup_can_be_chosen() {
-    let fixture = Fixture::new();
+    let mut fixture = Fixture::new();
+    fixture.place = in_bucket(&fixture.folder).unwrap_or(fixture.place);
+    let url = if fixture.place.starts_with("s3:") { "PLACE" } else { "file://PLACE" };
     let ((_, first), (_, second)) = (fixture.backup(1), fixture.backup(2));
     assert_eq!(fixture.restored("'PLACE'").unwrap(), "1|100\n2|100\n");
     assert_eq!(fixture.restored(&format!("'{first}' IN 'PLACE'")).unwrap(), "1|100\n");
-    assert_eq!(fixture.restored(&format!("'{second}' IN 'file://PLACE'")).unwrap(), "1|100\n2|100\n");
+    assert_eq!(fixture.restored(&format!("'{second}' IN '{url}'")).unwrap(), "1|100\n2|100\n");
     let missing = fixture.restored("'1-2' IN 'PLACE'").unwrap_err();
     assert!(missing.contains("backup '1-2' does not exist") && missing.contains("SHOW BACKUPS"), "{missing}");
     let listed = fixture.ok("SHOW BACKUPS IN 'PLACE'");

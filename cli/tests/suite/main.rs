@@ -3,6 +3,7 @@
 mod admin;
 mod alter;
 mod backup;
+mod backup_location;
 mod backups;
 mod bad_input;
 mod binary;

@@ -10,6 +10,7 @@ use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use stoa::engine::{Engine, Setup};
 use stoa_exec::{CancelToken, Settings};
 
+use crate::backup_location::in_bucket;
 use crate::binary::stoa;
 use crate::nodes::{Cluster, text};
 
@@ -177,25 +178,29 @@ fn variables(endpoint: &str) -> [(&str, &str); 6] {
 fn backups_in_an_object_store() {
     let (address, bucket) = serve();
     let endpoint = format!("http://{address}");
-    let cluster = Cluster::start_with(1, 2, &variables(&endpoint));
+    let external = in_bucket(&tempfile::tempdir().unwrap());
+    let place = external.as_deref().unwrap_or("s3://bucket/some/where");
+    let environment = if external.is_some() { vec![] } else { variables(&endpoint).to_vec() };
+    let cluster = Cluster::start_with(1, 2, &environment);
     let rows = (1..=1000).map(|a| format!("({a})")).collect::<Vec<_>>().join(", ");
     cluster.ok(&format!("CREATE TABLE t (a BIGINT PRIMARY KEY); INSERT INTO t VALUES {rows}; OPTIMIZE TABLE t FLUSH"));
-    let backup = "BACKUP DATABASE stoa WITH DIFFERENTIAL TO 's3://bucket/some/where'";
+    let backup = &format!("BACKUP DATABASE stoa WITH DIFFERENTIAL TO '{place}'");
     cluster.ok(backup);
     let segments = || bucket.lock().unwrap().objects.keys().filter(|key| key.contains("/segments/")).count();
     let first = segments();
-    assert!(first > 0 && bucket.lock().unwrap().objects.keys().all(|key| key.starts_with("/bucket/some/where/")), "{first}");
+    assert_eq!(first > 0, external.is_none());
+    assert!(bucket.lock().unwrap().objects.keys().all(|key| key.starts_with("/bucket/some/where/")), "{first}");
     cluster.ok("INSERT INTO t VALUES (2000)");
     cluster.ok(backup);
     assert_eq!(segments(), first);
-    cluster.ok("RESTORE DATABASE stoa AS copy FROM 's3://bucket/some/where'");
+    cluster.ok(&format!("RESTORE DATABASE stoa AS copy FROM '{place}'"));
     let output =
         cluster.command(&["sql", "--database", "copy", "--format", "csv", "-c", "SELECT count(*) AS n, max(a) AS a FROM t"]);
     assert_eq!(text(&{ output }.output().unwrap()), "n,a\n1001,2000\n");
-    cluster.fails("RESTORE DATABASE stoa AS other FROM 's3://bucket/else/where'", "no backup found");
-    assert!(!cluster.ok("CHECK BACKUPS IN 's3://bucket/some/where'").contains("damaged"));
-    cluster.ok("DROP BACKUPS IN 's3://bucket/some/where' KEEP 1");
-    assert_eq!((cluster.ok("SHOW BACKUPS IN 's3://bucket/some/where'").lines().count(), segments()), (2, first));
+    cluster.fails(&format!("RESTORE DATABASE stoa AS other FROM '{place}-else'"), "no backup found");
+    assert!(!cluster.ok(&format!("CHECK BACKUPS IN '{place}'")).contains("damaged"));
+    cluster.ok(&format!("DROP BACKUPS IN '{place}' KEEP 1"));
+    assert_eq!((cluster.ok(&format!("SHOW BACKUPS IN '{place}'")).lines().count(), segments()), (2, first));
 }
 
 /// Bytes that nothing compresses, in one segment of more than one part.
@@ -222,10 +227,14 @@ fn large_segments_go_in_parts() {
     let ((address, bucket), folder) = (serve(), tempfile::tempdir().unwrap());
     let endpoint = format!("http://{address}");
     let data = |name: &str| folder.path().join(name).display().to_string();
+    let external = in_bucket(&folder);
+    let place = external.as_deref().unwrap_or("s3://bucket/large");
     fill(&folder.path().join("from"));
     let sql = |folder: &str, sql: &str| {
         let mut command = stoa(&["sql", "--data", &data(folder), "--format", "csv", "-c", sql]);
-        command.envs(variables(&endpoint));
+        if external.is_none() {
+            command.envs(variables(&endpoint));
+        }
         // Other variables of the environment are left out.
         #[cfg(unix)]
         command.env("X", <std::ffi::OsString as std::os::unix::ffi::OsStringExt>::from_vec(vec![0xff]));
@@ -233,10 +242,10 @@ fn large_segments_go_in_parts() {
         assert!(output.status.success(), "{sql}: {}", text(&output));
         String::from_utf8(output.stdout).unwrap()
     };
-    sql("from", "BACKUP DATABASE TO 's3://bucket/large'");
-    let segment = bucket.lock().unwrap().objects.values().map(Vec::len).max().unwrap();
-    assert!(segment > PART, "{segment} bytes are one part");
-    sql("to", "RESTORE DATABASE FROM 's3://bucket/large'");
+    sql("from", &format!("BACKUP DATABASE TO '{place}'"));
+    let segment = bucket.lock().unwrap().objects.values().map(Vec::len).max().unwrap_or(0);
+    assert!(external.is_some() || segment > PART, "{segment} bytes are one part");
+    sql("to", &format!("RESTORE DATABASE FROM '{place}'"));
     let sums = "SELECT count(*) AS n, min(a) AS a, max(b) AS b FROM t";
     assert_eq!(sql("to", sums), sql("from", sums));
     let bucket = bucket.lock().unwrap();
