@@ -61,7 +61,7 @@ impl Decoder {
             RecordFormat::Parquet if source.kind == SourceKind::Kafka => return Err(parquet_messages()),
             RecordFormat::Parquet => Format::Parquet,
             RecordFormat::Avro { registry, schema } => {
-                Format::Avro(Box::new(AvroReader::new(registry.as_deref(), schema.as_deref(), source, access)?))
+                Format::Avro(Box::new(AvroReader::new(registry.as_deref(), schema.as_deref(), source, access, cancel)?))
             }
         };
         Ok(Decoder { format, fields, cancel: cancel.clone() })

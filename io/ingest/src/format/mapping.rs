@@ -11,6 +11,7 @@ use stoa_files::{fitted, taken};
 use stoa_functions::Zone;
 use stoa_plan::DataType;
 
+use super::avro::unions;
 use super::fields::{BatchBuilder, Converted, Fields, Target, failed, reason, retain};
 use super::sink::deliver;
 use super::{Locate, NO_MATCHING_FIELD, RecordSink};
@@ -50,6 +51,10 @@ impl Found {
     }
 
     fn at_path(columns: &[TypedColumn], batch: &RecordBatch, target: &Target) -> std::result::Result<Found, ArrowError> {
+        if unions::is_root(batch) {
+            let whole = Found { column: columns[0].clone(), values: batch.column(0).clone(), absent: vec![] };
+            return target.path.iter().try_fold(whole, |found, name| found.member(name, !target.is_required()));
+        }
         if target.path.is_empty() {
             return Ok(Found::new(Arc::new(StructArray::from(batch.clone())), vec![]));
         }
@@ -58,8 +63,12 @@ impl Found {
         target.path[1..].iter().try_fold(found, |found, name| found.member(name, !target.is_required()))
     }
 
-    /// A field of a struct or an entry of a map. The member of a NULL is absent if there is a default, and otherwise NULL.
+    /// A field of a struct, an entry of a map or a branch of an Avro union.
+    /// The member of a NULL is absent if there is a default, and otherwise NULL.
     fn member(self, name: &str, has_default: bool) -> std::result::Result<Found, ArrowError> {
+        if unions::is_branch(self.column.field(), name) {
+            return Ok(self);
+        }
         let Found { column, values, mut absent } = self;
         let valid = (0..values.len()).map(|row| values.is_valid(row).then_some(row));
         let (field, children, indices): (_, _, UInt32Array) = match column.field().data_type() {
@@ -92,6 +101,13 @@ impl Found {
 fn convert(column: &TypedColumn, values: &ArrayRef, target: &Target, zone: Zone) -> Converted {
     if values.logical_null_count() == values.len() {
         return Ok(new_null_array(&target.column.ty, values.len()));
+    }
+    if let Some(branches) = values.as_struct_opt().filter(|_| unions::is_union(column.field())) {
+        let mut converted = vec![];
+        for (field, branch) in branches.fields().iter().zip(branches.columns()) {
+            converted.push(convert(&TypedColumn::new(field.clone()), branch, target, zone)?);
+        }
+        return unions::selected(branches, &converted).map_err(reason);
     }
     let plain = match values.data_type() {
         Arrow::Dictionary(_, ty) => Some(cast(values, ty)),

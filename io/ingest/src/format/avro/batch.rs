@@ -121,7 +121,7 @@ impl<'a> Batcher<'a> {
 /// The library decodes only records, so each value becomes the one field of a record, which does not change its encoding.
 fn decoder(schema: &Type) -> std::result::Result<Decoder, ArrowError> {
     let mut store = SchemaStore::new_with_type(FingerprintAlgorithm::Id);
-    store.set(Fingerprint::Id(0), AvroSchema::new(record([("value", schema.normalized())]).to_string()))?;
+    store.set(Fingerprint::Id(0), AvroSchema::new(record([("%", schema.normalized())]).to_string()))?;
     ReaderBuilder::new().with_batch_size(BATCH_ROWS).with_writer_schema_store(store).build_decoder()
 }
 
