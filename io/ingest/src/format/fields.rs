@@ -90,7 +90,7 @@ impl Target {
 
     /// Casts values as a table writer does.
     pub fn cast(&self, values: &ArrayRef) -> Converted {
-        if self.ty == DataType::Interval && *values.data_type() == Arrow::Utf8View {
+        if matches!(self.column.ty, Arrow::Interval(_)) && *values.data_type() == Arrow::Utf8View {
             return Conversion::default().apply(values, DataType::Utf8, self.ty).map_err(reason);
         }
         cast_column(values, &self.column.ty)

@@ -10,6 +10,8 @@ mod json;
 mod mapping;
 mod parquet;
 mod sink;
+#[cfg(test)]
+mod tests;
 mod text;
 
 pub use self::decoder::Decoder;

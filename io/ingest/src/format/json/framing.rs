@@ -140,7 +140,7 @@ impl<'a> Framing<'a> {
             end = to;
         }
         // The end of the array is missing or is part of this record. It is not a second error.
-        if end == rest.len() || rest[end..].trim_ascii_start().starts_with(b"[") {
+        if end == rest.len() || (is_open && rest[end..].trim_ascii_start().starts_with(b"[")) {
             *state = State::Records;
         }
         Some(rest[..end].trim_ascii_end().len().max(1))
