@@ -190,6 +190,11 @@ impl PeerService for Coordinator {
         Ok(self.shared.admin.table_locks.serve(id, step, locks))
     }
 
+    fn pipelines(&self, files: bool) -> Result<Vec<u8>> {
+        serde_json::to_vec(&stoa_engine::pipeline_statuses(files))
+            .map_err(|error| Error::Invalid(error.to_string()).into_failure())
+    }
+
     fn adopt(&self, node: u64) -> Result<()> {
         self.membership.adopt(node).map_err(Error::into_failure)
     }

@@ -132,7 +132,10 @@ impl Supervision {
 }
 
 /// Looks after the leaves as long as it lives, whenever this coordinator leads.
-pub struct Supervisor(Arc<AtomicBool>);
+pub struct Supervisor {
+    ended: Arc<AtomicBool>,
+    _pipelines: stoa_engine::PipelineScheduler,
+}
 
 impl Supervisor {
     /// Begins; `leaves` leads to the leaves, and is used for heartbeats alone.
@@ -167,14 +170,16 @@ impl Supervisor {
         thread("stoa-expiry", move || crate::expiry::run(&expiry_shared, &expiry_ended))?;
         let (ttl_shared, ttl_ended) = (shared.clone(), ended.clone());
         thread("stoa-ttl", move || crate::ttl::run(&ttl_shared, &ttl_ended))?;
+        let (admin, cluster) = (shared.admin.clone(), crate::cluster::Cluster::named("", crate::access::CLUSTER, &shared));
+        let pipelines = stoa_engine::PipelineScheduler::start(Arc::new(cluster), move || admin.leads())?;
         thread("stoa-ddl-recovery", move || crate::ddl_recovery::run(&shared, &recovery_ended))?;
-        Ok(Supervisor(ended))
+        Ok(Supervisor { ended, _pipelines: pipelines })
     }
 }
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
+        self.ended.store(true, Ordering::Relaxed);
     }
 }
 

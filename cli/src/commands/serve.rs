@@ -56,6 +56,7 @@ pub(super) fn run_then(args: &ServeArgs, ready: &dyn Fn(&Engine, &str) -> Result
     let flight = flight::serve(args.flight.as_deref(), &security, &limits, guarded, backend)?;
     // Stoa's own programs that find the directory in use go on through this port.
     let mut own = Sharing::start(&io, engine.store().clone(), engine.directory())?;
+    let pipelines = engine.store().run_pipelines()?;
     let mut out = std::io::stdout();
     let address = listener.address();
     writeln!(out, "serving {} on {address}", engine.directory().display())?;
@@ -67,6 +68,7 @@ pub(super) fn run_then(args: &ServeArgs, ready: &dyn Fn(&Engine, &str) -> Result
     // A signal came, or its handler is gone.
     let _ = signal.recv();
     drop(signal);
+    drop(pipelines);
     own.close();
     console.close();
     flight.iter().for_each(flight::Flight::close);

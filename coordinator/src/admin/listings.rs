@@ -2,7 +2,7 @@
 //! lists of what happens are worth having without them.
 
 use stoa_catalog::{LeafState, NodeId, Privilege, Scope};
-use stoa_engine::{History, NodeRows, Result};
+use stoa_engine::{History, NodeRows, PipelineStatus, Result};
 use stoa_exec::MetricsHistory;
 use stoa_rpc::ipc::read_chunk;
 use stoa_rpc::peer::PeerService;
@@ -34,6 +34,13 @@ impl ClusterAdmin {
         let leaves = self.ask_leaves(|leaf| leaf.state == LeafState::Online, |leaf| leaf.metrics(names));
         all.extend(leaves.into_iter().filter_map(|(_, leaf, reply)| node(leaf.address, reply.ok()?)));
         Ok(all)
+    }
+
+    /// The status of the pipelines on the leader, unless that is this coordinator.
+    pub(crate) fn leader_pipelines(&self, with_files: bool) -> Vec<PipelineStatus> {
+        let leader = self.membership.consensus().ok().and_then(|consensus| consensus.leader()).filter(|_| !self.leads());
+        let mut asked = self.ask_peers(leader.map(|leader| leader.address), REPLY_LIMIT, move |peer| peer.pipelines(with_files));
+        asked.pop().and_then(|(_, reply)| serde_json::from_slice(&reply?).ok()).unwrap_or_default()
     }
 
     /// The rows of this coordinator, and what the others answer.

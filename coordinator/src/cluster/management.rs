@@ -188,6 +188,10 @@ impl ClusterStore for Cluster {
         self.principal.is_forwarded()
     }
 
+    fn leader_pipelines(&self, with_files: bool) -> Vec<stoa_engine::PipelineStatus> {
+        self.shared.admin.leader_pipelines(with_files)
+    }
+
     fn is_leader(&self) -> bool {
         self.shared.admin.leads() && self.shared.admin.confirm().is_ok()
     }

@@ -211,6 +211,11 @@ pub trait ClusterStore {
         false
     }
 
+    /// The [`crate::pipeline_statuses`] of the leader, unless this coordinator leads or gets no answer.
+    fn leader_pipelines(&self, _with_files: bool) -> Vec<crate::PipelineStatus> {
+        vec![]
+    }
+
     /// Whether this coordinator is the leader, and so runs DDL itself.
     fn is_leader(&self) -> bool;
 

@@ -7,6 +7,7 @@ mod workers;
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use stoa_admin::{AdminCommand, ResourcePools};
@@ -48,6 +49,7 @@ pub struct Embedded {
     pools: Arc<PoolFile>,
     session_defaults: SessionDefaults,
     source_access: SourceAccess,
+    pub(crate) runs_pipelines: Arc<AtomicBool>,
     pub(crate) names: Names,
     pub(crate) drop_retention: Duration,
     _expiry: Option<Arc<ExpiryThread>>,
@@ -94,6 +96,7 @@ impl Embedded {
             pools,
             session_defaults,
             source_access: SourceAccess::all(),
+            runs_pipelines: Arc::default(),
             names,
             drop_retention,
             _expiry: None,
@@ -423,6 +426,10 @@ impl Store for Embedded {
 
     fn resource_pools(&self) -> Arc<dyn AsRef<ResourcePools>> {
         self.pools.current()
+    }
+
+    fn runs_pipelines(&self) -> bool {
+        self.runs_pipelines.load(Ordering::Relaxed)
     }
 
     fn source_access(&self) -> SourceAccess {

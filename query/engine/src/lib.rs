@@ -25,6 +25,7 @@ mod information_schema;
 mod ingest_error;
 mod lock_wait;
 mod memory;
+mod pipelines;
 mod recycle_bin;
 #[cfg(feature = "backup")]
 mod remote;
@@ -56,6 +57,7 @@ pub use history::{
 pub use information_schema::{ClientProcess, Clients, Granted};
 pub use lock_wait::LockWaiter;
 pub use memory::available_memory;
+pub use pipelines::{PartitionStatus, PipelineScheduler, PipelineStatus, pipeline_statuses};
 pub use recycle_bin::{DEFAULT_DROP_RETENTION, Dropped, Expiry, RecycleBin, drop_database, parse_retention};
 #[cfg(feature = "backup")]
 pub use remote::enable_remote_files;

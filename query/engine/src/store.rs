@@ -40,6 +40,11 @@ pub trait Store: Send + Sync {
         self.tables().into_iter().filter(|def| def.pipeline().is_some() && !def.is_temporary()).collect()
     }
 
+    /// Whether started pipelines run in the background.
+    fn runs_pipelines(&self) -> bool {
+        self.cluster().is_some()
+    }
+
     /// All views: name and text.
     fn views(&self) -> Vec<(String, String)>;
 

@@ -76,6 +76,16 @@ impl FileSource {
         matches!(self.location, Location::Folder(_))
     }
 
+    /// The location of an FS source, up to its first component with a wildcard.
+    #[must_use]
+    pub fn root(&self) -> Option<&std::path::Path> {
+        match &self.location {
+            Location::Folder(folder) => Some(&folder.root),
+            #[cfg(feature = "remote")]
+            Location::S3(_) => None,
+        }
+    }
+
     /// The files that match, sorted by name.
     ///
     /// # Errors

@@ -18,7 +18,7 @@ const EMPTY_FILES: &str = "process_zero_byte_files";
 #[derive(Debug)]
 pub(super) struct Folder {
     /// The location up to its first component with a wildcard.
-    root: PathBuf,
+    pub root: PathBuf,
     pattern: PathPattern,
     /// The location has no wildcard, so `root` may be a file.
     is_literal: bool,

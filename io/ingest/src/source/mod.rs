@@ -5,6 +5,7 @@ mod files;
 mod folder;
 pub mod kafka;
 mod pattern;
+mod renames;
 #[cfg(feature = "remote")]
 mod s3;
 mod settings;
@@ -16,6 +17,7 @@ use stoa_plan::pipeline::SourceKind;
 
 pub use access::{AllowedSource, SourceAccess};
 pub use files::{FileSource, ListedFile};
+pub use renames::Renames;
 
 use crate::{Result, SourceSpec};
 

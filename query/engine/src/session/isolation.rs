@@ -120,7 +120,7 @@ impl Session {
     }
 
     /// How long a statement waits for one lock.
-    pub(super) fn lock_timeout(&self) -> Duration {
+    pub(crate) fn lock_timeout(&self) -> Duration {
         self.state.lock().variables.effective.lock_timeout
     }
 }

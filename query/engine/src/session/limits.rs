@@ -157,7 +157,7 @@ impl Session {
     }
 
     /// The session's pool with its current limits, and its timeout.
-    fn pool(&self) -> Option<(Arc<ResourcePool>, Option<Duration>)> {
+    pub(super) fn pool(&self) -> Option<(Arc<ResourcePool>, Option<Duration>)> {
         let stored = self.store.resource_pools();
         let pools = Some((*stored).as_ref()).filter(|pools| !pools.is_empty())?;
         let (name, settings) = pools.pools.get_key_value(&self.pool_name_in(pools))?;

@@ -310,7 +310,7 @@ impl Session {
     }
 
     /// A defect in one statement is that statement's error: the process and the others live on, and all they share is immutable.
-    fn catch_panic<T>(&self, run: impl FnOnce() -> Result<T>) -> Result<T> {
+    pub(crate) fn catch_panic<T>(&self, run: impl FnOnce() -> Result<T>) -> Result<T> {
         let defect =
             || stoa_exec::Error::Internal("unexpected failure in this query; please report it with the query text".into()).into();
         std::panic::catch_unwind(std::panic::AssertUnwindSafe(run)).unwrap_or_else(|_| Err(defect()))

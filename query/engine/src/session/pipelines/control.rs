@@ -6,7 +6,7 @@ use stoa_columnstore::{PipelineDef, PipelineState};
 use stoa_exec::CancelToken;
 
 use super::ddl;
-use crate::pipelines::{Pipeline, runs_in_background};
+use crate::pipelines::Pipeline;
 use crate::session::Session;
 use crate::{Error, Result, count};
 
@@ -42,7 +42,7 @@ fn started(session: &Session, pipeline: &Pipeline) -> Result<PipelineDef> {
 }
 
 fn with_scheduler_note(session: &Session, message: String) -> String {
-    if runs_in_background(&*session.store) {
+    if session.store.runs_pipelines() {
         return message;
     }
     message + "; background batches run only under `stoa serve`: to load now, use STOP PIPELINE and START PIPELINE ... FOREGROUND"

@@ -7,6 +7,7 @@ mod guards;
 mod located;
 mod on_leaves;
 mod plan;
+mod run;
 mod statements;
 mod test;
 mod transform;

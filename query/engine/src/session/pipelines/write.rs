@@ -48,7 +48,7 @@ pub(super) fn write_counts(proposed: u64, UpsertCounts { added, changed, unchang
 }
 
 impl BatchPlan {
-    /// Reads slices into the table. The transaction must not use that table otherwise, and must be dropped after an error.
+    /// Reads slices into the table. The transaction must not use that table otherwise, and must be rolled back after an error.
     pub(crate) fn write(
         &self,
         session: &Session,

@@ -1,0 +1,101 @@
+//! Runs a pipeline within a statement.
+
+use std::time::{Duration, Instant};
+
+use stoa_exec::CancelToken;
+use stoa_ingest::Slice;
+
+use super::Pipeline;
+use super::backoff::{Backoff, Fault};
+use super::planner::Mode;
+use super::runner::Runner;
+use crate::{Error, Result, Session, wait};
+
+/// How long a statement retries without progress. Failures of nodes are retried as long as for other statements.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// What a foreground run has committed.
+#[derive(Default)]
+pub(crate) struct Loaded {
+    pub batches: u64,
+    pub rows: u64,
+    pub rejected: u64,
+    pub warnings: Vec<String>,
+}
+
+/// Loads what the source holds now, in at most `limit` batches. The batches before an error stay committed.
+pub(crate) fn run(session: &Session, pipeline: &Pipeline, limit: Option<u64>, cancel: &CancelToken) -> Result<Loaded> {
+    let mut runner = Runner::new(session, pipeline, Mode::Foreground);
+    let loaded = catch_up(&mut runner, limit, session.lock_timeout(), cancel);
+    runner.monitor.clear_retries();
+    loaded
+}
+
+fn catch_up(runner: &mut Runner, limit: Option<u64>, lock_timeout: Duration, cancel: &CancelToken) -> Result<Loaded> {
+    let (mut loaded, mut backoff) = (Loaded::default(), Backoff::default());
+    while limit.is_none_or(|limit| loaded.batches < limit) {
+        let (began, version) = (Instant::now(), runner.state.totals.version);
+        let stepped = step(runner, &mut loaded, cancel);
+        if stepped.is_ok() || runner.state.totals.version != version {
+            backoff = Backoff::default();
+            runner.monitor.clear_retries();
+        }
+        let error = match stepped {
+            Ok(true) => break,
+            Ok(false) => continue,
+            // Another batch could exceed the limit.
+            Err(error @ Error::Unknown(_)) if limit.is_some() => return Err(error),
+            Err(error) if cancel.check().is_err() || runner.is_superseded() => return Err(error),
+            Err(error) => error,
+        };
+        runner.note_failure(&error);
+        let fault = Fault::of(&error);
+        let patience = match fault {
+            _ if error.cause() == stoa_error::Cause::LockTimeout => lock_timeout.saturating_sub(began.elapsed()),
+            Fault::Race | Fault::Unavailable => runner.store.retry_limit().0.max(PATIENCE),
+            _ => PATIENCE,
+        };
+        match backoff.pause(fault, began.elapsed()) {
+            Some(pause) if backoff.elapsed() < patience => wait(pause, cancel)?,
+            // The state table is probably unavailable too.
+            _ if fault == Fault::Unavailable => return Err(error),
+            _ => {
+                // The client gets the error even if it cannot be stored.
+                drop(runner.record_stop(&error, cancel));
+                return Err(error);
+            }
+        }
+    }
+    let unsettled = runner.planner.files.unsettled();
+    loaded.warnings.extend(unsettled.map(|file| format!("file '{}' is still being written and was not loaded", file.name)));
+    Ok(loaded)
+}
+
+/// Returns whether the run has caught up.
+fn step(runner: &mut Runner, loaded: &mut Loaded, cancel: &CancelToken) -> Result<bool> {
+    cancel.check()?;
+    let step = runner.step(cancel)?;
+    loaded.batches += step.batches;
+    loaded.rows += step.rows;
+    loaded.rejected += step.rejected;
+    loaded.warnings.extend(step.warnings);
+    if runner.planner.files.is_waiting() {
+        let now = Instant::now();
+        wait(runner.planner.next_poll(now).saturating_duration_since(now), cancel)?;
+        return Ok(false);
+    }
+    if runner.planner.has_backlog(&runner.state) {
+        return Ok(false);
+    }
+    runner.planner.topic.check_complete(&runner.state)?;
+    Ok(true)
+}
+
+/// The slices and the ID of the next batch, for TEST PIPELINE. Nothing is stored.
+pub(crate) fn next_slices(session: &Session, pipeline: &Pipeline, cancel: &CancelToken) -> Result<(Vec<Slice>, u64)> {
+    let mut runner = Runner::new(session, pipeline, Mode::Inspect);
+    runner.survey(cancel)?;
+    let batch = runner.plan(cancel)?;
+    runner.planner.topic.check_complete(&runner.state)?;
+    Ok((batch.slices, batch.change.batch()))
+}

@@ -1,0 +1,136 @@
+//! The statements that edit the state of a pipeline: SET OFFSETS, DROP FILE, DROP ORPHAN FILES and CLEAR PIPELINE ERRORS.
+
+use std::collections::HashSet;
+
+use stoa_exec::CancelToken;
+use stoa_files::Cancel;
+use stoa_ingest::source::kafka::{PartitionState, TopicState};
+use stoa_ingest::source::{FileSource, Source};
+use stoa_sql::PipelineOffsets;
+
+use super::planner::Mode;
+use super::runner::Runner;
+use super::state::{Change, Cursor, FileState, KnownFile, State};
+use super::{Pipeline, now};
+use crate::{Error, Result, Session};
+
+/// Fills the status of a new pipeline. A source that does not answer is reported when the pipeline runs.
+pub(crate) fn survey(session: &Session, pipeline: &Pipeline, cancel: &CancelToken) {
+    drop(Runner::new(session, pipeline, Mode::Inspect).survey(cancel));
+}
+
+pub(crate) fn set_offsets(session: &Session, pipeline: &Pipeline, offsets: &PipelineOffsets, cancel: &CancelToken) -> Result<()> {
+    let mut runner = Runner::new(session, pipeline, Mode::Inspect);
+    match runner.open_source()? {
+        Source::Files(files) => runner.edit(cancel, &|state, change| set_files(&files, offsets, state, change, cancel))?,
+        Source::Kafka(topic) => {
+            let topic = topic.state(&|| cancel.check().is_err())?;
+            topic.complete()?;
+            runner.edit(cancel, &|state, change| set_cursors(&topic, offsets, state, change))?;
+        }
+    }
+    drop(runner.survey(cancel));
+    Ok(())
+}
+
+fn set_files(
+    source: &FileSource,
+    offsets: &PipelineOffsets,
+    state: &State,
+    change: &mut Change,
+    cancel: &CancelToken,
+) -> Result<()> {
+    match offsets {
+        PipelineOffsets::Earliest => change.removed_files = state.files.values().cloned().collect(),
+        PipelineOffsets::Latest => {
+            let files = source.list(&Cancel(cancel.flag().clone()))?.into_iter().map(|listed| listed.file);
+            let new = files.filter(|file| state.files.get(&file.name).is_none_or(|known| known.rows == 0 && known.file != *file));
+            change.files =
+                new.map(|file| KnownFile { file, state: FileState::Skipped, rows: 0, batch: 0, time: now() }).collect();
+        }
+        PipelineOffsets::At(_) => {
+            return Err(Error::Invalid("only Kafka pipelines have numeric offsets: use EARLIEST, LATEST or DROP FILE".into()));
+        }
+    }
+    Ok(())
+}
+
+fn set_cursors(topic: &TopicState, offsets: &PipelineOffsets, state: &State, change: &mut Change) -> Result<()> {
+    let exists = |number: i32| topic.partitions.iter().any(|found| found.partition == number);
+    if let PipelineOffsets::At(given) = offsets
+        && let Some(number) = given.keys().find(|number| !exists(**number))
+    {
+        return Err(Error::Invalid(format!("partition {number} does not exist")));
+    }
+    // The cursors of an earlier topic mean nothing in this one.
+    let is_recreated = topic.id.as_ref().zip(state.totals.topic_id.as_ref()).is_some_and(|(new, old)| new != old);
+    for &PartitionState { partition, earliest, latest } in &topic.partitions {
+        let next = match offsets {
+            PipelineOffsets::Earliest => earliest,
+            PipelineOffsets::Latest => latest,
+            PipelineOffsets::At(given) => match given.get(&partition) {
+                Some(offset) => *offset,
+                None if is_recreated || !state.cursors.contains_key(&partition) => earliest,
+                None => continue,
+            },
+        };
+        if !(earliest..=latest).contains(&next) {
+            return Err(Error::Invalid(format!(
+                "offset {next} is out of range: partition {partition} accepts {earliest} to {latest}"
+            )));
+        }
+        change.cursors.insert(partition, Cursor { partition, next, earliest, latest, batch: 0, time: now() });
+    }
+    change.removed_cursors = state.cursors.values().filter(|cursor| !exists(cursor.partition)).cloned().collect();
+    change.totals.topic_id.clone_from(&topic.id);
+    Ok(())
+}
+
+fn file_source(runner: &Runner) -> Result<FileSource> {
+    match runner.open_source()? {
+        Source::Files(files) => Ok(files),
+        Source::Kafka(_) => Err(Error::Invalid(format!("pipeline '{}' reads no files: use SET OFFSETS", runner.pipeline.name))),
+    }
+}
+
+/// Forgets a file, so that it is loaded again if it exists. A path may be relative to the pipeline's folder or the working directory.
+pub(crate) fn drop_file(session: &Session, pipeline: &Pipeline, name: &str, cancel: &CancelToken) -> Result<()> {
+    let mut runner = Runner::new(session, pipeline, Mode::Inspect);
+    let source = file_source(&runner)?;
+    let mut names = vec![name.to_owned()];
+    if let Some(root) = source.root() {
+        let paths = std::iter::once(root.join(name)).chain(runner.store.source_access().check_path(name.as_ref()));
+        names.extend(paths.filter_map(|path| std::path::absolute(path).ok()?.into_os_string().into_string().ok()));
+    }
+    runner.edit(cancel, &|state, change| {
+        if let Some(known) = names.iter().find_map(|name| state.files.get(name)) {
+            change.removed_files.push(known.clone());
+        } else if !source.list(&Cancel(cancel.flag().clone()))?.iter().any(|listed| names.contains(&listed.file.name)) {
+            let message = format!("pipeline '{}' has no file '{name}': see information_schema.pipelines_files", pipeline.name);
+            return Err(Error::Invalid(message));
+        }
+        Ok(())
+    })?;
+    drop(runner.survey(cancel));
+    Ok(())
+}
+
+/// Forgets the files that the source no longer has.
+pub(crate) fn drop_orphan_files(session: &Session, pipeline: &Pipeline, cancel: &CancelToken) -> Result<()> {
+    let mut runner = Runner::new(session, pipeline, Mode::Inspect);
+    let source = file_source(&runner)?;
+    runner.edit(cancel, &|state, change| {
+        // The listing follows the snapshot, so it cannot lack a file that has just been loaded.
+        let listing = source.list(&Cancel(cancel.flag().clone()))?;
+        let names: HashSet<&str> = listing.iter().map(|listed| listed.file.name.as_str()).collect();
+        change.removed_files = state.files.values().filter(|known| !names.contains(known.file.name.as_str())).cloned().collect();
+        Ok(())
+    })
+}
+
+pub(crate) fn clear_errors(session: &Session, pipeline: &Pipeline, cancel: &CancelToken) -> Result<()> {
+    Runner::new(session, pipeline, Mode::Inspect).edit(cancel, &|_, change| {
+        change.clears_errors = true;
+        Ok(())
+    })
+}

@@ -1,0 +1,379 @@
+//! One attempt at a batch: poll, plan, write, commit.
+//!
+//! The cached state moves only after a confirmed commit, and each transaction compares it with the stored totals first. After a conflict or an
+//! unknown outcome, the next attempt therefore continues from whatever has committed.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use stoa_error::{Cause, FailureKind};
+use stoa_exec::CancelToken;
+use stoa_ingest::source::Source;
+use stoa_ingest::{Origin, Slice};
+
+use super::backoff::Fault;
+use super::planner::{Batch, Limits, Mode, Planner};
+use super::state::{Change, ErrorRow, FileState, KnownFile, State, StateTable};
+use super::status::Monitor;
+use super::{Pipeline, now};
+use crate::session::{BatchPlan, Written};
+use crate::{Error, Result, Session, Store, Transaction, writable};
+
+/// How often an idle runner looks for changes that statements have made to its state.
+const REVALIDATE: Duration = Duration::from_secs(1);
+/// A batch that has lost so often to other writers locks the table, so that it cannot starve.
+const OPTIMISTIC_ATTEMPTS: u32 = 2;
+/// Short, because other writers queue behind the table lock meanwhile.
+const LOCK_WAIT: Duration = Duration::from_millis(250);
+const MAX_LOCK_WAITS: u32 = 8;
+/// The savepoint to which a batch returns before it waits for a lock.
+const BEFORE_WRITE: u32 = 1;
+/// A batch size that was reduced for lack of memory doubles after so many batches.
+const REGROW_BATCHES: u64 = 4;
+
+/// The result of a successful attempt.
+#[derive(Default)]
+pub(super) struct Step {
+    /// 0 if there was nothing to read.
+    pub batches: u64,
+    pub rows: u64,
+    pub rejected: u64,
+    /// Findings about the source, which are also in the errors table.
+    pub warnings: Vec<String>,
+}
+
+/// Runs the batches of one definition of a pipeline.
+pub(super) struct Runner {
+    /// The session of the statement or the worker, which accesses the state table.
+    session: Session,
+    mode: Mode,
+    pub store: Arc<dyn Store>,
+    pub pipeline: Pipeline,
+    pub state: State,
+    pub planner: Planner,
+    pub monitor: Arc<Monitor>,
+    /// When `state` was last known to be current.
+    validated: Option<Instant>,
+    writer: Option<Writer>,
+    conflicts: u32,
+    halvings: u32,
+}
+
+/// The session that writes the target, and its plan. In the background it is the definer's.
+struct Writer {
+    session: Session,
+    plan: BatchPlan,
+}
+
+impl Runner {
+    pub fn new(session: &Session, pipeline: &Pipeline, mode: Mode) -> Runner {
+        let store = session.store();
+        Runner {
+            session: session.clone(),
+            mode,
+            monitor: Monitor::of(store.database_name(), pipeline),
+            store,
+            pipeline: pipeline.clone(),
+            state: State::default(),
+            planner: Planner::new(mode),
+            validated: None,
+            writer: None,
+            conflicts: 0,
+            halvings: 0,
+        }
+    }
+
+    /// Whether the pipeline was started, stopped, altered or dropped since the runner began.
+    pub fn is_superseded(&self) -> bool {
+        self.store.table(&self.pipeline.table.name).is_none_or(|def| def.pipeline() != Some(self.pipeline.stored()))
+    }
+
+    /// Follows changes of the state table that keep the definition, such as a split of the database.
+    pub fn adopt_table(&mut self) -> Result<()> {
+        let current = self.store.table(&self.pipeline.table.name).filter(|def| def.pipeline() == Some(self.pipeline.stored()));
+        self.pipeline.table = current.ok_or_else(|| self.superseded())?;
+        Ok(())
+    }
+
+    fn superseded(&self) -> Error {
+        Error::Invalid(format!("pipeline '{}' was started, stopped, altered or dropped concurrently", self.pipeline.name))
+    }
+
+    fn table<'a>(&'a self, cancel: &'a CancelToken) -> StateTable<'a> {
+        StateTable { session: &self.session, def: &self.pipeline.table, cancel }
+    }
+
+    fn refresh(&mut self, transaction: &dyn Transaction, cancel: &CancelToken) -> Result<()> {
+        let table = StateTable { session: &self.session, def: &self.pipeline.table, cancel };
+        if table.refresh(transaction, &mut self.state)? {
+            self.planner.files.invalidate();
+            self.conflicts = 0;
+        }
+        self.validated = Some(Instant::now());
+        Ok(())
+    }
+
+    pub fn open_source(&self) -> Result<Source> {
+        Ok(Source::open(&self.pipeline.source_spec(), &self.store.source_access())?)
+    }
+
+    /// Reads the state and polls the source, and publishes the lag.
+    pub fn survey(&mut self, cancel: &CancelToken) -> Result<()> {
+        self.adopt_table()?;
+        if self.validated.is_none_or(|time| time.elapsed() >= REVALIDATE) {
+            self.validated = None;
+            let transaction = self.store.begin()?;
+            self.refresh(&*transaction, cancel)?;
+        }
+        let polled = self.open_source().and_then(|source| self.planner.poll(&source, &self.state, cancel));
+        self.publish();
+        polled
+    }
+
+    fn publish(&self) {
+        self.monitor.observe(&self.state.totals, |status| self.planner.describe(&self.state, status));
+    }
+
+    pub fn plan(&self, cancel: &CancelToken) -> Result<Batch> {
+        let readers = if self.pipeline.definition.aggregator { 1 } else { self.store.net().leaves };
+        let limits = Limits::new(&self.pipeline, self.store.write_context(cancel).memory.limit(), readers, self.halvings);
+        self.planner.plan(&self.state, limits, self.pipeline.definition.stop_on_error)
+    }
+
+    /// Loads the next batch, if there is one.
+    pub fn step(&mut self, cancel: &CancelToken) -> Result<Step> {
+        let session = self.session.clone();
+        session.catch_panic(|| self.attempt(cancel)).inspect_err(|error| {
+            self.validated = None;
+            self.planner.files.invalidate();
+            self.conflicts = self.conflicts.saturating_add(error.is_conflict().into());
+            if Fault::of(error) == Fault::Memory {
+                self.halvings = (self.halvings + 2).min(Limits::MAX_HALVINGS);
+            }
+        })
+    }
+
+    fn attempt(&mut self, cancel: &CancelToken) -> Result<Step> {
+        self.adopt_table()?;
+        let writer = self.writer()?;
+        self.survey(cancel)?;
+        let cancel = &writer.session.pooled(cancel);
+        let batch = self.plan(cancel)?;
+        let mut step = Step::default();
+        if !batch.is_empty() {
+            let target = &writer.plan.target().name;
+            writable(&*self.store, target, || cancel.clone())?;
+            step = writer.session.admit_batch(target, cancel, || self.load_or_skip(&writer, batch, cancel))?;
+        }
+        self.writer = Some(writer);
+        Ok(step)
+    }
+
+    /// Takes the writer, which a failed attempt does not put back.
+    fn writer(&mut self) -> Result<Writer> {
+        let target = self.pipeline.target(&*self.store)?;
+        if let Some(writer) = self.writer.take().filter(|writer| *writer.plan.target() == target) {
+            self.pipeline.check_privileges(&*writer.session.store())?;
+            return Ok(writer);
+        }
+        let session =
+            if self.mode == Mode::Background { self.pipeline.definer_session(&self.store)? } else { self.session.clone() };
+        self.pipeline.check_privileges(&*session.store())?;
+        Ok(Writer { plan: BatchPlan::new(&session, &self.pipeline)?, session })
+    }
+
+    /// A file that turns out to be damaged after some of its records fails the batch. If the pipeline skips such errors, all of it is skipped.
+    fn load_or_skip(&mut self, writer: &Writer, batch: Batch, cancel: &CancelToken) -> Result<Step> {
+        let slices = batch.slices.clone();
+        self.load(writer, batch, cancel).or_else(|error| match self.skipped_file(&slices, &error) {
+            Some(change) => self.load(writer, Batch { slices: vec![], change }, cancel),
+            // A duplicate key can come from another runner that has just loaded the same records.
+            None if Fault::of(&error) == Fault::Record => self.check_state(&*self.store.begin()?, cancel).and(Err(error)),
+            None => Err(error),
+        })
+    }
+
+    fn skipped_file(&self, slices: &[Slice], error: &Error) -> Option<Change> {
+        let stoa_ingest::Error::Record(rejected) = error.ingest()? else { return None };
+        let Origin::File { name, line } = &rejected.origin else { return None };
+        let definition = &self.pipeline.definition;
+        let skips = !definition.stop_on_error || definition.skip.parser && line.is_none();
+        let file = slices.iter().find_map(|slice| match slice {
+            Slice::File(file) if skips && file.name == *name => Some(file.clone()),
+            _ => None,
+        })?;
+        let mut change = self.state.change();
+        change.files.push(KnownFile { file, state: FileState::Skipped, rows: 0, batch: change.batch(), time: now() });
+        let message = format!("{}; the whole file was skipped", rejected.reason);
+        change.add_error(ErrorRow { message, ..ErrorRow::from((**rejected).clone()) });
+        Some(change)
+    }
+
+    /// The transaction of a batch.
+    fn load(&mut self, writer: &Writer, mut batch: Batch, cancel: &CancelToken) -> Result<Step> {
+        let began = Instant::now();
+        let mut step = Step { warnings: batch.change.errors().iter().map(warning).collect(), ..Step::default() };
+        let mut transaction = writer.session.store().begin()?;
+        let mut on_leaves = None;
+        if batch.slices.is_empty() {
+            self.check_state(&*transaction, cancel)?;
+        } else {
+            let written = self.write(writer, &mut *transaction, &batch, cancel)?;
+            batch.advance(&written.report.slices)?;
+            on_leaves = Some(written.on_leaves);
+            (step.batches, step.rows) = (1, written.counts.proposed.saturating_sub(written.ignored));
+            batch.change.totals.ignored += written.ignored;
+            step.rejected = self.store_rejected(&mut *transaction, written, &mut batch.change, cancel)?;
+            batch.change.totals.rows += step.rows;
+            batch.change.totals.rejected += step.rejected;
+        }
+        self.commit(transaction, batch.change, cancel)?;
+        self.conflicts = 0;
+        if let Some(on_leaves) = on_leaves {
+            self.monitor.note_batch(began, step.rows, on_leaves);
+            self.halvings = self.halvings.saturating_sub(self.state.totals.batches.is_multiple_of(REGROW_BATCHES).into());
+        }
+        self.publish();
+        Ok(step)
+    }
+
+    /// Fails unless the transaction sees the state that the batch was planned for.
+    fn check_state(&self, transaction: &dyn Transaction, cancel: &CancelToken) -> Result<()> {
+        let planned = &self.pipeline.table;
+        transaction.table(&planned.name).map_or(Ok(()), |seen| seen.check_revision(planned.revision()))?;
+        if self.table(cancel).totals(transaction)? == self.state.totals {
+            return Ok(());
+        }
+        Err(conflict("another transaction changed the offsets of the pipeline".to_owned()))
+    }
+
+    fn write(&self, writer: &Writer, transaction: &mut dyn Transaction, batch: &Batch, cancel: &CancelToken) -> Result<Written> {
+        let mut waits = 0;
+        if self.conflicts >= OPTIMISTIC_ATTEMPTS {
+            transaction.lock_writes()?;
+            transaction.lock_table(&writer.plan.target().name, LOCK_WAIT, cancel)?;
+            transaction.refresh()?;
+            transaction.set_savepoint(BEFORE_WRITE);
+            // Only an upsert needs rows that other transactions may have locked.
+            if self.pipeline.definition.on_duplicate != stoa_sql::OnDuplicate::Refuse {
+                waits = MAX_LOCK_WAITS;
+            }
+        }
+        loop {
+            self.check_state(transaction, cancel)?;
+            match writer.plan.write(&writer.session, transaction, batch.slices.clone(), batch.change.batch(), cancel) {
+                Err(error) if waits > 0 && matches!(error.cause(), Cause::RowLocked | Cause::RowChanged) => waits -= 1,
+                written => return written,
+            }
+            transaction.undo_to(BEFORE_WRITE);
+            transaction.wait_for_lock(LOCK_WAIT, cancel)?;
+            transaction.refresh()?;
+        }
+    }
+
+    /// Writes the rejected records part by part, and returns their number.
+    fn store_rejected(
+        &self,
+        transaction: &mut dyn Transaction,
+        mut written: Written,
+        change: &mut Change,
+        cancel: &CancelToken,
+    ) -> Result<u64> {
+        let (mut part, mut count) = (Some(std::mem::take(&mut written.report.rejected)), 0);
+        while let Some(records) = part {
+            count += records.len() as u64;
+            for rejected in records {
+                if let Origin::File { name, line: None } = &rejected.origin
+                    && let Some(known) = change.files.iter_mut().find(|known| known.file.name == *name && known.rows == 0)
+                {
+                    known.state = FileState::Skipped;
+                }
+                change.add_error(rejected.into());
+            }
+            self.table(cancel).flush_errors(transaction, change)?;
+            part = written.spooled.pop()?;
+        }
+        Ok(count)
+    }
+
+    /// A change of the definition before the check fails the check, and a later one fails the commit.
+    fn commit(&mut self, mut transaction: Box<dyn Transaction>, mut change: Change, cancel: &CancelToken) -> Result<()> {
+        self.table(cancel).write(&mut *transaction, &mut change)?;
+        if self.is_superseded() {
+            return Err(self.superseded());
+        }
+        cancel.check()?;
+        // The keys were free in the snapshot, so a concurrent transaction has taken one.
+        let as_conflict =
+            |error: Error| if error.kind() == FailureKind::DuplicateKey { conflict(error.to_string()) } else { error };
+        transaction.commit(cancel).map_err(as_conflict)?;
+        self.planner.files.committed(&change.files);
+        self.state.apply(change);
+        self.validated = Some(Instant::now());
+        Ok(())
+    }
+
+    /// Changes the current state in a transaction of its own.
+    pub fn edit(&mut self, cancel: &CancelToken, edit: &dyn Fn(&State, &mut Change) -> Result<()>) -> Result<()> {
+        self.planner.files.invalidate();
+        let (mut tries, mut locks) = (self.store.retry_limit().tries(), false);
+        loop {
+            let Err(error) = self.try_edit(locks, cancel, edit) else { return Ok(()) };
+            self.validated = None;
+            locks |= error.is_conflict();
+            match error {
+                error if error.is_altered() => tries.after_alter(error, cancel).map(drop)?,
+                error if error.is_conflict() || error.cause() == Cause::LockTimeout => {
+                    tries.after(conflict(error.to_string()), cancel)?
+                }
+                error => tries.after(error, cancel)?,
+            }
+        }
+    }
+
+    /// Without `locks`, a busy pipeline could always commit first.
+    fn try_edit(&mut self, locks: bool, cancel: &CancelToken, edit: &dyn Fn(&State, &mut Change) -> Result<()>) -> Result<()> {
+        self.adopt_table()?;
+        let mut transaction = self.store.begin()?;
+        if locks {
+            transaction.lock_writes()?;
+            transaction.lock_table(&self.pipeline.table.name, LOCK_WAIT, cancel)?;
+            transaction.refresh()?;
+        }
+        self.refresh(&*transaction, cancel)?;
+        let mut change = self.state.change();
+        edit(&self.state, &mut change)?;
+        self.commit(transaction, change, cancel)
+    }
+
+    /// Adds the error that ends a run to the errors table.
+    pub fn record_stop(&mut self, error: &Error, cancel: &CancelToken) -> Result<()> {
+        let row = match error.ingest() {
+            Some(stoa_ingest::Error::Record(rejected)) => ErrorRow::from((**rejected).clone()),
+            Some(_) => ErrorRow::of_source(None, error.to_string()),
+            None => ErrorRow { kind: "Load".to_owned(), message: error.to_string(), ..ErrorRow::default() },
+        };
+        self.edit(cancel, &|_, change| {
+            change.add_error(ErrorRow { stopped: true, ..row.clone() });
+            Ok(())
+        })
+    }
+
+    /// Shows a failure in the status. Returns the number of consecutive failures.
+    pub fn note_failure(&self, error: &Error) -> u64 {
+        let retries = self.monitor.note_failure(error);
+        // A leaf may have been away when a definition changed.
+        if let Some(cluster) = self.store.cluster().filter(|_| error.is_altered() && retries.is_multiple_of(4)) {
+            cluster.send_definitions();
+        }
+        retries
+    }
+}
+
+fn conflict(message: String) -> Error {
+    Error::Node(stoa_error::Failure::new(FailureKind::Conflict, message))
+}
+
+fn warning(error: &ErrorRow) -> String {
+    error.origin.as_ref().map_or_else(|| error.message.clone(), |origin| format!("{origin}: {}", error.message))
+}

@@ -1,0 +1,235 @@
+//! Reads and writes the state table of a pipeline: totals, cursors, known files and errors.
+//!
+//! Every change replaces the totals row and increments its version. Two concurrent changes therefore conflict, and a cached [`State`] is
+//! current exactly if its version is.
+
+mod rows;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use arrow::array::{AsArray, RecordBatch};
+use arrow::datatypes::UInt64Type;
+use stoa_columnstore::TableDef;
+use stoa_exec::CancelToken;
+use stoa_plan::ROW_ADDRESS;
+
+use super::now;
+use crate::{Result, Session, Store, Transaction};
+pub(crate) use rows::{Cursor, ErrorRow, FileState, KnownFile, Totals, table};
+use rows::{Entry, KIND, RECORD, Row, SHARD, VALUE};
+
+/// Rows are written in chunks of about this size.
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// The committed totals. These four functions take the store of the pipeline's database, and check no privileges.
+pub(crate) fn totals(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken) -> Result<Totals> {
+    Ok(committed::<Totals>(store, def, cancel)?.pop().unwrap_or_default())
+}
+
+/// The committed cursors, by partition.
+pub(crate) fn cursors(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken) -> Result<Vec<Cursor>> {
+    let mut cursors = committed::<Cursor>(store, def, cancel)?;
+    cursors.sort_unstable_by_key(|cursor| cursor.partition);
+    Ok(cursors)
+}
+
+/// The committed files, by name.
+pub(crate) fn files(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken) -> Result<Vec<KnownFile>> {
+    let mut files = committed::<KnownFile>(store, def, cancel)?;
+    files.sort_unstable_by(|a, b| a.file.name.cmp(&b.file.name));
+    Ok(files)
+}
+
+/// The committed errors, oldest first.
+pub(crate) fn errors(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken) -> Result<Vec<ErrorRow>> {
+    let mut errors = committed::<ErrorRow>(store, def, cancel)?;
+    errors.sort_unstable_by_key(|error| error.id);
+    Ok(errors)
+}
+
+fn committed<T: Entry>(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken) -> Result<Vec<T>> {
+    let (session, mut tries) = (Session::new(store.clone()), store.retry_limit().tries());
+    loop {
+        // START and STOP alter the table, but keep its rows.
+        let Some(def) = store.table(&def.name) else { return Ok(vec![]) };
+        let table = StateTable { session: &session, def: &def, cancel };
+        match table.scan(None) {
+            Err(error) if error.is_altered() => tries.after_alter(error, cancel).map(drop)?,
+            Err(error) => tries.after(error, cancel)?,
+            entries => return entries,
+        }
+    }
+}
+
+/// One version of a state table, without its errors.
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    pub totals: Totals,
+    pub cursors: BTreeMap<i32, Cursor>,
+    pub files: HashMap<String, KnownFile>,
+}
+
+impl State {
+    /// An empty change of this version.
+    pub fn change(&self) -> Change {
+        Change::after(&self.totals)
+    }
+
+    /// Follows a change that has committed.
+    pub fn apply(&mut self, change: Change) {
+        self.totals = change.totals;
+        for cursor in &change.removed_cursors {
+            self.cursors.remove(&cursor.partition);
+        }
+        for known in &change.removed_files {
+            self.files.remove(&known.file.name);
+        }
+        self.cursors.extend(change.cursors);
+        self.files.extend(change.files.into_iter().map(|known| (known.file.name.clone(), known)));
+    }
+}
+
+/// The writes of one transaction to a state table.
+#[derive(Debug, Default)]
+pub(crate) struct Change {
+    pub totals: Totals,
+    pub cursors: BTreeMap<i32, Cursor>,
+    pub files: Vec<KnownFile>,
+    pub removed_cursors: Vec<Cursor>,
+    pub removed_files: Vec<KnownFile>,
+    pub clears_errors: bool,
+    errors: Vec<ErrorRow>,
+    batch: u64,
+}
+
+impl Change {
+    fn after(totals: &Totals) -> Change {
+        Change {
+            totals: Totals { version: totals.version + 1, ..totals.clone() },
+            batch: totals.batches + 1,
+            ..Change::default()
+        }
+    }
+
+    /// The ID of the next batch.
+    pub fn batch(&self) -> u64 {
+        self.batch
+    }
+
+    pub fn add_error(&mut self, error: ErrorRow) {
+        self.totals.errors += 1;
+        self.errors.push(ErrorRow { id: self.totals.errors, batch: self.batch, time: now(), ..error });
+    }
+
+    pub fn errors(&self) -> &[ErrorRow] {
+        &self.errors
+    }
+}
+
+/// Access to a state table within transactions.
+pub(crate) struct StateTable<'a> {
+    pub session: &'a Session,
+    pub def: &'a TableDef,
+    pub cancel: &'a CancelToken,
+}
+
+impl StateTable<'_> {
+    /// Looks up the totals by key, without a query.
+    pub fn totals(&self, transaction: &dyn Transaction) -> Result<Totals> {
+        let addresses = self.addresses(transaction, &rows::record_batch(self.def, &[Totals::default().encode()?])?)?;
+        if addresses.is_empty() {
+            return Ok(Totals::default());
+        }
+        Ok(rows::decode::<Totals>(&transaction.read(&self.def.name, &addresses)?)?.pop().unwrap_or_default())
+    }
+
+    /// Brings a cached state to the transaction's snapshot. Returns whether it was outdated.
+    pub fn refresh(&self, transaction: &dyn Transaction, state: &mut State) -> Result<bool> {
+        let totals = self.totals(transaction)?;
+        if totals == state.totals {
+            return Ok(false);
+        }
+        *state = State::default();
+        let cursors = self.scan::<Cursor>(Some(transaction))?.into_iter().map(|cursor| (cursor.partition, cursor)).collect();
+        let files =
+            self.scan::<KnownFile>(Some(transaction))?.into_iter().map(|known| (known.file.name.clone(), known)).collect();
+        *state = State { totals, cursors, files };
+        Ok(true)
+    }
+
+    /// Writes a change of the version that the transaction sees.
+    pub fn write(&self, transaction: &mut dyn Transaction, change: &mut Change) -> Result<()> {
+        if change.clears_errors {
+            self.clear_errors(transaction)?;
+        }
+        let removed = change.removed_cursors.iter().map(Entry::encode).chain(change.removed_files.iter().map(Entry::encode));
+        self.in_chunks(removed, &mut |rows| self.remove(transaction, rows))?;
+        let positions = change.cursors.values().map(Entry::encode).chain(change.files.iter().map(Entry::encode));
+        self.in_chunks(positions.chain([change.totals.encode()]), &mut |rows| {
+            self.remove(transaction, rows)?;
+            transaction.insert(&self.def.name, rows).map(drop)
+        })?;
+        self.flush_errors(transaction, change)
+    }
+
+    /// Moves the errors that a change has collected into the transaction, which can spill them.
+    pub fn flush_errors(&self, transaction: &mut dyn Transaction, change: &mut Change) -> Result<()> {
+        let errors = std::mem::take(&mut change.errors);
+        self.in_chunks(errors.iter().map(Entry::encode), &mut |rows| transaction.insert(&self.def.name, rows).map(drop))
+    }
+
+    fn clear_errors(&self, transaction: &mut dyn Transaction) -> Result<()> {
+        let mut addresses: Vec<u64> = vec![];
+        let key = [(SHARD, 0), (KIND, ErrorRow::KIND)];
+        self.session.scan_state(self.def, &key, &[ROW_ADDRESS], Some(&*transaction), self.cancel, &mut |batch| {
+            let column = batch.column(0).as_primitive_opt::<UInt64Type>();
+            addresses.extend_from_slice(column.ok_or_else(|| rows::malformed(&"a row has no address"))?.values());
+            Ok(())
+        })?;
+        transaction.delete(&self.def.name, &addresses).map(drop)
+    }
+
+    fn scan<T: Entry>(&self, transaction: Option<&dyn Transaction>) -> Result<Vec<T>> {
+        let mut memory = self.session.store().write_context(self.cancel).memory.reserve("errors of a pipeline");
+        let (mut entries, key) = (Vec::<T>::new(), [(SHARD, 0), (KIND, T::KIND)]);
+        self.session.scan_state(self.def, &key, &[VALUE, RECORD], transaction, self.cancel, &mut |batch| {
+            let decoded = rows::decode::<T>(batch.columns())?;
+            if T::KIND == ErrorRow::KIND {
+                memory.grow(decoded.iter().map(|entry| size_of::<T>() + entry.record().len()).sum())?;
+            }
+            entries.extend(decoded);
+            Ok(())
+        })?;
+        Ok(entries)
+    }
+
+    /// The addresses of the stored rows that have the keys of these.
+    fn addresses(&self, transaction: &dyn Transaction, rows: &RecordBatch) -> Result<Vec<u64>> {
+        Ok(transaction.duplicates(&self.def.name, rows)?.into_iter().map(|(_, address)| address).collect())
+    }
+
+    fn remove(&self, transaction: &mut dyn Transaction, rows: &RecordBatch) -> Result<()> {
+        let addresses = self.addresses(transaction, rows)?;
+        if addresses.is_empty() { Ok(()) } else { transaction.delete(&self.def.name, &addresses).map(drop) }
+    }
+
+    fn in_chunks<'r>(
+        &self,
+        all: impl Iterator<Item = Result<Row<'r>>>,
+        write: &mut dyn FnMut(&RecordBatch) -> Result<()>,
+    ) -> Result<()> {
+        let (mut all, mut chunk, mut bytes) = (all.peekable(), vec![], 0);
+        while let Some(row) = all.next().transpose()? {
+            bytes += row.bytes();
+            chunk.push(row);
+            if bytes >= CHUNK_BYTES || all.peek().is_none() {
+                self.cancel.check()?;
+                write(&rows::record_batch(self.def, &chunk)?)?;
+                chunk.clear();
+                bytes = 0;
+            }
+        }
+        Ok(())
+    }
+}

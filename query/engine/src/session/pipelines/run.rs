@@ -1,0 +1,81 @@
+//! START PIPELINE ... FOREGROUND, and the services of a session that the runner needs: admission and scans of the state table.
+
+use arrow::array::RecordBatch;
+use stoa_columnstore::TableDef;
+use stoa_exec::CancelToken;
+use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Plan, Query, ScanColumn, Value};
+
+use crate::pipelines::Pipeline;
+pub(super) use crate::pipelines::offsets::{clear_errors, drop_file, drop_orphan_files, set_offsets, survey};
+use crate::session::view::table_info;
+use crate::session::{Outcome, Session, streamed, write};
+use crate::{Result, Transaction, count};
+
+/// Loads what the source holds now.
+pub(super) fn foreground(session: &Session, pipeline: &Pipeline, batches: Option<u64>, cancel: &CancelToken) -> Result<Outcome> {
+    let loaded = crate::pipelines::foreground::run(session, pipeline, batches, cancel)?;
+    session.set_changed_rows(loaded.rows);
+    let unit = if loaded.batches == 1 { "batch" } else { "batches" };
+    let mut message = format!("{} loaded in {} {unit}", count(loaded.rows, "row"), loaded.batches);
+    if loaded.rejected > 0 {
+        let skipped = format!("{} skipped: see information_schema.pipelines_errors", count(loaded.rejected, "record"));
+        message = format!("{message}, {skipped}");
+        session.warn(skipped);
+    }
+    for warning in loaded.warnings {
+        session.warn(warning);
+    }
+    Ok(Outcome::Done(message))
+}
+
+impl Session {
+    /// The token of a batch in the session's pool. It has no timeout, since a file cannot be split.
+    pub(crate) fn pooled(&self, cancel: &CancelToken) -> CancelToken {
+        cancel.with_limits(self.pool().map(|(pool, _)| pool), None)
+    }
+
+    /// Runs a batch once LOCK TABLES allows this session to write the table, and the pool of the token has a slot.
+    pub(crate) fn admit_batch<T>(&self, table: &str, cancel: &CancelToken, run: impl FnOnce() -> Result<T>) -> Result<T> {
+        let _intent = self.write_intent(self.lock_scope(table), cancel)?;
+        let task = cancel.new_task();
+        let _scope = task.enter();
+        let _slot = cancel.pool().map(|pool| pool.enter(cancel, self.may_block_others(), &|| drop(self.pool()))).transpose()?;
+        run()
+    }
+
+    /// Streams columns of the rows that have these values in BIGINT columns, from a transaction or else from committed data.
+    pub(crate) fn scan_state(
+        &self,
+        def: &TableDef,
+        key: &[(u32, i64)],
+        ordinals: &[u32],
+        transaction: Option<&dyn Transaction>,
+        cancel: &CancelToken,
+        take: &mut dyn FnMut(RecordBatch) -> Result<()>,
+    ) -> Result<()> {
+        let query = self.physical(key_scan(def, key, ordinals))?;
+        match transaction {
+            Some(transaction) => streamed::each(&write::input(self, transaction, cancel), &query, take)?,
+            None => streamed::each(&|plan, sink| self.run_committed(plan, cancel, sink), &query, take)?,
+        }
+    }
+}
+
+fn key_scan(def: &TableDef, key: &[(u32, i64)], ordinals: &[u32]) -> Query {
+    let field = |ordinal: u32| match def.columns.get(ordinal as usize) {
+        Some(column) => Field { id: ColumnId(ordinal), name: column.name.clone(), ty: column.logical_type(), nullable: false },
+        None => Field { id: ColumnId(def.columns.len() as u32), name: "$row".to_owned(), ty: DataType::UInt64, nullable: false },
+    };
+    let read = key.iter().map(|(ordinal, _)| ordinal).chain(ordinals);
+    let columns = read.map(|&ordinal| ScanColumn { ordinal, field: field(ordinal) }).collect();
+    let mut plan = Plan::new(Node::Scan(table_info(def).scan(columns)));
+    for &(ordinal, value) in key {
+        let left = Box::new(Expr::Column(ColumnId(ordinal), DataType::Int64));
+        let right = Box::new(Expr::Literal(Literal { ty: DataType::Int64, value: Value::Int(value) }));
+        let predicate = Expr::Binary { op: BinaryOp::Eq, left, right, ty: DataType::Bool };
+        plan = Plan::new(Node::Filter { input: Box::new(plan), predicate });
+    }
+    let output: Vec<Field> = ordinals.iter().copied().map(field).collect();
+    let exprs = output.iter().map(|field| (field.clone(), Expr::Column(field.id, field.ty))).collect();
+    Query { subplans: vec![], root: Plan::new(Node::Project { input: Box::new(plan), exprs }), output }
+}
