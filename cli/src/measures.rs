@@ -2,12 +2,13 @@
 
 use metrics::{describe_counter, describe_gauge, describe_histogram};
 
-pub(crate) const COUNTERS: [(&str, &str); 17] = [
+pub(crate) const COUNTERS: [(&str, &str); 18] = [
     ("stoa_statements_total", "Client statements finished on this coordinator, by outcome."),
     ("stoa_read_restarts_total", "Queries that restarted with a later snapshot because a leaf had a newer commit."),
     ("stoa_lookups_total", "Point queries that this leaf answered directly, without query fragments."),
     ("stoa_fragments_total", "Query fragments finished on this leaf, by outcome."),
     ("stoa_sent_bytes_total", "Bytes of row data sent by query fragments on this leaf."),
+    ("stoa_pipeline_slices_total", "Files and offset ranges that this leaf read for pipelines."),
     ("stoa_file_errors_total", "Files that were found to be damaged or unreadable."),
     ("stoa_repaired_files_total", "Files that were repaired."),
     ("stoa_scrubbed_bytes_total", "Bytes verified by the scrubber."),

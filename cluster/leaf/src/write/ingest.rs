@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use stoa_exec::{ExternalTable, row_bytes};
+use stoa_exec::row_bytes;
 use stoa_ingest::codec::{decode_task, encode_outcome};
 use stoa_ingest::source::SourceAccess;
 use stoa_ingest::{BatchReader, Report};
@@ -37,39 +37,26 @@ fn run(
     access: &SourceAccess,
 ) -> Result<stoa_ingest::Result<Report>> {
     let Staging { write, workers, .. } = &**staging;
-    let in_order = match write.operator().steps.get(step as usize).map(|step| &step.kind) {
-        Some(WriteKind::Insert) => write.operator().needs_ids(),
-        Some(WriteKind::Upsert(_)) => true,
-        _ => return Err(Failure::new(FailureKind::Fatal, format!("step {step} of the write operator takes no new rows"))),
-    };
+    if !write
+        .operator()
+        .steps
+        .get(step as usize)
+        .is_some_and(|step| matches!(step.kind, WriteKind::Insert | WriteKind::Upsert(_)))
+    {
+        return Err(Failure::new(FailureKind::Fatal, format!("step {step} of the write operator takes no new rows")));
+    }
     let _scope = workers.task().enter();
-    let open = |task| BatchReader::new(task, Arc::new(write.def().clone()), access, write.context(), workers.threads());
-    let reader = match decode_task(task).and_then(open) {
+    let open = |task| BatchReader::new(task, write.def(), access, write.context(), workers.threads());
+    let mut reader = match decode_task(task).and_then(open) {
         Ok(reader) => reader,
         Err(error) => return Ok(Err(error)),
     };
     let mut sink = WriteSink::on(node, staging.clone(), step);
-    match feed(&reader, in_order, staging, &mut sink)? {
-        Ok(()) => metrics::counter!("stoa_sent_bytes_total").increment(sink.finish()?),
-        Err(error) => return reader.error().map(Err).ok_or_else(|| error.into()),
-    }
-    Ok(reader.report())
-}
-
-/// The inner error is that of the reader, and the outer one that of the sink.
-fn feed(reader: &BatchReader, in_order: bool, staging: &Staging, sink: &mut WriteSink<'_>) -> Result<stoa_exec::Result<()>> {
-    let Staging { write, workers, .. } = staging;
-    let rows = match reader.open(&Vec::from_iter(0..write.def().columns.len() as u32)) {
-        Ok(rows) => rows,
-        Err(error) => return Ok(Err(error)),
-    };
     let limit = (ROUTED_BYTES * workers.threads()).min(write.context().memory.limit() / ROUTED_FRACTION);
     let (mut batches, mut bytes) = (vec![], 0);
-    loop {
-        let next = if in_order { rows.next() } else { rows.any() };
+    while let Some(next) = reader.next_rows().transpose() {
         let batch = match next {
-            Ok(Some(batch)) => batch,
-            Ok(None) => return sink.take(&batches).map(Ok),
+            Ok(batch) => batch,
             Err(error) => return Ok(Err(error)),
         };
         bytes += row_bytes(&batch);
@@ -79,4 +66,8 @@ fn feed(reader: &BatchReader, in_order: bool, staging: &Staging, sink: &mut Writ
             bytes = 0;
         }
     }
+    sink.take(&batches)?;
+    let sent = sink.finish()?;
+    metrics::counter!("stoa_sent_bytes_total").increment(sent);
+    Ok(reader.report())
 }

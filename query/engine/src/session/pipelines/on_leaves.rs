@@ -74,11 +74,11 @@ impl OnLeaves {
             (Ok(None), Some(error @ stoa_ingest::Error::Record(_))) => return Ok(Some(Err(error))),
             (Ok(None), Some(error)) => error.to_string(),
             (Ok(None), None) => "the batch has both explicit and generated auto-increment values".to_owned(),
-            // Only the session can find the record at fault, and it needs less temporary space.
-            (Err(error), _) if matches!(error.kind(), FailureKind::DuplicateKey | FailureKind::User | FailureKind::Memory) => {
+            // Leaves stage the rows of upserts and those that wait for ids, whereas the session streams them.
+            (Err(error), _) if error.kind() == FailureKind::Memory => {
                 cancel.check()?;
                 transaction.undo();
-                return Ok(None);
+                error.to_string()
             }
             (Err(error), _) => return Err(error),
         };
