@@ -20,8 +20,10 @@ import pymysql
 
 SETUP = """CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 10), (2, 20); CREATE TABLE spare (a INT);
 CREATE VIEW v AS SELECT 1 AS a; CREATE SEQUENCE s; SELECT setval('s', 1); CREATE SEQUENCE unused;
-COPY (SELECT 9 AS id, 9 AS n) TO '{files}/in.parquet'"""
-SNAPSHOT = """SELECT * FROM t; SELECT * FROM s; SHOW DATABASES;
+COPY (SELECT 9 AS id, 9 AS n) TO '{files}/in.parquet';
+CREATE TABLE fed (id INT, n INT); CREATE PIPELINE p AS LOAD DATA FS '{files}/in.parquet' INTO TABLE fed FORMAT PARQUET;
+CREATE PIPELINE idle AS LOAD DATA FS '{files}/*.none' INTO TABLE fed"""
+SNAPSHOT = """SELECT * FROM t; SELECT * FROM s; SHOW DATABASES; SHOW PIPELINES; SELECT * FROM fed;
 SELECT table_name, column_name FROM information_schema.COLUMNS WHERE table_schema = 'stoa'"""
 PRIVILEGES = {"SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "ALTER", "CLUSTER", "FILE"}
 AUTOCOMMIT_OFF = "SET autocommit = 0"

@@ -53,7 +53,7 @@ use Effect::{Fixed, Ignored};
 use Form::{Level, Milliseconds, Number, Seconds, Switch, Text};
 
 /// The variables of a session. `autocommit` belongs to its transaction mode.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Variables {
     /// The system variables that were set.
     set: BTreeMap<&'static str, String>,

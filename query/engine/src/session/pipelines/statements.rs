@@ -15,9 +15,6 @@ use crate::session::temporary::Temporary;
 use crate::session::{Outcome, Session, text_table};
 use crate::{Error, PipelineAccess, Result, count};
 
-/// The variables that a pipeline sets for its batches.
-const SETTINGS: [&str; 2] = ["time_zone", "resource_pool"];
-
 impl Session {
     pub(in crate::session) fn run_pipeline_statement(
         &self,
@@ -42,7 +39,7 @@ impl Session {
         execute(&session, statement, name, dialect, cancel)
     }
 
-    /// Sets the variables of [`SETTINGS`].
+    /// Chooses the resource pool and the time zone of a pipeline.
     pub(crate) fn use_pipeline_settings(&self, pipeline: &Pipeline) -> Result<()> {
         if let Some(pool) = &pipeline.definition.resource_pool {
             self.check_pool_choice(pool)?;
@@ -52,11 +49,9 @@ impl Session {
     }
 
     fn with_pipeline_settings<T>(&self, pipeline: &Pipeline, work: impl FnOnce() -> Result<T>) -> Result<T> {
-        let saved = SETTINGS.map(|name| self.state.lock().variables.get(name).ok().map(str::to_owned));
+        let saved = self.state.lock().variables.clone();
         let result = self.use_pipeline_settings(pipeline).and_then(|()| self.catch_panic(work));
-        for (name, value) in SETTINGS.into_iter().zip(saved) {
-            self.state.lock().variables.set(name, value.as_deref())?;
-        }
+        self.state.lock().variables = saved;
         result
     }
 }

@@ -92,6 +92,12 @@ pub(crate) enum FieldTarget {
 }
 
 impl PipelineDefinition {
+    /// Replaces the field list with these columns, which CSV fields match by position.
+    pub fn set_columns(&mut self, columns: &[String]) {
+        let field = |name: &String| FieldMapping { target: FieldTarget::Column(name.clone()), path: None, default: None };
+        self.fields = columns.iter().map(field).collect();
+    }
+
     /// A definition with default settings and no table yet.
     pub(crate) fn new(source: SourceKind, location: String, dialect: Dialect) -> Self {
         PipelineDefinition {
