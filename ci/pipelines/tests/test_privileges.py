@@ -1,0 +1,77 @@
+"""The privileges of a pipeline's definer and of other users."""
+
+import pymysql
+import pytest
+from brokers import MockCluster
+from feeds import Feed
+
+
+def add_user(stoa, name, *grants):
+    """Returns a function that runs statements in a session of the new user."""
+    stoa.sql(f"CREATE USER {name} IDENTIFIED WITH mysql_native_password BY 'password'")
+    for grant in grants:
+        stoa.sql(f"GRANT {grant} TO {name}")
+    cursor = stoa.server.connect("stoa", user=name, password="password").cursor()
+
+    def sql(text, _database=None):
+        cursor.execute(text)
+        return list(cursor.fetchall())
+
+    return sql
+
+
+def denied(user, sql, reason):
+    with pytest.raises(pymysql.Error, match=f"permission denied.*{reason}"):
+        user(sql)
+
+
+def test_batches_use_the_current_privileges_of_the_definer(start):
+    stoa = start("cluster")
+    feed = Feed(stoa)
+    stoa.sql = add_user(stoa, "root")
+    grants = ["FILE ON *.*", "CREATE ON stoa.*", "INSERT ON stoa.t"]
+    ada = add_user(stoa, "ada", *grants)
+    denied(ada, f"CREATE OR REPLACE PIPELINE p {feed.source} INTO TABLE t", "DROP")
+    stoa.sql("DROP PIPELINE p")
+    denied(ada, f"CREATE PIPELINE p {feed.source} REPLACE INTO TABLE t", "DELETE")
+    ada(f"CREATE PIPELINE p {feed.source} SKIP ALL ERRORS INTO TABLE t")
+    denied(ada, "TEST PIPELINE p", "SELECT")
+    ada("START PIPELINE p")
+    feed.write("confidential\t1\n")
+    feed.add()
+    feed.check()
+    errors = "SELECT * FROM information_schema.pipelines_errors"
+    assert "confidential" in str(stoa.sql(errors))
+    assert "confidential" not in str(ada(errors))
+
+    for grant in ["INSERT ON stoa.t", "FILE ON *.*"]:
+        stoa.sql(f"REVOKE {grant} FROM ada")
+        assert grant in feed.failure()
+        denied(stoa.sql, "START PIPELINE p", "ada")
+        stoa.sql(f"GRANT {grant} TO ada")
+        ada("START PIPELINE p")
+    stoa.sql("DROP USER ada")
+    namesake = add_user(stoa, "ada", *grants)
+    assert "definer 'ada' no longer exists" in feed.failure()
+    denied(namesake, "START PIPELINE p", "ALTER")
+    stoa.sql("START PIPELINE p")
+    assert stoa.value("SELECT definer FROM information_schema.pipelines") == "root"
+    feed.add()
+    feed.check()
+
+
+def test_other_users_cannot_see_or_redirect_credentials(start):
+    with MockCluster() as kafka:
+        stoa = start("cluster", kafka.allowed)
+        stoa.sql = add_user(stoa, "root")
+        for table in ["t", "unrelated"]:
+            stoa.sql(f"CREATE TABLE {table} (a INT)")
+        source = f"""KAFKA '{kafka.address}/{kafka.new_topic(1)}' CREDENTIALS '{{"sasl.password": "hunter2"}}'"""
+        stoa.sql(f"CREATE PIPELINE p AS LOAD DATA {source} INTO TABLE t")
+        bob = add_user(stoa, "bob", "SELECT ON stoa.unrelated")
+        assert bob("SHOW PIPELINES") == []
+        denied(bob, "SHOW CREATE PIPELINE p", "")
+        stoa.sql("GRANT ALTER, INSERT, FILE ON *.* TO bob")
+        bob("ALTER PIPELINE p SET BATCH_INTERVAL 50")
+        denied(bob, """ALTER PIPELINE p SET CONFIG '{"security.protocol": "plaintext"}'""", "CREDENTIALS")
+        assert "hunter2" not in str(bob("SHOW CREATE PIPELINE p") + bob("SELECT * FROM information_schema.pipelines")) + stoa.logs()
