@@ -93,7 +93,7 @@ fn shares_offsets(kind: SourceKind, old: &str, new: &str) -> bool {
 /// The catalog entry of a new pipeline.
 fn entry(session: &Session, definition: &PipelineDefinition, target: &TableDef) -> Result<PipelineDef> {
     let mut definition = definition.clone();
-    definition.location = session.store.source_access().resolve_location(definition.source, &definition.location)?;
+    definition.location = session.source_access()?.resolve_location(definition.source, &definition.location)?;
     Ok(PipelineDef {
         id: unique_number(),
         sql: definition.stored_sql(),
@@ -132,7 +132,7 @@ pub(super) fn draft(name: &str, entry: PipelineDef) -> Result<Pipeline> {
 pub(super) fn validate(session: &Session, pipeline: &Pipeline) -> Result<Source> {
     let definer = pipeline.definer_session(&session.store)?;
     pipeline.check_privileges(&*definer.store)?;
-    let source = Source::open(&pipeline.source_spec(), &definer.store.source_access())?;
+    let source = Source::open(&pipeline.source_spec(), &session.source_access()?)?;
     BatchPlan::new(&definer, pipeline)?;
     Ok(source)
 }
