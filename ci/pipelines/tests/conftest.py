@@ -2,7 +2,8 @@
 
 import pytest
 from harness import Stoa
-from seaweed import SeaweedFS
+from s3_proxy import Proxy
+from seaweed import BUCKET, SeaweedFS
 
 
 @pytest.fixture
@@ -44,5 +45,13 @@ def s3(tmp_path_factory):
 
 
 @pytest.fixture
-def bucket(s3):
-    return s3.create_bucket()
+def prefix(tmp_path):
+    """A `bucket/prefix` of this test's own."""
+    return f"{BUCKET}/{tmp_path.name}"
+
+
+@pytest.fixture
+def proxy(s3):
+    with Proxy(s3) as server:
+        yield server
+        server.shutdown()

@@ -3,7 +3,6 @@
 `python seaweed.py COMMAND...` runs a command with the variables that point the backup tests at such a store.
 """
 
-import itertools
 import json
 import os
 import subprocess
@@ -13,9 +12,10 @@ from pathlib import Path
 
 import boto3
 from botocore.config import Config
-from botocore.exceptions import BotoCoreError, ClientError
-from harness import HOST, Process, environment, eventually, free_port
+from harness import HOST, Process, environment, free_port
 
+# All tests share it, because a new server takes a long time to allocate volumes for a second bucket.
+BUCKET = "tests"
 KEY, SECRET = "stoa-test-key", "stoa-test-secret"
 CREDENTIALS = {"aws_access_key_id": KEY, "aws_secret_access_key": SECRET}
 
@@ -32,33 +32,24 @@ class SeaweedFS(Process):
         self.endpoint = f"http://{HOST}:{self.port}"
         command = [os.environ.get("WEED", "weed"), f"-logdir={directory}", "server", f"-dir={directory}", f"-ip={HOST}", f"-ip.bind={HOST}"]
         command += ["-master.telemetry=false", "-master.volumeSizeLimitMB=64", "-volume.max=1000", "-volume.minFreeSpace=0"]
-        command += ["-master.raftHashicorp", "-s3", "-s3.port.iceberg=0", *(f"-{name}={port}" for name, port in ports.items())]
+        command += ["-master.peers=none", "-s3", "-s3.port.iceberg=0", *(f"-{name}={port}" for name, port in ports.items())]
         keys = {name.upper(): value for name, value in CREDENTIALS.items()}
         super().__init__(command, directory, keys, "Start Seaweed S3 API Server")
         # The variables that make this the store of a Stoa process.
         self.variables = keys | {"AWS_ENDPOINT_URL": self.endpoint, "AWS_ALLOW_HTTP": "true"}
-        config = Config(proxies={}, retries={"max_attempts": 0}, defaults_mode="legacy", request_checksum_calculation="when_required")
+        config = Config(proxies={}, retries={"max_attempts": 6}, defaults_mode="legacy", request_checksum_calculation="when_required")
         self.client = boto3.client("s3", endpoint_url=self.endpoint, region_name="us-east-1", config=config, **CREDENTIALS)
-        self.buckets = itertools.count()
 
     def start(self):
         super().start()
-        eventually(self.accepts_objects)
+        self.client.create_bucket(Bucket=BUCKET)
+        self.put(f"{BUCKET}/ready", "x")
 
-    def accepts_objects(self):
-        try:
-            self.put(self.create_bucket(), "probe", "x")
-        except (BotoCoreError, ClientError):
-            return False
-        return True
+    def put(self, path, body):
+        self.client.put_object(Bucket=BUCKET, Key=path.removeprefix(f"{BUCKET}/"), Body=body)
 
-    def create_bucket(self):
-        name = f"bucket{next(self.buckets)}"
-        self.client.create_bucket(Bucket=name)
-        return name
-
-    def put(self, bucket, key, body):
-        self.client.put_object(Bucket=bucket, Key=key, Body=body)
+    def delete(self, path):
+        self.client.delete_object(Bucket=BUCKET, Key=path.removeprefix(f"{BUCKET}/"))
 
 
 if __name__ == "__main__":
@@ -66,6 +57,6 @@ if __name__ == "__main__":
         store = SeaweedFS(Path(data))
         try:
             store.start()
-            sys.exit(subprocess.call(sys.argv[1:], env=environment(Path.home()) | store.variables | {"STOA_TEST_BUCKET": store.create_bucket()}))
+            sys.exit(subprocess.call(sys.argv[1:], env=environment(Path.home()) | store.variables | {"STOA_TEST_BUCKET": BUCKET}))
         finally:
             store.kill()
