@@ -161,7 +161,7 @@ impl<'a> BatchBuilder<'a> {
                 values = interleave(&[values.as_ref(), default.as_ref()], &sources).map_err(failed)?;
             }
             IfAbsent::Computed => {
-                self.misfits.extend(absent.iter().map(|row| Misfit { row: *row, field, reason: String::new() }))
+                self.misfits.extend(absent.iter().map(|row| Misfit { row: *row, field, reason: String::new() }));
             }
             _ => {}
         }

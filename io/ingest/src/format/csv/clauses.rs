@@ -8,8 +8,8 @@ use crate::{Error, Result};
 #[derive(Clone, Default)]
 pub(super) struct Clauses {
     pub delimiter: Option<Vec<u8>>,
-    quote: Option<Option<u8>>,
-    escape: Option<Option<u8>>,
+    pub quote: Option<Option<u8>>,
+    pub escape: Option<Option<u8>>,
     pub terminator: Option<Vec<u8>>,
     pub prefix: Vec<u8>,
     pub null: Option<Vec<u8>>,
@@ -52,7 +52,7 @@ impl Clauses {
                 "mysql_fields" => clauses.mysql_fields = value == "true",
                 "skip" => clauses.skip = Some(value.parse().map_err(|_| invalid("line count"))?),
                 "encoding" => {
-                    clauses.encoding = Some(Encoding::for_label(value.as_bytes()).ok_or_else(|| invalid("character set"))?)
+                    clauses.encoding = Some(Encoding::for_label(value.as_bytes()).ok_or_else(|| invalid("character set"))?);
                 }
                 _ => return Err(Error::Invalid(format!("CSV option '{name}' is not supported"))),
             }
