@@ -114,7 +114,7 @@ impl Runner {
     }
 
     pub fn open_source(&self) -> Result<Source> {
-        Ok(Source::open(&self.pipeline.source_spec(), &self.store.source_access())?)
+        Ok(Source::open(&self.pipeline.source_spec(), &self.session.source_access()?)?)
     }
 
     /// Reads the state and polls the source, and publishes the lag.
