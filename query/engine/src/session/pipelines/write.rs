@@ -105,6 +105,8 @@ impl BatchPlan {
             let (report, counts) = written?;
             return Ok(Written { report, counts, on_leaves: true, ..Written::default() });
         }
+        // An attempt on the leaves may have used up the savepoint.
+        transaction.savepoint();
         let mut reader = BatchReader::new(task.clone(), def, &session.source_access()?, ctx, decoder_threads())?;
         let mut chunks = std::iter::from_fn(|| next_chunk(session, def, &mut reader, &ctx.cancel).transpose());
         let counts = match on_key {
