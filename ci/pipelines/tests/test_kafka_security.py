@@ -85,6 +85,7 @@ def test_refused_properties(load, tmp_path):
     for config, reason in [
         ({"plugin.library.paths": str(tmp_path / "absent")}, "not supported"),
         ({"isolation.level": "read_uncommitted"}, "not supported"),
+        ({"schema.registry.username": USER}, "requires FORMAT AVRO"),
         ({"group.id": "g"}, "SET OFFSETS"),
         ({"security.protocol": "SSL", "ssl.ca.location": str(tmp_path / "ca.pem")}, "--files"),
         ({"security.protocol": "SASL_SSL", "sasl.mechanism": "GSSAPI"}, "must be one of"),

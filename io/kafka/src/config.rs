@@ -41,6 +41,12 @@ pub(crate) fn build(settings: &Settings) -> Result<(ClientConfig, NativeClientCo
     for (key, value) in &settings.properties.0 {
         config.set(key, value);
     }
+    let has_roots = settings.properties.0.keys().any(|key| key.starts_with("ssl.ca."))
+        || ["SSL_CERT_FILE", "SSL_CERT_DIR"].into_iter().any(|name| std::env::var_os(name).is_some());
+    if cfg!(feature = "vendored") && !has_roots {
+        // A compiled-in OpenSSL does not know where the system keeps its certificates.
+        config.set("ssl.ca.location", "probe");
+    }
     let native = config.create_native_config().map_err(|error| match error {
         // The library's own message quotes the value.
         KafkaError::ClientConfig(_, _, key, _) => Error::Invalid(format!("Kafka property '{key}' has an invalid value")),

@@ -10,7 +10,7 @@ use stoa_files::decode::text_stream;
 use stoa_files::{Cancel, Options};
 use stoa_plan::pipeline::{RecordFormat, SourceKind};
 
-use super::avro::AvroReader;
+use super::avro::{AvroReader, refuse_registry_properties};
 use super::blocks::TextFile;
 use super::csv::Csv;
 use super::fields::Fields;
@@ -55,6 +55,9 @@ impl Decoder {
         cancel: &Cancel,
     ) -> Result<Decoder> {
         let fields = Fields::new(spec, def)?;
+        if !matches!(spec.format, RecordFormat::Avro { registry: Some(_), .. }) {
+            refuse_registry_properties(source)?;
+        }
         let format = match &spec.format {
             RecordFormat::Csv(options) => Format::Csv(Box::new(Csv::new(options, fields.targets.len())?)),
             RecordFormat::Json => Format::Json(Json::new(&fields)),

@@ -28,6 +28,8 @@ use input::Input;
 use registry::{Lookup, Registry};
 use schema::Type;
 
+pub(super) use registry::refuse_registry_properties;
+
 /// The largest block or record, before and after decoding.
 const MAX_BYTES: usize = 128 << 20;
 /// The Confluent framing: a zero byte and a big-endian schema id.
@@ -77,12 +79,11 @@ impl AvroReader {
         access: &SourceAccess,
         cancel: &Cancel,
     ) -> Result<AvroReader> {
-        let schemas = match (registry, schema, registry::login(source)?) {
-            (Some(_), Some(_), _) => return Err(Error::Invalid("SCHEMA and SCHEMA REGISTRY cannot be combined".to_owned())),
-            (Some(url), None, login) => Some(Schemas::Registry(Box::new(Registry::new(url, login, access, cancel)?))),
-            (None, _, Some(_)) => return Err(Error::Invalid("'schema.registry.username' requires SCHEMA REGISTRY".to_owned())),
-            (None, Some(text), None) => Some(Schemas::Inline(Type::parse(text, &[]).map_err(Error::Invalid)?)),
-            (None, None, None) => None,
+        let schemas = match (registry, schema) {
+            (Some(_), Some(_)) => return Err(Error::Invalid("SCHEMA and SCHEMA REGISTRY cannot be combined".to_owned())),
+            (Some(url), None) => Some(Schemas::Registry(Box::new(Registry::new(url, source, access, cancel)?))),
+            (None, Some(text)) => Some(Schemas::Inline(Type::parse(text, &[]).map_err(Error::Invalid)?)),
+            (None, None) => None,
         };
         Ok(AvroReader { schemas })
     }

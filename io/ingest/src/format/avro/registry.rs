@@ -41,8 +41,16 @@ pub(super) struct Registry {
     cancel: Cancel,
 }
 
+/// Refuses the `schema.registry.*` properties of a pipeline that has no registry.
+pub(crate) fn refuse_registry_properties(source: &SourceSpec) -> Result<()> {
+    match source.config.0.keys().chain(source.credentials.0.keys()).find(|key| key.starts_with(PREFIX)) {
+        Some(key) => Err(Error::Invalid(format!("property '{key}' requires FORMAT AVRO SCHEMA REGISTRY"))),
+        None => Ok(()),
+    }
+}
+
 /// The user and the password among the `schema.registry.*` properties.
-pub(super) fn login(source: &SourceSpec) -> Result<Option<(String, String)>> {
+fn login(source: &SourceSpec) -> Result<Option<(String, String)>> {
     let (mut user, mut password) = (None, None);
     for (key, value) in source.config.0.iter().chain(&source.credentials.0) {
         match key.strip_prefix(PREFIX) {
@@ -59,14 +67,14 @@ pub(super) fn login(source: &SourceSpec) -> Result<Option<(String, String)>> {
 }
 
 impl Registry {
-    pub fn new(address: &str, login: Option<(String, String)>, access: &SourceAccess, cancel: &Cancel) -> Result<Registry> {
+    pub fn new(address: &str, source: &SourceSpec, access: &SourceAccess, cancel: &Cancel) -> Result<Registry> {
         if !cfg!(feature = "remote") {
             return Err(Error::Invalid("this build of Stoa does not support SCHEMA REGISTRY".to_owned()));
         }
         let address = if address.contains("://") { address.to_owned() } else { format!("http://{address}") };
         access.check_url(&address)?;
         let url = Url::parse(&address).map_err(|error| Error::Invalid(format!("invalid schema registry URL: {error}")))?;
-        Ok(Registry { endpoint: Endpoint { url, login }, cancel: cancel.clone() })
+        Ok(Registry { endpoint: Endpoint { url, login: login(source)? }, cancel: cancel.clone() })
     }
 
     pub fn schema(&self, id: u32) -> Result<Lookup> {
@@ -137,7 +145,7 @@ impl Registry {
             (200, Some(text)) => Ok(text.to_owned()),
             (401, _) => Err(Error::Denied(message("authentication failed"))),
             (403, _) => Err(Error::Denied(message("access denied"))),
-            (300..400, _) => Err(Error::Invalid(message("redirects are not followed"))),
+            (300..=399, _) => Err(Error::Invalid(message("redirects are not followed"))),
             _ => Err(Error::Unavailable(message("the response contains no schema"))),
         }
     }
