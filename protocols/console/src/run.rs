@@ -74,7 +74,12 @@ pub(crate) fn statements(session: &dyn BackendSession, asked: &Asked, cancelled:
 }
 
 fn described(failure: &Failure, sql: &str) -> Value {
-    json!({ "message": failure.message, "place": failure.place, "sql": sql })
+    json!({ "message": failure.message, "place": failure.place, "sql": echoed(sql) })
+}
+
+/// The text of a statement for the page, which must not display credentials.
+fn echoed(sql: &str) -> &str {
+    if stoa_sql::has_credentials(sql) { "(a statement with credentials)" } else { sql }
 }
 
 fn one(
@@ -96,7 +101,7 @@ fn one(
     )?;
     let Taken { columns, rows, more, text, .. } = taken;
     let mut result = json!({
-        "sql": sql,
+        "sql": echoed(sql),
         "query": matches!(statement, Statement::Query(_)),
         "columns": columns,
         "more": more,

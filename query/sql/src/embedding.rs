@@ -134,7 +134,12 @@ pub fn parameters(sql: &str) -> Result<(Cow<'_, str>, Vec<Parameter>), SqlError>
 /// If the text cannot be tokenized, or a value has no literal.
 pub fn inline_parameters(sql: &str, values: &[Option<&stoa_plan::Literal>]) -> Result<String, SqlError> {
     let (lines, mut text, mut end) = (Lines::new(sql), String::new(), 0);
-    let placeholders = token::tokenize(sql)?.into_iter().filter(|token| matches!(token.token, Token::Placeholder(_)));
+    let tokens = token::tokenize(sql)?;
+    // The parser refuses its parameters.
+    if crate::parse::pipeline::begins(&tokens) {
+        return Ok(sql.to_owned());
+    }
+    let placeholders = tokens.into_iter().filter(|token| matches!(token.token, Token::Placeholder(_)));
     let places: BTreeSet<usize> = placeholders.map(|token| lines.offset(token.span.start)).collect();
     for (at, value) in places.into_iter().zip(values).filter_map(|(at, value)| Some((at, (*value)?))) {
         text.extend([sql.get(end..at).unwrap_or_default(), " ", &crate::variables::constant_sql(value)?]);

@@ -48,15 +48,22 @@ pub fn has_credentials(text: &str) -> bool {
         let is_quoting = |c: char| c.is_whitespace() || "S='\"$\\".contains(c);
         upper.contains(clause) && upper.split(clause).skip(1).any(|after| after.trim_start_matches(is_quoting).starts_with('{'))
     };
-    if has_json("CREDENTIAL") || upper.contains("SECRET_ACCESS_KEY") {
+    if has_json("CREDENTIAL") || upper.contains("AWS_SECRET_ACCESS_KEY") {
         return true;
     }
+    // Most statements end here, without being split into words.
     if !upper.contains("PIPELINE") && !upper.contains("LOAD") && !upper.contains("ALTER") {
         return false;
     }
     let words = || upper.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty());
-    let is_definition =
-        |pair| matches!(pair, (_, "PIPELINE") | ("DATA", "S3" | "KAFKA" | "FS") | ("SET", "CONFIG" | "CREDENTIALS"));
+    let is_definition = |pair| {
+        matches!(
+            pair,
+            ("CREATE" | "REPLACE" | "AGGREGATOR" | "ALTER", "PIPELINE")
+                | ("DATA", "S3" | "KAFKA" | "FS")
+                | ("SET", "CONFIG" | "CREDENTIALS")
+        )
+    };
     let has_user =
         || upper.split(['\'', '"']).any(|part| part.contains(':') && !part.contains("<-") && part.rfind('@') > part.find(':'));
     words().zip(words().skip(1)).any(is_definition)

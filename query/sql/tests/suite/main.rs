@@ -8,6 +8,7 @@ mod errors;
 mod features;
 mod hostile;
 mod mutated;
+mod pipelines;
 mod prepared;
 mod statement_kinds;
 mod statements;
