@@ -109,7 +109,7 @@ impl Binder<'_> {
             }
             // The result stays text, so `coalesce(@price, 0)` keeps its fraction.
             (Function::COALESCE, _) if has_number => {
-                *args = args.drain(..).map(|arg| self.text(arg)).collect::<Result<_, _>>()?
+                *args = args.drain(..).map(|arg| self.text(arg)).collect::<Result<_, _>>()?;
             }
             (Function::Condition(_), _) if has_number => {
                 *args = args.drain(..).map(|arg| self.record_text_as(arg, self.record_number_type())).collect();

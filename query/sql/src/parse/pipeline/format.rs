@@ -33,7 +33,11 @@ impl FormatClauses {
             check_url(&url)?;
             set_once(&mut self.registry, url, "SCHEMA REGISTRY")?;
         } else if cursor.take("SCHEMA") {
-            set_once(&mut self.schema, string(cursor)?, "SCHEMA")?;
+            let schema = string(cursor)?;
+            if let Err(error) = serde_json::from_str::<serde_json::Value>(&schema) {
+                return Err(SqlError::new(format!("SCHEMA is not a valid Avro schema ({error})")));
+            }
+            set_once(&mut self.schema, schema, "SCHEMA")?;
         } else {
             let Some((clause, options)) = csv_clause(cursor)? else { return Ok(false) };
             if options.into_iter().any(|(name, value)| self.csv.insert(name, value).is_some()) {
