@@ -85,7 +85,7 @@ pub(crate) fn topic_state(consumer: &Consumer, cancelled: Cancelled<'_>) -> Resu
                     responsive = leader;
                 }
                 (Some(Err(Error::Unavailable(reason))), _) | (_, Some(Err(Error::Unavailable(reason)))) => {
-                    state.unavailable.push((partition, reason))
+                    state.unavailable.push((partition, reason));
                 }
                 (Some(Err(error)), _) | (_, Some(Err(error))) => return Err(error),
                 _ => state.unavailable.push((partition, "its leader is not reachable".to_owned())),
