@@ -101,7 +101,7 @@ fn definition(found: &Visible, status: Option<&PipelineStatus>) -> Row {
         PipelineState::Error(message) => ("Error", Some(message.as_str())),
     };
     let definition = &pipeline.definition;
-    let (table, definer) = (TableName::decode(&definition.table).table, &pipeline.stored().definer);
+    let (table, definer) = (TableName::decode(&definition.table).table, &pipeline.stored().definer.name);
     let mut row = found.row(texts([state, found.kind().name(), &definition.location, table, definition.format.name(), definer]));
     row.extend([
         definition.resource_pool.as_ref().map_or(Value::Null, text),
