@@ -5,19 +5,19 @@ mod files;
 mod folder;
 pub mod kafka;
 mod pattern;
-mod renames;
 #[cfg(feature = "remote")]
 mod s3;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 use stoa_files::Cancel;
 use stoa_plan::pipeline::SourceKind;
 
 pub use access::{AllowedSource, SourceAccess};
 pub use files::{FileSource, ListedFile};
-pub use renames::Renames;
+pub use watch::{FolderEvents, FolderWatch};
 
 use crate::{Result, SourceSpec};
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use stoa_files::Cancel;
-use stoa_ingest::source::{FileSource, ListedFile, Renames};
+use stoa_ingest::source::{FileSource, FolderWatch, ListedFile};
 use stoa_ingest::{FileVersion, Origin, Slice};
 
 use super::{Batch, Limits, Mode};
@@ -39,7 +39,7 @@ pub(crate) struct FileBacklog {
     pending: Vec<Pending>,
     /// Modified after they were loaded, and not reported yet.
     changed: Vec<KnownFile>,
-    renames: Renames,
+    watch: FolderWatch,
     first_listing: Option<Instant>,
     /// When the last listing began.
     listed_at: Instant,
@@ -49,8 +49,8 @@ pub(crate) struct FileBacklog {
 
 impl FileBacklog {
     pub(super) fn new(mode: Mode) -> FileBacklog {
-        let (now, renames) = (Instant::now(), Renames::default());
-        FileBacklog { mode, pending: vec![], changed: vec![], renames, first_listing: None, listed_at: now, reuse_until: now }
+        let (now, watch) = (Instant::now(), FolderWatch::default());
+        FileBacklog { mode, pending: vec![], changed: vec![], watch, first_listing: None, listed_at: now, reuse_until: now }
     }
 
     /// Makes the next poll list the source. Required whenever the state changes other than by [`FileBacklog::committed`].
@@ -64,10 +64,11 @@ impl FileBacklog {
             return Ok(());
         }
         let listing = source.list(cancel)?;
+        let was_unsettled = self.unsettled().next().is_some();
         self.listed_at = began;
         self.update(listing, state, (source.files_can_grow() && self.mode != Mode::Inspect).then_some(clock));
-        if let Some(root) = source.root().filter(|_| self.mode == Mode::Background) {
-            self.admit_renamed(root);
+        if let Some(root) = source.root().filter(|_| self.mode == Mode::Background || was_unsettled || self.is_waiting()) {
+            self.apply_events(root);
         }
         self.reuse_until = Instant::now() + (began.elapsed() * LISTING_PAUSE).min(MAX_LISTING_PAUSE);
         Ok(())
@@ -104,14 +105,19 @@ impl FileBacklog {
         self.first_listing.get_or_insert(now);
     }
 
-    fn admit_renamed(&mut self, root: &Path) {
+    fn apply_events(&mut self, root: &Path) {
         let listed_at = self.listed_at;
         let unsettled = self.pending.iter().filter(|pending| pending.ready_at > listed_at);
         let folders: HashSet<&Path> =
             unsettled.filter_map(|pending| Path::new(&pending.file.name).parent()).chain([root]).collect();
-        let renamed = self.renames.poll(&folders);
-        for pending in self.pending.iter_mut().filter(|pending| renamed.contains(Path::new(&pending.file.name))) {
-            pending.ready_at = listed_at;
+        let events = self.watch.poll(&folders);
+        for pending in &mut self.pending {
+            let path = Path::new(&pending.file.name);
+            if events.open.contains(path) {
+                pending.ready_at = Instant::now() + SETTLE;
+            } else if events.renamed.contains(path) {
+                pending.ready_at = listed_at;
+            }
         }
     }
 
