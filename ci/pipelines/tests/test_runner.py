@@ -4,6 +4,7 @@ import os
 import random
 import resource
 import subprocess
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -71,11 +72,18 @@ def test_a_growing_file_is_loaded_whole(start):
     stoa = start()
     create(stoa)
     stoa.sql("START PIPELINE p")
-    with (stoa.files / "a.csv").open("wb", buffering=0) as file:
-        for byte in b"123\n456\n":
-            file.write(bytes([byte]))
+    put(stoa, "first", [0])
+    eventually(lambda: ids(stoa), [0])
+    with (stoa.files / "open.csv").open("wb", buffering=0) as slow:
+        slow.write(b"78")
+        for character in "123\n456\n":
+            with (stoa.files / "appended.csv").open("a") as file:
+                file.write(character)
             time.sleep(0.05)
-    eventually(lambda: ids(stoa), [123, 456])
+        if sys.platform == "linux":
+            eventually(lambda: ids(stoa), [0, 123, 456])
+        slow.write(b"9\n")
+    eventually(lambda: ids(stoa), [0, 123, 456, 789])
     assert errors(stoa) == []
 
 
@@ -215,6 +223,21 @@ def test_a_backlog_larger_than_memory(start):
     stoa.sql(FOREGROUND)
     assert stoa.sql(COUNTS) == [(30_000, 30_000)]
     assert status(stoa, "batches")[0] >= 10
+
+
+def test_errors_larger_than_memory_can_be_queried(start, shape):
+    stoa = start(shape, env={"STOA_MEMORY_LIMIT": "64MB"})
+    create(stoa, "SKIP ALL ERRORS")
+    for number in range(10):
+        put(stoa, number, ["x" * 4000] * 1000)
+    stoa.sql(FOREGROUND)
+    stoa.sql("CREATE VIEW rejected AS SELECT * FROM information_schema.pipelines_errors")
+    assert stoa.sql("SELECT count(DISTINCT error_id), min(length(load_data_line)) FROM rejected") == [(10_000, 4000)]
+    stoa.sql("CLEAR PIPELINE ERRORS")
+    put(stoa, "last", ["y"])
+    stoa.sql(FOREGROUND)
+    stoa.sql("INSERT INTO t SELECT error_id FROM rejected JOIN information_schema.pipelines_files USING (file_name)")
+    assert ids(stoa) == [10_001]
 
 
 def test_known_files_survive_a_restart(start, shape):

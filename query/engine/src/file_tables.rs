@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use parking_lot::Mutex;
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::ExternalTable;
 use stoa_files::{Cancel, Files, Note, Options, SeenFile, SharedTable, write_share};
@@ -15,6 +16,7 @@ use stoa_sql::{
 };
 
 use crate::file_access::FileAccess;
+use crate::information_schema::{is_streamed, streamed_table};
 use crate::session::{View, sql_type_name};
 use crate::{ClusterStore, Error, GivenTable, Result, Session, Store};
 
@@ -28,6 +30,8 @@ const NOTES: usize = 3;
 pub struct FileTables {
     tables: Arc<Vec<Opened>>,
     pub(crate) given: Arc<Vec<GivenTable>>,
+    /// The system tables that the binder has opened; `None` if the statement cannot stream any.
+    streamed: Option<Arc<Mutex<Vec<GivenTable>>>>,
     /// The leaves can read byte ranges of delimited text.
     splits_text: bool,
     /// The rows of queries go to a plain INSERT, which is atomic and ignores their order.
@@ -160,6 +164,11 @@ impl FileTables {
         FileTables { given: Arc::new(given), ..self.clone() }
     }
 
+    /// The same files for one statement, which may also stream system tables.
+    pub(crate) fn with_streaming(self) -> FileTables {
+        FileTables { streamed: Some(Arc::default()), ..self }
+    }
+
     /// The share that a leaf, one of so many, reads of the files that a fragment scans; nothing if it scans none.
     ///
     /// # Errors
@@ -188,7 +197,7 @@ impl FileTables {
     /// Whether there are none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.tables.is_empty() && self.given.is_empty()
+        self.tables.is_empty() && self.given.is_empty() && self.streamed.is_none()
     }
 
     /// Lets scans rely on the statistics of Parquet files. Given tables rule that out, since they may be readable only once.
@@ -231,16 +240,16 @@ impl FileTables {
     }
 
     /// The given table that a scan names.
-    fn scanned(&self, name: &str) -> Option<&GivenTable> {
+    fn scanned(&self, name: &str) -> Option<GivenTable> {
         let LocalName::Given(name) = LocalName::decode(name) else { return None };
-        self.given(name)
+        self.given(name).cloned().or_else(|| self.streamed.as_ref()?.lock().iter().find(|table| table.name == name).cloned())
     }
 
     /// The rows of the table of a name, if it is one of these.
     #[must_use]
     pub fn table(&self, name: &str) -> Option<Arc<dyn ExternalTable>> {
         if let Some(given) = self.scanned(name) {
-            return Some(given.rows.clone());
+            return Some(given.rows);
         }
         self.opened(name).map(|table| stoa_exec::file_table(table.files.clone()))
     }
@@ -335,6 +344,19 @@ impl Catalog for WithFiles<'_> {
 
     fn system_table(&self, name: &str, wanted: &Wanted) -> std::result::Result<Option<SystemTable>, SqlError> {
         self.view.system_table(name, wanted)
+    }
+
+    fn needs_streaming(&self, name: &str) -> bool {
+        self.files.streamed.is_none() && is_streamed(&self.view, name)
+    }
+
+    fn streamed_table(&self, name: &str, wanted: &Wanted) -> std::result::Result<Option<TableInfo>, SqlError> {
+        let Some(opened) = &self.files.streamed else { return Ok(None) };
+        let number = opened.lock().len() + 1;
+        let table = streamed_table(&self.view, name, number, wanted, &self.session.cancel_token()).map_err(Error::into_sql)?;
+        opened.lock().extend(table.clone());
+        let source = if self.view.store.cluster().is_some() { ScanSource::Coordinator } else { ScanSource::Latest };
+        Ok(table.map(|table| table.info(source)))
     }
 
     fn variable(&self, variable: &stoa_sql::Variable) -> std::result::Result<stoa_plan::Literal, SqlError> {

@@ -73,6 +73,17 @@ pub trait Catalog: Send + Sync {
         let _ = (name, wanted);
         Ok(None)
     }
+    /// Whether this system table could be streamed if the statement were set up for external tables, as it is for files.
+    fn needs_streaming(&self, _name: &str) -> bool {
+        false
+    }
+    /// A system table as an external table. It takes precedence over [`Catalog::system_table`].
+    ///
+    /// # Errors
+    /// If it cannot be opened now.
+    fn streamed_table(&self, _name: &str, _wanted: &Wanted) -> Result<Option<TableInfo>, SqlError> {
+        Ok(None)
+    }
     /// The current value of a session variable.
     ///
     /// # Errors

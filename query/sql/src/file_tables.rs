@@ -41,11 +41,12 @@ pub(crate) struct Level {
 type Named = (Vec<TokenWithSpan>, Vec<FileTable>);
 
 /// A statement whose files are tables, and these; `None` if it reads no file but those that the catalog has as tables.
+/// A table that [`Catalog::needs_streaming`] counts as a file, but is not listed.
 ///
 /// # Errors
 /// If the arguments of a function that reads files are none.
 pub fn file_tables(statement: &Statement, catalog: &dyn Catalog) -> Result<Option<(Statement, Vec<FileTable>)>, SqlError> {
-    let mut views = Views { catalog, path: SearchPath::Session, depth: 0, seen: vec![], files: vec![] };
+    let mut views = Views { catalog, path: SearchPath::Session, depth: 0, seen: vec![], files: vec![], streams: false };
     let mut renamed = None;
     match (statement, statement.query_text()) {
         (Statement::Describe { name }, _) => views.add(SearchPath::Session.resolve(catalog, None, None, name))?,
@@ -64,7 +65,7 @@ pub fn file_tables(statement: &Statement, catalog: &dyn Catalog) -> Result<Optio
         _ => {}
     }
     let are_open = renamed.is_none() && views.files.iter().all(|file| catalog.table(&file.name).is_some());
-    Ok((!are_open).then(|| (renamed.unwrap_or_else(|| statement.clone()), views.files)))
+    Ok((!are_open || views.streams).then(|| (renamed.unwrap_or_else(|| statement.clone()), views.files)))
 }
 
 /// The tokens of a view with names in the place of its files. A name depends on its files and options alone, so that all views of a
@@ -91,12 +92,15 @@ struct Views<'a> {
     depth: u32,
     /// The views that were looked at, and whether each is temporary: they may read each other.
     seen: Vec<(String, bool)>,
+    /// A name was found that [`Catalog::needs_streaming`].
+    streams: bool,
     files: Vec<FileTable>,
 }
 
 impl Views<'_> {
     /// Those of the view of a name, if there is one.
     fn add(&mut self, Resolved { name, entry, temporary }: Resolved) -> Result<(), SqlError> {
+        self.streams |= entry.is_none() && self.catalog.needs_streaming(&name);
         let Some(CatalogEntry::View(text)) = entry else { return Ok(()) };
         // The binder reports views that are nested too deeply.
         if self.depth >= MAX_VIEW_DEPTH || self.seen.contains(&(name.clone(), temporary)) {

@@ -13,6 +13,7 @@ mod keys;
 mod nodes;
 mod pipelines;
 mod results;
+mod streamed;
 mod tables;
 mod ttl;
 mod types;
@@ -30,6 +31,7 @@ use crate::{Result, Store};
 
 pub(crate) use create::{create_table, create_view};
 pub(crate) use results::describe_result;
+pub(crate) use streamed::{is_streamed, streamed_table};
 pub use users::{ClientProcess, Clients, Granted};
 
 /// Its name, as that of a database.
@@ -67,8 +69,8 @@ const TABLES: &[Definition] = &[
     ("PARTITIONS", tables::PARTITIONS, tables::partitions),
     ("PIPELINES", pipelines::PIPELINES, pipelines::pipelines),
     ("PIPELINES_CURSORS", pipelines::CURSORS, pipelines::cursors),
-    ("PIPELINES_ERRORS", pipelines::ERRORS, pipelines::errors),
-    ("PIPELINES_FILES", pipelines::FILES, pipelines::files),
+    ("PIPELINES_ERRORS", pipelines::ERRORS, |source| streamed::collect(source, pipelines::errors)),
+    ("PIPELINES_FILES", pipelines::FILES, |source| streamed::collect(source, pipelines::files)),
     ("PLUGINS", fixed::PLUGINS, nothing),
     ("PROCESSLIST", "#ID USER HOST DB COMMAND #TIME STATE INFO ~PROGRESS ~TIME_MS RESOURCE_POOL", users::processes),
     ("REFERENTIAL_CONSTRAINTS", keys::REFERENTIAL, keys::referential),

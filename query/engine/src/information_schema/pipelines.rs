@@ -1,6 +1,6 @@
 //! Pipelines with their cursors, files and errors. Committed progress comes from the state tables, and lag and rate from the runners.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stoa_columnstore::PipelineState;
@@ -10,23 +10,26 @@ use stoa_plan::Value;
 use stoa_plan::names::TableName;
 use stoa_plan::pipeline::SourceKind;
 
+use super::streamed::{Pages, Part};
 use super::{Row, Rows, Source, number, text, texts, yes_no};
 use crate::pipelines::{Pipeline, PipelineStatus, state, statuses};
 use crate::{Result, Store};
 
 pub(super) const PIPELINES: &str = "DATABASE_NAME PIPELINE_NAME STATE SOURCE_TYPE SOURCE TABLE_NAME FORMAT DEFINER RESOURCE_POOL \
     #BATCH_INTERVAL LAST_ERROR #RETRIES #LAG #LAG_BYTES @LAST_POLL_TIME ~ROWS_PER_SECOND ~LAST_BATCH_SECONDS LAST_BATCH_READER \
-    #BATCHES #ROWS_LOADED #BYTES_READ #ROWS_REJECTED #ROWS_FILTERED #TOMBSTONES @LAST_BATCH_TIME";
+    #BATCHES #ROWS_LOADED #BYTES_READ #ROWS_REJECTED #ROWS_FILTERED #ROWS_IGNORED #TOMBSTONES @LAST_BATCH_TIME";
 pub(super) const CURSORS: &str = "DATABASE_NAME PIPELINE_NAME SOURCE_TYPE #SOURCE_PARTITION_ID #EARLIEST_OFFSET #LATEST_OFFSET #CURSOR_OFFSET #LAG @UPDATE_TIME";
 pub(super) const FILES: &str =
     "DATABASE_NAME PIPELINE_NAME SOURCE_TYPE FILE_NAME FILE_STATE #FILE_SIZE #ROWS_LOADED #BATCH_ID @UPDATE_TIME";
 pub(super) const ERRORS: &str = "DATABASE_NAME PIPELINE_NAME #ERROR_ID #BATCH_ID @ERROR_TIME ERROR_KIND STOPPED FILE_NAME \
     #LOAD_DATA_LINE_NUMBER #SOURCE_PARTITION_ID #SOURCE_OFFSET COLUMN_NAME ERROR_MESSAGE LOAD_DATA_LINE %RECORD";
 
+const PAGE_FILES: usize = 2048;
 /// Replaces a message that may quote a record.
 const HIDDEN: &str = "the message requires the SELECT privilege on the table";
 
 /// A pipeline that the user may see.
+#[derive(Clone)]
 struct Visible {
     store: Arc<dyn Store>,
     pipeline: Pipeline,
@@ -83,7 +86,8 @@ pub(super) fn pipelines(source: &Source<'_>) -> Rows {
         // The state and the last error matter most when the totals cannot be read.
         if let Some(Ok(totals)) = totals {
             row.extend(
-                [totals.batches, totals.rows, totals.bytes, totals.rejected, totals.filtered, totals.tombstones].map(number),
+                [totals.batches, totals.rows, totals.bytes, totals.rejected, totals.filtered, totals.ignored, totals.tombstones]
+                    .map(number),
             );
             row.push(time(totals.last_batch_time));
         }
@@ -147,43 +151,64 @@ pub(super) fn cursors(source: &Source<'_>) -> Rows {
     })
 }
 
-pub(super) fn files(source: &Source<'_>) -> Rows {
+pub(super) fn files(source: &Source<'_>, cancel: &CancelToken) -> Result<Vec<Part>> {
     let statuses = statuses(source.view.store, true);
-    for_each(source, &|found| {
-        let row = |name: &str, state: &str, rest: [Value; 4]| {
-            found.row(texts([found.kind().name(), name, state]).into_iter().chain(rest))
-        };
-        let known = state::files(&found.store, &found.pipeline.table, &CancelToken::default())?;
-        let mut rows = Vec::from_iter(known.iter().map(|known| {
+    let mut parts = vec![];
+    for found in visible(source)?.into_iter().filter(|found| found.kind() != SourceKind::Kafka) {
+        let known = state::files(&found.store, &found.pipeline.table, cancel)?;
+        let mut pending = found.status(&statuses).map(|status| status.pending_files.clone()).unwrap_or_default();
+        pending.retain(|(name, _)| known.binary_search_by(|known| known.file.name.cmp(name)).is_err());
+        parts.push(paged(found.clone(), known, |found, known| {
             let rest = [number(known.file.size), number(known.rows), number(known.batch), time(known.time)];
-            row(&known.file.name, known.state.name(), rest)
+            file_row(found, &known.file.name, known.state.name(), rest)
         }));
-        let names: HashSet<&String> = known.iter().map(|known| &known.file.name).collect();
-        let pending = found.status(&statuses).into_iter().flat_map(|status| &status.pending_files);
-        for (name, size) in pending.filter(|(name, _)| !names.contains(name)) {
-            rows.push(row(name, "Unloaded", [number(*size), Value::Null, Value::Null, Value::Null]));
-        }
-        Ok(rows)
+        parts.push(paged(found, pending, |found, (name, size)| {
+            file_row(found, name, "Unloaded", [number(*size), Value::Null, Value::Null, Value::Null])
+        }));
+    }
+    Ok(parts)
+}
+
+fn file_row(found: &Visible, name: &str, state: &str, rest: [Value; 4]) -> Row {
+    found.row(texts([found.kind().name(), name, state]).into_iter().chain(rest))
+}
+
+/// Converts files to rows only as they are read. The list itself is no larger than the runner's cache.
+fn paged<T: Send + Sync + 'static>(found: Visible, files: Vec<T>, row: fn(&Visible, &T) -> Row) -> Part {
+    let shared = Arc::new((found, files));
+    Arc::new(move || -> Result<Pages> {
+        let (starts, shared) = ((0..shared.1.len()).step_by(PAGE_FILES), shared.clone());
+        Ok(Box::new(starts.map(move |start| -> Rows {
+            let (found, files) = &*shared;
+            Ok(files[start..].iter().take(PAGE_FILES).map(|file| row(found, file)).collect())
+        })))
     })
 }
 
-pub(super) fn errors(source: &Source<'_>) -> Rows {
-    for_each(source, &|found| {
-        let shows_records = found.pipeline.shows_records(&*found.store);
-        let row = |error: state::ErrorRow| {
-            let mut row =
-                found.row([number(error.id), number(error.batch), time(error.time), text(error.kind), yes_no(error.stopped)]);
-            let has_record = matches!(error.origin, Some(Origin::Message { .. } | Origin::File { line: Some(_), .. }));
-            row.extend(origin(error.origin));
-            row.push(error.column.map_or(Value::Null, text));
-            row.push(text(if shows_records { &error.message } else { HIDDEN }));
-            let record = Some(error.record).filter(|_| shows_records && has_record);
-            row.push(record.as_ref().map_or(Value::Null, |bytes| text(String::from_utf8_lossy(bytes))));
-            row.push(record.map_or(Value::Null, Value::Bytes));
-            row
-        };
-        Ok(state::errors(&found.store, &found.pipeline.table, &CancelToken::default())?.into_iter().map(row).collect())
-    })
+pub(super) fn errors(source: &Source<'_>, _: &CancelToken) -> Result<Vec<Part>> {
+    let part = |found: Visible| -> Part { Arc::new(move || error_pages(found.clone())) };
+    Ok(visible(source)?.into_iter().map(part).collect())
+}
+
+fn error_pages(found: Visible) -> Result<Pages> {
+    let shows_records = found.pipeline.shows_records(&*found.store);
+    let pages = state::ErrorPages::open(&*found.store, &found.pipeline.table.name)?.into_iter().flatten();
+    Ok(Box::new(
+        pages.map(move |page| -> Rows { Ok(page?.into_iter().map(|error| error_row(&found, error, shows_records)).collect()) }),
+    ))
+}
+
+fn error_row(found: &Visible, error: state::ErrorRow, shows_records: bool) -> Row {
+    let has_record =
+        error.kind != "Source" && matches!(error.origin, Some(Origin::Message { .. } | Origin::File { line: Some(_), .. }));
+    let mut row = found.row([number(error.id), number(error.batch), time(error.time), text(error.kind), yes_no(error.stopped)]);
+    row.extend(origin(error.origin));
+    row.push(error.column.map_or(Value::Null, text));
+    row.push(text(if shows_records { error.message.as_str() } else { HIDDEN }));
+    let record = Some(error.record).filter(|_| shows_records && has_record);
+    row.push(record.as_ref().map_or(Value::Null, |bytes| text(String::from_utf8_lossy(bytes))));
+    row.push(record.map_or(Value::Null, Value::Bytes));
+    row
 }
 
 /// File, line, partition and offset.

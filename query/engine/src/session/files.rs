@@ -107,8 +107,12 @@ impl Session {
     }
 
     fn open_files(&self, tables: &[FileTable], cancel: &CancelToken) -> Result<FileTables> {
+        // A statement that only streams system tables needs no FILE privilege.
+        if tables.is_empty() {
+            return Ok(self.files.clone().with_streaming());
+        }
         let opened = FileTables::open_cancellable(tables, &self.file_access()?, &Cancel(cancel.flag().clone()));
-        Ok(opened.map_err(|error| or_cancelled(error, cancel))?.with_given((*self.files.given).clone()))
+        Ok(opened.map_err(|error| or_cancelled(error, cancel))?.with_given((*self.files.given).clone()).with_streaming())
     }
 
     /// The files that the session's user may use.

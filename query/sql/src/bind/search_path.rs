@@ -78,6 +78,15 @@ impl Binder<'_> {
         if entry.is_some() && !temporary && self.search_path != SearchPath::StoredView {
             self.catalog.may_read_stored(&name)?;
         }
+        if entry.is_none()
+            && let Some(mut info) = self.catalog.streamed_table(&name, &self.wanted)?
+        {
+            for column in info.columns.iter_mut().filter(|column| column.ty == stoa_plan::DataType::Utf8) {
+                column.ty = self.connection_text();
+            }
+            self.timeless = false;
+            return Ok(self.scan(&info, false));
+        }
         match entry {
             Some(CatalogEntry::Table(info)) => Ok(self.scan_series(info)),
             // Inside a definer's view, the definer is the invoker.

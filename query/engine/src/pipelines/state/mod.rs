@@ -3,6 +3,7 @@
 //! Every change replaces the totals row and increments its version. Two concurrent changes therefore conflict, and a cached [`State`] is
 //! current exactly if its version is.
 
+mod errors;
 mod rows;
 
 use std::collections::{BTreeMap, HashMap};
@@ -16,13 +17,14 @@ use stoa_plan::ROW_ADDRESS;
 
 use super::now;
 use crate::{Result, Session, Store, Transaction};
+pub(crate) use errors::ErrorPages;
 pub(crate) use rows::{Cursor, ErrorRow, FileState, KnownFile, Totals, table};
 use rows::{Entry, KIND, RECORD, Row, SHARD, VALUE};
 
 /// Rows are written in chunks of about this size.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// The committed totals. These four functions take the store of the pipeline's database, and check no privileges.
+/// The committed totals. These three functions take the store of the pipeline's database, and check no privileges.
 pub(crate) fn totals(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken) -> Result<Totals> {
     Ok(committed::<Totals>(store, def, cancel)?.pop().unwrap_or_default())
 }
@@ -41,11 +43,19 @@ pub(crate) fn files(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken
     Ok(files)
 }
 
-/// The committed errors, oldest first.
-pub(crate) fn errors(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken) -> Result<Vec<ErrorRow>> {
-    let mut errors = committed::<ErrorRow>(store, def, cancel)?;
-    errors.sort_unstable_by_key(|error| error.id);
-    Ok(errors)
+fn read_totals(transaction: &dyn Transaction, def: &TableDef) -> Result<Totals> {
+    Ok(look_up::<Totals>(transaction, def, &[Row::key(Totals::KIND, String::new())])?.pop().unwrap_or_default())
+}
+
+/// Reads rows by key, without a query.
+fn look_up<T: Entry>(transaction: &dyn Transaction, def: &TableDef, keys: &[Row<'_>]) -> Result<Vec<T>> {
+    let found = addresses(transaction, def, &rows::record_batch(def, keys)?)?;
+    if found.is_empty() { Ok(vec![]) } else { rows::decode(&transaction.read(&def.name, &found)?) }
+}
+
+/// The addresses of the stored rows that have the keys of these.
+fn addresses(transaction: &dyn Transaction, def: &TableDef, rows: &RecordBatch) -> Result<Vec<u64>> {
+    Ok(transaction.duplicates(&def.name, rows)?.into_iter().map(|(_, address)| address).collect())
 }
 
 fn committed<T: Entry>(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken) -> Result<Vec<T>> {
@@ -135,13 +145,8 @@ pub(crate) struct StateTable<'a> {
 }
 
 impl StateTable<'_> {
-    /// Looks up the totals by key, without a query.
     pub fn totals(&self, transaction: &dyn Transaction) -> Result<Totals> {
-        let addresses = self.addresses(transaction, &rows::record_batch(self.def, &[Totals::default().encode()?])?)?;
-        if addresses.is_empty() {
-            return Ok(Totals::default());
-        }
-        Ok(rows::decode::<Totals>(&transaction.read(&self.def.name, &addresses)?)?.pop().unwrap_or_default())
+        read_totals(transaction, self.def)
     }
 
     /// Brings a cached state to the transaction's snapshot. Returns whether it was outdated.
@@ -162,6 +167,7 @@ impl StateTable<'_> {
     pub fn write(&self, transaction: &mut dyn Transaction, change: &mut Change) -> Result<()> {
         if change.clears_errors {
             self.clear_errors(transaction)?;
+            change.totals.cleared = change.totals.errors - change.errors.len() as u64;
         }
         let removed = change.removed_cursors.iter().map(Entry::encode).chain(change.removed_files.iter().map(Entry::encode));
         self.in_chunks(removed, &mut |rows| self.remove(transaction, rows))?;
@@ -191,26 +197,16 @@ impl StateTable<'_> {
     }
 
     fn scan<T: Entry>(&self, transaction: Option<&dyn Transaction>) -> Result<Vec<T>> {
-        let mut memory = self.session.store().write_context(self.cancel).memory.reserve("errors of a pipeline");
         let (mut entries, key) = (Vec::<T>::new(), [(SHARD, 0), (KIND, T::KIND)]);
         self.session.scan_state(self.def, &key, &[VALUE, RECORD], transaction, self.cancel, &mut |batch| {
-            let decoded = rows::decode::<T>(batch.columns())?;
-            if T::KIND == ErrorRow::KIND {
-                memory.grow(decoded.iter().map(|entry| size_of::<T>() + entry.record().len()).sum())?;
-            }
-            entries.extend(decoded);
+            entries.extend(rows::decode::<T>(batch.columns())?);
             Ok(())
         })?;
         Ok(entries)
     }
 
-    /// The addresses of the stored rows that have the keys of these.
-    fn addresses(&self, transaction: &dyn Transaction, rows: &RecordBatch) -> Result<Vec<u64>> {
-        Ok(transaction.duplicates(&self.def.name, rows)?.into_iter().map(|(_, address)| address).collect())
-    }
-
     fn remove(&self, transaction: &mut dyn Transaction, rows: &RecordBatch) -> Result<()> {
-        let addresses = self.addresses(transaction, rows)?;
+        let addresses = addresses(transaction, self.def, rows)?;
         if addresses.is_empty() { Ok(()) } else { transaction.delete(&self.def.name, &addresses).map(drop) }
     }
 

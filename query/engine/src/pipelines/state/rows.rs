@@ -63,6 +63,8 @@ pub(crate) struct Totals {
     pub ignored: u64,
     /// The last [`ErrorRow::id`].
     pub errors: u64,
+    /// The errors up to this ID are deleted, and all later ones exist.
+    pub cleared: u64,
     /// 0 before the first batch.
     pub last_batch_time: i64,
     /// The topic that the cursors refer to, if its brokers report IDs.
@@ -141,6 +143,11 @@ pub(crate) struct ErrorRow {
 }
 
 impl ErrorRow {
+    /// Padded, so that the rows are stored in the order of their IDs.
+    pub(super) fn name(id: u64) -> String {
+        format!("{id:012}")
+    }
+
     pub fn of_source(origin: Option<Origin>, message: String) -> ErrorRow {
         ErrorRow { kind: "Source".to_owned(), origin, message, ..ErrorRow::default() }
     }
@@ -227,7 +234,7 @@ impl Entry for ErrorRow {
     const KIND: i64 = 3;
 
     fn key(&self) -> String {
-        self.id.to_string()
+        ErrorRow::name(self.id)
     }
 
     fn record(&self) -> &[u8] {
@@ -248,6 +255,11 @@ pub(super) struct Row<'a> {
 }
 
 impl Row<'_> {
+    /// A row that serves only to look up its key.
+    pub fn key(kind: i64, name: String) -> Self {
+        Row { kind, name, value: String::new(), record: &[] }
+    }
+
     pub fn bytes(&self) -> usize {
         self.name.len() + self.value.len() + self.record.len()
     }
@@ -296,7 +308,7 @@ mod tests {
     fn rows_keep_their_stored_form() {
         check(
             Totals::default(),
-            r#"{"version":0,"batches":0,"rows":0,"bytes":0,"rejected":0,"filtered":0,"tombstones":0,"ignored":0,"errors":0,"last_batch_time":0,"topic_id":null}"#,
+            r#"{"version":0,"batches":0,"rows":0,"bytes":0,"rejected":0,"filtered":0,"tombstones":0,"ignored":0,"errors":0,"cleared":0,"last_batch_time":0,"topic_id":null}"#,
         );
         check(
             Cursor { next: i64::MAX, ..Cursor::default() },
