@@ -324,7 +324,7 @@ impl Runner {
             match error {
                 error if error.is_altered() => tries.after_alter(error, cancel).map(drop)?,
                 error if error.is_conflict() || error.cause() == Cause::LockTimeout => {
-                    tries.after(conflict(error.to_string()), cancel)?
+                    tries.after(conflict(error.to_string()), cancel)?;
                 }
                 error => tries.after(error, cancel)?,
             }
