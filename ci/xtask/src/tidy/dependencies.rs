@@ -4,7 +4,7 @@ use super::lines::contains_word;
 use super::{Finding, Source};
 
 /// A crate's folder and the crates of the workspace that it may use, without `stoa-`. ARCHITECTURE.md describes them.
-const LAYERS: [(&str, &[&str]); 38] = [
+const LAYERS: [(&str, &[&str]); 40] = [
     ("kernels", &[]),
     ("base/nested", &[]),
     ("base/json", &["kernels"]),
@@ -23,8 +23,10 @@ const LAYERS: [(&str, &[&str]); 38] = [
     ("query/sql", &["error", "admin", "plan", "functions"]),
     ("exec", &["kernels", "nested", "error", "scheduler", "columnstore", "plan", "functions", "files"]),
     ("io/backup", &["error", "columnstore"]),
+    ("io/ingest", &["json", "schema", "error", "scheduler", "columnstore", "plan", "functions", "files", "exec", "backup"]),
+    ("io/kafka", &["ingest"]),
     ("cluster/catalog", &["schema", "error", "admin", "replication", "columnstore", "plan"]),
-    ("query/engine", &["error", "admin", "columnstore", "plan", "files", "sql", "exec", "backup", "catalog"]),
+    ("query/engine", &["error", "admin", "columnstore", "plan", "files", "sql", "exec", "backup", "ingest", "catalog"]),
     ("protocols/mysql", &["kernels", "types"]),
     ("protocols/mysql/fuzz", &["mysql"]),
     ("io/files/fuzz", &["files"]),
@@ -34,7 +36,7 @@ const LAYERS: [(&str, &[&str]); 38] = [
     ("protocols/console", &["error", "columnstore", "plan", "files", "sql", "exec", "engine", "rpc", "server"]),
     ("protocols/flight", &["error", "files", "functions", "plan", "sql", "exec", "engine", "rpc", "server"]),
     ("client", &["rpc"]),
-    ("cluster/leaf", &["kernels", "schema", "columnstore", "plan", "files", "exec", "rpc", "backup"]),
+    ("cluster/leaf", &["kernels", "schema", "columnstore", "plan", "files", "exec", "rpc", "backup", "ingest"]),
     ("cluster/consensus", &["catalog"]),
     (
         "coordinator",
@@ -59,6 +61,8 @@ const ALL: &[&str] = &[
     "files",
     "sql",
     "exec",
+    "ingest",
+    "kafka",
     "catalog",
     "engine",
     "rpc",
@@ -74,23 +78,26 @@ const ALL: &[&str] = &[
 ];
 
 /// Crates of others that only some folders may use, by prefix of the name.
-const RESERVED: [(&str, &[&str]); 8] = [
+const RESERVED: [(&str, &[&str]); 9] = [
     ("tokio", &["cluster/rpc", "cluster/consensus", "io/backup"]),
     ("tonic", &["cluster/rpc"]),
     ("capnp-rpc", &["cluster/rpc"]),
     ("openraft", &["cluster/consensus"]),
     ("redb", &["cluster/consensus"]),
+    ("rdkafka", &["io/kafka"]),
     ("sqlparser", &["query/sql"]),
     ("rayon", &["base/scheduler", "columnstore", "exec", "query/engine", "cluster/leaf", "cli", "datasets", "benches"]),
     ("async-", &[]),
 ];
 
 /// Dependencies that no source names, by folder.
-const UNNAMED: [(&str, &str); 3] = [
+const UNNAMED: [(&str, &str); 4] = [
     // For their features alone: those that tests of the workspace add.
     ("python", "digest"),
     ("python", "serde"),
     ("python", "stoa"),
+    // For the features that librdkafka adds.
+    ("io/kafka", "zstd-sys"),
 ];
 
 /// Packages whose library has another name.
