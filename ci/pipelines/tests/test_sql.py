@@ -18,6 +18,7 @@ VALUES = [
     ("INT", "greatest(@n, 9)", "10"),
     ("INT", "CASE WHEN @n > 9 THEN 1 ELSE @x * 2 END", "1"),
     ("INT", "@j::a::b", "2"),
+    ("INT", "if(replace(@x, 'abc', 'true'), 1, 0)", "1"),
     ("INT", "year(@d)", "2024"),
     ("BIGINT", "@big", "9007199254740993"),
     ("BIGINT", "@big + 2", "9007199254740995"),

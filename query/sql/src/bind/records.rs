@@ -55,6 +55,20 @@ impl Binder<'_> {
         if self.is_record_text(&value) { cast_later(plain_text(value), ty) } else { value }
     }
 
+    /// Such text as a condition: a boolean, or a number that is true unless it is 0.
+    pub(super) fn record_condition(&self, value: Expr) -> Result<Expr, SqlError> {
+        if !self.is_record_text(&value) {
+            return Ok(value);
+        }
+        let text = plain_text(value);
+        let is_nonzero = self.compared(BinaryOp::NotEq, cast_later(text.clone(), DataType::Float64), super::integer(0))?;
+        Ok(Expr::Function {
+            function: Function::COALESCE,
+            args: vec![cast_as(text, DataType::Bool, true)?, is_nonzero],
+            ty: DataType::Bool,
+        })
+    }
+
     /// The type in which text is added or negated: exact if the assigned column is.
     pub(super) fn record_number_type(&self) -> DataType {
         if self.record.as_ref().and_then(|record| scale(record.target?)).is_some() { EXACT } else { DataType::Float64 }

@@ -13,7 +13,7 @@ use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, ScanColumn, n
 use super::{broken, defaults, missing_column, on_conflict, position, quoted};
 use crate::bind::records::Record;
 use crate::bind::scope::{Clause, Scope, Visible};
-use crate::bind::{Binder, Relation, column, project, template};
+use crate::bind::{Binder, Relation, aggregates, column, project, template};
 use crate::parse::change::set_targets;
 use crate::statement::pipeline::{FieldMapping, FieldTarget};
 use crate::{Catalog, PipelineDefinition, SessionNames, SqlError, TableColumn, TableInfo, Variable, token, walk};
@@ -183,7 +183,7 @@ impl PipelineBinder<'_> {
 
     /// Adds the value of a column, or else a condition, and returns its slot.
     fn value(&mut self, written: &Ast, target: Option<usize>) -> Result<usize, SqlError> {
-        broken(walk::visit(written, &mut NoSubqueries))?;
+        broken(walk::visit(written, &mut OneRecord))?;
         let catalog = self.catalog.clone();
         let mut binder = Binder::new(&catalog, self.definition.dialect);
         let ty = target.map(|at| self.table.columns[at].ty);
@@ -277,10 +277,20 @@ fn assignments(tokens: &[TokenWithSpan]) -> Result<Vec<Assignment>, SqlError> {
     token::expect_end(&parser).map(|()| assignments)
 }
 
-struct NoSubqueries;
+/// Refuses expressions that read other rows.
+struct OneRecord;
 
-impl Visitor for NoSubqueries {
+impl Visitor for OneRecord {
     type Break = SqlError;
+
+    fn pre_visit_expr(&mut self, expr: &Ast) -> ControlFlow<SqlError> {
+        match expr {
+            Ast::Function(call) if call.over.is_some() || aggregates::named(&call.name.to_string().to_lowercase()).is_some() => {
+                ControlFlow::Break(SqlError::unsupported("an aggregate or window function in a pipeline"))
+            }
+            _ => ControlFlow::Continue(()),
+        }
+    }
 
     fn pre_visit_query(&mut self, _query: &Select) -> ControlFlow<SqlError> {
         ControlFlow::Break(SqlError::unsupported("a subquery in a pipeline"))

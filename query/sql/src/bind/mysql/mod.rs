@@ -30,7 +30,7 @@ impl Binder<'_> {
     /// A value as a condition. In MySQL a number is true unless it is 0.
     pub(super) fn truth(&self, value: Expr) -> Result<Expr, SqlError> {
         let value = self.time_as_number(value)?;
-        let value = self.record_text_as(numbered::as_number(value), DataType::Bool);
+        let value = self.record_condition(numbered::as_number(value))?;
         let value = if value.data_type() == DataType::Bool { value } else { self.as_member(value)? };
         if !self.dialect.is_mysql() || matches!(value.data_type(), DataType::Bool | DataType::Null) {
             return as_condition(value);
