@@ -125,12 +125,15 @@ impl<'a> Framing<'a> {
         }
         let depth = indent(&self.text[memrchr(b'\n', &self.text[..start]).map_or(0, |at| at + 1)..]);
         let is_open = matches!(rest[0], b'{' | b'[');
+        // `unindented` counts the open brackets of a record that is pretty-printed without indentation.
         let (mut end, mut unindented) = (line_end(0)?, 0usize);
         while is_open && end < rest.len() {
             let (from, to) = (end + 1, line_end(end + 1)?);
             let (own, line) = (indent(&rest[from..to]), rest[from..to].trim_ascii());
             match line.first() {
                 Some(_) if own > depth => {}
+                // A pretty-printer would have put the key on a line of its own.
+                Some(_) if line.starts_with(b"{\"") => break,
                 Some(b'}' | b']') if unindented > 0 => unindented -= 1,
                 Some(close) if *close == rest[0] + 2 => return Some(from + own + 1),
                 Some(first) if *first == b'"' || unindented > 0 => unindented += usize::from(matches!(line, [.., b'{' | b'['])),

@@ -2,10 +2,11 @@
 
 mod framing;
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 
 use arrow::datatypes::DataType as Arrow;
-use memchr::memrchr_iter;
+use memchr::{memchr, memrchr_iter};
 use stoa_files::decode::{Encoding, Field, Kind, Records, UTF_8, compact};
 use stoa_json::{Kind as JsonKind, Value};
 
@@ -40,14 +41,16 @@ impl PathNode {
     }
 
     /// Finds the values of the fields at and below this node. Of repeated keys, the last one counts.
-    fn extract<'a>(&self, value: Value<'a>, ignores_case: bool, found: &mut [Option<Value<'a>>]) {
+    fn extract<'a>(&self, value: Value<'a>, ignores_case: bool, has_escapes: bool, found: &mut [Option<Value<'a>>]) {
         self.fields.iter().for_each(|field| found[*field] = Some(value));
         if self.members.is_empty() {
             return;
         }
         let mut expected = 0;
         for (key, value) in value.members() {
-            let key = key.string().unwrap_or_default();
+            let quoted = key.text();
+            let raw = &quoted[1..quoted.len() - 1];
+            let key = if has_escapes { stoa_json::unescaped(raw) } else { Cow::Borrowed(raw) };
             // Members usually have the order of the fields.
             if self.members.get(expected).is_none_or(|(name, _)| *name != key) {
                 let folded =
@@ -60,7 +63,7 @@ impl PathNode {
                 }
                 expected = *at;
             }
-            self.members[expected].1.extract(value, ignores_case, found);
+            self.members[expected].1.extract(value, ignores_case, has_escapes, found);
             expected += 1;
         }
     }
@@ -91,9 +94,10 @@ impl Json {
         found: &mut [Option<Value<'a>>],
         chunk: &mut Chunk,
     ) -> Result<(), Refusal> {
+        let has_escapes = memchr(b'\\', record.as_bytes()).is_some();
         let record = Value::of(record);
         found.fill(None);
-        self.paths.extract(record, fields.implicit, found);
+        self.paths.extract(record, fields.implicit, has_escapes, found);
         if fields.implicit && record.kind() != JsonKind::Object {
             return Err((None, "the record is not a JSON object".into()));
         }
@@ -103,7 +107,7 @@ impl Json {
         for (target, value) in fields.targets.iter().zip(&*found) {
             let refusal = |reason| (Some(target.column.name.clone()), reason);
             match value {
-                Some(value) => push_cell(target, *value, &mut chunk.records).map_err(refusal)?,
+                Some(value) => push_cell(target, *value, has_escapes, &mut chunk.records).map_err(refusal)?,
                 None if target.is_required() => return Err(refusal(target.missing())),
                 None => chunk.records.pad(1),
             }
@@ -118,7 +122,7 @@ impl Json {
 }
 
 /// Adds a value of the record that will be appended to `out.raw` next.
-fn push_cell(target: &Target, value: Value<'_>, out: &mut Records) -> Result<(), String> {
+fn push_cell(target: &Target, value: Value<'_>, has_escapes: bool, out: &mut Records) -> Result<(), String> {
     let (text, mut range, start) = (value.text(), value.range(), out.unescaped.len());
     let mut kind = Kind::Plain;
     match value.kind() {
@@ -127,7 +131,7 @@ fn push_cell(target: &Target, value: Value<'_>, out: &mut Records) -> Result<(),
             out.unescaped.push(if text == "true" { b'1' } else { b'0' });
         }
         JsonKind::String if target.ty.is_json() => {}
-        JsonKind::String if text.contains('\\') => {
+        JsonKind::String if has_escapes && text.contains('\\') => {
             let text: String = serde_json::from_str(text).map_err(|_| "invalid JSON: unpaired surrogate in a string")?;
             out.unescaped.extend_from_slice(text.as_bytes());
         }
