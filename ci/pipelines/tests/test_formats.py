@@ -1,0 +1,229 @@
+"""CSV, JSON and Parquet against COPY and against the values that Python's libraries wrote."""
+
+import csv
+import gzip
+import io
+import itertools
+import json
+import os
+import random
+import uuid
+from datetime import UTC, date, datetime
+from decimal import Decimal
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pymysql
+import pytest
+from brokers import MockCluster
+from harness import Stoa
+
+NUMBERS = itertools.count()
+PAIR = "id INT, s TEXT"
+
+
+@pytest.fixture(scope="module")
+def kafka():
+    with MockCluster() as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def stoa(tmp_path_factory, kafka):
+    stoa = Stoa(tmp_path_factory.mktemp("formats") / "stoa", kafka.allowed)
+    try:
+        stoa.start_node("serve")
+        yield stoa
+    finally:
+        stoa.close()
+    assert "panicked" not in stoa.logs()
+
+
+class Load:
+    """A new table that a pipeline has filled from some files, or from `source`."""
+
+    def __init__(self, stoa, columns, clauses, *files, skip="SKIP ALL ERRORS", source=None):
+        self.stoa, self.columns, self.name = stoa, columns, f"t{next(NUMBERS)}"
+        self.folder = stoa.files / self.name
+        self.folder.mkdir()
+        for number, content in enumerate(files):
+            (self.folder / str(number)).write_bytes(content.encode() if isinstance(content, str) else content)
+            os.utime(self.folder / str(number), (1e9, 1e9))
+        source = source or f"FS '{self.folder}/*'"
+        self.rows = self.run(
+            f"CREATE TABLE {self.name} ({columns})",
+            f"CREATE PIPELINE {self.name} AS LOAD DATA {source} {skip} INTO TABLE {self.name} {clauses}",
+            f"START PIPELINE {self.name} FOREGROUND",
+            f"SELECT * FROM {self.name} ORDER BY 1",
+        )
+
+    def run(self, *statements):
+        with self.stoa.server.connect("stoa") as connection, connection.cursor() as cursor:
+            for statement in ("SET native_types = ON", "SET time_zone = '+02:00'", *statements):
+                cursor.execute(statement)
+            return list(cursor.fetchall())
+
+    def errors(self, columns="load_data_line_number, column_name, record"):
+        return self.run(f"SELECT {columns} FROM information_schema.pipelines_errors WHERE pipeline_name = '{self.name}' ORDER BY 1")
+
+    def copied(self):
+        copy = f"{self.name}_copy"
+        return self.run(f"CREATE TABLE {copy} ({self.columns})", f"COPY {copy} FROM '{self.folder}/0'", f"SELECT * FROM {copy} ORDER BY 1")
+
+
+def as_csv(rows, **options):
+    out = io.StringIO()
+    csv.writer(out, **options).writerows(rows)
+    return out.getvalue()
+
+
+def as_parquet(table, **options):
+    out = io.BytesIO()
+    pq.write_table(table, out, **options)
+    return out.getvalue()
+
+
+def awkward_rows(count, length):
+    rng = random.Random(1)
+    return [(n, "x" + "".join(rng.choices(["a", "é", "🎈", ",", '"', "\n", "\r\n", "\\", "{", " "], k=length))) for n in range(count)]
+
+
+@pytest.mark.parametrize("form", ["CSV", "JSON", "PARQUET"])
+def test_values_equal_those_of_copy(stoa, form):
+    columns = "id BIGINT, d DECIMAL(38, 9), f DOUBLE, b BOOLEAN, day DATE, t DATETIME(6), z TIMESTAMPTZ, l TIMESTAMPTZ, u UUID, "
+    columns += "i INTERVAL, j JSON, a INT[], r STRUCT(x INT, y TEXT), s TEXT"
+    time = datetime(2024, 2, 29, 23, 59, 58, 123456)
+    row = {"id": 2**63 - 1, "d": Decimal("12345678901234567890123.123456789"), "f": 1e-7, "b": True, "day": date(1969, 12, 31), "t": time}
+    row |= {"z": time.replace(tzinfo=UTC), "l": time, "u": str(uuid.UUID(int=2**127 + 10)).upper(), "i": "3 days"}
+    row |= {"j": {"k": [1, 2]}, "a": [1, None], "r": {"x": 1, "y": "é"}, "s": 'a"\\\n'}
+    rows = [row, dict.fromkeys(row) | {"id": 1}]
+    content = {
+        "CSV": as_csv([list(row), *([json.dumps(v) if isinstance(v, dict | list) else v for v in r.values()] for r in rows)]),
+        "JSON": json.dumps(rows, default=str).replace(f'"{row["d"]}"', str(row["d"])),
+        "PARQUET": as_parquet(pa.Table.from_pylist(rows)),
+    }
+    load = Load(stoa, columns, f"FORMAT {form}", content[form], skip="")
+    assert load.rows == load.copied()
+    assert load.rows[1][:6] == tuple(row.values())[:6]
+
+
+@pytest.mark.parametrize("form", ["csv", "lines", "array", "pretty"])
+def test_files_of_several_blocks(stoa, form):
+    rows = awkward_rows(2500, 600 if form == "csv" else 300)
+    written = [*rows[:2400], ("bad", "x"), *rows[2400:]]
+    objects = [{"id": n, "s": s} for n, s in written]
+    texts = {"csv": as_csv(written), "lines": "\n".join(map(json.dumps, objects)), "array": json.dumps(objects)}
+    texts["pretty"] = json.dumps(objects, indent=2)
+    load = Load(stoa, PAIR, "" if form == "csv" else "FORMAT JSON", texts[form])
+    assert load.rows == rows
+    [(line, column, record)] = load.errors()
+    assert b"bad" in record
+    assert (line, column) == (texts[form].split(record.decode())[0].count("\n") + 1, "id")
+
+
+@pytest.mark.parametrize("form", ["CSV", "JSON"])
+def test_encodings_and_compression(stoa, form):
+    rows = awkward_rows(5, 20)
+    text = as_csv(rows) if form == "CSV" else "\r\n".join(json.dumps({"id": n, "s": s}, ensure_ascii=False) for n, s in rows)
+    good = [text.encode("utf-8-sig"), text.encode("utf-16"), gzip.compress(text.encode()), pa.compress(text.encode(), "zstd", asbytes=True)]
+    bad = [good[2][:-20], as_parquet(pa.table({"id": [1]}))]
+    load = Load(stoa, PAIR, f"FORMAT {form}", *bad, *good, b"", b"\n", gzip.compress(b""))
+    assert load.rows == sorted(rows * len(good))
+    assert load.errors("file_name, load_data_line_number") == [(f"{load.folder}/{n}", None) for n in range(len(bad))]
+
+
+@pytest.mark.parametrize(
+    ("clauses", "content", "values"),
+    [
+        ("", '1\ta,b\n2,"c\td"\n3\t\\N\n4\t\n5,\n\n6\t"e"\\n\n', ["a,b", "c\td", None, "", None, '"e"\n']),
+        ("", "S,id\na,1\n", ["a"]),
+        ("(id, s)", "id\ts\n1\ta\n", ["a"]),
+        ("FIELDS TERMINATED BY ','", '1,a\\,b\r\n2,"c"\n3,\n4,NULL', ["a,b", '"c"', "", "NULL"]),
+        ("FIELDS TERMINATED BY ';' ENCLOSED BY '\"' IGNORE 2 LINES", 'a"\n\n1;"a\\""""\n2;NULL\n3;"NULL"', ['a""', None, "NULL"]),
+        ("FIELDS TERMINATED BY ',' ENCLOSED BY '\"' ESCAPED BY ''", '1,"C:\\"\n2,\\n', ["C:\\", "\\n"]),
+        ("FIELDS TERMINATED BY '|' LINES TERMINATED BY '|\\n'", "1|a|\n2||\n", ["a", ""]),
+        ("FIELDS TERMINATED BY '||' ENCLOSED BY '\"' LINES TERMINATED BY ';'", '1||a|\nb;2||";||""";3||\\N;\n', ["a|\nb", ';||"', None]),
+        ("FIELDS TERMINATED BY ',' LINES STARTING BY '>>'", "x>>1,a\r\nnoise\n>>2,b", ["a", "b"]),
+        ("NULL DEFINED BY 'NA'", '1,NA\n2,"NA"\n3,', [None, "NA", ""]),
+        ("NULL DEFINED BY 'NA' OPTIONALLY ENCLOSED", '1,"NA"', [None]),
+        ("TRAILING NULLCOLS", "1\n2,b", [None, "b"]),
+        ("CHARACTER SET latin1", b"1,caf\xe9", ["café"]),
+        ("(id, @, @s) SET s = upper(@s)", b"1,\xff,a", ["A"]),
+    ],
+)
+def test_csv_clauses(stoa, clauses, content, values):
+    assert Load(stoa, PAIR, clauses, content, skip="").rows == list(enumerate(values, 1))
+
+
+def test_a_line_that_could_be_data_is_no_header(stoa):
+    assert Load(stoa, "a TEXT, b TEXT", "", "a,b\n#c,d\n").rows == [("#c", "d"), ("a", "b")]
+
+
+BAD = {
+    "FORMAT CSV": [(b"1", None), (b"1,a,b", None), (b'1,"a"b', None), (b"1,\xff", "s"), (b"3000000000,a", "id"), (b"N/A,a", "id"), (b'1,"a', None)],
+    "FORMAT JSON (id <- id, s <- s)": [
+        *((text, None) for text in [b'{"id":1,"s":', b'{"id":1,"s":"a', b'{"id":1,"s":[', b"12 ab", b'{"id":1,"s":"\xff"}', b'{"id":1,"s":1}x']),
+        *((text, "id") for text in [b'{"id":1e10,"s":1}', b'{"id":1.5,"s":1}', b"[1]"]),
+        *((text, "s") for text in [b'{"id":1}', b'{"id":1,"s":"\\ud800"}']),
+    ],
+}
+
+
+@pytest.mark.parametrize("clauses", BAD)
+def test_each_bad_record_is_rejected_alone(stoa, kafka, clauses):
+    good, bad = b"%d,a" if "CSV" in clauses else b'{"id":%d,"s":"a"}', BAD[clauses]
+    records = [record for n, (text, _) in enumerate(bad) for record in (text, good % n)]
+    rows = [(n, "a") for n in range(len(bad))]
+    load = Load(stoa, PAIR, clauses, b"\n".join(records))
+    assert (load.rows, load.errors()) == (rows, [(2 * n + 1, column, text) for n, (text, column) in enumerate(bad)])
+    topic = kafka.new_topic()
+    kafka.produce(topic, [*records, b"", b"\n".join([good % 98, good % 99])])
+    load = Load(stoa, PAIR, clauses, source=f"KAFKA '{kafka.address}/{topic}'")
+    assert load.rows == [*rows, (98, "a"), (99, "a")]
+    assert load.errors("source_offset, column_name, record") == [(2 * n, column, text) for n, (text, column) in enumerate(bad)]
+
+
+def test_the_first_bad_record_stops_the_pipeline(stoa):
+    with pytest.raises(pymysql.Error, match="line 2, column 'id': 'x' is not a valid INT"):
+        Load(stoa, PAIR, "", "1,a\nx,b\n3\n", skip="")
+
+
+def test_a_damaged_element_does_not_cost_its_array(stoa):
+    objects = [{"id": n, "o": [{"id": 9}]} for n in (1, 2, 3)]
+    files = [json.dumps(objects, indent=indent).replace("2", "?") for indent in (None, 0, 2)]
+    load = Load(stoa, "id INT", "FORMAT JSON", *files, '[{"id":4},', '{\n"o": {\n{"id":5}')
+    assert (load.rows, len(load.errors())) == ([(1,)] * 3 + [(3,)] * 3 + [(4,), (5,)], 5)
+
+
+@pytest.mark.parametrize("form", ["JSON", "PARQUET"])
+def test_paths_defaults_and_variables(stoa, form):
+    rows = [
+        {"id": 1, "o": {"a b": {"c": 5}}, "m": {"k": "v"}, "flag": True},
+        {"id": 2, "o": None, "m": {"k": None}, "flag": False},
+        {"id": 3, "o": None, "m": {}, "flag": False},
+        {"id": 4, "o": {"a b": {"c": 300}}, "m": {"k": "v"}, "flag": False},
+        {"id": 5, "o": {"a b": {"c": 300}}, "m": {"k": "v"}, "flag": False},
+    ]
+    schema = pa.Table.from_pylist(rows).schema.set(2, pa.field("m", pa.map_(pa.string(), pa.string())))
+    content = json.dumps(rows, indent=1) if form == "JSON" else as_parquet(pa.Table.from_pylist(rows, schema), row_group_size=2)
+    fields = "(id <- id, c <- o::`a b`::c DEFAULT -1, k <- m::k, @f <- flag, n <- nothing DEFAULT 'n', doc <- %) SET f = @f WHERE id < 5"
+    load = Load(stoa, "id INT, c TINYINT, k TEXT, f TEXT, n TEXT, doc JSON", f"FORMAT {form} {fields}", content)
+    assert [row[:5] for row in load.rows] == [(1, 5, "v", "1", "n"), (2, -1, None, "0", "n")]
+    assert json.loads(load.rows[0][5]) == rows[0]
+    assert [(column, json.loads(record)["id"]) for _, column, record in load.errors()] == [("k", 3), ("c", 4)]
+
+
+@pytest.mark.parametrize("form", ["CSV", "JSON", "PARQUET"])
+def test_absent_columns_take_their_defaults(stoa, form):
+    content = {"CSV": "ID\n1", "JSON": '{"ID":1,"x":2}', "PARQUET": as_parquet(pa.table({"x": [2], "ID": [1]}))}[form]
+    columns = "id INT, s TEXT DEFAULT 'd', n INT, t DATETIME NOT NULL DEFAULT CURRENT_TIMESTAMP"
+    assert [row[:3] for row in Load(stoa, columns, f"FORMAT {form}", content, skip="").rows] == [(1, "d", None)]
+
+
+def test_bad_parquet_rows_and_files(stoa):
+    table = pa.table({"id": pa.array(["1", "x", "3", "4"]).dictionary_encode(), "s": [b"a", b"b", b"\xff", None]})
+    content = as_parquet(table, row_group_size=2)
+    load = Load(stoa, PAIR, "FORMAT PARQUET (id <- id, s <- s)", content, content[:-9], as_parquet(table.select(["id"])), as_parquet(table[:0]))
+    assert load.rows == [(1, "a"), (4, None)]
+    errors = load.errors("right(file_name, 1), load_data_line_number, column_name")
+    assert sorted(errors) == [("0", 2, "id"), ("0", 3, "s"), ("1", None, None), ("2", None, "s")]
