@@ -81,10 +81,9 @@ def test_the_target_changes_while_the_pipeline_runs(stoa, kafka):
         stoa.sql(f"ALTER TABLE {pipeline.name} ADD COLUMN n INT DEFAULT 7")
         kafka.produce(topic, ["2"])
         eventually(pipeline.rows, [(1, 7), (2, 7)])
-        stoa.sql(f"DROP TABLE {pipeline.name}")
+        assert "DROP PIPELINE" in stoa.error(f"DROP TABLE {pipeline.name}")
         kafka.produce(topic, ["3"])
-        pipeline.wait_for_error(pipeline.name, "Error")
-        assert pipeline.cursors() == [2]
+        eventually(pipeline.ids, [1, 2, 3])
 
 
 def test_a_missing_topic_is_not_created(stoa, kafka):
