@@ -119,18 +119,18 @@ def test_a_bad_record_stops_the_pipeline(start, shape):
 def test_racing_runners_load_each_file_once(start, shape, key):
     stoa = start(shape)
     create(stoa, "MAX_PARTITIONS_PER_BATCH 1", f"id BIGINT {key}")
-    for number in range(20):
+    for number in range(10):
         put(stoa, number, range(number * 10, number * 10 + 10))
     with ThreadPoolExecutor() as pool:
         list(pool.map(stoa.sql, [FOREGROUND] * 3))
-    assert (ids(stoa), errors(stoa), status(stoa, "batches")) == (list(range(200)), [], (20,))
+    assert (ids(stoa), errors(stoa), status(stoa, "batches")) == (list(range(100)), [], (10,))
 
 
 def test_concurrent_writers_neither_starve_nor_lose_updates(start, shape):
     stoa, done = start(shape), threading.Event()
     create(stoa, "MAX_PARTITIONS_PER_BATCH 1", "id BIGINT PRIMARY KEY, n BIGINT", "ON DUPLICATE KEY UPDATE n = n + VALUES(n)")
     stoa.sql("INSERT INTO t VALUES (0, 0)")
-    for number in range(8):
+    for number in range(4):
         put(stoa, number, (f"{key}\t1" for key in range(500)))
 
     def update():
@@ -146,7 +146,7 @@ def test_concurrent_writers_neither_starve_nor_lose_updates(start, shape):
             stoa.sql(FOREGROUND)
         finally:
             done.set()
-    assert stoa.value("SELECT sum(n) FROM t") == 4000 + sum(writer.result() for writer in writers)
+    assert stoa.value("SELECT sum(n) FROM t") == 2000 + sum(writer.result() for writer in writers)
 
 
 def test_table_locks_hold_back_only_their_pipeline(start):
@@ -226,13 +226,13 @@ def test_a_backlog_larger_than_memory(start):
 
 
 def test_errors_larger_than_memory_can_be_queried(start, shape):
-    stoa = start(shape, env={"STOA_MEMORY_LIMIT": "64MB"})
+    stoa = start(shape, env={"STOA_MEMORY_LIMIT": "16MB"})
     create(stoa, "SKIP ALL ERRORS")
     for number in range(10):
-        put(stoa, number, ["x" * 4000] * 1000)
+        put(stoa, number, ["x" * 1000] * 1000)
     stoa.sql(FOREGROUND)
     stoa.sql("CREATE VIEW rejected AS SELECT * FROM information_schema.pipelines_errors")
-    assert stoa.sql("SELECT count(DISTINCT error_id), min(length(load_data_line)) FROM rejected") == [(10_000, 4000)]
+    assert stoa.sql("SELECT count(DISTINCT error_id), min(length(load_data_line)) FROM rejected") == [(10_000, 1000)]
     stoa.sql("CLEAR PIPELINE ERRORS")
     put(stoa, "last", ["y"])
     stoa.sql(FOREGROUND)

@@ -147,6 +147,10 @@ impl Runner {
             self.validated = None;
             self.planner.files.invalidate();
             self.conflicts = self.conflicts.saturating_add(error.is_conflict().into());
+            // Other writers must not wait for attempts that are likely to fail anyway.
+            if matches!(Fault::of(error), Fault::Source | Fault::Memory) {
+                self.conflicts = 0;
+            }
             if Fault::of(error) == Fault::Memory {
                 self.halvings = (self.halvings + 2).min(Limits::MAX_HALVINGS);
             }
