@@ -6,10 +6,13 @@ from contextlib import contextmanager
 
 from harness import eventually
 
+# Files between two steps of a test, so that a slow machine does not build up a backlog.
+BURST = 10
+
 
 class Feed:
     def __init__(self, stoa):
-        self.stoa, self.rows, self.files = stoa, 0, 0
+        self.stoa, self.rows, self.files, self.limit = stoa, 0, 0, BURST
         self.source = f"AS LOAD DATA FS '{stoa.files}/*.tsv' BATCH_INTERVAL 20"
         # No key, so that duplicates would show.
         stoa.sql("CREATE TABLE t (a INT, b INT, SHARD KEY (a))")
@@ -48,7 +51,8 @@ class Feed:
 
         def run():
             while not done.wait(0.03):
-                self.add()
+                if self.files < self.limit:
+                    self.add()
 
         thread = threading.Thread(target=run)
         thread.start()
@@ -61,4 +65,6 @@ class Feed:
     def advance(self):
         """Waits for another batch."""
         before = self.count()
+        self.limit = self.files + BURST
         eventually(lambda: self.count() > before)
+        self.limit = self.files + BURST

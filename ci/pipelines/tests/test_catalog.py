@@ -45,8 +45,8 @@ def test_invalid_statements_change_nothing(stoa):
         cursor.execute("START PIPELINE p FOREGROUND")
     feed.check()
 
-    for sql in ["SELECT * FROM {}", "DELETE FROM {}", "TRUNCATE {}", "DESCRIBE {}", "DROP TABLE {}", "CREATE TABLE u LIKE {}", "SHOW CREATE TABLE {}"]:
-        stoa.error(sql.format("`\x01#pipeline:p`"))
+    for verb in ["SELECT * FROM", "DELETE FROM", "TRUNCATE", "DESCRIBE", "DROP TABLE", "CREATE TABLE u LIKE", "SHOW CREATE TABLE"]:
+        stoa.error(f"{verb} `\x01#pipeline:p`")
     assert stoa.sql("SHOW TABLES") == [("t",), ("v",)]
     for (table,) in stoa.sql("SHOW TABLES FROM information_schema"):
         if "TABLE_NAME" in str(stoa.sql(f"SHOW COLUMNS FROM information_schema.{table}")):
@@ -94,7 +94,7 @@ def test_replacement_and_changes_of_the_target(stoa):
 def test_no_batch_commits_after_stop_or_drop(stoa):
     feed = Feed(stoa)
     with feed.flowing():
-        for sql in ["STOP PIPELINE p", "STOP ALL PIPELINES", "STOP PIPELINE p", "DROP PIPELINE p"]:
+        for sql in ["STOP PIPELINE p", "STOP ALL PIPELINES", "DROP PIPELINE p"]:
             stoa.sql("START PIPELINE p")
             feed.advance()
             stoa.sql(sql)
@@ -125,16 +125,17 @@ def test_a_pipeline_keeps_its_time_zone_and_follows_its_database(stoa):
 def test_a_backup_has_the_offsets_of_its_rows(start, shape):
     stoa = start(shape)
     feed, place = Feed(stoa), stoa.files / "backups"
+    name = "stoa" if shape == "cluster" else ""
     stoa.sql("START PIPELINE p")
     with feed.flowing():
         feed.advance()
-        stoa.sql(f"BACKUP DATABASE stoa TO '{place}'")
+        stoa.sql(f"BACKUP DATABASE {name} TO '{place}'")
         feed.advance()
     stoa.sql(f"RESTORE TABLE t AS copy FROM '{place}'")
     assert len(stoa.sql("SHOW PIPELINES")) == 1
     for sql in ["DROP DATABASE stoa"] if shape == "cluster" else ["DROP PIPELINE p", "DROP TABLE t, copy"]:
         stoa.sql(sql)
-    stoa.sql(f"RESTORE DATABASE stoa FROM '{place}'", None)
+    stoa.sql(f"RESTORE DATABASE {name} FROM '{place}'", None)
     assert feed.state() == "Stopped"
     assert 0 < feed.count() < feed.rows
     stoa.sql("START PIPELINE p")

@@ -66,7 +66,7 @@ def test_other_users_cannot_see_or_redirect_credentials(start):
         stoa.sql = add_user(stoa, "root")
         for table in ["t", "unrelated"]:
             stoa.sql(f"CREATE TABLE {table} (a INT)")
-        source = f"""KAFKA '{kafka.address}/{kafka.new_topic(1)}' CREDENTIALS '{{"sasl.password": "hunter2"}}'"""
+        source = f"""KAFKA '{kafka.address}/{kafka.new_topic(1)}' CREDENTIALS '{{"schema.registry.password": "hunter2"}}'"""
         stoa.sql(f"CREATE PIPELINE p AS LOAD DATA {source} INTO TABLE t")
         bob = add_user(stoa, "bob", "SELECT ON stoa.unrelated")
         assert bob("SHOW PIPELINES") == []

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use stoa_columnstore::{Computed, PipelineDef, PipelineState, SchemaChange, TableDef};
-use stoa_error::Cause;
 use stoa_ingest::{Properties, SourceSpec};
 use stoa_plan::names::LocalName;
 use stoa_plan::pipeline::RecordFormat;
@@ -59,7 +58,7 @@ impl Pipeline {
 
     /// The error for an unknown name.
     pub(crate) fn missing(name: &str) -> Error {
-        Error::Known(Cause::NoTable, format!("pipeline '{name}' does not exist"))
+        Error::Invalid(format!("pipeline '{name}' does not exist"))
     }
 
     /// Its catalog entry.
@@ -87,7 +86,7 @@ impl Pipeline {
         let target = existing(store, &self.stored.target)?;
         let Some(lost) = self.stored.columns.iter().find(|name| target.ordinal(name).is_none()) else { return Ok(target) };
         let what = format!("column '{lost}' of table '{}' was dropped or renamed", target.name);
-        Err(Error::Known(Cause::NoColumn, format!("{what}: redefine pipeline '{}' with CREATE OR REPLACE PIPELINE", self.name)))
+        Err(Error::Invalid(format!("{what}: redefine pipeline '{}' with CREATE OR REPLACE PIPELINE", self.name)))
     }
 
     /// The columns that a statement without a field list loads.

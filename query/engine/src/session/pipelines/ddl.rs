@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use stoa_columnstore::{Definer, PipelineDef, PipelineState, TableDef};
-use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_ingest::source::Source;
 use stoa_plan::names::TableName;
@@ -30,7 +29,7 @@ pub(super) fn create(
     match &old {
         Some(old) if or_replace => old.check(store, PipelineAccess::Drop)?,
         Some(_) if if_not_exists => return Ok(format!("pipeline {name} already exists, skipping")),
-        Some(_) => return Err(Error::Known(Cause::TableExists, format!("pipeline '{name}' already exists"))),
+        Some(_) => return Err(Error::Invalid(format!("pipeline '{name}' already exists"))),
         None => {}
     }
     let target = Operation::Modify.target(store, TableName::decode(&definition.table).table)?;
