@@ -172,7 +172,13 @@ impl Binder<'_> {
             return Ok(value);
         }
         match function {
-            Function::Condition(_) => args = chosen_arguments(function, self.truths_beside(args, false)?)?,
+            Function::Condition(choice) => {
+                args = self.truths_beside(args, false)?;
+                if choice == ConditionFunction::NullIf && are_compared_by_key(&args) {
+                    return self.null_if(&args[0], &args[1]);
+                }
+                args = chosen_arguments(function, args)?;
+            }
             Function::Json(JsonFunction::ToJson) if args.len() == 1 && super::nested_operators::is_container(&args[0]) => {
                 let value = json::document(self.without_origin(args.swap_remove(0)))?;
                 let stays_array =
@@ -322,6 +328,13 @@ fn whole(arg: Expr) -> Expr {
 
 fn constant(expr: &Expr) -> Option<Value> {
     if let Expr::Literal(literal) = expr { Some(literal.value.clone()) } else { None }
+}
+
+/// Whether these are an integer and a text that is not constant, which [`common_type::comparable`] replaces with binary keys.
+fn are_compared_by_key(args: &[Expr]) -> bool {
+    args.len() == 2
+        && args.iter().any(|arg| arg.data_type().is_integer())
+        && args.iter().any(|arg| is_text(arg.data_type()) && constant_text(arg).is_none())
 }
 
 /// Arguments of which one is the result. A text that is no number makes texts of all.

@@ -1,7 +1,7 @@
 //! CASE.
 
 use sqlparser::ast::{CaseWhen, Expr as Ast};
-use stoa_plan::{BinaryOp, Expr, Literal, Value};
+use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::literals::cast_later;
 use super::{Binder, common_type, null, placed};
@@ -30,6 +30,12 @@ impl Binder<'_> {
         let results = self.times_chosen(results)?;
         chosen(conditions, self.strings_beside(self.truths_beside(results, false)?)?)
     }
+
+    /// NULLIF as a CASE, for operands that are converted to be compared. The result is the unconverted `value`.
+    pub(super) fn null_if(&mut self, value: &Expr, other: &Expr) -> Result<Expr, SqlError> {
+        let equal = self.compared(BinaryOp::Eq, value.clone(), other.clone())?;
+        chosen(vec![equal], vec![null(DataType::Null), self.copied(value)?])
+    }
 }
 
 /// The result of the first condition that is true; there may be one more for none.
@@ -48,7 +54,7 @@ pub(super) fn chosen(conditions: Vec<Expr>, results: Vec<Expr>) -> Result<Expr, 
     Ok(case(branches, results.next(), ty))
 }
 
-fn case(branches: Vec<(Expr, Expr)>, otherwise: Option<Expr>, ty: stoa_plan::DataType) -> Expr {
+fn case(branches: Vec<(Expr, Expr)>, otherwise: Option<Expr>, ty: DataType) -> Expr {
     if branches.is_empty() {
         return otherwise.unwrap_or_else(|| null(ty));
     }

@@ -7,7 +7,7 @@ use stoa_plan::{BinaryOp, Collation, DataType, Expr};
 
 use super::expression::constant_text;
 use super::literals::{cast, folded, is_text, plain_text, string};
-use super::{Binder, cases, common_type, constructors, null, zones};
+use super::{Binder, common_type, constructors, zones};
 use crate::SqlError;
 
 /// The collation of an operation on values of these types, if any has one. A binary operand makes it compare bytes.
@@ -119,10 +119,7 @@ impl Binder<'_> {
         let (required, derived) = (common(args.iter().map(Expr::data_type)), derived(args));
         let mut plain: Vec<Expr> = args.iter().cloned().map(plain_text).collect();
         match (function, args) {
-            (Function::Condition(C::NullIf), [value, other]) if are_strings => {
-                let equal = self.compared(BinaryOp::Eq, value.clone(), other.clone())?;
-                return cases::chosen(vec![equal], vec![null(DataType::Null), self.copied(value)?]);
-            }
+            (Function::Condition(C::NullIf), [value, other]) if are_strings => return self.null_if(value, other),
             (Function::Condition(extreme @ (C::Greatest | C::Least)), _) if are_strings => {
                 // The type of a list keeps the collation of its elements in the plan.
                 let ty = required?.map_or(DataType::Utf8, |collation| DataType::Collated(collation.implicit()));
