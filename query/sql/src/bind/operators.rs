@@ -107,6 +107,7 @@ impl Binder<'_> {
     }
 
     fn integer_division(&self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
+        let left = self.record_text_as(left, self.record_number_type());
         let (left, right) = (self.numeric_operand(self.number(left)?)?, self.divisor(self.numeric_operand(right)?)?);
         let quotient = self.exact_whole_quotient(&left, &right).map_or_else(|| whole_quotient(left, right), Ok)?;
         Ok(self.without_origin(quotient))

@@ -12,7 +12,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, UnaryOp};
 use super::calls::{plain_arguments, refuse_clauses};
 use super::cases::chosen;
 use super::literals::{cast_as, cast_later, plain_text};
-use super::{Binder, null, numbered};
+use super::{Binder, numbered};
 use crate::SqlError;
 
 const EXACT_SCALE: i8 = 18;
@@ -40,6 +40,19 @@ impl Record {
 
 fn scale(ty: DataType) -> Option<i8> {
     if let DataType::Decimal { scale, .. } = ty { Some(scale) } else { ty.is_integer().then_some(0) }
+}
+
+/// Makes exact intermediate results reach DOUBLE through their digits. The direct cast rounds twice, and turns 2437 into 2436.9999999999995.
+pub(super) fn round_once(value: &mut Expr) {
+    let mut pending = vec![value];
+    while let Some(value) = pending.pop() {
+        if let Expr::Cast { input, ty: DataType::Float64, .. } = &mut *value
+            && scale(input.data_type()) >= Some(EXACT_SCALE)
+        {
+            **input = Expr::Cast { input: input.clone(), ty: DataType::Utf8, safe: false };
+        }
+        pending.extend(value.children_mut());
+    }
 }
 
 impl Binder<'_> {
@@ -101,6 +114,7 @@ impl Binder<'_> {
 
     /// Converts the arguments of functions that accept both text and numbers. Returns the call if that takes more than casts.
     pub(super) fn record_call(&mut self, function: Function, args: &mut Vec<Expr>) -> Result<Option<Expr>, SqlError> {
+        use NumberFunction::{Abs, Ceil, Floor, Round, Truncate};
         use TimeFunction::{FromUnixtime, ToTimestamp, ToTimestampMicros, ToTimestampMillis, ToTimestampNanos};
         if !args.iter().any(|arg| self.is_record_text(arg)) {
             return Ok(None);
@@ -117,9 +131,10 @@ impl Binder<'_> {
                 return chosen(vec![is_no_number], times).map(Some);
             }
             (Function::Condition(ConditionFunction::NullIf), 2) if has_number => {
-                let value = self.copied(&args[0])?;
-                let is_equal = self.compared(BinaryOp::Eq, args[0].clone(), args[1].clone())?;
-                return chosen(vec![is_equal], vec![null(value.data_type()), value]).map(Some);
+                return self.null_if(&args[0], &args[1]).map(Some);
+            }
+            (Function::Number(Abs | Ceil | Floor | Round | Truncate), _) => {
+                args[0] = self.record_text_as(args[0].clone(), self.record_number_type());
             }
             // The result stays text, so `coalesce(@price, 0)` keeps its fraction.
             (Function::COALESCE, _) if has_number => {

@@ -148,7 +148,7 @@ impl Binder<'_> {
                 _ if takes_bits => self.bit_operand(value, M::Signed)?,
                 Takes::Integer => self.integer_operand(value, M::Saturated)?,
                 Takes::Number | Takes::Fraction | Takes::Double if is_text(value.data_type()) && !self.is_element(&value) => {
-                    cast(self.numeric_operand(value)?, DataType::Float64)?
+                    cast(self.numeric_operand(self.record_text_as(value, DataType::Float64))?, DataType::Float64)?
                 }
                 Takes::Number | Takes::Fraction | Takes::Double => json::as_number(self.number(value)?),
                 Takes::Text if is_binary(&value) && !has_binary_form(function) => cast(value, DataType::Utf8)?,
@@ -196,8 +196,7 @@ impl Binder<'_> {
             (C::NullIf, [value, other]) => {
                 let is_zero = matches!(other, Expr::Literal(Literal { value: Value::Int(0), .. }));
                 if is_string(value) || is_text_literal(other) || is_on && !is_zero && value.data_type() != other.data_type() {
-                    let equal = self.compared(BinaryOp::Eq, value.clone(), other.clone())?;
-                    return cases::chosen(vec![equal], vec![null(DataType::Null), self.copied(value)?]).map(Some);
+                    return self.null_if(value, other).map(Some);
                 }
             }
             _ if is_on || choice == C::Coalesce && args.iter().any(is_word) => {

@@ -94,7 +94,8 @@ impl Binder<'_> {
     pub(in crate::bind) fn assigned_integer(&self, value: Expr) -> Expr {
         const WHOLE: DataType = DataType::Decimal { precision: 38, scale: 0 };
         let is_string =
-            matches!(value, Expr::Column(_, DataType::Utf8 | DataType::Collated(_)) | Expr::Parameter(_, DataType::Utf8));
+            matches!(value, Expr::Column(_, DataType::Utf8 | DataType::Collated(_)) | Expr::Parameter(_, DataType::Utf8))
+                || self.is_record_text(&value);
         if self.dialect.is_mysql() && constant_text(&value).is_some_and(|text| text.contains(['.', 'e', 'E'])) {
             cast(value.clone(), WHOLE).unwrap_or(value)
         } else if self.dialect.is_mysql() && is_string && !self.is_element(&value) {
