@@ -69,6 +69,7 @@ mod on_disk;
 mod operations;
 mod parquet_files;
 mod parquet_pushdown;
+mod pipeline_files;
 mod pipes;
 mod place;
 mod ports;

@@ -4,10 +4,16 @@ use crate::{Error, Properties, Result, SourceSpec};
 
 /// Keys that belong to the Avro reader.
 const REGISTRY_PREFIX: &str = "schema.registry.";
+/// SingleStore's samples spell out its default, false.
+const DISABLE_GUNZIP: &str = "disable_gunzip";
 
-/// Refuses all keys but these.
+/// Refuses all keys but these and those of every file source.
 pub(super) fn check_keys(spec: &SourceSpec, config: &[&str], credentials: &[&str]) -> Result<()> {
-    for (clause, given, known) in [("CONFIG", &spec.config, config), ("CREDENTIALS", &spec.credentials, credentials)] {
+    if flag(&spec.config, DISABLE_GUNZIP)? {
+        return Err(Error::Invalid(format!("CONFIG key '{DISABLE_GUNZIP}' must be false: gzip files are always decompressed")));
+    }
+    let config = [config, &[DISABLE_GUNZIP]].concat();
+    for (clause, given, known) in [("CONFIG", &spec.config, config.as_slice()), ("CREDENTIALS", &spec.credentials, credentials)] {
         if let Some(key) = given.0.keys().find(|key| !known.contains(&key.as_str()) && !key.starts_with(REGISTRY_PREFIX)) {
             let valid = if known.is_empty() { String::new() } else { format!(": valid keys are {}", known.join(", ")) };
             return Err(Error::Invalid(format!(

@@ -35,9 +35,7 @@ pub(super) fn create(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Pipel
             || format.take(cursor)?
             || error_clause(cursor, &mut definition)?
             || row_clause(cursor, &mut definition, lines)?
-            // Both describe how every pipeline works: it loads in order and remembers all files.
-            || take_phrase(cursor, "DISABLE OUT_OF_ORDER OPTIMIZATION")
-            || take_phrase(cursor, "DISABLE OFFSETS METADATA GC");
+            || optimization_clause(cursor)?;
         if !is_known {
             return Err(cursor.error("expected a clause of CREATE PIPELINE"));
         }
@@ -70,6 +68,15 @@ fn source(cursor: &mut Cursor<'_>) -> Result<(SourceKind, String), SqlError> {
         check_address(&location)?;
     }
     Ok((kind, location))
+}
+
+/// A clause that permits or forbids an optimization, if one is next. Loading in order and remembering all files satisfies both forms.
+fn optimization_clause(cursor: &mut Cursor<'_>) -> Result<bool, SqlError> {
+    let is_next = cursor.take("ENABLE") || cursor.take("DISABLE");
+    if is_next && !take_phrase(cursor, "OUT_OF_ORDER OPTIMIZATION") && !take_phrase(cursor, "OFFSETS METADATA GC") {
+        return Err(cursor.error("expected OUT_OF_ORDER OPTIMIZATION or OFFSETS METADATA GC"));
+    }
+    Ok(is_next)
 }
 
 /// REPLACE, IGNORE or `SKIP ... ERRORS`, if one is next.

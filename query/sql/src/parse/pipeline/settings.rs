@@ -19,8 +19,6 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("RELOAD TRANSFORM", ""),
     ("MAX_RETRIES_PER_BATCH_PARTITION", ": network errors are always retried"),
     ("RETRY_OPTIONS", ": network errors are always retried"),
-    ("ENABLE OUT_OF_ORDER OPTIMIZATION", ": remove the clause to load records in order"),
-    ("ENABLE OFFSETS METADATA GC", ": use ALTER PIPELINE ... DROP ORPHAN FILES"),
     ("KAFKA KEY", ""),
     ("MAX_ERRORS", ""),
     ("ERRORS HANDLE", ""),
