@@ -30,8 +30,8 @@ class Server:
         return pymysql.connect(host=HOST, port=self.port, database=database, **{"user": "root", "autocommit": True, "read_timeout": 300, **options})
 
     def sql(self, text: str, database: str | None = None) -> list[tuple[Any, ...]]:
-        """Runs a statement in a new session."""
-        with self.connect(database) as connection, connection.cursor() as cursor:
+        """Runs a statement in a new session. With TLS enabled, PyMySQL would load all CA certificates each time."""
+        with self.connect(database, ssl_disabled=True) as connection, connection.cursor() as cursor:
             cursor.execute(text)
             return list(cursor.fetchall())
 
