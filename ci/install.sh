@@ -80,7 +80,7 @@ install_tests() {
 }
 
 install_pipelines() {
-    have_kafka_tools && { [ -x "$tools/seaweedfs/bin/weed" ] || conda_install "$tools/seaweedfs" seaweedfs=4.18; } &&
+    have_kafka_tools && have openssl openssl && { [ -x "$tools/seaweedfs/bin/weed" ] || conda_install "$tools/seaweedfs" seaweedfs=4.18; } &&
         pip_install "$tools/pipelines" pytest==9.2.0 PyMySQL==1.2.4 cryptography pyarrow boto3==1.45.11 'confluent-kafka[avro,schemaregistry]==2.16.2'
 }
 
