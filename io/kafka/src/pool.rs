@@ -10,10 +10,15 @@ use stoa_ingest::{Error, Result};
 use crate::native::Consumer;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Creating a consumer reads certificate files, which may hang.
+const CREATION_WAIT: Duration = Duration::from_millis(500);
 const SWEEP_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A thread runs [`sweep`] while this is not empty.
 static POOL: Mutex<Vec<Entry>> = Mutex::new(Vec::new());
+
+/// Lets the readers of a batch wait for one new consumer instead of each creating its own.
+static CREATING: Mutex<()> = Mutex::new(());
 
 struct Entry {
     consumer: Arc<Consumer>,
@@ -51,7 +56,10 @@ impl Lease {
         if let Some(entry) = POOL.lock().iter_mut().find(|entry| entry.serves(settings, partition)) {
             return Ok(lease(entry));
         }
-        // This reads certificate files, so other pipelines must not wait for it.
+        let _creating = CREATING.try_lock_for(CREATION_WAIT);
+        if let Some(entry) = POOL.lock().iter_mut().find(|entry| entry.serves(settings, partition)) {
+            return Ok(lease(entry));
+        }
         let consumer = Arc::new(Consumer::new(settings)?);
         let mut pool = POOL.lock();
         if pool.is_empty() {

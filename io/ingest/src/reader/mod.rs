@@ -21,6 +21,9 @@ use worker::{Message, Worker};
 
 /// Small slices mostly wait for the network, so this many are read at once even on fewer cores.
 const MIN_WINDOW: usize = 8;
+/// The window of a pipeline that keeps up with its topic. The partitions that are read at once share fetch requests.
+const SHORT_RANGE_WINDOW: usize = 32;
+const SHORT_RANGE_OFFSETS: i64 = 1024;
 /// A file counts as one slice for each part of this size, and gets as many threads.
 const BYTES_PER_THREAD: u64 = 1 << 20;
 
@@ -31,6 +34,7 @@ pub struct BatchReader {
     /// In slice order, with their shares of the window.
     running: VecDeque<(Worker, usize)>,
     threads: usize,
+    window: usize,
     progress: Vec<SliceProgress>,
     rejects: Rejects,
     error: Option<Error>,
@@ -47,11 +51,17 @@ impl BatchReader {
     /// As [`SliceReader::new`].
     pub fn new(task: Task, def: &TableDef, access: &SourceAccess, ctx: &QueryContext, threads: usize) -> Result<BatchReader> {
         let own = QueryContext { settings: ctx.settings.clone(), cancel: CancelToken::default(), memory: ctx.memory.clone() };
+        let is_short = |slice: &Slice| match slice {
+            Slice::Offsets(range) => range.offsets.end.saturating_sub(range.offsets.start) <= SHORT_RANGE_OFFSETS,
+            Slice::File(_) => false,
+        };
+        let window = threads.max(if task.slices.iter().all(is_short) { SHORT_RANGE_WINDOW } else { MIN_WINDOW });
         Ok(BatchReader {
             reader: Arc::new(SliceReader::new(&task, def, access, &own)?),
             waiting: task.slices.into_iter(),
             running: VecDeque::new(),
             threads: threads.max(1),
+            window,
             progress: vec![],
             rejects: Rejects::new(&ctx.memory),
             error: None,
@@ -86,7 +96,7 @@ impl BatchReader {
     }
 
     fn start_workers(&mut self) -> Result<()> {
-        let window = self.threads.max(MIN_WINDOW);
+        let window = self.window;
         while self.running.iter().map(|(_, share)| share).sum::<usize>() < window
             && let Some(slice) = self.waiting.next()
         {

@@ -72,7 +72,14 @@ impl SliceReader {
             }
             (Source::Kafka(topic), Slice::Offsets(range)) => {
                 let cancelled = || self.cancel.flag().load(std::sync::atomic::Ordering::Relaxed);
-                topic.read(range, &cancelled, &mut |messages| self.decoder.read_messages(messages, &mut records))?
+                // Only decoding needs a slot. Holding one while waiting would delay the fetches of other partitions.
+                stoa_scheduler::release();
+                topic.read(range, &cancelled, &mut |messages| {
+                    self.cancel.check()?;
+                    let decoded = self.decoder.read_messages(messages, &mut records);
+                    stoa_scheduler::release();
+                    decoded
+                })?
             }
             _ => return Err(Error::Invalid("a slice does not match the source of its pipeline".into())),
         };
