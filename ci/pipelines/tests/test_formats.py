@@ -135,7 +135,13 @@ def test_encodings_and_compression(stoa, form):
 @pytest.mark.parametrize(
     ("clauses", "content", "values"),
     [
-        ("", '1\ta,b\n2,"c\td"\n3\t\\N\n4\t\n5,\n\n6\t"e"\\n\n', ["a,b", "c\td", None, "", None, '"e"\n']),
+        ("", '1\ta,b\n2\t\\N\n3\t\n\n4\t"e"\\n\n5\tf\rg\n', ["a,b", None, "", '"e"\n', "f\rg"]),
+        ("", '1,"c\td"\n2,\n3,e\tf\n4,\\N\n', ["c\td", None, "e\tf", "\\N"]),
+        ("", '\ufeff"s","id",\r\n"a\n""b""",1,\r\n\x1a', ['a\n"b"']),
+        ("", '1,a\r2,"b\nc"\r', ["a", "b\nc"]),
+        ("", "1,a\r\r\n2,b\r\r\n", ["a", "b"]),
+        ("FIELDS TERMINATED BY ',' LINES TERMINATED BY '\\r\\n'", "1,a\nb\r\n2,c\r\n", ["a\nb", "c"]),
+        ("FIELDS TERMINATED BY ',' LINES TERMINATED BY '\\r\\n'", "1,a\n2,b\n", ["a", "b"]),
         ("", "S,id\na,1\n", ["a"]),
         ("(id, s)", "id\ts\n1\ta\n", ["a"]),
         ("FIELDS TERMINATED BY ','", '1,a\\,b\r\n2,"c"\n3,\n4,NULL', ["a,b", '"c"', "", "NULL"]),
@@ -157,6 +163,41 @@ def test_csv_clauses(stoa, clauses, content, values):
 
 def test_a_line_that_could_be_data_is_no_header(stoa):
     assert Load(stoa, "a TEXT, b TEXT", "", "a,b\n#c,d\n").rows == [("#c", "d"), ("a", "b")]
+
+
+def test_a_header_of_string_columns_may_omit_columns(stoa):
+    assert Load(stoa, "a TEXT, b TEXT, n INT DEFAULT 1", "", "a,b\nc,d\n").rows == [("c", "d", 1)]
+
+
+def test_a_file_has_one_delimiter(stoa):
+    load = Load(stoa, "a TEXT, b TEXT", "", "c,d\ne\tf,g\n", "Doe, J\nh\ti\nj\tk\n")
+    assert (load.rows, load.errors()) == ([("c", "d"), ("e\tf", "g"), ("h", "i"), ("j", "k")], [(1, None, b"Doe, J")])
+
+
+def test_each_message_has_its_own_delimiter(stoa, kafka):
+    topic = kafka.new_topic()
+    kafka.produce(topic, [b"1\ta,b", b'2,"c\td"', b"3,e\rf"])
+    assert Load(stoa, PAIR, "", source=f"KAFKA '{kafka.address}/{topic}'").rows == [(1, "a,b"), (2, "c\td"), (3, "e\rf")]
+
+
+@pytest.mark.parametrize(("extension", "form"), [("csv", "CSV"), ("tsv", "CSV"), ("json", "JSON"), ("jsonl", "JSON"), ("parquet", "PARQUET")])
+def test_the_output_of_copy_loads_unchanged(stoa, extension, form):
+    values = {
+        "s": ["", "NULL", "\\N", "a\tb", '"a,\r\n\\', None],
+        "j": ["null", '"1"', '{"a": [1]}', "1", '"a"', None],
+        "b": [b"", b"\0\xff", b"ab", b"\\N", b"\n", None],
+    }
+    columns, path = "id INT, s TEXT, j JSON, b BLOB", stoa.files / f"copied.{extension}"
+    original = Load(stoa, columns, "FORMAT PARQUET", as_parquet(pa.table({"id": range(6), **values})))
+    original.run(f"COPY {original.name} TO '{path}'")
+    assert Load(stoa, columns, f"FORMAT {form}", path.read_bytes(), skip="").rows == list(zip(range(6), *values.values(), strict=True))
+
+
+@pytest.mark.parametrize("fields", ["(s <- b)", "(@b <- b) SET s = @b", "(b <- b) SET s = b", "(b <- b) SET s = CAST(b AS TEXT)"])
+def test_bytes_that_are_not_text_cost_only_their_row(stoa, fields):
+    files = [as_parquet(pa.table({"b": pa.array([b"a", b"\xff", b"c"], kind)})) for kind in (pa.binary(), pa.large_binary())]
+    load = Load(stoa, "s TEXT, b BLOB", f"FORMAT PARQUET {fields}", *files)
+    assert ([row[0] for row in load.rows], load.errors("load_data_line_number")) == (["a", "a", "c", "c"], [(2,), (2,)])
 
 
 BAD = {

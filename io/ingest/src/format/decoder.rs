@@ -103,16 +103,15 @@ impl Decoder {
                 let (mut text, mut head) =
                     (text_stream(input.sequential(), &csv.options(&self.cancel)).map_err(damaged)?, vec![]);
                 (&mut text).take(HEADER_BYTES).read_to_end(&mut head).map_err(damaged)?;
-                let with_header = csv.with_header(fields, &head);
-                let csv: &Csv = with_header.as_ref().unwrap_or(csv);
-                TextFile::new(csv, fields, name).read(Box::new(Cursor::new(head).chain(text)), threads, sink)
+                let csv = csv.for_file(fields, &head);
+                TextFile::new(&csv, fields, name).read(Box::new(Cursor::new(head).chain(text)), threads, sink)
             }
             Format::Json(json) => {
                 let options = Options { cancel: self.cancel.clone(), ..Options::default() };
                 TextFile::new(json, fields, name).read(text_stream(input.sequential(), &options).map_err(damaged)?, threads, sink)
             }
             Format::Parquet => parquet::read(input.clone(), name, threads, Mapper { fields, sink }),
-            Format::Avro(avro) => avro.read_file(&mut input.sequential(), name, &mut Mapper { fields, sink }),
+            Format::Avro(avro) => avro.read_file(&mut input.sequential(), name, Mapper { fields, sink }),
         }
     }
 
@@ -126,7 +125,7 @@ impl Decoder {
             Format::Csv(csv) => text::read_messages(&**csv, fields, csv.options(&self.cancel).encoding, messages, sink),
             Format::Json(json) => text::read_messages(json, fields, None, messages, sink),
             Format::Parquet => Err(parquet_messages()),
-            Format::Avro(avro) => avro.read_messages(messages, &mut Mapper { fields, sink }),
+            Format::Avro(avro) => avro.read_messages(messages, Mapper { fields, sink }),
         }
     }
 }
@@ -139,14 +138,10 @@ struct Guarded<'a> {
 }
 
 impl RecordSink for Guarded<'_> {
-    fn records(&mut self, fields: RecordBatch, locate: Locate<'_>) -> Result<()> {
-        self.records_with(fields, vec![], locate)
-    }
-
-    fn records_with(&mut self, fields: RecordBatch, misfits: Vec<Misfit>, locate: Locate<'_>) -> Result<()> {
+    fn records(&mut self, fields: RecordBatch, misfits: Vec<Misfit>, locate: Locate<'_>) -> Result<()> {
         self.input.check()?;
         self.is_used = true;
-        self.sink.records_with(fields, misfits, locate)
+        self.sink.records(fields, misfits, locate)
     }
 
     fn reject(&mut self, rejected: Rejected) -> Result<()> {

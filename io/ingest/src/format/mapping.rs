@@ -15,6 +15,7 @@ use super::avro::unions;
 use super::fields::{BatchBuilder, Converted, Fields, Target, failed, reason, retain};
 use super::sink::deliver;
 use super::{Locate, NO_MATCHING_FIELD, RecordSink};
+use crate::arrays::detached;
 use crate::{RejectKind, Rejected, Result};
 
 /// A row as a JSON object, or nothing if a value has no JSON form.
@@ -125,7 +126,7 @@ fn convert(column: &TypedColumn, values: &ArrayRef, target: &Target, zone: Zone)
     }
     let values = column.convert(values, &target.column, zone)?;
     match values.data_type() {
-        _ if target.column.ty == Arrow::Utf8View => fitted(&values, &Arrow::Utf8View).map_err(reason),
+        _ if target.column.ty == Arrow::Utf8View => fitted(&detached(&values), &Arrow::Utf8View).map_err(reason),
         Arrow::Timestamp(_, Some(_)) => target.cast(&taken(&values).map_err(reason)?),
         _ => target.cast(&values),
     }
@@ -157,7 +158,7 @@ impl Mapper<'_> {
         }
         let (batch, mut misfits) = builder.finish()?;
         missing.sort_by_key(|(row, _)| *row);
-        let Some(&(before, _)) = missing.first() else { return self.sink.records_with(batch, misfits, locate) };
+        let Some(&(before, _)) = missing.first() else { return self.sink.records(batch, misfits, locate) };
         misfits.retain(|misfit| keep[misfit.row]);
         let (batch, kept) = retain(&batch, keep)?;
         for misfit in &mut misfits {
@@ -169,16 +170,5 @@ impl Mapper<'_> {
             Ok(Rejected { origin, kind: RejectKind::Parser, column, reason, bytes })
         });
         deliver((batch, misfits), before, malformed, &|row| locate(kept[row]), self.sink)
-    }
-}
-
-impl RecordSink for Mapper<'_> {
-    fn records(&mut self, members: RecordBatch, locate: Locate<'_>) -> Result<()> {
-        let columns: Vec<_> = members.schema_ref().fields().iter().cloned().map(TypedColumn::new).collect();
-        self.map(&columns, &members, locate)
-    }
-
-    fn reject(&mut self, rejected: Rejected) -> Result<()> {
-        self.sink.reject(rejected)
     }
 }

@@ -2,8 +2,7 @@
 
 use arrow::array::RecordBatch;
 
-use super::fields::retain;
-use crate::{Origin, RejectKind, Rejected, Result};
+use crate::{Origin, Rejected, Result};
 
 /// Finds the position and the bytes of the record behind a decoded row. It is called only for rejected rows.
 pub type Locate<'a> = &'a (dyn Fn(usize) -> Result<(Origin, Vec<u8>)> + Sync);
@@ -21,27 +20,11 @@ pub struct Misfit {
 
 /// Receives the records of a slice in order.
 pub trait RecordSink {
-    /// Takes decoded records, with one column for each [`crate::FieldSpec`].
+    /// Takes decoded records, with one column for each [`crate::FieldSpec`], and their misfits in row order.
     ///
     /// # Errors
     /// An error ends the reading.
-    fn records(&mut self, fields: RecordBatch, locate: Locate<'_>) -> Result<()>;
-
-    /// As [`RecordSink::records`], with misfits in row order. By default, rows with an error are rejected.
-    ///
-    /// # Errors
-    /// An error ends the reading.
-    fn records_with(&mut self, fields: RecordBatch, misfits: Vec<Misfit>, locate: Locate<'_>) -> Result<()> {
-        let mut keep = vec![true; fields.num_rows()];
-        for Misfit { row, field, reason } in misfits {
-            if !reason.is_empty() && std::mem::take(&mut keep[row]) {
-                let ((origin, bytes), column) = (locate(row)?, Some(fields.schema_ref().field(field).name().clone()));
-                self.reject(Rejected { origin, kind: RejectKind::Constraint, column, reason, bytes })?;
-            }
-        }
-        let (fields, rows) = retain(&fields, keep)?;
-        self.records(fields, &|row| locate(rows[row]))
-    }
+    fn records(&mut self, fields: RecordBatch, misfits: Vec<Misfit>, locate: Locate<'_>) -> Result<()>;
 
     /// Takes a record that cannot be decoded.
     ///
@@ -61,7 +44,7 @@ pub(super) fn deliver(
 ) -> Result<()> {
     let mut later = misfits.split_off(misfits.partition_point(|misfit| misfit.row < before));
     if before > 0 {
-        sink.records_with(batch.slice(0, before), misfits, locate)?;
+        sink.records(batch.slice(0, before), misfits, locate)?;
     }
     for rejected in malformed {
         sink.reject(rejected?)?;
@@ -70,5 +53,5 @@ pub(super) fn deliver(
         return Ok(());
     }
     later.iter_mut().for_each(|misfit| misfit.row -= before);
-    sink.records_with(batch.slice(before, batch.num_rows() - before), later, &|row| locate(before + row))
+    sink.records(batch.slice(before, batch.num_rows() - before), later, &|row| locate(before + row))
 }

@@ -10,7 +10,7 @@ use stoa_columnstore::{BitmapIndex, ColumnDef, TableDef};
 use stoa_files::{Cancel, RemoteFile};
 use stoa_plan::pipeline::{RecordFormat, SourceKind};
 
-use super::{Decoder, Locate, Messages, RecordSink};
+use super::{Decoder, Locate, Messages, Misfit, RecordSink};
 use crate::source::SourceAccess;
 use crate::{Error, FieldSpec, FormatSpec, Origin, Properties, Rejected, Result, SourceSpec};
 
@@ -51,10 +51,11 @@ impl Seen {
 }
 
 impl RecordSink for Seen {
-    fn records(&mut self, fields: RecordBatch, locate: Locate<'_>) -> Result<()> {
+    fn records(&mut self, fields: RecordBatch, misfits: Vec<Misfit>, locate: Locate<'_>) -> Result<()> {
         for row in 0..fields.num_rows() {
             let values: Vec<_> = fields.columns().iter().map(|column| array_value_to_string(column, row).unwrap()).collect();
-            self.add(&locate(row)?.0, values.join("|"));
+            let ((origin, bytes), fits) = (locate(row)?, misfits.iter().all(|misfit| misfit.row != row));
+            self.add(&origin, if fits { values.join("|") } else { format!("!{}", String::from_utf8_lossy(&bytes)) });
         }
         Ok(())
     }
@@ -96,7 +97,7 @@ fn csv_records_do_not_depend_on_block_boundaries() {
     let text = "1,\"a\n9,b\"\r\n2\tc,d\nx,e\n3,f,g\n4,\"h\"i\n5,\"j\tk\"\n6,\"open\n7,l";
     let expected = [
         (1, "1|a\n9,b"),
-        (3, "2|c,d"),
+        (3, "!2\tc,d"),
         (4, "!x,e"),
         (5, "!3,f,g"),
         (6, "!4,\"h\"i"),
@@ -105,6 +106,8 @@ fn csv_records_do_not_depend_on_block_boundaries() {
         (9, "7|l"),
     ];
     check_file(csv(&[]), "\n", text, &expected);
+    let crlf = csv(&[("delimiter", ","), ("terminator", "\r\n")]);
+    check_file(crlf, "\r\n", "1,a\nb\r\n2,c\rd\r\n3,e\n", &[(1, "1|a\nb"), (3, "2|c\rd"), (4, "3|e")]);
     let custom = csv(&[("delimiter", "||"), ("terminator", "<>"), ("quote", "'"), ("skip", "2")]);
     check_file(custom, "<>", "title<>1||'a||''b'<>2<>3||c\\td|", &[(2, "1|a||'b"), (3, "!2"), (4, "3|c\td|")]);
 }

@@ -97,11 +97,7 @@ struct Records<'a> {
 }
 
 impl RecordSink for Records<'_> {
-    fn records(&mut self, fields: RecordBatch, locate: Locate<'_>) -> Result<()> {
-        self.records_with(fields, vec![], locate)
-    }
-
-    fn records_with(&mut self, fields: RecordBatch, misfits: Vec<Misfit>, locate: Locate<'_>) -> Result<()> {
+    fn records(&mut self, fields: RecordBatch, misfits: Vec<Misfit>, locate: Locate<'_>) -> Result<()> {
         self.reader.cancel.check()?;
         let Transformed { mut rows, records, bad } =
             self.reader

@@ -12,6 +12,7 @@ use stoa_plan::DataType;
 use super::frame::Frame;
 use super::malformed;
 use crate::ComputedValue;
+use crate::arrays::detached;
 
 pub(super) struct Program {
     pub slot: usize,
@@ -40,7 +41,7 @@ impl Program {
         let unused: ArrayRef = Arc::new(NullArray::new(rows.len()));
         let mut slots = vec![unused; self.slot];
         for (slot, ty) in &self.inputs {
-            slots[*slot] = canonical(&frame.slot(*slot).slice(rows.start, rows.len()), *ty)?;
+            slots[*slot] = canonical(&detached(&frame.slot(*slot).slice(rows.start, rows.len())), *ty)?;
         }
         let values = self.program.run(&slots)?.column(0).clone();
         if values.len() == rows.len() { Ok(values) } else { Err(malformed()) }

@@ -8,12 +8,14 @@ use arrow::datatypes::Schema;
 use arrow::error::ArrowError;
 use arrow_avro::reader::{Decoder, ReaderBuilder};
 use arrow_avro::schema::{AvroSchema, Fingerprint, FingerprintAlgorithm, SchemaStore};
+use stoa_files::decode::TypedColumn;
 
 use super::datum::Datum;
 use super::schema::{Kind, Type, record};
 use super::unions::ROOT;
 use super::{FRAME_BYTES, rejected};
-use crate::format::{Messages, RecordSink, row_json};
+use crate::format::mapping::Mapper;
+use crate::format::{Messages, row_json};
 use crate::{Error, Origin, Result};
 
 const BATCH_ROWS: usize = 8192;
@@ -55,7 +57,7 @@ impl<'a> Source<'a> {
 
 pub(super) struct Batcher<'a> {
     pub source: Source<'a>,
-    sink: &'a mut dyn RecordSink,
+    mapper: Mapper<'a>,
     /// The last one belongs to the pending records.
     decoders: Vec<(Arc<Type>, Decoder)>,
     /// The pending records, each framed with schema id 0.
@@ -65,8 +67,8 @@ pub(super) struct Batcher<'a> {
 }
 
 impl<'a> Batcher<'a> {
-    pub fn new(source: Source<'a>, sink: &'a mut dyn RecordSink) -> Batcher<'a> {
-        Batcher { source, sink, decoders: Vec::new(), frames: Vec::new(), positions: Vec::new(), decoded_bytes: 0 }
+    pub fn new(source: Source<'a>, mapper: Mapper<'a>) -> Batcher<'a> {
+        Batcher { source, mapper, decoders: Vec::new(), frames: Vec::new(), positions: Vec::new(), decoded_bytes: 0 }
     }
 
     pub fn push(&mut self, position: usize, record: Record<'_>) -> Result<()> {
@@ -87,7 +89,7 @@ impl<'a> Batcher<'a> {
     /// Rejects a record after delivering those before it.
     pub fn reject(&mut self, position: usize, reason: String, bytes: &[u8]) -> Result<()> {
         self.flush()?;
-        self.sink.reject(rejected(self.source.origin(position), reason, self.source.message(position).unwrap_or(bytes)))
+        self.mapper.sink.reject(rejected(self.source.origin(position), reason, self.source.message(position).unwrap_or(bytes)))
     }
 
     pub fn flush(&mut self) -> Result<()> {
@@ -95,7 +97,8 @@ impl<'a> Batcher<'a> {
         let (source, positions) = (self.source, &self.positions);
         let batch = decode(schema, decoder, &self.frames, positions.len())
             .map_err(|error| Error::Invalid(format!("cannot decode the Avro records from {}: {error}", source.origin(first))))?;
-        self.sink.records(batch.clone(), &|row: usize| {
+        let columns: Vec<_> = batch.schema_ref().fields().iter().cloned().map(TypedColumn::new).collect();
+        self.mapper.map(&columns, &batch, &|row: usize| {
             let bytes = source.message(positions[row]).map_or_else(|| row_json(&batch, row), <[u8]>::to_vec);
             Ok((source.origin(positions[row]), bytes))
         })?;

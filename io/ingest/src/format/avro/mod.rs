@@ -1,6 +1,6 @@
 //! Avro: object containers, values in the Confluent framing, and plain values with a given schema.
 //!
-//! Each record is decoded with the schema that wrote it. The sink receives one column for each top-level field, and a new batch whenever
+//! Each record is decoded with the schema that wrote it. The mapper receives one column for each top-level field, and a new batch whenever
 //! the schema changes, so records keep their order.
 
 mod batch;
@@ -18,7 +18,8 @@ use std::sync::Arc;
 
 use stoa_files::Cancel;
 
-use super::{Messages, RecordSink};
+use super::Messages;
+use super::mapping::Mapper;
 use crate::source::SourceAccess;
 use crate::{Error, Origin, RejectKind, Rejected, Result, SourceSpec};
 use batch::{Batcher, Record, Source};
@@ -89,9 +90,9 @@ impl AvroReader {
     }
 
     /// Reads a container or a sequence of values. Damage that hides the next record is an [`Error::Record`] for the whole file.
-    pub fn read_file(&self, input: &mut dyn Read, name: &str, sink: &mut dyn RecordSink) -> Result<()> {
+    pub fn read_file<'a>(&self, input: &mut dyn Read, name: &'a str, mapper: Mapper<'a>) -> Result<()> {
         let mut input = Input::new(input, Origin::File { name: name.to_owned(), line: None });
-        let mut batcher = Batcher::new(Source::File(name), sink);
+        let mut batcher = Batcher::new(Source::File(name), mapper);
         let mut number = 0;
         let mut visit = |record: Record<'_>| {
             number += 1;
@@ -107,8 +108,8 @@ impl AvroReader {
     }
 
     /// Reads messages that each hold one value or one container. A malformed message is rejected alone.
-    pub fn read_messages(&self, messages: &Messages, sink: &mut dyn RecordSink) -> Result<()> {
-        let mut batcher = Batcher::new(Source::Messages(messages), sink);
+    pub fn read_messages<'a>(&self, messages: &'a Messages, mapper: Mapper<'a>) -> Result<()> {
+        let mut batcher = Batcher::new(Source::Messages(messages), mapper);
         let (mut containers, mut lookups, mut normalized) = (Containers::default(), Lookups::new(), Vec::new());
         for (index, (_, range)) in messages.entries.iter().enumerate() {
             let message = &messages.bytes[range.clone()];

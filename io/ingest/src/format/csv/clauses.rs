@@ -110,7 +110,7 @@ impl Clauses {
     pub fn comma_syntax(&self) -> Syntax {
         let quote = self.quote.unwrap_or(Some(b'"'));
         let escape = self.escape.flatten().filter(|escape| Some(*escape) != quote);
-        let nulls = vec![vec![escape.unwrap_or(b'\\'), b'N'], self.null.clone().unwrap_or_default()];
+        let nulls = escape.map(|escape| vec![escape, b'N']).into_iter().chain([self.null.clone().unwrap_or_default()]).collect();
         Syntax { delimiter: b',', quote, escape, nulls, keep_cr: false, ..self.syntax() }
     }
 }

@@ -1,11 +1,13 @@
-//! Delimited text. Nothing is inferred from a sample: the values of a record depend only on the statement, the record and its file's header.
+//! Delimited text. The start of a file decides what the statement leaves open: tabs or commas, the line break and the header.
 
 mod clauses;
 mod separators;
 
+use std::cmp::Ordering;
+
 use arrow::datatypes::DataType as Arrow;
 use memchr::{memchr, memchr3, memmem};
-use stoa_files::decode::{Encoding, Kind, Records, Splitter, Syntax, UTF_8, end_of_records, line_end};
+use stoa_files::decode::{Encoding, Kind, Records, Splitter, Syntax, UTF_8, end_of_records, is_blank, line_end};
 use stoa_files::{Cancel, Options};
 use stoa_plan::DataType;
 
@@ -14,6 +16,9 @@ use self::separators::Scan;
 use super::fields::{Fields, Target};
 use super::text::{Chunk, Cursor, MAX_RECORD, State, TextFormat};
 use crate::Result;
+
+/// The bytes at the start of a file that decide between tabs and commas.
+const SAMPLE_BYTES: usize = 16 << 10;
 
 /// The position after a record; `None` if it is incomplete, or the reason why it is malformed.
 type Split = std::result::Result<Option<Cursor>, String>;
@@ -40,7 +45,7 @@ impl Dialect {
     }
 }
 
-/// The CSV format of a pipeline, or of one file that has a header.
+/// The CSV format of a pipeline, or of one file.
 #[derive(Clone)]
 pub(super) struct Csv {
     clauses: Clauses,
@@ -49,6 +54,8 @@ pub(super) struct Csv {
     commas: Option<Dialect>,
     has_custom_separators: bool,
     has_trailing_delimiter: bool,
+    /// Other line breaks than the terminator are data. A terminator of LF includes CRLF.
+    has_strict_lines: bool,
     /// The cells of a record, and the one of each field.
     width: usize,
     cells: Vec<Option<usize>>,
@@ -62,6 +69,7 @@ impl Csv {
             commas: (clauses.delimiter.is_none() && width > 1).then(|| Dialect::new(clauses.comma_syntax())),
             has_custom_separators: clauses.has_custom_separators(),
             has_trailing_delimiter: clauses.has_trailing_delimiter() && !clauses.has_custom_separators(),
+            has_strict_lines: matches!(clauses.terminator(), b"\n" | b"\r\n"),
             width,
             cells: (0..width).map(Some).collect(),
             clauses,
@@ -74,23 +82,59 @@ impl Csv {
         Options { encoding, mysql_fields, cancel: cancel.clone(), ..Options::default() }
     }
 
+    /// The format of a file that starts with `head`.
+    pub fn for_file(&self, fields: &Fields, head: &[u8]) -> Csv {
+        let uses_terminator = match self.clauses.terminator() {
+            b"\n" => line_end(head, false).is_none_or(|end| head[end - 1] == b'\n'),
+            terminator => memmem::find(head, terminator).is_some(),
+        };
+        let csv = Csv { has_strict_lines: self.has_strict_lines && uses_terminator, ..self.clone() };
+        let Some(commas) = self.commas.clone().filter(|_| !self.has_custom_separators) else {
+            return csv.with_header(fields, head).unwrap_or(csv);
+        };
+        let (tabs, commas) = (Csv { commas: None, ..csv.clone() }, Csv { commas: None, dialect: commas, ..csv.clone() });
+        commas.with_header(fields, head).or_else(|| tabs.with_header(fields, head)).unwrap_or_else(|| {
+            let sample = &head[..head.len().min(SAMPLE_BYTES)];
+            match tabs.full_records(fields, sample).cmp(&commas.full_records(fields, sample)) {
+                Ordering::Greater => tabs,
+                Ordering::Less => commas,
+                Ordering::Equal => csv,
+            }
+        })
+    }
+
+    /// The number of lines or records that have all fields, including ignored ones.
+    fn full_records(&self, fields: &Fields, sample: &[u8]) -> usize {
+        if memchr(self.dialect.full.delimiter, sample).is_none() {
+            return 0;
+        }
+        let (mut csv, mut chunk) = (self.clone(), Chunk::default());
+        csv.clauses.null_padding = false;
+        csv.split(fields, sample, sample.len() < SAMPLE_BYTES, &mut Cursor::default(), &mut chunk);
+        chunk.records.rows()
+    }
+
     /// The format of a file that starts with a header: a line that consists of field names and could not be loaded as a record.
-    pub fn with_header(&self, fields: &Fields, head: &[u8]) -> Option<Csv> {
+    fn with_header(&self, fields: &Fields, head: &[u8]) -> Option<Csv> {
         if self.clauses.skip.is_some() {
             return None;
         }
         let (mut header, line) = (Records::default(), &head[..self.line(head, true)?.1]);
         Reader::new(self, line, true).record(Cursor::default(), &mut header).ok()??;
-        let names: Vec<&[u8]> = (0..header.fields()).map(|at| header.field(at).0).collect();
+        let mut names: Vec<&[u8]> = (0..header.fields()).map(|at| header.field(at).0).collect();
+        if matches!(names[..], [_, .., []]) {
+            names.pop();
+        }
         let cell = |target: &Target| {
             let wanted = target.column.name.trim_start_matches('@').as_bytes();
             names.iter().position(|name| name.trim_ascii().eq_ignore_ascii_case(wanted))
         };
         let cells: Vec<_> = fields.targets.iter().map(cell).collect();
         let has_names = (0..names.len()).all(|at| cells.contains(&Some(at))) && (fields.implicit || cells == self.cells);
-        let is_data = names.iter().zip(&fields.targets).all(|(name, target)| {
-            self.is_null(target, name) || target.parse(&[Some(*name)], fields.zone, self.raw_bytes(target)).is_ok()
-        });
+        let is_data = (names.len() == self.width || self.clauses.null_padding)
+            && names.iter().zip(&fields.targets).all(|(name, target)| {
+                self.is_null(target, name) || target.parse(&[Some(*name)], fields.zone, self.raw_bytes(target)).is_ok()
+            });
         let clauses = Clauses { skip: Some(1), ..self.clauses.clone() };
         (has_names && !is_data).then(|| Csv { clauses, width: names.len(), cells, ..self.clone() })
     }
@@ -111,7 +155,7 @@ impl Csv {
         let records = &mut chunk.records;
         let (row, mut found) = (records.rows() - 1, records.fields() - first);
         let (last, kind) = records.field(first + found - 1);
-        if found == 1 && self.width != 1 && records.text(row).trim_ascii().is_empty() {
+        if found == 1 && self.width != 1 && is_blank(records.text(row)) {
             records.drop_record(first);
             return;
         }
@@ -186,7 +230,7 @@ impl TextFormat for Csv {
         let is_string = || matches!(target.column.ty, Arrow::Utf8View | Arrow::Binary) && target.ty != DataType::Uuid;
         let is_no_value = match text {
             b"" | b"NULL" => !is_string() || target.ty.is_json(),
-            b"null" => !is_string(),
+            b"null" | b"\\N" => !is_string(),
             _ => false,
         };
         is_no_value || (self.clauses.null_enclosed && self.clauses.null.as_deref() == Some(text))
@@ -217,13 +261,37 @@ impl<'a> Reader<'a> {
     }
 
     fn record(&mut self, from: Cursor, out: &mut Records) -> Split {
-        let (csv, rest) = (self.csv, &self.text[from.at..]);
+        let (csv, first) = (self.csv, out.fields());
         if csv.has_custom_separators {
-            let scan = Scan { clauses: &csv.clauses, syntax: &csv.dialect.full, text: rest, is_last: self.is_last };
-            let lines = |length: usize| memmem::find_iter(&rest[..length], csv.clauses.terminator()).count() as u64;
-            let after = |length| Cursor { at: from.at + length, line: from.line + lines(length), ..from };
-            return Ok(scan.record(from.line, out)?.map(after));
+            return self.scan(&csv.dialect, csv.clauses.terminator(), from, out);
         }
+        let Some(next) = self.up_to_line_break(from, out)? else { return Ok(None) };
+        let record = &self.text[from.at..next.at];
+        let is_terminated = match record {
+            [.., b'\r', b'\n'] => true,
+            [.., b'\n'] => csv.clauses.terminator().len() == 1,
+            _ => false,
+        };
+        if is_terminated || !csv.has_strict_lines || (self.is_last && next.at == self.text.len()) {
+            return Ok(Some(next));
+        }
+        out.drop_record(first);
+        let rest = &self.text[from.at..];
+        let line = &rest[..memmem::find(rest, csv.clauses.terminator()).unwrap_or(rest.len())];
+        self.scan(csv.commas.as_ref().filter(|_| !line.contains(&b'\t')).unwrap_or(&csv.dialect), b"\n", from, out)
+    }
+
+    /// Reads a record with the slower scanner. Each `line_break` in it counts as a line.
+    fn scan(&self, dialect: &Dialect, line_break: &[u8], from: Cursor, out: &mut Records) -> Split {
+        let text = &self.text[from.at..];
+        let scan = Scan { clauses: &self.csv.clauses, syntax: &dialect.full, text, is_last: self.is_last };
+        let lines = |length: usize| memmem::find_iter(&text[..length], line_break).count() as u64;
+        Ok(scan.record(from.line, out)?.map(|length| Cursor { at: from.at + length, line: from.line + lines(length), ..from }))
+    }
+
+    /// Reads a record with the splitter of COPY, which ends it at any unquoted line break.
+    fn up_to_line_break(&mut self, from: Cursor, out: &mut Records) -> Split {
+        let (csv, rest) = (self.csv, &self.text[from.at..]);
         let Some(commas) = &mut self.commas else { return read(&mut self.splitter, from, out) };
         let Some(tab) = memchr3(b'\t', b'\n', b'\r', rest).filter(|at| rest[*at] == b'\t') else {
             return read(commas, from, out);

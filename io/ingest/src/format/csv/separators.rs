@@ -1,4 +1,4 @@
-//! Splits records that have a delimiter of several bytes, a terminator other than a line break, or a prefix.
+//! Splits records that have a delimiter of several bytes, a terminator other than a line break, a prefix, or line breaks in unquoted fields.
 
 use memchr::memmem;
 use stoa_files::decode::{Field, Kind, Records, Syntax, control};
@@ -42,9 +42,13 @@ impl Scan<'_> {
             if end == self.text.len() || self.terminator_at(end).is_some() {
                 return Ok(Some(end));
             }
-            at = end + self.clauses.delimiter().len();
+            at = end + self.delimiter().len();
         }
         Err(format!("the record has more than {MAX_FIELDS} fields"))
+    }
+
+    fn delimiter(&self) -> &[u8] {
+        self.clauses.delimiter.as_deref().unwrap_or(std::slice::from_ref(&self.syntax.delimiter))
     }
 
     /// The length of the terminator at an offset.
@@ -66,13 +70,13 @@ impl Scan<'_> {
                 break;
             }
             // What is left may be the start of a separator or of an escape sequence.
-            if !self.is_last && rest.len() < self.clauses.terminator().len().max(self.clauses.delimiter().len()).max(2) {
+            if !self.is_last && rest.len() < self.clauses.terminator().len().max(self.delimiter().len()).max(2) {
                 return Ok(None);
             }
             let (byte, length) = match *rest {
                 [] if is_open => return Err("unterminated quoted field".into()),
                 [] => break,
-                _ if !is_open && rest.starts_with(self.clauses.delimiter()) => break,
+                _ if !is_open && rest.starts_with(self.delimiter()) => break,
                 _ if !is_open && quote.is_some() => return Err("text follows the closing quote of a field".into()),
                 [byte, next, ..] if Some(byte) == self.syntax.escape => (Some(control(next).unwrap_or(next)), 2),
                 [byte, next, ..] if Some(byte) == quote && next == byte => (Some(byte), 2),

@@ -107,7 +107,7 @@ impl Json {
         for (target, value) in fields.targets.iter().zip(&*found) {
             let refusal = |reason| (Some(target.column.name.clone()), reason);
             match value {
-                Some(value) => push_cell(target, *value, has_escapes, &mut chunk.records).map_err(refusal)?,
+                Some(value) => push_cell(target, *value, has_escapes, fields.implicit, &mut chunk.records).map_err(refusal)?,
                 None if target.is_required() => return Err(refusal(target.missing())),
                 None => chunk.records.pad(1),
             }
@@ -122,7 +122,7 @@ impl Json {
 }
 
 /// Adds a value of the record that will be appended to `out.raw` next.
-fn push_cell(target: &Target, value: Value<'_>, has_escapes: bool, out: &mut Records) -> Result<(), String> {
+fn push_cell(target: &Target, value: Value<'_>, has_escapes: bool, implicit: bool, out: &mut Records) -> Result<(), String> {
     let (text, mut range, start) = (value.text(), value.range(), out.unescaped.len());
     let mut kind = Kind::Plain;
     match value.kind() {
@@ -130,7 +130,8 @@ fn push_cell(target: &Target, value: Value<'_>, has_escapes: bool, out: &mut Rec
         JsonKind::Boolean if target.is_variable || target.column.ty.is_numeric() => {
             out.unescaped.push(if text == "true" { b'1' } else { b'0' });
         }
-        JsonKind::String if target.ty.is_json() => {}
+        // COPY TO writes documents as strings, and COPY FROM unwraps them.
+        JsonKind::String if target.ty.is_json() && !(implicit && holds_document(text)) => {}
         JsonKind::String if has_escapes && text.contains('\\') => {
             let text: String = serde_json::from_str(text).map_err(|_| "invalid JSON: unpaired surrogate in a string")?;
             out.unescaped.extend_from_slice(text.as_bytes());
@@ -145,6 +146,11 @@ fn push_cell(target: &Target, value: Value<'_>, has_escapes: bool, out: &mut Rec
     let (start, end) = if unescaped { (start, out.unescaped.len()) } else { (base + range.start, base + range.end) };
     out.fields.push(Field { start: start as u32, end: end as u32, kind, unescaped });
     Ok(())
+}
+
+/// Whether the content of a JSON string is JSON.
+fn holds_document(string: &str) -> bool {
+    serde_json::from_str::<String>(string).is_ok_and(|content| stoa_json::is_valid(&content))
 }
 
 impl TextFormat for Json {
