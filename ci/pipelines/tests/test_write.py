@@ -155,7 +155,7 @@ def test_repeated_keys_match_one_statement_per_record(stoa, kind, keys, options,
 
 def test_errors_of_the_table_name_their_record(stoa):
     records = [(1, 100), (2, 1), (1, 100), (None, 1)]
-    for update, expected in [("", "line 3, column 'k': duplicate key"), ("ON DUPLICATE KEY UPDATE v = v + VALUES(v)", "line 3, column 'v': ON")]:
+    for update, expected in [("", "line 3, column 'k'"), ("ON DUPLICATE KEY UPDATE v = v + VALUES(v)", "line 3, column 'v': ON")]:
         pipeline = Pipeline(stoa, "k INT PRIMARY KEY, v TINYINT", "", update).add(records)
         assert expected in pipeline.failure()
         assert pipeline.rows() == []

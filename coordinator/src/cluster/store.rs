@@ -414,6 +414,10 @@ impl Store for Cluster {
         self.shared.admin.administer(command, &self.shared, &self.auth(), cancel)
     }
 
+    fn worker_threads(&self) -> usize {
+        self.shared.scheduler.workers().threads()
+    }
+
     fn write_context(&self, cancel: &CancelToken) -> QueryContext {
         self.shared.context(cancel)
     }

@@ -416,6 +416,10 @@ impl Store for Embedded {
         }
     }
 
+    fn worker_threads(&self) -> usize {
+        self.workers.scheduler.workers().threads()
+    }
+
     fn write_context(&self, cancel: &CancelToken) -> QueryContext {
         self.workers.context(cancel)
     }

@@ -322,6 +322,11 @@ pub trait Store: Send + Sync {
     /// Those of the command, or that this store has nothing to administer.
     fn administer(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome>;
 
+    /// The number of worker threads of this process.
+    fn worker_threads(&self) -> usize {
+        1
+    }
+
     /// The settings and the memory budget of a write operator.
     fn write_context(&self, cancel: &CancelToken) -> QueryContext {
         QueryContext { settings: Settings::default(), cancel: cancel.clone(), memory: MemoryBudget::new(usize::MAX) }

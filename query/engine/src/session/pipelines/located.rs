@@ -17,7 +17,7 @@ use stoa_ingest::{RejectKind, Rejected, Rejects, Report, RowSink, SkipErrors, Sl
 use stoa_sql::OnDuplicate;
 
 use super::plan::Bound;
-use super::write::{Written, decoder_threads, write_counts};
+use super::write::{Written, write_counts};
 use crate::session::numbers;
 use crate::session::upsert::OnKey;
 use crate::session::write::Target;
@@ -36,7 +36,7 @@ pub(super) fn write(
     let mut writer = Writer { session, target, bound, skip: task.skip, ctx, rejects, counts, refused: 0, failure: None };
     let mut slices = vec![];
     for slice in &task.slices {
-        let (before, progress) = (writer.refused, reader.read(slice, decoder_threads(), &mut writer));
+        let (before, progress) = (writer.refused, reader.read(slice, session.store.worker_threads(), &mut writer));
         writer.failure.take().map_or(Ok(()), Err)?;
         let mut progress = progress?;
         progress.rows -= writer.refused - before;

@@ -8,7 +8,6 @@ use stoa_ingest::BatchReader;
 use stoa_sql::Dialect;
 
 use super::plan::BatchPlan;
-use super::write::decoder_threads;
 use crate::pipelines::{Pipeline, next_slices};
 use crate::session::expressions::is_generated;
 use crate::session::returning::rows_table;
@@ -34,7 +33,7 @@ pub(super) fn run(session: &Session, pipeline: &Pipeline, limit: Option<u64>, ca
         session.store.execute_over(&query, rows_table(&def, stoa_sql::CHANGED, columns, rows.columns().to_vec())?, cancel)
     };
     let ctx = session.store.write_context(cancel);
-    let mut reader = BatchReader::new(task, &def, &session.source_access()?, &ctx, decoder_threads())?;
+    let mut reader = BatchReader::new(task, &def, &session.source_access()?, &ctx, session.store.worker_threads())?;
     let (mut batches, mut memory) = (vec![], ctx.memory.reserve("the result of TEST PIPELINE"));
     let mut wanted = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
     while wanted > 0

@@ -37,12 +37,6 @@ pub(crate) struct Written {
     pub on_leaves: bool,
 }
 
-/// The number of threads that decode a file.
-pub(super) fn decoder_threads() -> usize {
-    static THREADS: std::sync::OnceLock<usize> = std::sync::OnceLock::new();
-    *THREADS.get_or_init(|| std::thread::available_parallelism().map_or(1, usize::from))
-}
-
 pub(super) fn write_counts(proposed: u64, UpsertCounts { added, changed, unchanged }: UpsertCounts) -> WriteCounts {
     WriteCounts { proposed, inserted: added, updated: changed, removed: 0, unchanged }
 }
@@ -107,7 +101,7 @@ impl BatchPlan {
         }
         // An attempt on the leaves may have used up the savepoint.
         transaction.savepoint();
-        let mut reader = BatchReader::new(task.clone(), def, &session.source_access()?, ctx, decoder_threads())?;
+        let mut reader = BatchReader::new(task.clone(), def, &session.source_access()?, ctx, session.store.worker_threads())?;
         let mut chunks = std::iter::from_fn(|| next_chunk(session, def, &mut reader, &ctx.cancel).transpose());
         let counts = match on_key {
             Some(on_key) => upsert(session, Target { transaction, def }, on_key, &mut chunks, ctx)?,
