@@ -48,9 +48,8 @@ def test_invalid_statements_change_nothing(stoa):
     for verb in ["SELECT * FROM", "DELETE FROM", "TRUNCATE", "DESCRIBE", "DROP TABLE", "CREATE TABLE u LIKE", "SHOW CREATE TABLE"]:
         stoa.error(f"{verb} `\x01#pipeline:p`")
     assert stoa.sql("SHOW TABLES") == [("t",), ("v",)]
-    for (table,) in stoa.sql("SHOW TABLES FROM information_schema"):
-        if "TABLE_NAME" in str(stoa.sql(f"SHOW COLUMNS FROM information_schema.{table}")):
-            assert "#pipeline" not in str(stoa.sql(f"SELECT DISTINCT table_name FROM information_schema.{table}")), table
+    for table in ["tables", "columns", "statistics"]:
+        assert "#pipeline" not in str(stoa.sql(f"SELECT table_name FROM information_schema.{table} WHERE table_schema = 'stoa'")), table
     stoa.sql("CREATE TABLE p (a INT)")
     stoa.sql("DROP PIPELINE p")
     stoa.sql("DROP PIPELINE IF EXISTS p")

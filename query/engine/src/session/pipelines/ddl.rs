@@ -67,6 +67,7 @@ fn publish(
     } else {
         transaction.stage_table(&new.table, Some(&*old.table))?;
         transaction.commit()?;
+        session.warn(format!("the offsets of pipeline '{}' were reset, because its source or table changed", new.name));
         "replaced; it is stopped and its offsets are reset, because its source or table changed"
     };
     control::fence(session, old, cancel).map(|()| outcome)
