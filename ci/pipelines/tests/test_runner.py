@@ -226,13 +226,13 @@ def test_a_backlog_larger_than_memory(start):
 
 
 def test_errors_larger_than_memory_can_be_queried(start, shape):
-    stoa = start(shape, env={"STOA_MEMORY_LIMIT": "16MB"})
+    stoa = start(shape, env={"STOA_MEMORY_LIMIT": "64MB"})
     create(stoa, "SKIP ALL ERRORS")
     for number in range(10):
-        put(stoa, number, ["x" * 1000] * 1000)
+        put(stoa, number, ["x" * 4000] * 1000)
     stoa.sql(FOREGROUND)
     stoa.sql("CREATE VIEW rejected AS SELECT * FROM information_schema.pipelines_errors")
-    assert stoa.sql("SELECT count(DISTINCT error_id), min(length(load_data_line)) FROM rejected") == [(10_000, 1000)]
+    assert stoa.sql("SELECT count(DISTINCT error_id), min(length(load_data_line)) FROM rejected") == [(10_000, 4000)]
     stoa.sql("CLEAR PIPELINE ERRORS")
     put(stoa, "last", ["y"])
     stoa.sql(FOREGROUND)
