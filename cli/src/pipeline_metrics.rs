@@ -18,10 +18,15 @@ fn record(status: PipelineStatus) {
     let labels = [("database", status.database), ("pipeline", status.name)];
     gauge!("stoa_pipeline_running", &labels).set(u8::from(status.running));
     gauge!("stoa_pipeline_failed", &labels).set(u8::from(status.failed));
-    gauge!("stoa_pipeline_lag", &labels).set((status.lag_offsets + status.lag_files) as f64);
-    counter!("stoa_pipeline_batches_total", &labels).absolute(status.batches);
-    counter!("stoa_pipeline_rows_total", &labels).absolute(status.rows);
-    counter!("stoa_pipeline_bytes_total", &labels).absolute(status.bytes);
-    counter!("stoa_pipeline_rejected_total", &labels).absolute(status.rejected);
     counter!("stoa_pipeline_failures_total", &labels).absolute(status.failures);
+    // A zero in place of an unknown value would look like a pipeline that has caught up, or like a counter that was reset.
+    if status.last_poll > 0 {
+        gauge!("stoa_pipeline_lag", &labels).set((status.lag_offsets + status.lag_files) as f64);
+    }
+    if status.has_totals {
+        counter!("stoa_pipeline_batches_total", &labels).absolute(status.batches);
+        counter!("stoa_pipeline_rows_total", &labels).absolute(status.rows);
+        counter!("stoa_pipeline_bytes_total", &labels).absolute(status.bytes);
+        counter!("stoa_pipeline_rejected_total", &labels).absolute(status.rejected);
+    }
 }

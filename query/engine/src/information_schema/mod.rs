@@ -68,7 +68,7 @@ const TABLES: &[Definition] = &[
     ("PARAMETERS", fixed::PARAMETERS, nothing),
     ("PARTITIONS", tables::PARTITIONS, tables::partitions),
     ("PIPELINES", pipelines::PIPELINES, pipelines::pipelines),
-    ("PIPELINES_CURSORS", pipelines::CURSORS, pipelines::cursors),
+    ("PIPELINES_CURSORS", pipelines::CURSORS, |source| streamed::collect(source, pipelines::cursors)),
     ("PIPELINES_ERRORS", pipelines::ERRORS, |source| streamed::collect(source, pipelines::errors)),
     ("PIPELINES_FILES", pipelines::FILES, |source| streamed::collect(source, pipelines::files)),
     ("PLUGINS", fixed::PLUGINS, nothing),

@@ -1,7 +1,8 @@
 //! Pipelines with their cursors, files and errors. Committed progress comes from the state tables, and lag and rate from the runners.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use stoa_columnstore::PipelineState;
 use stoa_exec::CancelToken;
@@ -18,13 +19,19 @@ use crate::{Result, Store};
 pub(super) const PIPELINES: &str = "DATABASE_NAME PIPELINE_NAME STATE SOURCE_TYPE SOURCE TABLE_NAME FORMAT DEFINER RESOURCE_POOL \
     #BATCH_INTERVAL LAST_ERROR #RETRIES #LAG #LAG_BYTES @LAST_POLL_TIME ~ROWS_PER_SECOND ~LAST_BATCH_SECONDS LAST_BATCH_READER \
     #BATCHES #ROWS_LOADED #BYTES_READ #ROWS_REJECTED #ROWS_FILTERED #ROWS_IGNORED #TOMBSTONES @LAST_BATCH_TIME";
-pub(super) const CURSORS: &str = "DATABASE_NAME PIPELINE_NAME SOURCE_TYPE #SOURCE_PARTITION_ID #EARLIEST_OFFSET #LATEST_OFFSET #CURSOR_OFFSET #LAG @UPDATE_TIME";
+pub(super) const CURSORS: &str = "DATABASE_NAME PIPELINE_NAME SOURCE_TYPE #SOURCE_PARTITION_ID #EARLIEST_OFFSET #LATEST_OFFSET \
+    #CURSOR_OFFSET #SUCCESSFUL_CURSOR_OFFSET #LAG @UPDATE_TIME";
 pub(super) const FILES: &str =
     "DATABASE_NAME PIPELINE_NAME SOURCE_TYPE FILE_NAME FILE_STATE #FILE_SIZE #ROWS_LOADED #BATCH_ID @UPDATE_TIME";
-pub(super) const ERRORS: &str = "DATABASE_NAME PIPELINE_NAME #ERROR_ID #BATCH_ID @ERROR_TIME ERROR_KIND STOPPED FILE_NAME \
-    #LOAD_DATA_LINE_NUMBER #SOURCE_PARTITION_ID #SOURCE_OFFSET COLUMN_NAME ERROR_MESSAGE LOAD_DATA_LINE %RECORD";
+pub(super) const ERRORS: &str = "DATABASE_NAME PIPELINE_NAME #ERROR_ID #BATCH_ID @ERROR_TIME ~ERROR_UNIX_TIMESTAMP ERROR_TYPE \
+    #ERROR_CODE ERROR_KIND STOPPED BATCH_SOURCE_PARTITION_ID FILE_NAME #LOAD_DATA_LINE_NUMBER #SOURCE_PARTITION_ID #SOURCE_OFFSET \
+    COLUMN_NAME ERROR_MESSAGE LOAD_DATA_LINE %RECORD";
 
-const PAGE_FILES: usize = 2048;
+const PAGE_ROWS: usize = 2048;
+/// The state and the last error matter most during an outage, so they do not wait for its end.
+const TOTALS_TIMEOUT: Duration = Duration::from_secs(3);
+/// MySQL's error codes for a duplicate key and for an error without a code of its own.
+const ERROR_CODES: (i64, i64) = (1062, 1105);
 /// Replaces a message that may quote a record.
 const HIDDEN: &str = "the message requires the SELECT privilege on the table";
 
@@ -49,19 +56,6 @@ impl Visible {
     }
 }
 
-/// Concatenates the rows of the visible pipelines.
-fn for_each(source: &Source<'_>, rows: &dyn Fn(&Visible) -> Rows) -> Rows {
-    let mut all = vec![];
-    for found in visible(source)? {
-        match rows(&found) {
-            // It was dropped in the meantime.
-            Err(_) if found.store.table(&found.pipeline.table.name).is_none() => {}
-            rows => all.extend(rows?),
-        }
-    }
-    Ok(all)
-}
-
 fn visible(source: &Source<'_>) -> Result<Vec<Visible>> {
     let may_want = |column, name: &str| super::may_match(&source.wanted.texts(column), name);
     let mut all = vec![];
@@ -78,22 +72,34 @@ pub(super) fn pipelines(source: &Source<'_>) -> Rows {
     // SHOW PIPELINES needs only the catalog, so it answers while nodes are down.
     let has_progress = source.view.show.is_none();
     let statuses = if has_progress { statuses(source.view.store, false) } else { vec![] };
-    for_each(source, &|found| {
-        let status = found.status(&statuses);
-        let mut row = definition(found, status);
+    // All state tables of a database are on the same partition.
+    let (mut rows, mut unreadable) = (vec![], BTreeSet::<String>::new());
+    for found in visible(source)? {
+        let (status, database) = (found.status(&statuses), found.store.database_name());
+        let mut row = definition(&found, status);
         row.extend(progress(found.kind(), status));
-        let totals = has_progress.then(|| state::totals(&found.store, &found.pipeline.table, &CancelToken::default()));
-        // The state and the last error matter most when the totals cannot be read.
-        if let Some(Ok(totals)) = totals {
-            row.extend(
-                [totals.batches, totals.rows, totals.bytes, totals.rejected, totals.filtered, totals.ignored, totals.tombstones]
-                    .map(number),
-            );
-            row.push(time(totals.last_batch_time));
+        if has_progress && !unreadable.contains(database) {
+            match totals(&found) {
+                Ok(totals) => row.extend(totals),
+                Err(error) => {
+                    tracing::debug!(database, %error, "cannot read the totals of pipelines");
+                    unreadable.insert(database.to_owned());
+                }
+            }
         }
         row.resize(super::typed(PIPELINES).count(), Value::Null);
-        Ok(vec![row])
-    })
+        rows.push(row);
+    }
+    Ok(rows)
+}
+
+/// The columns from BATCHES on.
+fn totals(found: &Visible) -> Result<Row> {
+    let cancel = CancelToken::default().with_limits(None, Some(TOTALS_TIMEOUT));
+    cancel.start_timer()?;
+    let totals = state::totals(&found.store, &found.pipeline.table, &cancel)?;
+    let counts = [totals.batches, totals.rows, totals.bytes, totals.rejected, totals.filtered, totals.ignored, totals.tombstones];
+    Ok(counts.into_iter().map(number).chain([time(totals.last_batch_time)]).collect())
 }
 
 /// The columns up to LAST_ERROR.
@@ -130,25 +136,30 @@ fn progress(kind: SourceKind, status: Option<&PipelineStatus>) -> [Value; 7] {
     ]
 }
 
-pub(super) fn cursors(source: &Source<'_>) -> Rows {
+pub(super) fn cursors(source: &Source<'_>, cancel: &CancelToken) -> Result<Vec<Part>> {
     let statuses = statuses(source.view.store, false);
-    for_each(source, &|found| {
-        let stored = state::cursors(&found.store, &found.pipeline.table, &CancelToken::default())?;
+    let mut parts = vec![];
+    for found in visible(source)?.into_iter().filter(|found| found.kind() == SourceKind::Kafka) {
+        let stored = state::cursors(&found.store, &found.pipeline.table, cancel)?;
         let mut cursors: BTreeMap<_, _> = stored.into_iter().map(|cursor| (cursor.partition, cursor)).collect();
         if let Some(status) = found.status(&statuses) {
             for seen in &status.partitions {
-                let cursor = cursors.entry(seen.partition).or_insert(state::Cursor { next: seen.earliest, ..Default::default() });
+                let unread = state::Cursor { partition: seen.partition, next: seen.earliest, ..Default::default() };
+                let cursor = cursors.entry(seen.partition).or_insert(unread);
                 if cursor.time <= status.last_poll {
                     (cursor.earliest, cursor.latest) = (seen.earliest, seen.latest);
                 }
             }
         }
-        let row = |(partition, cursor): (i32, state::Cursor)| {
-            let offsets = [partition.into(), cursor.earliest, cursor.latest, cursor.next, (cursor.latest - cursor.next).max(0)];
-            found.row([text(found.kind().name())].into_iter().chain(offsets.map(Value::Int)).chain([time(cursor.time)]))
-        };
-        Ok(cursors.into_iter().map(row).collect())
-    })
+        parts.push(paged(found, cursors.into_values().collect(), cursor_row));
+    }
+    Ok(parts)
+}
+
+fn cursor_row(found: &Visible, cursor: &state::Cursor) -> Row {
+    let state::Cursor { partition, earliest, latest, next, .. } = *cursor;
+    let offsets = [partition.into(), earliest, latest, next, next, (latest - next).max(0)];
+    found.row([text(found.kind().name())].into_iter().chain(offsets.map(Value::Int)).chain([time(cursor.time)]))
 }
 
 pub(super) fn files(source: &Source<'_>, cancel: &CancelToken) -> Result<Vec<Part>> {
@@ -173,14 +184,14 @@ fn file_row(found: &Visible, name: &str, state: &str, rest: [Value; 4]) -> Row {
     found.row(texts([found.kind().name(), name, state]).into_iter().chain(rest))
 }
 
-/// Converts files to rows only as they are read. The list itself is no larger than the runner's cache.
-fn paged<T: Send + Sync + 'static>(found: Visible, files: Vec<T>, row: fn(&Visible, &T) -> Row) -> Part {
-    let shared = Arc::new((found, files));
+/// Converts entries to rows only as they are read. The list itself is no larger than the runner's cache.
+fn paged<T: Send + Sync + 'static>(found: Visible, entries: Vec<T>, row: fn(&Visible, &T) -> Row) -> Part {
+    let shared = Arc::new((found, entries));
     Arc::new(move || -> Result<Pages> {
-        let (starts, shared) = ((0..shared.1.len()).step_by(PAGE_FILES), shared.clone());
+        let (starts, shared) = ((0..shared.1.len()).step_by(PAGE_ROWS), shared.clone());
         Ok(Box::new(starts.map(move |start| -> Rows {
-            let (found, files) = &*shared;
-            Ok(files[start..].iter().take(PAGE_FILES).map(|file| row(found, file)).collect())
+            let (found, entries) = &*shared;
+            Ok(entries[start..].iter().take(PAGE_ROWS).map(|entry| row(found, entry)).collect())
         })))
     })
 }
@@ -199,9 +210,16 @@ fn error_pages(found: Visible) -> Result<Pages> {
 }
 
 fn error_row(found: &Visible, error: state::ErrorRow, shows_records: bool) -> Row {
-    let has_record =
-        error.kind != "Source" && matches!(error.origin, Some(Origin::Message { .. } | Origin::File { line: Some(_), .. }));
-    let mut row = found.row([number(error.id), number(error.batch), time(error.time), text(error.kind), yes_no(error.stopped)]);
+    let has_record = error.kind != state::ErrorRow::SOURCE
+        && matches!(error.origin, Some(Origin::Message { .. } | Origin::File { line: Some(_), .. }));
+    let mut row = found.row([number(error.id), number(error.batch), time(error.time), Value::Float(error.time as f64 / 1e6)]);
+    let code = if error.kind == state::ErrorRow::DUPLICATE_KEY { ERROR_CODES.0 } else { ERROR_CODES.1 };
+    row.extend([
+        text(if error.stopped { "Error" } else { "Warning" }),
+        Value::Int(code),
+        text(error.kind),
+        yes_no(error.stopped),
+    ]);
     row.extend(origin(error.origin));
     row.push(error.column.map_or(Value::Null, text));
     row.push(text(if shows_records { error.message.as_str() } else { HIDDEN }));
@@ -211,14 +229,16 @@ fn error_row(found: &Visible, error: state::ErrorRow, shows_records: bool) -> Ro
     row
 }
 
-/// File, line, partition and offset.
-fn origin(origin: Option<Origin>) -> [Value; 4] {
+/// The columns from BATCH_SOURCE_PARTITION_ID to SOURCE_OFFSET.
+fn origin(origin: Option<Origin>) -> [Value; 5] {
     match origin {
-        Some(Origin::File { name, line }) => [text(name), line.map_or(Value::Null, number), Value::Null, Value::Null],
-        Some(Origin::Message { partition, offset }) => {
-            [Value::Null, Value::Null, Value::Int(partition.into()), Value::Int(offset)]
+        Some(Origin::File { name, line }) => {
+            [text(name.as_str()), text(name), line.map_or(Value::Null, number), Value::Null, Value::Null]
         }
-        None => [const { Value::Null }; 4],
+        Some(Origin::Message { partition, offset }) => {
+            [text(partition.to_string()), Value::Null, Value::Null, Value::Int(partition.into()), Value::Int(offset)]
+        }
+        None => [const { Value::Null }; 5],
     }
 }
 

@@ -1,9 +1,9 @@
-//! Tables that can be too large to be constants of a plan. A statement reads them as external tables, page by page.
+//! Tables that can be too large or too slow to be constants of a plan. A statement reads them as external tables, page by page.
 
 use std::sync::Arc;
 
 use arrow::array::{
-    ArrayRef, BinaryArray, Int64Array, RecordBatch, RecordBatchOptions, StringViewArray, TimestampMicrosecondArray,
+    ArrayRef, BinaryArray, Float64Array, Int64Array, RecordBatch, RecordBatchOptions, StringViewArray, TimestampMicrosecondArray,
 };
 use arrow::datatypes::{Field, Schema};
 use parking_lot::Mutex;
@@ -21,8 +21,11 @@ pub(super) type Pages = Box<dyn Iterator<Item = Rows> + Send>;
 pub(super) type Part = Arc<dyn Fn() -> Result<Pages> + Send + Sync>;
 type Parts = fn(&Source<'_>, &CancelToken) -> Result<Vec<Part>>;
 
-const TABLES: &[(&str, &str, Parts)] =
-    &[("PIPELINES_ERRORS", pipelines::ERRORS, pipelines::errors), ("PIPELINES_FILES", pipelines::FILES, pipelines::files)];
+const TABLES: &[(&str, &str, Parts)] = &[
+    ("PIPELINES_CURSORS", pipelines::CURSORS, pipelines::cursors),
+    ("PIPELINES_ERRORS", pipelines::ERRORS, pipelines::errors),
+    ("PIPELINES_FILES", pipelines::FILES, pipelines::files),
+];
 
 fn find(view: &View<'_>, name: &str) -> Option<(&'static str, Parts)> {
     let TableName { database, table } = TableName::decode(name);
@@ -107,7 +110,9 @@ impl ExternalRows for Reading {
 fn array(rows: &[Row], at: usize, ty: DataType) -> ArrayRef {
     let values = rows.iter().map(|row| &row[at]);
     let integer = |value: &Value| if let Value::Int(number) = value { Some(*number) } else { None };
+    let float = |value: &Value| if let Value::Float(number) = value { Some(*number) } else { None };
     match ty {
+        DataType::Float64 => Arc::new(values.map(float).collect::<Float64Array>()),
         DataType::Int64 => Arc::new(values.map(integer).collect::<Int64Array>()),
         DataType::Timestamp => Arc::new(values.map(integer).collect::<TimestampMicrosecondArray>()),
         DataType::Binary => Arc::new(values.map(bytes).collect::<BinaryArray>()),

@@ -12,6 +12,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(2);
 const MAX_MEMORY_PAUSE: Duration = Duration::from_secs(60);
 /// During DDL or a failover, a table or a privilege can appear to be missing for a moment.
 const PERMANENT_ATTEMPTS: u32 = 5;
+/// Enough for a batch to lock its table or to shrink, however long each attempt takes.
+const ADAPTIVE_ATTEMPTS: u32 = 5;
 
 /// The reason for a failure, as far as retries depend on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,8 +74,13 @@ impl Backoff {
         }
     }
 
+    /// Whether a statement that retries for `patience` should make another attempt.
+    pub fn may_retry(&self, fault: Fault, patience: Duration) -> bool {
+        self.elapsed() < patience || matches!(fault, Fault::Race | Fault::Memory) && self.failures < ADAPTIVE_ATTEMPTS
+    }
+
     /// The time since the first failure.
-    pub fn elapsed(&self) -> Duration {
+    fn elapsed(&self) -> Duration {
         self.first.map_or(Duration::ZERO, |first| first.elapsed())
     }
 }

@@ -56,7 +56,7 @@ fn catch_up(runner: &mut Runner, limit: Option<u64>, lock_timeout: Duration, can
             _ => PATIENCE,
         };
         match backoff.pause(fault, began.elapsed()) {
-            Some(pause) if backoff.elapsed() < patience => wait(pause, cancel)?,
+            Some(pause) if backoff.may_retry(fault, patience) => wait(pause, cancel)?,
             // The state table is probably unavailable too.
             _ if fault == Fault::Unavailable => return Err(error),
             _ => {

@@ -129,8 +129,8 @@ pub(crate) fn drop_orphan_files(session: &Session, pipeline: &Pipeline, cancel: 
 }
 
 pub(crate) fn clear_errors(session: &Session, pipeline: &Pipeline, cancel: &CancelToken) -> Result<()> {
-    Runner::new(session, pipeline, Mode::Inspect).edit(cancel, &|_, change| {
-        change.clears_errors = true;
+    Runner::new(session, pipeline, Mode::Inspect).edit(cancel, &|state, change| {
+        change.clears_errors = state.totals.cleared < state.totals.errors;
         Ok(())
     })
 }

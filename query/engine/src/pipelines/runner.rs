@@ -347,7 +347,8 @@ impl Runner {
         self.refresh(&*transaction, cancel)?;
         let mut change = self.state.change();
         edit(&self.state, &mut change)?;
-        self.commit(transaction, change, cancel)
+        // A commit would restart the batch in progress, so a periodic cleanup could starve a long one.
+        if change.is_empty() { Ok(()) } else { self.commit(transaction, change, cancel) }
     }
 
     /// Adds the error that ends a run to the errors table.

@@ -57,6 +57,8 @@ pub struct PipelineStatus {
     pub retries: u64,
     /// All failed attempts in this process.
     pub failures: u64,
+    /// The following totals have been read.
+    pub has_totals: bool,
     /// Committed batches.
     pub batches: u64,
     /// Their rows.
@@ -152,7 +154,7 @@ impl Monitor {
     pub fn observe(&self, totals: &Totals, set_lag: impl FnOnce(&mut PipelineStatus)) {
         let Observed { status, version, .. } = &mut *self.0.lock();
         if totals.version >= *version {
-            *version = totals.version;
+            (*version, status.has_totals) = (totals.version, true);
             (status.batches, status.rows, status.bytes, status.rejected) =
                 (totals.batches, totals.rows, totals.bytes, totals.rejected);
             set_lag(status);

@@ -71,7 +71,7 @@ pub(super) struct Batch {
 
 impl Batch {
     pub fn is_empty(&self) -> bool {
-        self.slices.is_empty() && self.change.cursors.is_empty() && self.change.files.is_empty()
+        self.slices.is_empty() && self.change.is_empty()
     }
 
     /// Moves the state past what the readers have consumed.

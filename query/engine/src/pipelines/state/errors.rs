@@ -25,7 +25,10 @@ impl ErrorPages {
     pub fn open(store: &dyn Store, table: &str) -> Result<Option<ErrorPages>> {
         let transaction = store.separate()?.map_or_else(|| store.begin(), |separate| separate.begin())?;
         let Some(def) = transaction.table(table) else { return Ok(None) };
-        let totals = read_totals(&*transaction, &def)?;
+        let totals = match read_totals(&*transaction, &def) {
+            Err(error) if error.cause() == stoa_error::Cause::NoTable => return Ok(None),
+            totals => totals?,
+        };
         Ok(Some(ErrorPages { transaction, def, ids: totals.cleared + 1..totals.errors + 1, page_rows: PAGE_ROWS.0 }))
     }
 

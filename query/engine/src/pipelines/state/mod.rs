@@ -12,11 +12,12 @@ use std::sync::Arc;
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::UInt64Type;
 use stoa_columnstore::TableDef;
+use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::ROW_ADDRESS;
 
 use super::now;
-use crate::{Result, Session, Store, Transaction};
+use crate::{Error, Result, Session, Store, Transaction};
 pub(crate) use errors::ErrorPages;
 pub(crate) use rows::{Cursor, ErrorRow, FileState, KnownFile, Totals, table};
 use rows::{Entry, KIND, RECORD, Row, SHARD, VALUE};
@@ -61,11 +62,11 @@ fn addresses(transaction: &dyn Transaction, def: &TableDef, rows: &RecordBatch) 
 fn committed<T: Entry>(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken) -> Result<Vec<T>> {
     let (session, mut tries) = (Session::new(store.clone()), store.retry_limit().tries());
     loop {
-        // START and STOP alter the table, but keep its rows.
+        // START and STOP alter the table, but keep its rows. DROP can remove it at any time.
         let Some(def) = store.table(&def.name) else { return Ok(vec![]) };
         let table = StateTable { session: &session, def: &def, cancel };
-        match table.scan(None) {
-            Err(error) if error.is_altered() => tries.after_alter(error, cancel).map(drop)?,
+        match table.scan(None).map_err(|error| if let Error::Delivered(cause) = error { *cause } else { error }) {
+            Err(error) if error.is_altered() || error.cause() == Cause::NoTable => tries.after_alter(error, cancel).map(drop)?,
             Err(error) => tries.after(error, cancel)?,
             entries => return entries,
         }
@@ -120,6 +121,12 @@ impl Change {
             batch: totals.batches + 1,
             ..Change::default()
         }
+    }
+
+    /// Whether it changes at most the totals.
+    pub fn is_empty(&self) -> bool {
+        let removes = self.clears_errors || !self.removed_cursors.is_empty() || !self.removed_files.is_empty();
+        !removes && self.cursors.is_empty() && self.files.is_empty() && self.errors.is_empty()
     }
 
     /// The ID of the next batch.

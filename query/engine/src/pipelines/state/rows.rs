@@ -143,13 +143,16 @@ pub(crate) struct ErrorRow {
 }
 
 impl ErrorRow {
+    pub const DUPLICATE_KEY: &str = "Duplicate key";
+    pub const SOURCE: &str = "Source";
+
     /// Padded, so that the rows are stored in the order of their IDs.
     pub(super) fn name(id: u64) -> String {
         format!("{id:012}")
     }
 
     pub fn of_source(origin: Option<Origin>, message: String) -> ErrorRow {
-        ErrorRow { kind: "Source".to_owned(), origin, message, ..ErrorRow::default() }
+        ErrorRow { kind: ErrorRow::SOURCE.to_owned(), origin, message, ..ErrorRow::default() }
     }
 }
 
@@ -158,7 +161,7 @@ impl From<Rejected> for ErrorRow {
         let kind = match kind {
             RejectKind::Parser => "Parser",
             RejectKind::Constraint => "Constraint",
-            RejectKind::DuplicateKey => "Duplicate key",
+            RejectKind::DuplicateKey => ErrorRow::DUPLICATE_KEY,
         };
         ErrorRow { kind: kind.to_owned(), origin: Some(origin), column, message: reason, record: bytes, ..ErrorRow::default() }
     }
