@@ -26,7 +26,7 @@ class Cluster(AbstractContextManager):
 
     def producer(self, codec="none"):
         if codec not in self.producers:
-            settings = {"bootstrap.servers": self.address, "compression.type": codec, "message.max.bytes": 8 << 20}
+            settings = {"bootstrap.servers": self.address, "compression.type": codec, "message.max.bytes": 32 << 20}
             self.producers[codec] = Producer(QUIET | settings)
         return self.producers[codec]
 

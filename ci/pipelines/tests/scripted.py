@@ -1,5 +1,6 @@
 """A Kafka broker whose log a test writes: transactions, compaction, damage, TLS and SASL, which librdkafka's mock lacks."""
 
+import gzip
 import hashlib
 import hmac
 import io
@@ -15,7 +16,8 @@ from contextlib import suppress
 PRODUCE, FETCH, LIST_OFFSETS, METADATA, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 0, 1, 2, 3, 17, 18, 36
 # Clients infer the record format from the version of PRODUCE.
 SUPPORTED = {PRODUCE: 3, FETCH: 4, LIST_OFFSETS: 2, METADATA: 4, SASL_HANDSHAKE: 1, API_VERSIONS: 0, SASL_AUTHENTICATE: 0}
-OFFSET_OUT_OF_RANGE, TOPIC_AUTHORIZATION_FAILED, UNSUPPORTED_MECHANISM, UNSUPPORTED_VERSION, AUTHENTICATION_FAILED = 1, 29, 33, 35, 58
+OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, TOPIC_AUTHORIZATION_FAILED = 1, 3, 29
+UNSUPPORTED_MECHANISM, UNSUPPORTED_VERSION, AUTHENTICATION_FAILED = 33, 35, 58
 USER, PASSWORD = "loader", "correct-horse"
 
 
@@ -70,13 +72,14 @@ class Log:
     def stable(self):
         return min([self.end, *self.open.values()])
 
-    def append(self, values, producer=-1, marker=None, corrupt=False):
+    def append(self, values, producer=-1, marker=None, corrupt=False, compress=False):
         """Appends a record batch. None is a tombstone, and `...` a record that compaction removed."""
         key = b"key" if marker is None else pack("hh", 0, marker)
         kept = [(delta, value) for delta, value in enumerate(values) if value is not ...]
         records = [varbytes(bytes(2) + varint(delta) + varbytes(key) + varbytes(value) + varint(0)) for delta, value in kept]
-        attributes = (producer >= 0) << 4 | (marker is not None) << 5
-        checked = pack("hi16xq6x", attributes, len(values) - 1, producer) + array(records)
+        attributes = (producer >= 0) << 4 | (marker is not None) << 5 | compress
+        body = b"".join(records)
+        checked = pack("hi16xq6xi", attributes, len(values) - 1, producer, len(records)) + (gzip.compress(body) if compress else body)
         if producer >= 0:
             self.open.setdefault(producer, self.end)
         self.batches.append((self.end + len(values), pack("q", self.end) + blob(pack("4xbI", 2, checksum(checked) ^ corrupt) + checked)))
@@ -113,6 +116,12 @@ class Request(io.BytesIO):
 
 
 class Connection(socketserver.BaseRequestHandler):
+    def setup(self):
+        self.server.connected.add(self)
+
+    def finish(self):
+        self.server.connected.remove(self)
+
     def handle(self):
         broker = self.server
         broker.connections += 1
@@ -131,12 +140,18 @@ class Connection(socketserver.BaseRequestHandler):
                     handler = (public | handlers if self.authenticated else public).get(api)
                     if handler is None:
                         return
+                    # Like a quota, the delay begins with the first fetch.
+                    time.sleep(broker.delay if FETCH in broker.requested else 0)
                     peer.sendall(blob(pack("i", correlation) + handler(request)))
 
     def api_versions(self, _):
         return pack("h", UNSUPPORTED_VERSION if self.version else 0) + array([pack("hhh", api, 0, last) for api, last in SUPPORTED.items()])
 
     def metadata(self, request):
+        if self.server.starting:
+            # Until the controller has informed it, a broker with ZooKeeper knows neither brokers nor topics.
+            topics = request.each(lambda: pack("h", UNKNOWN_TOPIC) + text(request.string()) + pack("?", False) + array([]))
+            return pack("i", 0) + array([]) + text("scripted") + pack("i", -1) + topics
         only = array([pack("i", 1)])
         partitions = array([pack("hii", 0, number, 1) + only + only for number in range(len(self.server.logs))])
         brokers = array([pack("i", 1) + text("127.0.0.1") + pack("ih", self.server.advertised_port, -1)])
@@ -207,13 +222,14 @@ class ScriptedBroker(socketserver.ThreadingTCPServer):
         self.port = self.server_address[1]
         self.address = f"127.0.0.1:{self.port}"
         self.allowed = [f"kafka://{self.address}"]
+        self.connected = set()
         self.reset()
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
     def reset(self):
         self.logs, self.advertised_port, self.tls, self.mechanism = [Log()], self.port, None, None
-        self.fetch_bytes, self.fetch_error, self.withholds = 1 << 30, 0, False
-        self.connections, self.requested = 0, set()
+        self.fetch_bytes, self.fetch_error, self.withholds, self.starting = 1 << 30, 0, False, False
+        self.connections, self.requested, self.delay = 0, set(), 0
 
     def __exit__(self, *_):
         self.shutdown()

@@ -56,6 +56,63 @@ def test_transactions_and_compaction(stoa, broker, source, offsets, fetch_bytes)
     assert broker.requested <= {scripted.API_VERSIONS, scripted.METADATA, scripted.LIST_OFFSETS, scripted.FETCH}
 
 
+@pytest.mark.parametrize("cause", ["compacted", "aborted"])
+def test_many_fetches_without_a_message(stoa, broker, source, cause):
+    log, broker.fetch_bytes = broker.logs[0], 1
+    for number in range(2):
+        for _ in range(20):
+            log.append([... if cause == "compacted" else b"-1"], producer=1, compress=cause == "aborted")
+        log.finish(1, commit=cause == "compacted")
+        log.append(lines([number]), compress=True)
+    assert Pipeline(stoa, source).run().ids() == [0, 1]
+
+
+def test_two_batches_cross_a_gap_of_any_size(stoa, broker, source):
+    for number in range(2):
+        broker.logs[0].end += 10**12
+        broker.logs[0].append(lines([number]))
+    pipeline = Pipeline(stoa, f"{source} MAX_OFFSETS_PER_BATCH_PARTITION 100")
+    stoa.sql(f"START PIPELINE {pipeline.name} FOREGROUND LIMIT 4 BATCHES")
+    assert (pipeline.ids(), pipeline.cursors()) == ([0, 1], [broker.logs[0].end])
+
+
+def test_a_long_backlog_is_read_in_large_slices(stoa, broker, source):
+    broker.logs[0].end = 10**6
+    broker.logs[0].append([b"1"])
+    broker.logs *= 20
+    pipeline = Pipeline(stoa, source).run()
+    assert (pipeline.ids(), pipeline.status("batches")) == ([1] * 20, 3)
+
+
+def test_a_slow_fetch_does_not_depend_on_metadata(stoa, broker, source):
+    broker.logs[0].append([b"1"])
+    pipeline = Pipeline(stoa, f"{source} CONFIG {literal({'operation.timeout.ms': '3000'})}")
+    broker.delay = 0.8
+    assert pipeline.run().ids() == [1]
+
+
+def test_a_starting_broker_does_not_stop_the_pipeline(stoa, broker, source):
+    broker.logs[0].append([b"1"])
+    pipeline = Pipeline(stoa, f"{source} {IMPATIENT}")
+    broker.starting = True
+    with pipeline:
+        pipeline.wait_for_error("still starting", "Running")
+        broker.starting = False
+        eventually(pipeline.ids, [1])
+
+
+def test_an_unknown_error_is_retried_and_failed_clients_are_closed(start):
+    with scripted.ScriptedBroker() as broker:
+        broker.logs[0].append([b"1"])
+        broker.fetch_error = 30_000
+        source = f"KAFKA '{broker.address}/t' CONFIG {literal({'operation.timeout.ms': '3600000'})}"
+        with Pipeline(start(sources=broker.allowed), source) as pipeline:
+            eventually(lambda: broker.connections >= 10)
+            broker.fetch_error = 0
+            eventually(pipeline.ids, [1])
+            eventually(lambda: len(broker.connected) <= 2, timeout=20)
+
+
 def test_a_timeout_skips_nothing(stoa, broker, source):
     broker.logs[0].append(lines(range(5)))
     broker.withholds = True

@@ -1,9 +1,9 @@
 //! Reads a range of offsets.
 //!
-//! An offset counts as consumed only on evidence from the broker: its message, a later message or transaction marker, or the end of the
+//! An offset counts as consumed only on evidence from the broker: its message, a later record batch, or the end of the
 //! partition. Silence is an error, never a gap.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use stoa_ingest::format::Messages;
 use stoa_ingest::source::kafka::{Cancelled, MessageSink};
@@ -14,8 +14,9 @@ use crate::{POLL_INTERVAL, state};
 
 const CHUNK_BYTES: usize = 1 << 20;
 const CHUNK_MESSAGES: usize = 8192;
-/// Interval at which a stalled reader looks for a new leader, or for the reason.
-const REFRESH_INTERVAL: Duration = Duration::from_millis(500);
+/// Events that only tell how far fetching has come. Brokers return an oversized message whole, but the library suspects one after ten
+/// fetches without a message, as when compaction has left only empty record batches.
+const POSITION_EVENTS: [Code; 2] = [Code::RD_KAFKA_RESP_ERR__PARTITION_EOF, Code::RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE];
 
 pub(crate) fn read(
     consumer: &Consumer,
@@ -61,12 +62,12 @@ impl Reader<'_> {
     /// Waits until at least one more offset is consumed.
     fn advance(&mut self, fetch: &Fetch<'_>) -> Result<()> {
         let (partition, offset) = (self.range.partition, self.progress.next_offset);
-        let (mut stalled, mut refresh_at) = (None, POLL_INTERVAL);
+        let mut stalled = None;
         while !(self.cancelled)() {
             match fetch.poll(POLL_INTERVAL) {
                 Some(message) => match message.value() {
                     Ok(value) => self.push(message.offset(), value),
-                    Err(failure) if failure.code == Code::RD_KAFKA_RESP_ERR__PARTITION_EOF => self.skip_to(message.offset()),
+                    Err(failure) if POSITION_EVENTS.contains(&failure.code) => self.skip_to(message.offset()),
                     Err(failure) => return Err(self.error(failure)),
                 },
                 None => self.skip_to(fetch.position().unwrap_or(offset)),
@@ -78,9 +79,8 @@ impl Reader<'_> {
             if waited > self.consumer.settings().timeout {
                 return Err(self.consumer.unavailable(&format!("timed out reading partition {partition} at offset {offset}")));
             }
-            if waited > refresh_at {
-                state::leaders(self.consumer, self.cancelled)?;
-                refresh_at = waited + REFRESH_INTERVAL;
+            if waited > POLL_INTERVAL {
+                state::diagnose(self.consumer, waited)?;
             }
         }
         Err(Error::Cancelled)

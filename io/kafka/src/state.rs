@@ -15,14 +15,43 @@ use crate::native::{Code, Consumer, Failure, Reply, Requests};
 const FIRST_WAIT: Duration = Duration::from_millis(200);
 /// Time to try the other addresses of a host before "all brokers are down" is believed.
 const RECONNECT_WAIT: Duration = Duration::from_secs(1);
+/// The least time between the metadata requests of a consumer's stalled readers.
+const REFRESH_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The partitions of each live broker. `None` has those without a leader.
 type Leaders = BTreeMap<Option<i32>, Vec<i32>>;
 
 /// Refreshes the consumer's metadata, and checks that the topic exists and that its leaders are allowed.
 pub(crate) fn leaders(consumer: &Consumer, cancelled: Cancelled<'_>) -> Result<Leaders> {
+    checked_leaders(consumer, &metadata(consumer, cancelled)?)
+}
+
+/// Looks for a new leader, or for the reason, after a reader has `waited` for a message.
+///
+/// The request may queue behind the fetch that the reader waits for, so a missing answer alone is no error.
+pub(crate) fn diagnose(consumer: &Consumer, waited: Duration) -> Result<()> {
+    if !consumer.claim_refresh(REFRESH_INTERVAL) {
+        return Ok(());
+    }
+    match consumer.metadata(FIRST_WAIT) {
+        Some(metadata) => checked_leaders(consumer, &metadata).map(drop),
+        None => check_connections(consumer, waited),
+    }
+}
+
+fn check_connections(consumer: &Consumer, waited: Duration) -> Result<()> {
+    let faults = consumer.faults();
+    if faults.denied.is_some() || waited > consumer.settings().timeout || (faults.all_down && waited > RECONNECT_WAIT) {
+        return Err(consumer.unavailable("no broker is reachable"));
+    }
+    Ok(())
+}
+
+fn checked_leaders(consumer: &Consumer, metadata: &Metadata) -> Result<Leaders> {
     let settings = consumer.settings();
-    let metadata = metadata(consumer, cancelled)?;
+    if metadata.brokers().is_empty() {
+        return Err(consumer.unavailable("the broker is still starting"));
+    }
     let topic = metadata.topics().first().ok_or_else(|| consumer.unavailable("the broker did not describe the topic"))?;
     if let Some(code) = topic.error() {
         return Err(match code {
@@ -53,10 +82,7 @@ fn metadata(consumer: &Consumer, cancelled: Cancelled<'_>) -> Result<Metadata> {
         if let Some(metadata) = consumer.metadata(wait) {
             return Ok(metadata);
         }
-        let faults = consumer.faults();
-        if faults.denied.is_some() || started.elapsed() > timeout || (faults.all_down && started.elapsed() > RECONNECT_WAIT) {
-            return Err(consumer.unavailable("no broker is reachable"));
-        }
+        check_connections(consumer, started.elapsed())?;
         std::thread::sleep(POLL_INTERVAL);
         wait = (wait * 2).min(timeout / 5).max(FIRST_WAIT);
     }
@@ -66,15 +92,13 @@ fn metadata(consumer: &Consumer, cancelled: Cancelled<'_>) -> Result<Metadata> {
 pub(crate) fn topic_state(consumer: &Consumer, cancelled: Cancelled<'_>) -> Result<TopicState> {
     let leaders = leaders(consumer, cancelled)?;
     let (earliest, latest) = (Requests::new(consumer)?, Requests::new(consumer)?);
-    let mut sent = 0;
     for (_, partitions) in leaders.range(Some(0)..) {
         earliest.list_offsets(partitions, Offset::Beginning)?;
         latest.list_offsets(partitions, Offset::End)?;
-        sent += 1;
     }
     let mut deadline = Instant::now() + consumer.settings().timeout;
-    let mut earliest = offsets(consumer, &replies(consumer, &earliest, sent, &mut deadline, cancelled)?);
-    let mut latest = offsets(consumer, &replies(consumer, &latest, sent, &mut deadline, cancelled)?);
+    let mut earliest = offsets(consumer, &replies(consumer, &earliest, &mut deadline, cancelled)?);
+    let mut latest = offsets(consumer, &replies(consumer, &latest, &mut deadline, cancelled)?);
 
     let (mut state, mut responsive) = (TopicState::default(), None);
     for (&leader, partitions) in &leaders {
@@ -109,21 +133,20 @@ fn topic_id(consumer: &Consumer, broker: i32, cancelled: Cancelled<'_>) -> Resul
     let requests = Requests::new(consumer)?;
     requests.describe_topic(broker)?;
     let mut deadline = Instant::now() + consumer.settings().timeout;
-    let reply = replies(consumer, &requests, 1, &mut deadline, cancelled)?.pop();
+    let reply = replies(consumer, &requests, &mut deadline, cancelled)?.pop();
     let reply = reply.ok_or_else(|| consumer.unavailable("the request for the topic's id timed out"))?;
     reply.topic_id().map_err(|failure| failure.into_error(consumer.settings()))
 }
 
-/// Waits for up to `count` replies. The first one shortens the deadline, so that a hung broker delays the other partitions less.
+/// Waits for the replies. The first one shortens the deadline, so that a hung broker delays the other partitions less.
 fn replies<'a>(
     consumer: &Consumer,
     requests: &Requests<'a>,
-    count: usize,
     deadline: &mut Instant,
     cancelled: Cancelled<'_>,
 ) -> Result<Vec<Reply<'a>>> {
     let mut replies = Vec::new();
-    while replies.len() < count {
+    while requests.pending() > 0 {
         if cancelled() {
             return Err(Error::Cancelled);
         }

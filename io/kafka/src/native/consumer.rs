@@ -65,8 +65,10 @@ pub(crate) struct Consumer {
     pub(super) topic_name: CString,
     client: Client<Context>,
     knows_topic: AtomicBool,
-    /// When the last asynchronous request was sent.
-    pub(super) requested: Mutex<Option<Instant>>,
+    /// When a caller last gave up waiting for an asynchronous request.
+    pub(super) abandoned: Mutex<Option<Instant>>,
+    /// When a stalled reader last asked for metadata.
+    refreshed: Mutex<Option<Instant>>,
 }
 
 // SAFETY: librdkafka's topic handles are thread-safe, and the other fields are `Send`.
@@ -95,7 +97,14 @@ impl Consumer {
                 sys::rd_kafka_topic_destroy,
             )
         })?;
-        Ok(Consumer { topic, topic_name, client, knows_topic: AtomicBool::new(false), requested: Mutex::new(None) })
+        Ok(Consumer {
+            topic,
+            topic_name,
+            client,
+            knows_topic: AtomicBool::new(false),
+            abandoned: Mutex::new(None),
+            refreshed: Mutex::new(None),
+        })
     }
 
     pub fn settings(&self) -> &Settings {
@@ -111,9 +120,19 @@ impl Consumer {
         self.knows_topic.store(true, Ordering::Relaxed);
     }
 
+    /// True for one caller in each `interval`.
+    pub fn claim_refresh(&self, interval: Duration) -> bool {
+        let mut refreshed = self.refreshed.lock();
+        let is_due = refreshed.is_none_or(|time| time.elapsed() >= interval);
+        if is_due {
+            *refreshed = Some(Instant::now());
+        }
+        is_due
+    }
+
     /// Whether an abandoned request may still be pending. The library requires that none is when the handle is destroyed.
     pub fn may_have_requests(&self) -> bool {
-        self.requested.lock().is_some_and(|sent| sent.elapsed() < self.settings().timeout * 2)
+        self.abandoned.lock().is_some_and(|time| time.elapsed() < self.settings().timeout * 2)
     }
 
     /// Asks any broker for the topic's metadata. After a failure, [`Consumer::faults`] has the reason.

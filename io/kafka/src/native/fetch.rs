@@ -1,17 +1,20 @@
 //! Fetches one partition from an explicit offset, without a consumer group.
 
+use std::ffi::c_int;
 use std::marker::PhantomData;
 use std::time::Duration;
 
 use rdkafka::{Offset, TopicPartitionList, bindings as sys};
 use stoa_ingest::Result;
 
-use super::{Consumer, Failure, Owned, SUCCESS, millis, slice, string};
+use super::{Consumer, Failure, Owned, SUCCESS, created, known, millis, slice, string};
 
 /// A running fetch. Dropping it stops the fetch and frees the prefetched messages with the queue.
 pub(crate) struct Fetch<'a> {
     consumer: &'a Consumer,
     partition: i32,
+    /// The library's queue for the partition, which forwards to `queue`.
+    source: Owned<sys::rd_kafka_queue_t>,
     queue: Owned<sys::rd_kafka_queue_t>,
 }
 
@@ -21,13 +24,20 @@ impl<'a> Fetch<'a> {
         // On a leaf nothing else empties the queue of connection errors.
         consumer.serve_callbacks();
         let queue = consumer.queue()?;
-        // SAFETY: the topic and the queue are live. The last error is thread-local.
+        // SAFETY: the handle and the name are live, and the caller owns the returned reference.
+        let source = created(unsafe {
+            let source = sys::rd_kafka_queue_get_partition(consumer.handle(), consumer.topic_name.as_ptr(), partition);
+            Owned::new(source, sys::rd_kafka_queue_destroy)
+        })?;
+        // SAFETY: the topic and the queues are live. The last error is thread-local.
         unsafe {
+            // This must come first: until then, messages go to the closed queue of the previous fetch.
+            sys::rd_kafka_queue_forward(source.pointer, queue.pointer);
             if sys::rd_kafka_consume_start_queue(consumer.topic.pointer, partition, offset, queue.pointer) != 0 {
                 return Err(Failure::from(sys::rd_kafka_last_error()).into_error(consumer.settings()));
             }
         }
-        Ok(Fetch { consumer, partition, queue })
+        Ok(Fetch { consumer, partition, source, queue })
     }
 
     pub fn poll(&self, timeout: Duration) -> Option<Message<'_>> {
@@ -52,8 +62,12 @@ impl<'a> Fetch<'a> {
 
 impl Drop for Fetch<'_> {
     fn drop(&mut self) {
-        // SAFETY: the topic is live, and `start` started this partition.
-        unsafe { sys::rd_kafka_consume_stop(self.consumer.topic.pointer, self.partition) };
+        // SAFETY: the topic and the queues are live, and `start` started this partition. Forwarding keeps a reference to its target.
+        unsafe {
+            sys::rd_kafka_consume_stop(self.consumer.topic.pointer, self.partition);
+            // Stopping ends the forwarding, so the partition would keep a late response until its next read. A closed queue discards it.
+            sys::rd_kafka_queue_forward(self.source.pointer, self.queue.pointer);
+        }
     }
 }
 
@@ -73,10 +87,12 @@ impl Message<'_> {
     pub fn value(&self) -> std::result::Result<Option<&[u8]>, Failure> {
         // SAFETY: the message is live, and owns its payload and its error string.
         unsafe {
-            let raw = &*self.raw.pointer;
-            if raw.err != SUCCESS {
-                return Err(Failure { code: raw.err, reason: string(sys::rd_kafka_message_errstr(raw)) });
+            let message = self.raw.pointer;
+            let code = known((&raw const (*message).err).cast::<c_int>().read());
+            if code != SUCCESS {
+                return Err(Failure { code, reason: string(sys::rd_kafka_message_errstr(message)) });
             }
+            let raw = &*message;
             Ok(if raw.payload.is_null() { None } else { Some(slice(raw.payload.cast::<u8>().cast_const(), raw.len)) })
         }
     }

@@ -20,6 +20,11 @@ pub(crate) type Code = sys::rd_kafka_resp_err_t;
 
 const SUCCESS: Code = Code::RD_KAFKA_RESP_ERR_NO_ERROR;
 
+/// The library passes on any error number that a broker sends, so it must not be read as a [`Code`].
+fn known(number: c_int) -> Code {
+    Code::try_from(number).unwrap_or(Code::RD_KAFKA_RESP_ERR_UNKNOWN)
+}
+
 /// An error of the library or of a broker.
 pub(crate) struct Failure {
     pub code: Code,
@@ -46,7 +51,6 @@ impl Failure {
             | Code::RD_KAFKA_RESP_ERR__BAD_MSG
             | Code::RD_KAFKA_RESP_ERR__LOG_TRUNCATION
             | Code::RD_KAFKA_RESP_ERR__NOT_IMPLEMENTED
-            | Code::RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE
             | Code::RD_KAFKA_RESP_ERR_OFFSET_OUT_OF_RANGE
             | Code::RD_KAFKA_RESP_ERR_TOPIC_EXCEPTION => Error::Invalid(message),
             _ => Error::Unavailable(message),

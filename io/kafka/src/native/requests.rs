@@ -1,6 +1,7 @@
 //! Asynchronous ListOffsets and DescribeTopics requests.
 
-use std::ffi::c_char;
+use std::cell::Cell;
+use std::ffi::{c_char, c_int};
 use std::marker::PhantomData;
 use std::time::{Duration, Instant};
 
@@ -9,17 +10,37 @@ use rdkafka::bindings::rd_kafka_admin_op_t::{RD_KAFKA_ADMIN_OP_DESCRIBETOPICS, R
 use rdkafka::{Offset, TopicPartitionList, bindings as sys};
 use stoa_ingest::Result;
 
-use super::{Code, Consumer, Failure, Owned, SUCCESS, created, millis, slice, string};
+use super::{Code, Consumer, Failure, Owned, SUCCESS, created, known, millis, slice, string};
+
+// The bindings declare these with an enum as their result.
+unsafe extern "C" {
+    fn rd_kafka_event_error(event: *mut sys::rd_kafka_event_t) -> c_int;
+    fn rd_kafka_error_code(error: *const sys::rd_kafka_error_t) -> c_int;
+}
 
 /// Requests whose replies arrive on one queue, in any order.
 pub(crate) struct Requests<'a> {
     consumer: &'a Consumer,
     queue: Owned<sys::rd_kafka_queue_t>,
+    pending: Cell<usize>,
+}
+
+impl Drop for Requests<'_> {
+    fn drop(&mut self) {
+        if self.pending() > 0 {
+            *self.consumer.abandoned.lock() = Some(Instant::now());
+        }
+    }
 }
 
 impl<'a> Requests<'a> {
     pub fn new(consumer: &'a Consumer) -> Result<Requests<'a>> {
-        Ok(Requests { consumer, queue: consumer.queue()? })
+        Ok(Requests { consumer, queue: consumer.queue()?, pending: Cell::new(0) })
+    }
+
+    /// The number of requests without a reply.
+    pub fn pending(&self) -> usize {
+        self.pending.get()
     }
 
     /// Asks for the first offsets or the last stable offsets of partitions.
@@ -36,6 +57,7 @@ impl<'a> Requests<'a> {
             created(Owned::new(error, sys::rd_kafka_error_destroy).is_none().then_some(()))?;
             sys::rd_kafka_ListOffsets(self.consumer.handle(), list.ptr(), options.pointer, self.queue.pointer);
         }
+        self.pending.set(self.pending() + 1);
         Ok(())
     }
 
@@ -51,6 +73,7 @@ impl<'a> Requests<'a> {
             let topics = created(Owned::new(topics, sys::rd_kafka_TopicCollection_destroy))?;
             sys::rd_kafka_DescribeTopics(self.consumer.handle(), topics.pointer, options.pointer, self.queue.pointer);
         }
+        self.pending.set(self.pending() + 1);
         Ok(())
     }
 
@@ -58,11 +81,11 @@ impl<'a> Requests<'a> {
         // SAFETY: the queue is live, and the caller owns the returned event.
         let event =
             unsafe { Owned::new(sys::rd_kafka_queue_poll(self.queue.pointer, millis(timeout)), sys::rd_kafka_event_destroy) }?;
+        self.pending.set(self.pending().saturating_sub(1));
         Some(Reply { event, consumer: PhantomData })
     }
 
     fn options(&self, operation: sys::rd_kafka_admin_op_t) -> Result<Owned<sys::rd_kafka_AdminOptions_t>> {
-        *self.consumer.requested.lock() = Some(Instant::now());
         let timeout = millis(self.consumer.settings().timeout);
         let mut text: [c_char; 128] = [0; 128];
         // SAFETY: the handle is live, the caller owns the options, and `text` has the given length.
@@ -91,16 +114,17 @@ impl Reply<'_> {
         // SAFETY: the event is live and owns everything that the accessors return. The result is null for other events.
         unsafe {
             let result = sys::rd_kafka_event_ListOffsets_result(self.event.pointer);
-            if result.is_null() || sys::rd_kafka_event_error(self.event.pointer) != SUCCESS {
+            if result.is_null() || known(rd_kafka_event_error(self.event.pointer)) != SUCCESS {
                 return offsets;
             }
             let infos = sys::rd_kafka_ListOffsets_result_infos(result, &raw mut count);
             for &info in slice(infos.cast_const(), count) {
-                let listed = &*sys::rd_kafka_ListOffsetsResultInfo_topic_partition(info);
-                if listed.err != SUCCESS {
-                    offsets.push((listed.partition, Err(Failure::from(listed.err))));
-                } else if listed.offset >= 0 {
-                    offsets.push((listed.partition, Ok(listed.offset)));
+                let listed = sys::rd_kafka_ListOffsetsResultInfo_topic_partition(info);
+                let code = known((&raw const (*listed).err).cast::<c_int>().read());
+                if code != SUCCESS {
+                    offsets.push(((*listed).partition, Err(Failure::from(code))));
+                } else if (*listed).offset >= 0 {
+                    offsets.push(((*listed).partition, Ok((*listed).offset)));
                 }
             }
         }
@@ -113,7 +137,7 @@ impl Reply<'_> {
         // SAFETY: the event is live and owns everything that the accessors return. The result is null for other events.
         unsafe {
             let result = sys::rd_kafka_event_DescribeTopics_result(self.event.pointer);
-            let code = sys::rd_kafka_event_error(self.event.pointer);
+            let code = known(rd_kafka_event_error(self.event.pointer));
             if result.is_null() || code != SUCCESS {
                 return Err(code.into());
             }
@@ -122,7 +146,7 @@ impl Reply<'_> {
             let topic = topic.ok_or(Code::RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC)?;
             let error = sys::rd_kafka_TopicDescription_error(topic);
             if !error.is_null() {
-                return Err(sys::rd_kafka_error_code(error).into());
+                return Err(known(rd_kafka_error_code(error)).into());
             }
             let id = sys::rd_kafka_TopicDescription_topic_id(topic);
             if sys::rd_kafka_Uuid_most_significant_bits(id) == 0 && sys::rd_kafka_Uuid_least_significant_bits(id) == 0 {

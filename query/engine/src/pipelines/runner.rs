@@ -224,6 +224,7 @@ impl Runner {
         } else {
             let written = self.write(writer, &mut *transaction, &batch, cancel)?;
             batch.advance(&written.report.slices)?;
+            self.planner.topic.note_progress(&batch.slices, &written.report.slices);
             on_leaves = Some(written.on_leaves);
             (step.batches, step.rows) = (1, written.counts.proposed.saturating_sub(written.ignored));
             batch.change.totals.ignored += written.ignored;

@@ -1,9 +1,9 @@
 //! Plans batches of Kafka messages, and checks that the cursors still fit the topic.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stoa_ingest::source::kafka::{PartitionState, TopicState};
-use stoa_ingest::{Error, OffsetRange, Origin, Result, Slice};
+use stoa_ingest::{Error, OffsetRange, Origin, Result, Slice, SliceProgress};
 
 use super::{Batch, Limits, Mode};
 use crate::pipelines::state::{Cursor, ErrorRow, State};
@@ -11,6 +11,10 @@ use crate::pipelines::{PartitionStatus, PipelineStatus, now};
 
 /// A batch leaves out partitions rather than read less than this from each.
 const MIN_SLICE_BYTES: u64 = 64 << 10;
+/// The same for partitions with a backlog. A reader discards what it has prefetched, so small slices would fetch it many times.
+const BACKLOG_SLICE_BYTES: u64 = 2 << 20;
+/// The assumed size of a message.
+const MESSAGE_BYTES: u64 = 128;
 const REMEDY: &str = "to continue, run ALTER PIPELINE ... SET OFFSETS";
 
 /// The topic as of the last poll.
@@ -19,11 +23,25 @@ pub(crate) struct TopicBacklog {
     topic: Option<TopicState>,
     /// In the foreground, the end of each partition when it was first seen.
     ends: BTreeMap<i32, i64>,
+    /// The partitions whose last slice had no messages.
+    gaps: BTreeSet<i32>,
 }
 
 impl TopicBacklog {
     pub(super) fn new(mode: Mode) -> TopicBacklog {
-        TopicBacklog { mode, topic: None, ends: BTreeMap::new() }
+        TopicBacklog { mode, topic: None, ends: BTreeMap::new(), gaps: BTreeSet::new() }
+    }
+
+    /// Remembers which partitions are inside compacted or aborted offsets.
+    pub fn note_progress(&mut self, slices: &[Slice], progress: &[SliceProgress]) {
+        for (slice, read) in slices.iter().zip(progress) {
+            let Slice::Offsets(range) = slice else { continue };
+            if read.bytes == 0 && read.tombstones == 0 {
+                self.gaps.insert(range.partition);
+            } else {
+                self.gaps.remove(&range.partition);
+            }
+        }
     }
 
     pub(super) fn update(&mut self, topic: TopicState) {
@@ -76,17 +94,32 @@ impl TopicBacklog {
                 behind.push((cursor, self.end(partition)));
             }
         }
-        // The partitions that have waited longest go first.
+        self.divide(behind, limits, batch);
+        Ok(())
+    }
+
+    /// Shares the bytes of a batch among the partitions that have waited longest. Each cursor comes with the end of its partition.
+    fn divide(&self, mut behind: Vec<(Cursor, i64)>, limits: Limits, batch: &mut Batch) {
         behind.sort_by_key(|(cursor, _)| cursor.batch);
-        behind.truncate(limits.slices.min((limits.bytes / MIN_SLICE_BYTES).max(1) as usize));
-        behind.sort_by_key(|(cursor, _)| cursor.partition);
-        let max_bytes = limits.bytes / behind.len().max(1) as u64;
-        for (cursor, end) in behind {
-            let offsets = cursor.next..end.min(cursor.next.saturating_add(limits.offsets));
-            batch.slices.push(Slice::Offsets(OffsetRange { partition: cursor.partition, offsets, max_bytes }));
+        let (mut chosen, mut total) = (BTreeMap::new(), 0);
+        for (cursor, end) in behind.into_iter().take(limits.slices) {
+            let count = (end - cursor.next).min(limits.offsets);
+            let share = (count as u64).saturating_mul(MESSAGE_BYTES).clamp(MIN_SLICE_BYTES, BACKLOG_SLICE_BYTES);
+            if total > 0 && total + share > limits.bytes {
+                break;
+            }
+            total += share;
+            chosen.insert(cursor.partition, (cursor.next..cursor.next + count, end, share));
             batch.change.cursors.insert(cursor.partition, cursor);
         }
-        Ok(())
+        for (partition, (offsets, end, share)) in chosen {
+            batch.slices.push(Slice::Offsets(if offsets.end < end && self.gaps.contains(&partition) {
+                // A gap can be far longer than the offset limit. This slice ends with the first message after it.
+                OffsetRange { partition, offsets: offsets.start..end, max_bytes: 1 }
+            } else {
+                OffsetRange { partition, offsets, max_bytes: limits.bytes.saturating_mul(share) / total }
+            }));
+        }
     }
 
     pub(super) fn describe(&self, state: &State, status: &mut PipelineStatus) {
@@ -135,8 +168,6 @@ fn checked_cursor(state: &State, found: &PartitionState, stop_on_error: bool, ba
 
 #[cfg(test)]
 mod tests {
-    use stoa_ingest::SliceProgress;
-
     use super::*;
 
     /// Commits a batch of at most two partitions, and returns the partition, start and end of its slices.
