@@ -152,6 +152,7 @@ def test_encodings_and_compression(stoa, form):
         ("FIELDS TERMINATED BY ',' LINES STARTING BY '>>'", "x>>1,a\r\nnoise\n>>2,b", ["a", "b"]),
         ("NULL DEFINED BY 'NA'", '1,NA\n2,"NA"\n3,', [None, "NA", ""]),
         ("NULL DEFINED BY 'NA' OPTIONALLY ENCLOSED", '1,"NA"', [None]),
+        (r"NULL DEFINED BY '\\null'", "1\t\\null", [None]),
         ("TRAILING NULLCOLS", "1\n2,b", [None, "b"]),
         ("CHARACTER SET latin1", b"1,caf\xe9", ["café"]),
         ("(id, @, @s) SET s = upper(@s)", b"1,\xff,a", ["A"]),

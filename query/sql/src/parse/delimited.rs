@@ -49,7 +49,16 @@ pub(super) fn lines(cursor: &mut Cursor<'_>) -> Result<FileOptions, SqlError> {
 }
 
 /// `BY 'text'` or `BY X'01'`. A backslash is an ordinary character in Stoa's strings, but here it has MySQL's meaning.
-pub(super) fn by(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
+fn by(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
+    by_with(cursor, |text| text.replace("\\t", "\t").replace("\\r", "\r").replace("\\n", "\n"))
+}
+
+/// The marker after NULL DEFINED. It is compared with fields as they are written, so `\null` contains no line break.
+pub(super) fn null_marker(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
+    by_with(cursor, |text| text)
+}
+
+fn by_with(cursor: &mut Cursor<'_>, unescape: fn(String) -> String) -> Result<String, SqlError> {
     cursor.expect("BY")?;
     if let Some(Token::HexStringLiteral(digits)) = cursor.peek()
         && let Some(text) = crate::bind::bytes(digits).and_then(|bytes| String::from_utf8(bytes).ok())
@@ -57,7 +66,7 @@ pub(super) fn by(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
         cursor.next();
         return Ok(text);
     }
-    Ok(string(cursor)?.replace("\\\\", "\\").replace("\\t", "\t").replace("\\r", "\r").replace("\\n", "\n"))
+    Ok(unescape(string(cursor)?.replace("\\\\", "\\")))
 }
 
 /// A string in a place where no name can stand, so that double quotes are unambiguous.

@@ -88,7 +88,7 @@ fn csv_clause(cursor: &mut Cursor<'_>) -> Result<Option<(&'static str, FileOptio
         }
         ("IGNORE n LINES", vec![("skip".to_owned(), lines.to_string())])
     } else if cursor.take_two("NULL", "DEFINED") {
-        let mut options = vec![("null".to_owned(), delimited::by(cursor)?)];
+        let mut options = vec![("null".to_owned(), delimited::null_marker(cursor)?)];
         options.extend(cursor.take_two("OPTIONALLY", "ENCLOSED").then(|| flag("null_enclosed")));
         ("NULL DEFINED BY", options)
     } else if cursor.take_two("TRAILING", "NULLCOLS") {

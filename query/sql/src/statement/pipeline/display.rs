@@ -121,7 +121,8 @@ fn csv_clauses(options: &FileOptions, lines: &mut Vec<String>) {
     }
     lines.extend(value("skip").map(|count| format!("IGNORE {count} LINES")));
     let enclosed = value("null_enclosed").map_or("", |_| " OPTIONALLY ENCLOSED");
-    lines.extend(clause("null", "NULL DEFINED BY").map(|null| null + enclosed));
+    let marker = value("null").map(|marker| marker.replace('\\', "\\\\").replace('\'', "''"));
+    lines.extend(marker.map(|marker| format!("NULL DEFINED BY '{marker}'{enclosed}")));
     lines.extend(value("null_padding").map(|_| "TRAILING NULLCOLS".to_owned()));
 }
 
