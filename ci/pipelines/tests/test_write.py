@@ -191,3 +191,20 @@ def test_test_pipeline_changes_nothing(stoa):
     assert pipeline.rows() == pipeline.errors("record") == []
     assert pipeline.run().rows() == [(1, 1), (2, 3)]
     assert not stoa.sql(f"TEST PIPELINE {pipeline.name}")
+
+
+@pytest.mark.parametrize("fields", ["(id, v) SET copy = v", "(id, @v) SET v = @v, copy = v"])
+def test_where_reads_values_as_they_are_stored(stoa, fields):
+    times = [(1, "2024-12-31 23:59:59.6"), (2, None), (3, "2024-12-31 23:59:59.4")]
+    pipeline = Pipeline(stoa, "id INT, v DATETIME(0) NOT NULL, copy DATETIME(6)", "", f"{fields} WHERE year(copy) = 2025")
+    assert pipeline.add(times).run().rows("id, v = copy") == [(1, 1)]
+    pipeline = Pipeline(stoa, "id INT, v SET('x', 'y'), copy TEXT", "", f"{fields} WHERE v = 'x,y'")
+    assert pipeline.add(enumerate(["x", "y,x", "invalid", None, "x,y"])).run().rows("id, copy") == [(1, "x,y"), (4, "x,y")]
+
+
+def test_rows_may_be_far_larger_than_their_records(start):
+    stoa, bad = start(env={"STOA_MEMORY_LIMIT": "32MiB"}), [1, 256, 257, 2049, 2500]
+    pipeline = Pipeline(stoa, "id INT, s LONGTEXT", "SKIP ALL ERRORS", "(id) SET s = repeat('x', 30000 + id % 2)")
+    pipeline.add(["bad" if n in bad else n] for n in range(1, 2501)).run()
+    assert pipeline.rows("id") == [(n,) for n in range(1, 2501) if n not in bad]
+    assert pipeline.errors("load_data_line_number") == [(n,) for n in bad]

@@ -32,6 +32,14 @@ struct Decoded {
 
 type Pending = Receiver<Result<(Block, Option<Decoded>)>>;
 
+/// Leaves the caller's scheduler slot to the workers if it has to wait for them.
+fn receive<T>(channel: &Receiver<T>) -> Option<T> {
+    channel.try_recv().ok().or_else(|| {
+        stoa_scheduler::release();
+        channel.recv().ok()
+    })
+}
+
 /// The part of the file that is in no block yet.
 struct Unread {
     input: Box<dyn Read + Send>,
@@ -73,8 +81,6 @@ impl<'a, F: TextFormat> TextFile<'a, F> {
             return self.deliver(first, None, &mut delivered, sink);
         }
         let (unread, task, workers) = (&Mutex::new(unread), &stoa_scheduler::Task::current(), threads.max(1));
-        // The workers need the caller's scheduler slot while it waits for them.
-        let _waiting = stoa_scheduler::blocking();
         std::thread::scope(|scope| {
             let (queue, pending) = sync_channel::<Pending>(workers + 1);
             for queue in std::iter::repeat_n(queue, workers) {
@@ -82,7 +88,7 @@ impl<'a, F: TextFormat> TextFile<'a, F> {
                 worker.map_err(|error| Error::Unavailable(format!("cannot start a thread: {error}")))?;
             }
             self.deliver(first, None, &mut delivered, sink)?;
-            for result in pending.iter().map_while(|block| block.recv().ok()) {
+            while let Some(result) = receive(&pending).and_then(|block| receive(&block)) {
                 let (block, decoded) = result?;
                 let is_last = block.is_last;
                 self.deliver(block, decoded, &mut delivered, sink)?;

@@ -56,8 +56,10 @@ impl BatchReader {
             Slice::File(_) => false,
         };
         let window = threads.max(if task.slices.iter().all(is_short) { SHORT_RANGE_WINDOW } else { MIN_WINDOW });
+        let reader = Arc::new(SliceReader::new(&task, def, access, &own)?);
+        let window = if matches!(task.slices.first(), Some(Slice::File(_))) { window.min(reader.max_decoders) } else { window };
         Ok(BatchReader {
-            reader: Arc::new(SliceReader::new(&task, def, access, &own)?),
+            reader,
             waiting: task.slices.into_iter(),
             running: VecDeque::new(),
             threads: threads.max(1),

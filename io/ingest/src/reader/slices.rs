@@ -2,13 +2,21 @@
 
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_columnstore::TableDef;
-use stoa_exec::{CancelToken, QueryContext};
+use stoa_error::FailureKind;
+use stoa_exec::{CancelToken, QueryContext, row_bytes};
 use stoa_files::Cancel;
 
 use crate::format::{Decoder, Locate, Misfit, RecordSink};
 use crate::source::{Source, SourceAccess};
 use crate::transform::{BadRecord, Transform, Transformed};
 use crate::{Error, RejectKind, Rejected, Result, SkipErrors, Slice, SliceProgress, Task};
+
+/// Defaults and SET can make a row far larger than its record, so a chunk is transformed in pieces whose rows have about this size.
+const PIECE_BYTES: usize = 4 << 20;
+/// The records of a piece while the size of a row is unknown.
+const FIRST_PIECE_RECORDS: usize = 2048;
+/// The memory limit must allow this much for each thread that decodes a file, since its buffers are not reserved.
+const DECODER_BYTES: usize = 32 << 20;
 
 /// Receives the rows of a slice in order. An error from any method ends the reading.
 pub trait RowSink {
@@ -39,6 +47,8 @@ pub struct SliceReader {
     decoder: Decoder,
     transform: Transform,
     skip: SkipErrors,
+    /// The most threads that may decode files at once.
+    pub(super) max_decoders: usize,
     cancel: CancelToken,
 }
 
@@ -53,6 +63,7 @@ impl SliceReader {
             decoder: Decoder::new(&task.format, def, &task.source, access, &Cancel(ctx.cancel.flag().clone()))?,
             transform: Transform::new(task, def, ctx)?,
             skip: task.skip,
+            max_decoders: (ctx.memory.limit() / DECODER_BYTES).max(1),
             cancel: ctx.cancel.clone(),
         })
     }
@@ -62,10 +73,11 @@ impl SliceReader {
     /// # Errors
     /// Those of the source and the sink; the first bad record that is not skipped, after the rows that precede it.
     pub fn read(&self, slice: &Slice, threads: usize, sink: &mut dyn RowSink) -> Result<SliceProgress> {
-        let mut records = Records { reader: self, file: None, sink, rows: 0, filtered: 0 };
+        let mut records = Records { reader: self, file: None, sink, piece_records: FIRST_PIECE_RECORDS, rows: 0, filtered: 0 };
         let progress = match (&self.source, slice) {
             (Source::Files(files), Slice::File(file)) => {
                 records.file = Some(&file.name);
+                let threads = threads.min(self.max_decoders);
                 let cancel = Cancel(self.cancel.flag().clone());
                 files.read(file, &cancel, |input| self.decoder.read_file(input, &file.name, threads, &mut records))?;
                 SliceProgress { bytes: file.size, ..SliceProgress::default() }
@@ -92,23 +104,22 @@ struct Records<'a> {
     reader: &'a SliceReader,
     file: Option<&'a str>,
     sink: &'a mut dyn RowSink,
+    piece_records: usize,
     rows: u64,
     filtered: u64,
 }
 
-impl RecordSink for Records<'_> {
-    fn records(&mut self, fields: RecordBatch, misfits: Vec<Misfit>, locate: Locate<'_>) -> Result<()> {
-        self.reader.cancel.check()?;
-        let Transformed { mut rows, records, bad } =
-            self.reader
-                .transform
-                .apply(&fields, misfits, self.file, &mut |ordinal, values| self.sink.fill_ids(ordinal, values))?;
-        self.filtered += (fields.num_rows() - records.len() - bad.len()) as u64;
+impl Records<'_> {
+    /// Passes on the result for a piece of `count` records.
+    fn deliver(&mut self, count: usize, piece: Transformed, locate: Locate<'_>) -> Result<()> {
+        let Transformed { mut rows, records, bad } = piece;
+        self.filtered += (count - records.len() - bad.len()) as u64;
         if let Some(first) = bad.first().filter(|_| !self.reader.skip.constraint) {
             // The sink may find a duplicate key in an earlier row.
             rows = rows.slice(0, records.partition_point(|record| *record < first.record));
         }
         if rows.num_rows() > 0 {
+            self.piece_records = PIECE_BYTES.div_ceil(row_bytes(&rows) / rows.num_rows() + 1);
             self.rows += rows.num_rows() as u64;
             self.sink.rows(rows, &|row| locate(records[row]))?;
         }
@@ -118,8 +129,31 @@ impl RecordSink for Records<'_> {
         }
         Ok(())
     }
+}
+
+impl RecordSink for Records<'_> {
+    fn records(&mut self, fields: RecordBatch, misfits: Vec<Misfit>, locate: Locate<'_>) -> Result<()> {
+        let (reader, file, mut first) = (self.reader, self.file, 0);
+        while first < fields.num_rows() {
+            reader.cancel.check()?;
+            let count = self.piece_records.min(fields.num_rows() - first);
+            let [start, end] = [first, first + count].map(|row| misfits.partition_point(|misfit| misfit.row < row));
+            let own = misfits[start..end].iter().map(|misfit| Misfit { row: misfit.row - first, ..misfit.clone() }).collect();
+            let mut fill_ids = |ordinal: usize, values: ArrayRef| self.sink.fill_ids(ordinal, values);
+            match reader.transform.apply(&fields.slice(first, count), own, file, &mut fill_ids) {
+                // A smaller batch would not help, because a file is never split.
+                Err(error) if error.kind() == FailureKind::Memory && count > 1 => self.piece_records = count.div_ceil(8),
+                piece => {
+                    self.deliver(count, piece?, &|record| locate(first + record))?;
+                    first += count;
+                }
+            }
+        }
+        Ok(())
+    }
 
     fn reject(&mut self, rejected: Rejected) -> Result<()> {
+        self.reader.cancel.check()?;
         if self.reader.skip.covers(rejected.kind) { self.sink.skip(rejected) } else { Err(Error::Record(Box::new(rejected))) }
     }
 }

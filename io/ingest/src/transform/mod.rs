@@ -4,6 +4,7 @@
 
 mod frame;
 mod program;
+mod values;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use crate::{CheckSpec, Task};
 pub(crate) use frame::BadRecord;
 use frame::Frame;
 use program::Program;
+use values::{compact, normalized};
 
 /// Gives values to the auto-increment column with an ordinal, or returns it unchanged.
 pub(crate) type FillIds<'a> = dyn FnMut(usize, ArrayRef) -> Result<ArrayRef> + 'a;
@@ -122,12 +124,6 @@ impl Transform {
         let rows = if frame.records.is_empty() {
             RecordBatch::new_empty(self.def.schema())
         } else {
-            // The strings of a few rows must not keep the whole chunk in memory.
-            let is_sparse = frame.records.len() < fields.num_rows() / 2;
-            let compact = |values: ArrayRef| match values.as_string_view_opt() {
-                Some(strings) if is_sparse => Arc::new(strings.gc()) as ArrayRef,
-                _ => values,
-            };
             RecordBatch::try_new(self.def.schema(), self.row_columns(&frame).into_iter().map(compact).collect())?
         };
         frame.bad.sort_by_key(|bad| bad.record);
@@ -170,7 +166,16 @@ impl Transform {
 
     fn apply_filter(&self, frame: &mut Frame) -> Result<()> {
         let Some(slot) = self.filter else { return Ok(()) };
-        self.programs.iter().filter(|program| self.decides[program.slot]).try_for_each(|program| self.compute(frame, program))?;
+        for input in (0..=slot).filter(|input| self.decides[*input]) {
+            if let Some(program) = self.programs.iter().find(|program| program.slot == input) {
+                self.compute(frame, program)?;
+            }
+            if let Some(ordinal) = self.columns.iter().position(|slot| *slot == input)
+                && let Some(values) = &mut frame.slots[input]
+            {
+                *values = normalized(&self.def.columns[ordinal], values, &self.cancel)?;
+            }
+        }
         let passes = flags(frame, slot)?;
         frame.retain(&passes)
     }
