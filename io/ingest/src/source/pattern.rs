@@ -82,6 +82,8 @@ fn matches(pattern: &Pattern, name: &str) -> bool {
 fn is_visible(name: &str, pattern: &str) -> bool {
     // `_key=1` is a Hive partition.
     let is_hidden = name.starts_with('.') || (name.starts_with('_') && !name.contains('='));
-    (!is_hidden || pattern.starts_with(['.', '_']))
+    // Only root can read lost+found, which is at the top of most mounted volumes.
+    name != "lost+found"
+        && (!is_hidden || pattern.starts_with(['.', '_']))
         && TEMPORARY.iter().all(|suffix| !name.ends_with(suffix) || pattern.trim_end_matches('*').ends_with(suffix))
 }

@@ -58,6 +58,8 @@ fn locations_select_finished_regular_files() {
     let folder = folder_with(&["a.csv", "b.csv.tmp", ".c", "_SUCCESS", "_temporary/a.csv", "d[1]/_k=1/e.csv", "d[1]/f[2].json"]);
     let root = folder.path();
     fs::write(root.join("empty.csv"), "").unwrap();
+    fs::create_dir(root.join("lost+found")).unwrap();
+    fs::write(root.join("lost+found/a.csv"), "1\n").unwrap();
     assert!(std::process::Command::new("mkfifo").arg(root.join("fifo.csv")).status().unwrap().success());
     for (link, target) in [("cycle", "."), ("dangling.csv", "nothing"), ("loop.csv", "loop.csv")] {
         symlink(target, root.join(link)).unwrap();
