@@ -36,6 +36,15 @@ fn each_file_is_loaded_once() {
 }
 
 #[test]
+fn without_a_server_a_started_pipeline_loads_in_the_foreground() {
+    let place = Place::new();
+    place.file("in/a", "1\n");
+    place.csv("CREATE TABLE t (id INT); CREATE PIPELINE p AS LOAD DATA FS 'in' INTO TABLE t; START PIPELINE p");
+    assert_eq!(load(&place), "id\n1\n");
+    assert_eq!(place.csv("SHOW PIPELINES"), "Pipelines_in_stoa,State\np,Running\n");
+}
+
+#[test]
 fn a_bad_record_stops_the_pipeline_unless_it_is_skipped() {
     let place = Place::new();
     place.file("in/a.json", "{\"id\": 1}\n{\"id\": \"x\"}\n{\"id\": 3}\n");

@@ -45,7 +45,7 @@ fn with_scheduler_note(session: &Session, message: String) -> String {
     if session.store.runs_pipelines() {
         return message;
     }
-    message + "; background batches run only under `stoa serve`: to load now, use STOP PIPELINE and START PIPELINE ... FOREGROUND"
+    message + "; background batches run only under `stoa serve`: to load now, use START PIPELINE ... FOREGROUND"
 }
 
 /// Without IF RUNNING, it also clears the state of a failed pipeline.

@@ -90,7 +90,7 @@ fn execute(
         }
         PipelineStatement::Foreground { if_not_running, batches, .. } => {
             let pipeline = control::clear_failure(session, loadable()?, cancel)?;
-            if *pipeline.state() != PipelineState::Running {
+            if *pipeline.state() != PipelineState::Running || !store.runs_pipelines() {
                 return session.with_pipeline_settings(&pipeline, || run::foreground(session, &pipeline, *batches, cancel));
             }
             control::already(&pipeline, "running", *if_not_running)
