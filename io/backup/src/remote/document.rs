@@ -1,14 +1,10 @@
 //! Fetches a small document over HTTP, such as a schema from a registry.
 
 use std::io;
-use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use reqwest::Client;
-use reqwest::redirect::Policy;
-
-use super::{parse, wait, with_reason};
+use super::{parse, source_client, wait, with_reason};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_BYTES: usize = 8 << 20;
@@ -20,7 +16,7 @@ const MAX_BYTES: usize = 8 << 20;
 /// If no complete response arrives in time, the body exceeds 8 MiB, or the request is cancelled.
 pub fn get_document(url: &str, login: Option<&(String, String)>, cancelled: &AtomicBool) -> io::Result<(u16, Vec<u8>)> {
     let url = parse(url)?;
-    let mut request = client()?.get(url);
+    let mut request = source_client::shared().map_err(failed)?.get(url).timeout(TIMEOUT);
     if let Some((user, password)) = login {
         request = request.basic_auth(user, Some(password));
     }
@@ -35,16 +31,6 @@ pub fn get_document(url: &str, login: Option<&(String, String)>, cancelled: &Ato
         }
         Ok((response.status().as_u16(), body))
     })
-}
-
-fn client() -> io::Result<&'static Client> {
-    static CLIENT: OnceLock<Client> = OnceLock::new();
-    if let Some(client) = CLIENT.get() {
-        return Ok(client);
-    }
-    let builder = Client::builder().user_agent(concat!("stoa/", env!("CARGO_PKG_VERSION"))).http1_only();
-    let client = builder.timeout(TIMEOUT).redirect(Policy::none()).build().map_err(failed)?;
-    Ok(CLIENT.get_or_init(|| client))
 }
 
 fn failed(error: reqwest::Error) -> io::Error {

@@ -5,6 +5,7 @@
 pub mod bucket;
 pub(crate) mod document;
 mod s3;
+mod source_client;
 mod web;
 
 use std::fs::File;

@@ -3,22 +3,19 @@
 //! The server's own credentials go only to the server's own endpoint.
 
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use object_store::StaticCredentialProvider;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, AwsCredentialProvider};
 use parking_lot::Mutex;
-use reqwest::Client;
 use url::Url;
 
 use super::{Bucket, BucketError, Result, invalid, network};
 use crate::credentials;
+use crate::remote::source_client;
 
 const DEFAULT_REGION: &str = "us-east-1";
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time for which a store may send nothing.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// After this time the server's credentials file is read again.
 const CACHE_TIME: Duration = Duration::from_secs(60);
 
@@ -72,7 +69,7 @@ impl Bucket {
     }
 
     fn new(config: &BucketConfig) -> Result<Bucket> {
-        let (client, name) = (client()?, &config.name);
+        let (client, name) = (source_client::shared().map_err(network)?.clone(), &config.name);
         let address = Url::parse(&format!("s3://{name}")).map_err(invalid)?;
         let settings = match &config.endpoint {
             Some(endpoint) => AmazonS3Builder::new().with_endpoint(Url::parse(endpoint).map_err(invalid)?.as_str()),
@@ -109,22 +106,4 @@ impl Bucket {
 fn is_aws_region(region: &str) -> bool {
     let Some((area, number)) = region.rsplit_once('-') else { return false };
     area.contains('-') && area.chars().all(|c| c.is_ascii_lowercase() || c == '-') && number.parse::<u8>().is_ok()
-}
-
-/// The connection pool of all buckets.
-fn client() -> Result<Client> {
-    static CLIENT: OnceLock<Client> = OnceLock::new();
-    if let Some(client) = CLIENT.get() {
-        return Ok(client.clone());
-    }
-    // An error means that a provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let builder = Client::builder()
-        .user_agent(concat!("stoa/", env!("CARGO_PKG_VERSION")))
-        .connect_timeout(CONNECT_TIMEOUT)
-        .read_timeout(READ_TIMEOUT)
-        .http1_only()
-        .redirect(reqwest::redirect::Policy::none());
-    let client = builder.build().map_err(network)?;
-    Ok(CLIENT.get_or_init(|| client).clone())
 }
