@@ -43,10 +43,12 @@ pub enum Takes {
     Path,
     /// A number that a test checks itself.
     Number,
+    /// Any text.
+    Text,
 }
 
 /// All variables that are no options, those of tests included. docs/configuration.md has them from here.
-pub const VARIABLES: [Variable; 36] = [
+pub const VARIABLES: [Variable; 37] = [
     production("STOA_ISA", Takes::Level, "detected", "Highest SIMD instruction set to use"),
     production(
         "STOA_DURABILITY",
@@ -86,7 +88,8 @@ pub const VARIABLES: [Variable; 36] = [
     test("STOA_PLAN_CACHE_SEED", Takes::Number, "1", "Seed of the differential plan cache test"),
     test("STOA_CORRELATED_SEED", Takes::Number, "1", "Seed of the correlated subquery test"),
     test("STOA_FUZZ_CASES", Takes::Number, "400", "Number of mutated messages that the fuzz test sends to nodes"),
-    test("STOA_TEST_BUCKET", Takes::Path, "", "S3 bucket for the backup tests, on the store that the `AWS_*` variables name"),
+    test("STOA_TEST_BUCKET", Takes::Text, "", "S3 bucket for the backup tests, on the store that the `AWS_*` variables name"),
+    test("STOA_TEST_KAFKA", Takes::Text, "", "Address of a Kafka broker for the pipeline tests, instead of the mock"),
     test("STOA_WRITER_DIRECTORY", Takes::Path, "", "Internal: data directory of the durability test's child process"),
     test("STOA_WRITER_ROUND", Takes::Number, "", "Internal: round number of the durability test's child process"),
     test("STOA_WRITE_GOLDEN", Takes::One, "", "Write missing golden messages in the `stoa-rpc` tests"),
@@ -111,7 +114,7 @@ impl Takes {
             Takes::Count => value.parse::<usize>().is_ok_and(|count| count > 0),
             Takes::Ratio => value.parse::<f64>().is_ok_and(|ratio| ratio.is_finite() && ratio >= 0.0),
             Takes::Switch => matches!(value, "0" | "1"),
-            Takes::One | Takes::Path | Takes::Number => true,
+            Takes::One | Takes::Path | Takes::Number | Takes::Text => true,
         }
     }
 
@@ -126,6 +129,7 @@ impl Takes {
             Takes::Switch => "0 or 1",
             Takes::One => "1",
             Takes::Path => "a path",
+            Takes::Text => "text",
             Takes::Number => "an integer",
         }
     }
