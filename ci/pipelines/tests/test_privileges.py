@@ -2,8 +2,8 @@
 
 import pymysql
 import pytest
-from brokers import MockCluster
 from feeds import Feed
+from seaweed import BUCKET, SECRET, location
 
 
 def add_user(stoa, name, *grants):
@@ -60,18 +60,17 @@ def test_batches_use_the_current_privileges_of_the_definer(start):
     feed.check()
 
 
-def test_other_users_cannot_see_or_redirect_credentials(start):
-    with MockCluster() as kafka:
-        stoa = start("cluster", kafka.allowed)
-        stoa.sql = add_user(stoa, "root")
-        for table in ["t", "unrelated"]:
-            stoa.sql(f"CREATE TABLE {table} (a INT)")
-        source = f"""KAFKA '{kafka.address}/{kafka.new_topic(1)}' CREDENTIALS '{{"schema.registry.password": "hunter2"}}'"""
-        stoa.sql(f"CREATE PIPELINE p AS LOAD DATA {source} INTO TABLE t")
-        bob = add_user(stoa, "bob", "SELECT ON stoa.unrelated")
-        assert bob("SHOW PIPELINES") == []
-        denied(bob, "SHOW CREATE PIPELINE p", "")
-        stoa.sql("GRANT ALTER, INSERT, FILE ON *.* TO bob")
-        bob("ALTER PIPELINE p SET BATCH_INTERVAL 50")
-        denied(bob, """ALTER PIPELINE p SET CONFIG '{"security.protocol": "plaintext"}'""", "CREDENTIALS")
-        assert "hunter2" not in str(bob("SHOW CREATE PIPELINE p") + bob("SELECT * FROM information_schema.pipelines")) + stoa.logs()
+def test_other_users_cannot_see_or_redirect_credentials(start, s3, proxy, prefix):
+    stoa = start("cluster", [f"s3://{BUCKET}", s3.endpoint, proxy.endpoint])
+    stoa.sql = add_user(stoa, "root")
+    for table in ["t", "unrelated"]:
+        stoa.sql(f"CREATE TABLE {table} (a INT)")
+    stoa.sql(f"CREATE PIPELINE p AS LOAD DATA {location(prefix, s3.endpoint)} INTO TABLE t")
+    bob = add_user(stoa, "bob", "SELECT ON stoa.unrelated")
+    assert bob("SHOW PIPELINES") == []
+    denied(bob, "SHOW CREATE PIPELINE p", "")
+    stoa.sql("GRANT ALTER, INSERT, FILE ON *.* TO bob")
+    bob("ALTER PIPELINE p SET BATCH_INTERVAL 50")
+    denied(bob, f"""ALTER PIPELINE p SET CONFIG '{{"endpoint_url": "{proxy.endpoint}"}}'""", "CREDENTIALS")
+    assert not proxy.requests
+    assert SECRET not in str(bob("SHOW CREATE PIPELINE p") + bob("SELECT * FROM information_schema.pipelines")) + stoa.logs()
