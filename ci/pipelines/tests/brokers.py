@@ -8,6 +8,7 @@ from ctypes import c_char_p, c_int, c_int64, c_size_t, c_void_p
 
 from confluent_kafka import Producer, cimpl
 from confluent_kafka.admin import AdminClient, NewTopic
+from harness import eventually
 
 QUIET = {"enable.metrics.push": False, "log_level": 0}
 
@@ -98,12 +99,14 @@ class RealCluster(Cluster):
     """A plaintext listener. The topics that the tests create are deleted afterwards."""
 
     def __init__(self, address):
-        self.admin, self.topics = AdminClient(QUIET | {"bootstrap.servers": address}), []
+        self.admin, self.topics = AdminClient(QUIET | {"bootstrap.servers": address, "allow.auto.create.topics": False}), []
         super().__init__(address, [f"{broker.host}:{broker.port}" for broker in self.admin.list_topics(timeout=30).brokers.values()])
 
     def create_topic(self, name, partitions=1):
         self.admin.create_topics([NewTopic(name, partitions, config={"max.message.bytes": str(8 << 20)})])[name].result(60)
         self.topics.append(name)
+        # The controller answers before the brokers know the topic.
+        eventually(lambda: sum(found.leader >= 0 for found in self.admin.list_topics(name, timeout=30).topics[name].partitions.values()), partitions)
 
     def close(self):
         super().close()
