@@ -31,8 +31,8 @@ import harness
 from brokers import QUIET, MockCluster
 
 TABLE = "CREATE TABLE t (id BIGINT {}, ts TIMESTAMP, country TEXT, page TEXT, ms INT, price DECIMAL(9,2), SORT KEY (ts))"
-ROWS = """SELECT i AS id, TIMESTAMP '2026-01-01' + i * INTERVAL '1 second' AS ts, 'c' || i * 7919 % 53 AS country,
-    '/product/' || i * i % 10007 AS page, CAST(random() * 1000 AS INT) AS ms, CAST(random() * 500 AS DECIMAL(9,2)) AS price
+ROWS = """SELECT i AS id, TIMESTAMP '2026-01-01' + INTERVAL (i) SECOND AS ts, concat('c', i * 7919 % 53) AS country,
+    concat('/product/', i * i % 10007) AS page, CAST(random() * 1000 AS INT) AS ms, CAST(random() * 500 AS DECIMAL(9,2)) AS price
     FROM generate_series({}, {}) g(i)"""
 CLAUSES = {"csv": "FIELDS TERMINATED BY ',' IGNORE 1 LINES", "json": "FORMAT JSON", "parquet": "FORMAT PARQUET"}
 # Format, files per million rows (0: a single file) and key.
