@@ -181,7 +181,7 @@ def steady(work: Path, args: argparse.Namespace) -> None:
                 kafka.produce(topic, [message(0)])
                 stream = multiprocessing.get_context("spawn").Process(target=produce, args=(kafka.address, topic, per_second), daemon=True)
                 stream.start()
-                harness.eventually(lambda: stoa.value("SELECT count(*) FROM t") > args.rows + 1)  # noqa: B023
+                harness.eventually(lambda: stoa.value("SELECT count(*) FROM t") > args.rows + 1)
                 delays = latencies(cursor, kafka.producer(), topic, args.seconds)
                 busy = refresh_times(cursor, args.seconds)
                 assert stream.is_alive() and stoa.value("SELECT lag FROM information_schema.pipelines WHERE state = 'Running'") < per_second

@@ -83,7 +83,7 @@ FAULTS += [(8, "never", "day"), (6, 12345, "price")]
 
 def constrained_records(seed):
     records = [[n, n % 100, n, "abc", "sm"[n % 2], f"[{n}]", 1.25, n % 60, "2024-02-29"] for n in range(1, 1001)]
-    bad = dict(zip(random.Random(seed).sample(range(1, 1001), len(FAULTS)), FAULTS))
+    bad = dict(zip(random.Random(seed).sample(range(1, 1001), len(FAULTS)), FAULTS, strict=False))
     for number, (field, value, _) in bad.items():
         records[number - 1][field] = value
     return records, {number: column for number, (_, _, column) in sorted(bad.items())}
