@@ -1,6 +1,7 @@
 //! JSON records. Values keep their text until they are parsed as the type of their column, so numbers lose no digits.
 
 mod framing;
+mod layout;
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -11,11 +12,14 @@ use stoa_files::decode::{Encoding, Field, Kind, Records, UTF_8, compact};
 use stoa_json::{Kind as JsonKind, Value};
 
 use self::framing::{Framing, indent};
+use self::layout::Layout;
 use super::fields::{Fields, IfAbsent, Target};
 use super::text::{Chunk, Cursor, State, TextFormat};
 
 /// Lines at the end of a block among which a record boundary is sought.
 const BOUNDARY_LINES: usize = 1024;
+/// The records that a [`Layout`] must match to be worth building.
+const MIN_RUN: usize = 4;
 
 /// The paths of the fields as a tree, so that each object is scanned once.
 #[derive(Default)]
@@ -40,12 +44,27 @@ impl PathNode {
         node.fields.push(field);
     }
 
+    /// The index in `members` for a key.
+    fn position(&self, key: &str, ignores_case: bool) -> Option<usize> {
+        let folded = (ignores_case && key.bytes().any(|byte| byte.is_ascii_uppercase())).then(|| key.to_ascii_lowercase());
+        self.positions.get(folded.as_deref().unwrap_or(key)).copied()
+    }
+
+    fn is_found(&self, found: &[Option<Value<'_>>]) -> bool {
+        self.fields.iter().any(|field| found[*field].is_some())
+    }
+
     /// Finds the values of the fields at and below this node. Of repeated keys, the last one counts.
+    #[inline]
     fn extract<'a>(&self, value: Value<'a>, ignores_case: bool, has_escapes: bool, found: &mut [Option<Value<'a>>]) {
         self.fields.iter().for_each(|field| found[*field] = Some(value));
-        if self.members.is_empty() {
-            return;
+        if !self.members.is_empty() {
+            self.extract_members(value, ignores_case, has_escapes, found);
         }
+    }
+
+    #[inline(never)]
+    fn extract_members<'a>(&self, value: Value<'a>, ignores_case: bool, has_escapes: bool, found: &mut [Option<Value<'a>>]) {
         let mut expected = 0;
         for (key, value) in value.members() {
             let quoted = key.text();
@@ -53,15 +72,13 @@ impl PathNode {
             let key = if has_escapes { stoa_json::unescaped(raw) } else { Cow::Borrowed(raw) };
             // Members usually have the order of the fields.
             if self.members.get(expected).is_none_or(|(name, _)| *name != key) {
-                let folded =
-                    (ignores_case && key.bytes().any(|byte| byte.is_ascii_uppercase())).then(|| key.to_ascii_lowercase());
-                let Some(at) = self.positions.get(folded.as_deref().unwrap_or(&key)) else { continue };
-                let (name, node) = &self.members[*at];
+                let Some(at) = self.position(&key, ignores_case) else { continue };
+                let (name, node) = &self.members[at];
                 // An exact match takes precedence.
-                if *name != key && node.fields.iter().any(|field| found[*field].is_some()) {
+                if *name != key && node.is_found(found) {
                     continue;
                 }
-                expected = *at;
+                expected = at;
             }
             self.members[expected].1.extract(value, ignores_case, has_escapes, found);
             expected += 1;
@@ -86,25 +103,47 @@ impl Json {
         Json { paths }
     }
 
+    /// Adds the lines after `model`, which ends at the cursor, while they have its layout. Returns their number.
+    fn add_similar(&self, fields: &Fields, model: &str, text: &str, cursor: &mut Cursor, chunk: &mut Chunk) -> usize {
+        let Some(layout) = Layout::of(model, &self.paths, fields.implicit) else { return 0 };
+        let (mut found, mut count) = (vec![None; fields.targets.len()], 0);
+        while !chunk.is_full()
+            && let Some((record, end)) = next_line(text, cursor.at)
+            && let Some(has_escapes) = layout.extract(record, &mut found)
+        {
+            (cursor.at, cursor.line, count) = (end, cursor.line + 1, count + 1);
+            Json::add_record(fields, record, cursor.line, has_escapes, &found, chunk);
+        }
+        count
+    }
+
+    /// Adds or rejects a valid record whose fields were found.
+    fn add_record(fields: &Fields, record: &str, line: u64, has_escapes: bool, found: &[Option<Value<'_>>], chunk: &mut Chunk) {
+        let first = chunk.records.fields();
+        match Json::cells(fields, Value::of(record), has_escapes, found, chunk) {
+            Ok(()) => chunk.records.add(line, record.as_bytes()),
+            Err((column, reason)) => {
+                chunk.records.fields.truncate(first);
+                chunk.reject(line, column, reason, record.as_bytes());
+            }
+        }
+    }
+
     /// Adds the cells of a record.
-    fn cells<'a>(
-        &self,
+    fn cells(
         fields: &Fields,
-        record: &'a str,
-        found: &mut [Option<Value<'a>>],
+        record: Value<'_>,
+        has_escapes: bool,
+        found: &[Option<Value<'_>>],
         chunk: &mut Chunk,
     ) -> Result<(), Refusal> {
-        let has_escapes = memchr(b'\\', record.as_bytes()).is_some();
-        let record = Value::of(record);
-        found.fill(None);
-        self.paths.extract(record, fields.implicit, has_escapes, found);
         if fields.implicit && record.kind() != JsonKind::Object {
             return Err((None, "the record is not a JSON object".into()));
         }
         if fields.implicit && found.iter().all(Option::is_none) && record.members().next().is_some() {
             return Err((None, super::NO_MATCHING_FIELD.into()));
         }
-        for (target, value) in fields.targets.iter().zip(&*found) {
+        for (target, value) in fields.targets.iter().zip(found) {
             let refusal = |reason| (Some(target.column.name.clone()), reason);
             match value {
                 Some(value) => push_cell(target, *value, has_escapes, fields.implicit, &mut chunk.records).map_err(refusal)?,
@@ -119,6 +158,16 @@ impl Json {
         }
         Ok(())
     }
+}
+
+/// If only separators follow `at` on its line: the next complete line without separators around it, and the end of that text.
+fn next_line(text: &str, at: usize) -> Option<(&str, usize)> {
+    let (bytes, is_content) = (text.as_bytes(), |byte: &u8| !matches!(byte, b' ' | b'\t' | b'\r' | b','));
+    let newline = at + bytes.get(at..)?.iter().position(is_content)?;
+    let start = newline + 1 + indent(bytes[newline..].strip_prefix(b"\n")?);
+    let line = text.get(start..start + memchr(b'\n', &bytes[start..])?)?.trim_ascii_end();
+    let line = line.strip_suffix(',').unwrap_or(line);
+    Some((line, start + line.len()))
 }
 
 /// Adds a value of the record that will be appended to `out.raw` next.
@@ -161,17 +210,27 @@ impl TextFormat for Json {
     fn split(&self, fields: &Fields, text: &[u8], is_last: bool, cursor: &mut Cursor, chunk: &mut Chunk) {
         let framing = Framing { text, is_last, keeps_empty_array: self.paths.members.is_empty() };
         let mut found = vec![None; fields.targets.len()];
+        // Records of varying layout double the pause between attempts.
+        let (mut utf8, mut scanned, mut pause) = (None, 0usize, 1usize);
         while !chunk.is_full()
             && let Some((line, frame)) = framing.next(cursor)
         {
-            let first = chunk.records.fields();
-            match frame.map(|record| (record.as_bytes(), self.cells(fields, record, &mut found, chunk))) {
-                Ok((bytes, Ok(()))) => chunk.records.add(line, bytes),
-                Ok((bytes, Err((column, reason)))) => {
-                    chunk.records.fields.truncate(first);
-                    chunk.reject(line, column, reason, bytes);
+            let record = match frame {
+                Ok(record) => record,
+                Err((bytes, reason)) => {
+                    chunk.reject(line, None, reason, bytes);
+                    continue;
                 }
-                Err((bytes, reason)) => chunk.reject(line, None, reason, bytes),
+            };
+            let has_escapes = memchr(b'\\', record.as_bytes()).is_some();
+            found.fill(None);
+            self.paths.extract(Value::of(record), fields.implicit, has_escapes, &mut found);
+            Json::add_record(fields, record, line, has_escapes, &found, chunk);
+            scanned += 1;
+            if scanned >= pause && (text.len() - cursor.at) / MIN_RUN >= record.len() {
+                let text = *utf8.get_or_insert_with(|| std::str::from_utf8(text).unwrap_or_default());
+                let run = self.add_similar(fields, record, text, cursor, chunk);
+                (scanned, pause) = (0, if run < MIN_RUN { 2 * pause } else { 1 });
             }
         }
     }
