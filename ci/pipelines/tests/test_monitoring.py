@@ -52,7 +52,7 @@ def test_queries_survive_ddl(start, shape):
 
 def test_queries_end_while_a_leaf_is_down(start):
     with any_cluster() as kafka:
-        stoa = start("cluster", kafka.allowed, {"STOA_RETRY_SECONDS": "3600"}, leaves=1)
+        stoa = start("cluster", kafka.allowed, {"STOA_RETRY_SECONDS": "3600", "STOA_FAILOVER_SILENT": "5"}, leaves=1)
         Feed(stoa)
         stoa.sql(f"CREATE PIPELINE k AS LOAD DATA KAFKA '{kafka.address}/{kafka.new_topic(1)}' INTO TABLE t")
     stoa.sql("START PIPELINE p")
