@@ -17,7 +17,8 @@ const PARSING: [&str; 9] = [
     "Tokenizer::",
 ];
 /// The functions that take the text of a stored definition, and the files that have one.
-const STORED: [(&str, &[&str]); 3] = [
+const STORED: [(&str, &[&str]); 4] = [
+    ("pipeline_tokens", &["changes/pipeline.rs"]),
     ("view_tokens", &["search_path.rs", "view_text.rs"]),
     ("stored_tokens", &["changes/defaults.rs", "listing.rs", "stored_defaults.rs"]),
     ("definition_tokens", &["row_query.rs"]),

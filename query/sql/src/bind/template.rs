@@ -7,9 +7,10 @@ use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    BinaryOperator, Expr, Ident, ObjectName, Query, SelectItem, SetExpr, TableAlias, TableAliasColumnDef, TableFactor, Value,
-    ValueWithSpan, VisitMut, VisitorMut,
+    Assignment, BinaryOperator, Expr, Ident, ObjectName, Query, SelectItem, SetExpr, TableAlias, TableAliasColumnDef,
+    TableFactor, Value, ValueWithSpan, VisitMut, VisitorMut,
 };
+use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Span, TokenWithSpan};
 
 use super::spelling::binary;
@@ -60,6 +61,18 @@ pub(super) fn stored_tokens(definition: &str) -> Result<Vec<TokenWithSpan>, SqlE
 /// As [`stored_tokens`], with their positions in the definition.
 pub(super) fn definition_tokens(definition: &str) -> Result<Vec<TokenWithSpan>, SqlError> {
     token::tokenize(definition)
+}
+
+/// The tokens of a stored clause of a pipeline.
+pub(super) fn pipeline_tokens(clause: &str, dialect: Dialect) -> Result<Vec<TokenWithSpan>, SqlError> {
+    token::tokenize_as(clause, dialect)
+}
+
+/// Parses a SET list.
+pub(super) fn assignments_of_tokens(tokens: &[TokenWithSpan]) -> Result<Vec<Assignment>, SqlError> {
+    let mut parser = token::parser(tokens);
+    let assignments = parser.parse_comma_separated(Parser::parse_assignment).map_err(SqlError::from_parser)?;
+    token::expect_end(&parser).map(|()| assignments)
 }
 
 /// The expression that tokens are.

@@ -5,8 +5,7 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{Assignment, Expr as Ast, Ident, Query as Select, Visitor};
-use sqlparser::parser::Parser;
+use sqlparser::ast::{Expr as Ast, Ident, Query as Select, Visitor};
 use sqlparser::tokenizer::TokenWithSpan;
 use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, ScanColumn, names};
 
@@ -145,7 +144,7 @@ impl PipelineBinder<'_> {
         bind: fn(&mut Self, &[TokenWithSpan]) -> Result<(), SqlError>,
     ) -> Result<(), SqlError> {
         let Some(text) = text else { return Ok(()) };
-        let tokens = token::tokenize_as(text, self.definition.dialect)?;
+        let tokens = template::pipeline_tokens(text, self.definition.dialect)?;
         token::on_deep_stack(&tokens, || bind(self, &tokens)).map_err(|error| SqlError {
             message: format!("in {name}: {}", error.message),
             location: None,
@@ -154,7 +153,7 @@ impl PipelineBinder<'_> {
     }
 
     fn set(&mut self, tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
-        let mut assignments = assignments(tokens)?;
+        let mut assignments = template::assignments_of_tokens(tokens)?;
         defaults::in_assignments(&mut assignments, &self.alias, self.table)?;
         for (target, assignment) in set_targets(&assignments, &self.alias)?.into_iter().zip(&assignments) {
             let at = self.loadable_column(target.column)?;
@@ -172,7 +171,7 @@ impl PipelineBinder<'_> {
     }
 
     fn update(&mut self, tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
-        let assignments = assignments(tokens)?;
+        let assignments = template::assignments_of_tokens(tokens)?;
         let assigned = crate::parse::insert::assigned(&assignments, &self.alias, &quoted("excluded"))?;
         let (query, cacheable) =
             on_conflict::bind_assignments(assignments, self.table, &self.alias, self.definition.dialect, &self.catalog)?;
@@ -270,12 +269,6 @@ impl PipelineBinder<'_> {
         binder.scopes.push(Scope::new(visible.collect(), Clause::Rows("a pipeline")));
         (slots, columns)
     }
-}
-
-fn assignments(tokens: &[TokenWithSpan]) -> Result<Vec<Assignment>, SqlError> {
-    let mut parser = token::parser(tokens);
-    let assignments = parser.parse_comma_separated(Parser::parse_assignment).map_err(SqlError::from_parser)?;
-    token::expect_end(&parser).map(|()| assignments)
 }
 
 /// Refuses expressions that read other rows.
