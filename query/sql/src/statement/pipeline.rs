@@ -10,7 +10,7 @@ use std::time::Duration;
 pub(crate) use definition::{FieldMapping, FieldTarget};
 pub use definition::{PipelineDefinition, PipelineSkip};
 pub use properties::PipelineProperties;
-pub(crate) use properties::{check_address, check_url};
+pub(crate) use properties::{check_address, check_no_properties, check_url};
 
 use crate::Access;
 

@@ -8,7 +8,7 @@ use super::format::FormatClauses;
 use super::{fields, name_with, repeated, set_once, settings, take_phrase};
 use crate::parse::cursor::Cursor;
 use crate::parse::delimited::string;
-use crate::statement::pipeline::check_address;
+use crate::statement::pipeline::{check_address, check_no_properties};
 use crate::token::{self, Lines};
 use crate::{NATIVE_TYPES_MARK, OnDuplicate, PipelineDefinition, PipelineSkip, PipelineStatement, SqlError, native_types};
 
@@ -64,6 +64,7 @@ fn source(cursor: &mut Cursor<'_>) -> Result<(SourceKind, String), SqlError> {
         return Err(error);
     };
     let location = string(cursor)?;
+    check_no_properties(&location)?;
     if kind != SourceKind::Fs || location.contains("://") {
         check_address(&location)?;
     }

@@ -61,6 +61,14 @@ pub(super) fn is_secret(key: &str) -> bool {
     SECRET_KEYS.iter().any(|part| key.contains(part))
 }
 
+/// MySQL concatenates adjacent strings, so a forgotten keyword would append secrets to a location, which is shown and logged.
+pub(crate) fn check_no_properties(location: &str) -> Result<(), SqlError> {
+    if location.split('{').skip(1).any(|rest| rest.trim_start().starts_with('"')) {
+        return Err(SqlError::new("expected CONFIG or CREDENTIALS before a JSON object"));
+    }
+    Ok(())
+}
+
 /// Refuses `[scheme://]user:password@host`. The password may contain slashes.
 pub(crate) fn check_address(address: &str) -> Result<(), SqlError> {
     let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
@@ -72,6 +80,7 @@ pub(crate) fn check_address(address: &str) -> Result<(), SqlError> {
 
 /// As [`check_address`], and refuses a query string, which may contain a token.
 pub(crate) fn check_url(url: &str) -> Result<(), SqlError> {
+    check_no_properties(url)?;
     check_address(url)?;
     if url.contains(['?', '#']) { Err(SqlError::unsupported("a query string or fragment in a URL")) } else { Ok(()) }
 }
