@@ -36,10 +36,10 @@ pub use database::{
     Savepoint, Scrubbed, Scrubber, SegmentFile, Snapshot, Splitter, TableWriter, Transaction,
 };
 pub use definition::alter::{AlterTable, Layout};
+pub use definition::cast::cast as cast_column;
 pub use definition::codec::{decode_definition, encode_definition};
 pub use definition::collation::comparison_key;
 pub use definition::computed::{Check, Computed};
-pub use definition::cast::cast as cast_column;
 pub use definition::conform::{RowNames, RowNumbers, conform, conform_column};
 pub use definition::indexes::IndexDef;
 pub use definition::kind::TableKind;

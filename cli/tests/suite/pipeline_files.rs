@@ -95,3 +95,13 @@ fn computed_text_is_rounded_as_in_a_mysql_insert() {
     ));
     assert_eq!(load(&place), "a,b\n20,20\n");
 }
+
+/// Otherwise the memory of merges would grow with the length of a load.
+#[test]
+fn a_merge_of_batches_fills_one_segment() {
+    let place = Place::new();
+    place.csv("CREATE TABLE t (k INT, SHARD KEY (k))");
+    place.csv(&"INSERT INTO t SELECT 1 FROM generate_series(1, 300000);".repeat(8));
+    place.csv("OPTIMIZE TABLE t");
+    assert_eq!(place.csv("SELECT count(*) AS n FROM information_schema.stored_segments"), "n\n6\n");
+}

@@ -9,15 +9,17 @@ use std::collections::BTreeMap;
 use arrow::datatypes::DataType;
 
 use super::time_windows::TimeWindows;
-use crate::Result;
 use crate::definition::TableDef;
 use crate::options::Options;
 use crate::table::{Partition, Stored};
+use crate::{MAX_SEGMENT_ROWS, Result};
 
 /// Number of segments of a size class that are merged into one.
 const FAN_IN: usize = 8;
 /// Rows of the smallest size class; each next class has [`FAN_IN`] times as many.
 const MIN_CLASS_ROWS: u64 = 1 << 13;
+/// One merge takes no more rows of small segments than fill a segment. More would cost memory without making a larger one.
+const MERGE_ROWS: u64 = MAX_SEGMENT_ROWS as u64;
 /// Above this many small segments to merge in a partition, queries suffer more from the segments than from merges.
 const URGENT_SEGMENTS: usize = 64;
 /// A merge holds its rows as read, as sorted and as encoded.
@@ -71,10 +73,11 @@ pub(super) fn forced_merge(def: &TableDef, part: &Partition, options: &Options, 
         all.extend(full_classes(def, classes, options)?);
     }
     let is_urgent = all.len() - reclaimed > URGENT_SEGMENTS;
-    let (mut segments, mut total) = (Vec::new(), 0.0);
-    for stored in all.iter().skip(if is_urgent { reclaimed } else { 0 }) {
+    let (mut segments, mut total, mut rows) = (Vec::new(), 0.0, 0);
+    for (at, stored) in all.iter().enumerate().skip(if is_urgent { reclaimed } else { 0 }) {
         total += merge_share(def, stored, options)?;
-        if total > 1.0 && !segments.is_empty() {
+        rows += if at < reclaimed { 0 } else { stored.rows() };
+        if (total > 1.0 && !segments.is_empty()) || (rows > MERGE_ROWS && segments.len() > 1) {
             break;
         }
         segments.push(stored.segment.id());
