@@ -38,9 +38,9 @@ CLAUSES = {"csv": "FIELDS TERMINATED BY ',' IGNORE 1 LINES", "json": "FORMAT JSO
 # Format, files per million rows (0: a single file) and key.
 SHAPES = [("csv", 0, ""), ("csv", 50, ""), ("csv", 2, "PRIMARY KEY"), ("json", 2, ""), ("parquet", 2, "")]
 DASHBOARD = [
-    "SELECT country, count(*), avg(ms) FROM t GROUP BY 1",
-    "SELECT page, sum(price) FROM t WHERE ms > 500 GROUP BY 1 ORDER BY 2 DESC LIMIT 10",
-    "SELECT date_trunc('day', ts), count(*) FROM t WHERE country = 'c7' GROUP BY 1",
+    "SELECT country, count(*), avg(ms) FROM {} GROUP BY 1",
+    "SELECT page, sum(price) FROM {} WHERE ms > 500 GROUP BY 1 ORDER BY 2 DESC LIMIT 10",
+    "SELECT date_trunc('day', ts), count(*) FROM {} WHERE country = 'c7' GROUP BY 1",
 ]
 PARTITIONS = 4
 
@@ -121,8 +121,11 @@ def memory(work: Path, args: argparse.Namespace) -> None:
             with MockCluster() as kafka, server(work, shape, kafka.allowed) as stoa:
                 # The mock retains 5 MiB per partition, after compression.
                 topic, values = kafka.new_topic(32), [message(number) for number in range(args.rows // 128)]
+                producer = kafka.producer("zstd")
                 for part in range(rows // len(values)):
-                    kafka.produce(topic, values, part % 32, "zstd")
+                    for value in values:
+                        producer.produce(topic, value, partition=part % 32)
+                    producer.flush()
                 stoa.sql(f"CREATE PIPELINE p AS LOAD DATA KAFKA '{kafka.address}/{topic}' INTO TABLE t FORMAT JSON")
                 drain(stoa, f"{shape}, Kafka", rows - rows % len(values))
 
@@ -137,11 +140,11 @@ def produce(address: str, topic: str, per_second: int) -> None:
         time.sleep(0.01)
 
 
-def refresh_times(cursor: Any, seconds: float) -> list[float]:
+def refresh_times(cursor: Any, table: str, seconds: float) -> list[float]:
     times, end = [], time.perf_counter() + seconds
     while (began := time.perf_counter()) < end:
         for query in DASHBOARD:
-            cursor.execute(query)
+            cursor.execute(query.format(table))
         times.append(time.perf_counter() - began)
         time.sleep(random.uniform(0, 0.04))
     return times
@@ -168,24 +171,38 @@ def summary(times: list[float]) -> str:
     return f"p50 {1000 * cuts[49]:.0f} ms, p99 {1000 * cuts[98]:.0f} ms of {len(times)}"
 
 
+@contextmanager
+def streaming(stoa: Any, address: str, topic: str, per_second: int) -> Iterator[None]:
+    rows = stoa.value("SELECT count(*) FROM t")
+    stream = multiprocessing.get_context("spawn").Process(target=produce, args=(address, topic, per_second), daemon=True)
+    stoa.sql("START PIPELINE p")
+    stream.start()
+    harness.eventually(lambda: stoa.value("SELECT count(*) FROM t") > rows + per_second // 2)
+    yield
+    assert stream.is_alive() and stoa.value("SELECT lag FROM information_schema.pipelines WHERE state = 'Running'") < per_second
+    stream.kill()
+    stoa.sql("STOP PIPELINE p")
+
+
 def steady(work: Path, args: argparse.Namespace) -> None:
+    """Idle and busy periods alternate. Idle queries read a copy of the table that is never written, so they pay nothing for the ingest."""
     for shape in ("serve", "cluster"):
         for per_second in (1000, 10_000):
             with MockCluster() as kafka, server(work, shape, kafka.allowed) as stoa, stoa.server.connect("stoa") as connection:
                 topic, cursor = kafka.new_topic(PARTITIONS), connection.cursor()
-                stoa.sql(f"INSERT INTO t {ROWS.format(0, args.rows - 1)}")
-                refresh_times(cursor, 1)
-                idle = refresh_times(cursor, args.seconds / 2)
+                stoa.sql("CREATE TABLE unchanged LIKE t")
+                for table in ("t", "unchanged"):
+                    stoa.sql(f"INSERT INTO {table} {ROWS.format(0, args.rows - 1)}")
+                    refresh_times(cursor, table, 0.3)
                 stoa.sql(f"CREATE PIPELINE p AS LOAD DATA KAFKA '{kafka.address}/{topic}' BATCH_INTERVAL 100 INTO TABLE t FORMAT JSON")
-                stoa.sql("START PIPELINE p")
                 kafka.produce(topic, [message(0)])
-                stream = multiprocessing.get_context("spawn").Process(target=produce, args=(kafka.address, topic, per_second), daemon=True)
-                stream.start()
-                harness.eventually(lambda: stoa.value("SELECT count(*) FROM t") > args.rows + 1)
-                delays = latencies(cursor, kafka.producer(), topic, args.seconds)
-                busy = refresh_times(cursor, args.seconds)
-                assert stream.is_alive() and stoa.value("SELECT lag FROM information_schema.pipelines WHERE state = 'Running'") < per_second
-                stream.kill()
+                with streaming(stoa, kafka.address, topic, per_second):
+                    delays = latencies(cursor, kafka.producer(), topic, args.seconds)
+                idle, busy = [], []
+                for _ in range(args.rounds):
+                    idle += refresh_times(cursor, "unchanged", args.seconds / args.rounds / 2)
+                    with streaming(stoa, kafka.address, topic, per_second):
+                        busy += refresh_times(cursor, "t", args.seconds / args.rounds)
                 print(f"{shape}, {per_second:,} messages per second: latency {summary(delays)}")
                 print(f"  dashboard: idle {summary(idle)}; busy {summary(busy)}; ratio {median(busy) / median(idle):.2f}")
 
