@@ -162,7 +162,8 @@ fn queries_outlive_a_leaf_that_hangs() {
 
 #[test]
 fn a_transaction_is_lost_with_its_leaf_which_is_an_error() {
-    let cluster = cluster_with_rows(&[]);
+    // After a failover during a slow restart, later transactions would not use the leaf.
+    let cluster = cluster_with_rows(&[("STOA_FAILOVER_REFUSED", "60"), ("STOA_FAILOVER_SILENT", "60")]);
     let client = cluster.client();
     // A client of another kind, which stays in its session whatever happens.
     let (addresses, security) = ([cluster.address(0)], Security::new(cluster.secret()));
