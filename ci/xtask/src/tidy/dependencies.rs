@@ -96,6 +96,7 @@ const UNNAMED: [(&str, &str); 4] = [
     ("python", "digest"),
     ("python", "serde"),
     ("python", "stoa"),
+    ("python", "zstd-sys"),
     // For the features that librdkafka adds.
     ("io/kafka", "zstd-sys"),
 ];
