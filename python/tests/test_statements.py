@@ -9,12 +9,15 @@ import stoa
 
 CASES = Path(__file__).parents[2] / "ci/statements.txt"
 SETUP = """CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 10), (2, 20); CREATE TABLE spare (a INT);
-CREATE VIEW v AS SELECT 1 AS a; CREATE SEQUENCE s; SELECT setval('s', 1); CREATE SEQUENCE unused"""
+CREATE VIEW v AS SELECT 1 AS a; CREATE SEQUENCE s; SELECT setval('s', 1); CREATE SEQUENCE unused; CREATE TABLE fed (id INT, n INT)"""
+PIPELINES = """CREATE PIPELINE p AS LOAD DATA FS '{files}/in.parquet' INTO TABLE fed FORMAT PARQUET;
+CREATE PIPELINE idle AS LOAD DATA FS '{files}/*.none' INTO TABLE fed"""
 COLUMNS = "SELECT table_name, column_name FROM information_schema.COLUMNS WHERE table_schema = 'stoa'"
 
 
 def snapshot(con: stoa.Connection) -> list[list[Any]]:
-    return [sorted(con.execute(sql).fetchall()) for sql in ("SELECT * FROM t", "SELECT * FROM s", "SHOW DATABASES", COLUMNS)]
+    queries = ("SELECT * FROM t", "SELECT * FROM s", "SELECT * FROM fed", "SHOW DATABASES", "SHOW PIPELINES", COLUMNS)
+    return [sorted(con.execute(sql).fetchall()) for sql in queries]
 
 
 @pytest.mark.parametrize("remote", [False, True])
@@ -23,10 +26,12 @@ def test_every_kind_of_statement(directory: Path, remote: bool, request: pytest.
         request.getfixturevalue("served")
     lines = [line for line in CASES.read_text().format(files=directory.parent).splitlines() if not line.startswith(("#", "LeaveOut"))]
     # A connection through another process cannot use files.
-    lines = [line for line in lines if not (remote and "'/" in line)]
+    lines = [line for line in lines if not (remote and ("'/" in line or line.startswith("Pipeline")))]
     stoa.execute(f"COPY (SELECT 9 AS id, 9 AS n) TO '{directory.parent}/in.parquet'")
     with stoa.connect(directory) as admin:
         admin.execute(SETUP)
+        if not remote:
+            admin.execute(PIPELINES.format(files=directory.parent))
         before = snapshot(admin)
         for _, effect, _, sql, *undo in ([field.strip() for field in line.split("|")] for line in lines):
             with stoa.connect(directory) as con:
