@@ -91,7 +91,7 @@ const RESERVED: [(&str, &[&str]); 9] = [
 ];
 
 /// Dependencies that no source names, by folder.
-const UNNAMED: [(&str, &str); 4] = [
+const UNNAMED: [(&str, &str); 5] = [
     // For their features alone: those that tests of the workspace add.
     ("python", "digest"),
     ("python", "serde"),
