@@ -16,7 +16,7 @@ import pyarrow.parquet as pq
 import pymysql
 import pytest
 from brokers import MockCluster
-from harness import Stoa
+from loading import serving
 
 NUMBERS = itertools.count()
 PAIR = "id INT, s TEXT"
@@ -30,13 +30,8 @@ def kafka():
 
 @pytest.fixture(scope="module")
 def stoa(tmp_path_factory, kafka):
-    stoa = Stoa(tmp_path_factory.mktemp("formats") / "stoa", kafka.allowed)
-    try:
-        stoa.start_node("serve")
-        yield stoa
-    finally:
-        stoa.close()
-    assert "panicked" not in stoa.logs()
+    with serving(tmp_path_factory.mktemp("formats") / "stoa", kafka.allowed) as server:
+        yield server
 
 
 class Load:
