@@ -69,6 +69,12 @@ fn by_arrow(array: &ArrayRef, ty: &DataType) -> Result<ArrayRef> {
         DataType::Decimal256(..) if ty.is_decimal() => {
             cast_with_options(&without_hidden_values::<Decimal256Type>(array), ty, &options)
         }
+        // Arrow rounds twice.
+        DataType::Decimal64(precision, scale) | DataType::Decimal128(precision, scale) if *ty == DataType::Float64 => {
+            let wide = cast_with_options(array, &DataType::Decimal128(*precision, *scale), &options);
+            let nearest = |value| stoa_types::decimal_to_f64(value, (*scale).into());
+            wide.map(|wide| Arc::new(wide.as_primitive::<Decimal128Type>().unary::<_, Float64Type>(nearest)) as ArrayRef)
+        }
         _ => cast_with_options(array, ty, &options),
     };
     done.map_err(|e: ArrowError| e.to_string())

@@ -14,6 +14,7 @@ use arrow::datatypes::{DataType as Arrow, Float32Type, Float64Type};
 use stoa_functions::masks::passing;
 use stoa_kernels::divide::Divisor;
 use stoa_kernels::elementwise;
+use stoa_plan::types::{decimal_to_f64, divides_exactly};
 use stoa_plan::{BinaryOp, DataType};
 
 use super::bounds::{self, Range};
@@ -340,13 +341,16 @@ pub(crate) fn to_float(value: Evaluated, ty: DataType, target: &Arrow) -> Result
     let is_decimal = matches!(ty, DataType::Decimal { .. });
     let small =
         (is_decimal || value.array().data_type().is_integer() && *target == Arrow::Float64).then(|| Ints::measured(&value));
-    let divisor = 10f64.powi(bounds::scale(ty));
+    let scale = bounds::scale(ty);
     let nulls = value.array().logical_nulls();
-    let floats: Vec<f64> = match small.flatten() {
-        Some((ints, range)) => elementwise::to_floats(ints.all(), range.0.abs().max(range.1), divisor),
+    let floats: Vec<f64> = match small.flatten().map(|(ints, range)| (ints, range.0.abs().max(range.1))) {
+        Some((ints, most)) if divides_exactly(most.unsigned_abs(), scale) => {
+            elementwise::to_floats(ints.all(), most, 10f64.powi(scale))
+        }
+        Some((ints, _)) => ints.all().iter().map(|v| decimal_to_f64((*v).into(), scale)).collect(),
         None if is_decimal => {
             let array = Evaluated::Array(value.array().clone());
-            Ints::<i128>::of(&array)?.slice().unwrap_or_default().iter().map(|v| *v as f64 / divisor).collect()
+            Ints::<i128>::of(&array)?.slice().unwrap_or_default().iter().map(|v| decimal_to_f64(*v, scale)).collect()
         }
         None => return Ok(value.with(cast(value.array(), target)?)),
     };

@@ -14,6 +14,7 @@ use arrow::datatypes::{
 };
 use arrow::error::ArrowError;
 use arrow::util::display::FormatOptions;
+use stoa_plan::types::decimal_to_f64;
 
 use crate::calendar::DAY;
 use crate::convert::{convert, logical_type, target_type};
@@ -60,6 +61,11 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
         }
         (DataType::Decimal64(..), DataType::Boolean) => Ok(is_nonzero::<Decimal64Type>(array)),
         (DataType::Decimal128(..), DataType::Boolean) => Ok(is_nonzero::<Decimal128Type>(array)),
+        (DataType::Decimal64(precision, scale) | DataType::Decimal128(precision, scale), DataType::Float64) => {
+            let wide = cast(array, &DataType::Decimal128(*precision, *scale), safe)?;
+            let nearest = |value| decimal_to_f64(value, (*scale).into());
+            Ok(Arc::new(wide.as_primitive::<Decimal128Type>().unary::<_, Float64Type>(nearest)))
+        }
         (DataType::Date32, _) if to.is_integer() => by_arrow(&by_arrow(array, &DataType::Int32, safe)?, to, safe),
         (text, DataType::Date32) if is_text(text) => Ok(Arc::new(days(array, safe)?)),
         (text, DataType::Time64(_)) if is_text(text) => by_arrow(&(Arc::new(clocks(array, safe)?) as ArrayRef), to, safe),

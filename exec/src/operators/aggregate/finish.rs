@@ -6,6 +6,7 @@ use arrow::array::{Array, ArrayRef, Float64Array};
 use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
 use stoa_functions::masks::{or_else, passing};
+use stoa_plan::types::decimal_to_f64;
 use stoa_plan::{AggregateFunction as F, DataType};
 
 use super::by_group::ByGroup;
@@ -103,8 +104,7 @@ pub(crate) fn integers(values: Vec<Option<i128>>, from: DataType, ty: DataType, 
     let values = values.into_iter().map(Option::unwrap_or_default);
     let scale = bounds::scale(from);
     if matches!(ty, DataType::Float64 | DataType::Float32) {
-        let unit = 10f64.powi(scale);
-        let floats: ArrayRef = Arc::new(Float64Array::new(values.map(|v| v as f64 / unit).collect(), nulls));
+        let floats: ArrayRef = Arc::new(Float64Array::new(values.map(|v| decimal_to_f64(v, scale)).collect(), nulls));
         return as_type(floats, ty);
     }
     let limits = bounds::of_type(ty).ok_or_else(mismatch)?;

@@ -11,6 +11,7 @@ use arrow::buffer::ScalarBuffer;
 use arrow::datatypes::Float64Type;
 use rayon::prelude::*;
 use stoa_functions::floats::with_one_nan;
+use stoa_plan::types::decimal_to_f64;
 use stoa_plan::{AggregateFunction as F, DataType, Value};
 
 use super::by_group::place_of;
@@ -93,8 +94,8 @@ pub(crate) fn between_exact<T: Into<i128>>(
         };
         return integers(found.map(|found| found.map(middle)).collect(), from, ty, F::Median);
     }
-    let unit = 10f64.powi(bounds::scale(from));
-    let value = |(low, high, part)| interpolated(low as f64 / unit, high as f64 / unit, part);
+    let scale = bounds::scale(from);
+    let value = |(low, high, part)| interpolated(decimal_to_f64(low, scale), decimal_to_f64(high, scale), part);
     as_type(Arc::new(found.map(|found| found.map(value)).collect::<Float64Array>()), ty)
 }
 

@@ -2,6 +2,7 @@
 
 use arrow::datatypes::IntervalMonthDayNano;
 use stoa_error::Cause;
+use stoa_plan::types::decimal_to_f64;
 use stoa_plan::{BinaryOp, DataType, Value};
 
 use crate::calendar::{DAY, moved};
@@ -20,7 +21,7 @@ pub(super) fn exact(value: &Value, ty: DataType) -> Option<(i128, u32)> {
 pub(super) fn to_float(value: &Value, ty: DataType) -> Option<f64> {
     match value {
         Value::Float(value) => Some(*value),
-        _ => exact(value, ty).map(|(value, scale)| value as f64 / 10f64.powi(scale as i32)),
+        _ => exact(value, ty).map(|(value, scale)| decimal_to_f64(value, scale as i32)),
     }
 }
 

@@ -365,7 +365,12 @@ fn equalities_as_lists(operands: Vec<Expr>) -> Vec<Expr> {
 fn whole_quotient(left: Expr, right: Expr) -> Result<Expr, SqlError> {
     let rest = numbers::arithmetic(BinaryOp::Mod, left.clone(), right.clone())?;
     let without = numbers::arithmetic(BinaryOp::Sub, left, rest)?;
-    cast(numbers::arithmetic(BinaryOp::Div, without, right)?, DataType::Int64)
+    let mut quotient = numbers::arithmetic(BinaryOp::Div, without, right)?;
+    if matches!(quotient.data_type(), DataType::Float32 | DataType::Float64) {
+        // A float can end just short of the integer, and only this cast rounds.
+        quotient = cast(quotient, DataType::Decimal { precision: 38, scale: 0 })?;
+    }
+    cast(quotient, DataType::Int64)
 }
 
 fn as_text(value: Expr) -> Result<Expr, SqlError> {

@@ -117,7 +117,8 @@ impl Binder<'_> {
         let types = [left.data_type(), right.data_type()];
         let are_exact = types.iter().all(|ty| ty.is_numeric() && !is_float(*ty));
         let is_unsigned = types[0] == DataType::UInt64 && (types[1] == DataType::UInt64 || is_natural(right));
-        ((self.dialect.is_mysql() || self.record.is_some()) && are_exact).then(|| {
+        let has_decimal = types.iter().any(|ty| matches!(ty, DataType::Decimal { .. }));
+        ((self.dialect.is_mysql() || self.record.is_some() || has_decimal) && are_exact).then(|| {
             let ty = if is_unsigned { DataType::UInt64 } else { DataType::Int64 };
             let whole = if types.iter().all(|ty| ty.is_integer()) { ty } else { DataType::Decimal { precision: 38, scale: 0 } };
             let quotient =
