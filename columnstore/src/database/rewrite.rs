@@ -283,26 +283,31 @@ fn gather(
     range: &Range<usize>,
     memory: Vec<ArrayRef>,
 ) -> Result<Vec<ArrayRef>> {
-    let mut parts: Vec<Vec<ArrayRef>> = Vec::new();
+    let mut reads = Vec::new();
     for (stored, SourceSegment { live, .. }) in inputs.iter().zip(&sources.segments).filter(|(stored, _)| stored.rows() > 0) {
         let rows = range.start..range.end.min(stored.segment.rows());
         let blocks = rows.start / BLOCK_ROWS * BLOCK_ROWS..rows.end.next_multiple_of(BLOCK_ROWS).min(stored.segment.rows());
         let is_live = |row: &usize| live.as_ref().is_none_or(|live| live.rank(*row).is_some());
         let selection: Option<Vec<u32>> =
             (live.is_some() || rows != blocks).then(|| rows.filter(is_live).map(|row| (row - blocks.start) as u32).collect());
-        let read = |ordinal: usize| step(|| stored.segment.values(ordinal, blocks.start, blocks.len(), selection.as_deref()));
-        parts.push((0..def.columns.len()).into_par_iter().map(read).collect::<Result<_>>()?);
+        if !blocks.is_empty() && selection.as_ref().is_none_or(|rows| !rows.is_empty()) {
+            reads.push((&stored.segment, blocks, selection));
+        }
     }
-    parts.push(memory);
-    parts.retain(|part| part.first().is_some_and(|column| !column.is_empty()));
-    if parts.is_empty() {
-        return Ok(vec![]);
+    if reads.is_empty() {
+        return Ok(memory.into_iter().filter(|column| !column.is_empty()).collect());
     }
-    let joined = (0..def.columns.len()).into_par_iter().map(|i| {
-        let arrays: Vec<&dyn Array> = parts.iter().map(|part| part[i].as_ref()).collect();
+    // Each column is concatenated before the next is decoded, so that the rows are held only once.
+    let column = |ordinal: usize| {
+        let mut parts = Vec::with_capacity(reads.len());
+        for (segment, blocks, selection) in &reads {
+            parts.push(step(|| segment.values(ordinal, blocks.start, blocks.len(), selection.as_deref()))?);
+        }
+        let in_memory = memory.get(ordinal).filter(|column| !column.is_empty());
+        let arrays: Vec<&dyn Array> = parts.iter().chain(in_memory).map(AsRef::as_ref).collect();
         step(|| crate::values::sizes::joined(&arrays))
-    });
-    joined.collect()
+    };
+    (0..def.columns.len()).into_par_iter().map(column).collect()
 }
 
 /// The inverse of a permutation.

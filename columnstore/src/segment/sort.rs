@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, UInt32Array};
-use arrow::compute::{SortColumn, lexsort_to_indices, take};
+use arrow::compute::{LexicographicalComparator, SortColumn, lexsort_to_indices, take};
 use rayon::prelude::*;
 use stoa_scheduler::step;
 
@@ -15,7 +15,7 @@ pub(crate) fn sorted(columns: Vec<ArrayRef>, def: &TableDef) -> Result<(Vec<Arra
     let order = step(|| sort_order(&columns, def))?;
     let columns = match &order {
         None => columns,
-        Some(order) => columns.par_iter().map(|c| step(|| take(c, order, None))).collect::<std::result::Result<_, _>>()?,
+        Some(order) => columns.into_par_iter().map(|c| step(|| take(&c, order, None))).collect::<std::result::Result<_, _>>()?,
     };
     Ok((columns, order))
 }
@@ -28,8 +28,10 @@ fn sort_order(columns: &[ArrayRef], def: &TableDef) -> Result<Option<UInt32Array
     }
     let column = |values: ArrayRef| SortColumn { values, options: None };
     let mut keys: Vec<SortColumn> = def.sort_key.iter().map(|k| column(Arc::clone(&columns[*k as usize]))).collect();
+    let by_key = LexicographicalComparator::try_new(&keys)?;
+    if (1..rows).all(|row| by_key.compare(row - 1, row).is_le()) {
+        return Ok(None);
+    }
     keys.push(column(Arc::new(UInt32Array::from_iter_values(0..rows as u32))));
-    let order = lexsort_to_indices(&keys, None)?;
-    let in_order = order.values().iter().enumerate().all(|(i, row)| i == *row as usize);
-    Ok((!in_order).then_some(order))
+    Ok(Some(lexsort_to_indices(&keys, None)?))
 }

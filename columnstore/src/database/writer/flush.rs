@@ -66,9 +66,11 @@ impl Flush {
     fn run(self, fsync: bool) -> Result<Flushed> {
         let bytes = self.bytes();
         let gathered = (0..self.def.columns.len()).into_par_iter().map(|ordinal| step(|| gather(&self.rows, ordinal)));
-        let (columns, order) = sorted(gathered.collect::<Result<Vec<ArrayRef>>>()?, &self.def)?;
-        let origins = Origins::new(self.rows.iter().map(BufferedRows::origin).collect(), order);
-        drop(self.rows);
+        let columns = gathered.collect::<Result<Vec<ArrayRef>>>()?;
+        // This frees the buffers before sorting makes another copy.
+        let origins = self.rows.into_iter().map(|rows| rows.origin()).collect();
+        let (columns, order) = sorted(columns, &self.def)?;
+        let origins = Origins::new(origins, order);
         let (segment, file) = self.database.build_segment(&self.def, self.place, &columns)?;
         drop(columns);
         let sync = fsync.then(|| std::thread::spawn(move || file.sync()));
