@@ -1,7 +1,8 @@
 //! Divides the slices of a batch among leaves.
 //!
 //! Each leaf gets consecutive slices, so that the order of the shares is the order of the slices. A Kafka partition stays with its leaf,
-//! which has a connection and prefetched messages, until partitions or leaves change or a large batch would be uneven.
+//! which has a connection and prefetched messages, until partitions or leaves change or a large batch would be uneven. One leaf reads all of a
+//! slow topic, where the fixed cost of each reader exceeds its share of the work.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -12,12 +13,17 @@ use stoa_ingest::Slice;
 const FILE_COST: u128 = 4096;
 /// Partitions move only if that relieves the busiest leaf of so many messages, and of a quarter of its share.
 const MOVE_GAIN: u128 = 20_000;
+/// A topic is slow after so many consecutive batches
+const SLOW_BATCHES: u32 = 4;
+/// below this size.
+const SMALL_BATCH_BYTES: u64 = 1 << 20;
 
 /// The leaf of each Kafka partition.
 #[derive(Default)]
 pub(super) struct Assignment {
     leaves: usize,
     partitions: BTreeMap<i32, usize>,
+    small_batches: u32,
 }
 
 /// The shares of one batch.
@@ -35,6 +41,7 @@ impl Assignment {
         let weights = Vec::from_iter(slices.iter().map(weight));
         let partition = |slice: &Slice| if let Slice::Offsets(range) = slice { Some(range.partition) } else { None };
         let readers = match slices.iter().map(partition).collect::<Option<Vec<_>>>() {
+            Some(_) if self.small_batches >= SLOW_BATCHES && weights.iter().sum::<u128>() < MOVE_GAIN => vec![0; slices.len()],
             Some(partitions) => self.place(&partitions, &weights, leaves),
             None => cut(&weights, leaves),
         };
@@ -47,13 +54,18 @@ impl Assignment {
         Division { shares, is_even: most - least <= most / 8 }
     }
 
+    /// Records the size of a batch that was read.
+    pub fn note_batch(&mut self, bytes: u64) {
+        self.small_batches = if bytes < SMALL_BATCH_BYTES { self.small_batches.saturating_add(1) } else { 0 };
+    }
+
     fn place(&mut self, partitions: &[i32], weights: &[u128], leaves: usize) -> Vec<usize> {
         let assign = |all: &BTreeMap<i32, u128>| -> BTreeMap<i32, usize> {
             all.keys().copied().zip(cut(&Vec::from_iter(all.values().copied()), leaves)).collect()
         };
         let mut all: BTreeMap<i32, u128> = self.partitions.keys().chain(partitions).map(|partition| (*partition, 1)).collect();
         if leaves != self.leaves || all.len() != self.partitions.len() {
-            *self = Assignment { leaves, partitions: assign(&all) };
+            (self.leaves, self.partitions) = (leaves, assign(&all));
         }
         all.extend(partitions.iter().copied().zip(weights.iter().copied()));
         let readers = |assigned: &BTreeMap<i32, usize>| Vec::from_iter(partitions.iter().map(|partition| assigned[partition]));
@@ -111,6 +123,16 @@ mod tests {
         let division = Assignment::default().divide(&[3, 1, 1, 1].map(file), 2);
         assert_eq!(division, Division { shares: vec![(0, 0..1), (1, 1..4)], is_even: true });
         assert_eq!(Assignment::default().divide(&[file(0)], 3), Division { shares: vec![(1, 0..1)], is_even: false });
+    }
+
+    #[test]
+    fn one_leaf_reads_a_topic_while_it_is_slow() {
+        let mut assignment = Assignment::default();
+        (0..SLOW_BATCHES).for_each(|_| assignment.note_batch(1000));
+        assert_eq!(assignment.divide(&backlogs(&[5, 5]), 2).shares, [(0, 0..2)]);
+        assert_eq!(assignment.divide(&backlogs(&[90_000, 90_000]), 2).shares.len(), 2);
+        assignment.note_batch(SMALL_BATCH_BYTES);
+        assert_eq!(assignment.divide(&backlogs(&[5, 5]), 2).shares.len(), 2);
     }
 
     #[test]

@@ -68,6 +68,7 @@ impl OnLeaves {
         let reason = match (written, failure) {
             (Ok(Some(counts)), _) => {
                 check_complete(&report, counts)?;
+                self.assignment.lock().note_batch(report.slices.iter().map(|slice| slice.bytes).fold(0, u64::saturating_add));
                 *self.paused_until.lock() = None;
                 return Ok(Some(Ok((report, counts))));
             }
