@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import os
 from contextlib import contextmanager
 
 from harness import Stoa, eventually
@@ -30,36 +31,65 @@ def lines(numbers):
     return [str(number).encode() for number in numbers]
 
 
-class Pipeline:
-    """In a `with` block it runs in the background."""
+def tab_separated(record):
+    return "\t".join("\\N" if value is None else str(value) for value in record)
 
-    def __init__(self, stoa, source, columns="id BIGINT", mapping=""):
-        self.stoa, self.name = stoa, f"p{next(NUMBERS)}"
-        stoa.sql(f"CREATE TABLE {self.name} ({columns})")
-        stoa.sql(f"CREATE PIPELINE {self.name} AS LOAD DATA {source} INTO TABLE {self.name} {mapping}")
+
+class Pipeline:
+    """A table and a pipeline with the same name. In a `with` block it runs in the background.
+
+    If `source` is None, it reads the files in `folder`. `options` precede INTO TABLE, and `mapping` follows it.
+    """
+
+    def __init__(self, stoa, source, columns="id BIGINT", mapping="", options="", kind=""):
+        self.stoa, self.columns, self.name = stoa, columns, f"p{next(NUMBERS)}"
+        self.folder = stoa.files / self.name
+        if source is None:
+            self.folder.mkdir()
+            source = f"FS '{self.folder}/*'"
+        self.sql(f"CREATE {kind} TABLE {self.name} ({columns})")
+        self.sql(f"CREATE PIPELINE {self.name} AS LOAD DATA {source} {options} INTO TABLE {self.name} {mapping}")
 
     def __enter__(self):
-        self.stoa.sql(f"START PIPELINE {self.name}")
+        self.sql(f"START PIPELINE {self.name}")
         return self
 
     def __exit__(self, *_):
-        self.stoa.sql(f"STOP PIPELINE IF RUNNING {self.name}")
+        self.sql(f"STOP PIPELINE IF RUNNING {self.name}")
+
+    def sql(self, text):
+        return self.stoa.sql(text)
+
+    def write(self, name, content):
+        """Adds a file that is old enough to be loaded at once."""
+        path = self.folder / name
+        path.write_bytes(content.encode() if isinstance(content, str) else content)
+        os.utime(path, (1e9, 1e9))
+        return self
+
+    def add(self, records, encode=tab_separated):
+        """Adds the next numbered file, with one line per record."""
+        number = len(os.listdir(self.folder))
+        return self.write(f"{number:03}", "".join(encode(record) + "\n" for record in records))
 
     def run(self):
-        self.stoa.sql(f"START PIPELINE {self.name} FOREGROUND")
+        self.sql(f"START PIPELINE {self.name} FOREGROUND")
         return self
 
     def failure(self):
         return self.stoa.error(f"START PIPELINE {self.name} FOREGROUND")
 
-    def rows(self, columns="*"):
-        return self.stoa.sql(f"SELECT {columns} FROM {self.name} ORDER BY id")
+    def rows(self, columns="*", order="1"):
+        return self.sql(f"SELECT {columns} FROM {self.name} ORDER BY {order}")
 
     def ids(self):
         return [row[0] for row in self.rows("id")]
 
     def view(self, table, columns):
-        return self.stoa.sql(f"SELECT {columns} FROM information_schema.{table} WHERE pipeline_name = '{self.name}' ORDER BY 1")
+        return self.sql(f"SELECT {columns} FROM information_schema.{table} WHERE pipeline_name = '{self.name}' ORDER BY 1")
+
+    def errors(self, columns="load_data_line_number, column_name, record"):
+        return self.view("pipelines_errors", columns)
 
     def status(self, column):
         return self.view("pipelines", column)[0][0]

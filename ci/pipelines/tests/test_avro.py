@@ -158,7 +158,7 @@ def test_damaged_containers(files):
     ]
     pipeline = files([content for content, _ in damaged], "SKIP PARSER ERRORS").run()
     assert pipeline.ids() == [0, 2]
-    for (_, reason), (_, message) in zip(damaged, pipeline.view("pipelines_errors", "file_name, error_message"), strict=True):
+    for (_, reason), (_, message) in zip(damaged, pipeline.errors("file_name, error_message"), strict=True):
         assert reason in message
 
 
@@ -176,7 +176,7 @@ def test_inline_schemas(files, messages):
 def test_a_damaged_container_in_a_message_loads_none_of_its_records(messages):
     values = [container(EVENT, events(2)), container(EVENT, events(200))[:-20], container(EVENT, events(2, 4))]
     pipeline = messages(values, "SKIP PARSER ERRORS", clauses="").run()
-    assert (pipeline.ids(), pipeline.view("pipelines_errors", "source_offset, record")) == ([0, 1, 2, 3], [(1, values[1])])
+    assert (pipeline.ids(), pipeline.errors("source_offset, record")) == ([0, 1, 2, 3], [(1, values[1])])
 
 
 def test_two_schema_versions_keep_their_order(messages, registry):
@@ -204,7 +204,7 @@ def test_a_bad_message_costs_only_itself(messages, registry):
     assert "partition 0, offset 7: the Avro data is truncated" in messages(values).failure()
     pipeline = messages(values, "SKIP PARSER ERRORS").run()
     assert pipeline.ids() == [number for number in range(1000) if number not in bad]
-    assert pipeline.view("pipelines_errors", "source_offset, record") == list(bad.items())
+    assert pipeline.errors("source_offset, record") == list(bad.items())
 
 
 def test_every_mutated_message_is_loaded_or_rejected(messages):
@@ -213,7 +213,7 @@ def test_every_mutated_message_is_loaded_or_rejected(messages):
         at = generator.randrange(len(original))
         values.append(original[:at] + generator.randbytes(1) + original[at + 1 :])
     pipeline = messages(values, "SKIP ALL ERRORS", WIDE_COLUMNS, f"({WIDE_FIELDS}) SCHEMA {literal(WIDE)}").run()
-    assert 0 < len(pipeline.ids()) == 500 - len(pipeline.view("pipelines_errors", "source_offset")) < 500
+    assert 0 < len(pipeline.ids()) == 500 - len(pipeline.errors("source_offset")) < 500
 
 
 def test_an_outage_of_the_registry_skips_nothing(messages, registry):

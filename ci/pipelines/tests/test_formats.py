@@ -3,9 +3,7 @@
 import csv
 import gzip
 import io
-import itertools
 import json
-import os
 import random
 import uuid
 from datetime import UTC, date, datetime
@@ -16,9 +14,8 @@ import pyarrow.parquet as pq
 import pymysql
 import pytest
 from brokers import MockCluster
-from loading import serving
+from loading import Pipeline, serving
 
-NUMBERS = itertools.count()
 PAIR = "id INT, s TEXT"
 
 
@@ -34,36 +31,26 @@ def stoa(tmp_path_factory, kafka):
         yield server
 
 
-class Load:
-    """A new table that a pipeline has filled from some files, or from `source`."""
+class Load(Pipeline):
+    """A pipeline that has loaded some files, or `source`, in sessions with native types and a time zone other than UTC."""
 
     def __init__(self, stoa, columns, clauses, *files, skip="SKIP ALL ERRORS", source=None):
-        self.stoa, self.columns, self.name = stoa, columns, f"t{next(NUMBERS)}"
-        self.folder = stoa.files / self.name
-        self.folder.mkdir()
+        super().__init__(stoa, source, columns, clauses, skip)
         for number, content in enumerate(files):
-            (self.folder / str(number)).write_bytes(content.encode() if isinstance(content, str) else content)
-            os.utime(self.folder / str(number), (1e9, 1e9))
-        source = source or f"FS '{self.folder}/*'"
-        self.rows = self.run(
-            f"CREATE TABLE {self.name} ({columns})",
-            f"CREATE PIPELINE {self.name} AS LOAD DATA {source} {skip} INTO TABLE {self.name} {clauses}",
-            f"START PIPELINE {self.name} FOREGROUND",
-            f"SELECT * FROM {self.name} ORDER BY 1",
-        )
+            self.write(str(number), content)
+        self.run()
 
-    def run(self, *statements):
-        with self.stoa.server.connect("stoa") as connection, connection.cursor() as cursor:
-            for statement in ("SET native_types = ON", "SET time_zone = '+02:00'", *statements):
+    def sql(self, text):
+        with self.stoa.server.connect("stoa", ssl_disabled=True) as connection, connection.cursor() as cursor:
+            for statement in ("SET native_types = ON", "SET time_zone = '+02:00'", text):
                 cursor.execute(statement)
             return list(cursor.fetchall())
 
-    def errors(self, columns="load_data_line_number, column_name, record"):
-        return self.run(f"SELECT {columns} FROM information_schema.pipelines_errors WHERE pipeline_name = '{self.name}' ORDER BY 1")
-
     def copied(self):
         copy = f"{self.name}_copy"
-        return self.run(f"CREATE TABLE {copy} ({self.columns})", f"COPY {copy} FROM '{self.folder}/0'", f"SELECT * FROM {copy} ORDER BY 1")
+        self.sql(f"CREATE TABLE {copy} ({self.columns})")
+        self.sql(f"COPY {copy} FROM '{self.folder}/0'")
+        return self.sql(f"SELECT * FROM {copy} ORDER BY 1")
 
 
 def as_csv(rows, **options):
@@ -98,8 +85,8 @@ def test_values_equal_those_of_copy(stoa, form):
         "PARQUET": as_parquet(pa.Table.from_pylist(rows)),
     }
     load = Load(stoa, columns, f"FORMAT {form}", content[form], skip="")
-    assert load.rows == load.copied()
-    assert load.rows[1][:6] == tuple(row.values())[:6]
+    assert load.rows() == load.copied()
+    assert load.rows()[1][:6] == tuple(row.values())[:6]
 
 
 @pytest.mark.parametrize("form", ["csv", "lines", "array", "pretty"])
@@ -110,7 +97,7 @@ def test_files_of_several_blocks(stoa, form):
     texts = {"csv": as_csv(written), "lines": "\n".join(map(json.dumps, objects)), "array": json.dumps(objects)}
     texts["pretty"] = json.dumps(objects, indent=2)
     load = Load(stoa, PAIR, "" if form == "csv" else "FORMAT JSON", texts[form])
-    assert load.rows == rows
+    assert load.rows() == rows
     [(line, column, record)] = load.errors()
     assert b"bad" in record
     assert (line, column) == (texts[form].split(record.decode())[0].count("\n") + 1, "id")
@@ -123,7 +110,7 @@ def test_encodings_and_compression(stoa, form):
     good = [text.encode("utf-8-sig"), text.encode("utf-16"), gzip.compress(text.encode()), pa.compress(text.encode(), "zstd", asbytes=True)]
     bad = [good[2][:-20], as_parquet(pa.table({"id": [1]}))]
     load = Load(stoa, PAIR, f"FORMAT {form}", *bad, *good, b"", b"\n", gzip.compress(b""))
-    assert load.rows == sorted(rows * len(good))
+    assert load.rows() == sorted(rows * len(good))
     assert load.errors("file_name, load_data_line_number") == [(f"{load.folder}/{n}", None) for n in range(len(bad))]
 
 
@@ -154,26 +141,26 @@ def test_encodings_and_compression(stoa, form):
     ],
 )
 def test_csv_clauses(stoa, clauses, content, values):
-    assert Load(stoa, PAIR, clauses, content, skip="").rows == list(enumerate(values, 1))
+    assert Load(stoa, PAIR, clauses, content, skip="").rows() == list(enumerate(values, 1))
 
 
 def test_a_line_that_could_be_data_is_no_header(stoa):
-    assert Load(stoa, "a TEXT, b TEXT", "", "a,b\n#c,d\n").rows == [("#c", "d"), ("a", "b")]
+    assert Load(stoa, "a TEXT, b TEXT", "", "a,b\n#c,d\n").rows() == [("#c", "d"), ("a", "b")]
 
 
 def test_a_header_of_string_columns_may_omit_columns(stoa):
-    assert Load(stoa, "a TEXT, b TEXT, n INT DEFAULT 1", "", "a,b\nc,d\n").rows == [("c", "d", 1)]
+    assert Load(stoa, "a TEXT, b TEXT, n INT DEFAULT 1", "", "a,b\nc,d\n").rows() == [("c", "d", 1)]
 
 
 def test_a_file_has_one_delimiter(stoa):
     load = Load(stoa, "a TEXT, b TEXT", "", "c,d\ne\tf,g\n", "Doe, J\nh\ti\nj\tk\n")
-    assert (load.rows, load.errors()) == ([("c", "d"), ("e\tf", "g"), ("h", "i"), ("j", "k")], [(1, None, b"Doe, J")])
+    assert (load.rows(), load.errors()) == ([("c", "d"), ("e\tf", "g"), ("h", "i"), ("j", "k")], [(1, None, b"Doe, J")])
 
 
 def test_each_message_has_its_own_delimiter(stoa, kafka):
     topic = kafka.new_topic()
     kafka.produce(topic, [b"1\ta,b", b'2,"c\td"', b"3,e\rf"])
-    assert Load(stoa, PAIR, "", source=f"KAFKA '{kafka.address}/{topic}'").rows == [(1, "a,b"), (2, "c\td"), (3, "e\rf")]
+    assert Load(stoa, PAIR, "", source=f"KAFKA '{kafka.address}/{topic}'").rows() == [(1, "a,b"), (2, "c\td"), (3, "e\rf")]
 
 
 @pytest.mark.parametrize(("extension", "form"), [("csv", "CSV"), ("tsv", "CSV"), ("json", "JSON"), ("jsonl", "JSON"), ("parquet", "PARQUET")])
@@ -185,15 +172,15 @@ def test_the_output_of_copy_loads_unchanged(stoa, extension, form):
     }
     columns, path = "id INT, s TEXT, j JSON, b BLOB", stoa.files / f"copied.{extension}"
     original = Load(stoa, columns, "FORMAT PARQUET", as_parquet(pa.table({"id": range(6), **values})))
-    original.run(f"COPY {original.name} TO '{path}'")
-    assert Load(stoa, columns, f"FORMAT {form}", path.read_bytes(), skip="").rows == list(zip(range(6), *values.values(), strict=True))
+    original.sql(f"COPY {original.name} TO '{path}'")
+    assert Load(stoa, columns, f"FORMAT {form}", path.read_bytes(), skip="").rows() == list(zip(range(6), *values.values(), strict=True))
 
 
 @pytest.mark.parametrize("fields", ["(s <- b)", "(@b <- b) SET s = @b", "(b <- b) SET s = b", "(b <- b) SET s = CAST(b AS TEXT)"])
 def test_bytes_that_are_not_text_cost_only_their_row(stoa, fields):
     files = [as_parquet(pa.table({"b": pa.array([b"a", b"\xff", b"c"], kind)})) for kind in (pa.binary(), pa.large_binary())]
     load = Load(stoa, "s TEXT, b BLOB", f"FORMAT PARQUET {fields}", *files)
-    assert ([row[0] for row in load.rows], load.errors("load_data_line_number")) == (["a", "a", "c", "c"], [(2,), (2,)])
+    assert ([row[0] for row in load.rows()], load.errors("load_data_line_number")) == (["a", "a", "c", "c"], [(2,), (2,)])
 
 
 BAD = {
@@ -212,11 +199,11 @@ def test_each_bad_record_is_rejected_alone(stoa, kafka, clauses):
     records = [record for n, (text, _) in enumerate(bad) for record in (text, good % n)]
     rows = [(n, "a") for n in range(len(bad))]
     load = Load(stoa, PAIR, clauses, b"\n".join(records))
-    assert (load.rows, load.errors()) == (rows, [(2 * n + 1, column, text) for n, (text, column) in enumerate(bad)])
+    assert (load.rows(), load.errors()) == (rows, [(2 * n + 1, column, text) for n, (text, column) in enumerate(bad)])
     topic = kafka.new_topic()
     kafka.produce(topic, [*records, b"", b"\n".join([good % 98, good % 99])])
     load = Load(stoa, PAIR, clauses, source=f"KAFKA '{kafka.address}/{topic}'")
-    assert load.rows == [*rows, (98, "a"), (99, "a")]
+    assert load.rows() == [*rows, (98, "a"), (99, "a")]
     assert load.errors("source_offset, column_name, record") == [(2 * n, column, text) for n, (text, column) in enumerate(bad)]
 
 
@@ -229,7 +216,7 @@ def test_a_damaged_element_does_not_cost_its_array(stoa):
     objects = [{"id": n, "o": [{"id": 9}]} for n in (1, 2, 3)]
     files = [json.dumps(objects, indent=indent).replace("2", "?") for indent in (None, 0, 2)]
     load = Load(stoa, "id INT", "FORMAT JSON", *files, '[{"id":4},', '{\n"o": {\n{"id":5}')
-    assert (load.rows, len(load.errors())) == ([(1,)] * 3 + [(3,)] * 3 + [(4,), (5,)], 5)
+    assert (load.rows(), len(load.errors())) == ([(1,)] * 3 + [(3,)] * 3 + [(4,), (5,)], 5)
 
 
 @pytest.mark.parametrize("form", ["JSON", "PARQUET"])
@@ -245,8 +232,8 @@ def test_paths_defaults_and_variables(stoa, form):
     content = json.dumps(rows, indent=1) if form == "JSON" else as_parquet(pa.Table.from_pylist(rows, schema), row_group_size=2)
     fields = "(id <- id, c <- o::`a b`::c DEFAULT -1, k <- m::k, @f <- flag, n <- nothing DEFAULT 'n', doc <- %) SET f = @f WHERE id < 5"
     load = Load(stoa, "id INT, c TINYINT, k TEXT, f TEXT, n TEXT, doc JSON", f"FORMAT {form} {fields}", content)
-    assert [row[:5] for row in load.rows] == [(1, 5, "v", "1", "n"), (2, -1, None, "0", "n")]
-    assert json.loads(load.rows[0][5]) == rows[0]
+    assert [row[:5] for row in load.rows()] == [(1, 5, "v", "1", "n"), (2, -1, None, "0", "n")]
+    assert json.loads(load.rows()[0][5]) == rows[0]
     assert [(column, json.loads(record)["id"]) for _, column, record in load.errors()] == [("k", 3), ("c", 4)]
 
 
@@ -254,13 +241,13 @@ def test_paths_defaults_and_variables(stoa, form):
 def test_absent_columns_take_their_defaults(stoa, form):
     content = {"CSV": "ID\n1", "JSON": '{"ID":1,"x":2}', "PARQUET": as_parquet(pa.table({"x": [2], "ID": [1]}))}[form]
     columns = "id INT, s TEXT DEFAULT 'd', n INT, t DATETIME NOT NULL DEFAULT CURRENT_TIMESTAMP"
-    assert [row[:3] for row in Load(stoa, columns, f"FORMAT {form}", content, skip="").rows] == [(1, "d", None)]
+    assert [row[:3] for row in Load(stoa, columns, f"FORMAT {form}", content, skip="").rows()] == [(1, "d", None)]
 
 
 def test_bad_parquet_rows_and_files(stoa):
     table = pa.table({"id": pa.array(["1", "x", "3", "4"]).dictionary_encode(), "s": [b"a", b"b", b"\xff", None]})
     content = as_parquet(table, row_group_size=2)
     load = Load(stoa, PAIR, "FORMAT PARQUET (id <- id, s <- s)", content, content[:-9], as_parquet(table.select(["id"])), as_parquet(table[:0]))
-    assert load.rows == [(1, "a"), (4, None)]
+    assert load.rows() == [(1, "a"), (4, None)]
     errors = load.errors("right(file_name, 1), load_data_line_number, column_name")
     assert sorted(errors) == [("0", 2, "id"), ("0", 3, "s"), ("1", None, None), ("2", None, "s")]

@@ -52,7 +52,7 @@ def test_a_message_larger_than_a_fetch_loads(stoa, kafka):
     topic = kafka.new_topic()
     kafka.produce(topic, ["1\ta", "2\t" + "b" * 3_000_000, "3\tc"])
     pipeline = Pipeline(stoa, f"KAFKA '{kafka.address}/{topic}'", "id INT, s LONGTEXT").run()
-    assert pipeline.rows("length(s)") == [(1,), (3_000_000,), (1,)]
+    assert pipeline.rows("length(s)", order="id") == [(1,), (3_000_000,), (1,)]
 
 
 def test_a_bad_message_costs_only_itself(stoa, kafka):

@@ -43,4 +43,4 @@ def test_a_message_larger_than_a_batch_loads(start, shape):
         stoa, topic = start(shape, kafka.allowed, leaves=1), kafka.new_topic()
         kafka.produce(topic, ["1\ta", "2\t" + "b" * size, "3\tc"], codec="zstd")
         pipeline = Pipeline(stoa, f"KAFKA '{kafka.address}/{topic}'", "id INT, s LONGTEXT").run()
-        assert (pipeline.rows("length(s)"), pipeline.status("batches")) == ([(1,), (size,), (1,)], 2)
+        assert (pipeline.rows("length(s)", order="id"), pipeline.status("batches")) == ([(1,), (size,), (1,)], 2)
