@@ -199,6 +199,32 @@ fn a_load_goes_alone_and_can_be_undone() {
 }
 
 #[test]
+fn a_load_does_not_retry_after_a_committed_conflict() {
+    let folder = tempfile::tempdir().unwrap();
+    let database = create(folder.path());
+    let def = TableDef {
+        name: "loaded".into(),
+        columns: vec![column("id", DataType::Int64)],
+        shard_key: vec![0],
+        ..TableDef::default()
+    };
+    database.create_table(def).unwrap();
+    // Like a pipeline's batch, it loads one table and replaces a row of another.
+    let mut loser = begin(&database, 20..21);
+    let mut writer = loser.table_writer("loaded").unwrap();
+    writer.push(&rows(0..200)).unwrap();
+    loser.attach(writer).unwrap();
+    begin(&database, 30..31).commit().unwrap();
+    let began = Instant::now();
+    let result = loser.commit();
+    // Retries would end with the same error, but only after `LOAD_TIMEOUT`.
+    assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
+    assert!(matches!(result, Err(Error::Conflict(_))), "{result:?}");
+    assert_eq!(ids(&database), after(30..31));
+    assert!(read_all(&database.table("loaded").unwrap()).unwrap().iter().all(|batch| batch.num_rows() == 0));
+}
+
+#[test]
 fn a_table_that_is_about_to_be_truncated_cannot_change() {
     let folder = tempfile::tempdir().unwrap();
     let database = create(folder.path());
