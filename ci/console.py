@@ -310,13 +310,25 @@ def pipelines(browser: Browser, url: str, query: str, shots: Path | None) -> Non
     views(browser, url, ["pipelines/stoa/clicks"], shots)
 
 
+def materialized_views(browser: Browser, url: str, query: str, shots: Path | None) -> None:
+    """The demo's query reads the states of its view, which the console counts as a hit."""
+    page = open_page(browser, query)
+    run(page, f"OPTIMIZE TABLE events FLUSH; {page.input_value('#sql')}")
+    page.wait_for_selector("#results >> text=checkout")
+    page.click("nav >> text=Views")
+    expect(page.locator("tr", has_text="stoa.traffic").locator("td").last).to_have_text(re.compile("^[1-9]"), timeout=30_000)
+    page.close()
+    views(browser, url, ["views"], shots)
+
+
 def demo(browser: Browser, stoa: str, shots: Path | None) -> None:
     """`stoa demo` prints working links, and leaves no files."""
     with tempfile.TemporaryDirectory() as folder:
         server = subprocess.Popen([stoa, "demo", "--http", "127.0.0.1:0"], stdout=subprocess.PIPE, text=True, env=os.environ | {"TMPDIR": folder})
         try:
             query = next(line.strip() for line in server.stdout or () if "#/sql/" in line)
-            pipelines(browser, query.partition("#")[0], query, shots)
+            for check in (pipelines, materialized_views):
+                check(browser, query.partition("#")[0], query, shots)
         finally:
             server.terminate()
             server.wait(30)

@@ -9,6 +9,7 @@ import { profile } from "/profile.js";
 import { queries } from "/queries.js";
 import { current, login, logout, whenLoggedOut } from "/server.js";
 import { storage } from "/storage.js";
+import { materializedViews } from "/views.js";
 
 const VIEWS = [
   ["sql", "SQL", editor],
@@ -16,6 +17,7 @@ const VIEWS = [
   ["queries", "Queries", queries],
   ["storage", "Storage", storage],
   ["pipelines", "Pipelines", pipelines],
+  ["views", "Views", materializedViews],
   ["metrics", "Metrics", metrics],
   ["cluster", "Cluster", cluster],
 ];

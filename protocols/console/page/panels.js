@@ -2,6 +2,7 @@
 
 import { element } from "/elements.js";
 import { objects, query } from "/server.js";
+import { small } from "/table.js";
 
 /** Milliseconds between two looks. */
 const AGAIN = 2000;
@@ -10,6 +11,11 @@ const AGAIN = 2000;
 export function statement(sql) {
   const open = element("a", { href: `#/sql/${encodeURIComponent(sql)}`, "aria-label": `Open in the editor: ${sql.slice(0, 200)}` }, "Open");
   return element("footer", { class: "statement" }, element("code", { title: sql }, sql.replace(/\s+/g, " ")), open);
+}
+
+/** A part for `watch` that shows the rows of a statement as a table. */
+export function panel(title, columns, sql, every = 5000, empty = "None.") {
+  return { title, sql, every, make: (rows) => (rows.length ? small(title, columns, rows) : element("p", { class: "dim" }, empty)) };
 }
 
 /** The links that lead to a place. */

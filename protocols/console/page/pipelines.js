@@ -1,9 +1,8 @@
 // Pipelines with their state, lag and rate, and the offsets, files and errors of one.
 
 import { brief, bytes, counted, element, grouped } from "/elements.js";
-import { doing, path, watch } from "/panels.js";
+import { doing, panel, path, watch } from "/panels.js";
 import { literal, name } from "/server.js";
-import { small } from "/table.js";
 
 const SHOWN = 20;
 const TAGS = { Running: "good", Retrying: "warn", Error: "bad", Stopped: "" };
@@ -67,10 +66,6 @@ const FILES = [
   ["Rows", count("rows_loaded"), true],
   ["Time (UTC)", clock("update_time")],
 ];
-
-function panel(title, columns, sql, every = 5000, empty = "None.") {
-  return { title, sql, every, make: (rows) => (rows.length ? small(title, columns, rows) : element("p", { class: "dim" }, empty)) };
-}
 
 export function pipelines(main, { parts: [database, pipeline] }) {
   const all = "SELECT * FROM information_schema.PIPELINES";

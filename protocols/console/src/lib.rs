@@ -22,7 +22,7 @@ use stoa_server::Backend;
 use logins::{Login, Logins};
 
 /// The files of the page: path, type, text.
-const FILES: [(&str, &str, &str); 15] = [
+const FILES: [(&str, &str, &str); 16] = [
     ("/", HTML, include_str!("../page/index.html")),
     ("/console.css", "text/css; charset=utf-8", include_str!("../page/console.css")),
     ("/console.js", SCRIPT, include_str!("../page/console.js")),
@@ -36,6 +36,7 @@ const FILES: [(&str, &str, &str); 15] = [
     ("/queries.js", SCRIPT, include_str!("../page/queries.js")),
     ("/storage.js", SCRIPT, include_str!("../page/storage.js")),
     ("/pipelines.js", SCRIPT, include_str!("../page/pipelines.js")),
+    ("/views.js", SCRIPT, include_str!("../page/views.js")),
     ("/metrics.js", SCRIPT, include_str!("../page/metrics.js")),
     ("/cluster.js", SCRIPT, include_str!("../page/cluster.js")),
 ];

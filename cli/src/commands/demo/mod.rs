@@ -17,6 +17,9 @@ use events::Generator;
 const TABLE: &str =
     "CREATE TABLE events (id BIGINT PRIMARY KEY, ts TIMESTAMP NOT NULL, country TEXT, page TEXT, ms INT, SORT KEY (ts))
     TTL ts + INTERVAL 1 HOUR";
+const VIEW: &str = "CREATE MATERIALIZED VIEW traffic AS
+    SELECT date_trunc('minute', ts) AS minute, country, page, count(*) AS views, avg(ms) AS ms, approx_percentile(ms, 0.99) AS p99
+    FROM events GROUP BY ALL";
 const QUERY: &str = "SELECT page, count(*) AS views, round(avg(ms)) AS ms FROM events GROUP BY 1 ORDER BY 2 DESC";
 
 /// Runs the command until a signal ends it, and then removes its files.
@@ -41,6 +44,7 @@ pub fn run(args: &DemoArgs) -> Result<()> {
         writeln!(out, "\nThe pipeline 'clicks' is loading generated events from {}.", folder.display())?;
         writeln!(out, "Watch it:\n  {console}#/pipelines/stoa/clicks")?;
         writeln!(out, "Query the events (select Auto-refresh, then Run):\n  {console}#/sql/{query}")?;
+        writeln!(out, "The materialized view 'traffic' speeds that query up. See its coverage and hits:\n  {console}#/views")?;
         Ok(writeln!(out, "Press Ctrl+C to end the demo and delete its data.")?)
     })
 }
@@ -49,6 +53,7 @@ fn setup(folder: &Path) -> String {
     let folder = folder.to_string_lossy().replace('\'', "''");
     format!(
         "{TABLE};
+        {VIEW};
         CREATE PIPELINE clicks AS LOAD DATA FS '{folder}' BATCH_INTERVAL 250 SKIP ALL ERRORS INTO TABLE events FORMAT JSON
         (id <- id, ts <- ts, country <- visitor::country, page <- page, ms <- ms);
         START PIPELINE clicks"
