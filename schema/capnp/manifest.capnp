@@ -65,7 +65,7 @@ struct Table {
   identity @14 :UInt64;      # the same on all nodes and across renames; 0: none
   ttl @15 :Ttl;              # null: rows do not expire
   indexes @16 :List(UniqueKey); # secondary indexes, which are not unique; `required` has the bit of value 2 if there are any
-  revision @17 :UInt64;      # of the previous definition, if only indexes changed since; 0: version + 1
+  revision @17 :UInt64;      # of the previous definition, if only indexes or declarations changed since; 0: version + 1
   collation @18 :Text;       # the default for new text columns; empty: none
   declarations @19 :Declarations; # `required` has the bit of value 64 if a unique key has a prefix
   pipeline @20 :Pipeline;    # the pipeline whose offsets the rows are; `required` then has the bit of value 128
@@ -150,13 +150,23 @@ struct View {
   sql @1 :Text;
 }
 
-# The parts of a table definition that schema tools read back. They refer to columns by name.
+# The parts of a table definition that schema tools read back. Comments and keys refer to columns by name.
 struct Declarations {
   comment @0 :Text;
   columnComments @1 :List(NamedText);
   keys @2 :List(DeclaredKey); # those that Table.uniqueKeys and Table.indexes do not describe completely
   foreignKeys @3 :List(ForeignKey);
   options @4 :List(NamedText); # values in SQL
+  materializedViews @5 :List(MaterializedView); # Table.required has the bit of value 256 if there are any
+}
+
+# Partial aggregates that are kept for each segment of a table. The view's SQL is in a View of the same name.
+struct MaterializedView {
+  id @0 :UInt64;
+  name @1 :Text;
+  shape @2 :Data;            # filters, keys and aggregates; opaque to storage
+  columns @3 :List(UInt32);  # the numbers of the columns that the shape reads
+  zone @4 :Text;             # the time zone in which it was bound
 }
 
 struct NamedText {
