@@ -408,6 +408,7 @@ struct Aggregate {
   calls @4 :List(Call);
   phase @5 :Phase;
   local @6 :Bool;            # beside the single phase: a group may come several times, as what reads it puts these together
+  view @7 :UInt64;           # in the view phase: the id of the materialized view
 
   struct GroupingSet {
     keys @0 :List(UInt32);   # indexes of the keys that the set keeps; the others are NULL
@@ -421,13 +422,24 @@ struct Aggregate {
     filter @4 :Expression;   # absent: every row
     orderBy @5 :List(SortKey);
     type @6 :Type;           # of the final value
+    step @7 :AggregateStep;  # version 2
   }
+}
+
+# The part of its function that a call computes. States are binary values. They exist for approxDistinct, sketchPercentile, and
+# the variances, covariances and regressions, which share one kind of state.
+enum AggregateStep {
+  whole @0;        # values to the result
+  state @1;        # values to a state, without the fraction of a percentile
+  mergeStates @2;  # states to a state
+  finish @3;       # states, and the fraction of a percentile, to the result
 }
 
 enum Phase {
   single @0;   # rows to values, in one node
   partial @1;  # rows to states, in a fragment
   final @2;    # states to values; the input gathers a partial aggregate with the same keys and calls
+  view @3;     # as single with `local`, and may read the states of a materialized view; version 2
 }
 
 enum AggregateFunction {
@@ -446,7 +458,7 @@ enum AggregateFunction {
   median @12;
   percentileCont @13;   # the value and the literal fraction
   approxDistinct @14;
-  approxPercentile @15; # the value and the literal fraction
+  approxPercentile @15; # the same as percentileCont
   boolAnd @16;
   boolOr @17;
   bitAnd @18;
@@ -471,6 +483,7 @@ enum AggregateFunction {
   skewness @37;
   kurtosis @38;
   arrayAgg @39;         # a list of all values, including NULLs; version 2
+  sketchPercentile @40; # the value and the literal fraction; within 1%, in bounded memory; version 2
 }
 
 # One key of a sort.
