@@ -194,6 +194,7 @@ struct StorageRequest {
     columns @0;              # a row for each column: sums over its segments
     segments @1;             # a row for each segment
     columnSegments @2;       # a row for each column of each segment
+    materializedViews @3;    # a row for each materialized view: sums over its states; needs feature level 1
   }
 }
 
@@ -718,6 +719,7 @@ enum OptimizeHow {
   merge @0;
   full @1;
   flush @2;
+  viewStates @3;             # builds the missing states of materialized views; needs feature level 1
 }
 
 struct MergeStatus {

@@ -21183,6 +21183,7 @@ pub mod storage_request {
         Columns = 0,
         Segments = 1,
         ColumnSegments = 2,
+        MaterializedViews = 3,
     }
 
     impl ::capnp::introspect::Introspect for Detail {
@@ -21198,6 +21199,7 @@ pub mod storage_request {
                 0 => ::core::result::Result::Ok(Self::Columns),
                 1 => ::core::result::Result::Ok(Self::Segments),
                 2 => ::core::result::Result::Ok(Self::ColumnSegments),
+                3 => ::core::result::Result::Ok(Self::MaterializedViews),
                 n => ::core::result::Result::Err(::capnp::NotInSchema(n)),
             }
         }
@@ -21210,7 +21212,7 @@ pub mod storage_request {
         const TYPE_ID: u64 = 0xe881_3fd1_2ee5_a110u64;
     }
     mod detail {
-    pub(crate) static ENCODED_NODE: [::capnp::Word; 33] = [
+    pub(crate) static ENCODED_NODE: [::capnp::Word; 39] = [
         ::capnp::word(0, 0, 0, 0, 5, 0, 6, 0),
         ::capnp::word(16, 161, 229, 46, 209, 63, 129, 232),
         ::capnp::word(26, 0, 0, 0, 2, 0, 0, 0),
@@ -21220,7 +21222,7 @@ pub mod storage_request {
         ::capnp::word(21, 0, 0, 0, 10, 1, 0, 0),
         ::capnp::word(37, 0, 0, 0, 7, 0, 0, 0),
         ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
-        ::capnp::word(33, 0, 0, 0, 79, 0, 0, 0),
+        ::capnp::word(33, 0, 0, 0, 103, 0, 0, 0),
         ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
         ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
         ::capnp::word(108, 101, 97, 102, 46, 99, 97, 112),
@@ -21229,21 +21231,27 @@ pub mod storage_request {
         ::capnp::word(116, 46, 68, 101, 116, 97, 105, 108),
         ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
         ::capnp::word(0, 0, 0, 0, 1, 0, 1, 0),
-        ::capnp::word(12, 0, 0, 0, 1, 0, 2, 0),
+        ::capnp::word(16, 0, 0, 0, 1, 0, 2, 0),
         ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
-        ::capnp::word(29, 0, 0, 0, 66, 0, 0, 0),
+        ::capnp::word(41, 0, 0, 0, 66, 0, 0, 0),
         ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
         ::capnp::word(1, 0, 0, 0, 0, 0, 0, 0),
-        ::capnp::word(21, 0, 0, 0, 74, 0, 0, 0),
+        ::capnp::word(33, 0, 0, 0, 74, 0, 0, 0),
         ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
         ::capnp::word(2, 0, 0, 0, 0, 0, 0, 0),
-        ::capnp::word(17, 0, 0, 0, 122, 0, 0, 0),
+        ::capnp::word(29, 0, 0, 0, 122, 0, 0, 0),
+        ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
+        ::capnp::word(3, 0, 0, 0, 0, 0, 0, 0),
+        ::capnp::word(25, 0, 0, 0, 146, 0, 0, 0),
         ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
         ::capnp::word(99, 111, 108, 117, 109, 110, 115, 0),
         ::capnp::word(115, 101, 103, 109, 101, 110, 116, 115),
         ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
         ::capnp::word(99, 111, 108, 117, 109, 110, 83, 101),
         ::capnp::word(103, 109, 101, 110, 116, 115, 0, 0),
+        ::capnp::word(109, 97, 116, 101, 114, 105, 97, 108),
+        ::capnp::word(105, 122, 101, 100, 86, 105, 101, 119),
+        ::capnp::word(115, 0, 0, 0, 0, 0, 0, 0),
     ];
     pub(crate) fn get_annotation_types(child_index: Option<u16>, index: u32) -> ::capnp::introspect::Type {
         ::capnp::introspect::panic_invalid_annotation_indices(child_index, index)
@@ -54316,6 +54324,7 @@ pub enum OptimizeHow {
     Merge = 0,
     Full = 1,
     Flush = 2,
+    ViewStates = 3,
 }
 
 impl ::capnp::introspect::Introspect for OptimizeHow {
@@ -54331,6 +54340,7 @@ impl ::core::convert::TryFrom<u16> for OptimizeHow {
             0 => ::core::result::Result::Ok(Self::Merge),
             1 => ::core::result::Result::Ok(Self::Full),
             2 => ::core::result::Result::Ok(Self::Flush),
+            3 => ::core::result::Result::Ok(Self::ViewStates),
             n => ::core::result::Result::Err(::capnp::NotInSchema(n)),
         }
     }
@@ -54343,7 +54353,7 @@ impl ::capnp::traits::HasTypeId for OptimizeHow {
     const TYPE_ID: u64 = 0xa051_095f_807c_67d7u64;
 }
 mod optimize_how {
-pub(crate) static ENCODED_NODE: [::capnp::Word; 29] = [
+pub(crate) static ENCODED_NODE: [::capnp::Word; 34] = [
     ::capnp::word(0, 0, 0, 0, 5, 0, 6, 0),
     ::capnp::word(215, 103, 124, 128, 95, 9, 81, 160),
     ::capnp::word(11, 0, 0, 0, 2, 0, 0, 0),
@@ -54353,26 +54363,31 @@ pub(crate) static ENCODED_NODE: [::capnp::Word; 29] = [
     ::capnp::word(21, 0, 0, 0, 186, 0, 0, 0),
     ::capnp::word(29, 0, 0, 0, 7, 0, 0, 0),
     ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
-    ::capnp::word(25, 0, 0, 0, 79, 0, 0, 0),
+    ::capnp::word(25, 0, 0, 0, 103, 0, 0, 0),
     ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
     ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
     ::capnp::word(108, 101, 97, 102, 46, 99, 97, 112),
     ::capnp::word(110, 112, 58, 79, 112, 116, 105, 109),
     ::capnp::word(105, 122, 101, 72, 111, 119, 0, 0),
     ::capnp::word(0, 0, 0, 0, 1, 0, 1, 0),
-    ::capnp::word(12, 0, 0, 0, 1, 0, 2, 0),
+    ::capnp::word(16, 0, 0, 0, 1, 0, 2, 0),
     ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
-    ::capnp::word(29, 0, 0, 0, 50, 0, 0, 0),
+    ::capnp::word(41, 0, 0, 0, 50, 0, 0, 0),
     ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
     ::capnp::word(1, 0, 0, 0, 0, 0, 0, 0),
-    ::capnp::word(21, 0, 0, 0, 42, 0, 0, 0),
+    ::capnp::word(33, 0, 0, 0, 42, 0, 0, 0),
     ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
     ::capnp::word(2, 0, 0, 0, 0, 0, 0, 0),
-    ::capnp::word(13, 0, 0, 0, 50, 0, 0, 0),
+    ::capnp::word(25, 0, 0, 0, 50, 0, 0, 0),
+    ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
+    ::capnp::word(3, 0, 0, 0, 0, 0, 0, 0),
+    ::capnp::word(17, 0, 0, 0, 90, 0, 0, 0),
     ::capnp::word(0, 0, 0, 0, 0, 0, 0, 0),
     ::capnp::word(109, 101, 114, 103, 101, 0, 0, 0),
     ::capnp::word(102, 117, 108, 108, 0, 0, 0, 0),
     ::capnp::word(102, 108, 117, 115, 104, 0, 0, 0),
+    ::capnp::word(118, 105, 101, 119, 83, 116, 97, 116),
+    ::capnp::word(101, 115, 0, 0, 0, 0, 0, 0),
 ];
 pub(crate) fn get_annotation_types(child_index: Option<u16>, index: u32) -> ::capnp::introspect::Type {
     ::capnp::introspect::panic_invalid_annotation_indices(child_index, index)
