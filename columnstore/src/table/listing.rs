@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray, temporal_conversions};
 use arrow::datatypes::{DataType, Decimal128Type, DecimalType};
 
-use super::{Stored, Table};
+use super::{Stored, Table, ViewCoverage};
 use crate::segment::StoredColumn;
 use crate::{Datum, Error, Result};
 
@@ -23,6 +23,8 @@ pub enum StorageDetail {
     Segments,
     /// A column of a segment.
     ColumnSegments,
+    /// A materialized view: sums over its states in all partitions.
+    MaterializedViews,
 }
 
 /// What is listed. Names are compared without regard to case; without any, all are listed.
@@ -66,6 +68,8 @@ struct Line {
     bounds: [Option<String>; 2],
     /// Those of the first column of the sort key.
     sort_bounds: [Option<String>; 2],
+    /// The name of a materialized view, and its states.
+    view: Option<(String, ViewCoverage)>,
 }
 
 impl Line {
@@ -104,6 +108,12 @@ impl StorageListing {
             return Ok(());
         }
         let (name, detail): (Arc<str>, _) = (name.into(), self.request.detail);
+        if detail == StorageDetail::MaterializedViews {
+            return table.def.materialized_views().iter().try_for_each(|view| {
+                let view = Some((view.name.clone(), table.view_coverage(view)));
+                self.push(Line { table: name.clone(), view, ..Line::default() })
+            });
+        }
         let columns = table.def.columns.iter().enumerate();
         let columns: Vec<usize> =
             columns.filter(|(_, column)| is_wanted(&self.request.columns, &column.name)).map(|(at, _)| at).collect();
@@ -122,6 +132,7 @@ impl StorageListing {
             for stored in &partition.segments {
                 let place = || Some((ordinal, stored.segment.id(), file_name(stored)));
                 match detail {
+                    StorageDetail::MaterializedViews => {}
                     StorageDetail::Segments => self.push(of_segment(table, &name, stored, place())?)?,
                     StorageDetail::Columns => {
                         for (sum, at) in sums.iter_mut().zip(&columns) {
@@ -169,6 +180,21 @@ impl StorageListing {
             let number = |line| of(line).map(|number| i64::try_from(number).unwrap_or(i64::MAX));
             Arc::new(lines.iter().map(number).collect::<Int64Array>()) as ArrayRef
         };
+        if self.request.detail == StorageDetail::MaterializedViews {
+            let counts = |of: fn(&ViewCoverage) -> u64| numbers(&|line| Some(of(&line.view.as_ref()?.1)));
+            return batch_of([
+                ("TABLE_NAME", texts(&|line| Some(&line.table))),
+                ("VIEW_NAME", texts(&|line| Some(&line.view.as_ref()?.0))),
+                ("SEGMENTS", counts(|view| view.segments)),
+                ("COVERED_SEGMENTS", counts(|view| view.covered_segments)),
+                ("SKIPPED_SEGMENTS", counts(|view| view.skipped_segments)),
+                ("TABLE_ROWS", counts(|view| view.rows)),
+                ("COVERED_ROWS", counts(|view| view.covered_rows)),
+                ("STATE_ROWS", counts(|view| view.groups)),
+                ("STATE_BYTES", counts(|view| view.bytes)),
+                ("SKIP_REASON", texts(&|line| line.view.as_ref()?.1.skip_reason.as_deref())),
+            ]);
+        }
         let encodings: Vec<String> = lines.iter().map(|line| line.encodings.join(", ")).collect();
         let columns: [(&str, ArrayRef); 21] = [
             ("TABLE_NAME", texts(&|line| Some(&line.table))),
@@ -193,8 +219,12 @@ impl StorageListing {
             ("SEGMENT_MIN_VALUE", texts(&|line| line.sort_bounds[0].as_deref())),
             ("SEGMENT_MAX_VALUE", texts(&|line| line.sort_bounds[1].as_deref())),
         ];
-        Ok(RecordBatch::try_from_iter_with_nullable(columns.map(|(name, column)| (name, column, true)))?)
+        batch_of(columns)
     }
+}
+
+fn batch_of<const N: usize>(columns: [(&str, ArrayRef); N]) -> Result<RecordBatch> {
+    Ok(RecordBatch::try_from_iter_with_nullable(columns.map(|(name, column)| (name, column, true)))?)
 }
 
 fn file_name(stored: &Stored) -> String {

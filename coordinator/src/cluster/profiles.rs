@@ -56,9 +56,7 @@ fn add(profile: &mut Profile, address: &str, leaves: usize, ran: RunProfile) {
             entry.scan.get_or_insert_default().add(&ScanCounters::from_array(scan));
         }
         for note in node.notes {
-            if !entry.notes.contains(&note) {
-                entry.notes.push(note);
-            }
+            entry.add_note(note);
         }
         if Some(node.node) == root && leaves > 1 {
             entry.notes.push(format!("leaf {address}: rows={} sent={sent}B wall={:.3?}", node.rows, round(ran.wall)));

@@ -9,6 +9,7 @@ pub(crate) mod piece;
 pub mod profile;
 pub(crate) mod resource_pool;
 pub(crate) mod timer;
+mod view_segments;
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -9,6 +9,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stoa_plan::NodeId;
 
+pub use super::view_segments::ViewSegments;
+
 /// How far a running query is; poll it from another thread.
 #[derive(Clone, Debug, Default)]
 pub struct Progress(Arc<ProgressCounters>);
@@ -141,6 +143,23 @@ pub struct NodeProfile {
 }
 
 impl NodeProfile {
+    /// Adds a note unless it is present. Notes of [`ViewSegments`] are summed.
+    pub fn add_note(&mut self, note: String) {
+        if let Some(more) = ViewSegments::parse(&note)
+            && let Some((counts, known)) = self.notes.iter_mut().find_map(|known| Some((ViewSegments::parse(known)?, known)))
+        {
+            *known = counts.plus(more).to_string();
+        } else if !self.notes.contains(&note) {
+            self.notes.push(note);
+        }
+    }
+
+    /// Whether it read a stored state of a materialized view.
+    #[must_use]
+    pub fn read_view_states(&self) -> bool {
+        self.notes.iter().filter_map(|note| ViewSegments::parse(note)).any(|read| read.from_states > 0 || read.corrected > 0)
+    }
+
     /// Its groups by strategy and its notes, a line each.
     pub fn remarks(&self) -> impl Iterator<Item = String> {
         self.groups.iter().map(|(strategy, groups)| format!("{strategy}: groups={groups}")).chain(self.notes.iter().cloned())
@@ -272,10 +291,15 @@ impl Recorder {
         /// A node that runs in many rounds has another time to note in each.
         const MOST: usize = 24;
         let mut nodes = self.nodes.lock();
-        let notes = &mut nodes.entry(node.0).or_default().notes;
-        if !note.is_empty() && notes.len() < MOST && !notes.contains(&note) {
-            notes.push(note);
+        let entry = nodes.entry(node.0).or_default();
+        if !note.is_empty() && (entry.notes.len() < MOST || ViewSegments::parse(&note).is_some()) {
+            entry.add_note(note);
         }
+    }
+
+    /// Adds the segments that one run of an aggregation over a materialized view covered.
+    pub fn view_segments(&self, node: NodeId, segments: ViewSegments) {
+        self.note(node, segments.to_string());
     }
 
     /// Takes the profile.
@@ -286,5 +310,20 @@ impl Recorder {
             peak_memory: peak_memory as u64,
             kernels: stoa_kernels::isa().name(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn equal_view_counts_add_up_after_many_notes() {
+        let (recorder, node) = (Recorder::default(), NodeId(1));
+        (0..100).for_each(|round| recorder.note(node, format!("round {round}")));
+        (0..2).for_each(|_| recorder.view_segments(node, ViewSegments { from_states: 1, corrected: 2, scanned: 3 }));
+        let profile = recorder.finish(Duration::ZERO, 0);
+        assert_eq!(profile.lines(node).last().unwrap(), "segments: 2 from states, 4 corrected, 6 scanned");
+        assert!(profile.nodes[&1].read_view_states());
     }
 }

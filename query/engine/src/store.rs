@@ -302,6 +302,14 @@ pub trait Store: Send + Sync {
         self.optimize(table, Optimize::Flush)
     }
 
+    /// Builds the missing states of a table's materialized views. A failed build is not an error, because queries scan that segment.
+    ///
+    /// # Errors
+    /// If the wait is cancelled. The build then continues in the background.
+    fn update_view_states(&self, _table: &str, _cancel: &CancelToken) -> Result<()> {
+        Ok(())
+    }
+
     /// Verifies the files of all copies of a table, and repairs those that have a healthy copy.
     ///
     /// # Errors

@@ -54,6 +54,7 @@ pub(super) fn write_storage_request(from: &StorageRequest, mut to: storage_reque
         StorageDetail::Columns => storage_request::Detail::Columns,
         StorageDetail::Segments => storage_request::Detail::Segments,
         StorageDetail::ColumnSegments => storage_request::Detail::ColumnSegments,
+        StorageDetail::MaterializedViews => storage_request::Detail::MaterializedViews,
     });
     to.set_ordinals(&from.ordinals[..])?;
     to.set_tables(&from.tables[..])?;
@@ -68,6 +69,7 @@ pub(super) fn read_storage_request(from: storage_request::Reader<'_>) -> capnp::
             storage_request::Detail::Columns => StorageDetail::Columns,
             storage_request::Detail::Segments => StorageDetail::Segments,
             storage_request::Detail::ColumnSegments => StorageDetail::ColumnSegments,
+            storage_request::Detail::MaterializedViews => StorageDetail::MaterializedViews,
         },
         tables: read_texts(from.get_tables()?)?,
         columns: read_texts(from.get_columns()?)?,
@@ -208,6 +210,7 @@ impl From<OptimizeHow> for leaf_capnp::OptimizeHow {
             OptimizeHow::Merge => leaf_capnp::OptimizeHow::Merge,
             OptimizeHow::Full => leaf_capnp::OptimizeHow::Full,
             OptimizeHow::Flush => leaf_capnp::OptimizeHow::Flush,
+            OptimizeHow::ViewStates => leaf_capnp::OptimizeHow::ViewStates,
         }
     }
 }
@@ -218,6 +221,7 @@ impl From<leaf_capnp::OptimizeHow> for OptimizeHow {
             leaf_capnp::OptimizeHow::Merge => OptimizeHow::Merge,
             leaf_capnp::OptimizeHow::Full => OptimizeHow::Full,
             leaf_capnp::OptimizeHow::Flush => OptimizeHow::Flush,
+            leaf_capnp::OptimizeHow::ViewStates => OptimizeHow::ViewStates,
         }
     }
 }
@@ -299,7 +303,7 @@ mod tests {
             let read = round_trip::<change::Owned, _>(|to| write_change(&change, to).unwrap(), |from| read_change(from).unwrap());
             assert_eq!(read, change);
         }
-        for how in [OptimizeHow::Merge, OptimizeHow::Full, OptimizeHow::Flush] {
+        for how in [OptimizeHow::Merge, OptimizeHow::Full, OptimizeHow::Flush, OptimizeHow::ViewStates] {
             assert_eq!(OptimizeHow::from(leaf_capnp::OptimizeHow::from(how)), how);
         }
     }

@@ -9,6 +9,8 @@ pub enum OptimizeHow {
     Full,
     /// Rows in memory go to segments.
     Flush,
+    /// Builds the missing states of its materialized views.
+    ViewStates,
 }
 
 /// What is listed by [`super::LeafService::storage`]. Without names of tables or columns all are.
@@ -36,6 +38,8 @@ pub enum StorageDetail {
     Segments,
     /// A column of a segment.
     ColumnSegments,
+    /// A materialized view: sums over its states.
+    MaterializedViews,
 }
 
 /// How a partition of a table stands.

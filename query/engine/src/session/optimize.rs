@@ -22,8 +22,9 @@ pub(super) fn run(session: &Session, table: &str, how: Optimize, cancel: &Cancel
     if cancel.time_left().is_none() || matches!(how, Optimize::Flush) {
         session.store.optimize(&name, how)?;
     } else {
-        run_detached(session.store.clone(), name, how, cancel)?;
+        run_detached(session.store.clone(), name.clone(), how, cancel)?;
     }
+    session.store.update_view_states(&name, cancel)?;
     Ok(format!("table {table} optimized"))
 }
 

@@ -214,6 +214,13 @@ pub struct Estimator<'a> {
     poller: Poller,
 }
 
+impl Query {
+    /// Estimates the rows of every node, for a local plan that bypasses the optimizer.
+    pub fn estimate_rows(&mut self, statistics: &dyn StatisticsSource) {
+        Estimator::new(statistics, 1, &crate::cost::COSTS).annotate(self);
+    }
+}
+
 impl<'a> Estimator<'a> {
     /// An estimator over the statistics of tables.
     pub fn new(statistics: &'a dyn StatisticsSource, leaves: usize, costs: &'a CostModel) -> Estimator<'a> {
