@@ -8,6 +8,7 @@
 //!
 //! [`encode`] keeps to the same limits, so that it never writes what [`decode`] refuses for its size.
 
+mod aggregate_function;
 mod budget;
 mod decode_expression;
 mod decode_node;
@@ -32,9 +33,9 @@ use stoa_schema::plan_capnp as wire;
 
 use crate::validate::{ValidateError, validate};
 use crate::{FilterId, ParameterId, Query, Subplan, SubplanKind};
+pub(crate) use aggregate_function::ALL_AGGREGATES;
 use budget::Budget;
 pub use statistics::{TableSummary, decode_statistics, encode_statistics};
-pub(crate) use values::ALL_AGGREGATES;
 pub use write::{decode_write, encode_write};
 
 /// Why a message is not a plan, or a plan has no message.

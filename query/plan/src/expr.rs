@@ -189,7 +189,7 @@ pub enum AggregateFunction {
     /// `percentile_cont(p)`: arguments are the value and the literal p.
     PercentileCont,
     ApproxDistinct,
-    /// `approx_percentile_cont(x, p)`.
+    /// `approx_percentile_cont(x, p)`: within 1%, from a sketch of bounded size. Exact over a window.
     ApproxPercentile,
     BoolAnd,
     BoolOr,
@@ -221,13 +221,24 @@ pub enum AggregateFunction {
     Kurtosis,
     /// A list of all values, including NULLs.
     ArrayAgg,
+    /// The mergeable state of the values, as BINARY.
+    State(crate::StateKind),
+    /// The state of all values that some states stand for. Ignores NULLs.
+    MergeStates(crate::StateKind),
+    /// Merges states and returns their final value. A percentile has its literal fraction as the second argument.
+    Finish(crate::StateResult),
 }
 
 impl AggregateFunction {
-    /// Its name in SQL.
+    /// Its name in SQL or EXPLAIN.
     #[must_use]
     pub fn name(self) -> String {
-        snake(&format!("{self:?}"))
+        snake(&match self {
+            Self::State(kind) => format!("{kind:?}State"),
+            Self::MergeStates(kind) => format!("Merge{kind:?}States"),
+            Self::Finish(result) => format!("Finish{result:?}"),
+            _ => format!("{self:?}"),
+        })
     }
 }
 

@@ -10,6 +10,7 @@
 //! Only the front end sees dependent joins. Decoding turns untrusted bytes into a validated plan or an error, at a cost bounded
 //! by their length and the message limits.
 
+mod aggregate_states;
 pub mod barrier;
 pub mod codec;
 mod cost;
@@ -38,6 +39,7 @@ mod version;
 mod window;
 pub mod write;
 
+pub use aggregate_states::{StateKind, StateResult};
 pub use expr::{AggregateCall, AggregateFunction, BinaryOp, Expr, UnaryOp};
 pub use generate::{Generate, TableFunction};
 pub use ir::*;

@@ -1,7 +1,7 @@
 //! The forms that plan version 2 added. Nodes below feature level 1 cannot run them.
 
 use crate::functions::{Function, OperatorFunction};
-use crate::{DataType, ExchangeKind, Expr, Literal, Node, Phase, Plan, Query, Value};
+use crate::{AggregateCall, AggregateFunction, DataType, ExchangeKind, Expr, Literal, Node, Phase, Plan, Query, Value};
 
 impl Expr {
     pub(crate) fn needs_version_2(&self) -> bool {
@@ -29,6 +29,12 @@ fn is_new(function: Function) -> bool {
     }
 }
 
+impl AggregateCall {
+    fn needs_version_2(&self) -> bool {
+        self.ty.is_nested() || self.function.is_step() || self.function == AggregateFunction::ApproxPercentile
+    }
+}
+
 impl Plan {
     /// Whether this node or any node below it has a form of version 2.
     pub(crate) fn needs_version_2(&self) -> bool {
@@ -41,7 +47,7 @@ impl Plan {
                     Node::Aggregate(aggregate) => {
                         let is_shuffled = aggregate.phase == Phase::Final && matches!(aggregate.input.node, Node::SubplanScan(_));
                         is_shuffled && !aggregate.grouping_sets.is_empty()
-                            || aggregate.calls.iter().any(|(_, call)| call.ty.is_nested())
+                            || aggregate.calls.iter().any(|(_, call)| call.needs_version_2())
                     }
                     Node::Window(window) => window.calls.iter().any(|(_, call)| call.key().is_some()),
                     Node::Exchange { kind, .. } => matches!(kind, ExchangeKind::SkewedShuffle(..)),

@@ -6,9 +6,7 @@ use stoa_schema::plan_capnp as wire;
 
 use super::budget::{Budget, length, list};
 use super::decode_expression::{expression, expressions, sort_keys};
-use super::values::{
-    decode_aggregate, decode_field, decode_fields, decode_name, decode_phase, decode_side, decode_table_function, decode_type,
-};
+use super::values::{decode_field, decode_fields, decode_name, decode_phase, decode_side, decode_table_function, decode_type};
 use super::window::decode_window;
 use super::{CodecError, newer};
 use crate::{Aggregate, AggregateCall, ColumnId, ExchangeKind, Expr, Field, FilterId, Join, JoinKind, Node, NodeId, Plan, Scan};
@@ -234,9 +232,14 @@ fn aggregate(from: wire::aggregate::Reader<'_>, depth: usize, budget: &mut Budge
 }
 
 fn call(from: wire::aggregate::call::Reader<'_>, budget: &mut Budget) -> Decoded<AggregateCall> {
+    let mut args = expressions("arguments of a function", from.get_args()?, budget)?;
+    if matches!(from.get_function(), Ok(wire::AggregateFunction::ApproxPercentile)) {
+        // It is read as the exact percentile, which takes no accuracy.
+        args.truncate(2);
+    }
     Ok(AggregateCall {
-        function: decode_aggregate(from.get_function())?,
-        args: expressions("arguments of a function", from.get_args()?, budget)?,
+        function: super::aggregate_function::decode(from)?,
+        args,
         distinct: from.get_distinct(),
         filter: if from.has_filter() { Some(expression(from.get_filter(), true, budget)?) } else { None },
         order_by: sort_keys(from.get_order_by()?, budget)?,

@@ -7,9 +7,7 @@ use stoa_schema::plan_capnp as wire;
 use super::CodecError;
 use super::budget::{Budget, length, list};
 use super::encode_expression::{expression, expressions, sort_keys};
-use super::values::{
-    encode_aggregate, encode_field, encode_fields, encode_name, encode_phase, encode_side, encode_table_function, encode_type,
-};
+use super::values::{encode_field, encode_fields, encode_name, encode_phase, encode_side, encode_table_function, encode_type};
 use super::window::encode_window;
 use crate::{
     Aggregate, AggregateCall, ColumnId, ExchangeKind, Expr, Field, Generate, Join, JoinKind, Node, Plan, Recursive, Scan,
@@ -224,7 +222,7 @@ fn aggregate(aggregate: &Aggregate, mut to: wire::aggregate::Builder<'_>, depth:
 }
 
 fn call(call: &AggregateCall, mut to: wire::aggregate::call::Builder<'_>, budget: &mut Budget) -> Done {
-    to.set_function(encode_aggregate(call.function));
+    super::aggregate_function::encode(call.function, &mut to);
     expressions(&call.args, to.reborrow().init_args(list("arguments of a function", call.args.len())?), budget)?;
     to.set_distinct(call.distinct);
     if let Some(filter) = &call.filter {

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::values::{ALL_AGGREGATES, ALL_BINARY, ALL_UNARY};
+use super::values::{ALL_BINARY, ALL_UNARY};
 use super::*;
 use crate::sample;
 use crate::{DataType, Expr, Literal, Node, Plan, Value, Values};
@@ -42,11 +42,10 @@ fn the_sample_has_every_kind_of_node_and_expression() {
 }
 
 #[test]
-fn every_operator_and_function_has_a_tag_of_its_own() {
+fn every_operator_has_a_tag_of_its_own() {
     let tags = |tags: Vec<u16>| tags.iter().copied().eq(0..u16::try_from(tags.len()).unwrap());
     assert!(tags(ALL_BINARY.iter().map(|op| values::encode_binary(*op) as u16).collect()));
     assert!(tags(ALL_UNARY.iter().map(|op| values::encode_unary(*op) as u16).collect()));
-    assert!(tags(ALL_AGGREGATES.iter().map(|f| values::encode_aggregate(*f) as u16).collect()));
 }
 
 #[test]

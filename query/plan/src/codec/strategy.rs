@@ -5,7 +5,8 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::values::{ALL_AGGREGATES, ALL_BINARY, ALL_PHASES, ALL_SIDES, ALL_TABLE_FUNCTIONS, ALL_UNARY};
+use super::ALL_AGGREGATES;
+use super::values::{ALL_BINARY, ALL_PHASES, ALL_SIDES, ALL_TABLE_FUNCTIONS, ALL_UNARY};
 use crate::functions::{FAMILIES, Function};
 use crate::*;
 

@@ -7,7 +7,7 @@ use stoa_schema::plan_capnp as wire;
 use super::budget::length;
 pub(super) use super::types::{decode_literal, decode_type, encode_literal, encode_type};
 use super::{CodecError, newer};
-use crate::{AggregateFunction, BinaryOp, ColumnId, Field, Phase, Side, TableFunction, UnaryOp};
+use crate::{BinaryOp, ColumnId, Field, Phase, Side, TableFunction, UnaryOp};
 
 /// Two functions between an enum of the plan and the one of the same variants in the schema.
 macro_rules! enumeration {
@@ -33,13 +33,6 @@ enumeration!(encode_unary, decode_unary, ALL_UNARY, "unary operator", UnaryOp, U
 ]);
 enumeration!(encode_side, decode_side, ALL_SIDES, "join side", Side, Side, [Left Right]);
 enumeration!(encode_phase, decode_phase, ALL_PHASES, "aggregation phase", Phase, Phase, [Single Partial Final]; Local as Single; Unsure as Single);
-enumeration!(encode_aggregate, decode_aggregate, ALL_AGGREGATES, "aggregate function", AggregateFunction, AggregateFunction, [
-    Count Sum Avg Min Max VarPop VarSamp StddevPop StddevSamp CovarPop CovarSamp Corr Median PercentileCont ApproxDistinct
-    ApproxPercentile BoolAnd BoolOr BitAnd BitOr BitXor StringAgg FirstValue LastValue AnyValue RegrSlope RegrIntercept RegrR2
-    RegrCount RegrAvgx RegrAvgy RegrSxx RegrSyy RegrSxy PercentileDisc Mode Product Skewness
-    Kurtosis ArrayAgg
-]);
-
 enumeration!(encode_table_function, decode_table_function, ALL_TABLE_FUNCTIONS, "table function", TableFunction, TableFunction, [
     Series Range Elements StringToTable StringSplit RegexpSplitToTable JsonElements JsonEntries Unnest
 ]);

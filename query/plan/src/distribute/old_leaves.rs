@@ -6,12 +6,22 @@ use crate::{Expr, Node, Plan, Query, ScanSource};
 /// As [`distribute_over_leaves`], but only the largest subtrees of version 1 are distributed. The merging fragment runs the rest.
 #[must_use]
 pub fn distribute_over_old_leaves(mut query: Query, net: Net) -> Query {
+    query.plans_mut().into_iter().for_each(make_percentiles_exact);
     if query.version() == 1 {
         return distribute_over_leaves(query, net);
     }
     query.plans_mut().into_iter().for_each(|plan| split(plan, net));
     super::compute_keys(&mut query);
     finish_for_leaves(query, net)
+}
+
+/// Old leaves have no quantile sketch.
+fn make_percentiles_exact(plan: &mut Plan) {
+    plan.walk_mut(&mut |node| {
+        if let Node::Aggregate(aggregate) = &mut node.node {
+            aggregate.calls.iter_mut().for_each(|(_, call)| call.make_percentile_exact());
+        }
+    });
 }
 
 fn split(plan: &mut Plan, net: Net) {

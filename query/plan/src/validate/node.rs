@@ -308,6 +308,10 @@ fn call(field: &Field, call: &AggregateCall, scope: Scope<'_>) -> Check {
 /// Number and types of the arguments of an aggregate function.
 pub(super) fn aggregate_arguments(function: AggregateFunction, types: &[DataType], result: DataType) -> Check {
     use AggregateFunction as F;
+    if function.is_step() {
+        let is_valid = crate::aggregate_states::is_valid_step(function, types, result);
+        return if is_valid { Ok(()) } else { Err(format!("{function:?} of {types:?} cannot return {}", result.name())) };
+    }
     let arity = match function {
         F::Count => 0..=usize::MAX,
         F::ApproxPercentile => 2..=3,

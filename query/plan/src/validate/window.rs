@@ -32,7 +32,9 @@ fn call(window: &Window, field: &Field, call: &WindowCall, scope: Scope<'_>) -> 
         F::Ntile | F::FirstValue | F::LastValue => 1..=1,
         F::Lag | F::Lead => 1..=3,
         F::NthValue => 2..=2,
-        F::Aggregate(AggregateFunction::FirstValue | AggregateFunction::LastValue) => {
+        F::Aggregate(function)
+            if function.is_step() || matches!(function, AggregateFunction::FirstValue | AggregateFunction::LastValue) =>
+        {
             return Err(format!("{:?} is not a window aggregate", call.function));
         }
         F::Aggregate(function) => {

@@ -118,7 +118,12 @@ impl Binder<'_> {
     }
 
     /// The average of times, or the time or INTERVAL at a share of them: that of their seconds.
-    fn between_times(&mut self, name: &str, function: F, mut parts: Parts, over: Option<&Over>) -> Result<Expr, SqlError> {
+    fn between_times(&mut self, name: &str, mut function: F, mut parts: Parts, over: Option<&Over>) -> Result<Expr, SqlError> {
+        if function == F::ApproxPercentile && parts.args.len() <= 3 {
+            // An error of 1% in the seconds since 1970 would be months.
+            function = F::PercentileCont;
+            parts.args.truncate(2);
+        }
         let time = std::mem::replace(&mut parts.args[0], integer(0));
         let is_span = time.data_type() == DataType::Interval;
         let ty = if time.data_type() == DataType::Instant { DataType::Instant } else { DataType::Timestamp };
