@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
-use stoa_columnstore::{Database, Options, TableDef, encode_definition};
+use stoa_columnstore::{Database, Options, TableDef, ViewBuilder, encode_definition};
 use stoa_rpc::leaf::{DatabaseStatus, InDoubt, MergeStatus, REFERENCE};
 use stoa_rpc::replication::{CopyOrder, CopyReport, HeldCopy, Orders, ReferenceState, RoleOrder};
 use stoa_rpc::{Failure, FailureKind, Result};
@@ -35,6 +35,7 @@ pub(crate) const CATCH_UP: Duration = Duration::from_secs(2);
 pub(crate) struct Databases {
     root: PathBuf,
     options: Options,
+    view_builder: Arc<dyn ViewBuilder>,
     open: RwLock<BTreeMap<String, Parts>>,
     /// Masters that are to be here and are not, as the last orders had them.
     lost: Mutex<Vec<CopyOrder>>,
@@ -58,13 +59,14 @@ pub(crate) struct Parts {
 
 impl Databases {
     /// Opens every database in a folder.
-    pub fn open(root: &Path, options: &Options) -> Result<Databases> {
+    pub fn open(root: &Path, options: &Options, view_builder: Arc<dyn ViewBuilder>) -> Result<Databases> {
         std::fs::create_dir_all(root).map_err(|e| io(root, &e))?;
         // A partition is one partition, whatever the default of data directories is.
         let options = Options { default_partitions: 1, keep_snapshots: KEEP_STATES, ..options.clone() };
         let databases = Databases {
             root: root.to_path_buf(),
             options,
+            view_builder,
             open: RwLock::default(),
             lost: Mutex::default(),
             unmade: Mutex::default(),
@@ -104,13 +106,13 @@ impl Databases {
             }
         }
         let folder = home.folder.join(REFERENCE_FOLDER);
-        let reference = match Database::open(&folder, self.options.clone()) {
+        let reference = match home.open(&folder) {
             // An unknown version is damage only if other copies open. Otherwise a newer release wrote them all.
             Err(error @ stoa_columnstore::Error::Version { .. }) if partitions.is_empty() => return Err(error.into()),
             Err(error) if is_damage(&error) => {
                 // The leader finds the tables missing and copies them from another leaf.
                 self.orphans.adopt(&folder, database, REFERENCE, &error.to_string())?;
-                self.directory(&folder)?
+                home.open(&folder)?
             }
             opened => opened?,
         };
@@ -154,7 +156,13 @@ impl Databases {
 
     fn home(&self, name: &str) -> Home {
         let (options, orphans) = (self.options.clone(), self.orphans.clone());
-        Home { database: name.to_owned(), folder: self.root.join(name), options, orphans }
+        Home {
+            database: name.to_owned(),
+            folder: self.root.join(name),
+            options,
+            orphans,
+            view_builder: self.view_builder.clone(),
+        }
     }
 
     /// Applies the orders for every copy. They were made when the report `processed` had been dealt with.
@@ -321,7 +329,7 @@ impl Databases {
         let mut parts = if let Some(parts) = open.get(name) {
             parts.clone()
         } else {
-            let reference = self.directory(&folder.join(REFERENCE_FOLDER))?;
+            let reference = self.home(name).open(&folder.join(REFERENCE_FOLDER))?;
             Parts { tracker: ReferenceTracker::new(&reference, false), reference, partitions: BTreeMap::new() }
         };
         let home = self.home(name);
@@ -339,10 +347,6 @@ impl Databases {
         }
         open.insert(name.to_owned(), parts);
         Ok(())
-    }
-
-    fn directory(&self, folder: &Path) -> Result<Arc<Database>> {
-        Database::open(folder, self.options.clone()).map_err(Failure::from)
     }
 
     /// Drops a database, if it is here. Queries that read it finish with what they have open.

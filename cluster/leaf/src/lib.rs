@@ -147,9 +147,10 @@ impl Leaf {
         setup.storage.integrity = integrity.clone();
         setup.storage = setup.storage.with_memory_limit(setup.memory_limit);
         stoa_files::limit_footer_cache(setup.memory_limit);
-        let databases = Databases::open(&directory.join("databases"), &setup.storage)?;
-        let kept = CatalogBackup::open(directory, setup.storage.fsync);
+        let storage = setup.storage.clone();
         let runner = Arc::new(Runner::new(directory, setup, peers)?);
+        let databases = Databases::open(&directory.join("databases"), &storage, Arc::new(runner.state_builder()))?;
+        let kept = CatalogBackup::open(directory, storage.fsync);
         // Later than that of any process that had the directory before.
         let incarnation = now().max(1);
         Ok(Leaf {

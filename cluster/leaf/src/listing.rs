@@ -17,6 +17,7 @@ pub fn storage(databases: &Databases, request: &StorageRequest) -> Result<Vec<u8
             StorageDetail::Columns => stoa_columnstore::StorageDetail::Columns,
             StorageDetail::Segments => stoa_columnstore::StorageDetail::Segments,
             StorageDetail::ColumnSegments => stoa_columnstore::StorageDetail::ColumnSegments,
+            StorageDetail::MaterializedViews => stoa_columnstore::StorageDetail::MaterializedViews,
         },
         tables: request.tables.clone(),
         columns: request.columns.clone(),

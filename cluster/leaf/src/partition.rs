@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
-use stoa_columnstore::{CopyReceiver, Database, Durability, Options};
+use stoa_columnstore::{CopyReceiver, Database, Durability, Options, ViewBuilder};
 use stoa_rpc::replication::{CopyOrder, CopyReport, CopyRole, Position, RoleOrder};
 use stoa_rpc::{Failure, FailureKind, Result};
 
@@ -30,6 +30,16 @@ pub(crate) struct Home {
     pub folder: PathBuf,
     pub options: Options,
     pub orphans: Arc<Orphans>,
+    pub view_builder: Arc<dyn ViewBuilder>,
+}
+
+impl Home {
+    /// Opens a data directory for use. Every copy builds its own view states, so that a promoted replica has them.
+    pub fn open(&self, folder: &Path) -> stoa_columnstore::Result<Arc<Database>> {
+        let database = Database::open(folder, self.options.clone())?;
+        database.set_view_builder(self.view_builder.clone());
+        Ok(database)
+    }
 }
 
 /// A copy of a partition.
@@ -120,7 +130,7 @@ impl Partition {
     pub fn open(home: &Home, ordinal: u32, generation: u64) -> stoa_columnstore::Result<Arc<Partition>> {
         let folder = folder(home, ordinal, generation);
         let reopened = folder.exists();
-        let database = Database::open(&folder, home.options.clone())?;
+        let database = home.open(&folder)?;
         let promises = if reopened { Promises::after_restart(database.position().term, uptime()) } else { Promises::default() };
         let grants = Mutex::new(Grants { promises, ..Grants::default() });
         let role = Role::None { given_up: false };
@@ -383,7 +393,7 @@ impl Partition {
     }
 
     fn open_next_generation(&self, state: &mut State) -> Result<()> {
-        let database = Database::open(folder(&self.home, self.ordinal, state.generation + 1), self.home.options.clone())?;
+        let database = self.home.open(&folder(&self.home, self.ordinal, state.generation + 1))?;
         database.become_replica()?;
         state.generation += 1;
         state.lineage = Lineage::default();

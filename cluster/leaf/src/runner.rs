@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use stoa_exec::scheduler::Workers;
-use stoa_exec::{Admission, CancelToken, MemoryBudget, Parameters, PoolLimits, QueryContext, SmallQuery, TemporarySpace};
+use stoa_exec::{
+    Admission, CancelToken, MemoryBudget, Parameters, PoolLimits, QueryContext, SmallQuery, StateBuilder, TemporarySpace,
+};
 use stoa_ingest::source::{AllowedSource, SourceAccess};
 use stoa_plan::codec::decode;
 use stoa_rpc::ipc::small_chunk;
@@ -62,6 +64,11 @@ impl Runner {
             lock_waiters: AtomicUsize::new(0),
             pipeline_sources: Mutex::default(),
         })
+    }
+
+    /// Builds the states of materialized views with the threads and the memory of queries.
+    pub fn state_builder(&self) -> StateBuilder {
+        StateBuilder::new(self.setup.storage.scheduler.clone(), self.setup.settings.clone(), self.admission.memory().clone())
     }
 
     /// Begins a query over these tables.

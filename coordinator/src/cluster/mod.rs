@@ -7,6 +7,7 @@ mod backup;
 mod chain;
 mod client_transactions;
 mod database;
+mod derived_files;
 mod elsewhere;
 mod fragments;
 mod in_doubt;

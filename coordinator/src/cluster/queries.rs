@@ -62,6 +62,7 @@ impl Shared {
                 stream_query_on(&self.scheduler.workers(), query, Tables::OnLeaves(leaves, &here), &context, progress, sink)
             })
         })?;
+        let ran = ran.inspect(|profile| self.history.count_view_hits(query, profile));
         let ran = ran.map_err(|error| self.or_altered(error, &home, query));
         ran.map_err(|error| if delivered && cancel.check().is_ok() { error.after_delivery() } else { error })
     }
@@ -82,7 +83,7 @@ impl Shared {
                 run_write_input(&self.scheduler.workers(), query, (leaves, &Here(files)), &context, progress, operator)
             })
         })?;
-        ran.map_err(|error| self.or_altered(error, &home, query))
+        ran.inspect(|profile| self.history.count_view_hits(query, profile)).map_err(|error| self.or_altered(error, &home, query))
     }
 
     /// A leaf lacks a table while a rename is on its way to the leaf or to this coordinator. The query is planned again then.

@@ -1,5 +1,6 @@
 //! What the tables of a database take on its leaves, for `information_schema`.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use stoa_columnstore::{StorageDetail, StorageRequest};
@@ -22,7 +23,16 @@ impl Cluster {
     }
 
     fn ask_storage(&self, request: &StorageRequest) -> Result<Vec<NodeRows>> {
-        let database = self.readable()?;
+        // Views are catalog objects, so they are listed even if some of their states are out of reach.
+        let allows_gaps = request.detail == StorageDetail::MaterializedViews;
+        let mut database = self.readable()?;
+        if allows_gaps {
+            if database.leaves.is_empty() {
+                return Ok(vec![]);
+            }
+            let online = (0..database.masters.len()).filter(|ordinal| database.masters[*ordinal].is_some());
+            database = Arc::new(database.only(&online.collect()));
+        }
         let mut placement = database.placement()?;
         placement.entry(database.home()?.clone()).or_default().push(REFERENCE);
         let leaves: Vec<(String, Vec<u32>)> = placement.into_iter().collect();
@@ -39,16 +49,20 @@ impl Cluster {
                     StorageDetail::Columns => leaf::StorageDetail::Columns,
                     StorageDetail::Segments => leaf::StorageDetail::Segments,
                     StorageDetail::ColumnSegments => leaf::StorageDetail::ColumnSegments,
+                    StorageDetail::MaterializedViews => leaf::StorageDetail::MaterializedViews,
                 },
                 tables: request.tables.clone(),
                 columns: request.columns.clone(),
             };
-            let chunk = self.shared.leaves.leaf(address)?.storage(&question).map_err(|e| at(address, e))?;
-            read_chunk(chunk)
+            match self.shared.leaves.leaf(address).and_then(|leaf| leaf.storage(&question).map_err(|e| at(address, e))) {
+                Err(_) if allows_gaps => Ok(vec![]),
+                chunk => Ok(read_chunk(chunk?)?.1),
+            }
         })?;
-        let rows = leaves.into_iter().zip(asked).flat_map(|((address, _), (_, batches))| {
-            batches.into_iter().map(move |rows| NodeRows { address: address.clone(), rows })
-        });
+        let rows = leaves
+            .into_iter()
+            .zip(asked)
+            .flat_map(|((address, _), batches)| batches.into_iter().map(move |rows| NodeRows { address: address.clone(), rows }));
         Ok(rows.collect())
     }
 }

@@ -1,8 +1,6 @@
 //! The tables of a cluster, as sessions use them.
 
 use std::sync::Arc;
-use std::sync::mpsc::{self, RecvTimeoutError};
-use std::time::Duration;
 
 use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_catalog::{Command, Definition, Privilege, Scope};
@@ -363,21 +361,18 @@ impl Store for Cluster {
         Ok(())
     }
 
-    /// The calls to the leaves cannot be interrupted, so another thread makes them.
     fn wait_for_indexes(&self, table: &str, cancel: &CancelToken) -> Result<()> {
-        const POLL: Duration = Duration::from_millis(10);
-        let (cluster, name, (sender, done)) = (self.on(&self.database), table.to_owned(), mpsc::channel());
-        let build = move || drop(sender.send(cluster.optimize(&name, Optimize::Flush)));
-        drop(std::thread::Builder::new().name("stoa-indexer".into()).spawn(build));
-        loop {
+        self.wait_for_build(table, cancel, |cluster, table| cluster.optimize(table, Optimize::Flush))
+    }
+
+    fn update_view_states(&self, table: &str, cancel: &CancelToken) -> Result<()> {
+        if self.table(table).is_some_and(|def| !def.materialized_views().is_empty())
+            && let Err(error) = self.wait_for_build(table, cancel, Cluster::build_view_states)
+        {
             cancel.check()?;
-            match done.recv_timeout(POLL) {
-                Ok(built) => return built,
-                Err(RecvTimeoutError::Timeout) => {}
-                // The thread did not start.
-                Err(RecvTimeoutError::Disconnected) => return self.optimize(table, Optimize::Flush),
-            }
+            tracing::warn!(table, %error, "could not build the states of a materialized view");
         }
+        Ok(())
     }
 
     /// Of the masters; of REFERENCE tables, one copy.

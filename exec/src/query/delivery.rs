@@ -98,7 +98,7 @@ fn stream(
 }
 
 /// Runs the root of a query.
-fn deliver(query: &Query, exec: &Executor<'_>, flow: &Flow<'_>, sink: &mut ResultSink<'_>) -> Result<()> {
+pub(super) fn deliver(query: &Query, exec: &Executor<'_>, flow: &Flow<'_>, sink: &mut ResultSink<'_>) -> Result<()> {
     let (root, whole) = (&query.root, sink.whole);
     if !whole && flow.comes_in_parts(root)? {
         let mut result = Delivery::new(&query.output, exec, sink.take);

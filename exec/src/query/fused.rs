@@ -10,7 +10,7 @@ use crate::Result;
 use crate::expression::native_predicate;
 use crate::operators::aggregate::{AggregateState, FusedPlan, FusedSink, FusedState};
 use crate::operators::sink::AggregateSink;
-use crate::pipeline::Pipeline;
+use crate::pipeline::{Operator, Pipeline};
 use crate::query::executor::Executor;
 
 /// The least input, in vectors.
@@ -26,9 +26,13 @@ impl Executor<'_> {
         idle: &Mutex<Vec<FusedState>>,
     ) -> Result<()> {
         let settings = &self.ctx.settings;
-        let reads_all_rows = !general.merge && general.first.is_none() && general.enough == usize::MAX;
+        let adds_no_rows =
+            || pipeline.stages.iter().all(|stage| matches!(stage.operator, Operator::Project(_) | Operator::Filter { .. }));
+        // A limit that takes a quarter of the rows to reach saves less than fusion does.
+        let ends_late = general.enough == usize::MAX || general.enough > pipeline.source_rows() / 4 && adds_no_rows();
+        let reads_most_rows = !general.merge && general.first.is_none() && ends_late;
         let may_fuse =
-            reads_all_rows && !settings.no_fast_paths && pipeline.source_rows() / LEAST_VECTORS >= settings.vector_size;
+            reads_most_rows && !settings.no_fast_paths && pipeline.source_rows() / LEAST_VECTORS >= settings.vector_size;
         let plan =
             if may_fuse { FusedPlan::new(&general.aggregation, &|expr| self.compile(expr, &pipeline.layout).ok()) } else { None };
         let predicate = |condition: &Expr, at: usize| {

@@ -49,6 +49,11 @@ impl Passing {
         }
     }
 
+    /// Lets an aggregation end once it has this many groups. Its values are then incomplete.
+    pub fn stop_after(&self, aggregate: &Plan, groups: usize) {
+        self.enough.lock().insert(aggregate.id, groups);
+    }
+
     /// Remembers that a sort reads the first rows of its input, if these are groups that their keys decide on.
     pub fn read_first(&self, input: &Plan, keys: &[SortKey], rows: usize) -> Result<()> {
         if let Node::Aggregate(aggregate) = &input.node

@@ -3,6 +3,7 @@
 mod load;
 mod tables;
 mod transaction;
+mod view_states;
 mod workers;
 
 use std::path::Path;
@@ -34,6 +35,7 @@ use crate::{
 };
 pub use tables::OneTable;
 use tables::{Committed, WithFiles};
+use view_states::ViewStates;
 use workers::Workers;
 
 /// One data directory, and the threads and the memory that queries over it may use.
@@ -42,7 +44,6 @@ pub struct Embedded {
     database: Arc<Database>,
     workers: Workers,
     plans: Arc<Plans>,
-    history: Arc<History>,
     sequences: Arc<Sequences>,
     ddl_locks: Arc<DdlLocks>,
     table_locks: Arc<TableLocks>,
@@ -54,6 +55,7 @@ pub struct Embedded {
     pub(crate) drop_retention: Duration,
     _expiry: Option<Arc<ExpiryThread>>,
     pub(crate) ttl: Option<Arc<TtlThread>>,
+    view_states: Arc<ViewStates>,
 }
 
 impl Embedded {
@@ -82,14 +84,15 @@ impl Embedded {
         let unlimited = AdmissionLimits { running: usize::MAX, waiting: 0, queue_timeout: Duration::ZERO };
         let admission = Admission::with_pool_memory(unlimited, MemoryBudget::with_disk(usize::MAX, space.clone()), memory_limit);
         let (pools, session_defaults) = (Arc::new(PoolFile::open(database.root())?), SessionDefaults::default());
-        let workers = Workers { scheduler, pool: Arc::default(), settings, memory_limit, admission, space };
-        let (plans, history, sequences, ddl_locks, names) = Default::default();
+        let workers =
+            Workers { scheduler, pool: Arc::default(), settings, memory_limit, admission, space, history: Arc::default() };
+        let view_states = ViewStates::start(&database, &workers);
+        let (plans, sequences, ddl_locks, names) = Default::default();
         let drop_retention = DEFAULT_DROP_RETENTION;
         let store = Embedded {
             database,
             workers,
             plans,
-            history,
             sequences,
             ddl_locks,
             table_locks: Arc::default(),
@@ -101,6 +104,7 @@ impl Embedded {
             drop_retention,
             _expiry: None,
             ttl: None,
+            view_states,
         };
         for name in store.databases() {
             let home: Arc<dyn Store> = Arc::new(store.on(&name));
@@ -127,6 +131,7 @@ impl Embedded {
         let Workers { admission, memory_limit, space, .. } = &mut self.workers;
         *admission = Admission::new(limits, MemoryBudget::with_disk(*memory_limit, space.clone()));
         *memory_limit = query_memory.min(*memory_limit);
+        self.view_states.serve(&self.workers);
         self
     }
 
@@ -268,7 +273,7 @@ impl Store for Embedded {
     }
 
     fn history(&self) -> &History {
-        &self.history
+        &self.workers.history
     }
 
     fn sequences(&self) -> &Sequences {
@@ -390,6 +395,11 @@ impl Store for Embedded {
         Ok(cancel.check()?)
     }
 
+    fn update_view_states(&self, table: &str, cancel: &CancelToken) -> Result<()> {
+        self.view_states.update(&self.names.kept(table), cancel);
+        Ok(cancel.check()?)
+    }
+
     fn merge_status(&self) -> Result<Vec<MergeStatus>> {
         let all = self.database.merge_status().into_iter();
         let own = |status: MergeStatus| Some(MergeStatus { table: self.names.own(&status.table)?.to_owned(), ..status });
@@ -408,10 +418,10 @@ impl Store for Embedded {
 
     fn administer(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
         match command {
-            AdminCommand::ProcessList => self.history.show_running(&self.pools.current()),
+            AdminCommand::ProcessList => self.history().show_running(&self.pools.current()),
             AdminCommand::ResourcePool(command) => self.pools.apply(command),
             AdminCommand::ResourcePools => show_resource_pools(&self.pools.current()),
-            AdminCommand::KillQuery { query } => self.history.kill(*query),
+            AdminCommand::KillQuery { query } => self.history().kill(*query),
             command => admin::administer(self, command, cancel),
         }
     }

@@ -1,6 +1,6 @@
 //! Statements of all sessions of a store: those that run, and the last ones that ended with what each did, for `information_schema`.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -11,7 +11,8 @@ use parking_lot::Mutex;
 use stoa_admin::{DEFAULT_POOL, ResourcePools};
 use stoa_error::Cause;
 use stoa_exec::Profile;
-use stoa_plan::Query;
+use stoa_exec::context::profile::NodeProfile;
+use stoa_plan::{Node, Phase, Query};
 
 use crate::activity::{Activity, Listed};
 use crate::session::profile_json;
@@ -110,6 +111,8 @@ pub struct History {
     done: AtomicU64,
     failed: AtomicU64,
     nanos: AtomicU64,
+    /// By the ID of a materialized view.
+    view_hits: Mutex<HashMap<u64, u64>>,
 }
 
 impl History {
@@ -149,6 +152,31 @@ impl History {
             kept.pop_front();
         }
         kept.push_back(Arc::new(ended));
+    }
+
+    /// Counts one hit for each materialized view of which a query has read a state.
+    pub fn count_view_hits(&self, query: &Query, profile: &Profile) {
+        if !profile.nodes.values().any(NodeProfile::read_view_states) {
+            return;
+        }
+        let mut views = BTreeSet::new();
+        for root in query.plans() {
+            root.walk(&mut |plan| {
+                if let Node::Aggregate(aggregate) = &plan.node
+                    && let Phase::View(id) = aggregate.phase
+                    && profile.nodes.get(&plan.id.0).is_some_and(NodeProfile::read_view_states)
+                {
+                    views.insert(id);
+                }
+            });
+        }
+        let mut hits = self.view_hits.lock();
+        views.into_iter().for_each(|id| *hits.entry(id).or_default() += 1);
+    }
+
+    /// The hits of a materialized view since the process began.
+    pub(crate) fn view_hits(&self, id: u64) -> u64 {
+        self.view_hits.lock().get(&id).copied().unwrap_or(0)
     }
 
     /// What has ended since the process began.

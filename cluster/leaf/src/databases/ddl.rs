@@ -51,12 +51,13 @@ impl Databases {
         Ok(stale.try_for_each(|other| other.release_name(&def.name, def.version()))?)
     }
 
-    /// Flushes or merges a table.
+    /// Flushes or merges a table, or builds the states of its materialized views.
     pub fn optimize(&self, name: &str, table: &str, how: OptimizeHow) -> Result<()> {
         let optimize = |database: &Arc<Database>| match how {
             OptimizeHow::Merge => database.optimize_table(table, false),
             OptimizeHow::Full => database.optimize_table(table, true),
             OptimizeHow::Flush => database.flush_table(table),
+            OptimizeHow::ViewStates => database.update_view_states(table, &|| false),
         };
         self.await_commits(name, &[table.to_owned()]);
         let homes = self.homes(name, table)?;

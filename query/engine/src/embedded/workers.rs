@@ -8,7 +8,7 @@ use stoa_exec::{
 };
 use stoa_plan::Query;
 
-use crate::Result;
+use crate::{History, Result};
 
 /// Threads, and what a query may use.
 #[derive(Clone)]
@@ -21,6 +21,7 @@ pub(super) struct Workers {
     pub admission: Arc<Admission>,
     /// Where that waits which does not fit memory.
     pub space: Arc<TemporarySpace>,
+    pub history: Arc<History>,
 }
 
 impl Workers {
@@ -34,7 +35,9 @@ impl Workers {
         sink: &mut ResultSink<'_>,
     ) -> Result<Profile> {
         let run = |context: &QueryContext, sink: &mut ResultSink<'_>| self.run(query, tables, context, progress, sink);
-        Ok(self.admission.run_local(query, || self.context(cancel), sink, run)?)
+        let profile = self.admission.run_local(query, || self.context(cancel), sink, run)?;
+        self.history.count_view_hits(query, &profile);
+        Ok(profile)
     }
 
     /// Runs a query. Workers do not wait while the sink takes rows.

@@ -10,6 +10,7 @@ mod create_keys;
 mod defaults;
 mod fixed;
 mod keys;
+mod materialized_views;
 mod nodes;
 mod pipelines;
 mod results;
@@ -64,6 +65,7 @@ const TABLES: &[Definition] = &[
     ("FILES", fixed::FILES, nothing),
     ("KEY_COLUMN_USAGE", keys::USAGE, keys::usage),
     ("KEYWORDS", "WORD #RESERVED", fixed::keywords),
+    ("MATERIALIZED_VIEWS", materialized_views::COLUMNS, materialized_views::rows),
     ("METRICS", nodes::METRICS, nodes::metrics),
     ("PARAMETERS", fixed::PARAMETERS, nothing),
     ("PARTITIONS", tables::PARTITIONS, tables::partitions),

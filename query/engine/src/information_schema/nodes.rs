@@ -129,7 +129,7 @@ impl<'a> Taken<'a> {
     }
 }
 
-fn value(column: &ArrayRef, at: usize) -> Value {
+pub(super) fn value(column: &ArrayRef, at: usize) -> Value {
     if column.is_null(at) {
         return Value::Null;
     }

@@ -115,7 +115,7 @@ impl Databases {
             built.map(|built| built.unwrap_or_else(|| Err(interrupted("a thread failed")))).collect::<Result<Vec<_>>>()
         })?;
         self.sync_folder(&self.root)?;
-        let reference = self.directory(&home.folder.join(REFERENCE_FOLDER))?;
+        let reference = home.open(&home.folder.join(REFERENCE_FOLDER))?;
         Ok(Parts {
             tracker: old.tracker.continued_in(&reference),
             reference,
