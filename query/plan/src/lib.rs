@@ -22,6 +22,7 @@ mod generate;
 pub mod ir;
 pub mod keys;
 mod lambda;
+pub mod materialized;
 mod nameless;
 pub mod names;
 pub mod optimizer;

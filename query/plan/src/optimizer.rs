@@ -28,7 +28,7 @@ mod mode_rewrite;
 mod null_safe_join_keys;
 mod outer_join_simplification;
 mod passes;
-mod path_pushdown;
+pub(crate) mod path_pushdown;
 pub(crate) mod predicates;
 mod projection_elimination;
 pub(crate) mod region;

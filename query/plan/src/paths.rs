@@ -117,7 +117,7 @@ impl<'a> Path<'a> {
     }
 
     /// An equivalent expression whose paths cannot fail.
-    fn with_deferred_errors(&self) -> Option<Expr> {
+    pub(crate) fn with_deferred_errors(&self) -> Option<Expr> {
         let Some(&(ty, _)) = self.casts.last() else {
             let Expr::Function { function, args, ty } = self.value else { return None };
             // Wildcards and several paths make `json_extract` return an array.
