@@ -31,9 +31,9 @@ pub use catalog::directory::{FORMAT_VERSION, lock_file};
 pub use checksum::checksum;
 pub use clock::{Clock, MAX_TIMESTAMP};
 pub use database::{
-    BackupContents, BackupFile, BackupSegment, BackupSource, BackupTable, CheckedSegments, CommitPause, CopyReceiver, CopySource,
-    Database, Fence, FetchFile, FileReceiver, LockWait, Locks, LogRecord, MergeState, MergeStatus, Origin, Position, Replication,
-    Savepoint, Scrubbed, Scrubber, SegmentFile, Snapshot, Splitter, TableWriter, Transaction,
+    BackupContents, BackupFile, BackupSegment, BackupSource, BackupTable, BuiltState, CheckedSegments, CommitPause, CopyReceiver,
+    CopySource, Database, Fence, FetchFile, FileReceiver, LockWait, Locks, LogRecord, MergeState, MergeStatus, Origin, Position,
+    Replication, Savepoint, Scrubbed, Scrubber, SegmentFile, Snapshot, Splitter, TableWriter, Transaction, ViewBuilder,
 };
 pub use definition::alter::{AlterTable, Layout};
 pub use definition::cast::cast as cast_column;
@@ -43,6 +43,7 @@ pub use definition::computed::{Check, Computed};
 pub use definition::conform::{RowNames, RowNumbers, conform, conform_column};
 pub use definition::indexes::IndexDef;
 pub use definition::kind::TableKind;
+pub use definition::materialized::MaterializedView;
 pub use definition::pipeline::{Definer, PipelineDef, PipelineState};
 pub use definition::schema_change::{SchemaChange, TableState, TableVersion};
 pub use definition::ttl::Ttl;
@@ -59,12 +60,13 @@ pub use options::integrity::{FileFingerprint, Integrity, IntegrityCounts, NO_HEA
 pub use options::merge_throttle::MergeThrottle;
 pub use options::{Durability, MAX_RECORD_BYTES, MAX_SEGMENT_ROWS, Options};
 pub use predicate::{Datum, KeySet, Predicate};
-pub use segment::{Column, ColumnInfo, FilterCounters, PreparedFilter, Segment, StoredColumn, VerifiedFile};
+pub use segment::{Column, ColumnInfo, FilterCounters, PreparedFilter, Segment, StoredColumn, VerifiedFile, ViewState};
 pub use snapshot_holds::SnapshotHolds;
 pub use stoa_schema::names::DroppedName;
 pub use table::address::{address_in_partition, partition_of_address};
 pub use table::listing::{StorageDetail, StorageListing, StorageRequest, bound_text};
 pub use table::lookup::{FoundRows, LookupOutcome, Wanted};
+pub use table::materialized::ViewCoverage;
 pub use table::reads::Reads;
 pub use table::row_set::RowSet;
 pub use table::statistics::{ColumnStatistics, TableStatistics};

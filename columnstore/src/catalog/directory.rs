@@ -177,6 +177,7 @@ pub fn lock_file(path: &Path) -> Result<Option<File>> {
 pub(crate) fn remove_leftovers(catalog: &Catalog) -> Result<()> {
     let files = &catalog.files;
     let _ = files.disk.remove(&files.root.join(TEMPORARY));
+    adopt_states(catalog);
     let indexes: Vec<PathBuf> = catalog.segments().flat_map(|segment| segment.adopt_indexes()).collect();
     let named: BTreeSet<&Path> = catalog.segments().map(|s| s.path()).chain(indexes.iter().map(PathBuf::as_path)).collect();
     let entries = |folder: &Path| -> Result<Vec<(PathBuf, bool)>> {
@@ -203,6 +204,19 @@ pub(crate) fn remove_leftovers(catalog: &Catalog) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Hands the state files of materialized views to their segments, and removes the others. The directory can do without any of them.
+fn adopt_states(catalog: &Catalog) {
+    let Files { disk, states, .. } = &*catalog.files;
+    let names = disk.list(&states.path).unwrap_or_default();
+    let mut found: BTreeSet<PathBuf> = names.into_iter().map(|(name, _)| states.path.join(name)).collect();
+    for table in catalog.tables.values() {
+        table.segments().for_each(|segment| segment.adopt_states(table.def.materialized_views(), &mut found));
+    }
+    for orphan in found {
+        let _ = disk.remove(&orphan);
+    }
 }
 
 /// A segment whose file is missing.

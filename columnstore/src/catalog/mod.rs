@@ -20,7 +20,7 @@ use crate::definition::TableDef;
 use crate::disk::Disk;
 use crate::log::{Change, InsertedRows, SegmentEntry};
 use crate::options::integrity::Integrity;
-use crate::segment::{Segment, SegmentDisk, WakeIndexer};
+use crate::segment::{Segment, SegmentDisk, StateFolder, WakeIndexer};
 use crate::table::{Partition, Stored, Table};
 use crate::{Error, Result};
 use prepared::Prepared;
@@ -34,6 +34,7 @@ pub(crate) struct Files {
     pub(crate) integrity: Integrity,
     /// `None`: index files are neither read nor written.
     pub(crate) indexer: Option<WakeIndexer>,
+    pub(crate) states: Arc<StateFolder>,
     /// Whether the directory has format version 4. Locked while the version file is written.
     pub(crate) native: parking_lot::Mutex<bool>,
 }
@@ -41,11 +42,17 @@ pub(crate) struct Files {
 impl Files {
     /// Files whose damage is neither reported nor repaired.
     pub(crate) fn new(disk: Arc<dyn Disk>, root: PathBuf) -> Files {
-        Files { disk, root, integrity: Integrity::default(), indexer: None, native: false.into() }
+        let states = Arc::new(StateFolder::of(&root));
+        Files { disk, root, integrity: Integrity::default(), indexer: None, states, native: false.into() }
     }
 
     pub(crate) fn segment_disk(&self) -> SegmentDisk {
-        SegmentDisk { disk: Arc::clone(&self.disk), integrity: self.integrity.clone(), indexer: self.indexer.clone() }
+        SegmentDisk {
+            disk: Arc::clone(&self.disk),
+            integrity: self.integrity.clone(),
+            indexer: self.indexer.clone(),
+            states: Arc::clone(&self.states),
+        }
     }
 
     /// The folder of the tables.

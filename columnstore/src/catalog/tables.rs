@@ -23,6 +23,8 @@ pub(crate) struct Totals {
     pub unflushed: u64,
     /// Tables with a TTL.
     pub expiring: u64,
+    /// Materialized views.
+    pub materialized: u64,
 }
 
 impl Totals {
@@ -37,6 +39,7 @@ impl Totals {
             self.unflushed = apply(self.unflushed, u64::from(part.memory.rows() > 0));
         }
         self.expiring = apply(self.expiring, u64::from(table.def.ttl().is_some()));
+        self.materialized = apply(self.materialized, table.def.materialized_views().len() as u64);
     }
 
     fn replace(&mut self, old: Option<&Table>, new: Option<&Table>) {

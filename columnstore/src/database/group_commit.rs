@@ -33,11 +33,12 @@ impl LogEnd {
 
 impl Database {
     pub(super) fn publish(&self, catalog: &Arc<Catalog>) {
-        let (before, stamp) = (self.plan_versions(), self.catalog().tables.stamp());
+        let before = self.catalog();
         self.snapshots.publish(catalog);
-        if before != (catalog.definitions, catalog.stored) {
-            self.wake_indexer(catalog, stamp);
+        if (before.definitions, before.stored) != (catalog.definitions, catalog.stored) {
+            self.wake_indexer(catalog, before.tables.stamp());
         }
+        self.wake_view_builder(&before, catalog);
     }
 
     /// Waits until a record is committed that was written after this many failures, or syncs it as the leader of its group.

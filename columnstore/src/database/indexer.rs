@@ -1,23 +1,17 @@
 //! The background build of index files, on masters and replicas alike.
 //!
 //! A pass makes the files match the definitions. One is requested when the directory is opened, when definitions or segments change, and when
-//! a reader finds a damaged index. The thread exists only while there are requests.
+//! a reader finds a damaged index.
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use super::Database;
+use super::background::Background;
 use crate::catalog::Catalog;
 use crate::segment::Segment;
 use crate::{Error, Result};
-
-/// The wait before a pass, which batches requests and spares short-lived processes the work.
-const DELAY: Duration = Duration::from_millis(250);
-/// Failed passes double the wait up to this.
-const MAX_DELAY: Duration = Duration::from_secs(16);
 
 /// Limits the background builds of a process to one core and one segment's memory.
 static BUILDING: Mutex<()> = Mutex::new(());
@@ -51,35 +45,9 @@ impl Database {
 
     pub(super) fn start_indexer(self: &Arc<Self>) {
         let Some(indexer) = &self.files.indexer else { return };
-        let (database, requests) = (Arc::downgrade(self), Arc::new(AtomicU64::new(0)));
-        let _ = indexer.set(Box::new(move || {
-            if requests.fetch_add(1, Ordering::AcqRel) == 0 {
-                let (database, pending) = (database.clone(), Arc::clone(&requests));
-                if std::thread::Builder::new().name("stoa-indexer".into()).spawn(move || run(&database, &pending)).is_err() {
-                    requests.store(0, Ordering::Release);
-                }
-            }
-        }));
+        let _ = indexer.set(Background { thread: "stoa-indexer", product: "an index", pass }.waker(self));
         if self.catalog().segments().any(|segment| segment.lacks_indexes()) {
             self.wake_indexer(&self.catalog(), 0);
-        }
-    }
-}
-
-fn run(database: &Weak<Database>, requests: &AtomicU64) {
-    let mut delay = DELAY;
-    loop {
-        std::thread::sleep(delay);
-        let served = requests.load(Ordering::Acquire);
-        match pass(database) {
-            Ok(()) if requests.fetch_sub(served, Ordering::AcqRel) == served => return,
-            Ok(()) => delay = DELAY,
-            Err(error) => {
-                if delay == DELAY {
-                    tracing::warn!(%error, "building an index failed and will be retried");
-                }
-                delay = MAX_DELAY.min(delay * 2);
-            }
         }
     }
 }

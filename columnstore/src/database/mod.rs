@@ -7,6 +7,7 @@
 //! In the background, rows in memory are flushed to segments, small segments are merged, and a new manifest replaces the log so
 //! far ([`maintenance`]).
 
+mod background;
 mod backup;
 mod commit;
 mod commit_pause;
@@ -41,6 +42,8 @@ mod split;
 mod tasks;
 mod time_windows;
 mod transaction;
+mod view_builds;
+mod view_states;
 mod waiters;
 mod writer;
 
@@ -72,6 +75,7 @@ use lock_table::LockTable;
 use log_tail::LogTail;
 use snapshots::{SnapshotHistory, View};
 use tasks::Maintenance;
+use view_builds::ViewBuilds;
 
 pub use backup::{BackupContents, BackupFile, BackupSegment, BackupSource, BackupTable, FetchFile};
 pub use commit_pause::CommitPause;
@@ -86,6 +90,7 @@ pub use repair::CheckedSegments;
 pub use scrubber::{Scrubbed, Scrubber};
 pub use split::Splitter;
 pub use transaction::{Savepoint, Transaction};
+pub use view_builds::{BuiltState, ViewBuilder};
 pub use writer::{Origin, TableWriter};
 
 /// An open data directory. Only one process has it open at a time.
@@ -112,6 +117,7 @@ pub struct Database {
     /// Held while a manifest is written.
     manifest_lock: Mutex<()>,
     maintenance: Maintenance,
+    view_builds: ViewBuilds,
     /// Whether commits of rows are acknowledged before they are on disk ([`Durability::Async`]).
     async_commit: AtomicBool,
     ddl_barrier: DdlBarrier,
@@ -183,6 +189,7 @@ impl Database {
             forwards: AtomicBool::new(false),
             manifest_lock: Mutex::default(),
             maintenance: Maintenance::default(),
+            view_builds: ViewBuilds::default(),
             ddl_barrier: DdlBarrier::default(),
             fence: AtomicFence::default(),
             locks: Mutex::default(),

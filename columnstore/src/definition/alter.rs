@@ -15,6 +15,7 @@ use super::computed::{Check, Computed};
 use super::conform::{RowNames, canonical_column};
 use super::indexes::{IndexDef, Revision};
 use super::kind::TableKind;
+use super::materialized::MaterializedView;
 use super::pipeline::PipelineDef;
 use super::schema_change::TableState;
 use super::ttl::Ttl;
@@ -78,6 +79,8 @@ pub struct Layout {
     /// Names that the table had and no other table has now, the last one at the end: by them it is found where its new one is not known yet.
     pub(crate) former_names: Vec<String>,
     pub(crate) indexes: Vec<IndexDef>,
+    /// Never an empty list.
+    pub(crate) views: Option<Arc<Vec<MaterializedView>>>,
     pub(crate) declarations: Box<stoa_types::declarations::Declarations>,
     pub(crate) revision: Revision,
     pub(crate) ttl: Option<Box<Ttl>>,
@@ -169,7 +172,7 @@ impl TableDef {
         self
     }
 
-    /// Identifies the definition in plans and rows that were made for it. Never 0, and unaffected by changes of indexes.
+    /// Identifies the definition in plans and rows that were made for it. Never 0, and unaffected by changes of indexes and materialized views.
     #[must_use]
     pub fn revision(&self) -> u64 {
         self.layout.revision.kept().unwrap_or(self.layout.version.saturating_add(1))

@@ -9,6 +9,7 @@ use super::alter::{Layout, StoredColumn};
 use super::computed::{Check, Computed};
 use super::indexes::{IndexDef, Revision};
 use super::kind::TableKind;
+use super::materialized::MaterializedView;
 use super::pipeline::PipelineDef;
 use super::schema_change::TableState;
 use super::ttl::Ttl;
@@ -22,6 +23,8 @@ const REQUIRES_TTL: u64 = 1;
 const REQUIRES_PREFIXES: u64 = 64;
 /// The bit for a pipeline.
 const REQUIRES_PIPELINE: u64 = 128;
+/// The bit for materialized views.
+const REQUIRES_VIEWS: u64 = 256;
 /// The bit for the types and encodings of format version 4.
 pub(crate) const REQUIRES_NATIVE: u64 = 4;
 
@@ -123,10 +126,16 @@ const REQUIRES_INDEXES: u64 = 2;
 
 fn write_indexes(def: &TableDef, mut to: table::Builder<'_>) {
     to.set_revision(def.layout.revision.kept().unwrap_or(0));
-    if *def.declarations() != Declarations::default() {
-        let required = to.reborrow().get_required();
+    let views = def.materialized_views();
+    if *def.declarations() != Declarations::default() || !views.is_empty() {
+        let required = to.reborrow().get_required() | if views.is_empty() { 0 } else { REQUIRES_VIEWS };
         to.set_required(required | if def.has_unique_prefix() { REQUIRES_PREFIXES } else { 0 });
-        declarations::codec::write(def.declarations(), to.reborrow().init_declarations());
+        let mut declared = to.reborrow().init_declarations();
+        declarations::codec::write(def.declarations(), declared.reborrow());
+        if !views.is_empty() {
+            let mut list = declared.init_materialized_views(views.len() as u32);
+            (0..).zip(views).for_each(|(i, view)| view.write(list.reborrow().get(i)));
+        }
     }
     if !def.indexes().is_empty() {
         let required = to.reborrow().get_required();
@@ -206,7 +215,8 @@ fn read_index(from: column::Reader<'_>) -> capnp::Result<BitmapIndex> {
 
 /// The outer error is the message's, the inner one the content's.
 pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp::Result<std::result::Result<TableDef, String>> {
-    if from.get_required() & !(REQUIRES_TTL | REQUIRES_PREFIXES | REQUIRES_INDEXES | REQUIRES_NATIVE | REQUIRES_PIPELINE) != 0 {
+    let known = REQUIRES_TTL | REQUIRES_PREFIXES | REQUIRES_INDEXES | REQUIRES_NATIVE | REQUIRES_PIPELINE | REQUIRES_VIEWS;
+    if from.get_required() & !known != 0 {
         return Ok(Err(format!("table '{}' needs a later version of Stoa", from.get_name()?.to_string()?)));
     }
     let mut columns = Vec::new();
@@ -255,6 +265,8 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
         layout,
     };
     let def = if from.has_pipeline() { def.with_pipeline(PipelineDef::read(from.get_pipeline()?)?) } else { def };
+    let views = from.get_declarations()?.get_materialized_views()?;
+    let def = def.with_materialized_views(views.iter().map(MaterializedView::read).collect::<capnp::Result<_>>()?);
     Ok(def.check().map(|()| def).map_err(|e| e.to_string()))
 }
 

@@ -60,18 +60,19 @@ impl TableDef {
         self.unique_keys.iter().map(|key| (key.name.as_str(), &key.columns[..])).chain(prefixes)
     }
 
-    /// Makes this uncommitted definition keep the revision of `current`, if they differ only in their indexes and declarations.
+    /// Makes this uncommitted definition keep the revision of `current`, if they differ only in their indexes, materialized views and declarations.
     #[must_use]
     pub fn keeping_revision_of(mut self, current: &TableDef) -> TableDef {
         let mut reindexed = current.clone().with_indexes(self.indexes().to_vec());
         reindexed.declarations_mut().clone_from(self.declarations());
+        reindexed.layout.views.clone_from(&self.layout.views);
         if reindexed == self {
             self.layout.revision = Revision::Keeping(current.revision());
         }
         self
     }
 
-    /// Whether at most the indexes have changed since an earlier definition of this table.
+    /// Whether at most the indexes, materialized views and declarations have changed since an earlier definition of this table.
     pub(crate) fn is_compatible_with(&self, earlier: &TableDef) -> bool {
         self == earlier || (self.layout.revision.kept() == Some(earlier.revision()) && self.name == earlier.name)
     }

@@ -11,6 +11,7 @@ mod declarations;
 mod domain;
 pub(crate) mod indexes;
 pub(crate) mod kind;
+pub(crate) mod materialized;
 pub(crate) mod pipeline;
 pub(crate) mod schema_change;
 pub(crate) mod ttl;

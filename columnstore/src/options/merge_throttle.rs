@@ -2,6 +2,9 @@
 //!
 //! A merge uses all the disk and CPU that it can get; the rest gives them back to queries and writers. A ratio holds on any machine, which
 //! a limit in bytes would not. PostgreSQL's vacuum does the same (`vacuum_cost_delay`).
+//!
+//! States of materialized views are built under the same throttle. Refreshing them after deletes also has a CPU budget, because scattered
+//! upserts outdate every state again at once.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,6 +15,13 @@ use parking_lot::Mutex;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Longest rest, as a multiple of the merge's duration.
 const MAX_REST_RATIO: f64 = 1000.0;
+/// Refreshes take one part in this many of a core.
+const REFRESH_SHARE: u32 = 20;
+/// Once deletes have paused for this long, refreshes may use the budget of the next [`REFRESH_ADVANCE`].
+const SHORT_PAUSE: Duration = Duration::from_secs(1);
+const REFRESH_ADVANCE: Duration = Duration::from_secs(60);
+/// After this pause, refreshes are exempt from the budget.
+const LONG_PAUSE: Duration = Duration::from_secs(60);
 
 /// The throttle of background merges. Data directories that are opened with clones of one share it, as those of a leaf do.
 #[derive(Clone, Debug)]
@@ -24,6 +34,8 @@ pub struct MergeThrottle {
 struct ThrottleState {
     merging: bool,
     rests_until: Option<Instant>,
+    /// The budget for refreshes is spent up to this time.
+    spent_until: Option<Instant>,
 }
 
 /// The permit for one merge, which ends when it is dropped.
@@ -51,6 +63,20 @@ impl MergeThrottle {
         }
         state.merging = true;
         Ok(MergePermit { throttle: self.clone(), began: now })
+    }
+
+    /// Whether the budget allows refreshing a state of a table whose last delete was `pause` ago.
+    pub(crate) fn may_refresh(&self, pause: Duration, now: Instant) -> bool {
+        let advance = if pause < SHORT_PAUSE { Duration::ZERO } else { REFRESH_ADVANCE };
+        pause >= LONG_PAUSE || self.state.lock().spent_until.is_none_or(|until| until <= now + advance)
+    }
+
+    /// Charges such a refresh to the budget.
+    pub(crate) fn charge_refresh(&self, cost: Duration, pause: Duration, began: Instant) {
+        if pause < LONG_PAUSE {
+            let mut state = self.state.lock();
+            state.spent_until = Some(state.spent_until.map_or(began, |until| until.max(began)) + cost * REFRESH_SHARE);
+        }
     }
 
     fn release(&self, began: Instant, now: Instant) {
@@ -84,6 +110,18 @@ mod tests {
         shared.release(after(8.0), after(8.5));
         assert_eq!(throttle.acquire(after(9.0)).err(), Some(after(10.0)));
         drop(throttle.acquire(after(10.0)));
+    }
+
+    #[test]
+    fn refreshes_keep_to_their_budget_until_deletes_pause() {
+        let (throttle, began, seconds) = (MergeThrottle::resting(1.0), Instant::now(), Duration::from_secs);
+        let allowed =
+            |at| [Duration::ZERO, SHORT_PAUSE, LONG_PAUSE].map(|pause| throttle.may_refresh(pause, began + seconds(at)));
+        throttle.charge_refresh(seconds(1), Duration::ZERO, began);
+        assert_eq!([allowed(19), allowed(20)], [[false, true, true], [true; 3]]);
+        throttle.charge_refresh(seconds(3), SHORT_PAUSE, began + seconds(2));
+        throttle.charge_refresh(seconds(9), LONG_PAUSE, began + seconds(5));
+        assert_eq!([allowed(19), allowed(20), allowed(80)], [[false, false, true], [false, true, true], [true; 3]]);
     }
 
     #[test]

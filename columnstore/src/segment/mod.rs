@@ -13,6 +13,8 @@ mod indexes;
 mod json;
 mod opened;
 pub(crate) mod sort;
+mod state_file;
+mod states;
 mod stored;
 
 use std::path::{Path, PathBuf};
@@ -39,6 +41,9 @@ pub use column::{Column, FilterCounters, PreparedFilter};
 pub(crate) use in_memory::IndexedRows;
 pub(crate) use indexes::WakeIndexer;
 pub(crate) use opened::ticks;
+pub(crate) use state_file::NewState;
+pub use state_file::ViewState;
+pub(crate) use states::StateFolder;
 pub use stored::VerifiedFile;
 pub(crate) use stored::{SegmentDisk, check_fingerprint};
 

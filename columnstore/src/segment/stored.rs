@@ -17,6 +17,7 @@ use super::FileFingerprint;
 use super::file::{SegmentFile, stated_fingerprint};
 use super::indexes::{Indexes, WakeIndexer};
 use super::opened::{Opened, ticks};
+use super::states::{StateFolder, States};
 use crate::disk::{Disk, FileBytes, FileStamp};
 use crate::error::{corrupt, io_error};
 use crate::options::integrity::{Integrity, NO_HEALTHY_COPY};
@@ -30,11 +31,13 @@ const FETCH_BACKOFF: Duration = Duration::from_millis(200);
 const PATH_DEPTH: usize = 4;
 
 /// The disk of segment files, and where their damage is reported.
+#[derive(Clone)]
 pub(crate) struct SegmentDisk {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) integrity: Integrity,
     /// `None`: index files are neither read nor written.
     pub(crate) indexer: Option<WakeIndexer>,
+    pub(crate) states: Arc<StateFolder>,
 }
 
 /// Where the bytes of a segment are.
@@ -55,6 +58,7 @@ pub(crate) struct StoredSegment {
     pub(super) written: FileFingerprint,
     opened: OnceLock<Box<Opened>>,
     pub(super) indexes: Indexes,
+    pub(super) states: States,
     /// Deletes the file when this is dropped: it is not committed, or its table was dropped.
     pub(super) delete_on_drop: AtomicBool,
     health: Health,
@@ -137,8 +141,8 @@ impl StoredSegment {
         source: SegmentSource,
         written: FileFingerprint,
     ) -> StoredSegment {
-        let (opened, indexes, delete_on_drop, health) = Default::default();
-        StoredSegment { id, rows, columns, path, source, written, opened, indexes, delete_on_drop, health }
+        let (opened, indexes, states, delete_on_drop, health) = Default::default();
+        StoredSegment { id, rows, columns, path, source, written, opened, indexes, states, delete_on_drop, health }
     }
 
     pub(super) fn home(&self) -> Option<&SegmentDisk> {
@@ -164,7 +168,7 @@ impl StoredSegment {
         self.openings().last()
     }
 
-    fn push(&self, opened: Opened) -> &Opened {
+    pub(super) fn push(&self, opened: Opened) -> &Opened {
         self.current().map_or(&self.opened, |last| &last.successor).get_or_init(|| Box::new(opened))
     }
 
@@ -445,6 +449,7 @@ impl Drop for StoredSegment {
         }
         if self.delete_on_drop.load(Ordering::Relaxed) {
             self.remove_indexes(|_| true);
+            self.remove_states(|_| true);
             // Files that cannot be removed are removed when the directory is next opened.
             let _ = home.disk.remove(&self.path);
         }

@@ -5,6 +5,7 @@ pub(crate) mod key_conflict;
 pub(crate) mod keys;
 pub(crate) mod listing;
 pub(crate) mod lookup;
+pub(crate) mod materialized;
 pub(crate) mod memory;
 pub(crate) mod reads;
 pub(crate) mod row_set;

@@ -18,7 +18,7 @@ const LAYERS: [(&str, &str); 3] = [
     (
         "columnstore/src/database/mod.rs",
         "lazy_resolutions waiters commit_queue log_tail fence forward head snapshots headroom time_windows tasks ddl_barrier lock_table \
-         self indexer \
+         view_builds self background indexer view_states \
          group_commit commit replication replica copy prepared_deletes merge_policy rewrite maintenance merge_status repair log_check scrubber \
          locks ddl schema insert backup commit_pause split writer transaction",
     ),
