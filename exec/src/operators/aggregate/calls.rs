@@ -2,7 +2,7 @@
 
 use arrow::compute::SortOptions;
 use stoa_plan::{
-    Aggregate, AggregateCall, AggregateFunction as F, ColumnId, DataType, Expr, Field, Literal, Phase, UnaryOp, Value,
+    Aggregate, AggregateCall, AggregateFunction as F, ColumnId, DataType, Expr, Field, Literal, Phase, StateKind, UnaryOp, Value,
 };
 
 use super::folds::Fold;
@@ -39,6 +39,7 @@ pub(crate) struct ListPlan {
 /// One aggregate call.
 #[derive(Debug)]
 pub(crate) struct CallPlan {
+    /// For `Finish`, the function whose value it returns.
     pub(crate) function: F,
     pub(crate) ty: DataType,
     /// Types of the arguments as the slots see them, then of the order keys.
@@ -170,7 +171,8 @@ impl<'a> Builder<'a> {
 
     fn call(&mut self, call: &AggregateCall) -> Result<()> {
         let filter = call.filter.as_ref().map(|f| self.filter(f)).transpose()?;
-        let constant = constant_argument(call.function, &call.args, self.parameters, self.settings)?;
+        let function = if let F::Finish(result) = call.function { result.function() } else { call.function };
+        let constant = constant_argument(function, &call.args, self.parameters, self.settings)?;
         let used = if constant.is_some() { 1 } else { call.args.len() };
         let mut args: Vec<Expr> = call.args.iter().take(used).map(|a| for_function(call.function, a)).collect();
         let real = args.len();
@@ -201,16 +203,7 @@ impl<'a> Builder<'a> {
             }
         }
         let by_value = matches!(order_by, [key] if !key.descending && args.first() == Some(&key.expr));
-        self.calls.calls.push(CallPlan {
-            function: call.function,
-            ty: call.ty,
-            arg_types,
-            slots,
-            list,
-            order,
-            by_value,
-            constant,
-        });
+        self.calls.calls.push(CallPlan { function, ty: call.ty, arg_types, slots, list, order, by_value, constant });
         Ok(())
     }
 
@@ -328,10 +321,12 @@ pub(crate) fn for_function(function: F, arg: &Expr) -> Expr {
     let number = bounds::of_type(ty).is_some();
     let target = match function {
         F::Sum | F::Avg | F::Min | F::Max if ty == DataType::Float32 => DataType::Float64,
-        F::Median | F::PercentileCont | F::ApproxPercentile if ty == DataType::Float32 => DataType::Float64,
+        F::Median | F::PercentileCont if ty == DataType::Float32 => DataType::Float64,
         F::Sum | F::Avg if !number => DataType::Float64,
         F::StringAgg => DataType::Utf8,
-        F::Product
+        F::ApproxPercentile
+        | F::State(StateKind::Quantiles | StateKind::Moments)
+        | F::Product
         | F::Skewness
         | F::Kurtosis
         | F::VarPop
@@ -399,8 +394,12 @@ fn kinds(function: F, types: &[DataType], args: usize, ordered: bool) -> Result<
         F::BitOr if number => with_count(SlotKind::Ints(Fold::Or)),
         F::BitXor if number => with_count(SlotKind::Ints(Fold::Xor)),
         F::BoolAnd | F::BoolOr | F::BitAnd | F::BitOr | F::BitXor => Err(wrong()),
-        F::Median | F::PercentileCont | F::ApproxPercentile if number || float => Ok(vec![(SlotKind::Collect, vec![0])]),
-        F::Median | F::PercentileCont | F::ApproxPercentile => Err(wrong()),
+        F::Median | F::PercentileCont if number || float => Ok(vec![(SlotKind::Collect, vec![0])]),
+        F::Median | F::PercentileCont => Err(wrong()),
+        F::ApproxPercentile => Ok(vec![(SlotKind::Quantiles, vec![0])]),
+        F::State(kind) => Ok(vec![(SlotKind::of_state(kind), all)]),
+        F::MergeStates(kind) => Ok(vec![(SlotKind::Merged(kind), vec![0])]),
+        F::Finish(result) => Ok(vec![(SlotKind::Merged(result.kind()), vec![0])]),
         F::ApproxDistinct => Ok(vec![(SlotKind::Sketch, vec![0])]),
         F::StringAgg | F::ArrayAgg | F::PercentileDisc | F::Mode => Ok(vec![(SlotKind::Collect, all)]),
         F::Product | F::Skewness | F::Kurtosis => Ok(vec![(SlotKind::Collect, vec![0])]),

@@ -28,6 +28,8 @@ pub(crate) fn finish(call: &CallPlan, slots: &[&Slot], groups: usize, cancel: &C
     cancel.check()?;
     let ty = call.ty;
     match (call.function, slots) {
+        (_, [Slot::Merged(slot)]) => finish(call, &[&**slot], groups, cancel),
+        (F::State(_) | F::MergeStates(_), [slot]) => super::stored::column(slot, groups),
         (_, [Slot::Count(counts)]) => from_i64(counts.0.clone(), None, ty),
         (F::Avg, [sums, Slot::Count(counts)]) => average(call, sums, &counts.0),
         (_, [Slot::Ints(ints), counts]) if let Some(values) = ints.small().filter(|values| takes_64_bits(call, values)) => {
@@ -60,6 +62,7 @@ pub(crate) fn finish(call: &CallPlan, slots: &[&Slot], groups: usize, cancel: &C
             as_type(Arc::new(values.collect::<Float64Array>()), ty)
         }
         (_, [Slot::Sketch(sketches)]) => from_i64((0..groups).map(|g| sketches.estimate(g) as i64).collect(), None, ty),
+        (_, [Slot::Quantiles(sketches)]) => sketches.percentiles(call, groups, cancel),
         (_, [Slot::Pick(picked)]) => as_type(picked.values()?, ty),
         (F::StringAgg, [Slot::Collect(rows)]) => ByGroup::new(call, rows, groups, cancel)?.strings(call, cancel),
         (F::ArrayAgg, [Slot::Collect(rows)]) => ByGroup::new(call, rows, groups, cancel)?.lists(call),

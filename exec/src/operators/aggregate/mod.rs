@@ -37,6 +37,7 @@ mod partial;
 mod parts;
 mod percentiles;
 mod powers;
+mod quantiles;
 mod ranges;
 mod room;
 mod route;
@@ -48,6 +49,7 @@ mod sketch;
 mod slot;
 mod sparse;
 mod state;
+mod stored;
 mod sums;
 mod table;
 #[cfg(test)]

@@ -5,7 +5,7 @@ use arrow::datatypes::Float64Type;
 use stoa_functions::masks::rows_of;
 
 use super::slot::Ids;
-use super::values::{Cursor, put_float};
+use super::values::{Cursor, damaged, put_float, put_int};
 use super::wide::picked;
 use crate::Result;
 
@@ -165,6 +165,27 @@ impl MomentFold {
     pub(crate) fn read(&mut self, group: usize, from: &mut Cursor<'_>) -> Result<()> {
         let (n, mean_x, mean_y) = (from.float()?, from.float()?, from.float()?);
         let (xx, yy, xy) = (from.float()?, from.float()?, from.float()?);
+        self.0[group].merge(&Moments { n, mean_x, mean_y, xx, yy, xy });
+        Ok(())
+    }
+
+    /// The stored form: the count, the number of variables, and only the moments that these need.
+    pub(crate) fn write_compact(&self, group: usize, out: &mut Vec<u8>) {
+        let m = &self.0[group];
+        let is_one = [m.mean_y, m.yy, m.xy].map(f64::to_bits) == [m.mean_x, m.xx, m.xx].map(f64::to_bits);
+        put_int((m.n as u64).into(), out);
+        out.push(if is_one { 1 } else { 2 });
+        [m.mean_x, m.xx, m.mean_y, m.yy, m.xy].iter().take(if is_one { 2 } else { 5 }).for_each(|v| put_float(*v, out));
+    }
+
+    pub(crate) fn read_compact(&mut self, group: usize, from: &mut Cursor<'_>) -> Result<()> {
+        let n = u64::try_from(from.int()?).map_err(|_| damaged())? as f64;
+        let (variables, mean_x, xx) = (from.byte()?, from.float()?, from.float()?);
+        let (mean_y, yy, xy) = match variables {
+            1 => (mean_x, xx, xx),
+            2 => (from.float()?, from.float()?, from.float()?),
+            _ => return Err(damaged()),
+        };
         self.0[group].merge(&Moments { n, mean_x, mean_y, xx, yy, xy });
         Ok(())
     }

@@ -165,7 +165,7 @@ fn each_valid(chunk: &ArrayRef, each: impl FnMut(usize)) {
     }
 }
 
-fn between<T: Copy>(all: &mut [T], p: f64, compare: impl Fn(&T, &T) -> Ordering + Copy) -> Neighbours<T> {
+pub(super) fn between<T: Copy>(all: &mut [T], p: f64, compare: impl Fn(&T, &T) -> Ordering + Copy) -> Neighbours<T> {
     let last = all.len().checked_sub(1)?;
     let place = p * last as f64;
     let at = (place.floor() as usize).min(last);

@@ -1,5 +1,11 @@
 //! Approximate counts of distinct values: hashes while they are few, then HyperLogLog (Flajolet et al. 2007) with the estimator of
 //! Ertl ("New cardinality estimation algorithms for HyperLogLog sketches", 2017), which needs no correction for small or large counts.
+//!
+//! ```text
+//! sketch = count:u8 hash:u64*
+//!        | 255 rank:u8*                  of all registers
+//!        | 254 bytes:varint entry:u16*   only in stored states: 10 bits of distance from the previous register, 6 bits of rank
+//! ```
 
 use std::borrow::Cow;
 use std::hint::{black_box, select_unpredictable};
@@ -8,8 +14,8 @@ use arrow::array::{Array, ArrayRef};
 
 use super::hash::column_hashes;
 use super::slot::Ids;
-use super::values::Cursor;
-use crate::{Error, Result};
+use super::values::{Cursor, damaged, put_bytes};
+use crate::Result;
 
 const BITS: u32 = 12;
 const REGISTERS: usize = 1 << BITS;
@@ -21,6 +27,12 @@ const SEARCHED: usize = 16;
 const TOUCHED: usize = 64;
 /// The rank of a hash without any bit behind those of the register.
 const MAX_RANK: usize = 64 - BITS as usize + 1;
+const DENSE: u8 = 255;
+const SPARSE: u8 = 254;
+/// The most registers in the sparse form. Beyond it, the dense form is less than twice as large and merges much faster.
+const MAX_SPARSE: usize = REGISTERS / 4;
+const RANK_BITS: u32 = 6;
+const MAX_DISTANCE: usize = (1 << (16 - RANK_BITS)) - 1;
 
 /// Up to twice [`FEW`] hashes, or [`WORDS`] of eight registers each. One form, so that either is loaded without a branch.
 #[derive(Clone, Debug, Default)]
@@ -71,7 +83,12 @@ impl Sketch {
 
     fn raise(&mut self, hash: u64) {
         let rank = ((hash << BITS) | (1 << (BITS - 1))).leading_zeros() as u8 + 1;
-        let (word, shift) = (&mut self.0[register(hash) / 8], register(hash) % 8 * 8);
+        self.raise_register(register(hash), rank);
+    }
+
+    #[inline]
+    fn raise_register(&mut self, register: usize, rank: u8) {
+        let (word, shift) = (&mut self.0[register / 8], register % 8 * 8);
         *word += u64::from(rank.saturating_sub((*word >> shift) as u8)) << shift;
     }
 
@@ -88,11 +105,72 @@ impl Sketch {
         if !other.has_registers() {
             return other.0.iter().for_each(|hash| self.add(*hash));
         }
+        self.merge_registers(other.0.iter().map(|word| word.to_le_bytes()));
+    }
+
+    fn merge_registers(&mut self, words: impl Iterator<Item = [u8; 8]>) {
         self.make_registers();
-        for (ours, theirs) in self.0.iter_mut().zip(&other.0) {
-            let (a, b) = (ours.to_le_bytes(), theirs.to_le_bytes());
-            *ours = u64::from_le_bytes(std::array::from_fn(|at| a[at].max(b[at])));
+        for (word, theirs) in self.0.iter_mut().zip(words) {
+            let ours = word.to_le_bytes();
+            *word = u64::from_le_bytes(std::array::from_fn(|at| ours[at].max(theirs[at])));
         }
+    }
+
+    /// The entries of the sparse form, if it has registers and few of them are used.
+    fn sparse(&self) -> Option<Vec<u8>> {
+        let ranks = || self.0.iter().flat_map(|word| word.to_le_bytes());
+        if !self.has_registers() || ranks().filter(|rank| *rank > 0).count() > MAX_SPARSE {
+            return None;
+        }
+        let (mut entries, mut before) = (vec![], 0);
+        for (register, rank) in ranks().enumerate() {
+            if rank > 0 || register - before == MAX_DISTANCE {
+                entries.extend(((((register - before) as u16) << RANK_BITS) | u16::from(rank)).to_le_bytes());
+                before = register;
+            }
+        }
+        Some(entries)
+    }
+
+    fn merge_sparse(&mut self, bytes: &[u8]) -> Result<()> {
+        let (entries, []) = bytes.as_chunks::<2>() else { return Err(damaged()) };
+        self.make_registers();
+        let mut register = 0;
+        for entry in entries.iter().map(|entry| usize::from(u16::from_le_bytes(*entry))) {
+            register += entry >> RANK_BITS;
+            let rank = entry % (1 << RANK_BITS);
+            if register >= REGISTERS || rank > MAX_RANK {
+                return Err(damaged());
+            }
+            self.raise_register(register, rank as u8);
+        }
+        Ok(())
+    }
+
+    /// Serializes a compacted sketch.
+    fn write(&self, out: &mut Vec<u8>) {
+        out.push(if self.has_registers() { DENSE } else { self.0.len() as u8 });
+        out.extend(self.0.iter().flat_map(|word| word.to_le_bytes()));
+    }
+
+    /// Adds a serialized sketch.
+    fn read(&mut self, from: &mut Cursor<'_>) -> Result<()> {
+        match from.byte()? {
+            SPARSE => self.merge_sparse(from.bytes()?)?,
+            DENSE => {
+                let ranks = from.take(REGISTERS)?;
+                if usize::from(ranks.iter().copied().fold(0, u8::max)) > MAX_RANK {
+                    return Err(damaged());
+                }
+                self.merge_registers(ranks.as_chunks::<8>().0.iter().copied());
+            }
+            few if usize::from(few) <= FEW => {
+                let hashes = from.take(usize::from(few) * 8)?.as_chunks::<8>().0;
+                hashes.iter().for_each(|hash| self.add(u64::from_le_bytes(*hash)));
+            }
+            _ => return Err(damaged()),
+        }
+        Ok(())
     }
 
     fn estimate(&self) -> u64 {
@@ -178,16 +256,17 @@ impl Sketches {
     }
 
     #[inline]
-    fn change(&mut self, group: usize, change: impl FnOnce(&mut Sketch)) {
+    fn change<T>(&mut self, group: usize, change: impl FnOnce(&mut Sketch) -> T) -> T {
         let sketch = &mut self.groups[group];
         self.words -= sketch.0.capacity();
-        change(sketch);
+        let result = change(sketch);
         self.words += sketch.0.capacity();
+        result
     }
 
     pub(crate) fn update(&mut self, ids: &Ids<'_>, values: &ArrayRef) -> Result<()> {
-        let (hashes, nulls) = (column_hashes(values)?, values.nulls());
-        let valid = hashes.into_iter().enumerate().filter(|(row, _)| nulls.is_none_or(|nulls| nulls.is_valid(*row)));
+        let (hashes, nulls) = (column_hashes(values)?, values.logical_nulls());
+        let valid = hashes.into_iter().enumerate().filter(|(row, _)| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(*row)));
         let rows: Vec<(usize, u64)> = valid.map(|(row, hash)| (ids.at(row), mixed(hash))).collect();
         for rows in rows.chunks(TOUCHED) {
             if self.groups.len() > TOUCHED {
@@ -208,21 +287,22 @@ impl Sketches {
         self.groups[group].compacted().estimate()
     }
 
+    /// The form of partial states, which nodes of all versions read.
     pub(crate) fn write(&self, group: usize, out: &mut Vec<u8>) {
-        let sketch = self.groups[group].compacted();
-        out.push(if sketch.has_registers() { u8::MAX } else { sketch.0.len() as u8 });
-        out.extend(sketch.0.iter().flat_map(|word| word.to_le_bytes()));
+        self.groups[group].compacted().write(out);
     }
 
+    /// The stored form.
+    pub(crate) fn write_compact(&self, group: usize, out: &mut Vec<u8>) {
+        let sketch = self.groups[group].compacted();
+        let Some(entries) = sketch.sparse() else { return sketch.write(out) };
+        out.push(SPARSE);
+        put_bytes(&entries, out);
+    }
+
+    /// Adds a sketch in either form.
     pub(crate) fn read(&mut self, group: usize, from: &mut Cursor<'_>) -> Result<()> {
-        let words = match from.byte()? {
-            u8::MAX => WORDS,
-            few if usize::from(few) <= FEW => few.into(),
-            _ => return Err(Error::Internal("a serialized sketch is damaged".into())),
-        };
-        let other = Sketch(from.take(words * 8)?.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word)).collect());
-        self.change(group, |sketch| sketch.merge(&other));
-        Ok(())
+        self.change(group, |sketch| sketch.read(from))
     }
 }
 

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array, Int64Array};
 use arrow::datatypes::{Float64Type, Int64Type, UInt32Type};
 use stoa_functions::masks::{nulls_of, or_else};
-use stoa_plan::DataType;
+use stoa_plan::{DataType, StateKind};
 
 use super::extremes::BytesFold;
 use super::folds::{Counts, FloatFold, Fold, IntFold};
 use super::moments::MomentFold;
+use super::quantiles::Quantiles;
 use super::rows::{Collected, Picked};
 use super::sketch::Sketches;
 use super::values::{Cursor, Written, put_int};
@@ -54,6 +55,20 @@ pub(crate) enum SlotKind {
         skip_nulls: bool,
     },
     Sketch,
+    Quantiles,
+    /// Takes stored states instead of values.
+    Merged(StateKind),
+}
+
+impl SlotKind {
+    /// The slot that computes a state from values.
+    pub(crate) fn of_state(kind: StateKind) -> SlotKind {
+        match kind {
+            StateKind::Distinct => SlotKind::Sketch,
+            StateKind::Quantiles => SlotKind::Quantiles,
+            StateKind::Moments => SlotKind::Moments,
+        }
+    }
 }
 
 /// A slot of all groups.
@@ -70,6 +85,9 @@ pub(crate) enum Slot {
     Collect(Box<Collected>),
     Pick(Box<Picked>),
     Sketch(Sketches),
+    Quantiles(Quantiles),
+    /// A slot whose input rows are [stored states](super::stored).
+    Merged(Box<Slot>),
 }
 
 fn mismatch() -> Error {
@@ -96,6 +114,8 @@ impl Slot {
             SlotKind::Collect => Slot::Collect(Box::new(Collected::new(&types()))),
             SlotKind::Pick { last, skip_nulls } => Slot::Pick(Box::new(Picked::new(first()?.0, *last, *skip_nulls))),
             SlotKind::Sketch => Slot::Sketch(Sketches::default()),
+            SlotKind::Quantiles => Slot::Quantiles(Quantiles::default()),
+            SlotKind::Merged(kind) => Slot::Merged(Box::new(Slot::new(&SlotKind::of_state(*kind), &[])?)),
         })
     }
 
@@ -110,6 +130,8 @@ impl Slot {
             Slot::Collect(_) => {}
             Slot::Pick(slot) => slot.resize(groups),
             Slot::Sketch(slot) => slot.resize(groups),
+            Slot::Quantiles(slot) => slot.resize(groups),
+            Slot::Merged(slot) => slot.resize(groups),
         }
     }
 
@@ -120,7 +142,8 @@ impl Slot {
             Slot::Ints(slot) => slot.reserve(groups),
             Slot::Floats(slot) => slot.values.reserve_exact(groups),
             Slot::Moments(slot) => slot.0.reserve_exact(groups),
-            Slot::Present(_) | Slot::Bytes(_) | Slot::Collect(_) | Slot::Pick(_) | Slot::Sketch(_) => {}
+            Slot::Present(_) | Slot::Bytes(_) | Slot::Collect(_) | Slot::Pick(_) | Slot::Sketch(_) | Slot::Quantiles(_) => {}
+            Slot::Merged(slot) => slot.expect(groups),
         }
     }
 
@@ -162,6 +185,8 @@ impl Slot {
             Slot::Collect(slot) => slot.memory(),
             Slot::Pick(slot) => slot.memory(),
             Slot::Sketch(slot) => slot.memory(),
+            Slot::Quantiles(slot) => slot.memory(),
+            Slot::Merged(slot) => slot.memory(),
         }
     }
 
@@ -181,6 +206,8 @@ impl Slot {
             Slot::Collect(slot) => slot.update(ids, args)?,
             Slot::Pick(slot) => slot.update(ids, first()?)?,
             Slot::Sketch(slot) => slot.update(ids, first()?)?,
+            Slot::Quantiles(slot) => slot.update(ids, first()?)?,
+            Slot::Merged(slot) => super::stored::merge(slot, ids, first()?)?,
         }
         Ok(())
     }
@@ -219,6 +246,8 @@ impl Slot {
             (Slot::Collect(a), Slot::Collect(b)) => a.merge(b, pairs)?,
             (Slot::Pick(a), Slot::Pick(b)) => a.merge(b, pairs)?,
             (Slot::Sketch(a), Slot::Sketch(b)) => a.merge(b, pairs),
+            (Slot::Quantiles(a), Slot::Quantiles(b)) => a.merge(b, pairs),
+            (Slot::Merged(a), Slot::Merged(b)) => a.merge(b, pairs)?,
             _ => return Err(mismatch()),
         }
         Ok(())
@@ -243,6 +272,8 @@ impl Slot {
             Slot::Bytes(slot) => written(groups, |group, out| slot.write(group, out)),
             Slot::Moments(slot) => written(groups, |group, out| slot.write(group, out)),
             Slot::Sketch(slot) => written(groups, |group, out| slot.write(group, out)),
+            Slot::Quantiles(slot) => written(groups, |group, out| slot.write(group, out)),
+            Slot::Merged(slot) => slot.write(groups),
             Slot::Collect(slot) => slot.write(groups),
             Slot::Pick(slot) => slot.write(),
         }
@@ -262,6 +293,8 @@ impl Slot {
             Slot::Bytes(slot) => slot.read(group, ty == DataType::Utf8, from),
             Slot::Moments(slot) => slot.read(group, from),
             Slot::Sketch(slot) => slot.read(group, from),
+            Slot::Quantiles(slot) => slot.read(group, from),
+            Slot::Merged(slot) => slot.read(group, ty, from),
             Slot::Collect(slot) => slot.read(group, from),
             Slot::Pick(slot) => slot.read(group, from),
         }

@@ -88,7 +88,7 @@ pub(crate) struct Cursor<'a> {
     rest: &'a [u8],
 }
 
-fn damaged() -> Error {
+pub(super) fn damaged() -> Error {
     Error::Internal("a serialized aggregate state is damaged".into())
 }
 
@@ -106,10 +106,15 @@ impl<'a> Cursor<'a> {
         Ok(head)
     }
 
+    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
+        self.take(N)?.try_into().map_err(|_| damaged())
+    }
+
     pub(crate) fn byte(&mut self) -> Result<u8> {
         Ok(self.take(1)?[0])
     }
 
+    #[inline]
     pub(crate) fn int(&mut self) -> Result<i128> {
         let signed = |value: u128| (value >> 1) as i128 ^ -((value & 1) as i128);
         let mut low = 0u64;
@@ -138,7 +143,7 @@ impl<'a> Cursor<'a> {
     }
 
     pub(crate) fn float(&mut self) -> Result<f64> {
-        Ok(f64::from_le_bytes(self.take(8)?.try_into().map_err(|_| damaged())?))
+        Ok(f64::from_le_bytes(self.array()?))
     }
 
     pub(crate) fn bytes(&mut self) -> Result<&'a [u8]> {
