@@ -13,7 +13,8 @@ use stoa_admin::{AdminCommand, UserCommand};
 use stoa_catalog::{Catalog, Privilege, Scope};
 use stoa_plan::names::TableName;
 use stoa_sql::{
-    AlterTable, ColumnDef, Computed, Copy, CreateTable, DroppedKind, Merge, OnDuplicate, Recycle, Show, Shown, Statement,
+    AlterTable, ColumnDef, Computed, Copy, CreateTable, DroppedKind, MaterializedViewStatement, Merge, OnDuplicate, Recycle,
+    Show, Shown, Statement,
 };
 
 use stoa_engine::{Error, Result, SequenceAccess, is_temporary};
@@ -148,14 +149,13 @@ impl AuthContext<'_> {
             // A temporary view reads with the rights that its session has then.
             Statement::ShowTables | Statement::Use { .. } | Statement::CreateTemporaryView { .. } => Ok(()),
             Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => self.check_create_table(table),
-            Statement::CreateView { name, or_replace, .. } => {
-                self.check(Privilege::Create, &self.place(name))?;
-                if *or_replace && self.exists(name) { self.check_table(Privilege::Drop, name) } else { Ok(()) }
-            }
+            Statement::CreateView { name, or_replace, .. } => self.check_create_view(name, *or_replace),
+            Statement::MaterializedView(statement) => self.check_materialized_view(statement),
             Statement::CreateSequence(sequence) => self.check(Privilege::Create, &self.place(&sequence.name)),
-            Statement::DropTable { names, .. } | Statement::DropView { names, .. } | Statement::DropSequence { names, .. } => {
-                names.iter().try_for_each(|name| self.check_table(Privilege::Drop, name))
-            }
+            Statement::DropTable { names, .. }
+            | Statement::DropTableCascade { names, .. }
+            | Statement::DropView { names, .. }
+            | Statement::DropSequence { names, .. } => names.iter().try_for_each(|name| self.check_table(Privilege::Drop, name)),
             Statement::Insert(insert) => self.check_added(&insert.table, insert.on_duplicate),
             Statement::Update(update) => self.check_table(Privilege::Update, &update.table),
             Statement::Delete(delete) => self.check_table(Privilege::Delete, &delete.table),
@@ -186,6 +186,23 @@ impl AuthContext<'_> {
             Statement::Admin(command) => self.check_command(command),
             Statement::Recycle(statement) => self.check_recycle(statement),
             Statement::Pipeline(statement) => self.check_pipeline_statement(statement),
+        }
+    }
+
+    fn check_create_view(&self, name: &str, or_replace: bool) -> Result<()> {
+        self.check(Privilege::Create, &self.place(name))?;
+        if or_replace && self.exists(name) { self.check_table(Privilege::Drop, name) } else { Ok(()) }
+    }
+
+    /// ALTER on the fact table is checked when that table is known.
+    fn check_materialized_view(&self, statement: &MaterializedViewStatement) -> Result<()> {
+        match statement {
+            MaterializedViewStatement::Create { name, or_replace, .. } => self.check_create_view(name, *or_replace),
+            MaterializedViewStatement::Drop { names, .. } => {
+                names.iter().try_for_each(|name| self.check_table(Privilege::Drop, name))
+            }
+            MaterializedViewStatement::Rename { name, .. } => self.check_rename(name),
+            MaterializedViewStatement::Refresh { name } => self.check_table(Privilege::Select, name),
         }
     }
 
@@ -301,7 +318,7 @@ impl AuthContext<'_> {
 
     fn check_show(&self, show: &Show) -> Result<()> {
         match show.what {
-            Shown::Columns | Shown::Keys | Shown::CreateTable | Shown::CreateView => {
+            Shown::Columns | Shown::Keys | Shown::CreateTable | Shown::CreateView | Shown::CreateMaterializedView => {
                 show.table.as_ref().map_or(Ok(()), |table| self.check_described(table))
             }
             // These list only what the user may see.
@@ -318,6 +335,7 @@ impl AuthContext<'_> {
             | Shown::Triggers
             | Shown::Events
             | Shown::Pipelines
+            | Shown::MaterializedViews
             | Shown::Procedures
             | Shown::Functions
             | Shown::ProcessList

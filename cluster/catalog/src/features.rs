@@ -34,7 +34,9 @@ impl Command {
             Command::CreateTable { definition, .. }
             | Command::AlterTable { definition, .. }
             | Command::RenameTable { definition, .. }
-                if definition.table().uses_native_types() || definition.table().pipeline().is_some() =>
+                if definition.table().uses_native_types()
+                    || definition.table().pipeline().is_some()
+                    || !definition.table().materialized_views().is_empty() =>
             {
                 FeatureLevel::V1
             }

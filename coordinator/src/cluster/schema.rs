@@ -20,6 +20,7 @@ type Placed = (Cluster, SchemaChange);
 impl Cluster {
     /// See [`Store::commit_schema`].
     pub(super) fn commit_changes(&self, changes: &[SchemaChange]) -> Result<()> {
+        let replaces_view = replaces_view(changes);
         let changes = changes.iter().map(|change| self.place(change)).collect::<Result<Vec<Placed>>>()?;
         let _claims = changes.iter().map(|(home, change)| home.prepare_leaves(change)).collect::<Result<Vec<_>>>()?;
         let catalog = self.shared.admin.catalog();
@@ -40,6 +41,11 @@ impl Cluster {
                     let aside = aside.succeeding(&table.name, version);
                     later.push(redefinition(database, &aside.table_version(), without_former_names(def, version + 1)));
                     commands.push(redefinition(database, table, aside));
+                }
+                SchemaChange::DropView(_) if replaces_view => {}
+                SchemaChange::CreateView { name, sql } if replaces_view => {
+                    let (database, name, sql) = (database.clone(), name.clone(), sql.clone());
+                    later.push(Command::CreateView { database, name, sql, or_replace: true });
                 }
                 SchemaChange::CreateView { .. } => later.extend(commands_of(database, change, version)),
                 change => commands.extend(commands_of(database, &home.as_replacement(change, &changes), version)),
@@ -205,6 +211,12 @@ impl Cluster {
         }
         Ok(())
     }
+}
+
+/// Whether the only view that changes is dropped and created again. It then keeps its grants, unlike views that exchange names.
+fn replaces_view(changes: &[SchemaChange]) -> bool {
+    let views: Vec<_> = changes.iter().filter(|change| change.tables().next().is_none()).collect();
+    matches!(views[..], [SchemaChange::DropView(old), SchemaChange::CreateView { name, .. }] if old == name)
 }
 
 /// A replaced table keeps its catalog entry, and with it its grants.

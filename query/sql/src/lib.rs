@@ -46,8 +46,8 @@ pub use bind::{BoundPipeline, PipelineField, bind_pipeline};
 pub use bind::{
     CHANGED, DEFINED, DUPLICATES, Defined, Lineage, Listing, MergeStep, ON_UPDATE, ResultColumn, SPELLINGS, Sharing, Spelling,
     bind_delete, bind_duplicate_update, bind_insert, bind_merge, bind_query, bind_query_once, bind_result, bind_shared,
-    bind_shared_delete, bind_shared_result, bind_shared_update, bind_table_query, bind_update, bind_view, check_stored_view,
-    describe_query, temporary_view_text, view_text,
+    bind_shared_delete, bind_shared_result, bind_shared_update, bind_stored_view, bind_table_query, bind_update, bind_view,
+    check_stored_view, describe_query, temporary_view_text, view_text,
 };
 pub use bind::{
     ColumnReference, LockWait, LockingQuery, RowQuery, RowScope, RowSelection, RowValue, bind_locking, column_references,
@@ -77,7 +77,7 @@ pub use statement::{
     FileTable, Ignored, Insert, Like, Merge, NewKey, OfSession, OnDuplicate, Optimize, QueryText, Savepoint, Show, ShowFilter,
     Shown, Statement, Update,
 };
-pub use statement::{AlterTtl, Declare, TtlClause};
+pub use statement::{AlterTtl, Declare, MaterializedViewStatement, TtlClause};
 pub use statement::{Locking, ProgramKind, StoredProgram};
 pub use stoa_admin::{backquote_identifier, quote_identifier};
 pub use stoa_functions::{Zone, array_of, cast_value, value_at};

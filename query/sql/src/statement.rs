@@ -8,6 +8,7 @@ mod declare;
 mod dumps;
 mod isolation;
 mod limit;
+mod materialized_view;
 pub(crate) mod pipeline;
 mod recycle;
 mod session;
@@ -24,6 +25,7 @@ pub use create::{BitmapIndex, Check, ColumnDef, Computed, CreateSequence, Create
 pub use declare::Declare;
 pub use dumps::{Locking, ProgramKind, StoredProgram};
 pub use isolation::IsolationLevel;
+pub use materialized_view::MaterializedViewStatement;
 pub use recycle::{DroppedKind, DroppedObject, Recycle};
 pub use session::{Assignment, OfSession, SessionList, Setting};
 pub use show::{Show, ShowFilter, Shown};
@@ -206,6 +208,17 @@ pub enum Statement {
     Recycle(Recycle),
     /// A statement about pipelines.
     Pipeline(Box<pipeline::PipelineStatement>),
+    /// A statement about materialized views.
+    MaterializedView(MaterializedViewStatement),
+    /// `DROP TABLE ... CASCADE`, which also drops the materialized views that read the tables.
+    DropTableCascade {
+        /// The tables.
+        names: Vec<String>,
+        /// Whether a missing table is fine.
+        if_exists: bool,
+        /// Whether the tables bypass the recycle bin.
+        purge: bool,
+    },
 }
 
 /// What is done with a savepoint of a transaction, which has a name.
@@ -250,9 +263,10 @@ impl Statement {
             Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => {
                 std::iter::once(&mut table.name).chain(table.like.iter_mut().map(|like| &mut like.table)).collect()
             }
-            Statement::DropTable { names, .. } | Statement::DropView { names, .. } | Statement::DropSequence { names, .. } => {
-                names.iter_mut().collect()
-            }
+            Statement::DropTable { names, .. }
+            | Statement::DropTableCascade { names, .. }
+            | Statement::DropView { names, .. }
+            | Statement::DropSequence { names, .. } => names.iter_mut().collect(),
             Statement::CreateView { name, .. } | Statement::CreateTemporaryView { name, .. } => vec![name],
             Statement::Describe { name } => vec![name],
             Statement::DropTemporaryTable { names, .. } | Statement::CheckTable { tables: names } => names.iter_mut().collect(),
@@ -260,6 +274,7 @@ impl Statement {
             Statement::CreateSequence(sequence) => vec![&mut sequence.name],
             Statement::Recycle(statement) => statement.table_names_mut(),
             Statement::Pipeline(statement) => statement.names_mut(),
+            Statement::MaterializedView(statement) => statement.names_mut(),
             Statement::Insert(Insert { table, .. })
             | Statement::Update(Update { table, .. })
             | Statement::Delete(Delete { table, .. })
@@ -306,6 +321,7 @@ impl Statement {
             Statement::CreateTable(_)
             | Statement::CreateTableAs { .. }
             | Statement::DropTable { .. }
+            | Statement::DropTableCascade { .. }
             | Statement::DropTemporaryTable { .. }
             | Statement::RenameTables(_)
             | Statement::CreateView { .. }
@@ -317,6 +333,7 @@ impl Statement {
             Statement::Admin(command) => command.effect() == Effect::Catalog,
             Statement::Recycle(statement) => !matches!(statement, Recycle::Show(_)),
             Statement::Pipeline(statement) => statement.changes_catalog(),
+            Statement::MaterializedView(statement) => !matches!(statement, MaterializedViewStatement::Refresh { .. }),
             Statement::Query(_)
             | Statement::CreateTemporaryView { .. }
             | Statement::Explain { .. }

@@ -70,10 +70,10 @@ pub(super) fn ours(text: &str) -> String {
 }
 
 /// The statement that makes a view.
-pub(crate) fn create_view(name: &str, definition: &str, mysql: bool) -> String {
+pub(crate) fn create_view(kind: &str, name: &str, definition: &str, mysql: bool) -> String {
     let invoker = stoa_sql::invoker_view(definition);
     let (security, query) = invoker.as_deref().map_or(("", definition), |query| ("SQL SECURITY INVOKER ", query));
-    format!("CREATE {security}VIEW {} AS {}", backquote_identifier(name), in_backquotes(query, mysql))
+    format!("CREATE {security}{kind} {} AS {}", backquote_identifier(name), in_backquotes(query, mysql))
 }
 
 fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool) -> Result<String> {

@@ -13,7 +13,7 @@ use stoa_sql::{CreateTable, QueryText, Statement};
 
 use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
-use super::{Outcome, Session, declarations, expressions, is_listed, sequences};
+use super::{Outcome, Session, declarations, expressions, is_listed, materialized_views, sequences};
 use crate::file_tables::WithFiles;
 use crate::{Error, Result, Store, stored_values};
 
@@ -237,6 +237,25 @@ pub(super) fn drop_tables(
     disposal: Disposal,
     cancel: &CancelToken,
 ) -> Result<String> {
+    dropping(store, names, if_exists, cancel)?.commit_with(disposal)?;
+    Ok(format!("table {} dropped", names.join(", ")))
+}
+
+/// As [`drop_tables`], together with the materialized views that read them.
+pub(super) fn drop_cascade(
+    store: &dyn Store,
+    names: &[String],
+    if_exists: bool,
+    purge: bool,
+    cancel: &CancelToken,
+) -> Result<String> {
+    let mut transaction = dropping(store, names, if_exists, cancel)?;
+    transaction.cascade();
+    transaction.commit_with(if purge { Disposal::Purge } else { Disposal::Recycle })?;
+    Ok(format!("table {} dropped", names.join(", ")))
+}
+
+fn dropping<'s>(store: &'s dyn Store, names: &[String], if_exists: bool, cancel: &CancelToken) -> Result<SchemaTransaction<'s>> {
     let mut transaction = SchemaTransaction::begin(store, &names.iter().map(String::as_str).collect::<Vec<_>>(), cancel)?;
     for name in names.iter().filter(|name| !if_exists || store.table(name).is_some()) {
         let def = Operation::Drop.target(store, name)?;
@@ -244,8 +263,7 @@ pub(super) fn drop_tables(
         transaction.drop_table(&def);
         sequences::sequences_of(&def).try_for_each(|sequence| transaction.drop_owned_sequence(&def, sequence))?;
     }
-    transaction.commit_with(disposal)?;
-    Ok(format!("table {} dropped", names.join(", ")))
+    Ok(transaction)
 }
 
 /// A view is bound once before it is kept, so that its errors show now.
@@ -253,18 +271,30 @@ pub(super) fn create_view(session: &Session, name: &str, query: &QueryText, or_r
     let elsewhere = TableName::decode(name).database.is_some();
     let mut query = query.clone();
     let was_invoker = || session.store.view(name).is_some_and(|text| stoa_sql::invoker_view(&text).is_some());
-    let as_invoker = *query.view_security.as_invoker.get_or_insert_with(was_invoker);
+    query.view_security.as_invoker.get_or_insert_with(was_invoker);
     let text = stoa_sql::view_text(&query, &session.view(), elsewhere)?;
-    session.store.create_view(name, &text, or_replace)?;
-    if query.view_security.names_definer && !as_invoker && session.store.cluster().is_some() {
-        session.warn("DEFINER is ignored: the privileges of that account do not limit what the view reads".to_owned());
+    let _exclusive = SchemaTransaction::begin(&*session.store, &[name], &session.cancel_token())?;
+    if or_replace {
+        materialized_views::check_ordinary(&*session.store, name, "CREATE OR REPLACE")?;
     }
+    session.store.create_view(name, &text, or_replace)?;
+    warn_of_definer(session, &query);
     Ok(format!("view {name} created"))
 }
 
+pub(super) fn warn_of_definer(session: &Session, query: &QueryText) {
+    let as_invoker = query.view_security.as_invoker == Some(true);
+    if query.view_security.names_definer && !as_invoker && session.store.cluster().is_some() {
+        session.warn("DEFINER is ignored: the privileges of that account do not limit what the view reads".to_owned());
+    }
+}
+
 pub(super) fn drop_views(session: &Session, names: &[String], if_exists: bool) -> Result<String> {
+    let locked: Vec<&str> = names.iter().map(String::as_str).collect();
+    let _exclusive = SchemaTransaction::begin(&*session.store, &locked, &session.cancel_token())?;
     let mut changes: Vec<SchemaChange> = vec![];
     for name in names.iter().filter(|name| !if_exists || session.store.view(name).is_some()) {
+        materialized_views::check_ordinary(&*session.store, name, "DROP")?;
         if !changes.iter().any(|change| same_name(change.name(), name)) {
             changes.push(SchemaChange::DropView(name.clone()));
         }
@@ -287,8 +317,10 @@ pub(super) fn show_tables(session: &Session) -> Result<Outcome> {
         let count = session.store.statistics(&hidden).map_or(0, |s| s.rows);
         rows.push([name, "TEMPORARY".into(), count.to_string(), session.store.bytes(&hidden).to_string()]);
     }
+    let materialized = materialized_views::of_database(&*session.store, None)?;
     for (name, _) in session.store.views().into_iter().filter(|(name, _)| is_listed(&*session.store, name)) {
-        rows.push([name, "VIEW".into(), String::new(), String::new()]);
+        let kind = if materialized.iter().any(|(_, view)| same_name(&view.name, &name)) { "MATERIALIZED VIEW" } else { "VIEW" };
+        rows.push([name, kind.into(), String::new(), String::new()]);
     }
     for name in session.temporary.view_names(session.store.database_name()) {
         rows.push([name, "TEMPORARY VIEW".into(), String::new(), String::new()]);

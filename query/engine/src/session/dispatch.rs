@@ -4,8 +4,8 @@ use stoa_exec::{CancelToken, Progress};
 use stoa_sql::Statement;
 
 use super::{
-    Out, Outcome, Session, alter, check_table, create, databases, ddl, explain, files, for_update, indexes, insert, merge, open,
-    optimize, recycle, sequences, show, temporary, write,
+    Out, Outcome, Session, alter, check_table, create, databases, ddl, explain, files, for_update, indexes, insert,
+    materialized_views, merge, open, optimize, recycle, sequences, show, temporary, write,
 };
 use crate::{Error, Result};
 
@@ -126,6 +126,10 @@ impl Session {
             Statement::DropTable { names, if_exists } => {
                 done(ddl::drop_tables(&*self.store, names, *if_exists, ddl::Disposal::Recycle, cancel)?)
             }
+            Statement::DropTableCascade { names, if_exists, purge } => {
+                done(ddl::drop_cascade(&*self.store, names, *if_exists, *purge, cancel)?)
+            }
+            Statement::MaterializedView(statement) => done(materialized_views::run(self, statement, cancel)?),
             Statement::Recycle(statement) => recycle::run(self, statement, cancel),
             Statement::Pipeline(statement) => self.run_pipeline_statement(statement, cancel),
             Statement::DropTemporaryTable { .. } => return self.dispatch(statement, "", cancel, progress, out),

@@ -7,7 +7,7 @@ use stoa_error::Cause;
 use stoa_plan::names::{TableName, shown, without_tags};
 use stoa_sql::SqlError;
 
-use super::is_temporary;
+use super::{is_temporary, materialized_views};
 use crate::{Error, Result, Store, existing};
 
 /// What a statement does to the table that it names.
@@ -51,7 +51,8 @@ impl Operation {
 /// Rewords the error about a missing table if a view has the name. Clients get the same error code.
 pub(super) fn or_view(error: Error, store: &dyn Store, name: &str, operation: Operation) -> Error {
     if error.cause() == Cause::NoTable && store.view(name).is_some() {
-        operation.refused(name, "view", Cause::NoTable)
+        let kind = if materialized_views::fact_table(store, name).is_some() { "materialized view" } else { "view" };
+        operation.refused(name, kind, Cause::NoTable)
     } else {
         error
     }

@@ -36,6 +36,7 @@ mod load;
 mod lock_tables;
 mod lock_waits;
 mod lookup;
+mod materialized_views;
 mod merge;
 mod metadata;
 mod named;

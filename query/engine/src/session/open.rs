@@ -321,9 +321,12 @@ pub(super) fn between(
     run: impl FnOnce() -> Result<()>,
 ) -> Result<()> {
     let removes = match definition {
-        Statement::DropTable { names, if_exists: true } => names.iter().any(|name| session.store.table(name).is_some()),
+        Statement::DropTable { names, if_exists: true } | Statement::DropTableCascade { names, if_exists: true, .. } => {
+            names.iter().any(|name| session.store.table(name).is_some())
+        }
         Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => table.or_replace,
-        Statement::CreateView { or_replace, .. } => *or_replace,
+        Statement::CreateView { or_replace, .. }
+        | Statement::MaterializedView(stoa_sql::MaterializedViewStatement::Create { or_replace, .. }) => *or_replace,
         Statement::CreateSequence(_) => false,
         Statement::Pipeline(statement) => !matches!(**statement, stoa_sql::PipelineStatement::Create { or_replace: false, .. }),
         Statement::Alter(alter) => !std::iter::once(&alter.change).chain(&alter.more).all(adds),

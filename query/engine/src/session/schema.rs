@@ -12,6 +12,7 @@ use stoa_plan::names::TableName;
 use stoa_sql::CreateSequence;
 
 use super::ddl::Disposal;
+use super::materialized_views::Dependents;
 use super::{sequences, temporary};
 use crate::ddl_locks::{DdlGuard, roll_back};
 use crate::recycle_bin::dropped_keys;
@@ -24,6 +25,7 @@ pub(super) struct SchemaTransaction<'s> {
     locked: Vec<String>,
     staged: Vec<Staged>,
     changes: Vec<SchemaChange>,
+    dependents: Dependents,
 }
 
 /// A table that the commit publishes.
@@ -38,7 +40,14 @@ impl<'s> SchemaTransaction<'s> {
     pub fn begin(store: &'s dyn Store, names: &[&str], cancel: &CancelToken) -> Result<SchemaTransaction<'s>> {
         let guards = vec![DdlGuard::acquire(store, names, cancel)?];
         names.iter().try_for_each(|name| roll_back(store, name))?;
-        Ok(SchemaTransaction { store, guards, locked: vec![], staged: vec![], changes: vec![] })
+        Ok(SchemaTransaction {
+            store,
+            guards,
+            locked: vec![],
+            staged: vec![],
+            changes: vec![],
+            dependents: Dependents::default(),
+        })
     }
 
     /// Blocks writes to a table. A scan of the returned version sees every write that was or will be acknowledged.
@@ -60,6 +69,17 @@ impl<'s> SchemaTransaction<'s> {
     /// Renames a view at the commit.
     pub fn rename_view(&mut self, from: &str, to: &str, sql: String) {
         self.changes.extend([SchemaChange::DropView(from.to_owned()), SchemaChange::CreateView { name: to.to_owned(), sql }]);
+        self.dependents.renamed.push((from.to_owned(), to.to_owned()));
+    }
+
+    /// Makes the commit drop the materialized views that read dropped tables, instead of failing.
+    pub fn cascade(&mut self) {
+        self.dependents.cascade = true;
+    }
+
+    /// Fails if a materialized view would make the commit refuse this definition, so that no rows are copied in vain.
+    pub fn check_dependents(&self, table: &TableDef, def: &TableDef) -> Result<()> {
+        self.dependents.complete(self.store, &[SchemaChange::Alter { table: table.table_version(), def: def.clone() }]).map(drop)
     }
 
     /// Drops a table at the commit.
@@ -136,7 +156,7 @@ impl<'s> SchemaTransaction<'s> {
         let hidden = temporary::hidden(&def.name);
         self.guards.extend(DdlGuard::try_acquire(self.store, &hidden));
         self.staged.push(Staged { hidden: hidden.clone(), name: def.name.clone(), replaces });
-        def.staged(hidden, temporary::unique_number())
+        def.with_materialized_views(vec![]).staged(hidden, temporary::unique_number())
     }
 
     /// Makes all changes visible.
@@ -157,6 +177,7 @@ impl<'s> SchemaTransaction<'s> {
                 None => SchemaChange::Alter { table: staged, def },
             });
         }
+        changes = self.dependents.complete(self.store, &changes)?;
         // During a rolling upgrade a cluster applies the changes one by one. In this order no table lacks its sequences.
         changes.sort_by_key(|change| match change {
             SchemaChange::Alter { def, .. } if sequences::is_sequence(def) => 0,
@@ -191,8 +212,8 @@ impl<'s> SchemaTransaction<'s> {
                 }
                 renames.push(SchemaChange::Alter { table: staged.clone(), def: def.clone() });
             }
-            renames
-                .push(SchemaChange::Alter { table: old.table_version(), def: renamed(&old, &key).with_state(TableState::Live) });
+            let def = renamed(&old, &key).with_state(TableState::Live).with_materialized_views(vec![]);
+            renames.push(SchemaChange::Alter { table: old.table_version(), def });
         }
         Ok(renames)
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use stoa_admin::{AdminCommand, UserCommand};
 use stoa_plan::names::TableName;
-use stoa_sql::{Catalog, CatalogEntry, CreateTable, Delete, Insert, Statement, Update};
+use stoa_sql::{Catalog, CatalogEntry, CreateTable, Delete, Insert, MaterializedViewStatement, Statement, Update};
 
 use super::temporary::Temporary;
 use super::{Session, View};
@@ -68,6 +68,7 @@ impl Session {
             Statement::CreateTable(_)
             | Statement::CreateTableAs { .. }
             | Statement::CreateView { .. }
+            | Statement::MaterializedView(_)
             | Statement::CreateTemporaryView { .. } => self.clone(),
             Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
                 Session { temporary_sources: Some(self.temporary.clone()), ..self.without_temporary() }
@@ -120,7 +121,11 @@ impl Session {
 
     /// Refuses a CREATE VIEW that reads temporary or given tables. The leader of a cluster, which creates the view, does not know these.
     pub(super) fn check_view_sources(&self, statement: &Statement) -> Result<()> {
-        let Statement::CreateView { query, .. } = statement else { return Ok(()) };
+        let (Statement::CreateView { query, .. } | Statement::MaterializedView(MaterializedViewStatement::Create { query, .. })) =
+            statement
+        else {
+            return Ok(());
+        };
         if !self.temporary.is_used() && self.files.given.is_empty() {
             return Ok(());
         }

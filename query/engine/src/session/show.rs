@@ -9,7 +9,7 @@ use stoa_plan::names::TableName;
 use stoa_sql::{Listing, Show, Shown, Statement, backquote_identifier};
 
 use super::sequences::is_owned;
-use super::{Out, Outcome, Session, ddl, text_table};
+use super::{Out, Outcome, Session, ddl, materialized_views, text_table};
 use crate::information_schema::{self, CHARACTERS, COLLATION};
 use crate::{Error, Result};
 
@@ -23,6 +23,12 @@ const ROUTINES: &str = "ROUTINE_SCHEMA Db|ROUTINE_NAME Name|ROUTINE_TYPE Type|DE
 const LISTS: &[List] = &[
     (Shown::Tables, "TABLES", "TABLE_SCHEMA", "TABLE_NAME Tables_in_|TABLE_TYPE +Table_type"),
     (Shown::Pipelines, "PIPELINES", "DATABASE_NAME", "PIPELINE_NAME Pipelines_in_|STATE State"),
+    (
+        Shown::MaterializedViews,
+        "MATERIALIZED_VIEWS",
+        "VIEW_SCHEMA",
+        "VIEW_NAME View|TABLE_NAME Table|COVERAGE Coverage|STATE_ROWS Rows|STATE_BYTES Bytes|HITS Hits",
+    ),
     (Shown::Databases, "SCHEMATA", "", "SCHEMA_NAME Database"),
     (
         Shown::Columns,
@@ -116,7 +122,9 @@ pub(super) fn run(session: &Session, show: &Show, cancel: &CancelToken, progress
     match (show.what, &show.table) {
         (Shown::Tables, _) if is_whole => return out.send(ddl::show_tables(session)?),
         (Shown::Columns, Some(table)) if is_whole => return out.send(ddl::describe(session, table)?),
-        (Shown::CreateTable | Shown::CreateView, Some(name)) => return out.send(create(session, show.what, name)?),
+        (Shown::CreateTable | Shown::CreateView | Shown::CreateMaterializedView, Some(name)) => {
+            return out.send(create(session, show.what, name)?);
+        }
         (Shown::CreateDatabase, _) => return out.send(create_database(session, show)?),
         (Shown::Grants, Some(user)) => return out.send(grants(session, user)?),
         (Shown::BinaryLogStatus, _) => {
@@ -191,8 +199,14 @@ fn conditions(session: &Session, show: &Show, of: &'static str) -> Result<(Strin
 
 fn create(session: &Session, what: Shown, name: &str) -> Result<Outcome> {
     let plain = TableName::decode(name).table;
+    if what == Shown::CreateMaterializedView {
+        materialized_views::existing_fact_table(&*session.store, name)?;
+    }
     if let Some(definition) = stoa_sql::Catalog::view(&session.view(), name) {
-        let text = information_schema::create_view(plain, &definition, session.mysql);
+        let is_stored = !stoa_sql::Catalog::is_temporary_view(&session.view(), name);
+        let is_materialized = is_stored && materialized_views::fact_table(&*session.store, name).is_some();
+        let kind = if is_materialized { "MATERIALIZED VIEW" } else { "VIEW" };
+        let text = information_schema::create_view(kind, plain, &definition, session.mysql);
         let row = [plain.to_owned(), text, CHARACTERS.to_owned(), COLLATION.to_owned()];
         return text_table(&["View", "Create View", "character_set_client", "collation_connection"], &[row]);
     }

@@ -52,9 +52,9 @@ pub(super) fn unique_number() -> u64 {
 pub(super) fn is_temporary_ddl(statement: &Statement) -> bool {
     match statement {
         Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => is_temporary(&table.name),
-        Statement::DropTable { names, .. } | Statement::Recycle(Recycle::DropTables { names, .. }) => {
-            names.iter().all(|name| is_temporary(name))
-        }
+        Statement::DropTable { names, .. }
+        | Statement::DropTableCascade { names, .. }
+        | Statement::Recycle(Recycle::DropTables { names, .. }) => names.iter().all(|name| is_temporary(name)),
         _ => false,
     }
 }
@@ -220,6 +220,7 @@ impl Resolver<'_> {
                 }
             }
             Statement::DropTable { names, .. }
+            | Statement::DropTableCascade { names, .. }
             | Statement::Recycle(Recycle::DropTables { names, .. })
             | Statement::DropTemporaryTable { names, .. } => {
                 let written = names.iter_mut().map(|name| self.resolve(name)).collect::<Result<Vec<_>>>()?;
@@ -358,8 +359,11 @@ impl Session {
         let is_zoned = |column: &stoa_sql::ColumnDef| column.ty.contains(&|ty| ty == stoa_plan::DataType::Instant);
         let reads_zone =
             matches!(statement, Statement::CreateTable(table) if table.ttl.is_some() || table.columns.iter().any(is_zoned));
-        let computes =
-            reads_zone || matches!(statement, Statement::CreateTableAs { .. } | Statement::Alter(_) | Statement::Pipeline(_));
+        let computes = reads_zone
+            || matches!(
+                statement,
+                Statement::CreateTableAs { .. } | Statement::Alter(_) | Statement::Pipeline(_) | Statement::MaterializedView(_)
+            );
         if !computes {
             settings.clear();
         }

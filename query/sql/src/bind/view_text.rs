@@ -9,7 +9,7 @@ use super::scope::Visible;
 use super::search_path::SearchPath;
 use super::{Binder, Instants, template};
 use crate::token::{self, Lines, on_deep_stack};
-use crate::{Catalog, QueryText, SqlError, file_tables, native_types};
+use crate::{Catalog, Dialect, QueryText, SqlError, file_tables, native_types};
 
 /// Where a view is kept.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,6 +54,18 @@ fn definition(query: &QueryText, catalog: &dyn Catalog, home: Home, path: Search
 /// As [`crate::bind_query`].
 pub fn bind_view(query: &QueryText, catalog: &dyn Catalog) -> Result<Query, SqlError> {
     bind_with(query, catalog, native_types::is_marked(query.sql()))
+}
+
+/// Binds a result of [`view_text`]. Also returns whether the query is immutable: it depends on neither the time nor the session.
+///
+/// # Errors
+/// As [`crate::bind_query`], but without a location, since the text is not that of a statement.
+pub fn bind_stored_view(text: &str, catalog: &dyn Catalog) -> Result<(Query, bool), SqlError> {
+    let (dialect, sql) = Dialect::of(text);
+    let query = QueryText::new(template::view_tokens(sql, dialect)?, sql).of(dialect);
+    let (native_types, search_path) = (native_types::is_marked(sql), SearchPath::StoredView);
+    let bind = || Binder { native_types, search_path, ..Binder::of(&query, catalog) }.bind(&*query.tree()?, Instants::Kept);
+    query.bound(bind).map_err(|error| SqlError { location: None, ..error })
 }
 
 fn bind_with(query: &QueryText, catalog: &dyn Catalog, native_types: bool) -> Result<Query, SqlError> {

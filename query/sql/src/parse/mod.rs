@@ -24,6 +24,7 @@ mod indexes;
 pub(crate) mod insert;
 mod keys;
 mod maintenance;
+mod materialized_views;
 pub(crate) mod merge;
 pub(crate) mod pipeline;
 mod recycle;
@@ -45,7 +46,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
 
 use crate::token::{self, Lines, on_deep_stack};
-use crate::{Access, QueryText, Recycle, Source, SqlError, Statement, rewrite, variables};
+use crate::{Access, MaterializedViewStatement, QueryText, Recycle, Source, SqlError, Statement, rewrite, variables};
 use cursor::Cursor;
 pub use session::with_arguments;
 pub use table_names::rename_tables;
@@ -192,6 +193,7 @@ fn database_statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Sta
 fn admin_statement(tokens: &[TokenWithSpan], first: &str) -> Result<Statement, SqlError> {
     let cursor = Cursor::new(tokens);
     match first {
+        "REFRESH" => materialized_views::refresh(tokens),
         "REBALANCE" => cluster::rebalance(cursor, false),
         "RECOVER" => cluster::recover(cursor, false),
         "CANCEL" => cluster::cancel(cursor),
@@ -276,7 +278,7 @@ fn is_change(word: &str) -> bool {
     ["INSERT", "REPLACE", "UPDATE", "DELETE", "MERGE"].contains(&word)
 }
 
-const STATEMENTS: [&str; 47] = [
+const STATEMENTS: [&str; 48] = [
     "UNDROP",
     "PURGE",
     "SUMMARIZE",
@@ -324,6 +326,7 @@ const STATEMENTS: [&str; 47] = [
     "CLEAR",
     "ATTACH",
     "DETACH",
+    "REFRESH",
 ];
 
 const OTHER_STATEMENTS: [&str; 4] = ["CALL", "DO", "LOCK", "UNLOCK"];
@@ -387,6 +390,9 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
     if !reference && !global && cursor.take("VIEW") {
         return views::create(cursor, views::Options { or_replace, temporary, security }, lines);
     }
+    if !reference && !global && cursor.take_two("MATERIALIZED", "VIEW") {
+        return materialized_views::create(cursor, views::Options { or_replace, temporary, security }, lines);
+    }
     if !cursor.take("TABLE") {
         return Err(no_such_thing(&cursor));
     }
@@ -402,7 +408,6 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
 fn no_such_thing(cursor: &Cursor<'_>) -> SqlError {
     let kind = cursor.peek_word().unwrap_or_default();
     let rest = match kind.as_str() {
-        "MATERIALIZED" => "VIEW is not supported: use CREATE TABLE ... AS",
         "TYPE" | "DOMAIN" => "is not supported: use ENUM('a', 'b') or a CHECK in the column definition",
         "FUNCTION" | "PROCEDURE" | "TRIGGER" | "MACRO" | "RULE" | "EVENT" => "is not supported",
         "VIEW" => return cursor.error("expected TABLE"),
@@ -433,7 +438,8 @@ fn drop(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError
     }
     let _ = lines.dialect.is_mysql() && cursor.take_two("GLOBAL", "TEMPORARY");
     let temporary = cursor.take("TEMPORARY") || cursor.take("TEMP");
-    let view = !temporary && cursor.take("VIEW");
+    let materialized = !temporary && cursor.take_two("MATERIALIZED", "VIEW");
+    let view = materialized || (!temporary && cursor.take("VIEW"));
     if !view {
         cursor.expect("TABLE")?;
     }
@@ -445,16 +451,24 @@ fn drop(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError
     while cursor.take_token(&Token::Comma) {
         names.push(cursor.table()?);
     }
-    // Views stay: one whose table is not there is an error where it is read.
-    if !cursor.take("CASCADE") {
+    // Ordinary views stay: one whose table is not there is an error where it is read.
+    let cascade = cursor.take("CASCADE");
+    if !cascade {
         cursor.take("RESTRICT");
     }
-    if !view && cursor.take("PURGE") && !temporary {
-        return recycle::end(&cursor, Recycle::DropTables { names, if_exists });
-    }
+    let purge = !view && cursor.take("PURGE");
     cursor.expect_end()?;
-    if temporary {
-        return Ok(Statement::DropTemporaryTable { names, if_exists });
-    }
-    Ok(if view { Statement::DropView { names, if_exists } } else { Statement::DropTable { names, if_exists } })
+    Ok(if temporary {
+        Statement::DropTemporaryTable { names, if_exists }
+    } else if materialized {
+        Statement::MaterializedView(MaterializedViewStatement::Drop { names, if_exists })
+    } else if view {
+        Statement::DropView { names, if_exists }
+    } else if cascade {
+        Statement::DropTableCascade { names, if_exists, purge }
+    } else if purge {
+        Statement::Recycle(Recycle::DropTables { names, if_exists })
+    } else {
+        Statement::DropTable { names, if_exists }
+    })
 }

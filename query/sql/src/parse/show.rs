@@ -9,10 +9,12 @@ use crate::token::Lines;
 use crate::{Show, ShowFilter, Shown, SqlError, Statement};
 
 const SHOWN: &str = "TABLES, COLUMNS FROM table, INDEX FROM table, CREATE TABLE, DATABASES, TABLE STATUS, USERS, GRANTS, PROCESSLIST, \
-                     DROPPED, PIPELINES, COLUMNAR MERGE STATUS, and in a cluster LEAVES, AGGREGATORS, PARTITIONS, CLUSTER STATUS, REBALANCE STATUS";
+                     DROPPED, PIPELINES, MATERIALIZED VIEWS, COLUMNAR MERGE STATUS, \
+                     and in a cluster LEAVES, AGGREGATORS, PARTITIONS, CLUSTER STATUS, REBALANCE STATUS";
 
 /// The words of each list; of two, the second one may be several.
-const LISTS: [(&[&str], Shown); 27] = [
+const LISTS: [(&[&str], Shown); 28] = [
+    (&["MATERIALIZED", "VIEWS"], Shown::MaterializedViews),
     (&["PIPELINES"], Shown::Pipelines),
     (&["MASTER", "STATUS"], Shown::BinaryLogStatus),
     (&["BINARY", "LOG", "STATUS"], Shown::BinaryLogStatus),
@@ -130,6 +132,8 @@ fn create(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
         Shown::CreateTable
     } else if cursor.take("VIEW") {
         Shown::CreateView
+    } else if cursor.take_two("MATERIALIZED", "VIEW") {
+        Shown::CreateMaterializedView
     } else if cursor.take("DATABASE") || cursor.take("SCHEMA") {
         Shown::CreateDatabase
     } else {

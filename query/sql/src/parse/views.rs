@@ -8,7 +8,7 @@ use crate::token::{self, Lines};
 use crate::{ProgramKind, QueryText, SqlError, Statement, ViewSecurity};
 
 /// The words that can follow CREATE or ALTER for a view.
-const CLAUSES: [&str; 4] = ["ALGORITHM", "DEFINER", "SQL", "VIEW"];
+const CLAUSES: [&str; 5] = ["ALGORITHM", "DEFINER", "SQL", "MATERIALIZED", "VIEW"];
 
 /// The clauses before VIEW.
 #[derive(Clone, Copy)]
@@ -24,6 +24,9 @@ pub(super) fn is_alter(cursor: &Cursor<'_>) -> bool {
 
 pub(super) fn alter(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
     cursor.next();
+    if cursor.take_two("MATERIALIZED", "VIEW") {
+        return super::materialized_views::alter(cursor);
+    }
     let security = clauses(&mut cursor, None)?;
     cursor.expect("VIEW")?;
     create(cursor, Options { or_replace: true, temporary: false, security }, lines)
@@ -70,6 +73,23 @@ fn without_check_option(tokens: &[TokenWithSpan]) -> &[TokenWithSpan] {
 /// The rest after VIEW.
 pub(super) fn create(mut cursor: Cursor<'_>, options: Options, lines: &Lines<'_>) -> Result<Statement, SqlError> {
     let Options { or_replace, temporary, security } = options;
+    let Header { name, if_not_exists, columns } = header(&mut cursor, lines)?;
+    cursor.expect("AS")?;
+    let query = definition(without_check_option(cursor.rest()), &columns, security, lines)?;
+    Ok(match temporary {
+        true => Statement::CreateTemporaryView { name, or_replace, if_not_exists, query },
+        false => Statement::CreateView { name, or_replace, if_not_exists, query },
+    })
+}
+
+/// `[IF NOT EXISTS] name [(columns)]`.
+pub(super) struct Header {
+    pub name: String,
+    pub if_not_exists: bool,
+    pub columns: Vec<String>,
+}
+
+pub(super) fn header(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Header, SqlError> {
     let if_not_exists = cursor.take("IF");
     if if_not_exists {
         cursor.expect("NOT")?;
@@ -86,16 +106,22 @@ pub(super) fn create(mut cursor: Cursor<'_>, options: Options, lines: &Lines<'_>
         }
         cursor.expect_token(&Token::RParen)?;
     }
-    cursor.expect("AS")?;
-    let mut query = super::query(without_check_option(cursor.rest()), lines)?;
+    Ok(Header { name, if_not_exists, columns })
+}
+
+/// The query of a view, with the declared column names.
+pub(super) fn definition(
+    tokens: &[TokenWithSpan],
+    columns: &[String],
+    security: ViewSecurity,
+    lines: &Lines<'_>,
+) -> Result<QueryText, SqlError> {
+    let mut query = super::query(tokens, lines)?;
     if !columns.is_empty() {
         let quoted: Vec<String> = columns.iter().map(|c| quote_identifier(c)).collect();
         let sql = format!("SELECT * FROM ({}) AS v ({})", query.sql(), quoted.join(", "));
         query = QueryText::new(token::tokenize_as(&sql, lines.dialect)?, sql).of(lines.dialect);
     }
     query.view_security = security;
-    Ok(match temporary {
-        true => Statement::CreateTemporaryView { name, or_replace, if_not_exists, query },
-        false => Statement::CreateView { name, or_replace, if_not_exists, query },
-    })
+    Ok(query)
 }

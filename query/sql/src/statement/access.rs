@@ -47,6 +47,8 @@ impl Statement {
             Statement::CreateTable(_)
             | Statement::CreateTableAs { .. }
             | Statement::DropTable { .. }
+            | Statement::DropTableCascade { .. }
+            | Statement::MaterializedView(_)
             | Statement::CreateView { .. }
             | Statement::CreateTemporaryView { .. }
             | Statement::DropView { .. }

@@ -79,4 +79,8 @@ pub enum Shown {
     ReplicaStatus,
     /// `PIPELINES`.
     Pipelines,
+    /// `MATERIALIZED VIEWS`.
+    MaterializedViews,
+    /// `CREATE MATERIALIZED VIEW`.
+    CreateMaterializedView,
 }

@@ -18,7 +18,7 @@ use stoa_sql::{Alter, AlterTable, AlterTtl, CreateSequence};
 use super::foreign_keys::Renames;
 use super::kinds::Operation;
 use super::schema::{SchemaTransaction, same_name};
-use super::{Session, expressions, indexes, pipelines, sequences, ttl};
+use super::{Session, expressions, indexes, materialized_views, pipelines, sequences, ttl};
 use crate::{Error, Result};
 pub(super) use counter::reset_auto_increment;
 use draft::Draft;
@@ -67,7 +67,12 @@ pub(super) fn alter_table(session: &Session, alter: &Alter, cancel: &CancelToken
             // Errors show values of rows.
             cluster.check_read(&table.name)?;
         }
-        let table = if draft.reads_rows() { transaction.lock(&table, TableState::Locked)? } else { table };
+        let table = if draft.reads_rows() {
+            transaction.check_dependents(&table, &draft.def)?;
+            transaction.lock(&table, TableState::Locked)?
+        } else {
+            table
+        };
         prepare(&mut transaction, &Scan { session, table: &table, cancel }, draft)?;
         transaction.commit()?;
         if reindexed {
@@ -112,7 +117,9 @@ fn prepare(transaction: &mut SchemaTransaction<'_>, scan: &Scan<'_>, mut draft: 
 
 /// RENAME TABLE with a view or with several pairs, which apply from left to right.
 pub(super) fn rename_tables(session: &Session, pairs: &[(String, String)], cancel: &CancelToken) -> Result<String> {
-    let names: Vec<&str> = pairs.iter().flat_map(|(from, to)| [from.as_str(), to]).collect();
+    let fact_tables: Vec<_> =
+        pairs.iter().filter_map(|(from, _)| materialized_views::fact_table(&*session.store, from)).collect();
+    let names: Vec<&str> = pairs.iter().flat_map(|(from, to)| [from, to]).chain(&fact_tables).map(String::as_str).collect();
     let mut transaction = SchemaTransaction::begin(&*session.store, &names, cancel)?;
     let mut moves: Vec<(Arc<TableDef>, &str)> = vec![];
     for (from, to) in final_names(session, &transaction, pairs)? {
