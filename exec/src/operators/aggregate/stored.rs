@@ -87,6 +87,17 @@ mod tests {
         }
     }
 
+    /// States on disk must stay mergeable with new ones, which includes the hash function and the bucket boundaries.
+    #[test]
+    fn the_formats_do_not_change() {
+        assert_eq!(of_values(StateKind::Distinct, 0..1), [DISTINCT, 1, 62, 215, 113, 145, 244, 59, 144, 114]);
+        assert_eq!(of_values(StateKind::Quantiles, 5..8), [QUANTILES, 3, 0, 10, 2, 2]);
+        assert_eq!(
+            of_values(StateKind::Quantiles, 65_536..65_665)[18..],
+            [0, 0, 0, 0, 0, 0, 1, 15, 4, 1, 0, 0, 0, 0, 0, 0, 0, 130, 2]
+        );
+    }
+
     #[test]
     fn states_are_compact_and_checked() {
         use StateKind::{Distinct, Moments, Quantiles};
