@@ -36,6 +36,7 @@ pub use query::relay::Relay;
 pub use query::remote::{Destination, Fragment, Fragments, LeafBatches, LeafRows, ReadLeaves, Received};
 pub use query::small::{Answer, FoundResult, SmallQuery};
 pub use query::stream::{FragmentSink, stream_fragment, stream_fragment_on};
+pub use query::views::{StateBuilder, view_shape};
 pub use query::{QueryResult, ResultSink, Storage, TakeResult};
 pub use stoa_functions::{Conversion, cast, value_at};
 pub use stoa_scheduler as scheduler;

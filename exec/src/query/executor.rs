@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
 use parking_lot::Mutex;
+use roaring::RoaringBitmap;
 use stoa_columnstore::Reads;
 use stoa_plan::paths::has_path;
-use stoa_plan::{Expr, Field, FilterId, Node, NodeId, Plan, Scan};
+use stoa_plan::{Expr, Field, FilterId, Node, NodeId, Phase, Plan, Scan};
 
 use crate::context::OperatorContext;
 use crate::context::held::{Held, Rows, cut, rows};
@@ -64,6 +65,8 @@ pub(crate) struct Executor<'a> {
     pub is_blocking: bool,
     /// The limits of a small query.
     pub small: Option<ScanLimits>,
+    /// If not empty, scans read only these rows: a bitmap for each segment of a table with one partition.
+    pub row_subsets: Vec<Arc<RoaringBitmap>>,
 }
 
 /// What one fragment sees: its partition, its run-time filters, its join tables.
@@ -120,6 +123,7 @@ impl<'a> Executor<'a> {
             selective: false,
             is_blocking: false,
             small: None,
+            row_subsets: vec![],
         }
     }
 
@@ -202,6 +206,9 @@ impl<'a> Executor<'a> {
             Node::Filter { input, predicate } => self.filter_node(plan, input, predicate, scope),
             Node::Project { input, exprs } => self.project(plan, input, exprs, scope),
             Node::Join(join) => crate::query::join::open(self, plan, join, scope),
+            Node::Aggregate(aggregate) if let Phase::View(view) = aggregate.phase => {
+                self.view_aggregate(plan, aggregate, view, scope)
+            }
             Node::Aggregate(aggregate) => match pre_aggregation::of_one_row(plan) {
                 Some(of_row) => pre_aggregation::open(self, plan, aggregate, &of_row, scope),
                 None => self.aggregate(plan, aggregate, scope),

@@ -32,6 +32,7 @@ pub(crate) mod sort;
 pub(crate) mod stream;
 mod union;
 mod values;
+pub(crate) mod views;
 pub(crate) mod window;
 pub mod write_input;
 

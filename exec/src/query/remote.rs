@@ -19,7 +19,7 @@ use crate::context::held::Rows;
 use crate::context::profile::{LocalCounts, Profile, Progress};
 use crate::operators::join::runtime_filter::FilterKeys;
 use crate::pipeline::Pipeline;
-use crate::query::executor::Executor;
+use crate::query::executor::{Executor, Scope};
 use crate::query::flow::streams_several;
 use crate::query::outer_filters::{FilterSource, filter_sources, publish_received};
 use crate::query::received::{Inbox, ReceivedRows, received_rows};
@@ -206,6 +206,7 @@ impl Executor<'_> {
     /// they leave.
     pub fn fragment_pipeline(&self, root: &Plan) -> Result<Pipeline> {
         match &root.node {
+            Node::Aggregate(aggregate) if matches!(aggregate.phase, Phase::View(_)) => self.open(root, &Scope::default()),
             Node::Aggregate(aggregate) if aggregate.phase == Phase::Partial || spans_partitions(aggregate) => {
                 self.grouped(root, aggregate, self.aggregate_states(root, aggregate, None)?)
             }

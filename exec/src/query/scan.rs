@@ -36,6 +36,7 @@ impl Executor<'_> {
             input.columns = scan.columns.iter().chain(&scan.filter_columns).filter(|c| read.contains(&c.field.id)).collect();
         }
         let mut source = ScanSource::new(plan.id, scan, &input, paths.unwrap_or_default())?;
+        source.restrict(&self.row_subsets);
         if !input.selective {
             source.limit_batches(self.ctx.memory.buffer_bytes());
         }

@@ -44,7 +44,7 @@ impl ScanSource {
 
     /// The least and the greatest value of each output column of a segment, if all are known.
     fn extremes(&self, source: &SegmentSource, types: &[DataType]) -> Result<Option<Vec<[ArrayRef; 2]>>> {
-        if source.scanned.deleted.is_some() {
+        if source.scanned.deleted.is_some() || source.subset.is_some() {
             return Ok(None);
         }
         let mut extremes = Vec::with_capacity(types.len());

@@ -19,11 +19,13 @@ mod predicates;
 mod row_sets;
 mod selective;
 pub(crate) mod statistics;
+mod subsets;
 mod top;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
+use roaring::RoaringBitmap;
 use stoa_columnstore::predicate::TextFilter;
 use stoa_columnstore::{BLOCK_ROWS, Datum, Encoding, Predicate, Scanned, Table};
 use stoa_plan::{ColumnId, DataType, Expr, NodeId, ROW_ADDRESS, Scan, ScanColumn};
@@ -79,6 +81,8 @@ pub(crate) struct ScanSource {
 /// A segment and what the predicates are in its terms, once a worker has asked.
 struct SegmentSource {
     scanned: Scanned,
+    /// The only rows to read.
+    subset: Option<Arc<RoaringBitmap>>,
     prepared: OnceLock<std::result::Result<Prepared, Arc<stoa_columnstore::Error>>>,
 }
 
@@ -207,7 +211,7 @@ impl ScanInput<'_> {
         let hashes = conditions.hashes(table.def.key_columns(&table.def.shard_key));
         for partition in partitions.filter(|partition| hashes.as_ref().is_none_or(|hashes| table.may_hold(*partition, hashes))) {
             let units = table.scanned(partition)?.into_iter();
-            segments.extend(units.map(|scanned| SegmentSource { scanned, prepared: OnceLock::new() }));
+            segments.extend(units.map(|scanned| SegmentSource { scanned, subset: None, prepared: OnceLock::new() }));
         }
         Ok(segments)
     }

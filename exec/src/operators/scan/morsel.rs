@@ -95,6 +95,8 @@ impl ScanSource {
         let prepared = self.prepared(morsel.segment)?;
         let candidates = prepared.candidates.as_ref().map(|found| within(&found.rows, morsel));
         state.counters.blocks_by_index += candidates.map_or(0, |_| blocks);
+        let subset = self.subset(morsel, candidates);
+        let candidates = subset.as_deref().or(candidates);
         state.morsel = None;
         if prepared.none || candidates.is_some_and(<[u32]>::is_empty) {
             state.counters.segments_skipped += u64::from(first && prepared.none);
