@@ -16,3 +16,4 @@ mod snapshots;
 mod tables;
 mod two_phase_commit;
 mod unreadable;
+mod view_states;

@@ -14,14 +14,14 @@ use stoa_columnstore::{
 use crate::tables::{options, read_sorted, wide_rows, wide_table};
 
 /// Feeds a replica in the same process.
-struct Link {
+pub struct Link {
     master: Mutex<Weak<Database>>,
     replica: Arc<Database>,
     cut: AtomicBool,
 }
 
 impl Link {
-    fn from(master: &Arc<Database>, replica: &Arc<Database>, term: u64) -> Arc<Link> {
+    pub fn from(master: &Arc<Database>, replica: &Arc<Database>, term: u64) -> Arc<Link> {
         replica.become_replica().unwrap();
         let link =
             Arc::new(Link { master: Mutex::new(Arc::downgrade(master)), replica: replica.clone(), cut: AtomicBool::new(false) });
@@ -80,11 +80,11 @@ fn insert(database: &Arc<Database>, from: i64, to: i64) -> Result<(), Error> {
     transaction.commit()
 }
 
-fn delete(database: &Arc<Database>, gone: impl Fn(i64) -> bool) {
+pub fn delete(database: &Arc<Database>, gone: impl Fn(i64) -> bool) {
     deleting(database, gone).commit().unwrap();
 }
 
-fn deleting(database: &Arc<Database>, gone: impl Fn(i64) -> bool) -> Transaction {
+pub fn deleting(database: &Arc<Database>, gone: impl Fn(i64) -> bool) -> Transaction {
     let mut transaction = database.begin();
     let table = transaction.table("wide").unwrap();
     let mut addresses = Vec::new();
