@@ -6,7 +6,8 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray, temporal_conversions};
 use arrow::datatypes::{DataType, Decimal128Type, DecimalType};
 
-use super::{Stored, Table, ViewCoverage};
+use super::materialized::ViewCoverage;
+use super::{Stored, Table};
 use crate::segment::StoredColumn;
 use crate::{Datum, Error, Result};
 
