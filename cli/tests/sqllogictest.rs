@@ -336,6 +336,32 @@ fn every_pass_fires() -> Result<(), Failed> {
     if idle.is_empty() { Ok(()) } else { Err(format!("no query in optimizer_passes.slt fires {idle:?}").into()) }
 }
 
+/// The output of EXPLAIN ANALYZE contains the text of the `# plan:` comment before each query in `materialized_rewrite.slt`.
+fn materialized_rewrite_plans() -> Result<(), Failed> {
+    let (connection, mut expected) = (Connection::open(&SHAPES[0]), None);
+    for record in sqllogictest::parse::<DefaultColumnType>(include_str!("slt/materialized_rewrite.slt"))? {
+        match record {
+            Record::Statement { sql, .. } => drop(connection.output(&sql)?),
+            Record::Comment(lines) => {
+                expected = lines.iter().find_map(|line| line.split_once("plan: ")).map(|(_, text)| text.to_owned())
+            }
+            Record::Query { sql, .. } => {
+                let (Some(expected), mut plan) = (expected.take(), String::new()) else { continue };
+                connection.execute(&format!("EXPLAIN ANALYZE {sql}"), &mut |outcome| {
+                    if let Outcome::Plan(text) = outcome {
+                        plan.push_str(&text);
+                    }
+                    Ok(())
+                })?;
+                let reads_states = plan.contains(" from states") && !plan.contains(" 0 from states, 0 corrected");
+                assert!(plan.contains(&expected) && reads_states != expected.contains("not used"), "{sql}: {expected}\n{plan}");
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
 fn files(folder: &str) -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
     let mut files: Vec<PathBuf> = std::fs::read_dir(folder).expect("the folder").filter_map(|e| Some(e.ok()?.path())).collect();
@@ -353,7 +379,10 @@ fn run_with_isa(level: &str) -> Result<(), Failed> {
 
 fn main() -> ExitCode {
     let arguments = Arguments::from_args();
-    let mut trials = vec![Trial::test("every_pass_fires", every_pass_fires)];
+    let mut trials = vec![
+        Trial::test("every_pass_fires", every_pass_fires),
+        Trial::test("materialized_rewrite_plans", materialized_rewrite_plans),
+    ];
     for shape in SHAPES {
         let large = FOR_LARGE.contains(&shape.name).then(|| files("tests/slt/large"));
         let has_json = |file: &PathBuf| std::fs::read_to_string(file).is_ok_and(|text| text.contains(" JSON"));

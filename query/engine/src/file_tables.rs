@@ -407,4 +407,9 @@ impl StatisticsSource for WithFiles<'_> {
         let Some(table) = self.files.opened(name) else { return StatisticsSource::table(&self.view, name) };
         Some(table.files.statistics())
     }
+
+    fn materialized_views(&self, table: &str) -> Vec<stoa_plan::materialized::ViewInfo> {
+        let is_stored = self.files.scanned(table).is_none() && self.files.opened(table).is_none();
+        if is_stored { StatisticsSource::materialized_views(&self.view, table) } else { vec![] }
+    }
 }

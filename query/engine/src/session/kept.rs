@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::Query;
+use stoa_plan::materialized::deciding_parameters;
 use stoa_sql::{Catalog, QueryText, Shape, Statement};
 
 use super::metadata::ResultMetadata;
@@ -69,7 +70,9 @@ impl Session {
         basis: PlanBasis,
     ) -> Result<(Arc<Query>, Arc<ResultMetadata>)> {
         let began = Instant::now();
-        let (bound, timeless, sharing, columns) = stoa_sql::bind_shared_result(query, &self.view(), shape, sql)?;
+        let view = self.view();
+        let (mut bound, timeless, mut sharing, columns) = stoa_sql::bind_shared_result(query, &view, shape, sql)?;
+        sharing.fix(&deciding_parameters(&bound, &view), &mut bound, shape);
         let metadata = Arc::new(self.result_metadata(&columns));
         let plan = Arc::new(sharing.undefine(self.physical(sharing.define(bound, shape))?));
         let values = sharing.values(shape.literals()).unwrap_or_default();

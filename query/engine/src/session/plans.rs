@@ -315,6 +315,29 @@ mod tests {
     }
 
     #[test]
+    fn cached_plans_use_the_materialized_views_that_their_literals_match() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Arc::new(Embedded::open(folder.path(), Options::default(), Settings::default(), 1, 1 << 28).unwrap());
+        let session = Session::new(store.clone());
+        number(&session, "CREATE TABLE t AS SELECT x % 2 AS kind, x % 5 AS site FROM generate_series(1, 1000) g(x)");
+        let sql = |kind: u32, site: u32| format!("SELECT count(*) FROM t WHERE kind = {kind} AND site = {site}");
+        let uses_view = |kind: u32| {
+            assert_eq!(number(&session, &sql(kind, 1)), 100);
+            let plan = store.plans().get(&Shape::of(&sql(kind, 2)), &store.plan_basis().unwrap()).unwrap();
+            let mut found = false;
+            plan.root.walk(&mut |plan| {
+                found |= matches!(&plan.node, stoa_plan::Node::Aggregate(own) if matches!(own.phase, stoa_plan::Phase::View(_)));
+            });
+            found
+        };
+        assert!(!uses_view(1));
+        number(&session, "CREATE MATERIALIZED VIEW odd AS SELECT site, count(*) AS n FROM t WHERE kind = 1 GROUP BY site");
+        assert_eq!([0, 1, 0, 1].map(uses_view), [false, true, false, true]);
+        number(&session, "DROP MATERIALIZED VIEW odd");
+        assert!(!uses_view(1));
+    }
+
+    #[test]
     fn changes_of_one_shape_share_a_plan() {
         let folder = tempfile::tempdir().unwrap();
         let store = Embedded::open(folder.path(), Options::default(), Settings::default(), 1, 1 << 28).unwrap();

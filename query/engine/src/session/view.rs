@@ -1,6 +1,7 @@
 //! What the binder and the optimizer see of a session's tables.
 
 use stoa_columnstore::{Computed, TableDef, UniqueKey};
+use stoa_plan::materialized::ViewInfo;
 use stoa_plan::names::{TableName, relative};
 use stoa_plan::{DataType, Field, StatisticsSource, TableStatistics};
 use stoa_sql::{
@@ -163,5 +164,13 @@ impl Catalog for View<'_> {
 impl StatisticsSource for View<'_> {
     fn table(&self, name: &str) -> Option<TableStatistics> {
         self.store.statistics(name)
+    }
+
+    fn materialized_views(&self, table: &str) -> Vec<ViewInfo> {
+        let Some(def) = self.store.table(table) else { return vec![] };
+        let views = def.materialized_views().iter();
+        views
+            .filter_map(|view| Some(ViewInfo { id: view.id, name: view.name.clone(), shape: stoa_exec::view_shape(&def, view)? }))
+            .collect()
     }
 }

@@ -11,14 +11,18 @@ mod grid;
 mod implication;
 mod matching;
 mod normalize;
+mod parameters;
 mod ranges;
 mod shape;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 
 use crate::{AggregateCall, AggregateFunction as F, DataType, Expr};
 pub use flat::Flat;
 pub use matching::Match;
+pub use parameters::deciding_parameters;
 pub use ranges::Ranges;
 pub use shape::{Bucketed, Shape};
 

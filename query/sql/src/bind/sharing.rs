@@ -73,6 +73,19 @@ impl Sharing {
         Some(values)
     }
 
+    /// Turns parameters of a query back into literals, which become part of the cache key.
+    pub fn fix(&mut self, parameters: &[ParameterId], query: &mut Query, shape: &Shape) {
+        let literals: Vec<usize> = self.lifted.iter().filter(|own| parameters.contains(&own.id)).map(|own| own.literal).collect();
+        if !literals.is_empty()
+            && let Some(mut values) = self.values(&shape.literals)
+        {
+            self.lifted.retain(|own| !literals.contains(&own.literal));
+            values.retain(|(id, _)| self.lifted.iter().all(|own| own.id != *id));
+            *query = query.with_values(&values);
+            *self = Sharing::new(shape, std::mem::take(&mut self.lifted));
+        }
+    }
+
     /// A query with subplans for its parameters, as the optimizer needs it.
     #[must_use]
     pub fn define(&self, mut query: Query, shape: &Shape) -> Query {
