@@ -409,6 +409,14 @@ impl StatisticsSource for WithFiles<'_> {
     }
 
     fn materialized_views(&self, table: &str) -> Vec<stoa_plan::materialized::ViewInfo> {
+        StatisticsSource::materialized_views(&self.view, table)
+    }
+
+    fn unique_keys(&self, table: &str) -> Vec<Vec<u32>> {
+        StatisticsSource::unique_keys(&self.view, table)
+    }
+
+    fn materialized_views(&self, table: &str) -> Vec<stoa_plan::materialized::ViewInfo> {
         let is_stored = self.files.scanned(table).is_none() && self.files.opened(table).is_none();
         if is_stored { StatisticsSource::materialized_views(&self.view, table) } else { vec![] }
     }

@@ -239,6 +239,7 @@ impl Names {
             Phase::Local => " (local)",
             Phase::Partial => " (partial)",
             Phase::Final => " (final)",
+            Phase::View(_) => " (view)",
         };
         let mut title = format!("Aggregate{phase}");
         if !aggregate.keys.is_empty() {

@@ -235,6 +235,9 @@ pub enum Phase {
     Partial,
     /// States to final values; the input is an [`ExchangeKind::Gather`] over a `Partial` with the same keys and calls.
     Final,
+    /// As `Local`, directly over a scan, and the executor may read the states of the materialized view with this id instead of rows.
+    /// A group may come several times even within one partition.
+    View(u64),
 }
 
 /// A sort key.

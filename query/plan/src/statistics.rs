@@ -1,11 +1,22 @@
 //! Statistics of tables, as segments and files know them. Only estimates of the optimizer depend on them.
 
 use crate::Value;
+use crate::materialized::ViewInfo;
 
 /// Where the optimizer asks for statistics.
 pub trait StatisticsSource: Send + Sync {
     /// The statistics of a table, or `None` if there is no such table or nothing is known.
     fn table(&self, name: &str) -> Option<TableStatistics>;
+
+    /// The materialized views whose states are kept with a table.
+    fn materialized_views(&self, _table: &str) -> Vec<ViewInfo> {
+        vec![]
+    }
+
+    /// The ordinals of the columns of each unique key of a table.
+    fn unique_keys(&self, _table: &str) -> Vec<Vec<u32>> {
+        vec![]
+    }
 
     /// Whether the statement was cancelled. The optimizer polls this.
     fn is_cancelled(&self) -> bool {

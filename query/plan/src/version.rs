@@ -47,6 +47,7 @@ impl Plan {
                     Node::Aggregate(aggregate) => {
                         let is_shuffled = aggregate.phase == Phase::Final && matches!(aggregate.input.node, Node::SubplanScan(_));
                         is_shuffled && !aggregate.grouping_sets.is_empty()
+                            || matches!(aggregate.phase, Phase::View(_))
                             || aggregate.calls.iter().any(|(_, call)| call.needs_version_2())
                     }
                     Node::Window(window) => window.calls.iter().any(|(_, call)| call.key().is_some()),

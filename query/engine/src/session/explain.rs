@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use stoa_exec::{CancelToken, Profile, ResultSink};
 use stoa_plan::explain::{self, Explained, tree};
-use stoa_plan::optimizer::PassReport;
-use stoa_plan::{Node, Query};
+use stoa_plan::optimizer::{PassReport, explain_views};
+use stoa_plan::{Node, NodeId, Query, StatisticsSource};
 use stoa_sql::QueryText;
 
 use super::{Outcome, Session, write};
@@ -26,7 +26,13 @@ pub(super) fn run(
 ) -> Result<Outcome> {
     let start = Instant::now();
     let mut passes = query.traces_optimizer.then(Vec::new);
-    let mut optimize = |bound| session.physical_traced(bound, passes.as_mut());
+    let mut with_views = None;
+    let mut optimize = |bound: Query| {
+        let tables = session.view();
+        let has_views = bound.scans().iter().any(|scan| !StatisticsSource::materialized_views(&tables, &scan.table).is_empty());
+        with_views = has_views.then(|| bound.clone());
+        session.physical_traced(bound, passes.as_mut())
+    };
     let (mut plans, query) = if let Some(change) = query.explained_change() {
         let (write, on_leaves) = write::plan(session, &session.own_names(change), &mut optimize)?;
         (if on_leaves { write.tree_on_leaves() } else { write.tree() }, write.input)
@@ -37,7 +43,8 @@ pub(super) fn run(
         (tree(&query), Arc::new(query))
     };
     let reads = session.store.cluster().and_then(|cluster| cluster.partitions_read(&query)).unwrap_or_default();
-    name_indexes(session, &query, &mut plans);
+    let views = with_views.map(|bound| explain_views(bound, &query, &session.view(), session.optimizer_options()));
+    name_access_paths(session, &query, views.unwrap_or_default(), &mut plans);
     let planned = start.elapsed();
     let profile = if analyze {
         // The rows are not part of the answer.
@@ -74,8 +81,8 @@ pub(super) fn last_profile(session: &Session, as_json: bool) -> Result<Outcome> 
     text.map(Outcome::Plan).ok_or_else(|| crate::Error::Invalid("this session has no profile: run PROFILE query first".into()))
 }
 
-/// Adds the indexes that each scan can use to its details.
-fn name_indexes(session: &Session, query: &Query, plans: &mut Plans) {
+/// Adds the indexes that each scan can use, and the lines about materialized views, to the details of their nodes.
+fn name_access_paths(session: &Session, query: &Query, views: Vec<(NodeId, String)>, plans: &mut Plans) {
     let mut lines = HashMap::new();
     for part in query.plans() {
         part.walk(&mut |plan| {
@@ -86,6 +93,9 @@ fn name_indexes(session: &Session, query: &Query, plans: &mut Plans) {
                 lines.insert(plan.id, stoa_exec::explain_indexes(scan, &def));
             }
         });
+    }
+    for (node, line) in views {
+        lines.entry(node).or_default().push(line);
     }
     let mut open: Vec<&mut Explained> = plans.iter_mut().map(|(_, plan)| plan).collect();
     while let Some(plan) = open.pop() {

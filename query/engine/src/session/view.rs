@@ -1,6 +1,9 @@
 //! What the binder and the optimizer see of a session's tables.
 
-use stoa_columnstore::{Computed, TableDef, UniqueKey};
+use std::sync::Arc;
+
+use stoa_columnstore::{Computed, MaterializedView, TableDef, UniqueKey};
+use stoa_plan::materialized::ViewInfo;
 use stoa_plan::materialized::ViewInfo;
 use stoa_plan::names::{TableName, relative};
 use stoa_plan::{DataType, Field, StatisticsSource, TableStatistics};
@@ -164,6 +167,20 @@ impl Catalog for View<'_> {
 impl StatisticsSource for View<'_> {
     fn table(&self, name: &str) -> Option<TableStatistics> {
         self.store.statistics(name)
+    }
+
+    fn materialized_views(&self, table: &str) -> Vec<ViewInfo> {
+        let Some(def) = self.store.table(table) else { return vec![] };
+        let name = |ordinal: u32| def.columns.get(ordinal as usize).map(|column| column.name.clone()).unwrap_or_default();
+        let info = |view: &MaterializedView| {
+            let shape = Arc::new(stoa_exec::view_shape(&def, view)?.with_names(name));
+            Some(ViewInfo { id: view.id, name: view.name.clone(), shape })
+        };
+        def.materialized_views().iter().filter_map(info).collect()
+    }
+
+    fn unique_keys(&self, table: &str) -> Vec<Vec<u32>> {
+        self.store.table(table).map_or_else(Vec::new, |def| def.unique_keys.iter().map(|key| key.columns.clone()).collect())
     }
 
     fn materialized_views(&self, table: &str) -> Vec<ViewInfo> {

@@ -224,10 +224,7 @@ fn aggregate(from: wire::aggregate::Reader<'_>, depth: usize, budget: &mut Budge
         grouping_sets: sets.iter().map(|set| numbers(set.get_keys()?)).collect::<Decoded<_>>()?,
         grouping_id,
         calls: calls.iter().map(|from| Ok((decode_field(from.get_field()?)?, call(from, budget)?))).collect::<Decoded<_>>()?,
-        phase: match decode_phase(from.get_phase())? {
-            crate::Phase::Single if from.get_local() => crate::Phase::Local,
-            phase => phase,
-        },
+        phase: decode_phase(from)?,
     }))
 }
 

@@ -198,8 +198,7 @@ fn join_kind(kind: &JoinKind, mut to: wire::join::kind::Builder<'_>) -> Done {
 }
 
 fn aggregate(aggregate: &Aggregate, mut to: wire::aggregate::Builder<'_>, depth: usize, budget: &mut Budget) -> Done {
-    to.set_phase(encode_phase(aggregate.phase));
-    to.set_local(aggregate.phase == crate::Phase::Local);
+    encode_phase(aggregate.phase, &mut to);
     let count = length("columns", aggregate.keys.len(), MAX_COLUMNS)?;
     computed(&aggregate.keys, to.reborrow().init_keys(count), budget)?;
     let count = list("grouping sets", aggregate.grouping_sets.len())?;

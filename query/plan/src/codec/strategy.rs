@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::ALL_AGGREGATES;
-use super::values::{ALL_BINARY, ALL_PHASES, ALL_SIDES, ALL_TABLE_FUNCTIONS, ALL_UNARY};
+use super::values::{ALL_BINARY, ALL_SIDES, ALL_TABLE_FUNCTIONS, ALL_UNARY};
 use crate::functions::{FAMILIES, Function};
 use crate::*;
 
@@ -224,15 +224,18 @@ fn aggregate(inner: BoxedStrategy<Plan>) -> impl Strategy<Value = Aggregate> {
     );
     let keys = vec((field(), expr()), 0..3);
     let sets = vec(vec(any::<u32>(), 0..3), 0..3);
-    (inner, keys, sets, option::of(field()), vec((field(), call), 0..3), select([ALL_PHASES, &[crate::Phase::Local]].concat()))
-        .prop_map(|(input, keys, grouping_sets, grouping_id, calls, phase)| Aggregate {
+    let phases =
+        vec![crate::Phase::Single, crate::Phase::Partial, crate::Phase::Final, crate::Phase::Local, crate::Phase::View(u64::MAX)];
+    (inner, keys, sets, option::of(field()), vec((field(), call), 0..3), select(phases)).prop_map(
+        |(input, keys, grouping_sets, grouping_id, calls, phase)| Aggregate {
             input,
             keys,
             grouping_sets,
             grouping_id,
             calls,
             phase,
-        })
+        },
+    )
 }
 
 fn window(inner: BoxedStrategy<Plan>) -> impl Strategy<Value = Window> {

@@ -12,11 +12,11 @@ use crate::{BinaryOp, ColumnId, Field, Phase, Side, TableFunction, UnaryOp};
 /// Two functions between an enum of the plan and the one of the same variants in the schema.
 macro_rules! enumeration {
     ($encode:ident, $decode:ident, $all:ident, $what:literal, $plan:ident, $wire:ident,
-        [$($variant:ident)*] $(; $also:ident as $sent:ident)*) => {
+        [$($variant:ident)*]) => {
         #[allow(dead_code, reason = "tests have all variants of each")]
         pub(crate) const $all: &[$plan] = &[$($plan::$variant,)*];
         pub(super) fn $encode(value: $plan) -> wire::$wire {
-            match value { $($plan::$variant => wire::$wire::$variant,)* $($plan::$also => wire::$wire::$sent,)* }
+            match value { $($plan::$variant => wire::$wire::$variant,)* }
         }
         pub(super) fn $decode(value: Result<wire::$wire, capnp::NotInSchema>) -> Result<$plan, CodecError> {
             Ok(match value.map_err(|e| newer($what, e))? { $(wire::$wire::$variant => $plan::$variant,)* })
@@ -32,10 +32,32 @@ enumeration!(encode_unary, decode_unary, ALL_UNARY, "unary operator", UnaryOp, U
     Not Negate IsNull IsNotNull IsTrue IsNotTrue IsFalse IsNotFalse IsUnknown IsNotUnknown
 ]);
 enumeration!(encode_side, decode_side, ALL_SIDES, "join side", Side, Side, [Left Right]);
-enumeration!(encode_phase, decode_phase, ALL_PHASES, "aggregation phase", Phase, Phase, [Single Partial Final]; Local as Single; Unsure as Single);
 enumeration!(encode_table_function, decode_table_function, ALL_TABLE_FUNCTIONS, "table function", TableFunction, TableFunction, [
     Series Range Elements StringToTable StringSplit RegexpSplitToTable JsonElements JsonEntries Unnest
 ]);
+
+pub(super) fn encode_phase(phase: Phase, to: &mut wire::aggregate::Builder<'_>) {
+    to.set_phase(match phase {
+        Phase::Single | Phase::Local | Phase::Unsure => wire::Phase::Single,
+        Phase::Partial => wire::Phase::Partial,
+        Phase::Final => wire::Phase::Final,
+        Phase::View(_) => wire::Phase::View,
+    });
+    to.set_local(phase == Phase::Local);
+    if let Phase::View(id) = phase {
+        to.set_view(id);
+    }
+}
+
+pub(super) fn decode_phase(from: wire::aggregate::Reader<'_>) -> Result<Phase, CodecError> {
+    Ok(match from.get_phase().map_err(|e| newer("aggregation phase", e))? {
+        wire::Phase::Single if from.get_local() => Phase::Local,
+        wire::Phase::Single => Phase::Single,
+        wire::Phase::Partial => Phase::Partial,
+        wire::Phase::Final => Phase::Final,
+        wire::Phase::View => Phase::View(from.get_view()),
+    })
+}
 
 /// A name for the message, if it is short enough.
 pub(super) fn encode_name(name: &str) -> Result<&str, CodecError> {

@@ -5,7 +5,7 @@
 //! - On the large side of `dimension LEFT JOIN facts`, which would move as a whole since the other side cannot be broadcast.
 //! - Below the join that brings the strings which are grouped by: each of these is looked at once a key.
 
-mod calls;
+pub(super) mod calls;
 mod side;
 
 use super::estimate::{Estimate, Estimator};

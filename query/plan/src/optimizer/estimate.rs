@@ -208,7 +208,7 @@ pub struct Estimator<'a> {
     pub leaves: usize,
     /// The thresholds that estimates are compared with.
     pub costs: &'a CostModel,
-    statistics: &'a dyn StatisticsSource,
+    pub(super) statistics: &'a dyn StatisticsSource,
     tables: RefCell<HashMap<String, Option<std::rc::Rc<TableStatistics>>>>,
     shared: HashMap<u32, Estimate>,
     poller: Poller,

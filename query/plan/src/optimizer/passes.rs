@@ -6,8 +6,9 @@ use super::estimate::Estimator;
 use super::{
     abbreviated_keys, adaptive_preaggregation, column_pruning, common_subplan, conditional_aggregation, count_pushdown,
     deferred_group_keys, distinct_aggregate_rewrite, eager_aggregation, empty_result, filter_pushdown, group_key_elimination,
-    heavy_hitters, join_elimination, late_materialization, limit_pushdown, mode_rewrite, null_safe_join_keys, path_pushdown,
-    projection_elimination, runtime_filters, semi_join_deduplication, sum_rewrite, union_pushdown, window_to_join, window_top_n,
+    heavy_hitters, join_elimination, late_materialization, limit_pushdown, materialized_views, mode_rewrite, null_safe_join_keys,
+    path_pushdown, projection_elimination, runtime_filters, semi_join_deduplication, sum_rewrite, union_pushdown, window_to_join,
+    window_top_n,
 };
 use crate::distribute::Net;
 use crate::{Query, SubplanKind};
@@ -51,6 +52,9 @@ pub const PASSES: &[Pass] = &[
     optional("null_safe_join_keys", "Turns IS NOT DISTINCT FROM into hash join keys", |query, _| null_safe_join_keys::run(query)),
     optional("early_column_pruning", "Removes unused columns before row widths are estimated", |query, _| {
         column_pruning::run(query);
+    }),
+    optional("materialized_views", "Answers aggregations from materialized views", |query, cx| {
+        materialized_views::run(query, &cx.estimator);
     }),
     optional("group_key_elimination", "Removes group keys that depend on other keys", |query, _| {
         group_key_elimination::run(query);

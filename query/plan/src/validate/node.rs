@@ -252,6 +252,12 @@ fn aggregate(aggregate: &Aggregate, scope: Scope<'_>) -> Check<Columns> {
         computed(&aggregate.keys, scope)?;
         aggregate.calls.iter().try_for_each(|(field, of)| call(field, of, scope))?;
     }
+    if matches!(aggregate.phase, Phase::View(_))
+        && !(aggregate.grouping_sets.is_empty()
+            && aggregate.calls.iter().all(|(_, call)| crate::materialized::is_state_call(call)))
+    {
+        return Err("the groups of a view aggregate cannot be merged".into());
+    }
     let keys = aggregate.keys.len();
     if let Some(index) = aggregate.grouping_sets.iter().flatten().find(|index| **index as usize >= keys) {
         return Err(format!("a grouping set names key {index} of {keys}"));

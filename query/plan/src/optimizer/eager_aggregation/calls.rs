@@ -67,7 +67,7 @@ fn over_groups(of: &AggregateCall, sides: &mut [GroupedSide], next: &mut ColumnI
 }
 
 /// A number times a count. The product may exceed the type of the number where the sum of all does not.
-fn weighted(value: Expr, weight: Expr) -> Option<Expr> {
+pub(in crate::optimizer) fn weighted(value: Expr, weight: Expr) -> Option<Expr> {
     let whole = DataType::Decimal { precision: DIGITS, scale: 0 };
     let (value, scale) = match value.data_type() {
         DataType::Float32 | DataType::Float64 => {
