@@ -26,8 +26,12 @@ impl Executor<'_> {
         idle: &Mutex<Vec<FusedState>>,
     ) -> Result<()> {
         let settings = &self.ctx.settings;
-        let adds_no_rows =
-            || pipeline.stages.iter().all(|stage| matches!(stage.operator, Operator::Project(_) | Operator::Filter { .. }));
+        let adds_no_rows = || {
+            pipeline
+                .stages
+                .iter()
+                .all(|stage| matches!(stage.operator, Operator::Project(_) | Operator::Coalesce(_) | Operator::Filter { .. }))
+        };
         // A limit that takes a quarter of the rows to reach saves less than fusion does.
         let ends_late = general.enough == usize::MAX || general.enough > pipeline.source_rows() / 4 && adds_no_rows();
         let reads_most_rows = !general.merge && general.first.is_none() && ends_late;
