@@ -25,6 +25,14 @@ const SAME: &str = "SELECT (SELECT count(*) FROM information_schema.COLUMNAR_SEG
     - (SELECT count(*) FROM (SELECT * FROM information_schema.COLUMNAR_SEGMENTS) AS s WHERE table_name = 't' AND column_name IN ('a', 'b') AND partition = 0)
     AS difference, (SELECT count(*) FROM information_schema.COLUMNAR_SEGMENTS WHERE partition = 0) > 0 AS some";
 
+const VIEWS: &str = "CREATE MATERIALIZED VIEW of_t AS SELECT b, count(*) AS n FROM t GROUP BY b;
+    CREATE MATERIALIZED VIEW of_r AS SELECT sum(a) AS total FROM r;
+    CREATE MATERIALIZED VIEW failing AS SELECT b::INT AS k, count(*) AS n FROM t GROUP BY ALL";
+/// The first query reads one view twice.
+const VIEW_USE: &str = "SELECT (SELECT max(n) FROM of_t), (SELECT n FROM of_t WHERE b = 'odd');
+    SELECT view_name, covered_rows, hits, length(skip_reason) > 0 FROM information_schema.MATERIALIZED_VIEWS ORDER BY view_name";
+const VIEW_ANSWERS: &str = "\nfailing,0,0,true\nof_r,1,0,\nof_t,2000,1,\n";
+
 /// The lines of a result without the names of its columns.
 fn lines(csv: &str) -> Vec<String> {
     csv.lines()
@@ -47,6 +55,13 @@ fn a_data_directory_lists_what_it_stores() {
     let running = ok("SELECT progress IS NULL, time_ms >= 0, info FROM information_schema.PROCESSLIST; SHOW PROCESSLIST");
     assert!(running.contains("true,SELECT progress") || running.contains("true,\"SELECT progress"), "{running}");
     assert!(running.contains("Id,User,Host,Port,Database,Time,Info\n"), "{running}");
+
+    ok(VIEWS);
+    assert!(ok(VIEW_USE).ends_with(VIEW_ANSWERS), "{}", ok(VIEW_USE));
+    // A process that ends right after a bulk insert leaves states behind.
+    ok("INSERT INTO t SELECT i, 'new', NULL FROM generate_series(1, 100000) g (i)");
+    let covered = ok("SELECT covered_rows FROM information_schema.MATERIALIZED_VIEWS WHERE view_name = 'of_t'");
+    assert!(covered.ends_with("\n102000\n"), "{covered}");
 }
 
 #[test]
@@ -81,6 +96,10 @@ fn a_cluster_asks_its_nodes() {
         "SELECT port, profile LIKE '%Scan t%', bytes_read > 0 FROM information_schema.STATEMENTS WHERE info LIKE '%AS slowly%'";
     until(ended, &format!("{port},true,true"));
 
+    through(0, "", VIEWS);
+    let used = through(0, "", VIEW_USE);
+    assert!(used.ends_with(VIEW_ANSWERS), "{used}");
+
     // A privilege on the table shows its sizes, SELECT also its values.
     cluster.ok("CREATE USER boss IDENTIFIED BY 'of boss'");
     through(
@@ -94,5 +113,8 @@ fn a_cluster_asks_its_nodes() {
         assert_eq!(found.ends_with("\ntrue,0\n"), sees, "{user}: {found}");
     }
     assert!(through(0, "bob", seen).ends_with("\nfalse,0\n"));
+    through(0, "boss", "GRANT SELECT ON failing TO bob");
+    let views = through(0, "bob", "SELECT count(*), count(skip_reason) FROM information_schema.MATERIALIZED_VIEWS");
+    assert!(views.ends_with("\n1,0\n"), "{views}");
     assert!(!through(0, "ada", "SELECT info FROM information_schema.STATEMENTS").contains("slowly"));
 }
