@@ -19,6 +19,7 @@ import adbc_driver_flightsql.dbapi as flight
 import pymysql
 
 SETUP = """CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 10), (2, 20); CREATE TABLE spare (a INT);
+CREATE MATERIALIZED VIEW m AS SELECT sum(n) AS total FROM t;
 CREATE VIEW v AS SELECT 1 AS a; CREATE SEQUENCE s; SELECT setval('s', 1); CREATE SEQUENCE unused;
 COPY (SELECT 9 AS id, 9 AS n) TO '{files}/in.parquet';
 CREATE TABLE fed (id INT, n INT); CREATE PIPELINE p AS LOAD DATA FS '{files}/in.parquet' INTO TABLE fed FORMAT PARQUET;

@@ -7,6 +7,7 @@ mod crash;
 #[path = "../../../../columnstore/tests/model/disk.rs"]
 mod disk;
 mod indexes;
+mod materialized_views;
 mod model;
 mod recycle_bin;
 mod repair;

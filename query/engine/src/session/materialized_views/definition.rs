@@ -40,8 +40,7 @@ impl Sources<'_> {
     pub fn define(&self, name: &str, sql: &str) -> Result<(String, MaterializedView)> {
         let unsupported = |reason: String| Error::Known(Cause::NotSupported, reason);
         let (query, is_immutable) = stoa_sql::bind_stored_view(sql, self)?;
-        let defined = stoa_plan::stack::with_depth(query.depth(), || optimizer::define_view(query, self));
-        let (table, shape) = defined.map_err(|mismatch| unsupported(mismatch.to_string()))?;
+        let (table, shape) = optimizer::define_view(query, self).map_err(|mismatch| unsupported(mismatch.to_string()))?;
         // The binder has replaced now() and its like with constants.
         if !is_immutable {
             return Err(unsupported("its functions must be immutable, unlike now(), random() or current_user".into()));
