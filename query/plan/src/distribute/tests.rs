@@ -60,6 +60,17 @@ fn exchanges(plan: Plan, leaves: usize) -> Vec<&'static str> {
 }
 
 #[test]
+fn old_leaves_compute_exact_percentiles() {
+    let mut root = grouped(scan(1e6), 10.0, 0, (AggregateFunction::ApproxPercentile, false));
+    if let Node::Aggregate(aggregate) = &mut root.node {
+        aggregate.calls[0].1.args.push(Expr::Literal(crate::Literal { ty: DataType::Float64, value: crate::Value::Float(0.5) }));
+    }
+    let query = Query { subplans: vec![], output: root.fields(), root };
+    assert_eq!(query.version(), 2);
+    assert_eq!(distribute_over_old_leaves(query, Net { leaves: 3, always_shuffle: false }).version(), 1);
+}
+
+#[test]
 fn old_leaves_get_no_nested_values() {
     let ty = DataType::list(DataType::Int64);
     let list =
