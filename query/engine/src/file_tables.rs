@@ -408,10 +408,6 @@ impl StatisticsSource for WithFiles<'_> {
         Some(table.files.statistics())
     }
 
-    fn materialized_views(&self, table: &str) -> Vec<stoa_plan::materialized::ViewInfo> {
-        StatisticsSource::materialized_views(&self.view, table)
-    }
-
     fn unique_keys(&self, table: &str) -> Vec<Vec<u32>> {
         StatisticsSource::unique_keys(&self.view, table)
     }

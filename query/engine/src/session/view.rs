@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use stoa_columnstore::{Computed, MaterializedView, TableDef, UniqueKey};
 use stoa_plan::materialized::ViewInfo;
-use stoa_plan::materialized::ViewInfo;
 use stoa_plan::names::{TableName, relative};
 use stoa_plan::{DataType, Field, StatisticsSource, TableStatistics};
 use stoa_sql::{
@@ -181,13 +180,5 @@ impl StatisticsSource for View<'_> {
 
     fn unique_keys(&self, table: &str) -> Vec<Vec<u32>> {
         self.store.table(table).map_or_else(Vec::new, |def| def.unique_keys.iter().map(|key| key.columns.clone()).collect())
-    }
-
-    fn materialized_views(&self, table: &str) -> Vec<ViewInfo> {
-        let Some(def) = self.store.table(table) else { return vec![] };
-        let views = def.materialized_views().iter();
-        views
-            .filter_map(|view| Some(ViewInfo { id: view.id, name: view.name.clone(), shape: stoa_exec::view_shape(&def, view)? }))
-            .collect()
     }
 }
