@@ -73,6 +73,7 @@ install_python() { pip_install "$tools/user" pytest==9.2.0 pandas polars pyarrow
 install_packages() { have dpkg-shlibdeps dpkg-dev && pip_install "$tools/main" maturin==1.16.0 PyYAML==6.0.5 "${drivers[@]}"; }
 install_kubernetes() { have curl curl && pip_install "$tools/main" PyYAML==6.0.5 kubernetes-validate==1.37.0; }
 install_plans() { pip_install "$tools/main" "${drivers[@]}" duckdb==1.4.4 duckdb-ext-tpcds; }
+install_views() { pip_install "$tools/views" pytest==9.2.0 PyMySQL==1.2.4 cryptography duckdb==2.0.1; }
 
 install_tests() {
     { have ip iproute2 && have unshare util-linux && have nsenter util-linux; } ||

@@ -81,6 +81,10 @@ step_pipelines() (
     STOA="$work/stoa-kafka" "$tools/pipelines/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/pipelines" ci/pipelines/tests
 )
 
+step_views() {
+    STOA="$stoa" PYTHONDONTWRITEBYTECODE=1 "$tools/views/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/views" ci/views/tests
+}
+
 step_python() {
     pip_install "$tools/user" --force-reinstall "$tools"/wheels/*.whl
     "$tools/user/bin/pytest" --quiet -p no:cacheprovider python/tests
