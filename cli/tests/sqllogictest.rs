@@ -347,7 +347,7 @@ fn materialized_rewrite_plans() -> Result<(), Failed> {
             }
             Record::Query { sql, .. } => {
                 let (Some(expected), mut plan) = (expected.take(), String::new()) else { continue };
-                connection.execute(&format!("EXPLAIN ANALYZE {sql}"), &mut |outcome| {
+                connection.execute(&sql.replacen("SELECT", "EXPLAIN ANALYZE SELECT", 1), &mut |outcome| {
                     if let Outcome::Plan(text) = outcome {
                         plan.push_str(&text);
                     }
