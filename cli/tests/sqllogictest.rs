@@ -343,7 +343,7 @@ fn materialized_rewrite_plans() -> Result<(), Failed> {
         match record {
             Record::Statement { sql, .. } => drop(connection.output(&sql)?),
             Record::Comment(lines) => {
-                expected = lines.iter().find_map(|line| line.split_once("plan: ")).map(|(_, text)| text.to_owned())
+                expected = lines.iter().find_map(|line| line.split_once("plan: ")).map(|(_, text)| text.to_owned());
             }
             Record::Query { sql, .. } => {
                 let (Some(expected), mut plan) = (expected.take(), String::new()) else { continue };
