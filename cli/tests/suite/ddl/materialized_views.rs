@@ -56,6 +56,6 @@ fn open_transactions_survive_create_and_drop() {
 fn a_restored_table_has_no_views() {
     let folder = tempfile::tempdir().unwrap();
     let (session, backups) = (open(&folder.path().join("data")), folder.path().join("backups"));
-    ok(&session, &format!("{TABLE}; {VIEW}; BACKUP DATABASE stoa TO '{0}'; RESTORE TABLE t AS u FROM '{0}'", backups.display()));
+    ok(&session, &format!("{TABLE}; {VIEW}; BACKUP DATABASE TO '{0}'; RESTORE TABLE t AS u FROM '{0}'", backups.display()));
     assert_eq!(["t", "u"].map(|name| session.store().table(name).unwrap().materialized_views().len()), [1, 0]);
 }

@@ -126,7 +126,10 @@ impl Session {
     /// A statement that parses only with its variables inlined, since a clause takes constants: `SHOW GRANTS FOR current_user()`.
     fn with_constants(&self, source: Source<'_>) -> Option<SourceBuf> {
         let inlined = stoa_sql::inline_variables(source, &self.view()).ok()??;
-        matches!(&inlined.as_source().parse().ok()?[..], [one] if one.statement.access() != Access::Session).then_some(inlined)
+        // The parser refuses the variables of a materialized view on purpose.
+        let takes_constants =
+            |statement: &Statement| statement.access() != Access::Session && !matches!(statement, Statement::MaterializedView(_));
+        matches!(&inlined.as_source().parse().ok()?[..], [one] if takes_constants(&one.statement)).then_some(inlined)
     }
 
     /// DDL with the current values of its variables.
