@@ -17,6 +17,7 @@ fn privileges_through_a_follower() {
         let mut command = cluster.command_at(&follower, &["sql", "--user", user, "--format", "csv", "-c", sql]);
         let output = command.env("STOA_PASSWORD", "secret").output().unwrap();
         assert!(output.status.success() == succeeds && text(&output).contains(expected), "{user}: {sql}: {}", text(&output));
+        text(&output)
     };
     let as_root = |sql: &str| expect("root", sql, true, "");
     as_root(TABLE);
@@ -30,6 +31,10 @@ fn privileges_through_a_follower() {
     expect("ada", VIEW, false, "may not use DROP on stoa.m");
     expect("ada", "SELECT * FROM m", false, "may not use SELECT on stoa.m");
     expect("ada", "SELECT k, sum(v) FROM t GROUP BY k", true, "1,5");
+    // The reason could quote the view's definition.
+    for (user, sees_reason) in [("root", true), ("ada", false)] {
+        assert_eq!(expect(user, "EXPLAIN SELECT v FROM t", true, "Scan").contains("not used"), sees_reason);
+    }
     // A replaced view keeps its grants.
     as_root(&format!("GRANT SELECT, DROP ON m TO bob; {VIEW}"));
     expect("bob", "SELECT * FROM m", true, "1,5");
@@ -50,6 +55,16 @@ fn open_transactions_survive_create_and_drop() {
         }
         assert_eq!(ok(session, "SELECT * FROM m"), ["1,335"]);
     });
+}
+
+#[test]
+fn closing_refreshes_states_after_many_deletes() {
+    let folder = tempfile::tempdir().unwrap();
+    let run_and_close = |sql: &str| ok(&open(folder.path()), sql).concat();
+    run_and_close(&format!("CREATE TABLE t AS SELECT v % 3 AS k, v FROM generate_series(1, 1000) g(v); {VIEW}"));
+    run_and_close("DELETE FROM t WHERE v % 10 = 0");
+    let profile = run_and_close("EXPLAIN ANALYZE SELECT * FROM m");
+    assert!(profile.contains("from states, 0 corrected, 0 scanned"), "{profile}");
 }
 
 #[test]

@@ -30,7 +30,8 @@ impl ViewStates {
         for table in database.tables() {
             deleted_at_open.extend(table.def.materialized_views().iter().map(|view| (view.id, deleted_rows(&table))));
         }
-        let states = ViewStates { database: database.clone(), opened_at, deleted_at_open, builds_on_close: AtomicBool::new(true) };
+        let states =
+            ViewStates { database: database.clone(), opened_at, deleted_at_open, builds_on_close: AtomicBool::new(true) };
         states.install(workers, workers.admission.memory().part(workers.memory_limit));
         Arc::new(states)
     }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use stoa_exec::{CancelToken, Profile, ResultSink};
 use stoa_plan::explain::{self, Explained, tree};
+use stoa_plan::names::TableName;
 use stoa_plan::optimizer::{PassReport, explain_views};
 use stoa_plan::{Node, NodeId, Query, StatisticsSource};
 use stoa_sql::QueryText;
@@ -43,7 +44,11 @@ pub(super) fn run(
         (tree(&query), Arc::new(query))
     };
     let reads = session.store.cluster().and_then(|cluster| cluster.partitions_read(&query)).unwrap_or_default();
-    let views = with_views.map(|bound| explain_views(bound, &query, &session.view(), session.optimizer_options()));
+    let is_visible = |table: &str, view: &str| {
+        let name = TableName { database: TableName::decode(table).database, table: view }.encode();
+        session.store.cluster().is_none_or(|cluster| cluster.check_read(&name).is_ok())
+    };
+    let views = with_views.map(|bound| explain_views(bound, &query, &session.view(), session.optimizer_options(), &is_visible));
     name_access_paths(session, &query, views.unwrap_or_default(), &mut plans);
     let planned = start.elapsed();
     let profile = if analyze {

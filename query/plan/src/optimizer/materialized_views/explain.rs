@@ -10,12 +10,15 @@ use crate::optimizer::estimate::Estimator;
 use crate::{Node, NodeId, Phase, Plan, Query, StatisticsSource};
 
 /// Lines for the nodes of `planned`, the final plan of `bound`. Each view of a scanned table is mentioned.
+///
+/// A reason may quote the definition, so an unused view is left out unless `is_visible` accepts its table and name.
 #[must_use]
 pub fn explain_views(
     bound: Query,
     planned: &Query,
     statistics: &dyn StatisticsSource,
     options: Options,
+    is_visible: &dyn Fn(&str, &str) -> bool,
 ) -> Vec<(NodeId, String)> {
     let is_disabled = options.disabled.membership().any(|(pass, disabled)| disabled && pass.name == "materialized_views");
     let (mut reasons, default) = if is_disabled {
@@ -47,7 +50,7 @@ pub fn explain_views(
         for view in views_of(scan, statistics) {
             let key = (scan.table.clone(), view.id);
             let reason = reasons.get(&key).map_or(default, |reason| reason.0.as_str());
-            if mentioned.insert(key) {
+            if mentioned.insert(key) && is_visible(&scan.table, &view.name) {
                 lines.push((plan.id, format!("materialized view {} not used: {reason}", view.name)));
             }
         }
