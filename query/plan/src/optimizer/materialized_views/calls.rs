@@ -48,6 +48,7 @@ fn over_groups(of: &AggregateCall, lower: &mut Lower<'_>) -> Result<AggregateCal
     match state.function {
         F::State(_) => of.finish_call(states).ok_or_else(|| unmergeable(of)),
         F::Count => Ok(call(F::Sum, vec![states], of.ty)),
+        F::Min | F::Max => Ok(call(of.function, vec![states.cast(of.ty)], of.ty)),
         function => Ok(call(function, vec![states], of.ty)),
     }
 }
@@ -57,7 +58,12 @@ fn state_of(of: &AggregateCall) -> Option<AggregateCall> {
     match of.function {
         _ if of.distinct || of.ty == DataType::Null => None,
         F::Sum => sum_state(of),
-        F::Count | F::Min | F::Max | F::BoolAnd | F::BoolOr | F::BitAnd | F::BitOr | F::BitXor | F::AnyValue => {
+        F::Count | F::Min | F::Max => {
+            let args: Vec<Expr> = of.args.iter().map(without_widening).cloned().collect();
+            let ty = if of.function == F::Count || args == of.args { of.ty } else { args.first()?.data_type() };
+            Some(AggregateCall { args, order_by: vec![], ty, ..of.clone() })
+        }
+        F::BoolAnd | F::BoolOr | F::BitAnd | F::BitOr | F::BitXor | F::AnyValue => {
             Some(AggregateCall { order_by: vec![], ..of.clone() })
         }
         _ => of.state_call(),
@@ -66,20 +72,25 @@ fn state_of(of: &AggregateCall) -> Option<AggregateCall> {
 
 /// The sum of the argument of a call, in a type with room for partial sums.
 fn sum_state(of: &AggregateCall) -> Option<AggregateCall> {
-    let value = match of.args.first()? {
-        // The MySQL dialect and CASE widen integers, which does not change their sum.
-        cast @ Expr::Cast { input, ty: DataType::Int64 | DataType::Decimal { scale: 0, .. }, safe: false }
-            if input.data_type().is_integer() && !operator_may_fail(cast) =>
-        {
-            &**input
-        }
-        value => value,
-    };
+    let value = without_widening(of.args.first()?);
     let ty = match value.data_type() {
         DataType::Decimal { scale, .. } => sum_type(value).unwrap_or(DataType::Decimal { precision: MOST_DIGITS, scale }),
         _ => sum_type(value)?,
     };
     Some(AggregateCall { filter: of.filter.clone(), ..call(F::Sum, vec![value.clone()], ty) })
+}
+
+/// A number without the casts that keep its value and scale, which CASE and the MySQL dialect add.
+fn without_widening(value: &Expr) -> &Expr {
+    use DataType::{Decimal, Float32, Float64, Int64};
+    let Expr::Cast { input, ty, safe: false } = value else { return value };
+    let widens = match (input.data_type(), *ty) {
+        (Float32, Float64) => true,
+        (Decimal { precision, scale }, Decimal { precision: wider, scale: other }) => precision <= wider && scale == other,
+        (from, Int64 | Decimal { scale: 0, .. }) => from.is_integer() && !operator_may_fail(value),
+        _ => false,
+    };
+    if widens { without_widening(input) } else { value }
 }
 
 /// The value of a state call for one group. `always`: the original plan evaluates the call for all of its rows.
@@ -115,6 +126,14 @@ fn derived_state(state: &AggregateCall, lower: &mut Lower<'_>) -> Result<Expr> {
         if let Ok(chosen) = lower.attempt(|lower| chosen_state(branches, otherwise, state.ty, lower)) {
             return Ok(chosen);
         }
+    }
+    if let (F::Sum, [Expr::Function { function: Function::COALESCE, args, .. }]) = (state.function, &state.args[..])
+        && let [value, zero @ Expr::Literal(Literal { value: Value::Int(0) | Value::Decimal(0), .. })] = &args[..]
+        && let Some(plain) = sum_state(&of(vec![value.clone()]))
+        && let Ok(sum) = lower.attempt(|lower| group_state(&plain, false, lower))
+    {
+        let args = vec![sum.cast(state.ty), zero.clone().cast(state.ty)];
+        return Ok(Expr::Function { function: Function::COALESCE, args, ty: state.ty });
     }
     repeated_state(state, lower)
 }
