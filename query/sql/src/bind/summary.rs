@@ -33,9 +33,10 @@ fn statistics(ty: DataType) -> [(&'static str, &'static str); 10] {
         ("approx_unique", "approx_distinct($1)"),
         ("avg", numeric("CAST(avg($1) AS DOUBLE)")),
         ("std", numeric("CAST(stddev($1) AS DOUBLE)")),
-        ("q25", numeric("CAST(approx_percentile_cont($1, 0.25) AS DOUBLE)")),
-        ("q50", numeric("CAST(approx_percentile_cont($1, 0.5) AS DOUBLE)")),
-        ("q75", numeric("CAST(approx_percentile_cont($1, 0.75) AS DOUBLE)")),
+        // The relative error of a sketch exceeds the whole spread of years or Unix times.
+        ("q25", numeric("CAST(percentile_cont($1, 0.25) AS DOUBLE)")),
+        ("q50", numeric("CAST(percentile_cont($1, 0.5) AS DOUBLE)")),
+        ("q75", numeric("CAST(percentile_cont($1, 0.75) AS DOUBLE)")),
         ("count", "count(*)"),
         ("null_percentage", "round(100.0 * (count(*) - count($1)) / nullif(count(*), 0), 2)"),
     ]

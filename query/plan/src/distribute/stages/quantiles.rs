@@ -20,6 +20,9 @@ use crate::{
     Aggregate, AggregateCall, AggregateFunction as F, DataType, Expr, Field, JoinKind, Literal, Phase, Plan, SortKey, Value,
 };
 
+/// Each column adds its own scans and a join to the plan, so the values of more columns are gathered instead.
+const MAX_COLUMNS: usize = 32;
+
 struct Quantile {
     output: Field,
     fraction: f64,
@@ -44,7 +47,7 @@ pub(super) fn plan(stages: &mut Stages<'_>, all: &Aggregate, groups: f64) -> Opt
             None => others.push((field.clone(), call.clone())),
         }
     }
-    if orders.is_empty() || !is_applicable(stages, all, groups) {
+    if orders.is_empty() || orders.len() > MAX_COLUMNS || !is_applicable(stages, all, groups) {
         return None;
     }
     let read: Vec<_> = others.iter().flat_map(|(_, call)| call.expressions()).flat_map(Expr::columns).collect();
