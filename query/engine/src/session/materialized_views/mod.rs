@@ -25,7 +25,7 @@ pub(super) fn run(session: &Session, statement: &MaterializedViewStatement, canc
         }
         MaterializedViewStatement::Create { name, or_replace, query, .. } => {
             let table = create(session, name, query, *or_replace, cancel)?;
-            let notice = store.update_view_states(&table, cancel).err().map(|error| {
+            let notice = build(store, &table, cancel).err().map(|error| {
                 format!("; {}", indexes::warned(session, format!("the build continues in the background: {error}")))
             });
             Ok(format!("materialized view {name} created{}", notice.unwrap_or_default()))
@@ -42,10 +42,16 @@ pub(super) fn run(session: &Session, statement: &MaterializedViewStatement, canc
         MaterializedViewStatement::Refresh { name } => {
             let table = existing_fact_table(store, name)?;
             check_alter(store, &table)?;
-            store.update_view_states(&table, cancel)?;
+            build(store, &table, cancel)?;
             Ok(format!("materialized view {name} refreshed"))
         }
     }
+}
+
+/// Only segments have states, so the rows in memory are flushed first.
+fn build(store: &dyn Store, table: &str, cancel: &CancelToken) -> Result<()> {
+    store.optimize(table, Optimize::Flush)?;
+    store.update_view_states(table, cancel)
 }
 
 /// Commits the view, and returns its fact table.
