@@ -59,7 +59,10 @@ class Session:
 
     def usage(self, query):
         """The numbers of segments under "states", "corrected" and "scanned", without zeros."""
-        matches = SEGMENTS.finditer(self.profile(query))
+        profile = self.profile(query)
+        # The fallback to a scan would hide errors in reading and correcting states.
+        assert "states not used" not in profile, f"{query}\n{profile}"
+        matches = SEGMENTS.finditer(profile)
         return sum((Counter({kind: int(count) for kind, count in match.groupdict().items()}) for match in matches), Counter())
 
     def from_states(self, query):

@@ -61,13 +61,13 @@ def test_flushes_in_the_background_get_states(start, shape):
 def test_a_small_memory_limit(start):
     session = Session(start(env={"STOA_MEMORY_LIMIT": "16MiB", "STOA_PARTITIONS": "1"}))
     session.sql(
-        "CREATE TABLE t AS SELECT i, i % 10 AS k FROM generate_series(1, 200000) g(i)",
+        "CREATE TABLE t AS SELECT i, i % 10 AS k FROM generate_series(1, 60000) g(i)",
         "OPTIMIZE TABLE t FLUSH",
-        "CREATE MATERIALIZED VIEW wide AS SELECT lpad(i DIV 5, 400, 'x') AS name, max(k) AS top FROM t GROUP BY 1",
+        "CREATE MATERIALIZED VIEW wide AS SELECT lpad(i DIV 5, 1200, 'x') AS name, max(k) AS top FROM t GROUP BY 1",
         "CREATE MATERIALIZED VIEW narrow AS SELECT k, sum(i) AS total, approx_percentile(i, 0.99) AS p99 FROM t GROUP BY k",
     )
     session.from_states("SELECT * FROM narrow")
-    assert session.sql("SELECT count(top) FROM wide") == [(40_001,)]
+    assert session.sql("SELECT count(top) FROM wide") == [(12_001,)]
 
 
 def test_the_rewrite_neither_needs_nor_grants_privileges(start):

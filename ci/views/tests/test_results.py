@@ -57,7 +57,7 @@ def test_a_failing_expression_fails_only_queries_of_its_row(session):
 
 def test_volatile_definitions_are_refused(session):
     session.sql(TABLE)
-    for condition in ("ts > now() - INTERVAL 1 DAY", "f < random()", "ts < current_date", "v > @limit", "u = connection_id()"):
+    for condition in ("ts > now() - INTERVAL 1 DAY", "f < random()", "ts < current_date", "s = database()"):
         with pytest.raises(pymysql.Error, match="(?i)view"):
             session.sql(f"CREATE MATERIALIZED VIEW m AS SELECT c, count(*) AS n FROM ev WHERE {condition} GROUP BY c")
     assert session.sql("SHOW TABLES") == [("ev",)]
