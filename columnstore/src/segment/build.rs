@@ -36,6 +36,8 @@ pub(crate) struct SegmentFormat {
     pub(crate) native: bool,
     /// JSON is shredded even where that does not pay, for tests.
     pub(crate) always_shred: bool,
+    /// Binary columns are not compressed, because they hold sketches, which are dense already.
+    pub(crate) plain_binary: bool,
 }
 
 /// A segment file that is written but may not be on disk yet.
@@ -103,6 +105,9 @@ pub(super) fn build_in_memory(column: &ArrayRef) -> Result<HeapColumn> {
 }
 
 fn build_column(definition: &ColumnDef, column: &ArrayRef, format: SegmentFormat) -> Result<BuiltColumn> {
+    if format.plain_binary && definition.ty == DataType::Binary {
+        return build_leaf(column, definition.bitmap_index, encode_plain);
+    }
     if format.native && definition.is_uuid() {
         return build_leaf(column, definition.bitmap_index, encode_uuids);
     }

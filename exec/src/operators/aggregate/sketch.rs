@@ -59,9 +59,23 @@ impl Sketch {
         }
         self.0.push(hash);
         if self.0.len() >= self.0.capacity().clamp(4 * SEARCHED, 2 * FEW) {
-            self.compact();
-            self.0.reserve_exact(if self.has_registers() { 0 } else { self.0.len() });
+            self.grow();
         }
+    }
+
+    /// Makes room in a full list. The number of its registers is a lower bound on its distinct hashes, which often saves the sort.
+    fn grow(&mut self) {
+        let mut used = [0u64; REGISTERS / 64];
+        for register in self.0.iter().map(|hash| register(*hash)) {
+            used[register / 64] |= 1 << (register % 64);
+        }
+        let distinct: usize = used.iter().map(|word| word.count_ones() as usize).sum();
+        if distinct > FEW {
+            self.make_registers();
+        } else if 4 * distinct < 3 * self.0.len() {
+            self.compact();
+        }
+        self.0.reserve_exact(if self.has_registers() { 0 } else { self.0.len() });
     }
 
     /// Leaves each hash once, or registers if there are more than [`FEW`].
@@ -118,15 +132,26 @@ impl Sketch {
 
     /// The entries of the sparse form, if it has registers and few of them are used.
     fn sparse(&self) -> Option<Vec<u8>> {
-        let ranks = || self.0.iter().flat_map(|word| word.to_le_bytes());
-        if !self.has_registers() || ranks().filter(|rank| *rank > 0).count() > MAX_SPARSE {
+        if !self.has_registers() {
             return None;
         }
-        let (mut entries, mut before) = (vec![], 0);
-        for (register, rank) in ranks().enumerate() {
-            if rank > 0 || register - before == MAX_DISTANCE {
-                entries.extend(((((register - before) as u16) << RANK_BITS) | u16::from(rank)).to_le_bytes());
-                before = register;
+        let (mut entries, mut before) = (Vec::with_capacity(2 * MAX_SPARSE), 0);
+        let mut push = |distance: usize, rank: u8| entries.extend((((distance as u16) << RANK_BITS) | u16::from(rank)).to_le_bytes());
+        let mut count = 0;
+        for (chunk, words) in self.0.as_chunks::<8>().0.iter().enumerate() {
+            let mut used = words.iter().rev().fold(0, |used, word| (used << 8) | nonzero_ranks(*word));
+            count += used.count_ones() as usize;
+            if count > MAX_SPARSE {
+                return None;
+            }
+            while used != 0 {
+                let at = used.trailing_zeros() as usize;
+                while chunk * 64 + at - before > MAX_DISTANCE {
+                    push(MAX_DISTANCE, 0);
+                    before += MAX_DISTANCE;
+                }
+                push(chunk * 64 + at - before, words[at / 8].to_le_bytes()[at % 8]);
+                (before, used) = (chunk * 64 + at, used & (used - 1));
             }
         }
         Some(entries)
@@ -191,6 +216,12 @@ impl Sketch {
         z += m * sigma(counts[0] / m);
         (m * m / (2.0 * std::f64::consts::LN_2 * z)).round() as u64
     }
+}
+
+/// One bit for each of eight registers. Ranks are below 128, so the addition does not carry between them.
+fn nonzero_ranks(word: u64) -> u64 {
+    const ONES: u64 = u64::MAX / 255;
+    (((word + 127 * ONES) >> 7) & ONES).wrapping_mul(0x0102_0408_1020_4080) >> 56
 }
 
 fn register(hash: u64) -> usize {
