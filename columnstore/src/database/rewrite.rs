@@ -196,7 +196,11 @@ impl Database {
         columns: &[ArrayRef],
     ) -> Result<(Arc<Segment>, Box<dyn DiskFile>)> {
         let disk = &self.files.disk;
-        let format = SegmentFormat { native: self.allows_native_encodings(), always_shred: self.options.eager_maintenance, plain_binary: false };
+        let format = SegmentFormat {
+            native: self.allows_native_encodings(),
+            always_shred: self.options.eager_maintenance,
+            plain_binary: false,
+        };
         let built = build_segment(&**disk, &path, &def.columns, columns, format).inspect_err(|_| {
             let _ = disk.remove(&path);
         })?;

@@ -75,6 +75,9 @@ impl Executor<'_> {
         let run = |own: &Scope| self.aggregate_into(plan, aggregate, own, is_alone(own), &states, &parts);
         // Key ranges and direct tables span all partitions.
         let together = self.has_many_groups(plan) && !needs_table && is_one_pipeline(&aggregate.input);
+        // Reading the states of a view has a high fixed cost.
+        let together =
+            together || matches!(&aggregate.input.node, Node::Aggregate(input) if matches!(input.phase, Phase::View(_)));
         let ran = match scope {
             Some(scope) => Some(run(scope)?),
             None => self.run_fragments(&aggregate.input, together, run)?.pop(),

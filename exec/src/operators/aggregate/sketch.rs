@@ -136,7 +136,8 @@ impl Sketch {
             return None;
         }
         let (mut entries, mut before) = (Vec::with_capacity(2 * MAX_SPARSE), 0);
-        let mut push = |distance: usize, rank: u8| entries.extend((((distance as u16) << RANK_BITS) | u16::from(rank)).to_le_bytes());
+        let mut push =
+            |distance: usize, rank: u8| entries.extend((((distance as u16) << RANK_BITS) | u16::from(rank)).to_le_bytes());
         let mut count = 0;
         for (chunk, words) in self.0.as_chunks::<8>().0.iter().enumerate() {
             let mut used = words.iter().rev().fold(0, |used, word| (used << 8) | nonzero_ranks(*word));

@@ -20,7 +20,13 @@ impl ScanSource {
         let subset = self.segments[morsel.segment].subset.as_ref()?;
         Some(match candidates {
             Some(rows) => rows.iter().copied().filter(|row| subset.contains(*row)).collect(),
-            None => subset.range(morsel.first_row as u32..(morsel.first_row + morsel.rows) as u32).collect(),
+            None => {
+                let range = morsel.first_row as u32..(morsel.first_row + morsel.rows) as u32;
+                let mut rows = Vec::with_capacity(subset.range_cardinality(range.clone()) as usize);
+                // Internal iteration dispatches once per container.
+                subset.range(range).for_each(|row| rows.push(row));
+                rows
+            }
         })
     }
 
