@@ -7,7 +7,7 @@ const known = (column, format) => (row) => (row[column] === null ? "" : format(r
 
 function definition(row) {
   const skipped = row.skip_reason && `${counted(row.skipped_segments, "segment")} skipped: ${row.skip_reason}`;
-  return element("div", {}, element("code", { class: "clip", title: row.definition }, row.definition), element("p", { class: "bad" }, skipped));
+  return element("div", {}, element("code", {}, row.definition), element("p", { class: "bad" }, skipped));
 }
 
 const COLUMNS = [
