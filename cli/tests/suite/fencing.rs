@@ -87,7 +87,11 @@ fn reads_see_acknowledged_commits_whatever_their_timestamps() {
     assert!(reader.query("SELECT v FROM w").is_err());
 
     // Under continuous writes a query is never torn, and restarts at most once.
-    let restarts = || value(&page(&pages(&cluster, "coordinator2"), "GET /metrics").1, "stoa_read_restarts_total");
+    let restarts = || {
+        let (metrics, name) = (page(&pages(&cluster, "coordinator2"), "GET /metrics").1, "stoa_read_restarts_total");
+        // The counter appears with the first restart, and on a slow machine the clocks can catch up before every read.
+        if metrics.contains(name) { value(&metrics, name) } else { 0.0 }
+    };
     let before = restarts();
     let mut reads = 0.0;
     std::thread::scope(|scope| {
