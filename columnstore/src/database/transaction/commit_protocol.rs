@@ -100,18 +100,32 @@ impl Transaction {
         if matches!(mode, CommitMode::Prepare { .. }) {
             self.database.ddl_barrier.wait(&self.changed_tables());
         }
-        let (inserted, timeout, began) = (self.inserted()?, self.timeout(), Instant::now());
+        let (inserted, began) = (self.inserted()?, Instant::now());
         self.validate_early()?;
+        self.commit_with_retries(mode, &inserted, |timeout| {
+            let has_time = began.elapsed() < timeout;
+            if has_time {
+                std::thread::sleep(RETRY_INTERVAL);
+            }
+            has_time
+        })
+    }
+
+    /// Retries on conflicts that may go away. `wait` pauses before the next attempt, or returns false once the given timeout is over.
+    fn commit_with_retries(&self, mode: &CommitMode, rows: &[Change], mut wait: impl FnMut(Duration) -> bool) -> Result<u64> {
+        let timeout = self.timeout();
         loop {
-            match self.try_commit(mode, &inserted) {
-                Err(Error::Known(Cause::RowChanged, _)) if began.elapsed() < timeout.max(CLAIM_TIMEOUT) => {
-                    std::thread::sleep(RETRY_INTERVAL);
-                }
-                Err(Error::Conflict(_)) if began.elapsed() < timeout => {
+            let result = self.try_commit(mode, rows);
+            let retries = match &result {
+                Err(Error::Known(Cause::RowChanged, _)) => wait(timeout.max(CLAIM_TIMEOUT)),
+                Err(Error::Conflict(_)) if !timeout.is_zero() => {
                     self.check_committed_conflicts()?;
-                    std::thread::sleep(RETRY_INTERVAL);
+                    wait(timeout)
                 }
-                done => return done,
+                _ => false,
+            };
+            if !retries {
+                return result;
             }
         }
     }
@@ -200,5 +214,60 @@ impl Transaction {
         } else {
             Duration::ZERO
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+    use arrow::datatypes::DataType;
+
+    use super::*;
+    use crate::{BitmapIndex, ColumnDef, Database, Options, RowNames, TableDef, UniqueKey};
+
+    /// Counts the retries, up to 3, of a load that deletes the same row as a rival transaction.
+    fn retries(end_rival: fn(Transaction)) -> u32 {
+        let folder = tempfile::tempdir().unwrap();
+        let database =
+            Database::open(folder.path(), Options { default_partitions: 1, fsync: false, ..Options::default() }).unwrap();
+        let id = ColumnDef {
+            name: "id".into(),
+            ty: DataType::Int64,
+            nullable: true,
+            bitmap_index: BitmapIndex::Auto,
+            sql_type: "BIGINT".into(),
+        };
+        let def = TableDef { name: "loaded".into(), columns: vec![id], shard_key: vec![0], ..TableDef::default() };
+        let unique_keys = vec![UniqueKey { name: "PRIMARY KEY".into(), columns: vec![0] }];
+        database.create_table(TableDef { name: "offsets".into(), unique_keys, ..def.clone() }).unwrap();
+        database.create_table(def).unwrap();
+        let row = RecordBatch::try_from_iter([("id", Arc::new(Int64Array::from(vec![1])) as ArrayRef)]).unwrap();
+        let mut first = database.begin();
+        first.insert("offsets", &row, RowNames::default()).unwrap();
+        first.commit().unwrap();
+
+        let (mut load, mut rival) = (database.begin(), database.begin());
+        for transaction in [&mut load, &mut rival] {
+            let address = transaction.duplicates("offsets", &row, RowNames::default()).unwrap()[0].1;
+            transaction.delete("offsets", &[address]).unwrap();
+        }
+        let mut writer = load.table_writer("loaded").unwrap();
+        writer.push(&row).unwrap();
+        load.attach(writer).unwrap();
+        end_rival(rival);
+
+        let mut waits = 0;
+        let result = load.commit_with_retries(&CommitMode::Commit, &[], |_| {
+            waits += 1;
+            waits < 3
+        });
+        assert!(matches!(result, Err(Error::Conflict(_))), "{result:?}");
+        waits
+    }
+
+    #[test]
+    fn a_load_retries_only_while_its_rival_can_roll_back() {
+        assert_eq!(retries(|rival| rival.commit().unwrap()), 0);
+        assert_eq!(retries(|rival| assert_ne!(rival.prepare(7, 0).unwrap(), 0)), 3);
     }
 }
