@@ -11,6 +11,7 @@ use arrow::array::{
 use arrow::datatypes::{self as types, DataType, IntervalMonthDayNano, TimeUnit};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList, PyTuple};
+use stoa_plan::types::decimal_to_f64;
 
 use crate::errors::interface_error;
 use crate::objects;
@@ -121,13 +122,11 @@ fn marked(arrays: &[&ArrayRef], ty: &DataType, length: usize) -> Option<(Memory,
         }
         DataType::Float64 => eight(with_nulls::<types::Float64Type, _>(arrays, length, f64::to_bits, nan), "<f8"),
         DataType::Decimal64(_, scale) => {
-            let factor = 10_f64.powi((*scale).into());
-            let value = |v: i64| (v as f64 / factor).to_bits();
+            let value = |v: i64| decimal_to_f64(v.into(), (*scale).into()).to_bits();
             eight(with_nulls::<types::Decimal64Type, _>(arrays, length, value, nan), "<f8")
         }
         DataType::Decimal128(_, scale) => {
-            let factor = 10_f64.powi((*scale).into());
-            let value = |v: i128| (v as f64 / factor).to_bits();
+            let value = |v: i128| decimal_to_f64(v, (*scale).into()).to_bits();
             eight(with_nulls::<types::Decimal128Type, _>(arrays, length, value, nan), "<f8")
         }
         DataType::Date32 => {

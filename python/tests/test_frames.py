@@ -57,6 +57,11 @@ def test_frames_in_changes_and_transactions(con: stoa.Connection) -> None:
     assert con.execute("SELECT count(*) FROM copy").fetchone() == (3,)
 
 
+@pytest.mark.parametrize(("text", "digits"), [("2437", "38, 20"), ("-0.3", "38, 30"), ("90071992547409.93", "18, 2")])
+def test_decimals_become_the_nearest_float(con: stoa.Connection, text: str, digits: str) -> None:
+    assert con.execute(f"SELECT CAST('{text}' AS DECIMAL({digits})) AS d").fetchnumpy()["d"].tolist() == [float(text)]
+
+
 def test_results_as_frames(con: stoa.Connection) -> None:
     sql = """SELECT i, CASE WHEN i < 3 THEN i END AS some, 'x' || i AS text, CAST(i AS DECIMAL(10, 2)) AS price,
              DATE '2024-01-01' + INTERVAL '1' DAY * i AS day, i > 1 AS large FROM generate_series(1, 3) AS t(i) ORDER BY i"""
