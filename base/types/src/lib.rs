@@ -17,7 +17,7 @@ pub use arrow::{JSON_EXTENSION, LOGICAL_TYPE_KEY, json_metadata};
 pub use charset::Charset;
 pub use collation::{Collation, KeyColumn};
 pub use data_type::DataType;
-pub use decimal::{decimal_to_f64, divides_exactly};
+pub use decimal::{decimal_average, decimal_to_f64, divides_exactly};
 pub use declaration::Declaration;
 pub use description::ColumnDescription;
 pub use labels::{EnumKind, EnumType};

@@ -2,10 +2,11 @@
 
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
 use arrow::buffer::BooleanBuffer;
-use arrow::datatypes::Int64Type;
+use arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type};
 use stoa_error::Cause;
 use stoa_plan::Collation;
 use stoa_plan::functions::OperatorFunction;
+use stoa_plan::types::decimal_average;
 
 use crate::arguments::Arguments;
 use crate::{Result, Zone, digits, hash, json, keys, numbered, ranges, refused_for, text, time, zone};
@@ -73,6 +74,23 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         OperatorFunction::BitsToBytes => numbered::bits_to_bytes(arguments),
         OperatorFunction::KeyHash => hash::of_keys(arguments),
         OperatorFunction::SingleRow => single_row(arguments, &expanded()?),
+        OperatorFunction::ExactAverage => exact_average(arguments),
+    }
+}
+
+fn exact_average(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    let counts = arguments.values::<Int64Type>(1);
+    let average = |sum: i128, scale: i8, count: i64| (count > 0).then(|| decimal_average(sum, scale.into(), count));
+    match arguments.array(0).data_type() {
+        DataType::Int64 => {
+            let sums = arguments.values::<Int64Type>(0);
+            arguments.compute_some::<Float64Type>(|row| Ok(average(sums.at(row).into(), 0, counts.at(row))))
+        }
+        DataType::Decimal128(_, scale) => {
+            let sums = arguments.values::<Decimal128Type>(0);
+            arguments.compute_some::<Float64Type>(|row| Ok(average(sums.at(row), *scale, counts.at(row))))
+        }
+        other => refused_for(Cause::NotSupported, format!("an exact average of type {other} is not supported")),
     }
 }
 

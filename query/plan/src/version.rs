@@ -22,7 +22,7 @@ fn is_new(function: Function) -> bool {
         Function::Operator(O::AddInZone | O::TruncateInZone | O::InstantToChar | O::UtcOffset | O::IntervalToText) => true,
         Function::Operator(O::TruncateInterval | O::IntervalToChar | O::ScientificField | O::GeneralField | O::PadField) => true,
         Function::Operator(O::LabelNumber | O::NumberLabel | O::BytesToBits | O::BitsToBytes) => true,
-        Function::Operator(O::JsonTable | O::CutText) => true,
+        Function::Operator(O::JsonTable | O::CutText | O::ExactAverage) => true,
         Function::Json(function) => function.is_new(),
         Function::Operator(O::ConcatMembers | O::JsonMinus | O::RangeKey | O::RangeBounds | O::RangeNumber) => true,
         _ => matches!(function, Function::Nested(_)),

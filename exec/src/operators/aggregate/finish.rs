@@ -6,7 +6,7 @@ use arrow::array::{Array, ArrayRef, Float64Array};
 use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
 use stoa_functions::masks::{or_else, passing};
-use stoa_plan::types::decimal_to_f64;
+use stoa_plan::types::{decimal_average, decimal_to_f64};
 use stoa_plan::{AggregateFunction as F, DataType};
 
 use super::by_group::ByGroup;
@@ -141,9 +141,8 @@ fn average(call: &CallPlan, sums: &Slot, counts: &[i64]) -> Result<ArrayRef> {
         let values = counts.iter().enumerate().map(one).collect::<Result<Vec<_>>>()?;
         return integers(values, call.ty, call.ty, F::Avg);
     }
-    let unit = 10f64.powi(scale);
-    let sum = |group: usize| ints.small().map_or_else(|| ints.get(group) as f64, |sums| sums[group] as f64);
-    let values = counts.iter().enumerate().map(|(group, n)| sum(group) / (unit * (*n).max(1) as f64));
+    let sum = |group: usize| ints.small().map_or_else(|| ints.get(group), |sums| sums[group].into());
+    let values = counts.iter().enumerate().map(|(group, n)| decimal_average(sum(group), scale, *n));
     as_type(Arc::new(Float64Array::new(values.collect(), empty(counts))), call.ty)
 }
 

@@ -3,6 +3,7 @@
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array, UInt32Builder};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::{Float64Type, IntervalMonthDayNanoType};
+use stoa_plan::types::decimal_average;
 use stoa_plan::{AggregateFunction as F, DataType, WindowFunction};
 
 use super::bags::{self, Combined, Distinct};
@@ -224,8 +225,8 @@ fn finish<T: Copy + Into<i128>>(call: &Call, function: F, results: &[T], taken: 
         let values = values.map(|(value, count)| (*count > 0).then_some(value)).collect();
         return integers(values, ty, call.ty, function);
     }
-    let unit = 10f64.powi(bounds::scale(ty));
-    let shares = values.map(|(sum, count)| sum as f64 / (unit * *count as f64));
+    let scale = bounds::scale(ty);
+    let shares = values.map(|(sum, count)| decimal_average(sum, scale, *count));
     as_type(boxed(Float64Array::new(shares.collect(), taken.nulls())), call.ty)
 }
 

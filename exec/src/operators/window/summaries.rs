@@ -10,6 +10,7 @@ use std::ops::Range;
 
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array};
 use arrow::datatypes::{Decimal128Type, Float64Type, Int64Type};
+use stoa_plan::types::decimal_average;
 use stoa_plan::{AggregateFunction as F, DataType, WindowFunction as W};
 
 use super::aggregates::{frame_moments, frame_powers, statistics};
@@ -145,10 +146,12 @@ impl Folds {
         let (values, from) = (self.values.column(loaded, frames, &wanted, outside)?, self.values.merge.ty);
         let exact = values.as_primitive_opt::<Decimal128Type>();
         if let Some(counts) = &self.counts {
-            let (counts, unit) = (counts.column(loaded, frames, &wanted, outside)?, 10f64.powi(bounds::scale(from)));
-            let sums = exact.map_or_else(|| values.as_primitive::<Float64Type>().clone(), |sums| sums.unary(|sum| sum as f64));
-            let both = sums.iter().zip(counts.as_primitive::<Int64Type>());
-            let averages: Float64Array = both.map(|(sum, count)| Some(sum? / (unit * count? as f64))).collect();
+            let (counts, scale) = (counts.column(loaded, frames, &wanted, outside)?, bounds::scale(from));
+            let counts = counts.as_primitive::<Int64Type>();
+            let averages: Float64Array = match exact {
+                Some(sums) => sums.iter().zip(counts).map(|(sum, n)| Some(decimal_average(sum?, scale, n?))).collect(),
+                None => values.as_primitive::<Float64Type>().iter().zip(counts).map(|(sum, n)| Some(sum? / n? as f64)).collect(),
+            };
             return as_type(boxed(averages), self.ty);
         }
         match (self.function, exact) {

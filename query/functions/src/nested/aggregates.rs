@@ -7,6 +7,7 @@ use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::datatypes::{ArrowNativeType, DataType as Arrow, Decimal128Type, Float64Type, Int64Type};
 use stoa_kernels::elementwise;
 use stoa_plan::DataType;
+use stoa_plan::types::decimal_average;
 
 use super::elements::raw;
 use super::gather::reserve_elements;
@@ -80,7 +81,11 @@ impl Sums<'_> {
         let values = raw::<T>(&self.lists.values);
         let values = masks::or_else(&values, self.lists.element_nulls.as_ref(), T::default());
         let sum = |row| values[self.lists.range(row)].iter().fold(0.0, |sum, value| sum + (*value).into());
-        self.doubles((0..self.call.rows).map(sum).collect(), 0)
+        let mut sums: Vec<f64> = (0..self.call.rows).map(sum).collect();
+        if self.average {
+            elementwise::update_by(&mut sums, &self.counts, |sum, count| sum / count as f64);
+        }
+        Arc::new(Float64Array::new(sums.into(), self.nulls))
     }
 
     fn exact<T: ArrowNativeType + Ord + Into<i128>>(self, scale: i8) -> Result<ArrayRef> {
@@ -91,7 +96,7 @@ impl Sums<'_> {
             let sums = range_sums(self.lists, self.call.rows, &values)?;
             return match self.ty {
                 DataType::Int64 => Ok(Arc::new(Int64Array::new(sums.into(), self.nulls))),
-                DataType::Float64 => Ok(self.doubles(elementwise::map(&sums, |sum| sum as f64), scale)),
+                DataType::Float64 => Ok(self.doubles(&sums, scale)),
                 _ => self.checked(scale, &|row| Some(sums[row].into())),
             };
         }
@@ -111,19 +116,15 @@ impl Sums<'_> {
         let sums = arrow::array::PrimitiveArray::<Decimal128Type>::new(sums.into(), self.nulls.clone());
         Ok(match self.ty {
             DataType::Int64 => Arc::new(sums.unary::<_, Int64Type>(|sum| sum as i64)),
-            DataType::Float64 => self.doubles(sums.values().iter().map(|sum| *sum as f64).collect(), scale),
+            DataType::Float64 => self.doubles::<i128>(sums.values(), scale),
             _ => Arc::new(sums.with_precision_and_scale(38, scale)?),
         })
     }
 
-    fn doubles(&self, mut sums: Vec<f64>, scale: i8) -> ArrayRef {
-        let (unit, average) = (10f64.powi(scale.into()), self.average);
-        if average || scale != 0 {
-            elementwise::update_by(&mut sums, &self.counts, move |sum, count| {
-                sum / if average { count as f64 * unit } else { unit }
-            });
-        }
-        Arc::new(Float64Array::new(sums.into(), self.nulls.clone()))
+    fn doubles<T: Copy + Into<i128>>(&self, sums: &[T], scale: i8) -> ArrayRef {
+        let value =
+            |(sum, count): (&T, &i64)| decimal_average((*sum).into(), scale.into(), if self.average { *count } else { 1 });
+        Arc::new(Float64Array::new(sums.iter().zip(&self.counts).map(value).collect(), self.nulls.clone()))
     }
 }
 

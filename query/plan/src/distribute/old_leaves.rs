@@ -1,14 +1,20 @@
 //! Distribution during a rolling upgrade, while leaves may read only plan version 1.
 
 use super::{Net, databases, distribute_over_leaves, finish_for_leaves, merged, place};
+use crate::functions::{Function, OperatorFunction};
+use crate::optimizer::two_steps::float_average;
 use crate::{Expr, Node, Plan, Query, ScanSource};
 
 /// As [`distribute_over_leaves`], but only the largest subtrees of version 1 are distributed. The merging fragment runs the rest.
 #[must_use]
 pub fn distribute_over_old_leaves(mut query: Query, net: Net) -> Query {
     query.plans_mut().into_iter().for_each(make_percentiles_exact);
+    query.plans_mut().into_iter().for_each(divide_averages_as_floats);
     if query.version() == 1 {
-        return distribute_over_leaves(query, net);
+        let mut query = distribute_over_leaves(query, net);
+        // Distribution splits further averages.
+        query.plans_mut().into_iter().for_each(divide_averages_as_floats);
+        return query;
     }
     query.plans_mut().into_iter().for_each(|plan| split(plan, net));
     super::compute_keys(&mut query);
@@ -22,6 +28,18 @@ fn make_percentiles_exact(plan: &mut Plan) {
             aggregate.calls.iter_mut().for_each(|(_, call)| call.make_percentile_exact());
         }
     });
+}
+
+/// Old leaves have no exact division of a sum by a count.
+fn divide_averages_as_floats(plan: &mut Plan) {
+    let mut replace = |expr: &mut Expr| {
+        if let Expr::Function { function: Function::Operator(OperatorFunction::ExactAverage), args, .. } = &*expr
+            && let [sum, count] = &args[..]
+        {
+            *expr = float_average(sum.clone(), count.clone());
+        }
+    };
+    plan.walk_mut(&mut |node| node.expressions_mut().into_iter().for_each(|expr| expr.walk_mut(&mut replace)));
 }
 
 fn split(plan: &mut Plan, net: Net) {

@@ -71,6 +71,17 @@ fn old_leaves_compute_exact_percentiles() {
 }
 
 #[test]
+fn old_leaves_get_no_exact_averages() {
+    let mut root = grouped(scan(1e6), 1000.0, 1, (AggregateFunction::Avg, false));
+    if let Node::Aggregate(aggregate) = &mut root.node {
+        (aggregate.calls[0].0.ty, aggregate.calls[0].1.ty) = (DataType::Float64, DataType::Float64);
+    }
+    let (query, net) = (Query { subplans: vec![], output: root.fields(), root }, Net { leaves: 2, always_shuffle: false });
+    assert_eq!(distribute_over_leaves(query.clone(), net).version(), 2);
+    assert_eq!(distribute_over_old_leaves(query, net).version(), 1);
+}
+
+#[test]
 fn old_leaves_get_no_nested_values() {
     let ty = DataType::list(DataType::Int64);
     let list =

@@ -126,5 +126,7 @@ family! {
         IsUsedLock "is used lock" (name: Text) -> Gives::BIGINT, [fallible, volatile], "`IS_USED_LOCK`.";
         SingleRow "single_row" (value: Any, rows: Integer) -> Gives::First, [fallible, own_nulls],
             "The value of a scalar subquery that was made a join: an error where the join found several rows for one.";
+        ExactAverage "exact average" (sum: Number, count: Integer) -> Gives::DOUBLE, [],
+            "The DOUBLE nearest to the quotient of a BIGINT or DECIMAL sum and a count; NULL for a count of 0.";
     }
 }

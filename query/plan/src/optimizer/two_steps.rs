@@ -4,7 +4,7 @@ use hashbrown::HashMap;
 
 use super::fallible::{digits, is_total};
 use super::predicates::substitute;
-use crate::functions::{ConditionFunction, Function};
+use crate::functions::{ConditionFunction, Function, OperatorFunction};
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase};
 use crate::{Plan, Value};
 
@@ -101,7 +101,7 @@ pub(crate) fn has_room(call: &AggregateCall) -> bool {
     call.function == F::Sum && call.args.first().and_then(sum_type) == Some(call.ty)
 }
 
-/// The type of the sum that [`average`] makes the value of a call of, if there is one.
+/// The type of the sum that [`average`] makes the value of a call of, if there is one that [`float_average`] takes too.
 pub(crate) fn average_sum_type(of: &AggregateCall) -> Option<DataType> {
     let can_scale = |ty: &DataType| match *ty {
         DataType::Decimal { precision, scale } => u8::try_from(scale).is_ok_and(|scale| precision + scale <= MOST_DIGITS),
@@ -110,8 +110,16 @@ pub(crate) fn average_sum_type(of: &AggregateCall) -> Option<DataType> {
     sum_type(of.args.first()?).filter(|ty| of.ty == DataType::Float64 && can_scale(ty))
 }
 
-/// The quotient of a sum and a count. A decimal is divided as the integer that it is stored as, so that it rounds as in `avg`.
-pub(crate) fn average(mut sum: Expr, count: Expr) -> Expr {
+/// The quotient of a sum and a count, rounded as in `avg`.
+pub(crate) fn average(sum: Expr, count: Expr) -> Expr {
+    if !matches!(sum.data_type(), DataType::Int64 | DataType::Decimal { .. }) {
+        return float_average(sum, count);
+    }
+    Expr::Function { function: Function::Operator(OperatorFunction::ExactAverage), args: vec![sum, count], ty: DataType::Float64 }
+}
+
+/// As [`average`], by a division of doubles. A decimal is divided as its unscaled integer, which is exact up to 53 bits.
+pub(crate) fn float_average(mut sum: Expr, count: Expr) -> Expr {
     const DOUBLE: DataType = DataType::Float64;
     let mut count = function(ConditionFunction::NullIf, count, 0).cast(DOUBLE);
     if let DataType::Decimal { scale: scale @ 1.., .. } = sum.data_type() {

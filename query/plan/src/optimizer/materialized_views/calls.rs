@@ -2,15 +2,13 @@
 
 use super::split::{Lower, Usage};
 use super::{Result, refuse};
-use crate::functions::{ConditionFunction, Function, TextFunction};
+use crate::functions::{ConditionFunction, Function};
 use crate::materialized::Mismatch;
 use crate::optimizer::eager_aggregation::calls::weighted;
 use crate::optimizer::fallible::operator_may_fail;
 use crate::optimizer::predicates::conjunction;
-use crate::optimizer::two_steps::{
-    MOST_DIGITS, as_it_is, average, average_sum_type, call, column, function, new_field, product, sum_type,
-};
-use crate::{Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, DataType, Expr, Field, Literal, UnaryOp, Value};
+use crate::optimizer::two_steps::{MOST_DIGITS, as_it_is, average, call, column, function, new_field, sum_type};
+use crate::{Aggregate, AggregateCall, AggregateFunction as F, DataType, Expr, Field, Literal, UnaryOp, Value};
 
 /// Replaces the calls of an aggregation with calls over groups. Returns its former columns in terms of its new ones.
 pub(super) fn split(upper: &mut Aggregate, lower: &mut Lower<'_>) -> Result<Vec<(Field, Expr)>> {
@@ -29,7 +27,7 @@ pub(super) fn split(upper: &mut Aggregate, lower: &mut Lower<'_>) -> Result<Vec<
             F::Avg if !of.distinct && of.ty == DataType::Float64 => {
                 let sum = add(None, &sum_state(&of).ok_or_else(|| unmergeable(&of))?)?;
                 let count = add(None, &AggregateCall { function: F::Count, ty: DataType::Int64, ..of.clone() })?;
-                if average_sum_type(&of).is_some() { average(sum, count) } else { wide_average(sum, count) }
+                average(sum, count)
             }
             _ => add(Some(&field), &of)?,
         };
@@ -195,18 +193,6 @@ fn unmergeable(of: &AggregateCall) -> Mismatch {
     let is_percentile = matches!(of.function, F::Median | F::PercentileCont | F::PercentileDisc);
     let hint = if is_percentile { "; use approx_percentile instead" } else { "" };
     Mismatch(format!("aggregate function {} cannot be merged from partial results{hint}", of.function.name()))
-}
-
-/// As [`average`], for a decimal that would overflow if it were multiplied by its unit. Its digits give the unscaled integer.
-fn wide_average(sum: Expr, count: Expr) -> Expr {
-    const DOUBLE: DataType = DataType::Float64;
-    let DataType::Decimal { scale: scale @ 1.., .. } = sum.data_type() else { return average(sum, count) };
-    let text = |text: &str| literal(DataType::Utf8, Value::Str(text.into()));
-    let args = vec![sum.cast(DataType::Utf8), text("."), text("")];
-    let digits = Expr::Function { function: Function::Text(TextFunction::Replace), args, ty: DataType::Utf8 };
-    let unit = literal(DOUBLE, Value::Float(10f64.powi(scale.into())));
-    let divisor = product(unit, function(ConditionFunction::NullIf, count, 0).cast(DOUBLE), DOUBLE);
-    Expr::Binary { op: BinaryOp::Div, left: Box::new(digits.cast(DOUBLE)), right: Box::new(divisor), ty: DOUBLE }
 }
 
 fn literal(ty: DataType, value: Value) -> Expr {
