@@ -12,6 +12,7 @@ mod define;
 mod explain;
 mod split;
 mod star;
+mod wide_sums;
 
 use hashbrown::HashMap;
 

@@ -4,7 +4,7 @@
 //! group therefore have the same join partners and end up in the same result groups.
 
 use super::star::{Star, Step};
-use super::{Constants, Result, calls, refuse};
+use super::{Constants, Result, refuse, wide_sums};
 use crate::barrier::may_fail_by_row;
 use crate::functions::{Function, OperatorFunction, TimeFunction};
 use crate::materialized::Shape;
@@ -63,7 +63,7 @@ impl Split {
             lower.read_keys(key, Usage { always: true, compared: true })?;
         }
         steps.iter_mut().try_for_each(|step| lower.step(step))?;
-        let outputs = calls::split(&mut upper, &mut lower)?;
+        let outputs = wide_sums::split(&mut upper, &mut lower, view.is_none())?;
         // An aggregation without keys has a group even if it has no rows.
         if lower.aggregate.keys.is_empty() && (lower.needs_rows || lower.aggregate.calls.is_empty()) {
             let zero = Expr::Literal(Literal { ty: DataType::Int64, value: Value::Int(0) });
