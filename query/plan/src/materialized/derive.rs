@@ -29,7 +29,7 @@ impl Shape {
         let (bucket, mut derived) = (dependence(expr), expr.clone());
         for (at, child) in derived.children_mut().into_iter().enumerate() {
             let substitute = match bucket {
-                Some((operand, grid)) if operand == at => self.time_in_same_bucket(child, grid),
+                Some((operand, grid)) if operand == at => self.time_in_same_bucket(child, grid, false),
                 _ if tests_null => self.bucket_start(child, &|_| true),
                 _ => None,
             };
@@ -46,8 +46,10 @@ impl Shape {
     }
 
     /// A value of the type of `time` that lies in the same bucket of `grid`.
-    fn time_in_same_bucket(&self, time: &Expr, grid: Grid) -> Option<Expr> {
-        self.bucket_start(time, &|own| own.refines(grid)).or_else(|| {
+    ///
+    /// `keeps_zero`: MySQL's zero date must stand for itself and for no other day, because conversions do not shift it.
+    fn time_in_same_bucket(&self, time: &Expr, grid: Grid, keeps_zero: bool) -> Option<Expr> {
+        self.bucket_start(time, &|own| own.refines(grid) && (!keeps_zero || own.refines(Grid::DAYS))).or_else(|| {
             let Expr::Function { function, args, ty } = time else { return None };
             let grid = match function {
                 Function::Operator(OperatorFunction::ClockOf) => grid.before_adding(fixed_offset(args.get(1)?)?)?,
@@ -56,7 +58,7 @@ impl Shape {
                 _ => return None,
             };
             let (inner, others) = args.split_first()?;
-            let mut args = vec![self.time_in_same_bucket(inner, grid)?];
+            let mut args = vec![self.time_in_same_bucket(inner, grid, true)?];
             args.extend_from_slice(others);
             Some(Expr::Function { function: *function, args, ty: *ty })
         })
