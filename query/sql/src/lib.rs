@@ -47,7 +47,7 @@ pub use bind::{
     CHANGED, DEFINED, DUPLICATES, Defined, Lineage, Listing, MergeStep, ON_UPDATE, ResultColumn, SPELLINGS, Sharing, Spelling,
     bind_delete, bind_duplicate_update, bind_insert, bind_merge, bind_query, bind_query_once, bind_result, bind_shared,
     bind_shared_delete, bind_shared_result, bind_shared_update, bind_stored_view, bind_table_query, bind_update, bind_view,
-    check_stored_view, describe_query, temporary_view_text, view_text,
+    check_stored_view, describe_query, relocatable_view_text, temporary_view_text, view_text,
 };
 pub use bind::{
     ColumnReference, LockWait, LockingQuery, RowQuery, RowScope, RowSelection, RowValue, bind_locking, column_references,

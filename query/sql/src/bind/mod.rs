@@ -124,7 +124,7 @@ pub use sharing::Sharing;
 pub(crate) use sharing::number;
 pub(crate) use spelling::call;
 pub use spelling_reference::{SPELLINGS, Spelling};
-pub use view_text::{bind_stored_view, bind_view, check_stored_view, temporary_view_text, view_text};
+pub use view_text::{bind_stored_view, bind_view, check_stored_view, relocatable_view_text, temporary_view_text, view_text};
 
 use crate::{Catalog, Dialect, QueryText, Shape, SqlError, TableInfo, Wanted};
 

@@ -255,6 +255,10 @@ impl Binder<'_> {
             match found[..] {
                 [column] => {
                     let (value, shown) = (column.value.clone(), shown(column));
+                    if let (true, Some(database), Some(table)) = (is_own, database, table) {
+                        let resolved = column.table.clone().unwrap_or_default();
+                        self.note_own_database(database, table, &resolved)?;
+                    }
                     if let Some(id) = value.as_column() {
                         self.scopes[depth].mentioned.push((id, name.clone(), shown));
                     }

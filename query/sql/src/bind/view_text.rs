@@ -11,12 +11,16 @@ use super::{Binder, Instants, template};
 use crate::token::{self, Lines, on_deep_stack};
 use crate::{Catalog, Dialect, QueryText, SqlError, file_tables, native_types};
 
+const REMOVE_DATABASE: &str = "remove the name of the database from the query of this view";
+
 /// Where a view is kept.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Home {
     Session,
     CurrentDatabase,
     OtherDatabase,
+    /// The current database, under whatever name it has later.
+    Relocatable,
 }
 
 /// The edits that make the text of a view independent of later changes to the catalog.
@@ -24,8 +28,17 @@ pub(super) struct Definition {
     home: Home,
     /// The columns of each `*`.
     stars: Vec<(Span, String)>,
-    /// The resolved names of tables.
+    /// The resolved names of tables, also where they qualify columns.
     tables: Vec<(Span, String)>,
+}
+
+impl Definition {
+    /// A part of the text may be bound more than once.
+    fn rename(&mut self, span: Span, text: String) {
+        if self.tables.iter().all(|(known, _)| *known != span) {
+            self.tables.push((span, text));
+        }
+    }
 }
 
 /// Checks that the query of a stored view reads no temporary relation.
@@ -66,6 +79,18 @@ pub fn bind_stored_view(text: &str, catalog: &dyn Catalog) -> Result<(Query, boo
     let (native_types, search_path) = (native_types::is_marked(sql), SearchPath::StoredView);
     let bind = || Binder { native_types, search_path, ..Binder::of(&query, catalog) }.bind(&*query.tree()?, Instants::Kept);
     query.bound(bind).map_err(|error| SqlError { location: None, ..error })
+}
+
+/// A result of [`view_text`] without the name of the catalog's database, so that it stays valid in a copy under another name.
+///
+/// # Errors
+/// As [`bind_stored_view`], and if a name needs its qualifier.
+pub fn relocatable_view_text(text: &str, catalog: &dyn Catalog) -> Result<String, SqlError> {
+    let (dialect, sql) = Dialect::of(text);
+    let query = QueryText::new(template::view_tokens(sql, dialect)?, sql).of(dialect);
+    let edits = definition(&query, catalog, Home::Relocatable, SearchPath::StoredView);
+    let edits = edits.map_err(|error| SqlError { location: None, ..error })?;
+    Ok(dialect.mark() + &replaced(sql, edits.tables).ok_or_else(|| SqlError::new(REMOVE_DATABASE))?)
 }
 
 fn bind_with(query: &QueryText, catalog: &dyn Catalog, native_types: bool) -> Result<Query, SqlError> {
@@ -123,6 +148,13 @@ impl Binder<'_> {
     /// Notes the name by which a stored view will find the table that is meant now.
     pub(super) fn note_table(&mut self, name: &Ident, qualifier: Option<&Ident>) -> Result<(), SqlError> {
         let Some(home) = self.definition.as_ref().map(|definition| definition.home) else { return Ok(()) };
+        if home == Home::Relocatable {
+            let Some(database) = qualifier.filter(|database| self.is_database(database)) else { return Ok(()) };
+            if self.may_be_cte(name) {
+                return Err(SqlError::new(format!("a CTE may hide table '{}': rename the CTE or omit the database", name.value)));
+            }
+            return self.note_own_database(database, name, &token::folded(name));
+        }
         let is_edited = match qualifier {
             // A database called `public` may be created later.
             Some(qualifier) => home != Home::Session && self.is_default_schema(qualifier),
@@ -139,11 +171,23 @@ impl Binder<'_> {
         let text = database.map(|database| quote_identifier(&database) + ".").unwrap_or_default()
             + &quote_identifier(&token::folded(name));
         let span = qualifier.map_or(name.span, |qualifier| qualifier.span.union(&name.span));
-        if let Some(Definition { tables, .. }) = &mut self.definition
-            && tables.iter().all(|(known, _)| *known != span)
-        {
-            tables.push((span, text));
+        if let Some(definition) = &mut self.definition {
+            definition.rename(span, text);
         }
+        Ok(())
+    }
+
+    /// Notes that `database.table` is the table `resolved` of the view's own database.
+    pub(super) fn note_own_database(&mut self, database: &Ident, table: &Ident, resolved: &str) -> Result<(), SqlError> {
+        let Some(definition) = &mut self.definition else { return Ok(()) };
+        if definition.home != Home::Relocatable || self.views > 0 {
+            return Ok(());
+        }
+        if database.span.start.line == 0 || table.span.start.line == 0 {
+            return Err(SqlError::new(REMOVE_DATABASE));
+        }
+        // Without its qualifier, a keyword needs quotes.
+        definition.rename(database.span.union(&table.span), quote_identifier(resolved));
         Ok(())
     }
 

@@ -49,6 +49,9 @@ impl Binder<'_> {
         let mut columns: Vec<Visible> =
             scope.columns().iter().filter(is_meant).filter(|column| column.name != ROW_COLUMN).cloned().collect();
         let is_table = !columns.is_empty();
+        if let (true, Some(database), Some(table), Some(column)) = (own, &database, &table, columns.first()) {
+            self.note_own_database(database, table, column.table.as_deref().unwrap_or_default())?;
+        }
         if let (false, Some(SelectItemQualifiedWildcardKind::ObjectName(name))) = (is_table, qualifier) {
             let parts: Vec<Ident> = name.0.iter().filter_map(|part| part.as_ident().cloned()).collect();
             columns = self.name(&parts).and_then(|whole| self.struct_columns(&whole, 1)).unwrap_or_default();

@@ -65,6 +65,7 @@ fn create(session: &Session, name: &str, query: &QueryText, or_replace: bool, ca
     // This checks the SELECT privileges.
     let sql = stoa_sql::view_text(query, &session.view(), database.is_some())?;
     let sources = Sources { store, database, zone: session.zone(), changes: &[], fact_table: None };
+    let sql = stoa_sql::relocatable_view_text(&sql, &sources).map_err(|error| refused(error.into()))?;
     let mut names = sources.tables_of(&sql).map_err(refused)?;
     names.extend(fact_table(store, name));
     let transaction = lock(store, &[name.to_owned()], &names, cancel)?;
