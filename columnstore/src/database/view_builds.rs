@@ -1,5 +1,6 @@
 //! Which states of materialized views need a build, and the interface of their builder.
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,6 +29,8 @@ pub enum BuiltState {
         keys: usize,
         /// An array for each column, of its type.
         values: Vec<ArrayRef>,
+        /// The reservation for the groups and for sorting and encoding them. It is dropped after they are written.
+        memory: Box<dyn Any + Send>,
     },
     /// Why the segment gets no state. This is remembered until more of its rows are deleted.
     Skipped(String),

@@ -15,7 +15,7 @@ use super::view_builds::{Build, BuiltState, Need, ViewBuilder};
 use crate::catalog::Catalog;
 use crate::options::merge_throttle::MergePermit;
 use crate::segment::NewState;
-use crate::{Error, Result};
+use crate::{Error, MaterializedView, Result, Stored, Table};
 
 /// A pass starts no refresh after this time, so that the next one sees new segments and deletes.
 const REFRESH_TIME: Duration = Duration::from_secs(1);
@@ -85,18 +85,24 @@ impl Database {
         let Some(builder) = self.view_builds.builder.lock().clone() else { return Ok(()) };
         let _building = self.view_builds.lock();
         let Some((view, stored, table)) = build.input(&self.catalog()) else { return Ok(()) };
+        let outcome = self.run_builder(&*builder, &view, &stored, table);
+        stored.segment.note_state_build(&view, &outcome);
+        outcome
+    }
+
+    fn run_builder(&self, builder: &dyn ViewBuilder, view: &MaterializedView, stored: &Stored, table: Table) -> Result<()> {
         let failed = |why: String| Error::Invalid(format!("materialized view '{}': {why}", view.name));
         let segment = &stored.segment;
-        let built = segment.checked_scan(|| Ok(builder.build(&view, Arc::new(table))));
-        let state = match built.map_err(|error| failed(error.to_string()))? {
-            BuiltState::Groups { columns, keys, values } => NewState::of_groups(columns, keys, values),
+        let built = segment.checked_scan(|| Ok(builder.build(view, Arc::new(table))));
+        let (state, _memory) = match built.map_err(|error| failed(error.to_string()))? {
+            BuiltState::Groups { columns, keys, values, memory } => (NewState::of_groups(columns, keys, values), Some(memory)),
             // If the file is damaged, the reason may end with its repair.
-            BuiltState::Skipped(why) if !segment.file().is_damaged() => NewState::Skipped(why),
+            BuiltState::Skipped(why) if !segment.file().is_damaged() => (NewState::Skipped(why), None),
             BuiltState::Skipped(why) | BuiltState::Retry(why) => return Err(failed(why)),
         };
         self.fence.check(Fence::Closed)?;
         let deleted = stored.deleted.as_ref().filter(|rows| !rows.is_empty());
-        self.options.scheduler.workers().install(|| segment.store_state(&view, state, deleted))
+        self.options.scheduler.workers().install(|| segment.store_state(view, state, deleted))
     }
 
     /// The builds that a pass may start, the most urgent first, each with the time since the last delete in its table.

@@ -43,6 +43,9 @@ impl StateFolder {
 /// The state files of a segment, by [`Segment::state_key`]; `None`: not opened yet. Locked while one is opened, renamed or removed.
 pub(super) type States = Mutex<BTreeMap<u64, Option<Arc<StateFile>>>>;
 
+/// The errors of the states whose last build failed, by [`Segment::state_key`].
+pub(super) type StateFailures = Mutex<BTreeMap<u64, String>>;
+
 impl StoredSegment {
     fn state_path(&self, home: &SegmentDisk, key: u64) -> PathBuf {
         home.states.path.join(format!("{}.{key:016x}.state", self.id))
@@ -50,6 +53,7 @@ impl StoredSegment {
 
     pub(super) fn remove_states(&self, is_removed: impl Fn(u64) -> bool) {
         let Some(home) = self.home() else { return };
+        self.state_failures.lock().retain(|key, _| !is_removed(*key));
         self.states.lock().retain(|key, _| {
             let removed = is_removed(*key);
             if removed {
@@ -137,6 +141,21 @@ impl Segment {
             file.map(drop)
         });
         stored.inspect_err(|_| drop(disk.remove(&temporary)))
+    }
+
+    /// Records the outcome of a build for [`Segment::state_failure`].
+    pub(crate) fn note_state_build(&self, view: &MaterializedView, outcome: &Result<()>) {
+        let Some(key) = self.state_key(view) else { return };
+        let mut failures = self.stored.state_failures.lock();
+        match outcome {
+            Ok(()) => failures.remove(&key),
+            Err(error) => failures.insert(key, error.to_string()),
+        };
+    }
+
+    /// The error of the last build of a state, if it failed.
+    pub(crate) fn state_failure(&self, view: &MaterializedView) -> Option<String> {
+        self.stored.state_failures.lock().get(&self.state_key(view)?).cloned()
     }
 
     pub(crate) fn has_states(&self) -> bool {

@@ -17,7 +17,7 @@ use super::FileFingerprint;
 use super::file::{SegmentFile, stated_fingerprint};
 use super::indexes::{Indexes, WakeIndexer};
 use super::opened::{Opened, ticks};
-use super::states::{StateFolder, States};
+use super::states::{StateFailures, StateFolder, States};
 use crate::disk::{Disk, FileBytes, FileStamp};
 use crate::error::{corrupt, io_error};
 use crate::options::integrity::{Integrity, NO_HEALTHY_COPY};
@@ -59,6 +59,7 @@ pub(crate) struct StoredSegment {
     opened: OnceLock<Box<Opened>>,
     pub(super) indexes: Indexes,
     pub(super) states: States,
+    pub(super) state_failures: StateFailures,
     /// Deletes the file when this is dropped: it is not committed, or its table was dropped.
     pub(super) delete_on_drop: AtomicBool,
     health: Health,
@@ -141,8 +142,8 @@ impl StoredSegment {
         source: SegmentSource,
         written: FileFingerprint,
     ) -> StoredSegment {
-        let (opened, indexes, states, delete_on_drop, health) = Default::default();
-        StoredSegment { id, rows, columns, path, source, written, opened, indexes, states, delete_on_drop, health }
+        let (opened, indexes, states, state_failures, delete_on_drop, health) = Default::default();
+        StoredSegment { id, rows, columns, path, source, written, opened, indexes, states, state_failures, delete_on_drop, health }
     }
 
     pub(super) fn home(&self) -> Option<&SegmentDisk> {

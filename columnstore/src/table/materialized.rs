@@ -23,7 +23,7 @@ pub struct ViewCoverage {
     pub groups: u64,
     /// Size of the states on disk.
     pub bytes: u64,
-    /// Why one of the segments was skipped.
+    /// Why one of the segments was skipped, or else why the last build of one failed.
     pub skip_reason: Option<String>,
 }
 
@@ -72,6 +72,10 @@ impl Table {
                     coverage.skip_reason.get_or_insert_with(|| reason.clone());
                 }
             }
+        }
+        if coverage.skip_reason.is_none() {
+            let failure = self.segments().find_map(|segment| segment.state_failure(view));
+            coverage.skip_reason = failure.map(|error| format!("the build will be retried: {error}"));
         }
         coverage
     }

@@ -21,9 +21,24 @@ const TABLE: &str = "wide";
 /// Enough for a state file to be mapped.
 const GROUPS: i64 = 2500;
 
-/// Does what the shape of a view says, and counts its calls.
+/// Does what the shape of a view says, and counts its calls and the early releases of its memory.
 #[derive(Default)]
-struct Builder(AtomicUsize);
+struct Builder(AtomicUsize, Arc<AtomicUsize>);
+
+/// Stands for the memory of a build, and counts the releases that precede its state.
+struct Reservation {
+    stored: Stored,
+    view: MaterializedView,
+    early_releases: Arc<AtomicUsize>,
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        if self.stored.segment.view_state(&self.view).is_none() {
+            self.early_releases.fetch_add(1, Ordering::SeqCst);
+        }
+    }
+}
 
 impl Builder {
     fn calls(&self) -> usize {
@@ -41,13 +56,15 @@ impl ViewBuilder for Builder {
         match &*view.shape {
             b"skip" => return BuiltState::Skipped("too many groups".into()),
             b"retry" if call == 0 => return BuiltState::Retry("out of memory".into()),
+            b"large" if stored.deleted.is_none() => return BuiltState::Retry("out of memory".into()),
             b"empty" => groups.clear(),
             b"damage" => flip(stored.segment.path(), 64),
             _ => {}
         }
         let (keys, sums): (Vec<i64>, Vec<i64>) = groups.into_iter().rev().unzip();
         let values = vec![array(keys), array(sums)];
-        BuiltState::Groups { columns: vec![column("", DataType::Int64); 2], keys: 1, values }
+        let memory = Box::new(Reservation { stored: stored.clone(), view: view.clone(), early_releases: self.1.clone() });
+        BuiltState::Groups { columns: vec![column("", DataType::Int64); 2], keys: 1, values, memory }
     }
 }
 
@@ -189,6 +206,29 @@ fn states_and_skips_survive_a_restart_until_rows_are_deleted() {
     update(&database);
     assert!(is_current(&database, "sum"));
     assert_eq!((builder.calls(), groups(&held)), (3, aggregate(&before)));
+}
+
+#[test]
+fn memory_is_reserved_until_the_state_is_written() {
+    let folder = tempfile::tempdir().unwrap();
+    let (database, builder) = open(folder.path(), 64);
+    create(&database, &["sum"]);
+    update(&database);
+    assert!(is_current(&database, "sum"));
+    assert_eq!(builder.1.load(Ordering::SeqCst), 0);
+}
+
+#[test]
+fn a_failure_is_reported_until_a_build_succeeds() {
+    let folder = tempfile::tempdir().unwrap();
+    let (database, _) = open(folder.path(), 64);
+    let reason = |shape: &str| database.table(TABLE).unwrap().view_coverage(&view(shape)).skip_reason;
+    create(&database, &["large", "sum"]);
+    update(&database);
+    assert!(reason("large").unwrap().ends_with("out of memory"));
+    assert_eq!(reason("sum"), None);
+    delete(&database, |id| id % 64 == 0);
+    wait_until(|| is_current(&database, "large") && reason("large").is_none());
 }
 
 #[test]

@@ -6,7 +6,8 @@ import { panel, watch } from "/panels.js";
 const known = (column, format) => (row) => (row[column] === null ? "" : format(row[column]));
 
 function definition(row) {
-  const skipped = row.skip_reason && `${counted(row.skipped_segments, "segment")} skipped: ${row.skip_reason}`;
+  const count = row.skipped_segments > 0 ? `${counted(row.skipped_segments, "segment")} skipped: ` : "";
+  const skipped = row.skip_reason && count + row.skip_reason;
   return element("div", {}, element("code", {}, row.definition), element("p", { class: "bad" }, skipped));
 }
 

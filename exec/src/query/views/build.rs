@@ -75,7 +75,7 @@ impl StateBuilder {
         memory.grow(memory.bytes())?;
         let values = parts.into_iter().zip(&columns).map(|(parts, column)| concatenate(&parts, column, groups));
         let values = values.collect::<Result<Vec<_>>>()?;
-        Ok(BuiltState::Groups { columns, keys, values })
+        Ok(BuiltState::Groups { columns, keys, values, memory: Box::new(memory) })
     }
 
     /// Delivers all groups, or more than `max_groups` incomplete ones.
