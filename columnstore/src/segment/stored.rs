@@ -143,7 +143,20 @@ impl StoredSegment {
         written: FileFingerprint,
     ) -> StoredSegment {
         let (opened, indexes, states, state_failures, delete_on_drop, health) = Default::default();
-        StoredSegment { id, rows, columns, path, source, written, opened, indexes, states, state_failures, delete_on_drop, health }
+        StoredSegment {
+            id,
+            rows,
+            columns,
+            path,
+            source,
+            written,
+            opened,
+            indexes,
+            states,
+            state_failures,
+            delete_on_drop,
+            health,
+        }
     }
 
     pub(super) fn home(&self) -> Option<&SegmentDisk> {

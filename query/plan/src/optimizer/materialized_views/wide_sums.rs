@@ -107,7 +107,8 @@ impl Limbs {
             }
             Expr::Literal(Literal { value: value @ (Value::Null | Value::Decimal(0)), .. }) => literal(ty, value.clone()),
             Expr::Cast { input, safe: false, .. }
-                if matches!(input.data_type(), DataType::Decimal { scale, .. } if scale == self.scale) && !operator_may_fail(value) =>
+                if matches!(input.data_type(), DataType::Decimal { scale, .. } if scale == self.scale)
+                    && !operator_may_fail(value) =>
             {
                 limb(input)
             }
