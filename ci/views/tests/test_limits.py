@@ -9,21 +9,13 @@ from session import Session
 
 
 @pytest.mark.parametrize("scale", [0, 10, 30])
-def test_partial_sums_of_wide_decimals(session, scale):
+def test_partial_sums_of_wide_decimals(shared, session, scale):
     def number(unscaled):
         return Decimal(f"{unscaled}e-{scale}")
 
     large = 6 * 10**37 + 7
     # Groups 1 and 2 overflow. Group 3 has the largest sum, and only its last digits keep it in range.
-    rows = [
-        (1, large),
-        (2, -large),
-        (1, large),
-        (2, 5 - large),
-        (3, 5 * 10**37),
-        (3, 5 * 10**37),
-        (3, -1),
-    ]
+    rows = [(1, large), (2, -large), (1, large), (2, 5 - large), (3, 5 * 10**37), (3, 5 * 10**37), (3, -1)]
     values = ", ".join(f"({k}, '{number(v):f}')" for k, v in rows)
     session.sql(
         f"CREATE TABLE t (k INT, v DECIMAL(38, {scale}), part INT DEFAULT 0, SHARD KEY (part))",
@@ -43,7 +35,9 @@ def test_partial_sums_of_wide_decimals(session, scale):
     ]:
         assert session.from_states(f"SELECT {query}") == [(expected,)]
     session.from_states("SELECT avg(v) FROM t WHERE k IN (1, 2)")
-    session.from_states("SELECT k, avg(v) FROM t GROUP BY k")
+    # Only the default dialect averages to a DOUBLE, for which the sum need not fit.
+    averages = dict(shared.sql("SELECT k, avg(v) FROM t WHERE k < 4 GROUP BY k"))
+    assert sorted(map(float, averages.values())) == pytest.approx([mean / 10**scale for mean in (-6e37, 0, 1e38 / 3, 6e37)], rel=1e-12)
     with pytest.raises(pymysql.Error, match="range|overflow"):
         session.sql("SELECT * FROM m")
     session.sql("DELETE FROM t WHERE k = 3 AND v > 0")
@@ -55,23 +49,17 @@ def test_zero_dates_under_a_fixed_offset(session, zone):
     session.sql(
         "CREATE TABLE t (ts TIMESTAMPTZ)",
         "INSERT INTO t VALUES ('0000-00-00 00:00:00'), ('2026-01-01 00:10:00'), ('2026-01-01 18:40:00'), (NULL)",
+        "INSERT INTO t SELECT TIMESTAMP '2026-01-02 00:00:00' FROM generate_series(1, 100)",
+        "INSERT INTO t VALUES ('0000-00-00 00:10:00')",
     )
     for minutes, check in [(60, session.compared), (30, session.from_states)]:
         bucket = f"date_bin(INTERVAL '{minutes} minutes', ts, TIMESTAMP '2026-01-01 00:30:00')"
-        session.sql(
-            "SET time_zone = '+00:00'",
-            f"CREATE OR REPLACE MATERIALIZED VIEW m AS SELECT {bucket} AS b, count(*) AS n FROM t GROUP BY 1",
-        )
+        session.sql("SET time_zone = '+00:00'", f"CREATE OR REPLACE MATERIALIZED VIEW m AS SELECT {bucket} AS b, count(*) AS n FROM t GROUP BY 1")
         session.sql(f"SET time_zone = '{zone}'")
-        for key in (
-            "hour(ts)",
-            "year(ts)",
-            "date(ts)",
-            "date_trunc('hour', ts)",
-            "dayofweek(ts)",
-        ):
+        for key in ("hour(ts)", "year(ts)", "date(ts)", "date_trunc('hour', ts)", "dayofweek(ts)"):
             check(f"SELECT CAST({key} AS CHAR), count(*) FROM t GROUP BY 1")
         session.compared("SELECT count(*) FROM t WHERE year(ts) = 0 AND hour(ts) = 0")
+        session.compared("SELECT count(*) FROM t WHERE hour(ts) IN (5, 20)")
 
 
 def test_a_state_that_does_not_fit_in_memory_has_a_reason(start):
@@ -84,7 +72,4 @@ def test_a_state_that_does_not_fit_in_memory_has_a_reason(start):
     assert (status["covered_segments"], status["skipped_segments"]) == (0, 0)
     assert "memory" in str(status["skip_reason"])
     session.sql("DELETE FROM t WHERE i > 100", "REFRESH MATERIALIZED VIEW m")
-    eventually(
-        lambda: [session.status("m")[column] for column in ("coverage", "skip_reason")],
-        [1, None],
-    )
+    eventually(lambda: [session.status("m")[column] for column in ("coverage", "skip_reason")], [1, None])

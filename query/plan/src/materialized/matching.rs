@@ -61,7 +61,8 @@ impl Shape {
             let found = self.calls.iter().position(|own| is_same_call(own, call));
             found.ok_or_else(|| Mismatch(format!("the view does not store {}", call_text(call, &fields))))
         });
-        Ok(Match { filters, keys, calls: calls.collect::<Result<_, _>>()?, ranges: Ranges::of(tests) })
+        let ranges = Ranges::of(tests, &keys, &mut filters);
+        Ok(Match { filters, keys, calls: calls.collect::<Result<_, _>>()?, ranges })
     }
 
     /// Normalizes a query to the column IDs of the shape, with further IDs for other columns. Returns all these columns.

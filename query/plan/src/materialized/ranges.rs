@@ -1,8 +1,11 @@
 //! Decides a filter on a bucketed column for whole groups, from the minimum, maximum and count of the column in each group.
 
+use stoa_kernels::calendar::ZERO_TIMESTAMP;
+
 use super::Shape;
 use super::buckets::{fixed_offset, truncation};
 use super::normalize::string;
+use crate::barrier::may_fail_by_row;
 use crate::functions::{Function, OperatorFunction, TimeFunction};
 use crate::optimizer::predicates::{binary, conjunction, split_conjuncts};
 use crate::{BinaryOp as B, DataType, Expr, Literal, UnaryOp, Value};
@@ -20,9 +23,20 @@ pub struct Ranges {
 }
 
 impl Ranges {
-    /// Combines the tests of conjuncts; `None` if there are none.
-    pub(super) fn of(tests: Vec<GroupTest>) -> Option<Ranges> {
+    /// Combines the tests of conjuncts; `None` if no group can be cut.
+    ///
+    /// Groups that fail [`near_zero_date`] are decided by the derived `keys` and `filters`. The others pass the filters and are cut.
+    pub(super) fn of(mut tests: Vec<GroupTest>, keys: &[Expr], filters: &mut [Expr]) -> Option<Ranges> {
+        let derived = keys.iter().chain(&*filters).chain(tests.iter().flat_map(|test| [&test.all, &test.some]));
         let (mut inside, mut cut) = (vec![], vec![]);
+        if let Some(near_zero) = near_zero_date(derived) {
+            for filter in filters.iter_mut().chain(tests.iter_mut().map(|test| &mut test.some)) {
+                if near_zero_date([&*filter]).is_some() {
+                    *filter = binary(B::Or, filter.clone(), near_zero.clone());
+                }
+            }
+            inside.push(Expr::Unary { op: UnaryOp::IsNotTrue, input: Box::new(near_zero) });
+        }
         for test in tests {
             split_conjuncts(test.all, &mut inside);
             split_conjuncts(test.some, &mut cut);
@@ -30,6 +44,32 @@ impl Ranges {
         cut.push(Expr::Unary { op: UnaryOp::IsNotTrue, input: Box::new(conjunction(inside.clone())?) });
         Some(Ranges { inside, cut })
     }
+}
+
+/// The test for groups that may contain MySQL's zero date, if the expressions shift a bucket or a bound by a fixed offset.
+///
+/// The offset moves the times around the zero date but not that date itself, so it preserves neither their buckets nor their order.
+fn near_zero_date<'e>(derived: impl IntoIterator<Item = &'e Expr>) -> Option<Expr> {
+    use OperatorFunction::{ClockOf, InstantOf};
+    let mut times: Vec<Expr> = vec![];
+    for expr in derived {
+        expr.walk(&mut |part| {
+            if let Expr::Function { function: Function::Operator(ClockOf | InstantOf), args, .. } = part
+                && let [time, zone] = &args[..]
+                && fixed_offset(zone).is_some()
+                && !time.columns().is_empty()
+                && !may_fail_by_row(time)
+                && !times.contains(time)
+            {
+                times.push(time.clone());
+            }
+        });
+    }
+    let test = |time: Expr| {
+        let zero = Expr::Literal(Literal { ty: time.data_type(), value: Value::Int(ZERO_TIMESTAMP) });
+        binary(B::LtEq, time, zero)
+    };
+    times.into_iter().map(test).reduce(|a, b| binary(B::Or, a, b))
 }
 
 /// A row predicate as two predicates on groups.
