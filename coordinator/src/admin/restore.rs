@@ -26,6 +26,8 @@ impl ClusterAdmin {
             let way_out = format!("DROP DATABASE {name}, or RESTORE DATABASE {database} AS another name");
             return Err(Error::Known(Cause::DatabaseExists, format!("database '{name}' already exists: {way_out}")));
         }
+        // A new cluster is at level 0 until it gets its first database.
+        self.raise_feature_level();
         let (stored, _claims) = self.claim_new_database(name)?;
         let planned =
             Database { alias: (stored != name).then(|| name.to_owned()), ..planned(&self.catalog(), &stored, &definitions)? };
@@ -121,6 +123,9 @@ fn planned(catalog: &Catalog, name: &str, definitions: &Definitions) -> Result<D
     }
     if definitions.tables.iter().any(|table| table.table().pipeline().is_some()) {
         catalog.require(FeatureLevel::V1, "a pipeline").map_err(invalid)?;
+    }
+    if definitions.tables.iter().any(|table| !table.table().materialized_views().is_empty()) {
+        catalog.require(FeatureLevel::V1, "a materialized view").map_err(invalid)?;
     }
     let collation = definitions.collation.clone();
     if collation.is_some() {
