@@ -6,6 +6,9 @@ A round runs every kind of step in random order. VIEW_SEEDS lists the seeds, and
 import os
 import random
 from collections import Counter, defaultdict
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+from threading import Event
 
 import duckdb
 import pytest
@@ -62,10 +65,13 @@ class Model:
         if self.journal is None:
             self.session.sql("COMMIT")
 
-    def check_states(self):
-        """Each view uses states without an OPTIMIZE, and corrects them for deletes that no background work can have seen."""
+    def wait_for_states(self):
         for view in VIEWS:
             eventually(lambda view=view: bool(self.session.usage(view.definition).keys() & {"states", "corrected"}) or view.name)
+
+    def check_states(self):
+        """Each view uses states without an OPTIMIZE, and corrects them for deletes that no background work can have seen."""
+        self.wait_for_states()
         self.begin()
         self.both(f"DELETE FROM ev WHERE id % 101 = {self.rng.randrange(101)}")
         assert self.session.usage(VIEWS[0].definition)["corrected"]
@@ -187,21 +193,78 @@ class Model:
         eventually(lambda: sorted(copy["role"] for copy in self.session.records("SHOW CLUSTER STATUS")), ["Master"] * 4 + ["Slave"] * 4)
         eventually(lambda: len(self.ports("Slave")), 4)
 
-    def failover(self):
+    @contextmanager
+    def readers(self):
+        """Other sessions query views without a pause. No query may fail or change its result."""
+        stopped, running = Event(), set()
+
+        def read(query, expected):
+            with closing(Session(self.stoa)) as session:
+                while not stopped.is_set():
+                    assert_same(session.sql(query), expected, query)
+                    running.add(query)
+
+        expected = {view.definition: self.session.without_rewrite(view.definition) for view in self.rng.sample(VIEWS, 3)}
+        with ThreadPoolExecutor(len(expected)) as pool:
+            results = pool.map(read, expected, expected.values())
+            try:
+                eventually(lambda: len(running), len(expected))
+                yield
+            finally:
+                stopped.set()
+                list(results)
+
+    def leaf_failover(self):
         port = self.ports("Master")[self.rng.randrange(4)]
         leaf = next(leaf for leaf in self.stoa.leaves if leaf.address.endswith(f":{port}"))
         print(f"-- failover of {leaf.directory.name}")
-        leaf.kill()
-        eventually(lambda: sum(master != port for master in self.ports("Master")), 4)
+        self.wait_for_states()
+        with self.readers():
+            leaf.kill()
+            eventually(lambda: sum(master != port for master in self.ports("Master")), 4)
         self.replace()
         self.check_states()
         leaf.start()
         self.wait_for_replicas()
         self.run("REBALANCE PARTITIONS ON stoa")
 
+    def leader(self):
+        def leaders():
+            addresses = [f"{row['host']}:{row['port']}" for row in self.session.records("SHOW AGGREGATORS") if row["role"] == "leader"]
+            return [node for node in self.stoa.coordinators if node.address in addresses and node.process.poll() is None]
+
+        found = []
+        eventually(lambda: found.extend(leaders()) or bool(found))
+        return found[0]
+
+    def connect(self, coordinator):
+        """This and later sessions use the coordinator."""
+        self.stoa.coordinators.sort(key=lambda node: node is not coordinator)
+        self.session.close()
+        self.session = Session(self.stoa)
+
+    def coordinator_failover(self):
+        """The leader dies with an open transaction. It returns as a follower that has missed the redefinition of a view."""
+        leader = self.leader()
+        self.connect(leader)
+        self.run("BEGIN")
+        self.run(f"REPLACE INTO ev {self.versions()}")
+        print(f"-- failover of {leader.directory.name}")
+        leader.kill()
+        self.connect(self.stoa.coordinators[1])
+        self.check()
+        self.leader()
+        self.redefine()
+        self.replace()
+        self.check_states()
+        leader.start()
+        self.connect(leader)
+        self.wait_for_states()
+
     def round(self):
         steps = 2 * [*self.writes(), self.alter, self.flush] + [self.transaction, self.rollback, self.truncate, self.merge]
-        steps += [self.alter_in_place, self.redefine, self.restart, self.failover if self.stoa.leaves else self.restart]
+        steps += [self.alter_in_place, self.redefine, self.restart]
+        steps += [self.leaf_failover, self.coordinator_failover] if self.stoa.leaves else [self.restart]
         self.rng.shuffle(steps)
         for step in steps:
             step()
@@ -210,7 +273,7 @@ class Model:
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_random_changes(start, shape, seed):
-    model = Model(start(shape, env=SMALL), f"{shape} {seed}")
+    model = Model(start(shape, env=SMALL, coordinators=3), f"{shape} {seed}")
     for view in VIEWS:
         model.session.from_states(view.definition)
         assert "from states" not in str(model.session.without_rewrite(f"EXPLAIN ANALYZE {view.definition}"))

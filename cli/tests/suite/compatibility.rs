@@ -8,6 +8,9 @@ use crate::binary::stoa;
 use crate::nodes::text;
 
 const COORDINATOR: [&str; 2] = ["--connect", "127.0.0.1:17420"];
+/// Reads JSON, an array and an enum in their released forms, and a generated column.
+const TYPED_REPORT: &str = "SELECT mood, count(*) AS n, sum(twice * price) AS total, max(doc->>'$.b') AS b,
+    count(numbers[1]) AS firsts, approx_median(n) AS middle FROM typed GROUP BY mood";
 
 struct Fixture {
     nodes: Vec<Child>,
@@ -38,6 +41,14 @@ impl Fixture {
         String::from_utf8(output.stdout).unwrap()
     }
 
+    fn wait_for(&self, sql: &str, ending: &str, failure: &str) {
+        let began = Instant::now();
+        while !self.run(COORDINATOR, "csv", sql).stdout.ends_with(ending.as_bytes()) {
+            assert!(began.elapsed() < Duration::from_secs(60), "{failure}");
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+
     fn check(&self, target: [&str; 2], formats: &[&str]) {
         let read = |name: &str| fs::read_to_string(self.folder.path().join(name)).unwrap();
         for format in formats {
@@ -49,6 +60,18 @@ impl Fixture {
             SELECT count(DISTINCT ticket) AS tickets, sum(added) AS added, (SELECT count(*) FROM typed) AS typed FROM orders";
         assert_eq!(self.output(target, "csv", writes), "tickets,added,typed\n3,21,12\n");
         assert!(text(&self.run(target, "csv", "UPDATE typed SET n = 0")).contains("CHECK"));
+    }
+
+    /// Creates a materialized view, which must equal its query and use states, also after a write.
+    fn check_view(&self, target: [&str; 2], query: &str, write: &str) {
+        let read = "SELECT * FROM report ORDER BY 1";
+        for change in [format!("CREATE OR REPLACE MATERIALIZED VIEW report AS {query}").as_str(), write] {
+            let found = self.output(target, "csv", &format!("{change}; {read}"));
+            assert_eq!(found, self.output(target, "csv", &format!("SET disabled_optimizers = 'materialized_views'; {read}")));
+            let profile = self.output(target, "csv", &format!("EXPLAIN ANALYZE {query}"));
+            let uses_states = |line: &str| line.contains(" from states, ") && !line.contains(" 0 from states, 0 corrected");
+            assert!(profile.lines().any(uses_states) && !profile.contains("states not used"), "{target:?}, {change}: {profile}");
+        }
     }
 }
 
@@ -67,6 +90,21 @@ fn directories_and_backups_open() {
     fixture.check(["--data", "logged"], &["csv"]);
     fixture.output(["--data", "restored"], "csv", "RESTORE DATABASE FROM 'backup'");
     fixture.check(["--data", "restored"], &["csv"]);
+}
+
+#[test]
+fn materialized_views_cover_released_data() {
+    let fixture = Fixture::unpack();
+    let altered = "SELECT name, sum(added * id) AS total FROM orders JOIN sizes USING (size) GROUP BY name";
+    for name in ["flushed", "logged"] {
+        fixture.check_view(["--data", name], TYPED_REPORT, "DELETE FROM typed WHERE n = 12");
+        fixture.check_view(["--data", name], altered, "INSERT INTO orders (size) VALUES (1)");
+    }
+    // Release 754e178 wrote this directory.
+    let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/../columnstore/tests/golden/v3");
+    assert!(Command::new("cp").args(["-R", golden]).arg(fixture.folder.path()).status().unwrap().success());
+    let query = "SELECT kind, count(*) AS n, sum(price) AS prices, sum(total) AS totals FROM wide GROUP BY kind";
+    fixture.check_view(["--data", "v3"], query, "UPDATE wide SET kind = 'new' WHERE id % 100 = 7");
 }
 
 #[test]
@@ -120,13 +158,11 @@ fn a_cluster_starts() {
             fixture.command(&[kind, "--data", &format!("cluster/{number}"), "--listen", &format!("127.0.0.1:1742{number}")]);
         fixture.nodes.push(node.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
     }
-    let began = Instant::now();
-    while fixture.run(COORDINATOR, "csv", "SELECT a FROM t").stdout != b"a\n42\n" {
-        assert!(began.elapsed() < Duration::from_secs(60), "the half-swapped table was not restored");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    fixture.wait_for("SELECT a FROM t", "a\n42\n", "the half-swapped table was not restored");
     fixture.check(COORDINATOR, &["csv"]);
     let backup = fixture.folder.path().join("cluster-backup");
     let restore = format!("RESTORE DATABASE stoa AS copy FROM '{}'; SELECT count(*) AS n FROM copy.typed", backup.display());
     assert_eq!(fixture.output(COORDINATOR, "csv", &restore), "n\n12\n");
+    fixture.wait_for("SHOW CLUSTER NODES", ",1,1\n", "the feature level did not rise");
+    fixture.check_view(COORDINATOR, TYPED_REPORT, "DELETE FROM typed WHERE n = 12");
 }
