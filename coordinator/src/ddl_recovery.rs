@@ -1,5 +1,6 @@
 //! Background recovery of DDL. The leader rolls back statements that a crash or an election interrupted, and completes those that had committed.
 
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -19,6 +20,7 @@ pub(crate) fn run(shared: &Shared, ended: &AtomicBool) {
     let shared = &Shared { retry_limit: stoa_engine::RetryLimit::NEVER, ..shared.clone() };
     // The databases that have not been repaired since this coordinator became the leader.
     let mut pending: Option<Vec<String>> = None;
+    let mut delivered = HashMap::new();
     for round in (0u64..).take_while(|_| !ended.load(Ordering::Relaxed)) {
         let mut is_due = round.is_multiple_of(RETRY_ROUNDS);
         if !shared.admin.leads() {
@@ -33,12 +35,24 @@ pub(crate) fn run(shared: &Shared, ended: &AtomicBool) {
                 succeeded(database, roll_back_abandoned_ddl(&store_of(database, shared)));
             }
             pending.retain(|database| !succeeded(database, repair(store_of(database, shared))));
+            send_kept_revisions(shared, &mut delivered);
         }
         if is_due {
             // The answers are remembered, for DDL while a coordinator is down.
             shared.admin.all_apply_batches();
         }
         std::thread::sleep(INTERVAL);
+    }
+}
+
+/// Runs [`Cluster::send_kept_revisions`] for each database, by storage name.
+fn send_kept_revisions(shared: &Shared, delivered: &mut HashMap<String, HashSet<(String, u64)>>) {
+    let mut before = std::mem::take(delivered);
+    for database in shared.admin.catalog().databases.keys().filter(|name| shared.admin.has_tables(name, TableClass::KeptRevision))
+    {
+        let mut tables = before.remove(database).unwrap_or_default();
+        succeeded(database, Cluster::internal(database, shared).send_kept_revisions(&mut tables));
+        delivered.insert(database.clone(), tables);
     }
 }
 

@@ -58,6 +58,17 @@ def test_flushes_in_the_background_get_states(start, shape):
     session.from_states(ORDERED)
 
 
+def test_a_leaf_that_missed_a_view_builds_its_states(start):
+    stoa = start("cluster", env=SMALL | {"STOA_RETRY_SECONDS": "0"}, leaves=1)
+    session, query = Session(stoa), "SELECT shop, min(v) AS low FROM ev GROUP BY shop"
+    create_report(session, 400)
+    stoa.leaves[0].kill()
+    session.sql(f"CREATE MATERIALIZED VIEW missed AS {query}")
+    stoa.leaves[0].start()
+    eventually(lambda: len(list(stoa.directory.rglob("*.state"))), 8)
+    session.wait_for_states(query)
+
+
 def test_a_small_memory_limit(start):
     session = Session(start(env={"STOA_MEMORY_LIMIT": "16MiB", "STOA_PARTITIONS": "1"}))
     session.sql(

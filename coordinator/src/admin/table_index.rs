@@ -24,10 +24,13 @@ pub(crate) enum TableClass {
     Paused,
     /// The hidden table of a pipeline.
     Pipeline,
+    /// Last changed without a new revision, as by a new index or materialized view.
+    KeptRevision,
 }
 
 impl TableClass {
-    const ALL: [TableClass; 6] = [Self::Reference, Self::Dropped, Self::Unfinished, Self::Renamed, Self::Paused, Self::Pipeline];
+    const ALL: [TableClass; 7] =
+        [Self::Reference, Self::Dropped, Self::Unfinished, Self::Renamed, Self::Paused, Self::Pipeline, Self::KeptRevision];
 
     fn contains(self, def: &TableDef) -> bool {
         match self {
@@ -37,6 +40,7 @@ impl TableClass {
             TableClass::Renamed => !def.former_names().is_empty(),
             TableClass::Paused => def.ttl().is_some_and(|ttl| ttl.paused.is_some()),
             TableClass::Pipeline => def.pipeline().is_some() && !def.is_temporary(),
+            TableClass::KeptRevision => def.revision() <= def.version() && def.state() == TableState::Live && !def.is_dropped(),
         }
     }
 }

@@ -40,7 +40,7 @@ impl Cluster {
             return other.build_view_states(table);
         }
         let (def, database) = (existing(self, table)?, self.view()?);
-        // A leaf that missed a new view refuses no plan, so nothing else would tell it. Its failure must not hold up the others.
+        // DDL recovery may not have reached a leaf that missed a new view yet. Its failure must not hold up the others.
         let sent = if def.revision() <= def.version() { self.send_definition(&def) } else { Ok(()) };
         in_parallel(&database.leaves, |address| {
             self.shared

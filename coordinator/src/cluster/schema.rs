@@ -3,6 +3,8 @@
 //! Plans and rows carry the version of their definition. A leaf that has another one refuses them, and the statement sends the definitions
 //! again and retries. So a change is never seen in part, even if the leader dies before it reaches every leaf.
 
+use std::collections::HashSet;
+
 use stoa_catalog::{Catalog, CatalogError, Command, Definition, FeatureLevel};
 use stoa_columnstore::{SchemaChange, TableDef, TableState, TableVersion};
 use stoa_engine::{Error, Result, Store, renamed_change};
@@ -173,6 +175,22 @@ impl Cluster {
         // Statistics that were fetched since the commit may be those of the former table.
         if let (Some(def), Ok(database)) = (&def, self.storage_name()) {
             self.shared.summaries.forget(&database, &def.name);
+        }
+        Ok(())
+    }
+
+    /// Sends the definitions that kept their revision: a leaf that missed one refuses no plan, so no query would tell it.
+    /// `delivered` has the names and versions of those that have reached every partition.
+    pub(crate) fn send_kept_revisions(&self, delivered: &mut HashSet<(String, u64)>) -> Result<()> {
+        let key = |def: &TableDef| (def.name.clone(), def.version());
+        let tables = self.shared.admin.tables_of(&self.storage_name()?, TableClass::KeptRevision);
+        let pending: Vec<_> = tables.iter().filter(|def| !delivered.contains(&key(def))).collect();
+        if !pending.is_empty() {
+            self.on_all_masters(|| {
+                self.view()?.placement()?;
+                pending.iter().try_for_each(|def| self.send_definition(def))
+            })?;
+            *delivered = tables.iter().map(|def| key(def)).collect();
         }
         Ok(())
     }

@@ -346,7 +346,7 @@ impl Store for Cluster {
         }
         let def = existing(self, table)?;
         if def.revision() <= def.version() {
-            // A leaf that missed a change of indexes refuses no plan, so nothing else would tell it.
+            // A leaf that missed a change of indexes refuses no plan, and DDL recovery may not have reached it yet.
             self.shared.retry_limit.retry(&CancelToken::default(), || self.send_definition(&def))?;
         }
         let how = match how {
