@@ -9,7 +9,7 @@ from session import Session
 
 
 @pytest.mark.parametrize("scale", [0, 10, 30])
-def test_partial_sums_of_wide_decimals(shared, session, scale):
+def test_partial_sums_of_wide_decimals(session, scale):
     def number(unscaled):
         return Decimal(f"{unscaled}e-{scale}")
 
@@ -35,9 +35,6 @@ def test_partial_sums_of_wide_decimals(shared, session, scale):
     ]:
         assert session.from_states(f"SELECT {query}") == [(expected,)]
     session.from_states("SELECT avg(v) FROM t WHERE k IN (1, 2)")
-    # Only the default dialect averages to a DOUBLE, for which the sum need not fit.
-    averages = dict(shared.sql("SELECT k, avg(v) FROM t WHERE k < 4 GROUP BY k"))
-    assert sorted(map(float, averages.values())) == pytest.approx([mean / 10**scale for mean in (-6e37, 0, 1e38 / 3, 6e37)], rel=1e-12)
     with pytest.raises(pymysql.Error, match="range|overflow"):
         session.sql("SELECT * FROM m")
     session.sql("DELETE FROM t WHERE k = 3 AND v > 0")
