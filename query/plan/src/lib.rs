@@ -13,6 +13,8 @@
 mod aggregate_states;
 pub mod barrier;
 pub mod codec;
+#[doc(hidden)]
+pub mod construct;
 mod cost;
 pub mod distribute;
 pub mod explain;

@@ -19,6 +19,18 @@ impl Plan {
         }
     }
 
+    /// Replaces the parameters that have a value with literals, in this node and those below it.
+    pub fn inline_parameters(&mut self, value: &dyn Fn(ParameterId) -> Option<Literal>) {
+        let mut replace = |expr: &mut Expr| {
+            if let Expr::Parameter(id, _) = expr
+                && let Some(literal) = value(*id)
+            {
+                *expr = Expr::Literal(literal);
+            }
+        };
+        self.walk_mut(&mut |node| node.expressions_mut().into_iter().for_each(|expr| expr.walk_mut(&mut replace)));
+    }
+
     /// The expressions of this node alone, in no particular order.
     #[must_use]
     pub fn expressions(&self) -> Vec<&Expr> {
@@ -123,15 +135,8 @@ impl Query {
     #[must_use]
     pub fn with_values(&self, values: &[(ParameterId, Literal)]) -> Query {
         let mut query = self.clone();
-        let mut replace = |expr: &mut Expr| {
-            if let Expr::Parameter(id, _) = expr
-                && let Some((_, literal)) = values.iter().find(|(own, _)| own == id)
-            {
-                *expr = Expr::Literal(literal.clone());
-            }
-        };
         for plan in query.plans_mut() {
-            plan.walk_mut(&mut |node| node.expressions_mut().into_iter().for_each(|expr| expr.walk_mut(&mut replace)));
+            plan.inline_parameters(&|id| values.iter().find(|(own, _)| *own == id).map(|(_, value)| value.clone()));
         }
         query
     }

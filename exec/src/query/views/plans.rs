@@ -1,9 +1,7 @@
 //! Builds the internal plans that read states and correct them. Their output columns are used by position.
 
-use stoa_plan::{
-    Aggregate, AggregateCall, AggregateFunction, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase, Plan, Scan,
-    ScanColumn, UnaryOp, Value,
-};
+use stoa_plan::construct::{binary, coalesce, grouping, integer, literal};
+use stoa_plan::{AggregateCall, BinaryOp, ColumnId, DataType, Expr, Field, Node, Plan, Scan, ScanColumn, Value};
 
 /// A scan of the one table that an internal plan runs over.
 pub(super) fn scan(columns: &[ScanColumn], filters: Vec<Expr>) -> Plan {
@@ -25,8 +23,7 @@ pub(super) fn aggregate(input: Plan, keys: Vec<Expr>, calls: Vec<AggregateCall>)
     let mut ids = next_column(&input)..;
     let keys = keys.into_iter().zip(&mut ids).map(|(key, id)| (field(id, key.data_type()), key)).collect();
     let calls = calls.into_iter().zip(ids).map(|(call, id)| (field(id, call.ty), call)).collect();
-    let aggregate = Aggregate { input, keys, grouping_sets: vec![], grouping_id: None, calls, phase: Phase::Single };
-    Plan::new(Node::Aggregate(Box::new(aggregate)))
+    Plan::new(Node::Aggregate(Box::new(grouping(input, keys, calls))))
 }
 
 pub(super) fn project(input: Plan, exprs: Vec<Expr>) -> Plan {
@@ -80,32 +77,14 @@ pub(super) fn columns(plan: &Plan) -> Vec<Expr> {
     plan.fields().iter().map(column).collect()
 }
 
-pub(super) fn literal(ty: DataType, value: Value) -> Expr {
-    Expr::Literal(Literal { ty, value })
-}
-
-pub(super) fn unary(op: UnaryOp, input: Expr) -> Expr {
-    Expr::Unary { op, input: Box::new(input) }
-}
-
-/// A comparison, AND or OR.
-pub(super) fn condition(op: BinaryOp, left: Expr, right: Expr) -> Expr {
-    Expr::Binary { op, left: Box::new(left), right: Box::new(right), ty: DataType::Bool }
-}
-
 /// Joins conditions by AND or OR.
 pub(super) fn connect(op: BinaryOp, conditions: impl IntoIterator<Item = Expr>) -> Expr {
-    let joined = conditions.into_iter().reduce(|left, right| condition(op, left, right));
+    let joined = conditions.into_iter().reduce(|left, right| binary(left, op, right));
     joined.unwrap_or_else(|| literal(DataType::Bool, Value::Bool(op == BinaryOp::And)))
 }
 
 /// A number, with 0 for NULL.
 pub(super) fn or_zero(value: Expr) -> Expr {
-    let ty = value.data_type();
-    let zero = literal(DataType::Int64, Value::Int(0)).cast(ty);
-    Expr::Case { branches: vec![(unary(UnaryOp::IsNull, value.clone()), zero)], otherwise: Some(Box::new(value)), ty }
-}
-
-pub(super) fn count(args: Vec<Expr>, filter: Option<Expr>) -> AggregateCall {
-    AggregateCall { function: AggregateFunction::Count, args, distinct: false, filter, order_by: vec![], ty: DataType::Int64 }
+    let zero = integer(0).cast(value.data_type());
+    coalesce(value, zero)
 }

@@ -52,14 +52,7 @@ impl<'a> ViewReader<'a> {
         let view = base.table.def.materialized_views().iter().find(|known| known.id == view)?;
         let shape = view_shape(&base.table.def, view)?;
         let mut bound = plan.clone();
-        let mut bind = |expr: &mut Expr| {
-            if let Expr::Parameter(id, _) = expr
-                && let Some(value) = exec.parameters.get(&*id)
-            {
-                *expr = Expr::Literal(value.clone());
-            }
-        };
-        bound.walk_mut(&mut |node| node.expressions_mut().into_iter().for_each(|expr| expr.walk_mut(&mut bind)));
+        bound.inline_parameters(&|id| exec.parameters.get(&id).cloned());
         let Node::Aggregate(node) = bound.node else { return None };
         let matched =
             shape.matches(&node).inspect_err(|why| exec.recorder.note(plan.id, format!("states not used: {why}"))).ok()?;

@@ -7,6 +7,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use roaring::RoaringBitmap;
+use stoa_plan::construct::{binary, literal, unary};
 use stoa_plan::{BinaryOp, DataType, Expr, UnaryOp, Value};
 
 use super::plans;
@@ -85,7 +86,7 @@ impl ViewReader<'_> {
             Rescan::Segment
         } else {
             filters.append(&mut of_rows);
-            let other_groups = plans::unary(UnaryOp::IsNotTrue, plans::connect(BinaryOp::And, of_groups));
+            let other_groups = unary(UnaryOp::IsNotTrue, plans::connect(BinaryOp::And, of_groups));
             Rescan::Region(Region { rows: filters, other_groups })
         })
     }
@@ -166,8 +167,8 @@ fn integer(value: &Value) -> Option<i128> {
 /// `key IN (values)`, where NULL matches NULL.
 fn one_of(key: &Expr, values: &[Value]) -> Expr {
     let known = values.iter().filter(|value| **value != Value::Null);
-    let list: Vec<Expr> = known.map(|value| plans::literal(key.data_type(), value.clone())).collect();
-    let is_null = (list.len() < values.len()).then(|| plans::unary(UnaryOp::IsNull, key.clone()));
+    let list: Vec<Expr> = known.map(|value| literal(key.data_type(), value.clone())).collect();
+    let is_null = (list.len() < values.len()).then(|| unary(UnaryOp::IsNull, key.clone()));
     let is_listed = (!list.is_empty()).then(|| Expr::InList { input: Box::new(key.clone()), list, negated: false });
     plans::connect(BinaryOp::Or, is_listed.into_iter().chain(is_null))
 }
@@ -176,7 +177,7 @@ fn one_of(key: &Expr, values: &[Value]) -> Expr {
 fn within(column: &Expr, intervals: Vec<(Value, Value)>) -> Vec<Expr> {
     let between = |low: Value, high: Value| {
         [(BinaryOp::GtEq, low), (BinaryOp::LtEq, high)]
-            .map(|(op, bound)| plans::condition(op, column.clone(), plans::literal(column.data_type(), bound)))
+            .map(|(op, bound)| binary(column.clone(), op, literal(column.data_type(), bound)))
     };
     let least = intervals.iter().map(|(low, _)| low).min_by_key(|low| integer(low));
     let greatest = intervals.iter().map(|(_, high)| high).max_by_key(|high| integer(high));

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use stoa_plan::construct::{binary, count, integer, literal, unary};
 use stoa_plan::materialized::{Shape, is_subtractable, merge_call};
 use stoa_plan::{AggregateCall, AggregateFunction, BinaryOp, DataType, Expr, Field, Node, Plan, SubplanScan, UnaryOp, Value};
 
@@ -32,13 +33,14 @@ impl Subtraction {
                 measures.len() - 1
             })
         };
-        let (rows, mut counts) = (position(0, plans::count(vec![], None)), vec![]);
+        let (rows, mut counts) = (position(0, count()), vec![]);
         for Measure { call, state } in wanted {
             counts.push(match call.function {
                 AggregateFunction::Count => None,
-                AggregateFunction::Sum if is_subtractable(call) => {
-                    Some(position(shape.count_of(*state)?, plans::count(call.args.clone(), call.filter.clone())))
-                }
+                AggregateFunction::Sum if is_subtractable(call) => Some(position(
+                    shape.count_of(*state)?,
+                    AggregateCall { args: call.args.clone(), filter: call.filter.clone(), ..count() },
+                )),
                 _ => return None,
             });
         }
@@ -50,7 +52,7 @@ impl Subtraction {
         let both = both_sides(fields);
         let columns = plans::columns(&both);
         let is_deleted = &columns[fields.len()];
-        let sides = [plans::unary(UnaryOp::Not, is_deleted.clone()), is_deleted.clone()];
+        let sides = [unary(UnaryOp::Not, is_deleted.clone()), is_deleted.clone()];
         let mut calls = vec![];
         for (measure, column) in self.measures.iter().zip(&columns[keys..]) {
             calls.extend(
@@ -63,8 +65,7 @@ impl Subtraction {
             let [left, right] = [0, 1].map(|side| Box::new(plans::or_zero(sums[keys + 2 * at + side].clone())));
             Expr::Binary { op: BinaryOp::Sub, left, right, ty: self.measures[at].call.ty }
         };
-        let remains =
-            |count: usize| plans::condition(BinaryOp::Gt, difference(count), plans::literal(DataType::Int64, Value::Int(0)));
+        let remains = |count: usize| binary(difference(count), BinaryOp::Gt, integer(0));
         if keys > 0 {
             groups = Plan::new(Node::Filter { input: Box::new(groups), predicate: remains(self.rows) });
         }
@@ -82,7 +83,7 @@ impl Subtraction {
 fn both_sides(fields: &[Field]) -> Plan {
     let side = |subplan: u32| {
         let columns = fields.iter().map(|field| (field.id, field.clone())).collect();
-        let flag = plans::literal(DataType::Bool, Value::Bool(subplan == 1));
+        let flag = literal(DataType::Bool, Value::Bool(subplan == 1));
         let scan = Plan::new(Node::SubplanScan(SubplanScan { subplan, columns }));
         plans::project(scan, fields.iter().map(plans::column).chain([flag]).collect())
     };

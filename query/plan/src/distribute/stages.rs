@@ -4,18 +4,17 @@
 //! The plans consist of ordinary operators. Rows that several stages read stay on the leaves as shared subplans, and all readers use
 //! the same column IDs, so one side of a join between readers must compute new columns. Samples affect only the balance of the work.
 
-mod build;
 mod grouping_sets;
 mod quantiles;
 mod windows;
 
 use super::{Placing, merged, place, shared};
+use crate::construct::{aggregate, binary, double, filter, integer, literal, node, project};
 use crate::cost::COSTS;
 use crate::functions::{Function, NumberFunction, OperatorFunction};
 use crate::optimizer::two_steps::{call, column, new_field};
 use crate::{AggregateFunction, BinaryOp, ColumnId, DataType, Expr, Field, Node, ParameterId, Plan, Query, SortKey};
 use crate::{Subplan, SubplanKind, SubplanScan, Value};
-use build::{aggregate, binary, double, filter, integer, literal, node, project};
 
 /// Between the parameters of subqueries and those of cached plans.
 const FIRST_PARAMETER: u32 = 1 << 30;
@@ -131,7 +130,7 @@ impl<'a> Stages<'a> {
         let position = binary(random(), BinaryOp::Mul, self.row_count(source));
         let mut sample = filter(source.clone(), binary(position, BinaryOp::Lt, double(size)), size);
         for key in keys.iter().filter(|_| fractions.is_some()) {
-            sample = filter(sample, build::is_not_null(key.expr.clone()), size);
+            sample = filter(sample, crate::construct::is_not_null(key.expr.clone()), size);
         }
         let key = self.field("range key", DataType::Binary);
         let sample = project(sample, vec![(key.clone(), operator(OperatorFunction::RangeKey, args.clone(), key.ty))]);
@@ -152,7 +151,7 @@ impl<'a> Stages<'a> {
             return double(source.rows);
         }
         let rows = self.field("rows", DataType::Int64);
-        let counted = aggregate(source.clone(), vec![], vec![(rows.clone(), build::count())], 1.0);
+        let counted = aggregate(source.clone(), vec![], vec![(rows.clone(), crate::construct::count())], 1.0);
         self.scalar("rows", column(&rows).cast(DataType::Float64), counted)
     }
 }

@@ -69,22 +69,14 @@ impl Constants {
             (SubplanKind::Scalar(id), Node::Values(values)) => Some((*id, values.rows.first()?.first()?.clone())),
             _ => None,
         });
-        Constants(values.filter(|(_, value)| matches!(value, Expr::Literal(_))).collect())
+        Constants(values.collect())
     }
 
     /// Checks that a shape answers an aggregation for these values.
-    fn check(&self, shape: &Shape, mut lower: Aggregate) -> Result<()> {
-        let inline = |expr: &mut Expr| {
-            expr.walk_mut(&mut |part| {
-                if let Expr::Parameter(id, _) = *part
-                    && let Some(value) = self.0.get(&id)
-                {
-                    *part = value.clone();
-                }
-            });
-        };
-        star::expressions_mut(&mut lower).for_each(inline);
-        lower.input.walk_mut(&mut |node| node.expressions_mut().into_iter().for_each(inline));
+    fn check(&self, shape: &Shape, lower: Aggregate) -> Result<()> {
+        let mut plan = Plan::new(Node::Aggregate(Box::new(lower)));
+        plan.inline_parameters(&|id| if let Expr::Literal(value) = self.0.get(&id)? { Some(value.clone()) } else { None });
+        let Node::Aggregate(lower) = plan.node else { unreachable!("inlining keeps the node") };
         shape.matches(&lower).map(|_| ())
     }
 }

@@ -5,7 +5,7 @@
 //! Where all sets but the grand total share evenly spread keys, as in a ROLLUP, both shuffles use these, and the second moves only the total.
 
 use super::Stages;
-use super::build::{aggregate, grouping, node, project};
+use crate::construct::{aggregate, grouping, node, project};
 use crate::cost::COSTS;
 use crate::distribute::aggregates::{Reader, shared_keys};
 use crate::distribute::sums::Sums;

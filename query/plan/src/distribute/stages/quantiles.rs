@@ -7,11 +7,11 @@
 //!
 //! Positions and interpolation use the same floating-point operations as the aggregate functions, so that the results are identical.
 
-use super::build::{Span, aggregate, ascending, binary, case, coalesce, count, double, extend, filter, integer};
-use super::build::{is_not_null, literal, lookup, project, window};
 use super::{Stages, is_scalar};
 use crate::BinaryOp::{Add, And, Eq, Lt, LtEq, Mod, Mul, Or, Sub};
 use crate::DataType::{Float64, Int32, Int64};
+use crate::construct::{Span, aggregate, ascending, binary, case, coalesce, count, double, extend, filter, integer};
+use crate::construct::{is_not_null, literal, lookup, project, window};
 use crate::cost::COSTS;
 use crate::distribute::spans_partitions;
 use crate::optimizer::is_volatile;

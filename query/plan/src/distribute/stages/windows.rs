@@ -9,8 +9,8 @@ mod moments;
 mod overlap;
 mod ranges;
 
-use super::build::{ascending, columns, extend, integer, node, over, project};
 use super::{Stages, is_scalar};
+use crate::construct::{ascending, columns, extend, integer, node, over, project};
 use crate::cost::COSTS;
 use crate::functions::{Function, NumberFunction};
 use crate::optimizer::is_volatile;

@@ -4,9 +4,9 @@
 //! value finds those rows, and a plain aggregate then filters on them. Frames that end at the last row use the last occurrence.
 
 use super::{FirstPass, ranges};
+use crate::construct::{binary, columns, integer, over, project, window};
 use crate::distribute::can_shuffle;
 use crate::distribute::stages::Stages;
-use crate::distribute::stages::build::{binary, columns, integer, over, project, window};
 use crate::optimizer::two_steps::column;
 use crate::{BinaryOp, DataType, Field, Frame, FrameBound, FrameUnits, Plan, SortKey, Window, WindowCall, WindowFunction};
 

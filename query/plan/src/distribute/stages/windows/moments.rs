@@ -7,7 +7,7 @@ use super::math;
 use super::ranges::Calls;
 use crate::BinaryOp::{Add, And, Div, Eq, Gt, LtEq, Mul, Sub};
 use crate::DataType::{Float64, Int64};
-use crate::distribute::stages::build::{Span, binary, case, coalesce, double, literal, over};
+use crate::construct::{Span, binary, case, coalesce, double, literal, over};
 use crate::functions::NumberFunction::{Abs, Sqrt};
 use crate::optimizer::two_steps::call;
 use crate::{AggregateCall, AggregateFunction as F, DataType, Expr, Value, WindowCall, WindowFunction as W};

@@ -9,10 +9,10 @@
 use super::{FirstPass, math, partial_type, ranges};
 use crate::BinaryOp::{Add, Div, Eq, Lt, Mul, Sub};
 use crate::DataType::{Float64, Int64};
+use crate::construct::{aggregate, ascending, binary, case, columns, double, extend, filter, integer};
+use crate::construct::{is_not_null, literal, node, over, project, window};
 use crate::cost::COSTS;
 use crate::distribute::stages::Stages;
-use crate::distribute::stages::build::{aggregate, ascending, binary, case, columns, double, extend, filter, integer};
-use crate::distribute::stages::build::{is_not_null, literal, node, over, project, window};
 use crate::functions::{Function, NumberFunction, TimeFunction};
 use crate::optimizer::two_steps::{call, column};
 use crate::{AggregateFunction as F, DataType, Expr, Field, Frame, FrameBound, FrameExclusion, FrameUnits, Generate, Literal};

@@ -10,9 +10,9 @@
 use super::{moments, partial_type};
 use crate::BinaryOp::{Add, And, BitAnd, BitOr, BitXor, Div, Gt, Lt, LtEq, Mod, Mul, Or, Sub};
 use crate::DataType::{Float64, Int32, Int64};
+use crate::construct::{Span, aggregate, ascending, binary, case, coalesce, columns, count, double, extend};
+use crate::construct::{filter, grouping, integer, is_not_null, lookup, node, over, project, window};
 use crate::cost::COSTS;
-use crate::distribute::stages::build::{Span, aggregate, ascending, binary, case, coalesce, columns, count, double, extend};
-use crate::distribute::stages::build::{filter, grouping, integer, is_not_null, lookup, node, over, project, window};
 use crate::distribute::stages::{Stages, is_scalar, quantiles, random};
 use crate::optimizer::two_steps::{average, average_sum_type, call, column, sum_type};
 use crate::optimizer::window_to_join::of_partition;
