@@ -35,11 +35,16 @@ fn mixed(hash: u64) -> u64 {
 /// The number of distinct values by the registers of a HyperLogLog.
 fn estimate(registers: &[u8]) -> f64 {
     let m = registers.len() as f64;
-    // The bits of 2^-r.
-    let sum: f64 = registers.iter().map(|r| f64::from_bits((1023 - u64::from(*r)) << 52)).sum();
+    // Independent sums vectorize.
+    let (mut sums, mut empty) = ([0.0; 8], 0u32);
+    for ranks in registers.as_chunks::<8>().0 {
+        // The bits of 2^-rank.
+        sums = std::array::from_fn(|lane| sums[lane] + f64::from_bits((1023 - u64::from(ranks[lane])) << 52));
+        empty += ranks.iter().map(|rank| u32::from(*rank == 0)).sum::<u32>();
+    }
+    let sum: f64 = sums.iter().sum();
     let raw = 0.7213 / (1.0 + 1.079 / m) * m * m / sum;
-    let empty = registers.iter().filter(|r| **r == 0).count();
-    if raw <= 2.5 * m && empty > 0 { m * (m / empty as f64).ln() } else { raw }
+    if raw <= 2.5 * m && empty > 0 { m * (m / f64::from(empty)).ln() } else { raw }
 }
 
 /// A sketch that is small enough to be sent for every column: 256 registers, none if nothing is known. Its own estimate is off by 6.5 %, so

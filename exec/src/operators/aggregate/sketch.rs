@@ -11,6 +11,7 @@ use std::borrow::Cow;
 use std::hint::{black_box, select_unpredictable};
 
 use arrow::array::{Array, ArrayRef};
+use stoa_kernels::{elementwise, mask};
 
 use super::hash::column_hashes;
 use super::slot::Ids;
@@ -33,40 +34,56 @@ const SPARSE: u8 = 254;
 const MAX_SPARSE: usize = REGISTERS / 4;
 const RANK_BITS: u32 = 6;
 const MAX_DISTANCE: usize = (1 << (16 - RANK_BITS)) - 1;
+/// The most entries in the sparse form, with those that bridge long distances.
+const SPARSE_ENTRIES: usize = MAX_SPARSE + REGISTERS / MAX_DISTANCE;
 
 /// Up to twice [`FEW`] hashes, or [`WORDS`] of eight registers each. One form, so that either is loaded without a branch.
 #[derive(Clone, Debug, Default)]
-struct Sketch(Vec<u64>);
+struct Sketch(Vec<[u8; 8]>);
 
 impl Sketch {
     fn has_registers(&self) -> bool {
         self.0.len() == WORDS
     }
 
+    fn hashes(&self) -> impl Iterator<Item = u64> {
+        self.0.iter().copied().map(u64::from_le_bytes)
+    }
+
     /// A word that [`Sketch::add`] will read.
     fn touch(&self, hash: u64) -> u64 {
         let at = select_unpredictable(self.has_registers(), register(hash) / 8, self.0.len().wrapping_sub(1));
-        self.0.get(at).copied().unwrap_or_default()
+        self.0.get(at).copied().map_or(0, u64::from_le_bytes)
     }
 
-    #[inline]
-    fn add(&mut self, hash: u64) {
+    /// Adds a hash, unless the list is full.
+    #[inline(always)]
+    fn try_add(&mut self, hash: u64) -> bool {
         if self.has_registers() {
-            return self.raise(hash);
+            self.raise(hash);
+        } else if self.0.len() > SEARCHED || !self.hashes().fold(false, |known, other| known | (other == hash)) {
+            if self.0.len() >= self.0.capacity().min(2 * FEW) {
+                return false;
+            }
+            self.0.push(hash.to_le_bytes());
         }
-        if self.0.len() < SEARCHED && self.0.iter().fold(false, |known, other| known | (*other == hash)) {
-            return;
-        }
-        self.0.push(hash);
-        if self.0.len() >= self.0.capacity().clamp(4 * SEARCHED, 2 * FEW) {
+        true
+    }
+
+    fn add(&mut self, hash: u64) {
+        while !self.try_add(hash) {
             self.grow();
         }
     }
 
     /// Makes room in a full list. The number of its registers is a lower bound on its distinct hashes, which often saves the sort.
     fn grow(&mut self) {
+        if self.0.len() < 4 * SEARCHED {
+            // Doubling then reaches a little more than `FEW`, where most lists of distinct hashes end.
+            return self.0.reserve_exact(if self.0.len() == SEARCHED { SEARCHED * 5 / 4 } else { self.0.len().max(4) });
+        }
         let mut used = [0u64; REGISTERS / 64];
-        for register in self.0.iter().map(|hash| register(*hash)) {
+        for register in self.hashes().map(register) {
             used[register / 64] |= 1 << (register % 64);
         }
         let distinct: usize = used.iter().map(|word| word.count_ones() as usize).sum();
@@ -75,12 +92,12 @@ impl Sketch {
         } else if 4 * distinct < 3 * self.0.len() {
             self.compact();
         }
-        self.0.reserve_exact(if self.has_registers() { 0 } else { self.0.len() });
+        self.0.reserve_exact(if self.has_registers() { 0 } else { self.0.len().min(2 * FEW - self.0.len()) });
     }
 
     /// Leaves each hash once, or registers if there are more than [`FEW`].
     fn compact(&mut self) {
-        self.0.sort_unstable();
+        self.0.sort_unstable_by_key(|hash| u64::from_le_bytes(*hash));
         self.0.dedup();
         if self.0.len() > FEW {
             self.make_registers();
@@ -95,20 +112,16 @@ impl Sketch {
         sketch
     }
 
+    #[inline]
     fn raise(&mut self, hash: u64) {
         let rank = ((hash << BITS) | (1 << (BITS - 1))).leading_zeros() as u8 + 1;
-        self.raise_register(register(hash), rank);
-    }
-
-    #[inline]
-    fn raise_register(&mut self, register: usize, rank: u8) {
-        let (word, shift) = (&mut self.0[register / 8], register % 8 * 8);
-        *word += u64::from(rank.saturating_sub((*word >> shift) as u8)) << shift;
+        let known = &mut self.0.as_flattened_mut()[register(hash)];
+        *known = rank.max(*known);
     }
 
     fn make_registers(&mut self) {
         if !self.has_registers() {
-            std::mem::replace(&mut self.0, vec![0; WORDS]).into_iter().for_each(|hash| self.raise(hash));
+            std::mem::replace(self, Sketch(vec![[0; 8]; WORDS])).hashes().for_each(|hash| self.raise(hash));
         }
     }
 
@@ -117,58 +130,52 @@ impl Sketch {
             return self.0.clone_from(&other.0);
         }
         if !other.has_registers() {
-            return other.0.iter().for_each(|hash| self.add(*hash));
+            return other.hashes().for_each(|hash| self.add(hash));
         }
-        self.merge_registers(other.0.iter().map(|word| word.to_le_bytes()));
+        self.merge_registers(other.0.as_flattened());
     }
 
-    fn merge_registers(&mut self, words: impl Iterator<Item = [u8; 8]>) {
+    fn merge_registers(&mut self, ranks: &[u8]) {
         self.make_registers();
-        for (word, theirs) in self.0.iter_mut().zip(words) {
-            let ours = word.to_le_bytes();
-            *word = u64::from_le_bytes(std::array::from_fn(|at| ours[at].max(theirs[at])));
-        }
+        elementwise::update_by(self.0.as_flattened_mut(), ranks, u8::max);
     }
 
-    /// The entries of the sparse form, if it has registers and few of them are used.
-    fn sparse(&self) -> Option<Vec<u8>> {
-        if !self.has_registers() {
+    /// Writes the entries of the sparse form into a buffer, if it has registers and few of them are used.
+    fn sparse<'a>(&self, buffer: &'a mut [[u8; 2]; SPARSE_ENTRIES]) -> Option<&'a [u8]> {
+        let (ranks, mut used) = (self.has_registers().then(|| self.0.as_flattened())?, [0; REGISTERS / 64]);
+        elementwise::test(ranks, &mut used, |rank| rank != 0);
+        if mask::popcount(&used) > MAX_SPARSE {
             return None;
         }
-        let (mut entries, mut before) = (Vec::with_capacity(2 * MAX_SPARSE), 0);
-        let mut push =
-            |distance: usize, rank: u8| entries.extend((((distance as u16) << RANK_BITS) | u16::from(rank)).to_le_bytes());
-        let mut count = 0;
-        for (chunk, words) in self.0.as_chunks::<8>().0.iter().enumerate() {
-            let mut used = words.iter().rev().fold(0, |used, word| (used << 8) | nonzero_ranks(*word));
-            count += used.count_ones() as usize;
-            if count > MAX_SPARSE {
-                return None;
+        let mut registers = Vec::new();
+        mask::to_selection(&used, &mut registers);
+        let (mut entries, mut before) = (0, 0);
+        let mut push = |distance: usize, rank: u8| {
+            buffer[entries] = (((distance as u16) << RANK_BITS) | u16::from(rank)).to_le_bytes();
+            entries += 1;
+        };
+        for register in registers.into_iter().map(|register| register as usize) {
+            while register - before > MAX_DISTANCE {
+                push(MAX_DISTANCE, 0);
+                before += MAX_DISTANCE;
             }
-            while used != 0 {
-                let at = used.trailing_zeros() as usize;
-                while chunk * 64 + at - before > MAX_DISTANCE {
-                    push(MAX_DISTANCE, 0);
-                    before += MAX_DISTANCE;
-                }
-                push(chunk * 64 + at - before, words[at / 8].to_le_bytes()[at % 8]);
-                (before, used) = (chunk * 64 + at, used & (used - 1));
-            }
+            push(register - before, ranks[register]);
+            before = register;
         }
-        Some(entries)
+        Some(buffer[..entries].as_flattened())
     }
 
     fn merge_sparse(&mut self, bytes: &[u8]) -> Result<()> {
         let (entries, []) = bytes.as_chunks::<2>() else { return Err(damaged()) };
         self.make_registers();
-        let mut register = 0;
+        let (ranks, mut register) = (self.0.as_flattened_mut(), 0);
         for entry in entries.iter().map(|entry| usize::from(u16::from_le_bytes(*entry))) {
             register += entry >> RANK_BITS;
             let rank = entry % (1 << RANK_BITS);
-            if register >= REGISTERS || rank > MAX_RANK {
+            if register >= ranks.len() || rank > MAX_RANK {
                 return Err(damaged());
             }
-            self.raise_register(register, rank as u8);
+            ranks[register] = ranks[register].max(rank as u8);
         }
         Ok(())
     }
@@ -176,7 +183,7 @@ impl Sketch {
     /// Serializes a compacted sketch.
     fn write(&self, out: &mut Vec<u8>) {
         out.push(if self.has_registers() { DENSE } else { self.0.len() as u8 });
-        out.extend(self.0.iter().flat_map(|word| word.to_le_bytes()));
+        out.extend_from_slice(self.0.as_flattened());
     }
 
     /// Adds a serialized sketch.
@@ -188,7 +195,7 @@ impl Sketch {
                 if usize::from(ranks.iter().copied().fold(0, u8::max)) > MAX_RANK {
                     return Err(damaged());
                 }
-                self.merge_registers(ranks.as_chunks::<8>().0.iter().copied());
+                self.merge_registers(ranks);
             }
             few if usize::from(few) <= FEW => {
                 let hashes = from.take(usize::from(few) * 8)?.as_chunks::<8>().0;
@@ -206,7 +213,7 @@ impl Sketch {
         // Most registers have the same few ranks: an increment of one counter would wait for the last.
         let mut lanes = [[0u16; 8]; MAX_RANK + 1];
         for word in &self.0 {
-            (0..8).zip(word.to_le_bytes()).for_each(|(lane, rank)| lanes[usize::from(rank).min(MAX_RANK)][lane] += 1);
+            (0..8).zip(*word).for_each(|(lane, rank)| lanes[usize::from(rank).min(MAX_RANK)][lane] += 1);
         }
         let counts = lanes.map(|lanes| f64::from(lanes.iter().sum::<u16>()));
         let m = REGISTERS as f64;
@@ -217,12 +224,6 @@ impl Sketch {
         z += m * sigma(counts[0] / m);
         (m * m / (2.0 * std::f64::consts::LN_2 * z)).round() as u64
     }
-}
-
-/// One bit for each of eight registers. Ranks are below 128, so the addition does not carry between them.
-fn nonzero_ranks(word: u64) -> u64 {
-    const ONES: u64 = u64::MAX / 255;
-    (((word + 127 * ONES) >> 7) & ONES).wrapping_mul(0x0102_0408_1020_4080) >> 56
 }
 
 fn register(hash: u64) -> usize {
@@ -297,14 +298,26 @@ impl Sketches {
     }
 
     pub(crate) fn update(&mut self, ids: &Ids<'_>, values: &ArrayRef) -> Result<()> {
-        let (hashes, nulls) = (column_hashes(values)?, values.logical_nulls());
-        let valid = hashes.into_iter().enumerate().filter(|(row, _)| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(*row)));
-        let rows: Vec<(usize, u64)> = valid.map(|(row, hash)| (ids.at(row), mixed(hash))).collect();
-        for rows in rows.chunks(TOUCHED) {
+        let mut hashes = column_hashes(values)?;
+        let mut groups = match ids {
+            Ids::One(_) => Cow::Owned(vec![0; hashes.len()]),
+            Ids::Many(ids) => Cow::Borrowed(*ids),
+        };
+        if let Some(nulls) = values.logical_nulls().filter(|nulls| nulls.null_count() > 0) {
+            groups = nulls.valid_indices().map(|row| groups[row]).collect();
+            hashes = nulls.valid_indices().map(|row| hashes[row]).collect();
+        }
+        elementwise::update(&mut hashes, mixed);
+        for (groups, hashes) in groups.chunks(TOUCHED).zip(hashes.chunks(TOUCHED)) {
+            let rows = || groups.iter().zip(hashes).map(|(group, hash)| (*group as usize, *hash));
             if self.groups.len() > TOUCHED {
-                black_box(rows.iter().fold(0, |all, (group, hash)| all ^ self.groups[*group].touch(*hash)));
+                black_box(rows().fold(0, |all, (group, hash)| all ^ self.groups[group].touch(hash)));
             }
-            rows.iter().for_each(|(group, hash)| self.change(*group, |sketch| sketch.add(*hash)));
+            for (group, hash) in rows() {
+                if !self.groups[group].try_add(hash) {
+                    self.change(group, |sketch| sketch.add(hash));
+                }
+            }
         }
         Ok(())
     }
@@ -327,9 +340,10 @@ impl Sketches {
     /// The stored form.
     pub(crate) fn write_compact(&self, group: usize, out: &mut Vec<u8>) {
         let sketch = self.groups[group].compacted();
-        let Some(entries) = sketch.sparse() else { return sketch.write(out) };
+        let mut buffer = [[0; 2]; SPARSE_ENTRIES];
+        let Some(entries) = sketch.sparse(&mut buffer) else { return sketch.write(out) };
         out.push(SPARSE);
-        put_bytes(&entries, out);
+        put_bytes(entries, out);
     }
 
     /// Adds a sketch in either form.
