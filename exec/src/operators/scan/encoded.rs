@@ -20,6 +20,11 @@ pub(crate) struct EncodedMorsel<'a> {
 }
 
 impl<'a> EncodedMorsel<'a> {
+    /// The rows of the whole segment.
+    pub fn segment_rows(&self) -> usize {
+        self.segment.rows()
+    }
+
     /// The output columns of the scan.
     pub fn columns(&self) -> Result<Vec<&'a Column>> {
         let segment = self.segment;

@@ -19,6 +19,8 @@ const MOST_BYTES: usize = 2 << 20;
 const ROWS_A_GROUP: usize = 4;
 /// Flushing a group that has rows costs about as much as fusing saves on this many rows.
 const ROWS_A_FLUSHED_GROUP: usize = 16;
+/// A segment with fewer vectors does not pay for a compilation and a flush of its groups.
+const LEAST_SEGMENT_VECTORS: usize = 4;
 /// Rows of a morsel that are decoded together.
 const CHUNK_ROWS: usize = 4 * BLOCK_ROWS;
 
@@ -85,6 +87,10 @@ impl Worker {
         filters: &mut SegmentFilters,
     ) -> Result<usize> {
         let (plan, selected) = (target.plan, mask::popcount(morsel.mask));
+        // Codes differ between segments, so each may need its own program. Batches have the same shapes throughout a table.
+        if plan.keys > 0 && morsel.segment_rows() / LEAST_SEGMENT_VECTORS < target.ctx.settings.vector_size {
+            return Ok(0);
+        }
         if !morsel.mask.chunks(CHUNK_ROWS / 64).any(|chunk| mask::popcount(chunk) * PACKED_WASTE >= chunk.len() * 64) {
             return Ok(0);
         }
