@@ -123,7 +123,8 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
     /// Drives the morsels from `next` on, until there are no more or the round is over.
     pub fn round(&self, first: usize, input: &Input<'_>, morsels: usize, next: &AtomicUsize) {
         let small = input.rows() < SMALL_SOURCE || self.pipeline.ordered;
-        let workers = if small { 1 } else { rayon::current_num_threads().min(morsels) };
+        let most = if let Input::Source(Source::Scan(scan)) = input { scan.max_workers.min(morsels) } else { morsels };
+        let workers = if small { 1 } else { rayon::current_num_threads().min(most) };
         if workers <= 1 {
             self.work(first, input, morsels, next);
             return;

@@ -67,6 +67,8 @@ pub(crate) struct Executor<'a> {
     pub small: Option<ScanLimits>,
     /// If not empty, scans read only these rows: a bitmap for each segment of a table with one partition.
     pub row_subsets: Vec<Arc<RoaringBitmap>>,
+    /// The most workers of a scan.
+    pub scan_workers: usize,
 }
 
 /// What one fragment sees: its partition, its run-time filters, its join tables.
@@ -124,6 +126,7 @@ impl<'a> Executor<'a> {
             is_blocking: false,
             small: None,
             row_subsets: vec![],
+            scan_workers: usize::MAX,
         }
     }
 

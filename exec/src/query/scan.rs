@@ -36,10 +36,13 @@ impl Executor<'_> {
             input.columns = scan.columns.iter().chain(&scan.filter_columns).filter(|c| read.contains(&c.field.id)).collect();
         }
         let mut source = ScanSource::new(plan.id, scan, &input, paths.unwrap_or_default())?;
-        source.restrict(&self.row_subsets);
         if !input.selective {
             source.limit_batches(self.ctx.memory.buffer_bytes());
         }
+        if !self.row_subsets.is_empty() {
+            source.restrict(&self.row_subsets);
+        }
+        source.max_workers = self.scan_workers;
         let layout = source.layout(&input);
         let mut pipeline = Pipeline { source: Source::Scan(Box::new(source)), stages: vec![], layout, ordered: false };
         if !scan.filters.is_empty() || !scan.runtime_filters.is_empty() {

@@ -74,6 +74,8 @@ pub(crate) struct ScanSource {
     /// A sort with a limit above it.
     top: Option<Top>,
     batch_rows: usize,
+    /// The most workers that read it.
+    pub max_workers: usize,
     /// Whether predicates may be evaluated for values that no row has.
     may_tabulate: bool,
 }
@@ -284,6 +286,7 @@ impl ScanSource {
             paths,
             pruned: ScanCounters::default(),
             top: None,
+            max_workers: usize::MAX,
             may_tabulate: !settings.no_fast_paths && !scan.filters.iter().any(predicates::may_grow_with_value),
             batch_rows: settings.vector_size.max(1),
         })

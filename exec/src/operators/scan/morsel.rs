@@ -83,7 +83,7 @@ impl ScanSource {
         self.residual.as_ref().is_none_or(is_closed)
     }
 
-    /// Starts on a morsel: computes its mask.
+    /// Starts on a morsel: computes its mask, or reads it at once if it has only a few listed rows.
     pub fn begin(&self, state: &mut ScanState, index: usize) -> Result<()> {
         let morsel = self.morsels[index];
         let source = &self.segments[morsel.segment];
@@ -97,10 +97,14 @@ impl ScanSource {
         state.counters.blocks_by_index += candidates.map_or(0, |_| blocks);
         let subset = self.subset(morsel, candidates);
         let candidates = subset.as_deref().or(candidates);
-        state.morsel = None;
+        (state.morsel, state.rest) = (None, None);
         if prepared.none || candidates.is_some_and(<[u32]>::is_empty) {
             state.counters.segments_skipped += u64::from(first && prepared.none);
             state.counters.blocks_skipped += blocks;
+            return Ok(());
+        }
+        if let Some(rows) = subset.as_deref().filter(|rows| self.can_gather(morsel, prepared, rows.len())) {
+            state.rest = Some(self.gather(morsel, rows, &mut state.counters)?).filter(|batch| batch.rows > 0);
             return Ok(());
         }
         state.counters.blocks_skipped += initial_mask(&mut state.mask, morsel, candidates, source.scanned.deleted.as_deref());
@@ -109,8 +113,21 @@ impl ScanSource {
         state.counters.blocks_skipped += self.apply(state, &source.scanned.segment, prepared, morsel)?;
         state.morsel = Some(morsel);
         state.done = 0;
-        state.rest = None;
         Ok(())
+    }
+
+    /// Reads the listed rows of a morsel, which are numbered within its segment.
+    fn gather(&self, morsel: Morsel, rows: &[u32], counters: &mut ScanCounters) -> Result<Batch> {
+        let piece = self.piece_of(morsel)?;
+        let mut selection: Vec<u32> = rows.iter().map(|row| row - morsel.first_row as u32).collect();
+        counters.rows_selected += rows.len() as u64;
+        let read = self.residual.as_ref().map(|residual| self.evaluate_residual(&piece, residual, &mut selection, counters));
+        self.outputs(&piece, &mut selection, read.transpose()?.unwrap_or_default(), counters)
+    }
+
+    fn piece_of(&self, Morsel { segment, first_row, rows }: Morsel) -> Result<Piece<'_>> {
+        let (scanned, segment_paths) = (&self.segments[segment].scanned, &self.prepared(segment)?.paths);
+        Ok(Piece { scanned, first_row, rows, passed: None, paths: &self.paths, segment_paths, decoded: RefCell::default() })
     }
 
     /// Clears the mask of rows that do not pass: the number of blocks that zone maps excluded.
@@ -222,14 +239,11 @@ impl ScanSource {
 
     /// Reads the selected rows of blocks `first..end` of a morsel.
     fn read(&self, state: &mut ScanState, morsel: Morsel, first: usize, end: usize, selected: usize) -> Result<Batch> {
-        let scanned = &self.segments[morsel.segment].scanned;
         let first_row = morsel.first_row + first * BLOCK_ROWS;
         let rows = (end * BLOCK_ROWS).min(morsel.rows) - first * BLOCK_ROWS;
         let words = first * BLOCK_WORDS..first * BLOCK_WORDS + rows.div_ceil(64);
-        let segment_paths = &self.prepared(morsel.segment)?.paths;
-        let piece =
-            Piece { scanned, first_row, rows, passed: None, paths: &self.paths, segment_paths, decoded: RefCell::default() };
-        let residual = self.residual.as_ref().filter(|residual| residual.open(segment_paths).next().is_some());
+        let piece = self.piece_of(Morsel { first_row, rows, ..morsel })?;
+        let residual = self.residual.as_ref().filter(|residual| residual.open(piece.segment_paths).next().is_some());
         if residual.is_none() && self.top.is_none() && (selected == rows || self.outputs.is_empty()) {
             state.counters.values_decoded += (selected * self.outputs.len()) as u64;
             let columns = self.outputs.iter().map(|ordinal| piece.read(*ordinal, None)).collect::<Result<_>>()?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use roaring::RoaringBitmap;
 use stoa_columnstore::{Stored, Table, in_memory};
-use stoa_plan::{NodeId, Plan};
+use stoa_plan::{DataType, NodeId, Plan};
 
 use super::reader::ViewReader;
 use super::segments::Covered;
@@ -15,6 +15,9 @@ use crate::context::profile::LocalCounts;
 use crate::query::executor::{Executor, Scope};
 use crate::query::{Storage, guarded};
 use crate::{Error, Layout, Result};
+
+/// Stored groups per worker. Regrouping reduces them little, so each further worker adds a large state to merge.
+const GROUPS_PER_WORKER: usize = 128 * 1024;
 
 /// Storage with one table under every name.
 struct OneTable(Arc<Table>);
@@ -66,7 +69,13 @@ impl ViewReader<'_> {
 
     pub fn over_states(&self, plan: Plan, covered: &[&Covered]) -> Result<Rows> {
         let rows = covered.iter().filter_map(|own| own.state.groups.as_ref()).map(|groups| groups.rows() as u64).sum();
-        self.with_states(covered, |exec| collect(exec, plan, rows, &Scope::default()))
+        self.with_states(covered, |exec| {
+            // Merging a sketch takes far longer than adding a number.
+            if plan.fields().iter().all(|field| field.ty != DataType::Binary) {
+                exec.scan_workers = (rows as usize).div_ceil(GROUPS_PER_WORKER);
+            }
+            collect(exec, plan, rows, &Scope::default())
+        })
     }
 
     /// Runs a plan over the live rows of one segment of the base table.
