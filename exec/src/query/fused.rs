@@ -45,7 +45,10 @@ impl Executor<'_> {
             native_predicate(condition, &column, &self.parameters, settings).ok()?
         };
         let plan = plan.map(|plan| Arc::new(plan.with_predicates(predicate)));
-        let locals = pipeline.run(self.context(), node, &FusedSink { general, plan, idle, ctx: self.ctx })?;
+        // Filters always add a stage.
+        let rows = if pipeline.stages.is_empty() { pipeline.source_rows() / rayon::current_num_threads() } else { 0 };
+        let expected_rows = rows.min(LEAST_VECTORS * settings.vector_size);
+        let locals = pipeline.run(self.context(), node, &FusedSink { general, plan, idle, ctx: self.ctx, expected_rows })?;
         idle.lock().extend(locals);
         Ok(())
     }

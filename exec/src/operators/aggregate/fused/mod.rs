@@ -35,6 +35,8 @@ pub(crate) struct FusedSink<'a> {
     /// The workers of earlier partitions, whose programs and totals are continued.
     pub idle: &'a Mutex<Vec<FusedState>>,
     pub ctx: &'a QueryContext,
+    /// Rows that each worker can count on, so that it need not see them before it compiles.
+    pub expected_rows: usize,
 }
 
 /// The state of one worker.
@@ -84,8 +86,8 @@ impl Sink for FusedSink<'_> {
         Ok(FusedState {
             general,
             plan: self.plan.clone(),
-            morsels: Worker::new(self.ctx),
-            batches: Worker::new(self.ctx),
+            morsels: Worker::new(self.ctx, self.expected_rows),
+            batches: Worker::new(self.ctx, self.expected_rows),
             filters: Default::default(),
         })
     }

@@ -28,7 +28,7 @@ const CHUNK_ROWS: usize = 4 * BLOCK_ROWS;
 pub(super) struct Worker {
     program: Option<Program>,
     memory: Reservation,
-    /// Rows that were offered, and the cost of compilations and their last flushes, in rows.
+    /// Rows that were expected or offered, and the cost of compilations and their last flushes, in rows.
     offered: usize,
     spent: usize,
     /// Exponential backoff: the rows still to decline, and their number after the last failure.
@@ -46,11 +46,11 @@ pub(super) struct Target<'a> {
 }
 
 impl Worker {
-    pub fn new(ctx: &QueryContext) -> Worker {
+    pub fn new(ctx: &QueryContext, expected_rows: usize) -> Worker {
         Worker {
             program: None,
             memory: ctx.memory.reserve("an aggregation"),
-            offered: 0,
+            offered: expected_rows,
             spent: 0,
             paused: 0,
             backoff: 0,
