@@ -54,8 +54,9 @@ impl<'a> ViewReader<'a> {
         let mut bound = plan.clone();
         bound.inline_parameters(&|id| exec.parameters.get(&id).cloned());
         let Node::Aggregate(node) = bound.node else { return None };
-        let matched =
-            shape.matches(&node).inspect_err(|why| exec.recorder.note(plan.id, format!("states not used: {why}"))).ok()?;
+        // The reason could quote the definition of a view that the user may not read.
+        let note = || exec.recorder.note(plan.id, "states not used: the view does not match the parameter values".into());
+        let matched = shape.matches(&node).inspect_err(|_| note()).ok()?;
         let state_columns =
             shape.state_fields().into_iter().zip(0..).map(|(field, ordinal)| ScanColumn { ordinal, field }).collect();
         Some(ViewReader { exec, plan, base, view, shape, node, matched, state_columns })
