@@ -42,19 +42,6 @@ fn scale(ty: DataType) -> Option<i8> {
     if let DataType::Decimal { scale, .. } = ty { Some(scale) } else { ty.is_integer().then_some(0) }
 }
 
-/// Makes exact intermediate results reach DOUBLE through their digits. The direct cast rounds twice, and turns 2437 into 2436.9999999999995.
-pub(super) fn round_once(value: &mut Expr) {
-    let mut pending = vec![value];
-    while let Some(value) = pending.pop() {
-        if let Expr::Cast { input, ty: DataType::Float64, .. } = &mut *value
-            && scale(input.data_type()) >= Some(EXACT_SCALE)
-        {
-            **input = Expr::Cast { input: input.clone(), ty: DataType::Utf8, safe: false };
-        }
-        pending.extend(value.children_mut());
-    }
-}
-
 impl Binder<'_> {
     /// Whether a value is text that converts implicitly. Constants have their usual rules.
     pub(super) fn is_record_text(&self, value: &Expr) -> bool {

@@ -2,6 +2,7 @@
 
 use super::split::{Lower, Usage};
 use super::{Result, refuse};
+use crate::construct::literal;
 use crate::functions::{ConditionFunction, Function};
 use crate::materialized::Mismatch;
 use crate::optimizer::eager_aggregation::calls::weighted;
@@ -193,8 +194,4 @@ fn unmergeable(of: &AggregateCall) -> Mismatch {
     let is_percentile = matches!(of.function, F::Median | F::PercentileCont | F::PercentileDisc);
     let hint = if is_percentile { "; use approx_percentile instead" } else { "" };
     Mismatch(format!("aggregate function {} cannot be merged from partial results{hint}", of.function.name()))
-}
-
-fn literal(ty: DataType, value: Value) -> Expr {
-    Expr::Literal(Literal { ty, value })
 }

@@ -6,6 +6,7 @@ use hashbrown::HashMap;
 
 use super::split::Lower;
 use super::{Result, calls};
+use crate::construct::literal;
 use crate::functions::Function;
 use crate::optimizer::fallible::operator_may_fail;
 use crate::optimizer::predicates::{binary, substitute};
@@ -134,10 +135,6 @@ fn is_wide(value: &Expr) -> bool {
         Expr::Literal(Literal { value: Value::Null, .. }) => false,
         value => sum_type(value).is_none(),
     })
-}
-
-fn literal(ty: DataType, value: Value) -> Expr {
-    Expr::Literal(Literal { ty, value })
 }
 
 fn whole(number: i128) -> Expr {

@@ -10,7 +10,7 @@ use sqlparser::tokenizer::TokenWithSpan;
 use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, ScanColumn, names};
 
 use super::{broken, defaults, missing_column, on_conflict, position, quoted};
-use crate::bind::records::{Record, round_once};
+use crate::bind::records::Record;
 use crate::bind::scope::{Clause, Scope, Visible};
 use crate::bind::{Binder, Relation, aggregates, column, project, template};
 use crate::parse::change::set_targets;
@@ -187,7 +187,7 @@ impl PipelineBinder<'_> {
         let mut binder = Binder::new(&catalog, self.definition.dialect);
         let ty = target.map(|at| self.table.columns[at].ty);
         let (mut scanned, columns) = self.open_scope(&mut binder, ty);
-        let mut value = match ty {
+        let value = match ty {
             Some(ty) => binder.value(written).and_then(|value| binder.loaded(value, ty))?,
             None => binder.condition(written)?,
         };
@@ -196,7 +196,6 @@ impl PipelineBinder<'_> {
         {
             return Err(SqlError::unsupported("a subquery or set-returning function in a pipeline"));
         }
-        round_once(&mut value);
         let read = value.columns();
         scanned.retain(|slot| read.contains(&slot.field.id));
         for (at, field) in columns.into_iter().enumerate().filter(|(_, field)| read.contains(&field.id)) {
