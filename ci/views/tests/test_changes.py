@@ -24,6 +24,34 @@ def test_a_snapshot_older_than_the_states(shared, session):
     assert max(top for *_, top in session.from_states(REPORT)) == 850
 
 
+def test_corrections_of_a_large_segment(start):
+    session = Session(start(env={"STOA_PARTITIONS": "1", "STOA_FSYNC": "0"}))
+    session.sql(
+        "CREATE TABLE t (id INT, name TEXT, v INT, j JSON, SORT KEY (id))",
+        "INSERT INTO t SELECT i, concat('n', i % 7), nullif(i % 13, 0), json_object('a', i % 5) FROM generate_series(0, 299999) g(i)",
+        "OPTIMIZE TABLE t FULL",
+    )
+    scattered = "id % 997 = 0 OR id = 299999"
+    deletes = [
+        scattered,
+        # More than a batch within one morsel.
+        f"{scattered} OR id BETWEEN 60000 AND 68000",
+        # Bitmap containers of all kinds, one of which is full.
+        f"{scattered} OR id BETWEEN 131072 AND 196607 OR id BETWEEN 200000 AND 230000 AND id % 3 = 0",
+    ]
+    # No filter, one on encoded data, and one on decoded rows.
+    for condition in ("true", "v > 3", "(id + v) % 3 > 0"):
+        measures = "count(*) AS n, sum(id) AS ids, avg(v) AS mean, sum(CAST(j->>'$.a' AS INT)) AS a"
+        query = f"SELECT name, {measures} FROM t WHERE {condition} GROUP BY name"
+        session.sql(f"CREATE OR REPLACE MATERIALIZED VIEW m AS {query}")
+        for deleted in deletes:
+            # Uncommitted deletes cause neither a refresh nor a merge.
+            session.sql("BEGIN", f"DELETE FROM t WHERE {deleted}")
+            session.compared(query)
+            assert session.usage(query) == {"corrected": 1}
+            session.sql("ROLLBACK")
+
+
 def test_replacing_a_view_under_writes(shared, session):
     create_report(session)
     totals, stopped = "SELECT sum(n), sum(total) FROM report", Event()
