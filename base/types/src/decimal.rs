@@ -7,6 +7,15 @@ const MAX_SCALE: i32 = 38;
 const MAX_EXACT_INTEGER: u128 = 1 << f64::MANTISSA_DIGITS;
 /// The powers of ten below [`MAX_EXACT_INTEGER`].
 const UNITS: [f64; 16] = [1.0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15];
+/// The odd factors of the powers of ten. They have at most 89 bits, and only they need a division.
+const POWERS_OF_FIVE: [u128; MAX_SCALE as usize + 1] = {
+    let (mut powers, mut scale) = ([1; MAX_SCALE as usize + 1], 1);
+    while scale < powers.len() {
+        powers[scale] = 5 * powers[scale - 1];
+        scale += 1;
+    }
+    powers
+};
 
 /// Whether dividing doubles rounds only once, for decimals up to this magnitude.
 #[must_use]
@@ -24,7 +33,7 @@ pub fn decimal_to_f64(value: i128, scale: i32) -> f64 {
     if !(0..=MAX_SCALE).contains(&scale) {
         return format!("{value}e{}", -i64::from(scale)).parse().unwrap_or(f64::NAN);
     }
-    long_division(value, scale, 1)
+    nearest_quotient(value, scale, 1)
 }
 
 /// The double nearest to `sum / 10^scale / count`, for scales from 0 to 38. A count below 1, whose average is NULL, is taken as 1.
@@ -44,15 +53,35 @@ fn wide_average(sum: i128, scale: i32, count: i64) -> f64 {
     if sum == 0 || !(0..=MAX_SCALE).contains(&scale) {
         return decimal_to_f64(sum, scale) / count as f64;
     }
-    long_division(sum, scale, count.unsigned_abs())
+    nearest_quotient(sum, scale, count.unsigned_abs())
 }
 
-/// Divides a nonzero value by `10^scale` and then by `count`, because their product may exceed 128 bits.
-/// Inlining removes the second division for a count of 1.
+/// The double nearest to `value / 10^scale / count`, for a nonzero value. Inlining removes the work for a count of 1.
 #[inline(always)]
-fn long_division(value: i128, scale: i32, count: u64) -> f64 {
-    // Only the odd factor of the power needs a division. It has at most 89 bits.
-    let (power, count, magnitude) = (5u128.pow(scale.unsigned_abs()), u128::from(count), value.unsigned_abs());
+fn nearest_quotient(value: i128, scale: i32, count: u64) -> f64 {
+    let (power, magnitude) = (POWERS_OF_FIVE[scale as usize], value.unsigned_abs());
+    let (quotient, shift) = match u64::try_from(power).ok().and_then(|power| power.checked_mul(count)) {
+        Some(divisor) => short_division(magnitude, divisor),
+        None => long_division(magnitude, power, count.into()),
+    };
+    // The bits of 2^-(shift + scale), with the sign of the value.
+    quotient * f64::from_bits((u64::from(value < 0) << 63) | (((1023 - shift - scale) as u64) << 52))
+}
+
+/// The rounded quotient times `2^shift`, and `shift`. The quotient has 62 or 63 bits, so one machine division yields it.
+#[inline(always)]
+fn short_division(magnitude: u128, divisor: u64) -> (f64, i32) {
+    let (up, down) = (magnitude.leading_zeros(), divisor.leading_zeros());
+    let (dividend, divisor) = (magnitude << up, u128::from(divisor << down));
+    let quotient = (dividend >> 2) / divisor;
+    // The lowest bit keeps an inexact quotient from looking like a tie.
+    let is_inexact = (quotient * divisor) << 2 != dividend;
+    ((quotient as i64 | i64::from(is_inexact)) as f64, up.cast_signed() - down.cast_signed() - 2)
+}
+
+/// As [`short_division`], by `power` and then by `count`, because their product may exceed 128 bits.
+#[inline(always)]
+fn long_division(magnitude: u128, power: u128, count: u128) -> (f64, i32) {
     let mut remainders = (0u128, 0u128);
     let mut divide = |digits: u128| {
         let first = (remainders.0 << 32) | digits;
@@ -66,9 +95,7 @@ fn long_division(value: i128, scale: i32, count: u64) -> f64 {
         quotient = (quotient << 32) | divide(0);
         shift += 32;
     }
-    // The lowest bit keeps an inexact quotient from looking like a tie.
-    let rounded = (quotient | u128::from(remainders != (0, 0))) as f64 / 2f64.powi(shift.cast_signed() + scale);
-    if value < 0 { -rounded } else { rounded }
+    ((quotient | u128::from(remainders != (0, 0))) as f64, shift.cast_signed())
 }
 
 #[cfg(test)]
@@ -108,5 +135,9 @@ mod tests {
         let (even, count) = (1i128 << 53, i64::MAX);
         let tie = (even + 1) * i128::from(count) * 1000;
         assert_eq!([0, 1, 1000].map(|more| decimal_average(tie + more, 3, count) as i128 - even), [0, 2, 2]);
+        for (count, shift) in [(3, 0), (1, 73), (count, 10)] {
+            let tie = ((even + 1) << shift) * i128::from(count);
+            assert_eq!([-1, 0, 1].map(|more| (decimal_average(tie + more, 0, count) as i128 >> shift) - even), [0, 0, 2]);
+        }
     }
 }
