@@ -24,12 +24,17 @@ pub fn divides_exactly(magnitude: u128, scale: i32) -> bool {
     scale == 0 || (magnitude <= MAX_EXACT_INTEGER && (0..=MAX_EXACT_SCALE).contains(&scale))
 }
 
-/// The double nearest to `value / 10^scale`.
+/// The double nearest to `value / 10^scale`. Inlining moves the power out of a loop over a column.
 #[must_use]
+#[inline]
 pub fn decimal_to_f64(value: i128, scale: i32) -> f64 {
     if value == 0 || divides_exactly(value.unsigned_abs(), scale) {
         return value as f64 / 10f64.powi(scale);
     }
+    wide_to_f64(value, scale)
+}
+
+fn wide_to_f64(value: i128, scale: i32) -> f64 {
     if !(0..=MAX_SCALE).contains(&scale) {
         return format!("{value}e{}", -i64::from(scale)).parse().unwrap_or(f64::NAN);
     }
