@@ -4,7 +4,7 @@ use super::lines::contains_word;
 use super::{Finding, Source};
 
 /// A crate's folder and the crates of the workspace that it may use, without `stoa-`. ARCHITECTURE.md describes them.
-const LAYERS: [(&str, &[&str]); 40] = [
+const LAYERS: [(&str, &[&str]); 41] = [
     ("kernels", &[]),
     ("base/nested", &[]),
     ("base/json", &["kernels"]),
@@ -47,6 +47,7 @@ const LAYERS: [(&str, &[&str]); 40] = [
     ("benches", ALL),
     ("benches/kernels", &["kernels"]),
     ("python", &["cli", "client", "columnstore", "engine", "error", "exec", "files", "plan", "rpc", "server", "sql"]),
+    ("ci/testing", &[]),
     ("ci/xtask", &[]),
 ];
 
