@@ -6,7 +6,7 @@ usage: differential.py --stoa BINARY [--seed 1] [--rounds 20] [--queries 100] [-
 Each round makes tables (NULLs, skew, empty tables, strings, decimals, dates; random shard and sort keys) and then queries: joins of
 every kind, three-valued filters, grouping sets, DISTINCT aggregates, window functions, subqueries, set operations, ORDER BY with LIMIT. The round's
 number is its seed, so a failure is found again with `--seed N --rounds 1`. Every round runs Stoa with other STOA_* settings.
-A query that DuckDB rejects is left out; a query that Stoa rejects counts unless docs/limits.md says that it is not supported.
+A query that DuckDB rejects is left out; a query that Stoa rejects counts unless docs/sql/limits.md says that it is not supported.
 `--corpus` writes the queries of one round with DuckDB's answers as a sqllogictest file (cli/tests/slt/random.slt was made so, with
 `--seed 4 --queries 900 --small --windows 0`). Needs: pip install duckdb.
 """

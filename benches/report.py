@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures Stoa against DuckDB in one run, and regenerates the tables and the chart of docs/benchmarks.md.
+"""Measures Stoa against DuckDB in one run, and regenerates the tables and the chart of docs/development/benchmarks.md.
 
 That page describes the method. The exit code is 1 if a query fails or its results differ. pip install duckdb pyarrow tpchgen-cli
 """
@@ -263,7 +263,7 @@ def main() -> int:
         for name, modes in suites.items():
             run_suite(name, modes, args, report)
             saved.write_text(json.dumps(dataclasses.asdict(report), indent=1))
-    write(report, (ROOT / "docs/benchmarks.md").read_text(), args.docs)
+    write(report, (ROOT / "docs/development/benchmarks.md").read_text(), args.docs)
     problems = [timing for timing in report.timings if timing.problem]
     for timing in problems:
         print(f"{timing.title}, {timing.query}: {timing.problem}", file=sys.stderr)

@@ -145,7 +145,7 @@ def chart(report: Report) -> str:
 def write(report: Report, page: str, docs: pathlib.Path) -> None:
     """Writes the chart, and `page` with its generated section replaced."""
     sections = [
-        "![Total query time of Stoa and DuckDB for each suite](images/benchmarks.svg)",
+        "![Total query time of Stoa and DuckDB for each suite](../images/benchmarks.svg)",
         "\n".join(f"- {name}: {value}" for name, value in report.setup.items()),
         "A ratio is Stoa's time divided by DuckDB's: below 1, Stoa is faster.",
         summary(report),
@@ -156,4 +156,5 @@ def write(report: Report, page: str, docs: pathlib.Path) -> None:
     ]
     (docs / "images").mkdir(parents=True, exist_ok=True)
     (docs / "images/benchmarks.svg").write_text(chart(report))
-    (docs / "benchmarks.md").write_text("\n\n".join([page[: page.index(BEGIN)] + BEGIN, *sections, page[page.index(END) :]]))
+    (docs / "development").mkdir(exist_ok=True)
+    (docs / "development/benchmarks.md").write_text("\n\n".join([page[: page.index(BEGIN)] + BEGIN, *sections, page[page.index(END) :]]))

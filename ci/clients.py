@@ -1,6 +1,6 @@
 """Clients of the MySQL protocol, with `stoa serve` and with a cluster: each reads every type, writes, prepares and gets errors.
 
-Packages that are not installed are left out, and named. docs/clients.md has the versions that were tested.
+Packages that are not installed are left out, and named. docs/clients/drivers.md has the versions that were tested.
 """
 
 from __future__ import annotations

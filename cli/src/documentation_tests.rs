@@ -1,6 +1,7 @@
-//! Tests that keep docs/configuration.md, docs/functions.md and docs/metrics.md complete.
+//! Tests that keep docs/administration/configuration.md, docs/sql/functions.md and docs/administration/metrics.md complete.
 //!
-//! The tables of docs/configuration.md are written from the definitions of the command line and from the table of variables. Each stands
+//! The tables of docs/administration/configuration.md are written from the definitions of the command line and from the table of
+//! variables. Each stands
 //! between `<!-- NAME -->` and `<!-- end of NAME -->`; the text around them is written by hand.
 
 mod functions;
@@ -131,7 +132,7 @@ fn with_tables(page: &str, tables: &[(&str, String)]) -> String {
 }
 
 fn path() -> PathBuf {
-    repository().join("docs/configuration.md")
+    repository().join("docs/administration/configuration.md")
 }
 
 #[test]
@@ -143,7 +144,7 @@ fn the_page_is_current() {
         return;
     }
     let how = "STOA_WRITE_DOCS=1 cargo test -p stoa --lib documentation_tests";
-    assert!(written == current, "docs/configuration.md is out of date; regenerate it with: {how}");
+    assert!(written == current, "docs/administration/configuration.md is out of date; regenerate it with: {how}");
 }
 
 /// Every source of the repository in Rust or Python.
@@ -186,9 +187,9 @@ fn every_variable_is_on_the_page() {
 
 #[test]
 fn every_metric_is_on_its_page() {
-    let page = fs::read_to_string(repository().join("docs/metrics.md")).unwrap();
+    let page = fs::read_to_string(repository().join("docs/administration/metrics.md")).unwrap();
     for (name, _) in COUNTERS.iter().chain(&HISTOGRAMS).chain(&GAUGES) {
         let is_there = page.contains(&format!("`{name}`")) || page.contains(&format!("`{name}{{"));
-        assert!(is_there, "docs/metrics.md lacks {name}");
+        assert!(is_there, "docs/administration/metrics.md lacks {name}");
     }
 }

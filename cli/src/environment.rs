@@ -47,7 +47,7 @@ pub enum Takes {
     Text,
 }
 
-/// All variables that are no options, those of tests included. docs/configuration.md has them from here.
+/// All variables that are no options, those of tests included. docs/administration/configuration.md has them from here.
 pub const VARIABLES: [Variable; 37] = [
     production("STOA_ISA", Takes::Level, "detected", "Highest SIMD instruction set to use"),
     production(

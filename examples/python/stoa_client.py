@@ -4,7 +4,8 @@
     pip install -r requirements.txt
     python stoa_client.py "SELECT count(*) FROM lineitem"
 
-STOA_TLS_CA names the certificate of the authority where the cluster uses TLS. Without an argument it runs a small tour. The interface is described in docs/protocol.md.
+STOA_TLS_CA names the certificate of the authority where the cluster uses TLS. Without an argument it runs a small tour.
+The interface is described in docs/clients/protocol.md.
 """
 
 import asyncio

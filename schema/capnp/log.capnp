@@ -1,4 +1,4 @@
-# What a record of the log of a data directory says; docs/format.md draws the file around it.
+# What a record of the log of a data directory says; docs/development/format.md draws the file around it.
 @0xe3c1f6a09b7d2451;
 
 using Manifest = import "manifest.capnp";
@@ -44,7 +44,7 @@ struct Rows {
   partition @1 :UInt32;
   batch @2 :Data;                        # before version 3: the message of an Arrow IPC record batch of the table's columns, without schema
   body @3 :Data;                         # and its body
-  rows @4 :Data;                         # the table's columns, as docs/format.md draws them; batch and body are empty then
+  rows @4 :Data;                         # the table's columns, as docs/development/format.md draws them; batch and body are empty then
 }
 
 struct Segments {

@@ -1,4 +1,4 @@
-# The footer of a segment file; docs/format.md draws the file around it.
+# The footer of a segment file; docs/development/format.md draws the file around it.
 @0xb1a6c5d40f3e9a71;
 
 # What a column holds, independent of SQL spelling.

@@ -1,7 +1,7 @@
 //! Names of catalog objects, and the codec of their keys.
 //!
 //! Manifests, logs, plans and forwarded statements identify a table or view by one string, its *key*. Only this module knows how a key is
-//! spelled; `docs/format.md` specifies it. Every string decodes, and encodes to itself again.
+//! spelled; `docs/development/format.md` specifies it. Every string decodes, and encodes to itself again.
 
 use std::borrow::Cow;
 

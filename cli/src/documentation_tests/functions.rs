@@ -1,4 +1,4 @@
-//! docs/functions.md is written from the table of functions, and its examples are run.
+//! docs/sql/functions.md is written from the table of functions, and its examples are run.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -70,7 +70,7 @@ fn tables() -> [(&'static str, String); 3] {
 
 #[test]
 fn the_page_is_current() {
-    let path = repository().join("docs/functions.md");
+    let path = repository().join("docs/sql/functions.md");
     let written = fs::read_to_string(&path).unwrap();
     let current = with_tables(&written, &tables());
     if std::env::var_os("STOA_WRITE_DOCS").is_some() {
@@ -78,7 +78,7 @@ fn the_page_is_current() {
         return;
     }
     let how = "STOA_WRITE_DOCS=1 cargo test -p stoa --lib documentation_tests";
-    assert!(written == current, "docs/functions.md is out of date; regenerate it with: {how}");
+    assert!(written == current, "docs/sql/functions.md is out of date; regenerate it with: {how}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The client in Python of `examples/python`, which `docs/protocol.md` speaks of, against a cluster of processes.
+//! The client in Python of `examples/python`, which `docs/clients/protocol.md` speaks of, against a cluster of processes.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The bytes of a segment file: header, blobs, footer, trailer; see docs/format.md.
+//! The bytes of a segment file: header, blobs, footer, trailer; see docs/development/format.md.
 
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The file with the state of a materialized view for one segment; see docs/format.md.
+//! The file with the state of a materialized view for one segment; see docs/development/format.md.
 //!
 //! ```text
 //! groups (a segment file) | their definition | deleted base rows | skip reason | trailer

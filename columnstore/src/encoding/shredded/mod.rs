@@ -5,7 +5,7 @@
 //! slot     = [presence] values [[presence] formats] [[presence] exceptions]
 //! ```
 //! A *slot* holds the values at one path of object keys. A *template* is a document in which each such value is replaced by a marker.
-//! A *format* records how a value was written, and an *exception* is the text of a value that no format reproduces. docs/format.md has
+//! A *format* records how a value was written, and an *exception* is the text of a value that no format reproduces. docs/development/format.md has
 //! the details.
 
 mod assemble;

@@ -1,7 +1,7 @@
 //! The table of scalar functions: names, types, properties and documentation.
 //!
 //! A family of functions is a closed enum whose variants are declared together with their signatures. The binder types calls by them, the
-//! optimizer reads their properties, `stoa-functions` has a kernel for every variant, and docs/functions.md is written from them.
+//! optimizer reads their properties, `stoa-functions` has a kernel for every variant, and docs/sql/functions.md is written from them.
 //!
 //! To add a function:
 //! 1. A line in the table of its family here, with an example; see `TextFunction::Upper`.

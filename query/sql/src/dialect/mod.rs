@@ -25,7 +25,7 @@ pub(crate) use grammar::StoaGrammar;
 /// The dialect of a text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Dialect {
-    /// Stoa's own, which docs/sql.md describes.
+    /// Stoa's own, which docs/sql/README.md describes.
     #[default]
     Stoa,
     /// MySQL's.
