@@ -1,5 +1,8 @@
 """Runs the SQL examples of the manual and checks its relative links.
 
+Without PAGE arguments, it also checks that each page is linked from docs/README.md or from the README.md of its folder, and that every
+path into the manual that a tracked file mentions exists.
+
 The `sql` blocks of a page run in order, in one session, on a fresh data directory. A `csv` block directly after one is the expected
 result of its last statement. These comments, each on a line of its own, change that:
 
@@ -27,10 +30,13 @@ from pathlib import Path
 from urllib.parse import unquote
 
 ROOT = Path(__file__).resolve().parent.parent
+INDEX = ROOT / "docs/README.md"
 FENCE = re.compile(r"^ *(?P<fence>`{3,})(?P<language>\w*)[^`\n]*\n(?P<body>.*?)^ *(?P=fence) *$", re.MULTILINE | re.DOTALL)
 DIRECTIVE = re.compile(r"^ *<!-- test: (.*?) -->$", re.MULTILINE)
 CODE_SPAN = re.compile(r"(`+)(?:(?!\n\n).)+?\1", re.DOTALL)
 LINK = re.compile(r'(?:\]\(|\b(?:src|href)="|^\[[^\]^\n]+\]: +)([^\s)"]+)', re.MULTILINE)
+FOREIGN_URL = re.compile(r'https?://(?!github\.com/stoa-db/stoa/)[^\s)"]+')
+MANUAL_PATH = re.compile(r"(?<![\w-])docs/[\w./-]*\w")
 MARKER = "end_of_example"
 TIMEOUT_SECONDS = 120
 
@@ -43,6 +49,16 @@ class Example:
     sql: str
     must_fail: bool
     expected: str | None
+
+
+@dataclass
+class Link:
+    """A relative link, as written and resolved."""
+
+    line: int
+    text: str
+    target: Path
+    anchor: str
 
 
 def line_at(text: str, offset: int) -> int:
@@ -63,18 +79,42 @@ def anchors(page: Path) -> set[str]:
     return {f"{slug}-{n}" if n else slug for slug, count in slugs.items() for n in range(count)}
 
 
-def check_links(page: Path, text: str) -> Iterator[tuple[int, str]]:
-    """Yields the line and a message for each broken relative link."""
-    prose = without(CODE_SPAN, without(FENCE, text))
+def relative_links(page: Path) -> Iterator[Link]:
+    """Yields the links of a page that have no URL scheme."""
+    prose = without(CODE_SPAN, without(FENCE, page.read_text("utf-8")))
     for link in LINK.finditer(prose):
-        if re.match(r"[a-z][a-z0-9+]*:", link[1]):
+        if not re.match(r"[a-z][a-z0-9+]*:", link[1]):
+            path, _, anchor = unquote(link[1]).partition("#")
+            yield Link(line_at(prose, link.start()), link[1], (page.parent / path if path else page).resolve(), anchor)
+
+
+def check_links(page: Path) -> Iterator[tuple[int, str]]:
+    """Yields the line and a message for each broken relative link."""
+    for link in relative_links(page):
+        if not link.target.exists():
+            yield link.line, f"link target does not exist: {link.text}"
+        elif link.anchor and link.target.suffix == ".md" and link.anchor not in anchors(link.target):
+            yield link.line, f"anchor does not exist: {link.text}"
+
+
+def check_index() -> Iterator[tuple[Path, int, str]]:
+    """Yields each page that neither the manual's index nor its folder's index links to."""
+    for page in tracked_files("docs/*.md"):
+        indexes = [index for index in (INDEX, page.with_name(INDEX.name)) if index != page and index.exists()]
+        if page != INDEX and not any(link.target == page for index in indexes for link in relative_links(index)):
+            yield page, 1, f"page is missing from the index: add it to {os.path.relpath(indexes[-1] if indexes else INDEX)}"
+
+
+def check_mentions() -> Iterator[tuple[Path, int, str]]:
+    """Yields each dead path into the manual, in comments, strings and prose alike. Binary files are skipped."""
+    for file in tracked_files("*"):
+        content = file.read_bytes()
+        if b"docs/" not in content or b"\0" in content:
             continue
-        path, _, anchor = unquote(link[1]).partition("#")
-        target = page.parent / path if path else page
-        if not target.exists():
-            yield line_at(prose, link.start()), f"link target does not exist: {link[1]}"
-        elif anchor and target.suffix == ".md" and anchor not in anchors(target.resolve()):
-            yield line_at(prose, link.start()), f"anchor does not exist: {link[1]}"
+        text = without(FOREIGN_URL, content.decode("utf-8", "replace"))
+        for path in MANUAL_PATH.finditer(text):
+            if not (ROOT / path[0]).exists():
+                yield file, line_at(text, path.start()), f"path does not exist: {path[0]}"
 
 
 def parse_examples(text: str) -> Iterator[Example]:
@@ -146,10 +186,10 @@ def check_examples(stoa: Path, examples: list[Example], on_cluster: bool) -> lis
     return []
 
 
-def tracked_pages() -> list[Path]:
-    """All Markdown files that git tracks."""
-    names = subprocess.check_output(["git", "ls-files", "-z", "*.md"], cwd=ROOT, encoding="utf-8")
-    return [ROOT / name for name in names.split("\0") if name]
+def tracked_files(pattern: str) -> list[Path]:
+    """The files that git tracks and that match a pattern."""
+    names = subprocess.check_output(["git", "ls-files", "-z", pattern], cwd=ROOT, encoding="utf-8")
+    return [ROOT / name for name in names.split("\0") if (ROOT / name).is_file()]
 
 
 def main() -> int:
@@ -158,14 +198,18 @@ def main() -> int:
     parser.add_argument("--stoa", type=Path, required=True, metavar="BINARY", help="the stoa binary to test")
     parser.add_argument("pages", type=Path, nargs="*", metavar="PAGE", help="pages to check (default: all tracked Markdown files)")
     arguments = parser.parse_args()
-    pages = arguments.pages or tracked_pages()
+    pages = arguments.pages or tracked_files("*.md")
     total = failures = 0
+    if not arguments.pages:
+        for file, line, message in [*check_index(), *check_mentions()]:
+            print(f"{os.path.relpath(file)}:{line}: {message}")
+            failures += 1
     for page in pages:
         text = page.read_text("utf-8")
         examples = list(parse_examples(text))
         on_cluster = "cluster" in DIRECTIVE.findall(without(FENCE, text))
         total += len(examples)
-        for line, message in [*check_links(page, text), *check_examples(arguments.stoa.resolve(), examples, on_cluster)]:
+        for line, message in [*check_links(page), *check_examples(arguments.stoa.resolve(), examples, on_cluster)]:
             print(f"{os.path.relpath(page)}:{line}: {message}")
             failures += 1
     print(f"pages: {len(pages)}, examples: {total}, failures: {failures}")
