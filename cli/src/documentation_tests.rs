@@ -1,8 +1,7 @@
 //! Tests that keep docs/administration/configuration.md, docs/sql/functions.md and docs/administration/metrics.md complete.
 //!
 //! The tables of docs/administration/configuration.md are written from the definitions of the command line and from the table of
-//! variables. Each stands
-//! between `<!-- NAME -->` and `<!-- end of NAME -->`; the text around them is written by hand.
+//! variables. Each stands between `<!-- NAME -->` and `<!-- end of NAME -->`; the text around them is not generated.
 
 mod functions;
 

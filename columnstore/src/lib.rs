@@ -8,6 +8,21 @@
 //! Column types are the canonical Arrow types of the plan (`Utf8View` for strings, `Decimal64` up to 18 digits, `Decimal128` above,
 //! `Date32`, `Time64(Microsecond)`, `Timestamp(Microsecond)`, `Binary`, integers, floats, `Boolean`, `Interval(MonthDayNano)`), and `List`,
 //! `Struct`, `Map` and `FixedSizeList<Float32>` of these.
+//!
+//! Each module imports only from those listed before it. `xtask::tidy::modules` enforces the order.
+//!
+//! | Modules | Responsibility |
+//! |---|---|
+//! | `error`, `snapshot_holds`, `clock`, `checksum`, `disk` | Errors, retained and commit timestamps, the file system interface, memory maps |
+//! | `predicate`, `values` | Filter conditions; storable types, sizes and shard hashes |
+//! | `encoding` | Compressed columns |
+//! | `index` | Zone maps, bitmap and key indexes, sketches |
+//! | `definition`, `options` | Table definitions and checks of incoming rows; settings |
+//! | `segment` | Immutable segment files and their index files |
+//! | `table` | Table snapshots: partitions, rows in memory, unique keys, statistics |
+//! | `log` | The write-ahead log and its records |
+//! | `catalog` | The state machine, the manifest, crash recovery, offline verification |
+//! | `database` | An open data directory and its concurrency control |
 
 mod catalog;
 mod checksum;

@@ -2,6 +2,9 @@
 //!
 //! Manifests, logs, plans and forwarded statements identify a table or view by one string, its *key*. Only this module knows how a key is
 //! spelled; `docs/development/format.md` specifies it. Every string decodes, and encodes to itself again.
+//!
+//! `TableDef::name`, `Scan::table` and the methods of the engine's `Store` carry keys. Other code passes them on, or decodes them
+//! to inspect them.
 
 use std::borrow::Cow;
 

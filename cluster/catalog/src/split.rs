@@ -3,6 +3,8 @@
 //! A split replaces a database with one of the same SQL name, a new storage name and twice the partitions, so no message about the old layout
 //! can reach the new one. Leaves build the new partitions during an *attempt*. [`SplitChange::Commit`] is the commit point; an attempt that
 //! the catalog no longer lists has aborted. Leaves learn either outcome from their orders.
+//!
+//! State that outlives a split must use the SQL name, `Catalog::current_name` or `Catalog::descendants`.
 
 use std::ops::Range;
 

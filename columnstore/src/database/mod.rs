@@ -6,6 +6,9 @@
 //!
 //! In the background, rows in memory are flushed to segments, small segments are merged, and a new manifest replaces the log so
 //! far ([`maintenance`]).
+//!
+//! The modules are layered: shared state, the `Database` struct, commits, replication, maintenance, DDL, backups, bulk loads and
+//! transactions. The layer check covers paths, not method calls: commits and replicas call upward to wake the maintenance thread.
 
 mod background;
 mod backup;

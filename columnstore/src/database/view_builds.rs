@@ -1,4 +1,6 @@
 //! Which states of materialized views need a build, and the interface of their builder.
+//!
+//! Storage does not know plans, so `stoa-exec` supplies the [`ViewBuilder`].
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};

@@ -7,7 +7,7 @@ use super::{Finding, Source};
 /// Stands for the items of a folder's own `lib.rs` or `mod.rs`.
 const ROOT_ITEMS: &str = "self";
 
-/// The root file of a folder, and its modules from the lowest layer to the highest. ARCHITECTURE.md describes them.
+/// The root file of a folder, and its modules from the lowest layer to the highest.
 const LAYERS: [(&str, &str); 3] = [
     ("exec/src/lib.rs", "self error batch context expression operators pipeline query write"),
     (

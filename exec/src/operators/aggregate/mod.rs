@@ -7,6 +7,9 @@
 //!
 //! DISTINCT within groups is a separate aggregation. Coarser grouping sets are computed from the finest one. Strings from a
 //! join's build side that serve only as group keys arrive as build row numbers.
+//!
+//! Few groups take the `fused` path, and ordered keys are grouped by runs. Rows whose keys rarely repeat are partitioned first. If
+//! a table is clustered by a key, `scan::key_ranges` cuts the scan into ranges that are aggregated separately and streamed.
 
 mod bitmap;
 mod by_group;

@@ -1,6 +1,8 @@
 //! Sorting: everything, or only the first rows in bounded memory.
 //!
 //! Rows become sorted runs, in memory or on disk, which are merged.
+//!
+//! Keys that fit in one or two words (`packed`) get a radix sort. Arrow's row format is the fallback.
 
 pub(crate) mod cutoff;
 pub(crate) mod heap;

@@ -1,6 +1,6 @@
 //! Texts to [`Statement`]s.
 //!
-//! Queries are only checked here; they are bound later, from their tokens. Definitions are parsed by hand, clause by clause,
+//! Queries are only checked here; they are bound later. Definitions are parsed by hand, clause by clause,
 //! because their clauses (SHARD KEY, SORT KEY, bitmap indexes) are Stoa's own.
 
 mod alter;

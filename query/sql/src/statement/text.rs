@@ -1,4 +1,7 @@
 //! Statements as they were written.
+//!
+//! A statement keeps its syntax tree for the binder. It is parsed again if the tree is too deep or too large to keep, if the grammar
+//! depends on the value of a parameter, or if its tokens are replaced, as for variables in DDL, sequence calls and file names.
 
 use std::sync::{Arc, OnceLock};
 

@@ -2,6 +2,8 @@
 //!
 //! Every change replaces the totals row and increments its version. Two concurrent changes therefore conflict, and a cached [`State`] is
 //! current exactly if its version is.
+//!
+//! Because the state is a table, replicas, splits and backups carry it together with the loaded rows.
 
 mod errors;
 mod rows;

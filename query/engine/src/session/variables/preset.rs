@@ -1,4 +1,7 @@
 //! `--compatibility mysql`, which is only a list of session defaults.
+//!
+//! Variables that change the meaning of a statement travel in its `Dialect`, so they reach the plan cache, stored definitions and
+//! the leader of a cluster.
 
 use super::{MYSQL_VERSION, names};
 use crate::SessionDefaults;
