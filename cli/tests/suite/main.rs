@@ -30,6 +30,9 @@ mod encryption;
 mod exchanges;
 mod failover;
 mod faults;
+#[allow(dead_code, reason = "the storage model uses the rest")]
+#[path = "../../../columnstore/tests/storage/model/disk.rs"]
+mod faulty_disk;
 mod fencing;
 mod file_fidelity;
 mod file_forms;
@@ -89,6 +92,7 @@ mod rolled_back;
 mod s3;
 mod scheduling;
 mod serve;
+mod simulation;
 mod small_disk;
 mod split;
 mod streaming;

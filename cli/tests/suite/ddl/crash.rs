@@ -8,8 +8,8 @@ use stoa_columnstore::{Database, Options, TableState};
 use stoa_engine::{Embedded, Session};
 use stoa_exec::Settings;
 
-use super::disk::FaultyDisk;
 use super::{ok, run};
+use crate::faulty_disk::FaultyDisk;
 
 const SETUP: &str = "CREATE TABLE t (id SERIAL, a INT DEFAULT 1, b TEXT); INSERT INTO t (a, b) VALUES (10, '1'), (20, '2');
     CREATE TABLE u AS SELECT 5 AS x; CREATE VIEW v AS SELECT 1; CREATE VIEW w AS SELECT 2;

@@ -3,9 +3,6 @@
 mod cluster;
 mod concurrent;
 mod crash;
-#[allow(dead_code, reason = "others use the rest")]
-#[path = "../../../../columnstore/tests/model/disk.rs"]
-mod disk;
 mod indexes;
 mod materialized_views;
 mod model;

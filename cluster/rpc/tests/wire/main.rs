@@ -3,9 +3,9 @@
 mod commits;
 mod exchanges;
 mod golden;
+mod golden_requests;
 mod leaves;
 mod locks;
-#[path = "../messages/mod.rs"]
 mod messages;
 mod metadata;
 mod previous_minor;

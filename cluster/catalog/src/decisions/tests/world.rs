@@ -1,5 +1,5 @@
 //! A cluster in small: the catalog, and as much of the leaves as their reports contain. A report is dealt with at once and a copy is fed
-//! between two reports; what networks and disks do beside that is for `cli/tests/simulation/`.
+//! between two reports; what networks and disks do beside that is for `cli/tests/suite/simulation/`.
 
 mod reference;
 

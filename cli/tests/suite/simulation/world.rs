@@ -13,13 +13,13 @@ use stoa_catalog::{Catalog, Command, FeatureLevel, NodeId, Partition};
 use stoa_columnstore::Clock;
 use stoa_rpc::replication::NodeInfo;
 
-use crate::clients::{Clients, Coordinator};
-use crate::events::{Event, Events};
-use crate::leader::Leader;
-use crate::leaf::Leaf;
-use crate::message::{Body, Message};
-use crate::replication::Sessions;
-use crate::storage::OpenCopies;
+use super::clients::{Clients, Coordinator};
+use super::events::{Event, Events};
+use super::leader::Leader;
+use super::leaf::Leaf;
+use super::message::{Body, Message};
+use super::replication::Sessions;
+use super::storage::OpenCopies;
 
 pub const DATABASE: &str = "d";
 pub const PARTITIONS: u32 = 3;

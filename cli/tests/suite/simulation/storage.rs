@@ -13,7 +13,7 @@ use stoa_columnstore::{BitmapIndex, ColumnDef, Database, FileFingerprint, LogRec
 use stoa_columnstore::{RowNames, Snapshot, TableDef, Transaction};
 use stoa_rpc::{Failure, FailureKind};
 
-use crate::disk::FaultyDisk;
+use crate::faulty_disk::FaultyDisk;
 
 pub const ROOT: &str = "/leaf";
 const TABLE: &str = "written";

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use rand::Rng;
 use stoa_catalog::{Job, NodeId};
 
-use crate::events::Event;
-use crate::leader::Leader;
-use crate::leaf::Stored;
-use crate::storage::{Image, Rows, rows};
-use crate::world::{COORDINATORS, LEAVES, PARTITIONS, World};
+use super::events::Event;
+use super::leader::Leader;
+use super::leaf::Stored;
+use super::storage::{Image, Rows, rows};
+use super::world::{COORDINATORS, LEAVES, PARTITIONS, World};
 
 /// In microseconds, within the maximum offset and beyond it.
 const CLOCK_JUMPS: [i64; 3] = [200_000, 10_000_000, 3_600_000_000];

@@ -2,9 +2,7 @@
 //!
 //! A message is built with every field set and compared with the committed one. A new field gets a new message; the old ones stay.
 
-mod messages;
-
-use messages::{check, message};
+use crate::messages::{check, message};
 use stoa_schema::admin_capnp::{admin, listing, said};
 use stoa_schema::common_capnp::{done, failure, hello, row_sink};
 use stoa_schema::coordinator_capnp::{

@@ -9,9 +9,6 @@
 mod clients;
 mod commits;
 mod copy;
-#[allow(dead_code, reason = "others use the rest")]
-#[path = "../../../columnstore/tests/model/disk.rs"]
-mod disk;
 mod events;
 mod faults;
 mod gate;

@@ -10,9 +10,9 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use stoa_columnstore::{ColumnDef, Database, Durability, Error, Options, Result, Table};
 
-use crate::disk::{Faults, FaultyDisk};
-use crate::state::{ModelColumn, ModelState, ModelTable, rows_of};
-use crate::steps::{Load, OpenTransaction};
+use super::disk::{Faults, FaultyDisk};
+use super::state::{ModelColumn, ModelState, ModelTable, rows_of};
+use super::steps::{Load, OpenTransaction};
 
 const ROOT: &str = "/data/stoa";
 /// Steps that a failure prints.

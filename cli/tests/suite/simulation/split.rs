@@ -14,11 +14,11 @@ use stoa_catalog::{Command, Job, NodeId, SplitChange, SplitPlan};
 use stoa_columnstore::{Database, Datum, Fence, Position, Splitter, partition_of, value_hash};
 use stoa_rpc::replication::{Orders, SplitStep};
 
-use crate::clients::assert_fresh;
-use crate::events::Event;
-use crate::leaf::Leaf;
-use crate::storage::{Rows, rows};
-use crate::world::{DATABASE, LEAVES, PARTITIONS, World};
+use super::clients::assert_fresh;
+use super::events::Event;
+use super::leaf::Leaf;
+use super::storage::{Rows, rows};
+use super::world::{DATABASE, LEAVES, PARTITIONS, World};
 
 const FAULTY_ATTEMPTS: usize = 2;
 const ATTEMPTS: usize = 8;

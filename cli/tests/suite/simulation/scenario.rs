@@ -5,10 +5,10 @@ use rand::seq::SliceRandom;
 use stoa_catalog::{Job, NodeId};
 use stoa_columnstore::CheckedSegments;
 
-use crate::clients::assert_fresh;
-use crate::events::Event;
-use crate::storage::rows;
-use crate::world::{DATABASE, LEAVES, PARTITIONS, World};
+use super::clients::assert_fresh;
+use super::events::Event;
+use super::storage::rows;
+use super::world::{DATABASE, LEAVES, PARTITIONS, World};
 
 /// Steps of a phase of overlapping faults.
 const FAULTY_STEPS: usize = 900;

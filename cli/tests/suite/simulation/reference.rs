@@ -3,8 +3,8 @@
 use stoa_catalog::{Command, LeafState, NodeId};
 use stoa_rpc::replication::{ReferenceCommit, ReferenceState};
 
-use crate::events::Event;
-use crate::world::{DATABASE, LEAVES, World};
+use super::events::Event;
+use super::world::{DATABASE, LEAVES, World};
 
 impl World {
     pub fn serves_reference(&self, leaf: NodeId) -> bool {

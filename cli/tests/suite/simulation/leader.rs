@@ -7,9 +7,9 @@ use stoa_catalog::identity::{Sighting, Verdict, identify};
 use stoa_catalog::{Command, Job, LeafState, NodeId};
 use stoa_rpc::replication::{FailingLink, Holdings, Orders, Report};
 
-use crate::events::Event;
-use crate::message::{Body, Heartbeat};
-use crate::world::{COORDINATORS, DATABASE, PARTITIONS, World};
+use super::events::Event;
+use super::message::{Body, Heartbeat};
+use super::world::{COORDINATORS, DATABASE, PARTITIONS, World};
 
 /// What a leader knows besides the catalog. Its successor has at most the watermarks.
 #[derive(Default)]

@@ -11,10 +11,10 @@ use stoa_columnstore::{Database, Fence, Integrity, Options, Result, Splitter};
 use stoa_leaf::{Lineage, Promises, ReadClock, is_lost, report_lost};
 use stoa_rpc::replication::{CopyOrder, Identity, Orders, Report, Roster};
 
-use crate::copy::{Copy, Role};
-use crate::disk::FaultyDisk;
-use crate::storage::{Image, OpenCopies, Peers, ROOT};
-use crate::world::Time;
+use super::copy::{Copy, Role};
+use super::storage::{Image, OpenCopies, Peers, ROOT};
+use super::world::Time;
+use crate::faulty_disk::FaultyDisk;
 
 /// What a leaf stores besides its copies.
 #[derive(Clone, Default)]

@@ -9,7 +9,7 @@ use parking_lot::{Condvar, Mutex};
 use stoa_columnstore::Replication;
 use stoa_leaf::FedCopies;
 
-use crate::disk::FaultyDisk;
+use crate::faulty_disk::FaultyDisk;
 
 /// What a master's commits wait for, as the leaf's own replication does.
 #[derive(Default)]

@@ -8,9 +8,9 @@ use arrow::datatypes::DataType;
 use rand::Rng;
 use stoa_columnstore::{AlterTable, BitmapIndex, ColumnDef, RowNames, TableWriter, Transaction};
 
-use crate::run::{Expected, Run};
-use crate::state::{KINDS, ModelColumn, ModelRows, ModelState, ModelTable, Row};
-use crate::state::{batch, clash, definition, random_row, random_values, read};
+use super::run::{Expected, Run};
+use super::state::{KINDS, ModelColumn, ModelRows, ModelState, ModelTable, Row};
+use super::state::{batch, clash, definition, random_row, random_values, read};
 
 const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 /// The kind of tables that loads find altered.

@@ -8,10 +8,10 @@ use stoa_catalog::{Catalog, NodeId};
 use stoa_columnstore::{Clock, Database};
 use stoa_rpc::leaf::Freshness;
 
-use crate::events::Event;
-use crate::replication::Sessions;
-use crate::storage::{Operation, Rows, rows};
-use crate::world::{COORDINATORS, DATABASE, PARTITIONS, World};
+use super::events::Event;
+use super::replication::Sessions;
+use super::storage::{Operation, Rows, rows};
+use super::world::{COORDINATORS, DATABASE, PARTITIONS, World};
 
 /// A coordinator acknowledges a decided write after this time, even if a participant has not applied it.
 const RESOLVE_WAIT: Duration = Duration::from_secs(1);

@@ -1,8 +1,6 @@
 //! The order of joins, over statistics alone.
 
-mod catalog;
-
-use catalog::{Tables, tpch};
+use crate::catalog::{Tables, tpch};
 use stoa_plan::{Join, JoinKind, Node, Phase, Plan, Query};
 
 /// Sales with four dimensions.

@@ -9,10 +9,10 @@ use stoa_columnstore::{Database, Result};
 use stoa_leaf::{Election, FedCopies, Lineage, Promises, Verdict, report_behind};
 use stoa_rpc::replication::{CopyHistory, CopyOrder, CopyReport, CopyRole, LeaseRequest, Position, RoleOrder};
 
-use crate::disk::FaultyDisk;
-use crate::gate::Gate;
-use crate::storage::Operation;
-use crate::world::DATABASE;
+use super::gate::Gate;
+use super::storage::Operation;
+use super::world::DATABASE;
+use crate::faulty_disk::FaultyDisk;
 
 pub enum Role {
     None,

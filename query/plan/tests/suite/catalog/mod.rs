@@ -1,5 +1,4 @@
 //! Tables as a catalog with statistics, TPC-H at scale factor 1 for one, and the way from SQL to a distributed plan.
-#![allow(dead_code, reason = "each test file uses a part")]
 
 use std::collections::HashMap;
 

@@ -1,8 +1,6 @@
 //! The plans of the 22 queries of TPC-H over statistics of scale factor 1.
 
-mod catalog;
-
-use catalog::{Tables, tpch};
+use crate::catalog::{Tables, tpch};
 
 #[test]
 fn all_plans_are_valid() {

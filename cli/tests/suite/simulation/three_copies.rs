@@ -3,9 +3,9 @@
 use rand::Rng;
 use stoa_catalog::{Command, Job, NodeId};
 
-use crate::leaf::Stored;
-use crate::storage::Image;
-use crate::world::{DATABASE, LEAVES, PARTITIONS, World};
+use super::leaf::Stored;
+use super::storage::Image;
+use super::world::{DATABASE, LEAVES, PARTITIONS, World};
 
 /// So many consecutive seeds lose every pair of leaves.
 pub const PAIRS: u64 = (LEAVES.len() * (LEAVES.len() - 1) / 2) as u64;

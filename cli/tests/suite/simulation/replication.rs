@@ -7,11 +7,11 @@ use stoa_columnstore::Position;
 use stoa_leaf::Divergence;
 use stoa_rpc::replication::{CopyHistory, LeaseRequest};
 
-use crate::copy::{Copy, Role, Session};
-use crate::events::Event;
-use crate::message::{Body, Call, Reply, Request};
-use crate::storage::Shipment;
-use crate::world::World;
+use super::copy::{Copy, Role, Session};
+use super::events::Event;
+use super::message::{Body, Call, Reply, Request};
+use super::storage::Shipment;
+use super::world::World;
 
 /// How a leaf treats its sessions in one step.
 #[derive(Clone, Copy, PartialEq, Eq)]

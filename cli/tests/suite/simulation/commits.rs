@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use stoa_columnstore::{Clock, Database, Error, Options, Replication, TableDef};
 
-use crate::disk::FaultyDisk;
-use crate::storage::{Operation, ROOT, rows};
+use super::storage::{Operation, ROOT, rows};
+use crate::faulty_disk::FaultyDisk;
 
 struct Link {
     master: Weak<Database>,

@@ -6,7 +6,7 @@ use stoa_catalog::NodeId;
 use stoa_columnstore::Position;
 use stoa_rpc::replication::{CopyHistory, LeaseRequest, Orders, Report};
 
-use crate::storage::Shipment;
+use super::storage::Shipment;
 
 /// A message between two machines.
 #[derive(Clone)]
