@@ -1,7 +1,7 @@
 //! What small writes cost the queries: TPC-H on tables that were filled by INSERT batches of 10,000 rows and then lost and changed 5% of
 //! their rows, beside the same rows freshly loaded.
 //!
-//! `cargo run --release -p stoa-bench --example changed_tables -- FROM SCRATCH`: FROM is a data directory with TPC-H
+//! `cargo run --release -p stoa-bench --features examples --example changed_tables -- FROM SCRATCH`: FROM is a data directory with TPC-H
 //! (`stoa tpch --data FROM`), SCRATCH a folder that is not there yet. It prints the time of each query on both, in rounds that alternate,
 //! and fails if any answer differs.
 

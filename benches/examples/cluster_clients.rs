@@ -1,6 +1,6 @@
 //! How fast a cluster answers: round trips of point queries, many clients at once, large results, a merge of many groups.
 //!
-//! `cargo run --release -p stoa-bench --example cluster_clients -- HOST:PORT [DATABASE]` with `STOA_SECRET` set, on a database that has
+//! `cargo run --release -p stoa-bench --features examples --example cluster_clients -- HOST:PORT [DATABASE]` with `STOA_SECRET` set, on a database that has
 //! TPC-H (`stoa tpch --connect`). It makes tables of its own, `bench_*`, and drops them.
 
 use std::time::{Duration, Instant};

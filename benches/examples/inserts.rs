@@ -1,7 +1,7 @@
 //! How fast single rows are inserted from many threads, each commit on disk before it is acknowledged: by SQL, by the transactions of
 //! storage, and how fast the disk syncs for one thread that does nothing else.
 //!
-//! `cargo run --release -p stoa-bench --example inserts -- SCRATCH [SECONDS]`: SCRATCH is a folder that is not there yet, on the disk to be
+//! `cargo run --release -p stoa-bench --features examples --example inserts -- SCRATCH [SECONDS]`: SCRATCH is a folder that is not there yet, on the disk to be
 //! measured. `benches/inserts.py` does the same with SQLite.
 
 use std::fmt::Write as _;

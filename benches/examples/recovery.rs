@@ -1,6 +1,6 @@
 //! How long a data directory takes to open after `kill -9`, by how much log there is and how large its tables are.
 //!
-//! `cargo run --release -p stoa-bench --example recovery -- SCRATCH [MIB [ROWS]]`: SCRATCH is a folder that is not there yet. For a small
+//! `cargo run --release -p stoa-bench --features examples --example recovery -- SCRATCH [MIB [ROWS]]`: SCRATCH is a folder that is not there yet. For a small
 //! table and one of so many rows (40 million), a process of its own loads the table, then inserts rows into another one until the log has
 //! so many MiB (1024), and is killed. Rows move to segments meanwhile, as always, but a log is cut once rows are half a minute old or
 //! it has 256 MiB: here only by age, and the writer is fast enough for it to get so long.

@@ -1,6 +1,6 @@
 //! How long small queries take as a whole in a data directory, from the text to the rows: an upper bound of their planning.
 //!
-//! `cargo run --release -p stoa-bench --example small_queries -- FOLDER`, which should be empty.
+//! `cargo run --release -p stoa-bench --features examples --example small_queries -- FOLDER`, which should be empty.
 
 use std::path::Path;
 use std::time::Instant;

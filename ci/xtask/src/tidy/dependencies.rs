@@ -4,7 +4,7 @@ use super::lines::contains_word;
 use super::{Finding, Source};
 
 /// A crate's folder and the crates of the workspace that it may use, without `stoa-`. ARCHITECTURE.md describes them.
-const LAYERS: [(&str, &[&str]); 41] = [
+const LAYERS: &[(&str, &[&str])] = &[
     ("kernels", &[]),
     ("base/nested", &[]),
     ("base/json", &["kernels"]),
@@ -46,7 +46,7 @@ const LAYERS: [(&str, &[&str]); 41] = [
     ("cli", ALL),
     ("benches", ALL),
     ("benches/kernels", &["kernels"]),
-    ("python", &["cli", "client", "columnstore", "engine", "error", "exec", "files", "plan", "rpc", "server", "sql"]),
+    ("python", &["client", "columnstore", "engine", "error", "exec", "features", "files", "plan", "rpc", "server", "sql"]),
     ("ci/testing", &[]),
     ("ci/xtask", &[]),
 ];
@@ -91,16 +91,8 @@ const RESERVED: [(&str, &[&str]); 9] = [
     ("async-", &[]),
 ];
 
-/// Dependencies that no source names, by folder.
-const UNNAMED: [(&str, &str); 5] = [
-    // For their features alone: those that tests of the workspace add.
-    ("python", "digest"),
-    ("python", "serde"),
-    ("python", "stoa"),
-    ("python", "zstd-sys"),
-    // For the features that librdkafka adds.
-    ("io/kafka", "zstd-sys"),
-];
+/// The crate that lists libraries only to select their features.
+const FEATURES: &str = "ci/features";
 
 /// Packages whose library has another name.
 const LIBRARIES: [(&str, &str); 2] = [("fsst-rs", "fsst"), ("md-5", "md5")];
@@ -110,7 +102,7 @@ const LIBRARIES: [(&str, &str); 2] = [("fsst-rs", "fsst"), ("md-5", "md5")];
 pub fn table(source: Source<'_>) -> Vec<Finding> {
     let folder = source.path.trim_end_matches("Cargo.toml").trim_end_matches('/');
     let Some((_, allowed)) = LAYERS.iter().find(|(name, _)| *name == folder) else {
-        let known = folder.is_empty();
+        let known = folder.is_empty() || folder == FEATURES;
         return if known { vec![] } else { vec![source.finding(0, "this crate has no row in the table of layers")] };
     };
     let problem = |(line, section, name): (usize, &str, &str)| {
@@ -125,9 +117,16 @@ pub fn unused(source: Source<'_>, code: &str) -> Vec<Finding> {
     let folder = source.path.trim_end_matches("Cargo.toml").trim_end_matches('/');
     let is_used = |name: &str| {
         let library = LIBRARIES.iter().find(|(package, _)| *package == name).map_or(name, |(_, library)| library);
-        UNNAMED.contains(&(folder, name)) || contains_word(code, &library.replace('-', "_"))
+        folder == FEATURES || name == "stoa-features" || contains_word(code, &library.replace('-', "_"))
     };
-    let unused = listed(source.text).into_iter().filter(|(_, _, name)| !folder.is_empty() && !is_used(name));
+    // Tests select the features that the workspace gives to its own crates.
+    let selects_features = |line: usize, section: &str| {
+        let text = source.text.lines().nth(line).unwrap_or_default();
+        section == "dev-dependencies" && text.starts_with("stoa-") && text.contains("features = [")
+    };
+    let unused = listed(source.text)
+        .into_iter()
+        .filter(|(line, section, name)| !folder.is_empty() && !is_used(name) && !selects_features(*line, section));
     unused.map(|(line, _, name)| source.finding(line, format!("{name} is not used in {folder}/: remove it"))).collect()
 }
 
