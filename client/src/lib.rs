@@ -16,6 +16,8 @@
 //! for the outcome. What was committed is done; what was not is run again, unless parts of a result were handed on already. The outcome of
 //! several statements in one text, and of those that define or administer something, is unknown then, which is their error. A transaction that was open is gone with its coordinator: its statements fail up to its end.
 
+#![forbid(unsafe_code)]
+
 mod answer;
 mod load;
 mod prepared;

@@ -3,6 +3,8 @@
 //!
 //! On disk, `node.json` holds the coordinator's id and `catalog/raft.redb` the Raft log and catalog snapshots.
 
+#![forbid(unsafe_code)]
+
 mod access;
 mod admin;
 pub mod cluster;

@@ -2,4 +2,6 @@
 //!
 //! Nothing here is needed by the engine at run time; the `stoa tpch` command, the tests and the benches use it.
 
+#![forbid(unsafe_code)]
+
 pub mod tpch;

@@ -5,6 +5,8 @@
 //! `plan.capnp` is public and append-only. `segment.capnp` describes a segment's footer, `manifest.capnp` the state of a data
 //! directory, and `log.capnp` the changes of a commit. `ci/generate.sh` regenerates the code, and CI checks that it is current.
 
+#![forbid(unsafe_code)]
+
 #[rustfmt::skip]
 #[path = "generated/manifest_capnp.rs"]
 #[allow(missing_docs, clippy::all, clippy::pedantic, clippy::unimplemented, rust_2018_idioms)]

@@ -3,6 +3,8 @@
 //! SQL, the administrative RPC and the command line all make an [`AdminCommand`], and a store runs it. Between nodes a command travels as
 //! its SQL text ([`AdminCommand::sql`]), which parses to an equal command.
 
+#![forbid(unsafe_code)]
+
 mod address;
 mod backups;
 mod effect;

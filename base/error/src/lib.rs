@@ -3,6 +3,8 @@
 //! Errors of every layer have a [`FailureKind`], and a [`Cause`] where clients choose by it. Between nodes an error is a [`Failure`], whose
 //! form in messages is here too.
 
+#![forbid(unsafe_code)]
+
 mod cause;
 mod count;
 

@@ -1,5 +1,7 @@
 //! A JSON scanner that reads documents in place. Storage and SQL functions share it, so they agree on the value at a path.
 
+#![forbid(unsafe_code)]
+
 mod keys;
 mod scan;
 mod template;

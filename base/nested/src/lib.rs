@@ -3,6 +3,8 @@
 //! A slice of a list keeps the whole child array. [`Parts`] trims it, so that code that measures, copies or sends a nested array
 //! can recurse into the children as if they were columns.
 
+#![forbid(unsafe_code)]
+
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, FixedSizeListArray, ListArray, MapArray, StructArray};

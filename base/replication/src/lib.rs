@@ -1,5 +1,7 @@
 //! Orders and reports about the copies of partitions: plain values, which the catalog decides on and leaves exchange with coordinators.
 
+#![forbid(unsafe_code)]
+
 mod identity;
 
 mod history;

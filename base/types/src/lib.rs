@@ -1,5 +1,7 @@
 //! Logical types and values, shared by the planner, the executor and storage.
 
+#![forbid(unsafe_code)]
+
 mod arrow;
 mod charset;
 mod collation;

@@ -2,6 +2,8 @@
 //!
 //! This crate depends only on the kernels, so that CI can afford a release build of it.
 
+#![forbid(unsafe_code)]
+
 use std::hint::black_box;
 use stoa_kernels::bitpack::{self, BLOCK};
 use stoa_kernels::lanes::{self, Combine, Kind, Lanes, Op, Positions, Records, Register};

@@ -3,6 +3,8 @@
 //! `cargo test -p xtask` runs the style checks of [`tidy`] over every tracked file; `cargo run -p xtask -- generate` writes the
 //! Rust code of the Cap'n Proto schemas, see [`generate`]. Nothing of Stoa depends on this crate.
 
+#![forbid(unsafe_code)]
+
 pub mod generate;
 pub mod tidy;
 

@@ -8,6 +8,7 @@ pub mod functions;
 pub mod lines;
 pub mod modules;
 pub mod parsing;
+mod unsafe_code;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -96,6 +97,7 @@ pub fn repository(root: &Path) -> Result<Vec<Finding>, String> {
     }
     for (path, text) in files.iter().filter(|(path, _)| path.ends_with(".rs")) {
         findings.extend(modules::check(Source { path, text }, &files));
+        findings.extend(unsafe_code::check(Source { path, text }, &files));
     }
     Ok(findings)
 }

@@ -7,6 +7,8 @@
 //! - the copies of a partition with a role are in different availability groups, and a partition has no two copies on one leaf;
 //! - names of databases, of users, and of tables and views within a database, are unique without regard to case.
 
+#![forbid(unsafe_code)]
+
 mod command;
 mod coordinators;
 mod database_names;

@@ -17,6 +17,8 @@
 //! - A message that is meant for another node is refused: an address may have a new owner, a vote must not.
 //! - A coordinator that lost its disk comes back under a new number. Under the old one it could vote twice in one term.
 
+#![forbid(unsafe_code)]
+
 mod front;
 mod joint;
 mod journal;

@@ -19,6 +19,8 @@
 //!
 //! The combined table is cached for later queries until one of its partitions changes.
 
+#![forbid(unsafe_code)]
+
 mod backup;
 mod catalog_backup;
 mod chain;

@@ -13,6 +13,8 @@
 //! The last of `cluster` and `manifest` is written when all else is there: a backup that has it is whole. A segment never changes, and
 //! its name identifies its content: one that is there, and was not touched since it was written, is not copied again.
 
+#![forbid(unsafe_code)]
+
 mod check;
 mod credentials;
 mod location;

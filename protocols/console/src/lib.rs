@@ -7,6 +7,8 @@
 //! - SQL in the address of the page is shown, and runs only after a click.
 //! - Values are sent as text, and the page writes them as text.
 
+#![forbid(unsafe_code)]
+
 mod logins;
 mod run;
 

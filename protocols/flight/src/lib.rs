@@ -9,6 +9,8 @@
 //!
 //! A login creates a session and a token, which the client sends with every call.
 
+#![forbid(unsafe_code)]
+
 mod actions;
 mod calls;
 mod columns;

@@ -7,6 +7,8 @@
 //! - Every length is checked before it is used; a payload above the limit is refused at its first header.
 //! - A password is in none of the errors.
 
+#![forbid(unsafe_code)]
+
 mod capabilities;
 mod cell;
 mod codes;

@@ -7,6 +7,8 @@
 //! - Transactions, variables and warnings are state of the engine's session. This crate only encodes them.
 //! - KILL ends the statement that runs when it comes, and never the next one.
 
+#![forbid(unsafe_code)]
+
 mod at_once;
 mod backend;
 mod beside;

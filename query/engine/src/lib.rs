@@ -5,6 +5,8 @@
 //!
 //! `ClusterStore` covers what a cluster has besides tables, such as users and nodes.
 
+#![forbid(unsafe_code)]
+
 mod activity;
 mod admin;
 #[cfg(feature = "backup")]

@@ -10,6 +10,8 @@
 //! Only the front end sees dependent joins. Decoding turns untrusted bytes into a validated plan or an error, at a cost bounded
 //! by their length and the message limits.
 
+#![forbid(unsafe_code)]
+
 mod aggregate_states;
 pub mod barrier;
 pub mod codec;

@@ -8,6 +8,8 @@
 //! Invariants: no text makes it panic; every error has a description and, where it is known, the line and column; what the plan
 //! cannot express is rejected by name, never dropped.
 
+#![forbid(unsafe_code)]
+
 mod aliases;
 mod bind;
 mod catalog;
