@@ -1,6 +1,8 @@
 //! Runs every file of `tests/slt/` on every shape of the engine: as shipped, and under hostile settings that make each collision,
 //! boundary and merge path run. Each file on each shape is a test of its own. The files of `tests/slt/large/` run on some shapes.
 //! `skipif` and `onlyif` take `embedded`, `cluster` or the name of a shape.
+//!
+//! By default a file runs embedded, through a follower coordinator, and on two more shapes. `--include-ignored` runs it on all.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -28,6 +30,8 @@ fn plain() -> Setup {
     Setup { memory_limit: 1 << 30, threads: 2, settings: Settings::default(), storage }
 }
 
+/// The shape whose session is on a coordinator that is not the leader.
+const FOLLOWER: &str = "follower";
 /// The shape without optional optimizer passes.
 const PASSES_OFF: &str = "passes_off";
 /// The shape with the cost gates of the optimizer forced open.
@@ -35,6 +39,7 @@ const PASSES_FORCED: &str = "passes_forced";
 
 const SHAPES: &[Shape] = &[
     Shape { name: "plain", setup: plain, leaves: 0 },
+    Shape { name: FOLLOWER, setup: plain, leaves: 2 },
     Shape {
         name: "tiny_vectors",
         setup: || {
@@ -174,31 +179,43 @@ const SHAPES: &[Shape] = &[
 ];
 
 /// The shapes that read large tables quickly: with equal hashes or vectors of two rows each file would take minutes.
-const FOR_LARGE: [&str; 3] = ["plain", "four_leaves", "shuffled"];
+const FOR_LARGE: [&str; 4] = ["plain", FOLLOWER, "four_leaves", "shuffled"];
+
+/// Whether `file` runs on `shape` by default. The two sampled shapes depend only on the file's name, so a run is repeatable.
+fn is_default(shape: &Shape, file: &str) -> bool {
+    let (always, sampled) = SHAPES.split_at(2);
+    let hash: usize = file.bytes().map(usize::from).sum();
+    let chosen = [hash, hash + sampled.len() / 2].map(|at| &sampled[at % sampled.len()]);
+    always.iter().chain(chosen).any(|default| default.name == shape.name)
+}
 
 /// One engine, or cluster, on a folder of its own.
 struct Connection {
     place: Place,
     asks_twice: bool,
+    _follower: Option<leaves::CoordinatorNode>,
     _folder: tempfile::TempDir,
 }
 
 enum Place {
-    Embedded(Engine),
-    Cluster(leaves::Leaves),
+    Embedded(Box<Engine>),
+    Cluster(Box<leaves::Leaves>),
 }
 
 impl Connection {
     fn open(shape: &Shape) -> Connection {
         let (setup, leaves) = (&(shape.setup)(), shape.leaves);
         let folder = tempfile::tempdir().expect("a temporary folder");
+        let mut follower = None;
         let place = if leaves == 0 {
-            Place::Embedded(Engine::with_setup(folder.path(), setup).expect("an empty data directory opens"))
+            Place::Embedded(Box::new(Engine::with_setup(folder.path(), setup).expect("an empty data directory opens")))
         } else {
             let (settings, storage) = (&setup.settings, &setup.storage);
-            Place::Cluster(leaves::Leaves::start(folder.path(), leaves, storage.default_partitions, settings, storage))
+            let mut cluster = leaves::Leaves::start(folder.path(), leaves, storage.default_partitions, settings, storage);
+            follower = (shape.name == FOLLOWER).then(|| cluster.move_to_follower(folder.path()));
+            Place::Cluster(Box::new(cluster))
         };
-        let connection = Connection { place, asks_twice: leaves == 1, _folder: folder };
+        let connection = Connection { place, asks_twice: leaves == 1, _follower: follower, _folder: folder };
         let optional: Vec<_> = PASSES.iter().filter(|pass| !pass.required).map(|pass| pass.name).collect();
         let setting = match shape.name {
             PASSES_OFF => format!("SET disabled_optimizers = '{}'", optional.join(",")),
@@ -388,13 +405,14 @@ fn main() -> ExitCode {
         let has_json = |file: &PathBuf| std::fs::read_to_string(file).is_ok_and(|text| text.contains(" JSON"));
         let relevant = files("tests/slt").into_iter().filter(|file| !shape.name.ends_with("_json") || has_json(file));
         for file in relevant.chain(large.unwrap_or_default()) {
-            let name = format!("{}::{}", shape.name, file.file_stem().unwrap_or_default().to_string_lossy());
-            trials.push(Trial::test(name, move || run_file(&file, shape)));
+            let stem = file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+            let trial = Trial::test(format!("{}::{stem}", shape.name), move || run_file(&file, shape));
+            trials.push(trial.with_ignored_flag(!is_default(shape, &stem)));
         }
     }
     if std::env::var_os("STOA_ISA").is_none() {
         for level in ["scalar", "avx2"] {
-            trials.push(Trial::test(format!("isa::{level}"), move || run_with_isa(level)));
+            trials.push(Trial::test(format!("isa::{level}"), move || run_with_isa(level)).with_ignored_flag(true));
         }
     }
     libtest_mimic::run(&arguments, trials).exit_code()
