@@ -24,9 +24,12 @@ have_venv() {
 
 # Reports a check that cannot run here. With CI set, that is a failure.
 skipped() {
-    echo "SKIPPED: $1"
+    echo "SKIPPED: $1" | tee -a "$work/skipped"
     [ -z "${CI:-}" ]
 }
+
+# Reports that a check lacks data that no package registry has. That is never a failure.
+unavailable() { CI="" skipped "could not download $1"; }
 
 # Installs Python packages into the virtual environment $1.
 pip_install() {
@@ -60,10 +63,12 @@ drivers=(PyMySQL==1.2.4 cryptography adbc-driver-flightsql==1.13.0 adbc-driver-m
 
 install_format() { cargo fmt --version >/dev/null 2>&1 || rustup component add rustfmt; }
 install_lints() { { cargo clippy --version >/dev/null 2>&1 || rustup component add clippy; } && have_kafka_tools; }
+install_minimal_lints() { install_lints; }
 install_python_lints() { pip_install "$tools/lints" ruff==0.17.8 mypy==2.5.0 pytest==9.2.0; }
 install_js_lints() { npm_install "$tools/eslint" eslint@9.39.1 @eslint/js@9.39.1 globals@17.15.1; }
 install_generated() { have capnp capnproto; }
-install_instructions() { have valgrind valgrind; }
+install_valgrind() { have valgrind valgrind; }
+install_instructions() { install_valgrind; }
 install_flight() { pip_install "$tools/main" "${drivers[@]}"; }
 install_statements() { install_flight; }
 install_console() { have chromium chromium && pip_install "$tools/main" playwright==1.66.1; }
@@ -78,6 +83,13 @@ install_views() { pip_install "$tools/views" pytest==9.2.0 PyMySQL==1.2.4 crypto
 install_tests() {
     { have ip iproute2 && have unshare util-linux && have nsenter util-linux; } ||
         skipped "network partitions and full disks need ip, unshare and nsenter"
+}
+
+install_rust_full() { install_tests; }
+
+install_deny() {
+    command -v cargo-deny >/dev/null || [ -x "$tools/deny/bin/cargo-deny" ] || conda_install "$tools/deny" cargo-deny=0.19.0 ||
+        cargo install --locked --root "$tools/deny" cargo-deny@0.19.0
 }
 
 install_pipelines() {
@@ -130,4 +142,4 @@ sample() {
     mkdir -p "$tools/samples" && curl -fsSL "https://downloads.mysql.com/docs/$1-db.tar.gz" | tar -xz --strip-components=1 -C "$tools/samples"
 }
 
-install_migration_full() { install_migration && sample sakila && sample world && pip_install "$tools/migration" pytest==9.2.0 greenlet; }
+install_migration_full() { install_migration && pip_install "$tools/migration" pytest==9.2.0 greenlet; }

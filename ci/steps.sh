@@ -1,4 +1,7 @@
-# The steps of .ci/run other than `tests`. Those from `mysql` on use the binary of `build`; `python` and `packages` also use the result of `wheel`.
+# The steps of .ci/run and ci/full other than `tests`. Most use the programs of `build`; `python` and `packages` also use the result of `wheel`.
+
+# The last release, from which the step `upgrade` starts.
+release=e199dac3
 
 # The files that match the patterns, including uncommitted ones, except those in ci/unchecked.txt.
 checked() {
@@ -6,15 +9,59 @@ checked() {
 }
 
 step_format() { cargo fmt --all --check; }
-step_generated() { ci/generate.sh --check; }
+step_generated() { "$target/debug/xtask" generate --check; }
 step_instructions() { python3 benches/instructions.py; }
-step_build() { cargo test --workspace --no-run --locked; }
+step_features() { python3 ci/crates.py check-features; }
 
-step_lints() {
-    # This runs the build script of librdkafka, whose output the step `pipelines` reuses.
-    cargo clippy --workspace --features stoa/kafka --all-targets --locked -- -D warnings
-    # The engine alone, without clusters.
-    cargo clippy --package stoa --no-default-features --locked -- -D warnings
+step_build() {
+    cargo test --workspace --no-run --locked
+    # Steps that build with other features replace Cargo's binary.
+    stoa="$work/stoa"
+    cp "$target/debug/stoa" "$stoa"
+}
+
+step_rust_full() {
+    cargo test --workspace --exclude stoa --locked --no-fail-fast -- --include-ignored
+    cargo test --package stoa --locked --doc
+    STOA_REQUIRE_ALL_TESTS=1 cargo test --package stoa --locked --lib --test suite -- --include-ignored
+}
+
+step_sql_full() { cargo test --package stoa --locked --test sqllogictest -- --include-ignored; }
+
+step_lints() { clippy --workspace --features stoa/kafka; }
+# The engine alone, without clusters.
+step_minimal_lints() { cargo clippy --package stoa --no-default-features --locked -- -D warnings; }
+
+step_deny() (
+    PATH="$PATH:$tools/deny/bin"
+    cargo deny --locked check bans licenses sources
+    if timeout 120 cargo deny fetch db; then cargo deny --locked check advisories; else unavailable "the advisory database"; fi
+)
+
+# `cargo test` with Arrow validating the arguments of its unchecked constructors.
+validated_test() { cargo test --locked --features stoa-features/force-validate "$@"; }
+
+step_validate() { validated_test --package stoa --test sqllogictest; }
+
+step_sanitizer() (
+    # Leaks are not errors: types and thread pools live as long as the process.
+    export RUSTC_WORKSPACE_WRAPPER="$PWD/ci/sanitize" ASAN_OPTIONS=detect_leaks=0
+    validated_test --no-fail-fast --tests --package=stoa-{kernels,packing,scheduler,columnstore,functions,files,exec,rpc}
+)
+
+# AddressSanitizer does not see gathers and masked loads. Valgrind does, up to AVX2.
+step_valgrind() {
+    validated_test --package stoa-kernels --config "target.$host.runner='valgrind --quiet --error-exitcode=1 --partial-loads-ok=no'"
+}
+
+step_upgrade() {
+    local old="${RELEASED_STOA:-$tools/$release/target/debug/stoa}"
+    if [ -z "${RELEASED_STOA:-}" ] && [ ! -x "$old" ]; then
+        mkdir -p "$tools/$release"
+        git archive "$release" | tar --extract --directory "$tools/$release"
+        (cd "$tools/$release" && CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --locked --target-dir target)
+    fi
+    python3 ci/rolling_upgrade.py --old "$old" --stoa "$stoa"
 }
 
 step_python_lints() (
@@ -34,18 +81,16 @@ step_js_lints() {
 arm_test() (
     if ! rust_targets_arm; then
         # The toolchain of `install_conda_rust` is one release older than `if let` guards.
-        export PATH="$tools/rust-aarch64/bin:$PATH" RUSTC_BOOTSTRAP=1 RUSTFLAGS="-Zcrate-attr=feature(if_let_guard)"
+        export PATH="$tools/rust-aarch64/bin:$PATH" RUSTC_BOOTSTRAP=1 RUSTFLAGS="--cfg emulated -Zcrate-attr=feature(if_let_guard)"
     fi
     cargo test --config ci/arm.toml --profile emulated --target-dir "$target/arm" --locked --ignore-rust-version "$@"
 )
 
 step_arm() { arm_test --package stoa-kernels --tests; }
 
-# Runs only when it is named.
 step_arm_full() {
     step_arm
-    arm_test --package stoa-columnstore --test storage -- portable:: golden:: unreadable::
-    arm_test --package stoa-columnstore --test encoding
+    arm_test --package stoa-columnstore --test storage -- --include-ignored portable:: golden:: unreadable:: encoding::
 }
 
 step_wheel() {
@@ -60,8 +105,10 @@ step_mysql() {
 
 step_differential() { "$tools/migration/bin/python" ci/mysql/differential.py "$stoa"; }
 step_migration() { "$tools/migration/bin/python" ci/mysql/run.py --stoa "$stoa" --tools "$tools" "$@"; }
-# Runs only when it is named.
-step_migration_full() { step_migration --full; }
+
+step_migration_full() {
+    if sample sakila && sample world; then step_migration --full; else unavailable "MySQL's sample databases" && step_migration; fi
+}
 
 step_kubernetes() { "$python" ci/packages/manifests.py --stoa "$stoa"; }
 step_manual() { python3 ci/manual.py --stoa "$stoa"; }
@@ -76,7 +123,7 @@ step_pipelines() (
     cargo test --workspace --features stoa/kafka --no-run --locked --test sqllogictest
     cp "$target/debug/stoa" "$work/stoa-kafka"
     # The backup tests that do not edit the files of a backup. Cargo also puts the binary of `build` back.
-    "$tools/pipelines/bin/python" ci/pipelines/tests/seaweed.py cargo test --workspace --locked --test suite -- \
+    "$tools/pipelines/bin/python" ci/pipelines/tests/seaweed.py cargo test --workspace --locked --test suite -- --include-ignored \
         backup::a_backup_is_one_state backup::another_cluster backups::an_older_backup s3::backups_in s3::large_segments
     STOA="$work/stoa-kafka" "$tools/pipelines/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/pipelines" ci/pipelines/tests
 )

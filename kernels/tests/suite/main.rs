@@ -13,6 +13,8 @@ mod mask;
 mod moves;
 mod probe;
 mod runs;
+#[cfg(address_sanitizer)]
+mod sanitizer;
 mod search;
 mod snappy;
 
