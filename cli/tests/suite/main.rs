@@ -45,6 +45,7 @@ mod full_disk;
 mod full_master;
 mod fused_aggregates;
 mod garbled_answers;
+mod generated_ids;
 mod identity;
 mod index_scans;
 mod integer_key_groups;

@@ -1,6 +1,6 @@
 //! Isolation levels and row locks through the MySQL port, on `stoa serve` and on a cluster.
 
-mod connection;
+pub mod connection;
 mod contention;
 
 use std::io::{BufRead, BufReader};

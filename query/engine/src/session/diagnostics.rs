@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use stoa_exec::write::IdRange;
 use stoa_plan::Literal;
 
 use super::Session;
@@ -26,6 +27,10 @@ pub(super) struct Diagnostics {
     pub found_rows: Option<u64>,
     /// The auto-increment values that were generated, in order.
     pub generated: Vec<RangeInclusive<i64>>,
+    /// All generated values, written or not, with the ordinals of their columns.
+    pub allocated: Vec<(usize, IdRange)>,
+    /// The generated value that last restarted the statement.
+    pub collided_id: Option<i64>,
     /// The auto-increment value of the last row that had its own.
     pub explicit_id: Option<i64>,
     /// The last argument of `LAST_INSERT_ID(value)`.
@@ -134,7 +139,10 @@ impl Session {
 
     /// Called before each attempt of an INSERT, since a retry generates new values.
     pub(super) fn forget_generated_ids(&self) {
-        self.diagnostics.lock().generated.clear();
+        let mut diagnostics = self.diagnostics.lock();
+        diagnostics.generated.clear();
+        diagnostics.allocated.clear();
+        diagnostics.collided_id = None;
     }
 
     /// Takes over what another session did in place of this one.

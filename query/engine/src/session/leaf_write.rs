@@ -71,6 +71,8 @@ impl LeafWrite {
         let step = |input: &Input<'_>| {
             let rules = match input.kind {
                 WriteKind::Delete => None,
+                // The leaves do not report assigned ids, which the sequence must pass.
+                WriteKind::Update { .. } if !numbers::assigned_ids(def, input.columns).is_empty() => return None,
                 WriteKind::Update { .. } => rules(session, def, input.query, None).ok()?,
                 WriteKind::Insert | WriteKind::Upsert(_) => rules(session, def, input.query, Some(input.columns)).ok()?,
             };
@@ -132,8 +134,8 @@ impl LeafWrite {
         if let Some(on_key) = on_key
             && let Some(set_list) = on_key.set_list()
         {
-            // A later input row could conflict with a row that has moved to another leaf.
-            if on_key.moves_rows || !RowProgram::supports(set_list) {
+            // A later input row could conflict with a row that has moved to another leaf. Only the session can pass assigned ids.
+            if on_key.moves_rows || !on_key.assigned_ids.is_empty() || !RowProgram::supports(set_list) {
                 return None;
             }
             let rules = rules(session, def, set_list, None).ok()?;

@@ -19,7 +19,8 @@ use crate::{Error, Result, count};
 pub(super) fn merge(session: &Session, merge: &Merge, cancel: &CancelToken) -> Result<Outcome> {
     let def = &*session.existing(&merge.table)?;
     check_assigned(def, &merge.assigned)?;
-    let (steps, rules) = (plan(session, merge, &update_kind(def, &merge.assigned, false))?, Rules::of(def));
+    let (steps, rules) =
+        (plan(session, merge, &update_kind(def, &merge.assigned, false))?, Rules::of_update(def, &merge.assigned));
     let returning = Returning::plan(session, merge.returning, None, || Ok(merge.bind_returning(&session.view())?))?;
     let done = within(session, &def.name, cancel, &|transaction| {
         check_same(transaction, def)?;

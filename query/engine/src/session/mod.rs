@@ -24,6 +24,7 @@ mod expressions;
 mod files;
 mod for_update;
 mod foreign_keys;
+mod id_collisions;
 mod indexes;
 mod ingest;
 mod insert;

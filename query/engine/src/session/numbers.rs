@@ -1,7 +1,9 @@
 //! Numbers of sequences for the columns that have them.
 
-use arrow::array::{Array, AsArray, Int64Array, RecordBatch};
-use arrow::compute::cast;
+use std::ops::RangeInclusive;
+
+use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch};
+use arrow::compute::{cast, max, min};
 use arrow::datatypes::{DataType, Int64Type};
 use stoa_columnstore::{Computed, TableDef};
 use stoa_error::Cause;
@@ -12,12 +14,40 @@ use stoa_plan::write::IdRule;
 use super::Session;
 use crate::{Error, Result, SequenceAccess};
 
+/// An [`IdDemand`] with both bounds of the explicit values.
+struct Request {
+    missing: u64,
+    explicit: Option<RangeInclusive<i64>>,
+}
+
+/// Values beyond the range of sequences become NULL.
+pub(super) fn as_integers(ids: &ArrayRef) -> Result<Int64Array> {
+    Ok(cast(ids, &DataType::Int64).map_err(stoa_exec::Error::from)?.as_primitive::<Int64Type>().clone())
+}
+
+fn bounds(ids: &ArrayRef) -> Result<Option<RangeInclusive<i64>>> {
+    let ids = as_integers(ids)?;
+    Ok(min(&ids).zip(max(&ids)).map(|(smallest, largest)| smallest..=largest))
+}
+
+/// The ordinals of the auto-increment columns in a SET list.
+pub(super) fn assigned_ids(def: &TableDef, assigned: &[String]) -> Vec<usize> {
+    id_columns(def).filter(|ordinal| assigned.iter().any(|name| def.ordinal(name) == Some(*ordinal))).collect()
+}
+
+/// Advances the sequence of a column past the values that an update assigns.
+pub(super) fn pass(session: &Session, def: &TableDef, ordinal: usize, ids: &ArrayRef, cancel: &CancelToken) -> Result<()> {
+    serve(session, def, ordinal, &Request { missing: 0, explicit: bounds(ids)? }, cancel).map(drop)
+}
+
 /// New rows with numbers where a column that is numbered has none. Numbers that are given are passed by the sequence.
 pub(super) fn fill(session: &Session, def: &TableDef, rows: &RecordBatch, cancel: &CancelToken) -> Result<RecordBatch> {
     let mut columns = rows.columns().to_vec();
     for ordinal in id_columns(def) {
         let given = IdColumn::new(&columns[ordinal], rule(session, def, ordinal))?;
-        columns[ordinal] = given.filled(&allocate(session, def, ordinal, given.demand, cancel)?, 0)?;
+        let explicit = if given.demand.largest.is_some() { bounds(&columns[ordinal])? } else { None };
+        let request = Request { missing: given.demand.missing, explicit };
+        columns[ordinal] = given.filled(&serve(session, def, ordinal, &request, cancel)?, 0)?;
         if given.demand.missing == 0 && given.demand.largest.is_some() {
             session.diagnostics.lock().explicit_id = given.last;
         }
@@ -29,7 +59,7 @@ pub(super) fn fill(session: &Session, def: &TableDef, rows: &RecordBatch, cancel
 pub(super) struct WrittenIds {
     /// The AUTO_INCREMENT column, until a generated value was written.
     ordinal: Option<usize>,
-    generated: Vec<std::ops::RangeInclusive<i64>>,
+    generated: Vec<RangeInclusive<i64>>,
 }
 
 impl WrittenIds {
@@ -46,9 +76,9 @@ impl WrittenIds {
 
     pub fn push(&mut self, session: &Session, written: &RecordBatch) -> Result<()> {
         let Some(ordinal) = self.ordinal else { return Ok(()) };
-        let ids = cast(written.column(ordinal), &DataType::Int64).map_err(stoa_exec::Error::from)?;
+        let ids = as_integers(written.column(ordinal))?;
         let mut diagnostics = session.diagnostics.lock();
-        for id in ids.as_primitive::<Int64Type>().iter().flatten() {
+        for id in ids.iter().flatten() {
             if self.generated.iter().any(|range| range.contains(&id)) {
                 diagnostics.generated.push(id..=id);
                 self.ordinal = None;
@@ -74,12 +104,17 @@ pub(super) fn allocate(
     demand: IdDemand,
     cancel: &CancelToken,
 ) -> Result<IdRange> {
+    let request = Request { missing: demand.missing, explicit: demand.largest.map(|largest| i64::MIN..=largest) };
+    serve(session, def, ordinal, &request, cancel)
+}
+
+fn serve(session: &Session, def: &TableDef, ordinal: usize, request: &Request, cancel: &CancelToken) -> Result<IdRange> {
     let Some(sequence) = def.computed(ordinal).and_then(Computed::sequence) else { return Ok(IdRange::default()) };
     let column = &def.columns[ordinal];
     let named = |what: String| format!("table '{}', column '{}': {what}", def.name, column.name);
     let is_auto_increment = matches!(def.computed(ordinal), Some(Computed::Numbered { zero: true, .. }));
     let series = if is_auto_increment { session.state.lock().variables.effective.id_series } else { [1, 1] };
-    let range = take(session, sequence, &column.ty, demand, series, cancel).map_err(|error| match error {
+    let range = take(session, sequence, &column.ty, request, series, cancel).map_err(|error| match error {
         // Concurrent DDL may have dropped the sequence with its column.
         _ if session.store.table(&def.name).is_none_or(|now| now.version() != def.version()) => {
             stoa_columnstore::Error::Altered(def.name.clone()).into()
@@ -88,7 +123,16 @@ pub(super) fn allocate(
         Error::Known(cause, what) => Error::Known(cause, named(what)),
         other => other,
     })?;
-    session.diagnostics.lock().generated.extend(range.last().map(|last| range.first..=last));
+    let mut diagnostics = session.diagnostics.lock();
+    if let Some(explicit) = &request.explicit {
+        // A later row may name an id that the statement has generated, and is then meant to conflict.
+        let is_apart = |ids: &IdRange| *explicit.end() < ids.first || ids.last() < Some(*explicit.start());
+        diagnostics.allocated.retain(|(column, ids)| *column != ordinal || is_apart(ids));
+    }
+    if let Some(last) = range.last() {
+        diagnostics.generated.push(range.first..=last);
+        diagnostics.allocated.push((ordinal, range));
+    }
     Ok(range)
 }
 
@@ -98,7 +142,7 @@ pub(super) fn next_values(session: &Session, sequence: &str, ty: &DataType, rows
         return Ok(IdRange::default());
     }
     session.check_sequence(sequence, SequenceAccess::Advance)?;
-    take(session, sequence, ty, IdDemand { missing: rows, largest: None }, [1, 1], cancel)
+    take(session, sequence, ty, &Request { missing: rows, explicit: None }, [1, 1], cancel)
 }
 
 /// Takes values of the series `offset + n * step`. Any `step` consecutive numbers contain one.
@@ -106,18 +150,19 @@ fn take(
     session: &Session,
     sequence: &str,
     ty: &DataType,
-    demand: IdDemand,
+    request: &Request,
     [step, offset]: [i64; 2],
     cancel: &CancelToken,
 ) -> Result<IdRange> {
     session.check_writable(sequence)?;
-    if demand == IdDemand::default() {
+    if request.missing == 0 && request.explicit.is_none() {
         return Ok(IdRange::default());
     }
-    let taken = session.take_numbers(sequence, (demand.missing as i64).saturating_mul(step), demand.largest, cancel)?;
+    let taken =
+        session.take_numbers(sequence, (request.missing as i64).saturating_mul(step), request.explicit.as_ref(), cancel)?;
     let skipped = (offset - taken.first % step).rem_euclid(step);
     let first = taken.first.saturating_add(skipped.saturating_mul(taken.increment));
-    let range = IdRange { first, increment: taken.increment.saturating_mul(step), count: demand.missing };
+    let range = IdRange { first, increment: taken.increment.saturating_mul(step), count: request.missing };
     if let Some(last) = range.last() {
         if !cast(&Int64Array::from(vec![range.first, last]), ty).is_ok_and(|ends| ends.null_count() == 0) {
             let what = format!("the next value of sequence '{sequence}', {last}, is out of range");

@@ -32,6 +32,8 @@ pub(super) struct Rules {
     /// The table, whose computed columns may be NULL until they are computed.
     def: TableDef,
     info: TableInfo,
+    /// The auto-increment columns that an update assigns.
+    assigned_ids: Vec<usize>,
     /// The last plan with its cache key: the time in it is that of all rows of a statement.
     planned: Mutex<Option<(String, Arc<Query>)>>,
 }
@@ -46,8 +48,13 @@ impl Rules {
             }
             let info =
                 TableInfo { name: stoa_sql::CHANGED.to_owned(), shard_key: vec![], unique_keys: vec![], ..table_info(def) };
-            Rules { info, def: loose, planned: Mutex::default() }
+            Rules { info, def: loose, assigned_ids: vec![], planned: Mutex::default() }
         })
+    }
+
+    /// As [`Rules::of`], for a statement that assigns these columns.
+    pub fn of_update(def: &TableDef, assigned: &[String]) -> Option<Rules> {
+        Rules::of(def).map(|rules| Rules { assigned_ids: numbers::assigned_ids(def, assigned), ..rules })
     }
 
     /// Rows of the table as they are to be written.
@@ -110,6 +117,9 @@ impl Rules {
         }
         let columns = conform(&self.def, &self.batch(columns)?, RowNames::default())?;
         let kept = self.computed(session, &address, &columns, &vec![false; columns.num_columns()], cancel)?;
+        for &ordinal in &self.assigned_ids {
+            numbers::pass(session, &self.def, ordinal, columns.column(ordinal), cancel)?;
+        }
         let names = std::iter::once(ROW).chain(self.def.columns.iter().map(|column| column.name.as_str()));
         batch(names.map(str::to_owned).zip(kept).collect(), rows.num_rows())
     }

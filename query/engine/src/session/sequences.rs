@@ -2,12 +2,15 @@
 //!
 //! A sequence is a table of one row, with the last number that was taken. So it is as durable, replicated and backed up as the rows that
 //! have its numbers. Numbers are taken by transactions of their own, and in ranges that double, so that most statements need none: what is
-//! left of a range when the process ends, or the definitions of a cluster change, is a gap.
+//! left of a range when the process ends, or the definitions of a cluster change, is a gap. On a cluster, a range is held under a [`lease`].
 
+mod lease;
 pub(super) mod next_value;
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Instant;
 
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Int64Type};
@@ -15,8 +18,10 @@ use parking_lot::Mutex;
 use stoa_columnstore::{BitmapIndex, ColumnDef, TableDef, TableKind};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
-use stoa_sql::{CreateSequence, NumberCall, Statement};
+use stoa_plan::names::{TableName, qualified};
+use stoa_sql::{CreateSequence, NumberCall, Statement, quote_identifier};
 
+use self::lease::{ALL_VALUES, Lease};
 use super::schema::SchemaTransaction;
 use super::{Outcome, Session, write};
 use crate::store::existing;
@@ -25,7 +30,9 @@ use crate::{Error, Result, SequenceAccess, Store, writable};
 /// The largest range that is taken ahead.
 const MOST_AHEAD: i64 = 1024;
 /// Passes a number and then takes a range.
-const ADVANCE: &str = "UPDATE $table SET last_value = greatest(last_value, ?) + ? * increment_by RETURNING *";
+const ADVANCE: &str =
+    "UPDATE $table SET last_value = greatest(last_value, ?) + ? * increment_by WHERE last_value BETWEEN ? AND ? RETURNING *";
+const SET: &str = "UPDATE $table SET last_value = ? - ? * increment_by WHERE last_value BETWEEN ? AND ? RETURNING *";
 
 /// Ranges of numbers that this process has taken, by sequence.
 #[derive(Default)]
@@ -43,6 +50,15 @@ struct Taken {
     increment: i64,
     /// How many are taken ahead.
     ahead: i64,
+    /// Unused outside a cluster.
+    lease: Lease,
+}
+
+/// The row of a sequence.
+struct SequenceRow {
+    last: i64,
+    increment: i64,
+    max: i64,
 }
 
 /// The numbers that a session has taken.
@@ -178,108 +194,218 @@ impl Session {
         numbers.by_sequence.insert(sequence.to_lowercase(), last);
     }
 
-    /// Takes numbers that follow each other, all greater than `above`.
-    pub(super) fn take_numbers(&self, sequence: &str, count: i64, above: Option<i64>, cancel: &CancelToken) -> Result<Numbers> {
-        let (scope, definitions) =
-            self.store.plan_basis().map_or_else(Default::default, |basis| (basis.scope, basis.definitions));
-        let taken = self.store.sequences().of(&scope, sequence);
-        let mut taken = taken.lock();
-        if taken.definitions != definitions {
-            self.revalidate(sequence, &mut taken, cancel)?;
-            taken.definitions = definitions;
-        }
+    /// Takes consecutive numbers above the `explicit` values of a statement. Afterwards, no coordinator generates any of those values.
+    pub(super) fn take_numbers(
+        &self,
+        sequence: &str,
+        count: i64,
+        explicit: Option<&RangeInclusive<i64>>,
+        cancel: &CancelToken,
+    ) -> Result<Numbers> {
+        // A renewal also serves the statements that queued for the mutex before it.
+        let (arrived, above) = (Instant::now(), explicit.map(|values| *values.end()));
+        let shared = Sequences::of(&*self.store, sequence);
+        let mut taken = shared.lock();
+        self.revalidate(sequence, &mut taken, cancel)?;
         taken.pass(above);
-        let is_passed = taken.increment > 0 && above.is_none_or(|above| above < taken.next);
-        if taken.left < count || !is_passed {
+        if taken.suffices(count, above) && self.store.cluster().is_some() && !taken.lease.covers(arrived) {
+            self.renew(sequence, &mut taken, count, cancel)?;
+        }
+        if !taken.suffices(count, above) {
             taken.ahead = (taken.ahead * 2).clamp(1, MOST_AHEAD);
             let wanted = count.max(taken.ahead);
-            let (first, increment, left) = match self.take_range(sequence, wanted, above, cancel) {
+            match self.reserve(sequence, &mut taken, wanted, explicit, cancel) {
                 // Near the largest BIGINT there is no room to reserve ahead.
-                Err(error) if error.cause() == Cause::Overflow => self.take_range(sequence, count, above, cancel)?,
-                range => range?,
-            };
-            let follows = taken.left > 0 && taken.next.checked_add(taken.left * taken.increment) == Some(first);
-            if follows {
-                taken.left += left;
-            } else {
-                (taken.next, taken.left) = (first, left);
+                Err(error) if error.cause() == Cause::Overflow => self.reserve(sequence, &mut taken, count, explicit, cancel)?,
+                reserved => reserved?,
             }
-            taken.increment = increment;
             if taken.left < count {
                 return Err(Error::Invalid(format!("sequence '{sequence}' has reached its MAXVALUE")));
             }
         }
-        Ok(taken.give(count))
+        let (numbers, delay) = (taken.give(count), explicit.map(|values| taken.lease.delay(values, Instant::now())));
+        drop(taken);
+        delay.map_or(Ok(()), |delay| crate::wait(delay, cancel))?;
+        Ok(numbers)
+    }
+
+    /// Discards the rest of this process's range.
+    pub(super) fn discard_numbers(&self, sequence: &str) {
+        Sequences::of(&*self.store, sequence).lock().discard();
     }
 
     /// After DDL, discards a range unless it is still the last one of the same sequence. On a cluster, another coordinator could have
     /// reserved the same range from a restored copy.
     fn revalidate(&self, sequence: &str, taken: &mut Taken, cancel: &CancelToken) -> Result<()> {
+        let definitions = self.store.plan_basis().map_or(0, |basis| basis.definitions);
+        if taken.definitions == definitions {
+            return Ok(());
+        }
         let identity = self.store.table(sequence).map_or(0, |def| def.identity());
         let is_same = identity == taken.identity;
         let may_continue = is_same && identity != 0 && taken.left > 0 && self.store.cluster().is_none();
         let last = taken.next.saturating_add((taken.left - 1).saturating_mul(taken.increment));
-        if !may_continue || self.update_sequence(sequence, ADVANCE, [i64::MIN, 0], cancel)?[0] != last {
+        if !may_continue || self.update_sequence(sequence, ADVANCE, [i64::MIN, 0], vec![], cancel)?.0.last != last {
             *taken = Taken { identity, ahead: if is_same { taken.ahead } else { 0 }, ..Taken::default() };
         }
+        taken.definitions = definitions;
         Ok(())
     }
 
-    /// Has a sequence go on behind a number, or with it.
+    /// Renews the lease, and discards the range if another coordinator has changed the sequence.
+    fn renew(&self, sequence: &str, taken: &mut Taken, count: i64, cancel: &CancelToken) -> Result<()> {
+        let requested = Instant::now();
+        let stored = match SequenceRow::read(&self.store, sequence, Some(taken.increment), cancel) {
+            Err(error) if error.is_altered() => None,
+            row => row?.map(|row| row.last),
+        };
+        if stored < taken.lease.written {
+            // It was set back or replaced, so it must pass explicit values again.
+            taken.reset();
+            taken.lease = Lease::default();
+        } else if stored > taken.lease.written {
+            taken.discard();
+            if count > 0 {
+                // Coordinators that take turns would otherwise waste most values.
+                taken.ahead /= 4;
+            }
+        }
+        taken.lease.renew(requested);
+        Ok(())
+    }
+
+    /// Continues a sequence after a number, or with it.
     fn set_number(&self, sequence: &str, value: i64, called: bool, cancel: &CancelToken) -> Result<i64> {
         self.check_sequence(sequence, SequenceAccess::Set)?;
-        let scope = self.store.plan_basis().map(|basis| basis.scope).unwrap_or_default();
-        let taken = self.store.sequences().of(&scope, sequence);
-        let mut taken = taken.lock();
-        let set = "UPDATE $table SET last_value = ? - ? * increment_by RETURNING *";
-        self.update_sequence(sequence, set, [value, (!called).into()], cancel)?;
-        *taken = Taken::default();
+        let shared = Sequences::of(&*self.store, sequence);
+        let mut taken = shared.lock();
+        taken.reset();
+        self.revalidate(sequence, &mut taken, cancel)?;
+        let guesses = taken.lease.uncontended(&ALL_VALUES);
+        let (row, previous) = self.update_sequence(sequence, SET, [value, (!called).into()], guesses, cancel)?;
+        if self.store.cluster().is_some() {
+            taken.lease.record(previous, row.last, Instant::now());
+        }
+        let delay = taken.lease.delay(&ALL_VALUES, Instant::now());
+        drop(taken);
+        crate::wait(delay, cancel)?;
         Ok(value)
     }
 
-    /// Takes a range from the sequence: its first number, their distance, how many they are.
-    fn take_range(&self, sequence: &str, count: i64, above: Option<i64>, cancel: &CancelToken) -> Result<(i64, i64, i64)> {
-        let [last, increment, max] = self.update_sequence(sequence, ADVANCE, [above.unwrap_or(i64::MIN), count], cancel)?;
+    /// Reserves a range above the explicit values. It extends the current range if it follows that one, and otherwise replaces it.
+    fn reserve(
+        &self,
+        sequence: &str,
+        taken: &mut Taken,
+        count: i64,
+        explicit: Option<&RangeInclusive<i64>>,
+        cancel: &CancelToken,
+    ) -> Result<()> {
+        let (requested, is_shared) = (Instant::now(), self.store.cluster().is_some());
+        let guesses = explicit.filter(|_| is_shared).map(|values| taken.lease.uncontended(values)).unwrap_or_default();
+        let above = explicit.map_or(i64::MIN, |values| *values.end());
+        let (SequenceRow { last, increment, max }, previous) =
+            self.update_sequence(sequence, ADVANCE, [above, count], guesses, cancel)?;
+        if is_shared {
+            taken.lease.record(previous.min(last.saturating_sub(count * increment)), last, Instant::now());
+            taken.lease.renew(requested);
+        }
         let first = last.saturating_sub((count - 1) * increment);
         let left = if last <= max { count } else { ((max - first).div_euclid(increment) + 1).clamp(0, count) };
-        Ok((first, increment, left))
+        if taken.left > 0 && taken.next.checked_add(taken.left * taken.increment) == Some(first) {
+            taken.left += left;
+        } else {
+            (taken.next, taken.left) = (first, left);
+        }
+        taken.increment = increment;
+        Ok(())
     }
 
-    /// Sets the last number of a sequence: that number, the increment and the largest one.
+    /// Returns the new row, and an upper bound of the previous `last_value`: the end of the first guess that contained it.
     fn update_sequence(
         &self,
         sequence: &str,
         template: &'static str,
-        values: [i64; 2],
+        [value, steps]: [i64; 2],
+        guesses: Vec<RangeInclusive<i64>>,
         cancel: &CancelToken,
-    ) -> Result<[i64; 3]> {
+    ) -> Result<(SequenceRow, i64)> {
         let def = self.store.table(sequence).filter(|def| is_sequence(def)).ok_or_else(|| no_sequence(sequence))?;
-        let Statement::Update(update) = &stoa_sql::internal_statement(template, &def.name, &values)? else {
-            return Err(no_sequence(sequence));
-        };
-        // It is no part of an open transaction: numbers that are rolled back are gaps.
-        let beside = Session::new(self.store.separate()?.unwrap_or_else(|| self.store.clone()));
-        let outcome = beside.with_replan(cancel, || {
-            let def = writable(&*beside.store, &def.name, || cancel.clone())?;
-            write::update_table(&beside, &def, update, cancel)
+        let beside = separate_session(&self.store)?;
+        for (low, high) in guesses.into_iter().chain([ALL_VALUES]).map(RangeInclusive::into_inner) {
+            let Statement::Update(update) = &stoa_sql::internal_statement(template, &def.name, &[value, steps, low, high])?
+            else {
+                break;
+            };
+            let outcome = beside.with_replan(cancel, || {
+                let def = writable(&*beside.store, &def.name, || cancel.clone())?;
+                write::update_table(&beside, &def, update, cancel)
+            })?;
+            if let Outcome::Rows { batches, .. } = outcome
+                && let Some(row) = SequenceRow::of(&batches)
+            {
+                return Ok((row, high));
+            }
+        }
+        Err(no_sequence(sequence))
+    }
+}
+
+/// A session outside any open transaction: numbers that are rolled back are gaps.
+fn separate_session(store: &Arc<dyn Store>) -> Result<Session> {
+    Ok(Session::new(store.separate()?.unwrap_or_else(|| store.clone())))
+}
+
+impl SequenceRow {
+    fn of(batches: &[RecordBatch]) -> Option<SequenceRow> {
+        let row = batches.iter().find(|rows| rows.num_rows() == 1)?;
+        let value = |at: usize| Some(row.columns().get(at)?.as_primitive_opt::<Int64Type>()?.value(0));
+        Some(SequenceRow { last: value(0)?, increment: value(1)?, max: value(2)? })
+    }
+
+    /// Reads the committed row. With the increment, which is the shard key, only one leaf is asked.
+    fn read(store: &Arc<dyn Store>, sequence: &str, increment: Option<i64>, cancel: &CancelToken) -> Result<Option<SequenceRow>> {
+        let beside = separate_session(store)?;
+        let key = format!("SEQUENCE by{} {}", increment.unwrap_or(0), quote_identifier(sequence));
+        let plan = beside.kept_plan(&key, || {
+            let template =
+                if increment.is_some() { "SELECT * FROM $table WHERE increment_by = ?" } else { "SELECT * FROM $table" };
+            match stoa_sql::internal_statement(template, sequence, increment.as_slice())? {
+                Statement::Query(query) => Ok((stoa_sql::bind_query(&query, &beside.view())?, true)),
+                _ => Err(no_sequence(sequence)),
+            }
         })?;
-        let Outcome::Rows { batches, .. } = outcome else { return Err(no_sequence(sequence)) };
-        let row = batches.iter().find(|rows| rows.num_rows() == 1).ok_or_else(|| no_sequence(sequence))?;
-        Ok([0, 1, 2].map(|at| row.column(at).as_primitive::<Int64Type>().value(0)))
+        Ok(SequenceRow::of(&beside.store.execute(&plan, cancel)?.batches))
     }
 }
 
 impl Sequences {
-    fn of(&self, scope: &str, sequence: &str) -> Arc<Mutex<Taken>> {
-        self.0.lock().entry(format!("{scope}\n{}", sequence.to_lowercase())).or_default().clone()
+    /// All sessions of a process share one range, whatever their user and current database.
+    fn of(store: &dyn Store, sequence: &str) -> Arc<Mutex<Taken>> {
+        let TableName { database, table } = TableName::decode(sequence);
+        let key = qualified(database.unwrap_or(store.database_name()), table).to_lowercase();
+        store.sequences().0.lock().entry(key).or_default().clone()
     }
 }
 
 impl Taken {
+    fn suffices(&self, count: i64, above: Option<i64>) -> bool {
+        self.left >= count && self.increment > 0 && above.is_none_or(|above| above < self.next)
+    }
+
+    fn discard(&mut self) {
+        self.give(self.left);
+    }
+
+    /// Forgets the range, and that the sequence has passed the values before it.
+    fn reset(&mut self) {
+        (self.left, self.increment, self.ahead) = (0, 0, 0);
+    }
+
     /// Leaves out the numbers up to `above`.
     fn pass(&mut self, above: Option<i64>) {
         if let Some(above) = above.filter(|above| self.left > 0 && *above >= self.next) {
-            let passed = ((above - self.next) / self.increment).saturating_add(1).min(self.left);
+            let passed = (above.saturating_sub(self.next) / self.increment).saturating_add(1).min(self.left);
             self.give(passed);
         }
     }

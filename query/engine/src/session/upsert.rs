@@ -13,12 +13,13 @@ use stoa_plan::write::{ConflictAction, OnConflict};
 use stoa_plan::{ColumnId, Node, Plan, Query};
 use stoa_sql::{Insert, OnDuplicate};
 
-use super::Session;
 use super::cast_errors::CastQuery;
 use super::change::check_assigned;
+use super::id_collisions::CheckedTarget;
 use super::returning::rows_table;
 use super::rules::Rules;
 use super::write::{Target, may_change};
+use super::{Session, numbers};
 use crate::{Error, Result};
 
 /// A planned upsert.
@@ -26,6 +27,8 @@ pub(super) struct OnKey {
     pub on_conflict: OnConflict,
     /// The SET list may change the shard key.
     pub moves_rows: bool,
+    /// The auto-increment columns to which the SET list may assign new values.
+    pub assigned_ids: Vec<usize>,
     /// The SET list, and the rules for the rows that it produces.
     assignments: Option<(CastQuery, Option<Rules>)>,
 }
@@ -42,12 +45,7 @@ impl OnKey {
                 None => CastQuery::plan(session, bind()?.0)?,
             };
             let action = if insert.conflict_key.is_some() { ConflictAction::UpdateOnce } else { ConflictAction::Update };
-            let moves_rows = moves_rows(def, &insert.assigned, query.physical());
-            planned = Some(OnKey {
-                on_conflict: OnConflict { action, key: None },
-                moves_rows,
-                assignments: Some((query, Rules::of(def))),
-            });
+            planned = Some(OnKey::updating(def, action, query, &insert.assigned));
         }
         if let (Some(planned), Some(names @ [_, ..])) = (&mut planned, insert.conflict_key.as_deref()) {
             planned.on_conflict.key = Some(unique_key(def, names)?);
@@ -59,11 +57,17 @@ impl OnKey {
     pub fn of_set_list(session: &Session, def: &TableDef, bound: Query, assigned: &[String]) -> Result<OnKey> {
         check_assigned(def, assigned)?;
         let query = CastQuery::plan(session, bound)?;
-        Ok(OnKey {
-            on_conflict: OnConflict { action: ConflictAction::Update, key: None },
-            moves_rows: moves_rows(def, assigned, query.physical()),
+        Ok(OnKey::updating(def, ConflictAction::Update, query, assigned))
+    }
+
+    fn updating(def: &TableDef, action: ConflictAction, query: CastQuery, assigned: &[String]) -> OnKey {
+        let computed = computed_columns(def, assigned, query.physical());
+        OnKey {
+            on_conflict: OnConflict { action, key: None },
+            moves_rows: may_change(def, &computed, &def.shard_key),
+            assigned_ids: numbers::assigned_ids(def, &computed),
             assignments: Some((query, Rules::of(def))),
-        })
+        }
     }
 
     /// An upsert without a SET list.
@@ -73,7 +77,7 @@ impl OnKey {
             OnDuplicate::Replace => ConflictAction::Replace,
             OnDuplicate::Skip => ConflictAction::Skip,
         };
-        Some(OnKey { on_conflict: OnConflict { action, key: None }, moves_rows: false, assignments: None })
+        Some(OnKey { on_conflict: OnConflict { action, key: None }, moves_rows: false, assigned_ids: vec![], assignments: None })
     }
 
     /// The plan of the SET list.
@@ -85,7 +89,7 @@ impl OnKey {
     pub fn run(
         &self,
         session: &Session,
-        mut target: Target<'_>,
+        target: Target<'_>,
         ctx: &QueryContext,
         input: &mut dyn Iterator<Item = stoa_exec::Result<RecordBatch>>,
         written: &mut dyn FnMut(RecordBatch) -> Result<()>,
@@ -97,23 +101,30 @@ impl OnKey {
             // After an error the query runs too, because it names the column that a value does not fit.
             let computed = program.as_ref().and_then(|program| program.run(&columns).ok());
             let rows = computed.map_or_else(|| run_assignments(session, def, query, &columns, &ctx.cancel), Ok)?;
-            match rules {
-                Some(rules) if rows.num_rows() > 0 => rules.keep_addressed(session, &rows, &ctx.cancel),
-                _ => Ok(rows),
+            let Some(rules) = rules.as_ref().filter(|_| rows.num_rows() > 0) else { return Ok(rows) };
+            let rows = rules.keep_addressed(session, &rows, &ctx.cancel)?;
+            // The common `id = last_insert_id(id)` changes nothing.
+            for &ordinal in self.assigned_ids.iter().filter(|at| rows.column(1 + **at) != &columns[1 + **at]) {
+                numbers::pass(session, def, ordinal, rows.column(1 + ordinal), &ctx.cancel)?;
             }
+            Ok(rows)
         };
-        Upsert { on_conflict: self.on_conflict, assign: &assign, ctx }.run(&mut target, def, input, written)
+        Upsert { on_conflict: self.on_conflict, assign: &assign, ctx }.run(
+            &mut CheckedTarget::new(session, target),
+            def,
+            input,
+            written,
+        )
     }
 }
 
-/// Whether a SET list can change the shard key. `k = k` does not, and neither does `k = excluded.k`, since conflicting rows share that key.
-fn moves_rows(def: &TableDef, assigned: &[String], set_list: &Query) -> bool {
+/// The assigned columns other than `k = k` and `k = excluded.k`. Those cannot change a shard key, which conflicting rows share.
+fn computed_columns(def: &TableDef, assigned: &[String], set_list: &Query) -> Vec<String> {
     let is_kept = |ordinal: usize| {
         let source = set_list.output.get(1 + ordinal).and_then(|field| copied_column(&set_list.root, field.id));
         source == Some(1 + ordinal) || source == Some(1 + def.columns.len() + ordinal)
     };
-    let changed = Vec::from_iter(assigned.iter().filter(|name| !def.ordinal(name).is_some_and(is_kept)).cloned());
-    may_change(def, &changed, &def.shard_key)
+    assigned.iter().filter(|name| !def.ordinal(name).is_some_and(is_kept)).cloned().collect()
 }
 
 /// The ordinal of the scanned column that a plan passes on unchanged.

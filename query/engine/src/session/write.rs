@@ -158,7 +158,7 @@ pub(super) fn update_table(session: &Session, def: &TableDef, update: &Update, c
         let (bound, timeless, sharing) = stoa_sql::bind_shared_update(update, &view, shape)?;
         Ok((update_input(update, bound), timeless, sharing))
     })?;
-    let (kind, rules) = (update_kind(def, &update.assigned, update.joined), Rules::of(def));
+    let (kind, rules) = (update_kind(def, &update.assigned, update.joined), Rules::of_update(def, &update.assigned));
     let returning = Returning::plan(session, update.returning, None, || Ok(update.bind_returning(&view)?))?;
     let done = within(session, &def.name, cancel, &|transaction| {
         check_same(transaction, def)?;
