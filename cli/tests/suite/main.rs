@@ -73,6 +73,7 @@ mod on_disk;
 mod operations;
 mod parquet_files;
 mod parquet_pushdown;
+mod pipeline_columns;
 mod pipeline_files;
 mod pipes;
 mod place;

@@ -103,7 +103,7 @@ impl Decoder {
                 let (mut text, mut head) =
                     (text_stream(input.sequential(), &csv.options(&self.cancel)).map_err(damaged)?, vec![]);
                 (&mut text).take(HEADER_BYTES).read_to_end(&mut head).map_err(damaged)?;
-                let csv = csv.for_file(fields, &head);
+                let csv = csv.for_file(fields, &head).map_err(|reason| unreadable(name, &reason))?;
                 TextFile::new(&csv, fields, name).read(Box::new(Cursor::new(head).chain(text)), threads, sink)
             }
             Format::Json(json) => {

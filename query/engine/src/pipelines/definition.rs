@@ -95,14 +95,33 @@ impl Pipeline {
         stored.map(|at| target.columns[at].name.clone()).collect()
     }
 
-    /// The statement to bind to this version of the target. CSV fields keep their columns when others are added or moved.
-    pub(crate) fn definition_for(&self, target: &TableDef) -> PipelineDefinition {
-        let (mut definition, columns) = (self.definition.clone(), &self.stored.columns);
-        if matches!(definition.format, RecordFormat::Csv(_))
-            && !columns.is_empty()
-            && *columns != Pipeline::implicit_columns(target)
-        {
-            definition.set_columns(columns);
+    /// Whether CSV fields match columns by positions that the target no longer has.
+    fn has_outdated_positions(&self, target: &TableDef) -> bool {
+        matches!(self.definition.format, RecordFormat::Csv(_))
+            && !self.stored.columns.is_empty()
+            && self.stored.columns != Pipeline::implicit_columns(target)
+    }
+
+    /// The statement of SHOW CREATE PIPELINE. It has a field list if a new pipeline would otherwise map positions differently.
+    pub(crate) fn definition_to_show(&self, target: &TableDef) -> PipelineDefinition {
+        let mut definition = self.definition.clone();
+        if self.has_outdated_positions(target) {
+            definition.set_columns(&self.stored.columns);
+        }
+        definition
+    }
+
+    /// The statement to bind to this version of the target. CSV fields keep their positions when columns are added or moved.
+    /// Added columns follow them, and only a header can supply those.
+    pub(crate) fn definition_to_bind(&self, target: &TableDef) -> PipelineDefinition {
+        let (mut definition, original) = (self.definition.clone(), &self.stored.columns);
+        if self.has_outdated_positions(target) {
+            let ordinals = Vec::from_iter(original.iter().map(|name| target.ordinal(name)));
+            let added = Pipeline::implicit_columns(target).into_iter().filter(|name| !ordinals.contains(&target.ordinal(name)));
+            definition.set_columns(&Vec::from_iter(original.iter().cloned().chain(added)));
+            if let RecordFormat::Csv(options) = &mut definition.format {
+                options.push(("positional_fields".to_owned(), original.len().to_string()));
+            }
         }
         definition
     }

@@ -1,5 +1,7 @@
 //! The FIELDS, LINES and related clauses, and their defaults.
 
+use std::num::NonZeroUsize;
+
 use stoa_files::decode::{Encoding, Syntax};
 
 use crate::{Error, Result};
@@ -21,6 +23,8 @@ pub(super) struct Clauses {
     pub encoding: Option<&'static Encoding>,
     /// See [`stoa_files::Options::mysql_fields`].
     pub mysql_fields: bool,
+    /// A record has only this many fields, unless a header names later ones. Those are columns that are newer than the pipeline.
+    pub positional_fields: Option<NonZeroUsize>,
 }
 
 fn character(clause: &str, value: &str) -> Result<Option<u8>> {
@@ -51,6 +55,7 @@ impl Clauses {
                 "null_padding" => clauses.null_padding = value == "true",
                 "mysql_fields" => clauses.mysql_fields = value == "true",
                 "skip" => clauses.skip = Some(value.parse().map_err(|_| invalid("line count"))?),
+                "positional_fields" => clauses.positional_fields = Some(value.parse().map_err(|_| invalid("field count"))?),
                 "encoding" => {
                     clauses.encoding = Some(Encoding::for_label(value.as_bytes()).ok_or_else(|| invalid("character set"))?);
                 }

@@ -1,6 +1,7 @@
 //! Delimited text. The start of a file decides what the statement leaves open: tabs or commas, the line break and the header.
 
 mod clauses;
+mod header;
 mod separators;
 
 use std::cmp::Ordering;
@@ -62,8 +63,9 @@ pub(super) struct Csv {
 }
 
 impl Csv {
-    pub fn new(options: &[(String, String)], width: usize) -> Result<Csv> {
+    pub fn new(options: &[(String, String)], fields: usize) -> Result<Csv> {
         let clauses = Clauses::parse(options)?;
+        let width = clauses.positional_fields.map_or(fields, |count| count.get().min(fields));
         Ok(Csv {
             dialect: Dialect::new(clauses.syntax()),
             commas: (clauses.delimiter.is_none() && width > 1).then(|| Dialect::new(clauses.comma_syntax())),
@@ -71,7 +73,7 @@ impl Csv {
             has_trailing_delimiter: clauses.has_trailing_delimiter() && !clauses.has_custom_separators(),
             has_strict_lines: matches!(clauses.terminator(), b"\n" | b"\r\n"),
             width,
-            cells: (0..width).map(Some).collect(),
+            cells: (0..fields).map(|at| (at < width).then_some(at)).collect(),
             clauses,
         })
     }
@@ -82,24 +84,26 @@ impl Csv {
         Options { encoding, mysql_fields, cancel: cancel.clone(), ..Options::default() }
     }
 
-    /// The format of a file that starts with `head`.
-    pub fn for_file(&self, fields: &Fields, head: &[u8]) -> Csv {
+    /// The format of a file that starts with `head`, or the reason why its header does not fit.
+    pub fn for_file(&self, fields: &Fields, head: &[u8]) -> std::result::Result<Csv, String> {
         let uses_terminator = match self.clauses.terminator() {
             b"\n" => line_end(head, false).is_none_or(|end| head[end - 1] == b'\n'),
             terminator => memmem::find(head, terminator).is_some(),
         };
         let csv = Csv { has_strict_lines: self.has_strict_lines && uses_terminator, ..self.clone() };
+        let by_position = |csv: Csv| csv.check_headerless(fields, head).map(|()| csv);
         let Some(commas) = self.commas.clone().filter(|_| !self.has_custom_separators) else {
-            return csv.with_header(fields, head).unwrap_or(csv);
+            return csv.with_header(fields, head).map_or_else(|| by_position(csv), Ok);
         };
         let (tabs, commas) = (Csv { commas: None, ..csv.clone() }, Csv { commas: None, dialect: commas, ..csv.clone() });
-        commas.with_header(fields, head).or_else(|| tabs.with_header(fields, head)).unwrap_or_else(|| {
-            let sample = &head[..head.len().min(SAMPLE_BYTES)];
-            match tabs.full_records(fields, sample).cmp(&commas.full_records(fields, sample)) {
-                Ordering::Greater => tabs,
-                Ordering::Less => commas,
-                Ordering::Equal => csv,
-            }
+        if let Some(csv) = commas.with_header(fields, head).or_else(|| tabs.with_header(fields, head)) {
+            return Ok(csv);
+        }
+        let sample = &head[..head.len().min(SAMPLE_BYTES)];
+        by_position(match tabs.full_records(fields, sample).cmp(&commas.full_records(fields, sample)) {
+            Ordering::Greater => tabs,
+            Ordering::Less => commas,
+            Ordering::Equal => csv,
         })
     }
 
@@ -112,31 +116,6 @@ impl Csv {
         csv.clauses.null_padding = false;
         csv.split(fields, sample, sample.len() < SAMPLE_BYTES, &mut Cursor::default(), &mut chunk);
         chunk.records.rows()
-    }
-
-    /// The format of a file that starts with a header: a line that consists of field names and could not be loaded as a record.
-    fn with_header(&self, fields: &Fields, head: &[u8]) -> Option<Csv> {
-        if self.clauses.skip.is_some() {
-            return None;
-        }
-        let (mut header, line) = (Records::default(), &head[..self.line(head, true)?.1]);
-        Reader::new(self, line, true).record(Cursor::default(), &mut header).ok()??;
-        let mut names: Vec<&[u8]> = (0..header.fields()).map(|at| header.field(at).0).collect();
-        if matches!(names[..], [_, .., []]) {
-            names.pop();
-        }
-        let cell = |target: &Target| {
-            let wanted = target.column.name.trim_start_matches('@').as_bytes();
-            names.iter().position(|name| name.trim_ascii().eq_ignore_ascii_case(wanted))
-        };
-        let cells: Vec<_> = fields.targets.iter().map(cell).collect();
-        let has_names = (0..names.len()).all(|at| cells.contains(&Some(at))) && (fields.implicit || cells == self.cells);
-        let is_data = (names.len() == self.width || self.clauses.null_padding)
-            && names.iter().zip(&fields.targets).all(|(name, target)| {
-                self.is_null(target, name) || target.parse(&[Some(*name)], fields.zone, self.raw_bytes(target)).is_ok()
-            });
-        let clauses = Clauses { skip: Some(1), ..self.clauses.clone() };
-        (has_names && !is_data).then(|| Csv { clauses, width: names.len(), cells, ..self.clone() })
     }
 
     /// The length of the first line without and with its terminator, if it is complete.

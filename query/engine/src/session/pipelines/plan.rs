@@ -65,13 +65,13 @@ impl BatchPlan {
 
 impl Bound {
     fn new(session: &Session, pipeline: &Pipeline, def: &TableDef) -> Result<Bound> {
-        let definition = &pipeline.definition_for(def);
+        let definition = &pipeline.definition_to_bind(def);
         let generated = Vec::from_iter((0..def.columns.len()).filter(|ordinal| is_generated(def, *ordinal)));
         let bound = stoa_sql::bind_pipeline(definition, &table_info(def), &generated, &session.view())?;
         let field = |PipelineField { name, column, path, default }| FieldSpec { name, column, path, default };
         let fields = bound.fields.into_iter().map(field).collect();
-        let format =
-            FormatSpec { format: definition.format.clone(), fields, implicit: bound.implicit, zone: session.zone().name() };
+        let implicit = !pipeline.definition.has_field_list();
+        let format = FormatSpec { format: definition.format.clone(), fields, implicit, zone: session.zone().name() };
         let mut planner = TransformPlanner::new(session, def, &format, bound.now);
         for (column, query) in bound.values {
             planner.push(column, query)?;

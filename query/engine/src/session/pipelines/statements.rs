@@ -103,7 +103,7 @@ fn execute(
         PipelineStatement::ShowCreate { .. } => {
             let pipeline = visible(session, name)?;
             let target = crate::existing(store, &pipeline.stored().target)?;
-            let text = pipeline.definition_for(&target).show_create(&pipeline.name, dialect);
+            let text = pipeline.definition_to_show(&target).show_create(&pipeline.name, dialect);
             return text_table(&["Pipeline", "Create Pipeline"], &[[pipeline.name, text]]);
         }
     };
