@@ -72,6 +72,7 @@ mod observed;
 mod on_disk;
 mod operations;
 mod parquet_files;
+mod parquet_pruning;
 mod parquet_pushdown;
 mod pipeline_columns;
 mod pipeline_files;

@@ -15,15 +15,15 @@ use stoa_engine::{Error, Outcome, Session};
 use stoa_exec::{CancelToken, Progress, Settings};
 
 /// A session whose process keeps its footer cache between statements.
-struct Fixture {
+pub(crate) struct Fixture {
     session: Session,
-    path: String,
+    pub path: String,
     _engine: Engine,
     _folder: tempfile::TempDir,
 }
 
 impl Fixture {
-    fn new() -> Fixture {
+    pub fn new() -> Fixture {
         let folder = tempfile::tempdir().unwrap();
         let setup = Setup { threads: 2, settings: Settings::default(), ..Setup::from_env() };
         let engine = Engine::with_setup(&folder.path().join("data"), &setup).unwrap();
@@ -32,7 +32,7 @@ impl Fixture {
     }
 
     /// Writes row groups of 400 rows, with pages of 100.
-    fn write(&self, columns: Vec<(&str, ArrayRef)>) {
+    pub fn write(&self, columns: Vec<(&str, ArrayRef)>) {
         let batch = RecordBatch::try_from_iter(columns).unwrap();
         let properties = WriterProperties::builder()
             .set_max_row_group_row_count(Some(400))
@@ -51,7 +51,7 @@ impl Fixture {
     }
 
     /// The result as text.
-    fn run(&self, sql: &str) -> String {
+    pub fn run(&self, sql: &str) -> String {
         let (sql, mut values) = (self.with_path(sql), vec![]);
         let ran = self.session.run(&sql, &CancelToken::default(), &Progress::default(), &mut |outcome| {
             if let Outcome::Plan(plan) = outcome {
@@ -69,7 +69,7 @@ impl Fixture {
         values.join(" ")
     }
 
-    fn assert_plan(&self, sql: &str, expected: &str) {
+    pub fn assert_plan(&self, sql: &str, expected: &str) {
         let plan = self.run(&format!("EXPLAIN ANALYZE {sql}"));
         assert!(plan.contains(expected), "{sql}: no '{expected}' in {plan}");
     }

@@ -3,18 +3,15 @@
 
 use std::sync::Arc;
 
-use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, Float64Array, Int64Array, Scalar, StringViewArray,
-    TimestampMicrosecondArray, UInt64Array,
-};
-use arrow::compute::kernels::cmp;
+use arrow::array::{Array, ArrayRef, AsArray, UInt64Array};
 use arrow::compute::{CastOptions, cast, cast_with_options};
-use arrow::datatypes::{DataType as ArrowType, Float32Type, Float64Type};
+use arrow::datatypes::DataType as ArrowType;
 use parking_lot::Mutex;
-use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Scan, UnaryOp, Value};
+use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Scan, UnaryOp};
 
 use crate::pushdown::{BoundsFilter, Counters, RuntimeFilter};
 use crate::row_filter::{RowFilter, RowFilters};
+use crate::zone_map::{Mask, ZoneMap, keeps_order};
 
 /// With more constants, a Bloom filter has a false positive for most row groups.
 const MOST_LOOKUPS: usize = 128;
@@ -61,9 +58,6 @@ pub(crate) struct Bounds {
     /// NULLs of each part, if that is known.
     pub nulls: Option<UInt64Array>,
 }
-
-/// For each part, whether one of its rows may pass; `None`: any may.
-type Mask = Option<Vec<bool>>;
 
 impl Filters {
     /// Those of a scan of a table whose columns have these names.
@@ -142,42 +136,39 @@ impl Filters {
                 Some(left?.into_iter().zip(right?).map(|(left, right)| left || right).collect())
             }
             Expr::Binary { op, left, right, .. } => match (&**left, &**right) {
-                (column, Expr::Literal(literal)) => compared(*op, &self.bounds(column, bounds)?, literal),
-                (Expr::Literal(literal), column) => compared(op.mirrored()?, &self.bounds(column, bounds)?, literal),
+                (column, Expr::Literal(literal)) => self.zone_map(column, bounds)?.may_satisfy(*op, literal),
+                (Expr::Literal(literal), column) => self.zone_map(column, bounds)?.may_satisfy(op.mirrored()?, literal),
                 _ => None,
             },
-            Expr::InList { input, list, negated: false } => {
-                let column = self.bounds(input, bounds)?;
-                let equal = |one: &Expr| match one {
-                    Expr::Literal(literal) => compared(BinaryOp::Eq, &column, literal),
-                    _ => None,
-                };
-                let masks: Vec<Vec<bool>> = list.iter().map(equal).collect::<Option<_>>()?;
-                Some((0..column.min.len()).map(|part| masks.iter().any(|mask| mask[part])).collect())
-            }
-            Expr::Unary { op: UnaryOp::IsNull, input } => {
-                let nulls = self.bounds(input, bounds)?.nulls?;
-                Some(nulls.iter().map(|nulls| nulls != Some(0)).collect())
-            }
+            Expr::InList { input, list, negated: false } => self.zone_map(input, bounds)?.may_contain(&literals(list)?),
+            Expr::Unary { op: UnaryOp::IsNull, input } => self.zone_map(input, bounds)?.may_be_null(),
             _ => None,
         }
     }
 
-    /// The bounds of an expression: a column, or a cast of one that keeps the order of values.
-    pub(crate) fn bounds(&self, expr: &Expr, bounds: &dyn Fn(&str) -> Option<Bounds>) -> Option<Bounds> {
-        let (found, ty) = match expr {
-            Expr::Column(id, ty) => {
-                let found = bounds(&self.columns.iter().find(|(known, _)| known == id)?.1)?;
-                // Of several files one may have another type than the column.
-                let from = DataType::from_arrow(found.min.data_type())?;
-                (Some(found).filter(|_| keeps_order(from, *ty))?, *ty)
-            }
-            Expr::Cast { input, ty, .. } if keeps_order(input.data_type(), *ty) => (self.bounds(input, bounds)?, *ty),
-            _ => return None,
-        };
+    /// The zone map of a column, or of casts of one.
+    fn zone_map(&self, expr: &Expr, bounds: &dyn Fn(&str) -> Option<Bounds>) -> Option<ZoneMap> {
+        if let Expr::Cast { input, ty, safe } = expr {
+            return self.zone_map(input, bounds)?.cast(*ty, *safe);
+        }
+        let Bounds { min, max, nulls } = self.bounds(expr, bounds)?;
+        ZoneMap::new(expr.data_type(), &min, &max, nulls)
+    }
+
+    /// The bounds of a column. If a file stores it in another type, they are converted as its rows are.
+    pub(crate) fn bounds(&self, column: &Expr, bounds: &dyn Fn(&str) -> Option<Bounds>) -> Option<Bounds> {
+        let Expr::Column(id, ty) = column else { return None };
+        let found = bounds(&self.columns.iter().find(|(known, _)| known == id)?.1)?;
+        if !keeps_order(DataType::from_arrow(found.min.data_type())?, ty.stored()) {
+            return None;
+        }
         let fitted = |array: &ArrayRef| fitted(array, &ty.to_arrow()).ok();
         Some(Bounds { min: fitted(&found.min)?, max: fitted(&found.max)?, nulls: found.nulls })
     }
+}
+
+fn literals(list: &[Expr]) -> Option<Vec<&Literal>> {
+    list.iter().map(|value| if let Expr::Literal(literal) = value { Some(literal) } else { None }).collect()
 }
 
 /// The column and the constants of `=`, IN, or an OR of these.
@@ -198,7 +189,9 @@ fn equality(filter: &Expr) -> Option<(ColumnId, Vec<&Literal>)> {
         Expr::Cast { input, ty, .. } if ty.is_integer() && input.data_type().is_integer() => input.as_column(),
         other => other.as_column(),
     };
-    column.zip(list.iter().map(|value| if let Expr::Literal(literal) = value { Some(literal) } else { None }).collect())
+    // If a file has a larger scale than the column, its values are rounded, and then equal constants that it does not store.
+    let scale = |expr: &Expr| if let DataType::Decimal { scale, .. } = expr.data_type() { scale } else { 0 };
+    column.filter(|_| list.iter().all(|value| scale(value) <= scale(input))).zip(literals(list))
 }
 
 /// An array in another type; a value that this type does not have is an error.
@@ -226,69 +219,10 @@ pub fn fitted(array: &ArrayRef, ty: &ArrowType) -> Result<ArrayRef, arrow::error
     }
 }
 
-/// Whether a cast never puts a smaller value above a larger one.
-fn keeps_order(from: DataType, to: DataType) -> bool {
-    let (from, to) = (from.stored(), to.stored());
-    from == to || (from.is_numeric() && to.is_numeric()) || (from == DataType::Date && to == DataType::Timestamp)
-}
-
-/// Whether `column op literal` may be true within the bounds.
-fn compared(op: BinaryOp, bounds: &Bounds, literal: &Literal) -> Mask {
-    let literal = Scalar::new(fitted(&constant(literal)?, bounds.min.data_type()).ok()?);
-    // NaN is above all numbers, and no bound of files.
-    let is_float = bounds.min.data_type().is_floating();
-    let (min, max) =
-        if is_float { (plain_floats(&bounds.min), plain_floats(&bounds.max)) } else { (bounds.min.clone(), bounds.max.clone()) };
-    let below = |or_equal: bool| if or_equal { cmp::lt_eq(&min, &literal) } else { cmp::lt(&min, &literal) }.ok();
-    let above = |or_equal: bool| if or_equal { cmp::gt_eq(&max, &literal) } else { cmp::gt(&max, &literal) }.ok();
-    let mask = |found: BooleanArray| found.iter().map(|may| may != Some(false)).collect::<Vec<bool>>();
-    match op {
-        BinaryOp::Eq => Some(mask(below(true)?).into_iter().zip(mask(above(true)?)).map(|(low, high)| low && high).collect()),
-        BinaryOp::Lt => below(false).map(mask),
-        BinaryOp::LtEq => below(true).map(mask),
-        BinaryOp::Gt if !is_float => above(false).map(mask),
-        BinaryOp::GtEq if !is_float => above(true).map(mask),
-        _ => None,
-    }
-}
-
-/// Floats with one zero, and NULL in place of NaN.
-fn plain_floats(array: &ArrayRef) -> ArrayRef {
-    match array.data_type() {
-        ArrowType::Float32 => {
-            Arc::new(array.as_primitive::<Float32Type>().unary_opt::<_, Float32Type>(|v| (!v.is_nan()).then_some(v + 0.0)))
-        }
-        ArrowType::Float64 => {
-            Arc::new(array.as_primitive::<Float64Type>().unary_opt::<_, Float64Type>(|v| (!v.is_nan()).then_some(v + 0.0)))
-        }
-        _ => array.clone(),
-    }
-}
-
-/// A constant as an array of one element.
-fn constant(literal: &Literal) -> Option<ArrayRef> {
-    Some(match &literal.value {
-        Value::Int(value) => match literal.ty {
-            DataType::Date => Arc::new(Date32Array::from(vec![i32::try_from(*value).ok()?])),
-            DataType::Timestamp => Arc::new(TimestampMicrosecondArray::from(vec![*value])),
-            _ => Arc::new(Int64Array::from(vec![*value])),
-        },
-        Value::UInt(value) => Arc::new(UInt64Array::from(vec![*value])),
-        Value::Float(value) if !value.is_nan() => Arc::new(Float64Array::from(vec![*value + 0.0])),
-        Value::Decimal(value) => match literal.ty {
-            DataType::Decimal { precision, scale } => {
-                Arc::new(Decimal128Array::from(vec![*value]).with_precision_and_scale(precision, scale).ok()?)
-            }
-            _ => return None,
-        },
-        Value::Str(value) => Arc::new(StringViewArray::from(vec![value.as_str()])),
-        _ => return None,
-    })
-}
-
 #[cfg(test)]
 mod tests {
-    use stoa_plan::{Field, ScanColumn};
+    use arrow::array::{Float64Array, Int64Array};
+    use stoa_plan::{Field, ScanColumn, Value};
 
     use super::*;
 

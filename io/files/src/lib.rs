@@ -33,6 +33,7 @@ mod table;
 mod values;
 mod workbook;
 mod write;
+mod zone_map;
 
 pub use cancel::Cancel;
 pub use delimited::Note;

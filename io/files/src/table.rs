@@ -71,7 +71,11 @@ impl Table {
     /// For each column, its position among the columns that a file names: by name, or by position where the table has none of the
     /// names. `None`: the file does not have it, and its rows have the column's default.
     pub(crate) fn match_columns(&self, path: &Path, names: &[String]) -> Result<Vec<Option<usize>>> {
-        let found: Vec<Option<usize>> = self.columns.iter().map(|c| names.iter().position(|name| same(name, &c.name))).collect();
+        let position = |column: &Column| {
+            let untrimmed = names.iter().position(|name| name.eq_ignore_ascii_case(&column.name));
+            untrimmed.or_else(|| names.iter().position(|name| same(name, &column.name)))
+        };
+        let found: Vec<Option<usize>> = self.columns.iter().map(position).collect();
         if !self.by_name && found.iter().all(Option::is_none) && self.columns.len() == names.len() {
             return Ok((0..names.len()).map(Some).collect());
         }
