@@ -408,6 +408,7 @@ fn texts(array: &ArrayRef) -> Result<Option<Encoded>> {
     }
     let sample = Sample::of(&values);
     let plain_size = sample.total + sample.framing;
+    let is_bulky = sample.total >= BULKY && sample.total >= values.len() * 32;
     let compressor = LazyCell::new(|| fsst::train(&values));
     let fsst_size = LazyCell::new(|| sample.fsst_size(|value| compressor.compress(value).len()));
     if let Some(distinct) = distinct {
@@ -418,7 +419,8 @@ fn texts(array: &ArrayRef) -> Result<Option<Encoded>> {
         let least_fsst_size = sample.fsst_size(|value| value.len().div_ceil(8));
         if (size < plain_size || values.len() > DICTIONARY_LIMIT)
             && (size < 2 * least_fsst_size || size < 2 * *fsst_size)
-            && size < 2 * sample.compressed_size(Codec::Zstd)?
+            // Only the entries count here. Zstd always beats the codes of long runs, but those are at most 1/16 of bulky strings.
+            && (!is_bulky || entries.bytes.len() < 2 * sample.compressed_size(Codec::Zstd)?)
         {
             return blob(array, Encoding::Dictionary, |out| dictionary::write(&entries, &distinct, out)).map(Some);
         }
@@ -426,7 +428,7 @@ fn texts(array: &ArrayRef) -> Result<Option<Encoded>> {
     let mut candidates = Candidates { best: None };
     candidates.offer(Encoding::Plain, plain_size);
     candidates.offer(Encoding::Fsst, *fsst_size + 9 * compressor.n_symbols());
-    if sample.total >= BULKY && sample.total >= values.len() * 32 {
+    if is_bulky {
         candidates.offer(Encoding::Lz4, sample.compressed_size(Codec::Lz4)?);
         candidates.offer(Encoding::Zstd, sample.compressed_size(Codec::Zstd)?);
     }

@@ -21,6 +21,8 @@ mod delta;
 mod dictionary;
 mod entries;
 mod estimate;
+#[cfg(test)]
+mod estimate_tests;
 mod float;
 mod fsst;
 

@@ -1,0 +1,31 @@
+//! The choice of a string encoding for sorted and clustered values.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, StringViewArray};
+
+use super::{Encoding, estimate};
+
+fn chosen(rows: usize, value: impl Fn(usize) -> Option<String>) -> Encoding {
+    let array: ArrayRef = Arc::new((0..rows).map(value).collect::<StringViewArray>());
+    estimate::encode(&array).unwrap().encoding
+}
+
+#[test]
+fn sorted_and_clustered_strings_keep_their_dictionary() {
+    for values in [&["F", "M"][..], &["Brazil", "France", "Germany", "Japan", "United States"]] {
+        for (rows, run) in [(5_000, 1_000), (100_000, 20_000), (100_000, 700), (100_000, 1)] {
+            for nulls in [0, rows / 10] {
+                let value = |row: usize| (row >= nulls).then(|| values[row / run % values.len()].to_owned());
+                assert_eq!(chosen(rows, value), Encoding::Dictionary, "{values:?}: {rows} rows, runs of {run}, {nulls} NULLs");
+            }
+        }
+    }
+}
+
+#[test]
+fn zstd_is_chosen_only_for_long_strings_that_rarely_repeat() {
+    let url = |number: usize| Some(format!("https://example.com/catalog/garden/furniture/chairs?page={number:07}"));
+    assert_eq!(chosen(300_000, |row| url(row / 3_000)), Encoding::Dictionary);
+    assert_eq!(chosen(300_000, url), Encoding::Zstd);
+}
