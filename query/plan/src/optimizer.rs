@@ -36,6 +36,7 @@ pub(crate) mod region;
 pub(crate) mod runtime_filters;
 mod selectivity;
 mod semi_join_deduplication;
+mod single_row;
 mod split_distinct_aggregates;
 mod sum_rewrite;
 pub(crate) mod two_steps;

@@ -18,7 +18,7 @@ pub fn run(query: &mut Query, estimator: &mut Estimator<'_>) {
             replace(within, &shared, next, &mut plan);
         }
         let Some(plan) = plan else { return };
-        estimator.remember(next, estimator.plan(&plan));
+        estimator.remember(next, &plan);
         let at = query.subplans.iter().take_while(|subplan| constant(subplan).is_some()).count();
         query.subplans.insert(at, Subplan { kind: SubplanKind::Shared(next), plan });
         next += 1;

@@ -11,12 +11,13 @@ mod windows;
 
 use std::cell::RefCell;
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 
 pub use self::joins::{JoinShape, equalities, joined};
 use self::texts::TextScale;
 use super::cancellation::Poller;
 use super::selectivity;
+use super::single_row::is_single_row;
 use crate::cost::CostModel;
 use crate::paths::{Path, has_path};
 use crate::{
@@ -211,6 +212,8 @@ pub struct Estimator<'a> {
     pub(super) statistics: &'a dyn StatisticsSource,
     tables: RefCell<HashMap<String, Option<std::rc::Rc<TableStatistics>>>>,
     shared: HashMap<u32, Estimate>,
+    /// The shared subplans that provably have at most one row.
+    pub(super) single_row_subplans: HashSet<u32>,
     poller: Poller,
 }
 
@@ -230,6 +233,7 @@ impl<'a> Estimator<'a> {
             statistics,
             tables: RefCell::new(HashMap::new()),
             shared: HashMap::new(),
+            single_row_subplans: HashSet::new(),
             poller: Poller::default(),
         }
     }
@@ -257,7 +261,11 @@ impl<'a> Estimator<'a> {
     }
 
     /// Remembers the estimate of a shared subplan for the plans that read it.
-    pub fn remember(&mut self, number: u32, estimate: Estimate) {
+    pub fn remember(&mut self, number: u32, plan: &Plan) {
+        if is_single_row(plan, self) {
+            self.single_row_subplans.insert(number);
+        }
+        let estimate = self.plan(plan);
         self.shared.insert(number, estimate);
     }
 

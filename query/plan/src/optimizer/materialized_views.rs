@@ -17,9 +17,10 @@ mod wide_sums;
 use hashbrown::HashMap;
 
 use super::estimate::Estimator;
+use super::single_row::is_key_lookup;
 use super::{column_pruning, empty_result, null_safe_join_keys, projection_elimination};
 use crate::materialized::{Mismatch, Shape, ViewInfo};
-use crate::{Aggregate, BinaryOp, ColumnId, Expr, Node, ParameterId, Phase, Plan, Query, Scan, StatisticsSource, SubplanKind};
+use crate::{Aggregate, ColumnId, Expr, Node, ParameterId, Phase, Plan, Query, Scan, StatisticsSource, SubplanKind};
 pub use define::define_view;
 pub use explain::explain_views;
 use split::Split;
@@ -131,8 +132,7 @@ impl Rule<'_> {
     }
 
     fn with_view(&mut self, star: Star, view: &ViewInfo) -> Result<Plan> {
-        let keys = self.estimator.statistics.unique_keys(&star.fact.table);
-        if keys.iter().any(|key| key.iter().all(|ordinal| is_fixed(&star.fact, *ordinal))) {
+        if is_key_lookup(&star.fact, usize::MAX, self.estimator) {
             return refuse("the query looks up rows by a unique key");
         }
         Ok(Split::of(star, Some((&*view.shape, &self.constants)), &mut self.next)?.plan(view.id))
@@ -143,20 +143,4 @@ impl Rule<'_> {
         let rows = self.estimator.plan(&Plan::new(Node::Scan(Scan { columns, filters, filter_columns: vec![], ..scan.clone() })));
         rows.unfiltered - rows.groups_by(shape.keys.iter())
     }
-}
-
-/// Whether a filter of the scan equates a column with constants.
-fn is_fixed(scan: &Scan, ordinal: u32) -> bool {
-    let is_column = |expr: &Expr| {
-        let id = expr.as_collation_key().map_or(expr, |(text, _)| text).as_column();
-        scan.columns.iter().any(|column| column.ordinal == ordinal && Some(column.field.id) == id)
-    };
-    let is_constant = |expr: &Expr| expr.columns().is_empty();
-    scan.filters.iter().any(|filter| match filter {
-        Expr::Binary { op: BinaryOp::Eq, left, right, .. } => {
-            is_column(left) && is_constant(right) || is_column(right) && is_constant(left)
-        }
-        Expr::InList { input, list, negated: false } => is_column(input) && list.iter().all(is_constant),
-        _ => false,
-    })
 }

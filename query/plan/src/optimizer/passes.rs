@@ -150,8 +150,7 @@ fn reorder(query: &mut Query, estimator: &mut Estimator<'_>) {
         let plan = query.subplans[at].plan.take();
         let plan = filter_pushdown::Rewriter { estimator }.rewrite(plan, vec![], &[]);
         if let SubplanKind::Shared(number) = query.subplans[at].kind {
-            let estimate = estimator.plan(&plan);
-            estimator.remember(number, estimate);
+            estimator.remember(number, &plan);
         }
         query.subplans[at].plan = plan;
     }

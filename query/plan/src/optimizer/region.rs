@@ -11,6 +11,7 @@ use super::estimate::Estimate;
 use super::fallible::is_total;
 use super::filter_pushdown::{Rewriter, filtered};
 use super::predicates::{binary, factor, implied, is_volatile, split_conjuncts};
+use super::single_row::is_single_row;
 use super::{join_order, outer_join_simplification};
 use crate::barrier::may_fail_by_row;
 use crate::{BinaryOp, ColumnId, DataType, Expr, Join, JoinKind, Node, Plan};
@@ -27,6 +28,8 @@ pub struct Item {
     pub plan: Plan,
     /// What is thought of it.
     pub estimate: Estimate,
+    /// Whether it is both estimated and proven to have at most one row.
+    pub is_single_row: bool,
     /// How it is joined, if not by inner join.
     pub dependent: Option<Dependent>,
     /// The items that must be there before.
@@ -114,7 +117,8 @@ pub fn rewrite(rewriter: &Rewriter<'_>, plan: Plan, predicates: Vec<Expr>, group
         let plan = rewriter.rewrite(plan, predicates, &[]);
         let estimate = rewriter.estimator.plan(&plan);
         let needs = dependent.as_ref().map_or(0, |d| needs(d, at, &owners));
-        region.items.push(Item { plan, estimate, dependent, needs });
+        let is_single_row = estimate.rows <= 1.0 && is_single_row(&plan, rewriter.estimator);
+        region.items.push(Item { plan, estimate, is_single_row, dependent, needs });
     }
     close_needs(&mut region);
     filtered(outer_join_simplification::with_nulls(join_order::run(region, rewriter.estimator.leaves, groups), missing), above)

@@ -76,6 +76,38 @@ fn what_nothing_connects_is_joined_last_or_is_one_row() {
 }
 
 #[test]
+fn cross_products_are_chosen_only_for_provably_single_rows() {
+    const KEY: (f64, Option<(i64, i64)>) = (30_000.0, Some((1, 30_000)));
+    const TEXT: (f64, Option<(i64, i64)>) = (250.0, None);
+    let tables: [(&str, u64, &'static [_]); 4] = [
+        ("buyers (id INT NOT NULL, country TEXT, currency TEXT, PRIMARY KEY (id))", 30_000, &[KEY, TEXT, TEXT]),
+        ("articles (a_key INT, kind TEXT)", 30_000, &[KEY, (15_000.0, None)]),
+        ("sales (buyer INT, article INT)", 6_000_000, &[KEY, KEY]),
+        ("featured (id INT)", 1, &[(1.0, Some((7, 7)))]),
+    ];
+    let tables = Tables::of(tables.map(|(table, rows, columns)| (format!("CREATE TABLE {table}"), (rows, columns))));
+    let correlated = "country = 'US' AND currency = 'USD'";
+    for (buyers, is_single) in [
+        (format!("id FROM buyers WHERE {correlated}"), false),
+        (format!("id FROM buyers WHERE {correlated} AND id IN (7, 8)"), false),
+        (format!("id FROM buyers WHERE {correlated} LIMIT 2"), false),
+        (format!("max(id) AS id FROM buyers WHERE {correlated} GROUP BY id % 100"), false),
+        (format!("id FROM buyers WHERE {correlated} LIMIT 1"), true),
+        ("id + 1 AS id FROM buyers WHERE id = 7".into(), true),
+        ("max(id) AS id FROM buyers".into(), true),
+        ("id FROM featured".into(), true),
+    ] {
+        for hint in ["", "MATERIALIZED"] {
+            let star = "sales JOIN b ON buyer = id JOIN articles ON article = a_key WHERE kind = 'x'";
+            let sql = format!("WITH b AS {hint} (SELECT {buyers}) SELECT * FROM {star}");
+            let has_product = |leaves| joins(&tables.optimize(&sql, leaves)).iter().any(|join| join.on.is_empty());
+            assert_eq!(has_product(1), is_single, "{sql}");
+            assert!(is_single || !has_product(3), "{sql}");
+        }
+    }
+}
+
+#[test]
 fn outer_joins_are_what_the_conditions_above_make_of_them() {
     let tables = star();
     let kinds = |from: &str| {

@@ -392,15 +392,7 @@ fn rows_alone(plan: Plan) -> Plan {
 }
 
 pub(super) fn has_one_row_at_most(plan: &Plan) -> bool {
-    match &plan.node {
-        Node::Project { input, .. } | Node::Filter { input, .. } => has_one_row_at_most(input),
-        Node::Aggregate(aggregate) => aggregate.keys.is_empty() && aggregate.grouping_sets.is_empty(),
-        Node::Sort { input, fetch, .. } | Node::Limit { input, fetch, .. } => {
-            fetch.is_some_and(|rows| rows <= 1) || has_one_row_at_most(input)
-        }
-        Node::Values(values) => values.rows.len() <= 1,
-        _ => false,
-    }
+    plan.has_at_most_one_row(&|_| false)
 }
 
 /// Splits subqueries into those that are needed and the rest, both in their order. A subquery is needed if it is `required`, defines

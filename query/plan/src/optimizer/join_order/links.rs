@@ -11,7 +11,7 @@ pub(super) struct Links {
     any: Vec<Set>,
     /// All of them, if all are there.
     whole: Vec<Set>,
-    /// Items of one row: joined with others they multiply nothing.
+    /// Items that provably have at most one row, so that a cross product with them adds no rows.
     single: Set,
 }
 
@@ -21,7 +21,7 @@ impl Links {
         let any = region.classes.iter().map(|class| class.iter().fold(0, |set, (.., item)| set | bit(*item))).collect();
         let needed = items().filter(|(_, item)| item.dependent.is_some()).map(|(at, item)| bit(at) | item.needs);
         let compared = region.conditions.iter().filter_map(|condition| condition.sides).map(|(a, b)| a | b);
-        let single = items().filter(|(_, item)| item.estimate.rows <= 1.0 && item.dependent.is_none());
+        let single = items().filter(|(_, item)| item.is_single_row && item.dependent.is_none());
         Links { any, whole: needed.chain(compared).collect(), single: single.fold(0, |set, (at, _)| set | bit(at)) }
     }
 

@@ -179,6 +179,10 @@ impl Catalog for Tables {
 }
 
 impl StatisticsSource for Tables {
+    fn unique_keys(&self, table: &str) -> Vec<Vec<u32>> {
+        self.tables.get(table).map_or_else(Vec::new, |(info, _)| info.unique_keys.clone())
+    }
+
     fn table(&self, name: &str) -> Option<TableStatistics> {
         let (info, (rows, columns)) = self.tables.get(name)?;
         let column = |((distinct, range), column): (&ColumnFacts, &TableColumn)| {
