@@ -4,12 +4,14 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use stoa_engine::{Error, FileTables, Result};
+use stoa_exec::query::write_input::internal::run_tagged_input;
 use stoa_exec::query::write_input::run_write_input;
 use stoa_exec::{
     CancelToken, Destination, ExternalTable, Fragments, Profile, Progress, QueryContext, Relay, ResultSink, Tables,
     stream_query_on,
 };
 use stoa_plan::names::TableName;
+use stoa_plan::write::WriteStep;
 use stoa_plan::{Query, Scan};
 use stoa_rpc::{Cause, Failure, FailureKind};
 
@@ -29,6 +31,13 @@ impl stoa_exec::Storage for Here<'_> {
     fn external(&self, name: &str) -> Option<Arc<dyn ExternalTable>> {
         self.0.table(name)
     }
+}
+
+/// The steps of a write operator that an input has rows for.
+#[derive(Clone, Copy)]
+pub(super) enum Feeds<'a> {
+    Step(u32),
+    All(&'a [WriteStep]),
 }
 
 impl Shared {
@@ -74,13 +83,19 @@ impl Shared {
         (query, files): (&Query, &FileTables),
         cancel: &CancelToken,
         progress: &Progress,
-        operator: Destination,
+        (write, feeds): (u64, Feeds<'_>),
     ) -> Result<Profile> {
         let (context, home) = (self.context(cancel), over.0.clone());
         let no_rows = &mut ResultSink { take: &mut |_, _| Ok(()), whole: false, complete: true, relay: None };
         let ran = self.admission.run(query, cancel, no_rows, |_| {
             self.on_leaves(over, (query, files), progress, |leaves| {
-                run_write_input(&self.scheduler.workers(), query, (leaves, &Here(files)), &context, progress, operator)
+                let (workers, here) = (self.scheduler.workers(), Here(files));
+                match feeds {
+                    Feeds::Step(step) => {
+                        run_write_input(&workers, query, (leaves, &here), &context, progress, Destination::Write { write, step })
+                    }
+                    Feeds::All(steps) => run_tagged_input(&workers, query, (leaves, &here), &context, progress, (write, steps)),
+                }
             })
         })?;
         ran.inspect(|profile| self.history.count_view_hits(query, profile)).map_err(|error| self.or_altered(error, &home, query))

@@ -1,5 +1,8 @@
 //! Runs the input of a write operator on the leaves. Its last fragment feeds the operator instead of the coordinator.
 
+#[doc(hidden)]
+pub mod internal;
+
 use std::time::Instant;
 
 use stoa_plan::{ExchangeKind, Node, Query};
@@ -9,7 +12,7 @@ use crate::context::profile::{Profile, Progress};
 use crate::query::executor::Executor;
 use crate::query::flow::on;
 use crate::query::pool::Pool;
-use crate::query::remote::{Destination, Fragments, Leaves};
+use crate::query::remote::{Destination, Fragment, Fragments, Leaves};
 use crate::query::{Storage, guarded, run_subplans};
 use crate::{Error, QueryContext, Result};
 
@@ -20,10 +23,32 @@ use crate::{Error, QueryContext, Result};
 pub fn run_write_input(
     workers: &Workers,
     query: &Query,
-    (fragments, here): (&dyn Fragments, &dyn Storage),
+    tables: (&dyn Fragments, &dyn Storage),
     ctx: &QueryContext,
     progress: &Progress,
     destination: Destination,
+) -> Result<Profile> {
+    with_last_fragment(workers, query, tables, ctx, progress, |exec, leaves, mut fragment| {
+        fragment.query.output.clone_from(&query.output);
+        feed(exec, leaves, &Fragment { destination, ..fragment })
+    })
+}
+
+fn feed(exec: &Executor<'_>, leaves: &Leaves<'_>, fragment: &Fragment) -> Result<()> {
+    leaves.stream(exec, fragment, &mut |rows| {
+        while rows.any()?.is_some() {}
+        Ok(())
+    })
+}
+
+/// Runs a query up to its last fragment, which `deliver` gives a destination and runs.
+fn with_last_fragment(
+    workers: &Workers,
+    query: &Query,
+    (fragments, here): (&dyn Fragments, &dyn Storage),
+    ctx: &QueryContext,
+    progress: &Progress,
+    deliver: impl FnOnce(&Executor<'_>, &Leaves<'_>, Fragment) -> Result<()>,
 ) -> Result<Profile> {
     let run = |reads: &_| {
         let started = Instant::now();
@@ -34,14 +59,9 @@ pub fn run_write_input(
         let (Some(leaves), Node::Exchange { input, kind: ExchangeKind::Gather }) = (&exec.leaves, &query.root.node) else {
             return Err(Error::Internal("the input of a write operator is not on the leaves".into()));
         };
-        let mut fragment = leaves.fragment(&exec, &query.root, input, destination)?;
-        fragment.query.output.clone_from(&query.output);
+        let fragment = leaves.fragment(&exec, &query.root, input, Destination::Caller)?;
         // A fragment that is its whole query may be started twice, which would stage its rows twice.
-        fragment.only = false;
-        leaves.stream(&exec, &fragment, &mut |rows| {
-            while rows.any()?.is_some() {}
-            Ok(())
-        })?;
+        deliver(&exec, leaves, Fragment { only: false, ..fragment })?;
         Ok(exec.recorder.finish(started.elapsed(), ctx.memory.peak()))
     };
     stoa_plan::stack::with_depth(query.depth(), || guarded(run))

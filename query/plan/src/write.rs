@@ -1,6 +1,8 @@
 //! Write operators: the root of a statement that changes a table.
 
 mod distributed;
+#[doc(hidden)]
+pub mod internal;
 mod nextval;
 
 use std::sync::Arc;

@@ -13,11 +13,14 @@
 mod aliases;
 mod bind;
 mod catalog;
+mod compat;
 mod dialect;
 mod dimensions;
 mod embedding;
 mod error;
 mod file_tables;
+#[doc(hidden)]
+pub mod internal;
 mod lexeme;
 mod literals;
 mod mysql;
@@ -46,15 +49,16 @@ pub use bind::keys::lower_keys;
 pub use bind::stored_defaults::stored_constant;
 pub use bind::{BoundPipeline, PipelineField, bind_pipeline};
 pub use bind::{
-    CHANGED, DEFINED, DUPLICATES, Defined, Lineage, Listing, MergeStep, ON_UPDATE, ResultColumn, SPELLINGS, Sharing, Spelling,
-    bind_delete, bind_duplicate_update, bind_insert, bind_merge, bind_query, bind_query_once, bind_result, bind_shared,
-    bind_shared_delete, bind_shared_result, bind_shared_update, bind_stored_view, bind_table_query, bind_update, bind_view,
-    check_stored_view, describe_query, relocatable_view_text, temporary_view_text, view_text,
+    CHANGED, DEFINED, DUPLICATES, Defined, Lineage, Listing, ON_UPDATE, ResultColumn, SPELLINGS, Sharing, Spelling, bind_delete,
+    bind_duplicate_update, bind_insert, bind_query, bind_query_once, bind_result, bind_shared, bind_shared_delete,
+    bind_shared_result, bind_shared_update, bind_stored_view, bind_table_query, bind_update, bind_view, check_stored_view,
+    describe_query, relocatable_view_text, temporary_view_text, view_text,
 };
 pub use bind::{
     ColumnReference, LockWait, LockingQuery, RowQuery, RowScope, RowSelection, RowValue, bind_locking, column_references,
 };
 pub use catalog::{Catalog, CatalogEntry, NativeColumns, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
+pub use compat::{MergeStep, bind_merge};
 pub use dialect::Dialect;
 pub use embedding::{Parameter, identifiers, inline_parameters, insert_from, parameters, replace_qualified_tables, table_names};
 pub use error::{Location, SqlError};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use stoa_columnstore::{TableDef, encode_definition};
 use stoa_engine::{Result, WriteSession};
 use stoa_exec::write::{IdDemand, IdRange, WriteCounts, id_columns};
-use stoa_exec::{CancelToken, Destination, Progress};
+use stoa_exec::{CancelToken, Progress};
 use stoa_plan::Query;
 use stoa_plan::codec::encode_write;
 use stoa_plan::write::{DistributedWrite, WriteKind};
@@ -17,6 +17,7 @@ use stoa_rpc::{Failure, FailureKind};
 
 use super::{ClusterTransaction, ROWS_AT_ONCE};
 use crate::cluster::fragments::{all_or_worst, at, in_parallel, limits};
+use crate::cluster::queries::Feeds;
 use crate::cluster::routing;
 
 /// The operator on the leaf with an address.
@@ -45,8 +46,9 @@ impl ClusterTransaction {
         let setup = self.write_setup(write, def, cancel)?;
         let open = self.open_write(&leaves, &setup)?;
         for (step, input) in (0..).zip(&write.inputs) {
-            let (over, to) = ((self.home.clone(), (!own.blind).then_some(own)), Destination::Write { write: setup.write, step });
-            self.shared.feed_write(over, (input, &self.files), cancel, progress, to)?;
+            let (over, steps) = ((self.home.clone(), (!own.blind).then_some(own)), &write.operator.steps);
+            let feeds = if write.inputs.len() == 1 && steps.len() > 1 { Feeds::All(steps) } else { Feeds::Step(step) };
+            self.shared.feed_write(over, (input, &self.files), cancel, progress, (setup.write, feeds))?;
         }
         self.finish_write(def, write, open, session, cancel).map(Some)
     }

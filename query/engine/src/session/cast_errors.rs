@@ -239,6 +239,15 @@ fn loosen(plan: &mut Plan, wanted: &[ColumnId], next: &mut ColumnId) -> Option<V
 
 /// Makes a cast give NULL where it would fail; the text of what is cast. `None` if it is no such cast.
 fn loosened(expr: &mut Expr) -> Option<Expr> {
+    // MERGE has a branch for each clause.
+    if let Expr::Case { branches, otherwise: None, .. } = expr {
+        let texts: Vec<Option<Expr>> = branches.iter_mut().map(|(_, value)| loosened(value)).collect();
+        texts.iter().flatten().next()?;
+        let texts =
+            texts.into_iter().map(|text| text.unwrap_or(Expr::Literal(Literal { ty: DataType::Utf8, value: Value::Null })));
+        let branches = branches.iter().map(|(condition, _)| condition.clone()).zip(texts).collect();
+        return Some(Expr::Case { branches, otherwise: None, ty: DataType::Utf8 });
+    }
     let Expr::Cast { input, safe: safe @ false, ty } = expr else { return None };
     *safe = true;
     // The front end may cast twice.

@@ -1,11 +1,16 @@
-//! MERGE: all of its steps read the table as it was, and feed one write operator.
+//! MERGE: one query yields the rows of all steps, and feeds one write operator.
 
-use arrow::array::RecordBatch;
+use arrow::array::{Int64Array, RecordBatch};
+use arrow::compute::filter_record_batch;
+use arrow::compute::kernels::cmp::eq;
 use stoa_columnstore::{RowNames, TableDef};
-use stoa_exec::CancelToken;
 use stoa_exec::write::{Writer, addresses, merged_twice_message, without_address};
+use stoa_exec::{CancelToken, QueryResult};
+use stoa_plan::Query;
 use stoa_plan::write::WriteKind;
-use stoa_sql::{Merge, MergeStep};
+use stoa_plan::write::internal::step_columns;
+use stoa_sql::Merge;
+use stoa_sql::internal::{BoundMerge, StepKind, bind_merge_steps};
 
 use super::cast_errors::CastQuery;
 use super::change::{check_assigned, check_same, within};
@@ -14,58 +19,28 @@ use super::returning::{self, Returned, Returning};
 use super::rules::Rules;
 use super::write::{Target, input, update_kind};
 use super::{Outcome, Session};
-use crate::{Error, Result, count};
+use crate::{Error, Result, Transaction, count};
 
 pub(super) fn merge(session: &Session, merge: &Merge, cancel: &CancelToken) -> Result<Outcome> {
     let def = &*session.existing(&merge.table)?;
     check_assigned(def, &merge.assigned)?;
-    let (steps, rules) =
-        (plan(session, merge, &update_kind(def, &merge.assigned, false))?, Rules::of_update(def, &merge.assigned));
+    let plan =
+        bind_merge_steps(merge, None, &session.view())?.map(|bound| Planned::new(session, merge, def, bound)).transpose()?;
     let returning = Returning::plan(session, merge.returning, None, || Ok(merge.bind_returning(&session.view())?))?;
+    let returning = returning.as_ref();
     let done = within(session, &def.name, cancel, &|transaction| {
         check_same(transaction, def)?;
-        if let Some(write) = on_leaves(session, merge, def, &steps)
-            && let Some((counts, returned)) = write.run(
-                session,
-                transaction,
-                def,
-                &Vec::from_iter(steps.iter().map(|step| &step.query)),
-                returning.as_ref(),
-                cancel,
-            )?
+        let Some(plan) = &plan else {
+            let ctx = session.store.write_context(cancel);
+            return Ok((report(session, 0, 0, 0), Returned::new(returning, session, def, &ctx).finish()?));
+        };
+        if let Some(write) = plan.on_leaves(merge.returning)
+            && let Some((counts, returned)) = write.run(session, transaction, def, &[&plan.query], returning, cancel)?
         {
-            return Ok((
-                report(session, counts.inserted, counts.updated, counts.removed.saturating_sub(counts.updated)),
-                returned,
-            ));
+            let deleted = counts.removed.saturating_sub(counts.updated);
+            return Ok((report(session, counts.inserted, counts.updated, deleted), returned));
         }
-        let ctx = session.store.write_context(cancel);
-        let (mut returned, mut writer) = (Returned::new(returning.as_ref(), session, def, &ctx), Writer::new(ctx.clone()));
-        let (mut inserted, mut updated, mut deleted) = (0, 0, 0);
-        for Step { kind, query, named } in &steps {
-            let (is_insert, mut names) = (*kind == WriteKind::Insert, RowNames::default());
-            query.stream(session, def, &input(session, &*transaction, cancel), &mut |rows| {
-                if *kind == WriteKind::Delete {
-                    deleted += rows.num_rows() as u64;
-                    returned.push_stored(&*transaction, &addresses(&rows)?.into_iter().collect())?;
-                }
-                writer.push(kind, def, rows, &mut |rows: RecordBatch| {
-                    *(if is_insert { &mut inserted } else { &mut updated }) += rows.num_rows() as u64;
-                    let rows = match &rules {
-                        Some(rules) if is_insert => rules.keep_next(session, named, &rows, &mut names, cancel)?,
-                        Some(rules) => rules.keep_addressed(session, &rows, cancel)?,
-                        None => rows,
-                    };
-                    returned.push(|| if is_insert { rows.clone() } else { without_address(&rows) })?;
-                    Ok(rows)
-                })
-            })?;
-        }
-        if writer.deleted().len() < updated + deleted {
-            return Err(Error::Invalid(merged_twice_message(def)));
-        }
-        writer.finish(&mut Target { transaction, def })?;
-        Ok((report(session, inserted, updated, deleted), returned.finish()?))
+        plan.run_here(transaction, returning, cancel)
     })?;
     Ok(returning::outcome(done))
 }
@@ -76,38 +51,106 @@ fn report(session: &Session, inserted: u64, updated: u64, deleted: u64) -> Strin
     format!("{} inserted, {updated} updated, {deleted} deleted", count(inserted, "row"))
 }
 
-fn on_leaves(session: &Session, merge: &Merge, def: &TableDef, steps: &[Step<'_>]) -> Option<LeafWrite> {
-    let inputs = steps.iter().map(|Step { kind, query, named }| Input {
-        kind,
-        query: query.physical(),
-        columns: if *kind == WriteKind::Insert { &named[..] } else { &merge.assigned[..] },
-        returning: merge.returning,
-    });
-    let mut write = LeafWrite::plan(session, def, &inputs.collect::<Vec<_>>())?;
-    write.plan.operator.affects_once = true;
-    Some(write)
-}
-
-/// A planned [`MergeStep`].
+/// A clause that changes rows.
 struct Step<'a> {
     kind: WriteKind,
-    query: CastQuery,
-    /// The columns that an INSERT names.
-    named: &'a [String],
+    /// The columns that an INSERT names or an UPDATE may assign.
+    columns: &'a [String],
 }
 
-fn plan<'a>(session: &Session, merge: &'a Merge, update: &WriteKind) -> Result<Vec<Step<'a>>> {
-    let mut inserted = merge.inserted.iter();
-    let step = |step| {
-        let (kind, query, named) = match step {
-            MergeStep::Update(query) => (update.clone(), query, None),
-            MergeStep::Delete(query) => (WriteKind::Delete, query, None),
-            MergeStep::Insert(query) => (WriteKind::Insert, query, inserted.next()),
+struct Planned<'a> {
+    session: &'a Session,
+    def: &'a TableDef,
+    rules: Option<Rules>,
+    steps: Vec<Step<'a>>,
+    /// Its rows are tagged if there are several steps.
+    query: CastQuery,
+}
+
+impl<'a> Planned<'a> {
+    fn new(session: &'a Session, merge: &'a Merge, def: &'a TableDef, bound: BoundMerge) -> Result<Planned<'a>> {
+        let mut inserted = merge.inserted.iter();
+        let steps = bound.steps.iter().map(|kind| match kind {
+            StepKind::Update => Step { kind: update_kind(def, &merge.assigned, false), columns: &merge.assigned },
+            StepKind::Delete => Step { kind: WriteKind::Delete, columns: &[] },
+            StepKind::Insert => Step { kind: WriteKind::Insert, columns: inserted.next().map_or(&[][..], Vec::as_slice) },
+        });
+        Ok(Planned {
+            session,
+            def,
+            rules: Rules::of_update(def, &merge.assigned),
+            steps: steps.collect(),
+            query: CastQuery::plan(session, bound.query)?,
+        })
+    }
+
+    fn on_leaves(&self, returning: bool) -> Option<LeafWrite> {
+        let whole = self.session.store.cluster().map(|_| self.query.physical())?;
+        // The rules of a step are planned for its own columns.
+        let own_columns = |step: &Step<'_>| match self.steps.len() {
+            1 => whole.clone(),
+            _ => Query { output: whole.output[step_columns(&step.kind, whole.output.len())].to_vec(), ..whole.clone() },
         };
-        Ok(Step { kind, query: CastQuery::plan(session, query)?, named: named.map_or(&[][..], Vec::as_slice) })
-    };
-    let mut steps = stoa_sql::bind_merge(merge, &session.view())?.into_iter().map(step).collect::<Result<Vec<_>>>()?;
-    // RETURNING lists deleted rows last.
-    steps.sort_by_key(|step| step.kind == WriteKind::Delete);
-    Ok(steps)
+        let queries: Vec<Query> = self.steps.iter().map(own_columns).collect();
+        let inputs =
+            self.steps.iter().zip(&queries).map(|(Step { kind, columns }, query)| Input { kind, query, columns, returning });
+        let mut write = LeafWrite::plan(self.session, self.def, &inputs.collect::<Vec<_>>())?;
+        write.plan.inputs = vec![Query { output: whole.output.clone(), ..write.plan.inputs.pop()? }];
+        write.plan.operator.affects_once = true;
+        Some(write)
+    }
+
+    /// The part of a batch that belongs to a step.
+    fn rows_of(&self, step: usize, rows: &RecordBatch) -> stoa_exec::Result<RecordBatch> {
+        if self.steps.len() == 1 {
+            return Ok(rows.clone());
+        }
+        let columns = rows.project(&Vec::from_iter(step_columns(&self.steps[step].kind, rows.num_columns())))?;
+        Ok(filter_record_batch(&columns, &eq(rows.column(0), &Int64Array::new_scalar(step as i64))?)?)
+    }
+
+    fn run_here(
+        &self,
+        transaction: &mut dyn Transaction,
+        returning: Option<&Returning>,
+        cancel: &CancelToken,
+    ) -> Result<(String, Option<QueryResult>)> {
+        let Planned { session, def, .. } = *self;
+        let ctx = session.store.write_context(cancel);
+        let no_rows = || Returned::new(returning, session, def, &ctx);
+        let mut states = Vec::from_iter(self.steps.iter().map(|step| (step, RowNames::default(), no_rows())));
+        let (mut writer, mut inserted, mut updated, mut deleted) = (Writer::new(ctx.clone()), 0, 0, 0);
+        self.query.stream(session, def, &input(session, &*transaction, cancel), &mut |all| {
+            for (at, (step, names, returned)) in states.iter_mut().enumerate() {
+                let (rows, is_insert) = (self.rows_of(at, &all)?, step.kind == WriteKind::Insert);
+                if rows.num_rows() == 0 {
+                    continue;
+                }
+                if step.kind == WriteKind::Delete {
+                    deleted += rows.num_rows() as u64;
+                    returned.push_stored(&*transaction, &addresses(&rows)?.into_iter().collect())?;
+                }
+                writer.push::<Error>(&step.kind, def, rows, &mut |rows: RecordBatch| {
+                    *(if is_insert { &mut inserted } else { &mut updated }) += rows.num_rows() as u64;
+                    let rows = match &self.rules {
+                        Some(rules) if is_insert => rules.keep_next(session, step.columns, &rows, names, cancel)?,
+                        Some(rules) => rules.keep_addressed(session, &rows, cancel)?,
+                        None => rows,
+                    };
+                    returned.push(|| if is_insert { rows.clone() } else { without_address(&rows) })?;
+                    Ok(rows)
+                })?;
+            }
+            Ok(())
+        })?;
+        if writer.deleted().len() < updated + deleted {
+            return Err(Error::Invalid(merged_twice_message(def)));
+        }
+        // RETURNING lists rows by clause, and deleted rows last.
+        states.sort_by_key(|(step, ..)| step.kind == WriteKind::Delete);
+        let mut returned = no_rows();
+        states.into_iter().try_for_each(|(.., rows)| returned.extend(rows))?;
+        writer.finish(&mut Target { transaction, def })?;
+        Ok((report(session, inserted, updated, deleted), returned.finish()?))
+    }
 }

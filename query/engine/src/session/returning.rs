@@ -94,6 +94,12 @@ impl<'a> Returned<'a> {
         Ok(())
     }
 
+    /// Adds the rows that another collector has.
+    pub fn extend(&mut self, other: Returned<'_>) -> Result<()> {
+        drop(other.memory);
+        other.result.map_or(Ok(()), |more| self.append(more))
+    }
+
     fn append(&mut self, more: QueryResult) -> Result<()> {
         self.memory.grow(more.batches.iter().map(stoa_exec::row_bytes).sum())?;
         let Some(result) = &mut self.result else {

@@ -15,7 +15,8 @@ pub struct DistributedWrite {
     pub table: String,
     /// What the leaves do with the rows.
     pub operator: LeafOperator,
-    /// The [`leaf_input`] of each step. All of them read the table as it was before the statement.
+    /// The [`leaf_input`] of each step, or a single one whose first column names the step of each row. All of them read the table as it
+    /// was before the statement.
     pub inputs: Vec<Query>,
     /// Only partitions that the inputs read can change.
     pub in_place: bool,

@@ -57,7 +57,7 @@ fn bind(statement: &Statement) -> Result<(), SqlError> {
         }
         Statement::Update(update) => stoa_sql::bind_update(update, &AnyTable).map(drop),
         Statement::Delete(delete) => stoa_sql::bind_delete(delete, &AnyTable).map(drop),
-        Statement::Merge(merge) => stoa_sql::bind_merge(merge, &AnyTable).map(drop),
+        Statement::Merge(merge) => stoa_sql::internal::bind_merge_steps(merge, None, &AnyTable).map(drop),
         _ => Ok(()),
     }
 }

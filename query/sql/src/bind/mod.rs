@@ -104,8 +104,8 @@ use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, ParameterId, Pla
 
 pub(crate) use changes::ROW_COLUMN;
 pub use changes::{
-    BoundPipeline, CHANGED, DUPLICATES, MergeStep, ON_UPDATE, PipelineField, bind_delete, bind_duplicate_update, bind_insert,
-    bind_merge, bind_pipeline, bind_shared_delete, bind_shared_update, bind_update,
+    BoundMerge, BoundPipeline, CHANGED, DUPLICATES, ON_UPDATE, PipelineField, StepKind, bind_delete, bind_duplicate_update,
+    bind_insert, bind_merge_steps, bind_pipeline, bind_shared_delete, bind_shared_update, bind_update,
 };
 use nodes::{boolean, column, extended, filter, integer, null, project, single_row};
 use recursion::Rounds;

@@ -8,6 +8,7 @@ use stoa_plan::functions::{Function, NestedFunction, TimeFunction};
 use stoa_plan::unnest::free_columns;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Plan};
 
+use super::guard::Guard;
 use super::{Change, ON_UPDATE, ROW_COLUMN, quoted};
 use crate::SqlError;
 use crate::bind::access::missing_field;
@@ -42,6 +43,20 @@ impl Binder<'_> {
         self.variables.is_nested = true;
         self.variables.in_upsert = change.table == super::DUPLICATES;
         let plan = self.rows_to_update(query)?;
+        let (plan, items) = self.updated_values(change, plan, assigned, in_order, &Guard(None))?;
+        self.scopes.pop();
+        Ok(self.projected(plan, items))
+    }
+
+    /// The address and the new columns of the rows of the open scope, with the plan that they read.
+    pub(super) fn updated_values(
+        &mut self,
+        change: &Change<'_>,
+        plan: Plan,
+        assigned: &[Assigned<'_>],
+        in_order: bool,
+        guard: &Guard,
+    ) -> Result<(Plan, Vec<Item>), SqlError> {
         self.scope()?.clause = Clause::Items;
         let assigns = self.begin_assignments(assigned.iter().map(|set| set.value))?;
         let columns = &change.info.columns;
@@ -49,7 +64,7 @@ impl Binder<'_> {
         let mut items = vec![Item::of_column(ROW_COLUMN.to_owned(), current(ROW_COLUMN)?)];
         let old = columns.iter().map(|column| current(&column.name)).collect::<Result<Vec<_>, _>>()?;
         let mut new = old.clone();
-        let plan = self.assign(plan, &mut new, assigned, in_order)?;
+        let plan = self.assign(plan, &mut new, assigned, in_order, guard)?;
         for (at, column) in columns.iter().enumerate() {
             let is_automatic = column.expression.as_ref().is_some_and(|text| text.ends_with(ON_UPDATE));
             let value = match is_automatic && assigned.iter().all(|set| set.column != at) {
@@ -61,8 +76,7 @@ impl Binder<'_> {
         if assigns {
             self.end_assignments(&plan)?;
         }
-        self.scopes.pop();
-        Ok(self.projected(plan, items))
+        Ok((plan, items))
     }
 
     /// Binds all of a query but its SELECT list, and leaves its scope open.
@@ -112,7 +126,14 @@ impl Binder<'_> {
     }
 
     /// Replaces the assigned values of a row. Returns the plan that they read.
-    fn assign(&mut self, mut plan: Plan, row: &mut [Expr], assigned: &[Assigned<'_>], in_order: bool) -> Result<Plan, SqlError> {
+    fn assign(
+        &mut self,
+        mut plan: Plan,
+        row: &mut [Expr],
+        assigned: &[Assigned<'_>],
+        in_order: bool,
+        guard: &Guard,
+    ) -> Result<Plan, SqlError> {
         // Stored values become columns of the plan only when a later assignment reads them.
         let mut unread: Vec<(usize, Field)> = vec![];
         let mut dependent = 0;
@@ -151,7 +172,7 @@ impl Binder<'_> {
             if !stored.is_empty() {
                 plan = extended(plan, std::mem::take(&mut ordered));
             }
-            plan = self.with_waiting(extended(plan, stored), waiting);
+            plan = self.with_guarded(extended(plan, stored), waiting, guard);
             self.move_if_ordered(&mut value, &mut ordered);
             let old = std::mem::replace(&mut row[at], value);
             if in_order {
@@ -161,8 +182,8 @@ impl Binder<'_> {
                 unread.push((at, field));
             }
         }
-        let generated = std::mem::take(&mut self.scope()?.generated);
-        Ok(extended(self.with_generated(plan, generated)?, ordered))
+        ordered.iter_mut().for_each(|(_, value)| guard.protect(value));
+        Ok(extended(self.with_set_functions(plan, guard)?, ordered))
     }
 
     /// ON UPDATE CURRENT_TIMESTAMP: the current time if any pair of an old and a new value differs, otherwise `unchanged`.

@@ -65,7 +65,7 @@ pub fn bind_insert(insert: &Insert, catalog: &dyn Catalog) -> Result<Query, SqlE
 
 impl Binder<'_> {
     /// The rows of a query as those of a table, of whose columns some are named; none: all.
-    pub(super) fn rows_for(&mut self, info: &TableInfo, names: &[ObjectName], source: &Select) -> Result<Relation, SqlError> {
+    fn rows_for(&mut self, info: &TableInfo, names: &[ObjectName], source: &Select) -> Result<Relation, SqlError> {
         let targets = targets(info, names)?;
         let types: Vec<DataType> = targets.iter().map(|at| info.columns[*at].ty).collect();
         let is_plain =

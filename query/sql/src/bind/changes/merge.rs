@@ -1,182 +1,239 @@
-//! MERGE: each clause is bound as a statement of its own over the join of table and source. All of them read the table as it was.
+//! MERGE: one join of the table and the source, so that the source is evaluated once.
+//!
+//! A clause that changes rows is a *step*. With several steps, each joined row is tagged with its step, and the values of a step are
+//! [guarded](super::guard) by that tag.
+
+mod values;
 
 use sqlparser::ast::{
-    Assignment, AssignmentTarget, BinaryOperator, Expr, Join, JoinConstraint, JoinOperator, Merge as MergeAst, MergeAction,
-    MergeClause, MergeClauseKind, MergeInsertExpr, MergeInsertKind, SelectItem, Spanned, Statement as Ast, TableFactor,
-    TableWithJoins, With,
+    Assignment, AssignmentTarget, BinaryOperator, Expr as Written, JoinConstraint, JoinOperator, Merge as MergeAst, MergeAction,
+    MergeClause, MergeClauseKind, ObjectName, SetExpr, Statement as Ast, TableWithJoins,
 };
-use stoa_error::Cause;
-use stoa_plan::optimizer::is_volatile;
-use stoa_plan::{ColumnId, Node, Plan, Query};
+use stoa_plan::names::TableName;
+use stoa_plan::{BinaryOp, DataType, Expr, Plan, Query, UnaryOp, barrier};
 
-use super::{Change, First, ROW_COLUMN, TARGET, changed_table, column_item, defaults, quoted, select, statement};
-use crate::bind::with::volatile;
+use super::guard::{Guard, equals};
+use super::{Change, First, ROW_COLUMN, TARGET, changed_table, quoted, select, statement};
+use crate::bind::cases::chosen;
+use crate::bind::join::Joined;
+use crate::bind::operators::balanced;
+use crate::bind::scope::{Clause, Scope, Visible};
+use crate::bind::{Binder, Relation, boolean, column, extended, filter, integer, null};
 use crate::parse::target::Target;
 use crate::rewrite::dml::NOTHING;
 use crate::{Catalog, Merge, SqlError};
 
-/// What a clause of MERGE does.
-#[derive(Clone, Debug, PartialEq)]
-pub enum MergeStep {
-    /// The plan yields what that of [`crate::bind_update`] does.
-    Update(Query),
-    /// The plan yields what that of [`crate::bind_delete`] does.
-    Delete(Query),
-    /// The plan yields what that of [`crate::bind_insert`] does.
-    Insert(Query),
+/// What a step of MERGE does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StepKind {
+    /// Its rows have an address and the columns of the table.
+    Update,
+    /// Its rows have an address.
+    Delete,
+    /// Its rows have the columns of the table.
+    Insert,
 }
 
-/// Binds a MERGE. A row of the table that is in the results of the steps more than once has several partners.
+/// A bound MERGE.
+#[derive(Debug)]
+pub struct BoundMerge {
+    /// In the order of the clauses.
+    pub steps: Vec<StepKind>,
+    /// The rows of the only step, or the [tagged rows](stoa_plan::write::internal) of several.
+    pub query: Query,
+}
+
+/// Binds all steps of a MERGE, or `only` one of them. `None` if there is no such step.
 ///
 /// # Errors
-/// What is wrong with the statement, with the place where it is known.
-pub fn bind_merge(merge: &Merge, catalog: &dyn Catalog) -> Result<Vec<MergeStep>, SqlError> {
+/// If the statement is invalid.
+pub fn bind_merge_steps(merge: &Merge, only: Option<usize>, catalog: &dyn Catalog) -> Result<Option<BoundMerge>, SqlError> {
     merge.source.bound(|| {
         let (Ast::Merge(ast), with) = statement(&merge.source)? else { return Err(SqlError::new("expected MERGE")) };
         let target = Target::of_merge(&ast)?;
         let info = changed_table(&merge.table, &merge.source, catalog)?;
         catalog.may_read(&merge.table)?;
-        check_volatile(&ast, with.as_ref())?;
-        let alias = target.alias.clone();
-        let dialect = merge.source.dialect();
+        check_reachable(&ast.clauses)?;
+        let all = ast.clauses.iter().enumerate().filter_map(|(at, clause)| Some((at, step_kind(clause)?)));
+        let (acting, steps): (Vec<usize>, Vec<StepKind>) =
+            all.skip(only.unwrap_or(0)).take(only.map_or(usize::MAX, |_| 1)).unzip();
+        if steps.is_empty() {
+            return Ok(None);
+        }
+        let (alias, dialect) = (target.alias.clone(), merge.source.dialect());
         let change =
             Change { info: &info, alias: &alias, catalog, dialect, table: TARGET, with, first: First::default(), shape: None };
-        let clauses = Clauses { ast: &ast, target: target.replaced_by(&quoted(TARGET)), change };
-        let steps = (0..ast.clauses.len()).filter_map(|at| clauses.step(at).transpose());
-        let steps = steps.collect::<Result<Vec<MergeStep>, SqlError>>()?;
-        // The calls in views and samples are not in the text.
-        if steps.len() > 1 && volatile(&ast).is_none() && steps.iter().any(has_volatile_rows) {
-            let message = "a volatile view or a sample is not supported in MERGE: store its rows in a table first";
-            return Err(SqlError::at(message, ast.source.span().start));
+        let mut binder = change.binder();
+        binder.variables.is_nested = true;
+        if let Some(with) = &change.with {
+            let mut whole = change.with_clauses(select(vec![], vec![], None)?);
+            *whole.body = SetExpr::Merge(Ast::Merge(ast.clone()));
+            binder.define(with, &whole);
         }
-        Ok(steps)
+        let clauses = Clauses { ast: &ast, change: &change, acting };
+        let (plan, sides) = clauses.join(&mut binder, target, TableName::decode(&merge.table).database)?;
+        let relation = binder.bounded_plan(
+            |relation: &Relation| &relation.plan,
+            |binder| match clauses.acting[..] {
+                [at] => clauses.single_step(binder, plan, &sides, at),
+                _ => clauses.tagged_steps(binder, plan, &sides),
+            },
+        )?;
+        Ok(Some(BoundMerge { steps, query: binder.finish(relation)?.0 }))
     })
-}
-
-/// Whether volatile values decide which rows a step changes, and not just what it writes.
-fn has_volatile_rows(step: &MergeStep) -> bool {
-    let (MergeStep::Update(query) | MergeStep::Delete(query) | MergeStep::Insert(query)) = step;
-    query.plans().into_iter().any(|plan| selects_by_volatile(plan, &mut vec![]))
-}
-
-/// Whether a node other than a projection reads a volatile value. `columns` collects the columns that hold such values.
-fn selects_by_volatile(plan: &Plan, columns: &mut Vec<ColumnId>) -> bool {
-    if plan.inputs().into_iter().any(|input| selects_by_volatile(input, columns)) {
-        return true;
-    }
-    let varies = |expr: &stoa_plan::Expr| is_volatile(expr) || expr.columns().iter().any(|id| columns.contains(id));
-    let Node::Project { exprs, .. } = &plan.node else { return plan.expressions().into_iter().any(varies) };
-    let found: Vec<ColumnId> = exprs.iter().filter(|(_, value)| varies(value)).map(|(field, _)| field.id).collect();
-    columns.extend(found);
-    false
-}
-
-/// Source and conditions are computed for each clause: they must give the same each time.
-fn check_volatile(ast: &MergeAst, with: Option<&With>) -> Result<(), SqlError> {
-    let mut conditions = ast.clauses.iter().filter_map(|clause| clause.predicate.as_ref()).chain([&*ast.on]);
-    let called = with.and_then(volatile).or_else(|| volatile(&ast.source));
-    let called = called.or_else(|| conditions.find_map(volatile));
-    match called.filter(|_| ast.clauses.len() > 1) {
-        Some(function) => {
-            let way_out = "store its rows in a table first";
-            let message =
-                format!("volatile function {function}() is not supported in the source or a condition of MERGE: {way_out}");
-            Err(SqlError::at(message, ast.source.span().start))
-        }
-        None => Ok(()),
-    }
 }
 
 struct Clauses<'a> {
     ast: &'a MergeAst,
-    /// The table with the addresses of its rows.
-    target: Vec<TableWithJoins>,
-    change: Change<'a>,
+    change: &'a Change<'a>,
+    /// The position of each step among the clauses.
+    acting: Vec<usize>,
 }
 
+/// The columns of the join.
+struct Sides {
+    target: Vec<Visible>,
+    source: Vec<Visible>,
+    /// If the join pads the target, a value that is NULL in exactly those rows.
+    target_marker: Option<Expr>,
+    /// The same for the source.
+    source_marker: Option<Expr>,
+}
+
+impl Sides {
+    /// The names that a clause sees.
+    fn scope(&self, rows: MergeClauseKind) -> Scope {
+        let target = self.target.iter().filter(|_| rows != MergeClauseKind::NotMatched);
+        let source = self.source.iter().filter(|_| rows != MergeClauseKind::NotMatchedBySource);
+        Scope::new(target.chain(source).cloned().collect(), Clause::Rows("WHEN"))
+    }
+
+    /// Selects the rows that a clause is for.
+    fn guard(&self, rows: MergeClauseKind) -> Guard {
+        let test = |marker: &Option<Expr>, padded| {
+            let op = if rows == padded { UnaryOp::IsNull } else { UnaryOp::IsNotNull };
+            marker.clone().map(|marker| Expr::Unary { op, input: Box::new(marker) })
+        };
+        let target = test(&self.target_marker, MergeClauseKind::NotMatched);
+        let source = test(&self.source_marker, MergeClauseKind::NotMatchedBySource);
+        Guard(balanced(BinaryOp::And, target.into_iter().chain(source).collect()))
+    }
+}
+
+const ALL_ROWS: [MergeClauseKind; 3] =
+    [MergeClauseKind::Matched, MergeClauseKind::NotMatched, MergeClauseKind::NotMatchedBySource];
+
 impl Clauses<'_> {
-    /// The step of a clause; `None` if that does nothing.
-    fn step(&self, at: usize) -> Result<Option<MergeStep>, SqlError> {
-        let clause = &self.ast.clauses[at];
-        let condition = self.condition(at)?;
-        let operator = match clause.clause_kind {
-            MergeClauseKind::Matched => JoinOperator::Inner,
-            _ => JoinOperator::LeftAnti,
+    fn acts_on(&self, rows: MergeClauseKind) -> bool {
+        self.acting.iter().any(|at| rows_of(&self.ast.clauses[*at]) == rows)
+    }
+
+    /// The smallest join that has the rows of all steps. `database` qualifies the target.
+    fn join(&self, binder: &mut Binder<'_>, target: Target, database: Option<&str>) -> Result<(Plan, Sides), SqlError> {
+        let mut target = binder.from(&target.replaced_by(&quoted(TARGET)))?;
+        target.columns.iter_mut().for_each(|column| column.database = database.map(str::to_owned));
+        let mut source = binder.from(&[TableWithJoins { relation: self.ast.source.clone(), joins: vec![] }])?;
+        let [matched, source_only, target_only] = ALL_ROWS.map(|rows| self.acts_on(rows));
+        let target_marker = address_of(&target.columns).filter(|_| source_only && (matched || target_only));
+        let source_marker = (target_only && (matched || source_only)).then(|| {
+            let marker = binder.field("row marker", DataType::Bool, true);
+            source.plan = extended(source.plan.take(), vec![(marker.clone(), boolean(true))]);
+            column(&marker)
+        });
+        let sides = Sides { target: target.columns.clone(), source: source.columns.clone(), target_marker, source_marker };
+        let on = JoinConstraint::On(Written::clone(&self.ast.on));
+        let operator = match (matched, source_only, target_only) {
+            (_, true, true) => JoinOperator::FullOuter(on),
+            (_, false, false) => JoinOperator::Inner(on),
+            (true, ..) => JoinOperator::Left(on),
+            (false, ..) => JoinOperator::LeftAnti(on),
         };
-        let from = || self.target.iter().map(|table| self.joined(table.clone(), self.ast.source.clone(), operator)).collect();
-        Ok(Some(match &clause.action {
-            MergeAction::Update(update) if is_nothing(&update.assignments) => return Ok(None),
-            MergeAction::Update(update) => {
-                MergeStep::Update(self.change.new_rows(from(), update.assignments.clone(), condition)?.0)
-            }
-            MergeAction::Delete { .. } => {
-                let items = vec![column_item(self.change.alias, ROW_COLUMN)];
-                let (binder, relation) = self.change.bound(select(items, from(), condition)?)?;
-                MergeStep::Delete(binder.finish(relation)?.0)
-            }
-            MergeAction::Insert(insert) => match self.insert(insert, condition)? {
-                Some(query) => MergeStep::Insert(query),
-                None => return Ok(None),
-            },
-        }))
+        let (left, right) = if source_only { (source, target) } else { (target, source) };
+        Ok((binder.join(left, right, &Joined::of(&operator)?)?.plan, sides))
     }
 
-    fn joined(
-        &self,
-        mut left: TableWithJoins,
-        relation: TableFactor,
-        operator: fn(JoinConstraint) -> JoinOperator,
-    ) -> TableWithJoins {
-        let join_operator = operator(JoinConstraint::On(Expr::clone(&self.ast.on)));
-        left.joins.push(Join { relation, global: false, join_operator });
-        left
-    }
-
-    /// The condition of a clause: its own, and that those of no earlier clause for the same rows held.
-    fn condition(&self, at: usize) -> Result<Option<Expr>, SqlError> {
+    /// The conditions of an only step are a filter, which the optimizer can push down.
+    fn single_step(&self, binder: &mut Binder<'_>, mut plan: Plan, sides: &Sides, at: usize) -> Result<Relation, SqlError> {
         let clause = &self.ast.clauses[at];
-        let mut all = clause.predicate.clone().map(nested);
-        for earlier in self.ast.clauses[..at].iter().filter(|earlier| rows_of(earlier) == rows_of(clause)) {
-            let Some(taken) = &earlier.predicate else {
-                let message = "unreachable WHEN clause after an unconditional WHEN clause";
-                return Err(SqlError::at(message, clause.when_token.0.span.start));
-            };
-            let left = Expr::IsNotTrue(Box::new(nested(taken.clone())));
-            all = Some(match all {
-                Some(all) => nested(Expr::BinaryOp { left: Box::new(all), op: BinaryOperator::And, right: Box::new(left) }),
-                None => left,
-            });
+        let earlier = self.ast.clauses[..at].iter().filter(|earlier| rows_of(earlier) == rows_of(clause));
+        let passed = earlier.filter_map(|earlier| earlier.predicate.clone()).map(|taken| Written::IsNotTrue(nested(taken)));
+        let and = |left, right| Written::BinaryOp { left: nested(left), op: BinaryOperator::And, right: nested(right) };
+        binder.scopes.push(sides.scope(rows_of(clause)));
+        if let Some(condition) = clause.predicate.iter().cloned().chain(passed).reduce(and) {
+            plan = binder.restricted(plan, &condition)?;
         }
-        Ok(all)
+        let (plan, row) = binder.step_values(self.change, &clause.action, plan, &Guard(None))?;
+        let address = address_of(&sides.target).filter(|_| !matches!(clause.action, MergeAction::Insert(_)));
+        Ok(binder.step_output(self.change, plan, Vec::from_iter(address.map(|address| (ROW_COLUMN, address))), row))
     }
 
-    /// The rows of the source that no row of the table matches, as rows of the table.
-    fn insert(&self, insert: &MergeInsertExpr, condition: Option<Expr>) -> Result<Option<Query>, SqlError> {
-        let place = insert.insert_token.0.span.start;
-        let MergeInsertKind::Values(values) = &insert.kind else {
-            let message = "INSERT ROW is not supported in MERGE: use VALUES with the columns";
-            return Err(SqlError::at(message, place).because(Cause::NotSupported));
-        };
-        if insert.insert_predicate.is_some() {
-            let message = "WHERE in a MERGE clause is not supported: use AND condition after MATCHED";
-            return Err(SqlError::at(message, place).because(Cause::NotSupported));
+    fn tagged_steps(&self, binder: &mut Binder<'_>, plan: Plan, sides: &Sides) -> Result<Relation, SqlError> {
+        // Guards replace any column with NULL.
+        binder.pad(&plan.fields());
+        let (mut plan, tag) = self.tag(binder, barrier::above(plan), sides)?;
+        let mut columns = vec![vec![]; self.change.info.columns.len()];
+        for (step, at) in self.acting.iter().enumerate() {
+            let (clause, is_own) = (&self.ast.clauses[*at], equals(&tag, step));
+            binder.scopes.push(sides.scope(rows_of(clause)));
+            let row;
+            (plan, row) = binder.step_values(self.change, &clause.action, plan, &Guard(Some(is_own.clone())))?;
+            columns.iter_mut().zip(row).for_each(|(branches, value)| branches.push((is_own.clone(), value)));
         }
-        let [row] = &values.rows[..] else { return Err(SqlError::at("INSERT in MERGE requires exactly one row", place)) };
-        if let [column] = &insert.columns[..]
-            && column.0.last().and_then(|part| part.as_ident()).is_some_and(|column| column.value == NOTHING)
-        {
-            return Ok(None);
+        let changes_target = self.acts_on(MergeClauseKind::Matched) || self.acts_on(MergeClauseKind::NotMatchedBySource);
+        let address = address_of(&sides.target).filter(|_| changes_target).unwrap_or_else(|| null(DataType::UInt64));
+        let row = columns.into_iter().filter_map(values::by_step).collect();
+        Ok(binder.step_output(self.change, plan, vec![("$step", tag), (ROW_COLUMN, address)], row))
+    }
+
+    /// Adds the number of its step to each row, and removes the rows that have none.
+    fn tag(&self, binder: &mut Binder<'_>, mut plan: Plan, sides: &Sides) -> Result<(Plan, Expr), SqlError> {
+        let (mut tests, mut tags) = (vec![], vec![]);
+        for rows in ALL_ROWS.into_iter().filter(|rows| self.acts_on(*rows)) {
+            let (guard, mut conditions, mut steps) = (sides.guard(rows), vec![], vec![]);
+            for (at, clause) in self.ast.clauses.iter().enumerate().filter(|(_, clause)| rows_of(clause) == rows) {
+                binder.scopes.push(sides.scope(rows));
+                conditions.push(clause.predicate.as_ref().map_or(Ok(boolean(true)), |written| binder.condition(written))?);
+                let waiting = binder.scopes.pop().map(|scope| scope.waiting).unwrap_or_default();
+                plan = binder.with_guarded(plan, waiting, &guard);
+                steps.push(self.acting.binary_search(&at).map_or(null(DataType::Int64), |step| integer(step as i64)));
+            }
+            tests.push(guard.0.unwrap_or_else(|| boolean(true)));
+            tags.push(chosen(conditions, steps)?);
         }
-        let mut row = row.content.clone();
-        defaults::in_row(&mut row, &insert.columns, self.change.info)?;
-        let item = |(at, expr)| SelectItem::ExprWithAlias { expr, alias: quoted(&format!("value {at}")) };
-        let source = TableWithJoins { relation: self.ast.source.clone(), joins: vec![] };
-        let from = self.joined(source, self.ast.table.clone(), JoinOperator::LeftAnti);
-        let mut query = select(row.into_iter().enumerate().map(item).collect(), vec![from], condition)?;
-        query.with.clone_from(&self.change.with);
-        let mut binder = self.change.binder();
-        let relation = binder.rows_for(self.change.info, &insert.columns, &query)?;
-        Ok(Some(binder.finish(relation)?.0))
+        let tag = binder.field("step", DataType::Int64, true);
+        let plan = extended(plan, vec![(tag.clone(), chosen(tests, tags)?)]);
+        Ok((filter(plan, Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(column(&tag)) }), column(&tag)))
+    }
+}
+
+fn address_of(target: &[Visible]) -> Option<Expr> {
+    target.last().map(|column| column.value.clone())
+}
+
+fn check_reachable(clauses: &[MergeClause]) -> Result<(), SqlError> {
+    let mut taken = vec![];
+    for clause in clauses {
+        if taken.contains(&rows_of(clause)) {
+            return Err(SqlError::at(
+                "unreachable WHEN clause after an unconditional WHEN clause",
+                clause.when_token.0.span.start,
+            ));
+        }
+        taken.extend(clause.predicate.is_none().then(|| rows_of(clause)));
+    }
+    Ok(())
+}
+
+/// `None` for DO NOTHING.
+fn step_kind(clause: &MergeClause) -> Option<StepKind> {
+    let is_nothing = |name: &ObjectName| name.0.iter().all(|part| part.as_ident().is_some_and(|column| column.value == NOTHING));
+    match &clause.action {
+        MergeAction::Update(update) => match &update.assignments[..] {
+            [Assignment { target: AssignmentTarget::ColumnName(name), .. }] if is_nothing(name) => None,
+            _ => Some(StepKind::Update),
+        },
+        MergeAction::Delete { .. } => Some(StepKind::Delete),
+        MergeAction::Insert(insert) => (!insert.columns.iter().any(is_nothing)).then_some(StepKind::Insert),
     }
 }
 
@@ -188,11 +245,6 @@ fn rows_of(clause: &MergeClause) -> MergeClauseKind {
     }
 }
 
-fn is_nothing(assignments: &[Assignment]) -> bool {
-    let [Assignment { target: AssignmentTarget::ColumnName(name), .. }] = assignments else { return false };
-    name.0.iter().all(|part| part.as_ident().is_some_and(|column| column.value == NOTHING))
-}
-
-fn nested(expr: Expr) -> Expr {
-    Expr::Nested(Box::new(expr))
+fn nested(expr: Written) -> Box<Written> {
+    Box::new(Written::Nested(Box::new(expr)))
 }

@@ -1,4 +1,4 @@
-//! Statements that change rows. UPDATE, DELETE and what MERGE and ON DUPLICATE KEY UPDATE do are each bound as a SELECT from the table that they
+//! Statements that change rows. UPDATE, DELETE and ON DUPLICATE KEY UPDATE are each bound as a SELECT from the table that they
 //! change.
 //!
 //! That table is offered under a name of its own, with one more column, `$row`: the address of the row. Its other uses in the same
@@ -6,6 +6,7 @@
 
 mod assignments;
 mod defaults;
+mod guard;
 mod insert;
 mod merge;
 mod on_conflict;
@@ -16,8 +17,8 @@ mod source_names;
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Assignment, BinaryOperator, Expr, Ident, LimitClause, ObjectName, OrderBy, OrderByExpr, OrderByKind, Query as Select,
-    SelectItem, SetExpr, SetOperator, SetQuantifier, Spanned, Statement as Ast, TableFactor, TableWithJoins, Visitor, With,
+    Array, Assignment, BinaryOperator, Expr, Ident, LimitClause, ObjectName, OrderBy, OrderByExpr, OrderByKind, Query as Select,
+    SelectItem, SetExpr, Spanned, Statement as Ast, TableFactor, TableWithJoins, Visitor, With,
 };
 use sqlparser::tokenizer::{Span, Token};
 use stoa_error::Cause;
@@ -26,13 +27,13 @@ use stoa_plan::{DataType, Query};
 
 use assignments::Assigned;
 pub use insert::bind_insert;
-pub use merge::{MergeStep, bind_merge};
+pub use merge::{BoundMerge, StepKind, bind_merge_steps};
 pub use on_conflict::{DUPLICATES, bind_duplicate_update};
 pub use pipeline::{BoundPipeline, PipelineField, bind_pipeline};
 pub use returning::CHANGED;
 
 use super::sharing::Lifting;
-use super::{Binder, OwnTable, Relation, Sharing, aggregates, column, project};
+use super::{Binder, OwnTable, Relation, Sharing, aggregates, column, project, template};
 use crate::error::nearest;
 use crate::parse::change::{SetTarget, set_targets};
 use crate::parse::target::Target;
@@ -108,20 +109,28 @@ pub fn bind_shared_delete(
         let dialect = delete.source.dialect();
         let first = First { order_by: ast.order_by, limit: ast.limit };
         let change = Change { info: &info, alias: &alias, catalog, dialect, table: TARGET, with, first, shape };
-        let addresses = |target: Target| {
-            let (items, condition) = (vec![column_item(&target.alias, ROW_COLUMN)], target_rows(&target, ast.selection.clone()));
-            select(items, target.replaced_by(&quoted(TARGET)), condition)
+        let rows = if further.is_empty() {
+            let condition = target_rows(&target, ast.selection);
+            select(vec![column_item(&alias, ROW_COLUMN)], target.replaced_by(&quoted(TARGET)), condition)?
+        } else {
+            addresses_of_all(target, further, ast.selection)?
         };
-        let (mut binder, mut all) = (change.binder(), addresses(target)?);
-        for other in further {
-            // Each literal is bound once per target, so none becomes a parameter.
-            binder.lifting = None;
-            let (op, set_quantifier) = (SetOperator::Union, SetQuantifier::Distinct);
-            all.body = Box::new(SetExpr::SetOperation { op, set_quantifier, left: all.body, right: addresses(other)?.body });
-        }
-        let relation = binder.query(&change.with_clauses(all))?;
+        let mut binder = change.binder();
+        let relation = binder.query(&change.with_clauses(rows))?;
         change.finished(binder, relation)
     })
+}
+
+/// The addresses in `DELETE a, b FROM t AS a JOIN t AS b`, from one evaluation of the join.
+fn addresses_of_all(first: Target, further: Vec<Target>, condition: Option<Expr>) -> Result<Select, SqlError> {
+    let (mut from, mut elem) = (first.from.clone(), vec![]);
+    for target in std::iter::once(first).chain(further) {
+        elem.push(Expr::CompoundIdentifier(vec![target.alias.clone(), quoted(ROW_COLUMN)]));
+        from = Target { from, ..target }.replaced_by(&quoted(TARGET));
+    }
+    let each = super::call("unnest", vec![Expr::Array(Array { elem, named: true })]);
+    let rows = template::derived(select(vec![template::item(each, quoted(ROW_COLUMN))], from, condition)?, "addresses", []);
+    template::query(r#"SELECT DISTINCT "$row" FROM source WHERE "$row" IS NOT NULL"#, Some(rows), &[])
 }
 
 /// A statement that changes rows, and its WITH.
@@ -253,13 +262,6 @@ impl Change<'_> {
         Ok(found)
     }
 
-    /// The rows of a SELECT that may name the changed table.
-    pub(super) fn bound(&self, select: Select) -> Result<(Binder<'_>, Relation), SqlError> {
-        let mut binder = self.binder();
-        let relation = binder.query(&self.with_clauses(select))?;
-        Ok((binder, relation))
-    }
-
     /// Adds the WITH, ORDER BY and LIMIT of the statement to a SELECT.
     fn with_clauses(&self, mut select: Select) -> Select {
         select.with.clone_from(&self.with);
@@ -337,7 +339,7 @@ pub(super) fn broken(flow: ControlFlow<SqlError>) -> Result<(), SqlError> {
 
 /// `SELECT items [FROM tables] [WHERE condition]`.
 pub(super) fn select(items: Vec<SelectItem>, from: Vec<TableWithJoins>, condition: Option<Expr>) -> Result<Select, SqlError> {
-    let mut query = super::template::query("SELECT 1", None, &[])?;
+    let mut query = template::query("SELECT 1", None, &[])?;
     if let SetExpr::Select(select) = &mut *query.body {
         select.projection = items;
         select.from = from;
@@ -348,7 +350,7 @@ pub(super) fn select(items: Vec<SelectItem>, from: Vec<TableWithJoins>, conditio
 
 /// `table AS alias`.
 pub(super) fn table_as(table: &str, alias: &Ident) -> Result<TableWithJoins, SqlError> {
-    let query = super::template::query("SELECT 1 FROM t AS a", None, &[])?;
+    let query = template::query("SELECT 1 FROM t AS a", None, &[])?;
     let SetExpr::Select(select) = *query.body else { return Err(SqlError::new("expected SELECT")) };
     let mut from = select.from.into_iter().next().ok_or_else(|| SqlError::new("expected a table"))?;
     if let TableFactor::Table { name, alias: Some(own), .. } = &mut from.relation {

@@ -1,0 +1,3 @@
+//! Items for the other crates of Stoa. They may change in any release.
+
+pub use crate::bind::{BoundMerge, StepKind, bind_merge_steps};
