@@ -167,7 +167,7 @@ impl PeerService for Coordinator {
         }
         let store = Cluster::named(&statement.database, &statement.user, &self.shared);
         // What a definition leaves out is the error of the session that it came from.
-        let session = Session::new(Arc::new(store.with_principal(Arc::new(Principal::forwarded())))).for_mysql();
+        let session = Session::new(Arc::new(store.with_principal(Arc::new(Principal::forwarded())))).for_mysql().for_forwarded();
         let (mut text, mut rows) = (String::new(), None);
         let mut each = |outcome| {
             match (outcome, &mut rows) {

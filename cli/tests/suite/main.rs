@@ -106,6 +106,7 @@ mod ttl;
 mod unauthenticated;
 mod upserts;
 mod users;
+mod view_privileges;
 mod web_files;
 mod window_input;
 mod work;

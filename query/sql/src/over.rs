@@ -2,10 +2,10 @@
 
 use sqlparser::tokenizer::Token;
 use stoa_admin::{backquote_identifier, quote_identifier};
-use stoa_plan::Query;
+use stoa_plan::{Literal, Query};
 
 use crate::token::Lines;
-use crate::{Catalog, Dialect, QueryText, SessionNames, SqlError, TableInfo, bind, token};
+use crate::{Catalog, Dialect, QueryText, SessionNames, SqlError, TableInfo, Variable, bind, token};
 
 /// Binds a query that reads `table` only, and whether its plan can be kept, as [`crate::bind_query_once`] does.
 ///
@@ -13,7 +13,7 @@ use crate::{Catalog, Dialect, QueryText, SessionNames, SqlError, TableInfo, bind
 /// What is wrong with the query.
 pub fn bind_over(sql: &str, table: &TableInfo, session: &SessionNames) -> Result<(Query, bool), SqlError> {
     let query = QueryText::new(token::tokenize(sql)?, sql);
-    bind::bind_stored(&query, &OneTable { table: Some(table), session })
+    bind::bind_stored(&query, &OneTable { table: Some(table), session, values: &[] })
 }
 
 /// An expression in which a column has another name; `None` if it does not name that column.
@@ -68,6 +68,8 @@ pub fn in_backquotes(text: &str, mysql: bool) -> String {
 pub(crate) struct OneTable<'a> {
     pub(crate) table: Option<&'a TableInfo>,
     pub(crate) session: &'a SessionNames,
+    /// The results of session functions.
+    pub(crate) values: &'a [(Variable, Literal)],
 }
 
 impl Catalog for OneTable<'_> {
@@ -81,6 +83,11 @@ impl Catalog for OneTable<'_> {
 
     fn names(&self) -> Vec<String> {
         Vec::new()
+    }
+
+    fn variable(&self, variable: &Variable) -> Result<Literal, SqlError> {
+        let known = self.values.iter().find(|(own, _)| own == variable);
+        known.map_or_else(|| crate::variables::unknown_value(variable), |(_, value)| Ok(value.clone()))
     }
 
     fn session(&self) -> SessionNames {

@@ -1,19 +1,26 @@
 //! References to session state in expressions: `@name`, `@@name`, and functions such as `connection_id()`.
 //!
-//! The binder asks the [`Catalog`] for their typed values each time a statement runs. DDL is the exception, because the catalog stores
-//! its expressions as text and outlives the session: see [`inline_variables`].
+//! The binder asks the [`Catalog`] for their typed values each time a statement runs. DDL captures the values of variables, because the
+//! catalog outlives the session: see [`inline_variables`]. Calls of functions are stored, and bound for each session that uses them.
 
 use std::collections::BTreeMap;
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
-use stoa_plan::Literal;
+use stoa_plan::{DataType, Literal, Value};
 
+use crate::numbers::is_one_of;
 use crate::parse::pipeline;
 use crate::token::Lines;
 use crate::{Catalog, Dialect, Source, SourceBuf, SqlError, prepared};
 
 /// The maximum size of a statement with its variables inlined, in bytes.
 const MAX_INLINED: usize = 64 << 20;
+
+/// Precedes the name of a function that has its MySQL meaning in any dialect.
+const AS_MYSQL: &str = "mysql ";
+
+/// The functions that return a [`Variable`], without their synonyms.
+const FUNCTIONS: [&str; 6] = ["user", "connection_id", "row_count", "found_rows", "version", "aggregator_id"];
 
 /// A value of the session. Names are in lower case.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,9 +55,16 @@ impl Variable {
     /// The value that a function without arguments returns.
     pub(crate) fn of_function(name: &str, dialect: Dialect) -> Option<Variable> {
         match name {
+            _ if let Some(name) = name.strip_prefix(AS_MYSQL) => Variable::of_mysql_function(name),
+            _ if dialect.is_mysql() || matches!(name, "row_count" | "found_rows") => Variable::of_mysql_function(name),
+            _ => None,
+        }
+    }
+
+    fn of_mysql_function(name: &str) -> Option<Variable> {
+        match name {
             "row_count" => Some(Variable::RowCount),
             "found_rows" => Some(Variable::FoundRows),
-            _ if !dialect.is_mysql() => None,
             "connection_id" => Some(Variable::ConnectionId),
             "version" | "aggregator_id" => Some(Variable::System(name.to_owned())),
             "user" | "current_user" | "session_user" | "system_user" => Some(Variable::Account),
@@ -59,7 +73,51 @@ impl Variable {
     }
 }
 
-/// The text of a statement with constants in place of its variables; `None` if it has none.
+/// The name and the variable of each session function.
+pub fn session_functions() -> impl Iterator<Item = (&'static str, Variable)> {
+    FUNCTIONS.into_iter().filter_map(|name| Some((name, Variable::of_mysql_function(name)?)))
+}
+
+/// A NULL in the type of a session function, for definitions that are only checked or described.
+///
+/// # Errors
+/// If no function returns the variable.
+pub fn unknown_value(variable: &Variable) -> Result<Literal, SqlError> {
+    let ty = match session_functions().find(|(_, own)| own == variable) {
+        Some(("user" | "version", _)) => DataType::Utf8,
+        Some(_) => DataType::Int64,
+        None => return Err(SqlError::unsupported("a session variable in this context")),
+    };
+    Ok(Literal { ty, value: Value::Null })
+}
+
+/// Whether a statement calls a session function.
+#[must_use]
+pub fn calls_session_function(source: Source<'_>) -> bool {
+    source.tokens().is_ok_and(|tokens| (0..tokens.len()).any(|at| is_call(&tokens, at, source.dialect)))
+}
+
+fn is_call(tokens: &[TokenWithSpan], at: usize, dialect: Dialect) -> bool {
+    tokens.get(at + 2).is_some_and(|last| last.token == Token::RParen) && matches!(reference(tokens, at, dialect), Some((_, 3)))
+}
+
+/// Keeps the meaning of the session functions in a stored expression of a dialect, since it may be bound in another one.
+pub(crate) fn pin_functions(tokens: &mut [TokenWithSpan], dialect: Dialect) {
+    for at in (0..tokens.len()).filter(|_| dialect.is_mysql()) {
+        if is_call(tokens, at, dialect) {
+            tokens[at].token = Token::make_word(&format!("{AS_MYSQL}{}", tokens[at].token), None);
+        }
+    }
+}
+
+/// The position at which a statement begins to define a table, view or index.
+fn definition_start(tokens: &[TokenWithSpan]) -> Option<usize> {
+    tokens.first().filter(|first| is_one_of(&first.token, &["CREATE", "ALTER"]))?;
+    tokens.iter().position(|token| is_one_of(&token.token, &["TABLE", "VIEW", "INDEX"]))
+}
+
+/// The text of a statement with constants in place of its variables; `None` if it has none. The definition of a table or view keeps its
+/// calls of session functions.
 ///
 /// # Errors
 /// If the text cannot be tokenized, or a system variable does not exist.
@@ -71,9 +129,12 @@ pub fn inline_variables(source: Source<'_>, catalog: &dyn Catalog) -> Result<Opt
         return Ok(None);
     }
     let mut found = BTreeMap::new();
-    for at in 0..tokens.len() {
-        if let Some((variable, length)) = reference(&tokens, at, dialect) {
-            found.insert(lines.offset(tokens[at].span.start), (lines.offset(tokens[at + length - 1].span.end), variable));
+    for tokens in tokens.split(|token| token.token == Token::SemiColon) {
+        let definition = definition_start(tokens).unwrap_or(tokens.len());
+        for at in (0..tokens.len()).filter(|at| *at < definition || !is_call(tokens, *at, dialect)) {
+            if let Some((variable, length)) = reference(tokens, at, dialect) {
+                found.insert(lines.offset(tokens[at].span.start), (lines.offset(tokens[at + length - 1].span.end), variable));
+            }
         }
     }
     let (mut inlined, mut copied) = (String::new(), 0);

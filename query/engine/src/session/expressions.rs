@@ -77,7 +77,9 @@ pub(super) fn check(session: &Session, def: &TableDef) -> Result<()> {
 
 /// The value of a new column's default in the existing rows; `None` if the expression is volatile.
 pub(super) fn initial_value(session: &Session, ty: DataType, text: &str) -> Result<Option<ArrayRef>> {
-    let (query, _) = bind(&TableDef::default(), &session.view().session(), default(text, ty))?;
+    let mut query = RowQuery::new(0);
+    let slot = query.push(default(text, ty));
+    let (query, _) = query.bind_in(&table_info(&TableDef::default()), &session.view(), RowSelection::All, &[slot])?;
     let mut volatile = false;
     for plan in query.plans() {
         plan.walk(&mut |plan| volatile |= plan.expressions().into_iter().any(is_volatile));

@@ -24,6 +24,7 @@ mod expressions;
 mod files;
 mod for_update;
 mod foreign_keys;
+mod forwarded;
 mod id_collisions;
 mod indexes;
 mod ingest;
@@ -153,6 +154,8 @@ pub struct Session {
     temporary_sources: Option<Arc<Temporary>>,
     /// Whether it is one of a client of MySQL.
     mysql: bool,
+    /// Whether it runs a statement for another coordinator.
+    is_forwarded: bool,
     connection: Option<Arc<ClientConnection>>,
     clients: Option<Arc<dyn Clients>>,
     /// The files that are tables of the statement.
@@ -189,6 +192,7 @@ impl Session {
             temporary,
             temporary_sources: None,
             mysql,
+            is_forwarded: false,
             connection,
             clients,
             files,

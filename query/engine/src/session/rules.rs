@@ -266,7 +266,7 @@ impl Rules {
             });
         }
         output.extend(def.checks.iter().map(|check| query.push(expressions::violation(&check.condition, &all))));
-        Ok(query.bind(&info, &stoa_sql::Catalog::session(&session.view()), RowSelection::All, &output)?)
+        Ok(query.bind_in(&info, &session.view(), RowSelection::All, &output)?)
     }
 
     fn batch(&self, columns: Vec<ArrayRef>) -> Result<RecordBatch> {

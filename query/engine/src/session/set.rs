@@ -241,6 +241,9 @@ impl Session {
 
     /// The value that the binder takes for a variable.
     pub(crate) fn variable(&self, variable: &Variable) -> std::result::Result<Literal, SqlError> {
+        if let Some(value) = self.forwarded_value(variable) {
+            return Ok(value);
+        }
         let null = Literal { ty: DataType::Null, value: Value::Null };
         Ok(match (variable, &self.connection) {
             (Variable::User(name), _) => self.state.lock().variables.user(name).cloned().unwrap_or(null),

@@ -323,7 +323,7 @@ impl Session {
         let Some(cluster) = self.store.cluster() else { return Ok(None) };
         let forward = |text: &str| {
             let mut warnings = vec![];
-            let forwarded = cluster.forward_with_warnings(&self.with_own_settings(statement, text), cancel, &mut warnings);
+            let forwarded = cluster.forward_with_warnings(&self.with_own_settings(statement, text)?, cancel, &mut warnings);
             self.add_forwarded_warnings(warnings);
             forwarded
         };
@@ -346,7 +346,7 @@ impl Session {
     }
 
     /// A request to the leader has only text, so DDL that computes values is preceded by the session's settings.
-    fn with_own_settings(&self, statement: &Statement, text: &str) -> String {
+    fn with_own_settings(&self, statement: &Statement, text: &str) -> Result<String> {
         let mut settings = String::new();
         if self.zone() != stoa_sql::Zone::UTC {
             settings += &format!("SET TIME ZONE '{}'; ", self.zone().name());
@@ -381,11 +381,12 @@ impl Session {
         if has_expressions && self.requires_primary_key() && !self.has_level_0_nodes() {
             settings += "SET sql_require_primary_key = 1; ";
         }
+        settings += &self.function_settings(statement, text)?;
         if settings.is_empty() {
-            return text.to_owned();
+            return Ok(text.to_owned());
         }
         let (dialect, text) = Dialect::of(text);
-        format!("{}{settings}{text}", dialect.mark())
+        Ok(format!("{}{settings}{text}", dialect.mark()))
     }
 
     /// A query with such a WITH. `around`: the views that it is a part of, which may name themselves.

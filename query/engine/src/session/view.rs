@@ -157,6 +157,11 @@ impl Catalog for View<'_> {
         information_schema::table(self, (database, table), wanted).map_err(Error::into_sql)
     }
 
+    /// By itself it only describes views.
+    fn variable(&self, variable: &stoa_sql::Variable) -> std::result::Result<stoa_plan::Literal, SqlError> {
+        stoa_sql::internal::unknown_value(variable)
+    }
+
     fn session(&self) -> SessionNames {
         let database = Some(self.store.database_name().to_owned());
         SessionNames { database, zone: self.zone, ..self.store.cluster().map(crate::ClusterStore::session).unwrap_or_default() }

@@ -2,6 +2,7 @@
 
 mod limits;
 mod quoting;
+mod stored_session_functions;
 
 use std::sync::Arc;
 

@@ -13,7 +13,8 @@ use super::scope::{Clause, Scope, Visible};
 use super::{Binder, Relation, column, extended, filter, project, template};
 use crate::over::OneTable;
 use crate::token::{self, Lines};
-use crate::{Dialect, SessionNames, SqlError, TableInfo, native_types};
+use crate::variables::session_functions;
+use crate::{Catalog, Dialect, SessionNames, SqlError, TableInfo, native_types};
 
 /// The names that an expression can use.
 #[derive(Clone, Debug, Default)]
@@ -114,10 +115,37 @@ impl RowQuery {
         selection: RowSelection,
         output: &[usize],
     ) -> Result<(Query, bool), SqlError> {
+        self.bind_with(table, &OneTable { table: None, session, values: &[] }, selection, output)
+    }
+
+    /// As [`RowQuery::bind`], with the session functions of a catalog.
+    ///
+    /// # Errors
+    /// As [`RowQuery::bind`].
+    #[doc(hidden)]
+    pub fn bind_in(
+        &self,
+        table: &TableInfo,
+        catalog: &dyn Catalog,
+        selection: RowSelection,
+        output: &[usize],
+    ) -> Result<(Query, bool), SqlError> {
+        let values = session_functions().map(|(_, variable)| catalog.variable(&variable).map(|value| (variable, value)));
+        let values = values.collect::<Result<Vec<_>, _>>()?;
+        self.bind_with(table, &OneTable { table: None, session: &catalog.session(), values: &values }, selection, output)
+    }
+
+    fn bind_with(
+        &self,
+        table: &TableInfo,
+        catalog: &OneTable<'_>,
+        selection: RowSelection,
+        output: &[usize],
+    ) -> Result<(Query, bool), SqlError> {
         let tokens = self.values.iter().map(|value| value.text().map_or(Ok(vec![]), template::definition_tokens));
         let tokens = tokens.collect::<Result<Vec<_>, _>>()?;
         let deepest = tokens.iter().find(|tokens| !token::is_shallow(tokens));
-        over_table(table, session, deepest.map_or(&[], Vec::as_slice), |mut binder, Relation { mut plan, columns: mut slots }| {
+        over_table(table, catalog, deepest.map_or(&[], Vec::as_slice), |mut binder, Relation { mut plan, columns: mut slots }| {
             binder.now = self.timestamp.unwrap_or(binder.now);
             // Values share a projection until one reads another.
             let mut layer: Vec<(Field, Expr)> = vec![];
@@ -165,7 +193,7 @@ pub fn column_references(
     session: &SessionNames,
 ) -> Result<Vec<ColumnReference>, SqlError> {
     let tokens = template::definition_tokens(expression)?;
-    let names = over_table(table, session, &tokens, |mut binder, rows| {
+    let names = over_table(table, &OneTable { table: None, session, values: &[] }, &tokens, |mut binder, rows| {
         binder.native_types = native_types::is_marked(expression);
         Ok(binder.row_expression(&tokens, scope, &rows.columns)?.1)
     })?;
@@ -191,13 +219,12 @@ pub fn column_references(
 /// Runs `bind` on a scan of a table, with enough stack for `tokens`.
 fn over_table<T: Send>(
     table: &TableInfo,
-    session: &SessionNames,
+    catalog: &OneTable<'_>,
     tokens: &[TokenWithSpan],
     bind: impl FnOnce(Binder<'_>, Relation) -> Result<T, SqlError> + Send,
 ) -> Result<T, SqlError> {
     token::on_deep_stack(tokens, || {
-        let catalog = OneTable { table: None, session };
-        let mut binder = Binder::new(&catalog, Dialect::Stoa);
+        let mut binder = Binder::new(catalog, Dialect::Stoa);
         let one_row = || Relation { plan: super::single_row(), columns: vec![] };
         let rows = if table.columns.is_empty() { one_row() } else { binder.scan(table, false) };
         bind(binder, rows)

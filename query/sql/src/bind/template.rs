@@ -53,14 +53,16 @@ pub(super) fn view_query(tokens: &[TokenWithSpan]) -> Result<Query, SqlError> {
 
 /// The tokens of an expression that is stored as its user wrote it. They have no position in the statement.
 pub(super) fn stored_tokens(definition: &str) -> Result<Vec<TokenWithSpan>, SqlError> {
-    let mut tokens = token::tokenize(definition)?;
+    let mut tokens = definition_tokens(definition)?;
     tokens.iter_mut().for_each(|token| token.span = Span::empty());
     Ok(tokens)
 }
 
 /// As [`stored_tokens`], with their positions in the definition.
 pub(super) fn definition_tokens(definition: &str) -> Result<Vec<TokenWithSpan>, SqlError> {
-    token::tokenize(definition)
+    let mut tokens = token::tokenize(definition)?;
+    crate::variables::pin_functions(&mut tokens, Dialect::of(definition).0);
+    Ok(tokens)
 }
 
 /// The tokens of a stored clause of a pipeline.

@@ -8,7 +8,7 @@ use stoa_columnstore::{RowNames, TableDef};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::{DataType, Literal, Query, Value};
-use stoa_sql::{Catalog, RowQuery, RowSelection, RowValue};
+use stoa_sql::{RowQuery, RowSelection, RowValue};
 
 use super::draft::{Draft, Source};
 use crate::session::cast_errors::CastQuery;
@@ -101,7 +101,7 @@ impl Scan<'_> {
     }
 
     fn bind(&self, query: &RowQuery, selection: RowSelection, output: &[usize]) -> Result<Query> {
-        let (bound, _) = query.bind(&table_info(self.table), &self.session.view().session(), selection, output)?;
+        let (bound, _) = query.bind_in(&table_info(self.table), &self.session.view(), selection, output)?;
         Ok(bound)
     }
 

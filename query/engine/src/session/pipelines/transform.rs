@@ -5,7 +5,7 @@ use stoa_error::Cause;
 use stoa_exec::write::{RowProgram, id_columns};
 use stoa_ingest::{CheckSpec, ComputedValue, FormatSpec, TransformSpec};
 use stoa_plan::{DataType, Literal, Query, Value};
-use stoa_sql::{Catalog, RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
+use stoa_sql::{RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
 
 use crate::session::expressions::{self, is_generated};
 use crate::session::{rules, table_info};
@@ -74,7 +74,7 @@ impl<'a> TransformPlanner<'a> {
         let is_text_interval = column.is_some_and(|ordinal| self.columns[ordinal].interval);
         let mut query = RowQuery::new(slots.columns.len()).at(Some(self.now));
         let output = query.push(if is_text_interval { value.cast(DataType::Utf8) } else { value });
-        let (bound, cacheable) = query.bind(slots, &self.session.view().session(), RowSelection::All, &[output])?;
+        let (bound, cacheable) = query.bind_in(slots, &self.session.view(), RowSelection::All, &[output])?;
         self.cacheable &= cacheable;
         self.push(column, bound)
     }

@@ -1,0 +1,36 @@
+//! Views that restrict the rows of a user, on every coordinator.
+
+use crate::nodes::{Cluster, text};
+
+/// The last line of the result, or the error.
+fn run(cluster: &Cluster, coordinator: usize, user: &str, sql: &str) -> Result<String, String> {
+    let sql = format!("/* dialect: mysql */ {sql}");
+    let mut command = cluster.command_at(&cluster.address(coordinator), &["sql", "--format", "csv", "-c", &sql]);
+    let output = command.env("STOA_USER", user).env("STOA_PASSWORD", "secret").output().unwrap();
+    let last = String::from_utf8_lossy(&output.stdout).lines().last().unwrap_or_default().to_owned();
+    if output.status.success() { Ok(last) } else { Err(text(&output)) }
+}
+
+/// A table with rows of the administrator `boss` and of `ada`, who has no privileges.
+fn cluster(coordinators: u32) -> Cluster {
+    let cluster = Cluster::with(coordinators, 1);
+    cluster.ok("CREATE TABLE t (owner TEXT, note TEXT); INSERT INTO t VALUES ('boss', 'private'), ('ada', 'own')");
+    cluster.ok("CREATE USER boss IDENTIFIED BY 'secret'");
+    run(&cluster, 0, "boss", "CREATE USER ada IDENTIFIED BY 'secret'").unwrap();
+    cluster
+}
+
+#[test]
+fn forwarded_ddl_keeps_session_functions() {
+    let cluster = cluster(3);
+    for at in 0..3 {
+        stoa_testing::wait_until("the coordinator knows the users", || run(&cluster, at, "ada", "SELECT 1").is_ok());
+        let ok = |user: &str, sql: String| run(&cluster, at, user, &sql).unwrap();
+        ok("boss", format!("CREATE VIEW v{at} AS SELECT note, found_rows() AS n FROM t WHERE owner = user()"));
+        ok("boss", format!("GRANT SELECT ON v{at} TO ada"));
+        assert_eq!(["boss", "ada"].map(|user| ok(user, format!("SELECT note FROM v{at}"))), ["private", "own"]);
+        ok("boss", format!("SELECT * FROM t; CREATE TABLE c{at} AS SELECT * FROM v{at}"));
+        ok("boss", format!("SELECT * FROM t; ALTER TABLE c{at} ADD m INT DEFAULT (found_rows())"));
+        assert_eq!(ok("boss", format!("SELECT * FROM c{at}")), "private,2,2");
+    }
+}

@@ -1,0 +1,54 @@
+//! Session functions in DDL that the leader runs for another coordinator.
+//!
+//! The request has only text, so it assigns their values to user variables. These cannot clash with the client's own, which are inlined.
+
+use stoa_plan::Literal;
+use stoa_sql::internal::{calls_session_function, session_functions};
+use stoa_sql::{Catalog, Source, Statement, Variable, constant_sql};
+
+use super::Session;
+use crate::Result;
+
+impl Session {
+    /// The same session, for a statement of another coordinator.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_forwarded(self) -> Session {
+        Session { is_forwarded: true, ..self }
+    }
+
+    /// The result of a session function in the session that forwarded the statement.
+    pub(super) fn forwarded_value(&self, variable: &Variable) -> Option<Literal> {
+        if !self.is_forwarded {
+            return None;
+        }
+        let (name, _) = session_functions().find(|(_, own)| own == variable)?;
+        self.state.lock().variables.user(&format!("forwarded_{name}")).cloned()
+    }
+
+    /// The SET statements that must precede a statement on the leader.
+    pub(super) fn function_settings(&self, statement: &Statement, text: &str) -> Result<String> {
+        let calls = |text: &str| calls_session_function(Source::of(text));
+        let may_evaluate = match statement {
+            Statement::CreateTableAs { .. } => calls(text) || self.names_view(text),
+            Statement::Alter(alter) => {
+                calls(text)
+                    || self.store.table(&alter.table).is_some_and(|def| def.checks.iter().any(|check| calls(&check.condition)))
+            }
+            _ => false,
+        };
+        if !may_evaluate || self.has_level_0_nodes() {
+            return Ok(String::new());
+        }
+        session_functions()
+            .map(|(name, own)| Ok(format!("SET @forwarded_{name} = {}; ", constant_sql(&self.variable(&own)?)?)))
+            .collect()
+    }
+
+    /// Whether a statement may read a view.
+    fn names_view(&self, text: &str) -> bool {
+        let (names, catalog) = (stoa_sql::identifiers(text).unwrap_or_default(), self.view());
+        let qualified = names.windows(2).map(|pair| stoa_plan::names::qualified(&pair[0], &pair[1]));
+        names.iter().cloned().chain(qualified).any(|name| catalog.view(&name.to_lowercase()).is_some())
+    }
+}
