@@ -19,7 +19,7 @@ use stoa_rpc::{Failure, FailureKind, Result};
 use stoa_server::calls::{self, ClientLoad};
 
 use crate::access::{self, AuthContext};
-use crate::admin::listings::sees;
+use crate::admin::listings::visible_history;
 use crate::cluster::{Cluster, Shared};
 use crate::prepared::ClientStatement;
 use crate::principal::Principal;
@@ -212,7 +212,7 @@ impl PeerService for Coordinator {
     }
 
     fn statements(&self, user: &str) -> Result<Vec<u8>> {
-        let ended = self.shared.history.listing(&sees(&self.auth(user))).map_err(Error::into_failure)?;
+        let ended = visible_history(&self.shared.history, &self.auth(user)).map_err(Error::into_failure)?;
         one_chunk(&ended)
     }
 

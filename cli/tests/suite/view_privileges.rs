@@ -34,3 +34,37 @@ fn forwarded_ddl_keeps_session_functions() {
         assert_eq!(ok("boss", format!("SELECT * FROM c{at}")), "private,2,2");
     }
 }
+
+#[test]
+fn plans_and_counters_need_select_on_the_tables_of_a_view() {
+    let cluster = cluster(1);
+    let ok = |user: &str, sql: &str| run(&cluster, 0, user, sql).unwrap();
+    ok(
+        "boss",
+        "CREATE VIEW v AS SELECT * FROM t WHERE owner = 'ada'; CREATE VIEW w AS SELECT * FROM v; CREATE TABLE mine (note TEXT)",
+    );
+    ok("boss", "GRANT SELECT ON w TO ada; GRANT SELECT, INSERT, UPDATE, DELETE ON mine TO ada");
+    let statements = [
+        "EXPLAIN SELECT * FROM w",
+        "EXPLAIN ANALYZE SELECT count(*) FROM w WHERE note LIKE 'pri%'",
+        "EXPLAIN (OPTIMIZERS, FORMAT JSON) SELECT (SELECT max(note) FROM w)",
+        "PROFILE SELECT * FROM w",
+        "CREATE TEMPORARY VIEW x AS SELECT * FROM w; EXPLAIN SELECT * FROM x",
+        "EXPLAIN ANALYZE INSERT INTO mine SELECT note FROM w",
+        "EXPLAIN UPDATE mine SET note = (SELECT max(note) FROM w)",
+        "EXPLAIN DELETE FROM mine WHERE note IN (SELECT note FROM w)",
+    ];
+    for sql in statements {
+        let error = run(&cluster, 0, "ada", sql).unwrap_err();
+        assert!(error.contains("may not use SELECT on stoa.t"), "{sql}: {error}");
+    }
+    // The history keeps only queries that take some time.
+    ok("ada", "SELECT max(md5(concat(note, i))) FROM w, generate_series(1, 500000) g(i)");
+    let history = "SELECT count(*), count(rows_read), count(blocks_skipped), count(profile) FROM information_schema.statements \
+                   WHERE info LIKE '%md5%' AND info NOT LIKE '%statements%'";
+    assert_eq!(["ada", "boss"].map(|user| ok(user, history)), ["1,0,0,0", "1,1,1,1"]);
+    ok("boss", "GRANT SELECT ON t TO ada");
+    for sql in statements {
+        ok("ada", sql);
+    }
+}

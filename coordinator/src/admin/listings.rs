@@ -1,6 +1,7 @@
 //! What other nodes have for tables of `information_schema`. Nodes that do not answer, or are of a version without these calls, are left out:
 //! lists of what happens are worth having without them.
 
+use arrow::array::RecordBatch;
 use stoa_catalog::{LeafState, NodeId, Privilege, Scope};
 use stoa_engine::{History, NodeRows, PipelineStatus, Result};
 use stoa_exec::MetricsHistory;
@@ -20,7 +21,7 @@ fn node(address: String, chunk: Vec<u8>) -> Option<NodeRows> {
 impl ClusterAdmin {
     /// The statements that ended last on every coordinator, as far as a user may see them.
     pub(crate) fn ended_statements(&self, history: &History, auth: &AuthContext<'_>) -> Result<Vec<NodeRows>> {
-        let own = NodeRows { address: self.membership.address().to_owned(), rows: history.listing(&sees(auth))? };
+        let own = NodeRows { address: self.membership.address().to_owned(), rows: visible_history(history, auth)? };
         let user = auth.user.to_owned();
         Ok(self.with_peers(own, move |peer| peer.statements(&user)))
     }
@@ -56,8 +57,8 @@ impl ClusterAdmin {
     }
 }
 
-/// Whose statements a user may see.
-pub(crate) fn sees(auth: &AuthContext<'_>) -> impl Fn(&str) -> bool {
+/// The statements of this coordinator that a user may see.
+pub(crate) fn visible_history(history: &History, auth: &AuthContext<'_>) -> Result<RecordBatch> {
     let (user, all) = (auth.user.to_lowercase(), auth.may(Privilege::Cluster, &Scope::Everywhere));
-    move |owner| all || owner.to_lowercase() == user
+    history.listing_for(&|owner| all || owner.to_lowercase() == user, all)
 }

@@ -50,11 +50,13 @@ pub(crate) struct Ran {
     pub profile: Arc<Profile>,
     /// Of a slow one.
     pub plan: Option<Arc<Query>>,
+    /// It read a table on which its user lacks SELECT.
+    pub is_restricted: bool,
 }
 
 impl Ran {
-    pub fn new(plan: &Query, profile: &Profile) -> Ran {
-        Ran { plan: (profile.wall >= SLOW).then(|| Arc::new(plan.clone())), profile: Arc::new(profile.clone()) }
+    pub fn new(plan: &Query, profile: &Profile, is_restricted: bool) -> Ran {
+        Ran { plan: (profile.wall >= SLOW).then(|| Arc::new(plan.clone())), profile: Arc::new(profile.clone()), is_restricted }
     }
 }
 
@@ -224,6 +226,16 @@ impl History {
     /// # Errors
     /// If there is no memory for them.
     pub fn listing(&self, sees: &dyn Fn(&str) -> bool) -> Result<RecordBatch> {
+        self.listing_for(sees, true)
+    }
+
+    /// As [`History::listing`]. Only an administrator sees the plans and counters of queries over tables that their user may not read.
+    ///
+    /// # Errors
+    /// As [`History::listing`].
+    #[doc(hidden)]
+    pub fn listing_for(&self, sees: &dyn Fn(&str) -> bool, is_administrator: bool) -> Result<RecordBatch> {
+        let is_shown = |ran: &&Ran| is_administrator || !ran.is_restricted;
         let all: Vec<Arc<Ended>> = self.ended.lock().iter().rev().filter(|ended| sees(&ended.user)).cloned().collect();
         let texts = |of: &dyn Fn(&Ended) -> Option<&str>| {
             Arc::new(all.iter().map(|ended| of(ended)).collect::<StringViewArray>()) as ArrayRef
@@ -232,7 +244,7 @@ impl History {
             let number = |ended: &Arc<Ended>| of(ended).map(|number| i64::try_from(number).unwrap_or(i64::MAX));
             Arc::new(all.iter().map(number).collect::<Int64Array>()) as ArrayRef
         };
-        let counts = |of: fn(&Profile) -> u64| numbers(&|ended| ended.ran.as_ref().map(|ran| of(&ran.profile)));
+        let counts = |of: fn(&Profile) -> u64| numbers(&|ended| ended.ran.as_ref().filter(is_shown).map(|ran| of(&ran.profile)));
         let times = TimestampMicrosecondArray::from_iter_values(all.iter().map(|ended| ended.began));
         let time = |at| array_value_to_string(&times, at).unwrap_or_default().replace('T', " ");
         let began = Arc::new(StringViewArray::from_iter_values((0..all.len()).map(time)));
@@ -249,7 +261,7 @@ impl History {
             ("BLOCKS_SKIPPED", counts(|profile| profile.skipped().1)),
             ("ERROR", texts(&|ended| ended.error.as_deref())),
             ("INFO", texts(&|ended| Some(&ended.text))),
-            ("PROFILE", texts(&Ended::profile)),
+            ("PROFILE", texts(&|ended| ended.ran.as_ref().filter(is_shown).and_then(|_| ended.profile()))),
         ];
         let columns = columns.map(|(name, column)| (name, column, true));
         Ok(RecordBatch::try_from_iter_with_nullable(columns).map_err(stoa_exec::Error::from)?)

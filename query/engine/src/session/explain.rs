@@ -29,6 +29,7 @@ pub(super) fn run(
     let mut passes = query.traces_optimizer.then(Vec::new);
     let mut with_views = None;
     let mut optimize = |bound: Query| {
+        session.check_inspection(&bound)?;
         let tables = session.view();
         let has_views = bound.scans().iter().any(|scan| !StatisticsSource::materialized_views(&tables, &scan.table).is_empty());
         with_views = has_views.then(|| bound.clone());

@@ -166,6 +166,7 @@ impl Session {
         progress: &Progress,
         sink: &mut ResultSink<'_>,
     ) -> Result<Profile> {
+        let progress = &self.visible_progress([plan], progress);
         match self.files.is_empty() {
             false => self.store.stream_with_files(plan, &self.files, cancel, progress, sink),
             true => self.store.stream(plan, cancel, progress, sink),

@@ -171,7 +171,8 @@ impl LeafWrite {
     pub fn load(self, session: &Session, rows: &mut dyn Rows, must_stream: &Cell<bool>, cancel: &CancelToken) -> Result<bool> {
         let (write, def, ctx) = (self.in_bulk(), rows.table().clone(), session.store.write_context(cancel));
         let mut host = Host::new(&write, session, &def, Returned::new(None, session, &def, &ctx), cancel);
-        let written = rows.write_on_leaves(&write.plan, &mut host, &session.files.feeding_insert(), cancel, &session.progress());
+        let progress = session.visible_progress(&write.plan.inputs, &session.progress());
+        let written = rows.write_on_leaves(&write.plan, &mut host, &session.files.feeding_insert(), cancel, &progress);
         host.report_ids(false);
         written.inspect_err(|error| must_stream.set(host.must_stream(error)))
     }
@@ -198,7 +199,8 @@ impl LeafWrite {
         if self.plan.operator.steps.iter().all(|step| step.kind == WriteKind::Insert) {
             transaction.see_files(&session.files.feeding_insert());
         }
-        let written = transaction.write_on_leaves(&self.plan, &mut host, cancel, &session.progress());
+        let progress = session.visible_progress(&self.plan.inputs, &session.progress());
+        let written = transaction.write_on_leaves(&self.plan, &mut host, cancel, &progress);
         transaction.see_files(&session.files);
         let error = match written {
             Ok(None) => return Ok(None),

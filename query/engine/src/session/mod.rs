@@ -371,7 +371,7 @@ impl Session {
         let profile = match open.as_mut().filter(|open| joins || matches!(open, Open::Lost(_))) {
             Some(open) => open.run(&*self.store, cancel, &mut |transaction| {
                 transaction.see_files(&self.files);
-                transaction.stream(plan, cancel, progress, sink)
+                transaction.stream(plan, cancel, &self.visible_progress([plan], progress), sink)
             }),
             None => {
                 drop(open);
@@ -379,7 +379,7 @@ impl Session {
             }
         }?;
         if profile.wall >= history::LEAST {
-            *self.ran.lock() = Some(Ran::new(plan, &profile));
+            *self.ran.lock() = Some(Ran::new(plan, &profile, self.check_inspection(plan).is_err()));
         }
         Ok(profile)
     }

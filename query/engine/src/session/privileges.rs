@@ -1,5 +1,7 @@
 //! Privilege checks that depend on the session. Only clusters have users; the binder checks the tables that a statement reads.
 
+use stoa_exec::Progress;
+use stoa_plan::Query;
 use stoa_sql::{Copy, CopyFrom, CreateTable, Delete, Insert, Merge, Show, Statement, Update};
 
 use super::Session;
@@ -35,6 +37,19 @@ impl Session {
             }
         }
         self.with_fresh_catalog(|| cluster.check(&resolved))
+    }
+
+    /// Checks that the user may see the plan, estimates and counters of a query. They describe the rows that its views hide too.
+    pub(super) fn check_inspection(&self, query: &Query) -> Result<()> {
+        let Some(cluster) = self.store.cluster() else { return Ok(()) };
+        // Files and system tables are opened with the privileges of the session, even in a view.
+        let mut stored = query.scans().into_iter().filter(|scan| !scan.is_external() && !scan.is_on_leaves());
+        stored.try_for_each(|scan| cluster.check_read(&scan.table))
+    }
+
+    /// The progress that queries report to. Nobody follows it unless they pass [`Session::check_inspection`].
+    pub(super) fn visible_progress<'q>(&self, queries: impl IntoIterator<Item = &'q Query>, progress: &Progress) -> Progress {
+        if queries.into_iter().all(|query| self.check_inspection(query).is_ok()) { progress.clone() } else { Progress::default() }
     }
 
     /// Checks an explicit call of `nextval` or `setval`.

@@ -60,7 +60,7 @@ pub(super) fn input<'a>(
     transaction: &'a dyn Transaction,
     cancel: &'a CancelToken,
 ) -> impl Fn(&Query, &mut ResultSink<'_>) -> Result<stoa_exec::Profile> + 'a {
-    move |plan, sink| match transaction.stream(plan, cancel, &session.progress(), sink) {
+    move |plan, sink| match transaction.stream(plan, cancel, &session.visible_progress([plan], &session.progress()), sink) {
         Err(Error::Delivered(error)) => Err(*error),
         done => done,
     }
