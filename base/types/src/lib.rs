@@ -27,3 +27,9 @@ pub use nested::{
     ListType, MAX_ENUM_LABELS, MAX_TYPE_DEPTH, MAX_TYPE_LEAVES, MAX_VECTOR_DIMENSIONS, MapType, StructType, TypeError,
 };
 pub use value::{Literal, Value};
+
+/// Items for the other crates of Stoa. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::registry::{checked, declared, stored};
+}

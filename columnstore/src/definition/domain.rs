@@ -59,7 +59,7 @@ impl ColumnDef {
         let Declaration { length, unsigned, strict, srid, .. } = declared;
         Some(match &self.ty {
             Arrow::Utf8View if strict && declared.is("CHAR") => Domain::Trimmed,
-            Arrow::Utf8View if strict || declared.is("SET") => Domain::Labels(EnumType::parse(&self.sql_type)?),
+            Arrow::Utf8View if strict || declared.is("SET") => Domain::Labels(self.enum_type()?),
             Arrow::Binary if strict => Domain::Padded(usize::from(u8::try_from(length?).ok()?)),
             Arrow::Binary => Domain::Geometry { code: declared.geometry()?, srid },
             Arrow::UInt64 if declared.is("BIT") => Domain::Bits(length?),

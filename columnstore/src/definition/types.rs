@@ -4,6 +4,7 @@
 //! are the text columns in which format version 3 stores arrays, structs, maps and intervals. Only this module and `domain` decode declarations.
 
 use arrow::datatypes::DataType as Arrow;
+use stoa_types::internal::stored;
 use stoa_types::{DataType, EnumType};
 
 use super::{ColumnDef, TableDef};
@@ -24,12 +25,17 @@ impl ColumnDef {
             Arrow::Utf8View if is("UUID") => DataType::Uuid,
             Arrow::Utf8View if is("INTERVAL") => DataType::Interval,
             Arrow::Utf8View if let Some(collation) = self.collation() => DataType::Collated(collation),
-            Arrow::Utf8View => EnumType::parse(&self.sql_type).map_or(DataType::Utf8, DataType::Enum),
+            Arrow::Utf8View => self.enum_type().map_or(DataType::Utf8, DataType::Enum),
             Arrow::UInt64 if self.declaration().is("BIT") => DataType::Bit(self.parameter().unwrap_or(1).min(64) as u8),
             Arrow::Timestamp(..) if has("TZ") || has("WITH TIME ZONE") => DataType::Instant,
             // Every storable type has a logical one.
-            other => DataType::from_arrow(other).unwrap_or(DataType::Null),
+            other => stored(|| DataType::from_arrow(other)).unwrap_or(DataType::Null),
         }
+    }
+
+    /// The ENUM or SET that it is declared as.
+    pub(super) fn enum_type(&self) -> Option<EnumType> {
+        stored(|| EnumType::parse(&self.sql_type))
     }
 
     /// The column as format version 3 stores it: nested values as JSON, and intervals as text.
@@ -90,7 +96,7 @@ impl ColumnDef {
     /// The strings that an ENUM has; `None` for other types.
     #[must_use]
     pub fn choices(&self) -> Option<Vec<String>> {
-        let labels = EnumType::parse(&self.sql_type).filter(|labels| self.ty == Arrow::Utf8View && !labels.is_set())?;
+        let labels = self.enum_type().filter(|labels| self.ty == Arrow::Utf8View && !labels.is_set())?;
         Some(labels.labels().to_vec())
     }
 
@@ -126,8 +132,8 @@ impl ColumnDef {
             _ => vec![],
         };
         let children = child_fields(&self.ty).iter().enumerate().map(|(at, field)| {
-            let annotated =
-                DataType::from_field(field).filter(|ty| matches!(ty, DataType::Uuid | DataType::Enum(_)) || ty.is_json());
+            let annotated = stored(|| DataType::from_field(field))
+                .filter(|ty| matches!(ty, DataType::Uuid | DataType::Enum(_)) || ty.is_json());
             let sql_type = match (annotated, declared.get(at).map_or("", |text| text.trim())) {
                 (Some(ty), _) => ty.name(),
                 (_, text) if text.eq_ignore_ascii_case("TIMESTAMP_S") => "TIMESTAMP(0)".to_owned(),

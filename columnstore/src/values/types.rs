@@ -18,7 +18,9 @@ pub fn is_storable(ty: &DataType) -> bool {
         stoa_types::DataType::from_arrow(ty).is_some_and(|logical| logical.to_arrow() == *ty && logical.check_limits().is_ok())
     };
     kind_of(ty).is_some()
-        && (!ty.is_nested() || is_canonical() && descendants(ty).iter().all(|field| kind_of(field.data_type()).is_some()))
+        && (!ty.is_nested()
+            || stoa_types::internal::stored(is_canonical)
+                && descendants(ty).iter().all(|field| kind_of(field.data_type()).is_some()))
 }
 
 /// All fields within a type, in preorder.

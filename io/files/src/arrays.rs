@@ -10,7 +10,7 @@ use stoa_error::Cause;
 use stoa_functions::Zone;
 use stoa_plan::DataType;
 
-use crate::interchange::{import, in_time_zone, native_type, read_in_zone, to_json};
+use crate::interchange::{checked_type, import, in_time_zone, native_type, read_in_zone, to_json};
 use crate::names::unique;
 use crate::values::{Forms, Texts, TypeMismatch};
 use crate::{Column, Table};
@@ -90,7 +90,7 @@ impl Stored {
             _ if let Some(ty) = column.nested_type() => convert_rows(array, |rows| read_in_zone(&self.field, rows, ty, zone)),
             _ if column.is_instant() => in_time_zone(array, zone).map_err(broken),
             _ if is_text && self.meaning == Meaning::NestedInterval => {
-                import(array, self.native_type()).and_then(|array| crate::taken(&array)).map_err(broken)
+                checked_type(&self.field).and_then(|ty| import(array, ty)).and_then(|array| crate::taken(&array)).map_err(broken)
             }
             ty if is_text && ty.is_nested() => to_json(array).map_err(broken),
             // The library knows no way from these to views.

@@ -29,6 +29,11 @@ pub enum Error {
     },
 }
 
+/// Infers types from a file. A full type registry is an error, rather than a reason to read values as JSON.
+pub(crate) fn inferring<T>(path: &Path, infer: impl FnOnce() -> T) -> std::result::Result<T, Error> {
+    stoa_plan::types::internal::checked(infer).map_err(|error| Error::content(path, error.to_string()))
+}
+
 impl Error {
     /// Wraps an I/O error with its file.
     pub(crate) fn file(path: &Path) -> impl FnOnce(io::Error) -> Error {

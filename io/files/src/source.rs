@@ -92,7 +92,7 @@ impl Source {
     /// # Errors
     /// As [`Source::columns`].
     pub fn native_columns(&self) -> Result<Vec<(String, DataType)>> {
-        let columns = self.columns()?.into_iter().zip(self.found_native());
+        let columns = self.columns()?.into_iter().zip(crate::error::inferring(Path::new("input"), || self.found_native())?);
         Ok(columns.map(|((name, ty), (_, native))| (name, native.unwrap_or(ty))).collect())
     }
 

@@ -71,8 +71,9 @@ fn converted(rows: &RecordBatch, schema: &SchemaRef) -> std::result::Result<Reco
 }
 
 /// The types of all columns of a client.
-pub(crate) fn sql_types(schema: &Schema, native_types: bool) -> Vec<DataType> {
-    schema.fields().iter().map(|field| if native_types { native_type(field) } else { sql_type(field) }).collect()
+pub(crate) fn sql_types(schema: &Schema, native_types: bool) -> Result<Vec<DataType>> {
+    let infer = || schema.fields().iter().map(|field| if native_types { native_type(field) } else { sql_type(field) }).collect();
+    stoa_plan::types::internal::checked(infer).map_err(|error| Failure::new(FailureKind::User, error.to_string()))
 }
 
 /// The values of a row as literals.
@@ -80,7 +81,7 @@ pub(crate) fn sql_types(schema: &Schema, native_types: bool) -> Vec<DataType> {
 /// # Errors
 /// If a value has no form in SQL.
 pub(crate) fn literals(batch: &RecordBatch, row: usize, native_types: bool) -> Result<Vec<Literal>> {
-    let types = sql_types(batch.schema_ref(), native_types);
+    let types = sql_types(batch.schema_ref(), native_types)?;
     let literal = |((field, array), ty): ((&FieldRef, &ArrayRef), DataType)| {
         let failed = |error: ArrowError| Failure::new(FailureKind::User, format!("invalid parameter value: {error}"));
         let array = read_as(field, &array.slice(row, 1), ty).map_err(failed)?;

@@ -154,6 +154,6 @@ fn names(rows: &RecordBatch) -> Vec<String> {
 
 /// The rows as a table of a statement.
 fn given(batches: &[RecordBatch]) -> Result<GivenTable> {
-    let columns = names(&batches[0]).into_iter().zip(sql_types(batches[0].schema_ref(), false)).collect();
+    let columns = names(&batches[0]).into_iter().zip(sql_types(batches[0].schema_ref(), false)?).collect();
     GivenTable::of_rows(MANY.to_owned(), columns, batches).map_err(internal)
 }

@@ -43,7 +43,8 @@ impl GivenTable {
         let mut native = types.clone();
         // A type that the caller has chosen itself holds under either setting.
         let fields = native.iter_mut().zip(batches.iter().take(1).flat_map(|batch| batch.schema_ref().fields()));
-        fields.filter(|(ty, field)| **ty == sql_type(field)).for_each(|(ty, field)| *ty = native_type(field));
+        let infer = || fields.filter(|(ty, field)| **ty == sql_type(field)).for_each(|(ty, field)| *ty = native_type(field));
+        stoa_plan::types::internal::checked(infer).map_err(|error| ArrowError::CastError(error.to_string()))?;
         Ok(GivenTable { name, columns, rows: Arc::new(Morsels { batches: morsels.into(), types, native }), count: Some(count) })
     }
 

@@ -50,7 +50,7 @@ pub(crate) fn converted(table: &str, column: &ColumnDef, values: &ArrayRef, name
         return Ok(values.clone());
     }
     let field = Field::new(&column.name, values.data_type().clone(), true);
-    let from = stoa_files::native_type(&field);
+    let from = stoa_plan::types::internal::checked(|| stoa_files::native_type(&field)).map_err(stoa_sql::SqlError::from)?;
     let canonical = stoa_files::read_as(&field, values, from).and_then(|values| arrow::compute::cast(&values, &from.to_arrow()));
     let canonical = canonical.map_err(stoa_exec::Error::from)?;
     Conversion { column: Some(&column.name), ..Conversion::default() }

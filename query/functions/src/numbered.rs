@@ -9,19 +9,20 @@ use crate::arguments::Arguments;
 use crate::{Result, refused_for};
 
 /// The type that the second argument declares.
-fn declared(arguments: &Arguments<'_>) -> Option<EnumType> {
-    EnumType::parse(arguments.array(1).as_string_view_opt()?.iter().flatten().next()?)
+fn declared(arguments: &Arguments<'_>) -> Result<Option<EnumType>> {
+    let parse = || EnumType::parse(arguments.array(1).as_string_view_opt()?.iter().flatten().next()?);
+    stoa_plan::types::internal::declared(parse).or_else(|error| refused_for(Cause::Other, error.to_string()))
 }
 
 pub(crate) fn label_number(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    let (texts, labels) = (arguments.texts(0), declared(arguments));
+    let (texts, labels) = (arguments.texts(0), declared(arguments)?);
     // A value that an UPDATE has assigned but not yet stored may have another spelling.
     let number = |text: &str| labels?.number(text).or_else(|| labels?.number(&labels?.canonical(text)?));
     arguments.try_compute::<UInt64Type>(|row| Ok(number(texts.at(row)).unwrap_or(0)))
 }
 
 pub(crate) fn number_label(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    let (numbers, labels) = (arguments.texts(0), declared(arguments));
+    let (numbers, labels) = (arguments.texts(0), declared(arguments)?);
     arguments.write_texts(|row, out| {
         let number = numbers.at(row);
         let Some(text) = labels.and_then(|labels| labels.text(number.parse().ok()?)) else {

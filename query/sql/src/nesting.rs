@@ -52,7 +52,7 @@ impl Extent {
     }
 }
 
-/// Runs `work` on a statement, on a stack that is deep enough for its tree.
+/// Runs `work` on a statement, on a stack that is deep enough for its tree. Fails if the type registry refuses one of its types.
 pub(crate) fn on_deep_stack<T>(tokens: &[TokenWithSpan], work: impl FnOnce() -> Result<T, SqlError>) -> Result<T, SqlError> {
     struct Restore(Extent);
     impl Drop for Restore {
@@ -67,7 +67,9 @@ pub(crate) fn on_deep_stack<T>(tokens: &[TokenWithSpan], work: impl FnOnce() -> 
     };
     let extent = Extent { depth, tokens: outer.0.tokens + tokens.iter().map(size).sum::<usize>() };
     CURRENT.set(extent);
-    stack::with_bytes(extent.stack_bytes() + depth.min(2 * MAX_BRACKETS) * PARSER_BYTES, work)
+    stack::with_bytes(extent.stack_bytes() + depth.min(2 * MAX_BRACKETS) * PARSER_BYTES, || {
+        stoa_plan::types::internal::checked(work)
+    })?
 }
 
 /// Whether the tree of a statement may outlive [`on_deep_stack`].

@@ -24,6 +24,12 @@ pub fn native_type(field: &Field) -> DataType {
     type_at(&map_metadata::restore(field), 0).and_then(|ty| ty.check_limits().ok()).unwrap_or(DataType::Json)
 }
 
+/// As [`native_type`], but a full type registry is an error.
+pub(crate) fn checked_type(field: &Field) -> Result<DataType> {
+    stoa_plan::types::internal::checked(|| native_type(field))
+        .map_err(|error| arrow::error::ArrowError::CastError(error.to_string()))
+}
+
 fn type_at(field: &Field, depth: usize) -> Option<DataType> {
     let child = |field: &Field| if depth < MAX_TYPE_DEPTH { type_at(field, depth + 1) } else { None };
     Some(match field.data_type() {
@@ -87,11 +93,11 @@ pub fn read_as(field: &Field, array: &ArrayRef, ty: DataType) -> Result<ArrayRef
 /// # Errors
 /// As [`read_as`].
 pub fn read_in_zone(field: &Field, array: &ArrayRef, ty: DataType, zone: Zone) -> Result<ArrayRef> {
-    if ty == DataType::Instant && (zone == Zone::UTC || native_type(field) != DataType::Utf8) {
+    if ty == DataType::Instant && (zone == Zone::UTC || checked_type(field)? != DataType::Utf8) {
         return taken(&in_time_zone(array, zone)?);
     }
-    if ty.is_nested() || ty == DataType::Instant || ty == DataType::Interval && native_type(field) == ty {
-        let own = native_type(field);
+    if ty.is_nested() || ty == DataType::Instant || ty == DataType::Interval && checked_type(field)? == ty {
+        let own = checked_type(field)?;
         let array = import(array, own)?;
         let conversion = stoa_functions::Conversion { column: Some(field.name()), zone, ..Default::default() };
         return if own == ty { Ok(array) } else { conversion.apply(&array, own, ty) };

@@ -9,7 +9,7 @@ mod text;
 
 pub(crate) use export::is_native_json;
 pub use export::{export, needs_export};
-pub(crate) use import::{PARQUET_INTERVAL, import, in_time_zone, is_uuid};
+pub(crate) use import::{PARQUET_INTERVAL, checked_type, import, in_time_zone, is_uuid};
 pub use import::{native_type, read_as, read_in_zone};
 pub(crate) use json::to_json;
 pub use leaves::map_leaves;

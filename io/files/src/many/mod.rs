@@ -20,6 +20,7 @@ use arrow::array::{ArrayRef, RecordBatch, StringViewArray, new_null_array};
 use parking_lot::Mutex;
 use stoa_plan::DataType;
 
+use crate::error::inferring;
 use crate::parquet::Summary;
 use crate::remote::is_address;
 use crate::{
@@ -125,11 +126,11 @@ impl Files {
             forms.ok_or(error)
         })?;
         let (mut columns, mut forms) = (first.found(), first.forms(options));
-        let (mut native, mut summaries) = (first.found_native(), Vec::from_iter(first.summary()));
+        let (mut native, mut summaries) = (inferring(path, || first.found_native())?, Vec::from_iter(first.summary()));
         let mut unite = |inspected: Inspected| {
             schema::unite(&mut columns, inspected.found);
-            schema::unite_native(&mut native, inspected.native);
             summaries.extend(inspected.summary.filter(|_| (1..=LOOKED_AT).contains(&summaries.len())));
+            inferring(path, || schema::unite_native(&mut native, inspected.native))
         };
         if !others.is_empty() {
             let mut flawed = vec![];
@@ -137,13 +138,13 @@ impl Files {
                 match inspected {
                     Ok(inspected) => {
                         forms = if forms == *options { inspected.forms.clone() } else { forms };
-                        unite(inspected);
+                        unite(inspected)?;
                     }
                     Err(_) => flawed.push(path),
                 }
             }
             for path in flawed {
-                unite(inspect(path, &forms)?);
+                unite(inspect(path, &forms)?)?;
             }
         }
         if columns.is_empty() {
@@ -342,7 +343,7 @@ fn inspect(path: &Path, options: &Options) -> Result<Inspected> {
     let source = open(path, options, None)?;
     Ok(Inspected {
         found: source.found(),
-        native: source.found_native(),
+        native: inferring(path, || source.found_native())?,
         forms: source.forms(options),
         summary: source.summary(),
     })

@@ -272,7 +272,8 @@ fn columns(table: &CreateTable, output: &[Field], mysql: bool) -> Result<Vec<Col
             Some(declared) => declared.clone(),
         }
     };
-    Ok(output.iter().enumerate().map(column).collect())
+    Ok(stoa_plan::types::internal::declared(|| output.iter().enumerate().map(column).collect())
+        .map_err(stoa_sql::SqlError::from)?)
 }
 
 /// MySQL's columns: first those that are only declared, then those of the query, which a declaration of the same name overrides.

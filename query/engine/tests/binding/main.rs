@@ -1,5 +1,6 @@
 //! Tests of parsing, binding and planning through a session, on threads with the default stack.
 
+mod full_type_registry;
 mod limits;
 mod quoting;
 mod stored_session_functions;

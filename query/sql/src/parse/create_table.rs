@@ -236,6 +236,10 @@ fn untyped_column(name: String) -> ColumnDef {
 
 /// A column whose type is next.
 pub(super) fn typed_column(cursor: &mut Cursor<'_>, name: String, lines: &Lines<'_>) -> Result<ColumnDef, SqlError> {
+    stoa_plan::types::internal::declared(|| column_with_type(cursor, name, lines))?
+}
+
+fn column_with_type(cursor: &mut Cursor<'_>, name: String, lines: &Lines<'_>) -> Result<ColumnDef, SqlError> {
     let (place, tokens) = (cursor.place(), cursor.rest());
     // Storage reads limits from this text, so comments and line breaks become single spaces.
     let written = |cursor: &Cursor<'_>| {
