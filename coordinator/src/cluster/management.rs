@@ -10,7 +10,6 @@ use stoa_columnstore::{Definer, PipelineDef};
 use stoa_engine::{ClusterStore, Error, Outcome, PipelineAccess, Result, RetryLimit, SequenceAccess, Store, count};
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
-use stoa_plan::names::has_reserved_character;
 use stoa_rpc::peer::ForLeader;
 use stoa_sql::{SessionNames, Statement};
 
@@ -120,15 +119,8 @@ impl ClusterStore for Cluster {
         self.auth().check_sequence(name, access)
     }
 
-    fn check_internal_names(&self, sql: &str) -> Result<()> {
-        let is_exempt = || self.principal.is_forwarded() || self.auth().may(Privilege::Cluster, &Scope::Everywhere);
-        if !has_reserved_character(sql)
-            || is_exempt()
-            || !stoa_sql::identifiers(sql)?.iter().any(|name| has_reserved_character(name))
-        {
-            return Ok(());
-        }
-        Err(Error::Denied("identifiers that contain U+0001 are reserved for temporary tables".into()))
+    fn may_use_internal_names(&self) -> bool {
+        self.principal.is_forwarded() || self.auth().may(Privilege::Cluster, &Scope::Everywhere)
     }
 
     fn set_temporary_tables(&self, tables: Vec<String>) {

@@ -9,6 +9,7 @@ use stoa_columnstore::{Definer, PipelineDef};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
+use stoa_plan::names::has_reserved_character;
 use stoa_sql::{OnDuplicate, SessionNames, Statement};
 
 use crate::{Error, Outcome, Result, Store};
@@ -38,6 +39,8 @@ fn no_pipelines() -> Error {
 }
 
 /// A cluster, as a session sees it beside its tables.
+///
+/// The default of a privilege check passes an equivalent statement to [`ClusterStore::check`], or refuses.
 pub trait ClusterStore {
     /// Checks that the session's user may run a statement, as far as that does not depend on the tables that it reads.
     ///
@@ -70,14 +73,16 @@ pub trait ClusterStore {
     ///
     /// # Errors
     /// If the privilege is missing, with the GRANT that gives it.
-    fn check_insert(&self, table: &str) -> Result<()>;
+    fn check_insert(&self, table: &str) -> Result<()> {
+        self.check(&stoa_sql::internal_statement("INSERT INTO $table VALUES (NULL)", table, &[])?)
+    }
 
     /// Checks that a table may get a TTL.
     ///
     /// # Errors
     /// If the session's user may not delete its rows, or a node is too old.
-    fn check_ttl(&self, _table: &str) -> Result<()> {
-        Ok(())
+    fn check_ttl(&self, table: &str) -> Result<()> {
+        self.check(&stoa_sql::internal_statement("DELETE FROM $table", table, &[])?)
     }
 
     /// Checks that the session's user may use a pipeline of the database.
@@ -134,23 +139,41 @@ pub trait ClusterStore {
     ///
     /// # Errors
     /// If it was dropped, even if another user has its name now.
-    fn check_login(&self) -> Result<()>;
+    fn check_login(&self) -> Result<()> {
+        self.check(&stoa_sql::internal_statement("SELECT 1", "", &[])?)
+    }
 
     /// Checks that the session's user may change a sequence.
     ///
     /// # Errors
     /// If the privilege is missing, with the GRANT that gives it.
-    fn check_sequence(&self, name: &str, access: SequenceAccess) -> Result<()>;
+    fn check_sequence(&self, name: &str, _access: SequenceAccess) -> Result<()> {
+        self.check(&stoa_sql::internal_statement("UPDATE $table SET last_value = 0", name, &[])?)
+    }
 
     /// Checks that a client's DDL does not spell the internal name of a temporary table. The leader relies on this check: it takes every
     /// such name in a forwarded statement for a table of the client's own session.
     ///
     /// # Errors
     /// If it does, and the user is not an administrator.
-    fn check_internal_names(&self, sql: &str) -> Result<()>;
+    fn check_internal_names(&self, sql: &str) -> Result<()> {
+        if !has_reserved_character(sql)
+            || self.may_use_internal_names()
+            || !stoa_sql::identifiers(sql)?.iter().any(|name| has_reserved_character(name))
+        {
+            return Ok(());
+        }
+        Err(Error::Denied("identifiers that contain U+0001 are reserved for temporary tables".into()))
+    }
+
+    /// Whether the session is exempt from [`ClusterStore::check_internal_names`].
+    #[doc(hidden)]
+    fn may_use_internal_names(&self) -> bool {
+        self.is_forwarded()
+    }
 
     /// Records the internal names of the session's temporary tables in this database. The session has every privilege on them.
-    fn set_temporary_tables(&self, tables: Vec<String>);
+    fn set_temporary_tables(&self, _tables: Vec<String>) {}
 
     /// The folders whose files the session's user may use.
     ///
@@ -216,8 +239,10 @@ pub trait ClusterStore {
         vec![]
     }
 
-    /// Whether this coordinator is the leader, and so runs DDL itself.
-    fn is_leader(&self) -> bool;
+    /// Whether this coordinator is the leader, and so runs DDL itself. By default, DDL goes through [`ClusterStore::forward`].
+    fn is_leader(&self) -> bool {
+        false
+    }
 
     /// The version of the catalog on this coordinator.
     fn version(&self) -> u64;
@@ -230,4 +255,68 @@ pub trait ClusterStore {
 
     /// Sends leaves the definitions of all tables, as far as they answer: a leaf may have been away when one was altered.
     fn send_definitions(&self);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Has only the required methods, and refuses every statement by naming it.
+    struct Minimal;
+
+    impl ClusterStore for Minimal {
+        fn check(&self, statement: &Statement) -> Result<()> {
+            Err(Error::Denied(match statement {
+                Statement::Insert(insert) => format!("INSERT {}", insert.table),
+                Statement::Update(update) => format!("UPDATE {}", update.table),
+                Statement::Delete(delete) => format!("DELETE {}", delete.table),
+                _ => "other".into(),
+            }))
+        }
+        fn check_read(&self, _: &str) -> Result<()> {
+            unreachable!()
+        }
+        fn file_folders(&self) -> Result<Arc<[PathBuf]>> {
+            unreachable!()
+        }
+        fn leaves_have_files(&self, _: &[u8]) -> bool {
+            unreachable!()
+        }
+        fn session(&self) -> SessionNames {
+            unreachable!()
+        }
+        fn lists(&self, _: &str) -> bool {
+            unreachable!()
+        }
+        fn leave_out(&self, _: bool) -> Result<String> {
+            unreachable!()
+        }
+        fn forward(&self, _: &str, _: &CancelToken) -> Result<Option<(Outcome, Option<u64>)>> {
+            unreachable!()
+        }
+        fn version(&self) -> u64 {
+            unreachable!()
+        }
+        fn catch_up(&self, _: u64) -> bool {
+            unreachable!()
+        }
+        fn partitions_read(&self, _: &Query) -> Option<String> {
+            unreachable!()
+        }
+        fn send_definitions(&self) {
+            unreachable!()
+        }
+    }
+
+    #[test]
+    fn default_checks_grant_nothing() {
+        let refusal = |result: Result<()>| result.unwrap_err().to_string();
+        assert_eq!(refusal(Minimal.check_insert("a b")), "INSERT a b");
+        assert_eq!(refusal(Minimal.check_sequence("s", SequenceAccess::Advance)), "UPDATE s");
+        assert_eq!(refusal(Minimal.check_ttl("t")), "DELETE t");
+        assert_eq!(refusal(Minimal.check_login()), "other");
+        assert!(refusal(Minimal.check_internal_names("DROP TABLE \"t\u{1}1\"")).contains("reserved"));
+        Minimal.check_internal_names("CREATE TABLE t (a TEXT DEFAULT '\u{1}')").unwrap();
+        assert!(!Minimal.is_leader());
+    }
 }

@@ -73,7 +73,10 @@ pub trait LeafTransaction: Send + Sync {
     ///
     /// # Errors
     /// The failure of the first partition that fails. Others may have their rows then.
-    fn insert_all(&self, table: &str, partitions: Vec<(u32, NumberedRows)>, keeps_keys: bool) -> Result<()>;
+    fn insert_all(&self, table: &str, partitions: Vec<(u32, NumberedRows)>, keeps_keys: bool) -> Result<()> {
+        let insert = if keeps_keys { Self::reinsert } else { Self::insert };
+        partitions.into_iter().try_for_each(|(ordinal, rows)| insert(self, table, ordinal, rows))
+    }
 
     /// Deletes rows by their values, as many as the chunk has.
     ///
