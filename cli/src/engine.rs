@@ -1,19 +1,27 @@
 //! The embedded engine: one data directory, the SQL front end, the optimizer and the executor in one process.
 //!
-//! It joins a [`Session`], which a cluster's coordinator has too, with one data directory in the place of the leaves.
+//! It joins a [`stoa_engine::Session`], which a cluster's coordinator has too, with one data directory in the place of the leaves.
+
+mod builder;
+mod parameter;
+mod session;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stoa_columnstore::{Database, Options, TableDef};
-use stoa_engine::{Embedded, Rows, Session, TtlOptions};
-use stoa_exec::{CancelToken, Progress, QueryResult, Settings};
+use stoa_engine::{Embedded, Rows, TtlOptions};
+use stoa_exec::{Progress, QueryResult, Settings};
 
 use crate::Result;
 use crate::args::EngineArgs;
 
+pub use builder::EngineBuilder;
+pub use parameter::Parameter;
+pub use session::{Prepared, ResultSet, Session};
 pub use stoa_engine::Outcome;
 pub(crate) use stoa_engine::{definition, sql_type_name};
+pub use stoa_exec::CancelToken;
 
 /// How an engine is set up.
 #[derive(Clone, Debug)]
@@ -50,6 +58,17 @@ pub struct Engine {
 }
 
 impl Engine {
+    /// Starts to configure an engine for a data directory.
+    pub fn builder(directory: impl Into<PathBuf>) -> EngineBuilder {
+        EngineBuilder::new(directory.into())
+    }
+
+    /// Opens a session with its own transaction, variables and temporary tables.
+    #[must_use]
+    pub fn session(&self) -> Session {
+        Session(stoa_engine::Session::new(self.store.clone()))
+    }
+
     /// Opens the data directory of a command line.
     ///
     /// # Errors
@@ -59,15 +78,9 @@ impl Engine {
     }
 
     pub(crate) fn open_with(args: &EngineArgs, ttl: TtlOptions, configure: impl FnOnce(Embedded) -> Embedded) -> Result<Engine> {
-        let mut setup = Setup::from_env();
-        setup.memory_limit = args.memory_limit.unwrap_or(setup.memory_limit);
-        crate::huge_pages::configure(setup.memory_limit);
-        setup.threads = args.threads.unwrap_or(setup.threads).max(1);
-        let engine = Engine::configured(args.data(), &setup, |store| configure(store.with_drop_retention(args.drop_retention)))?;
-        args.temp_limit.iter().for_each(|limit| engine.limit_temporary(*limit as u64));
-        engine.store.configure_ttl(ttl);
-        engine.store.expire_overdue();
-        Ok(engine)
+        let builder = EngineBuilder::from_args(args, ttl);
+        crate::huge_pages::configure(builder.setup.memory_limit);
+        builder.open_with(configure)
     }
 
     /// Queries write no more bytes than these to disk for what does not fit their memory.
@@ -87,7 +100,7 @@ impl Engine {
         let (storage, settings) = (setup.storage.clone(), setup.settings.clone());
         let store = Embedded::open(directory, storage, settings, setup.threads, setup.memory_limit)?;
         let store = Arc::new(configure(store));
-        let session = Session::new(store.clone());
+        let session = Session(stoa_engine::Session::new(store.clone()));
         Ok(Engine { store, session, directory: directory.to_owned(), threads: setup.threads })
     }
 
@@ -110,15 +123,15 @@ impl Engine {
         progress: &Progress,
         each: &mut dyn FnMut(Outcome) -> Result<()>,
     ) -> Result<()> {
-        self.session.run(sql, cancel, progress, each)
+        self.session.0.run(sql, cancel, progress, each)
     }
 
-    /// Runs one query.
+    /// Runs one query on committed data. [`Session::query`] runs within its session's transaction.
     ///
     /// # Errors
     /// If the text is not exactly one query, or it fails.
     pub fn query(&self, sql: &str, cancel: &CancelToken) -> Result<QueryResult> {
-        Ok(self.session.query(sql, cancel)?)
+        Ok(self.session.0.query(sql, cancel)?)
     }
 
     /// Takes rows for a table.
@@ -126,7 +139,7 @@ impl Engine {
     /// # Errors
     /// If there is no such table.
     pub fn rows(&self, table: &str) -> Result<Box<dyn Rows>> {
-        Ok(self.session.limit_load(|| self.session.load(table))?)
+        self.session.load(table)
     }
 
     /// Takes the first rows of a new table, which is there once they are.
@@ -134,7 +147,7 @@ impl Engine {
     /// # Errors
     /// If the name is taken.
     pub fn create_table_rows(&self, def: TableDef) -> Result<Box<dyn Rows>> {
-        Ok(self.session.store().create_table_rows(self.session.with_default_collation(def)?)?)
+        Ok(self.session.0.store().create_table_rows(self.session.0.with_default_collation(def)?)?)
     }
 
     /// The store, for sessions of others.
@@ -176,6 +189,6 @@ impl Engine {
     /// Names of tables and views.
     #[must_use]
     pub fn names(&self) -> Vec<String> {
-        self.session.names()
+        self.session.0.names()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use stoa_error::count;
+use stoa_error::{Failure, FailureKind, count};
 
 /// An error of the `stoa` command or of the embedded engine; its text is what the user sees behind `error: `.
 #[derive(Debug, thiserror::Error)]
@@ -45,6 +45,20 @@ pub enum Error {
 }
 
 impl Error {
+    /// The kind, cause and message, as a client of a cluster receives them.
+    #[must_use]
+    pub fn into_failure(self) -> Failure {
+        match self {
+            Error::Statement(error) => error.into_failure(),
+            Error::Exec(error) => stoa_engine::Error::from(error).into_failure(),
+            Error::Storage(error) => stoa_engine::Error::from(error).into_failure(),
+            Error::Input(error) => stoa_engine::Error::from(error).into_failure(),
+            Error::Node(failure) => failure,
+            Error::File { .. } | Error::Invalid(_) => Failure::new(FailureKind::User, self.to_string()),
+            Error::Output(_) | Error::WrongAnswers(_) | Error::Damaged(_) => Failure::new(FailureKind::Fatal, self.to_string()),
+        }
+    }
+
     /// Wraps an I/O error with the file that it is about.
     pub(crate) fn file(path: impl Into<PathBuf>) -> impl FnOnce(std::io::Error) -> Error {
         let path = path.into();

@@ -36,4 +36,10 @@ mod scrubbing;
 mod shell;
 mod statements;
 
+pub use arrow;
 pub use error::{Error, Result};
+pub use stoa_error::{Cause, Failure, FailureKind};
+
+#[cfg(all(doctest, feature = "cluster"))]
+#[doc = include_str!("../../docs/clients/rust.md")]
+mod manual {}

@@ -19,6 +19,7 @@
 #![forbid(unsafe_code)]
 
 mod answer;
+mod builder;
 mod load;
 mod prepared;
 mod sessions;
@@ -35,11 +36,13 @@ use stoa_rpc::session::SessionService;
 use answer::{Outputs, Parts};
 use sessions::{Sessions, leave_if_lost};
 
+pub use arrow;
+pub use builder::ClientBuilder;
 pub use load::Loader;
 pub use prepared::Prepared;
 pub use stoa_rpc::admin::{AdminCommand, BackupsCommand, Grant, Password, UserCommand};
 pub use stoa_rpc::session::{Cancelled, HowFar, Login, Parameter};
-pub use stoa_rpc::{Failure, FailureKind, Result, Security, Tls, TlsFiles};
+pub use stoa_rpc::{Cause, Failure, FailureKind, Result, Security, Tls, TlsFiles};
 
 /// The addresses of a cluster, and the login.
 #[derive(Clone, Debug, Default)]
@@ -89,6 +92,11 @@ pub struct Rows {
 }
 
 impl Client {
+    /// Starts to configure a connection to the first of these coordinators, HOST:PORT, that answers.
+    pub fn builder(addresses: impl IntoIterator<Item = impl Into<String>>) -> ClientBuilder {
+        ClientBuilder::new(addresses.into_iter().map(Into::into).collect())
+    }
+
     /// Connects to the first coordinator that answers.
     ///
     /// # Errors

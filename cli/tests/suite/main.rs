@@ -92,6 +92,7 @@ mod repair;
 mod resource_limits;
 mod restart;
 mod rolled_back;
+mod rust_api;
 mod s3;
 mod scheduling;
 mod serve;
