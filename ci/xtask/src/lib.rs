@@ -1,10 +1,12 @@
 //! Checks and generators of the repository itself.
 //!
 //! `cargo test -p xtask` runs the style checks of [`tidy`] over every tracked file; `cargo run -p xtask -- generate` writes the
-//! Rust code of the Cap'n Proto schemas, see [`generate`]. Nothing of Stoa depends on this crate.
+//! Rust code of the Cap'n Proto schemas, see [`generate`]. [`api`] compares the Rust API with the last release.
+//! Nothing of Stoa depends on this crate.
 
 #![forbid(unsafe_code)]
 
+pub mod api;
 pub mod generate;
 pub mod tidy;
 

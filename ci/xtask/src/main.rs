@@ -1,10 +1,12 @@
-//! `cargo run -p xtask -- generate [--check]`.
+//! `cargo run -p xtask -- COMMAND`.
 
 use std::process::ExitCode;
 
-const USAGE: &str = "usage: cargo run -p xtask -- generate [--check]
+const USAGE: &str = "usage: cargo run -p xtask -- COMMAND
   generate           writes schema/src/generated/ from schema/capnp/
-  generate --check   fails if what is committed there differs";
+  generate --check   fails if what is committed there differs
+  api check [DIR]    fails if the Rust API of this checkout, or of DIR, is incompatible with the last release
+  api list DIR       prints the Rust API of a checkout, for ci/api/released.txt";
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -12,6 +14,9 @@ fn main() -> ExitCode {
     let result = match args[..] {
         ["generate"] => xtask::generate::write(&xtask::repository()),
         ["generate", "--check"] => xtask::generate::check(&xtask::repository()),
+        ["api", "check"] => xtask::api::check(&xtask::repository()),
+        ["api", "check", root] => xtask::api::check(root.as_ref()),
+        ["api", "list", root] => xtask::api::list(root.as_ref()),
         _ => {
             eprintln!("{USAGE}");
             return ExitCode::from(2);
