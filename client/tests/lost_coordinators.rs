@@ -17,6 +17,7 @@ use stoa_rpc::session::{
     Answer, AnswerPart, CoordinatorService, PreparedService, RANDOM, SessionService, StatementOutcome, TableLoad,
 };
 use stoa_rpc::{Io, Limits, Listener, RowOrigin, serve_coordinator};
+use stoa_testing::{let_time_pass, wait_until};
 
 /// What a coordinator does next with a statement, or the end of a load.
 #[derive(Debug)]
@@ -84,8 +85,10 @@ impl FakeSession {
     /// Ends the connections of the coordinator, as the end of its process would.
     fn die<T>(&self) -> Result<T> {
         self.fakes.listeners.lock()[self.own] = None;
-        std::thread::sleep(Duration::from_millis(500));
-        nothing()
+        // A dead process never replies.
+        loop {
+            std::thread::park();
+        }
     }
 }
 
@@ -104,12 +107,11 @@ impl SessionService for FakeSession {
                 Gives => {
                     answer.part(AnswerPart::Columns(chunk(&row().schema(), &[])?))?;
                     answer.part(AnswerPart::Rows(chunk(&row().schema(), &[row()])?))?;
-                    // The client takes them in its own time.
-                    std::thread::sleep(Duration::from_millis(500));
+                    let_time_pass("a slow statement, whose first results are sent before it ends", Duration::from_millis(500));
                 }
                 Returns(text) => {
                     answer.part(AnswerPart::Text(text.to_owned(), None))?;
-                    std::thread::sleep(Duration::from_millis(500));
+                    let_time_pass("a slow statement, whose first results are sent before it ends", Duration::from_millis(500));
                 }
                 Decides(number) => decisions.note(number)?,
                 Dies => return self.die(),
@@ -126,7 +128,8 @@ impl SessionService for FakeSession {
     fn execute_plan(&self, _: &[u8], answer: &mut dyn Answer, cancelled: &Cancelled) -> Result<()> {
         assert!(answer.decisions().is_none());
         self.write_down("a plan");
-        match self.fakes.does.lock().pop_front() {
+        let next = self.fakes.does.lock().pop_front();
+        match next {
             Some(Dies) => self.die(),
             _ if cancelled.load(Ordering::Relaxed) => nothing(),
             _ => {
@@ -195,7 +198,8 @@ impl TableLoad for FakeSession {
     }
 
     fn finish(&mut self) -> Result<u64> {
-        match self.fakes.does.lock().pop_front() {
+        let next = self.fakes.does.lock().pop_front();
+        match next {
             Some(Dies) => self.die(),
             _ => Ok(17),
         }
@@ -290,9 +294,9 @@ fn others_are_asked_when_those_that_are_asked_are_lost_too() {
     let (fakes, client) = start([Dies], []);
     std::thread::scope(|scope| {
         let ran = scope.spawn(|| messages(&client, "INSERT"));
-        while fakes.log.lock().iter().filter(|line| line.contains("what came of")).count() < 3 {
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        wait_until("three coordinators were asked", || {
+            fakes.log.lock().iter().filter(|line| line.contains("what came of")).count() >= 3
+        });
         fakes.finds.lock().extend([COMMITTED, COMMITTED]);
         assert_eq!(ran.join().unwrap(), Ok(vec![DONE.to_owned()]));
     });
@@ -339,7 +343,7 @@ fn a_session_knows_that_its_transaction_was_lost() {
     }
     // The last one is lost between two statements, and the client may notice that only with the next.
     fakes.listeners.lock()[2] = None;
-    std::thread::sleep(Duration::from_secs(1));
+    wait_until("the connection is closed", || !client.is_connected());
     assert_eq!(messages(&client, "INSERT"), Ok(vec!["lost too".to_owned()]));
     let entered: Vec<String> = fakes.log.lock().iter().filter(|line| line.contains("enter")).cloned().collect();
     assert_eq!(entered, ["0: enter", "1: enter, transaction lost", "2: enter, transaction lost", "3: enter, transaction lost"]);

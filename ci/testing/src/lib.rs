@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 use std::fmt::Debug;
+use std::io::Write;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -81,17 +82,16 @@ pub fn let_time_pass(_reason: &'static str, time: Duration) {
     thread::sleep(time);
 }
 
-/// Reports that the machine lacks something that a test needs. The caller then returns.
+/// Reports that the machine lacks something that a test needs, and returns `None`.
 ///
 /// # Panics
 /// If `STOA_REQUIRE_ALL_TESTS` is set.
 #[track_caller]
-pub fn not_tested(reason: &str) {
-    use std::io::Write;
-
+pub fn not_tested<T>(reason: &str) -> Option<T> {
     assert!(std::env::var_os("STOA_REQUIRE_ALL_TESTS").is_none(), "NOT TESTED: {reason}");
     // The test harness would capture the output of `eprintln!`.
     let _ = writeln!(std::io::stderr(), "NOT TESTED: {}: {reason}", thread::current().name().unwrap_or_default());
+    None
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ pub mod functions;
 pub mod lines;
 pub mod modules;
 pub mod parsing;
+pub mod sleeps;
 mod unsafe_code;
 
 use std::path::{Path, PathBuf};
@@ -112,6 +113,7 @@ pub fn check(source: Source<'_>) -> Vec<Finding> {
         }
         findings.extend(functions::length(source));
         findings.extend(parsing::check(source));
+        findings.extend(sleeps::check(source));
     }
     if source.path.ends_with("Cargo.toml") {
         findings.extend(dependencies::table(source));

@@ -1,7 +1,8 @@
 //! `stoa admin`: every command of it, through a coordinator that does not lead.
 
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+
+use stoa_testing::{satisfies, wait_until};
 
 use crate::nodes::{Cluster, text};
 
@@ -55,11 +56,7 @@ fn every_command() {
     fails(&["add-coordinator", &leader], "already exists");
     // The leader itself goes: the other one leads then.
     ok(&["remove-coordinator", &leader]);
-    let began = Instant::now();
-    while !ok(&["coordinators"]).contains(",leader,") {
-        assert!(began.elapsed() < Duration::from_secs(60), "nobody leads");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until("the other coordinator leads", || ok(&["coordinators"]).contains(",leader,"));
     ok(&["remove-leaf", &leaf, "--force"]);
 
     let nowhere = crate::binary::stoa(&["admin", "leaves"]).stdin(Stdio::null()).output().unwrap();
@@ -137,11 +134,9 @@ fn commands_that_move_copies() {
     fails(&["detach-leaf", "127.0.0.1:1", "--force"], "leaf 127.0.0.1:1 does not exist");
     ok(&["attach-leaf"]);
     fails(&["attach-leaf", "127.0.0.1:1"], "leaf 127.0.0.1:1 does not exist");
-    let began = Instant::now();
-    while !ok(&["rebalance", "--explain"]).contains("PROMOTE PARTITION") {
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", ok(&["rebalance", "stoa", "--explain"]));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until("a promotion is planned", || {
+        satisfies(ok(&["rebalance", "--explain"]), |reply| reply.contains("PROMOTE PARTITION"))
+    });
     ok(&["rebalance", "stoa"]);
     assert_eq!(masters(port), 1);
     // Of two databases of a partition each the leaves are masters of one each only if they are looked at together.

@@ -1,9 +1,9 @@
 //! ALTER TABLE on clusters of processes, while clients read and write and leaves die.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 
 use stoa_client::Cancelled;
+use stoa_testing::wait_until;
 
 use crate::nodes::{Cluster, text};
 
@@ -68,7 +68,9 @@ fn tables_are_altered_under_reads_and_writes() {
                 "ALTER TABLE t RENAME COLUMN b TO d; ALTER TABLE t RENAME COLUMN d TO b".to_owned(),
             ] {
                 cluster.ok(&sql);
-                std::thread::sleep(Duration::from_millis(150));
+                let rows = || last(&cluster.ok("SELECT count(*) AS n FROM t"))[0];
+                let before = rows();
+                wait_until("a row is written to the altered table", || rows() > before);
             }
         }
     });
@@ -123,7 +125,7 @@ fn open_transactions_see_one_definition_or_end() {
                 "COMMIT",
             ])
         });
-        std::thread::sleep(Duration::from_millis(150));
+        wait_until("the transaction runs", || open.is_finished() || cluster.ok("SHOW PROCESSLIST").contains("JOIN t z"));
         cluster.ok("ALTER TABLE t ADD COLUMN d BIGINT DEFAULT 77");
         let output = open.join().unwrap();
         let reply = text(&output);

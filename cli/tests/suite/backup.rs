@@ -1,11 +1,12 @@
 //! BACKUP and RESTORE on clusters: a backup is one state, whatever is written meanwhile, and any cluster can take it.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
 
 use stoa_client::Cancelled;
+use stoa_testing::wait_until;
 
 use crate::backup_location::backup_location;
+use crate::load::StopOnDrop;
 use crate::nodes::{Cluster, text};
 
 const ACCOUNTS: u64 = 16;
@@ -88,18 +89,14 @@ fn a_backup_is_one_state_of_all_leaves() {
                 }
             });
         }
+        let _stop = StopOnDrop(&ended);
         for round in 0..12 {
-            std::thread::sleep(Duration::from_millis(120 + 17 * round));
-            // On a machine that is busy with others too, some come between two backups all the same.
-            let began = Instant::now();
-            while sure.load(Ordering::Relaxed) < 5 * (round + 1) && began.elapsed() < Duration::from_secs(20) {
-                std::thread::sleep(Duration::from_millis(10));
-            }
+            let earlier = sure.load(Ordering::Relaxed);
+            wait_until("more transfers commit", || sure.load(Ordering::Relaxed) >= earlier + 5 + round);
             let before = sure.load(Ordering::Relaxed);
             backup(&cluster, &format!("{places}/{round}"));
             bounds.push((before, number.load(Ordering::Relaxed)));
         }
-        ended.store(true, Ordering::Relaxed);
     });
     assert!(sure.load(Ordering::Relaxed) > 50, "{sure:?} transfers");
     for (round, (least, most)) in bounds.into_iter().enumerate() {

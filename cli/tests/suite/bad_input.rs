@@ -11,6 +11,7 @@ use arrow::array::RecordBatch;
 use arrow::util::pretty::pretty_format_batches;
 use stoa::engine::{Engine, Setup};
 use stoa_exec::{CancelToken, Settings};
+use stoa_testing::{let_time_pass, wait_until};
 
 fn setup() -> Setup {
     let storage = stoa_columnstore::Options { default_partitions: 2, ..Default::default() };
@@ -312,11 +313,7 @@ fn a_load_that_is_killed_leaves_nothing() {
     let mut child = load("-", Stdio::piped());
     let mut input = child.stdin.take().unwrap();
     input.write_all(rows.as_bytes()).unwrap();
-    let started = std::time::Instant::now();
-    while files(&data, "segment").len() < stored.len() + 4 {
-        assert!(started.elapsed().as_secs() < 60, "no segment was written");
-        std::thread::sleep(std::time::Duration::from_millis(5));
-    }
+    wait_until("segments are written", || files(&data, "segment").len() >= stored.len() + 4);
     child.kill().unwrap();
     child.wait().unwrap();
     drop(input);
@@ -329,7 +326,7 @@ fn a_load_that_is_killed_leaves_nothing() {
     let mut expected = 1;
     for delay in (0..600).step_by(50) {
         let mut child = load(file.to_str().unwrap(), Stdio::null());
-        std::thread::sleep(std::time::Duration::from_millis(delay));
+        let_time_pass("varies the moment of the kill", std::time::Duration::from_millis(delay));
         child.kill().unwrap();
         child.wait().unwrap();
         let output = sql("SELECT count(*) AS n, count(DISTINCT a) AS a, min(a) AS least FROM t");
@@ -371,7 +368,7 @@ fn a_table_whose_creation_is_killed_is_whole_or_not_there() {
             let mut command = stoa(arguments);
             command.env("STOA_SEGMENT_ROWS", "4096").stdout(Stdio::null()).stderr(Stdio::null());
             let mut child = command.spawn().unwrap();
-            std::thread::sleep(std::time::Duration::from_millis(delay));
+            let_time_pass("varies the moment of the kill", std::time::Duration::from_millis(delay));
             child.kill().unwrap();
             child.wait().unwrap();
             let engine = Engine::with_setup(&data, &setup()).unwrap();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use rand::rngs::StdRng;
@@ -11,8 +11,9 @@ use rand::{Rng, SeedableRng};
 use stoa_rpc::ipc::one_chunk;
 use stoa_rpc::leaf::{LeafService, LeafTransaction, TransactionSetup};
 use stoa_rpc::{Io, LeafPool, Security};
+use stoa_testing::{let_time_pass, wait_until};
 
-use crate::nodes::{Cluster, kill_rounds, text};
+use crate::nodes::{Cluster, kill_rounds, succeeded, text};
 
 /// So many rows are loaded into segments.
 const ROWS: u64 = 1 << 16;
@@ -24,18 +25,12 @@ fn rounds() -> u64 {
 
 /// The rows of each load that are there. Asked until the leaves answer and nothing is in doubt.
 fn found(cluster: &Cluster) -> BTreeMap<u64, u64> {
-    let began = Instant::now();
-    loop {
-        let output = cluster.sql("SELECT number, count(*) AS n FROM t GROUP BY number");
-        let lines = String::from_utf8_lossy(&output.stdout).into_owned();
+    wait_until("all loads are complete", || {
+        let lines = succeeded(&cluster.sql("SELECT number, count(*) AS n FROM t GROUP BY number"))?;
         let pair = |line: &str| line.split_once(',').map(|(load, n)| (load.parse().unwrap(), n.parse().unwrap()));
         let found: BTreeMap<u64, u64> = lines.lines().skip(1).filter_map(pair).collect();
-        if output.status.success() && found.values().all(|n| *n == ROWS) {
-            return found;
-        }
-        assert!(began.elapsed() < Duration::from_secs(60), "{found:?} {}", text(&output));
-        std::thread::sleep(Duration::from_millis(200));
-    }
+        if found.values().all(|n| *n == ROWS) { Ok(found) } else { Err(lines) }
+    })
 }
 
 #[test]
@@ -58,9 +53,12 @@ fn loads_and_truncates_are_whole_whatever_dies() {
         let done = std::thread::scope(|scope| {
             let statement = scope.spawn(|| cluster.sql(&sql).status.success());
             // Somewhere in it; TRUNCATE is quick.
-            std::thread::sleep(Duration::from_millis(rng.random_range(0..if truncates { 150 } else { 1200 })));
+            let_time_pass(
+                "varies the moment of the kill",
+                Duration::from_millis(rng.random_range(0..if truncates { 150 } else { 1200 })),
+            );
             cluster.signal(rng.random_range(0..3), "KILL");
-            std::thread::sleep(Duration::from_millis(100));
+            let_time_pass("the duration of the outage", Duration::from_millis(100));
             cluster.start_again();
             statement.join().unwrap()
         });
@@ -196,11 +194,7 @@ fn loads_and_truncates_in_doubt_become_what_was_decided() {
         assert!(!waits.in_doubt().unwrap().is_empty());
         cluster.signal(1, "KILL");
         cluster.start_again();
-        let began = Instant::now();
-        while leaves()[0].in_doubt().map_or(true, |all| !all.is_empty()) {
-            assert!(began.elapsed() < Duration::from_secs(60));
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        wait_until("nothing is in doubt", || leaves()[0].in_doubt().is_ok_and(|all| all.is_empty()));
     };
     in_doubt(load, Some(1), Some(2));
     assert_eq!(query("SELECT a, count(*) AS n FROM t GROUP BY a"), "a,n\n1,4\n");

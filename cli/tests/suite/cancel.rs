@@ -7,7 +7,8 @@ use stoa::Error;
 use stoa::commands::tpch::load_missing;
 use stoa::connection::Connection;
 use stoa::engine::{Engine, Setup};
-use stoa_exec::CancelToken;
+use stoa_exec::{CancelToken, Progress};
+use stoa_testing::{let_time_pass, wait_until};
 
 use crate::binary::stoa;
 
@@ -33,11 +34,12 @@ fn cancelled_queries_end_soon() {
          JOIN lineitem b ON a.l_linenumber = b.l_linenumber WHERE a.l_orderkey < 1000 GROUP BY a.l_comment, b.l_orderkey",
     ];
     for query in endless {
-        let cancel = CancelToken::default();
+        let (cancel, progress) = (CancelToken::default(), Progress::default());
         let other = cancel.clone();
         let (outcome, late) = std::thread::scope(|scope| {
-            let running = scope.spawn(|| engine.query(query, &cancel).map(drop));
-            std::thread::sleep(Duration::from_millis(300));
+            let running = scope.spawn(|| engine.run_with(query, &cancel, &progress, &mut |_| Ok(())));
+            wait_until("the query executes", || progress.now().1 > 0 || running.is_finished());
+            let_time_pass("the operators build up state that the cancellation must discard", Duration::from_millis(300));
             assert!(!running.is_finished(), "the query is too quick to be cancelled: {query}");
             let asked = Instant::now();
             other.cancel();
@@ -71,13 +73,9 @@ fn ctrl_c_ends_the_command() {
     assert!(stoa(&["sql", "--data", data, "-c", &made]).output().unwrap().status.success());
     let endless = "SELECT count(*) FROM t a, t b, t c WHERE a.a + b.a < c.a";
     let running = stoa(&["sql", "--data", data, "-c", endless]).stderr(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let began = Instant::now();
-    while !catches_interrupts(running.id()) {
-        assert!(began.elapsed() < Duration::from_secs(60), "it does not begin");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_until("the command handles SIGINT", || catches_interrupts(running.id()));
     // In the middle of the query.
-    std::thread::sleep(Duration::from_millis(500));
+    crate::process::wait_for_work(&running.id().to_string());
     let asked = Instant::now();
     assert!(Command::new("kill").args(["-INT", &running.id().to_string()]).status().unwrap().success());
     let output = running.wait_with_output().unwrap();

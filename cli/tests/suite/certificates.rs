@@ -5,7 +5,8 @@ use std::io::Read;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::time::{Duration, Instant};
+
+use stoa_testing::wait_until;
 
 use crate::binary::{fails, files, stoa};
 use crate::nodes::{Cluster, text};
@@ -55,13 +56,9 @@ fn an_authority_signs_and_renews_and_keeps_keys() {
 
 /// Waits until the log of every node has a message so often.
 fn all_log(cluster: &Cluster, what: &str, times: usize) {
-    let began = Instant::now();
     for name in ["coordinator1", "leaf1", "leaf2"] {
         let log = cluster.path().join(name).with_extension("log");
-        while fs::read_to_string(&log).unwrap().matches(what).count() < times {
-            assert!(began.elapsed() < Duration::from_secs(20), "{} does not say '{what}'", log.display());
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        wait_until(&format!("{name} logs '{what}'"), || fs::read_to_string(&log).unwrap().matches(what).count() >= times);
     }
 }
 

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
+use stoa_testing::let_time_pass;
 
 use crate::network::Network;
 use clients::Clients;
@@ -31,7 +32,7 @@ const NODES: usize = COORDINATORS + LEAVES;
 const PARTITIONS: usize = 4;
 const ACCOUNTS: u64 = 12;
 const AMOUNT: u64 = 1000;
-/// Within so long everything works again, however slow the machine is.
+/// A statement that takes longer counts as hung.
 const LIMIT: Duration = Duration::from_secs(150);
 /// Milliseconds that a fault lasts in the first round, and in later ones, where it can outlast every timeout.
 const BRIEF: Range<u64> = 250..750;
@@ -78,7 +79,7 @@ fn inject_rounds(nemesis: &mut Nemesis<'_, '_>, seconds: u64, failed: &dyn Fn() 
             eprint!("{:.1?}: ", began.elapsed());
             nemesis.inject(*fault, time);
             *injected.entry(*fault).or_default() += 1;
-            std::thread::sleep(time / 5);
+            let_time_pass("the interval between faults", time / 5);
             // Failovers leave some leaves without masters.
             if round > 0 && nemesis.random.random_bool(0.25) {
                 nemesis.nodes.wait_until_whole();

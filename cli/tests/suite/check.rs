@@ -4,16 +4,16 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use stoa::engine::{Engine, Setup};
 use stoa_columnstore::{Database, Options, RowNames, partition_of, shard_hashes};
 use stoa_exec::{CancelToken, Progress, Settings};
+use stoa_testing::wait_until;
 
 use crate::binary::{fails, files, stoa};
 use crate::leaves::Leaves;
-use crate::nodes::{Cluster, text};
+use crate::nodes::{Cluster, succeeded, text};
 
 fn check(folder: &Path) -> Output {
     stoa(&["check", "--data", folder.to_str().unwrap()]).output().unwrap()
@@ -131,11 +131,7 @@ fn all_partitions_of_a_leaf_are_looked_at() {
     ran.unwrap();
     fails(&check(&leaf), "in use by another process");
     drop(leaves);
-    let until = Instant::now() + Duration::from_secs(60);
-    while check(&leaf).status.code() != Some(0) {
-        assert!(Instant::now() < until, "{:?}", check(&leaf));
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_until("the leaf releases its directory", || succeeded(&check(&leaf)));
     let reply = stdout(&check(&leaf));
     for part in ["0", "1", "2", "reference"] {
         assert!(reply.contains(&format!("{}", leaf.join("databases/stoa").join(part).display())), "{reply}");
@@ -150,12 +146,8 @@ fn a_row_in_the_wrong_partition_of_a_leaf_is_found() {
     cluster.ok("INSERT INTO t VALUES (1), (2), (3), (4), (5), (6), (7), (8), (9), (10), (11), (12)");
     let leaf = cluster.path().join("leaf1");
     // The leaf is given the catalog to keep, which has the number of partitions.
-    let until = Instant::now() + Duration::from_secs(60);
     let knows = || fs::read(leaf.join("catalog")).is_ok_and(|bytes| bytes.windows(4).any(|part| part == b"\"t\":"));
-    while !knows() {
-        assert!(Instant::now() < until, "no catalog");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_until("the leaf has the catalog", knows);
     cluster.stop();
     assert!(check(&leaf).status.success(), "{}", text(&check(&leaf)));
 

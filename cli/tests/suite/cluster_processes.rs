@@ -7,8 +7,11 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use stoa_testing::{let_time_pass, satisfies, wait_until};
+
 use crate::binary::stoa;
 use crate::nodes::{Cluster, text};
+use crate::process::{is_idle, wait_for_work};
 
 #[test]
 fn tpch_on_three_leaves() {
@@ -225,18 +228,14 @@ fn a_leaf_that_dies_is_named_and_its_return_is_noticed() {
     cluster.fails("SELECT sum(a) FROM t", &cluster.address(2));
     assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
     let leaves = || cluster.ok("SHOW LEAVES");
-    while !leaves().contains(",offline,0,") {
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", leaves());
-    }
+    wait_until("the leaf is offline", || satisfies(leaves(), |reply| reply.contains(",offline,0,")));
     assert!(leaves().contains(",unreachable,"), "{}", leaves());
     assert_eq!(cluster.ok("SELECT 1 AS one"), "one\n1\n");
     let output = stoa(&["cluster", "start", "--dir", cluster.dir()]).output().unwrap();
     assert!(output.status.success(), "{}", text(&output));
-    let began = Instant::now();
-    while text(&cluster.sql("SELECT sum(a) AS s FROM t")) != "s\n36\n" {
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", text(&cluster.sql("SELECT sum(a) AS s FROM t")));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until("the leaf serves again", || {
+        satisfies(text(&cluster.sql("SELECT sum(a) AS s FROM t")), |reply| reply == "s\n36\n")
+    });
 }
 
 /// Sends a signal to a process.
@@ -253,8 +252,9 @@ fn a_leaf_that_hangs_is_named_in_time_and_others_go_on() {
     cluster.ok("CREATE TABLE t (a BIGINT, SHARD KEY (a)); INSERT INTO t SELECT x.a * 150 + y.a FROM few x, few y");
     let endless = "SELECT count(*) FROM t x, t y, t z WHERE x.a + y.a + z.a = -1";
     let child = cluster.command(&["sql", "-c", endless]).stderr(std::process::Stdio::piped()).spawn().unwrap();
-    // Far longer than a leaf may be silent: one that works answers beside its work.
-    std::thread::sleep(Duration::from_secs(8));
+    wait_until("the query runs", || cluster.ok("SHOW PROCESSLIST").contains("FROM t x"));
+    wait_for_work(&cluster.pid(2));
+    let_time_pass("a busy leaf must outlast STOA_LEAF_SILENCE", Duration::from_millis(4500));
     assert!(cluster.ok("SHOW PROCESSLIST").contains("FROM t x"), "a long query counts as hung");
     let (pid, address) = (cluster.pid(2), cluster.address(2));
     signal("-STOP", &pid);
@@ -287,14 +287,10 @@ fn a_killed_query_ends_on_the_leaves_too() {
     for by_statement in [true, false] {
         let child = cluster.command(&["sql", "-c", endless]).stderr(std::process::Stdio::piped()).spawn().unwrap();
         let began = Instant::now();
-        let number = loop {
-            if let Some(number) = running() {
-                break number;
-            }
-            assert!(began.elapsed() < Duration::from_secs(20), "the query does not begin");
-        };
-        // Some time, so that the leaves are at it.
-        std::thread::sleep(Duration::from_millis(300));
+        let number = wait_until("the query runs", running);
+        for node in [1, 2] {
+            wait_for_work(&cluster.pid(node));
+        }
         let asked = Instant::now();
         if by_statement {
             cluster.ok(&format!("KILL QUERY {number}"));
@@ -305,29 +301,14 @@ fn a_killed_query_ends_on_the_leaves_too() {
         assert_eq!(output.status.code(), Some(1));
         assert!(text(&output).contains("cancelled"), "{}", text(&output));
         assert!(asked.elapsed() < Duration::from_secs(5), "{:?}", asked.elapsed());
-        while running().is_some() {
-            assert!(asked.elapsed() < Duration::from_secs(10), "the coordinator goes on");
-        }
+        wait_until("the coordinator ends the query", || running().is_none());
+        assert!(asked.elapsed() < Duration::from_secs(10), "{:?}", asked.elapsed());
         for node in [1, 2] {
-            assert!(idle(&cluster.pid(node)), "a leaf goes on");
+            let began = Instant::now();
+            wait_until("the leaf is idle", || is_idle(&cluster.pid(node)));
+            assert!(began.elapsed() < Duration::from_secs(6), "a leaf continued for {:?}", began.elapsed());
         }
     }
-}
-
-/// Whether a process comes to use hardly any processor time, soon.
-fn idle(pid: &str) -> bool {
-    // User and system time in clock ticks, usually of 10 ms.
-    let ticks = || {
-        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
-        let fields: Vec<u64> =
-            stat.rsplit(')').next().unwrap().split_whitespace().skip(11).take(2).map(|f| f.parse().unwrap()).collect();
-        fields.iter().sum::<u64>()
-    };
-    (0..20).any(|_| {
-        let before = ticks();
-        std::thread::sleep(Duration::from_millis(300));
-        ticks() - before < 10
-    })
 }
 
 #[test]

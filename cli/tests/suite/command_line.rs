@@ -5,6 +5,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
+use stoa_testing::{not_tested, wait_until};
+
 use crate::binary::{self, fails, files};
 
 fn stoa(arguments: &[&str]) -> Output {
@@ -362,7 +364,7 @@ fn loads_parquet_with_many_row_groups() {
 fn at_terminal(command: &str) -> Option<String> {
     let shown =
         Command::new("script").args(["--quiet", "--return", "--command", command, "/dev/null"]).stdin(Stdio::null()).output();
-    let Ok(shown) = shown else { return crate::nodes::not_tested("there is no script(1) here (Debian: bsdutils)") };
+    let Ok(shown) = shown else { return not_tested("there is no script(1) here (Debian: bsdutils)") };
     assert!(shown.status.success(), "{}", String::from_utf8_lossy(&shown.stdout));
     Some(stdout(&shown).replace('\r', ""))
 }
@@ -401,10 +403,5 @@ fn closed_standard_error_changes_no_exit_code() {
     input.write_all(b"SELECT 1;\n").unwrap();
     output.read_line(&mut String::new()).unwrap();
     assert!(Command::new("kill").arg(waiting.id().to_string()).status().unwrap().success());
-    let ended = (0..3000).any(|_| {
-        std::thread::sleep(std::time::Duration::from_millis(10));
-        waiting.try_wait().unwrap().is_some()
-    });
-    let _ = waiting.kill();
-    assert_eq!((ended, waiting.wait().unwrap().code()), (true, Some(1)));
+    assert_eq!(wait_until("the command exits", || waiting.try_wait().unwrap()).code(), Some(1));
 }

@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 use stoa_client::{Cancelled, Client, Login, Options, Security};
 use stoa_rpc::peer::{Decided, ForLeader};
 use stoa_rpc::{Io, PeerPool};
+use stoa_testing::{satisfies, wait_until};
 
 use crate::binary::stoa;
-use crate::nodes::{Cluster, Node, text};
+use crate::nodes::{Cluster, Node, succeeded, text};
 
 fn sql(cluster: &Cluster, addresses: &str, sql: &str) -> Output {
     cluster.command_at(addresses, &["sql", "--format", "csv", "-c", sql]).output().unwrap()
@@ -23,16 +24,9 @@ fn ok(cluster: &Cluster, addresses: &str, statements: &str) -> String {
 
 /// Fails with these words, though perhaps a little later: changes take a while to reach the other coordinators.
 fn fails(cluster: &Cluster, addresses: &str, statements: &str, what: &str) {
-    let began = Instant::now();
-    loop {
-        let output = sql(cluster, addresses, statements);
-        let reply = text(&output);
-        assert!(!output.status.success() && began.elapsed() < Duration::from_secs(30), "{statements}: {reply} instead of {what}");
-        if reply.contains(what) {
-            return;
-        }
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until(&format!("{statements} fails with '{what}'"), || {
+        satisfies(succeeded(&sql(cluster, addresses, statements)).expect_err(statements), |reply| reply.contains(what))
+    });
 }
 
 /// Ends a node of the cluster by its process number, as a crash would.
@@ -43,17 +37,12 @@ fn kill(cluster: &Cluster, node: usize) {
 
 /// The node that leads, by its place in the cluster's record.
 pub fn leader(cluster: &Cluster, ask: &str) -> usize {
-    let began = Instant::now();
-    loop {
+    wait_until("a coordinator leads", || {
         let listed = ok(cluster, ask, "SHOW AGGREGATORS");
         let line = listed.lines().find(|line| line.contains(",online,") && line.contains(",leader,"));
         let port = line.and_then(|line| line.split(',').nth(1));
-        if let Some(found) = port.and_then(|port| (0..3).find(|n| cluster.address(*n).ends_with(&format!(":{port}")))) {
-            return found;
-        }
-        assert!(began.elapsed() < Duration::from_secs(60), "nobody leads: {listed}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+        port.and_then(|port| (0..3).find(|n| cluster.address(*n).ends_with(&format!(":{port}")))).ok_or(listed)
+    })
 }
 
 #[test]
@@ -184,20 +173,17 @@ fn the_leader_sends_rows_back() {
     cluster.ok("DROP DATABASE gone PURGE");
     cluster.start_again();
     let port = leaf.rsplit_once(':').unwrap().1;
-    let began = Instant::now();
-    while ok(&cluster, follower, "EXPLAIN CLEAR ORPHAN DATABASES").matches("to be removed").count() != 2 {
-        let status = || ok(&cluster, follower, "SHOW LEAVES; SHOW CLUSTER STATUS");
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", status());
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until("the orphans are listed", || {
+        satisfies(ok(&cluster, follower, "EXPLAIN CLEAR ORPHAN DATABASES"), |reply| reply.matches("to be removed").count() == 2)
+    });
     // A leaf is asked only while it is online.
     let mut removed = 0;
-    while removed < 2 {
+    wait_until("the orphans are removed", || {
         let listed = ok(&cluster, follower, "CLEAR ORPHAN DATABASES");
         assert!(listed.starts_with("Host,Port,Database_Name,Bytes,Status\n"), "{listed}");
         removed += listed.lines().filter(|line| line.contains(&format!(",{port},gone_")) && line.ends_with(",removed")).count();
-        assert!(began.elapsed() < Duration::from_secs(60), "{listed}");
-    }
+        removed >= 2
+    });
     // Texts come as before, and there is nothing left.
     let again = ok(&cluster, follower, "CREATE DATABASE gone PARTITIONS 2; CLEAR ORPHAN DATABASES");
     assert!(again.ends_with("Host,Port,Database_Name,Bytes,Status\n"), "{again}");

@@ -1,13 +1,12 @@
 //! DETACH LEAF ends nothing that runs on the leaf.
 
 use std::process::{Child, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use stoa_client::{Cancelled, Client, Part};
+use stoa_testing::{let_time_pass, wait_until};
 
 use crate::nodes::{Cluster, text};
-
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// Two leaves that have copies of each partition, and 10,000 rows.
 fn cluster() -> Cluster {
@@ -44,10 +43,7 @@ fn results_are_delivered_to_their_end() {
         if let Part::Rows(batches) = part {
             if detaching.is_none() {
                 detaching = Some(detach(&cluster));
-                let began = Instant::now();
-                while !cluster.ok("SHOW LEAVES").contains(",detached,") {
-                    assert!(began.elapsed() < LIMIT, "it waits for a query");
-                }
+                wait_until("the leaf is detached", || cluster.ok("SHOW LEAVES").contains(",detached,"));
             }
             rows += batches.iter().map(arrow::array::RecordBatch::num_rows).sum::<usize>();
         }
@@ -64,9 +60,10 @@ fn transactions_end_before() {
     let client = cluster.client();
     run(&client, "BEGIN");
     run(&client, "INSERT INTO t VALUES (-1), (-2), (-3), (-4)");
-    std::thread::sleep(Duration::from_millis(1100));
+    let_time_pass("DETACH waits only for transactions older than a second", Duration::from_millis(1100));
     let mut detaching = detach(&cluster);
-    std::thread::sleep(Duration::from_millis(500));
+    wait_until("DETACH runs", || cluster.ok("SHOW PROCESSLIST").contains("DETACH LEAF"));
+    let_time_pass("DETACH must keep waiting", Duration::from_millis(500));
     assert!(detaching.try_wait().unwrap().is_none() && !cluster.ok("SHOW LEAVES").contains(",detached,"));
     run(&client, "INSERT INTO t VALUES (-5)");
     run(&client, "COMMIT");

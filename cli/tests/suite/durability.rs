@@ -16,6 +16,7 @@ use arrow::datatypes::Int64Type;
 use stoa_columnstore::{CheckReport, Options};
 use stoa_engine::{Embedded, Error, Session};
 use stoa_exec::{CancelToken, Progress, Settings};
+use stoa_testing::let_time_pass;
 
 use crate::nodes::kill_rounds;
 
@@ -122,9 +123,8 @@ impl Change {
     }
 }
 
-/// The process that is killed: not a test of its own.
+/// The child process of `a_killed_process_loses_nothing`. It does nothing unless that test starts it.
 #[test]
-#[ignore = "run by a_killed_process_loses_nothing"]
 fn writer_process() {
     let Some(directory) = std::env::var_os(DIRECTORY) else { return };
     let round: u64 = std::env::var(ROUND).ok().and_then(|n| n.parse().ok()).expect("the number of the round");
@@ -251,7 +251,7 @@ fn look_for_damage(directory: &Path) -> u64 {
 
 fn start(directory: &Path, round: usize) -> (Child, Receiver<String>) {
     let mut command = Command::new(std::env::current_exe().expect("this program"));
-    command.args(["--exact", "durability::writer_process", "--ignored", "--nocapture"]);
+    command.args(["--exact", "durability::writer_process", "--nocapture"]);
     command.env(DIRECTORY, directory).env(ROUND, round.to_string());
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("a process");
     let (send, lines) = channel();
@@ -295,7 +295,7 @@ fn a_killed_process_loses_nothing() {
         let (mut child, lines) = start(folder.path(), round);
         let first = lines.recv_timeout(Duration::from_secs(60)).expect("the writer starts");
         assert_eq!(first, READY);
-        std::thread::sleep(Duration::from_millis(20 + random.hash_one(round) % 380));
+        let_time_pass("varies the moment of the kill", Duration::from_millis(20 + random.hash_one(round) % 380));
         child.kill().expect("it still runs");
         child.wait().expect("it ended");
         let (done, begun) = follow(lines.iter(), &mut state);

@@ -4,8 +4,11 @@ use std::process::{Child, Stdio};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use crate::load::under_load;
+use stoa_testing::{let_time_pass, satisfies, wait_until};
+
+use crate::load::{under_load, wait_for_writes};
 use crate::nodes::{Cluster, Node, kill_rounds, text};
+use crate::process::{wait_for_exit, wait_for_work};
 
 #[test]
 fn a_leaf_that_is_killed_costs_time_and_nothing_else() {
@@ -13,10 +16,13 @@ fn a_leaf_that_is_killed_costs_time_and_nothing_else() {
     cluster.wait_for_replicas(2);
     under_load(&|sql| cluster.ok(sql), || {
         for round in 0..kill_rounds(4) {
-            std::thread::sleep(Duration::from_millis(600));
+            wait_for_writes(&|sql| cluster.ok(sql));
             cluster.signal(1 + round % 2, "KILL");
-            // Long enough for the other to take over, or not.
-            std::thread::sleep(Duration::from_millis(if round % 4 < 2 { 2500 } else { 300 }));
+            if round % 4 < 2 {
+                cluster.wait_for_failover(1 + round % 2);
+            } else {
+                let_time_pass("an outage too short for a failover", Duration::from_millis(300));
+            }
             cluster.start_again();
             cluster.wait_for_replicas(2);
         }
@@ -43,16 +49,14 @@ fn rows_that_last_later_survive_killed_leaves() {
     };
     under_load(&ok, || {
         for leaf in [1, 2] {
-            std::thread::sleep(Duration::from_millis(600));
+            wait_for_writes(&ok);
             cluster.signal(leaf, "KILL");
-            std::thread::sleep(Duration::from_millis(300));
+            let_time_pass("the duration of the outage", Duration::from_millis(300));
             cluster.start_again();
             // All of both databases.
-            let began = Instant::now();
-            while ok("SHOW PARTITIONS ON later").matches(",Slave,").count() < 2 {
-                assert!(began.elapsed() < Duration::from_secs(60), "{}", ok("SHOW PARTITIONS ON later; SHOW LEAVES"));
-                std::thread::sleep(Duration::from_millis(50));
-            }
+            wait_until("the replicas are in sync", || {
+                satisfies(ok("SHOW PARTITIONS ON later"), |reply| reply.matches(",Slave,").count() >= 2)
+            });
         }
     });
 }
@@ -79,11 +83,7 @@ fn of_two_leaves_that_die_at_once_either_serves_alone() {
     // The one that lived a little longer would take the other's copies out.
     cluster.signal_all(&[1, 2], "KILL");
     for first in [1, 2] {
-        let began = Instant::now();
-        while cluster.ok("SHOW LEAVES").matches(",offline,").count() < 2 {
-            assert!(began.elapsed() < Duration::from_secs(60), "leaves that died are not found out");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        wait_until("both leaves are offline", || cluster.ok("SHOW LEAVES").matches(",offline,").count() >= 2);
         let alone = start(first);
         check(&format!("leaf {first} alone"));
         let other = start(3 - first);
@@ -99,7 +99,7 @@ fn a_leaf_that_hangs_is_replaced_and_fenced() {
     cluster.wait_for_replicas(2);
     let began = Mutex::new(Duration::ZERO);
     under_load(&|sql| cluster.ok(sql), || {
-        std::thread::sleep(Duration::from_millis(1500));
+        wait_for_writes(&|sql| cluster.ok(sql));
         cluster.signal(1, "STOP");
         let stopped = Instant::now();
         cluster.ok("SELECT count(*) FROM rows");
@@ -126,10 +126,10 @@ fn tpch_is_right_while_its_leaves_are_killed() {
     for killed in 1..=4 {
         let mut queries = tpch();
         // In the middle of some query; those that wait for new masters run on.
-        std::thread::sleep(Duration::from_millis(400));
+        wait_for_work(&cluster.pid(killed));
         assert!(queries.try_wait().unwrap().is_none(), "nothing ran when leaf {killed} was killed");
         cluster.signal(killed, "KILL");
-        std::thread::sleep(Duration::from_millis(1800));
+        cluster.wait_for_failover(killed);
         cluster.start_again();
         right(queries);
         cluster.wait_for_replicas(4);
@@ -140,12 +140,7 @@ fn tpch_is_right_while_its_leaves_are_killed() {
 fn restart(cluster: &Cluster, node: usize) {
     let pid = cluster.pid(node);
     cluster.signal(node, "TERM");
-    let running = || std::fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "));
-    let began = Instant::now();
-    while running() {
-        assert!(began.elapsed() < Duration::from_secs(60), "node {node} does not end");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_for_exit(&pid);
     cluster.reserve_ports();
     cluster.start_again();
 }
@@ -160,11 +155,9 @@ fn a_cluster_is_upgraded_node_by_node_and_no_statement_fails() {
         String::from_utf8(output.stdout).unwrap()
     };
     let wait_for = |sql: &str, what: &str, times: usize| {
-        let began = Instant::now();
-        while ok(sql).matches(what).count() < times {
-            assert!(began.elapsed() < Duration::from_secs(60), "{}", ok(sql));
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        wait_until(&format!("{sql} shows {what} {times} times"), || {
+            satisfies(ok(sql), |reply| reply.matches(what).count() >= times)
+        });
     };
     wait_for("SHOW PARTITIONS", ",Slave,", 2);
     under_load(&ok, || {

@@ -1,10 +1,11 @@
 //! Wrong clocks and broken links: reads stay fresh, and the node at fault is fenced until it recovers.
 
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use arrow::util::display::array_value_to_string;
 use stoa_client::{Cancelled, Client, Security};
 use stoa_rpc::{Io, LeafPool};
+use stoa_testing::{satisfies, wait_until};
 
 use crate::coordinators::leader;
 use crate::faults::Link;
@@ -33,15 +34,11 @@ fn number(client: &Client, sql: &str) -> i64 {
 
 /// Polls a page of a node until its status line or body contains a text.
 fn wait_for(cluster: &Cluster, node: &str, path: &str, text: &str) {
-    let began = Instant::now();
-    loop {
-        let (status, body) = page(&pages(cluster, node), &format!("GET /{path}"));
-        if status.contains(text) || body.contains(text) {
-            return;
-        }
-        assert!(began.elapsed() < Duration::from_secs(60), "{node} never reported '{text}': {body}\n{}", log(cluster, node));
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    wait_until(&format!("{node} reports '{text}'"), || {
+        satisfies(page(&pages(cluster, node), &format!("GET /{path}")), |(status, body)| {
+            status.contains(text) || body.contains(text)
+        })
+    });
 }
 
 #[test]

@@ -13,8 +13,10 @@ use stoa::engine::{Engine, Setup};
 use stoa_columnstore::Options;
 use stoa_engine::Outcome;
 use stoa_exec::{CancelToken, Progress, Settings};
+use stoa_testing::wait_until;
 
 use crate::leaves::Leaves;
+use crate::load::StopOnDrop;
 use crate::nodes::Cluster;
 use crate::place::write;
 
@@ -182,16 +184,17 @@ fn a_query_on_files_ends_when_it_is_cancelled() {
     let root = vec![files.path().to_owned()];
     let cluster = start(data.path(), &[root.clone(), root], files.path(), &settings());
     let cancel = CancelToken::default();
-    let (began, flag) = (Instant::now(), cancel.clone());
-    let canceller = std::thread::spawn(move || {
-        std::thread::sleep(Duration::from_millis(200));
-        flag.cancel();
-    });
+    let (began, progress) = (Instant::now(), Progress::default());
     let sql = "SELECT sum(a.n * b.n + c.k) FROM 'DIR/one.parquet' a, 'DIR/one.parquet' b, 'DIR/one.parquet' c"
         .replace("DIR", files.path().to_str().unwrap());
-    let ran = cluster.session.run(&sql, &cancel, &Progress::default(), &mut |_| Ok::<(), stoa_engine::Error>(()));
+    let ran = std::thread::scope(|scope| {
+        let query = scope.spawn(|| cluster.session.run(&sql, &cancel, &progress, &mut |_| Ok::<(), stoa_engine::Error>(())));
+        let _cancel = StopOnDrop(cancel.flag());
+        wait_until("the query executes", || progress.now().1 > 0 || query.is_finished());
+        cancel.cancel();
+        query.join().unwrap()
+    });
     assert!(ran.is_err_and(|error| error.to_string().contains("cancelled")) && began.elapsed() < Duration::from_secs(20));
-    canceller.join().unwrap();
 }
 
 /// A cluster whose nodes have files that differ only in one column, which shows who has read a row: 0 is the coordinator.
@@ -273,9 +276,7 @@ fn copy_is_retried_after_a_failover() {
     cluster.signal(1, "STOP");
     std::thread::scope(|scope| {
         let copy = scope.spawn(|| cluster.ok("COPY t FROM 'a.csv'"));
-        while !copy.is_finished() && !cluster.ok("SHOW PROCESSLIST").contains("COPY t") {
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        wait_until("the load runs", || copy.is_finished() || cluster.ok("SHOW PROCESSLIST").contains("COPY t"));
         cluster.signal(1, "KILL");
     });
     assert_eq!(cluster.ok("SELECT count(*) AS n, sum(id) AS s FROM t"), "n,s\n1000,500500\n");

@@ -1,10 +1,11 @@
 //! Nodes whose disks are full.
 
 use std::process::Command;
-use std::time::{Duration, Instant};
+
+use stoa_testing::{satisfies, wait_until};
 
 use crate::binary::stoa;
-use crate::nodes::{Cluster, Node, text};
+use crate::nodes::{Cluster, Node, succeeded, text};
 use crate::operations::{log, page, pages};
 use crate::rebalance::{begin, load_rows, wait_for_status};
 use crate::small_disk::SmallDisk;
@@ -48,20 +49,14 @@ pub fn many(first: u64) -> String {
 
 /// A full disk is in the log of its leaf, in SHOW LEAVES, and in the health of the coordinator.
 fn check_seen(cluster: &Cluster, leaf: &SmallNode) {
-    let (own, began) = (|| std::fs::read_to_string(cluster.path().join("small.log")).unwrap(), Instant::now());
-    while !own().contains("ERROR the disk is full") {
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", own());
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    let own = || std::fs::read_to_string(cluster.path().join("small.log")).unwrap();
+    wait_until("the leaf logs the full disk", || own().contains("ERROR the disk is full"));
     let leaves = cluster.ok("SHOW LEAVES");
     let line = leaves.lines().find(|line| line.starts_with(&format!("127.0.0.1,{},", leaf.port()))).unwrap();
     assert!(line.contains("its disk has 0 MiB free"), "{leaves}");
-    let (here, began) = (pages(cluster, "coordinator1"), Instant::now());
-    let health = || page(&here, "GET /health").1;
-    while !health().contains(&format!("warning: leaf {}: its disk has 0 MiB free", leaf.address())) {
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", health());
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    let here = pages(cluster, "coordinator1");
+    let warning = format!("warning: leaf {}: its disk has 0 MiB free", leaf.address());
+    wait_until("the coordinator warns", || satisfies(page(&here, "GET /health").1, |reply| reply.contains(&warning)));
     let log = log(cluster, "coordinator1");
     assert!(log.contains(&format!("WARN leaf {}: its disk has", leaf.address())), "{log}");
 }
@@ -75,17 +70,8 @@ fn writes_fail_and_resume_on_a_full_disk_and_reads_go_on() {
     cluster.ok("CREATE TABLE t (a BIGINT PRIMARY KEY, b VARCHAR(1000)); CREATE DATABASE other PARTITIONS 2 REDUNDANCY 1");
     cluster.ok(&many(0));
     leaf.disk.fill();
-    let began = Instant::now();
     let mut first = 100;
-    let reply = loop {
-        let mut command = cluster.command(&["sql", "-c", &many(first)]);
-        let output = command.output().unwrap();
-        if !output.status.success() {
-            break text(&output);
-        }
-        first += 100;
-        assert!(began.elapsed() < Duration::from_secs(60), "a disk without room took {first} rows");
-    };
+    let reply = wait_until("a write fails", || succeeded(&cluster.sql(&many(first))).inspect(|_| first += 100).err());
     assert!(reply.contains("No space left on device") && reply.contains(&format!("leaf {}", leaf.address())), "{reply}");
     check_seen(&cluster, &leaf);
     // Reads go on, and nothing of the statement that failed is there.
@@ -93,11 +79,7 @@ fn writes_fail_and_resume_on_a_full_disk_and_reads_go_on() {
         assert_eq!(cluster.ok("SELECT count(*) AS n, max(a) AS a FROM t"), format!("n,a\n{first},{}\n", first - 1));
     }
     leaf.disk.make_room();
-    let began = Instant::now();
-    while !cluster.sql(&many(first)).status.success() {
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", text(&cluster.sql(&many(first))));
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    wait_until("writes resume", || succeeded(&cluster.sql(&many(first))));
     assert_eq!(cluster.ok("SELECT count(*) AS n FROM t"), format!("n\n{}\n", first + 100));
 }
 
@@ -192,19 +174,10 @@ fn a_coordinator_without_room_takes_part_again_when_there_is_some() {
     assert!(reply.contains("a majority of the coordinators did not respond"), "{reply}");
     assert!(cluster.ok("SELECT n FROM v").starts_with("n\n"));
     coordinator.disk.make_room();
-    let began = Instant::now();
-    while !view(1000).status.success() {
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", text(&view(1000)));
-    }
+    wait_until("DDL resumes", || succeeded(&view(1000)));
     // It has the catalog, and serves.
-    let began = Instant::now();
-    loop {
-        let output =
-            cluster.command_at(coordinator.address(), &["sql", "--format", "csv", "-c", "SELECT n FROM v"]).output().unwrap();
-        if output.status.success() && output.stdout == b"n\n1000\n" {
-            break;
-        }
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", text(&output));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until("the coordinator has the view", || {
+        let mut query = cluster.command_at(coordinator.address(), &["sql", "--format", "csv", "-c", "SELECT n FROM v"]);
+        satisfies(succeeded(&query.output().unwrap())?, |reply| reply == "n\n1000\n")
+    });
 }

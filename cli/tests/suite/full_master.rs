@@ -1,7 +1,8 @@
 //! A disk that is full under masters whose replicas have room.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+
+use stoa_testing::wait_until;
 
 use crate::full_disk::{SmallNode, many};
 use crate::nodes::{Cluster, text};
@@ -73,19 +74,12 @@ fn masters_on_a_full_disk_lose_nothing_and_go_on_when_there_is_room() {
         assert!(read[0] == read[1] && read[0] >= 100 * written.acknowledged.len(), "{read:?} of {written:?}");
     }
     leaf.disk.make_room();
-    let began = Instant::now();
-    while let Err(reply) = written.write(&cluster) {
-        assert!(began.elapsed() < Duration::from_secs(60), "{reply}");
-        std::thread::sleep(Duration::from_millis(200));
-    }
+    wait_until("writes resume", || written.write(&cluster));
     cluster.wait_for_replicas(2);
     written.check(&cluster);
     // Either leaf has all of it: of what one was the master, the other was not.
     cluster.signal(1, "KILL");
     written.check(&cluster);
-    let began = Instant::now();
-    while let Err(reply) = written.write(&cluster) {
-        assert!(began.elapsed() < Duration::from_secs(60), "the leaf that was full takes no more rows: {reply}");
-    }
+    wait_until("the leaf that was full takes writes", || written.write(&cluster));
     written.check(&cluster);
 }

@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use stoa_testing::{satisfies, wait_until};
+
 use crate::mutated_messages::Random;
 use crate::nodes::{Cluster, Node, text};
 
@@ -155,15 +157,7 @@ fn what_a_leaf_garbles_is_the_error_of_that_query_only() {
 
     // It is itself again: the connections on which nothing came that made sense were given up.
     proxy.set(How::Whole, 0, 0);
-    let began = Instant::now();
-    loop {
-        let output = sql("SELECT count(*) AS n, sum(a) AS s FROM t");
-        if right(&output) {
-            break;
-        }
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", text(&output));
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    wait_until("the leaf serves again", || satisfies(sql("SELECT count(*) AS n, sum(a) AS s FROM t"), right));
     let log = std::fs::read_to_string(cluster.path().join("coordinator1.log")).unwrap();
     assert!(!log.contains("panicked"), "{log}");
 }

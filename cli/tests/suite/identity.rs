@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
+
+use stoa_testing::{satisfies, wait_until};
 
 use crate::faults::flip_bit;
 use crate::nodes::{Cluster, Node, text};
@@ -33,22 +34,14 @@ fn bootstrap(cluster: &Cluster) -> Node {
 }
 
 #[track_caller]
-fn wait_for_text(read: impl Fn() -> String, expected: &str) {
-    let began = Instant::now();
-    while !read().contains(expected) {
-        assert!(began.elapsed() < Duration::from_secs(60), "{expected:?} is not in {}", read());
-        std::thread::sleep(Duration::from_millis(100));
-    }
-}
-
-#[track_caller]
 fn wait_for(cluster: &Cluster, sql: &str, expected: &str) {
-    wait_for_text(|| text(&cluster.sql(sql)), expected);
+    wait_until(&format!("{sql} shows {expected:?}"), || satisfies(text(&cluster.sql(sql)), |reply| reply.contains(expected)));
 }
 
 #[track_caller]
 fn wait_for_file(cluster: &Cluster, name: &str, expected: &str) {
-    wait_for_text(|| fs::read_to_string(cluster.path().join(name)).unwrap_or_default(), expected);
+    let read = || fs::read_to_string(cluster.path().join(name)).unwrap_or_default();
+    wait_until(&format!("{name} contains {expected:?}"), || satisfies(read(), |log| log.contains(expected)));
 }
 
 #[track_caller]
@@ -227,7 +220,7 @@ fn lost_coordinators_cannot_take_over_a_recovered_cluster() {
         )
     });
     let their_leaves = || text(&cluster.command_at(&lost[0].address, &["admin", "leaves"]).output().unwrap());
-    wait_for_text(their_leaves, "offline");
+    wait_until("the other cluster misses its leaf", || their_leaves().contains("offline"));
     assert_eq!(cluster.ok(&format!("CREATE TABLE t AS SELECT 1 AS a; {COUNT}")), "n\n1\n");
     assert_eq!(cluster.ok("SHOW CLUSTER NODES").lines().count(), 3);
 }

@@ -2,10 +2,27 @@
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+
+use stoa_testing::wait_until;
 
 /// Fewer rows prove nothing.
 const ENOUGH: usize = 20;
+
+/// Sets the flag that stops a workload, so that a panic does not leave its scope waiting.
+pub struct StopOnDrop<'a>(pub &'a AtomicBool);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Waits until the writers of [`under_load`] have added more rows.
+pub fn wait_for_writes(ok: &dyn Fn(&str) -> String) {
+    let rows = || ok("SELECT count(*) FROM rows").lines().nth(1).unwrap().parse::<usize>().unwrap();
+    let before = rows();
+    wait_until("the writers make progress", || rows() > before + 5);
+}
 
 /// Runs writers and readers, which must never fail, while `faults` happen; then checks that what was acknowledged is there once.
 pub fn under_load(ok: &(dyn Fn(&str) -> String + Sync), faults: impl FnOnce()) {
@@ -33,15 +50,9 @@ pub fn under_load(ok: &(dyn Fn(&str) -> String + Sync), faults: impl FnOnce()) {
                 seen = row[0];
             }
         });
-        // Whatever fails, the threads end.
-        let done = std::panic::catch_unwind(std::panic::AssertUnwindSafe(faults));
-        // However slow the machine is.
-        let until = Instant::now() + Duration::from_secs(60);
-        while done.is_ok() && acknowledged.lock().unwrap().len() <= ENOUGH && Instant::now() < until {
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        ended.store(true, Ordering::Relaxed);
-        done.unwrap();
+        let _stop = StopOnDrop(&ended);
+        faults();
+        wait_until("enough rows are written", || acknowledged.lock().unwrap().len() > ENOUGH);
     });
     let mut acknowledged = acknowledged.into_inner().unwrap();
     acknowledged.sort_unstable();

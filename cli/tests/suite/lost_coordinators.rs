@@ -3,14 +3,16 @@
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::Int64Type;
 use stoa_client::{Cancelled, Client, Failure, FailureKind, Parameter};
+use stoa_testing::{let_time_pass, satisfies, wait_until};
 
 use crate::garbled_answers::Proxy;
-use crate::nodes::{Cluster, kill_rounds};
+use crate::load::StopOnDrop;
+use crate::nodes::{Cluster, kill_rounds, text};
 
 fn run(client: &Client, sql: &str) -> Result<(), Failure> {
     client.execute(sql, &Cancelled::default(), &mut |_| Ok(()))
@@ -134,17 +136,15 @@ fn no_statement_fails_and_none_is_done_twice_when_coordinators_are_killed() {
                 reads.fetch_add(1, Ordering::Relaxed);
             }
         });
+        let _stop = StopOnDrop(ended);
         for round in 0..kill_rounds(6) {
-            // Somewhere in the middle of some statements.
-            std::thread::sleep(Duration::from_millis(400 + round as u64 % 10 * 97));
+            let_time_pass("varies the moment of the kill", Duration::from_millis(400 + round as u64 % 10 * 97));
             cluster.signal(round % 3, "KILL");
-            std::thread::sleep(Duration::from_millis(200));
+            let_time_pass("the duration of the outage", Duration::from_millis(200));
             cluster.start_again();
-            let began = Instant::now();
-            while !cluster.sql("SHOW AGGREGATORS").stdout.windows(8).filter(|part| part == b",online,").count().eq(&3) {
-                assert!(began.elapsed() < Duration::from_secs(60), "a coordinator does not come back");
-                std::thread::sleep(Duration::from_millis(50));
-            }
+            wait_until("the coordinator is back", || {
+                satisfies(text(&cluster.sql("SHOW AGGREGATORS")), |reply| reply.matches(",online,").count() == 3)
+            });
         }
         ended.store(true, Ordering::Relaxed);
         writers.into_iter().map(|writer| writer.join().unwrap()).collect::<Vec<i64>>()
@@ -163,18 +163,18 @@ fn what_was_run_again_elsewhere_is_not_done_by_a_coordinator_that_comes_back() {
     let addresses = vec![proxy.to.clone(), cluster.address(1), cluster.address(2)];
     let mut all = vec![0; WRITES.len()];
     for round in 0..kill_rounds(8) as u64 {
-        let ended = AtomicBool::new(false);
+        let (ended, commits) = (AtomicBool::new(false), [0; 4].map(AtomicI64::new));
         // A client that goes on elsewhere stays there.
         let clients: Vec<Client> = (0..4).map(|_| cluster.client_at(addresses.clone())).collect();
         assert!(clients.iter().all(|client| client.address() == proxy.to));
         let done = std::thread::scope(|scope| {
             let writers = clients.iter().enumerate().map(|(which, client)| {
-                let (ended, before) = (&ended, all[which]);
+                let (ended, before, commits) = (&ended, all[which], &commits[which]);
                 scope.spawn(move || {
                     let mut done = before;
                     while !ended.load(Ordering::Relaxed) {
                         match WRITES[which].0(client, done) {
-                            Ok(()) => done += 1,
+                            Ok(()) => done = before + commits.fetch_add(1, Ordering::Relaxed) + 1,
                             Err(failure) => {
                                 assert!(which == 3 && failure.kind == FailureKind::Retryable, "{which}: {failure:?}");
                                 run(client, "ROLLBACK").unwrap();
@@ -185,14 +185,21 @@ fn what_was_run_again_elsewhere_is_not_done_by_a_coordinator_that_comes_back() {
                 })
             });
             let writers: Vec<_> = writers.collect();
-            std::thread::sleep(Duration::from_millis(200 + round * 13));
+            let _stop = StopOnDrop(&ended);
+            let wait_for_commits = || {
+                for count in &commits {
+                    let before = count.load(Ordering::Relaxed);
+                    wait_until("each client commits", || count.load(Ordering::Relaxed) > before);
+                }
+            };
+            let_time_pass("varies the moment of the hang", Duration::from_millis(200 + round * 13));
             cluster.signal(0, "STOP");
             // It is unreachable from now on.
             *goal.lock().unwrap() = "127.0.0.1:1".into();
             proxy.hang_up();
-            std::thread::sleep(Duration::from_millis(400));
+            let_time_pass("the duration of the hang", Duration::from_millis(400));
             cluster.signal(0, "CONT");
-            std::thread::sleep(Duration::from_millis(200));
+            wait_for_commits();
             ended.store(true, Ordering::Relaxed);
             writers.into_iter().map(|writer| writer.join().unwrap()).collect::<Vec<i64>>()
         });

@@ -3,6 +3,8 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
+use stoa_testing::{let_time_pass, satisfies, wait_until};
+
 use crate::nodes::{Cluster, Node};
 
 const COUNTS: &str = "SELECT count(*) AS n, count(DISTINCT a) AS d, (SELECT count(*) FROM r) AS r FROM t";
@@ -27,11 +29,7 @@ fn start(cluster: &Cluster, leaf: usize) -> Node {
 }
 
 fn wait_for(cluster: &Cluster, sql: &str, what: &dyn Fn(&str) -> bool) {
-    let began = Instant::now();
-    while !what(&cluster.ok(sql)) {
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", cluster.ok("SHOW LEAVES; SHOW PARTITIONS"));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until(&format!("{sql} shows the expected state"), || satisfies(cluster.ok(sql), |reply| what(reply)));
 }
 
 #[test]
@@ -68,7 +66,7 @@ fn a_leaf_that_lost_its_disk_does_not_lead_the_one_that_did_not() {
         wait_for(&cluster, "SHOW LEAVES", &|leaves| leaves.matches(",offline,").count() == 2);
         // It is first, and whatever it was it has nothing to answer with.
         let first = start(&cluster, wiped);
-        std::thread::sleep(Duration::from_secs(2));
+        let_time_pass("the empty leaf must not become a master", Duration::from_secs(2));
         let other = start(&cluster, 3 - wiped);
         assert_eq!(cluster.ok(COUNTS), "n,d,r\n100,100,1\n", "leaf {wiped} lost its disk");
         cluster.wait_for_replicas(2);

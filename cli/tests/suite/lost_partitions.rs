@@ -1,6 +1,6 @@
 //! SET SKIP_OFFLINE_PARTITIONS: reading what is left of a database when a leaf is gone that alone had some partitions.
 
-use std::time::{Duration, Instant};
+use stoa_testing::wait_until;
 
 use crate::nodes::{Cluster, text};
 
@@ -27,11 +27,7 @@ fn what_is_left_is_read_by_an_explicit_word() {
     assert_eq!(ok(&format!("{SKIP}; SELECT a FROM t ORDER BY a")), all);
 
     cluster.signal(2, "KILL");
-    let began = Instant::now();
-    while !cluster.ok("SHOW PARTITIONS ON d").contains(",Offline,") {
-        assert!(began.elapsed() < Duration::from_secs(20), "the leaf is not missed");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until("partitions are offline", || cluster.ok("SHOW PARTITIONS ON d").contains(",Offline,"));
     refused("SELECT count(*) FROM t");
     let left = ok(&format!("{SKIP}; SELECT a FROM t ORDER BY a"));
     let rows: Vec<i64> = left.lines().skip(1).map(|a| a.parse().unwrap()).collect();

@@ -1,7 +1,8 @@
 //! SHOW COLUMNAR MERGE STATUS on a cluster.
 
 use std::fs;
-use std::time::{Duration, Instant};
+
+use stoa_testing::{satisfies, wait_until};
 
 use crate::binary::files;
 use crate::nodes::Cluster;
@@ -32,15 +33,11 @@ fn what_cannot_be_merged_is_shown_and_keeps_no_other_table_waiting() {
 
     add_segment(&cluster, "t", 100);
     let shows = |table: &str, what: &[&str]| {
-        let began = Instant::now();
-        loop {
-            let reply = cluster.ok(&format!("SHOW COLUMNAR MERGE STATUS FOR {table}"));
-            if what.iter().all(|what| reply.contains(what)) {
-                return;
-            }
-            assert!(began.elapsed() < Duration::from_secs(60), "{reply}");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        wait_until(&format!("the status shows {what:?}"), || {
+            satisfies(cluster.ok(&format!("SHOW COLUMNAR MERGE STATUS FOR {table}")), |reply| {
+                what.iter().all(|what| reply.contains(what))
+            })
+        });
     };
     shows("t", &["t,0,8,8,0,0,failed,", damaged.to_str().unwrap()]);
     (0..8).for_each(|i| add_segment(&cluster, "u", i * 5));

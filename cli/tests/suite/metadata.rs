@@ -1,18 +1,9 @@
 //! Statistics by table, and the deltas that keep the leaves' copies of the catalog current.
 
-use std::time::{Duration, Instant};
-
 use stoa_catalog::{Catalog, FeatureLevel};
+use stoa_testing::wait_until;
 
 use crate::nodes::{Cluster, text};
-
-fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !condition() {
-        assert!(began.elapsed() < Duration::from_secs(60), "timed out waiting for {what}");
-        std::thread::sleep(Duration::from_millis(250));
-    }
-}
 
 #[test]
 fn a_leaf_gets_deltas_and_a_full_copy_after_losing_its_file() {
@@ -25,7 +16,7 @@ fn a_leaf_gets_deltas_and_a_full_copy_after_losing_its_file() {
         wait_until(name, || catalog().database("stoa").is_ok_and(|database| database.tables.contains_key(name)));
         copy()
     };
-    wait_until("the feature level", || catalog().feature_level >= FeatureLevel::V1);
+    wait_until("the feature level rises", || catalog().feature_level >= FeatureLevel::V1);
     let (before, after) = (create("t"), create("u"));
     let delta = String::from_utf8_lossy(after.strip_prefix(&before[..]).unwrap());
     assert!(delta.contains("\"u\":") && !delta.contains("\"t\":"), "{delta}");
@@ -42,7 +33,7 @@ fn statistics_follow_a_load_at_once_and_on_other_coordinators_later() {
         text(&cluster.command_at(&cluster.address(node), &["sql", "--format", "csv", "-c", sql]).output().unwrap())
     };
     cluster.ok("CREATE TABLE t (a BIGINT)");
-    wait_until("the table", || [0, 1].map(rows) == ["n\n0\n"; 2]);
+    wait_until("the table is known", || [0, 1].map(rows) == ["n\n0\n"; 2]);
     let file = cluster.path().join("rows.csv");
     std::fs::write(&file, format!("a\n{}", "1\n".repeat(500))).unwrap();
     let loaded = cluster.command(&["load", "t", file.to_str().unwrap()]).output().unwrap();
@@ -50,5 +41,5 @@ fn statistics_follow_a_load_at_once_and_on_other_coordinators_later() {
     assert_eq!(rows(0), "n\n500\n");
     cluster.ok("INSERT INTO t SELECT a + 1 FROM t");
     assert_eq!(rows(0), "n\n1000\n");
-    wait_until("the other coordinator", || rows(1) == "n\n1000\n");
+    wait_until("the other coordinator has the statistics", || rows(1) == "n\n1000\n");
 }

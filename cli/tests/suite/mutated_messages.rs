@@ -5,13 +5,14 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use stoa_client::{Client, Login, Options, Parameter, Security};
 use stoa_plan::codec::encode;
 use stoa_plan::{ColumnId, DataType, Field, Node as PlanNode, Plan, Query, Scan, ScanColumn};
+use stoa_testing::{satisfies, wait_until};
 
-use crate::nodes::{Cluster, Node, text};
+use crate::nodes::{Cluster, Node, succeeded, text};
 
 /// Cases for each node, unless `STOA_FUZZ_CASES` is set.
 const CASES: u64 = 400;
@@ -147,15 +148,7 @@ fn watched(cluster: &Cluster, name: &'static str, more: &[&str]) -> Watched {
 
 /// The result of a statement, tried again for a while: a node that got damaged messages may have to find its peers again.
 fn ok(cluster: &Cluster, address: &str, args: &[&str]) -> String {
-    let began = Instant::now();
-    loop {
-        let output = cluster.command_at(address, args).output().unwrap();
-        if output.status.success() {
-            return String::from_utf8(output.stdout).unwrap();
-        }
-        assert!(began.elapsed() < Duration::from_secs(60), "{args:?}: {}", text(&output));
-        std::thread::sleep(Duration::from_millis(200));
-    }
+    wait_until(&format!("{args:?} succeeds"), || succeeded(&cluster.command_at(address, args).output().unwrap()))
 }
 
 /// A day's work, so that every message is sent once: by clients to two coordinators, by those to each other, to leaves, and by leaves.
@@ -229,12 +222,8 @@ fn damaged_messages_harm_no_other_client() {
         follower.to, leaves[0].to, leaves[1].to
     );
     ok(&cluster, &leader.to, &["sql", "-c", &make]);
-    let began = Instant::now();
     let replicas = || ok(&cluster, &leader.to, &["sql", "-c", "SHOW PARTITIONS ON other"]).matches("Slave").count();
-    while replicas() < 4 {
-        assert!(began.elapsed() < Duration::from_secs(60), "there are no replicas");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until("the replicas are in sync", || replicas() >= 4);
     work(&cluster, [&leader, &follower]);
 
     let nodes = [&leader, &follower, &leaves[0], &leaves[1]];
@@ -249,7 +238,6 @@ fn damaged_messages_harm_no_other_client() {
         let asked = ok(&cluster, &coordinator.node.address, &["sql", "--format", "csv", "-c", "SELECT 1 AS one"]);
         assert_eq!(asked, "one\n1\n");
     }
-    let began = Instant::now();
     let log = |watched: &Watched| fs::read_to_string(cluster.path().join(format!("{}.err", watched.name))).unwrap();
     let logged = || {
         let last = |watched: &&Watched| {
@@ -259,10 +247,9 @@ fn damaged_messages_harm_no_other_client() {
         nodes.iter().map(last).collect::<Vec<_>>().join("\n")
     };
     let listed = || ok(&cluster, &leader.to, &["sql", "--format", "csv", "-c", "SHOW LEAVES"]);
-    while listed().lines().filter(|line| line.contains(",online,")).count() < 2 {
-        assert!(began.elapsed() < Duration::from_secs(60), "a leaf does not serve:\n{}{}", listed(), logged());
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    wait_until("both leaves are online", || {
+        satisfies(listed(), |reply| reply.matches(",online,").count() >= 2).map_err(|reply| reply + &logged())
+    });
     ok(&cluster, &follower.to, &["sql", "-c", "CREATE DATABASE IF NOT EXISTS afterwards PARTITIONS 4"]);
     let work = "DROP TABLE IF EXISTS t; CREATE TABLE t (k BIGINT, SHARD KEY (k)); INSERT INTO t VALUES (1), (2), (3); \
                 SELECT count(*) AS n FROM t";

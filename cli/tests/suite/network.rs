@@ -5,58 +5,47 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
 use stoa_rpc::{Io, LeafPool, Security};
+use stoa_testing::{not_tested, satisfies, wait_until};
 
 use crate::binary::stoa;
-use crate::nodes::{not_tested, text};
+use crate::namespace::Namespace;
+use crate::nodes::text;
 use crate::ports::Reserved;
+use crate::process::wait_for_stop;
 use crate::small_disk::SmallDisk;
 
 pub const SECRET: &str = "a secret of this test";
 /// Seconds that a statement of a client takes at most, whatever happens.
 const MOST: u32 = 150;
 
-/// Namespaces that see each other and nothing else; their names carry the number of this process.
+/// Namespaces that see each other and nothing else.
 pub struct Network {
-    name: String,
+    /// The hub, followed by the nodes.
+    namespaces: Vec<Namespace>,
     nodes: usize,
     /// Ports of the nodes on the loopback interface, if there are no namespaces.
     ports: Option<Vec<Reserved>>,
 }
 
-fn ip(args: &str) -> Result<(), String> {
-    let output = Command::new("ip").args(args.split(' ')).output().map_err(|e| e.to_string())?;
-    if output.status.success() { Ok(()) } else { Err(format!("ip {args}: {}", text(&output))) }
-}
-
 impl Network {
     /// One hub, where the clients are, and so many nodes around it. `None` where that is not permitted.
-    pub fn new(test: &str, nodes: usize) -> Option<Network> {
-        let network = Network { name: format!("st{test}{}", std::process::id()), nodes, ports: None };
-        match network.make() {
-            Ok(()) => Some(network),
-            Err(why) => not_tested(&format!("network namespaces need root and ip(8) here: {why}")),
+    pub fn new(nodes: usize) -> Option<Network> {
+        match Network::connect(nodes) {
+            Ok(namespaces) => Some(Network { namespaces, nodes, ports: None }),
+            Err(why) => not_tested(&format!("cannot create network namespaces: {why}")),
         }
     }
 
     /// Nodes that nothing can cut off.
     pub fn on_loopback(nodes: usize) -> Network {
-        Network { name: String::new(), nodes, ports: Some((0..nodes).map(|_| Reserved::any()).collect()) }
+        Network { namespaces: vec![], nodes, ports: Some((0..nodes).map(|_| Reserved::any()).collect()) }
     }
 
     /// Whether nodes can be cut off.
     pub fn cuts(&self) -> bool {
         self.ports.is_none()
-    }
-
-    fn hub(&self) -> String {
-        format!("{}h", self.name)
-    }
-
-    fn node(&self, node: usize) -> String {
-        format!("{}n{node}", self.name)
     }
 
     /// The address of a node.
@@ -72,23 +61,18 @@ impl Network {
         (0..nodes).map(|node| self.address(node)).collect::<Vec<_>>().join(",")
     }
 
-    fn make(&self) -> Result<(), String> {
-        let hub = self.hub();
-        ip(&format!("netns add {hub}"))?;
-        ip(&format!("-n {hub} link add hub type bridge"))?;
-        ip(&format!("-n {hub} addr add 10.77.0.254/24 dev hub"))?;
-        ip(&format!("-n {hub} link set hub up"))?;
-        for node in 0..self.nodes {
-            let own = self.node(node);
-            ip(&format!("netns add {own}"))?;
-            ip(&format!("-n {hub} link add to{node} type veth peer name net netns {own}"))?;
-            ip(&format!("-n {own} addr add 10.77.0.{}/24 dev net", node + 1))?;
-            ip(&format!("-n {own} link set net up"))?;
-            ip(&format!("-n {own} link set lo up"))?;
-            ip(&format!("-n {hub} link set to{node} master hub"))?;
-            ip(&format!("-n {hub} link set to{node} up"))?;
+    fn connect(nodes: usize) -> Result<Vec<Namespace>, String> {
+        let hub = Namespace::new("--net")?;
+        hub.run("ip link add hub type bridge; ip addr add 10.77.0.254/24 dev hub; ip link set hub up")?;
+        let mut all = vec![hub];
+        for node in 0..nodes {
+            let (hub, own) = (&all[0], all[0].sibling()?);
+            hub.run(&format!("ip link add to{node} type veth peer name net netns {}", own.pid()))?;
+            own.run(&format!("ip addr add 10.77.0.{}/24 dev net; ip link set net up; ip link set lo up", node + 1))?;
+            hub.run(&format!("ip link set to{node} master hub up"))?;
+            all.push(own);
         }
-        Ok(())
+        Ok(all)
     }
 
     /// Connections to the leaves from this process, where nodes are on the loopback interface.
@@ -98,18 +82,17 @@ impl Network {
 
     /// Cuts a node off from all others.
     pub fn cut(&self, node: usize) {
-        ip(&format!("-n {} link set to{node} down", self.hub())).unwrap();
+        self.namespaces[0].run(&format!("ip link set to{node} down")).unwrap();
     }
 
     pub fn reconnect(&self, node: usize) {
-        ip(&format!("-n {} link set to{node} up", self.hub())).unwrap();
+        self.namespaces[0].run(&format!("ip link set to{node} up")).unwrap();
     }
 
     /// `stoa` where a node is, or the clients are, behind the words of another command.
     fn command(&self, node: Option<usize>, mut words: Vec<String>, args: &[&str]) -> Command {
         if self.cuts() {
-            let namespace = node.map_or_else(|| self.hub(), |node| self.node(node));
-            words.extend(["ip", "netns", "exec", &namespace].map(str::to_owned));
+            words.extend(self.namespaces[node.map_or(0, |node| node + 1)].enter());
         }
         words.push(stoa(&[]).get_program().to_str().unwrap().to_owned());
         let mut command = Command::new(&words[0]);
@@ -173,26 +156,10 @@ impl Network {
     }
 
     /// Waits until the result of a statement has a text so often.
-    pub fn wait_for(&self, coordinators: &str, sql: &str, what: &str, times: usize, limit: Duration) {
-        let began = Instant::now();
-        loop {
-            let reply = self.sql(coordinators, sql);
-            if reply.as_ref().is_ok_and(|reply| reply.matches(what).count() >= times) {
-                return;
-            }
-            assert!(began.elapsed() < limit, "{sql}: {reply:?} instead of {times} times {what}");
-            std::thread::sleep(Duration::from_millis(100));
-        }
-    }
-}
-
-impl Drop for Network {
-    fn drop(&mut self) {
-        if self.cuts() {
-            for name in (0..self.nodes).map(|node| self.node(node)).chain([self.hub()]) {
-                let _ = ip(&format!("netns del {name}"));
-            }
-        }
+    pub fn wait_for(&self, coordinators: &str, sql: &str, what: &str, times: usize) {
+        wait_until(&format!("{sql} shows {what} {times} times"), || {
+            satisfies(self.sql(coordinators, sql)?, |reply| reply.matches(what).count() >= times)
+        });
     }
 }
 
@@ -213,12 +180,7 @@ impl Running {
     /// Stops the process, and waits until none of its threads runs.
     pub fn freeze(&self) {
         self.signal("STOP");
-        let runs = |task: fs::DirEntry| fs::read_to_string(task.path().join("stat")).is_ok_and(|stat| !stat.contains(") T "));
-        let began = Instant::now();
-        while fs::read_dir(format!("/proc/{}/task", self.0.id())).unwrap().flatten().any(runs) {
-            assert!(began.elapsed().as_secs() < u64::from(MOST), "the process does not stop");
-            std::thread::sleep(Duration::from_millis(1));
-        }
+        wait_for_stop(&self.0.id().to_string());
     }
 
     pub fn signal(&self, signal: &str) {

@@ -8,7 +8,9 @@ use arrow::datatypes::Int64Type;
 use stoa_client::{Cancelled, Client, FailureKind, Login, Parameter, Security};
 use stoa_rpc::session::{Answer, AnswerPart, SessionService};
 use stoa_rpc::{Io, SessionClient};
+use stoa_testing::{let_time_pass, wait_until};
 
+use crate::load::StopOnDrop;
 use crate::nodes::{Cluster, kill_rounds};
 
 const ROWS: i64 = 1000;
@@ -55,15 +57,14 @@ fn cluster_with_rows(variables: &[(&str, &str)]) -> Cluster {
 
 /// Kills the leaves one after the other and starts them again, while others work until they are stopped.
 fn kill_leaves(cluster: &Cluster, rounds: u64, ended: &AtomicBool) {
+    let _stop = StopOnDrop(ended);
     for round in 0..kill_rounds(rounds as usize) as u64 {
-        // Somewhere in the middle of some statements.
-        std::thread::sleep(Duration::from_millis(500 + round % 10 * 97));
+        let_time_pass("varies the moment of the kill", Duration::from_millis(500 + round % 10 * 97));
         cluster.signal(1 + round as usize % 2, "KILL");
-        std::thread::sleep(Duration::from_millis(100 * (round % 10)));
+        let_time_pass("the duration of the outage", Duration::from_millis(100 * (round % 10)));
         cluster.start_again();
     }
-    std::thread::sleep(Duration::from_millis(500));
-    ended.store(true, Ordering::Relaxed);
+    cluster.wait_for_replicas(2);
 }
 
 #[test]
@@ -149,7 +150,7 @@ fn queries_outlive_a_leaf_that_hangs() {
         let asked = scope.spawn(|| (ask(&client, JOIN), Instant::now()));
         let other =
             scope.spawn(|| run(&cluster.client(), "INSERT INTO t VALUES (-1, -1), (-2, -1), (-3, -1), (-4, -1), (-5, -1)"));
-        std::thread::sleep(Duration::from_secs(3));
+        let_time_pass("the hang outlasts STOA_LEAF_SILENCE several times", Duration::from_secs(3));
         let woken = Instant::now();
         cluster.signal(2, "CONT");
         let (answer, at) = asked.join().unwrap();
@@ -212,10 +213,6 @@ fn without_retries_the_error_has_at_once_what_is_away() {
     }
     cluster.start_again();
     // Nothing of what failed is there, once the leaf has its part again.
-    let began = Instant::now();
-    while run(&client, "SELECT count(*) FROM t WHERE b = -1").is_err() {
-        assert!(began.elapsed() < Duration::from_secs(60));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until("the leaf serves again", || run(&client, "SELECT count(*) FROM t WHERE b = -1"));
     assert_eq!(ask(&client, "SELECT count(*) FROM t WHERE b = -1"), [0]);
 }

@@ -5,13 +5,14 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use stoa_client::{Client, Login, Options, Security};
+use stoa_testing::{satisfies, wait_until};
 
 use crate::binary::stoa;
 use crate::ports::Reserved;
+use crate::process::{wait_for_exit, wait_for_stop};
 
 /// A cluster that ends with the test.
 pub struct Cluster {
@@ -76,13 +77,12 @@ impl Cluster {
     pub fn signal_all(&self, nodes: &[usize], signal: &str) {
         let pids: Vec<String> = nodes.iter().map(|node| self.pid(*node)).collect();
         assert!(Command::new("kill").arg(format!("-{signal}")).args(&pids).status().unwrap().success());
-        let began = Instant::now();
-        // The first of its threads may be gone before the others are, which have its files open.
-        let threads = |pid: &String| fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
-        let stands = |pid: &String| fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "));
-        let lives = |pid: &String| stands(pid) || threads(pid) > 1;
-        while signal == "KILL" && pids.iter().any(lives) && began.elapsed() < Duration::from_secs(10) {
-            std::thread::sleep(Duration::from_millis(1));
+        for pid in &pids {
+            match signal {
+                "KILL" => wait_for_exit(pid),
+                "STOP" => wait_for_stop(pid),
+                _ => {}
+            }
         }
         self.reserve_ports();
     }
@@ -111,12 +111,16 @@ impl Cluster {
 
     /// Waits until so many partitions have their replicas.
     pub fn wait_for_replicas(&self, partitions: usize) {
-        let began = Instant::now();
-        while self.ok("SHOW PARTITIONS").matches(",Slave,").count() < partitions {
-            let stands = || format!("{}\n{}", self.ok("SHOW PARTITIONS; SHOW LEAVES"), self.logs());
-            assert!(began.elapsed() < Duration::from_secs(120), "{}", stands());
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        wait_until(&format!("{partitions} replicas are in sync"), || {
+            satisfies(self.ok("SHOW PARTITIONS"), |reply| reply.matches(",Slave,").count() >= partitions)
+        });
+    }
+
+    /// Waits until a leaf has lost its roles in the default database.
+    pub fn wait_for_failover(&self, node: usize) {
+        let port = self.address(node).rsplit(':').next().unwrap().to_owned();
+        let serves = |reply: &str| ["Master", "Slave"].iter().any(|role| reply.contains(&format!(",{port},{role},")));
+        wait_until("the leaf loses its roles", || satisfies(self.ok("SHOW PARTITIONS"), |reply| !serves(reply)));
     }
 
     /// The last lines of all logs.
@@ -161,7 +165,7 @@ impl Cluster {
 
     pub fn ok(&self, sql: &str) -> String {
         let output = self.sql(sql);
-        assert!(output.status.success(), "{sql}: {}\n{}", text(&output), self.logs());
+        assert!(output.status.success(), "{sql}: {}", text(&output));
         String::from_utf8(output.stdout).unwrap()
     }
 
@@ -175,7 +179,9 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         let stopped = stoa(&["cluster", "stop", "--dir", self.dir()]).output().unwrap();
-        if !std::thread::panicking() {
+        if std::thread::panicking() {
+            eprintln!("{}", self.logs());
+        } else {
             assert!(stopped.status.success(), "{}", text(&stopped));
         }
     }
@@ -186,11 +192,9 @@ pub fn kill_rounds(usual: usize) -> usize {
     std::env::var("STOA_KILL_ROUNDS").ok().and_then(|text| text.parse().ok()).unwrap_or(usual)
 }
 
-/// Prints what cannot be tested here. Where CI runs that is an error: there everything must be.
-pub fn not_tested<T>(why: &str) -> Option<T> {
-    assert!(std::env::var_os("CI").is_none(), "not tested: {why}");
-    eprintln!("NOT TESTED: {why}");
-    None
+/// The standard output of a command that succeeded, or all output of one that failed.
+pub fn succeeded(output: &Output) -> Result<String, String> {
+    if output.status.success() { Ok(String::from_utf8_lossy(&output.stdout).into_owned()) } else { Err(text(output)) }
 }
 
 pub fn text(output: &Output) -> String {

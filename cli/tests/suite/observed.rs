@@ -1,21 +1,14 @@
 //! What is wrong with a cluster is seen: in SHOW, in the answers of statements, in `/health`, in metrics, in the log.
 
 use std::fs;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use stoa_testing::{let_time_pass, wait_until};
 
 use crate::nodes::{Cluster, Node, text};
 use crate::operations::{log, page, pages, value};
 
 const METRICS: (&str, &str) = ("STOA_METRICS", "127.0.0.1:0");
-
-/// Waits until something is so.
-fn wait(what: &str, is_so: impl Fn() -> Result<(), String>) {
-    let began = Instant::now();
-    while let Err(stands) = is_so() {
-        assert!(began.elapsed() < Duration::from_secs(60), "{what}: {stands}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
 
 fn contains(text: String, what: &str) -> Result<(), String> {
     if text.contains(what) { Ok(()) } else { Err(text) }
@@ -23,13 +16,8 @@ fn contains(text: String, what: &str) -> Result<(), String> {
 
 /// Kills a leaf, and waits until the catalog counts it out.
 fn lose(cluster: &Cluster, node: usize) {
-    let port = cluster.address(node).rsplit(':').next().unwrap().to_owned();
     cluster.signal(node, "KILL");
-    wait("the leaf is counted out", || {
-        let partitions = cluster.ok("SHOW PARTITIONS");
-        let serves = ["Master", "Slave"].iter().any(|role| partitions.contains(&format!(",{port},{role},")));
-        if serves { Err(partitions) } else { Ok(()) }
-    });
+    cluster.wait_for_failover(node);
 }
 
 /// What a statement about a cluster answers, or its error.
@@ -62,19 +50,19 @@ fn a_lost_majority_is_seen_and_queries_go_on() {
     assert_eq!(leaders(&ask("SHOW AGGREGATORS")), 1);
 
     cluster.signal_all(&others, "KILL");
-    wait("nobody leads", || if leaders(&ask("SHOW AGGREGATORS")) == 0 { Ok(()) } else { Err(ask("SHOW AGGREGATORS")) });
+    wait_until("nobody leads", || if leaders(&ask("SHOW AGGREGATORS")) == 0 { Ok(()) } else { Err(ask("SHOW AGGREGATORS")) });
     let listing = ask("SHOW AGGREGATORS");
     assert!(line_of(&listing, &cluster.address(leader)).contains("no majority of the coordinators"), "{listing}");
     assert_eq!(listing.matches("it is not responding").count(), 2, "{listing}");
     // A balancer has nowhere better to send queries.
-    wait("health", || contains(page(&here, "GET /health").1, "1 of 3 are reachable, 2 required"));
+    wait_until("the health page warns", || contains(page(&here, "GET /health").1, "1 of 3 are reachable, 2 required"));
     let (status, body) = page(&here, "GET /health");
     assert!(status.contains("200") && body.starts_with("ok\nwarning: "), "{status} {body}");
     assert_eq!(ask("SELECT a FROM t"), "a\n1\n");
     assert_eq!((metric("stoa_coordinators_majority"), metric("stoa_coordinator_leads")), (0.0, 0.0));
     assert_eq!(metric("stoa_coordinators_offline"), 2.0);
     let node = format!("coordinator{}", leader + 1);
-    wait("a warning", || contains(log(&cluster, &node), "WARN no majority of the coordinators"));
+    wait_until("a warning is logged", || contains(log(&cluster, &node), "WARN no majority of the coordinators"));
 }
 
 #[test]
@@ -138,7 +126,7 @@ fn a_leaf_that_runs_and_is_offline_has_the_reason() {
     fs::remove_dir_all(cluster.path().join("leaf1")).unwrap();
     cluster.start_again();
     let line = || line_of(&cluster.ok("SHOW LEAVES"), &cluster.address(1));
-    wait("a reason", || contains(line(), "REFERENCE tables"));
+    wait_until("a reason is shown", || contains(line(), "REFERENCE tables"));
     assert!(line().contains(",offline,") && line().contains(",running,"), "{}", line());
     let header = cluster.ok("SHOW LEAVES");
     assert!(header.lines().next().unwrap().ends_with(",Runtime_State,Free_Disk_Bytes,Details"), "{header}");
@@ -160,8 +148,8 @@ fn a_lost_leaf_that_returns_empty_stays_empty_after_redundancy_was_restored() {
     let data = cluster.path().join("leaf1");
     let _node =
         Node::start(&cluster, &["leaf", "--data", data.to_str().unwrap(), "--listen", &lost], &cluster.path().join("again.log"));
-    wait("the leaf is back", || if cluster.ok("SHOW LEAVES").contains(",offline,") { Err(String::new()) } else { Ok(()) });
-    std::thread::sleep(Duration::from_secs(1));
+    wait_until("the leaf is back", || !cluster.ok("SHOW LEAVES").contains(",offline,"));
+    let_time_pass("no copy may start during several heartbeats", Duration::from_secs(1));
     let status = cluster.ok("SHOW CLUSTER STATUS");
     assert!(!status.contains(&format!(",{port},stoa_")) && !status.contains("Async Slave"), "{status}");
     assert_eq!(cluster.ok("SELECT count(*) AS n FROM t"), "n\n3\n");
@@ -179,10 +167,10 @@ fn logs_are_for_people() {
     // Writes go on without it.
     cluster.ok("CREATE TABLE t (a BIGINT); INSERT INTO t VALUES (1)");
     let logs = || ["coordinator1", "coordinator3", "leaf2"].map(|node| log(&cluster, node)).concat();
-    wait("a line for all partitions", || contains(logs(), "of 'many' are now written without the replica on leaf"));
+    wait_until("the failover is logged", || contains(logs(), "of 'many' are now written without the replica on leaf"));
     assert!(logs().contains(&format!("leaf={leaf:?}")) || logs().contains(&format!("leaf={leaf}")), "{}", logs());
     cluster.start_again();
-    wait("the leaf is back", || if cluster.ok("SHOW LEAVES").contains(",offline,") { Err(String::new()) } else { Ok(()) });
+    wait_until("the leaf is back", || !cluster.ok("SHOW LEAVES").contains(",offline,"));
     cluster.wait_for_replicas(2);
     let all = logs() + &log(&cluster, "coordinator2") + &log(&cluster, "leaf1");
     for line in all.lines() {

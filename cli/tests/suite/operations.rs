@@ -4,7 +4,9 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use stoa_testing::{satisfies, wait_until};
 
 use crate::binary::stoa;
 use crate::nodes::{Cluster, text};
@@ -91,17 +93,12 @@ fn dashboard_has_data(nodes: &[&str]) {
     let words = queries.flat_map(|query| query.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_'));
     let names: Vec<&str> = words.filter(|word| word.starts_with("stoa_") || word.starts_with("process_")).collect();
     assert!(names.len() > panels.len());
-    let began = Instant::now();
-    loop {
+    wait_until("no metric is missing", || {
         let served: String = nodes.iter().map(|address| page(address, "GET /metrics").1).collect();
         let is_there = |name: &&&str| served.lines().any(|line| line.starts_with(**name));
         let missing: Vec<_> = names.iter().filter(|name| !is_there(name)).collect();
-        if missing.is_empty() {
-            return;
-        }
-        assert!(began.elapsed() < Duration::from_secs(60), "{missing:?} in {served}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+        satisfies(missing, Vec::is_empty)
+    });
 }
 
 #[test]
@@ -120,19 +117,14 @@ fn a_coordinator_without_a_part_is_not_healthy() {
     .map(str::to_owned);
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let mut node = stoa(&args).stdout(Stdio::null()).stderr(fs::File::create(&errors).unwrap()).spawn().unwrap();
-    let began = Instant::now();
-    let address = loop {
+    let address = wait_until("the node serves metrics", || {
         let lines = fs::read_to_string(&errors).unwrap();
         let objects = lines.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
         let served = objects
             .map(|object| object["fields"].clone())
             .find(|fields| fields["message"].as_str().unwrap().contains("serving metrics"));
-        if let Some(fields) = served {
-            break fields["address"].as_str().unwrap().to_owned();
-        }
-        assert!(began.elapsed() < Duration::from_secs(60), "{lines}");
-        std::thread::sleep(Duration::from_millis(20));
-    };
+        served.map(|fields| fields["address"].as_str().unwrap().to_owned()).ok_or(lines)
+    });
     let (status, why) = page(&address, "GET /health");
     assert!(status.contains("503") && why.contains("has not joined a cluster yet"), "{status} {why}");
     node.kill().unwrap();
@@ -170,21 +162,14 @@ fn nodes_shut_down_in_order() {
     cluster.ok(&format!("INSERT INTO t VALUES {}", rows.join(",")));
     // It takes a while, and what it gives is known.
     let slow = "SELECT count(*) AS n FROM t AS x, t AS y WHERE x.a * 3 <> y.a * 7 + 1";
-    let query = cluster.command(&["sql", "--format", "csv", "-c", slow]).stdout(Stdio::piped()).spawn().unwrap();
-    let began = Instant::now();
-    while !cluster.ok("SHOW PROCESSLIST").contains("x.a * 3") && began.elapsed() < Duration::from_secs(60) {
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    let mut query = cluster.command(&["sql", "--format", "csv", "-c", slow]).stdout(Stdio::piped()).spawn().unwrap();
+    wait_until("the query runs", || cluster.ok("SHOW PROCESSLIST").contains("x.a * 3") || query.try_wait().unwrap().is_some());
     let signalled = Command::new("kill").args(["-TERM", &cluster.pid(0)]).status().unwrap();
     assert!(signalled.success());
     // What runs ends with its answer; what comes is sent away.
     let output = query.wait_with_output().unwrap();
     assert!(output.status.success() && text(&output).starts_with("n\n"), "{}", text(&output));
-    let began = Instant::now();
-    while !log(&cluster, "coordinator1").contains("coordinator ends") {
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", log(&cluster, "coordinator1"));
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_until("the coordinator shuts down", || log(&cluster, "coordinator1").contains("coordinator ends"));
     assert!(!cluster.sql("SELECT 1").status.success());
 }
 

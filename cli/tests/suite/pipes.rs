@@ -7,6 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use stoa_client::Cancelled;
+use stoa_testing::let_time_pass;
 
 use crate::nodes::{Cluster, text};
 
@@ -39,7 +40,7 @@ fn a_pipe_is_read_only_once() {
 
     run("BEGIN ISOLATION LEVEL READ COMMITTED; INSERT INTO t VALUES (7)");
     let waiting = load(&cluster, folder.path(), "INTO TABLE t", || ());
-    std::thread::sleep(Duration::from_millis(300));
+    let_time_pass("the lock is held while the load tries to commit", Duration::from_millis(300));
     run("ROLLBACK");
     completes(waiting, "t");
 

@@ -3,6 +3,8 @@
 use std::process::{Child, Output, Stdio};
 use std::time::{Duration, Instant};
 
+use stoa_testing::wait_until;
+
 use crate::nodes::{Cluster, text};
 
 /// It takes minutes.
@@ -54,15 +56,10 @@ impl Through<'_> {
 
     /// The line of what was begun with this word, once it is there.
     fn line(&self, word: &str) -> String {
-        let began = Instant::now();
-        loop {
+        wait_until(&format!("{word} runs"), || {
             let listed = self.ok("SHOW PROCESSLIST");
-            if let Some(line) = listed.lines().find(|line| line.contains(&format!("AS {word} FROM"))) {
-                return line.to_owned();
-            }
-            assert!(began.elapsed() < Duration::from_secs(30), "{word} does not run: {listed}");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+            listed.lines().find(|line| line.contains(&format!("AS {word} FROM"))).map(str::to_owned).ok_or(listed)
+        })
     }
 
     fn number(&self, word: &str) -> String {
@@ -71,11 +68,7 @@ impl Through<'_> {
 
     /// What was begun with this word is not there any more.
     fn gone(&self, word: &str) {
-        let began = Instant::now();
-        while self.ok("SHOW PROCESSLIST").contains(&format!("AS {word} FROM")) {
-            assert!(began.elapsed() < Duration::from_secs(30), "{word} still runs");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        wait_until(&format!("{word} ends"), || !self.ok("SHOW PROCESSLIST").contains(&format!("AS {word} FROM")));
     }
 }
 
@@ -103,11 +96,7 @@ fn any_coordinator_lists_and_ends_what_runs_on_the_others() {
     // The progress is known through any of them; one of the two may wait for the other's threads.
     let progress =
         "SELECT count(progress) > 0 FROM information_schema.PROCESSLIST WHERE info LIKE '%FROM t AS x%' AND progress <= 100";
-    let began = Instant::now();
-    while !b.ok(progress).contains("true") {
-        assert!(began.elapsed() < Duration::from_secs(30), "{}", b.ok("SELECT * FROM information_schema.PROCESSLIST"));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until("progress is reported", || b.ok(progress).contains("true"));
     c.ok(&format!("KILL QUERY {}", c.number("first")));
     is_cancelled(first);
     b.gone("first");
@@ -174,10 +163,6 @@ fn a_coordinator_that_does_not_answer_delays_no_other() {
     lost.wait().unwrap();
     // It is back, without what it ran.
     cluster.start_again();
-    let began = Instant::now();
-    while b.ok("SHOW PROCESSLIST").contains("is not responding") {
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", b.ok("SHOW PROCESSLIST"));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until("the coordinator responds", || !b.ok("SHOW PROCESSLIST").contains("is not responding"));
     b.gone("lost");
 }

@@ -4,7 +4,9 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use stoa_client::{Cancelled, Client, Failure, Part};
+use stoa_testing::wait_until;
 
+use crate::load::StopOnDrop;
 use crate::nodes::Cluster;
 
 type Seen = Vec<(u64, u64)>;
@@ -17,15 +19,15 @@ fn followed(client: &Client, sql: &str, enough: fn(&Seen) -> bool) -> (Result<()
         let mut rows = |_: Part| Ok(());
         let cancel = cancelled.clone();
         let watched = scope.spawn(|| {
-            let (mut seen, began): (Seen, _) = (vec![], Instant::now());
-            while !cancelled.load(std::sync::atomic::Ordering::Relaxed) {
+            let (mut seen, _cancel) = (Seen::new(), StopOnDrop(&cancelled));
+            wait_until("the query ends or has reported enough", || {
+                if cancelled.load(std::sync::atomic::Ordering::Relaxed) {
+                    return true;
+                }
                 let now = how_far.lock().unwrap().as_ref().map(|source: &stoa_client::HowFar| source());
                 seen.extend(now.filter(|now| seen.last() != Some(now)));
-                if enough(&seen) || began.elapsed() > Duration::from_secs(180) {
-                    cancelled.store(true, std::sync::atomic::Ordering::Relaxed);
-                }
-                std::thread::sleep(Duration::from_millis(20));
-            }
+                enough(&seen)
+            });
             seen
         });
         let ran = client.stream_followed(sql, &cancel, &mut follow, &mut rows);

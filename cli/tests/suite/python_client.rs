@@ -5,8 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::Mutex;
 
+use stoa_testing::not_tested;
+
 use crate::binary::stoa;
-use crate::nodes::{Cluster, not_tested, text};
+use crate::nodes::{Cluster, text};
 
 /// A Python with what the example needs, in the build folder, made once for each list of requirements; `None` if there is no Python here.
 /// Where CI runs there must be one.

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::process::{Child, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Instant;
+
+use stoa_testing::{satisfies, wait_until};
 
 use crate::coordinators::leader;
 use crate::load::under_load;
@@ -54,17 +56,11 @@ pub fn begin(cluster: &Cluster, coordinator: &str, sql: &str) -> Child {
 
 /// Waits until a step of the rebalance of `stoa` has a state; returns SHOW REBALANCE STATUS.
 pub fn wait_for_status(show: &dyn Fn(&str) -> String, status: &str) -> Vec<Row> {
-    let began = Instant::now();
-    loop {
+    wait_until(&format!("a step is {status}"), || {
         let reply = show("SHOW REBALANCE STATUS ON stoa");
         assert_eq!(reply.lines().next(), Some(SHOWN));
-        let all = rows(&reply);
-        if all.iter().any(|row| row["Status"] == status) {
-            return all;
-        }
-        assert!(began.elapsed() < Duration::from_secs(60), "nothing is {status}: {reply}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+        satisfies(rows(&reply), |all| all.iter().any(|row| row["Status"] == status))
+    })
 }
 
 /// A leaf that is no part of the cluster yet, with the folder and the log of this name.
@@ -86,10 +82,9 @@ fn copies_move_while_clients_read_and_write() {
         assert!(planned.contains("COPY PARTITION"), "{planned}");
         cluster.ok("REBALANCE PARTITIONS ON stoa");
         // A copy that ran ahead of a new master is replaced, and soon has its role again.
-        let (left, began) = (|| cluster.ok("EXPLAIN REBALANCE PARTITIONS ON stoa"), Instant::now());
-        while left().lines().count() > 1 {
-            assert!(began.elapsed() < Duration::from_secs(60), "{}", left());
-        }
+        wait_until("the partitions are balanced", || {
+            satisfies(cluster.ok("EXPLAIN REBALANCE PARTITIONS ON stoa"), |reply| reply.lines().count() <= 1)
+        });
         // The first two are emptied and go.
         cluster.ok(&format!("REMOVE LEAF '{first}'"));
         cluster.ok(&format!("DETACH LEAF '{second}'; ATTACH LEAF '{second}'"));
@@ -179,12 +174,10 @@ fn a_rebalance_outlives_the_coordinator_that_leads_it() {
     assert!(!statement.wait_with_output().unwrap().status.success());
     // It goes on by itself.
     assert_ne!(leader(&cluster, &others[0]), first);
-    let began = Instant::now();
-    while ok("SHOW REBALANCE STATUS ON stoa").lines().count() > 1 {
+    wait_until("the rebalance ends", || {
         assert_eq!(ok(CONTENT), content);
-        assert!(began.elapsed() < Duration::from_secs(120), "{}", ok("SHOW REBALANCE STATUS ON stoa"));
-        std::thread::sleep(Duration::from_millis(200));
-    }
+        satisfies(ok("SHOW REBALANCE STATUS ON stoa"), |reply| reply.lines().count() <= 1)
+    });
     assert_eq!(ok("EXPLAIN REBALANCE PARTITIONS ON stoa"), format!("{EXPLAINED}\n"));
     let partitions = ok("SHOW PARTITIONS");
     for leaf in &leaves {

@@ -1,20 +1,15 @@
 //! Every coordinator is lost with its folder: new ones take the leaves over.
 
-use std::time::{Duration, Instant};
+use stoa_testing::{satisfies, wait_until};
 
-use crate::nodes::{Cluster, Node, text};
+use crate::nodes::{Cluster, Node, succeeded, text};
 
 /// Waits until a command succeeds with this output.
 fn wait_for(cluster: &Cluster, coordinator: &str, sql: &str, expected: &str) {
-    let began = Instant::now();
-    loop {
+    wait_until(&format!("{sql} shows '{expected}'"), || {
         let output = cluster.command_at(coordinator, &["sql", "--format", "csv", "-c", sql]).output().unwrap();
-        if output.status.success() && text(&output).contains(expected) {
-            return;
-        }
-        assert!(began.elapsed() < Duration::from_secs(60), "{sql}: {} instead of {expected}", text(&output));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+        satisfies(succeeded(&output)?, |reply| reply.contains(expected))
+    });
 }
 
 #[test]
@@ -35,13 +30,8 @@ fn new_coordinators_take_over_the_leaves_of_lost_ones() {
         (output.status.success(), text(&output))
     };
     // Every leaf has been given the catalog with the user in it.
-    let began = Instant::now();
     let has_user = |leaf| std::fs::read(kept(leaf)).is_ok_and(|bytes| bytes.windows(3).any(|part| part == b"ada"));
-    while !(1..4).all(has_user) {
-        assert!(began.elapsed() < Duration::from_secs(60), "the leaves keep no catalog");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    cluster.signal(0, "KILL");
+    wait_until("all leaves have the catalog", || (1..4).all(has_user));
 
     let folder = tempfile::tempdir().unwrap();
     let args = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
@@ -53,7 +43,8 @@ fn new_coordinators_take_over_the_leaves_of_lost_ones() {
     // Leaves that hear a coordinator are not taken from it.
     let (success, reply) = admin(&new.address, &["--yes"]);
     assert!(!success && reply.contains("its cluster still has a leader"), "{reply}");
-    std::thread::sleep(Duration::from_secs(6));
+    cluster.signal(0, "KILL");
+    wait_until("the leaves miss their leader", || !admin(&new.address, &["--explain"]).1.contains("still has a leader"));
     let (success, reply) = admin(&new.address, &[]);
     assert!(!success && reply.contains("use --yes") && reply.contains("MASTER,stoa,0,"), "{reply}");
     let (success, reply) = admin(&new.address, &["--explain"]);
@@ -68,26 +59,19 @@ fn new_coordinators_take_over_the_leaves_of_lost_ones() {
         let mut command = cluster.command_at(&new.address, &["sql", "--user", "ada", "--format", "csv", "-c", sql]);
         text(&command.env("STOA_PASSWORD", "secret").output().unwrap())
     };
-    let began = Instant::now();
-    while ask("SELECT n, (SELECT sum(x) FROM r) AS x FROM v") != "n,x\n500,3\n" {
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", ask("SELECT n, (SELECT sum(x) FROM r) AS x FROM v"));
-    }
+    wait_until("the data is readable", || {
+        satisfies(ask("SELECT n, (SELECT sum(x) FROM r) AS x FROM v"), |reply| reply == "n,x\n500,3\n")
+    });
     assert!(
         cluster.command_at(&new.address, &["sql", "-c", "SHOW LEAVES"]).output().is_ok_and(|output| !output.status.success())
     );
-    while ask("SHOW PARTITIONS").matches(",Slave,").count() < 3 {
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", ask("SHOW PARTITIONS; SHOW CLUSTER STATUS"));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until("the replicas are in sync", || satisfies(ask("SHOW PARTITIONS"), |reply| reply.matches(",Slave,").count() >= 3));
     assert_eq!(ask("INSERT INTO t VALUES (1000); UPDATE r SET x = 7; CREATE TABLE later (a INT); SELECT n FROM v"), "n\n501\n");
     let (success, reply) = admin(&new.address, &["--yes"]);
     assert!(!success && reply.contains("the catalog has 3 leaves and 2 databases"), "{reply}");
     // The leaf that fails now has a replica.
     cluster.signal(1, "KILL");
-    let began = Instant::now();
-    while ask("SELECT n FROM v") != "n\n501\n" {
-        assert!(began.elapsed() < Duration::from_secs(60), "{}", ask("SELECT n FROM v"));
-    }
+    wait_until("the replica takes over", || satisfies(ask("SELECT n FROM v"), |reply| reply == "n\n501\n"));
 }
 
 #[test]
@@ -97,10 +81,9 @@ fn copies_that_are_behind_or_alone_stay() {
     cluster.wait_for_replicas(2);
     // One leaf misses rows: its copies end in an earlier term.
     cluster.signal(2, "KILL");
-    let began = Instant::now();
-    while !cluster.sql("INSERT INTO t VALUES (9), (10), (11), (12), (13), (14), (15), (16)").status.success() {
-        assert!(began.elapsed() < Duration::from_secs(120));
-    }
+    wait_until("writes resume", || {
+        cluster.sql("INSERT INTO t VALUES (9), (10), (11), (12), (13), (14), (15), (16)").status.success()
+    });
     cluster.signal(0, "KILL");
     let record = cluster.record();
     let data = cluster.path().join("leaf2");
@@ -114,13 +97,13 @@ fn copies_that_are_behind_or_alone_stay() {
     let new_folder = folder.path().join("new");
     let args = ["coordinator", "--data", new_folder.to_str().unwrap(), "--listen", "127.0.0.1:0", "--bootstrap"];
     let new = Node::start(&cluster, &args, &log("new"));
-    std::thread::sleep(Duration::from_secs(6));
+    let leaves = format!("'{}', '{}'", cluster.address(1), back.address);
+    let explain = format!("EXPLAIN RECOVER FROM LEAVES {leaves}");
+    wait_for(&cluster, &new.address, &explain, "MASTER");
     // They are not written any more.
     for leaf in ["leaf1", "leaf2"] {
         std::fs::remove_file(cluster.path().join(leaf).join("catalog")).unwrap();
     }
-    let leaves = format!("'{}', '{}'", cluster.address(1), back.address);
-    let explain = format!("EXPLAIN RECOVER FROM LEAVES {leaves}");
     wait_for(&cluster, &new.address, &explain, "no leaf keeps a catalog");
     wait_for(&cluster, &new.address, &explain, "an orphan: its log ends in another term");
     let output = cluster.command_at(&new.address, &["sql", "-c", &format!("RECOVER FROM LEAVES {leaves}")]).output().unwrap();

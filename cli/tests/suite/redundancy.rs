@@ -3,7 +3,8 @@
 mod promotion;
 
 use std::fs;
-use std::time::{Duration, Instant};
+
+use stoa_testing::{satisfies, wait_until};
 
 use crate::nodes::{Cluster, text};
 
@@ -14,14 +15,6 @@ fn regroup(cluster: &Cluster, options: &str) {
     let third = cluster.address(3);
     cluster.ok("DROP DATABASE stoa PURGE");
     cluster.ok(&format!("REMOVE LEAF '{third}'; ADD LEAF '{third}' INTO GROUP 3; CREATE DATABASE stoa {options}"));
-}
-
-fn wait_until(cluster: &Cluster, reached: impl Fn() -> bool) {
-    let began = Instant::now();
-    while !reached() {
-        assert!(began.elapsed() < Duration::from_secs(90), "{}", cluster.ok("SHOW CLUSTER STATUS"));
-        std::thread::sleep(Duration::from_millis(100));
-    }
 }
 
 /// Inserts 50 rows, and checks that all earlier ones are there.
@@ -62,7 +55,9 @@ fn redundancy_changes_in_both_directions() {
         let reply = admin(&["set-redundancy", "stoa", &copies.to_string()]);
         assert!(reply.contains(&format!("altered: redundancy {copies}")), "{reply}");
         cluster.wait_for_replicas(2 * (copies - 1));
-        wait_until(&cluster, || cluster.ok("SHOW CLUSTER STATUS").matches(",stoa_").count() == 2 * copies);
+        wait_until("surplus copies are dropped", || {
+            satisfies(cluster.ok("SHOW CLUSTER STATUS"), |reply| reply.matches(",stoa_").count() == 2 * copies)
+        });
     }
     let place = cluster.path().join("backups");
     cluster.ok(&format!("BACKUP DATABASE stoa TO '{0}'; RESTORE DATABASE stoa AS restored FROM '{0}'", place.display()));

@@ -9,9 +9,9 @@ use stoa_columnstore::{TableDef, decode_definition};
 use stoa_rpc::ipc::one_chunk;
 use stoa_rpc::leaf::{LeafService, NumberedRows, REFERENCE, TransactionSetup};
 use stoa_rpc::{FailureKind, Io, LeafPool, Security};
+use stoa_testing::wait_until;
 
 use crate::nodes::{Cluster, Node};
-use crate::repair::wait;
 
 /// Every row of `t` finds every row of `r`, wherever it is: what each leaf has is counted.
 fn check(cluster: &Cluster, expected: usize) {
@@ -46,7 +46,7 @@ fn leaves_that_return_or_join_miss_nothing() {
                 let address = cluster.address(1 + round % 2);
                 cluster.ok(&format!("DETACH LEAF '{address}'"));
                 let before = *written.lock().unwrap();
-                wait("writes while a leaf is detached", || *written.lock().unwrap() > before + 3);
+                wait_until("rows are written without the leaf", || *written.lock().unwrap() > before + 3);
                 cluster.ok(&format!("ATTACH LEAF '{address}'"));
                 cluster.wait_for_replicas(2);
             }

@@ -4,10 +4,10 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use stoa_columnstore::{CopyReceiver, Database, Options, Reads};
+use stoa_testing::wait_until;
 
 use crate::binary::{fails, files, stoa};
 use crate::faults::{flip_bit, truncate};
@@ -68,14 +68,6 @@ impl File {
     }
 }
 
-pub fn wait(what: &str, condition: impl Fn() -> bool) {
-    let began = Instant::now();
-    while !condition() {
-        assert!(began.elapsed() < Duration::from_secs(60), "{what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
 #[test]
 fn statements_repair_what_they_read_and_moves_keep_the_healthy_copy() {
     let (cluster, master, replica) = start("0");
@@ -117,7 +109,7 @@ fn the_replica_takes_over_if_a_file_is_damaged_before_it_is_shipped() {
     let mut load = client.load("t").unwrap();
     load.push(&RecordBatch::try_from_iter([("id", values.clone()), ("v", values)]).unwrap()).unwrap();
     let written = || File::all(&cluster, master).into_iter().find(|file| file.1.len() > 100_000);
-    wait("a segment is written", || written().is_some());
+    wait_until("a segment is written", || written().is_some());
     written().unwrap().flip();
     load.finish().unwrap_err();
     assert_eq!(cluster.ok(SUMS), expected);
@@ -132,7 +124,7 @@ fn the_scrubber_repairs_replicas_and_reports_what_has_no_healthy_copy() {
     let (expected, ours, theirs) = (cluster.ok(SUMS), &File::all(&cluster, master)[0], &File::all(&cluster, replica)[0]);
     // Padding, which no checksum covers.
     flip_bit(&theirs.0, |_| 40);
-    wait("the replica is repaired", || theirs.is_healthy());
+    wait_until("the replica is repaired", || theirs.is_healthy());
 
     cluster.signal(replica, "STOP");
     ours.flip();
@@ -143,13 +135,13 @@ fn the_scrubber_repairs_replicas_and_reports_what_has_no_healthy_copy() {
     assert!(cluster.ok("CHECK TABLE t, u").ends_with("stoa.t,check,error,Corrupt\nstoa.u,check,status,OK\n"));
     assert!(cluster.ok("SHOW LEAVES").contains("1 damaged or unreadable file"));
     for node in ["coordinator1", "leaf1"] {
-        wait(node, || page(&pages(&cluster, node), "GET /health").1.contains("1 damaged or unreadable file"));
+        wait_until(node, || page(&pages(&cluster, node), "GET /health").1.contains("1 damaged or unreadable file"));
     }
     let _added = add_leaves(&cluster);
     cluster.fails(&format!("REMOVE LEAF '{}'", cluster.address(master)), "is damaged");
 
     fs::write(&theirs.0, &theirs.1).unwrap();
-    wait("the master is repaired", || ours.is_healthy());
+    wait_until("the master is repaired", || ours.is_healthy());
     assert_eq!(cluster.ok(SUMS), expected);
 }
 
@@ -162,7 +154,7 @@ fn directories_that_are_deleted_under_a_running_leaf_are_repaired() {
         let file = &File::all(&cluster, node)[0];
         fs::rename(cluster.data(node).join("databases/stoa"), cluster.path().join(format!("deleted{node}"))).unwrap();
         if node == master {
-            wait("the scrubber repairs the copy", || file.is_healthy());
+            wait_until("the scrubber repairs the copy", || file.is_healthy());
         }
         assert!(cluster.ok("CHECK TABLE t").ends_with("status,OK\n"));
     }
@@ -180,7 +172,7 @@ fn a_copy_that_cannot_be_opened_still_provides_its_segments() {
     ours.flip();
     truncate(&theirs.0.ancestors().nth(4).unwrap().join("manifest"), |_| 0);
     cluster.start_again();
-    wait("the file is repaired", || text(&cluster.sql(SUMS)) == expected);
+    wait_until("the file is repaired", || text(&cluster.sql(SUMS)) == expected);
     cluster.wait_for_replicas(1);
 }
 
@@ -200,7 +192,7 @@ fn reference_tables_are_repaired_even_if_their_files_differ() {
     let expected = cluster.ok(SUMS);
     file.flip();
     assert_eq!(cluster.ok(SUMS), expected);
-    wait("the damaged file is removed", || !file.0.exists());
+    wait_until("the damaged file is removed", || !file.0.exists());
     cluster.ok("UPDATE t SET v = v WHERE id < 10");
     cluster.stop();
     cluster.start_again();
@@ -226,7 +218,7 @@ fn damage_of_the_only_copy_is_neither_copied_nor_backed_up() {
         let segment = table.segments().next().unwrap();
         assert!(segment.column(0).is_ok() && segment.column(1).is_ok() && reads.check().is_ok());
         flip_bit(segment.path(), |length| length / 2);
-        wait("the scan fails", || reads.check().is_err());
+        wait_until("the scan fails", || reads.check().is_err());
     }
     assert!(text(&run("CHECK TABLE t")).contains("stoa.t,check,error,Corrupt"));
     fails(&run(&format!("BACKUP DATABASE TO '{}'", folder.path().join("backup").display())), "is damaged");
@@ -257,7 +249,7 @@ fn unreadable_files_are_replaced_or_read_from_memory() {
     assert_eq!(cluster.ok(SUMS), expected);
     assert!(cluster.ok("CHECK TABLE t").contains("cannot store its replacement"));
     fs::remove_dir(&file.0).unwrap();
-    wait("the file is stored", || file.is_healthy());
+    wait_until("the file is stored", || file.is_healthy());
 }
 
 #[test]
@@ -285,7 +277,7 @@ fn check_table_repairs_manifests_and_logs_and_can_be_cancelled() {
 
     let long = format!("CHECK TABLE t{}", ",t".repeat(50_000));
     let check = cluster.command(&["sql", "-c", &long]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    wait("the check begins", || {
+    wait_until("the check begins", || {
         let running = cluster.ok("SELECT id FROM information_schema.PROCESSLIST WHERE info LIKE 'CHECK%'");
         running.lines().nth(1).map(|id| cluster.ok(&format!("KILL QUERY {id}"))).is_some()
     });

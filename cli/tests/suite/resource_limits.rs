@@ -6,11 +6,11 @@ use std::time::Duration;
 use stoa_engine::{Embedded, Error, IfExists, Ingest, Session};
 use stoa_exec::{AdmissionLimits, CancelToken, Progress, Settings};
 use stoa_rpc::Cause;
+use stoa_testing::wait_until;
 
 use crate::ddl::{embedded_and_on_leaves, ok, open, options, run};
 use crate::leaves::Leaves;
 use crate::nodes::{Cluster, text};
-use crate::repair::wait;
 
 const TABLE: &str =
     "CREATE TABLE t (a BIGINT PRIMARY KEY, n BIGINT); INSERT INTO t SELECT x, 0 FROM generate_series(1, 3000) g(x)";
@@ -59,7 +59,9 @@ fn each_timeout_has_its_unit_and_scope() {
         fails(&limited, "EXECUTE q", "1ms (max_execution_time)");
         fails(&limited, &ENDLESS.replace("SELECT", "SELECT /*+ MAX_EXECUTION_TIME(20) */"), "20ms (max_execution_time)");
         assert!(
-            stalled(&limited, "SELECT 1", |cancel| wait("the timeout", || cancel.check().is_err())).unwrap_err().is_timeout()
+            stalled(&limited, "SELECT 1", |cancel| wait_until("the timeout expires", || cancel.check().is_err()))
+                .unwrap_err()
+                .is_timeout()
         );
         fails(session, "SELECT * FROM u", "does not exist");
 
@@ -130,7 +132,7 @@ fn a_pool_queues_and_rejects_statements() {
             fails(&third, "SET STATEMENT statement_timeout = 20 FOR SELECT 3", "statement timeout");
             let queued = second.clone();
             let queued = std::thread::spawn(move || ok(&queued, "SELECT 2"));
-            wait("the queue", || second.activity().is_queued());
+            wait_until("the statement is queued", || second.activity().is_queued());
             fails(&third, "SELECT 3", "the queue of resource pool 'p' is full");
             for list in ["TABLES", "VARIABLES"] {
                 fails(&third, &format!("SHOW {list} WHERE ({LARGE}) > 0"), "is full");
@@ -157,7 +159,7 @@ fn a_lock_holder_does_not_queue_behind_its_waiter() {
         ok(&holder, &format!("BEGIN; {update}"));
         std::thread::scope(|scope| {
             scope.spawn(|| ok(&waiter, update));
-            wait("the waiter", || waiter.activity().pool().is_some());
+            wait_until("the waiter has a pool", || waiter.activity().pool().is_some());
             ok(&holder, &format!("{update}; {update}; COMMIT"));
         });
         assert_eq!(ok(session, "SELECT sum(n) FROM t"), ["4"]);
@@ -176,7 +178,7 @@ fn leaves_enforce_the_limits() {
     }
     let limited = another(session, "SET statement_timeout = 100");
     fails(&limited, ENDLESS, "statement timeout");
-    wait("the leaf to stop", || admission.load() == (0, 0));
+    wait_until("the leaf stops", || admission.load() == (0, 0));
     let finished = admission.enter(&CancelToken::default()).unwrap();
     for _ in 0..2 {
         assert_eq!((finished.hold_while(|| admission.load()), admission.load()), ((1, 0), (0, 0)));
@@ -224,7 +226,7 @@ fn a_burst_of_large_groupings_takes_turns() {
             });
         }
         // Only two reach the node's queue, which would reject a third.
-        wait("the queues", || sessions.iter().all(|session| session.activity().is_queued()));
+        wait_until("all are queued", || sessions.iter().all(|session| session.activity().is_queued()));
     });
 }
 
@@ -308,7 +310,7 @@ fn a_query_outlasts_others_that_hold_the_memory() {
     others.grow(60 << 20).unwrap();
     std::thread::scope(|scope| {
         let hungry = scope.spawn(|| ok(&session, "SELECT ascii(repeat('x', 24000000 + a)) FROM t WHERE a + n = 1"));
-        wait("the retry", || session.activity().is_queued());
+        wait_until("the retry is queued", || session.activity().is_queued());
         drop(others);
         assert_eq!(hungry.join().unwrap(), ["120"]);
     });
@@ -328,7 +330,7 @@ fn streamed_loads_and_optimize_have_limits() {
         assert!(rows.finish().unwrap_err().is_timeout());
 
         ok(session, "INSERT INTO t SELECT x * 7919 % 100003 FROM generate_series(1, 100000) g(x)");
-        wait("a merge to time out", || run(&loader, "OPTIMIZE TABLE t FULL").is_err_and(|error| error.is_timeout()));
+        wait_until("a merge times out", || run(&loader, "OPTIMIZE TABLE t FULL").is_err_and(|error| error.is_timeout()));
         assert_eq!(ok(session, "SET statement_timeout = '1h'; OPTIMIZE TABLE t FULL; SELECT count(*) FROM t"), ["100000"]);
     });
 }

@@ -1,13 +1,13 @@
 //! A cluster that was down as a whole is up again, whichever nodes come first and however late the others are.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use stoa_rpc::leaf::{REFERENCE, TransactionSetup};
+use stoa_testing::{let_time_pass, wait_until};
 
 use crate::network::{Network, Running};
 
-const LIMIT: Duration = Duration::from_secs(60);
 const COUNTS: &str = "SELECT count(*) AS n, min(r.b) AS b FROM t, r WHERE t.a >= r.a";
 
 /// Nodes of which any may be down: coordinators, then leaves.
@@ -30,7 +30,7 @@ impl<'a> Down<'a> {
         down.ok("CREATE TABLE t (a INT); INSERT INTO t VALUES (1), (2), (3)");
         down.ok("CREATE REFERENCE TABLE r (a INT, b INT); INSERT INTO r VALUES (1, 7)");
         if redundancy == 2 {
-            network.wait_for(&down.all, "SHOW PARTITIONS", ",Slave,", 8, LIMIT);
+            network.wait_for(&down.all, "SHOW PARTITIONS", ",Slave,", 8);
         }
         down
     }
@@ -52,18 +52,17 @@ impl<'a> Down<'a> {
     }
 
     fn wait_for_leaves(&self, state: &str, count: usize) {
-        self.network.wait_for(&self.all, "SHOW LEAVES", state, count, LIMIT);
+        self.network.wait_for(&self.all, "SHOW LEAVES", state, count);
     }
 
     /// Stops everything, leaves first, and starts the coordinators, which give the leaves up.
     fn rest(&mut self) {
         (self.coordinators..self.nodes.len()).chain(0..self.coordinators).for_each(|node| self.stop(node));
         (0..self.coordinators).for_each(|node| self.start(node));
-        let (began, explain) = (Instant::now(), "EXPLAIN REBALANCE PARTITIONS ON stoa");
-        while !self.network.sql(&self.all, explain).is_err_and(|reply| reply.contains("no leaf is online")) {
-            assert!(began.elapsed() < LIMIT, "{}", self.ok("SHOW LEAVES"));
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        let explain = "EXPLAIN REBALANCE PARTITIONS ON stoa";
+        wait_until("all leaves are offline", || {
+            self.network.sql(&self.all, explain).is_err_and(|reply| reply.contains("no leaf is online"))
+        });
     }
 }
 
@@ -167,7 +166,7 @@ fn of_leaves_that_missed_changes_the_last_one_is_enough_once_the_others_are_give
     cluster.rest();
     cluster.start(3);
     cluster.start(1);
-    std::thread::sleep(Duration::from_secs(2));
+    let_time_pass("the outdated leaves must stay offline", Duration::from_secs(2));
     assert_eq!(cluster.ok("SHOW LEAVES").matches(",offline,").count(), 3, "rows would be lost");
     cluster.ok(&format!("REMOVE LEAF '{}' FORCE", network.address(2)));
     cluster.wait_for_leaves(",online,", 2);

@@ -1,10 +1,11 @@
 //! Leaves that return with less than they had, and masters that were deposed: no acknowledged write is lost, and no read is stale.
 
 use std::fs;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use stoa_rpc::leaf::{Resolution, ResolveRequest};
 use stoa_rpc::{Io, LeafPool, Security};
+use stoa_testing::{let_time_pass, wait_until};
 
 use crate::faults::{DiskSnapshot, Link, truncate};
 use crate::nodes::{Cluster, Node, text};
@@ -12,14 +13,6 @@ use crate::nodes::{Cluster, Node, text};
 const TABLES: &str = "CREATE TABLE t (a BIGINT, SHARD KEY (a)); CREATE REFERENCE TABLE r (a BIGINT)";
 const INSERT: &str = "INSERT INTO t SELECT * FROM generate_series(1, 20)";
 const COUNT: &str = "SELECT count(*) AS n FROM t";
-
-fn wait(what: &str, condition: impl Fn() -> bool) {
-    let began = Instant::now();
-    while !condition() {
-        assert!(began.elapsed() < Duration::from_secs(60), "timed out waiting for {what}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
-}
 
 fn orphans(cluster: &Cluster) -> usize {
     cluster.ok("EXPLAIN CLEAR ORPHAN DATABASES").matches("stoa_").count()
@@ -63,7 +56,7 @@ fn roll_back_unnoticed(cluster: &Cluster, snapshot: &DiskSnapshot) -> [Node; 2] 
     snapshot.roll_back();
     let _ = fs::remove_file(cluster.data(0).join("watermarks"));
     let nodes = [1, 0].map(|node| start_node(cluster, node));
-    wait("the first leaf", || text(&cluster.sql(COUNT)) == "n\n20\n");
+    wait_until("the first leaf serves", || text(&cluster.sql(COUNT)) == "n\n20\n");
     nodes
 }
 
@@ -73,11 +66,10 @@ fn a_rolled_back_copy_waits_after_a_restart_of_the_coordinator() {
     cluster.stop();
     snapshot.roll_back();
     let _early = [1, 0].map(|node| start_node(&cluster, node));
-    wait("the failover", || text(&cluster.sql("SHOW LEAVES")).contains(",offline,"));
+    wait_until("a leaf is offline", || text(&cluster.sql("SHOW LEAVES")).contains(",offline,"));
     std::thread::scope(|scope| {
         let read = scope.spawn(|| cluster.ok(COUNT));
-        // Long enough for the first leaf to answer if it did not wait.
-        std::thread::sleep(Duration::from_secs(3));
+        let_time_pass("the rolled-back leaf must not answer", Duration::from_secs(3));
         let _late = start_node(&cluster, 2);
         assert_eq!(read.join().unwrap(), "n\n40\n");
     });
@@ -111,7 +103,7 @@ fn a_master_that_may_still_yield_confirms_no_commit() {
     };
     assert!(confirm().is_err());
     cluster.ok("DELETE FROM t");
-    wait("the confirmation", || confirm().is_ok());
+    wait_until("the commit is confirmed", || confirm().is_ok());
 }
 
 #[test]
@@ -121,16 +113,16 @@ fn a_spare_replaces_a_damaged_master_only_if_it_has_all_writes() {
         cluster.ok(&format!("CREATE DATABASE {name} PARTITIONS 1; USE {name}; {TABLES}; {INSERT}"));
     }
     cluster.signal(2, "KILL");
-    wait("a write", || cluster.sql(&format!("USE idle; {COUNT}; USE busy; {INSERT}")).status.success());
+    wait_until("a write succeeds", || cluster.sql(&format!("USE idle; {COUNT}; USE busy; {INSERT}")).status.success());
     cluster.signal(1, "KILL");
     for name in ["idle", "busy"] {
         truncate(&cluster.data(1).join(format!("databases/{name}/0/manifest")), |_| 0);
     }
     let _leaves = [1, 2].map(|node| start_node(&cluster, node));
-    wait("the spare", || text(&cluster.sql("SELECT count(*) AS n FROM idle.t")) == "n\n20\n");
+    wait_until("the spare serves", || text(&cluster.sql("SELECT count(*) AS n FROM idle.t")) == "n\n20\n");
     assert!(!cluster.sql("SELECT * FROM busy.t").status.success());
     for sql in ["SELECT * FROM busy.t", "CHECK TABLE busy.t"] {
-        wait(sql, || text(&cluster.sql(sql)).contains("cannot be opened"));
+        wait_until(sql, || text(&cluster.sql(sql)).contains("cannot be opened"));
     }
     cluster.ok("USE busy; SELECT * FROM r");
 }
@@ -141,10 +133,10 @@ fn a_copy_of_a_dropped_database_does_not_lead() {
     let create = "CREATE DATABASE d PARTITIONS 2; USE d; CREATE TABLE t (a BIGINT, SHARD KEY (a))";
     cluster.ok(&format!("{create}; {INSERT}; {INSERT}; {INSERT}"));
     let stamped = || (0..4).all(|n| cluster.data(1 + n / 2).join(format!("databases/d/{}/lineage", n % 2)).exists());
-    wait("the first origin", stamped);
+    wait_until("the first origin is stored", stamped);
     let snapshot = DiskSnapshot::take(&cluster.data(1));
     cluster.ok(&format!("DROP DATABASE d PURGE; {create}; {INSERT}"));
-    wait("the second origin", stamped);
+    wait_until("the second origin is stored", stamped);
     cluster.stop();
     snapshot.roll_back();
     cluster.start_again();
@@ -174,17 +166,17 @@ fn a_leaf_and_a_coordinator_that_are_cut_off_serve_nothing_stale() {
     let cluster = Cluster::with_faults(3, 2, &[("STOA_RETRY_SECONDS", "1")]);
     let run = |node: usize, sql: &str| cluster.command_at(&cluster.address(node), &["sql", "-c", sql]).output().unwrap();
     cluster.ok(&format!("CREATE DATABASE d PARTITIONS 1; USE d; {TABLES}"));
-    wait("the replica", || cluster.ok("SHOW PARTITIONS ON d").contains("Slave"));
+    wait_until("the replica is in sync", || cluster.ok("SHOW PARTITIONS ON d").contains("Slave"));
     let first_leads = cluster.ok("SHOW PARTITIONS ON d").contains(&format!("{},Master", cluster.address(3).replace(':', ",")));
     let (master, replica) = if first_leads { (3, 4) } else { (4, 3) };
-    wait("the third coordinator", || run(2, "USE d; SELECT * FROM t, r").status.success());
+    wait_until("the third coordinator has the tables", || run(2, "USE d; SELECT * FROM t, r").status.success());
     for inside in [2, master] {
         for outside in [0, 1, replica] {
             cluster.set_link(inside, outside, Link::Reset);
         }
     }
     for (table, why) in [("t", "has no lease"), ("r", "cannot confirm")] {
-        wait("a write", || run(0, &format!("USE d; INSERT INTO {table} VALUES (1)")).status.success());
+        wait_until("a write succeeds", || run(0, &format!("USE d; INSERT INTO {table} VALUES (1)")).status.success());
         let read = run(2, &format!("USE d; SELECT * FROM {table}"));
         assert!(!read.status.success() && text(&read).contains(why), "{}", text(&read));
     }

@@ -8,6 +8,7 @@ use arrow::datatypes::Int64Type;
 use stoa::engine::{Engine, Setup};
 use stoa_engine::{Error, Session};
 use stoa_exec::{CancelToken, Progress};
+use stoa_testing::wait_until;
 
 use crate::leaves::Leaves;
 
@@ -59,9 +60,9 @@ fn check(session: &Session) {
         }
         let statements = &statements;
         scope.spawn(move || {
-            while statements.iter().any(|(_, cancel, progress)| progress.now().1 == 0 && cancel.check().is_ok()) {
-                std::thread::sleep(Duration::from_millis(5));
-            }
+            wait_until("all statements execute", || {
+                statements.iter().all(|(_, cancel, progress)| progress.now().1 > 0 || cancel.check().is_err())
+            });
             short_statements(session);
             drop(done.send(Ok(())));
         });

@@ -5,10 +5,11 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
+use stoa_testing::{let_time_pass, wait_until};
+
 use crate::binary::{files, stoa};
 use crate::faults::flip_bit;
 use crate::nodes::text;
-use crate::repair::wait;
 
 pub struct Server {
     child: Child,
@@ -83,7 +84,7 @@ fn an_update_of_wide_rows_stays_within_the_memory_limit() {
     let update = std::thread::spawn(move || sql(&data, "BEGIN; UPDATE t SET i = 0; ROLLBACK"));
     while !update.is_finished() {
         peak = peak.max(heap_kib());
-        std::thread::sleep(std::time::Duration::from_millis(5));
+        let_time_pass("the sampling interval", std::time::Duration::from_millis(5));
     }
     server.stop();
     update.join().unwrap();
@@ -108,7 +109,7 @@ fn the_scrubber_reports_a_damaged_segment_and_repairs_the_manifest() {
         flip_bit(path, |length| length / 2);
     }
     for line in [".segment is damaged", "repaired a damaged file with a checkpoint"] {
-        wait(line, || std::fs::read_to_string(&log).unwrap().contains(line));
+        wait_until(line, || std::fs::read_to_string(&log).unwrap().contains(line));
     }
     server.stop();
     assert!(sql(&data, "CHECK TABLE t").contains("error,Corrupt"));

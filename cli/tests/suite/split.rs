@@ -1,8 +1,9 @@
 //! ALTER DATABASE ... SPLIT PARTITIONS on real processes.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use stoa_client::{Cancelled, Client, Failure, FailureKind};
+use stoa_testing::{let_time_pass, wait_until};
 
 use crate::coordinators::leader;
 use crate::load::under_load;
@@ -13,14 +14,6 @@ const SPLIT: &str = "ALTER DATABASE stoa SPLIT PARTITIONS";
 
 fn run(client: &Client, sql: &str) -> Result<(), Failure> {
     client.execute(sql, &Cancelled::default(), &mut |_| Ok(()))
-}
-
-fn wait_until(what: &str, pause_ms: u64, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < Duration::from_secs(120), "timed out waiting until {what}");
-        std::thread::sleep(Duration::from_millis(pause_ms));
-    }
 }
 
 /// The database folders of the first leaf.
@@ -58,7 +51,7 @@ fn a_split_keeps_every_kind_of_object() {
     assert_eq!(cluster.ok("SELECT count(*) AS n FROM words, dropped"), "n\n1000\n");
     assert_eq!(cluster.ok("SELECT a FROM t WHERE b = 4321"), "a\n4321\n");
     assert_eq!(cluster.ok("SELECT nextval('s') > 1 AS later"), "later\ntrue\n");
-    wait_until("the old partitions are deleted", 20, || folders(&cluster).len() == 1);
+    wait_until("the old partitions are deleted", || folders(&cluster).len() == 1);
 
     cluster.signal(1, "KILL");
     assert_eq!(cluster.ok(totals), before);
@@ -84,7 +77,7 @@ fn readers_keep_their_snapshots_on_leaves_that_they_have_not_reached() {
     // After a plain BEGIN the standby transactions open in the background, which a loaded machine may delay.
     let survives = [(1500, 4), (5000, 8), (30_000, 16)].into_iter().any(|(pause_ms, partitions)| {
         let plain = reader("BEGIN");
-        std::thread::sleep(Duration::from_millis(pause_ms));
+        let_time_pass("only transactions of some age get standbys", Duration::from_millis(pause_ms));
         let declared = ["START TRANSACTION READ ONLY", "START TRANSACTION WITH CONSISTENT SNAPSHOT"].map(reader);
         cluster.ok(&format!("{SPLIT}; UPDATE t SET b = 1"));
         cluster.wait_for_replicas(partitions);
@@ -92,7 +85,7 @@ fn readers_keep_their_snapshots_on_leaves_that_they_have_not_reached() {
         unchanged(&plain).inspect(|rows| assert_eq!(*rows, 100)).is_ok()
     });
     assert!(survives);
-    wait_until("the old partitions are deleted", 20, || folders(&cluster).len() == 1);
+    wait_until("the old partitions are deleted", || folders(&cluster).len() == 1);
 
     let dump = cluster.client();
     run(&dump, "UPDATE t SET b = 0; START TRANSACTION WITH CONSISTENT SNAPSHOT").unwrap();
@@ -130,11 +123,11 @@ fn a_split_under_load_survives_the_loss_of_a_leaf_and_of_the_leader() {
     };
     under_load(&ok, || {
         for (partitions, kills_leader) in [(4, false), (8, true)] {
-            wait_until("the old partitions are deleted", 20, || folders(&cluster).len() == 1);
-            wait_until("all copies are in sync", 100, || !ok(&format!("EXPLAIN {SPLIT}")).contains("WARNING"));
+            wait_until("the old partitions are deleted", || folders(&cluster).len() == 1);
+            wait_until("all copies are in sync", || !ok(&format!("EXPLAIN {SPLIT}")).contains("WARNING"));
             let (victim, before) = (if kills_leader { leader(&cluster, &all) } else { 3 }, folders(&cluster));
             let mut statement = begin(&cluster, &all, SPLIT);
-            wait_until("the new partitions are being built", 1, || folders(&cluster) != before);
+            wait_until("the new partitions are being built", || folders(&cluster) != before);
             cluster.signal(victim, "KILL");
             cluster.start_again();
             cluster.wait_for_replicas(partitions);
@@ -155,10 +148,9 @@ fn slow_ddl_in_a_split_database_is_not_rolled_back() {
     };
     let endless = "CREATE OR REPLACE TABLE t AS SELECT max(md5(concat(i))) AS m FROM range(1000000000000) r(i)";
     let mut statement = begin(&cluster, &cluster.address(0), endless);
-    wait_until("the replacement is staged", 20, || tables().is_some_and(|names| names.len() == 2));
+    wait_until("the replacement is staged", || tables().is_some_and(|names| names.len() == 2));
     let before = tables();
-    // DDL recovery runs every second.
-    std::thread::sleep(Duration::from_secs(3));
+    let_time_pass("several rounds of DDL recovery must leave the table alone", Duration::from_secs(3));
     let after = tables();
     statement.kill().unwrap();
     statement.wait().unwrap();

@@ -12,9 +12,11 @@ use stoa_exec::{CancelToken, Progress, Settings};
 use stoa_plan::codec::encode;
 use stoa_plan::{ColumnId, DataType, Field, Node, Plan, Query, Scan, ScanColumn};
 use stoa_rpc::leaf::{FragmentRequest, LeafService, QuerySetup, RowDestination};
+use stoa_testing::wait_until;
 
 use crate::leaves::Leaves;
 use crate::nodes::Cluster;
+use crate::process::{is_idle, thread_states};
 
 /// 320 MB.
 const LARGE: &str = "SELECT x.a, y.a AS b FROM t x, few y";
@@ -57,6 +59,13 @@ fn read(client: &Client, sql: &str, each: &mut dyn FnMut(u64) -> Result<(), Fail
     (rows, ran)
 }
 
+/// Waits until the buffers are full. A node that only waits for a core has a runnable thread.
+fn wait_for_backpressure(cluster: &Cluster) {
+    for pid in (0..3).map(|node| cluster.pid(node)) {
+        wait_until("the node stops producing rows", || is_idle(&pid) && !thread_states(&pid).contains('R'));
+    }
+}
+
 fn enough() -> Failure {
     Failure::new(FailureKind::User, "enough")
 }
@@ -69,10 +78,10 @@ fn a_client_that_does_not_read_costs_no_memory_and_no_place() {
     let client = cluster.client();
     let (before, mut held) = (all(), vec![]);
     let (rows, ran) = read(&client, LARGE, &mut |_| {
-        std::thread::sleep(Duration::from_secs(2));
-        held.push(all());
-        std::thread::sleep(Duration::from_secs(2));
-        held.push(all());
+        for _ in 0..2 {
+            wait_for_backpressure(&cluster);
+            held.push(all());
+        }
         // It is not among those that run: others are let in.
         assert_eq!(cluster.ok("SELECT count(*) AS n FROM t").lines().last(), Some("200000"));
         Err(enough())
@@ -85,11 +94,8 @@ fn a_client_that_does_not_read_costs_no_memory_and_no_place() {
     }
     let later: Vec<i64> = held[1].iter().zip(&held[0]).map(|(now, before)| *now as i64 - *before as i64).collect();
     // A leaf may still be at its first round then: some 30 MB.
-    assert!(later.iter().all(|grown| *grown < 64), "megabytes more two seconds later: {later:?}");
-    let asked = Instant::now();
-    while running(&cluster).is_some() {
-        assert!(asked.elapsed() < Duration::from_secs(60), "the coordinator goes on");
-    }
+    assert!(later.iter().all(|grown| *grown < 64), "megabytes more at the second reading: {later:?}");
+    wait_until("the statement ends", || running(&cluster).is_none());
 }
 
 /// The statement of a client that reads no more ends when it is killed, on all nodes.
@@ -110,13 +116,10 @@ fn what_waits_for_its_client_can_be_killed() {
             })
         });
         waiting.recv_timeout(Duration::from_secs(60)).unwrap();
-        std::thread::sleep(Duration::from_millis(500));
+        wait_for_backpressure(&cluster);
         let number = running(&cluster).expect("the statement waits for its client");
-        let killed = Instant::now();
         cluster.ok(&format!("KILL QUERY {number}"));
-        while running(&cluster).is_some() {
-            assert!(killed.elapsed() < Duration::from_secs(60), "it still waits");
-        }
+        wait_until("the statement ends", || running(&cluster).is_none());
         goes_on.send(()).unwrap();
         let (rows, ran) = reader.join().unwrap();
         assert!(ran.is_err_and(|why| why.kind == FailureKind::Cancelled) && rows < LARGE_ROWS / 2, "{rows} rows");
@@ -183,11 +186,7 @@ fn rows_come_in_order_and_a_limit_ends_the_leaves() {
     std::io::Read::read_exact(child.stdout.as_mut().unwrap(), &mut first).unwrap();
     assert!(first.starts_with(b"a,b\n"));
     drop(child.stdout.take());
-    let asked = Instant::now();
-    while child.try_wait().unwrap().is_none() {
-        assert!(asked.elapsed() < Duration::from_secs(60), "the client goes on");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_until("the client exits", || child.try_wait().unwrap());
 }
 
 /// A leaf that sends rows to another holds a few of them at a time.

@@ -1,6 +1,6 @@
 //! Tables of `information_schema` whose rows nodes have: what is stored, metrics, what runs and what has ended.
 
-use std::time::{Duration, Instant};
+use stoa_testing::{satisfies, wait_until};
 
 use crate::binary::stoa;
 use crate::nodes::{Cluster, text};
@@ -75,15 +75,9 @@ fn a_cluster_asks_its_nodes() {
         String::from_utf8(output.stdout).unwrap()
     };
     let until = |sql: &str, wanted: &str| {
-        let began = Instant::now();
-        loop {
-            let found = through(1, "", sql);
-            if found.lines().any(|line| line == wanted) {
-                return;
-            }
-            assert!(began.elapsed() < Duration::from_secs(60), "{sql}: {found} instead of {wanted}");
-            std::thread::sleep(Duration::from_millis(100));
-        }
+        wait_until(&format!("{sql} returns {wanted}"), || {
+            satisfies(through(1, "", sql), |reply| reply.lines().any(|line| line == wanted))
+        });
     };
     assert_eq!(lines(&through(1, "", STORED)), ANSWERS);
     assert!(through(2, "", SAME).ends_with("\n0,true\n"));

@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use stoa_rpc::ipc::one_chunk;
 use stoa_rpc::leaf::{LeafService, LeafTransaction, NumberedRows, TransactionSetup};
 use stoa_rpc::{FailureKind, Io, LeafPool, Security};
+use stoa_testing::{let_time_pass, satisfies, wait_until};
 
-use crate::nodes::{Cluster, text};
+use crate::load::StopOnDrop;
+use crate::nodes::{Cluster, succeeded, text};
 
 const ACCOUNTS: u64 = 16;
 
@@ -38,11 +40,7 @@ fn look(cluster: &Cluster) -> bool {
 
 /// What must be so after any number of whole transfers. Asked until the leaves answer.
 fn check(cluster: &Cluster, sure: u64) {
-    let began = Instant::now();
-    while !look(cluster) {
-        assert!(began.elapsed() < Duration::from_secs(60), "the leaves do not answer");
-        std::thread::sleep(Duration::from_millis(200));
-    }
+    wait_until("the leaves answer", || look(cluster));
     let moves: u64 = cluster.ok("SELECT count(*) AS n FROM moves").lines().nth(1).unwrap().parse().unwrap();
     assert!(moves >= sure, "{moves} transfers are there of {sure} that were acknowledged");
     // Each account has what the transfers that are there left it with.
@@ -77,14 +75,16 @@ fn no_transfer_is_there_half_after_a_leaf_died() {
                 seen.fetch_add(u64::from(look(&cluster)), Ordering::Relaxed);
             }
         });
+        let _stop = StopOnDrop(&ended);
         for round in 0..6u64 {
-            // Somewhere in the middle of some transfers.
-            std::thread::sleep(Duration::from_millis(700 + round * 97));
+            let_time_pass("varies the moment of the kill", Duration::from_millis(700 + round * 97));
             cluster.signal(1 + round as usize % 2, "KILL");
             cluster.start_again();
         }
-        std::thread::sleep(Duration::from_millis(500));
-        ended.store(true, Ordering::Relaxed);
+        for count in [&sure, &seen] {
+            let before = count.load(Ordering::Relaxed);
+            wait_until("transfers and reads resume", || count.load(Ordering::Relaxed) > before);
+        }
     });
     let (sure, seen) = (sure.load(Ordering::Relaxed), seen.load(Ordering::Relaxed));
     assert!(sure > 0 && seen > 0);
@@ -94,16 +94,10 @@ fn no_transfer_is_there_half_after_a_leaf_died() {
     cluster.start_again();
     check(&cluster, sure);
     // What the coordinator left in doubt may stand in the way until it is resolved.
-    let end = Instant::now() + Duration::from_secs(20);
-    loop {
-        let output = cluster.sql(&transfer(1_000_000));
-        if output.status.success() {
-            break;
-        }
-        let error = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(error.contains("run the transaction again") && Instant::now() < end, "{error}");
-        std::thread::sleep(Duration::from_millis(200));
-    }
+    wait_until("a transfer commits", || {
+        succeeded(&cluster.sql(&transfer(1_000_000)))
+            .inspect_err(|error| assert!(error.contains("run the transaction again"), "{error}"))
+    });
     check(&cluster, sure + 1);
 }
 
@@ -180,20 +174,13 @@ fn what_is_in_doubt_becomes_what_was_decided() {
     cluster.signal(1, "KILL");
     cluster.start_again();
     let [waits, _] = leaves();
-    let began = Instant::now();
-    while !waits.in_doubt().unwrap().is_empty() {
-        assert!(began.elapsed() < Duration::from_secs(60), "{:?}", waits.in_doubt());
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until("nothing is in doubt", || satisfies(waits.in_doubt().unwrap(), Vec::is_empty));
     assert_eq!(late.commit(decider, true, prepared).unwrap_err().kind, FailureKind::Conflict);
     // That a transaction was given up outlives the leaf that decides.
     cluster.signal(2, "KILL");
     cluster.start_again();
     let [_, decides] = leaves();
-    while decides.outcome("single", decider, 3) != Ok(None) {
-        assert!(began.elapsed() < Duration::from_secs(60), "{:?}", decides.outcome("single", decider, 3));
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_until("the leaf reports the abort", || satisfies(decides.outcome("single", decider, 3), |outcome| *outcome == Ok(None)));
     // Waits until the restarted leaf serves.
     query("SELECT count(*) FROM t");
     assert_eq!(begin(&*decides, decider, 3).commit(decider, true, prepared).unwrap_err().kind, FailureKind::Conflict);
@@ -218,11 +205,7 @@ fn handed_over_decisions_expire(leaf: &dyn LeafService, ordinal: u32) {
         begin(leaf, ordinal, number).commit(ordinal, true, 0).unwrap();
         leaf.forget_later("single", ordinal, &[number], Duration::from_secs(seconds)).unwrap();
     }
-    let began = Instant::now();
-    while leaf.outcome("single", ordinal, 6).unwrap().is_some() {
-        assert!(began.elapsed() < Duration::from_secs(60), "the decision did not expire");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_until("the decision expires", || leaf.outcome("single", ordinal, 6).unwrap().is_none());
     assert!(leaf.outcome("single", ordinal, 5).unwrap().is_some());
 }
 
@@ -286,8 +269,7 @@ fn leaves_hold_the_snapshot_until_a_transaction_reaches_them() {
     }
     run(&reader, "BEGIN; SELECT v FROM t WHERE id = 0");
     run(&writer, "UPDATE t SET v = 1 WHERE id < 10; DELETE FROM other.t; OPTIMIZE TABLE t");
-    // Longer than leaves retain states that nobody holds.
-    std::thread::sleep(Duration::from_secs(2));
+    let_time_pass("the snapshot must outlive the retention of states that nobody holds", Duration::from_secs(2));
     assert_eq!(rows(&reader, "SELECT id FROM t WHERE v = 0"), 20);
     assert_eq!(rows(&reader, "SELECT id FROM other.t"), 20);
     run(&reader, "UPDATE t SET v = 1 WHERE id >= 10; COMMIT");
@@ -306,7 +288,7 @@ fn statements_wait_only_for_their_own_tables() {
     assert_eq!(cluster.ok("SELECT count(*) AS n FROM single.u"), "n\n1\n");
     assert_eq!(cluster.ok("SELECT count(*) AS n FROM single.u, t"), "n\n1\n");
     // By then it may have been acknowledged, so the leaf cannot tell its latest state.
-    std::thread::sleep(Duration::from_millis(500));
+    let_time_pass("the prepared transaction ages", Duration::from_millis(500));
     cluster.ok("USE single; TRUNCATE u; INSERT INTO u VALUES (1); INSERT INTO u SELECT a FROM u");
     for level in ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"] {
         cluster.ok(&format!("USE single; BEGIN ISOLATION LEVEL {level}; UPDATE u SET a = a + 1; UPDATE u SET a = a + 1; COMMIT"));
@@ -318,7 +300,7 @@ fn statements_wait_only_for_their_own_tables() {
         let read = scope.spawn(|| cluster.ok("SELECT count(*) AS n FROM single.t"));
         scope.spawn(|| assert_eq!(rows(&client, "SELECT * FROM t"), 1));
         // Longer than the wait for statistics, so that a query that did not wait would miss the row.
-        std::thread::sleep(Duration::from_millis(1500));
+        let_time_pass("the queries must keep waiting", Duration::from_millis(1500));
         leaf.resolve("single", 0, 1, Some(bound.next_multiple_of(2))).unwrap();
         assert_eq!(read.join().unwrap(), "n\n1\n");
     });

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use stoa_client::{Cancelled, Client, Failure, FailureKind, Login, Options, Security};
 use stoa_rpc::{Io, LeafPool, PeerPool};
+use stoa_testing::wait_until;
 
 use crate::nodes::{Cluster, text};
 
@@ -63,16 +64,9 @@ fn users_need_no_secret_and_nodes_do() {
 
 /// Waits until a client is let in.
 fn let_in(cluster: &Cluster) -> Client {
-    let began = Instant::now();
-    loop {
-        let security = Security::new(cluster.secret());
-        let options = Options { addresses: vec![cluster.address(0)], login: Login::default(), security };
-        match Client::connect(&options) {
-            Ok(client) => return client,
-            Err(failure) => assert!(began.elapsed() < Duration::from_secs(60), "{failure}"),
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    let options =
+        Options { addresses: vec![cluster.address(0)], login: Login::default(), security: Security::new(cluster.secret()) };
+    wait_until("a client is admitted", || Client::connect(&options))
 }
 
 #[test]
@@ -104,14 +98,16 @@ fn one_client_too_many_is_refused_and_unauthenticated_ones_keep_none_out() {
 fn a_flood_of_wrong_passwords_keeps_no_client_with_the_secret_out() {
     let cluster = Cluster::start(1);
     cluster.ok("CREATE USER boss IDENTIFIED BY 'of boss'");
-    let floods = AtomicBool::new(true);
+    let (floods, refused) = (AtomicBool::new(true), AtomicBool::new(false));
     std::thread::scope(|scope| {
         for _ in 0..16 {
             scope.spawn(|| {
-                (0..20).take_while(|_| floods.load(Ordering::Relaxed)).for_each(|_| drop(log_in(&cluster, "boss", "a guess")));
+                (0..20).take_while(|_| floods.load(Ordering::Relaxed)).for_each(|_| {
+                    refused.store(log_in(&cluster, "boss", "a guess").is_err(), Ordering::Relaxed);
+                });
             });
         }
-        std::thread::sleep(Duration::from_millis(200));
+        wait_until("the flood has begun", || refused.load(Ordering::Relaxed));
         for _ in 0..5 {
             let mut command = cluster.command(&["sql", "--user", "boss", "--format", "csv", "-c", "SELECT 1 AS one"]);
             let began = Instant::now();

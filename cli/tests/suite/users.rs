@@ -3,8 +3,9 @@
 use std::process::Output;
 
 use stoa_client::{Cancelled, Client, Login, Options, Security};
+use stoa_testing::wait_until;
 
-use crate::nodes::{Cluster, text};
+use crate::nodes::{Cluster, succeeded, text};
 
 struct Users {
     cluster: Cluster,
@@ -26,31 +27,19 @@ impl Users {
 
     /// Succeeds, though perhaps a little later: a GRANT through one coordinator takes a while to reach the other.
     fn ok_soon(&self, user: &str, sql: &str) {
-        let refused = || {
-            let output = self.run(user, sql);
-            (!output.status.success()).then(|| text(&output))
-        };
-        let why = (0..50).find_map(|_| match refused() {
-            None => Some(None),
-            Some(why) if why.contains("permission denied") => {
-                std::thread::sleep(std::time::Duration::from_millis(100));
-                None
-            }
-            Some(why) => Some(Some(why)),
+        wait_until(&format!("{user} may run {sql}"), || {
+            succeeded(&self.run(user, sql)).inspect_err(|why| assert!(why.contains("permission denied"), "{user}: {sql}: {why}"))
         });
-        assert_eq!(why, Some(None), "{user}: {sql}");
     }
 
     /// Fails with the words `what`; the catalog of another coordinator may be a little behind, and so is what it refuses.
     fn fails(&self, user: &str, sql: &str, what: &str) {
-        for _ in 0..50 {
-            let output = self.run(user, sql);
-            if !output.status.success() {
-                return assert!(text(&output).contains(what), "{user}: {sql}: {} instead of {what}", text(&output));
-            }
-            std::thread::sleep(std::time::Duration::from_millis(100));
-        }
-        panic!("{user}: {sql} goes through");
+        let mut attempts = 0..50;
+        let why = wait_until("the statement is refused", || {
+            assert!(attempts.next().is_some(), "{user}: {sql} is still allowed");
+            succeeded(&self.run(user, sql)).err()
+        });
+        assert!(why.contains(what), "{user}: {sql}: {why} instead of {what}");
     }
 }
 

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use openraft::{BasicNode, ChangeMembers};
 use parking_lot::Mutex;
 use stoa_catalog::Catalog;
+use stoa_testing::{let_time_pass, wait_until};
 use tempfile::TempDir;
 
 use super::*;
@@ -67,18 +68,6 @@ fn has_leaf(catalog: &Catalog, n: usize) -> bool {
     catalog.leaf(&format!("leaf-{n}:3306")).is_some()
 }
 
-/// How long things may take that need no time to speak of: machines are slow at times.
-const LONG: Duration = Duration::from_secs(60);
-
-/// Waits until something holds; panics if it does not come about.
-fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + LONG;
-    while !holds() {
-        assert!(Instant::now() < deadline, "not within {LONG:?}: {what}");
-        thread::sleep(Duration::from_millis(10));
-    }
-}
-
 impl Cluster {
     fn new(options: Options) -> Cluster {
         Cluster { network: Arc::default(), folder: tempfile::tempdir().unwrap(), options, nodes: BTreeMap::new() }
@@ -116,37 +105,27 @@ impl Cluster {
 
     /// The node that leads and has been heard by a majority, among those that run and are not cut off.
     fn leader(&self) -> (u64, Arc<Consensus>) {
-        let deadline = Instant::now() + LONG;
-        loop {
-            for (id, node) in &self.nodes {
-                if !self.network.cut.lock().contains(&address(*id)) && node.is_leader() && node.confirm_leader().is_ok() {
-                    return (*id, node.clone());
-                }
-            }
-            assert!(Instant::now() < deadline, "no leader");
-            thread::sleep(Duration::from_millis(10));
-        }
+        wait_until("a node leads", || {
+            let mut reachable = self.nodes.iter().filter(|(id, _)| !self.network.cut.lock().contains(&address(**id)));
+            reachable.find(|(_, node)| node.is_leader() && node.confirm_leader().is_ok()).map(|(id, node)| (*id, node.clone()))
+        })
     }
 
     /// Proposes to the leader, as a client does, until it is acknowledged. The time that took.
     fn propose(&self, command: &Command) -> Duration {
         let began = Instant::now();
-        loop {
-            for node in self.nodes.values().filter(|node| node.is_leader()) {
-                match node.propose(command) {
-                    Ok(_) | Err(ConsensusError::Refused(_)) => return began.elapsed(),
-                    Err(_) => {}
-                }
-            }
-            assert!(began.elapsed() < LONG, "no leader took the command");
-            thread::sleep(Duration::from_millis(10));
-        }
+        wait_until("a leader takes the command", || {
+            self.nodes
+                .values()
+                .any(|node| node.is_leader() && matches!(node.propose(command), Ok(_) | Err(ConsensusError::Refused(_))))
+        });
+        began.elapsed()
     }
 
     /// Waits until all nodes have the leaves 0 to n.
     fn all_have(&self, leaves: usize) {
         for (id, node) in &self.nodes {
-            eventually(&format!("node {id} has all leaves"), || (0..leaves).all(|n| has_leaf(&node.catalog(), n)));
+            wait_until(&format!("node {id} has all leaves"), || (0..leaves).all(|n| has_leaf(&node.catalog(), n)));
         }
         let catalogs: Vec<Arc<Catalog>> = self.nodes.values().map(|node| node.catalog()).collect();
         assert!(catalogs.windows(2).all(|two| two[0] == two[1]), "nodes differ");
@@ -241,13 +220,13 @@ fn what_is_acknowledged_while_leaders_come_and_go_stays() {
                 if nodes.iter().filter(|node| node.is_leader()).any(|node| node.propose(&add_leaf(n)).is_ok()) {
                     acknowledged.lock().push(n);
                 }
-                thread::sleep(Duration::from_millis(2));
+                let_time_pass("paces the workload", Duration::from_millis(2));
             }
         })
     };
     for round in 1..=2 {
         // In the middle of it, however slow the machine is.
-        eventually("changes are acknowledged", || acknowledged.lock().len() > round * 6);
+        wait_until("changes are acknowledged", || acknowledged.lock().len() > round * 6);
         let (leader, _) = cluster.leader();
         cluster.network.cut.lock().insert(address(leader));
         let (other, _) = cluster.leader();
@@ -284,7 +263,7 @@ fn a_minority_commits_nothing() {
     cluster.propose(&add_leaf(2));
     // Leaf 1 may have come about by now; if so, on every node.
     cluster.propose(&add_leaf(3));
-    eventually("all nodes agree", || {
+    wait_until("all nodes agree", || {
         let catalogs: Vec<Arc<Catalog>> = cluster.nodes.values().map(|node| node.catalog()).collect();
         has_leaf(&catalogs[0], 3) && catalogs.windows(2).all(|two| two[0] == two[1])
     });
@@ -299,7 +278,7 @@ fn snapshots_replace_the_log_at_restart_and_for_late_nodes() {
     }
     let node = cluster.nodes[&1].clone();
     let purged = |node: &Consensus| node.raft.metrics().borrow().purged.map_or(0, |purged| purged.index);
-    eventually("the log is cut", || purged(&node) >= 20);
+    wait_until("the log is cut", || purged(&node) >= 20);
     drop(node);
     cluster.stop(1);
     let node = cluster.start(1);
@@ -312,7 +291,7 @@ fn snapshots_replace_the_log_at_restart_and_for_late_nodes() {
     cluster.all_have(60);
     cluster.stop(2);
     cluster.start(2);
-    eventually("node 2 has what it had", || has_leaf(&cluster.nodes[&2].catalog(), 59));
+    wait_until("node 2 has what it had", || has_leaf(&cluster.nodes[&2].catalog(), 59));
 }
 
 #[test]
@@ -360,24 +339,24 @@ fn a_change_of_the_members_that_its_leader_did_not_end_is_ended() {
     let held = Arc::clone(&node.changing).try_lock_owned().unwrap();
     change_by_half(&node, ChangeMembers::AddVoterIds(BTreeSet::from([4])));
     for (id, node) in &cluster.nodes {
-        eventually(&format!("node {id} has the first entry"), || configurations(node).len() == 2);
+        wait_until(&format!("node {id} has the first entry"), || configurations(node).len() == 2);
     }
     assert!(node.members().contains(&Member { id: NodeId(4), address: address(4), voter: false }));
     cluster.stop(leader);
     drop((held, node));
     let has = |node: &Consensus, voters: &[u64]| configurations(node) == [voters.iter().copied().collect::<BTreeSet<u64>>()];
     for (id, node) in &cluster.nodes {
-        eventually(&format!("node {id} has the second entry"), || has(node, &[1, 2, 3, 4]));
+        wait_until(&format!("node {id} has the second entry"), || has(node, &[1, 2, 3, 4]));
     }
     // So does the same one, and to ask again does no harm.
     let (_, node) = cluster.leader();
     cluster.start(5);
     node.add_follower(NodeId(5), &address(5)).unwrap();
     change_by_half(&node, ChangeMembers::AddVoterIds(BTreeSet::from([5])));
-    eventually("the addition has ended", || has(&node, &[1, 2, 3, 4, 5]));
+    wait_until("the addition has ended", || has(&node, &[1, 2, 3, 4, 5]));
     node.add_voter(NodeId(5), &address(5)).unwrap();
     change_by_half(&node, ChangeMembers::RemoveVoters(BTreeSet::from([leader])));
-    eventually("the removal has ended", || configurations(&node).len() == 1 && !configurations(&node)[0].contains(&leader));
+    wait_until("the removal has ended", || configurations(&node).len() == 1 && !configurations(&node)[0].contains(&leader));
     node.remove_voter(NodeId(leader)).unwrap();
     assert!(node.members().iter().all(|member| member.id.0 != leader && member.voter));
 }
@@ -420,5 +399,5 @@ fn a_yielding_leader_is_replaced_despite_confirmations() {
     let cluster = Cluster::of(3, options());
     let (_, node) = cluster.leader();
     node.set_yielding(true);
-    eventually("another node leads", || node.confirm_leader().is_err() && !node.is_leader());
+    wait_until("another node leads", || node.confirm_leader().is_err() && !node.is_leader());
 }

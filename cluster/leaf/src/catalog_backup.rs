@@ -221,11 +221,7 @@ mod tests {
 
     /// Waits until a version is kept.
     fn wait(kept: &CatalogBackup, version: u64) {
-        let began = std::time::Instant::now();
-        while kept.version() != version {
-            assert!(began.elapsed() < std::time::Duration::from_secs(10));
-            std::thread::sleep(std::time::Duration::from_millis(1));
-        }
+        stoa_testing::wait_until("the version is stored", || kept.version() == version);
     }
 
     #[test]

@@ -52,9 +52,7 @@ mod tests {
         fs::create_dir(&folder).unwrap();
         std::thread::scope(|scope| {
             scope.spawn(|| (0..20_000).try_for_each(|file| fs::write(folder.join(file.to_string()), "")));
-            while !folder.join("500").exists() {
-                std::thread::yield_now();
-            }
+            stoa_testing::wait_until("files are being added", || folder.join("500").exists());
             delete(&folder, &root.path().join("deleting")).unwrap();
         });
         assert!(!folder.exists());

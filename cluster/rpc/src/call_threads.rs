@@ -106,7 +106,10 @@ mod tests {
         let io = Io::start("test-io").unwrap();
         for micros in [0, 200, 20_000] {
             assert_eq!(io.call(|| async { Ok(run(|| 1).await) }), Ok(Some(1)));
-            std::thread::sleep(IDLE_FOR + Duration::from_micros(micros) - Duration::from_micros(200));
+            stoa_testing::let_time_pass(
+                "the next call races with the idle timeout",
+                IDLE_FOR + Duration::from_micros(micros) - Duration::from_micros(200),
+            );
         }
         assert_eq!(io.call(|| async { Ok((run(|| 2).await, IDLE.with_borrow(Vec::len))) }), Ok((Some(2), 1)));
     }

@@ -7,6 +7,7 @@ use std::{fs, io};
 use arrow::buffer::Buffer;
 use stoa_columnstore::disk::{Disk, DiskFile, LocalDisk};
 use stoa_columnstore::{Database, Error, Options, TableDef};
+use stoa_testing::wait_until;
 
 use crate::tables::{fill, options, read_sorted, wide_rows, wide_table};
 
@@ -52,14 +53,13 @@ fn what_is_not_finished_leaves_nothing() {
     writer.push(&wide_rows(&wide_table("kept"), 500, 2000)).unwrap();
     drop(writer);
     // Segments that were being written remove themselves when they are done; one that waits for a thread is yet to begin.
-    let mut quiet = 0;
-    for _ in 0..3000 {
-        quiet = if count_files(folder.path()) == files { quiet + 1 } else { 0 };
-        if quiet == 50 {
-            break;
+    let mut changed = std::time::Instant::now();
+    wait_until("the unfinished files stay deleted", || {
+        if count_files(folder.path()) != files {
+            changed = std::time::Instant::now();
         }
-        std::thread::sleep(std::time::Duration::from_millis(10));
-    }
+        changed.elapsed().as_millis() >= 500
+    });
     assert_eq!(count_files(folder.path()), files);
     assert_eq!(read_sorted(&database.table("kept").unwrap()).unwrap(), expected);
 }

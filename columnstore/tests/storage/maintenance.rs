@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use stoa_columnstore::{Database, Error, MergeState, MergeStatus, MergeThrottle, Options, RowNames, Splitter, TableDef};
+use stoa_testing::{let_time_pass, satisfies, wait_until};
 
 use crate::tables::{options, read_sorted, wide_rows, wide_table};
 
@@ -40,15 +41,7 @@ fn status(database: &Database, name: &str) -> MergeStatus {
 
 /// Waits until a table stands as it should.
 fn wait_for(database: &Database, name: &str, is_so: impl Fn(&MergeStatus) -> bool) -> MergeStatus {
-    let until = Instant::now() + Duration::from_secs(60);
-    loop {
-        let status = status(database, name);
-        if is_so(&status) {
-            return status;
-        }
-        assert!(Instant::now() < until, "{status:?}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    wait_until("the table has the expected merge status", || satisfies(status(database, name), &is_so))
 }
 
 fn log_bytes(folder: &Path) -> u64 {
@@ -89,11 +82,7 @@ fn a_damaged_segment_keeps_no_other_table_waiting() {
     let done =
         |status: &MergeStatus| status.rows_in_memory < 10 && status.to_merge == 0 && status.state == Some(MergeState::Idle);
     assert_eq!(wait_for(&database, "b", done).error, None);
-    let until = Instant::now() + Duration::from_secs(60);
-    while log_bytes(folder.path()) > 2 * options.checkpoint_bytes {
-        assert!(Instant::now() < until, "a log of {} bytes stays", log_bytes(folder.path()));
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    wait_until("the log is truncated", || satisfies(log_bytes(folder.path()), |bytes| *bytes <= 2 * options.checkpoint_bytes));
     assert_eq!(read_sorted(&database.table("b").unwrap()).unwrap(), wide_rows(&wide_table("b"), 0, 600));
     assert_eq!(status(&database, "a").state, Some(MergeState::Failed));
     assert!(matches!(database.optimize_table("a", false), Err(Error::Corrupt { path, .. }) if path == file));
@@ -212,6 +201,6 @@ fn the_merges_after_a_split_are_throttled() {
     assert!(backlog > 90, "{backlog}");
     child.resume_maintenance();
     wait_for(&child, "t", |status| status.to_merge < backlog);
-    std::thread::sleep(Duration::from_millis(500));
+    let_time_pass("the merge rate is measured over an interval", Duration::from_millis(500));
     assert!(status(&child, "t").to_merge > backlog - 12);
 }

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use stoa_columnstore::{
     CopyReceiver, Database, Durability, Error, LogRecord, Options, Replication, RowNames, TableDef, Transaction,
 };
+use stoa_testing::{satisfies, wait_until};
 
 use crate::tables::{options, read_sorted, wide_rows, wide_table};
 
@@ -106,13 +107,7 @@ fn load(database: &Arc<Database>, from: i64, to: i64) {
 
 /// Both have the same rows, and the same log. What the background is about may come between two looks.
 fn same(a: &Arc<Database>, b: &Arc<Database>) {
-    for _ in 0..100 {
-        if a.position() == b.position() && tables(a) == tables(b) {
-            return;
-        }
-        std::thread::sleep(std::time::Duration::from_millis(50));
-    }
-    panic!("{:?} and {:?}:\n{:?}\n{:?}", a.position(), b.position(), tables(a), tables(b));
+    wait_until("the copies are equal", || satisfies([a, b].map(|copy| (copy.position(), tables(copy))), |[a, b]| a == b));
 }
 
 /// Every table: its definition, how many segments it has, its rows.
@@ -135,16 +130,15 @@ fn files(folder: &Path) -> usize {
     found
 }
 
-/// Waits for what the background does, or lets go.
-fn eventually(master: &Arc<Database>, done: impl Fn() -> bool) {
-    for _ in 0..200 {
-        if done() {
-            return;
+/// Commits until a condition holds, because commits release the files of old states.
+fn commit_until(master: &Arc<Database>, what: &str, done: impl Fn() -> bool) {
+    wait_until(what, || {
+        let done = done();
+        if !done {
+            master.create_view("nothing", "SELECT 1", true).unwrap();
         }
-        std::thread::sleep(std::time::Duration::from_millis(50));
-        master.create_view("nothing", "SELECT 1", true).unwrap();
-    }
-    panic!("it never happens");
+        done
+    });
 }
 
 #[test]
@@ -233,10 +227,10 @@ fn a_replica_follows_whatever_happens() {
     assert_eq!(replica.views(), master.views());
     assert!(matches!(insert(&replica, 0, 1), Err(Error::NotMaster(_))));
     // Merged segments go on both sides.
-    eventually(&master, || files(one.path()) == files(two.path()));
+    commit_until(&master, "both have the same files", || files(one.path()) == files(two.path()));
     master.truncate_table("wide").unwrap();
     same(&master, &replica);
-    eventually(&master, || files(one.path()) + files(two.path()) == 0);
+    commit_until(&master, "all files are deleted", || files(one.path()) + files(two.path()) == 0);
 }
 
 #[test]

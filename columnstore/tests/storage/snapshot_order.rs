@@ -8,6 +8,7 @@ use std::time::Duration;
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Int64Type};
 use stoa_columnstore::{Clock, Database, Error, Options, RowNames, Table, TableDef, Transaction};
+use stoa_testing::wait_until;
 
 use crate::tables::{column, options, read_all};
 
@@ -103,9 +104,9 @@ fn a_commit_to_the_same_table_follows_a_prepared_transaction() {
     let decided = leaf.decide();
     std::thread::scope(|scope| {
         let commit = scope.spawn(|| leaf.adds(&["a", "b"], 2).commit().unwrap());
-        while !commit.is_finished() && leaf.database.snapshot_of(&["b".into()], leaf.clock.tick(), Duration::ZERO).is_ok() {
-            std::thread::yield_now();
-        }
+        wait_until("the commit is pending", || {
+            commit.is_finished() || leaf.database.snapshot_of(&["b".into()], leaf.clock.tick(), Duration::ZERO).is_err()
+        });
         leaf.database.resolve(1, Some(decided)).unwrap();
     });
     assert_eq!([leaf.seen("a", decided), leaf.seen("b", decided)], [[1].into(), [].into()]);
@@ -149,7 +150,9 @@ fn concurrent_commits_are_atomic_and_keep_their_order() {
             1 => {
                 transaction.prepare(id, 9).unwrap();
                 let decided = leaf.decide();
-                while matches!(leaf.database.resolve(id, Some(decided)), Err(Error::InDoubt(_))) {}
+                wait_until("the transaction is resolved", || {
+                    !matches!(leaf.database.resolve(id, Some(decided)), Err(Error::InDoubt(_)))
+                });
             }
             _ => transaction.commit().unwrap(),
         }

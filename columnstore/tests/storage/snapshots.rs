@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Int64Type};
 use stoa_columnstore::{Clock, Database, Error, Options, RowNames, Snapshot, TableDef, Transaction};
+use stoa_testing::{let_time_pass, wait_until};
 
 use crate::tables::{column, options, read_all};
 
@@ -79,7 +80,7 @@ fn transactions_are_published_in_timestamp_order() {
     // The later one is resolved first: it waits for the timestamp of the other one.
     let later = Arc::clone(&database);
     let resolving = std::thread::spawn(move || later.resolve(2, Some(second + 100)).unwrap());
-    std::thread::sleep(Duration::from_millis(30));
+    let_time_pass("the later transaction must keep waiting", Duration::from_millis(30));
     assert!(!resolving.is_finished());
     database.resolve(1, Some(first + 50)).unwrap();
     resolving.join().unwrap();
@@ -118,8 +119,8 @@ fn add_to(databases: &[&Arc<Database>], id: i64) {
     let prepared = transactions.into_iter().map(|t| t.prepare(id as u64, 0).unwrap()).max().unwrap_or(0);
     let timestamp = adds(decides, id).commit_deciding(id as u64, prepared).unwrap();
     for other in others {
-        std::thread::sleep(Duration::from_micros(id as u64 * 37 % 300));
-        while other.resolve(id as u64, Some(timestamp)).is_err() {}
+        let_time_pass("varies the order of resolution", Duration::from_micros(id as u64 * 37 % 300));
+        wait_until("the transaction is resolved", || other.resolve(id as u64, Some(timestamp)));
     }
 }
 

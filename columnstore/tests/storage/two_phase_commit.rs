@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Int64Type};
 use stoa_columnstore::{BackupSource, CommitPause, Database, Error, Options, RowNames, TableDef, Transaction, UniqueKey};
+use stoa_testing::{let_time_pass, wait_until};
 
 use crate::tables::{column, options, read_all};
 
@@ -246,7 +247,7 @@ fn a_table_that_is_about_to_be_truncated_cannot_change() {
     // A load waits longer: its rows were written already.
     let loading = Arc::clone(&database);
     let load = std::thread::spawn(move || load(&loading, 100..200).prepare(9, 0));
-    std::thread::sleep(Duration::from_millis(200));
+    let_time_pass("the load must keep waiting", Duration::from_millis(200));
     assert!(!load.is_finished());
     database.resolve(7, Some(1)).unwrap();
     load.join().unwrap().unwrap();
@@ -334,7 +335,7 @@ fn paused_directories_give_one_consistent_state() {
     let pauses: Vec<CommitPause> = databases.iter().map(|database| database.pause_commits(Duration::from_secs(60))).collect();
     let waiting = Arc::clone(&databases[0]);
     let resolving = std::thread::spawn(move || waiting.resolve(7, Some(1)).unwrap());
-    std::thread::sleep(Duration::from_millis(50));
+    let_time_pass("the commit must keep waiting", Duration::from_millis(50));
     assert!(!resolving.is_finished() && ids(&databases[0]) == (0..10).collect::<Vec<_>>(), "readers do not wait, commits do");
     let sources: Vec<BackupSource> = pauses.iter().map(|pause| pause.source().unwrap()).collect();
     drop(pauses);
@@ -393,7 +394,7 @@ fn writers_without_a_gap_do_not_keep_a_table_from_changing() {
                     insert(&mut transaction, id..id + 1).unwrap();
                     // One that meets the table altered is of a definition before: it ends, as it should.
                     let prepared = transaction.prepare(number, 0);
-                    std::thread::sleep(Duration::from_millis(20));
+                    let_time_pass("slow commits overlap", Duration::from_millis(20));
                     if let Ok(timestamp) = prepared {
                         database.resolve(number, Some(timestamp)).unwrap();
                     }
@@ -403,11 +404,10 @@ fn writers_without_a_gap_do_not_keep_a_table_from_changing() {
                 }
             });
         }
-        std::thread::sleep(Duration::from_millis(50));
         let altered: Vec<bool> = (0..5)
             .map(|_| {
                 let now = database.table("t").unwrap();
-                std::thread::sleep(Duration::from_millis(50));
+                wait_until("a writer is prepared", || !database.in_doubt().is_empty());
                 database.redefine_table(&TableDef::clone(&now.def).with_version(now.def.version() + 1)).is_ok()
             })
             .collect();

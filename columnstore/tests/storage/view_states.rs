@@ -5,7 +5,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
 
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Int64Type};
@@ -13,6 +12,7 @@ use stoa_columnstore::{
     AlterTable, BuiltState, Database, Datum, MaterializedView, Options, RowNames, SchemaChange, Segment, Stored, Table, TableDef,
     TableVersion, ViewBuilder, ViewState, checksum, decode_definition, encode_definition,
 };
+use stoa_testing::wait_until;
 
 use crate::replication::{Link, delete, deleting};
 use crate::tables::{column, options};
@@ -158,15 +158,6 @@ fn flip(path: &Path, at: usize) {
     std::io::Write::write_all(&mut fs::File::options().write(true).open(path).unwrap(), &bytes).unwrap();
 }
 
-#[track_caller]
-fn wait_until(condition: impl Fn() -> bool) {
-    let until = Instant::now() + Duration::from_secs(60);
-    while !condition() {
-        assert!(Instant::now() < until, "timed out");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
-
 #[test]
 fn views_are_encoded_and_follow_their_columns() {
     let view = MaterializedView { columns: definition().numbers_of(&[1]), ..view("sum") };
@@ -228,7 +219,7 @@ fn a_failure_is_reported_until_a_build_succeeds() {
     assert!(reason("large").unwrap().ends_with("out of memory"));
     assert_eq!(reason("sum"), None);
     delete(&database, |id| id % 64 == 0);
-    wait_until(|| is_current(&database, "large") && reason("large").is_none());
+    wait_until("the states are current", || is_current(&database, "large") && reason("large").is_none());
 }
 
 #[test]
@@ -239,13 +230,13 @@ fn masters_and_replicas_maintain_states_in_the_background() {
     let have_files = |count: usize| folders.iter().all(|folder| files(folder.path()).len() == count);
     let are_current = || is_current(&master, "retry") && is_current(&replica, "retry");
     create(&master, &["retry"]);
-    wait_until(|| are_current() && have_files(2));
+    wait_until("the states are current", || are_current() && have_files(2));
     delete(&master, |id| id == 70);
-    wait_until(are_current);
+    wait_until("the states are current", are_current);
     segments(&replica)[0].segment.discard_view_state(&view("retry"));
-    wait_until(are_current);
+    wait_until("the states are current", are_current);
     set_views(&master, &[]);
-    wait_until(|| have_files(0));
+    wait_until("the state files are deleted", || have_files(0));
 }
 
 #[test]
@@ -257,9 +248,9 @@ fn states_are_removed_with_their_segments() {
     delete(&database, |id| id < 100);
     database.optimize_table(TABLE, true).unwrap();
     update(&database);
-    wait_until(|| is_current(&database, "sum") && files(folder.path()).len() == 1);
+    wait_until("the states are current", || is_current(&database, "sum") && files(folder.path()).len() == 1);
     database.drop_table(TABLE, false).unwrap();
-    wait_until(|| files(folder.path()).is_empty());
+    wait_until("the state files are deleted", || files(folder.path()).is_empty());
 }
 
 #[test]
@@ -296,7 +287,7 @@ fn damage_of_a_mapped_state_is_not_damage_of_the_table() {
             1 => fs::File::options().write(true).open(&paths[0]).unwrap().set_len(0).unwrap(),
             _ => fs::copy(&paths[1], &paths[0]).map(drop).unwrap(),
         }
-        wait_until(|| held.iter().any(|old| !states().iter().any(|new| Arc::ptr_eq(old, new))));
+        wait_until("a state is replaced", || held.iter().any(|old| !states().iter().any(|new| Arc::ptr_eq(old, new))));
         assert!(held.iter().any(|old| old.groups.as_ref().unwrap().column(1).is_err()));
         update(&database);
         assert!(is_current(&database, "sum"));
@@ -320,7 +311,7 @@ fn an_unwritable_folder_fails_nothing() {
     assert!(!is_current(&database, "sum"));
     assert_eq!((database.maintenance_error(), database.options().integrity.counts().detected), (None, 0));
     fs::remove_file(folder.path().join("states")).unwrap();
-    wait_until(|| is_current(&database, "sum"));
+    wait_until("the states are current", || is_current(&database, "sum"));
 }
 
 #[test]

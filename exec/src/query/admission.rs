@@ -410,9 +410,7 @@ mod tests {
         let first = admission.enter(&CancelToken::default()).unwrap();
         std::thread::scope(|scope| {
             let waits = scope.spawn(|| admission.enter(&CancelToken::default()).map(drop));
-            while admission.load() != (1, 1) {
-                std::thread::yield_now();
-            }
+            stoa_testing::wait_until("the second query is queued", || admission.load() == (1, 1));
             let error = admission.enter(&CancelToken::default()).unwrap_err();
             assert!(matches!(&error, Error::Overloaded(why) if why.contains("1 running and 1 queued queries")), "{error}");
             drop(first);

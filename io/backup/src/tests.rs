@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use stoa_testing::let_time_pass;
+
 use super::*;
 
 const GO_ON: &dyn Fn() -> bool = &|| false;
@@ -98,7 +100,7 @@ fn backups_and_removals_wait_for_each_other() {
             open().begin("1-1", "d").unwrap();
             begun.store(true, Ordering::Relaxed);
         });
-        std::thread::sleep(Duration::from_millis(300));
+        let_time_pass("the backup must keep waiting", Duration::from_millis(300));
         assert!(!begun.load(Ordering::Relaxed));
         place.run(place.store.delete(&removal)).unwrap();
     });

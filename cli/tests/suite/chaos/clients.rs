@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use stoa_testing::{let_time_pass, wait_until};
 
 use super::connection::Connection;
-use super::{ACCOUNTS, AMOUNT, COORDINATORS, LIMIT};
+use super::{ACCOUNTS, AMOUNT, COORDINATORS};
 use crate::network::Network;
 
 /// So many changes of a kind at least are acknowledged.
@@ -76,7 +78,7 @@ impl Clients<'_> {
         if let Err(error) = &reply {
             let message = error.replace(char::is_numeric, "");
             *self.errors.lock().unwrap().entry(message).or_default() += 1;
-            std::thread::sleep(Duration::from_millis(50));
+            let_time_pass("a client backs off after an error", Duration::from_millis(50));
         }
         reply
     }
@@ -88,7 +90,7 @@ impl Clients<'_> {
             let done = self.sql(&connection, &statement(number)).is_ok();
             let kept = if done { &changes.acknowledged } else { &changes.open };
             kept.lock().unwrap().insert(number);
-            std::thread::sleep(PAUSE);
+            let_time_pass("paces the workload", PAUSE);
         }
     }
 
@@ -100,7 +102,7 @@ impl Clients<'_> {
                 if read(self, &connection).is_some() {
                     self.reads[coordinator].fetch_add(1, Ordering::Relaxed);
                 }
-                std::thread::sleep(PAUSE);
+                let_time_pass("paces the workload", PAUSE);
             }
         }
     }
@@ -176,12 +178,11 @@ impl Clients<'_> {
             for coordinator in 0..COORDINATORS {
                 scope.spawn(move || ends(&|| self.read(coordinator)));
             }
-            let done = catch_unwind(AssertUnwindSafe(meanwhile));
-            let began = Instant::now();
             let enough = || self.rows.count() > ENOUGH && self.transfers.count() > ENOUGH;
-            while done.is_ok() && !self.ended.load(Ordering::Relaxed) && !enough() && began.elapsed() < LIMIT {
-                std::thread::sleep(Duration::from_millis(50));
-            }
+            let done = catch_unwind(AssertUnwindSafe(|| {
+                meanwhile();
+                wait_until("the clients have written enough", || self.ended.load(Ordering::Relaxed) || enough());
+            }));
             self.ended.store(true, Ordering::Relaxed);
             println!("errors: {:#?}", self.errors.lock().unwrap());
             done.unwrap_or_else(|why| resume_unwind(why));

@@ -2,15 +2,15 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
+use stoa_testing::{let_time_pass, wait_until};
 
 use super::nodes::Nodes;
-use super::{ARCHIVE_QUERY, COORDINATORS, LIMIT, NODES};
+use super::{ARCHIVE_QUERY, COORDINATORS, NODES};
 use crate::binary::files;
 use crate::faults::{DiskSnapshot, Link, flip_bit, truncate};
 
@@ -82,19 +82,19 @@ impl Nemesis<'_, '_> {
         match fault {
             Fault::Kill(_) => {
                 nodes.kill(node);
-                sleep(time);
+                let_time_pass("the duration of the fault", time);
                 nodes.start_again(node);
             }
             Fault::Freeze(_) => {
                 nodes.running[node].signal("STOP");
-                sleep(time);
+                let_time_pass("the duration of the fault", time);
                 nodes.running[node].signal("CONT");
             }
             Fault::Isolate(_) => self.cut_until_felt(time, |_| (0..NODES).partition(|other| *other == node)),
             Fault::FullDisk => {
                 let disk = nodes.disks[node].as_ref().unwrap();
                 disk.fill();
-                sleep(time);
+                let_time_pass("the duration of the fault", time);
                 disk.make_room();
             }
             Fault::ClockJump(_) => self.jump_clock(node, time),
@@ -120,18 +120,14 @@ impl Nemesis<'_, '_> {
         let (before, began) = (control.shifted_readings(), Instant::now());
         eprintln!("  by {offset} ms");
         control.shift_clock(offset);
-        while control.shifted_readings() == before {
-            assert!(began.elapsed() < LIMIT, "node {node} never read the wrong time");
-            sleep(time);
-        }
-        sleep(time.saturating_sub(began.elapsed()));
+        wait_until("the node reads the wrong time", || control.shifted_readings() != before);
+        let_time_pass("the duration of the fault", time.saturating_sub(began.elapsed()));
         control.shift_clock(0);
     }
 
     /// Cuts the links between two sets of nodes. If these links were idle, chooses again.
     fn cut_until_felt(&mut self, time: Duration, choose: impl Fn(&mut Self) -> (Vec<usize>, Vec<usize>)) {
-        let began = Instant::now();
-        loop {
+        wait_until("a cut link loses traffic", || {
             let (left, right) = choose(self);
             let cut = *[Link::Silent, Link::Silent, Link::Reset].choose(&mut self.random).unwrap();
             eprintln!("  {cut:?} between {left:?} and {right:?}");
@@ -139,13 +135,10 @@ impl Nemesis<'_, '_> {
             let undelivered = || left.iter().chain(&right).map(|node| self.nodes.control(*node).blocked_calls()).sum::<u64>();
             let before = undelivered();
             set(cut);
-            sleep(time);
+            let_time_pass("the duration of the fault", time);
             set(Link::Up);
-            if undelivered() > before {
-                return;
-            }
-            assert!(began.elapsed() < LIMIT, "no traffic was lost");
-        }
+            undelivered() > before
+        });
     }
 
     /// Damages a file of a leaf, and waits for its repair.
@@ -186,7 +179,7 @@ impl Nemesis<'_, '_> {
         self.nodes.running[node].freeze();
         let snapshot = DiskSnapshot::take(&self.nodes.data(node));
         self.nodes.running[node].signal("CONT");
-        sleep(time);
+        let_time_pass("the age of the snapshot", time);
         self.nodes.wait_until_redundant();
         // Without coordinators there is no failover that could hide the rollback.
         let stopped: Vec<usize> = if self.random.random() { vec![node] } else { (0..NODES).collect() };
@@ -205,7 +198,7 @@ impl Nemesis<'_, '_> {
         let other = self.other_leaf(node);
         eprintln!("  with node {other}");
         self.nodes.kill(node);
-        sleep(time);
+        let_time_pass("the duration of the fault", time);
         self.nodes.kill(other);
         self.nodes.hosts.swap(node, other);
         self.nodes.start_again(node);

@@ -2,14 +2,15 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
+use stoa_testing::{let_time_pass, satisfies, wait_until};
 
 use super::connection::Connection;
-use super::{COORDINATORS, LEAVES, LIMIT, NODES, PARTITIONS};
+use super::{COORDINATORS, LEAVES, NODES, PARTITIONS};
 use crate::faults::{Control, Link, preload_library};
 use crate::network::{Network, Running};
 use crate::small_disk::SmallDisk;
@@ -60,14 +61,9 @@ impl<'a> Nodes<'a> {
 
     /// Repeats a statement until its result contains a text at least `times` times.
     pub fn wait_for(&self, sql: &str, text: &str, times: usize) -> String {
-        let began = Instant::now();
-        loop {
-            match self.connection.sql(sql) {
-                Ok(reply) if reply.matches(text).count() >= times => return reply,
-                reply => assert!(began.elapsed() < LIMIT, "{sql}: {reply:?}"),
-            }
-            std::thread::sleep(Duration::from_millis(100));
-        }
+        wait_until(&format!("{sql} shows '{text}' {times} times"), || {
+            satisfies(self.connection.sql(sql)?, |reply| reply.matches(text).count() >= times)
+        })
     }
 
     fn own_folder(&self, node: usize) -> PathBuf {
@@ -114,7 +110,7 @@ impl<'a> Nodes<'a> {
         let mut order: Vec<usize> = (0..self.running.len()).collect();
         order.shuffle(random);
         for node in order {
-            std::thread::sleep(apart.mul_f64(random.random()));
+            let_time_pass("nodes return at random times", apart.mul_f64(random.random()));
             eprintln!("node {node} is back");
             self.start_again(node);
         }

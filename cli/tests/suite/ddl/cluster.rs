@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use stoa_client::Cancelled;
+use stoa_testing::{let_time_pass, wait_until};
 
 use crate::coordinators::leader;
 use crate::nodes::{Cluster, kill_rounds, text};
@@ -61,10 +62,8 @@ fn tables_survive_the_death_of_the_leader() {
                     assert!(done.fetch_add(1, Ordering::Relaxed) >= round % 4 || result.is_ok(), "{sql}: {:?}", result.err());
                 }
             });
-            while done.load(Ordering::Relaxed) < round % 4 && !statements.is_finished() {
-                std::thread::sleep(Duration::from_millis(1));
-            }
-            std::thread::sleep(Duration::from_millis(round * 37 % 150));
+            wait_until("the first statements end", || done.load(Ordering::Relaxed) >= round % 4 || statements.is_finished());
+            let_time_pass("varies the moment of the kill", Duration::from_millis(round * 37 % 150));
             cluster.signal(0, "KILL");
             cancelled.store(true, Ordering::Relaxed);
             cluster.start_again();

@@ -1,9 +1,9 @@
 //! Readers and writers next to DDL: the table is never missing, and no acknowledged write is lost.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use stoa_engine::Session;
+use stoa_testing::wait_until;
 
 use super::{embedded_and_on_leaves, ok, run, table_names};
 
@@ -29,9 +29,9 @@ fn alongside(session: &Session, statements: &[&str], work: &[&(dyn Fn(&Session) 
         for statement in statements {
             for (thread, rounds) in threads.iter().zip(&rounds) {
                 let before = rounds.load(Ordering::Relaxed);
-                while rounds.load(Ordering::Relaxed) == before && !thread.is_finished() {
-                    std::thread::sleep(Duration::from_millis(1));
-                }
+                wait_until("the other session makes progress", || {
+                    rounds.load(Ordering::Relaxed) > before || thread.is_finished()
+                });
             }
             ok(session, statement);
         }

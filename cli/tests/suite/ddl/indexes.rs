@@ -8,8 +8,8 @@ use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use stoa_columnstore::{Database, Datum, FoundRows, LookupOutcome, Options, Predicate, RowNames, Wanted};
 use stoa_engine::{Embedded, Session};
 use stoa_exec::{CancelToken, Settings};
+use stoa_testing::wait_until;
 
-use super::recycle_bin::wait_until;
 use super::{embedded_and_on_leaves, ok, open, options, run};
 use crate::binary::files;
 use crate::nodes::Cluster;
@@ -58,13 +58,13 @@ fn damaged_missing_and_disabled_indexes_change_no_result() {
         }
         assert_answers(&session);
         ok(&session, "CHECK TABLE t");
-        wait_until(|| contents(folder) == good);
+        wait_until("the indexes are rebuilt", || contents(folder) == good);
     }
     let disabled = Embedded::open(folder, Options { indexes: false, ..options() }, Settings::default(), 1, 1 << 28).unwrap();
     assert_answers(&Session::new(Arc::new(disabled)));
     assert!(contents(folder).is_empty());
     let _idle = open(folder);
-    wait_until(|| contents(folder) == good);
+    wait_until("the indexes are rebuilt", || contents(folder) == good);
 }
 
 #[test]
@@ -83,10 +83,10 @@ fn files_follow_the_definition() {
     ] {
         ok(&session, sql);
         assert_eq!(ok(&session, LOOKUPS), FOUND, "{sql}");
-        wait_until(|| contents(folder.path()).len() == 2 * indexes);
+        wait_until("the indexes are built", || contents(folder.path()).len() == 2 * indexes);
     }
     ok(&session, "TRUNCATE t");
-    wait_until(|| contents(folder.path()).is_empty());
+    wait_until("the index files are deleted", || contents(folder.path()).is_empty());
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn sorted_keys_are_enforced_without_a_hash_table() {
         ok(&session, &format!("{}; OPTIMIZE TABLE {table} FULL; DELETE FROM {table} WHERE b % 100 = 0", insert(2)));
         assert_eq!(ok(&session, &format!("{}; {}; SELECT count(*) FROM {table}", insert(5001), insert(1))), ["24000"]);
     }
-    wait_until(|| contents(folder.path()).concat().len() == 4 * 128);
+    wait_until("the indexes are written", || contents(folder.path()).concat().len() == 4 * 128);
 }
 
 #[test]
@@ -143,15 +143,15 @@ fn replicas_and_moved_copies_build_and_drop_their_own_files() {
     cluster.ok("DROP DATABASE stoa; CREATE DATABASE stoa PARTITIONS 2");
     cluster.wait_for_replicas(2);
     cluster.ok(&filled());
-    wait_until(|| contents(cluster.path()).len() == 8);
+    wait_until("all copies have indexes", || contents(cluster.path()).len() == 8);
     let [third, fourth] = ["third", "fourth"].map(|name| new_leaf(&cluster, name));
     cluster.ok(&format!("ADD LEAF '{}'; ADD LEAF '{}'; REBALANCE PARTITIONS ON stoa", third.address, fourth.address));
     cluster.ok(&format!("REMOVE LEAF '{}'; REMOVE LEAF '{}'", cluster.address(1), cluster.address(2)));
-    wait_until(|| contents(&cluster.path().join("third")).len() == 4);
+    wait_until("the new leaf has indexes", || contents(&cluster.path().join("third")).len() == 4);
     let found = cluster.ok(&format!("INSERT IGNORE INTO t {ROWS}; {LOOKUPS}"));
     assert!(FOUND.iter().all(|value| found.lines().any(|line| line == *value)), "{found}");
     cluster.ok("DROP INDEX by_u ON t");
-    wait_until(|| contents(&cluster.path().join("third")).len() == 2);
+    wait_until("the dropped index is deleted", || contents(&cluster.path().join("third")).len() == 2);
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn a_cancelled_build_is_finished_in_the_background() {
     let session = open(folder.path());
     cancel.cancel();
     assert!(session.store().wait_for_indexes("t", &cancel).is_err());
-    wait_until(|| contents(folder.path()).len() == 4);
+    wait_until("the indexes are built", || contents(folder.path()).len() == 4);
     assert_answers(&session);
 }
 

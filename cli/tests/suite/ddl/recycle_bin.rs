@@ -1,10 +1,11 @@
 //! Recovery from mistakes: UNDROP with restarts, failover and privileges, expiry, RESTORE TABLE, and the DDL log.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use stoa_engine::{Embedded, Session};
 use stoa_exec::Settings;
+use stoa_testing::wait_until;
 
 use super::{embedded_and_on_leaves, ok, open, options, run, table_names};
 use crate::binary::{files, stoa};
@@ -16,15 +17,6 @@ use crate::operations::log;
 use crate::small_disk::SmallDisk;
 
 const FILLED: &str = "CREATE TABLE t AS SELECT x FROM generate_series(1, 100) g(x); OPTIMIZE TABLE t FLUSH";
-
-#[track_caller]
-pub(super) fn wait_until(condition: impl Fn() -> bool) {
-    let began = Instant::now();
-    while !condition() {
-        assert!(began.elapsed() < Duration::from_secs(60));
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
 
 #[test]
 fn dropped_tables_are_reachable_only_by_undrop() {
@@ -47,7 +39,9 @@ fn a_data_directory_keeps_each_table_for_its_own_period() {
         let store = Embedded::open(folder.path(), options(), Settings::default(), 1, 1 << 28).unwrap();
         let session = Session::new(Arc::new(store.with_drop_retention(Duration::from_secs(seconds))));
         ok(&session, &format!("{FILLED}; DROP TABLE t; CREATE DATABASE d; USE d; {FILLED}; USE stoa; DROP DATABASE d"));
-        wait_until(|| ok(&session, "SHOW DROPPED").len() == 1 && files(folder.path(), "segment").len() == kept);
+        wait_until("the expired table is purged", || {
+            ok(&session, "SHOW DROPPED").len() == 1 && files(folder.path(), "segment").len() == kept
+        });
     }
     assert_eq!(ok(&open(folder.path()), "UNDROP TABLE t; SELECT sum(x) FROM t; DROP TABLE t PURGE"), ["5050"]);
     assert!(files(folder.path(), "segment").is_empty());
@@ -75,7 +69,7 @@ fn only_the_latest_versions_of_a_name_are_kept() {
     for version in 0..25 {
         ok(&session, &format!("CREATE OR REPLACE TABLE t (id SERIAL, a INT); INSERT INTO t (a) VALUES ({version})"));
     }
-    wait_until(|| session.store().recycle_bin().unwrap().entries().len() == 2 * 20);
+    wait_until("old versions are purged", || session.store().recycle_bin().unwrap().entries().len() == 2 * 20);
     assert_eq!(ok(&session, "UNDROP TABLE t AS u; SELECT a FROM u"), ["23"]);
 }
 
@@ -87,7 +81,7 @@ fn drop_on_a_small_disk(disk: &SmallDisk, sql: &dyn Fn(&str)) {
     }
     disk.fill();
     sql("DROP TABLE t");
-    wait_until(|| fs4::available_space(disk.outside_path()).unwrap() > 1 << 20);
+    wait_until("space is freed", || fs4::available_space(disk.outside_path()).unwrap() > 1 << 20);
     sql("CREATE TABLE u AS SELECT random() AS x FROM generate_series(1, 70000)");
 }
 
@@ -175,8 +169,8 @@ fn a_leaf_that_missed_the_drop_of_a_reference_table_has_it_after_undrop() {
 fn the_leader_purges_expired_objects() {
     let cluster = Cluster::start_with(1, 2, &[("STOA_DROP_RETENTION", "1")]);
     cluster.ok(&format!("{FILLED}; DROP TABLE t; CREATE DATABASE d; USE d; {FILLED}; USE stoa; DROP DATABASE d"));
-    wait_until(|| !cluster.ok("SHOW DROPPED").contains(':'));
-    wait_until(|| files(cluster.path(), "segment").is_empty());
+    wait_until("the objects expire", || !cluster.ok("SHOW DROPPED").contains(':'));
+    wait_until("their files are deleted", || files(cluster.path(), "segment").is_empty());
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arrow::array::{Int64Array, RecordBatch};
 use arrow::datatypes::DataType;
@@ -10,6 +10,7 @@ use stoa_columnstore::{BitmapIndex, ColumnDef, Database, Options, RowNames, Tabl
 use stoa_exec::Settings;
 use stoa_rpc::leaf::{Change, LeafService};
 use stoa_rpc::replication::{CopyOrder, FedState, Orders, Record, RoleOrder};
+use stoa_testing::{satisfies, wait_until};
 
 use crate::leaves::Leaves;
 
@@ -57,16 +58,12 @@ fn a_promoted_replica_fetches_what_only_others_received() {
         old_feeds.push(copy);
     }
     let in_sync = leaves.nodes[1..].iter().map(|(address, _)| address.clone()).collect();
-    let (promotion, began) = (orders(2, RoleOrder::Master { in_sync, feed: vec![] }), Instant::now());
-    let master = loop {
+    let promotion = orders(2, RoleOrder::Master { in_sync, feed: vec![] });
+    let master = wait_until("both replicas are in sync", || {
         let report = leaves.nodes[0].1.heartbeat(&promotion).unwrap();
         let copy = report.copies.into_iter().find(|copy| copy.database == "d" && copy.ordinal == 0).unwrap();
-        if copy.fed.iter().filter(|fed| fed.state == FedState::InSync).count() == 2 {
-            break copy;
-        }
-        assert!(began.elapsed() < Duration::from_secs(60), "{copy:?}");
-        std::thread::sleep(Duration::from_millis(20));
-    };
+        satisfies(copy, |copy| copy.fed.iter().filter(|fed| fed.state == FedState::InSync).count() == 2)
+    });
     assert!(master.position.lsn > log.position().lsn, "{master:?}");
     assert!(master.fed.iter().all(|fed| fed.copied == (0, 0)), "a replica was replaced: {master:?}");
     assert!(old_feeds.iter().all(|copy| copy.write(vec![]).is_err()), "the old master is not fenced");

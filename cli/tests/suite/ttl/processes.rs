@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
+use stoa_testing::wait_until;
+
 use super::{COUNT, OLD, TABLE, fill};
 use crate::binary::{files, stoa};
 use crate::coordinators::leader;
@@ -10,7 +12,6 @@ use crate::faults::{Control, preload_library};
 use crate::full_disk::SmallNode;
 use crate::nodes::{Cluster, text};
 use crate::operations::{page, pages, value};
-use crate::repair::wait;
 use crate::small_disk::SmallDisk;
 
 const EVERY_SECOND: (&str, &str) = ("STOA_TTL_INTERVAL", "1");
@@ -57,10 +58,13 @@ fn a_cluster_expires_through_failovers_and_pauses_after_a_clock_jump() {
     let other = (first + 1) % 3;
     let command = |sql: &str| cluster.command_at(&cluster.address(other), &["sql", "--format", "csv", "-c", sql]);
     let sql = |sql: &str| last_line(&command(sql).output().unwrap());
-    let reaches = |sql: &str, line: &str| wait(sql, || text(&command(sql).output().unwrap()).ends_with(&format!("\n{line}\n")));
+    let reaches =
+        |sql: &str, line: &str| wait_until(sql, || text(&command(sql).output().unwrap()).ends_with(&format!("\n{line}\n")));
     sql("DROP DATABASE stoa PURGE; CREATE DATABASE stoa PARTITIONS 2 REDUNDANCY 2");
     cluster.wait_for_replicas(2);
-    wait("the feature level", || command(&format!("SET TIME ZONE '-08:00'; CREATE {TABLE}")).output().unwrap().status.success());
+    wait_until("the feature level rises", || {
+        command(&format!("SET TIME ZONE '-08:00'; CREATE {TABLE}")).output().unwrap().status.success()
+    });
     reaches("SELECT time_zone FROM information_schema.table_ttl", "-08:00");
     sql(&fill(1000));
     cluster.signal_all(&[first, 3], "KILL");
@@ -71,8 +75,8 @@ fn a_cluster_expires_through_failovers_and_pauses_after_a_clock_jump() {
     (0..5).for_each(|node| cluster.control(node).shift_clock(YEAR));
     reaches(STATE, "paused");
     let pages = pages(&cluster, &format!("coordinator{}", other + 1));
-    wait("the warning", || page(&pages, "GET /health").1.contains("TTL expiry of table stoa.t is paused"));
-    wait("the metric", || value(&page(&pages, "GET /metrics").1, "stoa_ttl_paused_tables") > 0.0);
+    wait_until("the warning appears", || page(&pages, "GET /health").1.contains("TTL expiry of table stoa.t is paused"));
+    wait_until("the metric rises", || value(&page(&pages, "GET /metrics").1, "stoa_ttl_paused_tables") > 0.0);
     reaches(COUNT, "400");
 
     sql("CREATE USER root IDENTIFIED BY 'secret'");
@@ -81,10 +85,10 @@ fn a_cluster_expires_through_failovers_and_pauses_after_a_clock_jump() {
     for sql in
         ["ALTER TABLE t RESUME TTL", "ALTER TABLE t MODIFY TTL ts", "CREATE TABLE u LIKE t", "CREATE TABLE u (d DATE) TTL d"]
     {
-        wait(sql, || text(&by("ada", sql)).contains("may not use DELETE"));
+        wait_until(sql, || text(&by("ada", sql)).contains("may not use DELETE"));
     }
     last_line(&by("root", "ALTER TABLE t RESUME TTL"));
-    wait("expiry resumes", || last_line(&by("root", COUNT)) == "0");
+    wait_until("expiry resumes", || last_line(&by("root", COUNT)) == "0");
 }
 
 /// Fills the disk and the log while the rows have not expired. They do when the TTL is shortened.
@@ -94,13 +98,13 @@ fn expires_on_a_full_disk(disk: &SmallDisk, sql: &dyn Fn(&str) -> Output) {
     disk.fill();
     let insert = |bytes: usize| sql(&format!("INSERT INTO other VALUES (repeat('x', {bytes}))"));
     for bytes in [100_000, 10_000] {
-        wait("the disk takes rows", || text(&insert(bytes)).contains("No space left"));
+        wait_until("the disk is full", || text(&insert(bytes)).contains("No space left"));
     }
     let segments = files(&disk.outside_path(), "segment");
     assert!(!segments.is_empty());
     last_line(&sql("ALTER TABLE t MODIFY TTL ts + INTERVAL 1 DAY"));
-    wait("the files stay", || last_line(&sql(COUNT)) == "0" && !segments.iter().any(|file| file.exists()));
-    wait("writes fail", || insert(100_000).status.success());
+    wait_until("the files are deleted", || last_line(&sql(COUNT)) == "0" && !segments.iter().any(|file| file.exists()));
+    wait_until("writes resume", || insert(100_000).status.success());
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use stoa_columnstore::RowNames;
 use stoa_engine::Session;
+use stoa_testing::let_time_pass;
 
 use super::space::open;
 use super::{COUNT, TABLE, expire, fill};
@@ -118,8 +119,7 @@ fn expiry_respects_a_prepared_transaction() {
     update.insert("t", row, RowNames::default()).unwrap();
     let (timestamp, resolved) = (update.prepare(7, 0).unwrap(), AtomicBool::new(false));
     let resolve = |second: &Session| {
-        // Gives expiry time to meet the transaction.
-        std::thread::sleep(Duration::from_millis(50));
+        let_time_pass("expiry must not delete the row while the transaction is prepared", Duration::from_millis(50));
         if !resolved.swap(true, Ordering::Relaxed) {
             assert_eq!(ok(second, COUNT), ["10"]);
             store.database().resolve(7, Some(timestamp)).unwrap();

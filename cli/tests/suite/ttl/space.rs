@@ -7,11 +7,11 @@ use std::time::Duration;
 use stoa_columnstore::Options;
 use stoa_engine::{Embedded, Session, TtlOptions};
 use stoa_exec::Settings;
+use stoa_testing::wait_until;
 
 use super::{COUNT, OLD, TABLE, expire};
 use crate::binary::files;
 use crate::ddl::{ok, options};
-use crate::repair::wait;
 
 const DELETED: &str = "SELECT sum(deleted_rows_count) FROM information_schema.stored_segments";
 
@@ -36,7 +36,7 @@ fn expired_segments_go_unread() {
     let session = Session::new(Arc::new(Embedded::open(folder.path(), options(), Settings::default(), 1, 3 << 20).unwrap()));
     expire(&session);
     assert_eq!(ok(&session, COUNT), ["0"]);
-    wait("the files stay", || files(folder.path(), "segment").is_empty());
+    wait_until("the files are deleted", || files(folder.path(), "segment").is_empty());
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn optimize_and_age_reclaim_a_single_deleted_row() {
     }
     let (store, session) = open(folder.path(), Options { reclaim_age: Duration::from_secs(1), ..options() });
     store.configure_ttl(TtlOptions { interval: Duration::from_millis(1), ..TtlOptions::default() });
-    wait("the row stays on disk", || ok(&session, DELETED) == ["0"]);
+    wait_until("the row is reclaimed", || ok(&session, DELETED) == ["0"]);
     assert_eq!(ok(&session, COUNT), ["998"]);
 }
 

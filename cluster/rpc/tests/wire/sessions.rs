@@ -17,6 +17,7 @@ use stoa_rpc::session::{
 use stoa_rpc::{Failure, FailureKind, Io, Limits, Listener, Result, RowOrigin, Security, SessionClient, serve_coordinator};
 use stoa_schema::common_capnp::done;
 use stoa_schema::coordinator_capnp::{answer, entered, gate, loading, outcome, prepared, prepared_statement, session};
+use stoa_testing::{let_time_pass, satisfies, wait_until};
 
 use crate::raw::talk;
 
@@ -31,13 +32,10 @@ impl Scribe {
     fn run(&self, text: &str, answer: &mut dyn Answer, cancelled: &Cancelled) -> Result<()> {
         self.0.lock().push(format!("{text} begins"));
         let number: u64 = text.chars().filter(char::is_ascii_digit).collect::<String>().parse().unwrap_or(0);
-        // The first ones take the longest.
-        std::thread::sleep(Duration::from_millis(20_u64.saturating_sub(number)));
+        let_time_pass("earlier statements are slower", Duration::from_millis(20_u64.saturating_sub(number)));
         if text.contains("until cancelled") {
-            while !cancelled.load(Ordering::Relaxed) {
-                std::thread::sleep(Duration::from_millis(1));
-            }
-            std::thread::sleep(Duration::from_millis(100));
+            wait_until("the statement is cancelled", || cancelled.load(Ordering::Relaxed));
+            let_time_pass("the statement is slow to stop", Duration::from_millis(100));
         }
         if let (Some(decisions), Some((_, other))) = (answer.decisions(), text.split_once("decides on ")) {
             let known =
@@ -48,7 +46,7 @@ impl Scribe {
         answer.part(AnswerPart::Text(text.to_owned(), None))?;
         for word in text.split(' ').skip(1) {
             match word {
-                "pause" => std::thread::sleep(Duration::from_secs(1)),
+                "pause" => let_time_pass("a slow statement", Duration::from_secs(1)),
                 "chunk" => answer.part(AnswerPart::Rows(vec![7; 60_000]))?,
                 "fail" => return nothing(),
                 _ => {}
@@ -128,7 +126,7 @@ const REFUSED: u8 = 255;
 
 impl TableLoad for Scribe {
     fn write(&mut self, chunk: Vec<u8>, _: Option<RowOrigin>) -> Result<()> {
-        std::thread::sleep(Duration::from_millis(20_u64.saturating_sub(chunk[0].into())));
+        let_time_pass("earlier chunks are slower", Duration::from_millis(20_u64.saturating_sub(chunk[0].into())));
         self.0.lock().push(format!("chunk {}", chunk[0]));
         if chunk[0] == REFUSED { Err(Failure::new(FailureKind::User, "this one is refused")) } else { Ok(()) }
     }
@@ -216,11 +214,7 @@ fn send_prepared(statement: &prepared_statement::Client, number: i64) -> LocalBo
 }
 
 fn wait_for(log: &Log, line: &str) {
-    let began = std::time::Instant::now();
-    while !log.lock().iter().any(|other| other == line) {
-        assert!(began.elapsed() < Duration::from_secs(20), "no '{line}' in {:?}", log.lock());
-        std::thread::sleep(Duration::from_millis(1));
-    }
+    wait_until(&format!("'{line}' is logged"), || satisfies(log.lock().clone(), |lines| lines.iter().any(|other| other == line)));
 }
 
 #[test]

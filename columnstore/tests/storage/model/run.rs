@@ -4,11 +4,11 @@ use std::any::Any;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use stoa_columnstore::{ColumnDef, Database, Durability, Error, Options, Result, Table};
+use stoa_testing::wait_until;
 
 use super::disk::{Faults, FaultyDisk};
 use super::state::{ModelColumn, ModelState, ModelTable, rows_of};
@@ -291,11 +291,7 @@ impl Run {
 
     /// The background thread may still be about to finish.
     fn wait_closed(&self) {
-        let until = Instant::now() + Duration::from_secs(20);
-        while !self.closed.load(Ordering::Acquire) {
-            assert!(Instant::now() < until, "the directory is not closed");
-            std::thread::sleep(Duration::from_micros(100));
-        }
+        wait_until("the directory is closed", || self.closed.load(Ordering::Acquire));
     }
 
     pub fn crash(&mut self, power: bool) {

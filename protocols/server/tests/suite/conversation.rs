@@ -1,10 +1,10 @@
 //! What a client of the MySQL protocol sends, and what comes back.
 
 use std::io::Write;
-use std::time::Duration;
 
 use stoa_engine::Session;
 use stoa_exec::CancelToken;
+use stoa_testing::wait_until;
 
 use crate::client::{CAPABILITIES, Client, serve};
 
@@ -176,10 +176,13 @@ fn kill_ends_a_statement_of_another_connection() {
     let long = "SELECT count(*) FROM generate_series(1, 1000000000) a(x), generate_series(1, 1000) b(y) WHERE x + y = 1";
     let running = std::thread::spawn(move || (victim.results(long), victim));
     let mut other = Client::new(address);
-    while !running.is_finished() {
-        other.results(&format!("KILL QUERY {number}")).unwrap();
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_until("the statement is killed", || {
+        let ended = running.is_finished();
+        if !ended {
+            other.results(&format!("KILL QUERY {number}")).unwrap();
+        }
+        ended
+    });
     let (ended, mut victim) = running.join().unwrap();
     assert_eq!(ended, Err(1317));
     assert_eq!(victim.value("SELECT 7"), "7");

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use stoa_columnstore::Options;
 use stoa_error::FailureKind;
 use stoa_exec::{CancelToken, Progress, Settings};
+use stoa_testing::let_time_pass;
 
 use crate::{Embedded, Error, Session};
 
@@ -77,7 +78,7 @@ fn expensive_functions_are_bounded_or_cancellable() {
         let cancel = CancelToken::default();
         std::thread::scope(|scope| {
             let query = scope.spawn(|| run(&session, &format!("SELECT {call}"), &cancel));
-            std::thread::sleep(std::time::Duration::from_millis(200));
+            let_time_pass("the function runs for a while before it is cancelled", std::time::Duration::from_millis(200));
             cancel.cancel();
             assert_eq!(query.join().unwrap().expect_err(call).kind(), FailureKind::Cancelled, "{call}");
         });

@@ -306,7 +306,7 @@ mod tests {
 
         let (now, early) = ("SELECT now()", number(&session, "SELECT now()"));
         assert!(kept(now).is_none());
-        std::thread::sleep(std::time::Duration::from_millis(2));
+        stoa_testing::let_time_pass("the clock advances", std::time::Duration::from_millis(2));
         assert!(number(&session, now) > early);
 
         let basis = |scope: &str| PlanBasis { scope: scope.to_owned(), ..store.plan_basis().unwrap() };

@@ -78,9 +78,11 @@ fn the_first_release_is_still_read() {
     assert_eq!(decode(golden).unwrap(), sample::query());
 }
 
+/// Writes the message of a new schema version on request. An existing one is never replaced.
 #[test]
-#[ignore = "writes the golden message; only for a new version of the schema"]
 fn write_the_golden_message() {
     let path = format!("{}/tests/data/sample-v{PLAN_VERSION}.plan", env!("CARGO_MANIFEST_DIR"));
-    std::fs::write(path, encode(&sample::query()).unwrap()).unwrap();
+    if std::env::var_os("STOA_WRITE_GOLDEN").is_some() && !std::path::Path::new(&path).exists() {
+        std::fs::write(path, encode(&sample::query()).unwrap()).unwrap();
+    }
 }
