@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use clap::{Arg, Command, CommandFactory};
 
 use crate::args::Cli;
-use crate::environment::{VARIABLES, Variable};
+use crate::environment::{self, Variable};
 use crate::measures::{COUNTERS, GAUGES, HISTOGRAMS};
 
 /// Options of some commands, as lines of a table.
@@ -92,7 +92,7 @@ fn groups() -> Vec<Group> {
 
 fn variables(for_tests: bool) -> String {
     let mut table = "| Variable | Values | Default | Description |\n|---|---|---|---|\n".to_owned();
-    for Variable { name, takes, default, meaning, .. } in VARIABLES.into_iter().filter(|one| one.for_tests == for_tests) {
+    for Variable { name, takes, default, meaning, .. } in environment::variables().filter(|one| one.for_tests == for_tests) {
         let _ = writeln!(table, "| `{name}` | {} | {default} | {} |", takes.words(), cell(meaning));
     }
     table
@@ -179,7 +179,7 @@ fn every_variable_is_on_the_page() {
     for name in &read {
         assert!(tables.contains(&format!("`{name}`")), "{name} is read: add it to the table of cli/src/environment.rs");
     }
-    for Variable { name, .. } in VARIABLES {
+    for Variable { name, .. } in environment::variables() {
         assert!(read.contains(name), "nothing reads {name}: remove it from the table in cli/src/environment.rs");
     }
 }

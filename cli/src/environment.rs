@@ -6,6 +6,7 @@
 use std::ffi::OsString;
 
 use stoa_kernels::Isa;
+use stoa_replication::internal::Periods;
 
 use crate::{Error, Result};
 
@@ -47,7 +48,7 @@ pub enum Takes {
     Text,
 }
 
-/// All variables that are no options, those of tests included. docs/administration/configuration.md has them from here.
+/// Variables that are not options, including those of tests. docs/administration/configuration.md has them from here.
 pub const VARIABLES: [Variable; 37] = [
     production("STOA_ISA", Takes::Level, "detected", "Highest SIMD instruction set to use"),
     production(
@@ -92,11 +93,27 @@ pub const VARIABLES: [Variable; 37] = [
     test("STOA_TEST_KAFKA", Takes::Text, "", "Address of a Kafka broker for the pipeline tests, instead of the mock"),
     test("STOA_WRITER_DIRECTORY", Takes::Path, "", "Internal: data directory of the durability test's child process"),
     test("STOA_WRITER_ROUND", Takes::Number, "", "Internal: round number of the durability test's child process"),
-    test("STOA_WRITE_GOLDEN", Takes::One, "", "Write missing golden messages in the `stoa-rpc` tests"),
+    test("STOA_WRITE_GOLDEN", Takes::One, "", "Write missing golden messages in the `stoa-rpc` and `stoa-plan` tests"),
     test("STOA_REGENERATE", Takes::One, "", "Regenerate the golden data directory in the `stoa-columnstore` tests"),
     test("STOA_WRITE_DOCS", Takes::One, "", "Regenerate the tables in configuration.md and functions.md in the `stoa` tests"),
     test("STOA_SCHEMAS", Takes::Path, "schema/capnp", "Schema directory for the example Python client"),
 ];
+
+/// Continues [`VARIABLES`], whose length is part of the Rust API.
+const MORE_VARIABLES: &[Variable] = &[
+    test(
+        Periods::VARIABLE,
+        Takes::Text,
+        "",
+        "Shorter heartbeat and lease periods in milliseconds, such as `heartbeat=100,lease=450`",
+    ),
+    test("STOA_REQUIRE_ALL_TESTS", Takes::One, "", "Fail a test that the machine cannot run, instead of printing `NOT TESTED`"),
+];
+
+/// All variables that are not options.
+pub(crate) fn variables() -> impl Iterator<Item = Variable> {
+    VARIABLES.into_iter().chain(MORE_VARIABLES.iter().copied())
+}
 
 const fn production(name: &'static str, takes: Takes, default: &'static str, meaning: &'static str) -> Variable {
     Variable { name, takes, default, meaning, for_tests: false }
@@ -140,14 +157,17 @@ impl Takes {
 /// # Errors
 /// Names the first one with a value that it does not take, and what it takes.
 pub fn check(get: impl Fn(&str) -> Option<OsString>) -> Result<()> {
-    for Variable { name, takes, .. } in VARIABLES {
+    for Variable { name, takes, .. } in variables() {
         let Some(value) = get(name) else { continue };
         let value = value.to_string_lossy();
+        let invalid = |expected: &str| {
+            Error::Invalid(format!("invalid value '{value}' for environment variable {name}: expected {expected}"))
+        };
         if !takes.accepts(&value) {
-            return Err(Error::Invalid(format!(
-                "invalid value '{value}' for environment variable {name}: expected {}",
-                takes.words()
-            )));
+            return Err(invalid(takes.words()));
+        }
+        if name == Periods::VARIABLE {
+            Periods::parse(&value).map_err(|expected| invalid(&expected))?;
         }
     }
     Ok(())
@@ -169,6 +189,7 @@ mod tests {
             ("STOA_SEGMENT_ROWS", "0"),
             ("STOA_MERGE_REST", "-1"),
             ("STOA_FSYNC", ""),
+            (Periods::VARIABLE, "lease=2000"),
         ] {
             let error = with(name, value).unwrap_err().to_string();
             assert!(error.starts_with(&format!("invalid value '{value}' for environment variable {name}: expected ")), "{error}");

@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use stoa_catalog::decisions::{self, Contact, LeafTimeouts, Line, MAX_CLOCK_OFFSET, is_gone};
 use stoa_catalog::{Catalog, Command, LeafState, NodeId, Partition};
 use stoa_engine::{Error, Result};
+use stoa_replication::internal::Periods;
 use stoa_rpc::LeafPool;
 use stoa_rpc::identity::is_refusal;
 use stoa_rpc::replication::{OrderSender, Orders, Report};
@@ -29,14 +30,6 @@ use crate::cluster::Shared;
 use crate::verification::DropChecks;
 use catalog_copies::{CatalogSender, UpdateCache};
 
-/// How often a leaf is asked.
-const BEAT: Duration = Duration::from_millis(200);
-/// How often the leader looks for lost leaves.
-const LOOK: Duration = Duration::from_millis(50);
-/// A call that fails within this time was refused; after it, it was not answered.
-const AT_ONCE: Duration = Duration::from_millis(500);
-/// A leaf that is back and cannot take part yet is tried again so often.
-const RETURN: Duration = Duration::from_millis(500);
 /// A leaf whose log fails again and again begins a new term so often.
 const NEW_TERM: Duration = Duration::from_secs(2);
 
@@ -247,7 +240,7 @@ impl Watch {
                     tracing::warn!(%error, "REFERENCE tables cannot be changed yet");
                 }
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(Periods::current().failure_check());
         }
         asked.values().for_each(|ended| ended.store(true, Ordering::Relaxed));
     }
@@ -316,7 +309,7 @@ impl Watch {
                         let mut known = self.supervision().known.lock();
                         let known = known.entry(id).or_insert_with(Known::new);
                         known.kept_out = None;
-                        if began.elapsed() < AT_ONCE {
+                        if began.elapsed() < Periods::current().refusal() {
                             known.refused.get_or_insert(began);
                         }
                     }
@@ -327,7 +320,7 @@ impl Watch {
                 let _ = monitor.heartbeat(&self.leaves, (id, &leaf.address), clock, Orders::default());
             }
             // A leaf hears at once of a catalog that changed.
-            self.shared.admin.wait_for_change(catalog.version, BEAT);
+            self.shared.admin.wait_for_change(catalog.version, Periods::current().heartbeat);
         }
     }
 
@@ -381,7 +374,7 @@ impl Watch {
     /// A leaf that was gone takes part again, if it can.
     fn let_return(&self, id: NodeId, address: &str) {
         let kept_out = self.supervision().known.lock().get(&id).and_then(|known| known.kept_out.clone());
-        if kept_out.as_ref().is_some_and(|(at, _)| at.elapsed() < RETURN) {
+        if kept_out.as_ref().is_some_and(|(at, _)| at.elapsed() < Periods::current().rejoin_retry()) {
             return;
         }
         let (admin, catalog) = (&self.shared.admin, self.shared.admin.catalog());

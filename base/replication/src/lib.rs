@@ -5,6 +5,8 @@
 mod identity;
 
 mod history;
+#[doc(hidden)]
+pub mod internal;
 mod split;
 
 use std::time::Duration;

@@ -12,6 +12,7 @@ use stoa_coordinator::{
 use stoa_engine::RetryLimit;
 use stoa_exec::{Admission, AdmissionLimits, MemoryBudget, TemporarySpace};
 use stoa_leaf::{Leaf, Setup};
+use stoa_replication::internal::Periods;
 use stoa_rpc::leaf::LeafService as _;
 use stoa_rpc::{Io, LeafPool, Limits, Listener, PeerPool, Security, Tls, TlsFiles, serve_coordinator, serve_leaf, serve_mysql};
 use stoa_server::Server;
@@ -24,16 +25,12 @@ use crate::machine::Machine;
 use crate::operations::{Pages, Watched, log, recorder, signals, wind_down};
 use crate::{Error, Result, scrubbing};
 
-/// How long a heartbeat may take; a leaf that misses one is asked again.
-const HEARTBEAT: Duration = Duration::from_secs(1);
 /// Begins the line with the address for clients of the MySQL protocol.
 pub(super) const MYSQL_LINE: &str = "clients of the MySQL protocol connect to ";
-/// A leaf that no coordinator has asked for so long is cut off from them.
-const CUT_OFF: Duration = Duration::from_secs(10);
 
 impl Watched for Leaf {
     fn health(&self) -> std::result::Result<Vec<String>, String> {
-        let silent = self.silence().filter(|silent| *silent >= CUT_OFF);
+        let silent = self.silence().filter(|silent| *silent >= Periods::current().cut_off());
         let what = |silent: Duration| format!("no coordinator has contacted this leaf for {} s", silent.as_secs());
         Ok(silent
             .map(what)
@@ -176,7 +173,8 @@ pub fn coordinator(args: &CoordinatorArgs) -> Result<()> {
     let shared = shared(args, &security, &membership, &processes)?;
     let admission = shared.admission.clone();
     let _transactions = Watch::start(&shared)?;
-    let heartbeats = LeafPool::new(Io::start("stoa-heartbeats")?, security.clone()).with_silence(HEARTBEAT);
+    let heartbeats =
+        LeafPool::new(Io::start("stoa-heartbeats")?, security.clone()).with_silence(Periods::current().heartbeat_timeout);
     let max_offset = Duration::from_secs_f64(args.max_clock_offset);
     let _watermarks = WatermarkFile::open(&shared, &args.node.data)?;
     let _supervisor = Supervisor::with_max_clock_offset(&shared, heartbeats, args.leaf_timeouts(), max_offset)?;

@@ -61,7 +61,7 @@ fn one_of_several_skewed_writers_commits(clients: &[Client]) {
 
 #[test]
 fn locks_span_leaves_and_coordinators() {
-    let cluster = Cluster::with(3, 2);
+    let cluster = Cluster::with_periods(3, 2, "lock_lease=4000");
     cluster.wait_for_replicas(2);
     cluster.ok("CREATE TABLE keyed (id BIGINT PRIMARY KEY, n BIGINT); CREATE TABLE heap (id BIGINT, n BIGINT, SHARD KEY (id)); \
                 CREATE REFERENCE TABLE copied (id BIGINT PRIMARY KEY, n BIGINT)");

@@ -47,7 +47,7 @@ pub fn leader(cluster: &Cluster, ask: &str) -> usize {
 
 #[test]
 fn any_coordinator_serves_and_a_minority_may_go() {
-    let cluster = Cluster::with(3, 2);
+    let cluster = Cluster::with_periods(3, 2, "quorum_timeout=5000");
     let address: Vec<String> = (0..3).map(|n| cluster.address(n)).collect();
     // What one makes the next one sees: a statement waits until its own coordinator has it, others follow within a heartbeat.
     ok(&cluster, &address[1], "CREATE TABLE t (a BIGINT, SHARD KEY (a)); INSERT INTO t VALUES (1), (2), (3)");

@@ -4,6 +4,7 @@ use std::process::{Child, Stdio};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use stoa_replication::internal::Periods;
 use stoa_testing::{let_time_pass, satisfies, wait_until};
 
 use crate::load::{under_load, wait_for_writes};
@@ -34,6 +35,24 @@ fn a_leaf_that_is_killed_costs_time_and_nothing_else() {
         let port = cluster.address(node).rsplit(':').next().unwrap().to_owned();
         assert_eq!(partitions.matches(&format!("{port},Master")).count(), 1, "{partitions}");
     }
+}
+
+#[test]
+fn leaves_with_different_leases_replace_each_other() {
+    let mut cluster = Cluster::start(2);
+    cluster.restart_variables.push((Periods::VARIABLE.to_owned(), "lease=450".to_owned()));
+    cluster.wait_for_replicas(2);
+    cluster.signal(2, "KILL");
+    cluster.start_again();
+    under_load(&|sql| cluster.ok(sql), || {
+        for leaf in [1, 2] {
+            cluster.wait_for_replicas(2);
+            cluster.signal(leaf, "STOP");
+            cluster.wait_for_failover(leaf);
+            wait_for_writes(&|sql| cluster.ok(sql));
+            cluster.signal(leaf, "CONT");
+        }
+    });
 }
 
 /// The end of a process takes nothing of what the operating system has.

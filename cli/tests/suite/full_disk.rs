@@ -152,7 +152,7 @@ fn a_copy_that_cannot_be_finished_shows_the_reason_until_it_can() {
 
 #[test]
 fn a_coordinator_without_room_takes_part_again_when_there_is_some() {
-    let cluster = Cluster::start(1);
+    let cluster = Cluster::with_periods(1, 1, "quorum_timeout=5000");
     let join = ["coordinator", "--join", &cluster.address(0)];
     let Some(coordinator) = SmallNode::start(&cluster, "small", 24, &join) else { return };
     let view = |number: u32| {

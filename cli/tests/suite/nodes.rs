@@ -8,6 +8,7 @@ use std::sync::Mutex;
 
 use serde_json::Value;
 use stoa_client::{Client, Login, Options, Security};
+use stoa_replication::internal::Periods;
 use stoa_testing::{satisfies, wait_until};
 
 use crate::binary::stoa;
@@ -30,6 +31,13 @@ impl Cluster {
 
     pub fn with(coordinators: u32, leaves: u32) -> Cluster {
         Cluster::start_with(coordinators, leaves, &[])
+    }
+
+    /// Starts a cluster with shorter periods, which also apply after restarts. See [`Periods`].
+    pub fn with_periods(coordinators: u32, leaves: u32, periods: &str) -> Cluster {
+        let mut cluster = Cluster::start_with(coordinators, leaves, &[(Periods::VARIABLE, periods)]);
+        cluster.restart_variables.push((Periods::VARIABLE.to_owned(), periods.to_owned()));
+        cluster
     }
 
     /// Starts a cluster whose nodes have these environment variables.

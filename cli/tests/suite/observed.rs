@@ -3,6 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
+use stoa_replication::internal::Periods;
 use stoa_testing::{let_time_pass, wait_until};
 
 use crate::nodes::{Cluster, Node, text};
@@ -34,7 +35,7 @@ fn line_of(listing: &str, address: &str) -> String {
 
 #[test]
 fn a_lost_majority_is_seen_and_queries_go_on() {
-    let cluster = Cluster::start_with(3, 1, &[METRICS]);
+    let cluster = Cluster::start_with(3, 1, &[METRICS, (Periods::VARIABLE, "heartbeat=50")]);
     cluster.ok("CREATE TABLE t (a BIGINT); INSERT INTO t VALUES (1)");
     let leader = crate::coordinators::leader(&cluster, &cluster.address(0));
     let others: Vec<usize> = (0..3).filter(|node| *node != leader).collect();

@@ -1,8 +1,18 @@
 //! Every coordinator is lost with its folder: new ones take the leaves over.
 
+use stoa_replication::internal::Periods;
 use stoa_testing::{satisfies, wait_until};
 
+use crate::binary::stoa;
 use crate::nodes::{Cluster, Node, succeeded, text};
+
+/// Starts a coordinator without a catalog, which waits only half as long for the leaves to miss their leader.
+fn new_coordinator(cluster: &Cluster) -> Node {
+    let data = cluster.path().join("new");
+    let mut command = stoa(&["coordinator", "--data", data.to_str().unwrap(), "--listen", "127.0.0.1:0", "--bootstrap"]);
+    command.env(Periods::VARIABLE, "heartbeat=100");
+    Node::of(cluster, command, &data.with_extension("log"))
+}
 
 /// Waits until a command succeeds with this output.
 fn wait_for(cluster: &Cluster, coordinator: &str, sql: &str, expected: &str) {
@@ -33,13 +43,7 @@ fn new_coordinators_take_over_the_leaves_of_lost_ones() {
     let has_user = |leaf| std::fs::read(kept(leaf)).is_ok_and(|bytes| bytes.windows(3).any(|part| part == b"ada"));
     wait_until("all leaves have the catalog", || (1..4).all(has_user));
 
-    let folder = tempfile::tempdir().unwrap();
-    let args = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let start = |name: &str| {
-        let (data, log) = (args(name), folder.path().join(format!("{name}.log")));
-        Node::start(&cluster, &["coordinator", "--data", &data, "--listen", "127.0.0.1:0", "--bootstrap"], &log)
-    };
-    let new = start("new");
+    let new = new_coordinator(&cluster);
     // Leaves that hear a coordinator are not taken from it.
     let (success, reply) = admin(&new.address, &["--yes"]);
     assert!(!success && reply.contains("its cluster still has a leader"), "{reply}");
@@ -94,9 +98,7 @@ fn copies_that_are_behind_or_alone_stay() {
         &["leaf", "--data", data.to_str().unwrap(), "--listen", record["nodes"][2]["address"].as_str().unwrap()],
         &log("leaf"),
     );
-    let new_folder = folder.path().join("new");
-    let args = ["coordinator", "--data", new_folder.to_str().unwrap(), "--listen", "127.0.0.1:0", "--bootstrap"];
-    let new = Node::start(&cluster, &args, &log("new"));
+    let new = new_coordinator(&cluster);
     let leaves = format!("'{}', '{}'", cluster.address(1), back.address);
     let explain = format!("EXPLAIN RECOVER FROM LEAVES {leaves}");
     wait_for(&cluster, &new.address, &explain, "MASTER");

@@ -34,6 +34,7 @@ use std::time::Duration;
 
 use openraft::BasicNode;
 use serde::{Deserialize, Serialize};
+use stoa_replication::internal::Periods;
 
 use stoa_catalog::{Command, NodeId};
 
@@ -82,13 +83,14 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Options {
+        let periods = Periods::current();
         Options {
-            heartbeat: Duration::from_millis(150),
-            election_min: Duration::from_millis(500),
-            election_max: Duration::from_millis(1000),
+            heartbeat: periods.raft_heartbeat(),
+            election_min: periods.election_min(),
+            election_max: periods.election,
             snapshot_every: 2000,
             keep_entries: 500,
-            change_timeout: Duration::from_secs(10),
+            change_timeout: periods.quorum_timeout,
         }
     }
 }

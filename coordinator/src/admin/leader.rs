@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use stoa_consensus::{Consensus, ConsensusError};
 use stoa_engine::{Error, Outcome, Result};
 use stoa_exec::CancelToken;
+use stoa_replication::internal::Periods;
 use stoa_rpc::ipc::read_chunk;
 use stoa_rpc::peer::{Decided, ForLeader};
 use stoa_rpc::session::Cancelled;
@@ -14,8 +15,6 @@ use stoa_rpc::session::Cancelled;
 use super::ClusterAdmin;
 use crate::membership::consensus_error;
 
-/// How long a statement waits for a leader: an election takes a few seconds.
-const ELECTION: Duration = Duration::from_secs(15);
 /// How long a statement waits for the newest catalog before it fails because something is missing or not allowed.
 const CATCH_UP: Duration = Duration::from_millis(1500);
 /// How long a coordinator may be behind the leader before a session goes on without the change that it made.
@@ -57,7 +56,7 @@ impl ClusterAdmin {
                     self.wait_for(version, BEHIND);
                     return Ok(Some((outcome, changed)));
                 }
-                Asked::NoLeader(why) if began.elapsed() > ELECTION => return Err(Error::retryable(why)),
+                Asked::NoLeader(why) if began.elapsed() > Periods::current().leader_wait() => return Err(Error::retryable(why)),
                 Asked::NoLeader(_) => std::thread::sleep(Duration::from_millis(50)),
             }
         }

@@ -1,19 +1,16 @@
 //! RECOVER: the catalog of a cluster that lost all of its coordinators, from its leaves.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use stoa_catalog::recovery::{Finding, recover_identified};
 use stoa_catalog::{Catalog, Command, FeatureLevel};
 use stoa_engine::{Error, Outcome, Result, count, text_table};
+use stoa_replication::internal::Periods;
 use stoa_rpc::replication::{Holdings, NodeInfo};
 
 use super::ClusterAdmin;
 use super::feature_level::new_cluster_id;
 use super::show::parts;
-
-/// A leaf that got orders within this time has a coordinator.
-const ORPHANED: Duration = Duration::from_secs(5);
 
 impl ClusterAdmin {
     /// Makes the catalog of what these leaves hold.
@@ -41,7 +38,7 @@ impl ClusterAdmin {
         for address in addresses {
             let (holdings, node) =
                 self.leaves.inspect(address, |leaf| leaf.holdings().map(|held| (held, leaf.node_info())))??;
-            if holdings.silent < ORPHANED {
+            if holdings.silent < Periods::current().orphaned() {
                 let what = format!("leaf {address} received a heartbeat {:.1} s ago", holdings.silent.as_secs_f64());
                 let way_out = "its cluster still has a leader: connect to that coordinator, or shut it down permanently first";
                 return Err(Error::Invalid(format!("{what}: {way_out}")));

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use stoa_catalog::{Catalog, FeatureLevel, Leaf};
 use stoa_engine::Result;
+use stoa_replication::internal::Periods;
 use stoa_rpc::leaf::{InDoubt, LeafService, REFERENCE};
 use stoa_rpc::parallel::Jobs;
 
@@ -21,11 +22,6 @@ use super::lost_leaves::give_up;
 use super::open_snapshots::OpenSnapshots;
 use super::resolution::Unconfirmed;
 use super::standby::Standbys;
-
-/// The time between two rounds.
-const PERIOD: Duration = Duration::from_millis(500);
-/// How long a transaction may be in doubt before it is resolved.
-const DOUBT_LIMIT: Duration = Duration::from_secs(2);
 
 /// Outcomes that can be forgotten, by database and partition, and after how many rounds. Rounds are counted, not time: a coordinator that
 /// stood still meanwhile gave no answers either.
@@ -43,7 +39,7 @@ pub struct Transactions {
 impl Transactions {
     /// A partition may forget the outcome of a transaction once a time has passed, from now on.
     pub(super) fn forget(&self, database: &str, ordinal: u32, transaction: u64, after: Duration) {
-        let rounds = (after.as_millis() / PERIOD.as_millis()) as u32;
+        let rounds = (after.as_millis() / Periods::current().transaction_round().as_millis()) as u32;
         self.expiring.lock().entry((database.to_owned(), ordinal)).or_default().insert(transaction, rounds);
     }
 
@@ -66,7 +62,7 @@ impl Transactions {
         let all = std::mem::take(&mut *self.expiring.lock());
         let confirmed = all.into_iter().filter_map(|(place, mut rounds)| {
             rounds.retain(|transaction, _| !self.unconfirmed.contains(*transaction));
-            let delay = PERIOD * (rounds.values().max()? + 1);
+            let delay = Periods::current().transaction_round() * (rounds.values().max()? + 1);
             Some((place, HandOver { transactions: rounds.into_keys().collect(), delay }))
         });
         confirmed.collect()
@@ -107,7 +103,7 @@ fn forget_all(shared: &Shared, ended: &AtomicBool) {
     while !ended.load(Ordering::Relaxed) {
         shared.transactions.unconfirmed.confirm(shared);
         forget(shared);
-        std::thread::sleep(PERIOD);
+        std::thread::sleep(Periods::current().transaction_round());
     }
 }
 
@@ -117,7 +113,7 @@ fn report_snapshots(shared: &Shared, ended: &AtomicBool) {
     while !ended.load(Ordering::Relaxed) {
         shared.transactions.snapshots.report(shared, &jobs);
         shared.transactions.standbys.open_due(&shared.leaves, &jobs);
-        std::thread::sleep(PERIOD);
+        std::thread::sleep(Periods::current().transaction_round());
     }
 }
 
@@ -128,7 +124,7 @@ fn resolve_all(shared: &Shared, ended: &AtomicBool) {
         if shared.admin.leads() {
             resolve(shared, &mut since);
         }
-        std::thread::sleep(PERIOD);
+        std::thread::sleep(Periods::current().transaction_round());
     }
 }
 
@@ -138,7 +134,7 @@ impl Drop for Watch {
         let (shared, jobs) = (self.1.clone(), &self.1.transactions.resolving);
         shared.transactions.snapshots.report(&shared, jobs);
         jobs.spawn(move || hand_over(&shared));
-        jobs.wait(DOUBT_LIMIT);
+        jobs.wait(Periods::current().in_doubt);
     }
 }
 
@@ -187,7 +183,10 @@ type Doubts = BTreeMap<String, Vec<InDoubt>>;
 /// Resolves what has been in doubt for a while.
 fn resolve(shared: &Shared, since: &mut HashMap<(String, InDoubt), Instant>) {
     let catalog = shared.admin.catalog();
-    let leaves = catalog.leaves.iter().filter(|(id, _)| !shared.admin.supervision().has_none_prepared(**id, PERIOD));
+    let leaves = catalog
+        .leaves
+        .iter()
+        .filter(|(id, _)| !shared.admin.supervision().has_none_prepared(**id, Periods::current().transaction_round()));
     let addresses: Vec<String> = leaves.map(|(_, leaf)| leaf.address.clone()).collect();
     // A leaf that does not answer is asked again the next time.
     let asked = in_parallel(&addresses, |address| Ok(shared.leaves.leaf(address).and_then(|leaf| leaf.in_doubt()).ok()));
@@ -197,7 +196,7 @@ fn resolve(shared: &Shared, since: &mut HashMap<(String, InDoubt), Instant>) {
     for (address, one) in doubts.iter().flat_map(|(address, all)| all.iter().map(move |one| (address, one))) {
         let key = (address.clone(), one.clone());
         let began = since.get(&key).copied().unwrap_or_else(Instant::now);
-        if began.elapsed() >= DOUBT_LIMIT {
+        if began.elapsed() >= Periods::current().in_doubt {
             resolve_one(shared, address, one, &doubts);
         }
         known.insert(key, began);

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use stoa_engine::Result;
+use stoa_replication::internal::Periods;
 
 use crate::admin::ClusterAdmin;
 use crate::admin::probes::Standing;
@@ -22,8 +23,6 @@ pub use troubles::LITTLE_ROOM;
 pub(crate) use troubles::{FAILED_DISK, clock, room};
 use troubles::{Subject, Trouble, troubles};
 
-/// How often the other nodes are asked.
-const PERIOD: Duration = Duration::from_secs(2);
 /// A trouble of this age does not end by itself.
 const LONG: Duration = Duration::from_secs(60);
 
@@ -84,7 +83,7 @@ fn observe(observer: &Weak<Observer>) {
         // The leader logs lost leaves when it takes them out.
         let logged = |subject: &Subject| subject.is_of_coordinators() || leads && !matches!(subject, Subject::Leaf(_));
         note(&mut known, found.into_iter().filter(|trouble| logged(&trouble.subject)).collect(), Instant::now());
-        std::thread::sleep(PERIOD);
+        std::thread::sleep(Periods::current().health_check());
     }
 }
 

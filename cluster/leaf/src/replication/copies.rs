@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use stoa_replication::internal::Periods;
 use stoa_rpc::replication::{CopyOrder, CopyReport, CopyRole, FedReport, FedState, RoleOrder};
-
-use super::LEASE;
 
 /// A copy that lacks no more than so many records is waited for: it would not catch up with writers that do not wait.
 const CLOSE: u64 = 256;
@@ -152,7 +151,7 @@ impl FedCopies {
     /// A copy has granted the lease that was requested at `sent`.
     pub fn granted(&mut self, address: &str, sent: Duration) {
         if let Some(copy) = self.copies.get_mut(address) {
-            copy.lease = copy.lease.max(sent + LEASE);
+            copy.lease = copy.lease.max(sent + Periods::current().lease);
         }
     }
 

@@ -6,12 +6,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use stoa_replication::internal::Periods;
 use stoa_rpc::replication::LeaseRequest;
 
-/// How long a master relies on a grant, from when it sent the request.
-pub const LEASE: Duration = Duration::from_millis(900);
+/// How long a master relies on a grant at most, from when it sent the request.
+pub const LEASE: Duration = Periods::DEFAULT.lease;
 /// How long a grant binds a copy, from when it got the request. The margin covers clock drift. It ends before a killed leaf is detected.
-pub const PROMISE: Duration = Duration::from_secs(1);
+pub const PROMISE: Duration = Periods::PROMISE;
 
 /// The leases that a copy has granted.
 #[derive(Clone, Debug, Default)]

@@ -7,12 +7,11 @@ use std::thread::Thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use stoa_replication::internal::Periods;
 use stoa_rpc::replication::LeaseRequest;
 use stoa_rpc::{Failure, FailureKind, Result};
 
 use super::{ReplicaSender, Shipping};
-
-const PERIOD: Duration = Duration::from_millis(200);
 
 /// The monotonic time of this process.
 pub(crate) fn uptime() -> Duration {
@@ -82,7 +81,7 @@ impl ReplicaSender {
             for (index, master) in masters.iter().enumerate() {
                 if granted.get(index) == Some(&true) { master.granted(address, sent) } else { master.refused() }
             }
-            std::thread::park_timeout((sent + PERIOD).saturating_sub(uptime()));
+            std::thread::park_timeout((sent + Periods::current().lease_renewal()).saturating_sub(uptime()));
         }
     }
 }

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use stoa_replication::internal::Periods;
 use stoa_schema::leaf_capnp::transaction;
 use tokio::task::{JoinHandle, spawn_local};
 
@@ -16,14 +17,17 @@ use super::locks::LockRequest;
 use crate::io::urgent;
 use crate::{Failure, FailureKind, Result};
 
-const INTERVAL: Duration = Duration::from_secs(2);
 /// Intervals are counted, so that a pause of the leaf itself counts as one.
 const MAX_SILENT_INTERVALS: u32 = 5;
+
+fn interval() -> Duration {
+    Periods::current().lock_lease / MAX_SILENT_INTERVALS
+}
 
 /// Renews a lease until the future is dropped or the connection fails.
 pub(super) async fn keep_renewing(transaction: transaction::Client) -> Result<()> {
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(interval()).await;
         transaction.lock_request().send().promise.await?;
     }
 }
@@ -40,7 +44,7 @@ impl Lease {
         let (silent, transaction) = (silent_intervals.clone(), Arc::downgrade(transaction));
         let timer = spawn_local(async move {
             while silent.get() < MAX_SILENT_INTERVALS {
-                tokio::time::sleep(INTERVAL).await;
+                tokio::time::sleep(interval()).await;
                 silent.set(silent.get() + 1);
             }
             if let Some(transaction) = transaction.upgrade() {
