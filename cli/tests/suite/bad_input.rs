@@ -351,6 +351,7 @@ fn a_load_that_is_killed_leaves_nothing() {
 /// not at all.
 #[cfg(unix)]
 #[test]
+#[ignore = "full tier"]
 fn a_table_whose_creation_is_killed_is_whole_or_not_there() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");

@@ -34,6 +34,7 @@ fn found(cluster: &Cluster) -> BTreeMap<u64, u64> {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn loads_and_truncates_are_whole_whatever_dies() {
     let cluster = Cluster::start(2);
     let values: Vec<String> = (0..1 << 8).map(|n| format!("({n})")).collect();
@@ -166,6 +167,7 @@ fn truncate(leaf: &dyn LeafService, ordinal: u32, number: u64) -> Arc<dyn LeafTr
 }
 
 #[test]
+#[ignore = "full tier"]
 fn loads_and_truncates_in_doubt_become_what_was_decided() {
     let cluster = Cluster::start(2);
     // Each leaf has the only copy of its partition.

@@ -126,6 +126,7 @@ fn number(variable: &str) -> Option<u64> {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn nothing_is_lost_whatever_fails() {
     let seconds = number("STOA_CHAOS_SECONDS").unwrap_or(0);
     let seed = number("STOA_CHAOS_SEED").unwrap_or(SEED);

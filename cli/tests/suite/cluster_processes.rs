@@ -217,6 +217,7 @@ fn other_secrets_and_noise_are_refused() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_leaf_that_dies_is_named_and_its_return_is_noticed() {
     // Nothing is tried again, so that errors show.
     let settings = [("STOA_RETRY_SECONDS", "0"), ("STOA_FAILOVER_REFUSED", "5"), ("STOA_FAILOVER_SILENT", "60")];
@@ -244,6 +245,7 @@ fn signal(name: &str, pid: &str) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_leaf_that_hangs_is_named_in_time_and_others_go_on() {
     let settings = [("STOA_LEAF_SILENCE", "3"), ("STOA_FAILOVER_SILENT", "60"), ("STOA_RETRY_SECONDS", "0")];
     let cluster = Cluster::start_with(1, 2, &settings);

@@ -33,6 +33,7 @@ fn a_leaf_that_is_cut_off_costs_time_and_nothing_else() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn the_coordinators_go_on_without_a_leader_that_is_cut_off() {
     let Some(network) = Network::new(4) else { return };
     let folder = tempfile::tempdir().unwrap();

@@ -38,6 +38,7 @@ fn a_leaf_that_is_killed_costs_time_and_nothing_else() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn leaves_with_different_leases_replace_each_other() {
     let mut cluster = Cluster::start(2);
     cluster.restart_variables.push((Periods::VARIABLE.to_owned(), "lease=450".to_owned()));
@@ -57,6 +58,7 @@ fn leaves_with_different_leases_replace_each_other() {
 
 /// The end of a process takes nothing of what the operating system has.
 #[test]
+#[ignore = "full tier"]
 fn rows_that_last_later_survive_killed_leaves() {
     let cluster = Cluster::start(2);
     cluster.ok("CREATE DATABASE later PARTITIONS 2 REDUNDANCY 2 DURABILITY ASYNC");
@@ -81,6 +83,7 @@ fn rows_that_last_later_survive_killed_leaves() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn of_two_leaves_that_die_at_once_either_serves_alone() {
     let cluster = Cluster::start(2);
     cluster.wait_for_replicas(2);
@@ -131,6 +134,7 @@ fn a_leaf_that_hangs_is_replaced_and_fenced() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn tpch_is_right_while_its_leaves_are_killed() {
     let cluster = Cluster::start(4);
     let tpch = || {
@@ -165,6 +169,7 @@ fn restart(cluster: &Cluster, node: usize) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_cluster_is_upgraded_node_by_node_and_no_statement_fails() {
     let cluster = Cluster::with(3, 2);
     let coordinators = (0..3).map(|node| cluster.address(node)).collect::<Vec<_>>().join(",");

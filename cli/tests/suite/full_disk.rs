@@ -127,6 +127,7 @@ fn a_rebalance_onto_a_full_disk_is_refused_before_anything_moves() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_copy_that_cannot_be_finished_shows_the_reason_until_it_can() {
     let cluster = Cluster::start_with(1, 1, &[("STOA_COPY_RATE", "150000")]);
     cluster.ok("DROP DATABASE stoa; CREATE DATABASE stoa PARTITIONS 8 REDUNDANCY 1");
@@ -151,6 +152,7 @@ fn a_copy_that_cannot_be_finished_shows_the_reason_until_it_can() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_coordinator_without_room_takes_part_again_when_there_is_some() {
     let cluster = Cluster::with_periods(1, 1, "quorum_timeout=5000");
     let join = ["coordinator", "--join", &cluster.address(0)];

@@ -49,6 +49,7 @@ impl Written {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn masters_on_a_full_disk_lose_nothing_and_go_on_when_there_is_room() {
     let cluster = Cluster::start(1);
     let Some(leaf) = SmallNode::leaf(&cluster, "small", 24) else { return };

@@ -109,6 +109,7 @@ fn garble(bytes: &mut Vec<u8>, from: usize, how: How, random: &mut Random) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn what_a_leaf_garbles_is_the_error_of_that_query_only() {
     let variables = [
         ("STOA_RETRY_SECONDS", "0"),

@@ -154,6 +154,7 @@ fn no_statement_fails_and_none_is_done_twice_when_coordinators_are_killed() {
 
 /// A coordinator stands still in the middle of commits and goes on when its clients have long gone on elsewhere.
 #[test]
+#[ignore = "full tier"]
 fn what_was_run_again_elsewhere_is_not_done_by_a_coordinator_that_comes_back() {
     let cluster = Cluster::with(3, 2);
     cluster.wait_for_replicas(2);

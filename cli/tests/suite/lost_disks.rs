@@ -57,6 +57,7 @@ fn a_leaf_that_is_back_at_once_without_its_disk_gets_everything_again() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_leaf_that_lost_its_disk_does_not_lead_the_one_that_did_not() {
     for wiped in [1, 2] {
         let cluster = cluster();

@@ -210,6 +210,7 @@ fn work(cluster: &Cluster, [leader, follower]: [&Watched; 2]) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn damaged_messages_harm_no_other_client() {
     // It only lends its folder and its secret.
     let cluster = Cluster::start(1);

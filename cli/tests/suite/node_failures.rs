@@ -68,6 +68,7 @@ fn kill_leaves(cluster: &Cluster, rounds: u64, ended: &AtomicBool) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn queries_outlive_the_leaves_under_them() {
     let cluster = cluster_with_rows(&[]);
     let (ended, answers) = (AtomicBool::new(false), AtomicI64::new(0));
@@ -102,6 +103,7 @@ fn queries_outlive_the_leaves_under_them() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn changes_are_made_once_whatever_dies() {
     let cluster = Cluster::start(2);
     cluster.ok("CREATE TABLE one (a BIGINT NOT NULL, SHARD KEY (a)); CREATE TABLE several (a BIGINT NOT NULL, SHARD KEY (a)); \
@@ -141,6 +143,7 @@ fn changes_are_made_once_whatever_dies() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn queries_outlive_a_leaf_that_hangs() {
     let cluster = cluster_with_rows(&[("STOA_LEAF_SILENCE", "1"), ("STOA_FAILOVER_SILENT", "60")]);
     let client = cluster.client();

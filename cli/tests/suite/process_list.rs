@@ -138,6 +138,7 @@ fn users_see_and_end_their_own_on_all_coordinators() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_coordinator_that_does_not_answer_delays_no_other() {
     let cluster = cluster();
     let [b, c] = [1, 2].map(|coordinator| Through { cluster: &cluster, coordinator, user: "" });

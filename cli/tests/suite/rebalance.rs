@@ -95,6 +95,7 @@ fn copies_move_while_clients_read_and_write() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn copies_are_made_no_faster_than_leaves_may() {
     const RATE: u64 = 500_000;
     let cluster = Cluster::start_with(1, 2, &[("STOA_COPY_RATE", &RATE.to_string())]);
@@ -152,6 +153,7 @@ fn check_steps(cluster: &Cluster, leaves: &[Node; 2]) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_rebalance_outlives_the_coordinator_that_leads_it() {
     let (cluster, leaves) = cluster_that_grows(3, 30_000);
     check_steps(&cluster, &leaves);
@@ -187,6 +189,7 @@ fn a_rebalance_outlives_the_coordinator_that_leads_it() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_rebalance_that_is_cancelled_loses_nothing_and_can_be_done_later() {
     let (cluster, leaves) = cluster_that_grows(1, 15_000);
     let content = cluster.ok(CONTENT);

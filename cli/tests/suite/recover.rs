@@ -79,6 +79,7 @@ fn new_coordinators_take_over_the_leaves_of_lost_ones() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn copies_that_are_behind_or_alone_stay() {
     let cluster = Cluster::start(2);
     cluster.ok("CREATE TABLE t (a BIGINT PRIMARY KEY); INSERT INTO t VALUES (1), (2), (3), (4), (5), (6), (7), (8)");

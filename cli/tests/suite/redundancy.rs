@@ -25,6 +25,7 @@ fn write_and_check(cluster: &Cluster, rows: &mut usize) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn three_copies_survive_the_loss_of_any_two_leaves() {
     let (cluster, mut rows) = (Cluster::start(3), 0);
     regroup(&cluster, "PARTITIONS 3 REDUNDANCY 3");

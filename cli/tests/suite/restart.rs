@@ -154,6 +154,7 @@ fn prepare(network: &Network, leaf: usize) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn of_leaves_that_missed_changes_the_last_one_is_enough_once_the_others_are_given_up() {
     let (network, folder) = (Network::on_loopback(4), tempfile::tempdir().unwrap());
     let mut cluster = Down::new(&network, folder.path(), 1, 1);

@@ -59,6 +59,7 @@ fn a_split_keeps_every_kind_of_object() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn readers_keep_their_snapshots_on_leaves_that_they_have_not_reached() {
     let cluster = Cluster::start(2);
     cluster.wait_for_replicas(2);
@@ -107,6 +108,7 @@ fn a_snapshot_taken_before_use_survives_a_split() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_split_under_load_survives_the_loss_of_a_leaf_and_of_the_leader() {
     let cluster = Cluster::with(3, 2);
     cluster.wait_for_replicas(2);

@@ -50,6 +50,7 @@ fn check(cluster: &Cluster, sure: u64) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn no_transfer_is_there_half_after_a_leaf_died() {
     let cluster = Cluster::start(2);
     cluster.ok("CREATE TABLE accounts (id BIGINT PRIMARY KEY, amount BIGINT NOT NULL); \

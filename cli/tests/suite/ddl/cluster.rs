@@ -44,6 +44,7 @@ fn temporary_tables_and_grants_through_a_follower() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn tables_survive_the_death_of_the_leader() {
     const STATEMENTS: [&str; 4] = [
         "CREATE OR REPLACE TABLE a AS SELECT x FROM a",
