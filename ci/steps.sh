@@ -9,7 +9,7 @@ checked() {
 }
 
 step_format() { cargo fmt --all --check; }
-step_generated() { "$target/debug/xtask" generate --check; }
+step_generated() { cargo test --quiet --locked --package xtask --no-run && "$target/debug/xtask" generate --check; }
 step_instructions() { python3 benches/instructions.py; }
 step_features() { python3 ci/crates.py check-features; }
 
@@ -46,7 +46,8 @@ step_validate() { validated_test --package stoa --test sqllogictest; }
 step_sanitizer() (
     # Leaks are not errors: types and thread pools live as long as the process.
     export RUSTC_WORKSPACE_WRAPPER="$PWD/ci/sanitize" ASAN_OPTIONS=detect_leaks=0
-    validated_test --no-fail-fast --tests --package=stoa-{kernels,packing,scheduler,columnstore,functions,files,exec,rpc}
+    validated_test --no-fail-fast --tests --package=stoa-{kernels,packing,scheduler,columnstore,functions,files,exec,rpc} | tee "$work/sanitizer.log"
+    grep -q 'an_over_read_in_a_kernel_is_detected ... ok' "$work/sanitizer.log"
 )
 
 # AddressSanitizer does not see gathers and masked loads. Valgrind does, up to AVX2.
