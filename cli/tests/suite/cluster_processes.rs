@@ -288,7 +288,6 @@ fn a_killed_query_ends_on_the_leaves_too() {
     };
     for by_statement in [true, false] {
         let child = cluster.command(&["sql", "-c", endless]).stderr(std::process::Stdio::piped()).spawn().unwrap();
-        let began = Instant::now();
         let number = wait_until("the query runs", running);
         for node in [1, 2] {
             wait_for_work(&cluster.pid(node));

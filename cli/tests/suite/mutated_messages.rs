@@ -12,7 +12,7 @@ use stoa_plan::codec::encode;
 use stoa_plan::{ColumnId, DataType, Field, Node as PlanNode, Plan, Query, Scan, ScanColumn};
 use stoa_testing::{satisfies, wait_until};
 
-use crate::nodes::{Cluster, Node, succeeded, text};
+use crate::nodes::{Cluster, Node, succeeded};
 
 /// Cases for each node, unless `STOA_FUZZ_CASES` is set.
 const CASES: u64 = 400;

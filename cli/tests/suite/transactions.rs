@@ -181,7 +181,7 @@ fn what_is_in_doubt_becomes_what_was_decided() {
     cluster.signal(2, "KILL");
     cluster.start_again();
     let [_, decides] = leaves();
-    wait_until("the leaf reports the abort", || satisfies(decides.outcome("single", decider, 3), |outcome| *outcome == Ok(None)));
+    wait_until("the leaf reports the abort", || decides.outcome("single", decider, 3) == Ok(None));
     // Waits until the restarted leaf serves.
     query("SELECT count(*) FROM t");
     assert_eq!(begin(&*decides, decider, 3).commit(decider, true, prepared).unwrap_err().kind, FailureKind::Conflict);

@@ -62,7 +62,7 @@ fn a_promoted_replica_fetches_what_only_others_received() {
     let master = wait_until("both replicas are in sync", || {
         let report = leaves.nodes[0].1.heartbeat(&promotion).unwrap();
         let copy = report.copies.into_iter().find(|copy| copy.database == "d" && copy.ordinal == 0).unwrap();
-        satisfies(copy, |copy| copy.fed.iter().filter(|fed| fed.state == FedState::InSync).count() == 2)
+        satisfies(Box::new(copy), |copy| copy.fed.iter().filter(|fed| fed.state == FedState::InSync).count() == 2)
     });
     assert!(master.position.lsn > log.position().lsn, "{master:?}");
     assert!(master.fed.iter().all(|fed| fed.copied == (0, 0)), "a replica was replaced: {master:?}");
