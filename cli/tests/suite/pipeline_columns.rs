@@ -6,7 +6,7 @@ use crate::place::{Place, write};
 
 const COLUMNS: &str = "id INT, qty INT, price INT";
 const START: &str = "START PIPELINE p FOREGROUND";
-const ERRORS: &str = "SELECT load_data_line_number AS line, error_message FROM information_schema.pipelines_errors";
+const ERRORS: &str = "SELECT load_data_line_number AS line, error_message AS reason FROM information_schema.pipelines_errors";
 const CHANGES: [&str; 7] = [
     "ADD COLUMN note TEXT",
     "ADD COLUMN a INT NOT NULL DEFAULT 7 FIRST",
@@ -31,7 +31,7 @@ fn check_csv_changes(sql: impl Fn(&str) -> String, file: impl Fn(&str, &str)) {
         let rows = sql(&format!("{START}; SELECT id, qty AS n, price FROM t ORDER BY id"));
         assert_eq!(rows, "id,n,price\n1,2,100\n2,2,100\n3,,100\n", "{change}");
     }
-    assert_eq!(sql(ERRORS), "line,error_message\n");
+    assert_eq!(sql(ERRORS), "line,reason\n");
     file("in/added", "b,id,a\n20,4,10\n");
     file("in/unknown", "id,price,remark\n5,100,2\n");
     assert_eq!(sql(&format!("{START}; SELECT id, a, b FROM t ORDER BY id")), "id,a,b\n1,7,8\n2,7,8\n3,7,8\n4,10,20\n");
