@@ -3,6 +3,7 @@
     python3 ci/rolling_upgrade.py --old PATH --stoa PATH
 
 Fails if an acknowledged write is lost, a transaction is torn, the load stalls, or the feature level rises too early or not at all.
+If the old release has pipelines and materialized views, one of each must also stay correct at every step.
 """
 
 import argparse
@@ -22,6 +23,7 @@ from pathlib import Path
 TIMEOUT = 120
 ROWS_PER_WRITE = 8
 WRITERS = 2
+FILES = "incoming"
 ENVIRONMENT = {**os.environ, "STOA_SECRET": secrets.token_hex(16), "STOA_THREADS": "1"}
 
 
@@ -53,7 +55,7 @@ class Node:
     def start(self, binary: Path, *options: str) -> None:
         self.stop()
         output = self.data.with_suffix(".out")
-        command = [str(binary), self.kind, "--data", str(self.data), "--listen", self.address, *options]
+        command = [str(binary), self.kind, "--data", str(self.data), "--listen", self.address, "--files", str(self.data.parent / FILES), *options]
         with output.open("w") as stdout, self.data.with_suffix(".log").open("a") as stderr:
             self.process = process = subprocess.Popen(command, stdout=stdout, stderr=stderr, env=ENVIRONMENT)
         wait_until(f"{self.data.name} to listen", lambda: process.poll() is not None or output.read_text().endswith("\n"))
@@ -75,6 +77,8 @@ class Node:
 class Cluster:
     def __init__(self, directory: Path, client: Path, leaves: int) -> None:
         self.client = client
+        self.files = directory / FILES
+        self.files.mkdir()
         self.coordinators = [Node("coordinator", directory / f"coordinator{n + 1}") for n in range(3)]
         self.leaves = [Node("leaf", directory / f"leaf{n + 1}") for n in range(leaves)]
 
@@ -97,6 +101,9 @@ class Cluster:
             raise StatementError(f"{statement}: {result.stderr.strip()}")
         return list(csv.DictReader(result.stdout.splitlines()))
 
+    def has_pipelines(self) -> bool:
+        return bool(self.sql("SELECT 1 FROM information_schema.tables WHERE lower(table_name) = 'pipelines'"))
+
     def is_healthy(self) -> bool:
         nodes = self.sql("SHOW AGGREGATORS") + self.sql("SHOW LEAVES")
         degraded = any(row["Offline_Partitions"] or row["Partitions_Without_Replica"] for row in self.sql("SHOW DATABASES"))
@@ -108,6 +115,33 @@ class Cluster:
         return int(rows[0]["Feature_Level"]), min(int(row["Supported_Feature_Level"] or -1) for row in rows)
 
 
+class Feed:
+    """A running pipeline into a table with generated ids, an added column and a materialized view."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.files = 0
+        cluster.sql(
+            "CREATE TABLE fed (id BIGINT AUTO_INCREMENT PRIMARY KEY, step INT);"
+            "CREATE PIPELINE feed AS LOAD DATA FS '*.csv' BATCH_INTERVAL 200 INTO TABLE fed;"
+            "ALTER TABLE fed ADD COLUMN added INT DEFAULT 1 FIRST;"
+            "CREATE MATERIALIZED VIEW steps AS SELECT step, sum(added) AS n FROM fed GROUP BY step;"
+            "START PIPELINE feed"
+        )
+
+    def loaded(self) -> dict[int, int]:
+        return {int(row["step"]): int(row["n"]) for row in self.cluster.sql("SELECT * FROM steps")}
+
+    def verify(self, step: str) -> None:
+        staged = self.cluster.files / "staged"
+        staged.write_text(f",{self.files}\n" * ROWS_PER_WRITE)
+        staged.rename(self.cluster.files / f"{self.files}.csv")
+        wait_until("the pipeline to load a file", lambda: self.files in self.loaded())
+        self.files += 1
+        found = self.loaded()
+        assert found == dict.fromkeys(range(self.files), ROWS_PER_WRITE), f"{step}: rows per file {found}"
+
+
 class Load:
     """Concurrent transactions that each insert one batch of rows into several partitions."""
 
@@ -116,6 +150,7 @@ class Load:
         self.acknowledged: list[int] = []
         self.errors: list[str] = []
         self.stopped = threading.Event()
+        self.feed = Feed(cluster) if cluster.has_pipelines() else None
 
     def write(self, writer: int) -> None:
         for batch in itertools.count(writer, WRITERS):
@@ -136,6 +171,8 @@ class Load:
         found = {int(row["batch"]): int(row["n"]) for row in self.cluster.sql("SELECT batch, count(*) AS n FROM writes GROUP BY batch")}
         lost, torn = expected - found.keys(), [batch for batch, rows in found.items() if rows != ROWS_PER_WRITE]
         assert not lost and not torn, f"{step}: lost batches {sorted(lost)}, torn batches {torn}"
+        if self.feed:
+            self.feed.verify(step)
         print(f"{step}: {len(expected)} writes acknowledged, {len(self.errors)} failed, none lost", flush=True)
 
 
