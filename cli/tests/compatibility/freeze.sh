@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Writes the compatibility fixture of a release, which cli/tests/suite/compatibility.rs opens. Needs strace.
+# Writes the compatibility fixture of a release, which cli/tests/suite/compatibility.rs opens. Needs cc, python3 and strace.
 # usage: freeze.sh STOA NAME, which writes NAME.tar.gz next to this script. The fixture of a release is never replaced.
 set -euo pipefail
 stoa=$(realpath "$1")
@@ -7,15 +7,45 @@ here=$(dirname "$(realpath "$0")")
 work=$(mktemp -d)
 nodes=()
 trap 'kill "${nodes[@]}" 2>/dev/null || true; rm -rf "$work"' EXIT
-cd "$work"
+mkdir "$work/fixture"
+cd "$work/fixture"
 export STOA_PARTITIONS=3 STOA_SECRET=compatibility-fixture
+export STOA_DROP_RETENTION=36500d STOA_FILES=/proc/self/cwd STOA_PIPELINE_SOURCES=http://127.0.0.1:17420
 cp "$here/queries.sql" .
-schema=$(<"$here/schema.sql")
 
-# Rows in segments, rows that are only in the log, a backup, and the output of the shell.
-STOA_EAGER_MAINTENANCE=1 "$stoa" sql --data flushed -c "$schema"
-"$stoa" sql --data logged -c "$schema"
-"$stoa" sql --data flushed -c "BACKUP DATABASE TO '$work/backup'"
+# The release runs on 2020-01-01, so that the fixture lies in the past of every machine that opens it.
+cc -shared -fPIC -pthread "$here/../suite/faults.c" -ldl -o "$work/faults.so"
+python3 -c 'import struct, sys, time; sys.stdout.buffer.write(struct.pack("q", 1577836800 * 10**9 - time.time_ns()))' >"$work/clock"
+export LD_PRELOAD=$work/faults.so FAULT_CONTROL=$work/clock
+
+# A pipeline recognizes a file by its modification time, of which tar keeps whole seconds.
+mkdir incoming
+printf 'id,price,qty\n1,100,2\nbad,0,0\n' >incoming/1.csv
+echo '{"id": 2, "item": {"qty": 3}, "price": 1.5}' >incoming/1.json
+touch -d 2019-01-01T00:00:00Z incoming/*
+
+fill() {
+    "$stoa" sql "$@" -c "$(cat "$here"/{schema,features}.sql)"
+    "$stoa" sql "$@" --compatibility mysql -c "$(<"$here/mysql.sql")"
+    # Only a background run, which needs a server, leaves the state Error.
+    if [[ $1 == --data ]]; then
+        ! "$stoa" sql "$@" -c "START PIPELINE failed FOREGROUND"
+    else
+        "$stoa" sql "$@" -c "START PIPELINE failed"
+    fi
+}
+changes=$(<"$here/changes.sql")
+
+# Rows in segments and in the manifest, rows that are only in the log, backups, and the output of the shell.
+STOA_EAGER_MAINTENANCE=1 fill --data flushed
+"$stoa" sql --data flushed -c "BACKUP DATABASE TO 'backup'"
+STOA_CHECKPOINT_BYTES=1 "$stoa" sql --data flushed -c "$changes"
+"$stoa" sql --data flushed -c "BACKUP DATABASE WITH DIFFERENTIAL TO 'backup'"
+fill --data logged
+"$stoa" sql --data logged -c "$changes"
+# Block compression starts at 16 MiB of strings.
+STOA_EAGER_MAINTENANCE=1 STOA_PARTITIONS=1 "$stoa" sql --data compressed -c \
+    "CREATE TABLE t AS SELECT i, repeat('long text ', 1700) || i AS body FROM generate_series(1, 1100) g(i)"
 for format in table csv json tsv; do
     "$stoa" sql --data flushed --format $format -c "$(<queries.sql)" >output.$format
 done
@@ -33,7 +63,7 @@ interrupt key "ALTER TABLE t ADD PRIMARY KEY (a)"
 interrupt type "ALTER TABLE t ALTER a TYPE BIGINT"
 interrupt null "ALTER TABLE t ALTER a SET NOT NULL"
 
-# The catalog has the addresses, so the ports are fixed, below the ephemeral range.
+# The catalog has the addresses, so the ports are fixed, below the ephemeral range. Tests redirect them with ports.c.
 "$stoa" coordinator --bootstrap --data cluster/0 --listen 127.0.0.1:17420 &
 nodes+=($!)
 for leaf in 1 2; do
@@ -41,14 +71,32 @@ for leaf in 1 2; do
     nodes+=($!)
 done
 cluster() { "$stoa" sql --connect 127.0.0.1:17420 -c "$1"; }
-sleep 10
-cluster "ADD LEAF '127.0.0.1:17421'; ADD LEAF '127.0.0.1:17422'; CREATE DATABASE stoa PARTITIONS 3"
-cluster "$schema"
-cluster "OPTIMIZE TABLE typed FLUSH; BACKUP DATABASE stoa TO '$work/cluster-backup'"
-# What a leader without atomic DDL left when it died during ADD PRIMARY KEY.
-cluster 'CREATE TABLE t AS SELECT 42 AS a; CREATE TABLE "t$new" (PRIMARY KEY (a)) AS SELECT * FROM t; ALTER TABLE t RENAME TO "t$old"'
+has_failed() { [[ $(cluster "SHOW PIPELINES") == *Error* ]]; }
+retry() {
+    for _ in $(seq 60); do "$@" && return || sleep 1; done
+    return 1
+}
+for leaf in 1 2; do
+    retry cluster "ADD LEAF '127.0.0.1:1742$leaf'"
+done
+cluster "CREATE DATABASE stoa PARTITIONS 2 REDUNDANCY 2; CREATE USER root IDENTIFIED BY 'root-password'"
+export STOA_PASSWORD=root-password
+fill --connect 127.0.0.1:17420
+cluster "$(<"$here/cluster.sql")"
+retry has_failed
+backup="'/proc/self/cwd/cluster-backup'"
+cluster "OPTIMIZE TABLE typed FLUSH; REFRESH MATERIALIZED VIEW totals; BACKUP DATABASE shop TO $backup; BACKUP DATABASE stoa TO $backup"
+cluster "$changes BACKUP DATABASE stoa WITH DIFFERENTIAL TO $backup"
+# The coordinator stops first, so that it records no failover.
+kill "${nodes[0]}"
+wait "${nodes[0]}"
+unset 'nodes[0]'
 kill "${nodes[@]}"
 wait
 nodes=()
 
-tar --sort=name --owner=0 --group=0 --exclude=LOCK -czf "$here/$2.tar.gz" -- *
+if grep -rlF -e "$work" -e "$here" .; then
+    echo "these files contain a path of this machine" >&2
+    exit 1
+fi
+tar --mtime=2019-01-01T00:00:00Z --sort=name --owner=0 --group=0 --exclude=LOCK -I 'gzip -9n' -cf "$here/$2.tar.gz" -- *

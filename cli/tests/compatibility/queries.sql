@@ -5,3 +5,28 @@ SELECT numbers[1] AS head, point.y AS y, doc ->> 'b' AS b, seen + span AS later 
 SELECT * FROM labelled ORDER BY id;
 SELECT * FROM shop.items;
 DESCRIBE typed;
+SELECT * FROM scalars ORDER BY id;
+SELECT md5(string_agg(concat_ws('|', same, id, runs, few, packed, delta, floats, symbols, sparse, absent, doc), ',' ORDER BY id)) AS digest FROM encoded;
+SELECT * FROM encoded WHERE same = 7 AND id = 4096;
+SELECT count(*) AS n FROM encoded WHERE packed = 5;
+SELECT count(*) AS n FROM encoded WHERE few = 'kind 3' AND delta > 3000000;
+SELECT doc ->> '$.in.x' AS x, max(doc ->> 'n') AS n, max(doc ->> 'at') AS latest, count(doc -> 'rare') AS rare FROM encoded GROUP BY 1 ORDER BY 1;
+SELECT * FROM totals ORDER BY few;
+SELECT name FROM cities WHERE name = 'ZURICH';
+SELECT name, a = 'Ærø' AS a, b = 'BERLIN' AS b, c = 'Malmo' AS c, d = 'MALMO' AS d, e = 'giesen' AS e, f = 'giessen' AS f, g = 'aero' AS g,
+    h = 'lodz' AS h, i = 'zyrich' AS i FROM cities ORDER BY name;
+SELECT * FROM books, titles, paused, replaced;
+SELECT * FROM expiring ORDER BY id;
+SELECT table_name, column_name, ttl_interval, time_zone FROM information_schema.table_ttl ORDER BY 1;
+SELECT * FROM migrated ORDER BY level;
+SELECT * FROM migrated_titles ORDER BY 1;
+SELECT * FROM sales ORDER BY id;
+SELECT pipeline_name, file_name, file_state FROM information_schema.pipelines_files WHERE file_state = 'Loaded' ORDER BY 1, 2;
+SELECT pipeline_name, file_name, load_data_line_number FROM information_schema.pipelines_errors ORDER BY 1, 2;
+SHOW CREATE TABLE scalars;
+SHOW CREATE TABLE encoded;
+SHOW CREATE TABLE cities;
+SHOW CREATE TABLE books;
+SHOW CREATE TABLE migrated;
+SHOW CREATE PIPELINE from_json;
+SHOW CREATE PIPELINE with_secret;

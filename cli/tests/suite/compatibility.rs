@@ -1,55 +1,91 @@
 //! Data that a released binary wrote, frozen by `compatibility/freeze.sh`: it opens, gives the same output and accepts writes.
 
+mod features;
+
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+
+use stoa_testing::{satisfies, wait_until};
 
 use crate::binary::stoa;
+use crate::faults::compile_library;
 use crate::nodes::text;
+use crate::ports::Reserved;
 
-const COORDINATOR: [&str; 2] = ["--connect", "127.0.0.1:17420"];
+/// The option that names a data directory or a cluster.
+type Target<'a> = [&'a str; 2];
+
+const RELEASES: [&str; 2] = ["74246764", "e199dac3"];
+const ENVIRONMENT: [(&str, &str); 5] = [
+    ("STOA_SECRET", "compatibility-fixture"),
+    ("STOA_PASSWORD", "root-password"),
+    ("STOA_PARTITIONS", "3"),
+    ("STOA_FILES", "/proc/self/cwd"),
+    ("STOA_TTL_INTERVAL", "1"),
+];
+/// The address in the catalog, which `ports.c` redirects to a free port.
+const COORDINATOR: Target = ["--connect", "127.0.0.1:17420"];
 /// Reads JSON, an array and an enum in their released forms, and a generated column.
 const TYPED_REPORT: &str = "SELECT mood, count(*) AS n, sum(twice * price) AS total, max(doc->>'$.b') AS b,
     count(numbers[1]) AS firsts, approx_median(n) AS middle FROM typed GROUP BY mood";
 
 struct Fixture {
     nodes: Vec<Child>,
+    ports: Vec<Reserved>,
     folder: tempfile::TempDir,
 }
 
 impl Fixture {
-    fn unpack() -> Fixture {
-        let (archive, folder) =
-            (concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compatibility/74246764.tar.gz"), tempfile::tempdir().unwrap());
-        assert!(Command::new("tar").args(["-xzf", archive]).current_dir(folder.path()).status().unwrap().success());
-        Fixture { nodes: vec![], folder }
+    fn unpack(release: &str) -> Fixture {
+        let archive = format!("{}/tests/compatibility/{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+        let folder = tempfile::tempdir().unwrap();
+        assert!(Command::new("tar").args(["-xzf", &archive]).current_dir(folder.path()).status().unwrap().success());
+        Fixture { nodes: vec![], ports: vec![], folder }
     }
 
     fn command(&self, args: &[&str]) -> Command {
         let mut command = stoa(args);
-        command.current_dir(self.folder.path()).env("STOA_SECRET", "compatibility-fixture").env("STOA_PARTITIONS", "3");
+        command.current_dir(self.folder.path()).envs(ENVIRONMENT);
+        if !self.ports.is_empty() {
+            let ports = Vec::from_iter(self.ports.iter().map(|port| port.address().port().to_string()));
+            command.env("LD_PRELOAD", compile_library(include_str!("../compatibility/ports.c")));
+            command.env("FIXTURE_PORTS", ports.join(" "));
+        }
         command
     }
 
-    fn run(&self, target: [&str; 2], format: &str, sql: &str) -> Output {
+    fn start_cluster(&mut self) {
+        self.ports.resize_with(3, Reserved::any);
+        for (number, kind) in [(1, "leaf"), (2, "leaf"), (0, "coordinator")] {
+            let mut node =
+                self.command(&[kind, "--data", &format!("cluster/{number}"), "--listen", &format!("127.0.0.1:1742{number}")]);
+            let mut node = node.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+            let line = BufReader::new(node.stdout.as_mut().unwrap()).lines().next();
+            self.nodes.push(node);
+            assert!(line.is_some(), "{kind} {number} did not start");
+        }
+        // Release 74246764 left this table half swapped, so the leader must repair it first.
+        self.wait_for(COORDINATOR, "SELECT a FROM t", "a\n42\n");
+    }
+
+    fn run(&self, target: Target, format: &str, sql: &str) -> Output {
         self.command(&["sql", "--format", format, "-c", sql]).args(target).output().unwrap()
     }
 
-    fn output(&self, target: [&str; 2], format: &str, sql: &str) -> String {
+    fn output(&self, target: Target, format: &str, sql: &str) -> String {
         let output = self.run(target, format, sql);
         assert!(output.status.success(), "{target:?}, {sql}: {}", text(&output));
         String::from_utf8(output.stdout).unwrap()
     }
 
-    fn wait_for(&self, sql: &str, ending: &str, failure: &str) {
-        let began = Instant::now();
-        while !self.run(COORDINATOR, "csv", sql).stdout.ends_with(ending.as_bytes()) {
-            assert!(began.elapsed() < Duration::from_secs(60), "{failure}");
-            std::thread::sleep(Duration::from_millis(100));
-        }
+    fn wait_for(&self, target: Target, sql: &str, ending: &str) {
+        wait_until(&format!("the output of {sql} ends with {ending:?}"), || {
+            satisfies(self.run(target, "csv", sql), |output| output.stdout.ends_with(ending.as_bytes()))
+        });
     }
 
-    fn check(&self, target: [&str; 2], formats: &[&str]) {
+    fn check(&self, target: Target, formats: &[&str]) {
         let read = |name: &str| fs::read_to_string(self.folder.path().join(name)).unwrap();
         for format in formats {
             assert_eq!(self.output(target, format, &read("queries.sql")), read(&format!("output.{format}")), "{target:?}");
@@ -63,15 +99,18 @@ impl Fixture {
     }
 
     /// Creates a materialized view, which must equal its query and use states, also after a write.
-    fn check_view(&self, target: [&str; 2], query: &str, write: &str) {
-        let read = "SELECT * FROM report ORDER BY 1";
-        for change in [format!("CREATE OR REPLACE MATERIALIZED VIEW report AS {query}").as_str(), write] {
-            let found = self.output(target, "csv", &format!("{change}; {read}"));
-            assert_eq!(found, self.output(target, "csv", &format!("SET disabled_optimizers = 'materialized_views'; {read}")));
-            let profile = self.output(target, "csv", &format!("EXPLAIN ANALYZE {query}"));
-            let uses_states = |line: &str| line.contains(" from states, ") && !line.contains(" 0 from states, 0 corrected");
-            assert!(profile.lines().any(uses_states) && !profile.contains("states not used"), "{target:?}, {change}: {profile}");
-        }
+    fn check_view(&self, target: Target, query: &str, write: &str) {
+        self.check_states(target, "report", query, &format!("CREATE OR REPLACE MATERIALIZED VIEW report AS {query}"));
+        self.check_states(target, "report", query, write);
+    }
+
+    fn check_states(&self, target: Target, view: &str, query: &str, change: &str) {
+        let read = format!("SELECT * FROM {view} ORDER BY 1");
+        let found = self.output(target, "csv", &format!("{change}; {read}"));
+        assert_eq!(found, self.output(target, "csv", &format!("SET disabled_optimizers = 'materialized_views'; {read}")));
+        let profile = self.output(target, "csv", &format!("EXPLAIN ANALYZE {query}"));
+        let uses_states = |line: &str| line.contains(" from states, ") && !line.contains(" 0 from states, 0 corrected");
+        assert!(profile.lines().any(uses_states) && !profile.contains("states not used"), "{target:?}, {change}: {profile}");
     }
 }
 
@@ -84,17 +123,29 @@ impl Drop for Fixture {
 }
 
 #[test]
+fn all_files_are_intact() {
+    for release in RELEASES {
+        let fixture = Fixture::unpack(release);
+        for name in ["flushed", "logged", "backup", "cluster/1", "cluster/2", "cluster-backup"] {
+            let output = fixture.command(&["check", "--data", name]).output().unwrap();
+            assert!(output.status.success(), "{release}, {name}: {}", text(&output));
+        }
+    }
+}
+
+#[test]
 fn directories_and_backups_open() {
-    let fixture = Fixture::unpack();
-    fixture.check(["--data", "flushed"], &["table", "csv", "json", "tsv"]);
-    fixture.check(["--data", "logged"], &["csv"]);
-    fixture.output(["--data", "restored"], "csv", "RESTORE DATABASE FROM 'backup'");
-    fixture.check(["--data", "restored"], &["csv"]);
+    for fixture in RELEASES.map(Fixture::unpack) {
+        fixture.check(["--data", "flushed"], &["table", "csv", "json", "tsv"]);
+        fixture.check(["--data", "logged"], &["csv"]);
+        fixture.output(["--data", "restored"], "csv", "RESTORE DATABASE FROM 'backup'");
+        fixture.check(["--data", "restored"], &["csv"]);
+    }
 }
 
 #[test]
 fn materialized_views_cover_released_data() {
-    let fixture = Fixture::unpack();
+    let fixture = Fixture::unpack("74246764");
     let altered = "SELECT name, sum(added * id) AS total FROM orders JOIN sizes USING (size) GROUP BY name";
     for name in ["flushed", "logged"] {
         fixture.check_view(["--data", name], TYPED_REPORT, "DELETE FROM typed WHERE n = 12");
@@ -109,7 +160,7 @@ fn materialized_views_cover_released_data() {
 
 #[test]
 fn text_columns_are_converted_to_native_types() {
-    let (fixture, target) = (Fixture::unpack(), ["--data", "flushed"]);
+    let (fixture, target) = (Fixture::unpack("74246764"), ["--data", "flushed"]);
     let version = |name: &str| fs::read_to_string(fixture.folder.path().join(name).join("stoa.version")).unwrap();
     let update = "UPDATE typed SET numbers = [n], point = {'x': n, 'y': 'z'}, span = INTERVAL '2 days' WHERE n = 10";
     let query = "SELECT id, numbers, numbers[1], words, point, counts.k, span FROM typed ORDER BY id";
@@ -128,41 +179,38 @@ fn text_columns_are_converted_to_native_types() {
 
 #[test]
 fn single_tables_are_restored_from_backups() {
-    let fixture = Fixture::unpack();
-    let query = "SELECT * FROM typed ORDER BY id; SELECT * FROM orders JOIN sizes USING (size) ORDER BY id";
-    let expected = fixture.output(["--data", "flushed"], "csv", query);
-    for place in ["backup", "cluster-backup"] {
-        let restore = ["typed", "orders", "sizes"].map(|table| format!("RESTORE TABLE {table} FROM '{place}'")).join(";");
-        let sql = format!("{restore}; INSERT INTO orders (note) VALUES ('new'); {query}");
-        assert_eq!(fixture.output(["--data", &format!("from-{place}")], "csv", &sql), expected);
+    for fixture in RELEASES.map(Fixture::unpack) {
+        let query = "SELECT * FROM typed ORDER BY id; SELECT * FROM orders JOIN sizes USING (size) ORDER BY id";
+        let expected = fixture.output(["--data", "flushed"], "csv", query);
+        for place in ["backup", "cluster-backup"] {
+            let restore = ["typed", "orders", "sizes"].map(|table| format!("RESTORE TABLE {table} FROM '{place}'")).join(";");
+            let sql = format!("{restore}; INSERT INTO orders (note) VALUES ('new'); {query}");
+            assert_eq!(fixture.output(["--data", &format!("from-{place}")], "csv", &sql), expected);
+        }
     }
 }
 
 #[test]
 fn interrupted_ddl_is_repaired() {
-    let fixture = Fixture::unpack();
-    let sql = "INSERT INTO t (a) VALUES (1); SELECT * EXCLUDE (id) FROM t ORDER BY id;
+    for fixture in RELEASES.map(Fixture::unpack) {
+        let sql = "INSERT INTO t (a) VALUES (1); SELECT * EXCLUDE (id) FROM t ORDER BY id;
         SELECT table_name AS name FROM information_schema.tables WHERE table_schema = 'stoa'";
-    for entry in fs::read_dir(fixture.folder.path().join("interrupted")).unwrap() {
-        let path = entry.unwrap().path();
-        let output = fixture.output(["--data", path.to_str().unwrap()], "csv", sql);
-        assert_eq!(output.split_whitespace().collect::<Vec<_>>(), ["a", "42", "1", "name", "t"], "{path:?}");
+        for entry in fs::read_dir(fixture.folder.path().join("interrupted")).unwrap() {
+            let path = entry.unwrap().path();
+            let output = fixture.output(["--data", path.to_str().unwrap()], "csv", sql);
+            assert_eq!(output.split_whitespace().collect::<Vec<_>>(), ["a", "42", "1", "name", "t"], "{path:?}");
+        }
     }
 }
 
 #[test]
 fn a_cluster_starts() {
-    let mut fixture = Fixture::unpack();
-    for (number, kind) in [(1, "leaf"), (2, "leaf"), (0, "coordinator")] {
-        let mut node =
-            fixture.command(&[kind, "--data", &format!("cluster/{number}"), "--listen", &format!("127.0.0.1:1742{number}")]);
-        fixture.nodes.push(node.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
-    }
-    fixture.wait_for("SELECT a FROM t", "a\n42\n", "the half-swapped table was not restored");
+    let mut fixture = Fixture::unpack("74246764");
+    fixture.start_cluster();
     fixture.check(COORDINATOR, &["csv"]);
     let backup = fixture.folder.path().join("cluster-backup");
     let restore = format!("RESTORE DATABASE stoa AS copy FROM '{}'; SELECT count(*) AS n FROM copy.typed", backup.display());
     assert_eq!(fixture.output(COORDINATOR, "csv", &restore), "n\n12\n");
-    fixture.wait_for("SHOW CLUSTER NODES", ",1,1\n", "the feature level did not rise");
+    fixture.wait_for(COORDINATOR, "SHOW CLUSTER NODES", ",1,1\n");
     fixture.check_view(COORDINATOR, TYPED_REPORT, "DELETE FROM typed WHERE n = 12");
 }

@@ -53,20 +53,22 @@ impl DiskSnapshot {
 
 /// The value of `LD_PRELOAD`. The library is compiled on first use.
 pub fn preload_library() -> &'static str {
-    const SOURCE: &str = include_str!("faults.c");
     static LIBRARY: OnceLock<String> = OnceLock::new();
-    LIBRARY.get_or_init(|| {
-        let mut hasher = DefaultHasher::new();
-        SOURCE.hash(&mut hasher);
-        let library = format!("{}/faults-{:x}.so", env!("CARGO_TARGET_TMPDIR"), hasher.finish());
-        if !Path::new(&library).exists() {
-            let build = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-            fs::write(build.path().join("faults.c"), SOURCE).unwrap();
-            run(Command::new("cc").args(["-shared", "-fPIC", "-pthread", "faults.c", "-ldl"]).current_dir(build.path()));
-            fs::rename(build.path().join("a.out"), &library).unwrap();
-        }
-        library
-    })
+    LIBRARY.get_or_init(|| compile_library(include_str!("faults.c")))
+}
+
+/// Compiles C source into a shared library, unless an earlier call has, and returns its path.
+pub fn compile_library(source: &str) -> String {
+    let mut hasher = DefaultHasher::new();
+    source.hash(&mut hasher);
+    let library = format!("{}/preload-{:x}.so", env!("CARGO_TARGET_TMPDIR"), hasher.finish());
+    if !Path::new(&library).exists() {
+        let build = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+        fs::write(build.path().join("preload.c"), source).unwrap();
+        run(Command::new("cc").args(["-shared", "-fPIC", "-pthread", "preload.c", "-ldl"]).current_dir(build.path()));
+        fs::rename(build.path().join("a.out"), &library).unwrap();
+    }
+    library
 }
 
 /// The state of a link between two nodes.

@@ -1,0 +1,11 @@
+/* What only a cluster stores. */
+ALTER DATABASE stoa SPLIT PARTITIONS;
+CREATE DATABASE single PARTITIONS 1 REDUNDANCY 1 DURABILITY ASYNC;
+CREATE TABLE t AS SELECT 42 AS a;
+CREATE USER ada IDENTIFIED BY 'ada-password' WITH DEFAULT RESOURCE POOL = reports;
+CREATE USER bob IDENTIFIED WITH mysql_native_password BY 'bob-password';
+GRANT SELECT, INSERT, DELETE ON shop.* TO ada;
+REVOKE DELETE ON shop.* FROM ada;
+GRANT SELECT ON stoa.labelled TO bob;
+GRANT SELECT ON stoa.titles TO bob;
+GRANT SELECT ON stoa.dropped TO bob;
