@@ -91,6 +91,7 @@ fn losing_a_loaded_column_stops_the_pipeline() {
 
 #[test]
 fn a_header_that_does_not_fit_rejects_its_file() {
+    let commented = format!("{}id,price,qty", "# comment\n".repeat(100));
     for (columns, clauses, header, reason) in [
         (COLUMNS, "", "id,price,quantity", "'quantity' is not a column"),
         (COLUMNS, "", "id,cost,quantity", "'cost' is not a column"),
@@ -98,6 +99,9 @@ fn a_header_that_does_not_fit_rejects_its_file() {
         (COLUMNS, "", "id,price,price", "'price' appears more than once"),
         (COLUMNS, "", "\n#id,price,qty", "line 2: '#id' is not a column"),
         (COLUMNS, "", "Sales report\nid,price,qty", "it is not the first line"),
+        (COLUMNS, "", "\"Sales,2024\nid,price,qty", "it is not the first line"),
+        (COLUMNS, "", commented.as_str(), "line 101"),
+        (COLUMNS, "", "Sales report\nid,cost,quantity", "'cost' is not a column"),
         (COLUMNS, "FIELDS TERMINATED BY ','", r#""id","price","qty""#, "is not a column"),
         (COLUMNS, "TRAILING NULLCOLS", "id,cost", "'cost' is not a column"),
         (COLUMNS, "(id, qty, price)", "id,price,qty", "'price' where the field list has 'qty'"),
@@ -122,6 +126,8 @@ fn other_first_lines_do_not_reject_a_file() {
     for (clauses, text, errors) in [
         ("", "\r\n\r\nid,price,qty\r\n1,100,2\r\n", 0),
         ("", "not,a,number\n1,2,100\n", 1),
+        ("", "Sales report\nid,qty,price\n1,2,100\n", 2),
+        ("(id, @, qty, price)", "1,\"a\nid,x,price,qty\n\",2,100\n", 0),
         ("", "5,price,6\n1,2,100\n", 1),
         ("(id, @, @p, qty) SET price = @p", "id,unused,cost,qty\n1,0,100,2\n", 0),
         ("IGNORE 1 LINES (id, price, qty)", "id,cost,quantity\n1,100,2\n", 0),

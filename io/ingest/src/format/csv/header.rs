@@ -9,8 +9,6 @@ use super::{Csv, Reader};
 use crate::format::fields::{Fields, Target};
 use crate::format::text::{Cursor, TextFormat};
 
-/// How many bad records at the start of a file, such as titles and comments, are searched for a header.
-const MAX_PREAMBLE: usize = 32;
 /// The characters of a name that an error quotes.
 const MAX_QUOTED: usize = 64;
 
@@ -18,6 +16,8 @@ const MAX_QUOTED: usize = 64;
 struct Line {
     /// Counted from 1.
     number: u64,
+    /// Only blank lines precede it.
+    is_first: bool,
     has_prefix: bool,
     record: Records,
 }
@@ -42,14 +42,14 @@ struct Resemblance {
 }
 
 impl Resemblance {
-    fn of(names: &[&[u8]], fields: &Fields, width: usize) -> Resemblance {
+    /// The names in `fields` are already simplified.
+    fn of(names: &[&[u8]], fields: &[String], width: usize) -> Resemblance {
         let names: Vec<String> = names.iter().map(|name| simplified(&String::from_utf8_lossy(name))).collect();
         let (mut named, mut is_moved) = (0, false);
-        for (at, target) in fields.targets.iter().enumerate() {
-            let name = simplified(&target.column.name);
-            if name.contains(char::is_alphabetic) && names.contains(&name) {
+        for (at, name) in fields.iter().enumerate() {
+            if name.contains(char::is_alphabetic) && names.contains(name) {
                 named += 1;
-                is_moved |= names.get(at) != Some(&name);
+                is_moved |= names.get(at) != Some(name);
             }
         }
         let has_many = named >= 2 && 2 * named >= names.len().min(width);
@@ -73,7 +73,7 @@ fn quoted(name: &[u8]) -> String {
 impl Csv {
     /// The format of a file that starts with a header: a line that consists of field names and could not be loaded as a record.
     pub(super) fn with_header(&self, fields: &Fields, head: &[u8]) -> Option<Csv> {
-        let line = self.leading_lines(head).next()?;
+        let line = self.leading_lines(head).next().filter(|line| line.is_first)?;
         let names = line.names();
         let csv = self.mapped(fields, &names).ok()?;
         let names_a_field = fields.targets.iter().any(|target| names.iter().any(|name| is_named(target, name)));
@@ -82,12 +82,15 @@ impl Csv {
     }
 
     /// Checks that a file can be loaded by position, after [`Csv::with_header`] has found no usable header.
+    /// It searches up to the first record, because a header may follow titles and comments.
     pub(super) fn check_headerless(&self, fields: &Fields, head: &[u8]) -> Result<(), String> {
-        for (at, line) in self.leading_lines(head).take(MAX_PREAMBLE).filter(|line| line.has_prefix).enumerate() {
+        let field_names = Vec::from_iter(fields.targets.iter().map(|target| simplified(&target.column.name)));
+        for line in self.leading_lines(head).filter(|line| line.has_prefix) {
             let names = line.names();
             let is_record = [names.len(), line.record.fields()].into_iter().any(|cells| self.is_record(fields, &line, cells));
-            let Resemblance { is_likely, is_reordered } = Resemblance::of(&names, fields, self.width);
-            if is_reordered || (is_likely && at == 0 && !is_record) {
+            let Resemblance { is_likely, is_reordered } = Resemblance::of(&names, &field_names, self.width);
+            let may_be_header = !is_record && (line.is_first || names.len() == self.width);
+            if is_reordered || (is_likely && may_be_header && self.mapped(fields, &names).is_err()) {
                 let (number, reason) = (line.number, self.mapped(fields, &names).err());
                 let reason = reason.as_deref().unwrap_or(if is_record {
                     "it reorders the columns, but could also be a record"
@@ -106,22 +109,26 @@ impl Csv {
         Ok(())
     }
 
-    /// The lines that are not blank, up to the first that is malformed on its own. With IGNORE n LINES there are none.
+    /// The lines that are neither blank nor malformed. With IGNORE n LINES there are none.
     fn leading_lines(&self, head: &[u8]) -> impl Iterator<Item = Line> {
-        let (mut at, mut number) = (0, 0);
+        let (mut at, mut number, mut is_at_start) = (0, 0, true);
         std::iter::from_fn(move || {
             while self.clauses.skip.is_none() && at < head.len() {
                 let rest = &head[at..];
                 let (length, end) = self.line(rest, true)?;
                 (at, number) = (at + end, number + 1);
                 if self.width == 1 || !is_blank(&rest[..length]) {
-                    let mut record = Records::default();
-                    Reader::new(self, &rest[..end], true).record(Cursor::default(), &mut record).ok()??;
-                    return Some(Line {
-                        number,
-                        has_prefix: memmem::find(&rest[..length], &self.clauses.prefix).is_some(),
-                        record,
-                    });
+                    let (mut record, is_first) = (Records::default(), std::mem::take(&mut is_at_start));
+                    if let Ok(Some(_)) = Reader::new(self, &rest[..end], true).record(Cursor::default(), &mut record) {
+                        let has_prefix = memmem::find(&rest[..length], &self.clauses.prefix).is_some();
+                        return Some(Line { number, is_first, has_prefix, record });
+                    }
+                    // A record may span lines. If it is valid, the search ends before the text in its quoted fields.
+                    let mut whole = Records::default();
+                    let end = Reader::new(self, rest, true).record(Cursor::default(), &mut whole);
+                    if matches!(end, Ok(Some(_))) && self.accepts_width(whole.fields()) {
+                        return Some(Line { number, is_first: false, has_prefix: true, record: whole });
+                    }
                 }
             }
             None
