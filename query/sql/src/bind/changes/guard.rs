@@ -2,7 +2,7 @@
 
 use stoa_plan::barrier::may_fail;
 use stoa_plan::unnest::free_columns;
-use stoa_plan::{BinaryOp, DataType, Expr, Plan};
+use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Node, Plan};
 
 use crate::SqlError;
 use crate::bind::scope::Waiting;
@@ -24,6 +24,39 @@ impl Guard {
     pub(super) fn protect(&self, value: &mut Expr) {
         if !matches!(value, Expr::Column(..) | Expr::Literal(_)) {
             self.mask(value);
+        }
+    }
+
+    /// Guards the expressions that may fail although the `outer` columns are NULL: those that read them, as in `1 / coalesce(x, 0)`, and
+    /// those above an aggregation that returns a row for empty input, as in `1 / count(*)`.
+    fn protect_subquery(&self, subquery: &mut Plan, outer: &[ColumnId]) {
+        let has_outer = |columns: Vec<ColumnId>| columns.iter().any(|id| outer.contains(id));
+        subquery.walk_mut(&mut |plan| {
+            if !has_outer(free_columns(plan)) {
+                return;
+            }
+            let mut is_above_total = false;
+            for input in plan.inputs() {
+                input.walk(&mut |below| is_above_total |= is_total(below) && has_outer(free_columns(below)));
+            }
+            let is_exposed = |expr: &Expr| may_fail(expr, &|_| false) && (is_above_total || has_outer(expr.columns()));
+            plan.expressions_mut().into_iter().for_each(|expr| self.mask_operands(expr, &is_exposed));
+            match &mut plan.node {
+                Node::Project { exprs, .. } => exprs.iter_mut().for_each(|(field, _)| field.nullable = true),
+                Node::Aggregate(aggregate) => aggregate.keys.iter_mut().for_each(|(field, _)| field.nullable = true),
+                Node::Union { fields, .. } => fields.iter_mut().for_each(|field| field.nullable = true),
+                _ => {}
+            }
+        });
+    }
+
+    /// Masks below conjunctions and equalities, so that they can still become join keys.
+    fn mask_operands(&self, expr: &mut Expr, is_exposed: &dyn Fn(&Expr) -> bool) {
+        if let Expr::Binary { op: BinaryOp::And | BinaryOp::Eq, left, right, .. } = expr {
+            self.mask_operands(left, is_exposed);
+            self.mask_operands(right, is_exposed);
+        } else if is_exposed(expr) {
+            self.mask(expr);
         }
     }
 }
@@ -58,6 +91,12 @@ impl Binder<'_> {
             guard.mask(&mut value);
             masked.push((copy, value));
         }
+        if let Some(condition) = guard.0.clone().filter(|_| !masked.is_empty()) {
+            let is_own = self.field("guard", DataType::Bool, true);
+            let outer: Vec<ColumnId> = masked.iter().map(|(copy, _)| copy.id).collect();
+            Guard(Some(column(&is_own))).protect_subquery(subquery, &outer);
+            masked.push((is_own, condition));
+        }
         extended(plan, masked)
     }
 
@@ -75,4 +114,9 @@ fn is_fallible(plan: &Plan) -> bool {
     let mut found = false;
     plan.walk(&mut |node| found |= node.expressions().into_iter().any(|expr| may_fail(expr, &|_| false)));
     found
+}
+
+/// Whether a node computes a grand total, which has a row even for empty input.
+fn is_total(plan: &Plan) -> bool {
+    matches!(&plan.node, Node::Aggregate(own) if own.keys.is_empty() || own.grouping_sets.iter().any(Vec::is_empty))
 }
