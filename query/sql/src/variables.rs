@@ -4,6 +4,7 @@
 //! catalog outlives the session: see [`inline_variables`]. Calls of functions are stored, and bound for each session that uses them.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_plan::{DataType, Literal, Value};
@@ -110,10 +111,42 @@ pub(crate) fn pin_functions(tokens: &mut [TokenWithSpan], dialect: Dialect) {
     }
 }
 
-/// The position at which a statement begins to define a table, view or index.
-fn definition_start(tokens: &[TokenWithSpan]) -> Option<usize> {
-    tokens.first().filter(|first| is_one_of(&first.token, &["CREATE", "ALTER"]))?;
-    tokens.iter().position(|token| is_one_of(&token.token, &["TABLE", "VIEW", "INDEX"]))
+/// A stored expression with NULL in place of its session functions.
+///
+/// # Errors
+/// If the text cannot be tokenized.
+pub fn without_session_functions(expression: &str) -> Result<String, SqlError> {
+    let (tokens, lines, dialect) = (crate::token::tokenize(expression)?, Lines::new(expression), Dialect::of(expression).0);
+    let (mut result, mut copied) = (String::new(), 0);
+    for at in (0..tokens.len()).filter(|at| is_call(&tokens, *at, dialect)) {
+        result.push_str(expression.get(copied..lines.offset(tokens[at].span.start)).unwrap_or_default());
+        result.push_str("(NULL)");
+        copied = lines.offset(tokens[at + 2].span.end);
+    }
+    Ok(result + expression.get(copied..).unwrap_or_default())
+}
+
+/// The tokens that define a table, view or index. The query of CREATE TABLE AS is not stored, so it is not among them.
+fn stored_part(tokens: &[TokenWithSpan]) -> Option<Range<usize>> {
+    let first = tokens.first().filter(|first| is_one_of(&first.token, &["CREATE", "ALTER"]))?;
+    let start = tokens.iter().position(|token| is_one_of(&token.token, &["TABLE", "VIEW", "INDEX"]))?;
+    let creates_table = is_one_of(&first.token, &["CREATE"]) && is_one_of(&tokens[start].token, &["TABLE"]);
+    Some(start..query_start(tokens).filter(|_| creates_table).unwrap_or(tokens.len()))
+}
+
+/// The position of the query in CREATE TABLE.
+fn query_start(tokens: &[TokenWithSpan]) -> Option<usize> {
+    // A query may itself begin with parentheses.
+    let (mut depth, mut just_opened) = (0, 0);
+    tokens.iter().position(|token| {
+        let found = depth == just_opened && is_one_of(&token.token, &["AS", "SELECT", "WITH", "VALUES"]);
+        (depth, just_opened) = match token.token {
+            Token::LParen => (depth + 1, just_opened + 1),
+            Token::RParen => (depth - 1, 0),
+            _ => (depth, 0),
+        };
+        found
+    })
 }
 
 /// The text of a statement with constants in place of its variables; `None` if it has none. The definition of a table or view keeps its
@@ -130,8 +163,8 @@ pub fn inline_variables(source: Source<'_>, catalog: &dyn Catalog) -> Result<Opt
     }
     let mut found = BTreeMap::new();
     for tokens in tokens.split(|token| token.token == Token::SemiColon) {
-        let definition = definition_start(tokens).unwrap_or(tokens.len());
-        for at in (0..tokens.len()).filter(|at| *at < definition || !is_call(tokens, *at, dialect)) {
+        let stored = stored_part(tokens).unwrap_or_default();
+        for at in (0..tokens.len()).filter(|at| !stored.contains(at) || !is_call(tokens, *at, dialect)) {
             if let Some((variable, length)) = reference(tokens, at, dialect) {
                 found.insert(lines.offset(tokens[at].span.start), (lines.offset(tokens[at + length - 1].span.end), variable));
             }
@@ -171,6 +204,11 @@ pub(crate) fn has_references(tokens: &[TokenWithSpan], dialect: Dialect) -> bool
     !pipeline::begins(tokens) && (0..tokens.len()).any(|at| reference(tokens, at, dialect).is_some())
 }
 
+/// Whether tokens refer to a system variable or call a session function.
+pub(crate) fn has_system_references(tokens: &[TokenWithSpan], dialect: Dialect) -> bool {
+    (0..tokens.len()).filter_map(|at| reference(tokens, at, dialect)).any(|(variable, _)| !matches!(variable, Variable::User(_)))
+}
+
 /// The variable that begins at a token, and its length in tokens.
 fn reference(tokens: &[TokenWithSpan], at: usize, dialect: Dialect) -> Option<(Variable, usize)> {
     let token = |ahead: usize| tokens.get(at + ahead).map(|token| &token.token);
@@ -205,4 +243,26 @@ pub fn constant_sql(value: &Literal) -> Result<String, SqlError> {
         other => other.to_string(),
     };
     Ok(tokens.iter().map(text).collect::<Vec<_>>().join(" "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SessionNames;
+    use crate::over::OneTable;
+
+    /// An older leader would evaluate the calls in its own session.
+    #[test]
+    fn the_query_of_create_table_is_inlined() {
+        let values = [(Variable::Account, Literal { ty: DataType::Utf8, value: Value::Str("ada".to_owned()) })];
+        let session = SessionNames::default();
+        let catalog = OneTable { table: None, session: &session, values: &values };
+        for columns in ["", "(a TEXT DEFAULT ((SELECT user())), b INT AS (1), CHECK (a = user()))"] {
+            for query in ["AS SELECT user()", "SELECT user()", "(SELECT user())", "WITH w AS (SELECT user()) SELECT * FROM w"] {
+                let sql = format!("/* dialect: mysql */ CREATE TABLE c {columns} {query}");
+                let inlined = inline_variables(Source::of(&sql), &catalog).unwrap().unwrap().text;
+                assert!(inlined.ends_with(&format!("{columns} {}", query.replace("user()", "'ada'"))), "{inlined}");
+            }
+        }
+    }
 }

@@ -252,9 +252,10 @@ impl Session {
                 let value = value.and_then(|value| variables::typed(name, value));
                 value.map_err(|error| SqlError { cause: error.cause(), ..SqlError::new(error.to_string()) })?
             }
-            (Variable::ConnectionId, connection) => connection.as_ref().map_or(null, |connection| integer(connection.id.into())),
+            (Variable::ConnectionId, connection) => integer(connection.as_ref().map_or(0, |connection| connection.id.into())),
             (Variable::Account, Some(connection)) => string(connection.account.clone()),
-            (Variable::Account, None) => self.view().session().user.map_or(null, string),
+            // Only clusters have other users.
+            (Variable::Account, None) => string(self.view().session().user.unwrap_or_else(|| "root".to_owned())),
             (Variable::RowCount, _) => match &self.state.lock().previous {
                 previous if previous.error.is_some() || previous.found_rows.is_some() && previous.affected.is_none() => {
                     integer(-1)

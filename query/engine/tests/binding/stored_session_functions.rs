@@ -70,3 +70,47 @@ fn shared_values_cannot_depend_on_a_session() {
         database.refuses(&format!("CREATE MATERIALIZED VIEW m AS SELECT count(*) FROM t WHERE a = {call}"), "session function");
     }
 }
+
+#[test]
+fn defaults_have_values_without_a_connection() {
+    let database = Database::new();
+    database.mysql("CREATE TABLE log (a INT, who TEXT NOT NULL DEFAULT (user()), i INT NOT NULL DEFAULT (connection_id()))");
+    database.ok("INSERT INTO log (a) VALUES (1)");
+    assert_eq!(database.mysql("SELECT * FROM log"), "1 root 0");
+}
+
+#[test]
+fn alter_table_keeps_the_rows_of_other_writers() {
+    let mut database = Database::new();
+    database.log_in("ada", 1);
+    database.mysql("CREATE TABLE log (a INT, n DOUBLE, who VARCHAR(50), CONSTRAINT own CHECK (who = user() AND n > 0))");
+    database.mysql("INSERT INTO log VALUES (1, 0.25, user()); ALTER TABLE log ADD CONSTRAINT same CHECK (who <=> user())");
+    database.log_in("bob", 2);
+    database.mysql("ALTER TABLE log MODIFY a TEXT");
+    database.mysql("ALTER TABLE log MODIFY a DOUBLE AS (n * 2) STORED");
+    database.mysql("ALTER TABLE log MODIFY n DECIMAL(5, 2)");
+    database.refuses("ALTER TABLE log MODIFY n INT", "own");
+    database.refuses("ALTER TABLE log MODIFY n DOUBLE, ADD CONSTRAINT added CHECK (who = user())", "added");
+    database.refuses("INSERT INTO log (n, who) VALUES (1, 'ada@host')", "user()");
+    assert_eq!(database.mysql("SELECT n, who FROM log"), "0.25 ada@host");
+}
+
+#[test]
+fn pipelines_read_defaults() {
+    let (mut database, folder) = (Database::new(), tempfile::tempdir().unwrap());
+    let file = folder.path().join("rows.csv");
+    std::fs::write(&file, "1\n").unwrap();
+    database.log_in("root", 1);
+    database.mysql("CREATE TABLE log (a INT PRIMARY KEY, who TEXT NOT NULL DEFAULT (user()))");
+    let create = format!("CREATE PIPELINE p AS LOAD DATA FS '{}' INTO TABLE log (a)", file.display());
+    for clause in ["", "SET who = DEFAULT", "WHERE who <> ''", "ON DUPLICATE KEY UPDATE who = DEFAULT"] {
+        database.mysql("DELETE FROM log");
+        if clause.starts_with("ON") {
+            database.mysql("INSERT INTO log VALUES (1, 'old')");
+        }
+        database.mysql(&format!("{create} {clause}"));
+        database.mysql("START PIPELINE p FOREGROUND; DROP PIPELINE p");
+        assert_eq!(database.mysql("SELECT a, left(who, 4) FROM log"), "1 root", "{clause}");
+    }
+    database.refuses(&format!("{create} SET who = user()"), "session function in a pipeline");
+}

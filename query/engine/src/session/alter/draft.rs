@@ -30,6 +30,8 @@ pub(super) struct Draft<'s> {
     pub dropped_sequences: Vec<String>,
     /// Whether the rows are copied into a new table.
     pub rebuilds: bool,
+    /// Whether an existing column gets a new generation expression.
+    pub regenerates: bool,
     /// Warnings about clauses that were skipped.
     pub notices: Vec<String>,
     /// `AUTO_INCREMENT = n`, which applies after all other clauses.
@@ -85,6 +87,7 @@ impl<'s> Draft<'s> {
             new_checks: vec![],
             dropped_sequences: vec![],
             rebuilds: false,
+            regenerates: false,
             notices: vec![],
             next_id: None,
         };

@@ -8,7 +8,8 @@ use stoa_columnstore::{RowNames, TableDef};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::{DataType, Literal, Query, Value};
-use stoa_sql::{RowQuery, RowSelection, RowValue};
+use stoa_sql::internal::without_session_functions;
+use stoa_sql::{Catalog, RowQuery, RowSelection, RowValue};
 
 use super::draft::{Draft, Source};
 use crate::session::cast_errors::CastQuery;
@@ -57,7 +58,7 @@ impl Scan<'_> {
     /// Writes every row, in its new form, into a staged table.
     pub(super) fn copy(&self, draft: &Draft<'_>, staged: &str) -> Result<()> {
         let Scan { session, cancel, .. } = *self;
-        let pending = pending_rules(draft, &*existing(&*session.store, staged)?);
+        let pending = pending_rules(session, draft, &*existing(&*session.store, staged)?)?;
         let (mut query, mut output) = (draft.query.clone(), vec![]);
         for (ordinal, (source, column)) in draft.columns.iter().zip(&pending.columns).enumerate() {
             let null = || RowValue::Literal(Literal { ty: column.logical_type(), value: Value::Null });
@@ -122,13 +123,31 @@ impl Scan<'_> {
 }
 
 /// The staged definition with only the rules that existing rows do not satisfy yet.
-fn pending_rules(draft: &Draft<'_>, staged: &TableDef) -> TableDef {
+fn pending_rules(session: &Session, draft: &Draft<'_>, staged: &TableDef) -> Result<TableDef> {
     let converts = draft.columns.iter().any(Source::is_converted);
     let mut pending = staged.clone();
-    pending.checks.retain(|check| converts || draft.new_checks.contains(&check.name));
+    pending.checks.retain(|check| converts || draft.regenerates || draft.new_checks.contains(&check.name));
+    for check in pending.checks.iter_mut().filter(|check| !draft.new_checks.contains(&check.name)) {
+        check.condition = condition_to_recheck(session, draft, &check.condition)?;
+    }
     let is_kept =
         |ordinal: &usize| !(draft.columns[*ordinal].computed || converts && expressions::is_generated(staged, *ordinal));
-    (0..draft.columns.len()).filter(is_kept).fold(pending, |pending, ordinal| pending.with_computed(ordinal, None))
+    Ok((0..draft.columns.len()).filter(is_kept).fold(pending, |pending, ordinal| pending.with_computed(ordinal, None)))
+}
+
+/// Existing rows passed a CHECK constraint in the sessions of their writers, so the results of its session functions are unknown.
+fn condition_to_recheck(session: &Session, draft: &Draft<'_>, condition: &str) -> Result<String> {
+    let (def, unknown) = (&draft.def, without_session_functions(condition)?);
+    if unknown == condition {
+        return Ok(unknown);
+    }
+    let read =
+        stoa_sql::column_references(condition, &expressions::scope(def, Some), &table_info(def), &session.view().session());
+    let may_change = |ordinal: usize| {
+        draft.columns[ordinal].is_converted() || draft.columns[ordinal].computed || expressions::is_generated(def, ordinal)
+    };
+    let is_unaffected = read.is_ok_and(|read| !read.iter().any(|column| may_change(column.ordinal)));
+    Ok(if is_unaffected { "TRUE".to_owned() } else { unknown })
 }
 
 fn has_nulls(def: &TableDef, ordinal: usize) -> Error {

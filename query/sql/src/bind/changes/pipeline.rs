@@ -15,6 +15,7 @@ use crate::bind::scope::{Clause, Scope, Visible};
 use crate::bind::{Binder, Relation, aggregates, column, project, template};
 use crate::parse::change::set_targets;
 use crate::statement::pipeline::{FieldMapping, FieldTarget};
+use crate::variables::{has_system_references, session_functions};
 use crate::{Catalog, PipelineDefinition, SessionNames, SqlError, TableColumn, TableInfo, Variable, token, walk};
 
 /// The table that the query of a value scans.
@@ -66,12 +67,13 @@ pub fn bind_pipeline(
 ) -> Result<BoundPipeline, SqlError> {
     let columns = vec![None; table.columns.len()];
     let now = catalog.timestamp().unwrap_or_else(|| chrono::Utc::now().timestamp_micros());
+    let functions = session_functions().filter_map(|(_, own)| catalog.variable(&own).ok().map(|value| (own, value))).collect();
     let mut binder = PipelineBinder {
         definition,
         table,
         generated,
         alias: Ident::with_quote('`', names::parted(&definition.table).1),
-        catalog: BatchCatalog { session: catalog.session(), native_types: definition.native_types, now },
+        catalog: BatchCatalog { session: catalog.session(), native_types: definition.native_types, now, functions },
         bound: BoundPipeline {
             implicit: !definition.has_field_list(),
             columns,
@@ -145,11 +147,12 @@ impl PipelineBinder<'_> {
     ) -> Result<(), SqlError> {
         let Some(text) = text else { return Ok(()) };
         let tokens = template::pipeline_tokens(text, self.definition.dialect)?;
-        token::on_deep_stack(&tokens, || bind(self, &tokens)).map_err(|error| SqlError {
-            message: format!("in {name}: {}", error.message),
-            location: None,
-            ..error
-        })
+        let bound = if has_system_references(&tokens, self.definition.dialect) {
+            Err(no_session())
+        } else {
+            token::on_deep_stack(&tokens, || bind(self, &tokens))
+        };
+        bound.map_err(|error| SqlError { message: format!("in {name}: {}", error.message), location: None, ..error })
     }
 
     fn set(&mut self, tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
@@ -290,12 +293,18 @@ impl Visitor for OneRecord {
     }
 }
 
+fn no_session() -> SqlError {
+    SqlError::unsupported("a system variable or session function in a pipeline")
+}
+
 /// The catalog of a batch has one current time, and no tables, sequences or session variables.
 #[derive(Clone)]
 struct BatchCatalog {
     session: SessionNames,
     native_types: bool,
     now: i64,
+    /// The results of session functions, which only the defaults of the table may call.
+    functions: Vec<(Variable, Literal)>,
 }
 
 impl Catalog for BatchCatalog {
@@ -312,11 +321,14 @@ impl Catalog for BatchCatalog {
     }
 
     fn variable(&self, variable: &Variable) -> Result<Literal, SqlError> {
+        if let Some((_, value)) = self.functions.iter().find(|(own, _)| own == variable) {
+            return Ok(value.clone());
+        }
         Err(match variable {
             Variable::User(name) => {
                 SqlError::new(format!("variable @{name} is not available: assign it to a column in SET, and use VALUES(column)"))
             }
-            _ => SqlError::unsupported("a system variable or session function in a pipeline"),
+            _ => no_session(),
         })
     }
 

@@ -56,7 +56,7 @@ impl Draft<'_> {
         }
         self.drop_auto_increment(ordinal)?;
         self.set_computed(ordinal, Some(Computed::Generated(expression.to_owned())))?;
-        self.new_checks = self.def.checks.iter().map(|check| check.name.clone()).collect();
+        self.regenerates = true;
         (self.columns[ordinal].computed, self.rebuilds) = (true, true);
         self.check_references()
     }
