@@ -1,6 +1,8 @@
 //! Write operators ([`stoa_plan::write`]): they apply rows to one table of a transaction, through a [`WriteTarget`].
 
 mod ids;
+#[doc(hidden)]
+pub mod internal;
 mod repeats;
 mod row_program;
 mod rules;

@@ -16,6 +16,7 @@ use stoa_plan::write::{OnConflict, WriteKind};
 use super::spool::{Spool, Spooled, with_address};
 use super::{Result, Staged, StagedWrite, Step, malformed};
 use crate::Error;
+use crate::write::internal::{CheckedTarget, id_collision};
 use crate::write::{Upsert, UpsertCounts, WriteTarget, addresses, equal_rows, id_columns, unnamed, without_address};
 
 /// Deleted rows that are read at a time for RETURNING.
@@ -189,6 +190,10 @@ impl StagedWrite {
             }
         };
         let mut written = |rows: RecordBatch| self.note_insert_id(&rows, insert_id).and_then(|()| self.keep_returned(&rows));
-        Upsert { on_conflict, assign: &assign, ctx: &self.ctx }.run(target, &self.def, input, &mut written)
+        let allocated =
+            || Vec::from_iter(id_columns(&self.def).zip(self.ids.get().into_iter().flatten().map(|(range, _)| *range)));
+        let collided = |ordinal: usize, id: i64| id_collision(&self.def, ordinal, id);
+        let mut target = CheckedTarget::new(target, &allocated, &collided);
+        Upsert { on_conflict, assign: &assign, ctx: &self.ctx }.run(&mut target, &self.def, input, &mut written)
     }
 }

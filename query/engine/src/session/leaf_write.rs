@@ -157,7 +157,7 @@ impl LeafWrite {
     ) -> Result<Option<WriteCounts>> {
         let ctx = session.store.write_context(cancel);
         let mut host = Host::new(self, session, def, Returned::new(None, session, def, &ctx), cancel);
-        transaction.ingest_on_leaves(batch, &mut host, cancel)
+        transaction.ingest_on_leaves(batch, &mut host, cancel).inspect_err(|error| host.prepare_restart(error))
     }
 
     /// The same INSERT as the last statement of its transaction, which lets it write segments directly.
@@ -202,7 +202,7 @@ impl LeafWrite {
         let progress = session.visible_progress(&self.plan.inputs, &session.progress());
         let written = transaction.write_on_leaves(&self.plan, &mut host, cancel, &progress);
         transaction.see_files(&session.files);
-        let error = match written {
+        let error = match written.inspect_err(|error| host.prepare_restart(error)) {
             Ok(None) => return Ok(None),
             Ok(Some(counts)) => {
                 host.report_ids(self.plan.operator.steps.iter().any(|step| matches!(step.kind, WriteKind::Upsert(_))));
@@ -259,6 +259,16 @@ impl<'a> Host<'a> {
     fn must_stream(&self, error: &Error) -> bool {
         let operator = &self.write.plan.operator;
         error.kind() == FailureKind::Memory && operator.bulk && operator.needs_ids() && !self.has_allocated
+    }
+
+    /// The conflict may be a generated id that is in use.
+    fn prepare_restart(&self, error: &Error) {
+        if error.cause() == Cause::RowChanged {
+            let allocated = self.session.diagnostics.lock().allocated.clone();
+            for (ordinal, _) in allocated {
+                numbers::discard(self.session, self.def, ordinal);
+            }
+        }
     }
 
     /// Sets the insert id. Values that an upsert generated but did not write do not count.

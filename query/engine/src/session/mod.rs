@@ -25,7 +25,6 @@ mod files;
 mod for_update;
 mod foreign_keys;
 mod forwarded;
-mod id_collisions;
 mod indexes;
 mod ingest;
 mod insert;

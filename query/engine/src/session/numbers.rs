@@ -2,12 +2,13 @@
 
 use std::ops::RangeInclusive;
 
-use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch};
+use arrow::array::{Array, ArrayRef, Int64Array, RecordBatch};
 use arrow::compute::{cast, max, min};
-use arrow::datatypes::{DataType, Int64Type};
+use arrow::datatypes::DataType;
 use stoa_columnstore::{Computed, TableDef};
-use stoa_error::Cause;
+use stoa_error::{Cause, Failure, FailureKind};
 use stoa_exec::CancelToken;
+use stoa_exec::write::internal::{as_integers, id_collision};
 use stoa_exec::write::{IdColumn, IdDemand, IdRange, id_columns};
 use stoa_plan::write::IdRule;
 
@@ -18,11 +19,6 @@ use crate::{Error, Result, SequenceAccess};
 struct Request {
     missing: u64,
     explicit: Option<RangeInclusive<i64>>,
-}
-
-/// Values beyond the range of sequences become NULL.
-pub(super) fn as_integers(ids: &ArrayRef) -> Result<Int64Array> {
-    Ok(cast(ids, &DataType::Int64).map_err(stoa_exec::Error::from)?.as_primitive::<Int64Type>().clone())
 }
 
 fn bounds(ids: &ArrayRef) -> Result<Option<RangeInclusive<i64>>> {
@@ -53,6 +49,25 @@ pub(super) fn fill(session: &Session, def: &TableDef, rows: &RecordBatch, cancel
         }
     }
     Ok(RecordBatch::try_new(rows.schema(), columns).map_err(stoa_exec::Error::from)?)
+}
+
+/// Skips the reserved ids of a column, so that repeated attempts cross a run of used ids in growing steps.
+pub(super) fn discard(session: &Session, def: &TableDef, ordinal: usize) {
+    if let Some(sequence) = def.computed(ordinal).and_then(Computed::sequence) {
+        session.discard_numbers(sequence);
+    }
+}
+
+/// Prepares the next attempt of an upsert whose generated id is in use, and returns the error that causes it.
+pub(super) fn restart(session: &Session, def: &TableDef, ordinal: usize, id: i64) -> Error {
+    discard(session, def, ordinal);
+    let (collision, mut diagnostics) = (id_collision(def, ordinal, id), session.diagnostics.lock());
+    // The copy of a client's stream keeps its ids, so a restart does not help it.
+    if diagnostics.collided_id.replace(id) == Some(id) {
+        return Failure::new(FailureKind::DuplicateKey, collision.message).into();
+    }
+    diagnostics.generated.clear();
+    collision.into()
 }
 
 /// Corrects the insert id after an upsert: values that were generated for rows that it skipped or turned into updates do not count.

@@ -7,6 +7,7 @@ use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::concat_batches;
 use arrow::datatypes::DataType;
 use stoa_columnstore::TableDef;
+use stoa_exec::write::internal::CheckedTarget;
 use stoa_exec::write::{RowProgram, Upsert, UpsertCounts};
 use stoa_exec::{CancelToken, QueryContext};
 use stoa_plan::write::{ConflictAction, OnConflict};
@@ -15,7 +16,6 @@ use stoa_sql::{Insert, OnDuplicate};
 
 use super::cast_errors::CastQuery;
 use super::change::check_assigned;
-use super::id_collisions::CheckedTarget;
 use super::returning::rows_table;
 use super::rules::Rules;
 use super::write::{Target, may_change};
@@ -89,7 +89,7 @@ impl OnKey {
     pub fn run(
         &self,
         session: &Session,
-        target: Target<'_>,
+        mut target: Target<'_>,
         ctx: &QueryContext,
         input: &mut dyn Iterator<Item = stoa_exec::Result<RecordBatch>>,
         written: &mut dyn FnMut(RecordBatch) -> Result<()>,
@@ -109,8 +109,10 @@ impl OnKey {
             }
             Ok(rows)
         };
+        let allocated = || session.diagnostics.lock().allocated.clone();
+        let collided = |ordinal: usize, id: i64| numbers::restart(session, def, ordinal, id);
         Upsert { on_conflict: self.on_conflict, assign: &assign, ctx }.run(
-            &mut CheckedTarget::new(session, target),
+            &mut CheckedTarget::new(&mut target, &allocated, &collided),
             def,
             input,
             written,
