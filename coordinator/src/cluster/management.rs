@@ -184,6 +184,11 @@ impl ClusterStore for Cluster {
         self.shared.admin.leader_pipelines(with_files)
     }
 
+    fn has_other_coordinators(&self) -> bool {
+        let admin = &self.shared.admin;
+        admin.catalog().coordinators.keys().any(|id| id.0 != admin.node())
+    }
+
     fn is_leader(&self) -> bool {
         self.shared.admin.leads() && self.shared.admin.confirm().is_ok()
     }

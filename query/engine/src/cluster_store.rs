@@ -244,6 +244,12 @@ pub trait ClusterStore {
         false
     }
 
+    /// Whether the cluster may have a coordinator besides this one.
+    #[doc(hidden)]
+    fn has_other_coordinators(&self) -> bool {
+        true
+    }
+
     /// The version of the catalog on this coordinator.
     fn version(&self) -> u64;
 

@@ -6,6 +6,7 @@
 
 mod lease;
 pub(super) mod next_value;
+mod set_value;
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -23,16 +24,15 @@ use stoa_sql::{CreateSequence, NumberCall, Statement, quote_identifier};
 
 use self::lease::{ALL_VALUES, Lease};
 use super::schema::SchemaTransaction;
-use super::{Outcome, Session, write};
+use super::{Outcome, Session, temporary, write};
 use crate::store::existing;
-use crate::{Error, Result, SequenceAccess, Store, writable};
+use crate::{ClusterStore, Error, Result, SequenceAccess, Store, writable};
 
 /// The largest range that is taken ahead.
 const MOST_AHEAD: i64 = 1024;
 /// Passes a number and then takes a range.
 const ADVANCE: &str =
     "UPDATE $table SET last_value = greatest(last_value, ?) + ? * increment_by WHERE last_value BETWEEN ? AND ? RETURNING *";
-const SET: &str = "UPDATE $table SET last_value = ? - ? * increment_by WHERE last_value BETWEEN ? AND ? RETURNING *";
 
 /// Ranges of numbers that this process has taken, by sequence.
 #[derive(Default)]
@@ -225,8 +225,19 @@ impl Session {
         }
         let (numbers, delay) = (taken.give(count), explicit.map(|values| taken.lease.delay(values, Instant::now())));
         drop(taken);
-        delay.map_or(Ok(()), |delay| crate::wait(delay, cancel))?;
+        delay
+            .filter(|delay| !delay.is_zero() && self.shares_sequence(sequence))
+            .map_or(Ok(()), |delay| crate::wait(delay, cancel))?;
         Ok(numbers)
+    }
+
+    /// Whether another coordinator can hold a range.
+    fn shares_sequence(&self, sequence: &str) -> bool {
+        self.store.cluster().is_some_and(ClusterStore::has_other_coordinators) && !temporary::is_temporary(sequence)
+    }
+
+    fn definitions_version(&self) -> u64 {
+        self.store.plan_basis().map_or(0, |basis| basis.definitions)
     }
 
     /// Discards the rest of this process's range.
@@ -237,7 +248,7 @@ impl Session {
     /// After DDL, discards a range unless it is still the last one of the same sequence. On a cluster, another coordinator could have
     /// reserved the same range from a restored copy.
     fn revalidate(&self, sequence: &str, taken: &mut Taken, cancel: &CancelToken) -> Result<()> {
-        let definitions = self.store.plan_basis().map_or(0, |basis| basis.definitions);
+        let definitions = self.definitions_version();
         if taken.definitions == definitions {
             return Ok(());
         }
@@ -259,10 +270,9 @@ impl Session {
             Err(error) if error.is_altered() => None,
             row => row?.map(|row| row.last),
         };
-        if stored < taken.lease.written {
-            // It was set back or replaced, so it must pass explicit values again.
-            taken.reset();
-            taken.lease = Lease::default();
+        if stored < taken.lease.written || taken.definitions != self.definitions_version() {
+            // It may have been set back or replaced, so it must pass explicit values again.
+            taken.forget();
         } else if stored > taken.lease.written {
             taken.discard();
             if count > 0 {
@@ -274,22 +284,12 @@ impl Session {
         Ok(())
     }
 
-    /// Continues a sequence after a number, or with it.
-    fn set_number(&self, sequence: &str, value: i64, called: bool, cancel: &CancelToken) -> Result<i64> {
-        self.check_sequence(sequence, SequenceAccess::Set)?;
-        let shared = Sequences::of(&*self.store, sequence);
-        let mut taken = shared.lock();
-        taken.reset();
-        self.revalidate(sequence, &mut taken, cancel)?;
-        let guesses = taken.lease.uncontended(&ALL_VALUES);
-        let (row, previous) = self.update_sequence(sequence, SET, [value, (!called).into()], guesses, cancel)?;
-        if self.store.cluster().is_some() {
-            taken.lease.record(previous, row.last, Instant::now());
+    /// As [`Lease::record`]. The write may have had to wait for a catalog in which the sequence was set back.
+    fn record_write(&self, taken: &mut Taken, previous: i64, written: i64) {
+        if taken.definitions != self.definitions_version() {
+            taken.forget();
         }
-        let delay = taken.lease.delay(&ALL_VALUES, Instant::now());
-        drop(taken);
-        crate::wait(delay, cancel)?;
-        Ok(value)
+        taken.lease.record(previous, written, Instant::now());
     }
 
     /// Reserves a range above the explicit values. It extends the current range if it follows that one, and otherwise replaces it.
@@ -307,7 +307,7 @@ impl Session {
         let (SequenceRow { last, increment, max }, previous) =
             self.update_sequence(sequence, ADVANCE, [above, count], guesses, cancel)?;
         if is_shared {
-            taken.lease.record(previous.min(last.saturating_sub(count * increment)), last, Instant::now());
+            self.record_write(taken, previous.min(last.saturating_sub(count * increment)), last);
             taken.lease.renew(requested);
         }
         let first = last.saturating_sub((count - 1) * increment);
@@ -326,28 +326,35 @@ impl Session {
         &self,
         sequence: &str,
         template: &'static str,
-        [value, steps]: [i64; 2],
+        arguments: [i64; 2],
         guesses: Vec<RangeInclusive<i64>>,
         cancel: &CancelToken,
     ) -> Result<(SequenceRow, i64)> {
-        let def = self.store.table(sequence).filter(|def| is_sequence(def)).ok_or_else(|| no_sequence(sequence))?;
-        let beside = separate_session(&self.store)?;
-        for (low, high) in guesses.into_iter().chain([ALL_VALUES]).map(RangeInclusive::into_inner) {
-            let Statement::Update(update) = &stoa_sql::internal_statement(template, &def.name, &[value, steps, low, high])?
-            else {
-                break;
-            };
-            let outcome = beside.with_replan(cancel, || {
-                let def = writable(&*beside.store, &def.name, || cancel.clone())?;
-                write::update_table(&beside, &def, update, cancel)
-            })?;
-            if let Outcome::Rows { batches, .. } = outcome
-                && let Some(row) = SequenceRow::of(&batches)
-            {
-                return Ok((row, high));
+        for guess in guesses.into_iter().chain([ALL_VALUES]) {
+            if let Some(row) = self.update_sequence_if(sequence, template, arguments, &guess, cancel)? {
+                return Ok((row, *guess.end()));
             }
         }
         Err(no_sequence(sequence))
+    }
+
+    /// Returns the new row, unless `last_value` is outside the `expected` range.
+    fn update_sequence_if(
+        &self,
+        sequence: &str,
+        template: &'static str,
+        [value, steps]: [i64; 2],
+        expected: &RangeInclusive<i64>,
+        cancel: &CancelToken,
+    ) -> Result<Option<SequenceRow>> {
+        let def = self.store.table(sequence).filter(|def| is_sequence(def)).ok_or_else(|| no_sequence(sequence))?;
+        let (beside, values) = (separate_session(&self.store)?, [value, steps, *expected.start(), *expected.end()]);
+        let Statement::Update(update) = &stoa_sql::internal_statement(template, &def.name, &values)? else { return Ok(None) };
+        let outcome = beside.with_replan(cancel, || {
+            let def = writable(&*beside.store, &def.name, || cancel.clone())?;
+            write::update_table(&beside, &def, update, cancel)
+        })?;
+        Ok(if let Outcome::Rows { batches, .. } = outcome { SequenceRow::of(&batches) } else { None })
     }
 }
 
@@ -400,6 +407,12 @@ impl Taken {
     /// Forgets the range, and that the sequence has passed the values before it.
     fn reset(&mut self) {
         (self.left, self.increment, self.ahead) = (0, 0, 0);
+    }
+
+    /// As [`Taken::reset`], and also forgets what this coordinator wrote.
+    fn forget(&mut self) {
+        self.reset();
+        self.lease = Lease::default();
     }
 
     /// Leaves out the numbers up to `above`.

@@ -4,8 +4,8 @@
 //! therefore revokes the range. A statement with explicit values first reserves past them. If they may lie in a range that it has revoked,
 //! it waits for the end of that lease before it writes.
 //!
-//! Coordinators exchange no messages, so a dead or unreachable one delays nobody. The stored value serves as the sequence's version: a
-//! holder misses a `setval` that does not raise it if the sequence stands at the end of its range again when it next looks.
+//! Coordinators exchange no messages, so a dead or unreachable one delays nobody. The stored value serves as the sequence's version,
+//! since it only grows under one version of the catalog.
 
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 /// A longer lease saves reads of the sequence, and a shorter one delays imports less. All coordinators must agree on it.
 const LEASE_TIME: Duration = Duration::from_millis(100);
 /// As for other leases, the rates of monotonic clocks may differ by a tenth.
-const REVOCATION_TIME: Duration = Duration::from_millis(112);
+pub(super) const REVOCATION_TIME: Duration = Duration::from_millis(112);
 
 pub(super) const ALL_VALUES: RangeInclusive<i64> = i64::MIN..=i64::MAX;
 
