@@ -109,6 +109,21 @@ fn a_holder_notices_setval_although_the_stored_value_is_the_same() {
 }
 
 #[test]
+fn updates_that_keep_their_ids_run_on_the_leaves() {
+    let (_cluster, mut root, _) = start();
+    root.ok(PREPARE);
+    for (set, on_leaves) in [
+        ("id = id, v = v + 1", true),
+        ("id = v", false),
+        ("id = n FROM one WHERE id = n", true),
+        ("id = n FROM one WHERE v = n", false),
+    ] {
+        let plan = root.ok(&format!("EXPLAIN UPDATE t SET {set}"));
+        assert_eq!(plan.contains("on the leaves"), on_leaves, "{set}: {plan}");
+    }
+}
+
+#[test]
 fn a_stream_fails_instead_of_replacing_a_row() {
     let (_cluster, mut root, _) = start();
     root.ok("CREATE SEQUENCE s; CREATE TABLE t (id BIGINT DEFAULT nextval('s') PRIMARY KEY, v INT)");

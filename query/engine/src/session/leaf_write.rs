@@ -71,8 +71,6 @@ impl LeafWrite {
         let step = |input: &Input<'_>| {
             let rules = match input.kind {
                 WriteKind::Delete => None,
-                // The leaves do not report assigned ids, which the sequence must pass.
-                WriteKind::Update { .. } if !numbers::assigned_ids(def, input.columns).is_empty() => return None,
                 WriteKind::Update { .. } => rules(session, def, input.query, None).ok()?,
                 WriteKind::Insert | WriteKind::Upsert(_) => rules(session, def, input.query, Some(input.columns)).ok()?,
             };

@@ -18,7 +18,7 @@ use super::leaf_write::{Input, LeafWrite};
 use super::returning::{self, Returned, Returning};
 use super::rules::Rules;
 use super::write::{Target, input, update_kind};
-use super::{Outcome, Session};
+use super::{Outcome, Session, assigned_ids};
 use crate::{Error, Result, Transaction, count};
 
 pub(super) fn merge(session: &Session, merge: &Merge, cancel: &CancelToken) -> Result<Outcome> {
@@ -63,6 +63,7 @@ struct Planned<'a> {
     def: &'a TableDef,
     rules: Option<Rules>,
     steps: Vec<Step<'a>>,
+    assigns_new_ids: bool,
     /// Its rows are tagged if there are several steps.
     query: CastQuery,
 }
@@ -75,17 +76,22 @@ impl<'a> Planned<'a> {
             StepKind::Delete => Step { kind: WriteKind::Delete, columns: &[] },
             StepKind::Insert => Step { kind: WriteKind::Insert, columns: inserted.next().map_or(&[][..], Vec::as_slice) },
         });
+        let assigns_new_ids = bound.steps.iter().enumerate().any(|(at, kind)| {
+            let step = (bound.steps.len() > 1).then_some(at);
+            *kind == StepKind::Update && assigned_ids::may_be_new(def, &merge.assigned, &bound.query, step)
+        });
         Ok(Planned {
             session,
             def,
             rules: Rules::of_update(def, &merge.assigned),
             steps: steps.collect(),
+            assigns_new_ids,
             query: CastQuery::plan(session, bound.query)?,
         })
     }
 
     fn on_leaves(&self, returning: bool) -> Option<LeafWrite> {
-        let whole = self.session.store.cluster().map(|_| self.query.physical())?;
+        let whole = self.session.store.cluster().filter(|_| !self.assigns_new_ids).map(|_| self.query.physical())?;
         // The rules of a step are planned for its own columns.
         let own_columns = |step: &Step<'_>| match self.steps.len() {
             1 => whole.clone(),

@@ -4,6 +4,7 @@
 //! the store.
 
 mod alter;
+mod assigned_ids;
 mod cast_errors;
 mod change;
 mod check_table;

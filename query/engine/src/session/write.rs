@@ -136,6 +136,9 @@ pub(super) fn plan(
 }
 
 fn update_on_leaves(session: &Session, def: &TableDef, update: &Update, kind: &WriteKind, query: &Query) -> Option<LeafWrite> {
+    if super::assigned_ids::may_be_new(def, &update.assigned, query, None) {
+        return None;
+    }
     let mut write =
         LeafWrite::plan(session, def, &[Input { kind, query, columns: &update.assigned, returning: update.returning }])?;
     write.plan.operator.counts_unchanged = session.connection.is_some();
