@@ -22,7 +22,8 @@ use crate::tables::{column, options, read_sorted};
 
 /// More than a block, and enough documents to be shredded.
 const ROWS: u64 = 1200;
-const DIRECTORY: &str = "v4-encodings";
+/// The current output of the writer. It differs from `v4-encodings` in choosing a dictionary for one JSON path.
+const DIRECTORY: &str = "v4-dictionaries";
 
 /// Independent of `rand`, whose sequences may change between versions.
 fn noise(row: u64) -> u64 {
@@ -196,8 +197,13 @@ fn segment_files_are_written_byte_for_byte() {
 
 #[test]
 fn segment_files_from_x86_are_read() {
+    assert_read("v4-encodings");
+    assert_read(DIRECTORY);
+}
+
+fn assert_read(directory: &str) {
     let folder = tempfile::tempdir().unwrap();
-    copy(&golden(DIRECTORY), folder.path());
+    copy(&golden(directory), folder.path());
     assert_eq!(CheckReport::of(folder.path(), None, &|_, _| ()).unwrap().damages, []);
     let (database, mut used) = (Database::open(folder.path(), options(1 << 20)).unwrap(), vec![]);
     for (def, rows) in [table(), long_table()] {
