@@ -56,9 +56,9 @@ fn check(folder: &Path) {
         database.ok("UPDATE e SET v = 'high'");
         assert_eq!(database.ok("SELECT v, s.x FROM e").values, ["high", "1"]);
         fails("SELECT {'fresh': 1}", "exceed 256 MiB");
-        fails("SELECT list_zip(l, l) FROM e", "exceed 256 MiB");
         fails(&format!("CREATE TABLE j AS SELECT * FROM '{}'", folder.join("rows.json").display()), "exceed 256 MiB");
     }
+    fails("SELECT list_zip(l, l) FROM e", "exceed 256 MiB");
     database.ok("CREATE TABLE orders (state ENUM('new', 'paid'))");
     fails("INSERT INTO orders VALUES ('bad')", "'bad'");
 }
