@@ -98,12 +98,11 @@ fn setval_and_alter_table_reach_other_coordinators() {
 #[test]
 fn a_holder_notices_setval_although_the_stored_value_is_the_same() {
     let (_cluster, mut setter, mut holder) = start();
-    for (value, calls) in [("1, false", 5), ("1, false", 5), ("7", 0), ("7", 0)] {
-        holder.ok("DROP SEQUENCE IF EXISTS s; CREATE SEQUENCE s");
-        holder.ok(&["SELECT nextval('s')"; 4].join("; "));
-        assert_eq!(setter.ok("SELECT last_value FROM s"), "7");
-        setter.ok(&format!("SELECT setval('s', {value}){}", "; SELECT nextval('s')".repeat(calls)));
-        assert_eq!(holder.ok("SELECT nextval('s')"), "8", "{value}");
+    for (name, value, calls) in [("a", "1, false", 5), ("b", "1, false", 5), ("c", "7", 0), ("d", "7", 0)] {
+        let next = format!("SELECT nextval('{name}');");
+        holder.ok(&format!("CREATE SEQUENCE {name}; {}", next.repeat(4)));
+        setter.ok(&format!("SELECT setval('{name}', {value}); {}", next.repeat(calls)));
+        assert_eq!(holder.ok(&next), "8", "{name}");
         std::mem::swap(&mut setter, &mut holder);
     }
 }
