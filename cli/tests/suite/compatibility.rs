@@ -25,7 +25,7 @@ const ENVIRONMENT: [(&str, &str); 5] = [
     ("STOA_TTL_INTERVAL", "1"),
 ];
 /// The address in the catalog, which `ports.c` redirects to a free port.
-const COORDINATOR: Target = ["--connect", "127.0.0.1:17420"];
+const COORDINATOR: Target<'_> = ["--connect", "127.0.0.1:17420"];
 /// Reads JSON, an array and an enum in their released forms, and a generated column.
 const TYPED_REPORT: &str = "SELECT mood, count(*) AS n, sum(twice * price) AS total, max(doc->>'$.b') AS b,
     count(numbers[1]) AS firsts, approx_median(n) AS middle FROM typed GROUP BY mood";
@@ -69,23 +69,23 @@ impl Fixture {
         self.wait_for(COORDINATOR, "SELECT a FROM t", "a\n42\n");
     }
 
-    fn run(&self, target: Target, format: &str, sql: &str) -> Output {
+    fn run(&self, target: Target<'_>, format: &str, sql: &str) -> Output {
         self.command(&["sql", "--format", format, "-c", sql]).args(target).output().unwrap()
     }
 
-    fn output(&self, target: Target, format: &str, sql: &str) -> String {
+    fn output(&self, target: Target<'_>, format: &str, sql: &str) -> String {
         let output = self.run(target, format, sql);
         assert!(output.status.success(), "{target:?}, {sql}: {}", text(&output));
         String::from_utf8(output.stdout).unwrap()
     }
 
-    fn wait_for(&self, target: Target, sql: &str, ending: &str) {
+    fn wait_for(&self, target: Target<'_>, sql: &str, ending: &str) {
         wait_until(&format!("the output of {sql} ends with {ending:?}"), || {
             satisfies(self.run(target, "csv", sql), |output| output.stdout.ends_with(ending.as_bytes()))
         });
     }
 
-    fn check(&self, target: Target, formats: &[&str]) {
+    fn check(&self, target: Target<'_>, formats: &[&str]) {
         let read = |name: &str| fs::read_to_string(self.folder.path().join(name)).unwrap();
         for format in formats {
             assert_eq!(self.output(target, format, &read("queries.sql")), read(&format!("output.{format}")), "{target:?}");
@@ -99,12 +99,12 @@ impl Fixture {
     }
 
     /// Creates a materialized view, which must equal its query and use states, also after a write.
-    fn check_view(&self, target: Target, query: &str, write: &str) {
+    fn check_view(&self, target: Target<'_>, query: &str, write: &str) {
         self.check_states(target, "report", query, &format!("CREATE OR REPLACE MATERIALIZED VIEW report AS {query}"));
         self.check_states(target, "report", query, write);
     }
 
-    fn check_states(&self, target: Target, view: &str, query: &str, change: &str) {
+    fn check_states(&self, target: Target<'_>, view: &str, query: &str, change: &str) {
         let read = format!("SELECT * FROM {view} ORDER BY 1");
         let found = self.output(target, "csv", &format!("{change}; {read}"));
         assert_eq!(found, self.output(target, "csv", &format!("SET disabled_optimizers = 'materialized_views'; {read}")));

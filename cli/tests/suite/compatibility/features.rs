@@ -20,12 +20,12 @@ fn fails(output: &Output, error: &str) {
 
 impl Fixture {
     #[track_caller]
-    fn expect(&self, target: Target, sql: &str, expected: &str) {
+    fn expect(&self, target: Target<'_>, sql: &str, expected: &str) {
         assert_eq!(self.output(target, "csv", sql), expected, "{target:?}, {sql}");
     }
 
     /// Everything that a backup holds.
-    fn check_features(&self, target: Target) {
+    fn check_features(&self, target: Target<'_>) {
         self.check(target, &["csv"]);
         self.check_rules(target);
         self.check_pipelines(target);
@@ -34,7 +34,7 @@ impl Fixture {
         self.check_states(target, "totals", "SELECT * FROM totals", "DELETE FROM encoded WHERE id = 9");
     }
 
-    fn check_rules(&self, target: Target) {
+    fn check_rules(&self, target: Target<'_>) {
         for (sql, error) in [
             ("INSERT INTO encoded (same, id) VALUES (7, 4000)", "duplicate"),
             ("INSERT INTO migrated (title) VALUES ('EMMY')", "duplicate"),
@@ -54,7 +54,7 @@ impl Fixture {
     }
 
     /// Only new files are loaded, and into the right columns although the table has gained one.
-    fn check_pipelines(&self, target: Target) {
+    fn check_pipelines(&self, target: Target<'_>) {
         for (name, text) in [("2.csv", "id,price,qty\n3,100,2\n"), ("3.csv", "4,2,100\n"), ("2.json", r#"{"id": 5, "price": 2}"#)]
         {
             write(&self.folder.path().join("incoming"), name, text);
@@ -68,14 +68,14 @@ impl Fixture {
     }
 
     /// The downtime since the fixture was written pauses expiry, and so does a restore.
-    fn check_ttl(&self, target: Target) {
+    fn check_ttl(&self, target: Target<'_>) {
         self.wait_for(target, "SELECT state FROM information_schema.table_ttl", "\npaused\npaused\n");
         self.output(target, "csv", "INSERT INTO expiring VALUES (3, '1990-01-01'); ALTER TABLE expiring RESUME TTL");
         self.wait_for(target, "SELECT id FROM expiring, paused ORDER BY id", "id\n1\n2\n");
     }
 
     /// What a backup omits: the run states of pipelines, resource pools and the recycle bin.
-    fn check_original(&self, target: Target) {
+    fn check_original(&self, target: Target<'_>) {
         let failed = if target == COORDINATOR { "Error" } else { "Stopped" };
         self.expect(
             target,
@@ -109,7 +109,7 @@ impl Fixture {
     }
 
     /// The location also has the full backup on which its latest, differential backup is based.
-    fn check_full_backup(&self, target: Target, location: &str) {
+    fn check_full_backup(&self, target: Target<'_>, location: &str) {
         let backups = self.output(target, "csv", &format!("SHOW BACKUPS IN '{location}'"));
         let first = backups.lines().skip(1).filter(|line| !line.contains("shop")).min().unwrap().split(',').next().unwrap();
         let restore = format!("RESTORE TABLE replaced AS earlier FROM '{first}' IN '{location}'; SELECT * FROM earlier");
