@@ -55,6 +55,7 @@ fn with_rows() -> Cluster {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn tables_are_altered_under_reads_and_writes() {
     let cluster = with_rows();
     cluster.wait_for_replicas(2);

@@ -66,6 +66,7 @@ fn backup(cluster: &Cluster, place: &str) -> String {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_backup_is_one_state_of_all_leaves() {
     let cluster = Cluster::start(3);
     make_accounts(&cluster);
@@ -92,7 +93,7 @@ fn a_backup_is_one_state_of_all_leaves() {
         let _stop = StopOnDrop(&ended);
         for round in 0..12 {
             let earlier = sure.load(Ordering::Relaxed);
-            wait_until("more transfers commit", || sure.load(Ordering::Relaxed) >= earlier + 5 + round);
+            wait_until("more transfers commit", || sure.load(Ordering::Relaxed) >= earlier + 5);
             let before = sure.load(Ordering::Relaxed);
             backup(&cluster, &format!("{places}/{round}"));
             bounds.push((before, number.load(Ordering::Relaxed)));

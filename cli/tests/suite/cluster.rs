@@ -57,11 +57,13 @@ fn right_on_two_leaves() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn right_on_four_leaves_with_tiny_vectors() {
     check_all(4, 16, &Settings { vector_size: 100, no_fast_paths: true, ..Settings::default() });
 }
 
 #[test]
+#[ignore = "full tier"]
 fn right_with_more_leaves_than_partitions() {
     check_all(4, 2, &Settings { hash_zero: false, serialize_states: true, ..Settings::default() });
 }

@@ -42,6 +42,7 @@ fn wait_for(cluster: &Cluster, node: &str, path: &str, text: &str) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn reads_see_acknowledged_commits_whatever_their_timestamps() {
     let cluster = start(2, &[]);
     let [writer, reader] = [0, 1].map(|node| cluster.client_at(vec![cluster.address(node)]));
@@ -134,6 +135,7 @@ fn nodes_with_wrong_clocks_are_fenced_and_return() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn the_only_coordinator_keeps_serving_with_a_wrong_clock() {
     let cluster = start(1, &[]);
     cluster.control(0).shift_clock(-HOUR_MILLIS);
@@ -161,6 +163,7 @@ fn a_broken_link_within_a_pair_fails_one_leaf_over() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_follower_reports_a_leaf_that_it_cannot_reach() {
     let cluster = start(2, &[("STOA_FAILOVER_REFUSED", "60"), ("STOA_FAILOVER_SILENT", "60")]);
     cluster.set_link(1, 2, Link::Reset);

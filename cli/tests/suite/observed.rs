@@ -135,6 +135,7 @@ fn a_leaf_that_runs_and_is_offline_has_the_reason() {
 
 /// Redundancy was restored on another leaf: what comes back is not made a third copy of.
 #[test]
+#[ignore = "full tier"]
 fn a_lost_leaf_that_returns_empty_stays_empty_after_redundancy_was_restored() {
     let cluster = Cluster::start(4);
     cluster.ok("CREATE TABLE t (a BIGINT, SHARD KEY (a)); INSERT INTO t VALUES (1), (2), (3)");

@@ -37,6 +37,7 @@ fn followed(client: &Client, sql: &str, enough: fn(&Seen) -> bool) -> (Result<()
 }
 
 #[test]
+#[ignore = "full tier"]
 fn long_queries_report_their_progress() {
     let cluster = Cluster::start(2);
     cluster.ok("CREATE DATABASE many PARTITIONS 12 REDUNDANCY 1");

@@ -61,6 +61,7 @@ fn roll_back_unnoticed(cluster: &Cluster, snapshot: &DiskSnapshot) -> [Node; 2] 
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_rolled_back_copy_waits_after_a_restart_of_the_coordinator() {
     let (cluster, snapshot) = with_snapshot(&[]);
     cluster.stop();

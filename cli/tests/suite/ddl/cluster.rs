@@ -75,6 +75,7 @@ fn tables_survive_the_death_of_the_leader() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn ddl_succeeds_while_masters_move() {
     let cluster = Cluster::start(2);
     cluster.ok(

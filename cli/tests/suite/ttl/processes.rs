@@ -52,6 +52,7 @@ fn a_restart_expires_rows_unless_the_clock_is_wrong() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_cluster_expires_through_failovers_and_pauses_after_a_clock_jump() {
     let cluster = Cluster::with_faults(3, 2, &[EVERY_SECOND, ("STOA_METRICS", "127.0.0.1:0")]);
     let first = leader(&cluster, &cluster.address(0));
