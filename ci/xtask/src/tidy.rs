@@ -9,6 +9,7 @@ pub mod lines;
 pub mod modules;
 pub mod parsing;
 pub mod sleeps;
+mod test_targets;
 mod unsafe_code;
 
 use std::path::{Path, PathBuf};
@@ -95,6 +96,7 @@ pub fn repository(root: &Path) -> Result<Vec<Finding>, String> {
         let code = files.iter().filter(|(file, _)| file.starts_with(folder) && file.ends_with(".rs"));
         let code: Vec<&str> = code.map(|(_, text)| text.as_str()).collect();
         findings.extend(dependencies::unused(Source { path, text }, &code.join("\n")));
+        findings.extend(test_targets::check(Source { path, text }, &files));
     }
     for (path, text) in files.iter().filter(|(path, _)| path.ends_with(".rs")) {
         findings.extend(modules::check(Source { path, text }, &files));
