@@ -134,6 +134,7 @@ fn indexes_do_not_change_results() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn indexes_do_not_change_results_on_a_cluster() {
     let cluster = Cluster::start_with(1, 2, &[]);
     let client = cluster.client();

@@ -117,6 +117,7 @@ fn running_strings_and_lists_larger_than_memory_are_streamed() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_million_strings_are_grouped_sorted_and_joined_in_64_mib() {
     let folder = tempfile::tempdir().unwrap();
     let large = engine(folder.path(), 4 << 30);
@@ -176,6 +177,7 @@ fn answers(data: &Path, memory: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn joins_of_all_keys_and_rows_from_other_nodes_wait_on_disk() {
     let folder = tempfile::tempdir().unwrap();
     engine(folder.path(), 4 << 30).run(KEYS, &CancelToken::default(), &mut |_| Ok(())).unwrap();

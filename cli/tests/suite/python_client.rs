@@ -36,6 +36,7 @@ fn python(example: &Path) -> Option<PathBuf> {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn python_connects_with_tls() {
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/python");
     let Some(python) = python(&example) else { return };

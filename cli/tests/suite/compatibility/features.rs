@@ -156,6 +156,7 @@ fn a_cluster_keeps_working() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn a_restored_cluster_keeps_working() {
     let (mut fixture, location) = (Fixture::unpack(RELEASE), "/proc/self/cwd/cluster-backup");
     fixture.start_cluster();

@@ -76,6 +76,7 @@ fn isolation_levels_hold_on_a_server() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn isolation_levels_hold_on_a_cluster() {
     let cluster = Cluster::start_with(1, 2, &[("STOA_TRANSACTION_ISOLATION", "repeatable-read")]);
     cluster.ok("CREATE USER root");
