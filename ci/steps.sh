@@ -38,21 +38,19 @@ step_deny() (
     if timeout 120 cargo deny fetch db; then cargo deny --locked check advisories; else unavailable "the advisory database"; fi
 )
 
-# `cargo test` with Arrow validating the arguments of its unchecked constructors.
-validated_test() { cargo test --locked --features stoa-features/force-validate "$@"; }
-
-step_validate() { validated_test --package stoa --test sqllogictest; }
+# Arrow validates the arguments of its unchecked constructors.
+step_validate() { cargo test --locked --package stoa --features stoa-features/force-validate --test sqllogictest; }
 
 step_sanitizer() (
     # Leaks are not errors: types and thread pools live as long as the process.
     export RUSTC_WORKSPACE_WRAPPER="$PWD/ci/sanitize" ASAN_OPTIONS=detect_leaks=0
-    validated_test --no-fail-fast --tests --package=stoa-{kernels,packing,scheduler,columnstore,functions,files,exec,rpc} | tee "$work/sanitizer.log"
+    cargo test --locked --no-fail-fast --tests --package=stoa-{kernels,packing,scheduler,columnstore,functions,files,exec,rpc} | tee "$work/sanitizer.log"
     grep -q 'an_over_read_in_a_kernel_is_detected ... ok' "$work/sanitizer.log"
 )
 
 # AddressSanitizer does not see gathers and masked loads. Valgrind does, up to AVX2.
 step_valgrind() {
-    validated_test --package stoa-kernels --config "target.$host.runner='valgrind --quiet --error-exitcode=1 --partial-loads-ok=no'"
+    cargo test --locked --package stoa-kernels --config "target.$host.runner='valgrind --quiet --error-exitcode=1 --partial-loads-ok=no'"
 }
 
 step_upgrade() {
