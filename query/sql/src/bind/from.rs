@@ -66,15 +66,8 @@ impl Binder<'_> {
             Some(left) if table.joins.is_empty() => return self.beside(left, &table.relation, &Joined::cross()),
             // Joins bind closer than commas: only functions and LATERAL queries see the tables before the comma.
             Some(left) => {
-                let lateral = is_lateral(table);
-                if lateral {
-                    self.scopes.push(Scope::new(left.columns.clone(), Clause::Rows("FROM")));
-                }
-                let right = self.joined(table, None);
-                if lateral {
-                    self.scopes.pop();
-                }
-                return self.join(left, right?, &Joined::cross());
+                let right = self.item_after(&left, table)?;
+                return self.join(left, right, &Joined::cross());
             }
             None => self.factor(&table.relation)?,
         };
@@ -84,6 +77,17 @@ impl Binder<'_> {
             source = joined.map_err(|error| super::placed(error, &join.relation))?;
         }
         Ok(source)
+    }
+
+    /// An item of FROM whose functions and LATERAL queries may read `left`.
+    pub(super) fn item_after(&mut self, left: &Source, table: &TableWithJoins) -> Result<Source, SqlError> {
+        if !is_lateral(table) {
+            return self.joined(table, None);
+        }
+        self.scopes.push(Scope::new(left.columns.clone(), Clause::Rows("FROM")));
+        let item = self.joined(table, None);
+        self.scopes.pop();
+        item
     }
 
     /// A join with a table that may read those to its left.

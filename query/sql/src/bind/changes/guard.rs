@@ -2,14 +2,14 @@
 
 use stoa_plan::barrier::may_fail;
 use stoa_plan::unnest::free_columns;
-use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Node, Plan};
+use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Generate, Node, Plan, UnaryOp};
 
 use crate::SqlError;
 use crate::bind::scope::Waiting;
-use crate::bind::{Binder, boolean, column, extended, integer};
+use crate::bind::{Binder, boolean, column, extended, filter, integer};
 
 /// The condition that selects the rows of a clause; `None` if all rows belong to it.
-pub(super) struct Guard(pub(super) Option<Expr>);
+pub(in crate::bind) struct Guard(pub Option<Expr>);
 
 impl Guard {
     /// Makes a value NULL in the other rows.
@@ -25,6 +25,19 @@ impl Guard {
         if !matches!(value, Expr::Column(..) | Expr::Literal(_)) {
             self.mask(value);
         }
+    }
+
+    /// Calls a set-returning function, which neither repeats nor removes the other rows.
+    pub(in crate::bind) fn generate(&self, binder: &mut Binder<'_>, mut call: Generate) -> Plan {
+        let Some(is_own) = self.0.clone() else { return Plan::new(Node::Generate(Box::new(call))) };
+        call.args.iter_mut().filter(|arg| !matches!(arg, Expr::Literal(_))).for_each(|arg| self.mask(arg));
+        binder.pad(std::slice::from_ref(&call.field));
+        (call.outer, call.field.nullable) = (true, true);
+        let number = column(call.ordinality.get_or_insert_with(|| binder.field("ordinality", DataType::Int64, true)));
+        let has_value = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(number.clone()) };
+        let branches = vec![(is_own, has_value.clone()), (has_value, equals(&number, 1))];
+        let is_kept = Expr::Case { ty: DataType::Bool, branches, otherwise: Some(Box::new(boolean(true))) };
+        filter(Plan::new(Node::Generate(Box::new(call))), is_kept)
     }
 
     /// Guards the expressions that may fail although the `outer` columns are NULL: those that read them, as in `1 / coalesce(x, 0)`, and
@@ -100,13 +113,10 @@ impl Binder<'_> {
         extended(plan, masked)
     }
 
-    /// Adds the set-returning functions of the open scope. They would also multiply the rows of other clauses.
+    /// Adds the set-returning functions of the open scope.
     pub(super) fn with_set_functions(&mut self, plan: Plan, guard: &Guard) -> Result<Plan, SqlError> {
         let generated = std::mem::take(&mut self.scope()?.generated);
-        if guard.0.is_some() && !generated.is_empty() {
-            return Err(SqlError::unsupported("a set-returning function in a MERGE with several actions"));
-        }
-        self.with_generated(plan, generated)
+        self.with_guarded_generated(plan, generated, guard)
     }
 }
 

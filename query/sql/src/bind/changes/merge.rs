@@ -132,8 +132,11 @@ impl Clauses<'_> {
     fn join(&self, binder: &mut Binder<'_>, target: Target, database: Option<&str>) -> Result<(Plan, Sides), SqlError> {
         let mut target = binder.from(&target.replaced_by(&quoted(TARGET)))?;
         target.columns.iter_mut().for_each(|column| column.database = database.map(str::to_owned));
-        let mut source = binder.from(&[TableWithJoins { relation: self.ast.source.clone(), joins: vec![] }])?;
         let [matched, source_only, target_only] = ALL_ROWS.map(|rows| self.acts_on(rows));
+        let item = TableWithJoins { relation: self.ast.source.clone(), joins: vec![] };
+        // A source row without a partner has no target row to read.
+        let source = if source_only { binder.from(&[item]) } else { binder.item_after(&target, &item) };
+        let mut source = source.map_err(|error| crate::bind::placed(error, &self.ast.source))?;
         let target_marker = address_of(&target.columns).filter(|_| source_only && (matched || target_only));
         let source_marker = (target_only && (matched || source_only)).then(|| {
             let marker = binder.field("row marker", DataType::Bool, true);

@@ -6,7 +6,7 @@
 
 mod assignments;
 mod defaults;
-mod guard;
+pub(super) mod guard;
 mod insert;
 mod merge;
 mod on_conflict;

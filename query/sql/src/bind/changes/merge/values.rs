@@ -65,10 +65,14 @@ impl Binder<'_> {
         }
         defaults::in_row(&mut row, &insert.columns, change.info)?;
         self.scope()?.clause = Clause::Items;
+        let assigns = self.begin_assignments(row.iter())?;
         let values = row.iter().map(|value| self.item(value)).collect::<Result<_, _>>()?;
         let plan = self.with_value_inputs(plan, guard).map_err(|error| error.placed(place))?;
         let types: Vec<DataType> = targets.iter().map(|at| change.info.columns[*at].ty).collect();
         let given = self.guarded_columns(plan, values, guard);
+        if assigns {
+            self.end_assignments(&given.plan)?;
+        }
         let given = self.without_inferred_types(given, &types);
         let row = change.info.columns.iter().enumerate().map(|(at, own)| match targets.iter().position(|target| *target == at) {
             Some(from) => Ok(self.assignment_cast(&given.columns[from], own.ty)),
