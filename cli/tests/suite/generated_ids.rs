@@ -99,9 +99,10 @@ fn setval_and_alter_table_reach_other_coordinators() {
 fn a_holder_notices_setval_although_the_stored_value_is_the_same() {
     let (_cluster, mut setter, mut holder) = start();
     for (name, value, calls) in [("a", "1, false", 5), ("b", "1, false", 5), ("c", "7", 0), ("d", "7", 0)] {
-        let next = format!("SELECT nextval('{name}');");
-        holder.ok(&format!("CREATE SEQUENCE {name}; {}", next.repeat(4)));
-        setter.ok(&format!("SELECT setval('{name}', {value}); {}", next.repeat(calls)));
+        let next = format!("SELECT nextval('{name}')");
+        let then_next = format!("; {next}");
+        holder.ok(&format!("CREATE SEQUENCE {name}{}", then_next.repeat(4)));
+        setter.ok(&format!("SELECT setval('{name}', {value}){}", then_next.repeat(calls)));
         assert_eq!(holder.ok(&next), "8", "{name}");
         std::mem::swap(&mut setter, &mut holder);
     }
