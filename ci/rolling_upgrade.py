@@ -176,6 +176,18 @@ class Load:
         print(f"{step}: {len(expected)} writes acknowledged, {len(self.errors)} failed, none lost", flush=True)
 
 
+def check_session_functions(cluster: Cluster, through: Node) -> None:
+    """An upgraded coordinator stores the call of a session function or refuses it, whichever release leads."""
+    view = "/* dialect: mysql */ CREATE OR REPLACE VIEW mine AS SELECT user() AS name"
+    try:
+        cluster.sql(view, through)
+    except StatementError as error:
+        assert "requires feature level" in str(error) and cluster.levels()[0] < 2, str(error)
+        return
+    stored = str(cluster.sql("SHOW CREATE VIEW mine", through))
+    assert "user()" in stored, f"a view stores the user who created it: {stored}"
+
+
 def upgrade(cluster: Cluster, load: Load, new: Path) -> bool:
     """Returns whether the new binary has a higher feature level."""
     for node in cluster.leaves:
@@ -191,7 +203,10 @@ def upgrade(cluster: Cluster, load: Load, new: Path) -> bool:
             assert before <= supported, f"feature level {before} while a node supports only {supported}"
         node.start(new)
         load.verify(f"{node.data.name} upgraded")
+        if node is not cluster.coordinators[-1]:
+            check_session_functions(cluster, node)
     wait_until("the feature level to rise", lambda: len(set(cluster.levels())) == 1)
+    check_session_functions(cluster, cluster.coordinators[0])
     after = cluster.levels()[0]
     load.verify(f"feature level {before} -> {after}")
     return after > before

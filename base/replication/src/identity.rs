@@ -11,8 +11,11 @@ impl FeatureLevel {
     pub const BASE: FeatureLevel = FeatureLevel(0);
     /// Protocol 1.9, which introduced node identities.
     pub const V1: FeatureLevel = FeatureLevel(1);
+    /// Stored definitions may call session functions.
+    #[doc(hidden)]
+    pub const V2: FeatureLevel = FeatureLevel(2);
     /// The highest level of this build.
-    pub const SUPPORTED: FeatureLevel = FeatureLevel::V1;
+    pub const SUPPORTED: FeatureLevel = FeatureLevel::V2;
 }
 
 impl fmt::Display for FeatureLevel {

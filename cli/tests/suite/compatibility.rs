@@ -211,6 +211,6 @@ fn a_cluster_starts() {
     let backup = fixture.folder.path().join("cluster-backup");
     let restore = format!("RESTORE DATABASE stoa AS copy FROM '{}'; SELECT count(*) AS n FROM copy.typed", backup.display());
     assert_eq!(fixture.output(COORDINATOR, "csv", &restore), "n\n12\n");
-    fixture.wait_for(COORDINATOR, "SHOW CLUSTER NODES", ",1,1\n");
+    fixture.wait_for(COORDINATOR, "SHOW CLUSTER NODES", ",2,2\n");
     fixture.check_view(COORDINATOR, TYPED_REPORT, "DELETE FROM typed WHERE n = 12");
 }

@@ -52,7 +52,7 @@ fn wait_for_address(cluster: &Cluster, id: usize, address: &str) {
 #[test]
 fn roles_follow_leaves_that_rotate_their_addresses() {
     let cluster = cluster(3);
-    assert_eq!(cluster.ok("SHOW CLUSTER NODES").matches(",1,1\n").count(), 4);
+    assert_eq!(cluster.ok("SHOW CLUSTER NODES").matches(",2,2\n").count(), 4);
     cluster.signal(2, "KILL");
     cluster.ok("INSERT INTO t SELECT i FROM generate_series(101, 200) g(i)");
     cluster.stop();
@@ -182,13 +182,18 @@ fn a_swap_before_the_cluster_has_ids_can_be_undone() {
     drop(third);
     cluster.ok("CREATE DATABASE stoa PARTITIONS 2 REDUNDANCY 1");
     cluster.ok("CREATE TABLE t AS SELECT i FROM generate_series(1, 100) g(i)");
+    let per_user = "/* dialect: mysql */ CREATE VIEW mine AS SELECT * FROM t WHERE user() LIKE 'ada%'";
+    cluster.fails(per_user, "requires feature level 2");
+    cluster.fails("/* dialect: mysql */ ALTER TABLE t ADD writer INT DEFAULT (connection_id())", "requires feature level 2");
+    cluster.ok("/* dialect: mysql */ CREATE TABLE evaluated AS SELECT user() AS name");
     drop((first, second));
     let swapped = [start("a", &b), start("b", &a)];
     wait_for(&cluster, "SHOW LEAVES", "has the partitions of another leaf");
     drop(swapped);
     let _restored = [start("a", &a), start("b", &b), start("absent", &absent)];
     wait_for(&cluster, COUNT, "n\n100\n");
-    wait_for(&cluster, "SHOW CLUSTER NODES", ",1,1\n");
+    wait_for(&cluster, "SHOW CLUSTER NODES", ",2,2\n");
+    cluster.ok(per_user);
 }
 
 #[test]

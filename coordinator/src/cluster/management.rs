@@ -52,6 +52,11 @@ impl ClusterStore for Cluster {
         self.shared.admin.catalog().feature_level >= stoa_catalog::FeatureLevel::V1
     }
 
+    fn check_session_functions(&self) -> Result<()> {
+        let required = self.shared.admin.catalog().require(FeatureLevel::V2, "a session function in a definition");
+        required.map_err(|error| Error::Invalid(error.to_string()))
+    }
+
     fn check(&self, statement: &Statement) -> Result<()> {
         self.auth().check_statement(statement)
     }

@@ -63,6 +63,15 @@ pub trait ClusterStore {
         false
     }
 
+    /// Checks that DDL may keep its calls of session functions. Older coordinators would replace them with the values of one session.
+    ///
+    /// # Errors
+    /// If a node is too old.
+    #[doc(hidden)]
+    fn check_session_functions(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Checks that the session's user may read a table or view.
     ///
     /// # Errors

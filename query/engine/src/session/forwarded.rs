@@ -26,13 +26,17 @@ impl Session {
         self.state.lock().variables.user(&format!("forwarded_{name}")).cloned()
     }
 
-    /// The SET statements that must precede a statement on the leader.
+    /// The SET statements that must precede a statement on the leader. Fails if an older node would misread the calls.
     pub(super) fn function_settings(&self, statement: &Statement, text: &str) -> Result<String> {
         let calls = |text: &str| calls_session_function(Source::of(text));
+        let has_calls = calls(text);
+        if has_calls && let Some(cluster) = self.store.cluster() {
+            cluster.check_session_functions()?;
+        }
         let may_evaluate = match statement {
-            Statement::CreateTableAs { .. } => calls(text) || self.names_view(text),
+            Statement::CreateTableAs { .. } => has_calls || self.names_view(text),
             Statement::Alter(alter) => {
-                calls(text)
+                has_calls
                     || self.store.table(&alter.table).is_some_and(|def| def.checks.iter().any(|check| calls(&check.condition)))
             }
             _ => false,
