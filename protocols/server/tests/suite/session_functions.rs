@@ -34,6 +34,16 @@ fn assignments_run_row_by_row() {
     );
 }
 
+/// MariaDB has no MERGE. The expected values are those of INSERT ... SELECT.
+#[test]
+fn the_values_of_merge_assign_variables() {
+    let merge = "MERGE INTO t USING (SELECT 1 AS k UNION ALL SELECT 7) s ON id = k";
+    let insert = "WHEN NOT MATCHED THEN INSERT (id, n) VALUES (k, @m := k + 1)";
+    for clauses in [insert.to_owned(), format!("WHEN MATCHED THEN DELETE {insert}")] {
+        schedule(&format!("a {merge} {clauses}; SELECT n, @m FROM t WHERE id = 7 => 8 8"));
+    }
+}
+
 #[test]
 fn select_into_takes_one_row() {
     schedule(
