@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Writes the compatibility fixture of a release, which cli/tests/suite/compatibility.rs opens. Needs cc, python3 and strace.
+# Writes the compatibility fixture of a release, which cli/tests/suite/compatibility.rs opens.
 # usage: freeze.sh STOA NAME, which writes NAME.tar.gz next to this script. The fixture of a release is never replaced.
+# Needs a binary with Kafka support, cc, strace, and python3 with PyMySQL and confluent-kafka.
 set -euo pipefail
 stoa=$(realpath "$1")
 here=$(dirname "$(realpath "$0")")
@@ -10,8 +11,11 @@ trap 'kill "${nodes[@]}" 2>/dev/null || true; rm -rf "$work"' EXIT
 mkdir "$work/fixture"
 cd "$work/fixture"
 export STOA_PARTITIONS=3 STOA_SECRET=compatibility-fixture
-export STOA_DROP_RETENTION=36500d STOA_FILES=/proc/self/cwd STOA_PIPELINE_SOURCES=http://127.0.0.1:17420
-cp "$here/queries.sql" .
+export STOA_DROP_RETENTION=36500d STOA_FILES=/proc/self/cwd AWS_EC2_METADATA_DISABLED=true
+cp "$here"/{queries,offsets}.sql .
+coproc sources { exec python3 -B "$here/sources.py"; }
+read -r broker endpoint <&"${sources[0]}"
+export STOA_PIPELINE_SOURCES=http://127.0.0.1:17420,kafka://$broker,$endpoint,s3://fixture
 
 # The release runs on 2020-01-01, so that the fixture lies in the past of every machine that opens it.
 cc -shared -fPIC -pthread "$here/../suite/faults.c" -ldl -o "$work/faults.so"
@@ -50,6 +54,15 @@ for format in table csv json tsv; do
     "$stoa" sql --data flushed --format $format -c "$(<queries.sql)" >output.$format
 done
 
+# The offsets of remote sources.
+remote="CREATE TABLE events (id INT);
+    CREATE PIPELINE from_kafka AS LOAD DATA KAFKA '$broker/events' INTO TABLE events;
+    CREATE PIPELINE from_s3 AS LOAD DATA S3 'fixture/events/' CONFIG '{\"endpoint_url\": \"$endpoint\", \"region\": \"test\"}'
+        CREDENTIALS '{\"aws_access_key_id\": \"test\", \"aws_secret_access_key\": \"test\"}' INTO TABLE events;
+    START PIPELINE from_kafka FOREGROUND; START PIPELINE from_s3 FOREGROUND"
+"$stoa" sql --data remote -c "$remote; BACKUP DATABASE TO 'remote-backup'"
+"$stoa" sql --data remote --format csv -c "$(<offsets.sql)" >offsets.csv
+
 # A crash at each log sync of DDL, and the completed statement.
 interrupt() {
     for sync in $(seq 30); do
@@ -64,19 +77,42 @@ interrupt type "ALTER TABLE t ALTER a TYPE BIGINT"
 interrupt null "ALTER TABLE t ALTER a SET NOT NULL"
 
 # The catalog has the addresses, so the ports are fixed, below the ephemeral range. Tests redirect them with ports.c.
-"$stoa" coordinator --bootstrap --data cluster/0 --listen 127.0.0.1:17420 &
-nodes+=($!)
-for leaf in 1 2; do
-    "$stoa" leaf --data cluster/$leaf --listen 127.0.0.1:1742$leaf &
+start() {
+    "$stoa" "$1" --data "$2/$3" --listen "127.0.0.1:1742$3" "${@:4}" &
     nodes+=($!)
-done
+}
+# The first $1 nodes are coordinators. They stop first, so that they record no failover.
+stop() {
+    kill "${nodes[@]:0:$1}"
+    wait "${nodes[@]:0:$1}"
+    nodes=("${nodes[@]:$1}")
+    kill "${nodes[@]}"
+    wait "${nodes[@]}"
+    nodes=()
+}
 cluster() { "$stoa" sql --connect 127.0.0.1:17420 -c "$1"; }
 has_failed() { [[ $(cluster "SHOW PIPELINES") == *Error* ]]; }
 retry() {
     for _ in $(seq 60); do "$@" && return || sleep 1; done
     return 1
 }
+
+start coordinator replicated 0 --bootstrap
+for node in 1 2; do
+    start coordinator replicated $node
+    retry cluster "ADD AGGREGATOR '127.0.0.1:1742$node'"
+done
+for group in 1 2 3; do
+    start leaf replicated $((group + 2))
+    retry cluster "ADD LEAF '127.0.0.1:1742$((group + 2))' INTO GROUP $group"
+done
+cluster "CREATE DATABASE stoa PARTITIONS 3 REDUNDANCY 3"
+cluster "$remote"
+stop 3
+
+start coordinator cluster 0 --bootstrap
 for leaf in 1 2; do
+    start leaf cluster $leaf
     retry cluster "ADD LEAF '127.0.0.1:1742$leaf'"
 done
 cluster "CREATE DATABASE stoa PARTITIONS 2 REDUNDANCY 2; CREATE USER root IDENTIFIED BY 'root-password'"
@@ -87,13 +123,7 @@ retry has_failed
 backup="'/proc/self/cwd/cluster-backup'"
 cluster "OPTIMIZE TABLE typed FLUSH; REFRESH MATERIALIZED VIEW totals; BACKUP DATABASE shop TO $backup; BACKUP DATABASE stoa TO $backup"
 cluster "$changes BACKUP DATABASE stoa WITH DIFFERENTIAL TO $backup"
-# The coordinator stops first, so that it records no failover.
-kill "${nodes[0]}"
-wait "${nodes[0]}"
-unset 'nodes[0]'
-kill "${nodes[@]}"
-wait
-nodes=()
+stop 1
 
 if grep -rlF -e "$work" -e "$here" .; then
     echo "these files contain a path of this machine" >&2

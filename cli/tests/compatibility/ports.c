@@ -4,17 +4,19 @@
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <netinet/in.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #define REAL(name) ((__typeof__(name) *)dlsym(RTLD_NEXT, #name))
 
-enum { NODES = 3 };
-static const int frozen[NODES] = {17420, 17421, 17422};
+enum { NODES = 6 };
+static const int frozen[NODES] = {17420, 17421, 17422, 17423, 17424, 17425};
 static int actual[NODES];
 
 __attribute__((constructor)) static void read_ports(void) {
-    if (sscanf(getenv("FIXTURE_PORTS") ?: "", "%d %d %d", actual, actual + 1, actual + 2) != NODES) abort();
+    char *rest = getenv("FIXTURE_PORTS") ?: "";
+    for (int node = 0; node < NODES; node++) {
+        if (!(actual[node] = strtol(rest, &rest, 10))) abort();
+    }
 }
 
 /* Returns the address, or `out` after storing its translation there. */

@@ -1,6 +1,7 @@
 //! Data that a released binary wrote, frozen by `compatibility/freeze.sh`: it opens, gives the same output and accepts writes.
 
 mod features;
+mod offsets;
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -26,6 +27,8 @@ const ENVIRONMENT: [(&str, &str); 5] = [
 ];
 /// The address in the catalog, which `ports.c` redirects to a free port.
 const COORDINATOR: Target<'_> = ["--connect", "127.0.0.1:17420"];
+/// The number of ports that `ports.c` redirects.
+const FROZEN_PORTS: usize = 6;
 /// Reads JSON, an array and an enum in their released forms, and a generated column.
 const TYPED_REPORT: &str = "SELECT mood, count(*) AS n, sum(twice * price) AS total, max(doc->>'$.b') AS b,
     count(numbers[1]) AS firsts, approx_median(n) AS middle FROM typed GROUP BY mood";
@@ -33,6 +36,8 @@ const TYPED_REPORT: &str = "SELECT mood, count(*) AS n, sum(twice * price) AS to
 struct Fixture {
     nodes: Vec<Child>,
     ports: Vec<Reserved>,
+    /// The allow-list of its pipelines.
+    sources: String,
     folder: tempfile::TempDir,
 }
 
@@ -41,12 +46,12 @@ impl Fixture {
         let archive = format!("{}/tests/compatibility/{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
         let folder = tempfile::tempdir().unwrap();
         assert!(Command::new("tar").args(["-xzf", &archive]).current_dir(folder.path()).status().unwrap().success());
-        Fixture { nodes: vec![], ports: vec![], folder }
+        Fixture { nodes: vec![], ports: vec![], sources: "s3://fixture".to_owned(), folder }
     }
 
     fn command(&self, args: &[&str]) -> Command {
         let mut command = stoa(args);
-        command.current_dir(self.folder.path()).envs(ENVIRONMENT);
+        command.current_dir(self.folder.path()).envs(ENVIRONMENT).env("STOA_PIPELINE_SOURCES", &self.sources);
         if !self.ports.is_empty() {
             let ports = Vec::from_iter(self.ports.iter().map(|port| port.address().port().to_string()));
             command.env("LD_PRELOAD", compile_library(include_str!("../compatibility/ports.c")));
@@ -55,16 +60,22 @@ impl Fixture {
         command
     }
 
-    fn start_cluster(&mut self) {
-        self.ports.resize_with(3, Reserved::any);
-        for (number, kind) in [(1, "leaf"), (2, "leaf"), (0, "coordinator")] {
+    /// Starts the nodes in `folder`, from the last to the first. The first ones are its coordinators.
+    fn start_nodes(&mut self, folder: &str, coordinators: usize, leaves: usize) {
+        self.ports.resize_with(FROZEN_PORTS, Reserved::any);
+        for number in (0..coordinators + leaves).rev() {
+            let kind = if number < coordinators { "coordinator" } else { "leaf" };
             let mut node =
-                self.command(&[kind, "--data", &format!("cluster/{number}"), "--listen", &format!("127.0.0.1:1742{number}")]);
+                self.command(&[kind, "--data", &format!("{folder}/{number}"), "--listen", &format!("127.0.0.1:1742{number}")]);
             let mut node = node.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
             let line = BufReader::new(node.stdout.as_mut().unwrap()).lines().next();
             self.nodes.push(node);
             assert!(line.is_some(), "{kind} {number} did not start");
         }
+    }
+
+    fn start_cluster(&mut self) {
+        self.start_nodes("cluster", 1, 2);
         // Release 74246764 left this table half swapped, so the leader must repair it first.
         self.wait_for(COORDINATOR, "SELECT a FROM t", "a\n42\n");
     }

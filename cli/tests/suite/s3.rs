@@ -1,12 +1,12 @@
 //! Backups in S3-compatible storage: a server of the test's own that takes, gives, lists and removes objects, whole and in parts.
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+use md5::{Digest, Md5};
 use stoa::engine::{Engine, Setup};
 use stoa_exec::{CancelToken, Settings};
 
@@ -37,6 +37,13 @@ fn serve() -> (String, Shared) {
         }
     });
     (address, bucket)
+}
+
+/// Serves objects by their paths until the process ends, and returns the endpoint.
+pub fn serve_objects(objects: &[(&str, &str)]) -> String {
+    let (address, bucket) = serve();
+    bucket.lock().unwrap().objects.extend(objects.iter().map(|(path, body)| ((*path).to_owned(), body.as_bytes().to_vec())));
+    format!("http://{address}")
 }
 
 struct Request {
@@ -100,9 +107,7 @@ fn read(connection: &TcpStream) -> Option<Request> {
 
 /// The tag of an object as a header.
 fn tag(object: &[u8]) -> String {
-    let mut hash = DefaultHasher::new();
-    object.hash(&mut hash);
-    format!("{:x}", hash.finish())
+    Md5::digest(object).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn respond(request: Request, bucket: &mut Bucket) -> (&'static str, String, Vec<u8>) {
