@@ -103,7 +103,9 @@ impl Tree {
         let bindings =
             self.definitions[module].bindings.iter().rev().flat_map(|(name, all)| all.iter().map(move |one| (name, one)));
         for (name, binding) in bindings.filter(|(_, binding)| binding.public) {
-            for namespace in [Namespace::Type, Namespace::Value] {
+            // A glob imports from a module or an enum. As a value, its name would be taken for an external crate.
+            let namespaces: &[Namespace] = if name == "*" { &[Namespace::Type] } else { &[Namespace::Type, Namespace::Value] };
+            for &namespace in namespaces {
                 let Some(target) = self.target(module, binding, namespace, &mut Pending::new()) else { continue };
                 let (mut path, mut features) = (format!("{prefix}::{name}"), features | &binding.features);
                 if let Target::Workspace(id, rest) = &target

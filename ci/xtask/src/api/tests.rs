@@ -177,6 +177,8 @@ fn compatible_changes_pass() {
             "<H: Send>(mut id: prelude::Id, _: H) -> core::result::Result<u8, Error> where H: Copy",
         ),
         ("use std::io::Error;", "use std::io::{self}; use io::Error;"),
+        ("pub use constants::*;", "pub use constants::NAMES;"),
+        ("pub use shapes::{Id, Other};", "pub use shapes::*;"),
         ("super::COUNT", "2"),
         ("usize = 2;", "usize = Engine::TWO; impl Engine { const TWO: usize = 2; }"),
         ("// end", "struct Debug;"),
