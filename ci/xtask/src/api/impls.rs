@@ -55,9 +55,11 @@ impl<'a> Impls<'a> {
                 _ => None,
             });
             let name = scope.path(implemented, Namespace::Type) + &enclose(" for ", &header, "");
-            // Callers cannot call `drop`, so it may come and go.
             if !implemented.is_ident("Drop") {
                 entry.add("impl", &name, gated(&join(types.collect::<BTreeSet<_>>(), ","), &attributes.features));
+            } else if entry.has_fields_or_variants() {
+                // Callers cannot call `drop`, but it keeps them from moving fields out.
+                entry.add("destructor", "Drop", "");
             }
         }
     }

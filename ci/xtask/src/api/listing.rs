@@ -49,6 +49,10 @@ impl Entry {
         self.members.contains_key(&(kind.into(), name.into()))
     }
 
+    pub fn has_fields_or_variants(&self) -> bool {
+        self.members.keys().any(|(kind, _)| kind == "field" || kind == "variant")
+    }
+
     pub fn reexport_of(&self) -> Option<&str> {
         self.shape.strip_prefix("use ")?.split(' ').next()
     }

@@ -65,7 +65,7 @@ impl Report<'_> {
     fn released_members(&mut self, path: &str, old: &Entry, new: &Entry) {
         for (key @ (kind, name), before) in &old.members {
             let problem = match (kind.as_str(), new.members.get(key)) {
-                ("required", _) => continue,
+                ("required" | "destructor", _) => continue,
                 ("allows", None) => format!("no longer allows {name}"),
                 (_, None) => format!("{kind} {name} removed"),
                 // A field or variant that needs fewer features is new to callers without them.
@@ -82,6 +82,7 @@ impl Report<'_> {
         for key @ (kind, name) in new.members.keys().filter(|key| !old.members.contains_key(key)) {
             match kind.as_str() {
                 "required" => self.push(path, &format!("{name} needs a default")),
+                "destructor" if old.has_fields_or_variants() => self.push(path, "Drop added, so callers cannot move fields out"),
                 "field" if old.has("allows", "literal") => {
                     self.push(path, &format!("field {name} added to a constructible struct"));
                 }

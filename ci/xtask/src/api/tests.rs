@@ -123,6 +123,22 @@ fn traits_and_implementations_are_kept() {
 }
 
 #[test]
+fn types_with_public_fields_gain_no_destructor() {
+    assert_rejected(&[
+        ("// end", "impl Drop for Engine {}", "a::Engine: Drop added"),
+        ("// end", "impl Drop for Failure {}", "a::Failure: Drop added"),
+    ]);
+    check_after(&[("// end", "impl Drop for Id {}")]).unwrap();
+
+    let root = released();
+    write(root.path(), "first/src/lib.rs", &LIBRARY.replace("// end", "impl Drop for Engine {}"));
+    write(root.path(), RELEASED, &list(root.path()).unwrap());
+    check(root.path()).unwrap();
+    write(root.path(), "first/src/lib.rs", LIBRARY);
+    check(root.path()).unwrap();
+}
+
+#[test]
 fn packages_and_schemas_are_kept() {
     assert_rejected(&[
         ("name = 'a'", "name = 'b'", "package a: removed"),
