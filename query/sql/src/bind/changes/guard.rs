@@ -5,6 +5,9 @@ use stoa_plan::unnest::free_columns;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Generate, Node, Plan, UnaryOp};
 
 use crate::SqlError;
+use crate::bind::cases::chosen;
+use crate::bind::join::conjuncts;
+use crate::bind::operators::balanced;
 use crate::bind::scope::Waiting;
 use crate::bind::{Binder, boolean, column, extended, filter, integer};
 
@@ -52,7 +55,11 @@ impl Guard {
             for input in plan.inputs() {
                 input.walk(&mut |below| is_above_total |= is_total(below) && has_outer(free_columns(below)));
             }
-            let is_exposed = |expr: &Expr| may_fail(expr, &|_| false) && (is_above_total || has_outer(expr.columns()));
+            let is_call = matches!(plan.node, Node::Generate(_));
+            let is_exposed = |expr: &Expr| {
+                let is_argument = is_call && !expr.columns().is_empty();
+                (is_argument || may_fail(expr, &|_| false)) && (is_above_total || has_outer(expr.columns()))
+            };
             plan.expressions_mut().into_iter().for_each(|expr| self.mask_operands(expr, &is_exposed));
             match &mut plan.node {
                 Node::Project { exprs, .. } => exprs.iter_mut().for_each(|(field, _)| field.nullable = true),
@@ -92,6 +99,28 @@ impl Binder<'_> {
         plan
     }
 
+    /// Joins the subqueries of the last of the conditions of a CASE. They are guarded by the earlier conditions and by its own conjuncts
+    /// without subqueries. Those may be volatile, so they are evaluated once, into a column that the conditions then read.
+    pub(super) fn with_last_condition(
+        &mut self,
+        plan: Plan,
+        conditions: &mut Vec<Expr>,
+        waiting: Vec<Waiting>,
+        guard: &Guard,
+    ) -> Result<Plan, SqlError> {
+        let Some(last) = conditions.pop_if(|_| !waiting.is_empty()) else { return Ok(plan) };
+        let (before, after) = split_at_subqueries(last, &waiting);
+        let own = conditions.len();
+        conditions.push(before);
+        let mut first_true = chosen(std::mem::take(conditions), (0..=own).map(|at| integer(at as i64)).collect())?;
+        guard.mask(&mut first_true);
+        let field = self.field("condition", DataType::Int64, true);
+        conditions.extend((0..own).map(|at| equals(&column(&field), at)));
+        let is_own = equals(&column(&field), own);
+        conditions.push(chosen(vec![is_own.clone()], vec![after, boolean(false)])?);
+        Ok(self.with_guarded(extended(plan, vec![(field, first_true)]), waiting, &Guard(Some(is_own))))
+    }
+
     fn with_masked_columns(&mut self, plan: Plan, subquery: &mut Plan, guard: &Guard) -> Plan {
         let (read, mut masked) = (free_columns(subquery), vec![]);
         for outer in plan.fields().iter().filter(|field| read.contains(&field.id)) {
@@ -120,9 +149,25 @@ impl Binder<'_> {
     }
 }
 
+/// The conjuncts that can be decided before the subqueries, and the others. One that may fail stays after a subquery that precedes it.
+fn split_at_subqueries(condition: Expr, waiting: &[Waiting]) -> (Expr, Expr) {
+    let results: Vec<ColumnId> = waiting.iter().flat_map(Waiting::defines).collect();
+    let (mut parts, mut before, mut after) = (vec![], vec![], vec![]);
+    conjuncts(condition, &mut parts);
+    for part in parts {
+        let waits = part.columns().iter().any(|id| results.contains(id)) || (!after.is_empty() && may_fail(&part, &|_| true));
+        if waits { &mut after } else { &mut before }.push(part);
+    }
+    let all = |parts| balanced(BinaryOp::And, parts).unwrap_or_else(|| boolean(true));
+    (all(before), all(after))
+}
+
+/// A set-returning function may refuse any argument, such as a step of 0.
 fn is_fallible(plan: &Plan) -> bool {
     let mut found = false;
-    plan.walk(&mut |node| found |= node.expressions().into_iter().any(|expr| may_fail(expr, &|_| false)));
+    plan.walk(&mut |plan| {
+        found |= matches!(plan.node, Node::Generate(_)) || plan.expressions().into_iter().any(|expr| may_fail(expr, &|_| false));
+    });
     found
 }
 

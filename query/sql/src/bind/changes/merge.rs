@@ -197,7 +197,7 @@ impl Clauses<'_> {
                 binder.scopes.push(sides.scope(rows));
                 conditions.push(clause.predicate.as_ref().map_or(Ok(boolean(true)), |written| binder.condition(written))?);
                 let waiting = binder.scopes.pop().map(|scope| scope.waiting).unwrap_or_default();
-                plan = binder.with_guarded(plan, waiting, &guard);
+                plan = binder.with_last_condition(plan, &mut conditions, waiting, &guard)?;
                 steps.push(self.acting.binary_search(&at).map_or(null(DataType::Int64), |step| integer(step as i64)));
             }
             tests.push(guard.0.unwrap_or_else(|| boolean(true)));
