@@ -41,7 +41,8 @@ fn a_directory_and_its_backup_keep_their_offsets() {
 fn a_cluster_with_three_copies_keeps_its_offsets() {
     let (mut fixture, redirect) = with_bucket();
     fixture.start_nodes("replicated", 3, 3);
-    let count = |sql: &str, word: &str| String::from_utf8_lossy(&fixture.run(COORDINATOR, "csv", sql).stdout).matches(word).count();
+    let count =
+        |sql: &str, word: &str| String::from_utf8_lossy(&fixture.run(COORDINATOR, "csv", sql).stdout).matches(word).count();
     wait_until("all coordinators are online", || count("SHOW AGGREGATORS", ",online,") == 3);
     wait_until("each partition has two replicas", || count("SHOW PARTITIONS ON stoa", ",Slave,") == 6);
     check_offsets(&fixture, COORDINATOR, &redirect);

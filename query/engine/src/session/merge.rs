@@ -4,11 +4,11 @@ use arrow::array::{Int64Array, RecordBatch};
 use arrow::compute::filter_record_batch;
 use arrow::compute::kernels::cmp::eq;
 use stoa_columnstore::{RowNames, TableDef};
-use stoa_exec::write::{Writer, addresses, merged_twice_message, without_address};
+use stoa_exec::write::{Writer, addresses, id_columns, merged_twice_message, without_address};
 use stoa_exec::{CancelToken, QueryResult};
 use stoa_plan::Query;
-use stoa_plan::write::WriteKind;
 use stoa_plan::write::internal::step_columns;
+use stoa_plan::write::{WriteKind, ordered_by_address};
 use stoa_sql::Merge;
 use stoa_sql::internal::{BoundMerge, StepKind, bind_merge_steps};
 
@@ -66,6 +66,8 @@ struct Planned<'a> {
     assigns_new_ids: bool,
     /// Its rows are tagged if there are several steps.
     query: CastQuery,
+    /// The same rows sorted by step, if several steps use a sequence. One must not generate an id that an earlier one is yet to write.
+    by_step: Option<CastQuery>,
 }
 
 impl<'a> Planned<'a> {
@@ -80,13 +82,18 @@ impl<'a> Planned<'a> {
             let step = (bound.steps.len() > 1).then_some(at);
             *kind == StepKind::Update && assigned_ids::may_be_new(def, &merge.assigned, &bound.query, step)
         });
+        let inserts = bound.steps.iter().filter(|kind| **kind == StepKind::Insert).count();
+        let shares_ids = id_columns(def).next().is_some() && inserts + usize::from(assigns_new_ids) > 1;
+        // The tag is the first column, as an address is.
+        let by_step = shares_ids.then(|| CastQuery::plan(session, ordered_by_address(bound.query.clone()))).transpose()?;
         Ok(Planned {
             session,
             def,
-            rules: Rules::of_update(def, &merge.assigned),
+            rules: if assigns_new_ids { Rules::of_update(def, &merge.assigned) } else { Rules::of(def) },
             steps: steps.collect(),
             assigns_new_ids,
             query: CastQuery::plan(session, bound.query)?,
+            by_step,
         })
     }
 
@@ -126,7 +133,8 @@ impl<'a> Planned<'a> {
         let no_rows = || Returned::new(returning, session, def, &ctx);
         let mut states = Vec::from_iter(self.steps.iter().map(|step| (step, RowNames::default(), no_rows())));
         let (mut writer, mut inserted, mut updated, mut deleted) = (Writer::new(ctx.clone()), 0, 0, 0);
-        self.query.stream(session, def, &input(session, &*transaction, cancel), &mut |all| {
+        let query = self.by_step.as_ref().unwrap_or(&self.query);
+        query.stream(session, def, &input(session, &*transaction, cancel), &mut |all| {
             for (at, (step, names, returned)) in states.iter_mut().enumerate() {
                 let (rows, is_insert) = (self.rows_of(at, &all)?, step.kind == WriteKind::Insert);
                 if rows.num_rows() == 0 {

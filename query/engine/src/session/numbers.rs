@@ -26,9 +26,14 @@ fn bounds(ids: &ArrayRef) -> Result<Option<RangeInclusive<i64>>> {
     Ok(min(&ids).zip(max(&ids)).map(|(smallest, largest)| smallest..=largest))
 }
 
-/// The ordinals of the auto-increment columns in a SET list.
+/// Whether a column is AUTO_INCREMENT, as opposed to SERIAL, an identity column or one that defaults to `nextval`.
+fn is_auto_increment(def: &TableDef, ordinal: usize) -> bool {
+    matches!(def.computed(ordinal), Some(Computed::Numbered { zero: true, .. }))
+}
+
+/// The ordinals of the AUTO_INCREMENT columns in a SET list. As in PostgreSQL, an update does not advance any other sequence.
 pub(super) fn assigned_ids(def: &TableDef, assigned: &[String]) -> Vec<usize> {
-    id_columns(def).filter(|ordinal| assigned.iter().any(|name| def.ordinal(name) == Some(*ordinal))).collect()
+    assigned.iter().filter_map(|name| def.ordinal(name)).filter(|ordinal| is_auto_increment(def, *ordinal)).collect()
 }
 
 /// Advances the sequence of a column past the values that an update assigns.
@@ -107,7 +112,7 @@ impl WrittenIds {
 
 /// The rule of an auto-increment column for which a statement supplies values.
 pub(super) fn rule(session: &Session, def: &TableDef, ordinal: usize) -> IdRule {
-    let replaces_zero = matches!(def.computed(ordinal), Some(Computed::Numbered { zero: true, .. }));
+    let replaces_zero = is_auto_increment(def, ordinal);
     if replaces_zero && !session.state.lock().variables.effective.stores_zero_ids { IdRule::IfNullOrZero } else { IdRule::IfNull }
 }
 
@@ -127,8 +132,7 @@ fn serve(session: &Session, def: &TableDef, ordinal: usize, request: &Request, c
     let Some(sequence) = def.computed(ordinal).and_then(Computed::sequence) else { return Ok(IdRange::default()) };
     let column = &def.columns[ordinal];
     let named = |what: String| format!("table '{}', column '{}': {what}", def.name, column.name);
-    let is_auto_increment = matches!(def.computed(ordinal), Some(Computed::Numbered { zero: true, .. }));
-    let series = if is_auto_increment { session.state.lock().variables.effective.id_series } else { [1, 1] };
+    let series = if is_auto_increment(def, ordinal) { session.state.lock().variables.effective.id_series } else { [1, 1] };
     let range = take(session, sequence, &column.ty, request, series, cancel).map_err(|error| match error {
         // Concurrent DDL may have dropped the sequence with its column.
         _ if session.store.table(&def.name).is_none_or(|now| now.version() != def.version()) => {

@@ -16,7 +16,7 @@ use super::leaf_write::{Input, LeafWrite};
 use super::returning::{self, Returned, Returning};
 use super::rules::Rules;
 use super::upsert::OnKey;
-use super::{Outcome, Session, streamed, unchanged};
+use super::{Outcome, Session, assigned_ids, streamed, unchanged};
 use crate::{Error, Result, Transaction, count};
 
 /// A table in a transaction of the store.
@@ -136,7 +136,7 @@ pub(super) fn plan(
 }
 
 fn update_on_leaves(session: &Session, def: &TableDef, update: &Update, kind: &WriteKind, query: &Query) -> Option<LeafWrite> {
-    if super::assigned_ids::may_be_new(def, &update.assigned, query, None) {
+    if assigned_ids::may_be_new(def, &update.assigned, query, None) {
         return None;
     }
     let mut write =
@@ -161,7 +161,9 @@ pub(super) fn update_table(session: &Session, def: &TableDef, update: &Update, c
         let (bound, timeless, sharing) = stoa_sql::bind_shared_update(update, &view, shape)?;
         Ok((update_input(update, bound), timeless, sharing))
     })?;
-    let (kind, rules) = (update_kind(def, &update.assigned, update.joined), Rules::of_update(def, &update.assigned));
+    let kind = update_kind(def, &update.assigned, update.joined);
+    let assigns_new_ids = assigned_ids::may_be_new(def, &update.assigned, query.physical(), None);
+    let rules = if assigns_new_ids { Rules::of_update(def, &update.assigned) } else { Rules::of(def) };
     let returning = Returning::plan(session, update.returning, None, || Ok(update.bind_returning(&view)?))?;
     let done = within(session, &def.name, cancel, &|transaction| {
         check_same(transaction, def)?;
