@@ -2,8 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
-use std::time::Duration;
+use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use parking_lot::Mutex;
@@ -17,7 +16,7 @@ use stoa_rpc::session::{
     Answer, AnswerPart, CoordinatorService, PreparedService, RANDOM, SessionService, StatementOutcome, TableLoad,
 };
 use stoa_rpc::{Io, Limits, Listener, RowOrigin, serve_coordinator};
-use stoa_testing::{let_time_pass, wait_until};
+use stoa_testing::wait_until;
 
 /// What a coordinator does next with a statement, or the end of a load.
 #[derive(Debug)]
@@ -28,6 +27,8 @@ enum Does {
     Gives,
     /// Returns a message, and goes on.
     Returns(&'static str),
+    /// Waits until the caller has received so many outputs in total, and goes on.
+    Awaits(usize),
     /// Is about to decide on a transaction of this number, and goes on.
     Decides(u64),
     /// Is lost.
@@ -35,7 +36,7 @@ enum Does {
     /// Takes no more statements from the next one on, and is done.
     Closes,
 }
-use Does::{Closes, Decides, Dies, Ends, Gives, Returns};
+use Does::{Awaits, Closes, Decides, Dies, Ends, Gives, Returns};
 
 /// Coordinators, and what they do and find out next, whichever is asked.
 struct Fakes {
@@ -47,6 +48,8 @@ struct Fakes {
     log: Mutex<Vec<String>>,
     /// Numbers that came with statements, or were asked for.
     numbers: Mutex<Vec<u64>>,
+    /// The outputs that the client has passed to its caller.
+    received: AtomicUsize,
 }
 
 struct Fake(Arc<Fakes>, usize);
@@ -107,11 +110,12 @@ impl SessionService for FakeSession {
                 Gives => {
                     answer.part(AnswerPart::Columns(chunk(&row().schema(), &[])?))?;
                     answer.part(AnswerPart::Rows(chunk(&row().schema(), &[row()])?))?;
-                    let_time_pass("a slow statement, whose first results are sent before it ends", Duration::from_millis(500));
+                    // A round trip, which the client answers after the parts that were sent before it.
+                    decisions.note(decisions.number())?;
                 }
-                Returns(text) => {
-                    answer.part(AnswerPart::Text(text.to_owned(), None))?;
-                    let_time_pass("a slow statement, whose first results are sent before it ends", Duration::from_millis(500));
+                Returns(text) => answer.part(AnswerPart::Text(text.to_owned(), None))?,
+                Awaits(outputs) => {
+                    wait_until("the caller has the outputs", || self.fakes.received.load(Ordering::Relaxed) >= outputs)
                 }
                 Decides(number) => decisions.note(number)?,
                 Dies => return self.die(),
@@ -216,6 +220,7 @@ fn start(does: impl IntoIterator<Item = Does>, finds: impl IntoIterator<Item = S
         finds: Mutex::new(finds.into_iter().collect()),
         log: Mutex::default(),
         numbers: Mutex::default(),
+        received: AtomicUsize::new(0),
     });
     let security = Security::default();
     // A port that one test gives back another one may get, and clients come back to it: each has an address of its own.
@@ -236,8 +241,14 @@ fn start(does: impl IntoIterator<Item = Does>, finds: impl IntoIterator<Item = S
 
 /// The messages of a statement, or why it failed.
 fn messages(client: &Client, sql: &str) -> std::result::Result<Vec<String>, String> {
+    counted_messages(client, sql, &AtomicUsize::new(0))
+}
+
+/// As [`messages`], and counts them as they arrive.
+fn counted_messages(client: &Client, sql: &str, received: &AtomicUsize) -> std::result::Result<Vec<String>, String> {
     let mut all = Vec::new();
     let ran = client.execute(sql, &Cancelled::default(), &mut |output| {
+        received.fetch_add(1, Ordering::Relaxed);
         all.push(match output {
             Output::Text(text) => text,
             other => format!("{other:?}"),
@@ -311,27 +322,31 @@ fn a_statement_that_ends_every_coordinator_has_an_end() {
 
 #[test]
 fn rows_that_were_handed_on_are_not_made_again() {
-    let (fakes, client) = start([Gives, Dies, Gives, Dies, Gives, Ends("end")], [NEVER, NEVER]);
+    // The first parts of a reply are held back for a while. Once the message has arrived, later parts are sent immediately.
+    let buffered = [Returns("begun"), Awaits(3), Gives, Dies, Returns("begun"), Gives, Ends("end")];
+    let (fakes, client) = start([Gives, Awaits(2), Dies].into_iter().chain(buffered), [NEVER, NEVER]);
     let mut parts = Vec::new();
     let streamed = client.stream("SELECT 1", &Cancelled::default(), &mut |part| {
         parts.push(part);
+        fakes.received.fetch_add(1, Ordering::Relaxed);
         Ok(())
     });
     let failure = streamed.unwrap_err();
     assert!(failure.kind == FailureKind::Retryable && failure.message.contains("run the statement again"), "{failure}");
     assert!(matches!(&parts[..], [Part::Columns(_), Part::Rows(_)]), "{parts:?}");
     // Of one whose rows were kept here it does not matter.
-    let outputs = messages(&client, "SELECT 2").unwrap();
-    assert!(outputs.len() == 2 && outputs[0].matches("PrimitiveArray").count() == 1, "{outputs:?}");
+    let outputs = counted_messages(&client, "SELECT 2", &fakes.received).unwrap();
+    assert!(outputs.len() == 3 && outputs[1].matches("PrimitiveArray").count() == 1, "{outputs:?}");
     assert_eq!(fakes.log.lock().iter().filter(|line| line.contains(": SELECT 2")).count(), 2);
 }
 
 #[test]
 fn messages_are_handed_on_once() {
-    let first = [Returns("begun"), Returns("2 rows"), Dies, Returns("begun"), Returns("3 rows"), Ends("committed")];
-    let (_fakes, client) = start(first.into_iter().chain([Returns("begun"), Dies]), [NEVER, COMMITTED]);
-    assert_eq!(messages(&client, "BEGIN; UPDATE; COMMIT").unwrap(), ["begun", "2 rows", "3 rows", "committed"]);
-    assert_eq!(messages(&client, "BEGIN; UPDATE; COMMIT").unwrap(), ["begun", DONE]);
+    let first = [Returns("begun"), Returns("2 rows"), Awaits(2), Dies, Returns("begun"), Returns("3 rows"), Ends("committed")];
+    let (fakes, client) = start(first.into_iter().chain([Returns("begun"), Awaits(5), Dies]), [NEVER, COMMITTED]);
+    let run = || counted_messages(&client, "BEGIN; UPDATE; COMMIT", &fakes.received).unwrap();
+    assert_eq!(run(), ["begun", "2 rows", "3 rows", "committed"]);
+    assert_eq!(run(), ["begun", DONE]);
 }
 
 #[test]

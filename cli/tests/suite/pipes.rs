@@ -4,10 +4,10 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use stoa_client::Cancelled;
-use stoa_testing::let_time_pass;
+use stoa_rpc::{Io, LeafPool, Security};
+use stoa_testing::wait_until;
 
 use crate::nodes::{Cluster, text};
 
@@ -39,8 +39,13 @@ fn a_pipe_is_read_only_once() {
     let run = |sql: &str| client.execute(sql, &Cancelled::default(), &mut |_| Ok(())).unwrap();
 
     run("BEGIN ISOLATION LEVEL READ COMMITTED; INSERT INTO t VALUES (7)");
-    let waiting = load(&cluster, folder.path(), "INTO TABLE t", || ());
-    let_time_pass("the lock is held while the load tries to commit", Duration::from_millis(300));
+    let mut waiting = load(&cluster, folder.path(), "INTO TABLE t", || ());
+    let pool = LeafPool::new(Io::start("test-io").unwrap(), Security::new(cluster.secret()));
+    let leaves = [1, 2].map(|node| pool.leaf(&cluster.address(node)).unwrap());
+    wait_until("the load waits for the lock", || {
+        assert_eq!(waiting.try_wait().unwrap(), None, "the load did not wait for the lock");
+        leaves.iter().any(|leaf| !leaf.lock_waits("stoa").unwrap().is_empty())
+    });
     run("ROLLBACK");
     completes(waiting, "t");
 

@@ -1,11 +1,9 @@
 //! Expiry beside transactions, merges, backups and DDL.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
-
 use stoa_columnstore::RowNames;
 use stoa_engine::Session;
-use stoa_testing::let_time_pass;
+use stoa_error::Cause;
+use stoa_testing::{satisfies, wait_until};
 
 use super::space::open;
 use super::{COUNT, TABLE, expire, fill};
@@ -117,16 +115,20 @@ fn expiry_respects_a_prepared_transaction() {
     let address = update.duplicates("t", row, RowNames::default()).unwrap()[0].1;
     update.delete("t", &[address]).unwrap();
     update.insert("t", row, RowNames::default()).unwrap();
-    let (timestamp, resolved) = (update.prepare(7, 0).unwrap(), AtomicBool::new(false));
-    let resolve = |second: &Session| {
-        let_time_pass("expiry must not delete the row while the transaction is prepared", Duration::from_millis(50));
-        if !resolved.swap(true, Ordering::Relaxed) {
-            assert_eq!(ok(second, COUNT), ["10"]);
-            store.database().resolve(7, Some(timestamp)).unwrap();
-        }
-    };
-    beside(&session, resolve, || expire(&session));
-    resolve(&session);
+    let timestamp = update.prepare(7, 0).unwrap();
+    let second = Session::new(session.store());
+    std::thread::scope(|scope| {
+        let expiry = scope.spawn(|| expire(&session));
+        // Expiry takes locks only after a conflict. The probe takes none, and cannot commit before the prepared transaction.
+        wait_until("expiry has locked the row", || {
+            assert!(!expiry.is_finished(), "expiry did not wait for the prepared transaction");
+            let mut probe = store.database().begin();
+            probe.delete("t", &[address]).unwrap();
+            satisfies(probe.commit().unwrap_err(), |error| error.cause() == Cause::RowLocked)
+        });
+        assert_eq!(ok(&second, COUNT), ["10"]);
+        store.database().resolve(7, Some(timestamp)).unwrap();
+    });
     expire(&session);
     assert_eq!(ok(&session, "SELECT id FROM t WHERE id % 2 = 1"), ["1"]);
 }

@@ -1,11 +1,14 @@
 //! Expressions stay within the memory limit of their query and can be cancelled.
 
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use stoa_columnstore::Options;
 use stoa_error::FailureKind;
 use stoa_exec::{CancelToken, Progress, Settings};
-use stoa_testing::let_time_pass;
+use stoa_testing::wait_until;
 
 use crate::{Embedded, Error, Session};
 
@@ -18,6 +21,16 @@ fn session(folder: &tempfile::TempDir) -> Session {
 
 fn run(session: &Session, sql: &str, cancel: &CancelToken) -> Result<(), Error> {
     session.run(&sql.replace("LONG", "repeat('x', 200000)"), cancel, &Progress::default(), &mut |_| Ok(()))
+}
+
+/// The user and system time of each thread of this process, in ticks of 10 ms.
+fn cpu_ticks() -> BTreeMap<PathBuf, u64> {
+    let read = |task: fs::DirEntry| {
+        let stat = fs::read_to_string(task.path().join("stat")).ok()?;
+        let fields = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2);
+        Some((task.path(), fields.map(|field| field.parse::<u64>().unwrap()).sum::<u64>()))
+    };
+    fs::read_dir("/proc/self/task").unwrap().flatten().filter_map(read).collect()
 }
 
 #[test]
@@ -75,10 +88,14 @@ fn expensive_functions_are_bounded_or_cancellable() {
         "regexp_count(repeat('A', 1000000), '.*[^A-Z]|[A-Z]')",
         "ltrim(repeat('a', 2000000), repeat('b', 1000000) || 'a')",
     ] {
-        let cancel = CancelToken::default();
+        let (cancel, before) = (CancelToken::default(), cpu_ticks());
         std::thread::scope(|scope| {
             let query = scope.spawn(|| run(&session, &format!("SELECT {call}"), &cancel));
-            let_time_pass("the function runs for a while before it is cancelled", std::time::Duration::from_millis(200));
+            // Constant expressions report no progress. Planning them and building their arguments takes less CPU time than this.
+            wait_until("a thread has computed for 200 ms", || {
+                query.is_finished()
+                    || cpu_ticks().iter().any(|(task, ticks)| *ticks >= before.get(task).copied().unwrap_or(0) + 20)
+            });
             cancel.cancel();
             assert_eq!(query.join().unwrap().expect_err(call).kind(), FailureKind::Cancelled, "{call}");
         });
