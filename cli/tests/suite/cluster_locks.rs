@@ -60,6 +60,17 @@ fn one_of_several_skewed_writers_commits(clients: &[Client]) {
 }
 
 #[test]
+fn the_table_locks_of_a_dead_coordinator_expire() {
+    let cluster = Cluster::with_periods(3, 1, "table_lease=4000");
+    let [writer, holder] = [0, 2].map(|node| cluster.client_at(vec![cluster.address(node)]));
+    run(&holder, "/* dialect: mysql */ CREATE TABLE t (a INT); SET mysql_table_locks = ON; LOCK TABLES t READ").unwrap();
+    let refused = run(&writer, "SET lock_wait_timeout = 1; INSERT INTO t VALUES (1)").unwrap_err();
+    assert!(refused.message.contains("lock wait timeout exceeded"), "{refused}");
+    cluster.signal(2, "KILL");
+    run(&writer, "SET lock_wait_timeout = 120; INSERT INTO t VALUES (1)").unwrap();
+}
+
+#[test]
 fn locks_span_leaves_and_coordinators() {
     let cluster = Cluster::with_periods(3, 2, "lock_lease=4000");
     cluster.wait_for_replicas(2);

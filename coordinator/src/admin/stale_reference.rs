@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use stoa_catalog::{Catalog, Command, LeafState, NodeId};
 use stoa_engine::{Error, Result};
+use stoa_replication::internal::Periods;
 use stoa_rpc::LeafPool;
 use stoa_rpc::leaf::LeafService;
 use stoa_rpc::replication::{ReferenceState, Report};
@@ -18,9 +19,8 @@ use super::probes::Majority;
 use super::{ClusterAdmin, TableClass};
 use crate::cluster::{Database, in_parallel};
 
-/// How long a coordinator relies on a confirmation. It is short because it adds to the failover time of writes.
-const LEASE: Duration = Duration::from_millis(50);
-/// How long the leader waits before it lets writes continue without a leaf.
+/// How long the leader waits before it lets writes continue without a leaf. It outlasts the longest [`Periods::reference_lease`], which is
+/// short because this adds to the failover time of writes.
 pub(crate) const EXCLUSION_DELAY: Duration = Duration::from_millis(75);
 /// How long other coordinators may take to answer.
 const ANSWER: Duration = Duration::from_millis(500);
@@ -133,7 +133,7 @@ impl ClusterAdmin {
     fn holds_catalog_lease(&self) -> bool {
         let arrived = Instant::now();
         let mut lease = self.catalog_lease.lock();
-        if let Some((_, held)) = lease.last.filter(|(requested, _)| arrived < *requested + LEASE) {
+        if let Some((_, held)) = lease.last.filter(|(requested, _)| arrived < *requested + Periods::current().reference_lease) {
             return held;
         }
         let requested = Instant::now();

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use stoa_admin::{LockStep, TableLock};
 use stoa_catalog::{FeatureLevel, NodeId};
+use stoa_replication::internal::Periods;
 
 use super::ClusterAdmin;
 
-/// Well below the lease time, so that a hung coordinator does not make the locks expire on the others.
-const REPLY_LIMIT: Duration = Duration::from_secs(5);
+/// The holder of a named lock counts its fixed lease from the start of a round, so two rounds must fit into it.
+const NAME_REPLY_LIMIT: Duration = Duration::from_millis(2500);
 
 impl ClusterAdmin {
     /// See [`stoa_engine::ClusterStore::request_table_locks`].
@@ -20,8 +21,9 @@ impl ClusterAdmin {
             return others.map(|address| (address, None)).collect();
         }
         let locks: Arc<[TableLock]> = locks.into();
-        // The holder of a named lock counts its lease from the start of a round, so two rounds must fit into it.
-        let limit = if matches!(step, LockStep::AcquireName | LockStep::ReleaseName) { REPLY_LIMIT / 2 } else { REPLY_LIMIT };
+        // Well below the lease time, so that a hung coordinator does not make the locks expire on the others.
+        let table_limit = Periods::current().table_lease / 2;
+        let limit = if matches!(step, LockStep::AcquireName | LockStep::ReleaseName) { NAME_REPLY_LIMIT } else { table_limit };
         self.ask_peers(others, limit, move |peer| peer.table_locks(id, step, &locks))
     }
 }

@@ -19,13 +19,12 @@ use parking_lot::{Mutex, MutexGuard};
 use stoa_admin::{LockScope, LockStep, TableLock};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
+use stoa_replication::internal::Periods;
 
 use crate::{Error, Result};
 pub(crate) use lease::Lease;
 pub(crate) use names::NameLease;
 
-/// The locks of another coordinator expire after this time without a renewal.
-const LEASE_TIME: Duration = Duration::from_secs(10);
 /// The longest pause between two attempts, before jitter.
 const MAX_PAUSE: Duration = Duration::from_millis(25);
 
@@ -147,7 +146,7 @@ impl TableLocks {
     fn unexpired(&self) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
         if self.is_in_use() {
-            state.sets.retain(|_, set| set.session.is_some() || set.renewed.elapsed() < LEASE_TIME);
+            state.sets.retain(|_, set| set.session.is_some() || set.renewed.elapsed() < Periods::current().table_lease);
             self.in_use.store(!state.sets.is_empty(), Ordering::Release);
         }
         state
@@ -236,7 +235,7 @@ mod tests {
         let all = Arc::<TableLocks>::default();
         assert!(all.serve(7, LockStep::Acquire, &[TableLock::default()]) && all.serve(7, LockStep::Renew, &[]));
         assert!(write(&all, 1, "t").is_none());
-        all.state.lock().sets.get_mut(&7).unwrap().renewed -= LEASE_TIME;
+        all.state.lock().sets.get_mut(&7).unwrap().renewed -= Periods::current().table_lease;
         assert!(write(&all, 1, "t").is_some() && !all.serve(7, LockStep::Renew, &[]) && !all.is_in_use());
     }
 }

@@ -6,6 +6,8 @@
 //! Nodes with different settings remain safe, because a setting must be between a fifth of its default and its default:
 //!
 //! - A master's lease can only shrink, and a replica's promise is fixed, so every promise outlasts every lease.
+//! - The same holds for the leases on REFERENCE tables and on ranges of IDs, whose revocation always waits for the default.
+//! - A session whose table locks or snapshot expire early gets an error. Named locks must expire on their holder first, so their lease is fixed.
 //! - A lock lease or an in-doubt limit that ends early aborts a transaction, and its client gets an error.
 //! - The shortest silence that permits a recovery still spans five default heartbeats.
 //! - The safety of Raft does not depend on time.
@@ -25,6 +27,14 @@ pub struct Periods {
     pub lease: Duration,
     /// How long a leaf keeps the row locks of a silent coordinator.
     pub lock_lease: Duration,
+    /// How long a coordinator keeps the table locks of another one without a renewal.
+    pub table_lease: Duration,
+    /// How long a leaf holds the snapshots of a silent coordinator.
+    pub snapshot_lease: Duration,
+    /// How long a coordinator relies on a confirmation that the REFERENCE tables of the online leaves are current.
+    pub reference_lease: Duration,
+    /// How long a coordinator uses its range of a sequence or an auto-increment column without checking it.
+    pub id_lease: Duration,
     /// The longest Raft election timeout.
     pub election: Duration,
     /// How long a catalog change waits for a majority of the coordinators.
@@ -40,6 +50,10 @@ impl Periods {
         heartbeat_timeout: Duration::from_secs(1),
         lease: Duration::from_millis(900),
         lock_lease: Duration::from_secs(10),
+        table_lease: Duration::from_secs(10),
+        snapshot_lease: Duration::from_secs(30),
+        reference_lease: Duration::from_millis(50),
+        id_lease: Duration::from_millis(100),
         election: Duration::from_secs(1),
         quorum_timeout: Duration::from_secs(10),
         in_doubt: Duration::from_secs(2),
@@ -79,10 +93,15 @@ impl Periods {
             "heartbeat_timeout" => Ok(&mut self.heartbeat_timeout),
             "lease" => Ok(&mut self.lease),
             "lock_lease" => Ok(&mut self.lock_lease),
+            "table_lease" => Ok(&mut self.table_lease),
+            "snapshot_lease" => Ok(&mut self.snapshot_lease),
+            "reference_lease" => Ok(&mut self.reference_lease),
+            "id_lease" => Ok(&mut self.id_lease),
             "election" => Ok(&mut self.election),
             "quorum_timeout" => Ok(&mut self.quorum_timeout),
             "in_doubt" => Ok(&mut self.in_doubt),
-            _ => Err("heartbeat, heartbeat_timeout, lease, lock_lease, election, quorum_timeout or in_doubt"),
+            _ => Err("heartbeat, heartbeat_timeout, lease, lock_lease, table_lease, snapshot_lease, reference_lease, id_lease, \
+                      election, quorum_timeout or in_doubt"),
         }
     }
 
@@ -128,6 +147,12 @@ impl Periods {
         self.lease * 2 / 9
     }
 
+    /// How often a coordinator renews its table locks and named locks.
+    #[must_use]
+    pub fn table_lease_renewal(&self) -> Duration {
+        self.table_lease / 10
+    }
+
     /// The interval between Raft heartbeats.
     #[must_use]
     pub fn raft_heartbeat(&self) -> Duration {
@@ -168,6 +193,9 @@ mod tests {
         assert_eq!(periods.cut_off().as_millis(), 10000);
         assert_eq!(periods.refusal().as_millis(), 500);
         assert_eq!(periods.lease_renewal().as_millis(), 200);
+        assert_eq!(periods.table_lease_renewal().as_millis(), 1000);
+        let leases = [periods.table_lease, periods.snapshot_lease, periods.reference_lease, periods.id_lease];
+        assert_eq!(leases.map(|lease| lease.as_millis()), [10_000, 30_000, 50, 100]);
         assert_eq!(periods.raft_heartbeat().as_millis(), 150);
         assert_eq!(periods.election_min().as_millis(), 500);
         assert_eq!(periods.leader_wait().as_millis(), 15000);
@@ -179,6 +207,13 @@ mod tests {
         let periods = Periods::parse("lease=450,heartbeat=40").unwrap();
         let derived = [periods.lease_renewal(), periods.orphaned(), periods.leader_wait()];
         assert_eq!(derived.map(|period| period.as_millis()), [100, 1000, 15_000]);
+    }
+
+    #[test]
+    fn each_lease_has_its_own_setting() {
+        let periods = Periods::parse("table_lease=2000,snapshot_lease=6000,reference_lease=10,id_lease=20").unwrap();
+        let leases = [periods.table_lease, periods.snapshot_lease, periods.reference_lease, periods.id_lease];
+        assert_eq!(leases.map(|lease| lease.as_millis()), [2000, 6000, 10, 20]);
     }
 
     #[test]

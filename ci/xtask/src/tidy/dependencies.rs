@@ -26,7 +26,10 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("io/ingest", &["json", "schema", "error", "scheduler", "columnstore", "plan", "functions", "files", "exec", "backup"]),
     ("io/kafka", &["ingest"]),
     ("cluster/catalog", &["schema", "error", "admin", "replication", "columnstore", "plan"]),
-    ("query/engine", &["error", "admin", "columnstore", "plan", "files", "sql", "exec", "backup", "ingest", "catalog"]),
+    (
+        "query/engine",
+        &["error", "admin", "replication", "columnstore", "plan", "files", "sql", "exec", "backup", "ingest", "catalog"],
+    ),
     ("protocols/mysql", &["kernels", "types"]),
     ("protocols/mysql/fuzz", &["mysql"]),
     ("io/files/fuzz", &["files"]),

@@ -11,12 +11,15 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 use stoa_admin::{LockScope, LockStep, TableLock};
 use stoa_exec::CancelToken;
+use stoa_replication::internal::Periods;
 
 use super::lease::random;
+use super::poll;
 use super::renewal::Renewal;
-use super::{LEASE_TIME, poll};
 use crate::{Error, Result, Store};
 
+/// A lock expires after this time without a renewal. All coordinators must agree on it.
+const LEASE_TIME: Duration = Periods::DEFAULT.table_lease;
 /// Simultaneous requests on two coordinators refuse each other. They are repeated so often even after their timeout.
 const MAX_COLLISIONS: u32 = 16;
 

@@ -3,11 +3,11 @@
 use std::ops::ControlFlow;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Instant;
+
+use stoa_replication::internal::Periods;
 
 use crate::{Error, Result};
-
-const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Dropping it releases the lease in the background, so a closing connection waits for no other node.
 pub(super) struct Renewal(Sender<()>, JoinHandle<()>);
@@ -19,8 +19,8 @@ impl Renewal {
     ) -> Result<Renewal> {
         let (sender, ended) = mpsc::channel();
         let run = move || {
-            let mut began = Instant::now();
-            while ended.recv_timeout(INTERVAL.saturating_sub(began.elapsed())) == Err(RecvTimeoutError::Timeout) {
+            let (interval, mut began) = (Periods::current().table_lease_renewal(), Instant::now());
+            while ended.recv_timeout(interval.saturating_sub(began.elapsed())) == Err(RecvTimeoutError::Timeout) {
                 began = Instant::now();
                 if renew().is_break() {
                     break;

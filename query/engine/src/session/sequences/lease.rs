@@ -1,6 +1,6 @@
 //! Keeps the ranges that coordinators have reserved apart from explicit values and from `setval`.
 //!
-//! A coordinator uses its range only for [`LEASE_TIME`] after it last saw that the sequence still ends there. Any later reservation
+//! A coordinator uses its range only for `id_lease` after it last saw that the sequence still ends there. Any later reservation
 //! therefore revokes the range. A statement with explicit values first reserves past them. If they may lie in a range that it has revoked,
 //! it waits for the end of that lease before it writes.
 //!
@@ -10,9 +10,10 @@
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-/// A longer lease saves reads of the sequence, and a shorter one delays imports less. All coordinators must agree on it.
-const LEASE_TIME: Duration = Duration::from_millis(100);
-/// As for other leases, the rates of monotonic clocks may differ by a tenth.
+use stoa_replication::internal::Periods;
+
+/// Outlasts the longest [`Periods::id_lease`]. As for other leases, the rates of monotonic clocks may differ by a tenth.
+/// A longer lease would save reads of the sequence, but delay imports more.
 pub(super) const REVOCATION_TIME: Duration = Duration::from_millis(112);
 
 pub(super) const ALL_VALUES: RangeInclusive<i64> = i64::MIN..=i64::MAX;
@@ -34,7 +35,7 @@ impl Lease {
 
     /// `requested` is when the read or write of the sequence began.
     pub fn renew(&mut self, requested: Instant) {
-        self.expires = Some(requested + LEASE_TIME);
+        self.expires = Some(requested + Periods::current().id_lease);
     }
 
     /// Records a committed write, which replaced a value of at most `previous`.
