@@ -25,7 +25,8 @@ fn refuses(cluster: &Cluster, coordinator: &str, args: &[&str], what: &str) {
 
 #[test]
 fn every_command() {
-    let cluster = Cluster::with(2, 1);
+    // A busy machine must not make the only leaf go offline.
+    let cluster = Cluster::start_with(2, 1, &[("STOA_FAILOVER_SILENT", "60")]);
     let follower = cluster.address(1);
     let ok = |args: &[&str]| succeeds(&cluster, &follower, args);
     let fails = |args: &[&str], what: &str| refuses(&cluster, &follower, args, what);
@@ -47,7 +48,7 @@ fn every_command() {
     fails(&["add-leaf", &leaf], "already exists");
     fails(&["add-leaf", "127.0.0.1:1", "--group", "2"], "127.0.0.1:1");
     fails(&["remove-leaf", &leaf], "partitions");
-    assert!(ok(&["status"]).contains("Master"));
+    wait_until("the leaf reports a master", || satisfies(ok(&["status"]), |reply| reply.contains(",Master,online,")));
     assert!(ok(&["clear-orphans"]).starts_with("Host,Port,Database_Name,Bytes,Status\n"));
     fails(&["kill", "123456"], "query 123456 is not running");
     assert!(ok(&["processes"]).contains("SHOW PROCESSLIST"));
@@ -56,7 +57,9 @@ fn every_command() {
     fails(&["add-coordinator", &leader], "already exists");
     // The leader itself goes: the other one leads then.
     ok(&["remove-coordinator", &leader]);
-    wait_until("the other coordinator leads", || ok(&["coordinators"]).contains(",leader,"));
+    wait_until("the other coordinator leads alone", || {
+        satisfies(ok(&["coordinators"]), |reply| reply.lines().count() == 2 && reply.contains(",leader,"))
+    });
     ok(&["remove-leaf", &leaf, "--force"]);
 
     let nowhere = crate::binary::stoa(&["admin", "leaves"]).stdin(Stdio::null()).output().unwrap();

@@ -2,9 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use stoa_catalog::Command;
-use stoa_engine::{Error, Result};
+use stoa_admin::AdminCommand;
+use stoa_catalog::{Catalog, Command, NodeId};
+use stoa_engine::{Error, Outcome, Result};
 use stoa_rpc::peer::PeerService;
+use stoa_sql::Statement;
 
 use super::ClusterAdmin;
 use crate::membership::consensus_error;
@@ -64,9 +66,39 @@ impl ClusterAdmin {
             if id != consensus.id() {
                 self.wait_for_member(address);
             }
-            consensus.remove_voter(id).map_err(consensus_error)?;
+            match consensus.remove_voter(id).map_err(consensus_error) {
+                // The successor can take over before this coordinator learns of the commit, and sends it nothing afterwards.
+                Err(error) if error.is_retryable() && id == consensus.id() && self.has_left(id) => {}
+                done => done?,
+            }
         }
-        Ok(format!("coordinator {address} removed"))
+        Ok(removed(address))
+    }
+
+    /// Whether the log has a configuration without a coordinator. It follows a committed joint configuration, so the removal is final.
+    fn has_left(&self, id: NodeId) -> bool {
+        self.membership.consensus().is_ok_and(|consensus| consensus.members().iter().all(|member| member.id != id))
+    }
+
+    /// The outcome of a forwarded statement whose reply was lost, if it is a REMOVE AGGREGATOR that took effect since the catalog `before`.
+    ///
+    /// Removing the leader causes an election, which ends the call to it. A sole remaining voter elects itself without a timeout.
+    pub(crate) fn completed_removal(&self, sql: &str, before: &Catalog) -> Option<Outcome> {
+        let statements = stoa_sql::parse(sql).ok()?;
+        let [Statement::Admin(AdminCommand::RemoveCoordinator { address })] = &statements[..] else { return None };
+        let (id, _) = before.coordinator(address)?;
+        if !self.has_left(id) {
+            return None;
+        }
+        // The catalog change precedes the configuration in the log, but may not be applied here yet.
+        let until = Instant::now() + GONE;
+        loop {
+            let catalog = self.catalog();
+            if !catalog.coordinators.contains_key(&id) {
+                return Some(Outcome::Done(removed(address)));
+            }
+            self.wait_for_change(catalog.version, until.checked_duration_since(Instant::now())?);
+        }
     }
 
     /// Waits until another coordinator has heard of what is decided, but not for long: it may be gone. One that never hears that it is
@@ -81,6 +113,10 @@ impl ClusterAdmin {
             std::thread::sleep(Duration::from_millis(20));
         }
     }
+}
+
+fn removed(address: &str) -> String {
+    format!("coordinator {address} removed")
 }
 
 fn elsewhere(address: &str, number: u64) -> Error {

@@ -176,7 +176,11 @@ impl ClusterStore for Cluster {
         // Only the leader knows whether it has committed, so it enforces the timeout.
         cancel.check()?;
         cancel.stop_timer();
-        let forwarded = self.shared.admin.forward(&statement, cancel, warnings)?;
+        let (admin, before) = (&self.shared.admin, self.shared.admin.catalog());
+        let forwarded = match admin.forward(&statement, cancel, warnings) {
+            Err(error) if error.is_retryable() => Some((admin.completed_removal(sql, &before).ok_or(error)?, None)),
+            forwarded => forwarded?,
+        };
         cancel.start_timer()?;
         Ok(forwarded)
     }
