@@ -21,6 +21,8 @@ fn a_leaf_that_is_killed_costs_time_and_nothing_else() {
             cluster.signal(1 + round % 2, "KILL");
             if round % 4 < 2 {
                 cluster.wait_for_failover(1 + round % 2);
+                // The leaf must have rows to catch up on.
+                wait_for_writes(&|sql| cluster.ok(sql));
             } else {
                 let_time_pass("an outage too short for a failover", Duration::from_millis(300));
             }

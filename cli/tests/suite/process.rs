@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use stoa_testing::{let_time_pass, wait_until};
+use stoa_testing::{let_time_pass, satisfies, wait_until};
 
 /// The state of each thread, as ps(1) shows it.
 pub fn thread_states(pid: &str) -> String {
@@ -20,7 +20,9 @@ pub fn wait_for_exit(pid: &str) {
 
 /// SIGSTOP takes effect some time after it is sent.
 pub fn wait_for_stop(pid: &str) {
-    wait_until("the process stops", || thread_states(pid).chars().all(|state| state == 'T'));
+    wait_until("the process stops", || {
+        satisfies(thread_states(pid), |states| !states.is_empty() && states.chars().all(|state| state == 'T'))
+    });
 }
 
 /// User and system time, in ticks of 10 ms.

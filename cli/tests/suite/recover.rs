@@ -1,5 +1,7 @@
 //! Every coordinator is lost with its folder: new ones take the leaves over.
 
+use std::time::{Duration, Instant};
+
 use stoa_replication::internal::Periods;
 use stoa_testing::{satisfies, wait_until};
 
@@ -25,6 +27,7 @@ fn wait_for(cluster: &Cluster, coordinator: &str, sql: &str, expected: &str) {
 #[test]
 fn new_coordinators_take_over_the_leaves_of_lost_ones() {
     let cluster = Cluster::start(3);
+    let began = Instant::now();
     let rows = (1..=500).map(|a| format!("({a})")).collect::<Vec<_>>().join(", ");
     cluster.ok(&format!(
         "CREATE TABLE t (a BIGINT PRIMARY KEY); CREATE REFERENCE TABLE r (x INT); INSERT INTO r VALUES (1), (2); \
@@ -49,6 +52,8 @@ fn new_coordinators_take_over_the_leaves_of_lost_ones() {
     assert!(!success && reply.contains("its cluster still has a leader"), "{reply}");
     cluster.signal(0, "KILL");
     wait_until("the leaves miss their leader", || !admin(&new.address, &["--explain"]).1.contains("still has a leader"));
+    // The death of the leader is not enough: the leaves, which had heartbeats after `began`, must miss 25 of them.
+    assert!(began.elapsed() >= Duration::from_millis(2500), "{:?}", began.elapsed());
     let (success, reply) = admin(&new.address, &[]);
     assert!(!success && reply.contains("use --yes") && reply.contains("MASTER,stoa,0,"), "{reply}");
     let (success, reply) = admin(&new.address, &["--explain"]);
