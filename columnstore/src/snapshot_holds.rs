@@ -5,16 +5,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// A holder that is silent for this long loses its snapshots.
+/// A holder that is silent for this long loses its snapshots, unless the node has set another lease.
 const LEASE: Duration = Duration::from_secs(30);
 
 /// The holds on the data directories that share a [`crate::Clock`].
 #[derive(Default)]
-pub struct SnapshotHolds(Mutex<BTreeMap<u64, Holder>>);
+pub struct SnapshotHolds {
+    holders: Mutex<BTreeMap<u64, Holder>>,
+    lease: OnceLock<Duration>,
+}
 
 struct Holder {
     heard: Instant,
@@ -26,6 +30,12 @@ struct Holder {
 }
 
 impl SnapshotHolds {
+    /// Sets how long a holder may be silent. Only the first call has an effect.
+    #[doc(hidden)]
+    pub fn set_lease(&self, lease: Duration) {
+        self.lease.get_or_init(|| lease);
+    }
+
     /// Holds a snapshot that will be at or after a timestamp, until a report accounts for it.
     pub fn announce(&self, holder: u64, timestamp: u64) {
         self.update(holder, |holder| holder.announced = holder.announced.max(timestamp));
@@ -41,7 +51,7 @@ impl SnapshotHolds {
     }
 
     fn update(&self, holder: u64, change: impl FnOnce(&mut Holder)) {
-        let (mut all, heard) = (self.0.lock(), Instant::now());
+        let (mut all, heard) = (self.holders.lock(), Instant::now());
         let holder = all.entry(holder).or_insert(Holder { heard, announced: 0, reported: 0, open: BTreeSet::new() });
         holder.heard = heard;
         change(holder);
@@ -51,22 +61,23 @@ impl SnapshotHolds {
     #[must_use]
     pub fn oldest(&self) -> Option<u64> {
         self.expire(Instant::now());
-        self.0.lock().values().filter_map(|holder| holder.open.first().copied()).min()
+        self.holders.lock().values().filter_map(|holder| holder.open.first().copied()).min()
     }
 
     /// The lower bound of the snapshots that are announced and not reported yet.
     pub(crate) fn horizon(&self) -> u64 {
         let unreported = |holder: &Holder| (holder.announced >= holder.reported).then_some(holder.reported);
-        self.0.lock().values().filter_map(unreported).min().unwrap_or(u64::MAX)
+        self.holders.lock().values().filter_map(unreported).min().unwrap_or(u64::MAX)
     }
 
     /// Whether a reported snapshot is in a range.
     pub(crate) fn any_in(&self, range: &Range<u64>) -> bool {
-        self.0.lock().values().any(|holder| holder.open.range(range.clone()).next().is_some())
+        self.holders.lock().values().any(|holder| holder.open.range(range.clone()).next().is_some())
     }
 
     pub(crate) fn expire(&self, now: Instant) {
-        self.0.lock().retain(|_, holder| now < holder.heard + LEASE);
+        let lease = self.lease.get().copied().unwrap_or(LEASE);
+        self.holders.lock().retain(|_, holder| now < holder.heard + lease);
     }
 }
 
@@ -88,5 +99,16 @@ mod tests {
         holds.announce(2, 50);
         holds.expire(Instant::now() + LEASE);
         assert_eq!((holds.horizon(), holds.oldest()), (u64::MAX, None));
+    }
+
+    #[test]
+    fn the_lease_can_be_shortened() {
+        let (holds, lease, began) = (SnapshotHolds::default(), LEASE / 5, Instant::now());
+        holds.set_lease(lease);
+        holds.report(1, 30, &[25]);
+        holds.expire(began + lease / 2);
+        assert!(holds.any_in(&(25..26)));
+        holds.expire(Instant::now() + lease);
+        assert!(!holds.any_in(&(25..26)));
     }
 }

@@ -68,7 +68,6 @@ impl Leaf {
             heard.at = Some(Instant::now());
         }
         self.decisions.expire(&self.databases);
-        self.clock.expire_holds(Instant::now());
         let reference = if orders.id == 0 { vec![] } else { self.databases.reference_states() };
         let report = Report { reference, ..self.next_report(&mut heard) };
         Ok(heard.receiver.shorten(orders, report))

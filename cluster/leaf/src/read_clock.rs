@@ -4,11 +4,9 @@
 //! for so long that all reads wait for it. A read therefore misses no acknowledged commit if its timestamp is later than a reading of this
 //! clock taken after the read began, or if nothing newer is published once the transactions prepared before its arrival are resolved.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use parking_lot::Mutex;
 use stoa_columnstore::{Clock, Error};
 use stoa_replication::internal::Periods;
 use stoa_rpc::leaf::{Freshness, HoldRequest};
@@ -20,18 +18,14 @@ pub struct ReadClock {
     clock: Arc<Clock>,
     /// When it first heard a coordinator's clock. The state found at startup may include commits up to then.
     synchronized: OnceLock<u64>,
-    /// The storage layer enforces the default lease on snapshots. A shorter one is enforced here.
-    short_lease: Option<Duration>,
-    /// Under a short lease: the latest timestamp of each holder, and the end of its lease.
-    holders: Mutex<BTreeMap<u64, (u64, Instant)>>,
 }
 
 impl ReadClock {
     /// Wraps the clock of the leaf's storage options.
     #[must_use]
     pub fn new(clock: Arc<Clock>) -> ReadClock {
-        let short_lease = Some(Periods::current().snapshot_lease).filter(|lease| *lease < Periods::DEFAULT.snapshot_lease);
-        ReadClock { clock, synchronized: OnceLock::new(), short_lease, holders: Mutex::default() }
+        clock.holds().set_lease(Periods::current().snapshot_lease);
+        ReadClock { clock, synchronized: OnceLock::new() }
     }
 
     /// Observes a coordinator's timestamp, unless it is 0. Returns a timestamp later than it and than every commit here.
@@ -45,24 +39,12 @@ impl ReadClock {
 
     /// Holds or releases snapshots. An announcement is also an exchange of clocks.
     pub(crate) fn hold(&self, request: &HoldRequest) -> u64 {
-        if let Some(lease) = self.short_lease {
-            let mut holders = self.holders.lock();
-            let latest = holders.get(&request.holder).map_or(0, |(latest, _)| *latest).max(request.timestamp);
-            holders.insert(request.holder, (latest, Instant::now() + lease));
-        }
         if let Some(open) = &request.open {
             self.clock.holds().report(request.holder, request.timestamp, open);
             return self.exchange(0);
         }
         self.clock.holds().announce(request.holder, request.timestamp);
         self.exchange(request.timestamp)
-    }
-
-    /// Releases the snapshots of the holders whose short lease has ended.
-    pub(crate) fn expire_holds(&self, now: Instant) {
-        for (holder, (latest, _)) in self.holders.lock().extract_if(.., |_, (_, end)| *end <= now) {
-            self.clock.holds().report(holder, latest.saturating_add(1), &[]);
-        }
     }
 
     /// The age of the oldest transaction that may still come here; zero: there is none.
@@ -97,21 +79,5 @@ impl ReadClock {
             }
             _ => Ok(timestamp),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_short_lease_releases_the_snapshots_of_a_silent_holder() {
-        let (lease, began) = (Duration::from_secs(6), Instant::now());
-        let leaf = ReadClock { short_lease: Some(lease), ..ReadClock::new(Arc::new(Clock::steady())) };
-        leaf.hold(&HoldRequest { holder: 1, timestamp: 30, open: Some(vec![25]) });
-        leaf.expire_holds(began + lease / 2);
-        assert_eq!(leaf.clock.holds().oldest(), Some(25));
-        leaf.expire_holds(Instant::now() + lease);
-        assert_eq!(leaf.clock.holds().oldest(), None);
     }
 }
