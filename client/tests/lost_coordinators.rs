@@ -115,7 +115,7 @@ impl SessionService for FakeSession {
                 }
                 Returns(text) => answer.part(AnswerPart::Text(text.to_owned(), None))?,
                 Awaits(outputs) => {
-                    wait_until("the caller has the outputs", || self.fakes.received.load(Ordering::Relaxed) >= outputs)
+                    wait_until("the caller has the outputs", || self.fakes.received.load(Ordering::Relaxed) >= outputs);
                 }
                 Decides(number) => decisions.note(number)?,
                 Dies => return self.die(),

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use stoa_admin::AdminCommand;
 use stoa_catalog::{Catalog, Command, NodeId};
+use stoa_consensus::Consensus;
 use stoa_engine::{Error, Outcome, Result};
 use stoa_rpc::peer::PeerService;
 use stoa_sql::Statement;
@@ -68,16 +69,22 @@ impl ClusterAdmin {
             }
             match consensus.remove_voter(id).map_err(consensus_error) {
                 // The successor can take over before this coordinator learns of the commit, and sends it nothing afterwards.
-                Err(error) if error.is_retryable() && id == consensus.id() && self.has_left(id) => {}
+                Err(error)
+                    if error.is_retryable()
+                        && id == consensus.id()
+                        && is_removed(&consensus, id)
+                        && self.has_successor(address) => {}
                 done => done?,
             }
         }
         Ok(removed(address))
     }
 
-    /// Whether the log has a configuration without a coordinator. It follows a committed joint configuration, so the removal is final.
-    fn has_left(&self, id: NodeId) -> bool {
-        self.membership.consensus().is_ok_and(|consensus| consensus.members().iter().all(|member| member.id != id))
+    /// Whether a remaining member follows another leader than the one at `address`. Otherwise they may still need its vote.
+    fn has_successor(&self, address: &str) -> bool {
+        let members = self.membership.consensus().map(|consensus| consensus.members()).unwrap_or_default();
+        let replies = self.ask_peers(members.into_iter().map(|member| member.address), GONE, |peer| peer.status());
+        replies.into_iter().filter_map(|(_, status)| status).any(|status| !status.leader.is_empty() && status.leader != address)
     }
 
     /// The outcome of a forwarded statement whose reply was lost, if it is a REMOVE AGGREGATOR that took effect since the catalog `before`.
@@ -87,7 +94,7 @@ impl ClusterAdmin {
         let statements = stoa_sql::parse(sql).ok()?;
         let [Statement::Admin(AdminCommand::RemoveCoordinator { address })] = &statements[..] else { return None };
         let (id, _) = before.coordinator(address)?;
-        if !self.has_left(id) {
+        if !is_removed(&*self.membership.consensus().ok()?, id) {
             return None;
         }
         // The catalog change precedes the configuration in the log, but may not be applied here yet.
@@ -113,6 +120,11 @@ impl ClusterAdmin {
             std::thread::sleep(Duration::from_millis(20));
         }
     }
+}
+
+/// Whether the log of this node has a configuration without a coordinator. Such an entry follows a committed joint configuration.
+fn is_removed(consensus: &Consensus, id: NodeId) -> bool {
+    consensus.members().iter().all(|member| member.id != id)
 }
 
 fn removed(address: &str) -> String {
