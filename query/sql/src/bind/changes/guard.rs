@@ -44,22 +44,22 @@ impl Guard {
     }
 
     /// Guards the expressions that may fail although the `outer` columns are NULL: those that read them, as in `1 / coalesce(x, 0)`, and
-    /// those above an aggregation that returns a row for empty input, as in `1 / count(*)`.
+    /// those that read the results of a correlated operator, as in `1 / count(*)`.
     fn protect_subquery(&self, subquery: &mut Plan, outer: &[ColumnId]) {
-        let has_outer = |columns: Vec<ColumnId>| columns.iter().any(|id| outer.contains(id));
+        let is_correlated = |plan: &Plan| free_columns(plan).iter().any(|id| outer.contains(id));
+        let mut dependent = outer.to_vec();
+        subquery.walk(&mut |plan| {
+            if is_correlated(plan) {
+                dependent.extend(new_columns(plan));
+            }
+        });
         subquery.walk_mut(&mut |plan| {
-            if !has_outer(free_columns(plan)) {
+            if !is_correlated(plan) {
                 return;
             }
-            let mut is_above_total = false;
-            for input in plan.inputs() {
-                input.walk(&mut |below| is_above_total |= is_total(below) && has_outer(free_columns(below)));
-            }
             let is_call = matches!(plan.node, Node::Generate(_));
-            let is_exposed = |expr: &Expr| {
-                let is_argument = is_call && !expr.columns().is_empty();
-                (is_argument || may_fail(expr, &|_| false)) && (is_above_total || has_outer(expr.columns()))
-            };
+            let is_exposed =
+                |expr: &Expr| (is_call || may_fail(expr, &|_| false)) && expr.columns().iter().any(|id| dependent.contains(id));
             plan.expressions_mut().into_iter().for_each(|expr| self.mask_operands(expr, &is_exposed));
             match &mut plan.node {
                 Node::Project { exprs, .. } => exprs.iter_mut().for_each(|(field, _)| field.nullable = true),
@@ -171,7 +171,8 @@ fn is_fallible(plan: &Plan) -> bool {
     found
 }
 
-/// Whether a node computes a grand total, which has a row even for empty input.
-fn is_total(plan: &Plan) -> bool {
-    matches!(&plan.node, Node::Aggregate(own) if own.keys.is_empty() || own.grouping_sets.iter().any(Vec::is_empty))
+/// The columns that a node defines itself.
+fn new_columns(plan: &Plan) -> Vec<ColumnId> {
+    let given: Vec<ColumnId> = plan.inputs().into_iter().flat_map(Plan::fields).map(|field| field.id).collect();
+    plan.fields().into_iter().map(|field| field.id).filter(|id| !given.contains(id)).collect()
 }

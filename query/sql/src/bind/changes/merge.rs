@@ -6,8 +6,8 @@
 mod values;
 
 use sqlparser::ast::{
-    Assignment, AssignmentTarget, BinaryOperator, Expr as Written, JoinConstraint, JoinOperator, Merge as MergeAst, MergeAction,
-    MergeClause, MergeClauseKind, ObjectName, SetExpr, Statement as Ast, TableWithJoins,
+    Assignment, AssignmentTarget, Expr as Written, JoinConstraint, JoinOperator, Merge as MergeAst, MergeAction, MergeClause,
+    MergeClauseKind, ObjectName, SetExpr, Statement as Ast, TableWithJoins,
 };
 use stoa_plan::names::TableName;
 use stoa_plan::{BinaryOp, DataType, Expr, Plan, Query, UnaryOp, barrier};
@@ -155,15 +155,16 @@ impl Clauses<'_> {
         Ok((binder.join(left, right, &Joined::of(&operator)?)?.plan, sides))
     }
 
-    /// The conditions of an only step are a filter, which the optimizer can push down.
+    /// Unless an earlier clause competes for its rows, the condition of an only step is a filter, which the optimizer can push down.
     fn single_step(&self, binder: &mut Binder<'_>, mut plan: Plan, sides: &Sides, at: usize) -> Result<Relation, SqlError> {
         let clause = &self.ast.clauses[at];
-        let earlier = self.ast.clauses[..at].iter().filter(|earlier| rows_of(earlier) == rows_of(clause));
-        let passed = earlier.filter_map(|earlier| earlier.predicate.clone()).map(|taken| Written::IsNotTrue(nested(taken)));
-        let and = |left, right| Written::BinaryOp { left: nested(left), op: BinaryOperator::And, right: nested(right) };
+        let is_first = self.ast.clauses[..at].iter().all(|earlier| rows_of(earlier) != rows_of(clause));
+        if !is_first {
+            plan = self.tag(binder, barrier::above(plan), sides)?.0;
+        }
         binder.scopes.push(sides.scope(rows_of(clause)));
-        if let Some(condition) = clause.predicate.iter().cloned().chain(passed).reduce(and) {
-            plan = binder.restricted(plan, &condition)?;
+        if let Some(condition) = clause.predicate.as_ref().filter(|_| is_first) {
+            plan = binder.restricted(plan, condition)?;
         }
         let (plan, row) = binder.step_values(self.change, &clause.action, plan, &Guard(None))?;
         let address = address_of(&sides.target).filter(|_| !matches!(clause.action, MergeAction::Insert(_)));
@@ -246,8 +247,4 @@ fn rows_of(clause: &MergeClause) -> MergeClauseKind {
         MergeClauseKind::NotMatchedByTarget => MergeClauseKind::NotMatched,
         kind => kind,
     }
-}
-
-fn nested(expr: Written) -> Box<Written> {
-    Box::new(Written::Nested(Box::new(expr)))
 }
