@@ -25,7 +25,8 @@ def backup(start, empty):
     with closing(Session(start("cluster", env=empty.env, leaves=1))) as session:
         create_report(session, 400)
         session.sql("CREATE DATABASE indexed PARTITIONS 1", "CREATE TABLE indexed.t (a INT, INDEX (a))")
-        session.sql(*(f"BACKUP DATABASE {name} TO '{location}'" for name in ("stoa", "indexed")))
+        session.sql("CREATE DATABASE audited PARTITIONS 1", "CREATE TABLE audited.t (writer INT DEFAULT (connection_id()))")
+        session.sql(*(f"BACKUP DATABASE {name} TO '{location}'" for name in ("stoa", "indexed", "audited")))
     return location
 
 
@@ -43,6 +44,9 @@ def test_level_0(empty, backup):
     gated = [f"CREATE MATERIALIZED VIEW report AS {REPORT}", f"RESTORE DATABASE stoa AS restored FROM '{backup}'"]
     for statement in gated:
         assert "feature level 1" in empty.error(statement)
+    for statement in (f"RESTORE DATABASE audited FROM '{backup}'", f"RESTORE TABLE audited.t AS stoa.audited FROM '{backup}'"):
+        assert "feature level 2" in empty.error(statement)
+        gated.append(statement)
 
     absent.start()
     session.sql(f"ATTACH LEAF '{absent.address}'")

@@ -127,6 +127,11 @@ fn planned(catalog: &Catalog, name: &str, definitions: &Definitions) -> Result<D
     if definitions.tables.iter().any(|table| !table.table().materialized_views().is_empty()) {
         catalog.require(FeatureLevel::V1, "a materialized view").map_err(invalid)?;
     }
+    if definitions.tables.iter().any(|table| stoa_engine::internal::stores_session_function(table.table()))
+        || definitions.views.iter().any(|(_, sql)| stoa_sql::internal::calls_session_function(stoa_sql::Source::of(sql)))
+    {
+        catalog.require(FeatureLevel::V2, "a session function in a definition").map_err(invalid)?;
+    }
     let collation = definitions.collation.clone();
     if collation.is_some() {
         catalog.require(FeatureLevel::V1, "a collation").map_err(invalid)?;

@@ -39,6 +39,12 @@ mod stored_values;
 mod table_locks;
 mod ttl;
 
+/// Items that Stoa's other crates need, and that carry no promise of compatibility.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::session::stores_session_function;
+}
+
 pub use activity::{Activity, percent};
 #[cfg(feature = "backup")]
 pub use backup::{Definitions, Origin, summary};

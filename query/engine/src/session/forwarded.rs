@@ -2,12 +2,20 @@
 //!
 //! The request has only text, so it assigns their values to user variables. These cannot clash with the client's own, which are inlined.
 
+use stoa_columnstore::TableDef;
 use stoa_plan::Literal;
 use stoa_sql::internal::{calls_session_function, session_functions};
 use stoa_sql::{Catalog, Source, Statement, Variable, constant_sql};
 
 use super::Session;
 use crate::Result;
+
+/// Whether a default or a CHECK constraint of a table calls a session function.
+#[must_use]
+pub fn stores_session_function(def: &TableDef) -> bool {
+    let defaults = (0..def.columns.len()).filter_map(|ordinal| def.computed(ordinal)?.expression());
+    defaults.chain(def.checks.iter().map(|check| check.condition.as_str())).any(|text| calls_session_function(Source::of(text)))
+}
 
 impl Session {
     /// The same session, for a statement of another coordinator.
@@ -28,16 +36,14 @@ impl Session {
 
     /// The SET statements that must precede a statement on the leader. Fails if an older node would misread the calls.
     pub(super) fn function_settings(&self, statement: &Statement, text: &str) -> Result<String> {
-        let calls = |text: &str| calls_session_function(Source::of(text));
-        let has_calls = calls(text);
+        let has_calls = calls_session_function(Source::of(text));
         if has_calls && let Some(cluster) = self.store.cluster() {
             cluster.check_session_functions()?;
         }
         let may_evaluate = match statement {
             Statement::CreateTableAs { .. } => has_calls || self.names_view(text),
             Statement::Alter(alter) => {
-                has_calls
-                    || self.store.table(&alter.table).is_some_and(|def| def.checks.iter().any(|check| calls(&check.condition)))
+                has_calls || self.store.table(&alter.table).is_some_and(|def| stores_session_function(&def))
             }
             _ => false,
         };

@@ -110,6 +110,7 @@ pub use ddl::text_table;
 pub use ddl::{definition, sql_type_name};
 pub(crate) use explain::profile_json;
 pub use files::ClientFiles;
+pub use forwarded::stores_session_function;
 pub use ingest::{IfExists, Ingest};
 pub use kinds::check_modifiable;
 pub(crate) use kinds::is_listed;

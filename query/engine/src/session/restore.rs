@@ -43,6 +43,9 @@ fn restore(session: &Session, source: &Source<'_>, table: &str, name: &str, canc
     let mut transaction = SchemaTransaction::begin(store, &[name], cancel)?;
     let stored = source.definition(table)?;
     transaction.check_free(name).map_err(with_hint)?;
+    if let Some(cluster) = store.cluster().filter(|_| super::stores_session_function(&stored)) {
+        cluster.check_session_functions()?;
+    }
     let mut names = vec![(stored.name.clone(), name.to_owned())];
     for (ordinal, column) in stored.columns.iter().enumerate() {
         let used = stored.computed(ordinal).and_then(|computed| computed.sequence());
