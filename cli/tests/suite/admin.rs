@@ -1,8 +1,9 @@
 //! `stoa admin`: every command of it, through a coordinator that does not lead.
 
-use std::process::Stdio;
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use stoa_testing::{satisfies, wait_until};
+use stoa_testing::{let_time_pass, satisfies, wait_until};
 
 use crate::nodes::{Cluster, text};
 
@@ -156,4 +157,23 @@ fn commands_that_move_copies() {
     fails(&["restore-redundancy", "nowhere"], "nowhere");
     assert_eq!(ok(&["clear-orphans", "--explain"]).lines().count(), 1);
     ok(&["clear-orphans"]);
+}
+
+/// The remaining voter elects itself before the slow leader has replied.
+#[test]
+#[ignore = "full tier"]
+fn removing_a_slow_leader_succeeds() {
+    let cluster = Cluster::start_with(2, 1, &[("STOA_FAILOVER_SILENT", "60")]);
+    let (leader, follower, pid) = (cluster.address(0), cluster.address(1), cluster.pid(0));
+    // The leader exits once it is removed, so a signal may fail.
+    let signal = |name: &str| drop(Command::new("kill").args([name, &pid]).output().unwrap());
+    std::thread::scope(|scope| {
+        let removal = scope.spawn(|| succeeds(&cluster, &follower, &["remove-coordinator", &leader]));
+        while !removal.is_finished() {
+            signal("-STOP");
+            let_time_pass("the leader gets no CPU time", Duration::from_millis(120));
+            signal("-CONT");
+            let_time_pass("the leader makes a step", Duration::from_millis(2));
+        }
+    });
 }
