@@ -43,6 +43,28 @@ impl Guard {
         filter(Plan::new(Node::Generate(Box::new(call))), is_kept)
     }
 
+    /// Joins the subqueries of the last of the conditions of a CASE. They are guarded by the earlier conditions and by its own conjuncts
+    /// without subqueries. Those may be volatile, so they are evaluated once, into a column that the conditions then read.
+    pub(super) fn last_condition(
+        &self,
+        binder: &mut Binder<'_>,
+        plan: Plan,
+        conditions: &mut Vec<Expr>,
+        waiting: Vec<Waiting>,
+    ) -> Result<Plan, SqlError> {
+        let Some(last) = conditions.pop_if(|_| !waiting.is_empty()) else { return Ok(plan) };
+        let (before, after) = split_at_subqueries(last, &waiting);
+        let own = conditions.len();
+        conditions.push(before);
+        let mut first_true = chosen(std::mem::take(conditions), (0..=own).map(|at| integer(at as i64)).collect())?;
+        self.mask(&mut first_true);
+        let field = binder.field("condition", DataType::Int64, true);
+        conditions.extend((0..own).map(|at| equals(&column(&field), at)));
+        let is_own = equals(&column(&field), own);
+        conditions.push(chosen(vec![is_own.clone()], vec![after, boolean(false)])?);
+        Ok(binder.with_guarded(extended(plan, vec![(field, first_true)]), waiting, &Guard(Some(is_own))))
+    }
+
     /// Guards the expressions that may fail although the `outer` columns are NULL: those that read them, as in `1 / coalesce(x, 0)`, and
     /// those that read the results of a correlated operator, as in `1 / count(*)`.
     fn protect_subquery(&self, subquery: &mut Plan, outer: &[ColumnId]) {
@@ -97,28 +119,6 @@ impl Binder<'_> {
             plan = self.with_waiting(plan, vec![subquery]);
         }
         plan
-    }
-
-    /// Joins the subqueries of the last of the conditions of a CASE. They are guarded by the earlier conditions and by its own conjuncts
-    /// without subqueries. Those may be volatile, so they are evaluated once, into a column that the conditions then read.
-    pub(super) fn with_last_condition(
-        &mut self,
-        plan: Plan,
-        conditions: &mut Vec<Expr>,
-        waiting: Vec<Waiting>,
-        guard: &Guard,
-    ) -> Result<Plan, SqlError> {
-        let Some(last) = conditions.pop_if(|_| !waiting.is_empty()) else { return Ok(plan) };
-        let (before, after) = split_at_subqueries(last, &waiting);
-        let own = conditions.len();
-        conditions.push(before);
-        let mut first_true = chosen(std::mem::take(conditions), (0..=own).map(|at| integer(at as i64)).collect())?;
-        guard.mask(&mut first_true);
-        let field = self.field("condition", DataType::Int64, true);
-        conditions.extend((0..own).map(|at| equals(&column(&field), at)));
-        let is_own = equals(&column(&field), own);
-        conditions.push(chosen(vec![is_own.clone()], vec![after, boolean(false)])?);
-        Ok(self.with_guarded(extended(plan, vec![(field, first_true)]), waiting, &Guard(Some(is_own))))
     }
 
     fn with_masked_columns(&mut self, plan: Plan, subquery: &mut Plan, guard: &Guard) -> Plan {

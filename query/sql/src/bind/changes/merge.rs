@@ -198,7 +198,7 @@ impl Clauses<'_> {
                 binder.scopes.push(sides.scope(rows));
                 conditions.push(clause.predicate.as_ref().map_or(Ok(boolean(true)), |written| binder.condition(written))?);
                 let waiting = binder.scopes.pop().map(|scope| scope.waiting).unwrap_or_default();
-                plan = binder.with_last_condition(plan, &mut conditions, waiting, &guard)?;
+                plan = guard.last_condition(binder, plan, &mut conditions, waiting)?;
                 steps.push(self.acting.binary_search(&at).map_or(null(DataType::Int64), |step| integer(step as i64)));
             }
             tests.push(guard.0.unwrap_or_else(|| boolean(true)));
