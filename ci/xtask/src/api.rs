@@ -6,19 +6,19 @@
 //! It sees the code for x86-64 Linux with all features. It does not see auto traits, items inside function bodies, the output of other
 //! projects' macros, or the versions of dependencies.
 
-mod attributes;
+pub(crate) mod attributes;
 mod impls;
 mod lister;
 mod listing;
 mod macros;
 mod outline;
 mod render;
-mod resolve;
+pub(crate) mod resolve;
 mod rules;
 mod schemas;
 #[cfg(test)]
 mod tests;
-mod tree;
+pub(crate) mod tree;
 
 use std::fs;
 use std::path::Path;

@@ -1,11 +1,12 @@
 //! The style of the repository, as checks that run with the tests.
 //!
 //! Each check takes text and returns what is wrong with it, one [`Finding`] a place, so that its own tests can show it failing.
-//! [`repository`] runs all of them over the tracked files.
+//! [`repository`] runs all of them over the tracked files, except [`methods`], which needs whole crates.
 
 pub mod dependencies;
 pub mod functions;
 pub mod lines;
+pub mod methods;
 pub mod modules;
 pub mod parsing;
 pub mod sleeps;

@@ -8,6 +8,11 @@ fn the_repository_is_tidy() {
 }
 
 #[test]
+fn no_type_has_too_many_methods() {
+    xtask::tidy::methods::check(&xtask::repository()).unwrap_or_else(|problems| panic!("{problems}"));
+}
+
+#[test]
 fn the_test_command_is_the_same_everywhere() {
     let root = xtask::repository();
     for path in [".ci/run", "README.md", "CONTRIBUTING.md"] {
