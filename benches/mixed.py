@@ -14,11 +14,8 @@ import argparse
 import contextlib
 import dataclasses
 import importlib
-import json
-import os
 import pathlib
 import random
-import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -26,7 +23,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from files import fresh
-from wire import free_port, mariadb, served
+from oltp import servers
 
 BATCH = 200
 PAGES = 100_000
@@ -36,44 +33,26 @@ COLUMNS = "id BIGINT PRIMARY KEY, visitor BIGINT NOT NULL, kind INT NOT NULL, am
 
 @dataclasses.dataclass
 class System:
-    """How to connect, the dialect, and the processes of Stoa to monitor."""
+    """How to connect, the dialect, and the Stoa server to monitor."""
 
     connect: Callable[[], Any]
-    pids: list[int] = dataclasses.field(default_factory=list)
+    monitored: servers.Server | None = None
     sort_key: str = ", SORT KEY (id)"
     series: str = "generate_series(1, {}) s (seq)"
     on_conflict: str = "ON DUPLICATE KEY UPDATE hits = hits + VALUES(hits)"
 
 
-def mysql(port: int, password: str = "") -> Callable[[], Any]:
-    pymysql = importlib.import_module("pymysql")
-    return lambda: pymysql.connect(host="127.0.0.1", port=port, user="root", password=password, database="stoa", autocommit=True).cursor()
-
-
 @contextlib.contextmanager
 def started(name: str, stoa: str, folder: pathlib.Path) -> Iterator[System]:
-    if name == "serve":
-        port = free_port()
-        with served([stoa, "serve", f"--data={folder}", f"--mysql-listen=127.0.0.1:{port}", "--flight=127.0.0.1:0", "--http=127.0.0.1:0"],
-                    port) as server:
-            yield System(mysql(port), [server.pid])
-    elif name == "cluster":
-        threads = max(1, len(os.sched_getaffinity(0)) // 2)
-        subprocess.check_output([stoa, "cluster", "start", f"--dir={folder}", "--leaves=2", f"--threads={threads}"])
-        try:
-            record = json.loads((folder / "cluster.json").read_text())
-            port = next(int(node["mysql"].rsplit(":", 1)[1]) for node in record["nodes"] if node.get("mysql"))
-            yield System(mysql(port, record["secret"]), [node["pid"] for node in record["nodes"]])
-        finally:
-            subprocess.check_output([stoa, "cluster", "stop", f"--dir={folder}"])
+    if name in ("serve", "cluster"):
+        with servers.serve(stoa, folder) if name == "serve" else servers.cluster(stoa, folder) as server:
+            yield System(server.connect, server)
     elif name == "duckdb":
         with importlib.import_module("duckdb").connect(str(folder)) as database:
             yield System(database.cursor, sort_key="", on_conflict="ON CONFLICT (page) DO UPDATE SET hits = hits + excluded.hits")
     elif name == "mariadb":
-        with mariadb(folder, "one-thread-per-connection") as server:
-            for variable in ["innodb_log_file_size", "tmp_table_size", "max_heap_table_size"]:
-                server.cursor.execute(f"SET GLOBAL {variable} = {1 << 30}")
-            yield System(mysql(server.port), sort_key="", series="seq_1_to_{}")
+        with servers.mariadb(folder, "1G") as server:
+            yield System(server.connect, sort_key="", series="seq_1_to_{}")
     else:
         raise SystemExit(f"unknown system '{name}'")
 
@@ -131,11 +110,9 @@ def percentiles(seconds: list[float]) -> str:
     return " / ".join(f"{1000 * sorted(seconds)[int(share * len(seconds))]:.1f}" for share in (0.5, 0.99)) if seconds else "none"
 
 
-def resources(system: System, cursor: Any) -> str:
-    lines = [line.split() for pid in system.pids for line in pathlib.Path(f"/proc/{pid}/status").read_text().splitlines()]
-    heap, threads = (sum(int(line[1]) for line in lines if line[0] == field) for field in ("RssAnon:", "Threads:"))
+def resources(server: servers.Server, cursor: Any) -> str:
     cursor.execute("SELECT count(*) FROM information_schema.STORED_SEGMENTS")
-    return f"heap {heap >> 10} MiB, {threads} threads, {cursor.fetchone()[0]} segments"
+    return f"heap {server.heap_mib()} MiB, {server.status('Threads')} threads, {cursor.fetchone()[0]} segments"
 
 
 def measure(name: str, system: System, rows: int, seconds: float) -> None:
@@ -159,9 +136,9 @@ def measure(name: str, system: System, rows: int, seconds: float) -> None:
             for tenth in range(1, 11):
                 seen = {kind: len(times) for kind, times in latencies.items()}
                 time.sleep(seconds / 10)
-                if system.pids:
+                if system.monitored:
                     recent = ", ".join(f"{kind} {percentiles(times[seen[kind]:])}" for kind, times in latencies.items())
-                    print(f"  {name} at {tenth * seconds / 10:.0f} s: {resources(system, cursor)}; {recent}", flush=True)
+                    print(f"  {name} at {tenth * seconds / 10:.0f} s: {resources(system.monitored, cursor)}; {recent}", flush=True)
         finally:
             stop.set()
     for kind, times in latencies.items():

@@ -57,9 +57,11 @@ def served(command: list[str], port: int) -> Iterator[Server]:
     pymysql = importlib.import_module("pymysql")
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
         try:
-            for _ in range(100):
+            for _ in range(600):
                 with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port)):
                     break
+                if server.poll() is not None:
+                    raise SystemExit(f"exit status {server.returncode} from {' '.join(command)}")
                 time.sleep(0.1)
             with pymysql.connect(host="127.0.0.1", port=port, user="root", autocommit=True) as connection:
                 cursor = connection.cursor()
@@ -70,12 +72,12 @@ def served(command: list[str], port: int) -> Iterator[Server]:
             server.terminate()
 
 
-def mariadb(folder: pathlib.Path, threads: str) -> contextlib.AbstractContextManager[Server]:
+def mariadb(folder: pathlib.Path, threads: str, *options: str) -> contextlib.AbstractContextManager[Server]:
     folder.mkdir()
     port = free_port()
     return served(["mariadbd", "--no-defaults", f"--datadir={folder}", f"--socket={folder}/socket", f"--user={getpass.getuser()}",
                    "--bind-address=127.0.0.1", f"--port={port}", "--skip-grant-tables", "--innodb-buffer-pool-size=1G",
-                   "--innodb-adaptive-hash-index", f"--thread-handling={threads}"], port)
+                   "--innodb-adaptive-hash-index", f"--thread-handling={threads}", *options], port)
 
 
 def by_flight(port: int, rows: int) -> float:
