@@ -10,8 +10,7 @@ use stoa_columnstore::{BackupContents, BackupSegment};
 use stoa_exec::CancelToken;
 
 use crate::backup::{Definitions, Origin};
-use crate::session::text_table;
-use crate::{Error, Outcome, Result, count};
+use crate::{Error, Outcome, Result, count, text_table};
 
 const DAY: u64 = 24 * 3600 * 1000;
 

@@ -1,6 +1,7 @@
 //! A data directory in this process as a [`Store`].
 
 mod load;
+mod recycle_bin;
 mod tables;
 mod transaction;
 mod view_states;
@@ -22,21 +23,22 @@ use stoa_exec::{
 use stoa_plan::distribute::{self, Net};
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
 use stoa_sql::Optimize;
-
-use crate::databases::{self, Names};
-use crate::ddl_locks::{DdlLocks, roll_back_abandoned_ddl, writable};
-use crate::recycle_bin::{DEFAULT_DROP_RETENTION, ExpiryThread, RecycleBin};
-use crate::resource_pools::{PoolFile, show_resource_pools};
-use crate::session::{PlanBasis, Plans, Sequences, repair_interrupted_ddl};
-use crate::ttl::TtlThread;
-use crate::{
-    Error, FileTables, History, NodeRows, Outcome, Result, Rows, SessionDefaults, SourceAccess, Store, TableCheck, TableLocks,
-    Transaction, admin, information_schema,
-};
-pub use tables::OneTable;
 use tables::{Committed, WithFiles};
 use view_states::ViewStates;
 use workers::Workers;
+
+use self::recycle_bin::ExpiryThread;
+use crate::databases::{self, Names};
+use crate::ddl_locks::{DdlLocks, roll_back_abandoned_ddl, writable};
+use crate::recycle_bin::{DEFAULT_DROP_RETENTION, RecycleBin};
+use crate::resource_pools::{PoolFile, show_resource_pools};
+use crate::ttl::TtlThread;
+use crate::{
+    Error, FileTables, History, NodeRows, Outcome, PipelineScheduler, PlanBasis, Plans, Result, Rows, Sequences, SessionDefaults,
+    SourceAccess, Store, TableCheck, TableLocks, Transaction, admin, information_schema, repair_interrupted_ddl,
+};
+
+pub use tables::OneTable;
 
 /// One data directory, and the threads and the memory that queries over it may use.
 #[derive(Clone)]
@@ -50,7 +52,7 @@ pub struct Embedded {
     pools: Arc<PoolFile>,
     session_defaults: SessionDefaults,
     source_access: SourceAccess,
-    pub(crate) runs_pipelines: Arc<AtomicBool>,
+    runs_pipelines: Arc<AtomicBool>,
     pub(crate) names: Names,
     pub(crate) drop_retention: Duration,
     _expiry: Option<Arc<ExpiryThread>>,
@@ -145,6 +147,15 @@ impl Embedded {
     #[must_use]
     pub fn with_source_access(self, source_access: SourceAccess) -> Embedded {
         Embedded { source_access, ..self }
+    }
+
+    /// Runs the started pipelines of the directory in the background, under the limits and the allow-list of this store.
+    ///
+    /// # Errors
+    /// As [`PipelineScheduler::start`].
+    pub fn run_pipelines(&self) -> Result<PipelineScheduler> {
+        self.runs_pipelines.store(true, Ordering::Relaxed);
+        PipelineScheduler::start(Arc::new(self.clone()), || true)
     }
 
     fn on(&self, database: &str) -> Embedded {

@@ -8,17 +8,13 @@ use parking_lot::Mutex;
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::ExternalTable;
 use stoa_files::{Cancel, Files, Note, Options, SeenFile, SharedTable, write_share};
+use stoa_plan::Query;
 use stoa_plan::names::LocalName;
-use stoa_plan::{DataType, Query, ScanSource, StatisticsSource, TableStatistics};
-use stoa_sql::{
-    Catalog, CatalogEntry, FileOptions, FileTable, NativeColumns, SessionNames, SqlError, SystemTable, TableColumn, TableInfo,
-    Wanted,
-};
+use stoa_sql::{FileOptions, FileTable};
 
 use crate::file_access::FileAccess;
-use crate::information_schema::{is_streamed, streamed_table};
-use crate::session::{View, sql_type_name};
-use crate::{ClusterStore, Error, GivenTable, Result, Session, Store};
+use crate::stored_values::sql_type_name;
+use crate::{ClusterStore, Error, GivenTable, Result, Store};
 
 /// Bytes of files from which on the leaves of a cluster read them: what is less is read before they are asked.
 const MANY: u64 = 4 << 20;
@@ -31,7 +27,7 @@ pub struct FileTables {
     tables: Arc<Vec<Opened>>,
     pub(crate) given: Arc<Vec<GivenTable>>,
     /// The system tables that the binder has opened; `None` if the statement cannot stream any.
-    streamed: Option<Arc<Mutex<Vec<GivenTable>>>>,
+    pub(crate) streamed: Option<Arc<Mutex<Vec<GivenTable>>>>,
     /// The leaves can read byte ranges of delimited text.
     splits_text: bool,
     /// The rows of queries go to a plain INSERT, which is atomic and ignores their order.
@@ -42,13 +38,13 @@ pub struct FileTables {
 
 /// Files that are a table.
 #[derive(Clone)]
-struct Opened {
+pub(crate) struct Opened {
     /// Its name in the statement.
     name: String,
-    files: Arc<Files>,
+    pub files: Arc<Files>,
     options: FileOptions,
     /// For the leaves of a cluster, if these read it, each its share.
-    shared: Option<SharedTable>,
+    pub shared: Option<SharedTable>,
 }
 
 /// Options by their names in SQL.
@@ -231,16 +227,16 @@ impl FileTables {
         }
     }
 
-    fn opened(&self, name: &str) -> Option<&Opened> {
+    pub(crate) fn opened(&self, name: &str) -> Option<&Opened> {
         self.tables.iter().find(|table| table.name == name)
     }
 
-    fn given(&self, name: &str) -> Option<&GivenTable> {
+    pub(crate) fn given(&self, name: &str) -> Option<&GivenTable> {
         self.given.iter().find(|table| table.name.eq_ignore_ascii_case(name))
     }
 
     /// The given table that a scan names.
-    fn scanned(&self, name: &str) -> Option<GivenTable> {
+    pub(crate) fn scanned(&self, name: &str) -> Option<GivenTable> {
         let LocalName::Given(name) = LocalName::decode(name) else { return None };
         self.given(name).cloned().or_else(|| self.streamed.as_ref()?.lock().iter().find(|table| table.name == name).cloned())
     }
@@ -262,158 +258,5 @@ impl FileTables {
         rows.extend(files.understood().map(|options| ["(read with)".to_owned(), options.to_owned()]));
         rows.extend(files.notes().iter().map(|note| ["(note)".to_owned(), note.to_string()]));
         rows
-    }
-}
-
-/// The tables of a store and those of files, as the front end and the optimizer see them.
-pub(crate) struct WithFiles<'a> {
-    pub view: View<'a>,
-    pub files: &'a FileTables,
-    /// Runs the queries that the binder needs.
-    pub session: &'a Session,
-}
-
-impl Catalog for WithFiles<'_> {
-    fn table(&self, name: &str) -> Option<TableInfo> {
-        // On a cluster their rows are where the statement is, unless leaves read them.
-        let opened = self.files.opened(name);
-        let source = match self.view.store.cluster() {
-            Some(_) if opened.is_some_and(|table| table.shared.is_some()) => ScanSource::LeafFiles,
-            Some(_) => ScanSource::Coordinator,
-            None => ScanSource::Latest,
-        };
-        let Some(Opened { files, .. }) = opened else { return Catalog::table(&self.view, name) };
-        let column = |(name, ty): &(String, DataType)| TableColumn::plain(name, *ty, true);
-        let (columns, revision) = (files.columns().iter().map(column).collect(), source.encode());
-        Some(TableInfo { name: name.to_owned(), columns, shard_key: vec![], unique_keys: vec![], reference: false, revision })
-    }
-
-    fn view(&self, name: &str) -> Option<String> {
-        self.view.view(name)
-    }
-
-    fn series_timestamp(&self, table: &str) -> Option<usize> {
-        self.view.series_timestamp(table)
-    }
-
-    fn is_temporary_view(&self, name: &str) -> bool {
-        self.view.is_temporary_view(name)
-    }
-
-    fn texts(&self, query: Query) -> std::result::Result<Vec<String>, SqlError> {
-        self.session.texts(query).map_err(Error::into_sql)
-    }
-
-    fn temporary_relation(&self, name: &str) -> Option<CatalogEntry> {
-        let source = if self.view.store.cluster().is_some() { ScanSource::Coordinator } else { ScanSource::Latest };
-        let given = self.files.given(name).map(|given| CatalogEntry::Table(given.info(source)));
-        given.or_else(|| self.session.temporary_relation(&self.view, name))
-    }
-
-    fn stored_relation(&self, name: &str) -> Option<CatalogEntry> {
-        match self.files.opened(name) {
-            Some(_) => Catalog::table(self, name).map(CatalogEntry::Table),
-            None => self.view.stored_relation(name),
-        }
-    }
-
-    fn may_read_stored(&self, name: &str) -> std::result::Result<(), SqlError> {
-        if self.files.opened(name).is_some() { Ok(()) } else { self.view.may_read_stored(name) }
-    }
-
-    fn is_default_schema(&self, qualifier: &str) -> bool {
-        self.view.is_default_schema(qualifier)
-    }
-
-    fn is_cancelled(&self) -> bool {
-        self.session.cancel_token().check().is_err()
-    }
-
-    fn has_sequences(&self) -> bool {
-        true
-    }
-
-    fn names(&self) -> Vec<String> {
-        let given = self.files.given.iter().map(|table| table.name.clone());
-        self.view.names().into_iter().chain(given).collect()
-    }
-
-    fn may_read(&self, name: &str) -> std::result::Result<(), SqlError> {
-        if self.files.opened(name).is_some() { Ok(()) } else { self.view.may_read(name) }
-    }
-
-    fn system_table(&self, name: &str, wanted: &Wanted) -> std::result::Result<Option<SystemTable>, SqlError> {
-        self.view.system_table(name, wanted)
-    }
-
-    fn needs_streaming(&self, name: &str) -> bool {
-        self.files.streamed.is_none() && is_streamed(&self.view, name)
-    }
-
-    fn streamed_table(&self, name: &str, wanted: &Wanted) -> std::result::Result<Option<TableInfo>, SqlError> {
-        let Some(opened) = &self.files.streamed else { return Ok(None) };
-        let number = opened.lock().len() + 1;
-        let table = streamed_table(&self.view, name, number, wanted, &self.session.cancel_token()).map_err(Error::into_sql)?;
-        opened.lock().extend(table.clone());
-        let source = if self.view.store.cluster().is_some() { ScanSource::Coordinator } else { ScanSource::Latest };
-        Ok(table.map(|table| table.info(source)))
-    }
-
-    fn variable(&self, variable: &stoa_sql::Variable) -> std::result::Result<stoa_plan::Literal, SqlError> {
-        self.session.variable(variable)
-    }
-
-    fn timestamp(&self) -> Option<i64> {
-        self.session.timestamp()
-    }
-
-    fn native_types(&self) -> bool {
-        self.session.native_types()
-    }
-
-    fn keeps_result_types(&self) -> bool {
-        self.session.keeps_result_types
-    }
-
-    fn second_digits(&self, table: &str) -> Vec<Option<u8>> {
-        self.view.second_digits(table)
-    }
-
-    fn native_columns(&self, table: &str) -> Option<NativeColumns> {
-        if let Some(given) = self.files.scanned(table) {
-            return Some(NativeColumns { types: given.rows.native_types()?, inferred: false });
-        }
-        let files = &self.files.opened(table)?.files;
-        Some(NativeColumns {
-            types: files.native_columns().into_iter().map(|(_, ty)| ty).collect(),
-            inferred: !files.has_schema(),
-        })
-    }
-
-    fn session(&self) -> SessionNames {
-        self.view.session()
-    }
-}
-
-impl StatisticsSource for WithFiles<'_> {
-    fn is_cancelled(&self) -> bool {
-        Catalog::is_cancelled(self)
-    }
-
-    fn table(&self, name: &str) -> Option<TableStatistics> {
-        if let Some(given) = self.files.scanned(name) {
-            return given.statistics();
-        }
-        let Some(table) = self.files.opened(name) else { return StatisticsSource::table(&self.view, name) };
-        Some(table.files.statistics())
-    }
-
-    fn unique_keys(&self, table: &str) -> Vec<Vec<u32>> {
-        StatisticsSource::unique_keys(&self.view, table)
-    }
-
-    fn materialized_views(&self, table: &str) -> Vec<stoa_plan::materialized::ViewInfo> {
-        let is_stored = self.files.scanned(table).is_none() && self.files.opened(table).is_none();
-        if is_stored { StatisticsSource::materialized_views(&self.view, table) } else { vec![] }
     }
 }

@@ -15,7 +15,7 @@ use stoa_exec::context::profile::NodeProfile;
 use stoa_plan::{Node, Phase, Query};
 
 use crate::activity::{Activity, Listed};
-use crate::session::profile_json;
+use crate::plan_json::profile_json;
 use crate::{Error, Outcome, Result, text_table};
 
 /// Statements that are kept.

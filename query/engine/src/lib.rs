@@ -9,12 +9,16 @@
 
 mod activity;
 mod admin;
+mod authorization;
 #[cfg(feature = "backup")]
 mod backup;
 #[cfg(feature = "backup")]
 mod backups;
 mod cluster_store;
+mod consumer;
+mod context;
 mod databases;
+mod ddl;
 mod ddl_locks;
 mod embedded;
 mod error;
@@ -27,22 +31,32 @@ mod information_schema;
 mod ingest_error;
 mod lock_wait;
 mod memory;
+mod names;
+mod outcome;
+mod pipeline_status;
 mod pipelines;
+mod plan_cache;
+mod plan_json;
 mod recycle_bin;
 #[cfg(feature = "backup")]
 mod remote;
 mod resource_pools;
 mod retry;
+mod sequence_ranges;
 mod session;
+mod statements;
 mod store;
 mod stored_values;
 mod table_locks;
+mod transaction;
 mod ttl;
+mod visible;
+mod writes;
 
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::session::stores_session_function;
+    pub use crate::ddl::forwarded::stores_session_function;
 }
 
 pub use activity::{Activity, percent};
@@ -51,7 +65,12 @@ pub use backup::{Definitions, Origin, summary};
 #[cfg(feature = "backup")]
 pub use backups::{check_backups, manage_backups};
 pub use cluster_store::{ClusterStore, PipelineAccess, SequenceAccess};
+pub use context::client::{ClientConnection, ClientFiles};
+pub use context::variables::MYSQL_VERSION;
+pub use context::variables::preset::{mysql_defaults, mysql_version};
 pub use databases::{FIRST as FIRST_DATABASE, renamed, renamed_change};
+pub use ddl::definition::definition;
+pub use ddl::repair::repair_interrupted_ddl;
 pub use ddl_locks::{DdlLocks, roll_back_abandoned_ddl, writable};
 pub use embedded::{Embedded, OneTable};
 pub use error::{Error, Result};
@@ -65,21 +84,28 @@ pub use history::{
 pub use information_schema::{ClientProcess, Clients, Granted};
 pub use lock_wait::LockWaiter;
 pub use memory::available_memory;
-pub use pipelines::{PartitionStatus, PipelineScheduler, PipelineStatus, pipeline_statuses};
+pub use names::kinds::check_modifiable;
+pub use names::temporary::is_temporary;
+pub use outcome::{Outcome, text_table};
+pub use pipeline_status::{PartitionStatus, PipelineStatus};
+pub use pipelines::{PipelineScheduler, pipeline_statuses};
+pub use plan_cache::{PlanBasis, Plans};
 pub use recycle_bin::{DEFAULT_DROP_RETENTION, Dropped, Expiry, RecycleBin, drop_database, parse_retention};
 #[cfg(feature = "backup")]
 pub use remote::enable_remote_files;
 pub use resource_pools::show_resource_pools;
 pub use retry::{RetryLimit, wait};
-pub use session::repair_interrupted_ddl;
-pub use session::{
-    ClientConnection, ClientFiles, IfExists, Ingest, MYSQL_VERSION, Outcome, PlanBasis, Plans, Prepared, ReplaySafety, Sequences,
-    Session, check_modifiable, definition, is_sequence, is_temporary, mysql_defaults, mysql_version, sql_type_name, text_table,
-};
+pub use sequence_ranges::Sequences;
+pub use session::Session;
+pub use session::ingest::{IfExists, Ingest};
+pub use session::prepared::Prepared;
+pub use session::replay_safety::ReplaySafety;
 pub use stoa_error::count;
 pub use stoa_files::has_long_times;
 pub use stoa_ingest::source::{AllowedSource, SourceAccess};
-pub use store::{LeafBatch, LeafShare, NodeRows, Rows, SessionDefaults, Store, TableCheck, Transaction, WriteSession, existing};
-pub use stored_values::conform;
+pub use store::{
+    LeafBatch, LeafShare, NodeRows, Rows, SessionDefaults, Store, TableCheck, Transaction, WriteSession, existing, is_sequence,
+};
+pub use stored_values::{conform, sql_type_name};
 pub use table_locks::TableLocks;
 pub use ttl::{TtlOptions, TtlTimer, ttl_counters, ttl_warning};

@@ -6,7 +6,7 @@ use std::sync::{Arc, LazyLock};
 
 use arrow::array::RecordBatch;
 use stoa_admin::{AdminCommand, ResourcePools};
-use stoa_columnstore::{AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef};
+use stoa_columnstore::{AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableKind};
 use stoa_exec::{
     Admission, Answer, CancelToken, FoundResult, MemoryBudget, MetricsHistory, Profile, Progress, QueryContext, QueryResult,
     ResultSink, Settings, SmallQuery, TemporarySpace,
@@ -18,10 +18,11 @@ use stoa_sql::Optimize;
 
 use crate::activity::Listed;
 use crate::retry::RetryLimit;
-use crate::session::{PlanBasis, Plans, Sequences};
 use crate::{
-    ClientProcess, ClusterStore, DdlLocks, Error, FileTables, Granted, History, Outcome, RecycleBin, Result, TableLocks,
+    ClientProcess, ClusterStore, DdlLocks, Error, FileTables, Granted, History, Outcome, PlanBasis, Plans, RecycleBin, Result,
+    Sequences, TableLocks,
 };
+
 pub use transaction::{LeafBatch, LeafShare, Transaction, WriteSession};
 
 /// Names of session variables, with their initial values on a server.
@@ -445,4 +446,10 @@ pub trait Rows: Send {
 /// A table that must be there.
 pub fn existing(store: &dyn Store, name: &str) -> Result<Arc<TableDef>> {
     store.table(name).ok_or_else(|| stoa_columnstore::Error::NoSuchTable(name.to_owned()).into())
+}
+
+/// Whether a table is a sequence.
+#[must_use]
+pub fn is_sequence(def: &TableDef) -> bool {
+    matches!(def.kind(), TableKind::Sequence { .. })
 }

@@ -62,3 +62,10 @@ pub(crate) fn converted(table: &str, column: &ColumnDef, values: &ArrayRef, name
             Error::Known(Cause::WrongValue, format!("table '{table}', {place}{row}: {what}"))
         })
 }
+
+/// A type as SQL writes it.
+#[must_use]
+pub fn sql_type_name(ty: DataType) -> String {
+    // A column of NULLs alone is one of texts.
+    if ty == DataType::Null { DataType::Utf8.name() } else { ty.name() }
+}

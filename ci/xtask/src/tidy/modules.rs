@@ -7,8 +7,18 @@ use super::{Finding, Source};
 /// Stands for the items of a folder's own `lib.rs` or `mod.rs`.
 const ROOT_ITEMS: &str = "self";
 
-/// The root file of a folder, and its modules from the lowest layer to the highest.
-const LAYERS: [(&str, &str); 3] = [
+/// System tables describe every layer of the engine, and the binder's catalog lists them.
+const UNORDERED: &str = "query/engine/src/information_schema/";
+
+/// The root file of a folder, and its modules from the lowest layer to the highest. Modules that `+` joins form one layer.
+const LAYERS: [(&str, &str); 4] = [
+    (
+        "query/engine/src/lib.rs",
+        "self+error+ingest_error+retry+memory+outcome+consumer+visible+plan_json+pipeline_status+history+activity+store+cluster_store+plan_cache+\
+         sequence_ranges+ddl_locks+table_locks+lock_wait+recycle_bin+resource_pools+databases+stored_values+files+file_access+\
+         file_tables+given_tables+remote+backup+backups context authorization names transaction statements writes ddl session+pipelines \
+         ttl+embedded+admin",
+    ),
     ("exec/src/lib.rs", "self error batch context expression operators pipeline query write"),
     (
         "columnstore/src/lib.rs",
@@ -30,10 +40,10 @@ pub fn check(source: Source<'_>, files: &[(String, String)]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (root, layers) in LAYERS {
         let folder = root.trim_end_matches(|c| c != '/');
-        if !source.path.starts_with(folder) || source.is_test() {
+        if !source.path.starts_with(folder) || source.is_test() || source.path.starts_with(UNORDERED) {
             continue;
         }
-        let rank = |name: &str| layers.split(' ').position(|layer| layer == name);
+        let rank = |name: &str| layers.split(' ').position(|layer| layer.split('+').any(|module| module == name));
         let (parent, own) = (module_of(root), module_of(source.path));
         let module = own.get(parent.len()).copied().unwrap_or(ROOT_ITEMS);
         if rank(module).is_none() {

@@ -50,7 +50,7 @@ pub(super) fn columns(source: &Source<'_>) -> Rows {
     for (database, name, definition) in source.views()? {
         let store = source.view.store.in_database(&database)?;
         // One whose tables are gone has no columns.
-        let Ok(fields) = crate::session::view_columns(&definition, &source.view.on(&*store)) else { continue };
+        let Ok(fields) = crate::names::view::view_columns(&definition, &source.view.on(&*store)) else { continue };
         for (at, field) in (1..).zip(fields) {
             let column = Column { name: &field.name, nullable: field.nullable, ..Column::default() };
             all.push(row(source, (&database, &name), at, field.ty, "", &column));

@@ -7,7 +7,7 @@ use stoa_plan::Value;
 
 use super::nodes::value;
 use super::{Rows, Source, may_match, number, text, texts};
-use crate::session::is_listed;
+use crate::names::kinds::is_listed;
 use crate::{Result, Store};
 
 pub(super) const COLUMNS: &str = "VIEW_SCHEMA VIEW_NAME TABLE_NAME DEFINITION #SEGMENTS #COVERED_SEGMENTS #SKIPPED_SEGMENTS \

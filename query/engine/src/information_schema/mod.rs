@@ -11,6 +11,7 @@ mod defaults;
 mod fixed;
 mod keys;
 mod materialized_views;
+pub(crate) mod next_value;
 mod nodes;
 mod pipelines;
 mod results;
@@ -27,7 +28,8 @@ use stoa_plan::names::TableName;
 use stoa_plan::{Collation, DataType, Value};
 use stoa_sql::{SystemTable, Wanted};
 
-use crate::session::{View, is_listed};
+use crate::names::kinds::is_listed;
+use crate::names::view::View;
 use crate::{Result, Store};
 
 pub(crate) use create::{create_table, create_view};

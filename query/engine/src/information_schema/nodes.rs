@@ -8,7 +8,7 @@ use stoa_columnstore::{StorageDetail, StorageRequest};
 use stoa_plan::Value;
 
 use super::{Row, Rows, Source, number, text, typed};
-use crate::session::is_listed;
+use crate::names::kinds::is_listed;
 use crate::{NodeRows, Store};
 
 pub(super) const STATEMENTS: &str = "#ID USER DB BEGAN #MICROSECONDS #MEMORY_BYTES #ROWS_READ #SEGMENTS_SKIPPED #BLOCKS_SKIPPED ERROR INFO \

@@ -13,8 +13,8 @@ use stoa_plan::pipeline::SourceKind;
 
 use super::streamed::{Pages, Part};
 use super::{Row, Rows, Source, number, text, texts, yes_no};
-use crate::pipelines::{Pipeline, PipelineStatus, state, statuses};
-use crate::{Result, Store};
+use crate::pipelines::{Pipeline, state, statuses};
+use crate::{PipelineStatus, Result, Store};
 
 pub(super) const PIPELINES: &str = "DATABASE_NAME PIPELINE_NAME STATE SOURCE_TYPE SOURCE TABLE_NAME FORMAT DEFINER RESOURCE_POOL \
     #BATCH_INTERVAL LAST_ERROR #RETRIES #LAG #LAG_BYTES @LAST_POLL_TIME ~ROWS_PER_SECOND ~LAST_BATCH_SECONDS LAST_BATCH_READER \

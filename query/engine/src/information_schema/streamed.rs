@@ -13,7 +13,7 @@ use stoa_plan::{DataType, Value};
 use stoa_sql::Wanted;
 
 use super::{NAME, Row, Rows, Source, pipelines, typed};
-use crate::session::View;
+use crate::names::view::View;
 use crate::{GivenTable, Result};
 
 pub(super) type Pages = Box<dyn Iterator<Item = Rows> + Send>;

@@ -4,7 +4,7 @@ use stoa_plan::Value;
 use stoa_sql::{ShowFilter, Shown};
 
 use super::{CATALOG, CHARACTERS, COLLATION, NAME, Rows, Source, TABLES as SYSTEM, collation_name, number, text, texts};
-use crate::session::next_auto_increment;
+use crate::information_schema::next_value::next_auto_increment;
 
 pub(super) const TABLES: &str = "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME TABLE_TYPE ENGINE #VERSION ROW_FORMAT #TABLE_ROWS \
     #AVG_ROW_LENGTH #DATA_LENGTH #MAX_DATA_LENGTH #INDEX_LENGTH #DATA_FREE #AUTO_INCREMENT CREATE_TIME UPDATE_TIME CHECK_TIME \

@@ -8,7 +8,8 @@ use stoa_plan::names::LocalName;
 use stoa_plan::pipeline::RecordFormat;
 use stoa_sql::{PipelineDefinition, PipelineProperties};
 
-use crate::{Error, PipelineAccess, Result, Session, Store, existing};
+use crate::writes::Writes;
+use crate::{Error, PipelineAccess, Result, Store, existing};
 
 /// One version of a pipeline's definition.
 #[derive(Clone)]
@@ -159,10 +160,10 @@ impl Pipeline {
     }
 
     /// A session for background batches, with the definer's privileges and the pipeline's time zone and resource pool.
-    pub(crate) fn definer_session(&self, store: &Arc<dyn Store>) -> Result<Session> {
+    pub(crate) fn definer_session(&self, store: &Arc<dyn Store>) -> Result<Writes> {
         let store = store.cluster().map_or_else(|| Ok(store.clone()), |cluster| cluster.as_definer(&self.stored.definer))?;
-        let session = Session::new(store);
-        session.use_pipeline_settings(self)?;
-        Ok(session)
+        let writes = Writes::internal(store);
+        writes.use_pipeline_settings(self)?;
+        Ok(writes)
     }
 }

@@ -9,7 +9,8 @@ use super::Pipeline;
 use super::backoff::{Backoff, Fault};
 use super::planner::Mode;
 use super::runner::Runner;
-use crate::{Error, Result, Session, wait};
+use crate::writes::Writes;
+use crate::{Error, Result, wait};
 
 /// How long a statement retries without progress. Failures of nodes are retried as long as for other statements.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -24,9 +25,9 @@ pub(crate) struct Loaded {
 }
 
 /// Loads what the source holds now, in at most `limit` batches. The batches before an error stay committed.
-pub(crate) fn run(session: &Session, pipeline: &Pipeline, limit: Option<u64>, cancel: &CancelToken) -> Result<Loaded> {
-    let mut runner = Runner::new(session, pipeline, Mode::Foreground);
-    let loaded = catch_up(&mut runner, limit, session.lock_timeout(), cancel);
+pub(crate) fn run(writes: &Writes, pipeline: &Pipeline, limit: Option<u64>, cancel: &CancelToken) -> Result<Loaded> {
+    let mut runner = Runner::new(writes, pipeline, Mode::Foreground);
+    let loaded = catch_up(&mut runner, limit, writes.cx().variables.lock_timeout(), cancel);
     runner.monitor.clear_retries();
     loaded
 }
@@ -92,8 +93,8 @@ fn step(runner: &mut Runner, loaded: &mut Loaded, cancel: &CancelToken) -> Resul
 }
 
 /// The slices and the ID of the next batch, for TEST PIPELINE. Nothing is stored.
-pub(crate) fn next_slices(session: &Session, pipeline: &Pipeline, cancel: &CancelToken) -> Result<(Vec<Slice>, u64)> {
-    let mut runner = Runner::new(session, pipeline, Mode::Inspect);
+pub(crate) fn next_slices(writes: &Writes, pipeline: &Pipeline, cancel: &CancelToken) -> Result<(Vec<Slice>, u64)> {
+    let mut runner = Runner::new(writes, pipeline, Mode::Inspect);
     runner.survey(cancel)?;
     let batch = runner.plan(cancel)?;
     runner.planner.topic.check_complete(&runner.state)?;

@@ -17,8 +17,8 @@ mod worker;
 pub(crate) use definition::Pipeline;
 pub(crate) use foreground::next_slices;
 pub use scheduler::PipelineScheduler;
+pub use status::pipeline_statuses;
 pub(crate) use status::statuses;
-pub use status::{PartitionStatus, PipelineStatus, pipeline_statuses};
 
 /// Microseconds since the Unix epoch.
 fn now() -> i64 {

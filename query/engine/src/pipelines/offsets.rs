@@ -12,15 +12,16 @@ use super::planner::Mode;
 use super::runner::Runner;
 use super::state::{Change, Cursor, FileState, KnownFile, State};
 use super::{Pipeline, now};
-use crate::{Error, Result, Session};
+use crate::writes::Writes;
+use crate::{Error, Result};
 
 /// Fills the status of a new pipeline. A source that does not answer is reported when the pipeline runs.
-pub(crate) fn survey(session: &Session, pipeline: &Pipeline, cancel: &CancelToken) {
-    drop(Runner::new(session, pipeline, Mode::Inspect).survey(cancel));
+pub(crate) fn survey(writes: &Writes, pipeline: &Pipeline, cancel: &CancelToken) {
+    drop(Runner::new(writes, pipeline, Mode::Inspect).survey(cancel));
 }
 
-pub(crate) fn set_offsets(session: &Session, pipeline: &Pipeline, offsets: &PipelineOffsets, cancel: &CancelToken) -> Result<()> {
-    let mut runner = Runner::new(session, pipeline, Mode::Inspect);
+pub(crate) fn set_offsets(writes: &Writes, pipeline: &Pipeline, offsets: &PipelineOffsets, cancel: &CancelToken) -> Result<()> {
+    let mut runner = Runner::new(writes, pipeline, Mode::Inspect);
     match runner.open_source()? {
         Source::Files(files) => runner.edit(cancel, &|state, change| set_files(&files, offsets, state, change, cancel))?,
         Source::Kafka(topic) => {
@@ -94,8 +95,8 @@ fn file_source(runner: &Runner) -> Result<FileSource> {
 }
 
 /// Forgets a file, so that it is loaded again if it exists. A path may be relative to the pipeline's folder or the working directory.
-pub(crate) fn drop_file(session: &Session, pipeline: &Pipeline, name: &str, cancel: &CancelToken) -> Result<()> {
-    let mut runner = Runner::new(session, pipeline, Mode::Inspect);
+pub(crate) fn drop_file(writes: &Writes, pipeline: &Pipeline, name: &str, cancel: &CancelToken) -> Result<()> {
+    let mut runner = Runner::new(writes, pipeline, Mode::Inspect);
     let source = file_source(&runner)?;
     let mut names = vec![name.to_owned()];
     if let Some(root) = source.root() {
@@ -116,8 +117,8 @@ pub(crate) fn drop_file(session: &Session, pipeline: &Pipeline, name: &str, canc
 }
 
 /// Forgets the files that the source no longer has.
-pub(crate) fn drop_orphan_files(session: &Session, pipeline: &Pipeline, cancel: &CancelToken) -> Result<()> {
-    let mut runner = Runner::new(session, pipeline, Mode::Inspect);
+pub(crate) fn drop_orphan_files(writes: &Writes, pipeline: &Pipeline, cancel: &CancelToken) -> Result<()> {
+    let mut runner = Runner::new(writes, pipeline, Mode::Inspect);
     let source = file_source(&runner)?;
     runner.edit(cancel, &|state, change| {
         // The listing follows the snapshot, so it cannot lack a file that has just been loaded.
@@ -128,8 +129,8 @@ pub(crate) fn drop_orphan_files(session: &Session, pipeline: &Pipeline, cancel: 
     })
 }
 
-pub(crate) fn clear_errors(session: &Session, pipeline: &Pipeline, cancel: &CancelToken) -> Result<()> {
-    Runner::new(session, pipeline, Mode::Inspect).edit(cancel, &|state, change| {
+pub(crate) fn clear_errors(writes: &Writes, pipeline: &Pipeline, cancel: &CancelToken) -> Result<()> {
+    Runner::new(writes, pipeline, Mode::Inspect).edit(cancel, &|state, change| {
         change.clears_errors = state.totals.cleared < state.totals.errors;
         Ok(())
     })

@@ -16,8 +16,10 @@ use super::planner::{Batch, Limits, Mode, Planner};
 use super::state::{Change, ErrorRow, FileState, KnownFile, State, StateTable};
 use super::status::Monitor;
 use super::{Pipeline, now};
-use crate::session::{BatchPlan, Written};
-use crate::{Error, Result, Session, Store, Transaction, writable};
+use crate::session::pipelines::plan::BatchPlan;
+use crate::session::pipelines::write::Written;
+use crate::writes::Writes;
+use crate::{Error, Result, Store, Transaction, writable};
 
 /// How often an idle runner looks for changes that statements have made to its state.
 const REVALIDATE: Duration = Duration::from_secs(1);
@@ -45,7 +47,7 @@ pub(super) struct Step {
 /// Runs the batches of one definition of a pipeline.
 pub(super) struct Runner {
     /// The session of the statement or the worker, which accesses the state table.
-    session: Session,
+    writes: Writes,
     mode: Mode,
     pub store: Arc<dyn Store>,
     pub pipeline: Pipeline,
@@ -61,15 +63,15 @@ pub(super) struct Runner {
 
 /// The session that writes the target, and its plan. In the background it is the definer's.
 struct Writer {
-    session: Session,
+    writes: Writes,
     plan: BatchPlan,
 }
 
 impl Runner {
-    pub fn new(session: &Session, pipeline: &Pipeline, mode: Mode) -> Runner {
-        let store = session.store();
+    pub fn new(writes: &Writes, pipeline: &Pipeline, mode: Mode) -> Runner {
+        let store = writes.cx().store.clone();
         Runner {
-            session: session.clone(),
+            writes: writes.clone(),
             mode,
             monitor: Monitor::of(store.database_name(), pipeline),
             store,
@@ -100,11 +102,11 @@ impl Runner {
     }
 
     fn table<'a>(&'a self, cancel: &'a CancelToken) -> StateTable<'a> {
-        StateTable { session: &self.session, def: &self.pipeline.table, cancel }
+        StateTable { writes: &self.writes, def: &self.pipeline.table, cancel }
     }
 
     fn refresh(&mut self, transaction: &dyn Transaction, cancel: &CancelToken) -> Result<()> {
-        let table = StateTable { session: &self.session, def: &self.pipeline.table, cancel };
+        let table = StateTable { writes: &self.writes, def: &self.pipeline.table, cancel };
         if table.refresh(transaction, &mut self.state)? {
             self.planner.files.invalidate();
             self.conflicts = 0;
@@ -114,7 +116,7 @@ impl Runner {
     }
 
     pub fn open_source(&self) -> Result<Source> {
-        Ok(Source::open(&self.pipeline.source_spec(), &self.session.source_access()?)?)
+        Ok(Source::open(&self.pipeline.source_spec(), &self.writes.names().source_access()?)?)
     }
 
     /// Reads the state and polls the source, and publishes the lag.
@@ -142,8 +144,8 @@ impl Runner {
 
     /// Loads the next batch, if there is one.
     pub fn step(&mut self, cancel: &CancelToken) -> Result<Step> {
-        let session = self.session.clone();
-        session.catch_panic(|| self.attempt(cancel)).inspect_err(|error| {
+        let writes = self.writes.clone();
+        writes.cx().catch_panic(|| self.attempt(cancel)).inspect_err(|error| {
             self.validated = None;
             self.planner.files.invalidate();
             self.conflicts = self.conflicts.saturating_add(error.is_conflict().into());
@@ -161,13 +163,17 @@ impl Runner {
         self.adopt_table()?;
         let writer = self.writer()?;
         self.survey(cancel)?;
-        let cancel = &writer.session.pooled(cancel);
+        let cancel = &writer.writes.transactions().limits().pooled(cancel);
         let batch = self.plan(cancel)?;
         let mut step = Step::default();
         if !batch.is_empty() {
             let target = &writer.plan.target().name;
             writable(&*self.store, target, || cancel.clone())?;
-            step = writer.session.admit_batch(target, cancel, || self.load_or_skip(&writer, batch, cancel))?;
+            step = writer
+                .writes
+                .transactions()
+                .limits()
+                .admit_batch(target, cancel, || self.load_or_skip(&writer, batch, cancel))?;
         }
         self.writer = Some(writer);
         Ok(step)
@@ -177,13 +183,13 @@ impl Runner {
     fn writer(&mut self) -> Result<Writer> {
         let target = self.pipeline.target(&*self.store)?;
         if let Some(writer) = self.writer.take().filter(|writer| *writer.plan.target() == target) {
-            self.pipeline.check_privileges(&*writer.session.store())?;
+            self.pipeline.check_privileges(&*writer.writes.cx().store.clone())?;
             return Ok(writer);
         }
-        let session =
-            if self.mode == Mode::Background { self.pipeline.definer_session(&self.store)? } else { self.session.clone() };
-        self.pipeline.check_privileges(&*session.store())?;
-        Ok(Writer { plan: BatchPlan::new(&session, &self.pipeline)?, session })
+        let writes =
+            if self.mode == Mode::Background { self.pipeline.definer_session(&self.store)? } else { self.writes.clone() };
+        self.pipeline.check_privileges(&*writes.cx().store.clone())?;
+        Ok(Writer { plan: BatchPlan::new(&writes, &self.pipeline)?, writes })
     }
 
     /// A file that turns out to be damaged after some of its records fails the batch. If the pipeline skips such errors, all of it is skipped.
@@ -217,7 +223,7 @@ impl Runner {
     fn load(&mut self, writer: &Writer, mut batch: Batch, cancel: &CancelToken) -> Result<Step> {
         let began = Instant::now();
         let mut step = Step { warnings: batch.change.errors().iter().map(warning).collect(), ..Step::default() };
-        let mut transaction = writer.session.store().begin()?;
+        let mut transaction = writer.writes.cx().store.clone().begin()?;
         let mut on_leaves = None;
         if batch.slices.is_empty() {
             self.check_state(&*transaction, cancel)?;
@@ -266,7 +272,7 @@ impl Runner {
         }
         loop {
             self.check_state(transaction, cancel)?;
-            match writer.plan.write(&writer.session, transaction, batch.slices.clone(), batch.change.batch(), cancel) {
+            match writer.plan.write(&writer.writes, transaction, batch.slices.clone(), batch.change.batch(), cancel) {
                 Err(error) if waits > 0 && matches!(error.cause(), Cause::RowLocked | Cause::RowChanged) => waits -= 1,
                 written => return written,
             }

@@ -4,7 +4,6 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -13,7 +12,7 @@ use stoa_exec::CancelToken;
 
 use super::status::Monitor;
 use super::{Pipeline, worker};
-use crate::{Embedded, Error, Result, Store};
+use crate::{Error, Result, Store};
 
 /// How often the version of the catalog is checked.
 const TICK: Duration = Duration::from_millis(50);
@@ -54,17 +53,6 @@ impl PipelineScheduler {
             }
         })?;
         Ok(PipelineScheduler { cancel, thread: Some(thread) })
-    }
-}
-
-impl Embedded {
-    /// Runs the started pipelines of the directory in the background, under the limits and the allow-list of this store.
-    ///
-    /// # Errors
-    /// As [`PipelineScheduler::start`].
-    pub fn run_pipelines(&self) -> Result<PipelineScheduler> {
-        self.runs_pipelines.store(true, Ordering::Relaxed);
-        PipelineScheduler::start(Arc::new(self.clone()), || true)
     }
 }
 

@@ -10,7 +10,8 @@ use super::Pipeline;
 use super::backoff::{Backoff, Fault};
 use super::planner::Mode;
 use super::runner::Runner;
-use crate::{Error, Session, Store};
+use crate::writes::Writes;
+use crate::{Error, Store};
 
 /// The shortest time between polls of an idle source.
 const IDLE_INTERVAL: Duration = Duration::from_millis(10);
@@ -25,7 +26,7 @@ const STOP_PAUSE: Duration = Duration::from_millis(500);
 pub(super) fn run(store: Arc<dyn Store>, pipeline: &Pipeline, cancel: &CancelToken) {
     let name = format!("{}.{}", store.database_name(), pipeline.name);
     let mode = if matches!(pipeline.state(), PipelineState::Running) { Mode::Background } else { Mode::Inspect };
-    let mut worker = Worker { runner: Runner::new(&Session::new(store), pipeline, mode), name, cancel };
+    let mut worker = Worker { runner: Runner::new(&Writes::internal(store), pipeline, mode), name, cancel };
     if mode == Mode::Inspect {
         worker.watch();
     } else if let Some(error) = worker.load() {

@@ -10,8 +10,8 @@ use stoa_plan::names::DroppedName;
 
 use super::{RecycleBin, limits, objects, purge_automatically, wall_clock};
 
-pub(super) const EXPIRED: &str = "its retention period has ended";
-pub(super) const CONFIRMATION: Duration = Duration::from_secs(600);
+pub(crate) const EXPIRED: &str = "its retention period has ended";
+pub(crate) const CONFIRMATION: Duration = Duration::from_secs(600);
 /// An object that is younger when it is first seen does not need the wall clock.
 const RECENT: Duration = Duration::from_secs(60);
 /// How long purged files may take to show as free space.

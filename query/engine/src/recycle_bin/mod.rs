@@ -3,8 +3,7 @@
 //! DROP renames an object to a [`DroppedName`], and UNDROP renames it back, each in one schema commit. Storage, replication and rebalancing
 //! treat it like any other object. A [`Store`] hides it from every lookup, so it is reachable only through [`RecycleBin`].
 
-mod directory;
-mod expiry;
+pub(crate) mod expiry;
 mod limits;
 
 use std::cmp::Reverse;
@@ -16,7 +15,7 @@ use stoa_columnstore::{SchemaChange, TableDef};
 use stoa_plan::names::{DroppedName, TableName, shown};
 
 use crate::{Result, Store, is_sequence};
-pub(crate) use directory::ExpiryThread;
+
 pub use expiry::Expiry;
 
 /// How long dropped objects are kept by default.
@@ -87,7 +86,7 @@ impl Dropped {
 }
 
 /// The dropped tables and databases, the latest first. Sequences go with their tables.
-fn objects(bin: &dyn RecycleBin) -> Vec<Dropped> {
+pub(crate) fn objects(bin: &dyn RecycleBin) -> Vec<Dropped> {
     let mut entries = bin.entries();
     entries.retain(|entry| !entry.table().is_some_and(is_sequence));
     entries.sort_by_cached_key(|entry| Reverse(entry.name().id));
@@ -110,7 +109,7 @@ pub(crate) fn purge(bin: &dyn RecycleBin, objects: &[&Dropped]) -> Result<()> {
 }
 
 /// Purges objects and logs why. After a failure, the next check finds them again.
-fn purge_automatically(bin: &dyn RecycleBin, objects: &[&Dropped], reason: &str) {
+pub(crate) fn purge_automatically(bin: &dyn RecycleBin, objects: &[&Dropped], reason: &str) {
     if objects.is_empty() {
         return;
     }

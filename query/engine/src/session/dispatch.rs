@@ -1,18 +1,30 @@
 //! Routes a statement: resolves temporary names, checks privileges, forwards DDL to the leader, and calls the module that runs it.
 
-use stoa_exec::{CancelToken, Progress};
-use stoa_sql::Statement;
+use std::borrow::Cow;
+use std::time::Duration;
 
-use super::{
-    Out, Outcome, Session, alter, check_table, create, databases, ddl, explain, files, for_update, indexes, insert,
-    materialized_views, merge, open, optimize, recycle, sequences, show, temporary, write,
-};
-use crate::{Error, Result};
+use stoa_error::Cause;
+use stoa_exec::{CancelToken, Progress};
+use stoa_files::Cancel;
+use stoa_plan::names::TableName;
+use stoa_sql::{Alter, AlterTable, Statement, quote_identifier};
+
+use super::{Dispatcher, describe, explain, show};
+use crate::consumer::Out;
+use crate::ddl::drop::{Disposal, drop_cascade, drop_tables, truncate};
+use crate::ddl::indexes::{self, DropTarget, follows_mysql, warned};
+use crate::ddl::{alter, check_table, create, definition, materialized_views, optimize, recycle, sequences, temporary, views};
+use crate::names::files::or_cancelled;
+use crate::statements::for_update;
+use crate::transaction::open;
+use crate::visible;
+use crate::writes::{copy, insert, merge, write};
+use crate::{Error, Outcome, Result};
 
 /// Why a data directory does not skip partitions.
 const ALL_THERE: &str = "partial results require a cluster, not a data directory";
 
-impl Session {
+impl Dispatcher {
     /// Runs a statement with the names that temporary tables of the session have in the store.
     pub(super) fn dispatch(
         &self,
@@ -22,27 +34,27 @@ impl Session {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
-        if let Some((session, statement)) = self.resolve_targets(statement)? {
-            return session.dispatch(&statement, text, cancel, progress, out);
+        if let Some((resolved, statement)) = self.queries().resolve_targets(statement)? {
+            return self.scoped(|names| *names = resolved).dispatch(&statement, text, cancel, progress, out);
         }
-        self.check_view_sources(statement)?;
-        self.set_affected_rows(None);
-        self.check_internal_names(statement, text)?;
-        self.check_pipeline_names(statement)?;
-        if let Some(message) = self.drop_temporary_views(statement)? {
+        self.ddl().check_view_sources(statement)?;
+        self.cx().diagnostics.set_affected_rows(None);
+        self.names().authorizer().check_internal_names(statement, text)?;
+        self.ddl().check_pipeline_names(statement)?;
+        if let Some(message) = self.ddl().drop_temporary_views(statement)? {
             return out.send(Outcome::Done(message));
         }
         if let Statement::Alter(alter) = statement
-            && self.temporary.view(self.store.database_name(), &alter.table).is_some()
-            && let Some(notice) = indexes::skip_on_view(self, alter)
+            && self.names().temporary.view(self.store().database_name(), &alter.table).is_some()
+            && let Some(notice) = indexes::skip_on_view(self.queries(), alter)
         {
             return out.send(Outcome::Done(notice));
         }
-        let Some((statement, text, renamed)) = self.with_temporary(statement, text)? else {
+        let Some((statement, text, renamed)) = self.ddl().with_temporary(statement, text)? else {
             return self.dispatch_named(statement, text, cancel, progress, out);
         };
         self.dispatch_named(&statement, &text, cancel, progress, out)?;
-        self.note_temporary(renamed);
+        self.ddl().note_temporary(renamed);
         Ok(())
     }
 
@@ -56,44 +68,47 @@ impl Session {
         out: &mut Out<'_>,
     ) -> Result<()> {
         if let Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } = statement {
-            ddl::check_ignored(self, table)?;
+            definition::check_ignored(self.writes(), table)?;
         }
-        self.check_privileges(statement)?;
+        self.queries().check_privileges(statement)?;
         if self.skip_dependent_view(statement)? {
             return out.send(Outcome::Done(String::new()));
         }
-        let _intent = self.statement_intent(statement, cancel)?;
-        self.admit(statement, cancel)?;
+        let _intent = self.transactions().statement_intent(statement, cancel)?;
+        self.transactions().admit(statement, cancel)?;
         if let Statement::Truncate { table } = statement
-            && !self.ddl_commits()
-            && self.open.lock().is_some()
+            && !self.transactions().ddl_commits()
+            && self.transactions().open.lock().is_some()
         {
             // As a part of a transaction it can be rolled back.
-            return self.with_fresh_catalog(|| out.send(write::delete_all(self, table, cancel)?));
+            return self.transactions().with_fresh_catalog(|| out.send(write::delete_all(self.writes(), table, cancel)?));
         }
         if !statement.changes_catalog() {
-            return self.with_fresh_catalog(|| self.execute(statement, cancel, progress, &mut *out));
+            return self.transactions().with_fresh_catalog(|| self.execute(statement, cancel, progress, &mut *out));
         }
-        if self.open.lock().is_some() && !temporary::is_temporary_ddl(statement) && !indexes::is_index_ddl(self, statement) {
-            let with_note = open::noted(self);
+        if self.transactions().open.lock().is_some()
+            && !temporary::is_temporary_ddl(statement)
+            && !indexes::is_index_ddl(self.queries(), statement)
+        {
+            let with_note = open::noted(self.transactions());
             let mut noted = |outcome| out.send(with_note(outcome));
             let define = || self.dispatch_named(statement, text, cancel, progress, &mut Out::new(&mut noted));
-            return open::between(self, statement, cancel, define);
+            return open::between(self.transactions(), statement, cancel, define);
         }
         if matches!(statement, Statement::CreateTableAs { .. }) && temporary::is_temporary_ddl(statement) {
             // The table is filled outside the transaction. A snapshot taken by its query would show it empty.
-            self.take_snapshot(cancel)?;
+            self.transactions().take_snapshot(cancel)?;
         }
-        match self.run_on_leader(statement, text, cancel)? {
+        match self.ddl().run_on_leader(statement, text, cancel)? {
             Some((outcome, changed)) => {
-                self.set_affected_rows(changed);
+                self.cx().diagnostics.set_affected_rows(changed);
                 out.send(outcome)
             }
             None => self.execute(statement, cancel, progress, out),
         }
     }
 
-    pub(super) fn execute(
+    pub(crate) fn execute(
         &self,
         statement: &Statement,
         cancel: &CancelToken,
@@ -106,85 +121,183 @@ impl Session {
         if self.execute_with_files(statement, cancel, progress, out)? {
             return Ok(());
         }
-        let as_mysql = if self.mysql { show::of_mysql(statement) } else { None };
+        let as_mysql = if self.cx().client.mysql { show::of_mysql(statement) } else { None };
         let statement = as_mysql.as_ref().unwrap_or(statement);
-        let numbered = statement.with_numbers(&mut |call| self.number(call, cancel))?;
+        let numbered = statement.with_numbers(&mut |call| self.writes().numbering().number(call, cancel))?;
         let statement = numbered.as_ref().unwrap_or(statement);
-        self.check_safe_update(statement)?;
-        let _sequences = self.sequence_scope(statement, cancel);
+        self.queries().check_safe_update(statement)?;
+        let _sequences = self.writes().sequence_scope(statement, cancel);
         self.execute_by_kind(statement, cancel, progress, out)
     }
 
     fn execute_by_kind(&self, statement: &Statement, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
         let done = |message: String| Ok(Outcome::Done(message));
         let outcome = match statement {
-            Statement::Query(query) if query.locks_rows() => for_update::run(self, query, cancel),
-            Statement::Query(query) => return self.run_uncached(query, cancel, progress, out),
-            Statement::Explain { query, analyze, json } => explain::run(self, query, (*analyze, *json), cancel),
-            Statement::CreateTable(table) => done(create::create_table(self, table, cancel)?),
-            Statement::CreateTableAs { table, query } => done(create::create_table_as(self, table, query, cancel)?),
+            Statement::Query(query) if query.locks_rows() => for_update::run(self.queries(), query, cancel),
+            Statement::Query(query) => return self.queries().run_uncached(query, cancel, progress, out),
+            Statement::Explain { query, analyze, json } => explain::run(self.writes(), query, (*analyze, *json), cancel),
+            Statement::CreateTable(table) => done(create::create_table(self.writes(), table, cancel)?),
+            Statement::CreateTableAs { table, query } => done(create::create_table_as(self.writes(), table, query, cancel)?),
             Statement::DropTable { names, if_exists } => {
-                done(ddl::drop_tables(&*self.store, names, *if_exists, ddl::Disposal::Recycle, cancel)?)
+                done(drop_tables(self.store(), names, *if_exists, Disposal::Recycle, cancel)?)
             }
             Statement::DropTableCascade { names, if_exists, purge } => {
-                done(ddl::drop_cascade(&*self.store, names, *if_exists, *purge, cancel)?)
+                done(drop_cascade(self.store(), names, *if_exists, *purge, cancel)?)
             }
-            Statement::MaterializedView(statement) => done(materialized_views::run(self, statement, cancel)?),
-            Statement::Recycle(statement) => recycle::run(self, statement, cancel),
+            Statement::MaterializedView(statement) => done(materialized_views::run(self.writes(), statement, cancel)?),
+            Statement::Recycle(statement) => recycle::run(self.writes(), statement, cancel),
             Statement::Pipeline(statement) => self.run_pipeline_statement(statement, cancel),
             Statement::DropTemporaryTable { .. } => return self.dispatch(statement, "", cancel, progress, out),
             Statement::DropIndex { names, table, if_exists } => {
                 done(self.drop_indexes((names, table.as_deref(), *if_exists), cancel, progress)?)
             }
-            Statement::RenameTables(pairs) => done(alter::rename_tables(self, pairs, cancel)?),
-            Statement::CreateView { name, if_not_exists: true, .. } if self.store.view(name).is_some() => {
+            Statement::RenameTables(pairs) => done(alter::rename_tables(self.writes(), pairs, cancel)?),
+            Statement::CreateView { name, if_not_exists: true, .. } if self.store().view(name).is_some() => {
                 done(format!("view {name} already exists, skipping"))
             }
-            Statement::CreateView { name, or_replace, query, .. } => done(ddl::create_view(self, name, query, *or_replace)?),
-            Statement::CreateTemporaryView { name, or_replace, if_not_exists, query } => {
-                done(self.create_temporary_view(name, query, *or_replace, *if_not_exists)?)
+            Statement::CreateView { name, or_replace, query, .. } => {
+                done(views::create_view(self.writes(), name, query, *or_replace)?)
             }
-            Statement::DropView { names, if_exists } => done(ddl::drop_views(self, names, *if_exists)?),
-            Statement::CreateSequence(sequence) => done(sequences::create_statement(self, sequence)?),
-            Statement::DropSequence { names, if_exists } => done(sequences::drop_statement(self, names, *if_exists)?),
-            Statement::Insert(insert) => insert::insert(self, insert, cancel),
-            Statement::ShowTables => ddl::show_tables(self),
-            Statement::Show(show) => return show::run(self, show, cancel, progress, out),
+            Statement::CreateTemporaryView { name, or_replace, if_not_exists, query } => {
+                done(self.ddl().create_temporary_view(name, query, *or_replace, *if_not_exists)?)
+            }
+            Statement::DropView { names, if_exists } => done(views::drop_views(self.writes(), names, *if_exists)?),
+            Statement::CreateSequence(sequence) => done(sequences::create_statement(self.writes(), sequence)?),
+            Statement::DropSequence { names, if_exists } => done(sequences::drop_statement(self.writes(), names, *if_exists)?),
+            Statement::Insert(insert) => insert::insert(self.writes(), insert, cancel),
+            Statement::ShowTables => describe::show_tables(self.queries()),
+            Statement::Show(show) => return show::run(self.queries(), show, cancel, progress, out),
             Statement::Use { database } => self.use_database(database).and_then(|()| done(format!("database is {database}"))),
-            Statement::Describe { name } => ddl::describe(self, name),
-            Statement::DescribeFile(file) => files::describe(self, file),
-            Statement::DescribeQuery(query) => ddl::describe_query(self, query),
-            Statement::Copy(copy) => done(files::copy(self, copy, cancel)?),
+            Statement::Describe { name } => describe::describe(self.queries(), name),
+            Statement::DescribeFile(file) => describe::describe_file(self.queries(), file),
+            Statement::DescribeQuery(query) => describe::describe_query(self.queries(), query),
+            Statement::Copy(copy) => done(copy::copy(self.writes(), copy, cancel)?),
             #[cfg(feature = "backup")]
-            Statement::Admin(command) => super::restore::administer(self, &self.access.confine(command)?, cancel),
+            Statement::Admin(command) => {
+                crate::ddl::restore::administer(self.writes(), &self.cx().client.file_access.confine(command)?, cancel)
+            }
             #[cfg(not(feature = "backup"))]
-            Statement::Admin(command) => self.store.administer(&self.access.confine(command)?, cancel),
-            Statement::Update(update) => write::update(self, update, cancel),
-            Statement::Delete(delete) => write::delete(self, delete, cancel),
-            Statement::Merge(merge) => merge::merge(self, merge, cancel),
-            Statement::Begin { .. } | Statement::BeginIsolated { .. } => done(open::statement(self, statement, cancel)?),
-            Statement::Commit | Statement::Rollback => done(self.complete_transaction(statement, cancel)?),
-            Statement::Savepoint(savepoint) => done(open::savepoint(self, savepoint)?),
-            Statement::Truncate { table } => done(ddl::truncate(self, table, cancel)?),
-            Statement::Optimize { table, how } => done(optimize::run(self, table, *how, cancel)?),
-            Statement::CheckTable { tables } => check_table::run(self, tables, cancel),
-            Statement::ShowMergeStatus { table } => ddl::show_merge_status(self, table.as_deref()),
-            Statement::Alter(alter) => done(alter::alter_table(self, alter, cancel)?),
-            Statement::SetTimeZone { zone } => self.set_time_zone(zone).and_then(|()| done(format!("time zone is {zone}"))),
+            Statement::Admin(command) => self.store().administer(&self.cx().client.file_access.confine(command)?, cancel),
+            Statement::Update(update) => write::update(self.writes(), update, cancel),
+            Statement::Delete(delete) => write::delete(self.writes(), delete, cancel),
+            Statement::Merge(merge) => merge::merge(self.writes(), merge, cancel),
+            Statement::Begin { .. } | Statement::BeginIsolated { .. } => {
+                done(open::statement(self.transactions(), statement, cancel)?)
+            }
+            Statement::Commit | Statement::Rollback => done(self.transactions().complete_transaction(statement, cancel)?),
+            Statement::Savepoint(savepoint) => done(open::savepoint(self.transactions(), savepoint)?),
+            Statement::Truncate { table } => done(truncate(self.writes(), table, cancel)?),
+            Statement::Optimize { table, how } => done(optimize::run(self.queries(), table, *how, cancel)?),
+            Statement::CheckTable { tables } => check_table::run(self.queries(), tables, cancel),
+            Statement::ShowMergeStatus { table } => describe::show_merge_status(self.queries(), table.as_deref()),
+            Statement::Alter(alter) => done(alter::alter_table(self.writes(), alter, cancel)?),
+            Statement::SetTimeZone { zone } => {
+                self.cx().variables.set_time_zone(zone).and_then(|()| done(format!("time zone is {zone}")))
+            }
             Statement::Session(of_session) => return self.run_of_session(of_session, cancel, progress, out),
-            Statement::LeaveOut { offline } => match self.store.cluster() {
+            Statement::LeaveOut { offline } => match self.store().cluster() {
                 Some(cluster) => done(cluster.leave_out(*offline)?),
                 None => Err(Error::Invalid(ALL_THERE.to_owned())),
             },
         };
         out.send(with_visible_names(outcome?))
     }
+
+    /// Runs a statement in which files are tables; false if there are none. Unless it has handed on rows, it runs again:
+    /// - with other types, if a row does not fit those that others of its file have;
+    /// - without the bounds from Parquet footers, if a value contradicts them;
+    /// - with files that are read here, if leaves have failed that were to read them.
+    fn execute_with_files(
+        &self,
+        statement: &Statement,
+        cancel: &CancelToken,
+        progress: &Progress,
+        out: &mut Out<'_>,
+    ) -> Result<bool> {
+        let Some((statement, tables)) = stoa_sql::file_tables(statement, &self.queries().view())? else { return Ok(false) };
+        let (mut has_delivered, mut mismatch, mut on_leaves, mut with_claims) = (false, None, true, true);
+        loop {
+            let files = self.names().open_files(&tables, cancel)?;
+            let files = if on_leaves { files.shared_by(self.store(), &Cancel(cancel.flag().clone())) } else { files.read_here() };
+            if with_claims {
+                files.allow_claims();
+            }
+            let session = self.scoped(|names| names.files = files);
+            let mut each = |outcome| {
+                has_delivered = true;
+                out.send(outcome)
+            };
+            let ran = session.execute(&statement, cancel, progress, &mut Out::new(&mut each));
+            match ran {
+                Ok(()) => return Ok(true),
+                Err(_) if !has_delivered && session.names().files.have_wrong_claims() => with_claims = false,
+                Err(error) if !has_delivered && session.names().files.may_have_failed_on_leaves(&error) => {
+                    tracing::info!(%error, "leaves could not read the files: reading them on the coordinator");
+                    on_leaves = false;
+                }
+                Err(error) if has_delivered || !session.names().files.are_outdated() => {
+                    return Err(or_cancelled(session.names().files.explained(error, mismatch), cancel));
+                }
+                Err(error) => mismatch = Some(error),
+            }
+            cancel.check()?;
+        }
+    }
+
+    /// DROP INDEX. A missing index is a notice, because earlier releases accepted CREATE INDEX without recording it.
+    fn drop_indexes(
+        &self,
+        (names, table, if_exists): (&[String], Option<&str>, bool),
+        cancel: &CancelToken,
+        progress: &Progress,
+    ) -> Result<String> {
+        if let Some(cluster) = self.store().cluster() {
+            cluster.catch_up(cluster.version());
+        }
+        let mut messages = vec![];
+        for name in names.iter().map(|name| TableName::decode(name)) {
+            let (target, name) = (self.ddl().drop_target(&name, table)?, name.table);
+            let table = match target {
+                DropTarget::Table(table) => table,
+                DropTarget::Missing if !if_exists && follows_mysql(self.queries()) => {
+                    table.map(|table| self.names().described(table)).transpose()?;
+                    return Err(Error::Known(Cause::NoIndex, format!("index '{name}' does not exist")));
+                }
+                DropTarget::Missing => {
+                    let notice = format!("index '{name}' does not exist, skipping");
+                    messages.push(if if_exists { notice } else { warned(self.queries(), notice) });
+                    continue;
+                }
+                DropTarget::Kept(why) => {
+                    messages.push(warned(self.queries(), format!("index '{name}' was not dropped: {why}")));
+                    continue;
+                }
+            };
+            let TableName { database, table: plain } = TableName::decode(&table);
+            let path: Vec<_> = database.into_iter().chain([plain]).map(quote_identifier).collect();
+            let text = format!("ALTER TABLE {} DROP INDEX IF EXISTS {}", path.join("."), quote_identifier(name));
+            let alter = Alter::of(table.clone(), AlterTable::IfNeeded(Box::new(AlterTable::DropIndex(name.to_owned()))));
+            let mut report = |outcome| {
+                if let Outcome::Done(message) = outcome {
+                    messages.push(message);
+                }
+                Ok(())
+            };
+            self.dispatch(&Statement::Alter(alter), &text, cancel, progress, &mut Out::new(&mut report))?;
+        }
+        Ok(messages.join("; "))
+    }
+
+    /// The session for a statement with this `MAX_EXECUTION_TIME` hint.
+    pub(super) fn hinted(&self, hint: Option<Duration>) -> Cow<'_, Dispatcher> {
+        if hint.is_none() { Cow::Borrowed(self) } else { Cow::Owned(self.scoped(|names| names.cx.hint = hint)) }
+    }
 }
 
 fn with_visible_names(outcome: Outcome) -> Outcome {
     match outcome {
-        Outcome::Done(message) => Outcome::Done(databases::visible(&message)),
-        Outcome::Plan(text) => Outcome::Plan(databases::visible(&text)),
+        Outcome::Done(message) => Outcome::Done(visible::visible(&message)),
+        Outcome::Plan(text) => Outcome::Plan(visible::visible(&text)),
         outcome => outcome,
     }
 }

@@ -12,50 +12,48 @@ use stoa_plan::optimizer::{PassReport, explain_views};
 use stoa_plan::{Node, NodeId, Query, StatisticsSource};
 use stoa_sql::QueryText;
 
-use super::{Outcome, Session, write};
-use crate::Result;
-
-/// The plans of a statement, each with its purpose.
-type Plans = [(String, Explained)];
+use crate::plan_json::{Plans, of_json};
+use crate::writes::{Writes, write};
+use crate::{Outcome, Result};
 
 /// Plans a query, and runs it if `analyze` is set. Of an INSERT, UPDATE or DELETE only the input runs.
-pub(super) fn run(
-    session: &Session,
-    query: &QueryText,
-    (analyze, as_json): (bool, bool),
-    cancel: &CancelToken,
-) -> Result<Outcome> {
+pub(crate) fn run(writes: &Writes, query: &QueryText, (analyze, as_json): (bool, bool), cancel: &CancelToken) -> Result<Outcome> {
     let start = Instant::now();
     let mut passes = query.traces_optimizer.then(Vec::new);
     let mut with_views = None;
     let mut optimize = |bound: Query| {
-        session.check_inspection(&bound)?;
-        let tables = session.view();
+        writes.names().authorizer().check_inspection(&bound)?;
+        let tables = writes.queries().view();
         let has_views = bound.scans().iter().any(|scan| !StatisticsSource::materialized_views(&tables, &scan.table).is_empty());
         with_views = has_views.then(|| bound.clone());
-        session.physical_traced(bound, passes.as_mut())
+        writes.queries().physical_traced(bound, passes.as_mut())
     };
     let (mut plans, query) = if let Some(change) = query.explained_change() {
-        let (write, on_leaves) = write::plan(session, &session.own_names(change), &mut optimize)?;
+        let (write, on_leaves) = write::plan(writes, &writes.names().own_names(change), &mut optimize)?;
         (if on_leaves { write.tree_on_leaves() } else { write.tree() }, write.input)
     } else {
         // EXPLAIN ANALYZE takes no locks, so it refuses FOR UPDATE.
-        let query =
-            optimize(if analyze { stoa_sql::bind_query(query, &session.view())? } else { session.bind_described(query)?.0 })?;
+        let query = optimize(if analyze {
+            stoa_sql::bind_query(query, &writes.queries().view())?
+        } else {
+            writes.queries().bind_described(query)?.0
+        })?;
         (tree(&query), Arc::new(query))
     };
-    let reads = session.store.cluster().and_then(|cluster| cluster.partitions_read(&query)).unwrap_or_default();
+    let reads = writes.store().cluster().and_then(|cluster| cluster.partitions_read(&query)).unwrap_or_default();
     let is_visible = |table: &str, view: &str| {
         let name = TableName { database: TableName::decode(table).database, table: view }.encode();
-        session.store.cluster().is_none_or(|cluster| cluster.check_read(&name).is_ok())
+        writes.store().cluster().is_none_or(|cluster| cluster.check_read(&name).is_ok())
     };
-    let views = with_views.map(|bound| explain_views(bound, &query, &session.view(), session.optimizer_options(), &is_visible));
-    name_access_paths(session, &query, views.unwrap_or_default(), &mut plans);
+    let views = with_views.map(|bound| {
+        explain_views(bound, &query, &writes.queries().view(), writes.cx().variables.optimizer_options(), &is_visible)
+    });
+    name_access_paths(writes, &query, views.unwrap_or_default(), &mut plans);
     let planned = start.elapsed();
     let profile = if analyze {
         // The rows are not part of the answer.
         let sink = &mut ResultSink { take: &mut |_, _| Ok(()), whole: false, complete: false, relay: None };
-        Some(session.read(&query, cancel, &session.progress(), sink)?)
+        Some(writes.queries().read(&query, cancel, &writes.cx().progress(), sink)?)
     } else {
         None
     };
@@ -76,25 +74,25 @@ pub(super) fn run(
     };
     if analyze {
         let forms = [false, true].map(render);
-        session.state.lock().profile = Some(forms);
+        writes.cx().diagnostics.earlier().profile = Some(forms);
     }
     Ok(Outcome::Plan(render(as_json)))
 }
 
 /// SHOW PROFILE.
-pub(super) fn last_profile(session: &Session, as_json: bool) -> Result<Outcome> {
-    let text = session.state.lock().profile.as_ref().map(|forms| forms[usize::from(as_json)].clone());
+pub(super) fn last_profile(writes: &Writes, as_json: bool) -> Result<Outcome> {
+    let text = writes.cx().diagnostics.earlier().profile.as_ref().map(|forms| forms[usize::from(as_json)].clone());
     text.map(Outcome::Plan).ok_or_else(|| crate::Error::Invalid("this session has no profile: run PROFILE query first".into()))
 }
 
 /// Adds the indexes that each scan can use, and the lines about materialized views, to the details of their nodes.
-fn name_access_paths(session: &Session, query: &Query, views: Vec<(NodeId, String)>, plans: &mut Plans) {
+fn name_access_paths(writes: &Writes, query: &Query, views: Vec<(NodeId, String)>, plans: &mut Plans) {
     let mut lines = HashMap::new();
     for part in query.plans() {
         part.walk(&mut |plan| {
             if let Node::Scan(scan) = &plan.node
                 && !scan.is_external()
-                && let Some(def) = session.store.table(&scan.table)
+                && let Some(def) = writes.store().table(&scan.table)
             {
                 lines.insert(plan.id, stoa_exec::explain_indexes(scan, &def));
             }
@@ -142,60 +140,4 @@ fn text(plans: &Plans, profile: Option<&Profile>, reads: &str, (planned, execute
         profile.kernels
     ));
     text
-}
-
-fn of_json(plans: &Plans, profile: Option<&Profile>, reads: &str, (planned, executed): (Duration, Duration)) -> Value {
-    let plan = |(purpose, plan): &(String, Explained)| json!({ "purpose": purpose, "plan": node(plan, profile) });
-    let mut all = json!({
-        "planned_ms": planned.as_secs_f64() * 1e3,
-        "partitions": Some(reads).filter(|reads| !reads.is_empty()),
-        "plans": plans.iter().map(plan).collect::<Vec<_>>(),
-    });
-    if let Some(profile) = profile {
-        all["executed_ms"] = json!(executed.as_secs_f64() * 1e3);
-        all["peak_memory_bytes"] = json!(profile.peak_memory);
-        all["kernels"] = json!(profile.kernels);
-    }
-    all
-}
-
-/// The profile of a query that has run.
-pub(crate) fn profile_json(query: &Query, profile: &Profile) -> String {
-    stoa_plan::stack::with_depth(query.depth(), || {
-        of_json(&tree(query), Some(profile), "", (Duration::ZERO, profile.wall)).to_string()
-    })
-}
-
-fn node(plan: &Explained, profile: Option<&Profile>) -> Value {
-    let mut all = json!({
-        "id": plan.id.0,
-        "title": super::databases::visible(&plan.title),
-        "details": plan.details,
-        "expected_rows": plan.rows.round(),
-    });
-    // Within `json!` each level would be copied once for every level above it.
-    all["inputs"] = plan.inputs.iter().map(|input| node(input, profile)).collect();
-    if let Some(profile) = profile {
-        let done = profile.nodes.get(&plan.id.0).cloned().unwrap_or_default();
-        all["rows"] = json!(done.rows);
-        all["batches"] = json!(done.batches);
-        all["cpu_ms"] = json!(done.cpu.as_secs_f64() * 1e3);
-        all["memory_bytes"] = json!(done.memory);
-        all["groups"] = json!(done.groups);
-        all["notes"] = json!(done.notes);
-        all["scan"] = done.scan.map_or(Value::Null, |scan| {
-            json!({
-                "segments": scan.segments,
-                "segments_skipped": scan.segments_skipped,
-                "blocks": scan.blocks,
-                "blocks_skipped": scan.blocks_skipped,
-                "blocks_by_index": scan.blocks_by_index,
-                "rows": scan.rows,
-                "rows_selected": scan.rows_selected,
-                "values_decoded": scan.values_decoded,
-                "bytes": scan.bytes,
-            })
-        });
-    }
-    all
 }

@@ -12,9 +12,14 @@ use stoa_exec::{CancelToken, Progress};
 use stoa_plan::DataType;
 use stoa_sql::{BitmapIndex, ColumnDef, CreateTable, Statement, Zone, quote_identifier};
 
-use super::temporary::Temporary;
-use super::{Out, Session, create, databases, open, sql_type_name};
-use crate::{Error, Result, Rows, existing};
+use super::Dispatcher;
+use crate::consumer::Out;
+use crate::ddl::create;
+use crate::stored_values::sql_type_name;
+use crate::transaction::limits::Workload;
+use crate::transaction::open;
+use crate::visible;
+use crate::{Error, Result, Rows, Session, existing};
 
 /// The target of [`Session::ingest`].
 #[derive(Clone, Debug)]
@@ -60,26 +65,34 @@ impl Session {
             let sources = ingest.sources(target.table())?;
             for batch in &mut *batches {
                 cancel.check()?;
-                let batch = in_table_order(target.table(), &sources, &batch?, self.zone())?;
+                let batch = in_table_order(target.table(), &sources, &batch?, self.dispatcher.cx().variables.zone())?;
                 target.push(&batch)?;
             }
             Ok(cancel.check()?)
         };
-        self.limit(super::Workload::Other, cancel, |cancel| self.here().ingest_into(ingest, &mut fill, cancel))
-            .map_err(databases::visible_error)
+        self.dispatcher
+            .transactions()
+            .limits()
+            .limit(Workload::Other, cancel, |cancel| self.dispatcher.here().ingest_into(ingest, &mut fill, cancel))
+            .map_err(visible::visible_error)
     }
+}
 
+impl Dispatcher {
     fn ingest_into(&self, ingest: &Ingest, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
         let table = &ingest.table;
         if table.is_empty() || stoa_plan::names::has_reserved_character(table) {
             return Err(Error::Invalid(format!("invalid table name {table:?}")));
         }
-        let _intent = self.write_intent(self.lock_scope(table).filter(|_| !ingest.temporary), cancel)?;
-        let is_stored = !ingest.temporary && self.with_fresh_catalog(|| existing(&*self.store, table)).is_ok();
+        let _intent = self
+            .transactions()
+            .locks()
+            .write_intent(self.transactions().locks().lock_scope(table).filter(|_| !ingest.temporary), cancel)?;
+        let is_stored = !ingest.temporary && self.transactions().with_fresh_catalog(|| existing(self.store(), table)).is_ok();
         // Without a stored table of the name, an append finds a temporary one, as INSERT does.
         let may_be_temporary = ingest.temporary || !is_stored && ingest.if_exists == IfExists::Append;
-        let has_temporary = may_be_temporary && self.temporary_name(table).is_some();
-        let without_temporary = Session { temporary: Arc::new(Temporary::new(&self.store)), ..self.clone() };
+        let has_temporary = may_be_temporary && self.names().temporary_name(table).is_some();
+        let without_temporary = self.scoped(|names| names.temporary = names.no_temporary());
         let session = if ingest.temporary || has_temporary { self } else { &without_temporary };
         match (is_stored || has_temporary, ingest.if_exists) {
             (false, _) if ingest.create => session.create_ingested(&ingest.definition(false), fill, cancel),
@@ -95,7 +108,7 @@ impl Session {
     }
 
     fn append(&self, table: &str, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
-        let mut rows = self.load_stream(table, cancel)?;
+        let mut rows = self.writes().load_stream(table, cancel)?;
         fill(&mut *rows)?;
         rows.finish()
     }
@@ -103,7 +116,7 @@ impl Session {
     fn create_ingested(&self, create: &CreateTable, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
         // The rows of a new table commit with the table.
         let own = self.with_own_transaction();
-        own.set_autocommit(true, cancel)?;
+        own.transactions().set_autocommit(true, cancel)?;
         if create.temporary {
             return if create.or_replace {
                 own.create_staged(create, fill, cancel)
@@ -112,14 +125,14 @@ impl Session {
             };
         }
         let statement = Statement::CreateTable(create.clone());
-        self.check_privileges(&statement)?;
-        self.admit(&statement, cancel)?;
+        self.queries().check_privileges(&statement)?;
+        self.transactions().admit(&statement, cancel)?;
         let mut rows = 0;
         let mut run = || {
-            let is_leader = self.store.cluster().is_none_or(crate::ClusterStore::is_leader);
+            let is_leader = self.store().cluster().is_none_or(crate::ClusterStore::is_leader);
             rows = if is_leader {
-                let result = create::create_filled(&own, create, fill);
-                self.log_ddl(
+                let result = create::create_filled(own.writes(), create, fill);
+                self.ddl().log_ddl(
                     &statement,
                     &create_text(create, if create.or_replace { "OR REPLACE TABLE" } else { "TABLE" }),
                     &result,
@@ -130,7 +143,7 @@ impl Session {
             };
             Ok(())
         };
-        if self.in_transaction() { open::between(self, &statement, cancel, run) } else { run() }?;
+        if self.transactions().in_transaction() { open::between(self.transactions(), &statement, cancel, run) } else { run() }?;
         Ok(rows)
     }
 
@@ -142,7 +155,7 @@ impl Session {
 
     /// Creates a table from a temporary one, which the leader of a cluster can read.
     fn create_staged(&self, create: &CreateTable, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
-        let name = format!("{} (ingest {})", create.name, self.store.history().number());
+        let name = format!("{} (ingest {})", create.name, self.store().history().number());
         let staged = CreateTable { name, ..create.clone() };
         let rows = self.create_temporary(&staged, fill, cancel)?;
         let or_replace = if create.or_replace { " OR REPLACE" } else { "" };

@@ -7,11 +7,14 @@ use stoa_exec::{CancelToken, Progress};
 use stoa_plan::{DataType, Literal, Value};
 use stoa_sql::{Access, OfSession, Parameter, QueryText, Source, SourceBuf, Statement};
 
-use super::{Out, Prepared, Session};
+use super::Dispatcher;
+use super::prepared::Prepared;
+use crate::consumer::Out;
+use crate::stored_values::sql_type_name;
 use crate::{Error, Result};
 
 /// A statement of PREPARE.
-pub(super) struct NamedStatement {
+pub(crate) struct NamedStatement {
     source: SourceBuf,
     pub statement: Statement,
     /// `None` for DDL and COPY with parameters, which take constants only.
@@ -38,7 +41,7 @@ fn keeps_type(value: &Literal) -> bool {
     }
 }
 
-impl Session {
+impl Dispatcher {
     pub(super) fn prepare_named(&self, name: &str, written: Source<'_>) -> Result<String> {
         let (positional, parameters) = stoa_sql::parameters(written.text())?;
         let source = Source::new(&positional, written.dialect());
@@ -61,7 +64,7 @@ impl Session {
             arguments.collect::<Option<_>>().ok_or_else(|| Error::Invalid("parameters must be written as $1 or ?".into()))?;
         let database = self.pinned_database(&statement);
         let named = NamedStatement { source: written.to_buf(), statement, prepared, arguments, database };
-        self.state.lock().prepared.insert(name.to_owned(), Arc::new(named));
+        self.prepared.lock().insert(name.to_owned(), Arc::new(named));
         Ok(format!("{name} prepared"))
     }
 
@@ -70,8 +73,8 @@ impl Session {
         let Value::Str(text) = self.evaluate(query, cancel)?.swap_remove(0).value else {
             return Err(Error::Known(Cause::Syntax, "PREPARE ... FROM requires a string".into()));
         };
-        if self.mysql {
-            let statements = stoa_sql::read_mysql(text.as_bytes(), self.reading())?;
+        if self.cx().client.mysql {
+            let statements = stoa_sql::read_mysql(text.as_bytes(), self.cx().variables.reading())?;
             let [statement] = &statements[..] else { return Err(not_preparable()) };
             let source = stoa_sql::MySqlSource::new(statement);
             return self.prepare_named(name, source.in_dialect(query.dialect()));
@@ -82,7 +85,7 @@ impl Session {
     /// The statement that an EXECUTE runs.
     pub(super) fn executed_by(&self, statement: &Statement) -> Option<Arc<NamedStatement>> {
         let Statement::Session(OfSession::Execute { name, .. }) = statement else { return None };
-        self.state.lock().prepared.get(name).cloned()
+        self.prepared.lock().get(name).cloned()
     }
 
     /// Evaluates each argument once and binds it as a value.
@@ -94,7 +97,7 @@ impl Session {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
-        let named = self.state.lock().prepared.get(name).cloned().ok_or_else(|| missing(name))?;
+        let named = self.prepared.lock().get(name).cloned().ok_or_else(|| missing(name))?;
         let values = arguments.map_or(Ok(vec![]), |arguments| self.evaluate(arguments, cancel))?;
         let takes = named.arguments.iter().max().map_or(0, |last| last + 1);
         if takes != values.len() {
@@ -109,7 +112,7 @@ impl Session {
             _ if keeps_type(value) => Ok(stoa_sql::constant_sql(value)?),
             // A value does not distinguish an array from JSON, or TIMESTAMPTZ from TIMESTAMP; the expression as written does.
             DataType::Json | DataType::Timestamp => Ok(written.clone()),
-            ty => Ok(format!("CAST({} AS {})", stoa_sql::constant_sql(value)?, super::sql_type_name(ty))),
+            ty => Ok(format!("CAST({} AS {})", stoa_sql::constant_sql(value)?, sql_type_name(ty))),
         });
         let source = named.source.as_source();
         let text = stoa_sql::with_arguments(source.text(), &constants.collect::<Result<Vec<_>>>()?)?;
@@ -117,7 +120,7 @@ impl Session {
     }
 
     pub(super) fn deallocate(&self, name: Option<&str>) -> Result<String> {
-        let prepared = &mut self.state.lock().prepared;
+        let prepared = &mut self.prepared.lock();
         let Some(name) = name else {
             prepared.clear();
             return Ok("all prepared statements deallocated".to_owned());
@@ -127,6 +130,6 @@ impl Session {
 
     /// The database that a statement keeps once it is prepared. In MySQL, a later USE does not change its tables.
     pub(super) fn pinned_database(&self, statement: &Statement) -> Option<String> {
-        (self.mysql && !matches!(statement.access(), Access::Session | Access::Transaction)).then(|| self.database())
+        (self.cx().client.mysql && !matches!(statement.access(), Access::Session | Access::Transaction)).then(|| self.database())
     }
 }

@@ -5,13 +5,92 @@ use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
 use parking_lot::Mutex;
-use stoa_exec::{CancelToken, Progress};
+use stoa_exec::{Answer, CancelToken, Progress};
 use stoa_plan::{DataType, Field, Literal, Value};
 use stoa_sql::{Access, PreparedStatement, Shape, Source, SourceBuf, Statement};
 
-use super::plans::Kept;
-use super::{Out, Outcome, Session, databases};
-use crate::{Error, Result};
+use super::Dispatcher;
+use crate::consumer::Out;
+use crate::plan_cache::Kept;
+use crate::statements::Queries;
+use crate::visible;
+use crate::{Error, Outcome, Result, Session};
+
+impl Session {
+    /// Runs a query that this session has prepared at once if it reads a few rows of a table and its plan is known, and hands its result to `take`. `None`:
+    /// nothing has happened, and [`Session::run_prepared`] runs it. This may be called on a thread that must not wait.
+    pub fn look_up<T>(&self, prepared: &Prepared, values: &[Literal], take: impl FnOnce(Answer<'_>) -> T) -> Option<T> {
+        self.dispatcher.is_current(prepared.database()).then_some(())?;
+        let (shape, mut last) = (prepared.shape(), prepared.last_plan().try_lock()?);
+        self.dispatcher.here().queries().found_at_once(shape, &shape.literals_with(values)?, prepared.sql(), &mut last, take)
+    }
+
+    /// The same for a text.
+    pub fn look_up_text<T>(&self, sql: &str, take: impl FnOnce(Answer<'_>) -> T) -> Option<T> {
+        self.look_up_source(Source::of(sql), take)
+    }
+
+    /// The same for a text in any dialect.
+    pub fn look_up_source<T>(&self, source: Source<'_>, take: impl FnOnce(Answer<'_>) -> T) -> Option<T> {
+        let shape = source.shape();
+        self.dispatcher.here().queries().found_at_once(
+            &shape,
+            (!shape.is_unbound()).then(|| shape.literals())?,
+            source.written(),
+            &mut None,
+            take,
+        )
+    }
+
+    /// Prepares one statement; its parameters are written as `?`.
+    ///
+    /// # Errors
+    /// If the text cannot be parsed, is not one statement, or has parameters but is no query, EXPLAIN, INSERT, UPDATE or DELETE.
+    pub fn prepare(&self, sql: &str) -> Result<Prepared> {
+        self.prepare_source(Source::of(sql))
+    }
+
+    /// As [`Session::prepare`], for a text in any dialect.
+    ///
+    /// # Errors
+    /// As [`Session::prepare`].
+    pub fn prepare_source(&self, source: Source<'_>) -> Result<Prepared> {
+        self.dispatcher.prepare_source(source)
+    }
+
+    /// Names and types of the columns that a query will give, whatever the values of its parameters are; `None` if the text is no query.
+    ///
+    /// # Errors
+    /// If the text cannot be parsed, or names what there is not.
+    pub fn columns(&self, sql: &str) -> Result<Option<SchemaRef>> {
+        self.dispatcher.describe(&stoa_sql::prepare(sql)?)
+    }
+
+    /// As [`Session::columns`], without parsing the statement again.
+    ///
+    /// # Errors
+    /// If the query cannot be bound.
+    pub fn prepared_columns(&self, prepared: &Prepared) -> Result<Option<SchemaRef>> {
+        self.dispatcher.describe(&prepared.statement)
+    }
+
+    /// Runs a prepared statement with a value for each parameter, in their order.
+    ///
+    /// # Errors
+    /// If the values are too many or too few, or as [`Session::run`].
+    pub fn run_prepared<E: From<Error>>(
+        &self,
+        prepared: &Prepared,
+        values: &[Literal],
+        cancel: &CancelToken,
+        progress: &Progress,
+        each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
+    ) -> std::result::Result<(), E> {
+        self.dispatcher.request(prepared.sql(), (cancel, progress), None, each, |out| {
+            self.dispatcher.run_with_values(prepared, values, cancel, progress, out)
+        })
+    }
+}
 
 /// A statement that was parsed and waits for the values of its parameters. It holds on to no table: names are looked up when it runs.
 pub struct Prepared {
@@ -52,24 +131,24 @@ impl Prepared {
         self.returns_rows
     }
 
-    pub(super) fn with_hint(self, hint: Option<std::time::Duration>) -> Prepared {
+    pub(crate) fn with_hint(self, hint: Option<std::time::Duration>) -> Prepared {
         Prepared { hint, ..self }
     }
 
-    pub(super) fn statement(&self) -> &Statement {
+    pub(crate) fn statement(&self) -> &Statement {
         self.statement.statement()
     }
 
-    pub(super) fn database(&self) -> Option<&str> {
+    pub(crate) fn database(&self) -> Option<&str> {
         self.database.as_deref()
     }
 
-    pub(super) fn last_plan(&self) -> &Mutex<Option<Arc<Kept>>> {
+    fn last_plan(&self) -> &Mutex<Option<Arc<Kept>>> {
         &self.last_plan
     }
 
     /// The shape of its text.
-    pub(super) fn shape(&self) -> &Shape {
+    pub(crate) fn shape(&self) -> &Shape {
         &self.shape
     }
 
@@ -80,21 +159,10 @@ impl Prepared {
     }
 }
 
-impl Session {
-    /// Prepares one statement; its parameters are written as `?`.
-    ///
-    /// # Errors
-    /// If the text cannot be parsed, is not one statement, or has parameters but is no query, EXPLAIN, INSERT, UPDATE or DELETE.
-    pub fn prepare(&self, sql: &str) -> Result<Prepared> {
-        self.prepare_source(Source::of(sql))
-    }
-
+impl Dispatcher {
     /// As [`Session::prepare`], for a text in any dialect.
-    ///
-    /// # Errors
-    /// As [`Session::prepare`].
-    pub fn prepare_source(&self, source: Source<'_>) -> Result<Prepared> {
-        let _busy = self.busy();
+    pub(super) fn prepare_source(&self, source: Source<'_>) -> Result<Prepared> {
+        let _busy = self.transactions().busy();
         let statement = source.prepare()?;
         let named = self.executed_by(statement.statement());
         let runs = named.as_ref().map_or(statement.statement(), |named| &named.statement);
@@ -110,22 +178,6 @@ impl Session {
         })
     }
 
-    /// Names and types of the columns that a query will give, whatever the values of its parameters are; `None` if the text is no query.
-    ///
-    /// # Errors
-    /// If the text cannot be parsed, or names what there is not.
-    pub fn columns(&self, sql: &str) -> Result<Option<SchemaRef>> {
-        self.describe(&stoa_sql::prepare(sql)?)
-    }
-
-    /// As [`Session::columns`], without parsing the statement again.
-    ///
-    /// # Errors
-    /// If the query cannot be bound.
-    pub fn prepared_columns(&self, prepared: &Prepared) -> Result<Option<SchemaRef>> {
-        self.describe(&prepared.statement)
-    }
-
     /// Binds a query without running it. `None` for other statements, and for a query whose CTEs have to run first.
     fn describe(&self, prepared: &PreparedStatement) -> Result<Option<SchemaRef>> {
         let session = self.here();
@@ -133,43 +185,26 @@ impl Session {
             return Ok(None);
         }
         let without = vec![Literal { ty: DataType::Null, value: Value::Null }; prepared.parameters()];
-        let statement = session.own_names(prepared.bind(&without)?);
+        let statement = session.names().own_names(prepared.bind(&without)?);
         // Describing a statement advances no sequence.
         let statement = statement.with_numbers(&mut |_| Ok::<_, Error>(0))?.unwrap_or(statement);
         let bind = || {
-            let files = session.with_file_tables(&statement)?;
-            let (session, statement) =
-                files.as_ref().map_or((&*session, &statement), |(session, statement)| (session, statement));
+            let files = session.queries().with_file_tables(&statement)?;
+            let (queries, statement) =
+                files.as_ref().map_or((session.queries(), &statement), |(queries, statement)| (queries, statement));
             let Statement::Query(query) = statement else { return Ok(None) };
-            schema(query, session).map(Some)
+            schema(query, queries).map(Some)
         };
-        session.with_fresh_catalog(bind).map_err(databases::visible_error)
-    }
-
-    /// Runs a prepared statement with a value for each parameter, in their order.
-    ///
-    /// # Errors
-    /// If the values are too many or too few, or as [`Session::run`].
-    pub fn run_prepared<E: From<Error>>(
-        &self,
-        prepared: &Prepared,
-        values: &[Literal],
-        cancel: &CancelToken,
-        progress: &Progress,
-        each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
-    ) -> std::result::Result<(), E> {
-        self.request(prepared.sql(), (cancel, progress), None, each, |out| {
-            self.run_with_values(prepared, values, cancel, progress, out)
-        })
+        session.transactions().with_fresh_catalog(bind).map_err(visible::visible_error)
     }
 
     /// Whether a prepared statement's database is the current one.
-    pub(super) fn is_current(&self, database: Option<&str>) -> bool {
-        database.is_none_or(|name| self.used.lock().as_ref().unwrap_or(&self.store).database_name() == name)
+    pub(crate) fn is_current(&self, database: Option<&str>) -> bool {
+        database.is_none_or(|name| self.used.lock().as_ref().unwrap_or(&self.cx().store).database_name() == name)
     }
 
     /// The session on a prepared statement's database.
-    pub(super) fn in_pinned(&self, database: Option<&str>) -> Result<Cow<'_, Session>> {
+    pub(super) fn in_pinned(&self, database: Option<&str>) -> Result<Cow<'_, Dispatcher>> {
         match database {
             Some(name) if !self.is_current(database) => self.on_database(name).map(Cow::Owned),
             _ => Ok(self.here()),
@@ -188,29 +223,29 @@ impl Session {
         let session = session.hinted(prepared.hint);
         let (parsed, sql) = (prepared.statement.parsed(), prepared.source().text());
         if values.is_empty() && prepared.parameters() == 0 {
-            let cached = session.run_kept(&prepared.shape, cancel, progress, out);
+            let cached = session.queries().run_kept(&prepared.shape, cancel, progress, out);
             return cached
                 .unwrap_or_else(|| session.run_parsed(vec![parsed.clone()], (&prepared.shape, sql), cancel, progress, out));
         }
         let shape = prepared.shape.with_values(values);
-        if let Some(done) = shape.as_ref().and_then(|shape| session.run_kept(shape, cancel, progress, out)) {
+        if let Some(done) = shape.as_ref().and_then(|shape| session.queries().run_kept(shape, cancel, progress, out)) {
             return done;
         }
         let statement = prepared.statement.bind(values)?;
-        if let (Some(shape), Some(query)) = (&shape, session.cacheable(&statement)?) {
-            return session.run_to_keep(query, (shape, sql), cancel, progress, out);
+        if let (Some(shape), Some(query)) = (&shape, session.queries().cacheable(&statement)?) {
+            return session.queries().run_to_keep(query, (shape, sql), cancel, progress, out);
         }
         session.run_one(statement, &parsed.text, cancel, progress, out)
     }
 }
 
 /// Columns as results have them.
-fn schema(query: &stoa_sql::QueryText, session: &Session) -> Result<SchemaRef> {
-    let (bound, columns) = session.bind_described(query)?;
+fn schema(query: &stoa_sql::QueryText, queries: &Queries) -> Result<SchemaRef> {
+    let (bound, columns) = queries.bind_described(query)?;
     let field = |field: &Field| field.ty.to_field(&field.name).with_nullable(field.nullable || field.ty == DataType::Null);
     let schema = Arc::new(Schema::new(bound.output.iter().map(field).collect::<Vec<_>>()));
-    let schema = session.client_schema(&schema, &session.result_metadata(&columns)).into_owned();
-    session.client_export(&schema).schema(schema)
+    let schema = queries.client_schema(&schema, &queries.result_metadata(&columns)).into_owned();
+    queries.cx().client_export(&schema).schema(schema)
 }
 
 #[cfg(test)]

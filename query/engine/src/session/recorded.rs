@@ -5,46 +5,38 @@ use std::time::Instant;
 
 use stoa_exec::{CancelToken, Progress};
 
-use super::Session;
+use super::Dispatcher;
 use crate::history::Ended;
-use crate::{Activity, Error, Result};
+use crate::{Activity, Error, Result, Session};
 
 impl Session {
     /// What the session runs.
     #[must_use]
     pub fn activity(&self) -> &Arc<Activity> {
-        &self.activity
+        &self.dispatcher.cx().activity
     }
+}
 
-    /// The progress of the statement that runs, for the queries that it consists of.
-    pub(super) fn progress(&self) -> Progress {
-        self.activity.followed()
-    }
-
-    /// The cancellation token of the running statement, for work outside the executor such as planning.
-    pub(crate) fn cancel_token(&self) -> CancelToken {
-        self.activity.cancel()
-    }
-
+impl Dispatcher {
     /// Runs the statements of a text, which lists show meanwhile, and keeps what they did in the history.
-    pub(super) fn recorded(
+    pub(crate) fn recorded(
         &self,
         sql: &str,
         cancel: &CancelToken,
         progress: &Progress,
         run: impl FnOnce() -> Result<()>,
     ) -> Result<()> {
-        self.ran.lock().take();
-        let store = self.store();
-        let number = self.activity.expected().unwrap_or_else(|| store.history().number());
+        self.cx().diagnostics.ran.lock().take();
+        let store = self.here().cx().store.clone();
+        let number = self.cx().activity.expected().unwrap_or_else(|| store.history().number());
         let began = Instant::now();
-        let running = self.activity.begin(number, (store.database_name(), sql), cancel, progress);
+        let running = self.cx().activity.begin(number, (store.database_name(), sql), cancel, progress);
         let ended = run();
         drop(running);
         // A client that has enough rows ends a query in the same way.
         let wanted = |error: &&Error| !matches!(error, Error::Exec(stoa_exec::Error::Cancelled)) || cancel.check().is_err();
         let (time, error) = (began.elapsed(), ended.as_ref().err().filter(wanted).map(ToString::to_string));
-        if !self.activity.keeps(time) {
+        if !self.cx().activity.keeps(time) {
             return ended;
         }
         store.history().add(time, error, || Ended {
@@ -53,7 +45,7 @@ impl Session {
             // A USE may have been among them.
             database: self.database(),
             text: sql.to_owned(),
-            ran: self.ran.lock().take(),
+            ran: self.cx().diagnostics.ran.lock().take(),
             ..Ended::default()
         });
         ended

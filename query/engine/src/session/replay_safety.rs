@@ -2,8 +2,8 @@
 
 use stoa_sql::{Access, Assignment, OfSession, Statement};
 
-use super::Session;
-use super::open::Open;
+use crate::Session;
+use crate::transaction::open::Open;
 
 /// What running a text again would do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,26 +26,14 @@ impl Session {
         }
     }
 
-    /// Whether a transaction is open, or was lost and its client has not been answered.
-    #[must_use]
-    pub fn in_transaction(&self) -> bool {
-        self.open.lock().is_some()
-    }
-
-    /// Whether a transaction is open, without waiting for the statement that runs in it.
-    #[must_use]
-    pub fn may_be_in_transaction(&self) -> bool {
-        self.open.try_lock().is_none_or(|open| open.is_some())
-    }
-
     /// The session takes over from one whose open transaction was lost with its coordinator.
     pub fn mark_outcome_unknown(&self) {
-        *self.open.lock() = Some(Open::Lost("the coordinator was lost"));
+        *self.dispatcher.transactions().open.lock() = Some(Open::Lost("the coordinator was lost"));
     }
 
     /// The transaction that was taken for lost is committed.
     pub fn mark_outcome_known(&self) {
-        *self.open.lock() = None;
+        *self.dispatcher.transactions().open.lock() = None;
     }
 }
 

@@ -1,17 +1,19 @@
 //! SHOW: queries over `information_schema`, with the columns that MySQL shows.
 
-use std::sync::Arc;
-
 use stoa_admin::{AdminCommand, UserCommand};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::names::TableName;
 use stoa_sql::{Listing, Show, Shown, Statement, backquote_identifier};
 
-use super::sequences::is_owned;
-use super::{Out, Outcome, Session, ddl, materialized_views, text_table};
-use crate::information_schema::{self, CHARACTERS, COLLATION};
-use crate::{Error, Result};
+use super::describe;
+use crate::consumer::Out;
+use crate::ddl::materialized_views;
+use crate::information_schema::{self, CHARACTERS, COLLATION, next_value};
+use crate::names::kinds::{self, is_owned};
+use crate::outcome::text_table;
+use crate::statements::Queries;
+use crate::{Error, Outcome, Result};
 
 /// Each list: its table, the column with the database, and what is shown as expression and name, with a `+` only by FULL.
 type List = (Shown, &'static str, &'static str, &'static str);
@@ -117,16 +119,16 @@ pub(super) fn of_mysql(statement: &Statement) -> Option<Statement> {
 }
 
 /// Runs a SHOW.
-pub(super) fn run(session: &Session, show: &Show, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
-    let is_whole = show.filter.is_none() && show.database.is_none() && !session.mysql;
+pub(crate) fn run(queries: &Queries, show: &Show, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
+    let is_whole = show.filter.is_none() && show.database.is_none() && !queries.cx().client.mysql;
     match (show.what, &show.table) {
-        (Shown::Tables, _) if is_whole => return out.send(ddl::show_tables(session)?),
-        (Shown::Columns, Some(table)) if is_whole => return out.send(ddl::describe(session, table)?),
+        (Shown::Tables, _) if is_whole => return out.send(describe::show_tables(queries)?),
+        (Shown::Columns, Some(table)) if is_whole => return out.send(describe::describe(queries, table)?),
         (Shown::CreateTable | Shown::CreateView | Shown::CreateMaterializedView, Some(name)) => {
-            return out.send(create(session, show.what, name)?);
+            return out.send(create(queries, show.what, name)?);
         }
-        (Shown::CreateDatabase, _) => return out.send(create_database(session, show)?),
-        (Shown::Grants, Some(user)) => return out.send(grants(session, user)?),
+        (Shown::CreateDatabase, _) => return out.send(create_database(queries, show)?),
+        (Shown::Grants, Some(user)) => return out.send(grants(queries, user)?),
         (Shown::BinaryLogStatus, _) => {
             return out.send(text_table(&["File", "Position", "Binlog_Do_DB", "Binlog_Ignore_DB", "Executed_Gtid_Set"], &[])?);
         }
@@ -134,23 +136,23 @@ pub(super) fn run(session: &Session, show: &Show, cancel: &CancelToken, progress
             return out.send(text_table(&["Replica_IO_State", "Source_Host", "Source_User", "Source_Port"], &[])?);
         }
         (Shown::TemporaryTables, _) => {
-            let names = session.temporary.names(session.store.database_name()).into_iter();
+            let names = queries.names().temporary.names(queries.store().database_name()).into_iter();
             let rows: Vec<[String; 2]> = names.map(|(name, _)| [name, "TEMPORARY".to_owned()]).collect();
             return out.send(text_table(&["Tables", "Table_type"], &rows)?);
         }
         _ => {}
     }
-    let mut catalog = session.view();
+    let mut catalog = queries.view();
     catalog.view.show = Some(show);
-    let query = listing(session, show)?.bind(&catalog)?;
-    session.rows(&session.physical(query)?, cancel, progress, out)
+    let query = listing(queries, show)?.bind(&catalog)?;
+    queries.rows(&queries.physical(query)?, cancel, progress, out)
 }
 
 /// The query that lists it.
-fn listing<'s>(session: &Session, show: &'s Show) -> Result<Listing<'s>> {
+fn listing<'s>(queries: &Queries, show: &'s Show) -> Result<Listing<'s>> {
     let list = LISTS.iter().find(|(what, ..)| *what == show.what);
     let (_, from, of, columns) = list.ok_or_else(|| Error::Invalid("this SHOW statement is not supported".into()))?;
-    let (database, conditions) = conditions(session, show, of)?;
+    let (database, conditions) = conditions(queries, show, of)?;
     let shown = |column: &&'static str| {
         let (value, name) = column.split_once(' ')?;
         match name.strip_prefix('+') {
@@ -160,27 +162,27 @@ fn listing<'s>(session: &Session, show: &'s Show) -> Result<Listing<'s>> {
         }
     };
     let mut columns: Vec<(&str, String)> = columns.split('|').collect::<Vec<_>>().iter().filter_map(shown).collect();
-    if show.what == Shown::ProcessList && !(*session.store.resource_pools()).as_ref().is_empty() {
+    if show.what == Shown::ProcessList && !(*queries.store().resource_pools()).as_ref().is_empty() {
         columns.push(("RESOURCE_POOL", "Resource_Pool".to_owned()));
     }
     Ok(Listing { table: from, columns, filter: show.filter.as_ref(), ..conditions })
 }
 
 /// The database that it is about, and which rows of its table that leaves.
-fn conditions(session: &Session, show: &Show, of: &'static str) -> Result<(String, Listing<'static>)> {
-    let own = session.store.database_name();
+fn conditions(queries: &Queries, show: &Show, of: &'static str) -> Result<(String, Listing<'static>)> {
+    let own = queries.store().database_name();
     let (database, table) = match &show.table {
         Some(table) => {
             let TableName { database, table: plain } = TableName::decode(table);
             let database = database.unwrap_or(own).to_owned();
-            if database != information_schema::NAME && session.store.view(table).is_none() {
-                session.described(table)?;
+            if database != information_schema::NAME && queries.store().view(table).is_none() {
+                queries.names().described(table)?;
             }
             (database, Some(plain))
         }
         None => (show.database.as_deref().unwrap_or(own).to_lowercase(), None),
     };
-    let is_known = || session.store.databases().contains(&database);
+    let is_known = || queries.store().databases().contains(&database);
     if database != information_schema::NAME && show.database.is_some() && !is_known() {
         return Err(Error::Known(Cause::NoDatabase, format!("database '{database}' does not exist")));
     }
@@ -197,35 +199,42 @@ fn conditions(session: &Session, show: &Show, of: &'static str) -> Result<(Strin
     Ok((database, rows))
 }
 
-fn create(session: &Session, what: Shown, name: &str) -> Result<Outcome> {
+fn create(queries: &Queries, what: Shown, name: &str) -> Result<Outcome> {
     let plain = TableName::decode(name).table;
     if what == Shown::CreateMaterializedView {
-        materialized_views::existing_fact_table(&*session.store, name)?;
+        materialized_views::existing_fact_table(queries.store(), name)?;
     }
-    if let Some(definition) = stoa_sql::Catalog::view(&session.view(), name) {
-        let is_stored = !stoa_sql::Catalog::is_temporary_view(&session.view(), name);
-        let is_materialized = is_stored && materialized_views::fact_table(&*session.store, name).is_some();
+    if let Some(definition) = stoa_sql::Catalog::view(&queries.view(), name) {
+        let is_stored = !stoa_sql::Catalog::is_temporary_view(&queries.view(), name);
+        let is_materialized = is_stored && kinds::fact_table(queries.store(), name).is_some();
         let kind = if is_materialized { "MATERIALIZED VIEW" } else { "VIEW" };
-        let text = information_schema::create_view(kind, plain, &definition, session.mysql);
+        let text = information_schema::create_view(kind, plain, &definition, queries.cx().client.mysql);
         let row = [plain.to_owned(), text, CHARACTERS.to_owned(), COLLATION.to_owned()];
         return text_table(&["View", "Create View", "character_set_client", "collation_connection"], &[row]);
     }
-    let def = session.described(name)?;
+    let def = queries.names().described(name)?;
     if what == Shown::CreateView {
         return Err(Error::Invalid(format!("'{plain}' is not a view: use SHOW CREATE TABLE")));
     }
-    let is_own = |sequence: &str| session.store.table(sequence).is_some_and(|def| is_owned(&def));
-    let next_id = session.mysql.then(|| super::next_auto_increment(&session.store, &def, true)).flatten();
-    let text = information_schema::create_table(&def, plain, next_id, &is_own, session.mysql, session.zone())?;
+    let is_own = |sequence: &str| queries.store().table(sequence).is_some_and(|def| is_owned(&def));
+    let next_id = queries.cx().client.mysql.then(|| next_value::next_auto_increment(&queries.cx().store, &def, true)).flatten();
+    let text = information_schema::create_table(
+        &def,
+        plain,
+        next_id,
+        &is_own,
+        queries.cx().client.mysql,
+        queries.cx().variables.zone(),
+    )?;
     text_table(&["Table", "Create Table"], &[[plain.to_owned(), text]])
 }
 
-fn create_database(session: &Session, show: &Show) -> Result<Outcome> {
+fn create_database(queries: &Queries, show: &Show) -> Result<Outcome> {
     let name = show.database.as_deref().unwrap_or_default();
-    if !session.store.databases().iter().any(|known| known.eq_ignore_ascii_case(name)) {
+    if !queries.store().databases().iter().any(|known| known.eq_ignore_ascii_case(name)) {
         return Err(Error::Known(Cause::NoDatabase, format!("database '{name}' does not exist")));
     }
-    let collation = session.default_collation(&*session.store.in_database(name)?);
+    let collation = queries.cx().default_collation(&*queries.store().in_database(name)?);
     let options =
         collation.map_or_else(|| CHARACTERS.to_owned(), |collation| format!("{} COLLATE {collation}", collation.character_set()));
     let if_missing = if show.full { "/*!32312 IF NOT EXISTS*/ " } else { "" };
@@ -234,8 +243,8 @@ fn create_database(session: &Session, show: &Show) -> Result<Outcome> {
 }
 
 /// Grants in MySQL's words: programs look for them.
-fn grants(session: &Session, user: &str) -> Result<Outcome> {
-    let own = session.store.cluster().and_then(|cluster| cluster.session().user).unwrap_or_else(|| "root".to_owned());
+fn grants(queries: &Queries, user: &str) -> Result<Outcome> {
+    let own = queries.store().cluster().and_then(|cluster| cluster.session().user).unwrap_or_else(|| "root".to_owned());
     let user = user.split('@').next().filter(|user| !user.is_empty()).unwrap_or(&own);
     if !user.eq_ignore_ascii_case(&own) {
         return Err(Error::Invalid(format!("SHOW GRANTS is only supported for the current user, '{own}'")));
@@ -250,36 +259,23 @@ fn grants(session: &Session, user: &str) -> Result<Outcome> {
         let names = if all { "ALL PRIVILEGES".to_owned() } else { granted.privileges.join(", ") };
         [format!("GRANT {names} ON {scope} TO {}@`%`", backquote_identifier(&own))]
     };
-    let rows: Vec<[String; 1]> = session.store.grants().into_iter().map(row).collect();
+    let rows: Vec<[String; 1]> = queries.store().grants().into_iter().map(row).collect();
     text_table(&[&*format!("Grants for {own}@%")], &rows)
 }
 
 /// How many privileges there are on a database.
 const ALL: usize = 7;
 
-impl Session {
-    /// The same session for a client of MySQL: SHOW and DESCRIBE have MySQL's columns, and what Stoa has no use for in definitions is left
-    /// out, with a note.
-    #[must_use]
-    pub fn for_mysql(self) -> Session {
-        Session { mysql: true, ..self }
-    }
-
-    /// The same session, which can list the clients of its server.
-    #[must_use]
-    pub fn with_clients(self, clients: Arc<dyn crate::Clients>) -> Session {
-        Session { clients: Some(clients), ..self }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use arrow::array::AsArray;
     use stoa_columnstore::Options;
     use stoa_exec::Settings;
 
     use super::*;
-    use crate::{Embedded, Store};
+    use crate::{Embedded, Session, Store};
 
     fn run(session: &Session, sql: &str) -> Vec<String> {
         let mut rows = vec![];

@@ -4,8 +4,10 @@ use stoa_exec::{CancelToken, Progress, Relay};
 use stoa_plan::Value;
 use stoa_sql::{Access, ParsedStatement, Shape, Source, SourceBuf, Statement};
 
-use super::{Out, Outcome, Session, databases, plain_query, propagate_consumer_error};
-use crate::{Error, Result};
+use super::Dispatcher;
+use crate::consumer::{Out, propagate_consumer_error};
+use crate::visible;
+use crate::{Error, Outcome, Result, Session};
 
 impl Session {
     /// As [`Session::run`], for a text in any dialect.
@@ -19,8 +21,8 @@ impl Session {
         progress: &Progress,
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
     ) -> std::result::Result<(), E> {
-        self.request(source.written(), (cancel, progress), None, each, |out| {
-            self.here().run_script(source, cancel, progress, out)
+        self.dispatcher.request(source.written(), (cancel, progress), None, each, |out| {
+            self.dispatcher.here().run_script(source, cancel, progress, out)
         })
     }
 
@@ -37,11 +39,15 @@ impl Session {
         progress: &Progress,
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
     ) -> std::result::Result<(), E> {
-        self.request(text, (cancel, progress), None, each, |out| self.run_one(statement.clone(), text, cancel, progress, out))
+        self.dispatcher.request(text, (cancel, progress), None, each, |out| {
+            self.dispatcher.run_one(statement.clone(), text, cancel, progress, out)
+        })
     }
+}
 
+impl Dispatcher {
     /// Runs a client's request, with its entry in the history and its diagnostics.
-    pub(super) fn request<E: From<Error>>(
+    pub(crate) fn request<E: From<Error>>(
         &self,
         sql: &str,
         (cancel, progress): (&CancelToken, &Progress),
@@ -49,13 +55,13 @@ impl Session {
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
         run: impl FnOnce(&mut Out<'_>) -> Result<()>,
     ) -> std::result::Result<(), E> {
-        let _busy = self.busy();
+        let _busy = self.transactions().busy();
         // Relayed rows would bypass the export.
-        let relay = relay.filter(|_| !self.native_types());
-        propagate_consumer_error(&mut self.exporting(each), relay, |out| {
-            self.begin_statement();
-            let ended = self.recorded(sql, cancel, progress, || run(out).map_err(databases::visible_error));
-            self.end_statement(out.rows, &ended);
+        let relay = relay.filter(|_| !self.cx().variables.native_types());
+        propagate_consumer_error(&mut self.cx().exporting(each), relay, |out| {
+            self.cx().diagnostics.begin_statement();
+            let ended = self.recorded(sql, cancel, progress, || run(out).map_err(visible::visible_error));
+            self.cx().diagnostics.end_statement(out.rows, &ended);
             ended
         })
     }
@@ -72,7 +78,7 @@ impl Session {
         out: &mut Out<'_>,
     ) -> Result<()> {
         let (session, shape) = (self.hinted(source.max_execution_time()), source.shape());
-        if let Some(done) = session.run_kept(&shape, cancel, progress, out) {
+        if let Some(done) = session.queries().run_kept(&shape, cancel, progress, out) {
             return done;
         }
         match source.parse() {
@@ -91,9 +97,9 @@ impl Session {
         out: &mut Out<'_>,
     ) -> Result<()> {
         if let [ParsedStatement { statement, .. }] = &statements[..]
-            && let Some(query) = self.cacheable(statement)?
+            && let Some(query) = self.queries().cacheable(statement)?
         {
-            return self.run_to_keep(query, (shape, sql), cancel, progress, out);
+            return self.queries().run_to_keep(query, (shape, sql), cancel, progress, out);
         }
         for (at, parsed) in statements.into_iter().enumerate() {
             if at > 0 {
@@ -101,8 +107,8 @@ impl Session {
                 if out.rows.is_some() {
                     out.send(Outcome::More(vec![]))?;
                 }
-                self.end_statement(out.rows.take(), &Ok(()));
-                self.begin_statement();
+                self.cx().diagnostics.end_statement(out.rows.take(), &Ok(()));
+                self.cx().diagnostics.begin_statement();
             }
             let ParsedStatement { statement, text, .. } = self.inlined(parsed)?;
             let session = self.hinted(Source::of(&text).max_execution_time());
@@ -111,21 +117,9 @@ impl Session {
         Ok(())
     }
 
-    /// The query of a statement, if running it takes nothing but a cached plan.
-    pub(super) fn cacheable<'s>(&self, statement: &'s Statement) -> Result<Option<&'s stoa_sql::QueryText>> {
-        Ok(plain_query(statement, &self.view())?.filter(|query| self.has_default_modes() && query.found_rows_query().is_none()))
-    }
-
-    /// Whether [`Session::run_one`] adds nothing to a query.
-    pub(super) fn has_default_modes(&self) -> bool {
-        let mode = *self.mode.lock();
-        let is_pending = mode.has_overrides() && !mode.manual_commit && !self.may_be_in_transaction();
-        !is_pending && self.state.lock().variables.effective.select_limit.is_none()
-    }
-
     /// A statement that parses only with its variables inlined, since a clause takes constants: `SHOW GRANTS FOR current_user()`.
     fn with_constants(&self, source: Source<'_>) -> Option<SourceBuf> {
-        let inlined = stoa_sql::inline_variables(source, &self.view()).ok()??;
+        let inlined = stoa_sql::inline_variables(source, &self.queries().view()).ok()??;
         // The parser refuses the variables of a materialized view on purpose.
         let takes_constants =
             |statement: &Statement| statement.access() != Access::Session && !matches!(statement, Statement::MaterializedView(_));
@@ -135,7 +129,7 @@ impl Session {
     /// DDL with the current values of its variables.
     fn inlined(&self, parsed: ParsedStatement) -> Result<ParsedStatement> {
         if parsed.needs_inlining
-            && let Some(inlined) = stoa_sql::inline_variables(Source::of(&parsed.text), &self.here().view())?
+            && let Some(inlined) = stoa_sql::inline_variables(Source::of(&parsed.text), &self.here().queries().view())?
         {
             return Ok(inlined.as_source().parse()?.pop().unwrap_or(parsed));
         }
@@ -152,13 +146,15 @@ impl Session {
         out: &mut Out<'_>,
     ) -> Result<()> {
         let session = self.here();
-        let mut statement = session.own_names(statement);
-        if session.native_types() {
+        let mut statement = session.names().own_names(statement);
+        if session.cx().variables.native_types() {
             statement.record_native_types();
         } else {
             statement.ignore_dimension_sizes();
         }
         session
+            .transactions()
+            .limits()
             .limit_statement(&statement, cancel, out, |cancel, out| session.run_limited(&statement, text, cancel, progress, out))
     }
 
@@ -172,16 +168,16 @@ impl Session {
     ) -> Result<()> {
         let access = statement.access();
         let run = |out: &mut Out<'_>| {
-            self.until_unlocked(statement, cancel, || {
-                self.with_replan(cancel, || self.dispatch(statement, text, cancel, progress, out))
+            self.transactions().until_unlocked(statement, cancel, || {
+                self.cx().with_replan(cancel, || self.dispatch(statement, text, cancel, progress, out))
             })
         };
-        let limit = self.state.lock().variables.effective.select_limit.filter(|_| access == Access::Read);
+        let limit = self.cx().variables.effective().select_limit.filter(|_| access == Access::Read);
         match (statement, limit) {
             (Statement::Query(query), Some(limit)) if !query.has_limit()? => out.limited(limit, run)?,
             _ => {
                 let result = run(out);
-                self.log_ddl(statement, text, &result);
+                self.ddl().log_ddl(statement, text, &result);
                 result?;
             }
         }
@@ -189,10 +185,10 @@ impl Session {
             && let Some(count) = query.found_rows_query()
             && let Value::Int(rows) = self.evaluate(&count, cancel)?[0].value
         {
-            self.diagnostics.lock().found_rows = Some(rows.unsigned_abs());
+            self.cx().diagnostics.current().found_rows = Some(rows.unsigned_abs());
         }
         if matches!(access, Access::Read | Access::Write | Access::Ddl) {
-            self.end_autocommit_statement(access);
+            self.transactions().end_autocommit_statement(access);
         }
         Ok(())
     }

@@ -5,18 +5,18 @@ use stoa_exec::CancelToken;
 use stoa_plan::names::{TableName, shown};
 use stoa_sql::{ProgramKind, Statement, StoredProgram};
 
-use super::Session;
+use super::Dispatcher;
 use crate::{Error, Result};
 
-impl Session {
+impl Dispatcher {
     pub(super) fn skip_program(&self, program: &StoredProgram, cancel: &CancelToken) -> Result<()> {
         let (statement, name) = (format!("{} {}", program.verb, program.kind.keyword()), shown(&program.name));
-        if !self.state.lock().variables.effective.skips_stored_programs {
+        if !self.cx().variables.effective().skips_stored_programs {
             let message =
                 format!("{statement} is not supported: SET mysql_skip_stored_programs = ON to skip '{name}' with a warning");
             return Err(Error::Known(Cause::NotSupported, message));
         }
-        self.commit_if_open(cancel)?;
+        self.transactions().commit_if_open(cancel)?;
         let consequence = match program.kind {
             _ if program.verb != "CREATE" => "it does not exist",
             ProgramKind::Procedure | ProgramKind::Function => "calls to it will fail",
@@ -24,7 +24,7 @@ impl Session {
             ProgramKind::Event => "it will never run",
         };
         if program.kind == ProgramKind::Function {
-            self.state.lock().skipped_objects.insert(TableName::decode(&program.name).table.to_lowercase());
+            self.skipped_objects.lock().insert(TableName::decode(&program.name).table.to_lowercase());
         }
         self.report_skipped(format!("{statement} '{name}' was skipped: stored programs are not supported, so {consequence}"));
         Ok(())
@@ -33,13 +33,13 @@ impl Session {
     /// Skips a CREATE VIEW that is invalid without a function or view that this session has skipped. Returns whether it did.
     pub(super) fn skip_dependent_view(&self, statement: &Statement) -> Result<bool> {
         let Statement::CreateView { name, query, .. } = statement else { return Ok(false) };
-        let skipped = self.state.lock().skipped_objects.clone();
-        if skipped.is_empty() || !self.state.lock().variables.effective.skips_stored_programs {
+        let skipped = self.skipped_objects.lock().clone();
+        if skipped.is_empty() || !self.cx().variables.effective().skips_stored_programs {
             return Ok(false);
         }
         let used = stoa_sql::identifiers(query.sql())?.into_iter().find(|used| skipped.contains(&used.to_lowercase()));
-        let (Some(used), Err(error)) = (used, stoa_sql::bind_view(query, &self.view())) else { return Ok(false) };
-        self.state.lock().skipped_objects.insert(TableName::decode(name).table.to_lowercase());
+        let (Some(used), Err(error)) = (used, stoa_sql::bind_view(query, &self.queries().view())) else { return Ok(false) };
+        self.skipped_objects.lock().insert(TableName::decode(name).table.to_lowercase());
         self.report_skipped(format!(
             "CREATE VIEW '{}' was skipped: it depends on '{used}', which was skipped ({error})",
             shown(name)
@@ -49,7 +49,7 @@ impl Session {
 
     /// Clients that restore dumps do not show warnings by default, so the log gets them too.
     fn report_skipped(&self, warning: String) {
-        tracing::warn!(database = self.store.database_name(), warning = warning.as_str(), "statement skipped");
-        self.warn(warning);
+        tracing::warn!(database = self.store().database_name(), warning = warning.as_str(), "statement skipped");
+        self.cx().diagnostics.warn(warning);
     }
 }

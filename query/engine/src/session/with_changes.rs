@@ -8,8 +8,9 @@ use stoa_exec::{CancelToken, Progress};
 use stoa_plan::DataType;
 use stoa_sql::{Changing, Statement};
 
-use super::{Out, Outcome, Session};
-use crate::{Error, GivenTable, Result};
+use super::Dispatcher;
+use crate::consumer::Out;
+use crate::{Error, GivenTable, Outcome, Result};
 
 /// The table that a part gave.
 fn table(part: &Changing, schema: &SchemaRef, rows: &[RecordBatch]) -> Result<GivenTable> {
@@ -34,7 +35,7 @@ fn with_hint(mut error: Error, part: &Changing) -> Error {
     error
 }
 
-impl Session {
+impl Dispatcher {
     /// Runs a statement and the parts of it that change rows.
     pub(super) fn run_with_changes(
         &self,
@@ -49,16 +50,19 @@ impl Session {
 
     /// What the last statement gives, with the rows of the parts as tables.
     fn run_parts(&self, parts: &[Changing], last: &Statement, cancel: &CancelToken, progress: &Progress) -> Result<Vec<Outcome>> {
-        let mut given = (*self.files.given).clone();
+        let mut given = (*self.names().files.given).clone();
         let run = |statement: &Statement, given: &[GivenTable], keeps_result_types: bool| {
             let mut outcomes = vec![];
-            let session = Session { files: self.files.with_given(given.to_vec()), keeps_result_types, ..self.clone() }
-                .with_temporary_targets();
+            let mut session = self.scoped(|names| {
+                *names = names.clone().with_temporary_targets();
+                names.files = names.files.with_given(given.to_vec());
+            });
+            session.writes.queries.keeps_result_types = keeps_result_types;
             let mut each = |outcome| {
                 outcomes.push(outcome);
                 Ok(())
             };
-            self.diagnostics.lock().overwritten.clear();
+            self.cx().diagnostics.current().overwritten.clear();
             session.dispatch(statement, "", cancel, progress, &mut Out::new(&mut each))?;
             Ok::<_, Error>(outcomes)
         };
@@ -75,6 +79,6 @@ impl Session {
                 given.insert(0, table(part, &schema, &rows)?);
             }
         }
-        run(last, &given, self.keeps_result_types)
+        run(last, &given, self.queries().keeps_result_types)
     }
 }

@@ -10,12 +10,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use clock::TtlClock;
 use stoa_columnstore::{SchemaChange, TableDef, TableState};
 use stoa_exec::CancelToken;
 
+use crate::ddl::Ddl;
 use crate::recycle_bin::wall_clock;
-use crate::{Error, Result, Session, Store, parse_retention};
-use clock::TtlClock;
+use crate::writes::Writes;
+use crate::{Error, Result, Store, parse_retention};
+
 pub(crate) use directory::TtlThread;
 
 const CLOCK_JUMPED: &str = "the clock jumped ahead, or the database was offline, by more than --ttl-max-clock-jump";
@@ -149,7 +152,7 @@ impl TtlTimer {
             let (table, def) = (def.table_version(), def.clone().with_paused_ttl(CLOCK_JUMPED));
             return store.commit_schema(vec![SchemaChange::Alter { table, def }]);
         };
-        EXPIRED_ROWS.fetch_add(Session::new(store.clone()).expire(def, now, cancel)?, Ordering::Relaxed);
+        EXPIRED_ROWS.fetch_add(Ddl { writes: &Writes::internal(store.clone()) }.expire(def, now, cancel)?, Ordering::Relaxed);
         Ok(())
     }
 }

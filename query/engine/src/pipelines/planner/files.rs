@@ -9,9 +9,8 @@ use stoa_ingest::source::{FileSource, FolderWatch, ListedFile};
 use stoa_ingest::{FileVersion, Origin, Slice};
 
 use super::{Batch, Limits, Mode};
-use crate::Result;
-use crate::pipelines::PipelineStatus;
 use crate::pipelines::state::{ErrorRow, FileState, KnownFile, State};
+use crate::{PipelineStatus, Result};
 
 /// A file in a folder counts as complete once it has not been modified for this long.
 const SETTLE: Duration = Duration::from_secs(2);

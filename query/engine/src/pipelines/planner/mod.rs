@@ -5,16 +5,16 @@ mod topic;
 
 use std::time::Instant;
 
+use files::FileBacklog;
 use stoa_exec::CancelToken;
 use stoa_files::Cancel;
 use stoa_ingest::source::Source;
 use stoa_ingest::{Slice, SliceProgress};
+use topic::TopicBacklog;
 
 use super::state::{Change, FileState, KnownFile, State};
-use super::{Pipeline, PipelineStatus, now};
-use crate::{Error, Result};
-use files::FileBacklog;
-use topic::TopicBacklog;
+use super::{Pipeline, now};
+use crate::{Error, PipelineStatus, Result};
 
 /// Who runs a pipeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

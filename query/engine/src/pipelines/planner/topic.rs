@@ -6,8 +6,9 @@ use stoa_ingest::source::kafka::{PartitionState, TopicState};
 use stoa_ingest::{Error, OffsetRange, Origin, Result, Slice, SliceProgress};
 
 use super::{Batch, Limits, Mode};
+use crate::pipelines::now;
 use crate::pipelines::state::{Cursor, ErrorRow, State};
-use crate::pipelines::{PartitionStatus, PipelineStatus, now};
+use crate::{PartitionStatus, PipelineStatus};
 
 /// A batch leaves out partitions rather than read less than this from each.
 const MIN_SLICE_BYTES: u64 = 64 << 10;

@@ -13,16 +13,18 @@ use std::sync::Arc;
 
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::UInt64Type;
+use rows::{Entry, KIND, RECORD, Row, SHARD, VALUE};
 use stoa_columnstore::TableDef;
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::ROW_ADDRESS;
 
 use super::now;
-use crate::{Error, Result, Session, Store, Transaction};
+use crate::writes::Writes;
+use crate::{Error, Result, Store, Transaction};
+
 pub(crate) use errors::ErrorPages;
 pub(crate) use rows::{Cursor, ErrorRow, FileState, KnownFile, Totals, table};
-use rows::{Entry, KIND, RECORD, Row, SHARD, VALUE};
 
 /// Rows are written in chunks of about this size.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -62,11 +64,11 @@ fn addresses(transaction: &dyn Transaction, def: &TableDef, rows: &RecordBatch) 
 }
 
 fn committed<T: Entry>(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken) -> Result<Vec<T>> {
-    let (session, mut tries) = (Session::new(store.clone()), store.retry_limit().tries());
+    let (writes, mut tries) = (Writes::internal(store.clone()), store.retry_limit().tries());
     loop {
         // START and STOP alter the table, but keep its rows. DROP can remove it at any time.
         let Some(def) = store.table(&def.name) else { return Ok(vec![]) };
-        let table = StateTable { session: &session, def: &def, cancel };
+        let table = StateTable { writes: &writes, def: &def, cancel };
         match table.scan(None).map_err(|error| if let Error::Delivered(cause) = error { *cause } else { error }) {
             Err(error) if error.is_altered() || error.cause() == Cause::NoTable => tries.after_alter(error, cancel).map(drop)?,
             Err(error) => tries.after(error, cancel)?,
@@ -148,7 +150,7 @@ impl Change {
 
 /// Access to a state table within transactions.
 pub(crate) struct StateTable<'a> {
-    pub session: &'a Session,
+    pub writes: &'a Writes,
     pub def: &'a TableDef,
     pub cancel: &'a CancelToken,
 }
@@ -197,7 +199,7 @@ impl StateTable<'_> {
     fn clear_errors(&self, transaction: &mut dyn Transaction) -> Result<()> {
         let mut addresses: Vec<u64> = vec![];
         let key = [(SHARD, 0), (KIND, ErrorRow::KIND)];
-        self.session.scan_state(self.def, &key, &[ROW_ADDRESS], Some(&*transaction), self.cancel, &mut |batch| {
+        self.writes.scan_state(self.def, &key, &[ROW_ADDRESS], Some(&*transaction), self.cancel, &mut |batch| {
             let column = batch.column(0).as_primitive_opt::<UInt64Type>();
             addresses.extend_from_slice(column.ok_or_else(|| rows::malformed(&"a row has no address"))?.values());
             Ok(())
@@ -207,7 +209,7 @@ impl StateTable<'_> {
 
     fn scan<T: Entry>(&self, transaction: Option<&dyn Transaction>) -> Result<Vec<T>> {
         let (mut entries, key) = (Vec::<T>::new(), [(SHARD, 0), (KIND, T::KIND)]);
-        self.session.scan_state(self.def, &key, &[VALUE, RECORD], transaction, self.cancel, &mut |batch| {
+        self.writes.scan_state(self.def, &key, &[VALUE, RECORD], transaction, self.cancel, &mut |batch| {
             entries.extend(rows::decode::<T>(batch.columns())?);
             Ok(())
         })?;

@@ -11,16 +11,19 @@ use stoa_ingest::Slice;
 
 /// The cost of opening a file, in bytes.
 const FILE_COST: u128 = 4096;
+
 /// Partitions move only if that relieves the busiest leaf of so many messages, and of a quarter of its share.
 const MOVE_GAIN: u128 = 20_000;
+
 /// A topic is slow after so many consecutive batches
 const SLOW_BATCHES: u32 = 4;
+
 /// below this size.
 const SMALL_BATCH_BYTES: u64 = 1 << 20;
 
 /// The leaf of each Kafka partition.
 #[derive(Default)]
-pub(super) struct Assignment {
+pub(crate) struct Assignment {
     leaves: usize,
     partitions: BTreeMap<i32, usize>,
     small_batches: u32,
@@ -28,7 +31,7 @@ pub(super) struct Assignment {
 
 /// The shares of one batch.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Division {
+pub(crate) struct Division {
     /// A leaf and the positions of its slices, in the order of the slices.
     pub shares: Vec<(usize, Range<usize>)>,
     /// All leaves read about the same amount.

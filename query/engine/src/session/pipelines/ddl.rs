@@ -9,22 +9,24 @@ use stoa_plan::names::TableName;
 use stoa_plan::pipeline::SourceKind;
 use stoa_sql::{AlterPipeline, PipelineDefinition};
 
-use super::{BatchPlan, control, run};
-use crate::pipelines::{Pipeline, state};
-use crate::session::Session;
-use crate::session::kinds::Operation;
-use crate::session::schema::{SchemaTransaction, same_name};
-use crate::session::temporary::unique_number;
+use super::control;
+use super::plan::BatchPlan;
+use crate::ddl::schema::SchemaTransaction;
+use crate::names::kinds::Operation;
+use crate::names::same_name;
+use crate::names::temporary::unique_number;
+use crate::pipelines::{Pipeline, offsets, state};
+use crate::writes::Writes;
 use crate::{ClusterStore, Error, PipelineAccess, Result};
 
-pub(super) fn create(
-    session: &Session,
+pub(crate) fn create(
+    writes: &Writes,
     name: &str,
     definition: &PipelineDefinition,
     (or_replace, if_not_exists): (bool, bool),
     cancel: &CancelToken,
 ) -> Result<String> {
-    let (store, key) = (&*session.store, Pipeline::key(name));
+    let (store, key) = (writes.store(), Pipeline::key(name));
     let old = store.table(&key).map(Pipeline::load).transpose()?;
     match &old {
         Some(old) if or_replace => old.check(store, PipelineAccess::Drop)?,
@@ -33,44 +35,47 @@ pub(super) fn create(
         None => {}
     }
     let target = Operation::Modify.target(store, TableName::decode(&definition.table).table)?;
-    let new = draft(name, entry(session, definition, &target)?)?;
-    validate(session, &new)?.probe(&stoa_files::Cancel(cancel.flag().clone()))?;
+    let new = draft(name, entry(writes, definition, &target)?)?;
+    validate(writes, &new)?.probe(&stoa_files::Cancel(cancel.flag().clone()))?;
     // The source may be slow to answer, so the names are locked only now.
     let transaction = SchemaTransaction::begin(store, &[&key, &target.name], cancel)?;
     let version = |name: &str| store.table(name).map(|def| def.version());
     if version(&target.name) != Some(target.version()) || version(&key) != old.as_ref().map(|old| old.table.version()) {
         return Err(stoa_columnstore::Error::Altered(target.name.clone()).into());
     }
-    let outcome = publish(session, transaction, old.as_ref(), &new, cancel)?;
+    let outcome = publish(writes, transaction, old.as_ref(), &new, cancel)?;
     if let Ok(created) = Pipeline::find(store, name) {
-        run::survey(session, &created, cancel);
+        offsets::survey(writes, &created, cancel);
     }
     Ok(format!("pipeline {name} {outcome}"))
 }
 
 fn publish(
-    session: &Session,
+    writes: &Writes,
     mut transaction: SchemaTransaction<'_>,
     old: Option<&Pipeline>,
     new: &Pipeline,
     cancel: &CancelToken,
 ) -> Result<&'static str> {
-    let Some(old) = old else { return session.store.create_table(TableDef::clone(&new.table)).map(|()| "created") };
+    let Some(old) = old else { return writes.store().create_table(TableDef::clone(&new.table)).map(|()| "created") };
     let (before, after) = (&old.definition, &new.definition);
     let outcome = if same_name(&before.table, &after.table)
         && before.source == after.source
         && shares_offsets(after.source, &before.location, &after.location)
     {
         let state = if *old.state() == PipelineState::Running { PipelineState::Running } else { PipelineState::Stopped };
-        old.redefine(&*session.store, PipelineDef { id: old.stored().id, state, ..new.stored().clone() })?;
+        old.redefine(writes.store(), PipelineDef { id: old.stored().id, state, ..new.stored().clone() })?;
         "replaced"
     } else {
         transaction.stage_table(&new.table, Some(&*old.table))?;
         transaction.commit()?;
-        session.warn(format!("the offsets of pipeline '{}' were reset, because its source or table changed", new.name));
+        writes
+            .cx()
+            .diagnostics
+            .warn(format!("the offsets of pipeline '{}' were reset, because its source or table changed", new.name));
         "replaced; it is stopped and its offsets are reset, because its source or table changed"
     };
-    control::fence(session, old, cancel).map(|()| outcome)
+    control::fence(writes, old, cancel).map(|()| outcome)
 }
 
 /// Whether the files or offsets that were recorded for one location identify the same data in another.
@@ -91,31 +96,31 @@ fn shares_offsets(kind: SourceKind, old: &str, new: &str) -> bool {
 }
 
 /// The catalog entry of a new pipeline.
-fn entry(session: &Session, definition: &PipelineDefinition, target: &TableDef) -> Result<PipelineDef> {
+fn entry(writes: &Writes, definition: &PipelineDefinition, target: &TableDef) -> Result<PipelineDef> {
     let mut definition = definition.clone();
-    definition.location = session.source_access()?.resolve_location(definition.source, &definition.location)?;
+    definition.location = writes.names().source_access()?.resolve_location(definition.source, &definition.location)?;
     Ok(PipelineDef {
         id: unique_number(),
         sql: definition.stored_sql(),
-        zone: session.zone().name(),
+        zone: writes.cx().variables.zone().name(),
         secrets: definition.credentials.0.clone(),
         target: target.name.clone(),
         columns: if definition.has_field_list() { vec![] } else { Pipeline::implicit_columns(target) },
-        definer: current_user(session),
+        definer: current_user(writes),
         state: PipelineState::Stopped,
     })
 }
 
-fn current_user(session: &Session) -> Definer {
-    session.store.cluster().and_then(ClusterStore::definer).unwrap_or_else(|| Definer { name: "root".into(), account: 0 })
+fn current_user(writes: &Writes) -> Definer {
+    writes.store().cluster().and_then(ClusterStore::definer).unwrap_or_else(|| Definer { name: "root".into(), account: 0 })
 }
 
 /// Its catalog entry. The user takes over from a definer that does not exist, as after a restore into another cluster.
-pub(super) fn with_live_definer(session: &Session, pipeline: &Pipeline) -> PipelineDef {
+pub(super) fn with_live_definer(writes: &Writes, pipeline: &Pipeline) -> PipelineDef {
     let mut entry = pipeline.stored().clone();
-    if session.store.cluster().is_some_and(|cluster| cluster.as_definer(&entry.definer).is_err()) {
-        entry.definer = current_user(session);
-        session.warn(format!(
+    if writes.store().cluster().is_some_and(|cluster| cluster.as_definer(&entry.definer).is_err()) {
+        entry.definer = current_user(writes);
+        writes.cx().diagnostics.warn(format!(
             "the definer of pipeline '{}' no longer exists: it now runs as '{}'",
             pipeline.name, entry.definer.name
         ));
@@ -124,43 +129,43 @@ pub(super) fn with_live_definer(session: &Session, pipeline: &Pipeline) -> Pipel
 }
 
 /// A pipeline that is not stored yet, parsed from its entry as it will be after a restart.
-pub(super) fn draft(name: &str, entry: PipelineDef) -> Result<Pipeline> {
+pub(crate) fn draft(name: &str, entry: PipelineDef) -> Result<Pipeline> {
     Pipeline::load(Arc::new(state::table(Pipeline::key(name)).with_pipeline(entry)))
 }
 
 /// Checks all that a background batch needs, without contacting the source.
-pub(super) fn validate(session: &Session, pipeline: &Pipeline) -> Result<Source> {
-    let definer = pipeline.definer_session(&session.store)?;
-    pipeline.check_privileges(&*definer.store)?;
-    let source = Source::open(&pipeline.source_spec(), &session.source_access()?)?;
+pub(crate) fn validate(writes: &Writes, pipeline: &Pipeline) -> Result<Source> {
+    let definer = pipeline.definer_session(&writes.cx().store)?;
+    pipeline.check_privileges(definer.store())?;
+    let source = Source::open(&pipeline.source_spec(), &writes.names().source_access()?)?;
     BatchPlan::new(&definer, pipeline)?;
     Ok(source)
 }
 
-pub(super) fn alter(session: &Session, pipeline: &Pipeline, changes: &[AlterPipeline], cancel: &CancelToken) -> Result<()> {
-    let (old, mut definition) = (with_live_definer(session, pipeline), pipeline.definition.clone());
+pub(crate) fn alter(writes: &Writes, pipeline: &Pipeline, changes: &[AlterPipeline], cancel: &CancelToken) -> Result<()> {
+    let (old, mut definition) = (with_live_definer(writes, pipeline), pipeline.definition.clone());
     for change in changes {
         if let AlterPipeline::ResourcePool(pool) = change {
-            session.check_pool_choice(pool)?;
+            writes.cx().pools().check_pool_choice(pool)?;
         }
         definition.alter(change)?;
     }
     // CONFIG decides where the credentials are sent, and whether they are encrypted.
     let redirects = definition.config.0 != pipeline.definition.config.0 && !old.secrets.is_empty();
     let has_credentials = changes.iter().any(|change| matches!(change, AlterPipeline::Credentials(_)));
-    if redirects && !has_credentials && !same_name(&old.definer.name, &current_user(session).name) {
+    if redirects && !has_credentials && !same_name(&old.definer.name, &current_user(writes).name) {
         return Err(Error::Denied(
             "permission denied: only the definer can change CONFIG without also setting CREDENTIALS".into(),
         ));
     }
     let entry = PipelineDef { sql: definition.stored_sql(), secrets: definition.credentials.0.clone(), ..old };
-    validate(session, &draft(&pipeline.name, entry.clone())?)?;
-    pipeline.redefine(&*session.store, entry)?;
-    control::fence(session, pipeline, cancel)
+    validate(writes, &draft(&pipeline.name, entry.clone())?)?;
+    pipeline.redefine(writes.store(), entry)?;
+    control::fence(writes, pipeline, cancel)
 }
 
-pub(super) fn drop_pipeline(session: &Session, name: &str, if_exists: bool, cancel: &CancelToken) -> Result<String> {
-    let (store, key) = (&*session.store, Pipeline::key(name));
+pub(super) fn drop_pipeline(writes: &Writes, name: &str, if_exists: bool, cancel: &CancelToken) -> Result<String> {
+    let (store, key) = (writes.store(), Pipeline::key(name));
     let _exclusive = SchemaTransaction::begin(store, &[&key], cancel)?;
     let Some(table) = store.table(&key) else {
         return if if_exists { Ok(format!("pipeline {name} does not exist, skipping")) } else { Err(Pipeline::missing(name)) };
@@ -169,7 +174,7 @@ pub(super) fn drop_pipeline(session: &Session, name: &str, if_exists: bool, canc
         cluster.check_pipeline(entry, PipelineAccess::Drop)?;
         // A leaf that misses the drop could still commit a batch. A pipeline that cannot be parsed has none.
         if let Ok(pipeline) = Pipeline::load(table.clone()) {
-            control::stop(session, &pipeline, true, cancel)?;
+            control::stop(writes, &pipeline, true, cancel)?;
         }
     }
     store.drop_table(&key, false)?;

@@ -18,25 +18,25 @@ use stoa_sql::OnDuplicate;
 
 use super::plan::Bound;
 use super::write::{Written, write_counts};
-use crate::session::numbers;
-use crate::session::upsert::OnKey;
-use crate::session::write::Target;
-use crate::{Error, Result, Session};
+use crate::writes::upsert::OnKey;
+use crate::writes::write::Target;
+use crate::writes::{Writes, numbers};
+use crate::{Error, Result};
 
 /// Writes a batch. Also returns the number of skipped records that the table refused.
-pub(super) fn write(
-    session: &Session,
+pub(crate) fn write(
+    writes: &Writes,
     target: Target<'_>,
     bound: &Bound,
     task: &Task,
     ctx: &QueryContext,
 ) -> Result<(Written, u64)> {
-    let reader = SliceReader::new(task, target.def, &session.source_access()?, ctx)?;
+    let reader = SliceReader::new(task, target.def, &writes.names().source_access()?, ctx)?;
     let (rejects, counts) = (Rejects::new(&ctx.memory), WriteCounts::default());
-    let mut writer = Writer { session, target, bound, skip: task.skip, ctx, rejects, counts, refused: 0, failure: None };
+    let mut writer = Writer { writes, target, bound, skip: task.skip, ctx, rejects, counts, refused: 0, failure: None };
     let mut slices = vec![];
     for slice in &task.slices {
-        let (before, progress) = (writer.refused, reader.read(slice, session.store.worker_threads(), &mut writer));
+        let (before, progress) = (writer.refused, reader.read(slice, writes.store().worker_threads(), &mut writer));
         writer.failure.take().map_or(Ok(()), Err)?;
         let mut progress = progress?;
         progress.rows -= writer.refused - before;
@@ -48,7 +48,7 @@ pub(super) fn write(
 }
 
 struct Writer<'a, 't> {
-    session: &'a Session,
+    writes: &'a Writes,
     target: Target<'t>,
     bound: &'a Bound,
     skip: SkipErrors,
@@ -76,8 +76,8 @@ impl RowSink for Writer<'_, '_> {
         if !self.bound.reads_ids {
             return Ok(values);
         }
-        let given = IdColumn::new(&values, numbers::rule(self.session, self.target.def, ordinal))?;
-        let range = numbers::allocate(self.session, self.target.def, ordinal, given.demand, &self.ctx.cancel);
+        let given = IdColumn::new(&values, numbers::rule(self.writes, self.target.def, ordinal))?;
+        let range = numbers::allocate(self.writes, self.target.def, ordinal, given.demand, &self.ctx.cancel);
         given.filled(&range.map_err(|error| self.stop(error))?, 0)
     }
 }
@@ -90,7 +90,7 @@ impl Writer<'_, '_> {
 
     fn write(&mut self, rows: RecordBatch, locate: Locate<'_>) -> Result<()> {
         let (def, bound) = (self.target.def, self.bound);
-        let rows = if bound.reads_ids { rows } else { numbers::fill(self.session, def, &rows, &self.ctx.cancel)? };
+        let rows = if bound.reads_ids { rows } else { numbers::fill(self.writes, def, &rows, &self.ctx.cancel)? };
         match (&bound.on_key, OnKey::of_rows(OnDuplicate::Skip)) {
             (Some(on_key), _) if on_key.set_list().is_some() => self.update(on_key, &rows, locate),
             (Some(on_key), _) => self.upsert(on_key, rows, &mut |_| Ok(())),
@@ -101,7 +101,7 @@ impl Writer<'_, '_> {
 
     fn upsert(&mut self, on_key: &OnKey, rows: RecordBatch, written: &mut dyn FnMut(RecordBatch) -> Result<()>) -> Result<()> {
         let target = Target { transaction: &mut *self.target.transaction, def: self.target.def };
-        self.counts += write_counts(0, on_key.run(self.session, target, self.ctx, &mut std::iter::once(Ok(rows)), written)?);
+        self.counts += write_counts(0, on_key.run(self.writes, target, self.ctx, &mut std::iter::once(Ok(rows)), written)?);
         Ok(())
     }
 

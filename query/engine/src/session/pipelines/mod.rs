@@ -3,16 +3,11 @@
 mod assignment;
 mod control;
 mod ddl;
-mod guards;
 mod located;
 mod on_leaves;
-mod plan;
+pub(crate) mod plan;
 mod run;
 mod statements;
 mod test;
 mod transform;
-mod write;
-
-pub(super) use guards::check_unreferenced;
-pub(crate) use plan::BatchPlan;
-pub(crate) use write::Written;
+pub(crate) mod write;

@@ -15,18 +15,20 @@ use stoa_ingest::{Report, Slice, Task};
 use stoa_plan::write::LeafOperator;
 
 use super::assignment::{Assignment, Division};
-use crate::session::leaf_write::LeafWrite;
-use crate::session::upsert::OnKey;
-use crate::{LeafBatch, LeafShare, Result, Session, Transaction};
+use crate::writes::Writes;
+use crate::writes::leaf_write::LeafWrite;
+use crate::writes::upsert::OnKey;
+use crate::{LeafBatch, LeafShare, Result, Transaction};
 
 /// After an attempt in vain, the session reads for this multiple of the time that was lost,
 const PAUSE_FACTOR: u32 = 20;
+
 /// but at most for this long.
 const MAX_PAUSE: Duration = Duration::from_secs(300);
 
 /// The state that a pipeline keeps between its batches on leaves. Losing it changes only speed.
 #[derive(Default)]
-pub(super) struct OnLeaves {
+pub(crate) struct OnLeaves {
     assignment: Mutex<Assignment>,
     /// Set while the last attempt was in vain.
     paused_until: Mutex<Option<Instant>>,
@@ -36,7 +38,7 @@ impl OnLeaves {
     /// Writes a batch, after [`Transaction::savepoint`]. `None`: nothing has changed, and the session must read the batch.
     pub fn write(
         &self,
-        session: &Session,
+        writes: &Writes,
         transaction: &mut dyn Transaction,
         def: &TableDef,
         on_key: Option<&OnKey>,
@@ -48,7 +50,7 @@ impl OnLeaves {
             return Ok(None);
         }
         let division = self.assignment.lock().divide(&task.slices, leaves);
-        let Some(write) = LeafWrite::pipeline(session, def, on_key, division.shares.len()) else { return Ok(None) };
+        let Some(write) = LeafWrite::pipeline(writes, def, on_key, division.shares.len()) else { return Ok(None) };
         let shares = encode_shares(task, &division, &write.plan.operator, leaves);
         let Ok(shares) = shares.inspect_err(|error| self.pause(def, began, &error.to_string())) else { return Ok(None) };
         let (mut report, mut failure) = (Report::default(), None);
@@ -64,7 +66,7 @@ impl OnLeaves {
             failure.is_none()
         };
         let batch = LeafBatch { write: &write.plan, shares, spreads: !division.is_even, accept: &mut accept };
-        let written = write.ingest(session, transaction, def, batch, cancel);
+        let written = write.ingest(writes, transaction, def, batch, cancel);
         let reason = match (written, failure) {
             (Ok(Some(counts)), _) => {
                 check_complete(&report, counts)?;

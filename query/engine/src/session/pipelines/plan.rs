@@ -9,24 +9,25 @@ use stoa_sql::{PipelineDefinition, PipelineField};
 
 use super::on_leaves::OnLeaves;
 use super::transform::TransformPlanner;
+use crate::Result;
+use crate::names::view::table_info;
 use crate::pipelines::Pipeline;
-use crate::session::expressions::is_generated;
-use crate::session::table_info;
-use crate::session::upsert::OnKey;
-use crate::{Result, Session};
+use crate::statements::expressions::is_generated;
+use crate::writes::Writes;
+use crate::writes::upsert::OnKey;
 
 /// The plan of a pipeline's batches. It is valid until the pipeline or its table is altered.
 pub(crate) struct BatchPlan {
-    pub(super) pipeline: Pipeline,
+    pub(crate) pipeline: Pipeline,
     def: Arc<TableDef>,
     bound: Arc<Bound>,
-    pub(super) on_leaves: OnLeaves,
+    pub(crate) on_leaves: OnLeaves,
     /// The table rejected records of the last batch, so the fast path would probably fail again.
-    pub(super) expects_rejects: AtomicBool,
+    pub(crate) expects_rejects: AtomicBool,
 }
 
 /// The part of a plan that may depend on the time.
-pub(super) struct Bound {
+pub(crate) struct Bound {
     task: Task,
     pub on_key: Option<OnKey>,
     /// A generated column or a constraint reads an auto-increment column, which only the session can fill that early.
@@ -36,10 +37,15 @@ pub(super) struct Bound {
 
 impl BatchPlan {
     /// Plans and validates a pipeline, which need not be stored yet.
-    pub(crate) fn new(session: &Session, pipeline: &Pipeline) -> Result<BatchPlan> {
-        let def = pipeline.target(&*session.store)?;
-        let bound = Arc::new(Bound::new(session, pipeline, &def)?);
-        SliceReader::new(&bound.task, &def, &session.source_access()?, &session.store.write_context(&session.cancel_token()))?;
+    pub(crate) fn new(writes: &Writes, pipeline: &Pipeline) -> Result<BatchPlan> {
+        let def = pipeline.target(writes.store())?;
+        let bound = Arc::new(Bound::new(writes, pipeline, &def)?);
+        SliceReader::new(
+            &bound.task,
+            &def,
+            &writes.names().source_access()?,
+            &writes.store().write_context(&writes.cx().cancel_token()),
+        )?;
         Ok(BatchPlan {
             pipeline: pipeline.clone(),
             def,
@@ -55,30 +61,31 @@ impl BatchPlan {
     }
 
     /// The plan and the task of one batch, with the current value of `now()`.
-    pub(super) fn batch(&self, session: &Session, slices: Vec<Slice>, batch_id: u64) -> Result<(Arc<Bound>, Task)> {
+    pub(crate) fn batch(&self, writes: &Writes, slices: Vec<Slice>, batch_id: u64) -> Result<(Arc<Bound>, Task)> {
         let bound =
-            if self.bound.cacheable { self.bound.clone() } else { Arc::new(Bound::new(session, &self.pipeline, &self.def)?) };
+            if self.bound.cacheable { self.bound.clone() } else { Arc::new(Bound::new(writes, &self.pipeline, &self.def)?) };
         let task = Task { slices, batch_id, ..bound.task.clone() };
         Ok((bound, task))
     }
 }
 
 impl Bound {
-    fn new(session: &Session, pipeline: &Pipeline, def: &TableDef) -> Result<Bound> {
+    fn new(writes: &Writes, pipeline: &Pipeline, def: &TableDef) -> Result<Bound> {
         let definition = &pipeline.definition_to_bind(def);
         let generated = Vec::from_iter((0..def.columns.len()).filter(|ordinal| is_generated(def, *ordinal)));
-        let bound = stoa_sql::bind_pipeline(definition, &table_info(def), &generated, &session.view())?;
+        let bound = stoa_sql::bind_pipeline(definition, &table_info(def), &generated, &writes.queries().view())?;
         let field = |PipelineField { name, column, path, default }| FieldSpec { name, column, path, default };
         let fields = bound.fields.into_iter().map(field).collect();
         let implicit = !pipeline.definition.has_field_list();
-        let format = FormatSpec { format: definition.format.clone(), fields, implicit, zone: session.zone().name() };
-        let mut planner = TransformPlanner::new(session, def, &format, bound.now);
+        let format =
+            FormatSpec { format: definition.format.clone(), fields, implicit, zone: writes.cx().variables.zone().name() };
+        let mut planner = TransformPlanner::new(writes, def, &format, bound.now);
         for (column, query) in bound.values {
             planner.push(column, query)?;
         }
         let planned = planner.finish(bound.filter, &bound.columns)?;
         let on_key = match bound.update {
-            Some((query, assigned)) => Some(OnKey::of_set_list(session, def, query, &assigned)?),
+            Some((query, assigned)) => Some(OnKey::of_set_list(writes, def, query, &assigned)?),
             None => OnKey::of_rows(definition.on_duplicate),
         };
         let (source, skip) = (pipeline.source_spec(), skipped_errors(definition));

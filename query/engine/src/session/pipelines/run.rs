@@ -5,44 +5,29 @@ use stoa_columnstore::TableDef;
 use stoa_exec::CancelToken;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Plan, Query, ScanColumn, Value};
 
+use crate::names::view::table_info;
 use crate::pipelines::Pipeline;
-pub(super) use crate::pipelines::offsets::{clear_errors, drop_file, drop_orphan_files, set_offsets, survey};
-use crate::session::view::table_info;
-use crate::session::{Outcome, Session, streamed, write};
-use crate::{Result, Transaction, count};
+use crate::writes::{Writes, streamed, write};
+use crate::{Outcome, Result, Transaction, count};
 
 /// Loads what the source holds now.
-pub(super) fn foreground(session: &Session, pipeline: &Pipeline, batches: Option<u64>, cancel: &CancelToken) -> Result<Outcome> {
-    let loaded = crate::pipelines::foreground::run(session, pipeline, batches, cancel)?;
-    session.set_changed_rows(loaded.rows);
+pub(crate) fn foreground(writes: &Writes, pipeline: &Pipeline, batches: Option<u64>, cancel: &CancelToken) -> Result<Outcome> {
+    let loaded = crate::pipelines::foreground::run(writes, pipeline, batches, cancel)?;
+    writes.cx().diagnostics.set_changed_rows(loaded.rows);
     let unit = if loaded.batches == 1 { "batch" } else { "batches" };
     let mut message = format!("{} loaded in {} {unit}", count(loaded.rows, "row"), loaded.batches);
     if loaded.rejected > 0 {
         let skipped = format!("{} skipped: see information_schema.pipelines_errors", count(loaded.rejected, "record"));
         message = format!("{message}, {skipped}");
-        session.warn(skipped);
+        writes.cx().diagnostics.warn(skipped);
     }
     for warning in loaded.warnings {
-        session.warn(warning);
+        writes.cx().diagnostics.warn(warning);
     }
     Ok(Outcome::Done(message))
 }
 
-impl Session {
-    /// The token of a batch in the session's pool. It has no timeout, since a file cannot be split.
-    pub(crate) fn pooled(&self, cancel: &CancelToken) -> CancelToken {
-        cancel.with_limits(self.pool().map(|(pool, _)| pool), None)
-    }
-
-    /// Runs a batch once LOCK TABLES allows this session to write the table, and the pool of the token has a slot.
-    pub(crate) fn admit_batch<T>(&self, table: &str, cancel: &CancelToken, run: impl FnOnce() -> Result<T>) -> Result<T> {
-        let _intent = self.write_intent(self.lock_scope(table), cancel)?;
-        let task = cancel.new_task();
-        let _scope = task.enter();
-        let _slot = cancel.pool().map(|pool| pool.enter(cancel, self.may_block_others(), &|| drop(self.pool()))).transpose()?;
-        run()
-    }
-
+impl Writes {
     /// Streams columns of the rows that have these values in BIGINT columns, from a transaction or else from committed data.
     pub(crate) fn scan_state(
         &self,
@@ -53,7 +38,7 @@ impl Session {
         cancel: &CancelToken,
         take: &mut dyn FnMut(RecordBatch) -> Result<()>,
     ) -> Result<()> {
-        let query = self.physical(key_scan(def, key, ordinals))?;
+        let query = self.queries().physical(key_scan(def, key, ordinals))?;
         match transaction {
             Some(transaction) => streamed::each(&write::input(self, transaction, cancel), &query, take)?,
             None => streamed::each(&|plan, sink| self.run_committed(plan, cancel, sink), &query, take)?,

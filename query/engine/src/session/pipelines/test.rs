@@ -8,32 +8,33 @@ use stoa_ingest::BatchReader;
 use stoa_sql::Dialect;
 
 use super::plan::BatchPlan;
+use crate::names::view::table_info;
 use crate::pipelines::{Pipeline, next_slices};
-use crate::session::expressions::is_generated;
-use crate::session::returning::rows_table;
-use crate::session::table_info;
-use crate::{Outcome, Result, Session, count};
+use crate::statements::expressions::is_generated;
+use crate::writes::Writes;
+use crate::writes::returning::rows_table;
+use crate::{Outcome, Result, count};
 
 /// Rows that are converted at a time: few enough for one thread, which keeps their order.
 const RESULT_ROWS: usize = 4096;
 
-pub(super) fn run(session: &Session, pipeline: &Pipeline, limit: Option<u64>, cancel: &CancelToken) -> Result<Outcome> {
-    let plan = BatchPlan::new(session, pipeline)?;
-    let (slices, batch_id) = next_slices(session, pipeline, cancel)?;
-    let (bound, task) = plan.batch(session, slices, batch_id)?;
+pub(crate) fn run(writes: &Writes, pipeline: &Pipeline, limit: Option<u64>, cancel: &CancelToken) -> Result<Outcome> {
+    let plan = BatchPlan::new(writes, pipeline)?;
+    let (slices, batch_id) = next_slices(writes, pipeline, cancel)?;
+    let (bound, task) = plan.batch(writes, slices, batch_id)?;
     // Auto-increment values stay NULL, and so does what is generated from them.
     let (target, mut def) = (plan.target(), TableDef::clone(plan.target()));
     for (ordinal, column) in def.columns.iter_mut().enumerate() {
         column.nullable |= id_columns(target).any(|id| id == ordinal) || (bound.reads_ids && is_generated(target, ordinal));
     }
-    let dialect = if session.mysql { session.mysql_dialect() } else { Dialect::Stoa };
-    let query = session.physical(table_info(&def).bind_result(dialect, &session.view())?)?;
+    let dialect = if writes.cx().client.mysql { writes.cx().mysql_dialect() } else { Dialect::Stoa };
+    let query = writes.queries().physical(table_info(&def).bind_result(dialect, &writes.queries().view())?)?;
     let convert = |rows: &RecordBatch| {
         let columns = def.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect();
-        session.store.execute_over(&query, rows_table(&def, stoa_sql::CHANGED, columns, rows.columns().to_vec())?, cancel)
+        writes.store().execute_over(&query, rows_table(&def, stoa_sql::CHANGED, columns, rows.columns().to_vec())?, cancel)
     };
-    let ctx = session.store.write_context(cancel);
-    let mut reader = BatchReader::new(task, &def, &session.source_access()?, &ctx, session.store.worker_threads())?;
+    let ctx = writes.store().write_context(cancel);
+    let mut reader = BatchReader::new(task, &def, &writes.names().source_access()?, &ctx, writes.store().worker_threads())?;
     let (mut batches, mut memory) = (vec![], ctx.memory.reserve("the result of TEST PIPELINE"));
     let mut wanted = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
     while wanted > 0
@@ -51,7 +52,7 @@ pub(super) fn run(session: &Session, pipeline: &Pipeline, limit: Option<u64>, ca
         let (report, spooled) = reader.finish()?;
         if let Some(first) = report.rejected.first() {
             let skipped = count(report.rejected.len() as u64 + spooled.count(), "record");
-            session.warn(format!("the batch would skip {skipped}, starting with {first}"));
+            writes.cx().diagnostics.warn(format!("the batch would skip {skipped}, starting with {first}"));
         }
     }
     Ok(Outcome::Rows { schema: convert(&RecordBatch::new_empty(def.schema()))?.schema, batches })

@@ -7,12 +7,13 @@ use stoa_ingest::{CheckSpec, ComputedValue, FormatSpec, TransformSpec};
 use stoa_plan::{DataType, Literal, Query, Value};
 use stoa_sql::{RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
 
-use crate::session::expressions::{self, is_generated};
-use crate::session::{rules, table_info};
-use crate::{Error, Result, Session};
+use crate::names::view::table_info;
+use crate::statements::expressions::{self, is_generated};
+use crate::writes::{Writes, rules};
+use crate::{Error, Result};
 
-pub(super) struct TransformPlanner<'a> {
-    session: &'a Session,
+pub(crate) struct TransformPlanner<'a> {
+    writes: &'a Writes,
     def: &'a TableDef,
     format: &'a FormatSpec,
     now: i64,
@@ -23,7 +24,7 @@ pub(super) struct TransformPlanner<'a> {
     cacheable: bool,
 }
 
-pub(super) struct PlannedTransform {
+pub(crate) struct PlannedTransform {
     pub spec: TransformSpec,
     /// A generated column or a constraint reads an auto-increment column.
     pub reads_ids: bool,
@@ -31,11 +32,11 @@ pub(super) struct PlannedTransform {
 }
 
 impl<'a> TransformPlanner<'a> {
-    pub fn new(session: &'a Session, def: &'a TableDef, format: &'a FormatSpec, now: i64) -> TransformPlanner<'a> {
+    pub fn new(writes: &'a Writes, def: &'a TableDef, format: &'a FormatSpec, now: i64) -> TransformPlanner<'a> {
         let mut slots =
             TableInfo { name: stoa_sql::CHANGED.to_owned(), shard_key: vec![], unique_keys: vec![], ..table_info(def) };
         let columns = std::mem::take(&mut slots.columns);
-        let mut planner = TransformPlanner { session, def, format, now, columns, slots, values: vec![], cacheable: true };
+        let mut planner = TransformPlanner { writes, def, format, now, columns, slots, values: vec![], cacheable: true };
         for field in &format.fields {
             planner.add_slot(field.column.map(|ordinal| ordinal as usize), DataType::Utf8);
         }
@@ -55,7 +56,7 @@ impl<'a> TransformPlanner<'a> {
     /// Adds a bound expression and returns its slot.
     pub fn push(&mut self, column: Option<usize>, bound: Query) -> Result<usize> {
         // The optimizer may introduce operators that a row program lacks.
-        let candidates = [self.session.physical(bound.clone())?, bound];
+        let candidates = [self.writes.queries().physical(bound.clone())?, bound];
         let query = candidates.into_iter().find(RowProgram::supports).ok_or_else(|| {
             let place =
                 column.map_or_else(|| "a condition".to_owned(), |ordinal| format!("column '{}'", self.columns[ordinal].name));
@@ -74,7 +75,7 @@ impl<'a> TransformPlanner<'a> {
         let is_text_interval = column.is_some_and(|ordinal| self.columns[ordinal].interval);
         let mut query = RowQuery::new(slots.columns.len()).at(Some(self.now));
         let output = query.push(if is_text_interval { value.cast(DataType::Utf8) } else { value });
-        let (bound, cacheable) = query.bind_in(slots, &self.session.view(), RowSelection::All, &[output])?;
+        let (bound, cacheable) = query.bind_in(slots, &self.writes.queries().view(), RowSelection::All, &[output])?;
         self.cacheable &= cacheable;
         self.push(column, bound)
     }

@@ -16,11 +16,11 @@ use stoa_sql::OnDuplicate;
 
 use super::located;
 use super::plan::{BatchPlan, Bound};
-use crate::session::change::check_same;
-use crate::session::numbers;
-use crate::session::upsert::OnKey;
-use crate::session::write::Target;
-use crate::{Error, Result, Session, Transaction};
+use crate::writes::change::check_same;
+use crate::writes::upsert::OnKey;
+use crate::writes::write::Target;
+use crate::writes::{Writes, numbers};
+use crate::{Error, Result, Transaction};
 
 /// Smaller chunks are merged, since each costs a call to the sequences and to every leaf.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -45,7 +45,7 @@ impl BatchPlan {
     /// Reads slices into the table. The transaction must not use that table otherwise, and must be rolled back after an error.
     pub(crate) fn write(
         &self,
-        session: &Session,
+        writes: &Writes,
         transaction: &mut dyn Transaction,
         slices: Vec<Slice>,
         batch_id: u64,
@@ -53,16 +53,16 @@ impl BatchPlan {
     ) -> Result<Written> {
         let def = &**self.target();
         check_same(transaction, def)?;
-        session.forget_generated_ids();
-        let ((bound, task), ctx) = (self.batch(session, slices, batch_id)?, session.store.write_context(cancel));
+        writes.cx().diagnostics.forget_generated_ids();
+        let ((bound, task), ctx) = (self.batch(writes, slices, batch_id)?, writes.store().write_context(cancel));
         if !bound.reads_ids && !self.expects_rejects.load(Relaxed) {
             transaction.savepoint();
-            match self.write_fast(session, transaction, &bound, &task, &ctx) {
+            match self.write_fast(writes, transaction, &bound, &task, &ctx) {
                 Err(error) if self.needs_locating(&error, &task) => transaction.undo(),
                 written => return written.map(|written| self.count_ignored(written)),
             }
         }
-        let (written, refused) = located::write(session, Target { transaction, def }, &bound, &task, &ctx)?;
+        let (written, refused) = located::write(writes, Target { transaction, def }, &bound, &task, &ctx)?;
         self.expects_rejects.store(refused > 0, Relaxed);
         Ok(self.count_ignored(written))
     }
@@ -86,7 +86,7 @@ impl BatchPlan {
 
     fn write_fast(
         &self,
-        session: &Session,
+        writes: &Writes,
         transaction: &mut dyn Transaction,
         bound: &Bound,
         task: &Task,
@@ -94,18 +94,19 @@ impl BatchPlan {
     ) -> Result<Written> {
         let (def, on_key) = (&**self.target(), bound.on_key.as_ref());
         if !self.pipeline.definition.aggregator
-            && let Some(written) = self.on_leaves.write(session, transaction, def, on_key, task, &ctx.cancel)?
+            && let Some(written) = self.on_leaves.write(writes, transaction, def, on_key, task, &ctx.cancel)?
         {
             let (report, counts) = written?;
             return Ok(Written { report, counts, on_leaves: true, ..Written::default() });
         }
         // An attempt on the leaves may have used up the savepoint.
         transaction.savepoint();
-        let mut reader = BatchReader::new(task.clone(), def, &session.source_access()?, ctx, session.store.worker_threads())?;
-        let mut chunks = std::iter::from_fn(|| next_chunk(session, def, &mut reader, &ctx.cancel).transpose());
+        let mut reader =
+            BatchReader::new(task.clone(), def, &writes.names().source_access()?, ctx, writes.store().worker_threads())?;
+        let mut chunks = std::iter::from_fn(|| next_chunk(writes, def, &mut reader, &ctx.cancel).transpose());
         let counts = match on_key {
-            Some(on_key) => upsert(session, Target { transaction, def }, on_key, &mut chunks, ctx)?,
-            None => UpsertCounts { added: insert(session, transaction, def, &mut chunks, ctx)?, ..UpsertCounts::default() },
+            Some(on_key) => upsert(writes, Target { transaction, def }, on_key, &mut chunks, ctx)?,
+            None => UpsertCounts { added: insert(writes, transaction, def, &mut chunks, ctx)?, ..UpsertCounts::default() },
         };
         let (report, spooled) = reader.finish()?;
         let counts = write_counts(report.slices.iter().map(|slice| slice.rows).sum(), counts);
@@ -114,7 +115,7 @@ impl BatchPlan {
 }
 
 /// The next rows, with their auto-increment values.
-fn next_chunk(session: &Session, def: &TableDef, reader: &mut BatchReader, cancel: &CancelToken) -> Result<Option<RecordBatch>> {
+fn next_chunk(writes: &Writes, def: &TableDef, reader: &mut BatchReader, cancel: &CancelToken) -> Result<Option<RecordBatch>> {
     let (mut parts, mut bytes) = (vec![], 0);
     while bytes < CHUNK_BYTES
         && let Some(rows) = reader.next_rows()?
@@ -124,21 +125,21 @@ fn next_chunk(session: &Session, def: &TableDef, reader: &mut BatchReader, cance
     }
     let Some(first) = parts.first() else { return Ok(None) };
     let rows = concat_batches(first.schema_ref(), &parts).map_err(stoa_exec::Error::from)?;
-    numbers::fill(session, def, &rows, cancel).map(Some)
+    numbers::fill(writes, def, &rows, cancel).map(Some)
 }
 
 type Chunks<'a> = dyn Iterator<Item = Result<RecordBatch>> + 'a;
 
 /// A small batch goes to the log and the rows in memory, and a large one straight to segments.
 fn insert(
-    session: &Session,
+    writes: &Writes,
     transaction: &mut dyn Transaction,
     def: &TableDef,
     chunks: &mut Chunks<'_>,
     ctx: &QueryContext,
 ) -> Result<u64> {
     let (mut held, mut rows, mut bytes) = (Vec::<RecordBatch>::new(), 0, 0);
-    while rows < session.store.insert_rows() && bytes < spill_threshold(ctx.memory.limit(), &ctx.settings) / 4 {
+    while rows < writes.store().insert_rows() && bytes < spill_threshold(ctx.memory.limit(), &ctx.settings) / 4 {
         let Some(chunk) = chunks.next().transpose()? else {
             return held.into_iter().map(|chunk| transaction.insert(&def.name, &chunk)).sum();
         };
@@ -150,7 +151,7 @@ fn insert(
 }
 
 fn upsert(
-    session: &Session,
+    writes: &Writes,
     target: Target<'_>,
     on_key: &OnKey,
     chunks: &mut Chunks<'_>,
@@ -164,6 +165,6 @@ fn upsert(
             stoa_exec::Error::Cancelled
         })
     });
-    let counts = on_key.run(session, target, ctx, &mut input, &mut |_| Ok(()));
+    let counts = on_key.run(writes, target, ctx, &mut input, &mut |_| Ok(()));
     failure.map_or(counts, Err)
 }

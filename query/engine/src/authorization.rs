@@ -1,0 +1,38 @@
+//! Privilege checks. Only clusters have users; the binder checks the tables that a statement reads.
+
+use stoa_exec::Progress;
+use stoa_plan::Query;
+use stoa_sql::Statement;
+
+use crate::{Result, Store};
+
+/// Checks what the user of a store may do.
+pub(crate) struct Authorizer<'a> {
+    pub store: &'a dyn Store,
+}
+
+impl Authorizer<'_> {
+    /// Checks that the account that opened the session still exists.
+    pub(crate) fn check_login(&self) -> Result<()> {
+        self.store.cluster().map_or(Ok(()), crate::ClusterStore::check_login)
+    }
+
+    /// Checks a statement as the client wrote it, before temporary tables get their internal names.
+    pub(crate) fn check_internal_names(&self, statement: &Statement, text: &str) -> Result<()> {
+        let cluster = self.store.cluster().filter(|_| statement.changes_catalog());
+        cluster.map_or(Ok(()), |cluster| cluster.check_internal_names(text))
+    }
+
+    /// Checks that the user may see the plan, estimates and counters of a query. They describe the rows that its views hide too.
+    pub(crate) fn check_inspection(&self, query: &Query) -> Result<()> {
+        let Some(cluster) = self.store.cluster() else { return Ok(()) };
+        // Files and system tables are opened with the privileges of the session, even in a view.
+        let mut stored = query.scans().into_iter().filter(|scan| !scan.is_external() && !scan.is_on_leaves());
+        stored.try_for_each(|scan| cluster.check_read(&scan.table))
+    }
+
+    /// The progress that queries report to. Nobody follows it unless they pass [`Session::check_inspection`].
+    pub(crate) fn visible_progress<'q>(&self, queries: impl IntoIterator<Item = &'q Query>, progress: &Progress) -> Progress {
+        if queries.into_iter().all(|query| self.check_inspection(query).is_ok()) { progress.clone() } else { Progress::default() }
+    }
+}

@@ -1,0 +1,83 @@
+//! Outcomes on their way to the consumer of a session.
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
+use stoa_exec::{Relay, ResultSink};
+
+use crate::{Error, Outcome, Result};
+
+/// Takes what a statement gave.
+pub(crate) struct Out<'a> {
+    each: &'a mut dyn FnMut(Outcome) -> Result<()>,
+    /// Takes rows that follow the first ones of a result, in place of `each`.
+    relay: Option<Relay<'a>>,
+    /// How many rows of the current result set `each` got; `None` if there is no result set.
+    pub rows: Option<u64>,
+}
+
+impl<'a> Out<'a> {
+    /// A consumer that sees all rows.
+    pub fn new(each: &'a mut dyn FnMut(Outcome) -> Result<()>) -> Out<'a> {
+        Out { each, relay: None, rows: None }
+    }
+
+    pub fn send(&mut self, outcome: Outcome) -> Result<()> {
+        if let Outcome::Rows { batches, .. } | Outcome::More(batches) = &outcome {
+            *self.rows.get_or_insert(0) += batches.iter().map(|batch| batch.num_rows() as u64).sum::<u64>();
+        }
+        (self.each)(outcome)
+    }
+
+    /// Runs a query, and stops it once `left` rows are sent.
+    pub fn limited(&mut self, mut left: u64, run: impl FnOnce(&mut Out<'_>) -> Result<()>) -> Result<()> {
+        let mut enough = false;
+        let ran = run(&mut Out::new(&mut |mut outcome| {
+            if let Outcome::Rows { batches, .. } | Outcome::More(batches) = &mut outcome {
+                for batch in batches {
+                    *batch = batch.slice(0, left.min(batch.num_rows() as u64) as usize);
+                    left -= batch.num_rows() as u64;
+                }
+            }
+            self.send(outcome)?;
+            enough = left == 0;
+            if enough { Err(stoa_exec::Error::Cancelled.into()) } else { Ok(()) }
+        }));
+        if enough { Ok(()) } else { ran }
+    }
+
+    /// Runs a query whose rows are handed on as they come.
+    pub fn stream<T>(&mut self, run: impl FnOnce(&mut ResultSink<'_>) -> Result<T>) -> Result<()> {
+        let (mut begun, relay) = (false, self.relay);
+        let mut take = |schema: &SchemaRef, batches: Vec<RecordBatch>| {
+            let first = !std::mem::replace(&mut begun, true);
+            if !first && batches.is_empty() {
+                return Ok(());
+            }
+            let outcome = if first { Outcome::Rows { schema: schema.clone(), batches } } else { Outcome::More(batches) };
+            // The consumer keeps its error.
+            self.send(outcome).map_err(|_| stoa_exec::Error::Cancelled)
+        };
+        run(&mut ResultSink { take: &mut take, whole: false, complete: false, relay }).map(drop)
+    }
+}
+
+/// Runs what hands outcomes to `each`: an error of `each` ends it, and is the one that is returned.
+pub(crate) fn propagate_consumer_error<E: From<Error>>(
+    each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
+    relay: Option<Relay<'_>>,
+    run: impl FnOnce(&mut Out<'_>) -> Result<()>,
+) -> std::result::Result<(), E> {
+    let mut refused = None;
+    let mut each = |outcome| {
+        each(outcome).map_err(|error| {
+            refused = Some(error);
+            stoa_exec::Error::Cancelled.into()
+        })
+    };
+    let ran = run(&mut Out { each: &mut each, relay, rows: None });
+    match refused {
+        // A consumer that waits for its client sees a timeout as a cancellation.
+        Some(error) if !ran.as_ref().is_err_and(Error::is_timeout) => Err(error),
+        _ => Ok(ran?),
+    }
+}

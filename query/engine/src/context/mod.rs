@@ -1,0 +1,100 @@
+//! What every layer needs of a session: its store, client, variables and diagnostics.
+
+pub(crate) mod client;
+pub(crate) mod diagnostics;
+mod pools;
+mod user_variables;
+pub(crate) mod variables;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stoa_exec::{CancelToken, Progress};
+use stoa_plan::Collation;
+use stoa_sql::Dialect;
+
+use self::client::Client;
+use self::diagnostics::Diagnostics;
+use self::pools::Pools;
+use self::variables::shared::SessionVariables;
+use crate::{Activity, Result, Store};
+
+/// See the module.
+#[derive(Clone)]
+pub(crate) struct Context {
+    /// On the current database.
+    pub store: Arc<dyn Store>,
+    pub client: Client,
+    pub variables: SessionVariables,
+    pub diagnostics: Diagnostics,
+    pub activity: Arc<Activity>,
+    /// The `MAX_EXECUTION_TIME` hint of the statement.
+    pub hint: Option<Duration>,
+}
+
+impl Context {
+    pub fn new(store: Arc<dyn Store>) -> Context {
+        let (variables, activity) = (SessionVariables::new(store.session_defaults()), store.history().session());
+        Context { store, client: Client::default(), variables, diagnostics: Diagnostics::default(), activity, hint: None }
+    }
+
+    pub fn pools(&self) -> Pools<'_> {
+        Pools { cx: self }
+    }
+
+    /// `collation_server`, if it is in effect; `None`: binary.
+    pub(crate) fn server_collation(&self) -> Option<Collation> {
+        let collation = self.variables.effective().server_collation;
+        collation.filter(|_| !self.has_level_0_nodes())
+    }
+
+    /// The collation of new tables in the database of a store; `None`: binary.
+    pub(crate) fn default_collation(&self, store: &dyn Store) -> Option<Collation> {
+        store.collation().or_else(|| self.server_collation()).filter(|collation| !collation.is_binary())
+    }
+
+    /// Whether the cluster may have nodes that know neither collations nor the `mysql_*` variables.
+    pub(crate) fn has_level_0_nodes(&self) -> bool {
+        // Indexes need the same feature level.
+        self.store.cluster().is_some_and(|cluster| !cluster.supports_indexes())
+    }
+
+    /// A defect in one statement is that statement's error: the process and the others live on, and all they share is immutable.
+    pub(crate) fn catch_panic<T>(&self, run: impl FnOnce() -> Result<T>) -> Result<T> {
+        let defect =
+            || stoa_exec::Error::Internal("unexpected failure in this query; please report it with the query text".into()).into();
+        std::panic::catch_unwind(std::panic::AssertUnwindSafe(run)).unwrap_or_else(|_| Err(defect()))
+    }
+
+    /// Plans and runs a statement, again when a table is altered under it. What fails so has had no effect.
+    pub(crate) fn with_replan<T>(&self, cancel: &CancelToken, mut run: impl FnMut() -> Result<T>) -> Result<T> {
+        let mut tries = self.store.retry_limit().tries();
+        loop {
+            match self.catch_panic(&mut run) {
+                Err(error) if error.is_altered() => {
+                    let stale = tries.after_alter(error, cancel)?;
+                    if let Some(cluster) = self.store.cluster().filter(|_| stale) {
+                        cluster.send_definitions();
+                    }
+                }
+                done => return done,
+            }
+        }
+    }
+
+    /// The progress of the statement that runs, for the queries that it consists of.
+    pub(crate) fn progress(&self) -> Progress {
+        self.activity.followed()
+    }
+
+    /// The cancellation token of the running statement, for work outside the executor such as planning.
+    pub(crate) fn cancel_token(&self) -> CancelToken {
+        self.activity.cancel()
+    }
+
+    /// The MySQL dialect with the session's `sql_mode`.
+    pub(crate) fn mysql_dialect(&self) -> Dialect {
+        let dialect = self.variables.effective().dialect;
+        if dialect != dialect.at_level_0() && self.has_level_0_nodes() { dialect.at_level_0() } else { dialect }
+    }
+}

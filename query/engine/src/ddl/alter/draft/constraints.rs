@@ -1,0 +1,81 @@
+//! The clauses about keys, constraints and comments.
+
+use arrow::datatypes::DataType;
+use stoa_columnstore::{AlterTable as Change, ColumnDef, TableDef};
+use stoa_sql::{Declare, NewKey};
+
+use super::Draft;
+use crate::ddl::alter::keys;
+use crate::ddl::{declarations, foreign_keys, indexes};
+use crate::{Error, Result};
+
+impl Draft<'_> {
+    pub(crate) fn declare(&mut self, clause: &Declare) -> Result<()> {
+        match clause {
+            Declare::UniqueKey { key, mysql } => {
+                let columns = key.columns();
+                let default = |first: &String| {
+                    indexes::free_name(first, |name| {
+                        indexes::is_taken(&self.def, name) || name.eq_ignore_ascii_case(NewKey::PRIMARY)
+                    })
+                };
+                let name = columns.first().filter(|_| *mysql && key.name.is_empty()).map_or_else(|| key.name.clone(), default);
+                self.def = keys::with_keys(&self.def, &[NewKey { name, columns }])?;
+                declarations::apply(&mut self.def, clause)?;
+                // A prefix may take a column out of the shard key.
+                (self.def, self.rebuilds) = (keys::with_keys(&self.def, &[])?, true);
+            }
+            Declare::ColumnComment(column, text) if let Ok(ordinal) = self.final_ordinal(column) => {
+                self.set_comment(ordinal, text);
+            }
+            _ => self.notices.extend(declarations::apply(&mut self.def, clause)?),
+        }
+        Ok(())
+    }
+
+    pub(super) fn set_comment(&mut self, ordinal: usize, text: &str) {
+        let name = self.def.columns[ordinal].name.clone();
+        self.def.declarations_mut().set_column_comment(&name, text);
+    }
+
+    /// Keys cover all of a column that is no longer a string, or no longer than their prefix.
+    pub(super) fn drop_needless_prefixes(&mut self, column: &ColumnDef) {
+        let is_string = matches!(column.ty, DataType::Utf8View | DataType::Binary);
+        let longest = if is_string { column.max_length().unwrap_or(usize::MAX) } else { 0 };
+        let parts = self.def.declarations_mut().keys.iter_mut().flat_map(|key| &mut key.parts);
+        for part in parts.filter(|part| part.is_on(&column.name)) {
+            part.prefix = part.prefix.filter(|length| (*length as usize) < longest);
+        }
+    }
+
+    pub(super) fn drop_index(&mut self, name: &str) -> Result<()> {
+        // Row locks identify a unique key by its position, so the keys of a stored table never change.
+        self.rebuilds |= !indexes::has_index(&self.def, name);
+        indexes::without_index(self.def.clone(), name).map(|def| self.def = def)
+    }
+
+    /// Drops the CHECK constraint, or else the foreign key or unique key, of this name.
+    pub(super) fn drop_constraint(&mut self, name: &str, if_exists: bool) -> Result<()> {
+        if self.def.checks.iter().any(|check| check.name.eq_ignore_ascii_case(name)) {
+            return self.change(&Change::DropCheck(name.to_owned()));
+        }
+        if foreign_keys::remove(&mut self.def, name) {
+            return Ok(());
+        }
+        if self.def.declared_keys().iter().any(|key| key.is_unique() && key.name.eq_ignore_ascii_case(name)) {
+            return self.drop_index(name);
+        }
+        if if_exists {
+            Ok(())
+        } else {
+            Err(Error::Invalid(format!("table '{}': constraint '{name}' does not exist", self.def.name)))
+        }
+    }
+
+    /// The old and new names of the renamed columns of `table`.
+    pub fn renamed_columns(&self, table: &TableDef) -> Vec<(String, String)> {
+        let pairs = self.columns.iter().zip(&self.def.columns);
+        let names = pairs.filter_map(|(source, new)| Some((table.columns.get(source.slot)?.name.clone(), new.name.clone())));
+        names.filter(|(old, new)| old != new).collect()
+    }
+}

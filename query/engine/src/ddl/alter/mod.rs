@@ -1,0 +1,194 @@
+//! ALTER TABLE and RENAME TABLE.
+//!
+//! The clauses are applied to a draft of the definition in memory. If existing rows have to be validated or rewritten, the table is locked
+//! against writes and scanned. One commit then publishes the result.
+
+pub(super) mod counter;
+mod draft;
+mod keys;
+pub(super) mod scan;
+
+use std::sync::Arc;
+
+use stoa_columnstore::{Computed, TableDef, TableState};
+use stoa_exec::CancelToken;
+use stoa_plan::names::{TableName, qualified};
+use stoa_sql::{Alter, AlterTable, AlterTtl, CreateSequence};
+
+use self::draft::Draft;
+use self::scan::Scan;
+use super::foreign_keys::Renames;
+use super::schema::SchemaTransaction;
+use super::{declarations, indexes, pipeline_guards, ttl};
+use crate::ddl::Ddl;
+use crate::names::kinds::{self, Operation};
+use crate::names::same_name;
+use crate::statements::expressions;
+use crate::writes::Writes;
+use crate::{Error, Result};
+
+pub(crate) fn alter_table(writes: &Writes, alter: &Alter, cancel: &CancelToken) -> Result<String> {
+    let clauses: Vec<&AlterTable> = std::iter::once(&alter.change).chain(&alter.more).collect();
+    let renamed = clauses.iter().rev().find_map(|clause| if let AlterTable::RenameTable(to) = clause { Some(to) } else { None });
+    if let Some(to) = renamed.filter(|_| alter.more.is_empty() && writes.store().view(&alter.table).is_some()) {
+        return rename_tables(writes, &[(alter.table.clone(), to.clone())], cancel);
+    }
+    let mut transaction = SchemaTransaction::begin(writes.store(), &[&alter.table, renamed.unwrap_or(&alter.table)], cancel)?;
+    if alter.if_exists && writes.store().table(&alter.table).is_none() {
+        return Ok(format!("table {} does not exist, skipping", alter.table));
+    }
+    if let Some(notice) = writes.store().view(&alter.table).and_then(|_| indexes::skip_on_view(writes.queries(), alter)) {
+        return Ok(notice);
+    }
+    let table = Operation::Alter.target(writes.store(), &alter.table)?;
+    let mut draft = Draft::of(writes, &table, &clauses)?;
+    let mut messages = declarations::finish(writes.queries(), &mut draft.def, draft.notices.clone())?;
+    if let Some(name) = renamed {
+        check_database(writes, &table.name, name)?;
+        if !same_name(name, &table.name) {
+            pipeline_guards::check_unreferenced(writes.store(), &table, "rename")?;
+            transaction.check_free(name)?;
+        }
+        draft.def = TableDef { name: name.clone(), ..expressions::unqualified(writes.queries(), &draft.def)? };
+    }
+    let new_name = renamed.unwrap_or(&table.name).as_str();
+    let renames =
+        Renames { queries: writes.queries(), tables: vec![(&*table, new_name)], columns: draft.renamed_columns(&table) };
+    renames.apply(&table, &mut draft.def);
+    renames.apply_to_children(&mut transaction)?;
+    messages.extend(indexes::remove_unavailable(writes.queries(), &mut draft.def));
+    let sets_ttl = clauses.iter().any(|clause| matches!(clause, AlterTable::Ttl(AlterTtl::Modify(_) | AlterTtl::Resume)));
+    let expiring = sets_ttl.then(|| draft.def.clone());
+    let forecast = || expiring.as_ref().map(|def| ttl::forecast(writes, def, cancel)).unwrap_or_default();
+    // Rows are counted before they can expire, unless other clauses may change the table.
+    let counted = alter.more.is_empty().then(forecast);
+    cancel.check()?;
+    if draft.def != *table {
+        let reindexed = draft.def.indexes() != table.indexes();
+        Ddl { writes }.check_primary_key(&draft.def)?;
+        expressions::check(writes.queries(), &draft.def)?;
+        if let Some(cluster) = writes.store().cluster().filter(|_| draft.reads_rows()) {
+            // Errors show values of rows.
+            cluster.check_read(&table.name)?;
+        }
+        let table = if draft.reads_rows() {
+            transaction.check_dependents(&table, &draft.def)?;
+            transaction.lock(&table, TableState::Locked)?
+        } else {
+            table
+        };
+        prepare(&mut transaction, &Scan { writes, table: &table, cancel }, draft)?;
+        transaction.commit()?;
+        if reindexed {
+            messages.extend(indexes::wait_for_files(writes.queries(), renamed.unwrap_or(&table.name), cancel));
+        }
+    }
+    messages.insert(0, format!("table {} altered{}", alter.table, counted.unwrap_or_else(forecast)));
+    Ok(messages.join("; "))
+}
+
+/// Validates or rewrites the rows, and adds the changes to the transaction.
+fn prepare(transaction: &mut SchemaTransaction<'_>, scan: &Scan<'_>, mut draft: Draft<'_>) -> Result<()> {
+    for sequence in &draft.dropped_sequences {
+        if !kinds::sequences_of(&draft.def).any(|used| same_name(used, sequence)) {
+            transaction.drop_owned_sequence(scan.table, sequence)?;
+        }
+    }
+    for (ordinal, column) in draft.columns.iter().enumerate() {
+        let (Some(options), Some(&Computed::Numbered { zero, .. })) = (&column.sequence, draft.def.computed(ordinal)) else {
+            continue;
+        };
+        let largest = if column.computed { None } else { scan.largest(&draft.query, &column.value)? };
+        let start = largest.map(|largest| largest.saturating_add(options.increment)).max(options.start.or(Some(1)));
+        let mut options = CreateSequence { start, ..options.clone() };
+        if let Some(old) = &column.restarted {
+            // Open transactions may hold values that will be generated again. They cannot commit to a rebuilt table.
+            draft.rebuilds |= start <= counter::last_reserved(scan.writes, old, scan.cancel)?;
+            if transaction.check_free(old).is_ok() {
+                options.name.clone_from(old);
+            }
+        }
+        let sequence = transaction.stage_sequence(&draft.def, ordinal, &options)?;
+        draft.def = draft.def.with_computed(ordinal, Some(Computed::Numbered { sequence, zero }));
+    }
+    if draft.rebuilds {
+        return scan.copy(&draft, &transaction.stage_table(&draft.def, Some(scan.table))?);
+    }
+    scan.validate(&draft)?;
+    transaction.alter(scan.table, draft.def.keeping_revision_of(scan.table));
+    Ok(())
+}
+
+/// RENAME TABLE with a view or with several pairs, which apply from left to right.
+pub(crate) fn rename_tables(writes: &Writes, pairs: &[(String, String)], cancel: &CancelToken) -> Result<String> {
+    let fact_tables: Vec<_> = pairs.iter().filter_map(|(from, _)| kinds::fact_table(writes.store(), from)).collect();
+    let names: Vec<&str> = pairs.iter().flat_map(|(from, to)| [from, to]).chain(&fact_tables).map(String::as_str).collect();
+    let mut transaction = SchemaTransaction::begin(writes.store(), &names, cancel)?;
+    let mut moves: Vec<(Arc<TableDef>, &str)> = vec![];
+    for (from, to) in final_names(writes, &transaction, pairs)? {
+        match writes.store().view(from) {
+            Some(sql) if database_of(writes, from) == database_of(writes, to) => transaction.rename_view(from, to, sql),
+            Some(_) => return Err(Error::Invalid(format!("view '{from}' cannot be moved to another database"))),
+            None => moves.push((Operation::Alter.target(writes.store(), from)?, to)),
+        }
+    }
+    let renames = Renames {
+        queries: writes.queries(),
+        tables: moves.iter().map(|(table, name)| (&**table, *name)).collect(),
+        columns: vec![],
+    };
+    renames.apply_to_children(&mut transaction)?;
+    for (table, name) in moves.clone() {
+        pipeline_guards::check_unreferenced(writes.store(), &table, "rename")?;
+        let mut def = TableDef { name: name.to_owned(), ..expressions::unqualified(writes.queries(), &table)? };
+        renames.apply(&table, &mut def);
+        expressions::check(writes.queries(), &def)?;
+        // Leaves receive the new definitions one by one, and must not take a table that still has its old name for a dropped one.
+        let table = if writes.store().cluster().is_some() { transaction.lock(&table, TableState::Renaming)? } else { table };
+        transaction.alter(&table, def);
+    }
+    transaction.commit()?;
+    Ok("tables renamed".to_owned())
+}
+
+/// The current and the final name of each table or view.
+fn final_names<'p>(
+    writes: &Writes,
+    transaction: &SchemaTransaction<'_>,
+    pairs: &'p [(String, String)],
+) -> Result<Vec<(&'p str, &'p str)>> {
+    let mut moves: Vec<(&str, &str)> = vec![];
+    for (from, to) in pairs {
+        check_database(writes, from, to)?;
+        let holder = |name: &str| moves.iter().position(|(_, now)| same_name(now, name));
+        let is_vacated = |name: &str| moves.iter().any(|(old, _)| same_name(old, name));
+        let is_taken = holder(to).is_some() || (!is_vacated(to) && transaction.check_free(to).is_err());
+        match holder(from) {
+            Some(at) => moves[at].1 = to,
+            None if is_vacated(from) => return Err(stoa_columnstore::Error::NoSuchTable(from.clone()).into()),
+            None => {
+                if writes.store().view(from).is_none() {
+                    Operation::Alter.target(writes.store(), from)?;
+                }
+                moves.push((from.as_str(), to.as_str()));
+            }
+        }
+        if is_taken && !same_name(from, to) {
+            return Err(stoa_columnstore::Error::AlreadyExists(to.clone()).into());
+        }
+    }
+    Ok(moves)
+}
+
+fn database_of<'a>(writes: &'a Writes, name: &'a str) -> &'a str {
+    TableName::decode(name).database.unwrap_or(writes.store().database_name())
+}
+
+fn check_database(writes: &Writes, from: &str, to: &str) -> Result<()> {
+    let [home, target] = [from, to].map(|name| database_of(writes, name));
+    if home == target || writes.store().cluster().is_none() {
+        return Ok(());
+    }
+    let way_out = format!("RENAME TO {}", qualified(home, TableName::decode(to).table));
+    Err(Error::Invalid(format!("table '{from}': moving a table to another database is not supported in a cluster: {way_out}")))
+}

@@ -1,0 +1,42 @@
+//! Default collations in DDL. A column takes its collation when it is declared, so later changes of a default do not affect it.
+
+use stoa_columnstore::ColumnDef;
+use stoa_plan::names::TableName;
+use stoa_plan::{Collation, DataType};
+
+use crate::Result;
+use crate::context::Context;
+
+/// Whether a column has a type that can have a collation.
+pub(super) fn is_collatable(column: &ColumnDef) -> bool {
+    let ty = column.logical_type();
+    matches!(ty, DataType::Utf8 | DataType::Collated(_)) || ty.has_numbered_labels()
+}
+
+/// A newly declared column with its own collation, or else the default. The binary collation is not recorded.
+pub(crate) fn resolved(cx: &Context, column: ColumnDef, default: Option<Collation>) -> ColumnDef {
+    let (plain, own) = Collation::split(&column.sql_type);
+    let collation = available(cx, own.or(default).filter(|_| is_collatable(&column)));
+    let sql_type = collation.map_or_else(|| plain.to_owned(), |collation| collation.declare(plain));
+    ColumnDef { sql_type, ..column }
+}
+
+/// The default collation of a table. That of a character set applies only if `collation_server` ignores case, as it does in MySQL.
+pub(crate) fn of_table(cx: &Context, table: &str, declared: Option<Collation>) -> Result<Option<Collation>> {
+    let elsewhere = TableName::decode(table).database.map(|name| cx.store.in_database(name)).transpose()?;
+    let server = cx.variables.effective().server_collation;
+    let declared =
+        declared.filter(|own| !own.is_coercible() || (!own.is_binary() && server.is_some_and(Collation::ignores_case)));
+    let inherited = || elsewhere.as_ref().unwrap_or(&cx.store).collation().or(server);
+    Ok(available(cx, declared.map(Collation::implicit).or_else(inherited)))
+}
+
+/// Earlier releases accept and ignore collations, and so does a cluster that still has such nodes.
+fn available(cx: &Context, collation: Option<Collation>) -> Option<Collation> {
+    let collation = collation.filter(|collation| !collation.is_binary())?;
+    if cx.has_level_0_nodes() {
+        cx.diagnostics.warn(format!("strings use binary collation until all nodes are upgraded: {collation} is ignored"));
+        return None;
+    }
+    Some(collation)
+}

@@ -1,0 +1,324 @@
+//! CREATE [OR REPLACE] TABLE [AS]. The table appears in one commit with its rows and sequences.
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, NullArray, RecordBatch, UInt32Array};
+use arrow::compute::take;
+use stoa_columnstore::{Computed, TableDef, TableState};
+use stoa_error::Cause;
+use stoa_exec::{CancelToken, ResultSink};
+use stoa_plan::{Collation, DataType, Field, Query};
+use stoa_sql::{ColumnDef, CreateSequence, CreateTable, Like, QueryText};
+
+use super::definition::{self, StoredForms};
+use super::drop::Disposal;
+use super::schema::SchemaTransaction;
+use super::{collations, declarations, indexes, pipeline_guards, series, ttl};
+use crate::ddl::Ddl;
+use crate::names::kinds::{self, Operation};
+use crate::names::{same_name, view};
+use crate::statements::expressions;
+use crate::stored_values::sql_type_name;
+use crate::writes::leaf_write::LeafWrite;
+use crate::writes::{Writes, streamed};
+use crate::{Error, Result, Rows, count, is_sequence};
+
+/// Writes the first rows of a table.
+type Fill<'a> = dyn FnMut(&mut dyn Rows) -> Result<()> + 'a;
+
+pub(crate) fn create_table(writes: &Writes, written: &CreateTable, cancel: &CancelToken) -> Result<String> {
+    let create = &*definition::with_common_key(writes, written);
+    let transaction = SchemaTransaction::begin(writes.store(), &[&create.name], cancel)?;
+    // MySQL clients already have these as warnings.
+    let mut notices: Vec<_> =
+        create.ignored.iter().filter(|_| !writes.cx().client.mysql).map(|ignored| ignored.what.clone()).collect();
+    let outcome = if is_skipped(writes, create) {
+        "already exists, skipping"
+    } else {
+        publish(writes, transaction, create, None, &mut notices)?;
+        let implicit = create.reference && !written.reference && writes.store().cluster().is_some();
+        if implicit { "created as a REFERENCE table, since its unique keys have no column in common" } else { "created" }
+    };
+    Ok(with_notices(format!("table {} {outcome}", create.name), &notices))
+}
+
+fn with_notices(message: String, notices: &[String]) -> String {
+    notices.iter().fold(message, |message, notice| message + "; " + notice)
+}
+
+/// Creates or replaces a table with the rows that `fill` writes, and returns their number. `fill` runs at most once.
+pub(crate) fn create_filled(writes: &Writes, create: &CreateTable, fill: &mut Fill<'_>) -> Result<u64> {
+    let transaction = SchemaTransaction::begin(writes.store(), &[&create.name], &writes.cx().activity.cancel())?;
+    publish(writes, transaction, &definition::with_common_key(writes, create), Some(fill), &mut vec![])
+}
+
+pub(crate) fn create_table_as(writes: &Writes, table: &CreateTable, query: &QueryText, cancel: &CancelToken) -> Result<String> {
+    with_retries(writes, cancel, |must_stream| {
+        let mut transaction = SchemaTransaction::begin(writes.store(), &[&table.name], cancel)?;
+        if is_skipped(writes, table) {
+            return Ok(format!("table {} already exists, skipping", table.name));
+        }
+        let bind = || stoa_sql::bind_table_query(query, &writes.queries().view()).map(|(bound, _)| bound);
+        let mut bound = bind()?;
+        // A write between the query and the commit would be lost.
+        if let Some(replaced) = writes.store().table(&table.name).filter(|def| table.or_replace && !is_sequence(def))
+            && bound.scans().iter().any(|scan| same_name(&scan.table, &replaced.name))
+        {
+            transaction.lock(&replaced, TableState::Locked)?;
+            bound = bind()?;
+        }
+        // The leader runs every forwarded statement in a MySQL session.
+        let mysql = writes.cx().client.mysql && query.dialect() != stoa_sql::Dialect::Stoa;
+        let columns =
+            if query.dialect().has_mysql_column_types() && table.columns.iter().all(|column| column.ty != DataType::Null) {
+                merged_columns(writes, table, query, &bound.output, mysql)?
+            } else {
+                columns(table, &bound.output, mysql)?
+            };
+        let table = CreateTable { columns, ..table.clone() };
+        let plan = writes.queries().physical(bound)?;
+        let fill = &mut |rows: &mut dyn Rows| write_query(writes, &plan, rows, must_stream, cancel);
+        let mut notices = vec![];
+        let rows = publish(writes, transaction, &definition::with_common_key(writes, &table), Some(fill), &mut notices)?;
+        Ok(with_notices(created_with(writes, &table.name, rows), &notices))
+    })
+}
+
+/// Fills a temporary table that the leader has created for CREATE TABLE AS.
+pub(super) fn fill_created(writes: &Writes, table: &str, query: &QueryText, cancel: &CancelToken) -> Result<String> {
+    let plan = writes.queries().physical(stoa_sql::bind_table_query(query, &writes.queries().view())?.0)?;
+    let rows = with_retries(writes, cancel, |must_stream| {
+        load(writes, writes.store().rows(table)?, &mut |rows| write_query(writes, &plan, rows, must_stream, cancel))
+    })?;
+    Ok(created_with(writes, table, rows))
+}
+
+/// Repeats a load after a failover, or if it sets the flag of [`LeafWrite::load`].
+fn with_retries<T>(writes: &Writes, cancel: &CancelToken, attempt: impl Fn(&Cell<bool>) -> Result<T>) -> Result<T> {
+    let must_stream = Cell::new(false);
+    let run = || writes.rewriting(cancel, || attempt(&must_stream));
+    run().or_else(|error| if must_stream.get() { run() } else { Err(error) })
+}
+
+fn created_with(writes: &Writes, table: &str, rows: u64) -> String {
+    writes.cx().diagnostics.set_changed_rows(rows);
+    format!("table {table} created, {} inserted", count(rows, "row"))
+}
+
+fn is_skipped(writes: &Writes, create: &CreateTable) -> bool {
+    create.if_not_exists && !create.or_replace && writes.store().table(&create.name).is_some()
+}
+
+/// The query of a temporary table runs in the open transaction, if there is one. It must not begin one, which would not see the table.
+fn write_query(writes: &Writes, plan: &Query, rows: &mut dyn Rows, must_stream: &Cell<bool>, cancel: &CancelToken) -> Result<()> {
+    let is_complete = rows.table().columns.len() <= plan.output.len();
+    if is_complete
+        && writes.transactions().open.lock().is_none()
+        && !must_stream.get()
+        && let Some(write) = LeafWrite::insert(writes, rows.table(), plan, None, None)
+        && write.load(writes, rows, must_stream, cancel).map_err(Error::after_delivery)?
+    {
+        return Ok(());
+    }
+    let run = |plan: &Query, sink: &mut ResultSink<'_>| {
+        writes.queries().read_admitted(plan, true, cancel, &writes.cx().progress(), sink)
+    };
+    streamed::each(&run, plan, &mut |batch| {
+        let batch = if is_complete { batch } else { with_leading_defaults(rows.table(), &batch)? };
+        rows.push(&batch).map_err(Error::after_delivery)
+    })?
+}
+
+/// Adds the columns that precede those of the query. The Arrow type Null asks the table's rules for a computed value.
+fn with_leading_defaults(def: &TableDef, batch: &RecordBatch) -> Result<RecordBatch> {
+    let leading = def.columns.len().saturating_sub(batch.num_columns());
+    let mut arrays: Vec<ArrayRef> = vec![];
+    for column in view::table_info(def).columns.iter().take(leading) {
+        arrays.push(match &column.default {
+            Some(value) => take(value, &UInt32Array::from_value(0, batch.num_rows()), None).map_err(stoa_exec::Error::from)?,
+            None => Arc::new(NullArray::new(batch.num_rows())) as ArrayRef,
+        });
+    }
+    arrays.extend_from_slice(batch.columns());
+    let named = def.columns.iter().zip(arrays).map(|(column, values)| (&column.name, values, true));
+    Ok(RecordBatch::try_from_iter_with_nullable(named).map_err(stoa_exec::Error::from)?)
+}
+
+fn load(writes: &Writes, rows: Box<dyn Rows>, fill: &mut Fill<'_>) -> Result<u64> {
+    let mut rows = writes.keep_rules(rows);
+    fill(&mut *rows)?;
+    rows.finish().map_err(Error::after_delivery)
+}
+
+fn publish(
+    writes: &Writes,
+    mut transaction: SchemaTransaction<'_>,
+    create: &CreateTable,
+    fill: Option<&mut Fill<'_>>,
+    notices: &mut Vec<String>,
+) -> Result<u64> {
+    let store = writes.store();
+    let columns = create.columns.iter().map(|column| expressions::with_zoned_default(writes.queries(), column));
+    let create = &CreateTable { columns: columns.collect::<Result<_>>()?, ..create.clone() };
+    let mut of_clauses: Vec<String> = vec![];
+    let mut def = match &create.like {
+        Some(like) => {
+            let source = writes.names().clone().with_temporary_targets().described(&like.table)?;
+            copied(create, like, &expressions::unqualified(writes.queries(), &source)?)?
+        }
+        None => {
+            let notify = &mut |notice| of_clauses.push(notice);
+            let (forms, collation) =
+                (StoredForms::of(writes), collations::of_table(writes.cx(), &create.name, create.collation)?);
+            let stored = |column| collations::resolved(writes.cx(), forms.column(column), collation);
+            definition::table_def(create, stored, notify)?.with_collation(collation)
+        }
+    };
+    notices.extend(declarations::finish(writes.queries(), &mut def, of_clauses)?);
+    notices.extend(indexes::remove_unavailable(writes.queries(), &mut def));
+    let series = create.series_timestamp.as_ref().and_then(|name| def.ordinal(name));
+    def = series::designated(writes.cx(), def, series)?;
+    def = ttl::created(writes, def, create)?;
+    Ddl { writes }.check_primary_key(&def)?;
+    expressions::check(writes.queries(), &def)?;
+    kinds::sequences_of(&def).filter(|name| !name.is_empty()).try_for_each(|name| kinds::check_exists(store, name))?;
+    let replaced = store.table(&create.name).filter(|_| create.or_replace);
+    if let Some(replaced) = &replaced {
+        Operation::Drop.check(replaced)?;
+        pipeline_guards::check_unreferenced(store, replaced, "replace")?;
+        let is_unused = |name: &&str| !kinds::sequences_of(&def).any(|used| same_name(used, name));
+        kinds::sequences_of(replaced).filter(is_unused).try_for_each(|name| transaction.drop_owned_sequence(replaced, name))?;
+    } else if kinds::sequences_of(&def).any(str::is_empty) {
+        transaction.check_free(&def.name)?;
+    } else {
+        // Nothing else changes, so the table needs no staging.
+        return match fill {
+            Some(fill) => load(writes, store.create_table_rows(def)?, fill),
+            None => store.create_table(def).map(|()| 0),
+        };
+    }
+    for ordinal in 0..def.columns.len() {
+        let Some(&Computed::Numbered { zero, .. }) = def.computed(ordinal).filter(|computed| computed.sequence() == Some(""))
+        else {
+            continue;
+        };
+        let options = match create.columns.get(ordinal).and_then(|column| column.computed.as_ref()) {
+            Some(stoa_sql::Computed::Numbered { sequence, .. }) => sequence.clone(),
+            _ => CreateSequence::default(),
+        };
+        let sequence = transaction.stage_sequence(&def, ordinal, &options)?;
+        def = def.with_computed(ordinal, Some(Computed::Numbered { sequence, zero }));
+    }
+    let staged = transaction.stage_table(&def, replaced.as_deref())?;
+    let open = || store.retry_limit().retry(&writes.cx().cancel_token(), || store.rows(&staged));
+    let rows = fill.map_or(Ok(0), |fill| load(writes, open()?, fill))?;
+    transaction.commit_with(Disposal::Recycle)?;
+    Ok(rows)
+}
+
+/// The definition of CREATE TABLE ... LIKE.
+fn copied(create: &CreateTable, like: &Like, other: &TableDef) -> Result<TableDef> {
+    let unique_keys = if like.all { other.unique_keys.clone() } else { vec![] };
+    let (name, reference) = (create.name.clone(), create.reference || other.reference);
+    let shard_key = if reference { vec![] } else { other.shard_key.clone() };
+    let copy = TableDef { name, reference, shard_key, unique_keys, partitions: 0, layout: Default::default(), ..other.clone() };
+    let mut copy = if like.all { copy.with_indexes(other.indexes().to_vec()) } else { TableDef { checks: vec![], ..copy } };
+    if like.all {
+        // As in MySQL and PostgreSQL, foreign keys are not copied.
+        copy.declarations_mut().clone_from(other.declarations());
+        copy.declarations_mut().foreign_keys.clear();
+    }
+    let ttl = other.ttl().filter(|_| like.all && !copy.is_temporary()).cloned();
+    let copy = copy.with_collation(other.collation()).with_series_timestamp(other.series_timestamp()).with_ttl(ttl)?;
+    (0..other.columns.len()).filter(|_| like.all).try_fold(copy, |copy, column| {
+        let computed = match other.computed(column).cloned() {
+            // The copy has a sequence of its own.
+            Some(Computed::Numbered { zero, .. }) => Some(Computed::Numbered { sequence: String::new(), zero }),
+            computed => computed,
+        };
+        let copy = copy.with_computed(column, computed);
+        match other.default_value(column)? {
+            Some(value) => Ok(copy.with_default(column, &value)?),
+            None => Ok(copy),
+        }
+    })
+}
+
+/// The columns of the new table: as declared, with names or types taken from the query where they are not. In MySQL those without NULLs are
+/// NOT NULL, and declarations match by name if the query returns them all.
+fn columns(table: &CreateTable, output: &[Field], mysql: bool) -> Result<Vec<ColumnDef>> {
+    let is_same = |column: &ColumnDef, field: &Field| column.name.to_lowercase() == field.name.to_lowercase();
+    let is_returned = |column: &ColumnDef| column.ty != DataType::Null && output.iter().any(|field| is_same(column, field));
+    let by_name = mysql && table.columns.iter().all(is_returned);
+    if !by_name && !table.columns.is_empty() && table.columns.len() != output.len() {
+        let (has, gives) = (table.columns.len(), output.len());
+        let what = format!("table '{}' has {has} columns, but the query returns {gives}", table.name);
+        return Err(Error::Known(Cause::ValueCount, what));
+    }
+    let column = |(i, field): (usize, &Field)| {
+        let ty = inferred_type(field.ty);
+        let inferred = ColumnDef {
+            name: field.name.clone(),
+            ty,
+            sql_type: sql_type_name(ty),
+            nullable: field.nullable || !mysql && !table.primary_key.iter().any(|key| key.eq_ignore_ascii_case(&field.name)),
+            bitmap_index: stoa_sql::BitmapIndex::Auto,
+            default: None,
+            computed: None,
+        };
+        let declared = if by_name { table.columns.iter().find(|column| is_same(column, field)) } else { table.columns.get(i) };
+        match declared {
+            None => inferred,
+            Some(declared) if declared.ty == DataType::Null => ColumnDef { name: declared.name.clone(), ..inferred },
+            Some(declared) => declared.clone(),
+        }
+    };
+    Ok(stoa_plan::types::internal::declared(|| output.iter().enumerate().map(column).collect())
+        .map_err(stoa_sql::SqlError::from)?)
+}
+
+/// MySQL's columns: first those that are only declared, then those of the query, which a declaration of the same name overrides.
+fn merged_columns(
+    writes: &Writes,
+    table: &CreateTable,
+    query: &QueryText,
+    output: &[Field],
+    mysql: bool,
+) -> Result<Vec<ColumnDef>> {
+    let mut returned = columns(&CreateTable { columns: vec![], ..table.clone() }, output, mysql)?;
+    keep_declared_types(writes, query, &mut returned)?;
+    let mut merged = table.columns.clone();
+    for column in &mut returned {
+        let name = column.name.to_lowercase();
+        if let Some(at) = merged.iter().position(|declared| declared.name.to_lowercase() == name) {
+            *column = merged.remove(at);
+        }
+    }
+    merged.extend(returned);
+    Ok(merged)
+}
+
+/// As in MySQL, a column that the query returns unchanged keeps its declared type and collation.
+fn keep_declared_types(writes: &Writes, query: &QueryText, columns: &mut [ColumnDef]) -> Result<()> {
+    for (column, result) in columns.iter_mut().zip(stoa_sql::bind_result(query, &writes.queries().view())?.1) {
+        if let Some((table, at)) = result.lineage.stored
+            && let Some(def) = writes.store().table(&table)
+            && let Some(source) = def.columns.get(at).filter(|source| source.logical_type() == column.ty)
+        {
+            let is_binary = collations::is_collatable(source) && column.ty.text_collation().is_none();
+            column.sql_type = if is_binary { Collation::BINARY.declare(&source.sql_type) } else { source.sql_type.clone() };
+        }
+    }
+    Ok(())
+}
+
+/// The type of a column that is created for a query's result. Elements of an unknown type, as in `[]`, accept any JSON.
+fn inferred_type(ty: DataType) -> DataType {
+    let leaf = |leaf| if matches!(leaf, DataType::Null | DataType::JsonMember) { DataType::Json } else { leaf };
+    match ty {
+        DataType::Null => DataType::Utf8,
+        ty if ty.element() == Some(DataType::Null) => DataType::JsonArray,
+        ty => ty.map_leaves(&leaf).unwrap_or(ty),
+    }
+}

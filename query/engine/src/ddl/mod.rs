@@ -1,0 +1,33 @@
+//! Statements that change the catalog. Each commits its changes through a [`schema::SchemaTransaction`].
+
+pub(crate) mod alter;
+pub(crate) mod check_table;
+pub(crate) mod collations;
+pub(crate) mod create;
+mod declarations;
+pub(crate) mod definition;
+pub(crate) mod drop;
+mod foreign_keys;
+pub(crate) mod forwarded;
+pub(crate) mod indexes;
+mod log;
+pub(crate) mod materialized_views;
+pub(crate) mod optimize;
+mod pipeline_guards;
+pub(crate) mod recycle;
+pub(crate) mod repair;
+#[cfg(feature = "backup")]
+pub(crate) mod restore;
+pub(crate) mod schema;
+pub(crate) mod sequences;
+mod series;
+pub(crate) mod temporary;
+mod ttl;
+pub(crate) mod views;
+
+use crate::writes::Writes;
+
+/// Prepares the DDL of a session, and decides where it runs.
+pub(crate) struct Ddl<'a> {
+    pub writes: &'a Writes,
+}

@@ -1,0 +1,121 @@
+//! Temporary tables of a session: tables of the store under names that no statement can write, found by the session under its own names.
+//! Its temporary views are texts that only it has.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use stoa_plan::names::{LocalName, TableName, qualified};
+
+use crate::{Error, Store};
+
+/// Texts by database, and name in lower case.
+type ByName = BTreeMap<(String, String), String>;
+
+/// Drops a table that no session can name any more.
+pub(crate) type Discard = fn(&dyn Store, String);
+
+/// The temporary tables and views of a session; they are dropped with it.
+pub(crate) struct Temporary {
+    store: Arc<dyn Store>,
+    /// The names that the store knows.
+    pub tables: Mutex<ByName>,
+    /// The texts of views.
+    pub views: Mutex<ByName>,
+    pub discard: Discard,
+}
+
+/// Whether a table is a temporary one of some session.
+#[must_use]
+pub fn is_temporary(name: &str) -> bool {
+    TableName::decode(name).is_temporary()
+}
+
+/// A name that no other table has, in this process or another one.
+pub(crate) fn hidden(name: &str) -> String {
+    let TableName { database, table } = TableName::decode(name);
+    let tag = &format!("{}{:x}", std::process::id(), unique_number());
+    TableName { database, table: &LocalName::Temporary { name: table, tag }.encode() }.encode()
+}
+
+/// The time in nanoseconds, and never the same twice.
+pub(crate) fn unique_number() -> u64 {
+    static LAST: AtomicU64 = AtomicU64::new(0);
+    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;
+    let next = |last: u64| Some(now.max(last + 1));
+    let last = LAST.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).unwrap_or(0);
+    now.max(last + 1)
+}
+
+impl Temporary {
+    pub fn new(store: &Arc<dyn Store>, discard: Discard) -> Temporary {
+        Temporary { store: store.clone(), tables: Mutex::default(), views: Mutex::default(), discard }
+    }
+
+    /// Whether the session has some.
+    pub fn is_used(&self) -> bool {
+        !self.tables.lock().is_empty() || !self.views.lock().is_empty()
+    }
+
+    /// The name by which the store of a database knows a table.
+    pub fn name(&self, database: &str, name: &str) -> Option<String> {
+        let tables = self.tables.lock();
+        if tables.is_empty() {
+            return None;
+        }
+        match TableName::decode(name) {
+            TableName { database: Some(other), table: name } if other != database => {
+                find(&tables, other, name).map(|hidden| qualified(other, &hidden))
+            }
+            TableName { table: name, .. } => find(&tables, database, name),
+        }
+    }
+
+    /// The text of a view.
+    pub fn view(&self, database: &str, name: &str) -> Option<String> {
+        find(&self.views.lock(), database, name)
+    }
+
+    /// Names of the session on a database, and of its store.
+    pub fn names(&self, database: &str) -> Vec<(String, String)> {
+        all_of(&self.tables.lock(), database)
+    }
+
+    /// Names of the views on a database.
+    pub fn view_names(&self, database: &str) -> impl Iterator<Item = String> {
+        all_of(&self.views.lock(), database).into_iter().map(|(name, _)| name)
+    }
+}
+
+fn find(all: &ByName, database: &str, name: &str) -> Option<String> {
+    if all.is_empty() { None } else { all.get(&(database.to_owned(), name.to_lowercase())).cloned() }
+}
+
+fn all_of(all: &ByName, database: &str) -> Vec<(String, String)> {
+    all.iter().filter(|((of, _), _)| of == database).map(|((_, name), text)| (name.clone(), text.clone())).collect()
+}
+
+impl Drop for Temporary {
+    fn drop(&mut self) {
+        let tables = std::mem::take(self.tables.get_mut());
+        if tables.is_empty() {
+            return;
+        }
+        let (store, discard) = (self.store.clone(), self.discard);
+        let drop_all = move || {
+            for ((database, _), hidden) in tables {
+                discard(&*store, if database == store.database_name() { hidden } else { qualified(&database, &hidden) });
+            }
+        };
+        if self.store.cluster().is_none() {
+            return drop_all();
+        }
+        // A session ends on a thread that must not wait for other nodes.
+        let _ = std::thread::Builder::new().name("stoa-temporary".to_owned()).spawn(drop_all);
+    }
+}
+
+pub(crate) fn no_table(name: &str) -> Error {
+    Error::Invalid(format!("'{name}' names a temporary view, not a table"))
+}

@@ -1,0 +1,103 @@
+//! DESCRIBE, SHOW TABLES and SHOW MERGE STATUS, in Stoa's own format.
+
+use stoa_plan::names::TableName;
+use stoa_sql::{FileTable, QueryText};
+
+use crate::names::kinds::{self, is_listed};
+use crate::names::{same_name, view};
+use crate::outcome::text_table;
+use crate::statements::Queries;
+use crate::statements::catalog::WithFiles;
+use crate::stored_values::sql_type_name;
+use crate::{Outcome, Result};
+
+pub(super) fn show_tables(queries: &Queries) -> Result<Outcome> {
+    if let Some(cluster) = queries.store().cluster() {
+        cluster.prefetch_statistics();
+    }
+    let mut rows = Vec::new();
+    for table in queries.store().tables().iter().filter(|table| is_listed(queries.store(), &table.name)) {
+        let kind = if table.reference { "REFERENCE" } else { "SHARDED" };
+        let count = queries.store().statistics(&table.name).map_or(0, |s| s.rows);
+        rows.push([table.name.clone(), kind.into(), count.to_string(), queries.store().bytes(&table.name).to_string()]);
+    }
+    for (name, hidden) in queries.names().temporary.names(queries.store().database_name()) {
+        let count = queries.store().statistics(&hidden).map_or(0, |s| s.rows);
+        rows.push([name, "TEMPORARY".into(), count.to_string(), queries.store().bytes(&hidden).to_string()]);
+    }
+    let materialized = kinds::of_database(queries.store(), None)?;
+    for (name, _) in queries.store().views().into_iter().filter(|(name, _)| is_listed(queries.store(), name)) {
+        let kind = if materialized.iter().any(|(_, view)| same_name(&view.name, &name)) { "MATERIALIZED VIEW" } else { "VIEW" };
+        rows.push([name, kind.into(), String::new(), String::new()]);
+    }
+    for name in queries.names().temporary.view_names(queries.store().database_name()) {
+        rows.push([name, "TEMPORARY VIEW".into(), String::new(), String::new()]);
+    }
+    rows.sort();
+    text_table(&["Table", "Type", "Rows", "Bytes"], &rows)
+}
+
+pub(crate) fn describe(queries: &Queries, name: &str) -> Result<Outcome> {
+    let mut rows = Vec::new();
+    if let Some(view) = stoa_sql::Catalog::view(&queries.view(), name) {
+        let elsewhere = TableName::decode(name).database.map(|database| queries.store().in_database(database)).transpose()?;
+        let store = elsewhere.as_deref().unwrap_or(queries.store());
+        let own = queries.view();
+        for field in view::view_columns(&view, &WithFiles { view: own.view.on(store), ..own })? {
+            rows.push([field.name, sql_type_name(field.ty), yes_no(field.nullable), String::new()]);
+        }
+        return text_table(&["Field", "Type", "Null", "Key"], &rows);
+    }
+    let table = queries.names().described(name)?;
+    for (i, column) in table.columns.iter().enumerate() {
+        let in_key = |key: &[u32], word: &'static str| if key.contains(&(i as u32)) { Some(word) } else { None };
+        let unique =
+            table.unique_keys.iter().map(|key| in_key(&key.columns, if key.name == "PRIMARY" { "PRIMARY" } else { "UNIQUE" }));
+        let keys = [in_key(&table.shard_key, "SHARD"), in_key(&table.sort_key, "SORT")].into_iter().chain(unique);
+        let keys: Vec<&str> = keys.flatten().collect();
+        rows.push([column.name.clone(), column.sql_type.clone(), yes_no(column.nullable), keys.join(", ")]);
+    }
+    text_table(&["Field", "Type", "Null", "Key"], &rows)
+}
+
+/// The columns that a query gives.
+pub(super) fn describe_query(queries: &Queries, query: &QueryText) -> Result<Outcome> {
+    let columns = stoa_sql::describe_query(query, &queries.view())?.output.into_iter();
+    let rows: Vec<_> =
+        columns.map(|field| [field.name, sql_type_name(field.ty), yes_no(field.nullable), String::new()]).collect();
+    text_table(&["Field", "Type", "Null", "Key"], &rows)
+}
+
+/// As SingleStore names the columns, as far as they mean something here.
+pub(super) fn show_merge_status(queries: &Queries, table: Option<&str>) -> Result<Outcome> {
+    if let Some(table) = table {
+        queries.names().described(table)?;
+    }
+    let mut rows = Vec::new();
+    for status in queries.store().merge_status()? {
+        if !TableName::decode(&status.table).is_pipeline() && table.is_none_or(|table| status.table.eq_ignore_ascii_case(table)) {
+            let numbers = [status.segments, status.to_merge, status.rows_in_memory, status.deleted_rows].map(|n| n.to_string());
+            let [segments, to_merge, in_memory, deleted] = numbers;
+            let state = status.state.map_or("", |state| state.name()).to_owned();
+            let error = status.error.unwrap_or_default();
+            rows.push([status.table, status.partition.to_string(), segments, to_merge, in_memory, deleted, state, error]);
+        }
+    }
+    let columns = ["Table", "Partition", "Segments", "Segments To Merge", "Rows In Memory", "Deleted Rows", "State", "Error"];
+    text_table(&columns, &rows)
+}
+
+pub(crate) fn yes_no(yes: bool) -> String {
+    if yes { "YES" } else { "NO" }.to_owned()
+}
+
+/// The columns of a file, and how it is written.
+pub(super) fn describe_file(queries: &Queries, file: &FileTable) -> Result<Outcome> {
+    text_table(
+        &["Field", "Type"],
+        &queries
+            .names()
+            .open_files(std::slice::from_ref(file), &queries.cx().cancel_token())?
+            .describe(queries.cx().variables.native_types()),
+    )
+}

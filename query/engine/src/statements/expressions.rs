@@ -1,0 +1,166 @@
+//! The stored expressions of a table: defaults, generated columns and CHECK constraints. Validates them, and keeps their column references
+//! intact across renames.
+
+use std::sync::Arc;
+
+use arrow::array::ArrayRef;
+use stoa_columnstore::{AlterTable, Computed, TableDef};
+use stoa_plan::names::{TableName, without_tags};
+use stoa_plan::optimizer::is_volatile;
+use stoa_plan::types::declarations::KeyValue;
+use stoa_plan::{DataType, Query};
+use stoa_sql::{Catalog, ColumnReference, RowQuery, RowScope, RowSelection, RowValue, SessionNames, quote_identifier};
+
+use super::Queries;
+use crate::names::view::table_info;
+use crate::{Error, Result};
+
+/// The name of a table as its own expressions write it.
+pub(crate) fn plain_name(def: &TableDef) -> String {
+    without_tags(TableName::decode(&def.name).table)
+}
+
+/// The columns of a table to which `slot` assigns a slot.
+pub(crate) fn scope(def: &TableDef, slot: impl Fn(usize) -> Option<usize>) -> Arc<RowScope> {
+    let columns = def.columns.iter().enumerate().filter_map(|(ordinal, column)| Some((column.name.clone(), slot(ordinal)?)));
+    Arc::new(RowScope { table: plain_name(def), columns: columns.collect() })
+}
+
+pub(crate) fn is_generated(def: &TableDef, ordinal: usize) -> bool {
+    matches!(def.computed(ordinal), Some(Computed::Generated(_)))
+}
+
+/// A default expression, which reads no columns.
+pub(crate) fn default(text: &str, ty: DataType) -> RowValue {
+    RowValue::Expression(text.to_owned(), Arc::default()).cast(ty)
+}
+
+/// True for the rows that violate a condition.
+pub(crate) fn violation(condition: &str, scope: &Arc<RowScope>) -> RowValue {
+    RowValue::IsFalse(Box::new(RowValue::Expression(condition.to_owned(), scope.clone())))
+}
+
+/// The plan of one value for each row of a table, and whether it is independent of the time of the statement.
+pub(crate) fn bind(def: &TableDef, names: &SessionNames, value: RowValue) -> Result<(Query, bool)> {
+    let mut query = RowQuery::new(def.columns.len());
+    let slot = query.push(value);
+    Ok(query.bind(&table_info(def), names, RowSelection::All, &[slot])?)
+}
+
+/// Checks that all expressions of a definition are valid.
+pub(crate) fn check(queries: &Queries, def: &TableDef) -> Result<()> {
+    let names = queries.view().session();
+    let is_timeless = |what: &str, value: RowValue| match bind(def, &names, value) {
+        Ok((_, timeless)) => Ok(timeless),
+        Err(error) => Err(Error::Known(error.cause(), format!("table '{}', {what}: {error}", def.name))),
+    };
+    // Generated columns do not read each other.
+    let (all, given) = (scope(def, Some), scope(def, |ordinal| (!is_generated(def, ordinal)).then_some(ordinal)));
+    for (ordinal, column) in def.columns.iter().enumerate() {
+        match def.computed(ordinal) {
+            Some(Computed::Default(text)) => {
+                is_timeless(&format!("DEFAULT of column '{}'", column.name), default(text, column.logical_type()))?;
+            }
+            Some(Computed::Generated(text)) => {
+                let what = format!("generated column '{}'", column.name);
+                if !is_timeless(&what, RowValue::Expression(text.clone(), given.clone()).cast(column.logical_type()))? {
+                    let why = "its expression must be immutable";
+                    return Err(Error::Invalid(format!("table '{}', {what}: {why}", def.name)));
+                }
+            }
+            Some(Computed::Numbered { .. }) | None => {}
+        }
+    }
+    def.checks
+        .iter()
+        .try_for_each(|check| is_timeless(&format!("CHECK '{}'", check.name), violation(&check.condition, &all)).map(drop))
+}
+
+/// The value of a new column's default in the existing rows; `None` if the expression is volatile.
+pub(crate) fn initial_value(queries: &Queries, ty: DataType, text: &str) -> Result<Option<ArrayRef>> {
+    let mut query = RowQuery::new(0);
+    let slot = query.push(default(text, ty));
+    let (query, _) = query.bind_in(&table_info(&TableDef::default()), &queries.view(), RowSelection::All, &[slot])?;
+    let mut volatile = false;
+    for plan in query.plans() {
+        plan.walk(&mut |plan| volatile |= plan.expressions().into_iter().any(is_volatile));
+    }
+    if volatile {
+        return Ok(None);
+    }
+    let rows = queries.store().execute(&queries.physical(query)?, &queries.cx().cancel_token())?;
+    let value = rows.batches.iter().find(|rows| rows.num_rows() == 1).map(|rows| rows.column(0).clone());
+    let value = value.ok_or_else(|| Error::Invalid(format!("DEFAULT {text} has no value")))?;
+    Ok(Some(value))
+}
+
+/// The value of a constant TIMESTAMPTZ default. As in PostgreSQL, it is read in the time zone of the session that declares it.
+pub(crate) fn zoned_constant(queries: &Queries, ty: DataType, text: &str) -> Result<Option<stoa_plan::Value>> {
+    let is_constant =
+        || bind(&TableDef::default(), &SessionNames::default(), default(text, ty)).is_ok_and(|(_, timeless)| timeless);
+    if !ty.contains(&|ty| ty == DataType::Instant) || !is_constant() {
+        return Ok(None);
+    }
+    let value = initial_value(queries, ty, text)?.map(|value| stoa_exec::value_at(&value, 0));
+    Ok(value.transpose().map_err(stoa_exec::Error::from)?)
+}
+
+/// A declared column with its [`zoned_constant`], for which the parser gives both a value in UTC and the text.
+pub(crate) fn with_zoned_default(queries: &Queries, column: &stoa_sql::ColumnDef) -> Result<stoa_sql::ColumnDef> {
+    let (Some(in_utc), Some(stoa_sql::Computed::Default(text))) = (&column.default, &column.computed) else {
+        return Ok(column.clone());
+    };
+    let default = zoned_constant(queries, column.ty, text)?.or_else(|| Some(in_utc.clone()));
+    Ok(stoa_sql::ColumnDef { default, computed: None, ..column.clone() })
+}
+
+/// The definition with a column renamed, in its expressions too.
+pub(crate) fn rename_column(queries: &Queries, def: &TableDef, ordinal: usize, to: &str) -> Result<TableDef> {
+    let change = AlterTable::RenameColumn { from: def.columns[ordinal].name.clone(), to: to.to_owned(), expressions: vec![] };
+    rewrite(queries, def, def.altered(&change)?, |reference| reference.ordinal == ordinal)
+}
+
+/// The definition without the table's name in its expressions, so that it is valid under any name.
+pub(crate) fn unqualified(queries: &Queries, def: &TableDef) -> Result<TableDef> {
+    // A table whose expressions are invalid already can still be renamed, which may be what repairs it.
+    if check(queries, def).is_err() {
+        return Ok(def.clone());
+    }
+    rewrite(queries, def, def.clone(), |reference| reference.qualified)
+}
+
+/// Spells some references in the expressions of `old` with the column names of `new`.
+fn rewrite(queries: &Queries, old: &TableDef, mut new: TableDef, wanted: impl Fn(&ColumnReference) -> bool) -> Result<TableDef> {
+    let names = queries.view().session();
+    let [before, after] = [old, &new].map(|def| (scope(def, Some), table_info(def)));
+    let rewritten = |text: &str| {
+        let references = stoa_sql::column_references(text, &before.0, &before.1, &names)?;
+        let mut result = text.to_owned();
+        for reference in references.iter().rev().filter(|reference| wanted(reference)) {
+            result.replace_range(reference.range.clone(), &quote_identifier(&after.1.columns[reference.ordinal].name));
+        }
+        // The new name may capture a word that meant something else, such as `user`.
+        let resolved = stoa_sql::column_references(&result, &after.0, &after.1, &names)?;
+        if !resolved.iter().map(|reference| reference.ordinal).eq(references.iter().map(|reference| reference.ordinal)) {
+            return Err(Error::Invalid(format!("table '{}': the new name would change the meaning of {text}", old.name)));
+        }
+        Ok(result)
+    };
+    for part in new.declarations_mut().keys.iter_mut().flat_map(|key| &mut key.parts) {
+        // An index whose column was dropped goes after the last clause.
+        if let KeyValue::Expression(text) = &mut part.value
+            && let Ok(changed) = rewritten(text)
+        {
+            *text = changed;
+        }
+    }
+    for check in &mut new.checks {
+        check.condition = rewritten(&check.condition)?;
+    }
+    for ordinal in 0..old.columns.len() {
+        if let Some(Computed::Generated(text)) = old.computed(ordinal) {
+            new = new.with_computed(ordinal, Some(Computed::Generated(rewritten(text)?)));
+        }
+    }
+    Ok(new)
+}

@@ -1,0 +1,121 @@
+//! Queries that read a few rows: they run on the calling thread.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use stoa_exec::{Answer, CancelToken, FoundResult, SmallQuery};
+use stoa_plan::Literal;
+use stoa_sql::Shape;
+
+use super::Queries;
+use crate::history::Ended;
+use crate::plan_cache::{Kept, Values};
+use crate::transaction::open::Open;
+use crate::{Result, Store, Transaction};
+
+impl Queries {
+    /// What a query finds in the database that USE chose last. `last` is the plan that it ran by before.
+    pub(crate) fn found_at_once<T>(
+        &self,
+        shape: &Shape,
+        literals: &[Literal],
+        sql: &str,
+        last: &mut Option<Arc<Kept>>,
+        take: impl FnOnce(Answer<'_>) -> T,
+    ) -> Option<T> {
+        let _busy = self.transactions().may_be_in_transaction().then(|| self.transactions().busy());
+        let (began, store) = (Instant::now(), &self.cx().store);
+        // A cluster has to be waited for.
+        if store.cluster().is_some() {
+            return None;
+        }
+        let basis = self.plan_basis_in(&**store)?;
+        let values = match last.as_ref().and_then(|kept| kept.values(literals, &basis)) {
+            Some(values) => values,
+            None => {
+                *last = None;
+                let (kept, values) = store.plans().find(shape, literals, &basis)?;
+                *last = kept.small.is_some().then_some(kept);
+                values
+            }
+        };
+        let kept = last.as_ref()?;
+        let query = kept.small.as_ref().filter(|query| self.transactions().locks().can_read_now(&**store, query.plan()))?;
+        if self.cx().variables.native_types()
+            && query.plan().output.iter().any(|field| stoa_files::needs_export(&field.ty.to_field("")))
+        {
+            return None;
+        }
+        let described;
+        let answer = match self.run_at_once(&**store, query, values)? {
+            Answer::Row(schema, values) => {
+                described = self.client_schema(schema, &kept.metadata);
+                Answer::Row(&described, values)
+            }
+            Answer::Batches(found) => Answer::Batches(self.with_metadata(found, kept)),
+        };
+        self.count_lookup(store, began, sql);
+        let rows = match &answer {
+            Answer::Row(..) => 1,
+            Answer::Batches((_, batches)) => batches.iter().map(|batch| batch.num_rows() as u64).sum(),
+        };
+        self.cx().diagnostics.begin_statement();
+        self.cx().diagnostics.end_statement(Some(rows), &Ok(()));
+        Some(take(answer))
+    }
+
+    /// What a query finds; `None` if it does not run so. See [`Store::run_small`].
+    pub(crate) fn found(&self, shape: &Shape, cancel: &CancelToken) -> Option<Result<FoundResult>> {
+        let (kept, values) = self.store().plans().find(shape, shape.literals(), &self.plan_basis()?)?;
+        let query = kept.small.as_ref().filter(|query| self.transactions().locks().can_read_now(self.store(), query.plan()))?;
+        let joins = self.transactions().admit_read(query.plan()).ok()?;
+        if let Some(open) = &mut *self.transactions().open.try_lock()? {
+            joins.then_some(())?;
+            let found = attempt(open, self.store(), cancel, |transaction| transaction.run_small(query, values.clone()))?;
+            return Some(found.map(|found| self.with_metadata(found, &kept)));
+        }
+        self.store().run_small(query, values).map(|found| Ok(self.with_metadata(found, &kept)))
+    }
+
+    fn with_metadata(&self, (schema, batches): FoundResult, kept: &Kept) -> FoundResult {
+        (self.client_schema(&schema, &kept.metadata).into_owned(), batches)
+    }
+
+    fn run_at_once<'q>(&self, store: &dyn Store, query: &'q SmallQuery, values: Values) -> Option<Answer<'q>> {
+        if let Some(open) = &mut *self.transactions().open.try_lock()? {
+            // The first statement sets the transaction up, which may wait.
+            open.going().ok()?.used.then_some(())?;
+            let run = |transaction: &dyn Transaction| transaction.run_at_once(query, values.clone());
+            return attempt(open, store, &CancelToken::default(), run)?.ok();
+        }
+        if self.transactions().read_begins_transaction() { None } else { store.run_at_once(query, values) }
+    }
+
+    fn count_lookup(&self, store: &Arc<dyn Store>, began: Instant, sql: &str) {
+        let time = began.elapsed();
+        if self.cx().activity.keeps(time) {
+            store.history().add(time, None, || Ended {
+                number: store.history().number(),
+                user: "root".to_owned(),
+                database: store.database_name().to_owned(),
+                text: sql.to_owned(),
+                ..Ended::default()
+            });
+        }
+    }
+}
+
+/// Tries a small query in a transaction. If it declines, the transaction has seen nothing, so its first statement can still be retried.
+fn attempt<T>(
+    open: &mut Open,
+    store: &dyn Store,
+    cancel: &CancelToken,
+    run: impl Fn(&dyn Transaction) -> Option<T>,
+) -> Option<Result<T>> {
+    let was_used = open.going().ok()?.used;
+    let found = open.run(store, cancel, &mut |transaction| Ok(run(transaction))).transpose();
+    if let (None, Open::Going(going)) = (&found, open) {
+        going.used = was_used;
+    }
+    found
+}

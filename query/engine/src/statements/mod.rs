@@ -1,0 +1,202 @@
+//! Compiles queries, and runs them in the transaction of their session.
+
+pub(crate) mod catalog;
+mod export;
+pub(crate) mod expressions;
+pub(crate) mod for_update;
+mod kept;
+mod lookup;
+mod metadata;
+mod plans;
+mod privileges;
+mod search_path;
+mod submitted;
+pub(crate) mod variables;
+
+use arrow::array::AsArray;
+use stoa_admin::LockScope;
+use stoa_exec::{CancelToken, Profile, Progress, QueryResult, ResultSink};
+use stoa_plan::{Query, optimizer};
+use stoa_sql::{Catalog, QueryText, Statement};
+
+use self::catalog::WithFiles;
+use self::variables::VariableValues;
+use crate::consumer::Out;
+use crate::context::Context;
+use crate::history::{self, Ran};
+use crate::names::Namespace;
+use crate::names::view::View;
+use crate::transaction::Transactions;
+use crate::transaction::lock_tables::scopes_read;
+use crate::transaction::open::Open;
+use crate::{Result, Store, existing};
+
+/// See the module.
+#[derive(Clone)]
+pub(crate) struct Queries {
+    pub transactions: Transactions,
+    /// See [`Catalog::keeps_result_types`].
+    pub keeps_result_types: bool,
+}
+
+impl Queries {
+    pub fn transactions(&self) -> &Transactions {
+        &self.transactions
+    }
+
+    pub fn names(&self) -> &Namespace {
+        self.transactions.names()
+    }
+
+    pub fn cx(&self) -> &Context {
+        self.transactions.cx()
+    }
+
+    pub fn store(&self) -> &dyn Store {
+        &*self.cx().store
+    }
+
+    pub fn names_mut(&mut self) -> &mut Namespace {
+        self.transactions.names_mut()
+    }
+
+    /// A copy for a statement that sees other names or settings. It shares all state.
+    pub fn scoped(&self, change: impl FnOnce(&mut Namespace)) -> Queries {
+        let mut scoped = self.clone();
+        change(scoped.names_mut());
+        scoped
+    }
+
+    pub fn variables(&self) -> VariableValues<'_> {
+        VariableValues { transactions: &self.transactions }
+    }
+
+    /// A session for a statement in which files are tables, and the statement with names in their place; `None` if there are no files. This
+    /// process reads them.
+    pub(crate) fn with_file_tables(&self, statement: &Statement) -> Result<Option<(Queries, Statement)>> {
+        let Some((statement, tables)) = stoa_sql::file_tables(statement, &self.view())? else { return Ok(None) };
+        let files = self.names().open_files(&tables, &self.cx().cancel_token())?.read_here();
+        Ok(Some((self.scoped(|names| names.files = files), statement)))
+    }
+
+    /// The tables that a statement sees.
+    pub(crate) fn view(&self) -> WithFiles<'_> {
+        WithFiles {
+            view: View {
+                store: self.store(),
+                temporary: &self.names().temporary,
+                zone: self.cx().variables.zone(),
+                server_collation: self.cx().server_collation(),
+                native_types: self.cx().variables.native_types(),
+                clients: self.cx().client.others.as_deref(),
+                show: None,
+            },
+            files: &self.names().files,
+            queries: self,
+        }
+    }
+
+    /// The texts that a query of one column gives, while the statement that needs them is bound.
+    pub(crate) fn texts(&self, query: Query) -> Result<Vec<String>> {
+        let (plan, cancel) = (self.physical(query)?, self.cx().activity.cancel());
+        let result = QueryResult::collect(|sink| self.read(&plan, &cancel, &self.cx().progress(), sink))?;
+        let columns = result.batches.iter().filter_map(|rows| rows.columns().first()?.as_string_view_opt());
+        Ok(columns.flatten().flatten().map(str::to_owned).collect())
+    }
+
+    /// Runs a query over what is committed, and the statement's files.
+    pub(crate) fn read_committed(
+        &self,
+        plan: &Query,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
+        let progress = &self.names().authorizer().visible_progress([plan], progress);
+        match self.names().files.is_empty() {
+            false => self.store().stream_with_files(plan, &self.names().files, cancel, progress, sink),
+            true => self.store().stream(plan, cancel, progress, sink),
+        }
+    }
+
+    /// As [`Session::read_committed`]; collects the rows.
+    pub(crate) fn collect_committed(&self, plan: &Query, cancel: &CancelToken) -> Result<QueryResult> {
+        QueryResult::collect(|sink| self.read_committed(plan, cancel, &self.cx().progress(), sink))
+    }
+
+    /// A table, or a view with its tables. Temporary relations need no lock.
+    pub(crate) fn lock_targets(&self, name: &str) -> Result<Vec<LockScope>> {
+        let catalog = self.view();
+        if self.names().temporary_name(name).is_some() || catalog.is_temporary_view(name) {
+            return Ok(vec![]);
+        }
+        let mut scopes = Vec::from_iter(self.transactions().locks().lock_scope(name));
+        self.store().cluster().map_or(Ok(()), |cluster| cluster.check_read(name))?;
+        if self.store().view(name).is_none() {
+            existing(self.store(), name)?;
+        } else if let Statement::Query(query) = stoa_sql::internal_statement("SELECT * FROM $table", name, &[])? {
+            // An invalid view must not keep the rest of its database from being dumped.
+            scopes.extend(stoa_sql::bind_query(&query, &catalog).iter().flat_map(|query| scopes_read(self.store(), query)));
+        }
+        Ok(scopes)
+    }
+
+    pub(crate) fn rows(&self, plan: &Query, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
+        out.stream(|sink| self.read(plan, cancel, progress, sink))
+    }
+
+    /// Runs a query in the transaction that is open, or else over what is committed.
+    pub(crate) fn read(
+        &self,
+        plan: &Query,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
+        self.read_admitted(plan, self.transactions().admit_read(plan)?, cancel, progress, sink)
+    }
+
+    /// As [`Session::read`], but begins no transaction. `joins`: the query runs in the open one.
+    pub(crate) fn read_admitted(
+        &self,
+        plan: &Query,
+        joins: bool,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
+        let mut open = self.transactions().open.lock();
+        let profile = match open.as_mut().filter(|open| joins || matches!(open, Open::Lost(_))) {
+            Some(open) => open.run(self.store(), cancel, &mut |transaction| {
+                transaction.see_files(&self.names().files);
+                transaction.stream(plan, cancel, &self.names().authorizer().visible_progress([plan], progress), sink)
+            }),
+            None => {
+                drop(open);
+                self.read_committed(plan, cancel, progress, sink)
+            }
+        }?;
+        if profile.wall >= history::LEAST {
+            *self.cx().diagnostics.ran.lock() =
+                Some(Ran::new(plan, &profile, self.names().authorizer().check_inspection(plan).is_err()));
+        }
+        Ok(profile)
+    }
+
+    /// The optimized and distributed plan of a query.
+    pub(crate) fn plan(&self, query: &QueryText) -> Result<Query> {
+        self.physical(stoa_sql::bind_query(query, &self.view())?)
+    }
+
+    /// Optimizes and distributes a bound query.
+    pub(crate) fn physical(&self, query: Query) -> Result<Query> {
+        self.physical_traced(query, None)
+    }
+
+    pub(crate) fn physical_traced(&self, query: Query, trace: Option<&mut Vec<optimizer::PassReport>>) -> Result<Query> {
+        self.transactions().locks().wait_to_read(&query)?;
+        let options = self.cx().variables.optimizer_options();
+        let query = optimizer::optimize_with(query, &self.view(), self.store().net(), options, trace)?;
+        Ok(stoa_plan::stack::with_depth(query.depth(), || options.after_distribution(self.store().distribute(query))))
+    }
+}

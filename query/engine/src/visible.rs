@@ -1,0 +1,28 @@
+//! Replaces internal table names in messages.
+
+use stoa_error::Failure;
+use stoa_plan::names::{shown, without_tags};
+use stoa_sql::SqlError;
+
+use crate::Error;
+
+/// A message with the names of tables that people know.
+pub(crate) fn visible(message: &str) -> String {
+    shown(&without_tags(message)).into_owned()
+}
+
+/// An error with the names of tables that people know.
+pub(crate) fn visible_error(error: Error) -> Error {
+    let message = error.to_string();
+    let visible = visible(&message);
+    if visible == message {
+        return error;
+    }
+    match error {
+        Error::Sql(error) => Error::Sql(SqlError { message: self::visible(&error.message), ..error }),
+        Error::Denied(_) => Error::Denied(visible),
+        Error::Unknown(_) => Error::Unknown(visible),
+        Error::Delivered(inner) => Error::Delivered(Box::new(visible_error(*inner))),
+        error => Error::Node(Failure { message: visible, ..error.into_failure() }),
+    }
+}
