@@ -9,7 +9,7 @@ use super::constructors::typed_list;
 use super::elements::unmarked;
 use super::expression::constant_text;
 use super::literals::{cast, folded, is_text, string};
-use super::{Binder, integer, json, null, numbers, spelling};
+use super::{Calls, Conversions, Expressions, Functions, integer, json, null, numbers, spelling};
 use crate::SqlError;
 use crate::error::did_you_mean;
 
@@ -33,7 +33,7 @@ fn is_json_array_call(written: &Ast) -> bool {
     }
 }
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
     /// The operand of a subscript or of `length`.
     pub(super) fn collection(&mut self, written: &Ast) -> Result<Expr, SqlError> {
         let value = self.list_argument(written)?;
@@ -56,14 +56,14 @@ impl Binder<'_> {
                 spelling::call("text slice", vec![text, first, last])
             };
             value = match access {
-                AccessExpr::Subscript(Subscript::Index { index }) if self.native_types() && is_text(value.data_type()) => {
+                AccessExpr::Subscript(Subscript::Index { index }) if self.settings.native_types && is_text(value.data_type()) => {
                     self.expr(&substring(index.clone(), index.clone()))?
                 }
                 AccessExpr::Subscript(Subscript::Index { index }) => {
                     let index = self.expr(index)?;
                     let is_keyed = matches!(value.data_type(), DataType::Struct(_) | DataType::Map(_));
-                    let found = self.subscript(value, index)?;
-                    if is_keyed && found.data_type() != DataType::Json { self.entry(found) } else { found }
+                    let found = self.functions().subscript(value, index)?;
+                    if is_keyed && found.data_type() != DataType::Json { self.conversions().entry(found) } else { found }
                 }
                 AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride: None })
                     if is_text(value.data_type()) =>
@@ -72,17 +72,65 @@ impl Binder<'_> {
                     self.expr(&substring(bound(lower_bound, 1), bound(upper_bound, i32::MAX as usize)))?
                 }
                 AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride }) => {
-                    self.slice(value, [lower_bound, upper_bound, stride].map(Option::as_ref))?
+                    self.calls().slice(value, [lower_bound, upper_bound, stride].map(Option::as_ref))?
                 }
                 AccessExpr::Dot(_) => {
                     let name = field_name(access).ok_or_else(|| SqlError::unsupported(format!("{access} after a value")))?;
-                    self.member(value, &name.value)?
+                    self.functions().member(value, &name.value)?
                 }
             };
         }
         Ok(value)
     }
+}
 
+impl Calls<'_, '_> {
+    /// `value[first:last:step]`.
+    fn slice(&mut self, value: Expr, [first, last, step]: [Option<&Ast>; 3]) -> Result<Expr, SqlError> {
+        let step = step.map(|step| self.expr(step)).transpose()?;
+        let start = if matches!(step, Some(Expr::Literal(Literal { value: Value::Int(..0), .. }))) { -1 } else { 1 };
+        let first = first.map_or(Ok(integer(start)), |bound| self.expr(bound))?;
+        let last = last.map(|bound| self.expr(bound)).transpose()?.or_else(|| step.is_some().then(|| integer(-start)));
+        let (function, value) = match value.data_type().element() {
+            Some(_) => (Function::Nested(NestedFunction::ListSlice), unmarked(value)),
+            None => (Function::Json(JsonFunction::Slice), self.conversions().container(value)?),
+        };
+        self.functions().call(function, [value, first].into_iter().chain(last).chain(step).collect())
+    }
+
+    /// The new value for `SET list[index] = value`. As in PostgreSQL, a list that is too short is padded with NULLs.
+    pub(super) fn with_element_at(&mut self, list: &Ast, index: &Ast, value: &Ast) -> Result<Expr, SqlError> {
+        let (list, index, value) = (self.expr(list)?, self.expr(index)?, self.expr(value)?);
+        if let DataType::Map(map) = list.data_type() {
+            let single = |value, ty| typed_list(vec![self.conversions().stored_later(value, ty)], ty);
+            let (function, args) =
+                (Function::Nested(NestedFunction::MapFromLists), vec![single(index, map.key())?, single(value, map.value())?]);
+            let entry = Expr::Function { function, args, ty: list.data_type() };
+            return self.functions().call(Function::Nested(NestedFunction::MapConcat), vec![list, entry]);
+        }
+        let Some(element) = list.data_type().element() else {
+            return Err(SqlError::of_type(format!(
+                "cannot assign to an element of {}: expected a list or a map",
+                list.data_type().name()
+            )));
+        };
+        // A NULL index must fail like 0 does, instead of dropping the other elements.
+        let index = self.functions().call(Function::COALESCE, vec![cast(index, DataType::Int64)?, integer(0)])?;
+        if matches!(index, Expr::Literal(Literal { value: Value::Int(..1), .. })) {
+            return Err(SqlError::new("the subscript in an assignment must be at least 1").because(Cause::OutOfRange));
+        }
+        let list = self.functions().call(Function::COALESCE, vec![list, typed_list(vec![], element)?])?;
+        let mut part = |function, op| {
+            self.functions()
+                .call(Function::Nested(function), vec![list.clone(), numbers::arithmetic(op, index.clone(), integer(1))?])
+        };
+        let (before, after) = (part(NestedFunction::ListResize, BinaryOp::Sub)?, part(NestedFunction::ListSlice, BinaryOp::Add)?);
+        let value = typed_list(vec![self.conversions().stored(value, element, false)?], element)?;
+        self.functions().call(Function::Nested(NestedFunction::ListConcat), vec![before, value, after])
+    }
+}
+
+impl Functions<'_, '_> {
     /// `value[index]`.
     pub(super) fn subscript(&mut self, value: Expr, index: Expr) -> Result<Expr, SqlError> {
         let index = unmarked(index);
@@ -93,31 +141,32 @@ impl Binder<'_> {
                 let (list, index) = (cast(unmarked(value), DataType::list(element))?, cast(index, DataType::Int64)?);
                 let element =
                     split_element(&list, &index).unwrap_or_else(|| extracted(NestedFunction::ListExtract, list, index, element));
-                Ok(self.element(element))
+                Ok(self.conversions().element(element))
             }
             (DataType::JsonArray, _) if is_position => {
                 let position = cast(json_position(cast(index, DataType::Int64)?), DataType::Utf8)?;
                 Ok(json::call(JsonFunction::Part, vec![unmarked(value), position]))
             }
             (DataType::Struct(ty), _)
-                if let Some(name) = constant_text(&index).filter(|name| self.native_types() || ty.position(name).is_some()) =>
+                if let Some(name) =
+                    constant_text(&index).filter(|name| self.settings.native_types || ty.position(name).is_some()) =>
             {
                 self.member(value, name)
             }
             (DataType::Struct(ty), Expr::Literal(Literal { value: Value::Int(position @ 1..), .. }))
                 if *position as usize <= ty.fields().len() =>
             {
-                Ok(self.struct_field(value, ty, *position as usize - 1))
+                Ok(self.conversions().struct_field(value, ty, *position as usize - 1))
             }
-            (DataType::Map(map), _) if self.native_types() || is_text(map.key()) == is_text(index.data_type()) => {
+            (DataType::Map(map), _) if self.settings.native_types || is_text(map.key()) == is_text(index.data_type()) => {
                 let found = self.call(Function::Nested(NestedFunction::MapExtract), vec![unmarked(value), index])?;
-                Ok(self.element(found))
+                Ok(self.conversions().element(found))
             }
-            (ty, _) if ty.is_nested() && self.native_types() => {
+            (ty, _) if ty.is_nested() && self.settings.native_types => {
                 let wanted = if ty.element().is_some() { "an integer" } else { "a constant field name" };
                 Err(SqlError::of_type(format!("a subscript of {} must be {wanted}", ty.name())))
             }
-            _ => json::at(self.container(value)?, index, false),
+            _ => json::at(self.conversions().container(value)?, index, false),
         }
     }
 
@@ -125,63 +174,22 @@ impl Binder<'_> {
     pub(super) fn member(&mut self, value: Expr, name: &str) -> Result<Expr, SqlError> {
         match value.data_type() {
             DataType::Struct(ty) => match ty.position(name) {
-                Some(at) => Ok(self.struct_field(value, ty, at)),
-                None if self.native_types() => Err(missing_field(ty, name)),
+                Some(at) => Ok(self.conversions().struct_field(value, ty, at)),
+                None if self.settings.native_types => Err(missing_field(ty, name)),
                 None => Ok(null(DataType::JsonMember)),
             },
             DataType::Map(map) if is_text(map.key()) => self.subscript(value, string(name)),
-            ty if !ty.is_json() && self.native_types() => {
+            ty if !ty.is_json() && self.settings.native_types => {
                 Err(SqlError::of_type(format!("cannot read field '{name}' of a value of type {}", ty.name())))
             }
-            _ => Ok(json::call(JsonFunction::Part, vec![self.container(value)?, string(name)])),
+            _ => Ok(json::call(JsonFunction::Part, vec![self.conversions().container(value)?, string(name)])),
         }
     }
+}
 
+impl Conversions<'_> {
     pub(super) fn struct_field(&self, value: Expr, ty: StructType, at: usize) -> Expr {
         self.element(extracted(NestedFunction::StructExtract, unmarked(value), integer(at as i64), ty.fields()[at].1))
-    }
-
-    /// `value[first:last:step]`.
-    fn slice(&mut self, value: Expr, [first, last, step]: [Option<&Ast>; 3]) -> Result<Expr, SqlError> {
-        let step = step.map(|step| self.expr(step)).transpose()?;
-        let start = if matches!(step, Some(Expr::Literal(Literal { value: Value::Int(..0), .. }))) { -1 } else { 1 };
-        let first = first.map_or(Ok(integer(start)), |bound| self.expr(bound))?;
-        let last = last.map(|bound| self.expr(bound)).transpose()?.or_else(|| step.is_some().then(|| integer(-start)));
-        let (function, value) = match value.data_type().element() {
-            Some(_) => (Function::Nested(NestedFunction::ListSlice), unmarked(value)),
-            None => (Function::Json(JsonFunction::Slice), self.container(value)?),
-        };
-        self.call(function, [value, first].into_iter().chain(last).chain(step).collect())
-    }
-
-    /// The new value for `SET list[index] = value`. As in PostgreSQL, a list that is too short is padded with NULLs.
-    pub(super) fn with_element_at(&mut self, list: &Ast, index: &Ast, value: &Ast) -> Result<Expr, SqlError> {
-        let (list, index, value) = (self.expr(list)?, self.expr(index)?, self.expr(value)?);
-        if let DataType::Map(map) = list.data_type() {
-            let single = |value, ty| typed_list(vec![self.stored_later(value, ty)], ty);
-            let (function, args) =
-                (Function::Nested(NestedFunction::MapFromLists), vec![single(index, map.key())?, single(value, map.value())?]);
-            let entry = Expr::Function { function, args, ty: list.data_type() };
-            return self.call(Function::Nested(NestedFunction::MapConcat), vec![list, entry]);
-        }
-        let Some(element) = list.data_type().element() else {
-            return Err(SqlError::of_type(format!(
-                "cannot assign to an element of {}: expected a list or a map",
-                list.data_type().name()
-            )));
-        };
-        // A NULL index must fail like 0 does, instead of dropping the other elements.
-        let index = self.call(Function::COALESCE, vec![cast(index, DataType::Int64)?, integer(0)])?;
-        if matches!(index, Expr::Literal(Literal { value: Value::Int(..1), .. })) {
-            return Err(SqlError::new("the subscript in an assignment must be at least 1").because(Cause::OutOfRange));
-        }
-        let list = self.call(Function::COALESCE, vec![list, typed_list(vec![], element)?])?;
-        let mut part = |function, op| {
-            self.call(Function::Nested(function), vec![list.clone(), numbers::arithmetic(op, index.clone(), integer(1))?])
-        };
-        let (before, after) = (part(NestedFunction::ListResize, BinaryOp::Sub)?, part(NestedFunction::ListSlice, BinaryOp::Add)?);
-        let value = typed_list(vec![self.stored(value, element, false)?], element)?;
-        self.call(Function::Nested(NestedFunction::ListConcat), vec![before, value, after])
     }
 
     /// A value as the document that a subscript reads.

@@ -12,7 +12,7 @@ use super::keys::has_key;
 use super::literals::cast;
 use super::operators::balanced;
 use super::scope::Clause;
-use super::{Binder, column, json};
+use super::{Aggregates, Expressions, Scopes, column, json};
 use crate::SqlError;
 
 const NAMES: [(&str, F); 72] = [
@@ -108,47 +108,15 @@ pub(super) struct Parts {
     pub(super) ignore_nulls: bool,
 }
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
     /// A call of an aggregate: a column of the groups of the query that it belongs to.
     pub(super) fn aggregate(&mut self, name: &str, function: F, call: &Call) -> Result<Expr, SqlError> {
-        if std::mem::replace(&mut self.scope()?.in_aggregate, true) {
+        if std::mem::replace(&mut self.scopes.current()?.in_aggregate, true) {
             return Err(SqlError::new(format!("aggregate '{name}' cannot be nested in another aggregate")));
         }
         let parts = self.parts(name, call);
-        self.scope()?.in_aggregate = false;
-        self.aggregate_value(name, function, parts?, None)
-    }
-
-    pub(super) fn of_groups(&mut self, name: &str, call: AggregateCall) -> Result<Expr, SqlError> {
-        let function = call.function;
-        let owner = self.owner(&call);
-        if let Clause::Rows(clause) = self.scopes[owner].clause {
-            return Err(SqlError::new(format!("aggregate '{name}' is not allowed in {clause}: use a subquery or HAVING")));
-        }
-        if let Some((field, _)) = self.scopes[owner].aggregates.iter().find(|(_, known)| *known == call) {
-            return Ok(column(field));
-        }
-        let field = self.field(name, call.ty, !never_null(function));
-        if let Some(arg) = call.args.first() {
-            self.note_aggregate(&field, function, arg);
-        }
-        let value = column(&field);
-        self.scopes[owner].aggregates.push((field, call));
-        Ok(value)
-    }
-
-    /// The innermost query whose columns a call reads.
-    fn owner(&self, call: &AggregateCall) -> usize {
-        let own = self.scopes.len() - 1;
-        if own == 0 {
-            return own;
-        }
-        let read: Vec<_> = call.expressions().iter().flat_map(|expr| expr.columns()).collect();
-        let reads = |depth: &usize| {
-            let columns = self.scopes[*depth].columns();
-            columns.iter().any(|visible| visible.value.columns().iter().any(|id| read.contains(id)))
-        };
-        (0..=own).rev().find(reads).unwrap_or(own)
+        self.scopes.current()?.in_aggregate = false;
+        self.aggregates().aggregate_value(name, function, parts?, None)
     }
 
     /// The arguments and clauses of a call.
@@ -162,7 +130,7 @@ impl Binder<'_> {
                     // A row counts also where one of its values is NULL.
                     FunctionArg::Unnamed(FunctionArgExpr::Expr(Ast::Tuple(row))) if name == "count" && parts.distinct => {
                         let values = row.iter().map(|value| self.expr(value)).collect::<Result<Vec<_>, _>>()?;
-                        let row = self.call(Function::Json(JsonFunction::Array), values)?;
+                        let row = self.functions().call(Function::Json(JsonFunction::Array), values)?;
                         parts.args.push(cast(row, DataType::Utf8)?);
                     }
                     FunctionArg::Unnamed(FunctionArgExpr::Expr(arg)) => parts.args.push(self.expr(arg)?),
@@ -187,7 +155,7 @@ impl Binder<'_> {
                 }
             }
             // In the default dialect, as in SQLite, the second of two arguments is the separator.
-            if name == "group_concat" && (self.dialect.is_mysql() || separator.is_some() || parts.args.len() != 2) {
+            if name == "group_concat" && (self.settings.dialect.is_mysql() || separator.is_some() || parts.args.len() != 2) {
                 parts.args.push(cast(separator.unwrap_or_else(|| json::text(",")), DataType::Utf8)?);
             }
         }
@@ -205,7 +173,7 @@ impl Binder<'_> {
         }
         if let Some(filter) = &call.filter {
             let filter = self.expr(filter)?;
-            parts.filter = Some(self.truth(filter)?);
+            parts.filter = Some(self.conversions().truth(filter)?);
         }
         Ok(parts)
     }
@@ -213,9 +181,29 @@ impl Binder<'_> {
     pub(super) fn order_of(&mut self, keys: &[OrderByExpr]) -> Result<Vec<SortKey>, SqlError> {
         let key = |key: &OrderByExpr| {
             let value = self.sorted_by(&key.expr, Self::expr)?;
-            Ok(self.sort_key(value, &key.options))
+            Ok(self.conversions().sort_key(value, &key.options))
         };
         keys.iter().map(key).collect()
+    }
+}
+
+impl Aggregates<'_, '_> {
+    pub(super) fn of_groups(&mut self, name: &str, call: AggregateCall) -> Result<Expr, SqlError> {
+        let function = call.function;
+        let owner = self.scopes.owner(&call);
+        if let Clause::Rows(clause) = self.scopes.stack[owner].clause {
+            return Err(SqlError::new(format!("aggregate '{name}' is not allowed in {clause}: use a subquery or HAVING")));
+        }
+        if let Some((field, _)) = self.scopes.stack[owner].aggregates.iter().find(|(_, known)| *known == call) {
+            return Ok(column(field));
+        }
+        let field = self.columns.field(name, call.ty, !never_null(function));
+        if let Some(arg) = call.args.first() {
+            self.columns.note_aggregate(&field, function, arg, self.settings.dialect);
+        }
+        let value = column(&field);
+        self.scopes.stack[owner].aggregates.push((field, call));
+        Ok(value)
     }
 
     /// Arguments as the function takes them: in MySQL truth values and texts are numbers.
@@ -229,7 +217,7 @@ impl Binder<'_> {
             parts.args = parts
                 .args
                 .into_iter()
-                .map(|arg| self.numeric_element(super::numbered::as_number(arg)).map(super::literals::plain_text))
+                .map(|arg| self.conversions().numeric_element(super::numbered::as_number(arg)).map(super::literals::plain_text))
                 .collect::<Result<_, _>>()?;
         }
         if let (F::Min | F::Max, [arg]) = (function, &mut parts.args[..])
@@ -241,25 +229,41 @@ impl Binder<'_> {
         if let (F::Sum | F::Avg, Some(arg)) = (function, parts.args.first_mut().filter(|arg| arg.data_type() == DataType::Bool)) {
             *arg = cast(arg.clone(), DataType::Int64)?;
         }
-        if !self.dialect.is_mysql() {
+        if !self.settings.dialect.is_mysql() {
             return Ok(parts);
         }
         for arg in parts.args.iter_mut().take(1) {
             let value = std::mem::replace(arg, super::integer(0));
             *arg = match function {
-                F::StringAgg => self.text(value)?,
-                F::BoolAnd | F::BoolOr if value.data_type().is_integer() => self.truth(value)?,
+                F::StringAgg => self.conversions().text(value)?,
+                F::BoolAnd | F::BoolOr if value.data_type().is_integer() => self.conversions().truth(value)?,
                 F::BoolAnd | F::BoolOr => value,
-                F::PercentileDisc if self.is_element(&value) => value,
+                F::PercentileDisc if self.columns.is_element(&value) => value,
                 _ if takes_any => value,
-                _ if self.is_mysql_time(&value) && !matches!(function, F::Sum) => value,
+                _ if self.conversions().is_mysql_time(&value) && !matches!(function, F::Sum) => value,
                 _ if matches!(value, Expr::Literal(_)) && super::literals::is_text(value.data_type()) => {
-                    cast(self.number(value)?, DataType::Float64)?
+                    cast(self.conversions().number(value)?, DataType::Float64)?
                 }
-                _ => self.number(value)?,
+                _ => self.conversions().number(value)?,
             };
         }
         Ok(parts)
+    }
+}
+
+impl Scopes {
+    /// The innermost query whose columns a call reads.
+    fn owner(&self, call: &AggregateCall) -> usize {
+        let own = self.stack.len() - 1;
+        if own == 0 {
+            return own;
+        }
+        let read: Vec<_> = call.expressions().iter().flat_map(|expr| expr.columns()).collect();
+        let reads = |depth: &usize| {
+            let columns = self.stack[*depth].columns();
+            columns.iter().any(|visible| visible.value.columns().iter().any(|id| read.contains(id)))
+        };
+        (0..=own).rev().find(reads).unwrap_or(own)
     }
 }
 

@@ -7,7 +7,7 @@ use stoa_plan::functions::{Function, NestedFunction, OperatorFunction};
 use stoa_plan::{DataType, Expr, UnaryOp};
 
 use super::literals::folded;
-use super::{Binder, integer};
+use super::{Conversions, Functions, integer};
 use crate::{SqlError, types};
 
 fn size(ty: &SqlType) -> Option<i64> {
@@ -27,24 +27,15 @@ fn has_inner_sizes(ty: &SqlType) -> bool {
     children(ty).into_iter().any(|child| size(child).is_some() || has_inner_sizes(child))
 }
 
-impl Binder<'_> {
+impl Functions<'_, '_> {
     /// A cast that checks the sizes at all levels of the type.
     pub(super) fn sized_cast(&mut self, input: Expr, written: &SqlType, safe: bool) -> Result<Expr, SqlError> {
-        let value = self.cast(input, written, safe)?;
-        if self.native_types() { self.with_sizes(value, written, safe) } else { Ok(value) }
-    }
-
-    /// Checks the length of a list, but not its elements.
-    pub(super) fn with_outer_size(&self, list: Expr, written: &SqlType, safe: bool) -> Expr {
-        let (ty @ DataType::List(_), Some(size), true) = (list.data_type(), size(written), self.native_types()) else {
-            return list;
-        };
-        let args = vec![list, integer(size), integer(safe.into())];
-        folded(Expr::Function { function: Function::Operator(OperatorFunction::SizedList), args, ty })
+        let value = self.conversions().cast(input, written, safe)?;
+        if self.settings.native_types { self.with_sizes(value, written, safe) } else { Ok(value) }
     }
 
     fn with_sizes(&mut self, value: Expr, written: &SqlType, safe: bool) -> Result<Expr, SqlError> {
-        let (ty, value) = (value.data_type(), self.with_outer_size(value, written, safe));
+        let (ty, value) = (value.data_type(), self.conversions().with_outer_size(value, written, safe));
         let each = |binder: &mut Self, list, child| {
             binder.transform_list(list, |binder, element| binder.with_sizes(element, child, safe))
         };
@@ -64,7 +55,7 @@ impl Binder<'_> {
                 let mut args = vec![];
                 for (at, field) in fields.iter().enumerate() {
                     let whole = self.copied(&value)?;
-                    args.push(self.with_sizes(self.struct_field(whole, row, at), field, safe)?);
+                    args.push(self.with_sizes(self.conversions().struct_field(whole, row, at), field, safe)?);
                 }
                 let present = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(value) };
                 let checked = Expr::Function { function: Function::Nested(NestedFunction::StructPack), args, ty };
@@ -72,5 +63,16 @@ impl Binder<'_> {
             }
             _ => Ok(value),
         }
+    }
+}
+
+impl Conversions<'_> {
+    /// Checks the length of a list, but not its elements.
+    pub(super) fn with_outer_size(&self, list: Expr, written: &SqlType, safe: bool) -> Expr {
+        let (ty @ DataType::List(_), Some(size), true) = (list.data_type(), size(written), self.settings.native_types) else {
+            return list;
+        };
+        let args = vec![list, integer(size), integer(safe.into())];
+        folded(Expr::Function { function: Function::Operator(OperatorFunction::SizedList), args, ty })
     }
 }

@@ -7,7 +7,7 @@ use stoa_plan::{AggregateFunction as F, Expr, Node, Plan, SortKey};
 use super::aggregates::{self, Parts};
 use super::scope::{Clause, Scope, Visible};
 use super::set_operations::grouped;
-use super::{Binder, Relation, arrays, column, project, single_row, spelling, table_functions};
+use super::{Expressions, Relation, arrays, column, project, single_row, spelling, table_functions};
 use crate::SqlError;
 
 /// The query in `ARRAY(query)`.
@@ -41,12 +41,12 @@ fn parts(args: Vec<Expr>, order_by: Vec<SortKey>) -> Parts {
     Parts { args, distinct: false, filter: None, order_by, ignore_nulls: false }
 }
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
     /// `ARRAY(SELECT x ... ORDER BY y)`: the values of a query in its order.
     pub(super) fn array_subquery(&mut self, written: &Ast, query: &Query) -> Result<Expr, SqlError> {
         self.bound_once(written, |binder| {
             let Relation { mut plan, columns } = binder.query(query)?;
-            let value = columns.first().filter(|_| columns.len() == 1 || !binder.native_types());
+            let value = columns.first().filter(|_| columns.len() == 1 || !binder.settings.native_types);
             let value = value.ok_or_else(|| SqlError::new("an ARRAY subquery must return one column"))?;
             let order_by = exposed_order(&mut plan);
             binder.collected(plan, column(value), order_by)
@@ -74,12 +74,12 @@ impl Binder<'_> {
             let aggregate = |binder: &mut Self, rest: &[&Ast]| {
                 let args = std::iter::once(Ok(element.clone())).chain(rest.iter().map(|arg| binder.expr(arg)));
                 let parts = parts(args.collect::<Result<_, _>>()?, order_by.clone());
-                binder.aggregate_value(name, function, parts, None)
+                binder.aggregates().aggregate_value(name, function, parts, None)
             };
             binder.aggregate_rows(plan, element.clone(), |binder| match rest {
                 [fractions] if is_percentile && let Some(fractions) = arrays::elements(fractions) => {
                     let values = fractions.iter().map(|fraction| aggregate(binder, &[fraction])).collect::<Result<_, _>>()?;
-                    binder.list(values)
+                    binder.functions().list(values)
                 }
                 _ => aggregate(binder, rest),
             })
@@ -93,7 +93,7 @@ impl Binder<'_> {
         let generated = self.generate(single_row(), &call, true, None);
         let waiting = self.scopes.pop().map(|scope| scope.waiting).unwrap_or_default();
         let (mut rows, mut columns) = generated?;
-        rows.input = self.with_waiting(rows.input, waiting);
+        rows.input = self.plans().with_waiting(rows.input, waiting);
         let order_by =
             rows.ordinality.iter().map(|at| SortKey { expr: column(at), descending: false, nulls_first: false }).collect();
         Ok((Plan::new(Node::Generate(Box::new(rows))), columns.swap_remove(0).value, order_by))
@@ -102,9 +102,11 @@ impl Binder<'_> {
     /// A list with the value of each row. It is empty if there are no rows.
     fn collected(&mut self, rows: Plan, value: Expr, order_by: Vec<SortKey>) -> Result<Expr, SqlError> {
         self.aggregate_rows(rows, value.clone(), |binder| {
-            let args =
-                vec![binder.aggregate_value("array_agg", F::ArrayAgg, parts(vec![value], order_by), None)?, binder.list(vec![])?];
-            binder.call(Function::COALESCE, args)
+            let args = vec![
+                binder.aggregates().aggregate_value("array_agg", F::ArrayAgg, parts(vec![value], order_by), None)?,
+                binder.functions().list(vec![])?,
+            ];
+            binder.functions().call(Function::COALESCE, args)
         })
     }
 
@@ -122,12 +124,12 @@ impl Binder<'_> {
         self.scopes.push(scope);
         let result = bind(self);
         let (calls, waiting) = self.scopes.pop().map(|scope| (scope.aggregates, scope.waiting)).unwrap_or_default();
-        let result = self.as_shown(result?);
+        let result = self.conversions().as_shown(result?);
         if calls.is_empty() {
             return Ok(result);
         }
-        let field = self.field_of("elements", &result);
-        let plan = grouped(self.with_waiting(rows, waiting), vec![], calls);
+        let field = self.plans().field_of("elements", &result);
+        let plan = grouped(self.plans().with_waiting(rows, waiting), vec![], calls);
         self.single_value(project(plan, vec![(field.clone(), result)]), &field)
     }
 }

@@ -10,7 +10,7 @@ use super::literals::{self, cast};
 use super::operators::not;
 use super::shorthand::string;
 use super::spelling::{binary, call};
-use super::{Binder, boolean, integer, json, null, template};
+use super::{Expressions, Functions, boolean, integer, json, null, template};
 use crate::{SqlError, types};
 
 fn typed(element: Ast, array: &SqlType) -> Ast {
@@ -91,7 +91,7 @@ pub(super) fn operator(left: &Ast, op: &BinaryOperator, right: &Ast) -> Option<A
     }
 }
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
     /// `value op ANY (array)`, `value op ALL (array)`.
     pub(super) fn compared_with_elements(
         &mut self,
@@ -116,26 +116,28 @@ impl Binder<'_> {
             }
             (None, Some(negated)) => {
                 let (value, array) = (self.expr(value)?, self.list_argument(array)?);
-                let found = self.equals_any(unmarked(value), unmarked(array))?;
+                let found = self.functions().equals_any(unmarked(value), unmarked(array))?;
                 Ok(if negated { not(found) } else { found })
             }
             (None, None) => {
                 let op = comparison_operator(op)
                     .ok_or_else(|| SqlError::unsupported(format!("{op} with ANY or ALL over a computed array")))?;
                 let (value, array) = (self.expr(value)?, self.list_argument(array)?);
-                self.quantified(array, all, |binder, element| binder.compared(op, value, element))
+                self.functions().quantified(array, all, |binder, element| binder.conversions().compared(op, value, element))
             }
         }
     }
+}
 
+impl Functions<'_, '_> {
     fn equals_any(&mut self, value: Expr, array: Expr) -> Result<Expr, SqlError> {
-        if self.native_types() && matches!(array.data_type(), DataType::Map(_)) {
+        if self.settings.native_types && matches!(array.data_type(), DataType::Map(_)) {
             return self.call(Scalar::Nested(NestedFunction::MapContains), vec![array, value]);
         }
         let Some(element) = array.data_type().element() else {
             return self.call(Scalar::Operator(OperatorFunction::HasElement), vec![array, json::as_json(value)?, integer(1)]);
         };
-        let value = if element == DataType::Utf8 { self.text(value)? } else { value };
+        let value = if element == DataType::Utf8 { self.conversions().text(value)? } else { value };
         self.call(Scalar::Nested(NestedFunction::EqualsAny), vec![array, value])
     }
 

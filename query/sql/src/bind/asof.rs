@@ -15,7 +15,7 @@ use super::join::pair;
 use super::operators::balanced;
 use super::scope::Visible;
 use super::windows::Call;
-use super::{Binder, Relation, boolean, column, common_type, filter, integer, null, project};
+use super::{Plans, Relation, boolean, column, common_type, filter, integer, null, project};
 use crate::SqlError;
 use crate::rewrite::asof;
 
@@ -89,7 +89,7 @@ fn is_of(side: &Field, number: i64) -> Expr {
     Expr::Binary { op: BinaryOp::Eq, left, right, ty: DataType::Bool }
 }
 
-impl Binder<'_> {
+impl Plans<'_, '_> {
     /// Each row on the left with the nearest row on the right. `parts` must all hold; `columns` are what is visible of both.
     pub(super) fn nearest(
         &mut self,
@@ -117,7 +117,7 @@ impl Binder<'_> {
         let plan = filter(self.with_windows(plan, calls), kept);
         let mut map = vec![];
         for (old, new) in old.iter().flatten().zip(&new) {
-            self.note_value(new, &column(old));
+            self.columns.note_value(new, &column(old), self.settings.dialect);
             map.push((column(old), column(new)));
         }
         columns.iter_mut().for_each(|column| replace(&mut column.value, &map));
@@ -173,7 +173,7 @@ impl Binder<'_> {
             SortKey { expr: column(&both.time), descending, nulls_first: true },
             SortKey { expr: column(&both.side), descending: !equal_first, nulls_first: false },
         ];
-        let field = self.field("number", DataType::Int64, false);
+        let field = self.columns.field("number", DataType::Int64, false);
         Call { field, partition_by: both.keys.iter().map(column).collect(), order_by, call }
     }
 
@@ -188,6 +188,6 @@ impl Binder<'_> {
             frame: Frame::default(),
         };
         let order_by = vec![SortKey { expr: column(side), descending: false, nulls_first: false }];
-        Call { field: self.field(&of.name, of.ty, true), partition_by: group.to_vec(), order_by, call }
+        Call { field: self.columns.field(&of.name, of.ty, true), partition_by: group.to_vec(), order_by, call }
     }
 }

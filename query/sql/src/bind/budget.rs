@@ -10,9 +10,9 @@ use stoa_error::FailureKind;
 use stoa_plan::stack::{self, MAX_PLAN_DEPTH};
 use stoa_plan::{Expr, Literal, Plan, Value};
 
-use super::Binder;
+use super::{Columns, Expressions, Functions, Queries};
 use crate::nesting::{Extent, STRING_UNIT};
-use crate::{SqlError, walk};
+use crate::{Catalog, SqlError, walk};
 
 /// Queries and expressions that are being bound inside each other.
 const MAX_RECURSION: usize = 2000;
@@ -29,8 +29,10 @@ const MAX_COLUMNS: usize = 2_000_000;
 const INTERVAL: usize = 512;
 
 /// What a statement has used.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Budget {
+#[derive(Clone, Copy)]
+pub(super) struct Budget<'a> {
+    /// Polled for cancellation.
+    catalog: &'a dyn Catalog,
     recursion: usize,
     size: usize,
     /// The most tokens that the statement and its open views have had.
@@ -39,53 +41,60 @@ pub(super) struct Budget {
     polled: usize,
 }
 
-impl Binder<'_> {
+impl<'a> Budget<'a> {
+    pub(super) fn new(catalog: &'a dyn Catalog) -> Self {
+        Budget { catalog, recursion: 0, size: 0, tokens: 0, polled: 0 }
+    }
+
     /// Adds to the size of the statement. Once this fails it always does, so a caller that tries alternatives cannot hide the error.
-    pub(super) fn charge(&mut self, size: usize) -> Result<(), SqlError> {
-        let budget = &mut self.budget;
-        budget.size = budget.size.saturating_add(size);
-        if budget.size - budget.polled < INTERVAL {
+    pub(super) fn charge(&mut self, size: usize, columns: &Columns) -> Result<(), SqlError> {
+        self.size = self.size.saturating_add(size);
+        if self.size - self.polled < INTERVAL {
             return Ok(());
         }
-        budget.tokens = budget.tokens.max(Extent::current().tokens);
-        if budget.size > BASE_SIZE + SIZE_PER_TOKEN * budget.tokens || self.columns.len() > MAX_COLUMNS {
+        self.tokens = self.tokens.max(Extent::current().tokens);
+        if self.size > BASE_SIZE + SIZE_PER_TOKEN * self.tokens || columns.count() > MAX_COLUMNS {
             return Err(SqlError::new("the statement is too large after expanding its CTEs, views, aliases and functions"));
         }
         if self.catalog.is_cancelled() {
             return Err(SqlError { kind: FailureKind::Cancelled, ..SqlError::new("the query was cancelled") });
         }
-        budget.polled = budget.size;
+        self.polled = self.size;
         Ok(())
     }
 
-    /// A further copy of a bound expression.
-    pub(super) fn copied(&mut self, expr: &Expr) -> Result<Expr, SqlError> {
-        self.charge(measure(expr).0)?;
-        Ok(expr.clone())
-    }
-
-    fn descend<T>(&mut self, size: usize, bind: impl FnOnce(&mut Self) -> Result<T, SqlError>) -> Result<T, SqlError> {
-        self.charge(size)?;
-        if self.budget.recursion >= MAX_RECURSION {
+    /// Enters a level of recursion. Returns the stack that it needs, in bytes.
+    fn descend(&mut self, size: usize, columns: &Columns) -> Result<usize, SqlError> {
+        self.charge(size, columns)?;
+        if self.recursion >= MAX_RECURSION {
             let levels = format!("more than {MAX_RECURSION} levels of CTEs, views, subqueries and expressions");
             return Err(SqlError::new(format!("the statement is nested too deeply: {levels}")));
         }
-        self.budget.recursion += 1;
-        let bound = stack::with_bytes(Extent::current().stack_bytes(), || bind(self));
-        self.budget.recursion -= 1;
-        bound
+        self.recursion += 1;
+        Ok(Extent::current().stack_bytes())
     }
 
+    /// Leaves that level with its result.
+    fn ascend<T>(&mut self, result: T) -> T {
+        self.recursion -= 1;
+        result
+    }
+}
+
+impl Queries<'_, '_> {
     /// Binds a query or a join within the limits.
     pub(super) fn bounded_plan<T>(
         &mut self,
         plan: fn(&T) -> &Plan,
         bind: impl FnOnce(&mut Self) -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
-        let bound = self.descend(RELATION_SIZE, bind)?;
+        let bound = stack::with_bytes(self.budget.descend(RELATION_SIZE, self.columns)?, || bind(self));
+        let bound = self.budget.ascend(bound)?;
         if self.budget.size > INTERVAL && plan(&bound).depth() > MAX_PLAN_DEPTH { Err(plan_too_deep()) } else { Ok(bound) }
     }
+}
 
+impl Expressions<'_, '_> {
     /// Binds an expression within the limits.
     pub(super) fn bounded_expr(
         &mut self,
@@ -93,7 +102,8 @@ impl Binder<'_> {
         bind: impl FnOnce(&mut Self) -> Result<Expr, SqlError>,
     ) -> Result<Expr, SqlError> {
         let before = self.budget.size;
-        let expr = self.descend(1 + copies(written), bind)?;
+        let expr = stack::with_bytes(self.budget.descend(1 + copies(written), self.columns)?, || bind(self));
+        let expr = self.budget.ascend(expr)?;
         let (size, depth) = measure(&expr);
         if depth > MAX_EXPRESSION_DEPTH {
             return Err(SqlError::new(format!("an expression is nested more than {MAX_EXPRESSION_DEPTH} levels deep")));
@@ -107,8 +117,16 @@ impl Binder<'_> {
             return Err(plan_too_deep());
         }
         // Operands that were bound once and then copied.
-        self.charge(size.saturating_sub(self.budget.size - before))?;
+        self.budget.charge(size.saturating_sub(self.budget.size - before), self.columns)?;
         Ok(expr)
+    }
+}
+
+impl Functions<'_, '_> {
+    /// A further copy of a bound expression.
+    pub(super) fn copied(&mut self, expr: &Expr) -> Result<Expr, SqlError> {
+        self.budget.charge(measure(expr).0, self.columns)?;
+        Ok(expr.clone())
     }
 }
 

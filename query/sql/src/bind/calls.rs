@@ -13,21 +13,23 @@ use stoa_plan::{DataType, Expr, Literal, Value, WindowFunction};
 
 use super::expression::constant_text;
 use super::literals::{cast, cast_later, folded, is_text, plain_text};
-use super::{Binder, aggregates, common_type, defined, elements, json, mysql, null, placed, rows, spelling, zones};
+use super::{
+    Calls, Expressions, Functions, aggregates, common_type, defined, elements, json, mysql, null, placed, rows, spelling, zones,
+};
 use crate::error::nearest;
 use crate::{Dialect, SqlError};
 
 /// Up to here a DOUBLE has all integers.
 const WHOLE: f64 = 9_007_199_254_740_992.0;
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
     /// A call of any function.
     pub(super) fn function(&mut self, call: &Call) -> Result<Expr, SqlError> {
-        if let Some(plain) = self.with_series_timestamp(call)?.or_else(|| self.method(call)) {
+        if let Some(plain) = self.scopes.with_series_timestamp(call, self.columns)?.or_else(|| self.method(call)) {
             return self.function(&plain);
         }
-        if self.dialect.is_mysql()
-            && let Some(value) = self.mysql_time_call(call)?
+        if self.settings.dialect.is_mysql()
+            && let Some(value) = self.calls().mysql_time_call(call)?
         {
             return Ok(value);
         }
@@ -37,20 +39,20 @@ impl Binder<'_> {
         if let Some(value) = self.mysql_scalar_function(call)? {
             return Ok(value);
         }
-        let own = if self.dialect.is_mysql() { mysql::rewritten(call) } else { None };
+        let own = if self.settings.dialect.is_mysql() { mysql::rewritten(call) } else { None };
         match own.or_else(|| spelling::rewritten(call)) {
             Some(Ast::Function(other)) => self.called(&other),
             Some(other) => self.expr(&other),
             None => self.called(call),
         }
-        .map(|value| self.formatted_json(call, value))
+        .map(|value| self.conversions().formatted_json(call, value))
         .map_err(|error| placed(error, &call.name))
     }
 
     fn called(&mut self, call: &Call) -> Result<Expr, SqlError> {
         let name = call.name.0.last().and_then(|part| part.as_ident()).map(|name| name.value.to_lowercase());
         let name = name.filter(|_| call.name.0.len() == 1).unwrap_or_else(|| call.name.to_string().to_lowercase());
-        if self.native_types()
+        if self.settings.native_types
             && let Some(other) = super::shorthand::extremes(&name, call)
         {
             return self.expr(&other);
@@ -64,7 +66,7 @@ impl Binder<'_> {
         if name == rows::PART {
             return self.part_of_row(call);
         }
-        if let Some(value) = self.of_session(&name, call) {
+        if let Some(value) = self.functions().of_session(&name, call) {
             return Ok(value);
         }
         if let Some(dialect) = Dialect::of_call(&name) {
@@ -76,7 +78,7 @@ impl Binder<'_> {
         if let Some(aggregate) = aggregates::named(&name) {
             return self.aggregate(&name, aggregate, call);
         }
-        if let Some(text) = self.formatted(&name, call)? {
+        if let Some(text) = self.calls().formatted(&name, call)? {
             return Ok(text);
         }
         if let Some(value) = self.nested_function(&name, call)? {
@@ -86,20 +88,20 @@ impl Binder<'_> {
             refuse_clauses(&name, call)?;
             if function.uses_sequence() {
                 let value = self.sequence_call(function, &plain_arguments(&name, call)?)?;
-                return Ok(self.identified(value, call.name.span().start));
+                return Ok(self.scopes.identified(value, call.name.span().start, self.columns));
             }
-            let args = self.arguments(&name, call)?;
-            let value = self.call(function, args)?;
-            let value = self.identified(value, call.name.span().start);
+            let args = self.calls().arguments(&name, call)?;
+            let value = self.functions().call(function, args)?;
+            let value = self.scopes.identified(value, call.name.span().start, self.columns);
             let is_uuid = matches!(function, Function::Hash(HashFunction::Uuid | HashFunction::TimeUuid));
-            return Ok(if is_uuid && self.native_types() && !self.dialect.is_mysql() {
+            return Ok(if is_uuid && self.settings.native_types && !self.settings.dialect.is_mysql() {
                 zones::retyped(value, DataType::Uuid)
             } else {
                 value
             });
         }
         if name == "columns" {
-            self.scope()?.meets_columns = true;
+            self.scopes.current()?.meets_columns = true;
         }
         if let Some(function) = super::table_functions::named(&name) {
             return self.rows_of(&name, function, call);
@@ -110,58 +112,62 @@ impl Binder<'_> {
         match defined::expanded(&name, call) {
             Some(other) => self.expr(&other),
             None if matches!(name.as_str(), "charset" | "coercibility" | "collation") => {
-                self.arguments(&name, call).and_then(|args| self.collation_property(&name, args))
+                self.calls().arguments(&name, call).and_then(|args| self.conversions().collation_property(&name, args))
             }
-            None => self.pipeline_function(&name, call).unwrap_or_else(|| Err(no_function(&name))),
+            None => self.functions().pipeline_function(&name, call).unwrap_or_else(|| Err(no_function(&name))),
         }
     }
 
     /// An expression that has another dialect than what is around it.
     fn in_dialect(&mut self, dialect: Dialect, call: &Call) -> Result<Expr, SqlError> {
         let [value] = plain_arguments("the dialect", call)?[..] else { return Err(SqlError::new("expected one expression")) };
-        let outside = std::mem::replace(&mut self.dialect, dialect);
-        let value = self.expr(value).map(|value| self.as_shown(value));
-        self.dialect = outside;
+        let outside = std::mem::replace(&mut self.settings.dialect, dialect);
+        let value = self.expr(value).map(|value| self.conversions().as_shown(value));
+        self.settings.dialect = outside;
         value
     }
+}
 
+impl Calls<'_, '_> {
     /// The plain arguments of a call.
     pub(super) fn arguments(&mut self, name: &str, call: &Call) -> Result<Vec<Expr>, SqlError> {
         plain_arguments(name, call)?.into_iter().map(|arg| self.expr(arg)).collect()
     }
+}
 
+impl Functions<'_, '_> {
     /// A call with bound arguments: typed by the table of functions, and computed if they are constants.
     pub(super) fn call(&mut self, function: Function, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
         if let Some(value) = self.record_call(function, &mut args)? {
             return Ok(value);
         }
         match function {
-            Function::COALESCE => args = self.times_chosen(args)?,
-            Function::Condition(_) => args = self.times_compared(args)?,
+            Function::COALESCE => args = self.conversions().times_chosen(args)?,
+            Function::Condition(_) => args = self.conversions().times_compared(args)?,
             _ => {}
         }
         if let Some(position) = self.find_label(function, &args)? {
             return Ok(position);
         }
-        super::numbered::pass(function, &mut args, self.dialect.is_mysql());
+        super::numbered::pass(function, &mut args, self.settings.dialect.is_mysql());
         if let Some(value) = self.mysql_scalar_call(function, &mut args)? {
             return Ok(value);
         }
-        self.coerce_arguments(function, &mut args);
+        self.conversions().coerce_arguments(function, &mut args);
         if args.iter().any(|arg| matches!(arg.data_type(), DataType::Collated(_))) {
             return self.collated_call(function, &args);
         }
         self.bytewise_call(function, args)
     }
 
-    /// As [`Binder::call`], once collations have been applied.
+    /// As [`Functions::call`], once collations have been applied.
     pub(super) fn bytewise_call(&mut self, function: Function, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
         if let Some(value) = self.container_call(function, &mut args)? {
             return Ok(value);
         }
         let signature = function.signature();
         if signature.volatility != Volatility::Immutable {
-            self.timeless = false;
+            self.settings.mark_single_use();
         }
         if let Function::Time(time) = function
             && let Some(value) = self.present(time, &args)?
@@ -173,16 +179,16 @@ impl Binder<'_> {
         }
         match function {
             Function::Condition(choice) => {
-                args = self.truths_beside(args, false)?;
+                args = self.conversions().truths_beside(args, false)?;
                 if choice == ConditionFunction::NullIf && are_compared_by_key(&args) {
                     return self.null_if(&args[0], &args[1]);
                 }
                 args = chosen_arguments(function, args)?;
             }
             Function::Json(JsonFunction::ToJson) if args.len() == 1 && super::nested_operators::is_container(&args[0]) => {
-                let value = json::document(self.without_origin(args.swap_remove(0)))?;
+                let value = json::document(self.columns.without_origin(args.swap_remove(0)))?;
                 let stays_array =
-                    value.data_type() == DataType::JsonArray && !self.native_types() && !matches!(value, Expr::Literal(_));
+                    value.data_type() == DataType::JsonArray && !self.settings.native_types && !matches!(value, Expr::Literal(_));
                 return if stays_array { Ok(value) } else { cast(value, DataType::Json) };
             }
             Function::Json(function) => args = json::arguments(function, args)?,
@@ -218,7 +224,7 @@ impl Binder<'_> {
             return Ok(Expr::Function { function, args, ty });
         }
         let value = folded(Expr::Function { function, args, ty });
-        match (ty, self.cut_digits(function, constants.get(1))) {
+        match (ty, self.conversions().cut_digits(function, constants.get(1))) {
             (DataType::Decimal { precision, scale }, Some(digits)) => {
                 cast(value, DataType::Decimal { precision, scale: digits.min(scale) })
             }
@@ -237,13 +243,15 @@ impl Binder<'_> {
                 Takes::Integer if is_member => cast(value, DataType::Int64)?,
                 Takes::Integer => whole(plain_text(elements::unmarked(value))),
                 Takes::Number | Takes::Fraction | Takes::Double if is_member => json::as_number(value),
-                Takes::Number | Takes::Fraction | Takes::Double => self.number(value)?,
+                Takes::Number | Takes::Fraction | Takes::Double => self.conversions().number(value)?,
                 Takes::Json if value.data_type().is_nested() => json::document(value)?,
-                Takes::Json => plain_text(self.as_member(value)?),
-                Takes::Text if value.data_type() == DataType::Bool && self.is_element(&value) => self.text(value)?,
-                Takes::Bytes if value.data_type() == DataType::Uuid => self.text(value)?,
+                Takes::Json => plain_text(self.conversions().as_member(value)?),
+                Takes::Text if value.data_type() == DataType::Bool && self.columns.is_element(&value) => {
+                    self.conversions().text(value)?
+                }
+                Takes::Bytes if value.data_type() == DataType::Uuid => self.conversions().text(value)?,
                 Takes::Bytes | Takes::Time | Takes::Clock | Takes::DateOrTime | Takes::TimeOrInterval if is_member => {
-                    self.text(value)?
+                    self.conversions().text(value)?
                 }
                 _ => plain_text(elements::unmarked(value)),
             };
@@ -251,8 +259,8 @@ impl Binder<'_> {
         let given: Vec<DataType> = args.iter().map(Expr::data_type).collect();
         let passed = signature.pass(&given).map_err(SqlError::of_type)?;
         for (arg, _) in args.iter_mut().zip(&passed).filter(|(_, ty)| **ty == DataType::Utf8) {
-            if self.dialect.is_mysql() {
-                *arg = self.text(std::mem::replace(arg, null(DataType::Utf8)))?;
+            if self.settings.dialect.is_mysql() {
+                *arg = self.conversions().text(std::mem::replace(arg, null(DataType::Utf8)))?;
             }
         }
         Ok((args, passed))
@@ -262,7 +270,7 @@ impl Binder<'_> {
     fn present(&self, function: TimeFunction, args: &[Expr]) -> Result<Option<Expr>, SqlError> {
         use TimeFunction::{CurrentDate, CurrentTime, LocalTimestamp};
         let of_session = matches!(function, CurrentDate | CurrentTime | LocalTimestamp);
-        let now = if of_session { zones::clock(self.now) } else { self.now };
+        let now = if of_session { zones::clock(self.settings.now()) } else { self.settings.now() };
         let unit = match args {
             [] => 1,
             [Expr::Literal(Literal { value: Value::Int(digits @ 0..=6), .. })] => 10i64.pow(6 - *digits as u32),
@@ -279,12 +287,12 @@ impl Binder<'_> {
     fn of_session(&mut self, name: &str, call: &Call) -> Option<Expr> {
         let value = match name {
             "version" => Some(concat!("Stoa ", env!("CARGO_PKG_VERSION")).to_owned()),
-            "database" | "schema" | "current_database" | "current_schema" => self.catalog.session().database,
-            "user" | "current_user" | "session_user" | "system_user" => self.catalog.session().user,
+            "database" | "schema" | "current_database" | "current_schema" => self.settings.session().database,
+            "user" | "current_user" | "session_user" | "system_user" => self.settings.session().user,
             _ => return None,
         };
         let none = plain_arguments(name, call).is_ok_and(|args| args.is_empty());
-        self.timeless = false;
+        self.settings.mark_single_use();
         none.then(|| Expr::Literal(Literal { ty: DataType::Utf8, value: value.map_or(Value::Null, Value::Str) }))
     }
 }

@@ -4,10 +4,10 @@ use sqlparser::ast::{CaseWhen, Expr as Ast};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::literals::cast_later;
-use super::{Binder, common_type, null, placed};
+use super::{Calls, Functions, common_type, null, placed};
 use crate::SqlError;
 
-impl Binder<'_> {
+impl Calls<'_, '_> {
     /// `CASE [operand] WHEN ... THEN ... ELSE ... END`.
     pub(super) fn case(&mut self, operand: Option<&Ast>, cases: &[CaseWhen], otherwise: Option<&Ast>) -> Result<Expr, SqlError> {
         let operand = operand.map(|operand| self.expr(operand)).transpose()?;
@@ -17,23 +17,26 @@ impl Binder<'_> {
             let when = self.expr(condition)?;
             let when = match &operand {
                 Some(operand) => self
+                    .functions()
                     .copied(operand)
-                    .and_then(|operand| self.case_operand(operand, &when))
-                    .and_then(|operand| self.compared(BinaryOp::Eq, operand, when)),
-                None => self.truth(when),
+                    .and_then(|operand| self.conversions().case_operand(operand, &when))
+                    .and_then(|operand| self.conversions().compared(BinaryOp::Eq, operand, when)),
+                None => self.conversions().truth(when),
             };
             conditions.push(when.map_err(|error| placed(error, condition))?);
             results.push(self.expr(result)?);
         }
         results.extend(otherwise.map(|otherwise| self.expr(otherwise)).transpose()?);
         super::coercibility::yield_to_binary(&mut results);
-        let results = self.times_chosen(results)?;
-        chosen(conditions, self.strings_beside(self.truths_beside(results, false)?)?)
+        let results = self.conversions().times_chosen(results)?;
+        chosen(conditions, self.conversions().strings_beside(self.conversions().truths_beside(results, false)?)?)
     }
+}
 
+impl Functions<'_, '_> {
     /// NULLIF as a CASE, for operands that are converted to be compared. The result is the unconverted `value`.
     pub(super) fn null_if(&mut self, value: &Expr, other: &Expr) -> Result<Expr, SqlError> {
-        let equal = self.compared(BinaryOp::Eq, value.clone(), other.clone())?;
+        let equal = self.conversions().compared(BinaryOp::Eq, value.clone(), other.clone())?;
         chosen(vec![equal], vec![null(DataType::Null), self.copied(value)?])
     }
 }

@@ -8,7 +8,7 @@ use stoa_plan::types::Charset;
 use stoa_plan::{Collation, DataType, Expr, Literal, Value};
 
 use super::literals::{is_text, plain_text, string};
-use super::{Binder, collations, integer};
+use super::{Conversions, collations, integer};
 use crate::SqlError;
 use crate::dialect::SqlMode;
 
@@ -47,18 +47,19 @@ pub(super) fn yield_to_binary(operands: &mut [Expr]) {
     }
 }
 
-impl Binder<'_> {
+impl Conversions<'_> {
     /// The type of the strings in system tables.
     pub(super) fn connection_text(&self) -> DataType {
-        self.dialect.collation().map(Collation::coercible).map_or(DataType::Utf8, DataType::Collated)
+        self.settings.dialect.collation().map(Collation::coercible).map_or(DataType::Utf8, DataType::Collated)
     }
 
     /// Operands that are compared, with the collation of the connection if all are coercible strings.
     pub(super) fn coerced<O: AsMut<[Expr]>>(&self, mut operands: O) -> O {
-        let (all, collation) = (operands.as_mut(), self.dialect.collation().map(Collation::coercible));
+        let (all, collation) = (operands.as_mut(), self.settings.dialect.collation().map(Collation::coercible));
         // A view may have a collation although the connection has none.
         yield_to_binary(all);
-        let is_plain = |value: &Expr| matches!(value.data_type(), DataType::Utf8 | DataType::Null) && !self.is_element(value);
+        let is_plain =
+            |value: &Expr| matches!(value.data_type(), DataType::Utf8 | DataType::Null) && !self.columns.is_element(value);
         if collation.is_some()
             && all.iter().all(is_plain)
             && !all.iter().any(derives_from_bytes)
@@ -93,7 +94,7 @@ impl Binder<'_> {
     pub(super) fn as_sent(&self, value: Expr, ty: DataType) -> Expr {
         match value {
             Expr::Literal(Literal { value: Value::Str(text), ty: DataType::Utf8 })
-                if ty == DataType::Binary && self.dialect.has(SqlMode::LATIN1) =>
+                if ty == DataType::Binary && self.settings.dialect.has(SqlMode::LATIN1) =>
             {
                 Expr::Literal(Literal { ty, value: Value::Bytes(Charset::Latin1.encode(text.as_bytes()).into_owned()) })
             }
@@ -107,7 +108,7 @@ impl Binder<'_> {
         value
     }
 
-    /// Applies [`Binder::coerced`] to the arguments that a function compares.
+    /// Applies [`Conversions::coerced`] to the arguments that a function compares.
     pub(super) fn coerce_arguments(&self, function: Function, args: &mut [Expr]) {
         let compared = match function {
             Function::Condition(C::NullIf | C::Greatest | C::Least) => args.len(),

@@ -7,7 +7,7 @@ use stoa_plan::{BinaryOp, Collation, DataType, Expr};
 
 use super::expression::constant_text;
 use super::literals::{cast, folded, is_text, plain_text, string};
-use super::{Binder, common_type, constructors, zones};
+use super::{Conversions, Expressions, Functions, common_type, constructors, zones};
 use crate::SqlError;
 
 /// The collation of an operation on values of these types, if any has one. A binary operand makes it compare bytes.
@@ -89,16 +89,7 @@ pub(super) fn regex_operator(op: BinaryOp, input: &Expr, pattern: &Expr) -> Resu
     })
 }
 
-impl Binder<'_> {
-    /// `value COLLATE name`.
-    pub(super) fn collate(&self, value: Expr, name: &ObjectName) -> Result<Expr, SqlError> {
-        let collation = Collation::named(&name.to_string()).ok_or_else(|| {
-            let message = format!("COLLATE {name} is not supported: use NOCASE or NOACCENT to ignore case or accents");
-            SqlError::new(message).because(Cause::NotSupported)
-        })?;
-        Ok(applied(self.text(value)?, Some(collation.explicit())))
-    }
-
+impl Expressions<'_, '_> {
     /// A key of ORDER BY, where COLLATE may follow a position or an alias. `bind` resolves those.
     pub(super) fn sorted_by(
         &mut self,
@@ -107,11 +98,13 @@ impl Binder<'_> {
     ) -> Result<Expr, SqlError> {
         match key {
             Ast::Nested(inner) if matches!(**inner, Ast::Collate { .. }) => self.sorted_by(inner, bind),
-            Ast::Collate { expr, collation } => bind(self, expr).and_then(|value| self.collate(value, collation)),
-            _ => bind(self, key).map(|value| self.coerced_value(value)),
+            Ast::Collate { expr, collation } => bind(self, expr).and_then(|value| self.conversions().collate(value, collation)),
+            _ => bind(self, key).map(|value| self.conversions().coerced_value(value)),
         }
     }
+}
 
+impl Functions<'_, '_> {
     /// A call of which some arguments have a collation.
     pub(super) fn collated_call(&mut self, function: Function, args: &[Expr]) -> Result<Expr, SqlError> {
         use {ConditionFunction as C, TextFunction as T};
@@ -137,12 +130,23 @@ impl Binder<'_> {
                 let form = if search == T::Compare { Expr::collation_key } else { Expr::collation_fold };
                 let collation = required?.unwrap_or(Collation::BINARY);
                 for arg in plain.iter_mut().take(2) {
-                    *arg = folded(form(self.text(arg.clone())?, collation));
+                    *arg = folded(form(self.conversions().text(arg.clone())?, collation));
                 }
             }
             _ => {}
         }
         let inherits = matches!(function, Function::Text(_) | Function::Pattern(_) | Function::Condition(_));
         Ok(applied(self.bytewise_call(function, plain)?, derived.filter(|_| inherits)))
+    }
+}
+
+impl Conversions<'_> {
+    /// `value COLLATE name`.
+    pub(super) fn collate(&self, value: Expr, name: &ObjectName) -> Result<Expr, SqlError> {
+        let collation = Collation::named(&name.to_string()).ok_or_else(|| {
+            let message = format!("COLLATE {name} is not supported: use NOCASE or NOACCENT to ignore case or accents");
+            SqlError::new(message).because(Cause::NotSupported)
+        })?;
+        Ok(applied(self.text(value)?, Some(collation.explicit())))
     }
 }

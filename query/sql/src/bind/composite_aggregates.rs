@@ -10,10 +10,10 @@ use super::json::text;
 use super::literals::cast;
 use super::operators::balanced;
 use super::windows::Over;
-use super::{Binder, collations, integer, intervals, numbers};
+use super::{Aggregates, collations, integer, intervals, numbers};
 use crate::SqlError;
 
-impl Binder<'_> {
+impl Aggregates<'_, '_> {
     /// The value of an aggregate for each group, or for each frame of a window.
     pub(super) fn aggregate_value(
         &mut self,
@@ -28,12 +28,12 @@ impl Binder<'_> {
         if matches!(function, F::Min | F::Max | F::AnyValue | F::StringAgg)
             && let Some(first) = parts.args.get_mut(..1)
         {
-            self.coerced(first);
+            self.conversions().coerced(first);
         }
         if parts.distinct && matches!(function, F::Count) {
-            parts.args = parts.args.into_iter().map(|arg| self.coerced_value(arg)).collect();
+            parts.args = parts.args.into_iter().map(|arg| self.conversions().coerced_value(arg)).collect();
         }
-        if name == "group_concat" && (self.dialect.is_mysql() || parts.args.len() != 2) {
+        if name == "group_concat" && (self.settings.dialect.is_mysql() || parts.args.len() != 2) {
             return self.group_concat(parts, over);
         }
         // SingleStore's `first(value, time)` and `last(value, time)`.
@@ -54,7 +54,7 @@ impl Binder<'_> {
                 Some(DataType::Date | DataType::Timestamp | DataType::Instant | DataType::Interval),
             ) => self.between_times(name, function, parts, over),
             (F::Sum, Some(ty)) if ty.is_integer() => self.integer_sum(name, parts, over),
-            (F::BitAnd | F::BitOr | F::BitXor, Some(_)) if self.dialect.is_mysql() => {
+            (F::BitAnd | F::BitOr | F::BitXor, Some(_)) if self.settings.dialect.is_mysql() => {
                 self.bit_aggregate(name, function, parts, over)
             }
             (F::StringAgg, _) if second_varies => self.with_separators(name, parts, over).map(collated),
@@ -71,9 +71,10 @@ impl Binder<'_> {
             ("histogram", [_]) => NestedFunction::ListHistogram,
             ("histogram", args) => return Err(SqlError::new(format!("histogram takes 1 argument, not {}", args.len()))),
             (_, [key, value]) => {
-                let present = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(self.copied(key)?) };
+                let present = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(self.functions().copied(key)?) };
                 parts.filter = balanced(BinaryOp::And, parts.filter.into_iter().chain([present]).collect());
-                parts.args = vec![self.structure(vec![("key".to_owned(), key.clone()), ("value".to_owned(), value.clone())])?];
+                parts.args =
+                    vec![self.functions().structure(vec![("key".to_owned(), key.clone()), ("value".to_owned(), value.clone())])?];
                 NestedFunction::MapFromEntries
             }
             (_, args) => return Err(SqlError::new(format!("{name} takes 2 arguments, not {}", args.len()))),
@@ -82,7 +83,7 @@ impl Binder<'_> {
             Some(list) => list,
             None => self.primitive(name, F::ArrayAgg, parts, over)?,
         };
-        self.call(Function::Nested(function), vec![list])
+        self.functions().call(Function::Nested(function), vec![list])
     }
 
     /// DISTINCT in an aggregate that returns its values, if these have a comparison key: the first value of each key remains.
@@ -102,9 +103,11 @@ impl Binder<'_> {
             parts.filter = balanced(BinaryOp::And, parts.filter.into_iter().chain([present]).collect());
         }
         let all = self.primitive(name, F::ArrayAgg, parts, over)?;
-        let distinct = self.call(Function::Nested(NestedFunction::ListDistinct), vec![all, super::boolean(true)])?;
+        let distinct = self.functions().call(Function::Nested(NestedFunction::ListDistinct), vec![all, super::boolean(true)])?;
         match separator {
-            Some(separator) => self.call(Function::Nested(NestedFunction::ListToString), vec![distinct, separator]).map(Some),
+            Some(separator) => {
+                self.functions().call(Function::Nested(NestedFunction::ListToString), vec![distinct, separator]).map(Some)
+            }
             None => Ok(Some(distinct)),
         }
     }
@@ -128,7 +131,7 @@ impl Binder<'_> {
         let is_span = time.data_type() == DataType::Interval;
         let ty = if time.data_type() == DataType::Instant { DataType::Instant } else { DataType::Timestamp };
         let time = if is_span { time } else { cast(time, ty)? };
-        parts.args[0] = self.time_part("epoch", time)?;
+        parts.args[0] = self.functions().time_part("epoch", time)?;
         let seconds = self.primitive(name, function, parts, over)?;
         let start = Expr::Literal(Literal { ty: DataType::Timestamp, value: Value::Int(0) });
         let span = intervals::spans("1 second", &seconds)?;
@@ -149,7 +152,7 @@ impl Binder<'_> {
         for (unit, fields) in UNITS {
             let mut amount = integer(0);
             for (field, factor) in fields {
-                let part = self.time_part(field, parts.args[0].clone())?;
+                let part = self.functions().time_part(field, parts.args[0].clone())?;
                 amount = numbers::arithmetic(BinaryOp::Add, amount, numbers::arithmetic(BinaryOp::Mul, part, integer(*factor))?)?;
             }
             let filter = parts.filter.clone();
@@ -169,9 +172,9 @@ impl Binder<'_> {
         if parts.distinct {
             return Err(SqlError::unsupported(format!("{name}(DISTINCT ...) with a separator that is not constant")));
         }
-        let (value, separator) = (cast(parts.args[0].clone(), DataType::Utf8)?, self.text(parts.args[1].clone())?);
-        let separator = self.call(Function::COALESCE, vec![separator, text("")])?;
-        let length = self.call(Function::Text(TextFunction::Length), vec![separator.clone()])?;
+        let (value, separator) = (cast(parts.args[0].clone(), DataType::Utf8)?, self.conversions().text(parts.args[1].clone())?);
+        let separator = self.functions().call(Function::COALESCE, vec![separator, text("")])?;
+        let length = self.functions().call(Function::Text(TextFunction::Length), vec![separator.clone()])?;
         // Both aggregates must start with a separator of the same length, however ties are sorted.
         if over.is_none() && !parts.order_by.is_empty() {
             parts.order_by.push(SortKey { expr: length.clone(), descending: false, nulls_first: false });
@@ -181,8 +184,8 @@ impl Binder<'_> {
         let pieces = self.primitive(name, F::StringAgg, Parts { args: vec![piece, text("")], ..parts.clone() }, over)?;
         // Without ORDER BY, only the same aggregate function is sure to see the rows in the same order.
         let lengths = self.primitive(name, F::StringAgg, Parts { args: vec![length, text(",")], ..parts }, over)?;
-        let first = self.call(Function::Text(TextFunction::SplitPart), vec![lengths, text(","), integer(1)])?;
+        let first = self.functions().call(Function::Text(TextFunction::SplitPart), vec![lengths, text(","), integer(1)])?;
         let start = numbers::arithmetic(BinaryOp::Add, cast(first, DataType::Int64)?, integer(1))?;
-        self.call(Function::Text(TextFunction::Substring), vec![pieces, start])
+        self.functions().call(Function::Text(TextFunction::Substring), vec![pieces, start])
     }
 }

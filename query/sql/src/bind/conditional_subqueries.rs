@@ -8,16 +8,16 @@ use stoa_plan::{AggregateFunction, BinaryOp, Expr, Field, ParameterId, Plan, Sub
 
 use super::set_operations::grouped;
 use super::subqueries::has_one_row_at_most;
-use super::{Binder, column, order};
+use super::{Plans, column, order};
 
-impl Binder<'_> {
+impl Plans<'_, '_> {
     /// Moves the check for a single row from such subqueries to the expressions that use them.
     pub(super) fn defer_row_checks(&mut self, root: &mut Plan) {
-        if self.parameters.is_empty() {
+        if self.columns.parameters.is_empty() {
             return;
         }
         let mut conditional = HashSet::new();
-        for plan in self.subplans.iter().map(|subplan| &subplan.plan).chain([&*root]) {
+        for plan in self.subplans.plans.iter().map(|subplan| &subplan.plan).chain([&*root]) {
             plan.walk(&mut |node| {
                 node.expressions().into_iter().for_each(|expr| find_conditional(expr, false, &mut conditional));
             });
@@ -26,13 +26,13 @@ impl Binder<'_> {
             return;
         }
         let mut checked = HashMap::new();
-        for Subplan { kind, mut plan } in std::mem::take(&mut self.subplans) {
+        for Subplan { kind, mut plan } in std::mem::take(&mut self.subplans.plans) {
             replace_parameters(&mut plan, &checked);
             match (&kind, &plan.fields()[..]) {
                 (SubplanKind::Scalar(id), [value]) if conditional.contains(id) && !has_one_row_at_most(&plan) => {
                     checked.insert(*id, self.checked_value(plan, value));
                 }
-                _ => self.subplans.push(Subplan { kind, plan }),
+                _ => self.subplans.plans.push(Subplan { kind, plan }),
             }
         }
         replace_parameters(root, &checked);
@@ -42,9 +42,8 @@ impl Binder<'_> {
     fn checked_value(&mut self, plan: Plan, value: &Field) -> Expr {
         let any = self.aggregated(&value.name, AggregateFunction::AnyValue, vec![column(value)], value.ty);
         let plan = grouped(order::kept(plan, vec![], Some(2), 0), vec![], vec![any, self.counted_rows("rows", vec![])]);
-        let (number, fields) = (self.shared, plan.fields());
-        self.shared += 1;
-        self.subplans.push(Subplan { kind: SubplanKind::Shared(number), plan });
+        let fields = plan.fields();
+        let number = self.subplans.share(plan);
         let args = fields.iter().map(|field| {
             let scan = self.scan_of(number, std::slice::from_ref(field));
             self.parameter(scan.plan, &scan.columns[0])

@@ -8,15 +8,86 @@ use super::elements::unmarked;
 use super::literals::{cast, cast_as, folded, is_text_literal, plain_text, string};
 use super::scope::matches;
 use super::string_constants::{is_rounded, parsed_beside};
-use super::{Binder, ROW_COLUMN, arrays, json};
+use super::{Calls, Conversions, Expressions, Functions, ROW_COLUMN, arrays, json};
 use crate::{SqlError, types};
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
+    /// The name of a table as a value: a struct of its columns, or else a JSON object. `None` if a column has the name.
+    pub(super) fn whole_row(&mut self, table: &Ident, as_struct: bool) -> Result<Option<Expr>, SqlError> {
+        let is_column = self.scopes.current()?.columns().iter().any(|column| matches(table, &column.name));
+        if is_column { Ok(None) } else { self.row_of_table(table, as_struct) }
+    }
+
+    /// `table.*` as a struct or a JSON object; `None` if there is no such table.
+    pub(super) fn row_of_table(&mut self, table: &Ident, as_struct: bool) -> Result<Option<Expr>, SqlError> {
+        let columns = self.scopes.current()?.columns().iter().filter(|column| column.name != ROW_COLUMN);
+        let own = columns.filter(|column| column.is_of(table, None, false));
+        let fields: Vec<(String, Expr)> = own.map(|column| (column.name.clone(), column.value.clone())).collect();
+        if fields.is_empty() {
+            return Ok(None);
+        }
+        if as_struct {
+            return self.functions().structure(fields).map(Some);
+        }
+        let (keys, values) = fields.into_iter().map(|(name, value)| (string(&name), value)).unzip();
+        self.functions().object(keys, values).map(Some)
+    }
+
+    /// The cast of an array literal. Each element is cast by itself, so lengths, precisions and the session time zone apply to it.
+    pub(super) fn cast_array_literal(&mut self, array: &Ast, to: &SqlType, safe: bool) -> Result<Option<Expr>, SqlError> {
+        let Some(element) = types::element(to).filter(|element| types::from_sql(element).is_ok()) else { return Ok(None) };
+        let Some(written) = arrays::elements(array) else { return Ok(None) };
+        let values = written.iter().map(|value| self.cast_expr(value, element, safe)).collect::<Result<Vec<_>, _>>()?;
+        let keeps_digits = types::is_bare_decimal(element) && !values.is_empty();
+        let list = self.functions().list(values)?;
+        if keeps_digits || list.data_type().is_json() {
+            Ok(Some(list))
+        } else {
+            cast_as(list, types::from_sql(to)?, safe).map(Some)
+        }
+    }
+}
+
+impl Calls<'_, '_> {
+    /// `ROW(x, y)`.
+    pub(super) fn row_constructor(&mut self, values: &[Ast]) -> Result<Expr, SqlError> {
+        let fields = values.iter().zip(1..).map(|(value, at)| Ok((format!("f{at}"), self.expr(value)?)));
+        let fields = fields.collect::<Result<_, SqlError>>()?;
+        self.functions().structure(fields)
+    }
+
+    /// `MAP {key: value}`.
+    pub(super) fn map_literal(&mut self, entries: &[MapEntry]) -> Result<Expr, SqlError> {
+        let (mut keys, mut values) = (vec![], vec![]);
+        for entry in entries {
+            keys.push(child(self.expr(&entry.key)?)?);
+            values.push(child(self.expr(&entry.value)?)?);
+        }
+        if self.conversions().settings.native_types {
+            (keys, values) = (parsed_beside(keys), parsed_beside(values));
+        }
+        let (Some(key), Some(value)) = (self.conversions().element_type(&keys), self.conversions().element_type(&values)) else {
+            return self.functions().object(keys, values);
+        };
+        let build = |values: Vec<Expr>, value| {
+            let args = vec![typed_list(keys.clone(), key)?, typed_list(values, value)?];
+            let (function, ty) = (Function::Nested(NestedFunction::MapFromLists), DataType::map(key, value)?);
+            Ok::<_, SqlError>(folded(Expr::Function { function, args, ty }))
+        };
+        // An object may repeat a key, which a map rejects.
+        if !self.conversions().settings.native_types && keys.len() > 1 && !matches!(build(keys.clone(), key)?, Expr::Literal(_)) {
+            return self.functions().object(keys, values);
+        }
+        build(values, value)
+    }
+}
+
+impl Functions<'_, '_> {
     /// `[a, b]`.
     pub(super) fn list(&mut self, values: Vec<Expr>) -> Result<Expr, SqlError> {
         let values = values.into_iter().map(child).collect::<Result<Vec<_>, _>>()?;
-        let values = if self.native_types() { parsed_beside(values) } else { values };
-        match self.element_type(&values) {
+        let values = if self.settings.native_types { parsed_beside(values) } else { values };
+        match self.conversions().element_type(&values) {
             Some(element) => typed_list(values, element),
             None => self.call(Function::Json(JsonFunction::Array), values),
         }
@@ -27,83 +98,26 @@ impl Binder<'_> {
         let (names, values): (Vec<String>, Vec<Expr>) = fields.into_iter().unzip();
         let values = values.into_iter().map(child).collect::<Result<Vec<_>, _>>()?;
         match DataType::structure(names.iter().cloned().zip(values.iter().map(Expr::data_type)).collect()) {
-            Ok(ty) if self.can_build(ty) => Ok(constructed(NestedFunction::StructPack, values, ty)),
-            Err(error) if self.native_types() && !names.is_empty() => Err(error.into()),
+            Ok(ty) if self.conversions().can_build(ty) => Ok(constructed(NestedFunction::StructPack, values, ty)),
+            Err(error) if self.settings.native_types && !names.is_empty() => Err(error.into()),
             _ => self.object(names.iter().map(|name| string(name)).collect(), values),
         }
     }
 
-    /// `ROW(x, y)`.
-    pub(super) fn row_constructor(&mut self, values: &[Ast]) -> Result<Expr, SqlError> {
-        let fields = values.iter().zip(1..).map(|(value, at)| Ok((format!("f{at}"), self.expr(value)?)));
-        let fields = fields.collect::<Result<_, SqlError>>()?;
-        self.structure(fields)
+    fn object(&mut self, keys: Vec<Expr>, values: Vec<Expr>) -> Result<Expr, SqlError> {
+        let mut args = Vec::with_capacity(2 * keys.len());
+        for (key, value) in keys.into_iter().zip(values) {
+            args.extend([cast(key, DataType::Utf8)?, value]);
+        }
+        self.call(Function::Json(JsonFunction::Object), args)
     }
+}
 
-    /// The name of a table as a value: a struct of its columns, or else a JSON object. `None` if a column has the name.
-    pub(super) fn whole_row(&mut self, table: &Ident, as_struct: bool) -> Result<Option<Expr>, SqlError> {
-        let is_column = self.scope()?.columns().iter().any(|column| matches(table, &column.name));
-        if is_column { Ok(None) } else { self.row_of_table(table, as_struct) }
-    }
-
-    /// `table.*` as a struct or a JSON object; `None` if there is no such table.
-    pub(super) fn row_of_table(&mut self, table: &Ident, as_struct: bool) -> Result<Option<Expr>, SqlError> {
-        let columns = self.scope()?.columns().iter().filter(|column| column.name != ROW_COLUMN);
-        let own = columns.filter(|column| column.is_of(table, None, false));
-        let fields: Vec<(String, Expr)> = own.map(|column| (column.name.clone(), column.value.clone())).collect();
-        if fields.is_empty() {
-            return Ok(None);
-        }
-        if as_struct {
-            return self.structure(fields).map(Some);
-        }
-        let (keys, values) = fields.into_iter().map(|(name, value)| (string(&name), value)).unzip();
-        self.object(keys, values).map(Some)
-    }
-
-    /// `MAP {key: value}`.
-    pub(super) fn map_literal(&mut self, entries: &[MapEntry]) -> Result<Expr, SqlError> {
-        let (mut keys, mut values) = (vec![], vec![]);
-        for entry in entries {
-            keys.push(child(self.expr(&entry.key)?)?);
-            values.push(child(self.expr(&entry.value)?)?);
-        }
-        if self.native_types() {
-            (keys, values) = (parsed_beside(keys), parsed_beside(values));
-        }
-        let (Some(key), Some(value)) = (self.element_type(&keys), self.element_type(&values)) else {
-            return self.object(keys, values);
-        };
-        let build = |values: Vec<Expr>, value| {
-            let args = vec![typed_list(keys.clone(), key)?, typed_list(values, value)?];
-            let (function, ty) = (Function::Nested(NestedFunction::MapFromLists), DataType::map(key, value)?);
-            Ok::<_, SqlError>(folded(Expr::Function { function, args, ty }))
-        };
-        // An object may repeat a key, which a map rejects.
-        if !self.native_types() && keys.len() > 1 && !matches!(build(keys.clone(), key)?, Expr::Literal(_)) {
-            return self.object(keys, values);
-        }
-        build(values, value)
-    }
-
-    /// The cast of an array literal. Each element is cast by itself, so lengths, precisions and the session time zone apply to it.
-    pub(super) fn cast_array_literal(&mut self, array: &Ast, to: &SqlType, safe: bool) -> Result<Option<Expr>, SqlError> {
-        let Some(element) = types::element(to).filter(|element| types::from_sql(element).is_ok()) else { return Ok(None) };
-        let Some(written) = arrays::elements(array) else { return Ok(None) };
-        let values = written.iter().map(|value| self.cast_expr(value, element, safe)).collect::<Result<Vec<_>, _>>()?;
-        let keeps_digits = types::is_bare_decimal(element) && !values.is_empty();
-        let list = self.list(values)?;
-        if keeps_digits || list.data_type().is_json() {
-            Ok(Some(list))
-        } else {
-            cast_as(list, types::from_sql(to)?, safe).map(Some)
-        }
-    }
-
+impl Conversions<'_> {
     /// Prepares the constants among values that get a common type.
     pub(super) fn nested_beside(&self, values: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         let nested = || values.iter().filter(|value| value.data_type().is_nested());
-        if self.native_types() {
+        if self.settings.native_types {
             let scalar = values
                 .iter()
                 .map(Expr::data_type)
@@ -128,7 +142,7 @@ impl Binder<'_> {
         let common = common_type(&types)?;
         let fits = |value: &Expr| match value.data_type() {
             ty if prints_alike(ty, common) => true,
-            _ if !self.native_types() => false,
+            _ if !self.settings.native_types => false,
             DataType::Utf8 => is_text_literal(value) && cast(value.clone(), common).is_ok() && !is_rounded(value, common),
             _ => common.stored() != DataType::Utf8,
         };
@@ -138,15 +152,7 @@ impl Binder<'_> {
 
     /// Whether a literal may hold a type. JSON text shows a TIMESTAMPTZ in the session time zone.
     fn can_build(&self, ty: DataType) -> bool {
-        self.native_types() || !ty.contains(&|leaf| leaf == DataType::Instant)
-    }
-
-    fn object(&mut self, keys: Vec<Expr>, values: Vec<Expr>) -> Result<Expr, SqlError> {
-        let mut args = Vec::with_capacity(2 * keys.len());
-        for (key, value) in keys.into_iter().zip(values) {
-            args.extend([cast(key, DataType::Utf8)?, value]);
-        }
-        self.call(Function::Json(JsonFunction::Object), args)
+        self.settings.native_types || !ty.contains(&|leaf| leaf == DataType::Instant)
     }
 }
 

@@ -88,19 +88,22 @@ impl Conversion {
     fn rebind(&self, literal: &Literal) -> Option<Literal> {
         let mut binder = Binder::new(&NoTables, self.dialect);
         // The statement may modify rows, so a string that is only partly a number must miss the cache.
-        binder.changes = true;
-        let mut value =
-            if is_bound_unchanged(literal) { Expr::Literal(literal.clone()) } else { binder.expr(&syntax(literal)?).ok()? };
+        binder.settings.changes = true;
+        let mut value = if is_bound_unchanged(literal) {
+            Expr::Literal(literal.clone())
+        } else {
+            binder.queries().expressions().expr(&syntax(literal)?).ok()?
+        };
         for prefix in &self.prefixes {
             value = match prefix {
                 Prefix::Minus => numbers::negated(value).ok()?,
-                Prefix::Type(ty) if value.data_type() == DataType::Utf8 => binder.typed_literal(value, ty).ok()?,
+                Prefix::Type(ty) if value.data_type() == DataType::Utf8 => binder.conversions().typed_literal(value, ty).ok()?,
                 Prefix::Type(_) => return None,
             };
         }
         if let Some((ty, cached)) = self.comparison {
             let column = Expr::Column(ColumnId(0), ty);
-            value = match binder.compared(cached, column.clone(), value).ok()? {
+            value = match binder.conversions().compared(cached, column.clone(), value).ok()? {
                 Expr::Binary { op, left, right, .. }
                     if op == cached && *left.as_collation_key().map_or(&*left, |(text, _)| text) == column =>
                 {

@@ -11,10 +11,10 @@ use stoa_plan::{DataType, Expr, Literal, UnaryOp, Value};
 use super::literals::{cast, cast_as, folded, literal};
 use super::operators::not;
 use super::rows::row;
-use super::{Binder, array_subqueries, json, null, numbers, placed, shorthand, zones};
+use super::{Calls, Conversions, Expressions, array_subqueries, json, null, numbers, placed, shorthand, zones};
 use crate::SqlError;
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
     /// An expression over the columns of the query.
     pub(super) fn expr(&mut self, written: &Ast) -> Result<Expr, SqlError> {
         self.bounded_expr(written, |binder| binder.any(written)).map_err(|error| placed(error, written))
@@ -28,7 +28,7 @@ impl Binder<'_> {
     /// A whole expression that is a condition.
     pub(super) fn condition(&mut self, written: &Ast) -> Result<Expr, SqlError> {
         let value = self.value(written)?;
-        self.truth(value).map_err(|error| placed(error, written))
+        self.conversions().truth(value).map_err(|error| placed(error, written))
     }
 
     fn any(&mut self, written: &Ast) -> Result<Expr, SqlError> {
@@ -40,18 +40,18 @@ impl Binder<'_> {
         }
         match written {
             Ast::Nested(inner) => self.expr(inner),
-            Ast::Identifier(name) => self.name(std::slice::from_ref(name)).or_else(|error| self.utc_keyword(name, error)),
+            Ast::Identifier(name) => self.name(std::slice::from_ref(name)).or_else(|error| self.calls().utc_keyword(name, error)),
             Ast::CompoundIdentifier(parts) => self.name(parts),
             Ast::Value(value) => {
-                self.note_literal(value.span.start);
+                self.lifter().note_literal(value.span.start);
                 literal(value)
             }
             Ast::TypedString(typed) => {
-                self.note_literal(typed.value.span.start);
+                self.lifter().note_literal(typed.value.span.start);
                 let value = literal(&typed.value)?;
-                self.typed_literal(value, &typed.data_type)
+                self.conversions().typed_literal(value, &typed.data_type)
             }
-            Ast::Interval(interval) => self.interval(interval),
+            Ast::Interval(interval) => self.calls().interval(interval),
             Ast::BinaryOp { left, op, right } => self.binary(written, left, op, right),
             Ast::UnaryOp { op, expr } => self.unary(op, expr),
             Ast::Function(call) if let Some(query) = array_subqueries::query_of(call) => self.array_subquery(written, query),
@@ -60,7 +60,7 @@ impl Binder<'_> {
                 None => self.function(function),
             },
             Ast::Case { operand, conditions, else_result, .. } => {
-                self.case(operand.as_deref(), conditions, else_result.as_deref())
+                self.calls().case(operand.as_deref(), conditions, else_result.as_deref())
             }
             Ast::Exists { .. } | Ast::InSubquery { .. } | Ast::Subquery(_) | Ast::AnyOp { .. } | Ast::AllOp { .. } => {
                 self.with_subquery(written)
@@ -82,25 +82,25 @@ impl Binder<'_> {
         }
     }
 
-    /// The forms of casts. Anything else is left to [`Binder::with_clauses`].
+    /// The forms of casts. Anything else is left to [`Expressions::with_clauses`].
     fn cast_or_clauses(&mut self, written: &Ast) -> Result<Expr, SqlError> {
         match written {
             Ast::Cast { kind: CastKind::DoubleColon, expr, data_type: SqlType::Custom(name, modifiers), .. }
                 if modifiers.is_empty() && name.0.len() == 1 =>
             {
                 let value = self.expr(expr)?;
-                let value = self.record_document(value, written);
-                match (written, name.0[0].as_ident().filter(|_| self.has_keys(&value, written))) {
+                let value = self.conversions().record_document(value, written);
+                match (written, name.0[0].as_ident().filter(|_| self.conversions().has_keys(&value, written))) {
                     (_, Some(name)) => Ok(json::key(json::as_json(value)?, name)),
-                    (Ast::Cast { data_type, .. }, None) => self.cast(value, data_type, false),
+                    (Ast::Cast { data_type, .. }, None) => self.conversions().cast(value, data_type, false),
                     _ => Err(SqlError::unsupported(format!("the type {name}"))),
                 }
             }
             Ast::Prefixed { prefix, value } if prefix.value == "BINARY" => self.cast_expr(value, &SqlType::Binary(None), false),
             Ast::Cast { expr, data_type: SqlType::Signed | SqlType::SignedInteger, .. }
-                if self.is_unsigned_bit_operation(expr) =>
+                if self.conversions().is_unsigned_bit_operation(expr) =>
             {
-                self.signed_bits(expr)
+                self.calls().signed_bits(expr)
             }
             Ast::Cast { kind, expr, data_type, array: false, format: None } => {
                 self.cast_expr(expr, data_type, !matches!(kind, CastKind::Cast | CastKind::DoubleColon))
@@ -109,8 +109,8 @@ impl Binder<'_> {
                 if styles.is_empty() =>
             {
                 let value = self.expr(expr)?;
-                let value = self.time_cast_input(value, ty)?;
-                self.sized_cast(value, ty, *is_try)
+                let value = self.functions().time_cast_input(value, ty)?;
+                self.functions().sized_cast(value, ty, *is_try)
             }
             _ => self.with_clauses(written),
         }
@@ -121,25 +121,30 @@ impl Binder<'_> {
         match written {
             Ast::Convert { expr, data_type, charset: Some(charset), is_try, .. } => {
                 let value = if let Some(ty) = data_type { self.cast_expr(expr, ty, *is_try)? } else { self.expr(expr)? };
-                self.in_character_set(value, &charset.to_string())
+                self.conversions().in_character_set(value, &charset.to_string())
             }
             Ast::Convert { .. } => Err(SqlError::unsupported("this form of CONVERT (use CAST)")),
-            Ast::Extract { field, expr, .. } => self.extract(&field.to_string(), expr),
-            Ast::Ceil { expr, field: CeilFloorKind::DateTimeField(DateTimeField::NoDateTime) } => self.call_of("ceil", &[expr]),
-            Ast::Floor { expr, field: CeilFloorKind::DateTimeField(DateTimeField::NoDateTime) } => self.call_of("floor", &[expr]),
-            Ast::Position { expr, r#in } => self.call_of("strpos", &[r#in, expr]),
+            Ast::Extract { field, expr, .. } => self.calls().extract(&field.to_string(), expr),
+            Ast::Ceil { expr, field: CeilFloorKind::DateTimeField(DateTimeField::NoDateTime) } => {
+                self.calls().call_of("ceil", &[expr])
+            }
+            Ast::Floor { expr, field: CeilFloorKind::DateTimeField(DateTimeField::NoDateTime) } => {
+                self.calls().call_of("floor", &[expr])
+            }
+            Ast::Position { expr, r#in } => self.calls().call_of("strpos", &[r#in, expr]),
             Ast::Substring { expr, substring_from, substring_for, .. } => {
                 let one = Ast::value(Written::Number("1".to_owned(), false));
                 let from = substring_from.as_deref().unwrap_or(&one);
                 let args: Vec<&Ast> = [&**expr, from].into_iter().chain(substring_for.as_deref()).collect();
-                self.call_of(if self.dialect.is_mysql() { "mid" } else { "substr" }, &args)
+                let name = if self.settings.dialect.is_mysql() { "mid" } else { "substr" };
+                self.calls().call_of(name, &args)
             }
             Ast::Overlay { expr, overlay_what, overlay_from, overlay_for } => {
                 let args: Vec<&Ast> = [&**expr, overlay_what, overlay_from].into_iter().chain(overlay_for.as_deref()).collect();
-                self.call_of("overlay", &args)
+                self.calls().call_of("overlay", &args)
             }
-            Ast::Trim { trim_where, trim_what: Some(part), expr, trim_characters: None } if self.dialect.is_mysql() => {
-                self.trim_string(trim_where.as_ref(), part, expr)
+            Ast::Trim { trim_where, trim_what: Some(part), expr, trim_characters: None } if self.settings.dialect.is_mysql() => {
+                self.calls().trim_string(trim_where.as_ref(), part, expr)
             }
             Ast::Trim { trim_where, trim_what, expr, trim_characters } => {
                 let name = match trim_where {
@@ -149,35 +154,26 @@ impl Binder<'_> {
                 };
                 let characters = trim_characters.iter().flatten();
                 let args: Vec<&Ast> = std::iter::once(&**expr).chain(trim_what.as_deref()).chain(characters).collect();
-                self.call_of(name, &args)
+                self.calls().call_of(name, &args)
             }
-            Ast::Collate { expr, collation } => self.expr(expr).and_then(|value| self.collate(value, collation)),
+            Ast::Collate { expr, collation } => self.expr(expr).and_then(|value| self.conversions().collate(value, collation)),
             Ast::AtTimeZone { timestamp, time_zone } => zones::at_zone(self.expr(timestamp)?, self.expr(time_zone)?),
             Ast::Lambda(_) => Err(SqlError::unsupported("a lambda")),
             Ast::CompoundFieldAccess { root, access_chain } => self.subscripts(root, access_chain),
             Ast::Array(array) => {
                 let elements = array.elem.iter().map(|element| self.expr(element)).collect::<Result<Vec<_>, _>>()?;
-                self.list(elements)
+                self.functions().list(elements)
             }
             Ast::Dictionary(fields) => {
                 let fields = fields.iter().map(|field| Ok((field.key.value.clone(), self.expr(&field.value)?)));
                 let fields = fields.collect::<Result<_, SqlError>>()?;
-                self.structure(fields)
+                self.functions().structure(fields)
             }
-            Ast::Map(map) => self.map_literal(&map.entries),
+            Ast::Map(map) => self.calls().map_literal(&map.entries),
             Ast::Struct { .. } => Err(SqlError::unsupported("a nested value of this form: write {'key': value}")),
-            Ast::Tuple(values) if self.native_types() => self.row_constructor(values),
+            Ast::Tuple(values) if self.settings.native_types => self.calls().row_constructor(values),
             Ast::Tuple(_) => Err(SqlError::new("outside a comparison, write (a, b) as ROW(a, b) or SET native_types = ON")),
             other => Err(SqlError::unsupported(format!("the expression {other}"))),
-        }
-    }
-
-    /// Whether the name in `value::name` is a key and not a type.
-    fn has_keys(&self, value: &Expr, cast: &Ast) -> bool {
-        let is_type = || matches!(cast, Ast::Cast { data_type, .. } if crate::types::from_sql(data_type).is_ok());
-        match value.data_type() {
-            DataType::Json | DataType::JsonMember | DataType::Struct(_) | DataType::Map(_) => true,
-            ty => (ty.is_json() || ty.is_nested() || self.is_element(value)) && !is_type(),
         }
     }
 
@@ -186,7 +182,7 @@ impl Binder<'_> {
             UnaryOperator::Plus => {
                 let value = self.expr(operand)?;
                 let is_unchanged =
-                    value.data_type().is_numeric() || self.dialect.is_mysql() && !matches!(value, Expr::Literal(_));
+                    value.data_type().is_numeric() || self.settings.dialect.is_mysql() && !matches!(value, Expr::Literal(_));
                 if is_unchanged { Ok(value) } else { numbers::negated(numbers::negated(value)?) }
             }
             UnaryOperator::Minus => {
@@ -195,20 +191,20 @@ impl Binder<'_> {
                     && let Written::Number(digits, _) = &written.value
                     && let Ok(value) = format!("-{digits}").parse::<i64>()
                 {
-                    self.note_literal(written.span.start);
+                    self.lifter().note_literal(written.span.start);
                     return Ok(super::integer(value));
                 }
-                self.expr(operand).and_then(|value| numbers::negated(self.numeric_operand(value)?))
+                self.expr(operand).and_then(|value| numbers::negated(self.conversions().numeric_operand(value)?))
             }
             UnaryOperator::Not | UnaryOperator::BangNot => {
                 let value = self.expr(operand)?;
-                let value = self.truth(value)?;
+                let value = self.conversions().truth(value)?;
                 Ok(folded(Expr::Unary { op: UnaryOp::Not, input: Box::new(value) }))
             }
             // The bits of -1 are all set.
-            UnaryOperator::BitwiseNot => {
-                self.expr(operand).and_then(|value| self.bitwise(stoa_plan::BinaryOp::BitXor, value, super::integer(-1)))
-            }
+            UnaryOperator::BitwiseNot => self
+                .expr(operand)
+                .and_then(|value| self.conversions().bitwise(stoa_plan::BinaryOp::BitXor, value, super::integer(-1))),
             other => Err(SqlError::unsupported(format!("the operator {other}"))),
         }
     }
@@ -228,7 +224,7 @@ impl Binder<'_> {
         };
         let mut input = self.expr(operand)?;
         if !matches!(op, UnaryOp::IsNull | UnaryOp::IsNotNull) {
-            input = self.truth(input)?;
+            input = self.conversions().truth(input)?;
         }
         Ok(folded(Expr::Unary { op, input: Box::new(input) }))
     }
@@ -243,10 +239,22 @@ impl Binder<'_> {
         let written = (value, low, high);
         let (value, low, high) = (self.expr(value)?, self.expr(low)?, self.expr(high)?);
         let (above, below, both) = if negated { (Lt, Gt, Or) } else { (GtEq, LtEq, And) };
-        let left = self.compared(above, value.clone(), low)?;
-        let right = self.compared(below, value, high)?;
-        let (left, right) = (self.lifted(left, [written.0, written.1]), self.lifted(right, [written.0, written.2]));
+        let left = self.conversions().compared(above, value.clone(), low)?;
+        let right = self.conversions().compared(below, value, high)?;
+        let (left, right) =
+            (self.lifter().lifted(left, [written.0, written.1]), self.lifter().lifted(right, [written.0, written.2]));
         Ok(folded(Expr::Binary { op: both, left: Box::new(left), right: Box::new(right), ty: DataType::Bool }))
+    }
+}
+
+impl Conversions<'_> {
+    /// Whether the name in `value::name` is a key and not a type.
+    fn has_keys(&self, value: &Expr, cast: &Ast) -> bool {
+        let is_type = || matches!(cast, Ast::Cast { data_type, .. } if crate::types::from_sql(data_type).is_ok());
+        match value.data_type() {
+            DataType::Json | DataType::JsonMember | DataType::Struct(_) | DataType::Map(_) => true,
+            ty => (ty.is_json() || ty.is_nested() || self.columns.is_element(value)) && !is_type(),
+        }
     }
 }
 
@@ -272,14 +280,14 @@ pub(super) fn constant_text(expr: &Expr) -> Option<&str> {
     }
 }
 
-impl Binder<'_> {
+impl Calls<'_, '_> {
     /// A call of a function with written arguments.
     fn call_of(&mut self, name: &str, args: &[&Ast]) -> Result<Expr, SqlError> {
         let args = args.iter().map(|arg| self.expr(arg)).collect::<Result<Vec<_>, _>>()?;
         let function = Function::named(name);
         let missing = || SqlError::new(format!("function '{name}' does not exist")).because(Cause::NoFunction);
         let function = function.ok_or_else(missing)?;
-        self.call(function, args)
+        self.functions().call(function, args)
     }
 }
 

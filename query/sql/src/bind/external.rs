@@ -13,35 +13,37 @@ use stoa_plan::{
 
 use super::aggregates::one_of;
 use super::literals::cast;
-use super::{Binder, Relation, column, extended};
+use super::{Plans, Queries, Relation, column, extended};
 use crate::{NativeColumns, TableInfo};
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// Scans a table of the catalog.
     pub(super) fn scan_named(&mut self, mut info: TableInfo) -> Relation {
-        let Some(NativeColumns { types, inferred }) = self.catalog.native_columns(&info.name) else {
+        let Some(NativeColumns { types, inferred }) = self.namespace.catalog.native_columns(&info.name) else {
             return self.scan(&info, false);
         };
         // A TIMESTAMP in UTC means the same instant only to a session in UTC.
-        let needs_zone = self.catalog.session().zone != Zone::UTC;
+        let needs_zone = self.settings.session().zone != Zone::UTC;
         for (column, ty) in info.columns.iter_mut().zip(&types) {
-            if self.native_types() || needs_zone && *ty == DataType::Instant {
+            if self.settings.native_types || needs_zone && *ty == DataType::Instant {
                 column.ty = *ty;
             }
         }
         let relation = self.scan(&info, false);
         let printed = relation.columns.iter().zip(types).filter(|(field, ty)| !inferred && field.ty.is_json() && ty.is_nested());
-        self.exact_types.extend(printed.map(|(field, ty)| (field.id, ty)));
+        self.columns.exact_types.extend(printed.map(|(field, ty)| (field.id, ty)));
         let parsed = relation.columns.iter().filter(|field| inferred && field.ty.is_nested());
-        self.exact_types.extend(parsed.map(|field| (field.id, DataType::Json)));
+        self.columns.exact_types.extend(parsed.map(|field| (field.id, DataType::Json)));
         relation
     }
+}
 
+impl Plans<'_, '_> {
     /// Lets rows for columns of these types bypass the inferred types of JSON files, which add missing keys and round decimals.
     pub(super) fn without_inferred_types(&mut self, mut relation: Relation, types: &[DataType]) -> Relation {
         for (field, ty) in relation.columns.iter_mut().zip(types) {
             if (field.ty.is_json() || field.ty.is_nested() && field.ty != *ty)
-                && !self.exact_types.is_empty()
+                && !self.columns.exact_types.is_empty()
                 && let Some(json) = self.exact_column(&mut relation.plan, field.id, DataType::Json)
             {
                 *field = json;
@@ -52,7 +54,7 @@ impl Binder<'_> {
 
     /// Lets casts to nested types bypass the JSON of external columns.
     pub(super) fn cast_native_columns(&mut self, plan: &mut Plan) {
-        if self.exact_types.is_empty() {
+        if self.columns.exact_types.is_empty() {
             return;
         }
         plan.walk_mut(&mut |node| {
@@ -66,13 +68,13 @@ impl Binder<'_> {
                     {
                         *value = column(&native);
                     } else if let Some((value, ty)) = cast_parts(expr)
-                        && self.changes
+                        && self.settings.changes
                         && ty.is_nested()
                         && value.data_type().is_nested()
                         && !only_widens(value.data_type(), ty)
                         && !drops_fields(value.data_type(), ty)
                     {
-                        let mut search = Search { binder: self, target: DataType::Json, reads_file: false };
+                        let mut search = Search { plans: self, target: DataType::Json, reads_file: false };
                         if let Some(json) = search.value(input, value).filter(|_| search.reads_file) {
                             *value = json;
                         }
@@ -84,20 +86,20 @@ impl Binder<'_> {
 
     /// Adds the exact form of a column to the output of a plan, if it comes from a file or DataFrame and can be cast to `target`.
     fn exact_column(&mut self, plan: &mut Plan, id: ColumnId, target: DataType) -> Option<Field> {
-        let mut search = Search { binder: self, target, reads_file: false };
+        let mut search = Search { plans: self, target, reads_file: false };
         search.column(plan, id).filter(|_| search.reads_file)
     }
 }
 
 /// Follows a value back to its scans, and computes its exact form beside it. The optimizer removes what a failed search leaves.
-struct Search<'a, 'b> {
-    binder: &'a mut Binder<'b>,
+struct Search<'p, 'b, 'a> {
+    plans: &'p mut Plans<'b, 'a>,
     /// JSON for the text of a JSON file, or else the nested type that a native column must convert to.
     target: DataType,
     reads_file: bool,
 }
 
-impl Search<'_, '_> {
+impl Search<'_, '_, '_> {
     fn column(&mut self, plan: &mut Plan, id: ColumnId) -> Option<Field> {
         stoa_plan::stack::recurse(|| self.of_node(plan, id))
     }
@@ -107,13 +109,14 @@ impl Search<'_, '_> {
         match &mut plan.node {
             Node::Scan(scan) => {
                 let ty = self
-                    .binder
+                    .plans
+                    .columns
                     .exact_types
                     .get(&id)
                     .copied()
                     .filter(|ty| ty.is_json() == target.is_json() && can_convert(*ty, target))?;
                 let json = scan.columns.iter().find(|own| own.field.id == id)?;
-                let (ordinal, field) = (json.ordinal, self.binder.field(&json.field.name, ty, true));
+                let (ordinal, field) = (json.ordinal, self.plans.columns.field(&json.field.name, ty, true));
                 scan.columns.push(ScanColumn { ordinal, field: field.clone() });
                 self.reads_file = true;
                 Some(field)
@@ -128,12 +131,12 @@ impl Search<'_, '_> {
             Node::Window(window) if target.is_json() => self.of_window(window, id),
             Node::Generate(rows) if rows.field.id == id && rows.function == TableFunction::Unnest && target.is_json() => {
                 let [list] = &mut rows.args[..] else { return None };
-                let field = self.binder.field(&rows.field.name, DataType::Json, true);
+                let field = self.plans.columns.field(&rows.field.name, DataType::Json, true);
                 let inferred = cast(column(&field), rows.field.ty).ok()?;
                 let documents = self.value(&mut rows.input, list).filter(|_| self.reads_file)?;
                 *list = cast(documents, DataType::list(DataType::Json)).ok()?;
                 let own = std::mem::replace(&mut rows.field, field.clone());
-                self.binder.exact_types.insert(field.id, DataType::Json);
+                self.plans.columns.exact_types.insert(field.id, DataType::Json);
                 *plan = extended(plan.take(), vec![(own, inferred)]);
                 Some(field)
             }
@@ -142,18 +145,19 @@ impl Search<'_, '_> {
                 let branches = inputs.iter_mut().map(|(input, ids)| self.column(input, ids[at]));
                 let branches: Vec<Field> = branches.collect::<Option<_>>()?;
                 let first = branches.first().filter(|first| branches.iter().all(|other| other.ty == first.ty))?;
-                fields.push(self.binder.field(&first.name, first.ty, true));
+                fields.push(self.plans.columns.field(&first.name, first.ty, true));
                 inputs.iter_mut().zip(&branches).for_each(|((_, ids), native)| ids.push(native.id));
                 fields.last().cloned()
             }
             Node::SubplanScan(scan) => {
                 let (source, _) = scan.columns.iter().find(|(_, field)| field.id == id)?;
-                let at = self.binder.subplans.iter().position(|subplan| subplan.kind == SubplanKind::Shared(scan.subplan))?;
-                let mut shared = self.binder.subplans[at].plan.take();
+                let at =
+                    self.plans.subplans.plans.iter().position(|subplan| subplan.kind == SubplanKind::Shared(scan.subplan))?;
+                let mut shared = self.plans.subplans.plans[at].plan.take();
                 let native = self.column(&mut shared, *source);
-                self.binder.subplans[at].plan = shared;
+                self.plans.subplans.plans[at].plan = shared;
                 let Field { id, name, ty, .. } = native?;
-                let field = self.binder.field(name, ty, true);
+                let field = self.plans.columns.field(name, ty, true);
                 scan.columns.push((id, field.clone()));
                 Some(field)
             }
@@ -165,7 +169,7 @@ impl Search<'_, '_> {
     fn passed(&mut self, input: &mut Plan, exprs: &mut Vec<(Field, Expr)>, id: ColumnId) -> Option<Field> {
         let (own, expr) = exprs.iter().find(|(field, _)| field.id == id)?;
         let exact = self.value(input, expr)?;
-        let field = self.binder.field(&own.name, exact.data_type(), true);
+        let field = self.plans.columns.field(&own.name, exact.data_type(), true);
         exprs.push((field.clone(), exact));
         Some(field)
     }
@@ -181,12 +185,15 @@ impl Search<'_, '_> {
             _ => return None,
         };
         let args = vec![self.value(&mut groups.input, call.args.first()?)?];
-        let exact = self.binder.field(&own.name, ty, true);
+        let exact = self.plans.columns.field(&own.name, ty, true);
         groups.calls.push((exact.clone(), AggregateCall { args, ty, ..call }));
         // A grouping set may omit the key.
         let present = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(column(&own)) };
         let branches = vec![(present, cast(column(&exact), DataType::Json).ok()?)];
-        Some((self.binder.field(own.name, DataType::Json, true), Expr::Case { branches, otherwise: None, ty: DataType::Json }))
+        Some((
+            self.plans.columns.field(own.name, DataType::Json, true),
+            Expr::Case { branches, otherwise: None, ty: DataType::Json },
+        ))
     }
 
     fn of_window(&mut self, window: &mut Window, id: ColumnId) -> Option<Field> {
@@ -201,7 +208,7 @@ impl Search<'_, '_> {
         for arg in call.args.iter_mut().step_by(2) {
             *arg = self.value(&mut window.input, arg)?;
         }
-        let field = self.binder.field(own.name, DataType::Json, true);
+        let field = self.plans.columns.field(own.name, DataType::Json, true);
         window.calls.push((field.clone(), call));
         Some(field)
     }
@@ -219,7 +226,7 @@ impl Search<'_, '_> {
             // An earlier search has made `unnest` return documents.
             Expr::Cast { input: operand, .. }
                 if let Expr::Column(id, DataType::Json) = **operand
-                    && self.binder.exact_types.get(&id) == Some(&ty) =>
+                    && self.plans.columns.exact_types.get(&id) == Some(&ty) =>
             {
                 self.reads_file = true;
                 Expr::Column(id, ty)

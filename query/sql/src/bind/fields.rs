@@ -3,39 +3,42 @@
 use stoa_plan::{AggregateFunction, Expr, Field};
 
 use super::elements::Origin;
-use super::{Binder, column};
+use super::{Columns, Plans, column};
+use crate::Dialect;
 
-impl Binder<'_> {
+impl Plans<'_, '_> {
     /// A column for the value of an expression.
     pub(super) fn field_of(&mut self, name: impl Into<String>, expr: &Expr) -> Field {
-        let nullable = self.is_nullable(expr);
-        let field = self.field(name, expr.data_type(), nullable);
-        self.note_value(&field, expr);
+        let nullable = self.columns.is_nullable(expr);
+        let field = self.columns.field(name, expr.data_type(), nullable);
+        self.columns.note_value(&field, expr, self.settings.dialect);
         field
     }
 
     /// A column that has the values of another one.
     pub(super) fn copy_of(&mut self, field: &Field, nullable: bool) -> Field {
-        let copy = self.field(&field.name, field.ty, nullable);
-        self.note_value(&copy, &column(field));
+        let copy = self.columns.field(&field.name, field.ty, nullable);
+        self.columns.note_value(&copy, &column(field), self.settings.dialect);
         copy
     }
+}
 
+impl Columns {
     /// Records that a column has the values of an expression, or some of them.
-    pub(super) fn note_value(&mut self, field: &Field, value: &Expr) {
-        self.note_precision(field, value);
+    pub(super) fn note_value(&mut self, field: &Field, value: &Expr, dialect: Dialect) {
+        self.note_precision(field, value, dialect);
         self.lineages.note_value(field, value);
         self.origins.extend(self.origin(value).map(|origin| (field.id, origin)));
-        if let Some(shown) = self.dialect.is_mysql().then(|| self.shown_scale(value)).flatten() {
+        if let Some(shown) = dialect.is_mysql().then(|| self.shown_scale(value)).flatten() {
             self.quotients.insert(field.id, shown);
         }
     }
 
     /// Records that a column is an aggregate of `argument`.
-    pub(super) fn note_aggregate(&mut self, field: &Field, function: AggregateFunction, argument: &Expr) {
+    pub(super) fn note_aggregate(&mut self, field: &Field, function: AggregateFunction, argument: &Expr, dialect: Dialect) {
         use AggregateFunction as F;
         if matches!(function, F::Min | F::Max | F::FirstValue | F::LastValue | F::AnyValue) {
-            self.note_precision(field, argument);
+            self.note_precision(field, argument, dialect);
         }
         if matches!(function, F::Sum | F::Min | F::Max) {
             self.lineages.note_aggregate(field, argument);
@@ -46,7 +49,7 @@ impl Binder<'_> {
             _ => None,
         };
         self.origins.extend(origin.map(|origin| (field.id, origin)));
-        if self.dialect.is_mysql() && matches!(field.ty, stoa_plan::DataType::Decimal { .. }) {
+        if dialect.is_mysql() && matches!(field.ty, stoa_plan::DataType::Decimal { .. }) {
             self.quotients.extend(self.shown_scale(argument).map(|shown| (field.id, shown)));
         }
     }

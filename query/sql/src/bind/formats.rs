@@ -8,14 +8,14 @@ use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::expression::constant_text;
 use super::literals::{cast, literal, string};
-use super::{Binder, integer, spelling};
+use super::{Calls, Functions, integer, spelling};
 use crate::SqlError;
 use syntax::{Count, Part, Specifier};
 
 /// The precision of `%f`, `%e` and `%g` if none is given.
 const DEFAULT_PRECISION: i64 = 6;
 
-impl Binder<'_> {
+impl Calls<'_, '_> {
     /// Binds the call if it is `format` or `printf` with a format string.
     pub(super) fn formatted(&mut self, name: &str, call: &Call) -> Result<Option<Expr>, SqlError> {
         let args = matches!(name, "format" | "printf").then(|| spelling::plain_args(call)).flatten().unwrap_or_default();
@@ -38,7 +38,7 @@ impl Binder<'_> {
             Part::Field(specifier, text) => self.format_field(specifier, text, args),
         };
         let parts = parts.iter().map(bind).collect::<Result<_, _>>()?;
-        self.call(Function::Text(TextFunction::Concat), parts).map(Some)
+        self.functions().call(Function::Text(TextFunction::Concat), parts).map(Some)
     }
 
     fn format_field(&mut self, specifier: &Specifier, text: &str, args: &[Ast]) -> Result<Expr, SqlError> {
@@ -56,10 +56,10 @@ impl Binder<'_> {
         let ty = value.data_type();
         let is_number =
             specifier.conversion.map_or(ty.is_numeric() || ty == DataType::Null, |conversion| !"scIL".contains(conversion));
-        let field = self.format_value(specifier, value, precision)?.filter(|_| is_number || specifier.sign.is_none());
+        let field = self.functions().format_value(specifier, value, precision)?.filter(|_| is_number || specifier.sign.is_none());
         let mut field = field.ok_or_else(|| SqlError::unsupported(format!("the format specifier '{text}' for {}", ty.name())))?;
         if matches!(specifier.conversion, Some('X' | 'E' | 'G')) {
-            field = self.call(Function::Text(TextFunction::Upper), vec![field])?;
+            field = self.functions().call(Function::Text(TextFunction::Upper), vec![field])?;
         }
         if width.is_none() && specifier.sign.is_none() {
             return Ok(field);
@@ -69,9 +69,11 @@ impl Binder<'_> {
             Some(alignment) => (specifier.fill.unwrap_or(' '), alignment),
             None => (' ', if specifier.in_braces && !is_number { '<' } else { '>' }),
         };
-        self.padded(field, width.unwrap_or_else(|| integer(0)), [Some(fill), Some(alignment), specifier.sign])
+        self.functions().padded(field, width.unwrap_or_else(|| integer(0)), [Some(fill), Some(alignment), specifier.sign])
     }
+}
 
+impl Functions<'_, '_> {
     /// `style`: the fill character, the alignment and the sign.
     fn padded(&mut self, field: Expr, width: Expr, style: [Option<char>; 3]) -> Result<Expr, SqlError> {
         let style = style.map(|character| string(&String::from_iter(character)));

@@ -10,7 +10,7 @@ use stoa_plan::{DataType, Expr, Field, JoinKind, Literal, Node, Plan, ROW_ADDRES
 use super::join::Joined;
 use super::scope::{Clause, Scope, Visible};
 use super::with::renamed;
-use super::{Binder, Relation, clauses, column, extended, single_row, summary, table_functions};
+use super::{Namespace, Queries, Relation, clauses, column, extended, single_row, summary, table_functions};
 use crate::error::nearest;
 use crate::token::folded;
 use crate::{SqlError, SystemTable, TableInfo};
@@ -46,7 +46,7 @@ fn visible(relation: &Relation, table: Option<&str>) -> Vec<Visible> {
     relation.columns.iter().map(one).collect()
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     pub(super) fn from(&mut self, tables: &[TableWithJoins]) -> Result<Source, SqlError> {
         if tables.len() > MAX_TABLES {
             return Err(SqlError::at(format!("more than {MAX_TABLES} tables in one FROM"), tables[0].span().start));
@@ -116,7 +116,7 @@ impl Binder<'_> {
         place: &TableFactor,
     ) -> Result<Source, SqlError> {
         self.scopes.push(Scope::new(left.columns.clone(), Clause::Rows("the arguments of a function in FROM")));
-        let generated = self.generate(single_row(), call, numbered, alias);
+        let generated = self.expressions().generate(single_row(), call, numbered, alias);
         self.scopes.pop();
         let (mut generate, columns) = generated.map_err(|error| super::placed(error, place))?;
         let own: Vec<_> = left.plan.fields().iter().map(|field| field.id).collect();
@@ -127,7 +127,7 @@ impl Binder<'_> {
         }
         if how.kind == JoinKind::Left {
             generate.outer = true;
-            self.pad(&generate.defines().cloned().collect::<Vec<_>>());
+            self.columns.pad(&generate.defines().cloned().collect::<Vec<_>>());
         }
         generate.input = left.plan;
         let mut all = left.columns;
@@ -140,7 +140,7 @@ impl Binder<'_> {
     fn factor(&mut self, factor: &TableFactor) -> Result<Source, SqlError> {
         clauses::of_table(factor)?;
         if let Some((call, numbered, alias)) = function(factor)? {
-            let generated = self.generate(single_row(), &call, numbered, alias);
+            let generated = self.expressions().generate(single_row(), &call, numbered, alias);
             let (generate, columns) = generated.map_err(|error| super::placed(error, factor))?;
             return Ok(Source { plan: Plan::new(Node::Generate(Box::new(generate))), columns });
         }
@@ -177,14 +177,14 @@ impl Binder<'_> {
             let relation = self.summarized(query)?;
             return Ok(Source { columns: visible(&relation, None), plan: relation.plan });
         }
-        let first_column = self.columns.len();
+        let first_column = self.columns.count();
         let mut relation = self.query(query)?;
         let name = alias.map(|alias| folded(&alias.name));
         self.note_item(first_column, name.as_deref().unwrap_or_default());
         if let Some(alias) = alias {
-            relation = renamed(relation, alias, self.dialect)?;
+            relation = renamed(relation, alias, self.settings.dialect)?;
         }
-        self.lineages.note_item(alias.map_or("", |alias| alias.name.value.as_str()), &relation.columns);
+        self.columns.lineages.note_item(alias.map_or("", |alias| alias.name.value.as_str()), &relation.columns);
         let columns = visible(&relation, name.as_deref());
         Ok(Source { plan: relation.plan, columns })
     }
@@ -196,19 +196,20 @@ impl Binder<'_> {
             [database, own] => (Some(database), own),
             _ => return Err(SqlError::at(format!("'{name}' is not a table name"), name.span().start)),
         };
-        self.charge(TABLE_SIZE)?;
-        let first_column = self.columns.len();
+        self.budget.charge(TABLE_SIZE, self.columns)?;
+        let first_column = self.columns.count();
         let relation = self.relation(own, database).map_err(|error| super::placed(error, name))?;
         let relation = match alias {
-            Some(alias) => renamed(relation, alias, self.dialect)?,
+            Some(alias) => renamed(relation, alias, self.settings.dialect)?,
             None => relation,
         };
         // A forwarded statement names a temporary table by its key, but qualifies columns as the user did.
         let shown = alias.map_or_else(|| without_tags(&folded(own)), |alias| folded(&alias.name));
         self.note_item(first_column, &shown);
-        self.lineages.note_item(&without_tags(&alias.map_or(own, |alias| &alias.name).value), &relation.columns);
+        self.columns.lineages.note_item(&without_tags(&alias.map_or(own, |alias| &alias.name).value), &relation.columns);
         let mut columns = visible(&relation, Some(&shown));
-        if let (Some(database), None) = (database.filter(|database| !self.is_database(database)), alias) {
+        if let (Some(database), None) = (database.filter(|database| !self.namespace.is_database(database, self.settings)), alias)
+        {
             let database = folded(database);
             columns.iter_mut().for_each(|column| column.database = Some(database.clone()));
         }
@@ -218,23 +219,14 @@ impl Binder<'_> {
     /// Rows that are made now: the plan is not for later.
     pub(super) fn system_table(&mut self, mut table: SystemTable) -> Relation {
         for (_, ty) in table.columns.iter_mut().filter(|(_, ty)| *ty == stoa_plan::DataType::Utf8) {
-            *ty = self.connection_text();
+            *ty = self.conversions().connection_text();
         }
-        self.timeless = false;
+        self.settings.mark_single_use();
         let types: Vec<_> = table.columns.iter().map(|(_, ty)| *ty).collect();
-        let fields: Vec<Field> = table.columns.into_iter().map(|(name, ty)| self.field(name, ty, true)).collect();
+        let fields: Vec<Field> = table.columns.into_iter().map(|(name, ty)| self.columns.field(name, ty, true)).collect();
         let literal = |(value, ty): (_, &_)| Expr::Literal(Literal { ty: *ty, value });
         let rows = table.rows.into_iter().map(|row| row.into_iter().zip(&types).map(literal).collect()).collect();
         Relation { plan: Plan::new(Node::Values(Values { fields: fields.clone(), rows })), columns: fields }
-    }
-
-    pub(super) fn missing_table(&self, name: &str) -> SqlError {
-        let names = self.catalog.names();
-        let mut message = format!("table '{}' does not exist", shown(name));
-        if let Some(near) = nearest(name, names.iter().map(String::as_str)) {
-            message.push_str(&format!("; did you mean '{near}'?"));
-        }
-        SqlError::new(message).because(Cause::NoTable)
     }
 
     pub(super) fn scan(&mut self, info: &TableInfo, addressed: bool) -> Relation {
@@ -242,30 +234,41 @@ impl Binder<'_> {
         let columns = info.columns.iter().enumerate().map(|(at, column)| {
             let ordinal = if addressed && at == last { ROW_ADDRESS } else { at as u32 };
             let ty = if column.array && column.ty == DataType::Json { DataType::JsonArray } else { column.ty };
-            ScanColumn { ordinal, field: self.field(&column.name, ty, column.nullable) }
+            ScanColumn { ordinal, field: self.columns.field(&column.name, ty, column.nullable) }
         });
         let columns: Vec<ScanColumn> = columns.collect();
         let mut fields: Vec<Field> = columns.iter().map(|column| column.field.clone()).collect();
         if let (Some(first), Some(last)) = (fields.first(), fields.last()) {
-            self.stored.push(first.id.0..last.id.0 + 1);
+            self.columns.stored.push(first.id.0..last.id.0 + 1);
         }
         self.note_declared_precisions(&info.name, &fields);
         let mut intervals = vec![];
         for (_, field) in info.columns.iter().zip(&mut fields).filter(|(column, _)| column.interval) {
             let read = Expr::Cast { input: Box::new(column(field)), ty: DataType::Interval, safe: false };
-            *field = self.field_of(&field.name, &read);
+            *field = self.plans().field_of(&field.name, &read);
             intervals.push((field.clone(), read));
         }
         let defaults = info.columns.iter().zip(&fields).filter(|(own, _)| own.default.is_some() || own.expression.is_some());
-        self.defaults.extend(defaults.map(|(own, field)| (field.id, own.clone())));
+        self.columns.defaults.extend(defaults.map(|(own, field)| (field.id, own.clone())));
         for key in &info.unique_keys {
             let key = key.iter().filter_map(|at| Some(fields.get(*at as usize)?.id)).collect();
-            self.unique_keys.push((key, fields.iter().map(|field| field.id).collect()));
+            self.columns.unique_keys.push((key, fields.iter().map(|field| field.id).collect()));
         }
-        self.lineages.note_table(&info.name, &fields);
+        self.columns.lineages.note_table(&info.name, &fields);
         let scan = info.scan(columns);
         self.note_scan(&scan);
         Relation { plan: extended(Plan::new(Node::Scan(scan)), intervals), columns: fields }
+    }
+}
+
+impl Namespace<'_> {
+    pub(super) fn missing_table(&self, name: &str) -> SqlError {
+        let names = self.catalog.names();
+        let mut message = format!("table '{}' does not exist", shown(name));
+        if let Some(near) = nearest(name, names.iter().map(String::as_str)) {
+            message.push_str(&format!("; did you mean '{near}'?"));
+        }
+        SqlError::new(message).because(Cause::NoTable)
     }
 }
 

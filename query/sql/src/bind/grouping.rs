@@ -13,7 +13,7 @@ use super::literals::cast_later;
 use super::scope::{Clause, matches};
 use super::select::{Bound, Item};
 use super::volatile::are_alike;
-use super::{Binder, column, dependencies, extended, numbers, order};
+use super::{Expressions, Plans, Queries, Scopes, column, dependencies, extended, numbers, order};
 use crate::SqlError;
 use crate::dialect::SqlMode;
 
@@ -34,17 +34,7 @@ struct Keys {
     sets: Vec<Vec<u32>>,
 }
 
-impl Binder<'_> {
-    /// `grouping(a, b)`: which of the keys a row was not grouped by.
-    pub(super) fn grouping(&mut self, call: &Call) -> Result<Expr, SqlError> {
-        let args = self.arguments("grouping", call)?;
-        let args: Vec<Expr> = args.into_iter().map(|arg| self.coerced_value(arg)).collect();
-        let field = self.field("grouping", DataType::Int32, false);
-        let value = column(&field);
-        self.scope()?.groupings.push((field, args));
-        Ok(value)
-    }
-
+impl Queries<'_, '_> {
     /// Turns constant items that are keys of grouping sets into columns, since they are NULL in the sets without them.
     pub(super) fn constant_keys(&mut self, select: &Select, items: &mut [Item]) -> Result<Vec<(Field, Expr)>, SqlError> {
         let mut constants = vec![];
@@ -52,14 +42,18 @@ impl Binder<'_> {
             let repeats = |item: &SelectItem| matches!(item, SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } if expr == key);
             let at = match (order::position(key), key) {
                 (Some(digits), _) => digits.parse::<usize>().ok().and_then(|at| at.checked_sub(1)),
-                (_, Ast::Identifier(name)) if self.scope()?.columns().iter().any(|column| matches(name, &column.name)) => None,
+                (_, Ast::Identifier(name))
+                    if self.scopes.current()?.columns().iter().any(|column| matches(name, &column.name)) =>
+                {
+                    None
+                }
                 (_, Ast::Identifier(name)) => items.iter().position(|item| matches(name, &item.name)),
                 _ => select.projection.iter().position(repeats).filter(|_| select.projection.len() == items.len()),
             };
             if let Some(item) = at.and_then(|at| items.get_mut(at))
                 && matches!(&item.value, Expr::Literal(literal) if literal.value != Value::Null)
             {
-                let field = self.field_of(&item.name, &item.value);
+                let field = self.plans().field_of(&item.name, &item.value);
                 item.text = Some(Box::new(key.clone()));
                 constants.push((field.clone(), std::mem::replace(&mut item.value, column(&field))));
             }
@@ -70,7 +64,7 @@ impl Binder<'_> {
     /// The groups of the rows, if there are any, and the clauses above in terms of these.
     pub(super) fn groups(&mut self, select: &Select, plan: Plan, bound: &mut Bound) -> Result<Plan, SqlError> {
         let Keys { exprs, sets, .. } = self.keys(&select.group_by, &bound.items)?;
-        let scope = self.scope()?;
+        let scope = self.scopes.current()?;
         let (calls, waiting) = (std::mem::take(&mut scope.aggregates), std::mem::take(&mut scope.waiting));
         let mut groupings = std::mem::take(&mut scope.groupings);
         for arg in groupings.iter_mut().flat_map(|(_, args)| args) {
@@ -79,7 +73,7 @@ impl Binder<'_> {
             }
         }
         // In MySQL a HAVING without groups filters rows.
-        let one_group = select.having.is_some() && !self.dialect.is_mysql() || is_empty_set(&select.group_by);
+        let one_group = select.having.is_some() && !self.settings.dialect.is_mysql() || is_empty_set(&select.group_by);
         if exprs.is_empty() && sets.is_empty() && calls.is_empty() && !one_group {
             if !groupings.is_empty() {
                 return Err(SqlError::new("grouping() requires GROUP BY"));
@@ -89,7 +83,7 @@ impl Binder<'_> {
         }
         let read: Vec<ColumnId> = exprs.iter().flat_map(Expr::columns).collect();
         let (below, above) = super::subqueries::split_needed(waiting, read.clone(), |waiting| waiting.of_rows);
-        let input = self.with_waiting(extended(plan, std::mem::take(&mut bound.constants)), below);
+        let input = self.plans().with_waiting(extended(plan, std::mem::take(&mut bound.constants)), below);
         // Of a function whose values are grouped by, each row has its own.
         let mut read = read;
         for generate in bound.generated.iter().rev() {
@@ -98,25 +92,25 @@ impl Binder<'_> {
             }
         }
         let grouped = bound.generated.extract_if(.., |generate| read.contains(&generate.field.id)).collect();
-        let input = self.with_generated(input, grouped)?;
+        let input = self.plans().with_generated(input, grouped)?;
         let rows: Vec<ColumnId> = input.fields().iter().map(|field| field.id).collect();
-        let mut groups = self.grouped_by(input, exprs, sets, calls);
+        let mut groups = self.plans().grouped_by(input, exprs, sets, calls);
         bound.waiting = above;
         self.above_groups(bound, &mut groups, &rows, &groupings)?;
         // MySQL returns each subtotal after the rows that it sums up.
         let with_rollup =
             matches!(&select.group_by, GroupByExpr::Expressions(_, with) if with[..] == [GroupByWithModifier::Rollup]);
-        if with_rollup && self.dialect.is_mysql() && bound.order_by.is_empty() && select.distinct.is_none() {
+        if with_rollup && self.settings.dialect.is_mysql() && bound.order_by.is_empty() && select.distinct.is_none() {
             for (key, value) in &groups.shown {
                 let keys = [grouping_value(std::slice::from_ref(key), &groups)?, value.clone()];
-                bound.order_by.extend(keys.map(|key| self.sort_key(key, &Default::default())));
+                bound.order_by.extend(keys.map(|key| self.conversions().sort_key(key, &Default::default())));
             }
         }
         Ok(groups.plan)
     }
 
     fn keys(&mut self, group_by: &GroupByExpr, items: &[Item]) -> Result<Keys, SqlError> {
-        let scope = self.scope()?;
+        let scope = self.scopes.current()?;
         let aggregated: Vec<ColumnId> =
             scope.aggregates.iter().map(|(field, _)| field.id).chain(scope.windows.iter().map(|w| w.field.id)).collect();
         scope.clause = Clause::Rows("GROUP BY");
@@ -176,8 +170,8 @@ impl Binder<'_> {
     }
 
     fn key(&mut self, written: &Ast, items: &[Item], keys: &mut Keys) -> Result<u32, SqlError> {
-        let value = self.listed(written, items, "GROUP BY")?;
-        let value = self.coerced_value(value);
+        let value = self.expressions().listed(written, items, "GROUP BY")?;
+        let value = self.conversions().coerced_value(value);
         let known = keys.exprs.iter().position(|key| *key == value);
         Ok(known.unwrap_or_else(|| {
             keys.exprs.push(value);
@@ -188,41 +182,6 @@ impl Binder<'_> {
 
     fn key_sets(&mut self, parts: &[Vec<Ast>], items: &[Item], keys: &mut Keys) -> Result<Vec<Vec<u32>>, SqlError> {
         parts.iter().map(|part| part.iter().map(|key| self.key(key, items, keys)).collect()).collect()
-    }
-
-    fn grouped_by(
-        &mut self,
-        input: Plan,
-        exprs: Vec<Expr>,
-        sets: Vec<Vec<u32>>,
-        mut calls: Vec<(Field, AggregateCall)>,
-    ) -> Groups {
-        let rolled = !sets.is_empty();
-        let mut keys = vec![];
-        let mut shown = vec![];
-        let fields = input.fields();
-        for key in exprs {
-            let own = key.as_column().and_then(|id| fields.iter().find(|field| field.id == id));
-            let name = own.map_or("key", |field| &field.name);
-            let nullable = rolled || self.is_nullable(&key);
-            let field = self.field(name, key.data_type(), nullable);
-            self.note_value(&field, &key);
-            // The key of equal INTERVALs is their length; what is shown is one of them.
-            if key.data_type() == DataType::Interval {
-                let one = self.field(name, DataType::Interval, nullable);
-                calls.push((one.clone(), one_of(&key)));
-                let is_grouped = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(column(&field)) };
-                let in_set = Expr::Case { branches: vec![(is_grouped, column(&one))], otherwise: None, ty: one.ty };
-                shown.push((key.clone(), if rolled { in_set } else { column(&one) }));
-            } else {
-                shown.push((key.clone(), column(&field)));
-            }
-            keys.push((field, key));
-        }
-        let grouping_id = rolled.then(|| self.field("grouping id", DataType::UInt32, false));
-        let aggregate =
-            Aggregate { input, keys, grouping_sets: sets, grouping_id: grouping_id.clone(), calls, phase: Phase::Single };
-        Groups { plan: Plan::new(Node::Aggregate(Box::new(aggregate))), shown, grouping_id }
     }
 
     /// Puts what the groups have in the place of the keys, in all clauses above them.
@@ -262,29 +221,80 @@ impl Binder<'_> {
         let Node::Aggregate(aggregate) = &mut groups.plan.node else { return Err(SqlError::new("expected groups")) };
         let is_key = |wanted: &ColumnId| aggregate.keys.iter().any(|(_, key)| key.as_column() == Some(*wanted));
         let determines = |(key, all): &(Vec<ColumnId>, Vec<ColumnId>)| all.contains(&id) && key.iter().all(is_key);
-        let is_determined = aggregate.grouping_sets.is_empty() && self.unique_keys.iter().any(determines);
-        let any = self.dialect.is_mysql() && !self.dialect.has(SqlMode::ONLY_FULL_GROUP_BY);
+        let is_determined = aggregate.grouping_sets.is_empty() && self.columns.unique_keys.iter().any(determines);
+        let any = self.settings.dialect.is_mysql() && !self.settings.dialect.has(SqlMode::ONLY_FULL_GROUP_BY);
         let is_dependent = || {
             let keys = aggregate.keys.iter().filter_map(|(_, key)| key.as_column()).collect();
             aggregate.grouping_sets.is_empty()
-                && dependencies::determined(&aggregate.input, keys, &self.unique_keys).contains(&id)
+                && dependencies::determined(&aggregate.input, keys, &self.columns.unique_keys).contains(&id)
         };
-        if !(is_determined || any || self.dialect.is_mysql() && is_dependent()) {
-            return Err(self.not_grouped(id));
+        if !(is_determined || any || self.settings.dialect.is_mysql() && is_dependent()) {
+            return Err(self.scopes.not_grouped(id));
         }
-        let value = Expr::Column(id, self.columns[id.0 as usize].0);
-        let field = self.field_of("value", &value);
+        let value = Expr::Column(id, self.columns.types[id.0 as usize].0);
+        let field = self.plans().field_of("value", &value);
         // A group without keys may have no rows.
         if aggregate.keys.is_empty() || !aggregate.grouping_sets.is_empty() {
-            self.pad(std::slice::from_ref(&field));
+            self.columns.pad(std::slice::from_ref(&field));
         }
         let shown = column(&field);
         aggregate.calls.push((Field { nullable: true, ..field }, one_of(&value)));
         Ok((value, shown))
     }
+}
 
+impl Expressions<'_, '_> {
+    /// `grouping(a, b)`: which of the keys a row was not grouped by.
+    pub(super) fn grouping(&mut self, call: &Call) -> Result<Expr, SqlError> {
+        let args = self.calls().arguments("grouping", call)?;
+        let args: Vec<Expr> = args.into_iter().map(|arg| self.conversions().coerced_value(arg)).collect();
+        let field = self.columns.field("grouping", DataType::Int32, false);
+        let value = column(&field);
+        self.scopes.current()?.groupings.push((field, args));
+        Ok(value)
+    }
+}
+
+impl Plans<'_, '_> {
+    fn grouped_by(
+        &mut self,
+        input: Plan,
+        exprs: Vec<Expr>,
+        sets: Vec<Vec<u32>>,
+        mut calls: Vec<(Field, AggregateCall)>,
+    ) -> Groups {
+        let rolled = !sets.is_empty();
+        let mut keys = vec![];
+        let mut shown = vec![];
+        let fields = input.fields();
+        for key in exprs {
+            let own = key.as_column().and_then(|id| fields.iter().find(|field| field.id == id));
+            let name = own.map_or("key", |field| &field.name);
+            let nullable = rolled || self.columns.is_nullable(&key);
+            let field = self.columns.field(name, key.data_type(), nullable);
+            self.columns.note_value(&field, &key, self.settings.dialect);
+            // The key of equal INTERVALs is their length; what is shown is one of them.
+            if key.data_type() == DataType::Interval {
+                let one = self.columns.field(name, DataType::Interval, nullable);
+                calls.push((one.clone(), one_of(&key)));
+                let is_grouped = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(column(&field)) };
+                let in_set = Expr::Case { branches: vec![(is_grouped, column(&one))], otherwise: None, ty: one.ty };
+                shown.push((key.clone(), if rolled { in_set } else { column(&one) }));
+            } else {
+                shown.push((key.clone(), column(&field)));
+            }
+            keys.push((field, key));
+        }
+        let grouping_id = rolled.then(|| self.columns.field("grouping id", DataType::UInt32, false));
+        let aggregate =
+            Aggregate { input, keys, grouping_sets: sets, grouping_id: grouping_id.clone(), calls, phase: Phase::Single };
+        Groups { plan: Plan::new(Node::Aggregate(Box::new(aggregate))), shown, grouping_id }
+    }
+}
+
+impl Scopes {
     fn not_grouped(&self, column: ColumnId) -> SqlError {
-        let mentioned = self.scopes.last().and_then(|scope| scope.mentioned.iter().rev().find(|(id, ..)| *id == column));
+        let mentioned = self.stack.last().and_then(|scope| scope.mentioned.iter().rev().find(|(id, ..)| *id == column));
         match mentioned {
             Some((_, name, shown)) => {
                 let message = format!("column '{shown}' must appear in the GROUP BY clause or be used in an aggregate function");

@@ -6,7 +6,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
 
 use super::literals::{cast, folded, whole_days};
 use super::numbers;
-use super::{Binder, zones};
+use super::{Calls, zones};
 use crate::SqlError;
 
 const TIMES: Function = Function::Operator(OperatorFunction::IntervalTimes);
@@ -186,7 +186,7 @@ fn written(value: &Ast) -> Option<String> {
     }
 }
 
-impl Binder<'_> {
+impl Calls<'_, '_> {
     /// `INTERVAL '1' MONTH`, `INTERVAL '1 day 02:30'`, `INTERVAL n DAY`.
     pub(super) fn interval(&mut self, interval: &Interval) -> Result<Expr, SqlError> {
         let place = interval.value.span().start;

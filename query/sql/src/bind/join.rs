@@ -8,7 +8,7 @@ use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Node,
 use super::from::Source;
 use super::operators::balanced;
 use super::scope::{Clause, Scope, Visible, Waiting, matches};
-use super::{Binder, asof, common_type};
+use super::{Plans, Queries, asof, common_type};
 use crate::SqlError;
 use crate::error::did_you_mean;
 use crate::token::folded;
@@ -81,12 +81,12 @@ impl<'j> Joined<'j> {
     }
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     pub(super) fn join(&mut self, left: Source, right: Source, how: &Joined<'_>) -> Result<Source, SqlError> {
         refuse_twice(&left.columns, &right.columns)?;
         let names = match &how.constraint {
             Constraint::Using(names) => names.clone(),
-            Constraint::Natural => shared_names(&left.columns, &right.columns, self.dialect.is_mysql()),
+            Constraint::Natural => shared_names(&left.columns, &right.columns, self.settings.dialect.is_mysql()),
             _ => vec![],
         };
         let (condition, common, waiting) = match how.constraint {
@@ -106,13 +106,13 @@ impl Binder<'_> {
             return self.asof(left, right, how, (condition, further), (&names, common));
         }
         let sides = (left.plan.fields(), right.plan.fields());
-        let plan = self.join_plans(&how.kind, left.plan, right.plan, condition, waiting)?;
+        let plan = self.plans().join_plans(&how.kind, left.plan, right.plan, condition, waiting)?;
         match how.kind {
-            JoinKind::Left => self.pad(&sides.1),
-            JoinKind::Right => self.pad(&sides.0),
+            JoinKind::Left => self.columns.pad(&sides.1),
+            JoinKind::Right => self.columns.pad(&sides.0),
             JoinKind::Full => {
-                self.pad(&sides.0);
-                self.pad(&sides.1);
+                self.columns.pad(&sides.0);
+                self.columns.pad(&sides.1);
             }
             _ => {}
         }
@@ -141,9 +141,27 @@ impl Binder<'_> {
         }
         let columns = visible_after(&how.kind, left.columns, right.columns, names, common);
         let (left, right) = (left.plan, right.plan);
-        self.nearest(left, right, &how.kind, parts, columns)
+        self.plans().nearest(left, right, &how.kind, parts, columns)
     }
 
+    /// The condition of an inner join above rows that are joined already.
+    pub(super) fn where_joined(&mut self, source: Source, how: &Joined<'_>) -> Result<Source, SqlError> {
+        let Constraint::On(on) = how.constraint else { return Ok(source) };
+        let (condition, waiting) = self.on(&source.columns, &[], on)?;
+        let plan = self.plans().with_waiting(source.plan, waiting);
+        Ok(Source { plan: super::filter(plan, condition), columns: source.columns })
+    }
+
+    fn on(&mut self, left: &[Visible], right: &[Visible], on: &Ast) -> Result<(Expr, Vec<Waiting>), SqlError> {
+        let columns = left.iter().chain(right).cloned().collect();
+        self.scopes.push(Scope::new(columns, Clause::Rows("ON")));
+        let condition = self.expressions().condition(on);
+        let waiting = self.scopes.pop().map(|scope| scope.waiting).unwrap_or_default();
+        Ok((condition?, waiting))
+    }
+}
+
+impl Plans<'_, '_> {
     /// The join of two plans, with the subqueries of its condition.
     fn join_plans(
         &mut self,
@@ -179,22 +197,6 @@ impl Binder<'_> {
         // The rows of the other side that match a row: a dependent join.
         let matches = super::filter(self.with_waiting(padded, above), condition);
         Ok(joined(JoinKind::Left, kept, matches, None))
-    }
-
-    /// The condition of an inner join above rows that are joined already.
-    pub(super) fn where_joined(&mut self, source: Source, how: &Joined<'_>) -> Result<Source, SqlError> {
-        let Constraint::On(on) = how.constraint else { return Ok(source) };
-        let (condition, waiting) = self.on(&source.columns, &[], on)?;
-        let plan = self.with_waiting(source.plan, waiting);
-        Ok(Source { plan: super::filter(plan, condition), columns: source.columns })
-    }
-
-    fn on(&mut self, left: &[Visible], right: &[Visible], on: &Ast) -> Result<(Expr, Vec<Waiting>), SqlError> {
-        let columns = left.iter().chain(right).cloned().collect();
-        self.scopes.push(Scope::new(columns, Clause::Rows("ON")));
-        let condition = self.condition(on);
-        let waiting = self.scopes.pop().map(|scope| scope.waiting).unwrap_or_default();
-        Ok((condition?, waiting))
     }
 }
 

@@ -7,7 +7,7 @@ use sqlparser::ast::Query as Ast;
 use stoa_functions::mysql_time::VARYING_DIGITS;
 use stoa_plan::{ColumnId, DataType, Expr, Field, Query};
 
-use super::{Binder, Instants, Relation, column};
+use super::{Binder, Instants, Queries, Relation, column};
 use crate::{Catalog, QueryText, SqlError};
 
 /// Where a column comes from.
@@ -43,7 +43,7 @@ pub struct ResultColumn {
 pub fn bind_result(query: &QueryText, catalog: &dyn Catalog) -> Result<(Query, Vec<ResultColumn>), SqlError> {
     query.bound(|| {
         let (tree, mut binder) = (query.tree()?, Binder::of(query, catalog));
-        let (relation, columns) = binder.client_result(&tree)?;
+        let (relation, columns) = binder.queries().client_result(&tree)?;
         Ok((binder.finish(relation)?.0, columns))
     })
 }
@@ -102,19 +102,21 @@ impl Lineages {
     }
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// Binds a query whose rows go to the client.
     pub(super) fn client_result(&mut self, query: &Ast) -> Result<(Relation, Vec<ResultColumn>), SqlError> {
-        self.lineages = Lineages(self.dialect.is_mysql().then(HashMap::new));
+        self.columns.lineages = Lineages(self.settings.dialect.is_mysql().then(HashMap::new));
         let relation = self.query(query)?;
-        let known = self.lineages.0.take();
+        let known = self.columns.lineages.0.take();
         let traced = |field: &Field| {
             let lineage = known.as_ref()?.get(&field.id).cloned().unwrap_or_default();
             let has_seconds = matches!(field.ty, DataType::Time | DataType::Timestamp | DataType::Instant);
-            let second_digits = has_seconds.then(|| self.second_digits(&column(field))).filter(|digits| *digits < VARYING_DIGITS);
+            let second_digits = has_seconds
+                .then(|| self.columns.second_digits(&column(field), self.settings.dialect))
+                .filter(|digits| *digits < VARYING_DIGITS);
             Some(ResultColumn { lineage, ty: field.ty, nullable: field.nullable, second_digits })
         };
         let columns = relation.columns.iter().map_while(traced).collect();
-        Ok((self.shown(relation, Instants::Shown)?, columns))
+        Ok((self.plans().shown(relation, Instants::Shown)?, columns))
     }
 }

@@ -7,7 +7,7 @@ use stoa_plan::functions::{Function, HashFunction, JsonFunction, NestedFunction,
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::elements::Origin;
-use super::{Binder, access, constructors, integer, json, null, numbered, zones};
+use super::{Conversions, Expressions, access, constructors, integer, json, null, numbered, zones};
 use crate::dialect::SqlMode;
 use crate::types::{self, Limit};
 use crate::{SqlError, error};
@@ -205,7 +205,28 @@ pub(super) fn cast_later(expr: Expr, ty: DataType) -> Expr {
     })
 }
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
+    /// A cast as it is written.
+    pub(super) fn cast_expr(&mut self, input: &Ast, written: &SqlType, safe: bool) -> Result<Expr, SqlError> {
+        if let Some(array) = self.cast_array_literal(input, written, safe)? {
+            return Ok(self.conversions().with_outer_size(array, written, safe));
+        }
+        let input = if let SqlType::Array(_) = written { self.list_argument(input)? } else { self.expr(input)? };
+        // Arrays and members already count as JSON, and keep their subscripts and their output.
+        if !self.settings.native_types
+            && matches!(written, SqlType::JSON | SqlType::JSONB)
+            && (self.columns.is_element(&input) || !is_text(input.data_type()))
+        {
+            let is_entry = self.columns.origin(&input) == Some(Origin::Entry);
+            let value = json::as_json(self.conversions().as_member(input)?)?;
+            return Ok(if is_entry { self.conversions().entry(value) } else { value });
+        }
+        let input = self.functions().time_cast_input(input, written)?;
+        self.functions().sized_cast(input, written, safe)
+    }
+}
+
+impl Conversions<'_> {
     /// `CAST(input AS ty)`.
     pub(super) fn explicit_cast(&self, input: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
         let input = if ty.is_numeric() { numbered::as_number(input) } else { input };
@@ -216,33 +237,14 @@ impl Binder<'_> {
         let input = if tries_text { cast_as(input, DataType::Utf8, safe)? } else { input };
         match ty {
             _ if ty.has_numbered_labels() => cast_as(input, ty, safe),
-            DataType::Enum(_) if self.native_types() => checked_label(self.text(input)?, ty, safe),
-            _ if is_text(ty) => cast(self.without_origin(self.text(input)?), ty),
-            DataType::Binary if input.data_type() != ty && self.is_element(&input) => cast(self.text(input)?, ty),
+            DataType::Enum(_) if self.settings.native_types => checked_label(self.text(input)?, ty, safe),
+            _ if is_text(ty) => cast(self.columns.without_origin(self.text(input)?), ty),
+            DataType::Binary if input.data_type() != ty && self.columns.is_element(&input) => cast(self.text(input)?, ty),
             _ if ty.is_json() || is_text(input.data_type()) && ty.is_integer() => {
-                self.stored(input, ty, safe).map(|value| self.without_origin(value))
+                self.stored(input, ty, safe).map(|value| self.columns.without_origin(value))
             }
-            _ => self.stored(self.without_origin(input), ty, safe),
+            _ => self.stored(self.columns.without_origin(input), ty, safe),
         }
-    }
-
-    /// A cast as it is written.
-    pub(super) fn cast_expr(&mut self, input: &Ast, written: &SqlType, safe: bool) -> Result<Expr, SqlError> {
-        if let Some(array) = self.cast_array_literal(input, written, safe)? {
-            return Ok(self.with_outer_size(array, written, safe));
-        }
-        let input = if let SqlType::Array(_) = written { self.list_argument(input)? } else { self.expr(input)? };
-        // Arrays and members already count as JSON, and keep their subscripts and their output.
-        if !self.native_types()
-            && matches!(written, SqlType::JSON | SqlType::JSONB)
-            && (self.is_element(&input) || !is_text(input.data_type()))
-        {
-            let is_entry = self.origin(&input) == Some(Origin::Entry);
-            let value = json::as_json(self.as_member(input)?)?;
-            return Ok(if is_entry { self.entry(value) } else { value });
-        }
-        let input = self.time_cast_input(input, written)?;
-        self.sized_cast(input, written, safe)
     }
 
     /// `CAST(input AS written)`. A length or precision cuts what the cast gives.
@@ -250,7 +252,7 @@ impl Binder<'_> {
         if let Some(time) = self.cast_to_time(&input, written, safe)? {
             return Ok(time);
         }
-        let exact = types::is_bare_decimal(written) && !self.dialect.is_mysql();
+        let exact = types::is_bare_decimal(written) && !self.settings.dialect.is_mysql();
         let ty = match input.data_type().element() {
             _ if exact => exact_decimal(&input),
             Some(element) if types::element(written).is_some_and(types::is_bare_decimal) => {
@@ -258,7 +260,7 @@ impl Binder<'_> {
             }
             _ => types::from_sql(written)?,
         };
-        let value = if self.native_types() && (input.data_type(), ty) == (DataType::Interval, DataType::Utf8) {
+        let value = if self.settings.native_types && (input.data_type(), ty) == (DataType::Interval, DataType::Utf8) {
             folded(Expr::Function { function: Function::Operator(OperatorFunction::IntervalToText), args: vec![input], ty })
         } else {
             self.explicit_cast(input, ty, safe)?
@@ -266,7 +268,9 @@ impl Binder<'_> {
         let (function, most, ty) = match types::limit(written) {
             None => return Ok(value),
             Some(Limit::Characters(most)) => (Function::Text(TextFunction::Left), most, DataType::Utf8),
-            Some(Limit::Bytes(length)) if self.dialect.has(SqlMode::CONVERSIONS) && matches!(written, SqlType::Binary(_)) => {
+            Some(Limit::Bytes(length))
+                if self.settings.dialect.has(SqlMode::CONVERSIONS) && matches!(written, SqlType::Binary(_)) =>
+            {
                 return self.zero_padded(value, length);
             }
             Some(Limit::Bytes(most)) => (Function::Operator(OperatorFunction::LeftBytes), most, DataType::Binary),

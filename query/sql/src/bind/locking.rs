@@ -7,7 +7,7 @@ use stoa_error::Cause;
 use stoa_plan::{ColumnId, DataType, Field, Node, Plan, Query, ROW_ADDRESS, Scan, ScanColumn};
 
 use super::scope::{Clause, matches};
-use super::{Binder, ROW_COLUMN, Relation, ResultColumn, clauses, column};
+use super::{Binder, Plans, Queries, ROW_COLUMN, Relation, ResultColumn, clauses, column};
 use crate::{Catalog, QueryText, SqlError};
 
 /// What a query does about a row that another transaction has locked. Of several clauses for a table, the greatest applies.
@@ -61,12 +61,12 @@ pub fn bind_locking(
         let locks: Vec<_> = tree.locks.extract_if(.., |lock| lock.lock_type == LockType::Update || shares(lock)).collect();
         clauses::of_query(&tree)?;
         let skips = locks.iter().any(|lock| wait_of(lock) == LockWait::Skip);
-        let (limit, offset) = if skips { binder.take_limit(&mut tree)? } else { (None, 0) };
-        binder.from_tables = Some(vec![]);
-        let (mut relation, columns) = binder.client_result(&tree)?;
-        let mut tables = binder.from_tables.take().unwrap_or_default();
+        let (limit, offset) = if skips { binder.queries().take_limit(&mut tree)? } else { (None, 0) };
+        binder.context.from_tables = Some(vec![]);
+        let (mut relation, columns) = binder.queries().client_result(&tree)?;
+        let mut tables = binder.context.from_tables.take().unwrap_or_default();
         tables.retain(|table| is_stored(&table.table));
-        let tables = binder.add_addresses(&mut relation, tables, &locks)?;
+        let tables = binder.plans().add_addresses(&mut relation, tables, &locks)?;
         Ok(LockingQuery { query: binder.finish(relation)?.0, columns, tables, limit, offset })
     })
 }
@@ -94,28 +94,28 @@ fn covers(lock: &LockClause, table: &FromTable) -> bool {
     lock.of.as_ref().and_then(|name| name.0.last()?.as_ident()).is_none_or(|name| matches(name, &table.item))
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// Binds a query, hiding its tables from the locking clause if it is part of an expression.
     pub(super) fn unless_subquery<T>(&mut self, bind: impl FnOnce(&mut Self) -> T) -> T {
-        let in_from = || self.scopes.iter().all(|scope| matches!(scope.clause, Clause::Rows("FROM" | "a LATERAL query")));
-        if self.from_tables.is_none() || in_from() {
+        let in_from = || self.scopes.stack.iter().all(|scope| matches!(scope.clause, Clause::Rows("FROM" | "a LATERAL query")));
+        if self.context.from_tables.is_none() || in_from() {
             return bind(self);
         }
-        let tables = self.from_tables.take();
+        let tables = self.context.from_tables.take();
         let bound = bind(self);
-        self.from_tables = tables;
+        self.context.from_tables = tables;
         bound
     }
 
     pub(super) fn note_scan(&mut self, scan: &Scan) {
-        if let (Some(tables), Some(first)) = (&mut self.from_tables, scan.columns.first()) {
+        if let (Some(tables), Some(first)) = (&mut self.context.from_tables, scan.columns.first()) {
             tables.push(FromTable { table: scan.table.clone(), item: String::new(), first_column: first.field.id });
         }
     }
 
     /// Names the FROM item whose columns have the ids from `first_column` on.
     pub(super) fn note_item(&mut self, first_column: usize, name: &str) {
-        for table in self.from_tables.iter_mut().flatten().filter(|table| table.first_column.0 as usize >= first_column) {
+        for table in self.context.from_tables.iter_mut().flatten().filter(|table| table.first_column.0 as usize >= first_column) {
             name.clone_into(&mut table.item);
         }
     }
@@ -127,7 +127,9 @@ impl Binder<'_> {
         (query.limit_clause, query.fetch) = (None, None);
         rows.ok_or_else(|| SqlError::unsupported("SKIP LOCKED with TOP, WITH TIES or a computed LIMIT"))
     }
+}
 
+impl Plans<'_, '_> {
     /// Appends the address of each covered table to the columns of a relation.
     fn add_addresses(
         &mut self,
@@ -145,7 +147,7 @@ impl Binder<'_> {
         let mut locked = vec![];
         for table in tables {
             let Some(wait) = locks.iter().filter(|lock| covers(lock, &table)).map(wait_of).max() else { continue };
-            let address = self.field(ROW_COLUMN, DataType::UInt64, true);
+            let address = self.columns.field(ROW_COLUMN, DataType::UInt64, true);
             if !add_address(&mut relation.plan, table.first_column, &address)? {
                 return Err(SqlError::unsupported("FOR UPDATE of a materialized CTE"));
             }

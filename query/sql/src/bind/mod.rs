@@ -7,6 +7,9 @@
 //! Clauses are bound in logical order: FROM, WHERE, GROUP BY, windows, SELECT, ORDER BY. A `Scope` holds the names of a query and
 //! collects its aggregates, window functions and subqueries. Only a PIVOT without a value list reads rows during binding, through
 //! `Catalog::texts`.
+//!
+//! A `Binder` owns the state of a statement: `Settings`, `Columns`, `Scopes`, `Namespace`, `Subplans` and `Budget`. The types in `layers`
+//! borrow parts of it and do the work. A file covers one feature of SQL, and has an `impl` block for each layer that the feature needs.
 
 mod access;
 mod aggregates;
@@ -21,6 +24,7 @@ mod changes;
 pub(crate) mod clauses;
 mod coercibility;
 mod collations;
+mod columns;
 mod common_type;
 mod composite_aggregates;
 mod conditional_subqueries;
@@ -42,11 +46,13 @@ mod json;
 mod json_table;
 pub(crate) mod keys;
 mod lambdas;
+mod layers;
 mod lineage;
 mod listing;
 mod literals;
 mod locking;
 mod mysql;
+mod namespace;
 mod nested_operators;
 mod nodes;
 mod nullability;
@@ -71,6 +77,7 @@ mod sequences;
 mod series;
 mod session;
 mod set_operations;
+mod settings;
 mod sharing;
 mod shorthand;
 mod special_calls;
@@ -79,6 +86,7 @@ mod spelling_reference;
 mod stored;
 pub(crate) mod stored_defaults;
 mod string_constants;
+mod subplans;
 mod subqueries;
 mod summary;
 mod table_functions;
@@ -93,26 +101,25 @@ mod with;
 mod zipped;
 mod zones;
 
-use std::collections::HashMap;
-use std::ops::Range;
-use std::sync::Arc;
-
 use sqlparser::ast::{Expr as Written, Ident, Query as Ast, Spanned, TableFactor};
-use sqlparser::tokenizer::{Location, TokenWithSpan};
+use sqlparser::tokenizer::Location;
 use stoa_error::Cause;
-use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, ParameterId, Plan, Query, Subplan, SubplanKind, Value};
+use stoa_plan::{DataType, Expr, Field, Literal, Plan, Query, Value};
 
+use budget::Budget;
 pub(crate) use changes::ROW_COLUMN;
 pub use changes::{
     BoundMerge, BoundPipeline, CHANGED, DUPLICATES, ON_UPDATE, PipelineField, StepKind, bind_delete, bind_duplicate_update,
     bind_insert, bind_merge_steps, bind_pipeline, bind_shared_delete, bind_shared_update, bind_update,
 };
+use columns::Columns;
+use layers::{Aggregates, Calls, Conversions, Expressions, Functions, Lifter, Plans, Queries, QueryContext};
+use namespace::Namespace;
 use nodes::{boolean, column, extended, filter, integer, null, project, single_row};
-use recursion::Rounds;
-use scope::Scope;
-use search_path::SearchPath;
+use scope::{Scope, Scopes};
+use settings::Settings;
 use sharing::Lifting;
-use with::Named;
+use subplans::Subplans;
 
 pub use definitions::{DEFINED, Defined};
 pub use lineage::{Lineage, ResultColumn, bind_result};
@@ -126,7 +133,7 @@ pub(crate) use spelling::call;
 pub use spelling_reference::{SPELLINGS, Spelling};
 pub use view_text::{bind_stored_view, bind_view, check_stored_view, relocatable_view_text, temporary_view_text, view_text};
 
-use crate::{Catalog, Dialect, QueryText, Shape, SqlError, TableInfo, Wanted};
+use crate::{Catalog, Dialect, QueryText, Shape, SqlError, TableInfo};
 
 /// An EXCLUDE of a window's frame, among its PARTITION BY keys: the parser does not know it.
 pub(crate) const EXCLUDE: &str = "exclude ";
@@ -157,8 +164,8 @@ pub fn bind_table_query(query: &QueryText, catalog: &dyn Catalog) -> Result<(Que
     query.bound(|| {
         let tree = query.tree()?;
         let mut binder = Binder::of(query, catalog);
-        let relation = binder.query(&tree)?;
-        let relation = binder.shown(relation, Instants::OfColumns)?;
+        let relation = binder.queries().query(&tree)?;
+        let relation = binder.plans().shown(relation, Instants::OfColumns)?;
         let arrays = relation.columns.iter().map(|column| column.ty == DataType::JsonArray).collect();
         Ok((binder.finish(relation)?.0, arrays))
     })
@@ -212,8 +219,8 @@ pub fn bind_shared_result(
         let mut binder = Binder::of(query, catalog);
         binder.lifting = Lifting::new(shape, text);
         let tree = query.tree()?;
-        let (relation, columns) = binder.client_result(&tree)?;
-        let (lifting, scans) = (binder.lifting.take(), binder.stored.len());
+        let (relation, columns) = binder.queries().client_result(&tree)?;
+        let (lifting, scans) = (binder.lifting.take(), binder.columns.stored.len());
         let (query, timeless) = binder.finish(relation)?;
         let (query, sharing) = match lifting {
             Some(lifting) => lifting.without_column_names(&*tree).finish(query, scans, shape),
@@ -239,13 +246,13 @@ pub(crate) enum Instants {
 /// The value of an expression without columns, as one of the type; `None` if it is no constant.
 pub(crate) fn constant(expr: &Written, ty: DataType, dialect: Dialect) -> Result<Option<Value>, SqlError> {
     let mut binder = Binder::new(&NoTables, dialect);
-    binder.changes = true;
+    binder.settings.changes = true;
     binder.scopes.push(Scope::new(vec![], scope::Clause::Rows("a DEFAULT")));
-    let value = binder.value(expr)?;
-    if !binder.timeless || !matches!(value, Expr::Literal(_)) {
+    let value = binder.queries().expressions().value(expr)?;
+    if !binder.settings.is_timeless() || !matches!(value, Expr::Literal(_)) {
         return Ok(None);
     }
-    Ok(match binder.stored(value, ty, false)? {
+    Ok(match binder.conversions().stored(value, ty, false)? {
         Expr::Literal(literal) => Some(literal.value),
         _ => None,
     })
@@ -300,189 +307,87 @@ pub(crate) struct OwnTable {
     pub(crate) addressed: bool,
 }
 
-/// What the parts of one statement share.
-pub(crate) struct Binder<'a> {
-    catalog: &'a dyn Catalog,
-    /// The dialect of what is bound.
-    dialect: Dialect,
-    /// See [`Binder::native_types`].
-    native_types: bool,
-    /// Whether the statement changes rows.
-    changes: bool,
-    /// The tokens of the statement, if its columns are called as it was written.
-    tokens: Option<Arc<[TokenWithSpan]>>,
-    /// The ids of columns that are read from tables, a range for each table.
-    stored: Vec<Range<u32>>,
-    /// The SERIES TIMESTAMP columns among them.
-    series: Vec<ColumnId>,
-    lineages: lineage::Lineages,
+/// Owns the state of one statement, and lends it to the [`layers`].
+struct Binder<'a> {
+    settings: Settings<'a>,
+    columns: Columns,
+    budget: Budget<'a>,
+    subplans: Subplans,
+    scopes: Scopes,
+    namespace: Namespace<'a>,
     /// Literals of the text that may become parameters of the plan.
     lifting: Option<Lifting>,
-    /// The scanned columns that have a default.
-    defaults: HashMap<ColumnId, crate::TableColumn>,
-    /// Unique keys of tables that are read, each with all columns of its table.
-    unique_keys: Vec<(Vec<ColumnId>, Vec<ColumnId>)>,
-    /// Columns that derive from elements, while `native_types` is off.
-    origins: HashMap<ColumnId, elements::Origin>,
-    /// Columns that have more digits behind the point than MySQL shows, and how many it shows.
-    quotients: HashMap<ColumnId, i8>,
-    /// The fractional seconds precision of temporal columns.
-    precisions: HashMap<ColumnId, u8>,
-    /// Columns of files and DataFrames whose type may lose information, with the type that does not.
-    exact_types: HashMap<ColumnId, DataType>,
-    /// Where a subquery first names a column of a query around it.
-    outer_column: Option<Location>,
-    /// When the statement began, in microseconds since 1970.
-    now: i64,
-    /// By id: type, and whether there may be NULLs.
-    columns: Vec<(DataType, bool)>,
-    subplans: Vec<Subplan>,
-    /// By id: whether the value may be NULL.
-    parameters: Vec<bool>,
-    /// Numbers of shared subplans and recursive queries.
-    shared: u32,
-    /// Whether the plan is the same whenever the statement is bound.
-    timeless: bool,
-    own: Option<OwnTable>,
-    /// The queries around the part that is bound, the innermost last.
-    scopes: Vec<Scope>,
-    /// Queries of WITH.
-    named: Vec<Named>,
-    /// Subqueries that are values and read nothing around them, each with its value: equal ones run once.
-    values: Vec<(Ast, usize, Expr)>,
-    /// Recursive queries around the part that is bound.
-    rounds: Vec<Rounds>,
-    /// Whether a query of WITH RECURSIVE is being bound.
-    in_recursive_with: bool,
-    views: u32,
-    budget: budget::Budget,
     variables: user_variables::Assignments,
-    search_path: SearchPath,
-    /// What WHERE demands of the table that is all of the FROM that is bound.
-    wanted: Wanted,
-    /// The database of the view that is bound, if that is another one than the session's.
-    database: Option<String>,
-    /// The edits to the text of a view that is being defined.
-    definition: Option<view_text::Definition>,
-    /// The tables that FOR UPDATE may cover, while the FROM of a locking query is bound.
-    from_tables: Option<Vec<locking::FromTable>>,
-    /// The record that an expression of a pipeline reads.
-    record: Option<Box<records::Record>>,
+    context: QueryContext,
 }
 
 impl<'a> Binder<'a> {
     /// For a text.
     fn of(text: &QueryText, catalog: &'a dyn Catalog) -> Binder<'a> {
         let mut binder = Binder::new(catalog, text.dialect());
-        binder.tokens = binder.dialect.is_mysql().then(|| text.tokens().into());
+        binder.context.tokens = text.dialect().is_mysql().then(|| text.tokens().into());
         binder
     }
 
-    pub(crate) fn new(catalog: &'a dyn Catalog, dialect: Dialect) -> Binder<'a> {
-        zones::begin(catalog.session().zone);
+    fn new(catalog: &'a dyn Catalog, dialect: Dialect) -> Binder<'a> {
         Binder {
-            catalog,
-            dialect,
-            native_types: catalog.native_types(),
-            changes: false,
-            tokens: None,
-            stored: vec![],
-            series: vec![],
-            lineages: lineage::Lineages::default(),
+            settings: Settings::new(catalog, dialect),
+            columns: Columns::default(),
+            budget: Budget::new(catalog),
+            subplans: Subplans::default(),
+            scopes: Scopes::default(),
+            namespace: Namespace::new(catalog),
             lifting: None,
-            defaults: HashMap::new(),
-            unique_keys: vec![],
-            origins: HashMap::new(),
-            quotients: HashMap::new(),
-            precisions: HashMap::new(),
-            exact_types: HashMap::new(),
-            outer_column: None,
-            now: catalog.timestamp().unwrap_or_else(|| chrono::Utc::now().timestamp_micros()),
-            columns: vec![],
-            subplans: vec![],
-            parameters: vec![],
-            shared: 0,
-            timeless: true,
-            own: None,
-            scopes: vec![],
-            named: vec![],
-            values: vec![],
-            rounds: vec![],
-            in_recursive_with: false,
-            views: 0,
-            budget: budget::Budget::default(),
             variables: user_variables::Assignments::default(),
-            search_path: SearchPath::Session,
-            wanted: Wanted::default(),
-            database: None,
-            definition: None,
-            from_tables: None,
-            record: None,
+            context: QueryContext::default(),
         }
     }
 
-    /// The `native_types` setting of the session, or of the view or stored expression that is being bound.
-    pub(crate) fn native_types(&self) -> bool {
-        self.native_types
+    fn with_table(catalog: &'a dyn Catalog, dialect: Dialect, table: OwnTable) -> Binder<'a> {
+        let mut binder = Binder::new(catalog, dialect);
+        binder.namespace.own = Some(table);
+        binder
     }
 
-    pub(crate) fn with_table(catalog: &'a dyn Catalog, dialect: Dialect, table: OwnTable) -> Binder<'a> {
-        Binder { own: Some(table), ..Binder::new(catalog, dialect) }
+    fn queries(&mut self) -> Queries<'_, 'a> {
+        let Binder { settings, columns, budget, subplans, scopes, namespace, lifting, variables, context } = self;
+        Queries { settings, columns, budget, subplans, scopes, namespace, lifting, variables, context }
+    }
+
+    fn plans(&mut self) -> Plans<'_, 'a> {
+        let Binder { settings, columns, budget, subplans, .. } = self;
+        Plans { settings, columns, budget, subplans }
+    }
+
+    fn conversions(&self) -> Conversions<'_> {
+        Conversions { settings: &self.settings, columns: &self.columns }
     }
 
     /// A whole query, and whether its plan can be kept.
-    pub(crate) fn bind(mut self, query: &Ast, instants: Instants) -> Result<(Query, bool), SqlError> {
-        let relation = self.query(query)?;
-        let relation = self.shown(relation, instants)?;
+    fn bind(mut self, query: &Ast, instants: Instants) -> Result<(Query, bool), SqlError> {
+        let relation = self.queries().query(query)?;
+        let relation = self.plans().shown(relation, instants)?;
         self.finish(relation)
     }
 
     /// The plan of the statement.
-    pub(crate) fn finish(self, relation: Relation) -> Result<(Query, bool), SqlError> {
-        let depth = self.subplans.iter().map(|subplan| subplan.plan.depth()).fold(relation.plan.depth(), usize::max);
+    fn finish(self, relation: Relation) -> Result<(Query, bool), SqlError> {
+        let depth = self.subplans.plans.iter().map(|subplan| subplan.plan.depth()).fold(relation.plan.depth(), usize::max);
         stoa_plan::stack::with_depth(depth, || self.run_passes(relation))
     }
 
     fn run_passes(mut self, mut relation: Relation) -> Result<(Query, bool), SqlError> {
-        self.charge(0)?;
-        self.cast_native_columns(&mut relation.plan);
-        self.evaluate_calls_once(&mut relation.plan);
-        self.defer_row_checks(&mut relation.plan);
-        let mut query = Query { subplans: self.subplans, root: relation.plan, output: relation.columns };
+        self.budget.charge(0, &self.columns)?;
+        let mut plans = self.plans();
+        plans.cast_native_columns(&mut relation.plan);
+        plans.evaluate_calls_once(&mut relation.plan);
+        plans.defer_row_checks(&mut relation.plan);
+        let mut query = Query { subplans: self.subplans.plans, root: relation.plan, output: relation.columns };
         stoa_plan::barrier::remove_unneeded(&mut query);
-        let place = self.outer_column.unwrap_or_else(Location::empty);
+        let place = self.scopes.outer_column.unwrap_or_else(Location::empty);
         let query = stoa_plan::unnest::unnest(query);
         let query = query.map_err(|error| SqlError::at(error.to_string(), place).because(Cause::NotSupported))?;
-        Ok((stored::stored(query), self.timeless))
-    }
-
-    fn field(&mut self, name: impl Into<String>, ty: DataType, nullable: bool) -> Field {
-        let id = ColumnId(u32::try_from(self.columns.len()).unwrap_or(u32::MAX));
-        self.columns.push((ty, nullable));
-        Field { id, name: name.into(), ty, nullable }
-    }
-
-    /// A parameter that holds the only value of a plan.
-    fn parameter(&mut self, plan: Plan, value: &Field) -> Expr {
-        let id = ParameterId(u32::try_from(self.parameters.len()).unwrap_or(u32::MAX));
-        self.parameters.push(self.columns[value.id.0 as usize].1 || !has_one_row(&plan));
-        // Its rows are that value and nothing else.
-        let plan = match plan.fields().len() {
-            1 => plan,
-            _ => project(plan, vec![(value.clone(), column(value))]),
-        };
-        self.subplans.push(Subplan { kind: SubplanKind::Scalar(id), plan });
-        Expr::Parameter(id, value.ty)
-    }
-}
-
-/// Whether a plan has exactly one row.
-fn has_one_row(plan: &Plan) -> bool {
-    match &plan.node {
-        Node::Project { input, .. } => has_one_row(input),
-        Node::Aggregate(aggregate) => aggregate.keys.is_empty() && aggregate.grouping_sets.is_empty(),
-        Node::Values(values) => values.rows.len() == 1,
-        _ => false,
+        Ok((stored::stored(query), self.settings.is_timeless()))
     }
 }
 

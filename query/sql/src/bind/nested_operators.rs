@@ -7,7 +7,7 @@ use super::elements::unmarked;
 use super::expression::constant_text;
 use super::literals::{cast, folded, is_text, is_text_literal};
 use super::operators::concatenation;
-use super::{Binder, json, null};
+use super::{Functions, json, null};
 use crate::SqlError;
 
 /// Whether a value is JSON or converts to it implicitly.
@@ -37,26 +37,26 @@ fn with_array_literals(left: Expr, right: Expr) -> (Expr, Expr) {
     (array_literal(left, types.1), array_literal(right, types.0))
 }
 
-impl Binder<'_> {
+impl Functions<'_, '_> {
     /// `left || right`: arrays are concatenated or get another element, objects are merged, and anything else is joined as text.
     pub(super) fn concatenate(&mut self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
         let is_column = |side: &Expr| side.as_column().is_some();
         let (left, right) = match left.data_type().is_json() || right.data_type().is_json() {
             true if !is_list(&left) && !is_list(&right) && !is_text_literal(&left) && !is_text_literal(&right) => {
-                (self.as_member(left)?, self.as_member(right)?)
+                (self.conversions().as_member(left)?, self.conversions().as_member(right)?)
             }
             // Programs append arbitrary strings to a column, and those may be in braces.
-            _ if !self.native_types() && (is_column(&left) || is_column(&right)) => (left, right),
+            _ if !self.settings.native_types && (is_column(&left) || is_column(&right)) => (left, right),
             _ => with_array_literals(left, right),
         };
         if is_list(&left) && is_list(&right) {
             return self.call(Function::Nested(NestedFunction::ConcatOperator), vec![unmarked(left), unmarked(right)]);
         }
-        let is_json = |side: &Expr| side.data_type().is_json() || !self.native_types() && json::is_document(side);
+        let is_json = |side: &Expr| side.data_type().is_json() || !self.settings.native_types && json::is_document(side);
         let is_whole = |side: &Expr| is_container(side) || json::is_document(side);
         // `'sizes: ' || item.sizes` builds a string, as it does for a JSON member.
         let is_label = |array: &Expr, other: &Expr| {
-            self.is_element(array) && is_text(other.data_type()) && !array.data_type().element().is_some_and(is_text)
+            self.columns.is_element(array) && is_text(other.data_type()) && !array.data_type().element().is_some_and(is_text)
         };
         let takes = |array: &Expr, other: &Expr| {
             is_list(array) && !is_json(other) && !is_label(array, other) || json::is_array(array) && !is_whole(other)
@@ -68,7 +68,7 @@ impl Binder<'_> {
             return self.with_element(NestedFunction::ListPrepend, [left, right], 0);
         }
         if !is_whole(&left) || !is_whole(&right) {
-            return concatenation(self.text(left)?, self.text(right)?);
+            return concatenation(self.conversions().text(left)?, self.conversions().text(right)?);
         }
         if left.data_type() != DataType::JsonMember || right.data_type() != DataType::JsonMember {
             return json::joined(left, right);
@@ -80,7 +80,7 @@ impl Binder<'_> {
     /// An array and a single value, which is operand `at`.
     fn with_element(&mut self, function: NestedFunction, operands: [Expr; 2], at: usize) -> Result<Expr, SqlError> {
         let mut operands = operands.map(unmarked);
-        if self.native_types() && is_list(&operands[1 - at]) {
+        if self.settings.native_types && is_list(&operands[1 - at]) {
             return match operands[at].data_type() {
                 DataType::Null => Ok(null(operands[1 - at].data_type())),
                 _ => self.call(Function::Nested(function), operands.into()),
@@ -96,7 +96,7 @@ impl Binder<'_> {
         if [&left, &right].iter().any(|side| side.data_type().element().is_some_and(DataType::is_numeric)) {
             return self.call(Function::Nested(NestedFunction::CosineDistance), vec![left, right]);
         }
-        self.compared(BinaryOp::IsNotDistinctFrom, left, right)
+        self.conversions().compared(BinaryOp::IsNotDistinctFrom, left, right)
     }
 
     /// `whole @> part`.
@@ -108,7 +108,7 @@ impl Binder<'_> {
     pub(super) fn overlaps(&mut self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
         let is_array = |side: &Expr| is_list(side) || side.data_type() == DataType::JsonArray || is_text_literal(side);
         if !is_array(&left) && !is_array(&right) {
-            let (left, right) = (Box::new(self.truth(left)?), Box::new(self.truth(right)?));
+            let (left, right) = (Box::new(self.conversions().truth(left)?), Box::new(self.conversions().truth(right)?));
             return Ok(folded(Expr::Binary { op: BinaryOp::And, left, right, ty: DataType::Bool }));
         }
         let (left, right) = with_array_literals(left, right);
@@ -119,10 +119,12 @@ impl Binder<'_> {
     fn set_predicate(&mut self, native: NestedFunction, json: JsonFunction, left: Expr, right: Expr) -> Result<Expr, SqlError> {
         let (left, right) = with_array_literals(left, right);
         // JSON containment is recursive, while lists compare whole elements.
-        let is_native =
-            |side: &Expr| side.data_type().element().is_some_and(|ty| self.native_types() || !ty.is_nested() && !ty.is_json());
+        let is_native = |side: &Expr| {
+            side.data_type().element().is_some_and(|ty| self.settings.native_types || !ty.is_nested() && !ty.is_json())
+        };
         let function = if is_native(&left) && is_native(&right) { Function::Nested(native) } else { Function::Json(json) };
-        let operand = |side: Expr| if is_list(&side) { Ok(unmarked(side)) } else { json::document(self.as_member(side)?) };
+        let operand =
+            |side: Expr| if is_list(&side) { Ok(unmarked(side)) } else { json::document(self.conversions().as_member(side)?) };
         let args = vec![operand(left)?, operand(right)?];
         self.call(function, args)
     }

@@ -5,7 +5,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::literals::{cast_as, cast_later, folded, is_text, plain_text, string};
 use super::zones::retyped;
-use super::{Binder, cases, collations, integer};
+use super::{Conversions, Functions, cases, collations, integer};
 use crate::SqlError;
 
 fn call(function: O, args: Vec<Expr>, ty: DataType) -> Expr {
@@ -45,19 +45,7 @@ pub(super) fn as_text(value: Expr) -> Expr {
     collations::applied(plain_text(value), collation)
 }
 
-impl Binder<'_> {
-    /// As [`as_number`]. In MySQL's dialect a plain ENUM is its position too, unless a label can be read as a number.
-    pub(super) fn label_number(&self, value: Expr) -> Expr {
-        match value.data_type() {
-            DataType::Enum(ty)
-                if self.dialect.is_mysql() && !ty.is_numbered() && !ty.labels().iter().any(|label| is_number(label)) =>
-            {
-                cast_later(call(O::LabelNumber, vec![plain_text(value), string(&ty.name())], DataType::UInt64), DataType::Int64)
-            }
-            _ => as_number(value),
-        }
-    }
-
+impl Functions<'_, '_> {
     /// `find_in_set` of a constant in a SET column, which gives the position in the declaration. `None` for other calls.
     pub(super) fn find_label(&mut self, function: Function, args: &[Expr]) -> Result<Option<Expr>, SqlError> {
         let [label @ Expr::Literal(_), set @ Expr::Column(_, DataType::Enum(ty))] = args else { return Ok(None) };
@@ -66,8 +54,22 @@ impl Binder<'_> {
         }
         let mut find = |list: Expr| self.call(function, vec![label.clone(), collations::applied(list, ty.collation())]);
         let (found, declared) = (find(plain_text(set.clone()))?, find(string(&ty.labels().join(",")))?);
-        let is_member = self.compared(BinaryOp::Gt, found.clone(), integer(0))?;
+        let is_member = self.conversions().compared(BinaryOp::Gt, found.clone(), integer(0))?;
         cases::chosen(vec![is_member], vec![declared, found]).map(Some)
+    }
+}
+
+impl Conversions<'_> {
+    /// As [`as_number`]. In MySQL's dialect a plain ENUM is its position too, unless a label can be read as a number.
+    pub(super) fn label_number(&self, value: Expr) -> Expr {
+        match value.data_type() {
+            DataType::Enum(ty)
+                if self.settings.dialect.is_mysql() && !ty.is_numbered() && !ty.labels().iter().any(|label| is_number(label)) =>
+            {
+                cast_later(call(O::LabelNumber, vec![plain_text(value), string(&ty.name())], DataType::UInt64), DataType::Int64)
+            }
+            _ => as_number(value),
+        }
     }
 }
 

@@ -9,43 +9,31 @@ use super::literals::{cast, folded, is_text};
 use super::nested_operators::is_container;
 use super::rows::row;
 use super::sharing::is_constant;
-use super::{Binder, collations, common_type, json, numbers};
+use super::{Conversions, Expressions, Functions, collations, common_type, json, numbers};
 use crate::SqlError;
 use crate::dialect::SqlMode;
 
 /// The operator for MySQL's `concat`. Unlike `||`, it never adds an element to an array.
 pub(super) const CONCAT: &str = "concat";
 
-impl Binder<'_> {
-    fn concatenate_text(&self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
-        let is_bytes = |value: &Expr| matches!(value.data_type(), DataType::Binary | DataType::Bit(_));
-        if self.dialect.is_mysql() && (is_bytes(&left) || is_bytes(&right)) {
-            return self.concatenate_bytes(left, right);
-        }
-        let mut both = [left, right];
-        super::coercibility::yield_to_binary(&mut both);
-        let [left, right] = both;
-        let collation = collations::derived([&left, &right]);
-        Ok(collations::applied(concatenation(self.text(left)?, self.text(right)?)?, collation))
-    }
-
+impl Expressions<'_, '_> {
     pub(super) fn binary(&mut self, whole: &Ast, left: &Ast, op: &BinaryOperator, right: &Ast) -> Result<Expr, SqlError> {
         if let (BinaryOperator::And | BinaryOperator::Or, _) = (op, ()) {
             return self.chain(whole, op);
         }
         if *op == BinaryOperator::Spaceship
-            && self.native_types()
-            && !self.dialect.is_mysql()
+            && self.settings.native_types
+            && !self.settings.dialect.is_mysql()
             && row(left).or(row(right)).is_none()
         {
             let (left, right) = (self.expr(left)?, self.expr(right)?);
-            return self.distance_or_equality(left, right);
+            return self.functions().distance_or_equality(left, right);
         }
         if let Some(op) = comparison_operator(op) {
             return self.compare(op, left, right);
         }
-        if self.dialect.is_mysql()
-            && let Some(time) = self.interval_operation(left, op, right)?
+        if self.settings.dialect.is_mysql()
+            && let Some(time) = self.calls().interval_operation(left, op, right)?
         {
             return Ok(time);
         }
@@ -53,69 +41,9 @@ impl Binder<'_> {
         let (mut left, mut right) = (self.expr(left)?, self.expr(right)?);
         use BinaryOperator as O;
         if self.lifting.is_some() && matches!(op, O::Plus | O::Minus | O::Multiply) {
-            (left, right) = self.lifted_operands(left, right, written);
+            (left, right) = self.lifter().lifted_operands(left, right, written);
         }
-        self.operation(left, op, right)
-    }
-
-    fn operation(&mut self, left: Expr, op: &BinaryOperator, right: Expr) -> Result<Expr, SqlError> {
-        use BinaryOperator as O;
-        match op {
-            O::Arrow | O::HashArrow => json::at(self.as_member(left)?, right, false),
-            O::LongArrow | O::HashLongArrow => self.unquoted_at(self.as_member(left)?, right),
-            O::AtArrow => self.contains(left, right),
-            O::ArrowAt => self.contains(right, left),
-            O::PGOverlap => self.overlaps(left, right),
-            O::HashMinus => json::without(self.as_member(left)?, right),
-            O::Minus
-                if is_container(&left) && !(self.native_types() && left.data_type().element().is_some()) && is_place(&right) =>
-            {
-                self.without_member(left, right)
-            }
-            O::Plus => self.arithmetic(BinaryOp::Add, left, right),
-            O::Minus => self.arithmetic(BinaryOp::Sub, left, right),
-            O::Multiply => self.arithmetic(BinaryOp::Mul, left, right),
-            O::Divide => self.arithmetic(BinaryOp::Div, left, right),
-            O::Modulo => self.arithmetic(BinaryOp::Mod, left, right),
-            O::MyIntegerDivide | O::DuckIntegerDivide => self.integer_division(left, right),
-            O::StringConcat if is_container(&left) || is_container(&right) => self.concatenate(left, right),
-            O::StringConcat => self.concatenate_text(left, right),
-            O::Custom(name) if name == CONCAT && is_container(&left) && is_container(&right) => self.concatenate(left, right),
-            O::Custom(name) if name == CONCAT => self.concatenate_text(left, right),
-            O::BitwiseAnd => self.bitwise(BinaryOp::BitAnd, left, right),
-            O::BitwiseOr => self.bitwise(BinaryOp::BitOr, left, right),
-            O::BitwiseXor | O::PGBitwiseXor => self.bitwise(BinaryOp::BitXor, left, right),
-            O::PGBitwiseShiftLeft => self.bitwise(BinaryOp::ShiftLeft, left, right),
-            O::PGBitwiseShiftRight => self.bitwise(BinaryOp::ShiftRight, left, right),
-            O::Xor => {
-                let conditions = |ty| matches!(ty, DataType::Bool | DataType::Null);
-                if !(self.dialect.is_mysql() || conditions(left.data_type()) && conditions(right.data_type())) {
-                    return Err(SqlError::new("XOR requires boolean operands: use a ^ b for bitwise XOR"));
-                }
-                common_type::comparison(BinaryOp::NotEq, self.truth(left)?, self.truth(right)?)
-            }
-            O::PGRegexMatch | O::Regexp => self.regex_match(BinaryOp::RegexMatch, [left, right]),
-            O::PGRegexIMatch => regular(BinaryOp::RegexIMatch, left, right),
-            O::PGRegexNotMatch => regular(BinaryOp::RegexNotMatch, left, right),
-            O::PGRegexNotIMatch => regular(BinaryOp::RegexNotIMatch, left, right),
-            O::PGLikeMatch => like(left, right, None, (false, false)),
-            O::PGILikeMatch => like(left, right, None, (false, true)),
-            O::PGNotLikeMatch => like(left, right, None, (true, false)),
-            O::PGNotILikeMatch => like(left, right, None, (true, true)),
-            other => Err(SqlError::unsupported(format!("the operator {other}"))),
-        }
-    }
-
-    fn integer_division(&self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
-        let left = self.record_text_as(left, self.record_number_type());
-        let (left, right) = (self.numeric_operand(self.number(left)?)?, self.divisor(self.numeric_operand(right)?)?);
-        let quotient = self.exact_whole_quotient(&left, &right).map_or_else(|| whole_quotient(left, right), Ok)?;
-        Ok(self.without_origin(quotient))
-    }
-
-    fn regex_match(&self, op: BinaryOp, operands: [Expr; 2]) -> Result<Expr, SqlError> {
-        let [value, pattern] = self.coerced(operands);
-        regular(op, value, pattern)
+        self.functions().operation(left, op, right)
     }
 
     /// A chain of AND or OR as a tree of least depth, in the same order.
@@ -125,7 +53,7 @@ impl Binder<'_> {
         let mut parts = Vec::with_capacity(written.len());
         for part in written {
             let value = self.expr(part)?;
-            parts.push(self.truth(value).map_err(|error| super::placed(error, part))?);
+            parts.push(self.conversions().truth(value).map_err(|error| super::placed(error, part))?);
         }
         let (op, neutral) = if *op == BinaryOperator::And { (BinaryOp::And, true) } else { (BinaryOp::Or, false) };
         let is = |part: &Expr, value: bool| matches!(part, Expr::Literal(literal) if literal.value == Value::Bool(value));
@@ -146,23 +74,12 @@ impl Binder<'_> {
         }
         let written = [left, right];
         let (left, right) = (self.expr(left)?, self.expr(right)?);
-        let comparison = self.compared(op, left, right).map_err(|error| {
+        let comparison = self.conversions().compared(op, left, right).map_err(|error| {
             // What is no value of the other type is the constant.
             let constant = written.into_iter().find(|side| matches!(side, Ast::Value(_)));
             constant.map_or(error.clone(), |constant| super::placed(error, constant))
         })?;
-        Ok(self.lifted(comparison, written))
-    }
-
-    /// The same of bound values.
-    pub(super) fn compared(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, SqlError> {
-        let order = matches!(op, BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq);
-        let mut both =
-            self.numerals_beside(self.truths_beside(self.coerced(self.times_compared(vec![left, right])?), order)?)?.into_iter();
-        let (Some(left), Some(right)) = (both.next(), both.next()) else {
-            return Err(SqlError::new("a comparison requires two operands"));
-        };
-        common_type::comparison(op, left, right)
+        Ok(self.lifter().lifted(comparison, written))
     }
 
     pub(super) fn in_list(&mut self, value: &Ast, list: &[Ast], negated: bool) -> Result<Expr, SqlError> {
@@ -180,16 +97,146 @@ impl Binder<'_> {
         // In MySQL, a string is compared with numbers as a number, and with other strings as a string.
         let ty = all[0].data_type();
         let by_value = |item: &Expr| {
-            ty.is_json() && json::is_document(item) || self.dialect.is_mysql() && is_text(ty) && item.data_type().is_numeric()
+            ty.is_json() && json::is_document(item)
+                || self.settings.dialect.is_mysql() && is_text(ty) && item.data_type().is_numeric()
         };
         if all[1..].iter().any(by_value) && !all[1..].iter().all(by_value) {
             let (values, others): (Vec<Expr>, Vec<Expr>) = all.split_off(1).into_iter().partition(by_value);
-            let copy = vec![self.copied(&all[0])?];
-            let (left, right) = (self.is_among([copy, values].concat(), false)?, self.is_among([all, others].concat(), false)?);
+            let copy = vec![self.functions().copied(&all[0])?];
+            let (left, right) = (
+                self.conversions().is_among([copy, values].concat(), false)?,
+                self.conversions().is_among([all, others].concat(), false)?,
+            );
             let any = folded(Expr::Binary { op: BinaryOp::Or, left: Box::new(left), right: Box::new(right), ty: DataType::Bool });
             return Ok(if negated { not(any) } else { any });
         }
-        self.is_among(all, negated)
+        self.conversions().is_among(all, negated)
+    }
+
+    pub(super) fn pattern(&mut self, written: &Ast) -> Result<Expr, SqlError> {
+        let (value, pattern, escape, how) = match written {
+            Ast::Like { negated, expr, pattern, escape_char, .. } => (expr, pattern, escape_char, (*negated, false)),
+            Ast::ILike { negated, expr, pattern, escape_char, .. } => (expr, pattern, escape_char, (*negated, true)),
+            Ast::RLike { negated, expr, pattern, .. } => {
+                let op = if *negated { BinaryOp::RegexNotMatch } else { BinaryOp::RegexMatch };
+                let operands = [self.expr(expr)?, self.expr(pattern)?];
+                return self.conversions().regex_match(op, operands);
+            }
+            Ast::SimilarTo { negated, expr, pattern, escape_char } => {
+                let (value, pattern) = (self.expr(expr)?, self.expr(pattern)?);
+                let escape = escape_of(escape_char.as_ref())?;
+                let pattern = constant_text(&pattern).ok_or_else(|| SqlError::new("SIMILAR TO requires a constant pattern"))?;
+                let pattern = Literal { ty: DataType::Utf8, value: Value::Str(similar(pattern, escape.unwrap_or('\\'))) };
+                let op = if *negated { BinaryOp::RegexNotMatch } else { BinaryOp::RegexMatch };
+                return regular(op, value, Expr::Literal(pattern));
+            }
+            _ => return Err(SqlError::unsupported(format!("the expression {written}"))),
+        };
+        let mut escape = escape_of(escape.as_ref())?;
+        if self.settings.dialect.has(SqlMode::NO_BACKSLASH_ESCAPES) {
+            escape = escape.or(Some('\0'));
+        }
+        let (value, pattern) = (self.expr(value)?, self.expr(pattern)?);
+        let [value, pattern] = self.conversions().coerced([self.conversions().time_as_text(value)?, pattern]);
+        let [value, pattern] = self.conversions().like_strings(value, pattern)?;
+        let is_array = pattern.data_type().element().is_some() || pattern.data_type() == DataType::JsonArray;
+        if !is_array || !matches!(written, Ast::Like { any: true, .. } | Ast::ILike { any: true, .. }) {
+            return like(value, pattern, escape, how);
+        }
+        let found = self.functions().quantified(pattern, false, |_, pattern| like(value, pattern, escape, (false, how.1)))?;
+        Ok(if how.0 { not(found) } else { found })
+    }
+}
+
+impl Functions<'_, '_> {
+    fn concatenate_text(&self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
+        let is_bytes = |value: &Expr| matches!(value.data_type(), DataType::Binary | DataType::Bit(_));
+        if self.settings.dialect.is_mysql() && (is_bytes(&left) || is_bytes(&right)) {
+            return self.conversions().concatenate_bytes(left, right);
+        }
+        let mut both = [left, right];
+        super::coercibility::yield_to_binary(&mut both);
+        let [left, right] = both;
+        let collation = collations::derived([&left, &right]);
+        Ok(collations::applied(concatenation(self.conversions().text(left)?, self.conversions().text(right)?)?, collation))
+    }
+
+    fn operation(&mut self, left: Expr, op: &BinaryOperator, right: Expr) -> Result<Expr, SqlError> {
+        use BinaryOperator as O;
+        match op {
+            O::Arrow | O::HashArrow => json::at(self.conversions().as_member(left)?, right, false),
+            O::LongArrow | O::HashLongArrow => self.conversions().unquoted_at(self.conversions().as_member(left)?, right),
+            O::AtArrow => self.contains(left, right),
+            O::ArrowAt => self.contains(right, left),
+            O::PGOverlap => self.overlaps(left, right),
+            O::HashMinus => json::without(self.conversions().as_member(left)?, right),
+            O::Minus
+                if is_container(&left)
+                    && !(self.settings.native_types && left.data_type().element().is_some())
+                    && is_place(&right) =>
+            {
+                self.without_member(left, right)
+            }
+            O::Plus => self.conversions().arithmetic(BinaryOp::Add, left, right),
+            O::Minus => self.conversions().arithmetic(BinaryOp::Sub, left, right),
+            O::Multiply => self.conversions().arithmetic(BinaryOp::Mul, left, right),
+            O::Divide => self.conversions().arithmetic(BinaryOp::Div, left, right),
+            O::Modulo => self.conversions().arithmetic(BinaryOp::Mod, left, right),
+            O::MyIntegerDivide | O::DuckIntegerDivide => self.integer_division(left, right),
+            O::StringConcat if is_container(&left) || is_container(&right) => self.concatenate(left, right),
+            O::StringConcat => self.concatenate_text(left, right),
+            O::Custom(name) if name == CONCAT && is_container(&left) && is_container(&right) => self.concatenate(left, right),
+            O::Custom(name) if name == CONCAT => self.concatenate_text(left, right),
+            O::BitwiseAnd => self.conversions().bitwise(BinaryOp::BitAnd, left, right),
+            O::BitwiseOr => self.conversions().bitwise(BinaryOp::BitOr, left, right),
+            O::BitwiseXor | O::PGBitwiseXor => self.conversions().bitwise(BinaryOp::BitXor, left, right),
+            O::PGBitwiseShiftLeft => self.conversions().bitwise(BinaryOp::ShiftLeft, left, right),
+            O::PGBitwiseShiftRight => self.conversions().bitwise(BinaryOp::ShiftRight, left, right),
+            O::Xor => {
+                let conditions = |ty| matches!(ty, DataType::Bool | DataType::Null);
+                if !(self.settings.dialect.is_mysql() || conditions(left.data_type()) && conditions(right.data_type())) {
+                    return Err(SqlError::new("XOR requires boolean operands: use a ^ b for bitwise XOR"));
+                }
+                common_type::comparison(BinaryOp::NotEq, self.conversions().truth(left)?, self.conversions().truth(right)?)
+            }
+            O::PGRegexMatch | O::Regexp => self.conversions().regex_match(BinaryOp::RegexMatch, [left, right]),
+            O::PGRegexIMatch => regular(BinaryOp::RegexIMatch, left, right),
+            O::PGRegexNotMatch => regular(BinaryOp::RegexNotMatch, left, right),
+            O::PGRegexNotIMatch => regular(BinaryOp::RegexNotIMatch, left, right),
+            O::PGLikeMatch => like(left, right, None, (false, false)),
+            O::PGILikeMatch => like(left, right, None, (false, true)),
+            O::PGNotLikeMatch => like(left, right, None, (true, false)),
+            O::PGNotILikeMatch => like(left, right, None, (true, true)),
+            other => Err(SqlError::unsupported(format!("the operator {other}"))),
+        }
+    }
+
+    fn integer_division(&self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
+        let left = self.columns.record_text_as(left, self.columns.record_number_type());
+        let (left, right) = (
+            self.conversions().numeric_operand(self.conversions().number(left)?)?,
+            self.conversions().divisor(self.conversions().numeric_operand(right)?)?,
+        );
+        let quotient = self.conversions().exact_whole_quotient(&left, &right).map_or_else(|| whole_quotient(left, right), Ok)?;
+        Ok(self.columns.without_origin(quotient))
+    }
+}
+
+impl Conversions<'_> {
+    fn regex_match(&self, op: BinaryOp, operands: [Expr; 2]) -> Result<Expr, SqlError> {
+        let [value, pattern] = self.coerced(operands);
+        regular(op, value, pattern)
+    }
+
+    /// The same of bound values.
+    pub(super) fn compared(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, SqlError> {
+        let order = matches!(op, BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq);
+        let mut both =
+            self.numerals_beside(self.truths_beside(self.coerced(self.times_compared(vec![left, right])?), order)?)?.into_iter();
+        let (Some(left), Some(right)) = (both.next(), both.next()) else {
+            return Err(SqlError::new("a comparison requires two operands"));
+        };
+        common_type::comparison(op, left, right)
     }
 
     /// Whether the first value equals one of the others.
@@ -209,40 +256,6 @@ impl Binder<'_> {
             }));
         }
         Ok(folded(Expr::InList { input: Box::new(input), list, negated }))
-    }
-
-    pub(super) fn pattern(&mut self, written: &Ast) -> Result<Expr, SqlError> {
-        let (value, pattern, escape, how) = match written {
-            Ast::Like { negated, expr, pattern, escape_char, .. } => (expr, pattern, escape_char, (*negated, false)),
-            Ast::ILike { negated, expr, pattern, escape_char, .. } => (expr, pattern, escape_char, (*negated, true)),
-            Ast::RLike { negated, expr, pattern, .. } => {
-                let op = if *negated { BinaryOp::RegexNotMatch } else { BinaryOp::RegexMatch };
-                let operands = [self.expr(expr)?, self.expr(pattern)?];
-                return self.regex_match(op, operands);
-            }
-            Ast::SimilarTo { negated, expr, pattern, escape_char } => {
-                let (value, pattern) = (self.expr(expr)?, self.expr(pattern)?);
-                let escape = escape_of(escape_char.as_ref())?;
-                let pattern = constant_text(&pattern).ok_or_else(|| SqlError::new("SIMILAR TO requires a constant pattern"))?;
-                let pattern = Literal { ty: DataType::Utf8, value: Value::Str(similar(pattern, escape.unwrap_or('\\'))) };
-                let op = if *negated { BinaryOp::RegexNotMatch } else { BinaryOp::RegexMatch };
-                return regular(op, value, Expr::Literal(pattern));
-            }
-            _ => return Err(SqlError::unsupported(format!("the expression {written}"))),
-        };
-        let mut escape = escape_of(escape.as_ref())?;
-        if self.dialect.has(SqlMode::NO_BACKSLASH_ESCAPES) {
-            escape = escape.or(Some('\0'));
-        }
-        let (value, pattern) = (self.expr(value)?, self.expr(pattern)?);
-        let [value, pattern] = self.coerced([self.time_as_text(value)?, pattern]);
-        let [value, pattern] = self.like_strings(value, pattern)?;
-        let is_array = pattern.data_type().element().is_some() || pattern.data_type() == DataType::JsonArray;
-        if !is_array || !matches!(written, Ast::Like { any: true, .. } | Ast::ILike { any: true, .. }) {
-            return like(value, pattern, escape, how);
-        }
-        let found = self.quantified(pattern, false, |_, pattern| like(value, pattern, escape, (false, how.1)))?;
-        Ok(if how.0 { not(found) } else { found })
     }
 }
 

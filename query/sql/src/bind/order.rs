@@ -12,7 +12,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Frame, Literal, Node, Plan, SortKey, V
 
 use super::literals::cast;
 use super::scope::{Clause, Scope, Visible};
-use super::{Binder, Relation, column, extended, filter, integer};
+use super::{Conversions, Expressions, Plans, Queries, Relation, column, extended, filter, integer};
 use crate::SqlError;
 
 /// The keys of an ORDER BY; that of ORDER BY ALL is `*`.
@@ -88,13 +88,7 @@ impl Rows {
     }
 }
 
-impl Binder<'_> {
-    /// A key; NULLs are the largest values by default, in MySQL the smallest.
-    pub(super) fn sort_key(&self, expr: Expr, options: &OrderByOptions) -> SortKey {
-        let descending = options.asc == Some(false);
-        SortKey { expr, descending, nulls_first: options.nulls_first.unwrap_or(descending != self.dialect.is_mysql()) }
-    }
-
+impl Queries<'_, '_> {
     pub(super) fn rows_of_query(&mut self, query: &Query) -> Result<Rows, SqlError> {
         let mut rows = match &query.limit_clause {
             None => Rows::default(),
@@ -123,7 +117,7 @@ impl Binder<'_> {
     /// A whole number; NULL is none.
     pub(super) fn count(&mut self, written: &Ast) -> Result<Option<Count>, SqlError> {
         self.scopes.push(Scope::new(vec![], Clause::Rows("LIMIT")));
-        let value = self.value(written);
+        let value = self.expressions().value(written);
         self.scopes.pop();
         let wrong = || {
             let what = "LIMIT and OFFSET must be non-negative integer constants or scalar subqueries";
@@ -150,7 +144,7 @@ impl Binder<'_> {
     pub(super) fn ordered(&mut self, relation: Relation, order_by: Option<&OrderBy>, rows: Rows) -> Result<Relation, SqlError> {
         let written = keys(order_by);
         if written.is_empty() {
-            return Ok(Relation { plan: self.sorted(relation.plan, vec![], rows), columns: relation.columns });
+            return Ok(Relation { plan: self.plans().sorted(relation.plan, vec![], rows), columns: relation.columns });
         }
         let visible = relation.columns.iter().map(|field| Visible {
             database: None,
@@ -162,22 +156,24 @@ impl Binder<'_> {
         });
         self.scopes.push(Scope::new(visible.collect(), Clause::Rows("the ORDER BY of a set operation")));
         let keys = written.iter().map(|key| {
-            let bind = |binder: &mut Self, key: &Ast| match position(key) {
+            let bind = |binder: &mut Expressions<'_, '_>, key: &Ast| match position(key) {
                 Some(digits) => at(digits, &relation.columns, "ORDER BY").map(column).map_err(|error| super::placed(error, key)),
                 None => binder.value(key),
             };
             let values = match &key.expr {
                 Ast::Wildcard(_) => relation.columns.iter().map(column).collect(),
-                key => vec![self.sorted_by(key, bind)?],
+                key => vec![self.expressions().sorted_by(key, bind)?],
             };
-            Ok(values.into_iter().map(|value| self.sort_key(value, &key.options)).collect::<Vec<_>>())
+            Ok(values.into_iter().map(|value| self.conversions().sort_key(value, &key.options)).collect::<Vec<_>>())
         });
         let keys = keys.collect::<Result<Vec<_>, SqlError>>().map(|keys| keys.concat());
         let scope = self.scopes.pop();
-        let plan = self.with_waiting(relation.plan, scope.map(|scope| scope.waiting).unwrap_or_default());
-        Ok(Relation { plan: self.sorted(plan, keys?, rows), columns: relation.columns })
+        let plan = self.plans().with_waiting(relation.plan, scope.map(|scope| scope.waiting).unwrap_or_default());
+        Ok(Relation { plan: self.plans().sorted(plan, keys?, rows), columns: relation.columns })
     }
+}
 
+impl Plans<'_, '_> {
     /// The rows in an order. Keys that are no columns are computed before.
     pub(super) fn sorted(&mut self, plan: Plan, mut keys: Vec<SortKey>, rows: Rows) -> Plan {
         keys.retain(|key| !matches!(key.expr, Expr::Literal(_) | Expr::Parameter(..)));
@@ -199,7 +195,7 @@ impl Binder<'_> {
         let mut number = |name: &str, function| {
             let frame = Frame::default();
             let call = WindowCall { function, args: vec![], distinct: false, filter: None, ignore_nulls: false, frame };
-            (self.field(name, DataType::Int64, false), call)
+            (self.columns.field(name, DataType::Int64, false), call)
         };
         let mut calls = vec![number("row", WindowFunction::RowNumber)];
         calls.extend(rows.ties.then(|| number("rank", WindowFunction::Rank)));
@@ -213,6 +209,14 @@ impl Binder<'_> {
         let window = Window { input, partition_by: vec![], order_by: keys.clone(), calls, first: None };
         let within = first.into_iter().fold(filter(Plan::new(Node::Window(Box::new(window))), last), filter);
         kept(within, keys, None, 0)
+    }
+}
+
+impl Conversions<'_> {
+    /// A key; NULLs are the largest values by default, in MySQL the smallest.
+    pub(super) fn sort_key(&self, expr: Expr, options: &OrderByOptions) -> SortKey {
+        let descending = options.asc == Some(false);
+        SortKey { expr, descending, nulls_first: options.nulls_first.unwrap_or(descending != self.settings.dialect.is_mysql()) }
     }
 }
 

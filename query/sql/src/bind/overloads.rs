@@ -5,10 +5,10 @@ use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::expression::constant_text;
 use super::literals::{cast, string};
-use super::{Binder, integer, numbers, zones};
+use super::{Functions, integer, numbers, zones};
 use crate::SqlError;
 
-impl Binder<'_> {
+impl Functions<'_, '_> {
     /// Binds a call whose arguments select another kernel than the function's own.
     pub(super) fn time_overload(&mut self, function: Function, args: &[Expr]) -> Result<Option<Expr>, SqlError> {
         let Function::Time(function) = function else { return Ok(None) };
@@ -93,7 +93,7 @@ impl Binder<'_> {
     }
 
     fn session_zone(&self) -> Expr {
-        string(&self.catalog.session().zone.name())
+        string(&self.settings.session().zone.name())
     }
 }
 

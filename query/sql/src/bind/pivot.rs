@@ -5,10 +5,10 @@ use sqlparser::ast::{
     Query, SelectItem, TableAlias, TableFactor, WildcardAdditionalOptions,
 };
 
-use super::Binder;
 use super::shorthand::{number, text};
 use super::spelling::call;
 use super::template::{self, derived, ident, item};
+use super::{Binder, Queries};
 use crate::rewrite::pivots::GROUPS;
 use crate::token::folded;
 use crate::{SqlError, walk};
@@ -21,7 +21,7 @@ pub(super) fn names_groups(alias: &TableAlias) -> bool {
     alias.name.value == GROUPS
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// `t PIVOT (sum(x) FOR c IN (1, 2))`: an aggregate with a FILTER for each value, for groups of all other columns.
     pub(super) fn pivoted(&mut self, factor: &TableFactor) -> Result<Query, SqlError> {
         let TableFactor::Pivot { table, aggregate_functions, value_column, value_source, default_on_null, alias } = factor else {
@@ -51,7 +51,7 @@ impl Binder<'_> {
                 if let Some(other) = default_on_null {
                     filtered = self::call("coalesce", vec![filtered, other.clone()]);
                 }
-                self.charge(super::budget::syntax_size(&filtered))?;
+                self.budget.charge(super::budget::syntax_size(&filtered), self.columns)?;
                 items.push(item(filtered, ident(name)));
             }
         }
@@ -97,21 +97,22 @@ impl Binder<'_> {
 
     /// The values of a query as texts, without NULL and each once; of too many, one more than are allowed.
     fn texts_of(&mut self, query: Query) -> Result<Vec<String>, SqlError> {
-        if self.definition.is_some() {
+        if self.namespace.definition.is_some() {
             return Err(SqlError::new("PIVOT in a view requires an explicit value list: FOR column IN (1, 2)"));
         }
-        self.timeless = false;
+        self.settings.mark_single_use();
         let distinct = "SELECT CAST(v AS TEXT) FROM (SELECT v, row_number() OVER () AS n FROM source) AS r WHERE v IS NOT NULL
                         GROUP BY v ORDER BY min(n) LIMIT $1";
         let query = template::query(distinct, Some(derived(query, "q", [ident("v")])), &[&number(MAX_VALUES + 1)])?;
-        let mut binder = Binder::new(self.catalog, self.dialect);
-        binder.named = self.named.iter().map(super::with::Named::for_other_statement).collect();
-        (binder.budget, binder.search_path, binder.views) = (self.budget, self.search_path, self.views);
-        binder.database.clone_from(&self.database);
-        let relation = binder.query(&query);
-        self.budget = binder.budget;
+        let mut binder = Binder::new(self.namespace.catalog, self.settings.dialect);
+        binder.scopes.named = self.scopes.named.iter().map(super::with::Named::for_other_statement).collect();
+        (binder.budget, binder.namespace.search_path, binder.namespace.views) =
+            (*self.budget, self.namespace.search_path, self.namespace.views);
+        binder.namespace.database.clone_from(&self.namespace.database);
+        let relation = binder.queries().query(&query);
+        *self.budget = binder.budget;
         let (query, _) = binder.finish(relation?)?;
-        self.catalog.texts(query)
+        self.namespace.catalog.texts(query)
     }
 }
 

@@ -6,14 +6,14 @@ use stoa_plan::{BinaryOp, DataType, Expr, Field, Generate, Node, Plan, TableFunc
 use super::literals::cast_later;
 use super::order::{Rows, keys};
 use super::scope::{Clause, Scope};
-use super::{Binder, EXCLUDE, Relation, clauses, column, common_type, integer, placed, project, single_row, template};
+use super::{EXCLUDE, Queries, Relation, clauses, column, common_type, integer, placed, project, single_row, template};
 use crate::SqlError;
 use crate::rewrite::exclusions;
 
 /// Set operations in a row. Those of plain SELECTs have a lower limit when they are tokenized.
 const MAX_SET_OPERATIONS: usize = stoa_plan::stack::MAX_PLAN_DEPTH;
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// A query, also one in parentheses or in another one.
     pub(crate) fn query(&mut self, query: &Query) -> Result<Relation, SqlError> {
         self.bounded_plan(|relation: &Relation| &relation.plan, |binder| binder.unless_subquery(|binder| binder.with_ctes(query)))
@@ -21,12 +21,12 @@ impl Binder<'_> {
 
     fn with_ctes(&mut self, query: &Query) -> Result<Relation, SqlError> {
         clauses::of_query(query)?;
-        let outside = self.named.len();
+        let outside = self.scopes.named.len();
         if let Some(with) = &query.with {
-            self.define(with, query);
+            self.scopes.define(with, query);
         }
         let bound = self.with_order(query);
-        self.undefine(outside);
+        self.scopes.undefine(outside);
         bound.map_err(|error| placed(error, query))
     }
 
@@ -66,7 +66,8 @@ impl Binder<'_> {
                 let mut relation = self.body(first)?;
                 for (op, quantifier, right) in rights.into_iter().rev() {
                     let other = self.body(right)?;
-                    relation = self.set_operation(op, quantifier, relation, other).map_err(|error| placed(error, right))?;
+                    relation =
+                        self.plans().set_operation(op, quantifier, relation, other).map_err(|error| placed(error, right))?;
                 }
                 Ok(relation)
             }
@@ -89,8 +90,8 @@ impl Binder<'_> {
                 return Err(row.content.first().map_or(error.clone(), |value| placed(error, value)));
             }
             let values = row.content.iter().map(|value| {
-                self.forget_volatile_calls();
-                self.value(value)
+                self.scopes.forget_volatile_calls();
+                self.expressions().value(value)
             });
             values.collect()
         });
@@ -103,30 +104,39 @@ impl Binder<'_> {
                 Some(ty) => *ty,
                 None => {
                     let column: Vec<Expr> = rows.iter().map(|row| row[at].clone()).collect();
-                    common_type::result_type(&self.nested_beside(self.elements_beside(self.coerced(column))?)?)?
+                    common_type::result_type(
+                        &self
+                            .conversions()
+                            .nested_beside(self.conversions().elements_beside(self.conversions().coerced(column))?)?,
+                    )?
                 }
             };
             for row in &mut rows {
                 let value = std::mem::replace(&mut row[at], super::null(ty));
-                row[at] = if types.is_some() || ty.is_json() { self.stored_later(value, ty) } else { cast_later(value, ty) };
+                row[at] = if types.is_some() || ty.is_json() {
+                    self.conversions().stored_later(value, ty)
+                } else {
+                    cast_later(value, ty)
+                };
             }
-            let nullable = rows.iter().any(|row| self.is_nullable(&row[at]));
-            let field = self.field(format!("column{}", at + 1), ty, nullable);
-            self.origins
-                .extend(rows.iter().filter_map(|row| self.origin_before_cast(&row[at])).max().map(|origin| (field.id, origin)));
+            let nullable = rows.iter().any(|row| self.columns.is_nullable(&row[at]));
+            let field = self.columns.field(format!("column{}", at + 1), ty, nullable);
+            self.columns.origins.extend(
+                rows.iter().filter_map(|row| self.columns.origin_before_cast(&row[at])).max().map(|origin| (field.id, origin)),
+            );
             fields.push(field);
         }
         let reads = |row: &Vec<Expr>| row.iter().any(|value| !value.columns().is_empty());
         if !rows.iter().any(reads) {
             return Ok(Relation { plan: Plan::new(Node::Values(Values { fields: fields.clone(), rows })), columns: fields });
         }
-        let input = self.with_waiting(single_row(), waiting);
+        let input = self.plans().with_waiting(single_row(), waiting);
         if rows.len() == 1 {
             let exprs = fields.iter().cloned().zip(rows.remove(0)).collect();
             return Ok(Relation { plan: project(input, exprs), columns: fields });
         }
         // A row for each number, in which the values of that row are computed.
-        let number = self.field("row", DataType::Int64, false);
+        let number = self.columns.field("row", DataType::Int64, false);
         let args = vec![integer(1), integer(rows.len() as i64), integer(1)];
         let rows_of =
             Generate { input, function: TableFunction::Series, args, field: number.clone(), ordinality: None, outer: false };

@@ -12,7 +12,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, UnaryOp};
 use super::calls::{plain_arguments, refuse_clauses};
 use super::cases::chosen;
 use super::literals::{cast_as, cast_later, plain_text};
-use super::{Binder, numbered};
+use super::{Columns, Conversions, Functions, numbered};
 use crate::SqlError;
 
 const EXACT_SCALE: i8 = 18;
@@ -42,73 +42,17 @@ fn scale(ty: DataType) -> Option<i8> {
     if let DataType::Decimal { scale, .. } = ty { Some(scale) } else { ty.is_integer().then_some(0) }
 }
 
-impl Binder<'_> {
-    /// Whether a value is text that converts implicitly. Constants have their usual rules.
-    pub(super) fn is_record_text(&self, value: &Expr) -> bool {
-        self.record.is_some()
-            && matches!(value.data_type(), DataType::Utf8 | DataType::Collated(_))
-            && !matches!(value, Expr::Literal(_))
-    }
-
-    /// Casts such text. Other values are unchanged.
-    pub(super) fn record_text_as(&self, value: Expr, ty: DataType) -> Expr {
-        if self.is_record_text(&value) { cast_later(plain_text(value), ty) } else { value }
-    }
-
-    /// Such text as a condition: a boolean, or a number that is true unless it is 0.
-    pub(super) fn record_condition(&self, value: Expr) -> Result<Expr, SqlError> {
-        if !self.is_record_text(&value) {
-            return Ok(value);
-        }
-        let text = plain_text(value);
-        let is_nonzero = self.compared(BinaryOp::NotEq, cast_later(text.clone(), DataType::Float64), super::integer(0))?;
-        Ok(Expr::Function {
-            function: Function::COALESCE,
-            args: vec![cast_as(text, DataType::Bool, true)?, is_nonzero],
-            ty: DataType::Bool,
-        })
-    }
-
-    /// The type in which text is added or negated: exact if the assigned column is.
-    pub(super) fn record_number_type(&self) -> DataType {
-        if self.record.as_ref().and_then(|record| scale(record.target?)).is_some() { EXACT } else { DataType::Float64 }
-    }
-
-    /// The operands of `+ - * / %`.
-    pub(super) fn record_operands(&self, op: BinaryOp, left: Expr, right: Expr) -> (Expr, Expr) {
-        let Some(record) = &self.record else { return (left, right) };
-        let types = [left.data_type(), right.data_type()];
-        let scale_of = |value: &Expr| if self.is_record_text(value) { Some(EXACT_SCALE) } else { scale(value.data_type()) };
-        let is_inexact = match (op, scale_of(&left).zip(scale_of(&right))) {
-            (BinaryOp::Div, _) | (_, None) => true,
-            (_, Some((left, right))) => op == BinaryOp::Mul && left + right > MAX_PRODUCT_SCALE,
-        };
-        let is_time = |ty: &DataType| matches!(ty, DataType::Timestamp | DataType::Instant | DataType::Interval);
-        let ty = match op {
-            BinaryOp::Add | BinaryOp::Sub if types.iter().any(is_time) => DataType::Timestamp,
-            BinaryOp::Sub if types[1] == DataType::Date => DataType::Date,
-            BinaryOp::Add | BinaryOp::Sub if types.contains(&DataType::Date) => DataType::Int64,
-            _ if is_inexact => DataType::Float64,
-            BinaryOp::Mod if record.target.is_none() => EXACT,
-            _ => self.record_number_type(),
-        };
-        let convert = |value: Expr| {
-            let is_converted = scale(value.data_type()) >= Some(EXACT_SCALE) && self.reads_variable(&value);
-            if is_inexact && is_converted { cast_later(value, DataType::Float64) } else { self.record_text_as(value, ty) }
-        };
-        (convert(left), convert(right))
-    }
-
+impl Functions<'_, '_> {
     /// Converts the arguments of functions that accept both text and numbers. Returns the call if that takes more than casts.
     pub(super) fn record_call(&mut self, function: Function, args: &mut Vec<Expr>) -> Result<Option<Expr>, SqlError> {
         use NumberFunction::{Abs, Ceil, Floor, Round, Truncate};
         use TimeFunction::{FromUnixtime, ToTimestamp, ToTimestampMicros, ToTimestampMillis, ToTimestampNanos};
-        if !args.iter().any(|arg| self.is_record_text(arg)) {
+        if !args.iter().any(|arg| self.columns.is_record_text(arg)) {
             return Ok(None);
         }
         let has_number = args.iter().any(|arg| arg.data_type().is_numeric());
         match (function, args.len()) {
-            (Function::Time(FromUnixtime), 1) => args[0] = self.record_text_as(args[0].clone(), DataType::Float64),
+            (Function::Time(FromUnixtime), 1) => args[0] = self.columns.record_text_as(args[0].clone(), DataType::Float64),
             (Function::Time(unit @ (ToTimestamp | ToTimestampMillis | ToTimestampMicros | ToTimestampNanos)), 1) => {
                 let text = plain_text(args[0].clone());
                 let number =
@@ -121,14 +65,14 @@ impl Binder<'_> {
                 return self.null_if(&args[0], &args[1]).map(Some);
             }
             (Function::Number(Abs | Ceil | Floor | Round | Truncate), _) => {
-                args[0] = self.record_text_as(args[0].clone(), self.record_number_type());
+                args[0] = self.columns.record_text_as(args[0].clone(), self.columns.record_number_type());
             }
             // The result stays text, so `coalesce(@price, 0)` keeps its fraction.
             (Function::COALESCE, _) if has_number => {
-                *args = args.drain(..).map(|arg| self.text(arg)).collect::<Result<_, _>>()?;
+                *args = args.drain(..).map(|arg| self.conversions().text(arg)).collect::<Result<_, _>>()?;
             }
             (Function::Condition(_), _) if has_number => {
-                *args = args.drain(..).map(|arg| self.record_text_as(arg, self.record_number_type())).collect();
+                *args = args.drain(..).map(|arg| self.columns.record_text_as(arg, self.columns.record_number_type())).collect();
             }
             _ => {}
         }
@@ -138,8 +82,8 @@ impl Binder<'_> {
     /// `pipeline_source_file()` or `pipeline_batch_id()`; `None` for other functions.
     pub(super) fn pipeline_function(&self, name: &str, call: &Call) -> Option<Result<Expr, SqlError>> {
         let value = match name {
-            "pipeline_source_file" => self.record.as_ref().map(|record| record.source_file.clone()),
-            "pipeline_batch_id" => self.record.as_ref().map(|record| record.batch_id.clone()),
+            "pipeline_source_file" => self.columns.record.as_ref().map(|record| record.source_file.clone()),
+            "pipeline_batch_id" => self.columns.record.as_ref().map(|record| record.batch_id.clone()),
             _ => return None,
         };
         Some(refuse_clauses(name, call).and_then(|()| match value {
@@ -149,23 +93,84 @@ impl Binder<'_> {
         }))
     }
 
-    /// The operand of `value::name`. Text is a JSON document, unless the name is a type.
-    pub(super) fn record_document(&self, value: Expr, cast: &Ast) -> Expr {
-        let is_key = || matches!(cast, Ast::Cast { data_type, .. } if crate::types::from_sql(data_type).is_err());
-        if self.is_record_text(&value) && is_key() { self.record_text_as(value, DataType::Json) } else { value }
-    }
-
     /// A value as SET stores it in a column.
     pub(super) fn loaded(&mut self, value: Expr, ty: DataType) -> Result<Expr, SqlError> {
-        let mut value = self.as_shown(value);
+        let mut value = self.conversions().as_shown(value);
         let has_fraction = value.data_type().is_numeric() && !value.data_type().is_integer();
-        if self.dialect.is_mysql() {
+        if self.settings.dialect.is_mysql() {
             value = numbered::assigned(value, ty);
-        } else if ty.is_integer() && has_fraction && self.reads_variable(&value) {
+        } else if ty.is_integer() && has_fraction && self.columns.reads_variable(&value) {
             // Truncation would turn the DOUBLE product of '19.99' and '100' into 1998.
             value = self.call(Function::Number(NumberFunction::Round), vec![value])?;
         }
-        Ok(self.stored_later(value, ty))
+        Ok(self.conversions().stored_later(value, ty))
+    }
+}
+
+impl Conversions<'_> {
+    /// Such text as a condition: a boolean, or a number that is true unless it is 0.
+    pub(super) fn record_condition(&self, value: Expr) -> Result<Expr, SqlError> {
+        if !self.columns.is_record_text(&value) {
+            return Ok(value);
+        }
+        let text = plain_text(value);
+        let is_nonzero = self.compared(BinaryOp::NotEq, cast_later(text.clone(), DataType::Float64), super::integer(0))?;
+        Ok(Expr::Function {
+            function: Function::COALESCE,
+            args: vec![cast_as(text, DataType::Bool, true)?, is_nonzero],
+            ty: DataType::Bool,
+        })
+    }
+
+    /// The operands of `+ - * / %`.
+    pub(super) fn record_operands(&self, op: BinaryOp, left: Expr, right: Expr) -> (Expr, Expr) {
+        let Some(record) = &self.columns.record else { return (left, right) };
+        let types = [left.data_type(), right.data_type()];
+        let scale_of =
+            |value: &Expr| if self.columns.is_record_text(value) { Some(EXACT_SCALE) } else { scale(value.data_type()) };
+        let is_inexact = match (op, scale_of(&left).zip(scale_of(&right))) {
+            (BinaryOp::Div, _) | (_, None) => true,
+            (_, Some((left, right))) => op == BinaryOp::Mul && left + right > MAX_PRODUCT_SCALE,
+        };
+        let is_time = |ty: &DataType| matches!(ty, DataType::Timestamp | DataType::Instant | DataType::Interval);
+        let ty = match op {
+            BinaryOp::Add | BinaryOp::Sub if types.iter().any(is_time) => DataType::Timestamp,
+            BinaryOp::Sub if types[1] == DataType::Date => DataType::Date,
+            BinaryOp::Add | BinaryOp::Sub if types.contains(&DataType::Date) => DataType::Int64,
+            _ if is_inexact => DataType::Float64,
+            BinaryOp::Mod if record.target.is_none() => EXACT,
+            _ => self.columns.record_number_type(),
+        };
+        let convert = |value: Expr| {
+            let is_converted = scale(value.data_type()) >= Some(EXACT_SCALE) && self.columns.reads_variable(&value);
+            if is_inexact && is_converted { cast_later(value, DataType::Float64) } else { self.columns.record_text_as(value, ty) }
+        };
+        (convert(left), convert(right))
+    }
+
+    /// The operand of `value::name`. Text is a JSON document, unless the name is a type.
+    pub(super) fn record_document(&self, value: Expr, cast: &Ast) -> Expr {
+        let is_key = || matches!(cast, Ast::Cast { data_type, .. } if crate::types::from_sql(data_type).is_err());
+        if self.columns.is_record_text(&value) && is_key() { self.columns.record_text_as(value, DataType::Json) } else { value }
+    }
+}
+
+impl Columns {
+    /// Whether a value is text that converts implicitly. Constants have their usual rules.
+    pub(super) fn is_record_text(&self, value: &Expr) -> bool {
+        self.record.is_some()
+            && matches!(value.data_type(), DataType::Utf8 | DataType::Collated(_))
+            && !matches!(value, Expr::Literal(_))
+    }
+
+    /// Casts such text. Other values are unchanged.
+    pub(super) fn record_text_as(&self, value: Expr, ty: DataType) -> Expr {
+        if self.is_record_text(&value) { cast_later(plain_text(value), ty) } else { value }
+    }
+
+    /// The type in which text is added or negated: exact if the assigned column is.
+    pub(super) fn record_number_type(&self) -> DataType {
+        if self.record.as_ref().and_then(|record| scale(record.target?)).is_some() { EXACT } else { DataType::Float64 }
     }
 
     fn reads_variable(&self, value: &Expr) -> bool {

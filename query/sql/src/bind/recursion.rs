@@ -9,7 +9,7 @@ use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, Plan, Recursive,
 
 use super::scope::matches;
 use super::with::{at_name, reads, renamed};
-use super::{Binder, Relation};
+use super::{Queries, Relation, Scopes};
 use crate::SqlError;
 
 /// A recursive query whose second part is being bound.
@@ -84,7 +84,7 @@ fn widened(current: DataType, value: &Expr) -> Option<DataType> {
     })
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// `first rows UNION [ALL] next rows`. Its columns have the types of the first ones, [widened] if the next ones have more digits.
     pub(super) fn recursive(&mut self, name: &str, cte: &Cte) -> Result<Relation, SqlError> {
         let query = &cte.query;
@@ -107,26 +107,25 @@ impl Binder<'_> {
             return Err(at_name(format!("recursive query '{name}' cannot reference itself in its non-recursive term"), cte));
         }
         let seed = self.body(left)?;
-        let seed = renamed(seed, &cte.alias, self.dialect)?;
+        let seed = renamed(seed, &cte.alias, self.settings.dialect)?;
         if let Some(column) = seed.columns.iter().find(|column| column.ty == DataType::Null) {
             let way_out = "add a cast in the non-recursive term, such as CAST(NULL AS INT)";
             let message = format!("column '{}' of the recursive query '{name}' has no type: {way_out}", column.name);
             return Err(at_name(message, cte));
         }
-        let number = self.shared;
-        self.shared += 1;
+        let number = self.subplans.next_number();
         let mut rounds = Rounds {
             name: name.to_owned(),
             number,
-            fields: seed.columns.iter().map(|column| self.copy_of(column, true)).collect(),
+            fields: seed.columns.iter().map(|column| self.plans().copy_of(column, true)).collect(),
         };
         // Later rounds may have more fractional digits.
-        self.precisions.retain(|id, _| rounds.fields.iter().all(|field| field.id != *id));
+        self.columns.precisions.retain(|id, _| rounds.fields.iter().all(|field| field.id != *id));
         let step = self.step(&mut rounds, cte, left, right)?;
         let fields = rounds.fields;
         let types: Vec<DataType> = fields.iter().map(|field| field.ty).collect();
-        let seed = self.cast_to(seed, &types)?;
-        let step = self.cast_to(step, &types)?;
+        let seed = self.plans().cast_to(seed, &types)?;
+        let step = self.plans().cast_to(step, &types)?;
         let input = |relation: Relation| -> (Plan, Vec<ColumnId>) {
             (relation.plan, relation.columns.iter().map(|column| column.id).collect())
         };
@@ -139,9 +138,9 @@ impl Binder<'_> {
     fn step(&mut self, rounds: &mut Rounds, cte: &Cte, seed: &SetExpr, term: &SetExpr) -> Result<Relation, SqlError> {
         let initial: Vec<DataType> = rounds.fields.iter().map(|field| field.ty).collect();
         loop {
-            self.rounds.push(rounds.clone());
+            self.scopes.rounds.push(rounds.clone());
             let step = self.body(term);
-            self.rounds.pop();
+            self.scopes.rounds.pop();
             let step = step?;
             if step.columns.len() != initial.len() {
                 let (name, a, b) = (&rounds.name, initial.len(), step.columns.len());
@@ -150,7 +149,7 @@ impl Binder<'_> {
             let mut is_stable = true;
             for (at, (field, next)) in rounds.fields.iter_mut().zip(&step.columns).enumerate() {
                 // MySQL always converts to the types of the first rows.
-                let is_fixed = self.dialect.is_mysql() && field.ty.is_numeric() || has_declared_type(seed, at);
+                let is_fixed = self.settings.dialect.is_mysql() && field.ty.is_numeric() || has_declared_type(seed, at);
                 let Some(wider) = widened(field.ty, &definition(&step.plan, next)).filter(|_| !is_fixed) else { continue };
                 // A scale that grows with every round, as that of a product does, fits no DECIMAL.
                 let widest = match field.ty {
@@ -158,7 +157,7 @@ impl Binder<'_> {
                     DataType::List(_) => DataType::JsonArray,
                     _ => DataType::Float64,
                 };
-                *field = self.field(&field.name, if field.ty == initial[at] { wider } else { widest }, true);
+                *field = self.columns.field(&field.name, if field.ty == initial[at] { wider } else { widest }, true);
                 is_stable = false;
             }
             if is_stable {
@@ -169,10 +168,12 @@ impl Binder<'_> {
 
     /// The rows of the round before, if that is what a name means.
     pub(super) fn round(&mut self, name: &Ident) -> Option<Relation> {
-        let rounds = self.rounds.iter().rev().find(|rounds| matches(name, &rounds.name))?.clone();
-        Some(self.scan_of(rounds.number, &rounds.fields))
+        let rounds = self.scopes.rounds.iter().rev().find(|rounds| matches(name, &rounds.name))?.clone();
+        Some(self.plans().scan_of(rounds.number, &rounds.fields))
     }
+}
 
+impl Scopes {
     /// Whether a plan reads the round before of a query around it.
     pub(super) fn reads_round(&self, plan: &Plan) -> bool {
         let mut found = false;

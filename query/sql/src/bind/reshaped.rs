@@ -8,7 +8,7 @@ use sqlparser::ast::{
 
 use super::shorthand::{as_type, text};
 use super::template::{self, item};
-use super::{Binder, pivot};
+use super::{Queries, pivot};
 use crate::SqlError;
 use crate::token::folded;
 
@@ -19,7 +19,7 @@ const MAX_PIVOTS: usize = 49;
 const RECORDS: [(&str, bool); 4] =
     [("json_to_recordset", true), ("jsonb_to_recordset", true), ("json_to_record", false), ("jsonb_to_record", false)];
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// The item with its joins, where one of its tables stands for a query; `None` if none does.
     pub(super) fn reshaped(&mut self, table: &TableWithJoins) -> Result<Option<TableWithJoins>, SqlError> {
         let applies = |join: &Join| matches!(join.join_operator, JoinOperator::CrossApply | JoinOperator::OuterApply);
@@ -64,7 +64,7 @@ impl Binder<'_> {
             }
             TableFactor::Unpivot { alias, .. } => (pivot::unpivoted(&factor), alias.clone()),
             TableFactor::JsonTable { json_expr, json_path, columns, alias } => {
-                (super::json_table::query(json_expr, json_path, columns, self.dialect.is_mysql()), alias.clone())
+                (super::json_table::query(json_expr, json_path, columns, self.settings.dialect.is_mysql()), alias.clone())
             }
             TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => sampled(&factor),
             TableFactor::Table { name, args: Some(args), alias: Some(alias), .. } if is_reshaped(&factor) => {

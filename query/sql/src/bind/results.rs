@@ -9,16 +9,16 @@ use stoa_plan::functions::{Function, NestedFunction};
 use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, Plan, Value};
 
 use super::elements::{Origin, unmarked};
-use super::{Binder, Instants, Relation, column};
+use super::{Instants, Plans, Relation, column};
 use crate::SqlError;
 
-impl Binder<'_> {
+impl Plans<'_, '_> {
     /// The columns as they leave the statement.
     pub(super) fn shown(&mut self, relation: Relation, instants: Instants) -> Result<Relation, SqlError> {
         let is_result = matches!(instants, Instants::Shown | Instants::Described);
         let relation = if is_result { self.without_quotes(relation) } else { relation };
         let relation = if instants == Instants::Shown { self.with_bits_as_bytes(relation)? } else { relation };
-        if instants == Instants::Kept || self.native_types() || self.catalog.keeps_result_types() {
+        if instants == Instants::Kept || self.settings.native_types || self.settings.keeps_result_types() {
             return Ok(relation);
         }
         let (mut relation, mut stored) = (relation, vec![]);
@@ -52,7 +52,7 @@ impl Binder<'_> {
 
     /// MySQL's clients receive a BIT as big-endian bytes, and others as a number.
     fn with_bits_as_bytes(&mut self, relation: Relation) -> Result<Relation, SqlError> {
-        if !self.dialect.is_mysql() || self.catalog.keeps_result_types() {
+        if !self.settings.dialect.is_mysql() || self.settings.keeps_result_types() {
             return Ok(relation);
         }
         let sent = |column: &Field| if matches!(column.ty, DataType::Bit(_)) { DataType::Binary } else { column.ty };
@@ -65,7 +65,7 @@ impl Binder<'_> {
         let mut members = vec![];
         let mut types = vec![];
         for field in &relation.columns {
-            let (origin, is_list) = (self.origin(&column(field)), field.ty.element().is_some());
+            let (origin, is_list) = (self.columns.origin(&column(field)), field.ty.element().is_some());
             let is_computed = || self.sources(&relation.plan, field.id).iter().any(|source| *source != Source::Table);
             let is_member = || self.sources(&relation.plan, field.id).contains(&Source::Member);
             let ty = match (field.ty, origin) {
@@ -90,7 +90,7 @@ impl Binder<'_> {
     /// Where the values of a column come from, through subqueries, grouping keys and unions.
     fn sources(&self, plan: &Plan, id: ColumnId) -> Vec<Source> {
         let mut defined: HashMap<ColumnId, Vec<Source>> = HashMap::new();
-        for plan in self.subplans.iter().map(|subplan| &subplan.plan).chain([plan]) {
+        for plan in self.subplans.plans.iter().map(|subplan| &subplan.plan).chain([plan]) {
             plan.walk(&mut |node| {
                 let mut define = |field: &Field, source: Option<Source>| {
                     if source != Some(Source::Column(field.id)) {

@@ -6,7 +6,7 @@ use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Node, Plan, UnaryOp};
 
 use super::literals::cast;
 use super::operators::balanced;
-use super::{Binder, boolean, column, extended};
+use super::{Expressions, Plans, Queries, boolean, column, extended};
 use crate::SqlError;
 
 /// A column that is NULL exactly where an outer join found no row of a table.
@@ -17,38 +17,43 @@ pub(super) struct RowMarker {
     values: Vec<Expr>,
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
+    /// Adds the markers that the query uses to the tables of its FROM clause.
+    pub(super) fn add_row_markers(&mut self, from: &mut Plan) -> Result<(), SqlError> {
+        for marker in std::mem::take(&mut self.scopes.current()?.row_markers) {
+            let own: Vec<ColumnId> = marker.values.iter().flat_map(Expr::columns).collect();
+            let visible = self.scopes.current()?.columns().iter().flat_map(|visible| visible.value.columns());
+            let others: Vec<ColumnId> = visible.filter(|id| !own.contains(id)).collect();
+            self.plans().add_row_marker(from, marker, &others);
+        }
+        Ok(())
+    }
+}
+
+impl Expressions<'_, '_> {
     /// The argument of `count([DISTINCT] table.*)`.
     pub(super) fn counted_row(&mut self, table: &ObjectName, distinct: bool) -> Result<Expr, SqlError> {
         let items = self.wildcard(Some(&SelectItemQualifiedWildcardKind::ObjectName(table.clone())), None)?;
         let values: Vec<Expr> = items.into_iter().map(|item| item.value).collect();
-        let known = self.scope()?.row_markers.iter().find(|marker| marker.values == values).map(|marker| column(&marker.field));
+        let known =
+            self.scopes.current()?.row_markers.iter().find(|marker| marker.values == values).map(|marker| column(&marker.field));
         let marker = match known {
             Some(marker) => marker,
             None => {
-                let field = self.field("row marker", DataType::Bool, true);
-                self.scope()?.row_markers.push(RowMarker { field: field.clone(), values: values.clone() });
+                let field = self.columns.field("row marker", DataType::Bool, true);
+                self.scopes.current()?.row_markers.push(RowMarker { field: field.clone(), values: values.clone() });
                 column(&field)
             }
         };
         if !distinct {
             return Ok(marker);
         }
-        let row = cast(self.call(Function::Json(JsonFunction::Array), values)?, DataType::Utf8)?;
+        let row = cast(self.functions().call(Function::Json(JsonFunction::Array), values)?, DataType::Utf8)?;
         Ok(Expr::Case { branches: vec![(marker, row)], otherwise: None, ty: DataType::Utf8 })
     }
+}
 
-    /// Adds the markers that the query uses to the tables of its FROM clause.
-    pub(super) fn add_row_markers(&mut self, from: &mut Plan) -> Result<(), SqlError> {
-        for marker in std::mem::take(&mut self.scope()?.row_markers) {
-            let own: Vec<ColumnId> = marker.values.iter().flat_map(Expr::columns).collect();
-            let visible = self.scope()?.columns().iter().flat_map(|visible| visible.value.columns());
-            let others: Vec<ColumnId> = visible.filter(|id| !own.contains(id)).collect();
-            self.add_row_marker(from, marker, &others);
-        }
-        Ok(())
-    }
-
+impl Plans<'_, '_> {
     /// `others` are the columns of the other tables.
     fn add_row_marker(&mut self, plan: &mut Plan, marker: RowMarker, others: &[ColumnId]) {
         let is_joined = plan.fields().iter().any(|field| others.contains(&field.id));
@@ -68,7 +73,7 @@ impl Binder<'_> {
         let tested = match &mut plan.node {
             _ if !is_joined => vec![],
             Node::Generate(generate) => {
-                vec![column(generate.ordinality.get_or_insert_with(|| self.field("ordinality", DataType::Int64, true)))]
+                vec![column(generate.ordinality.get_or_insert_with(|| self.columns.field("ordinality", DataType::Int64, true)))]
             }
             Node::Window(_) => marker.values,
             _ => vec![],

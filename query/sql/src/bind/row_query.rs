@@ -10,7 +10,7 @@ use stoa_error::Cause;
 use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, SortKey, UnaryOp};
 
 use super::scope::{Clause, Scope, Visible};
-use super::{Binder, Relation, column, extended, filter, project, template};
+use super::{Binder, Queries, Relation, column, extended, filter, project, template};
 use crate::over::OneTable;
 use crate::token::{self, Lines};
 use crate::variables::session_functions;
@@ -146,16 +146,18 @@ impl RowQuery {
         let tokens = tokens.collect::<Result<Vec<_>, _>>()?;
         let deepest = tokens.iter().find(|tokens| !token::is_shallow(tokens));
         over_table(table, catalog, deepest.map_or(&[], Vec::as_slice), |mut binder, Relation { mut plan, columns: mut slots }| {
-            binder.now = self.timestamp.unwrap_or(binder.now);
+            if let Some(now) = self.timestamp {
+                binder.settings.set_now(now);
+            }
             // Values share a projection until one reads another.
             let mut layer: Vec<(Field, Expr)> = vec![];
             for (value, tokens) in self.values.iter().zip(&tokens) {
-                binder.native_types = value.text().is_some_and(native_types::is_marked);
-                let expr = binder.row_value(value, tokens, &slots)?;
+                binder.settings.native_types = value.text().is_some_and(native_types::is_marked);
+                let expr = binder.queries().row_value(value, tokens, &slots)?;
                 if expr.columns().iter().any(|id| layer.iter().any(|(field, _)| field.id == *id)) {
                     plan = extended(plan, std::mem::take(&mut layer));
                 }
-                let field = binder.field_of(slots.len().to_string(), &expr);
+                let field = binder.plans().field_of(slots.len().to_string(), &expr);
                 slots.push(field.clone());
                 layer.push((field, expr));
             }
@@ -163,7 +165,7 @@ impl RowQuery {
             let mut exprs = vec![];
             for at in output {
                 let expr = slot(&slots, *at)?;
-                exprs.push((binder.field_of(exprs.len().to_string(), &expr), expr));
+                exprs.push((binder.plans().field_of(exprs.len().to_string(), &expr), expr));
             }
             let columns = exprs.iter().map(|(field, _)| field.clone()).collect();
             binder.finish(Relation { plan: project(plan, exprs), columns })
@@ -194,8 +196,8 @@ pub fn column_references(
 ) -> Result<Vec<ColumnReference>, SqlError> {
     let tokens = template::definition_tokens(expression)?;
     let names = over_table(table, &OneTable { table: None, session, values: &[] }, &tokens, |mut binder, rows| {
-        binder.native_types = native_types::is_marked(expression);
-        Ok(binder.row_expression(&tokens, scope, &rows.columns)?.1)
+        binder.settings.native_types = native_types::is_marked(expression);
+        Ok(binder.queries().row_expression(&tokens, scope, &rows.columns)?.1)
     })?;
     let (lines, mut references) = (Lines::new(expression), vec![]);
     for (ordinal, name) in names {
@@ -226,7 +228,7 @@ fn over_table<T: Send>(
     token::on_deep_stack(tokens, || {
         let mut binder = Binder::new(catalog, Dialect::Stoa);
         let one_row = || Relation { plan: super::single_row(), columns: vec![] };
-        let rows = if table.columns.is_empty() { one_row() } else { binder.scan(table, false) };
+        let rows = if table.columns.is_empty() { one_row() } else { binder.queries().scan(table, false) };
         bind(binder, rows)
     })
 }
@@ -248,7 +250,7 @@ fn select(plan: Plan, selection: RowSelection, slots: &[Field]) -> Result<Plan, 
     })
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// `tokens` are those of the expression in the value.
     fn row_value(&mut self, value: &RowValue, tokens: &[TokenWithSpan], slots: &[Field]) -> Result<Expr, SqlError> {
         match value {
@@ -257,9 +259,12 @@ impl Binder<'_> {
             RowValue::Expression(_, scope) => Ok(self.row_expression(tokens, scope, slots)?.0),
             RowValue::Assigned(input, ty, dialect) => {
                 let input = self.row_value(input, tokens, slots)?;
-                let outside = (std::mem::replace(&mut self.dialect, *dialect), std::mem::replace(&mut self.changes, true));
-                let value = self.stored(input, *ty, false);
-                (self.dialect, self.changes) = outside;
+                let outside = (
+                    std::mem::replace(&mut self.settings.dialect, *dialect),
+                    std::mem::replace(&mut self.settings.changes, true),
+                );
+                let value = self.conversions().stored(input, *ty, false);
+                (self.settings.dialect, self.settings.changes) = outside;
                 value
             }
             RowValue::Cast(input, ty) => {
@@ -267,11 +272,11 @@ impl Binder<'_> {
                 // A stored column keeps its NaN and infinities under either setting.
                 let becomes_text = value.text().is_none() && input.data_type().is_nested() && super::literals::is_text(*ty);
                 let input = if becomes_text { super::zones::nested_text(input) } else { input };
-                self.explicit_cast(input, if *ty == DataType::Null { DataType::Utf8 } else { *ty }, false)
+                self.conversions().explicit_cast(input, if *ty == DataType::Null { DataType::Utf8 } else { *ty }, false)
             }
             RowValue::IsFalse(input) => {
                 let input = self.row_value(input, tokens, slots)?;
-                Ok(Expr::Unary { op: UnaryOp::IsFalse, input: Box::new(self.truth(input)?) })
+                Ok(Expr::Unary { op: UnaryOp::IsFalse, input: Box::new(self.conversions().truth(input)?) })
             }
             RowValue::IsNull(input) => {
                 Ok(Expr::Unary { op: UnaryOp::IsNull, input: Box::new(self.row_value(input, tokens, slots)?) })
@@ -292,7 +297,7 @@ impl Binder<'_> {
             Ok(Visible { database: None, table, name, value, starred: true, bare: true })
         };
         self.scopes.push(Scope::new(names.columns.iter().map(visible).collect::<Result<_, SqlError>>()?, Clause::Items));
-        let value = self.value(&written)?;
+        let value = self.expressions().value(&written)?;
         let is_scalar = |scope: &Scope| {
             scope.aggregates.is_empty()
                 && scope.groupings.is_empty()
@@ -301,7 +306,7 @@ impl Binder<'_> {
                 && scope.generated.is_empty()
         };
         let scope =
-            self.scopes.pop().filter(is_scalar).filter(|_| self.subplans.iter().all(|subplan| is_constant(&subplan.plan)));
+            self.scopes.pop().filter(is_scalar).filter(|_| self.subplans.plans.iter().all(|subplan| is_constant(&subplan.plan)));
         let unsupported =
             || SqlError::new("subqueries, aggregates and window functions are not supported").because(Cause::NotSupported);
         let mentioned = scope.ok_or_else(unsupported)?.mentioned.into_iter();

@@ -10,7 +10,7 @@ use super::operators::{balanced, not};
 use super::set_operations::grouped;
 use super::spelling::{binary, call, number, plain_args};
 use super::subqueries::{has_one_row_at_most, subquery};
-use super::{Binder, Relation, boolean, column};
+use super::{Expressions, Relation, boolean, column};
 use crate::SqlError;
 
 /// The function that a value of a row of several columns is written as: `(subquery, its place from 0, how many there are)`.
@@ -64,7 +64,7 @@ impl Side<'_> {
     }
 }
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
     /// `(a, b) op (x, y)`; `None` if neither side is a row.
     pub(super) fn compared_rows(&mut self, op: BinaryOp, left: &Ast, right: &Ast) -> Result<Option<Expr>, SqlError> {
         if row(left).is_none() && row(right).is_none() {
@@ -72,8 +72,12 @@ impl Binder<'_> {
         }
         let (left, right) = match (self.side(left)?, self.side(right)?) {
             (Some(left), Some(right)) => (left, right),
-            (None, _) => return self.struct_and_row(left, right).and_then(|(a, b)| self.compared(op, a, b)).map(Some),
-            (_, None) => return self.struct_and_row(right, left).and_then(|(b, a)| self.compared(op, a, b)).map(Some),
+            (None, _) => {
+                return self.struct_and_row(left, right).and_then(|(a, b)| self.conversions().compared(op, a, b)).map(Some);
+            }
+            (_, None) => {
+                return self.struct_and_row(right, left).and_then(|(b, a)| self.conversions().compared(op, a, b)).map(Some);
+            }
         };
         if left.len() != right.len() {
             return Err(SqlError::new(format!("cannot compare rows of {} and {} values", left.len(), right.len())));
@@ -92,7 +96,7 @@ impl Binder<'_> {
     fn struct_and_row(&mut self, written: &Ast, other: &Ast) -> Result<(Expr, Expr), SqlError> {
         let (value, values) = (self.expr(written)?, row(other).unwrap_or_default());
         match value.data_type() {
-            DataType::Struct(ty) if ty.fields().len() == values.len() => Ok((value, self.row_constructor(&values)?)),
+            DataType::Struct(ty) if ty.fields().len() == values.len() => Ok((value, self.calls().row_constructor(&values)?)),
             _ => Err(super::placed(SqlError::new(format!("{written} is not a row of {} values", values.len())), written)),
         }
     }
@@ -138,7 +142,7 @@ impl Binder<'_> {
             (Side::Written(left), Side::Written(right)) => self.compare(op, &left[at], &right[at]),
             _ => {
                 let (left, right) = (value(left)?, value(right)?);
-                self.compared(op, left, right)
+                self.conversions().compared(op, left, right)
             }
         }
     }
@@ -147,21 +151,21 @@ impl Binder<'_> {
     fn row_of(&mut self, query: &Query) -> Result<Vec<Expr>, SqlError> {
         let Relation { plan, columns } = self.query(query)?;
         if has_one_row_at_most(&plan) {
-            self.wait(JoinKind::Left, plan, vec![])?;
-            self.pad(&columns);
+            self.scopes.wait(JoinKind::Left, plan, vec![])?;
+            self.columns.pad(&columns);
             return Ok(columns.iter().map(column).collect());
         }
         // More than one row is an error where a value is asked for.
-        let rows = self.counted_rows("rows", vec![]);
+        let rows = self.plans().counted_rows("rows", vec![]);
         let mut calls = vec![rows.clone()];
         let values = columns.iter().map(|own| {
-            let one = self.aggregated(&own.name, AggregateFunction::AnyValue, vec![column(own)], own.ty);
+            let one = self.plans().aggregated(&own.name, AggregateFunction::AnyValue, vec![column(own)], own.ty);
             let args = vec![column(&one.0), column(&rows.0)];
             calls.push(one);
             Expr::Function { function: Function::Operator(OperatorFunction::SingleRow), args, ty: own.ty }
         });
         let values = values.collect();
-        self.wait(JoinKind::Left, grouped(plan, vec![], calls), vec![])?;
+        self.scopes.wait(JoinKind::Left, grouped(plan, vec![], calls), vec![])?;
         Ok(values)
     }
 
@@ -169,12 +173,12 @@ impl Binder<'_> {
     pub(super) fn part_of_row(&mut self, call: &Call) -> Result<Expr, SqlError> {
         let args = plain_args(call).unwrap_or_default();
         let [Ast::Subquery(query), at, columns] = &args[..] else { return Err(SqlError::new("expected a subquery")) };
-        let known = self.scope()?.rows.iter().find(|(known, _)| known == &**query).map(|(_, values)| values.clone());
+        let known = self.scopes.current()?.rows.iter().find(|(known, _)| known == &**query).map(|(_, values)| values.clone());
         let values = match known {
             Some(values) => values,
             None => {
                 let values = self.row_of(query)?;
-                self.scope()?.rows.push(((**query).clone(), values.clone()));
+                self.scopes.current()?.rows.push(((**query).clone(), values.clone()));
                 values
             }
         };

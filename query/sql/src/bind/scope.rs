@@ -9,10 +9,12 @@ use stoa_error::Cause;
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{AggregateCall, ColumnId, Expr, Field, JoinKind, Plan};
 
-use super::Binder;
 use super::nested_operators::is_container;
+use super::recursion::Rounds;
 use super::row_markers::RowMarker;
 use super::windows::Call;
+use super::with::Named;
+use super::{Expressions, Namespace, Settings};
 use crate::SqlError;
 use crate::dialect::SqlMode;
 use crate::error::nearest;
@@ -195,15 +197,10 @@ pub(super) fn matches(written: &Ident, name: &str) -> bool {
     written.value.eq_ignore_ascii_case(name) || (!name.is_ascii() && written.value.to_lowercase() == name.to_lowercase())
 }
 
-impl Binder<'_> {
-    /// The query that is being bound.
-    pub(super) fn scope(&mut self) -> Result<&mut Scope, SqlError> {
-        self.scopes.last_mut().ok_or_else(|| SqlError::new("an expression outside of a query"))
-    }
-
+impl Expressions<'_, '_> {
     /// The value of a name.
     pub(super) fn name(&mut self, parts: &[Ident]) -> Result<Expr, SqlError> {
-        if let Some(value) = self.column_or_alias(parts)? {
+        if let Some(value) = self.scopes.column_or_alias(parts, self.namespace, self.settings)? {
             return Ok(value);
         }
         match (self.field_within(parts), parts) {
@@ -214,28 +211,114 @@ impl Binder<'_> {
 
     /// The value of an item of the SELECT list whose name another item or WHERE reads. One that is another each time has no such name.
     fn item_named(&mut self, name: &Ident) -> Result<Option<Expr>, SqlError> {
-        let Some(scope) = self.scopes.last_mut() else { return Ok(None) };
+        let Some(scope) = self.scopes.stack.last_mut() else { return Ok(None) };
         let at = scope.items.iter().position(|(alias, written)| written.is_some() && matches(name, &folded(alias)));
         let Some(at) = at else { return Ok(None) };
         // While it is bound it is not there: it may read a name that is its own.
         let written = scope.items[at].1.take();
         let value = written.as_ref().map(|written| self.expr(written)).transpose();
-        self.scope()?.items[at].1 = written;
-        self.charge(ALIAS_SIZE)?;
+        self.scopes.current()?.items[at].1 = written;
+        self.budget.charge(ALIAS_SIZE, self.columns)?;
         Ok(value?.filter(|value| !is_volatile(value)))
     }
 
+    /// `s.a`, `t.s.a.b`: a field of a struct, map or document.
+    fn field_within(&mut self, parts: &[Ident]) -> Result<Expr, SqlError> {
+        // `s.a.b` is first what the column `a` of a table `s` has, then what a column `s` has.
+        let whole = (1..parts.len().min(4)).rev().find_map(|length| {
+            let (column, keys) = parts.split_at(length);
+            let value = self
+                .scopes
+                .column_or_alias(column, self.namespace, self.settings)
+                .ok()
+                .flatten()
+                .filter(|value| is_container(value) || self.columns.is_element(value))?;
+            Some((value, keys))
+        });
+        let Some((mut value, keys)) = whole else {
+            // The name of a table is its whole row.
+            return match parts {
+                [table] if !self.scopes.stack.is_empty() => {
+                    self.whole_row(table, self.settings.native_types)?.ok_or_else(|| self.scopes.missing(parts))
+                }
+                _ => Err(self.scopes.missing(parts)),
+            };
+        };
+        for key in keys {
+            value = self.functions().member(value, &key.value)?;
+        }
+        Ok(value)
+    }
+
+    /// The column that is meant by what the parser takes for a function without parentheses: `t.user`, and `user` where there is one.
+    pub(super) fn column_not_call(&mut self, function: &Function) -> Option<Result<Expr, SqlError>> {
+        let parts: Vec<Ident> = function.name.0.iter().filter_map(|part| part.as_ident().cloned()).collect();
+        if !matches!(function.args, FunctionArguments::None) || function.over.is_some() {
+            return None;
+        }
+        match &parts[..] {
+            [name] if name.value.eq_ignore_ascii_case("user") => self.name(&parts).ok().map(Ok),
+            [_] | [] => None,
+            _ => Some(self.name(&parts)),
+        }
+    }
+}
+
+/// The names that the part of a statement that is being bound can see.
+#[derive(Default)]
+pub(super) struct Scopes {
+    /// The queries around that part, the innermost last.
+    pub(super) stack: Vec<Scope>,
+    /// Queries of WITH.
+    pub(super) named: Vec<Named>,
+    /// Recursive queries around that part.
+    pub(super) rounds: Vec<Rounds>,
+    /// Whether a query of WITH RECURSIVE is being bound.
+    pub(super) in_recursive_with: bool,
+    /// Subqueries that are values and read nothing around them, each with the number of CTEs that it saw and its value: equal ones run once.
+    pub(super) values: Vec<(Query, usize, Expr)>,
+    /// Where a subquery first names a column of a query around it.
+    pub(super) outer_column: Option<Location>,
+}
+
+impl Scopes {
+    pub(super) fn push(&mut self, scope: Scope) {
+        self.stack.push(scope);
+    }
+
+    pub(super) fn pop(&mut self) -> Option<Scope> {
+        self.stack.pop()
+    }
+
+    pub(super) fn last(&self) -> Option<&Scope> {
+        self.stack.last()
+    }
+
+    pub(super) fn depth(&self) -> usize {
+        self.stack.len()
+    }
+
+    /// The query that is being bound.
+    pub(super) fn current(&mut self) -> Result<&mut Scope, SqlError> {
+        self.stack.last_mut().ok_or_else(|| SqlError::new("an expression outside of a query"))
+    }
+
     /// The value of a column, or of an item of the SELECT list.
-    fn column_or_alias(&mut self, parts: &[Ident]) -> Result<Option<Expr>, SqlError> {
+    fn column_or_alias(
+        &mut self,
+        parts: &[Ident],
+        namespace: &mut Namespace<'_>,
+        settings: &Settings<'_>,
+    ) -> Result<Option<Expr>, SqlError> {
         let (database, table, name) = match parts {
             [name] => (None, None, name),
             [table, name] => (None, Some(table), name),
             [database, table, name] => (Some(database), Some(table), name),
             _ => return Ok(None),
         };
-        let is_own = database.is_some_and(|database| self.own.is_some() || self.is_database(database));
-        for depth in (0..self.scopes.len()).rev() {
-            let scope = &self.scopes[depth];
+        let is_own = database.is_some_and(|database| namespace.own.is_some() || namespace.is_database(database, settings));
+        for depth in (0..self.depth()).rev() {
+            let scope = &self.stack[depth];
             if let Some(value) = alias(&parts[0], &scope.lambda_parameters) {
                 // Further parts are fields of the parameter, if it has any.
                 if table.is_none() || value.data_type().is_nested() {
@@ -248,7 +331,7 @@ impl Binder<'_> {
             {
                 return Ok(Some(value));
             }
-            let found = scope.named(name, self.dialect.has(SqlMode::COLUMN_CASE), |column| match table {
+            let found = scope.named(name, settings.dialect.has(SqlMode::COLUMN_CASE), |column| match table {
                 Some(table) => column.is_of(table, database, is_own),
                 None => column.bare,
             });
@@ -257,12 +340,12 @@ impl Binder<'_> {
                     let (value, shown) = (column.value.clone(), shown(column));
                     if let (true, Some(database), Some(table)) = (is_own, database, table) {
                         let resolved = column.table.clone().unwrap_or_default();
-                        self.note_own_database(database, table, &resolved)?;
+                        namespace.note_own_database(database, table, &resolved)?;
                     }
                     if let Some(id) = value.as_column() {
-                        self.scopes[depth].mentioned.push((id, name.clone(), shown));
+                        self.stack[depth].mentioned.push((id, name.clone(), shown));
                     }
-                    if depth + 1 < self.scopes.len() {
+                    if depth + 1 < self.depth() {
                         self.outer_column.get_or_insert(name.span.start);
                     }
                     return Ok(Some(value));
@@ -283,54 +366,11 @@ impl Binder<'_> {
         Ok(None)
     }
 
-    /// `s.a`, `t.s.a.b`: a field of a struct, map or document.
-    fn field_within(&mut self, parts: &[Ident]) -> Result<Expr, SqlError> {
-        // `s.a.b` is first what the column `a` of a table `s` has, then what a column `s` has.
-        let whole = (1..parts.len().min(4)).rev().find_map(|length| {
-            let (column, keys) = parts.split_at(length);
-            let value =
-                self.column_or_alias(column).ok().flatten().filter(|value| is_container(value) || self.is_element(value))?;
-            Some((value, keys))
-        });
-        let Some((mut value, keys)) = whole else {
-            // The name of a table is its whole row.
-            return match parts {
-                [table] if !self.scopes.is_empty() => {
-                    self.whole_row(table, self.native_types())?.ok_or_else(|| self.missing(parts))
-                }
-                _ => Err(self.missing(parts)),
-            };
-        };
-        for key in keys {
-            value = self.member(value, &key.value)?;
-        }
-        Ok(value)
-    }
-
-    /// The column that is meant by what the parser takes for a function without parentheses: `t.user`, and `user` where there is one.
-    pub(super) fn column_not_call(&mut self, function: &Function) -> Option<Result<Expr, SqlError>> {
-        let parts: Vec<Ident> = function.name.0.iter().filter_map(|part| part.as_ident().cloned()).collect();
-        if !matches!(function.args, FunctionArguments::None) || function.over.is_some() {
-            return None;
-        }
-        match &parts[..] {
-            [name] if name.value.eq_ignore_ascii_case("user") => self.name(&parts).ok().map(Ok),
-            [_] | [] => None,
-            _ => Some(self.name(&parts)),
-        }
-    }
-
-    /// Whether what stands before the name of a table is the database of the session.
-    pub(super) fn is_database(&self, name: &Ident) -> bool {
-        let own = self.database.clone().or_else(|| self.catalog.session().database);
-        own.is_some_and(|own| matches(name, &own)) || self.is_default_schema(name)
-    }
-
     fn missing(&self, parts: &[Ident]) -> SqlError {
         let written = parts.iter().map(folded).collect::<Vec<_>>().join(".");
         let mut message = format!("column '{written}' does not exist");
         let name = parts.last().map(|name| name.value.as_str()).unwrap_or_default();
-        let columns = || self.scopes.iter().rev().flat_map(|scope| &scope.columns);
+        let columns = || self.stack.iter().rev().flat_map(|scope| &scope.columns);
         let near = match parts {
             [.., table, _] => {
                 let is_of = |column: &&Visible| column.table.as_ref().is_some_and(|of| matches(table, of));
@@ -347,6 +387,14 @@ impl Binder<'_> {
             message.push_str(&format!("; did you mean '{near}'?"));
         }
         SqlError::at(message, parts[0].span.start).because(Cause::NoColumn)
+    }
+}
+
+impl Namespace<'_> {
+    /// Whether what stands before the name of a table is the database of the session.
+    pub(super) fn is_database(&self, name: &Ident, settings: &Settings<'_>) -> bool {
+        let own = self.database.clone().or_else(|| settings.session().database);
+        own.is_some_and(|own| matches(name, &own)) || self.is_default_schema(name)
     }
 }
 

@@ -6,7 +6,7 @@
 use sqlparser::ast::Ident;
 use stoa_plan::names::{TableName, qualified, shown};
 
-use super::{Binder, Relation, single_row, template};
+use super::{Namespace, Queries, Relation, single_row, template};
 use crate::token::{folded, on_deep_stack};
 use crate::{Catalog, CatalogEntry, Dialect, SqlError, file_tables};
 
@@ -54,7 +54,7 @@ impl SearchPath {
     }
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// The rows that a name stands for.
     pub(super) fn relation(&mut self, written: &Ident, qualifier: Option<&Ident>) -> Result<Relation, SqlError> {
         let plain = folded(written);
@@ -62,81 +62,88 @@ impl Binder<'_> {
             if let Some(relation) = self.named(written) {
                 return relation;
             }
-            if let Some(own) = self.own.as_ref().filter(|own| self.views == 0 && own.name == plain) {
+            if let Some(own) = self.namespace.own.as_ref().filter(|own| self.namespace.views == 0 && own.name == plain) {
                 let (info, addressed) = (own.info.clone(), own.addressed);
                 return Ok(self.scan(&info, addressed));
             }
         }
         self.note_table(written, qualifier)?;
-        let database = self.database.as_deref().filter(|_| !file_tables::is_file(written));
+        let database = self.namespace.database.as_deref().filter(|_| !file_tables::is_file(written));
         let Resolved { name, entry, temporary } =
-            self.search_path.resolve(self.catalog, database, qualifier.map(folded).as_deref(), &plain);
-        if temporary && self.search_path == SearchPath::NewView {
+            self.namespace.search_path.resolve(self.namespace.catalog, database, qualifier.map(folded).as_deref(), &plain);
+        if temporary && self.namespace.search_path == SearchPath::NewView {
             let message = format!("a stored view cannot read the temporary relation '{plain}': use CREATE TEMPORARY VIEW");
             return Err(SqlError::new(message));
         }
-        if entry.is_some() && !temporary && self.search_path != SearchPath::StoredView {
-            self.catalog.may_read_stored(&name)?;
+        if entry.is_some() && !temporary && self.namespace.search_path != SearchPath::StoredView {
+            self.namespace.catalog.may_read_stored(&name)?;
         }
         if entry.is_none()
-            && let Some(mut info) = self.catalog.streamed_table(&name, &self.wanted)?
+            && let Some(mut info) = self.namespace.catalog.streamed_table(&name, &self.context.wanted)?
         {
             for column in info.columns.iter_mut().filter(|column| column.ty == stoa_plan::DataType::Utf8) {
-                column.ty = self.connection_text();
+                column.ty = self.conversions().connection_text();
             }
-            self.timeless = false;
+            self.settings.mark_single_use();
             return Ok(self.scan(&info, false));
         }
         match entry {
             Some(CatalogEntry::Table(info)) => Ok(self.scan_series(info)),
             // Inside a definer's view, the definer is the invoker.
             Some(CatalogEntry::View(text))
-                if self.search_path != SearchPath::StoredView && crate::invoker_view(&text).is_some() =>
+                if self.namespace.search_path != SearchPath::StoredView && crate::invoker_view(&text).is_some() =>
             {
                 self.view(&name, &text, SearchPath::InvokerView)
             }
             Some(CatalogEntry::View(text)) => self.view(&name, &text, SearchPath::of_view(temporary)),
-            None => match self.catalog.system_table(&name, &self.wanted)? {
+            None => match self.namespace.catalog.system_table(&name, &self.context.wanted)? {
                 Some(table) => Ok(self.system_table(table)),
                 // A table of one row without columns, in MySQL and Oracle.
                 None if qualifier.is_none() && plain.eq_ignore_ascii_case("dual") => {
                     Ok(Relation { plan: single_row(), columns: vec![] })
                 }
-                None => Err(self.missing_table(&name)),
+                None => Err(self.namespace.missing_table(&name)),
             },
         }
-    }
-
-    /// Whether a qualifier is `public` or `main`, and no database has that name.
-    pub(super) fn is_default_schema(&self, qualifier: &Ident) -> bool {
-        self.catalog.is_default_schema(&qualifier.value.to_lowercase())
     }
 
     /// A view sees nothing of the statement that names it.
     fn view(&mut self, name: &str, text: &str, search_path: SearchPath) -> Result<Relation, SqlError> {
         use std::mem::{replace, take};
-        if self.views >= MAX_VIEW_DEPTH {
+        if self.namespace.views >= MAX_VIEW_DEPTH {
             return Err(SqlError::new(format!("view '{}' references itself, or views are nested too deeply", shown(name))));
         }
         let (dialect, text) = Dialect::of(text);
         let tokens = template::view_tokens(text, dialect)?;
-        let outside = (take(&mut self.scopes), take(&mut self.named), take(&mut self.rounds), take(&mut self.values));
-        let written = (replace(&mut self.dialect, dialect), self.tokens.take());
-        self.tokens = dialect.is_mysql().then(|| tokens.as_slice().into());
-        self.views += 1;
-        let native_types = replace(&mut self.native_types, crate::native_types::is_marked(text));
-        let search_path = replace(&mut self.search_path, search_path);
-        let database = replace(&mut self.database, TableName::decode(name).database.map(str::to_owned));
+        let outside = (
+            take(&mut self.scopes.stack),
+            take(&mut self.scopes.named),
+            take(&mut self.scopes.rounds),
+            take(&mut self.scopes.values),
+        );
+        let written = (replace(&mut self.settings.dialect, dialect), self.context.tokens.take());
+        self.context.tokens = dialect.is_mysql().then(|| tokens.as_slice().into());
+        self.namespace.views += 1;
+        let native_types = replace(&mut self.settings.native_types, crate::native_types::is_marked(text));
+        let search_path = replace(&mut self.namespace.search_path, search_path);
+        let database = replace(&mut self.namespace.database, TableName::decode(name).database.map(str::to_owned));
         let relation = on_deep_stack(&tokens, || {
-            self.charge(tokens.len() / TOKENS_PER_EXPRESSION)?;
+            self.budget.charge(tokens.len() / TOKENS_PER_EXPRESSION, self.columns)?;
             self.query(&template::view_query(&tokens)?)
         });
-        let relation = relation.inspect(|relation| self.lineages.note_view(name, &relation.columns));
-        self.views -= 1;
-        self.native_types = native_types;
-        (self.database, self.search_path) = (database, search_path);
-        (self.scopes, self.named, self.rounds, self.values) = outside;
-        (self.dialect, self.tokens) = written;
+        let relation = relation.inspect(|relation| self.columns.lineages.note_view(name, &relation.columns));
+        self.namespace.views -= 1;
+        self.settings.native_types = native_types;
+        (self.namespace.database, self.namespace.search_path) = (database, search_path);
+        (self.scopes.stack, self.scopes.named, self.scopes.rounds, self.scopes.values) = outside;
+        (self.settings.dialect, self.context.tokens) = written;
         relation.map_err(|error| SqlError { message: format!("in view '{}': {error}", shown(name)), location: None, ..error })
+    }
+}
+
+impl Namespace<'_> {
+    /// Whether a qualifier is `public` or `main`, and no database has that name.
+    pub(super) fn is_default_schema(&self, qualifier: &Ident) -> bool {
+        self.catalog.is_default_schema(&qualifier.value.to_lowercase())
     }
 }

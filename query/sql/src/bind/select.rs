@@ -14,7 +14,8 @@ use super::query::text_name;
 use super::scope::{Clause, Scope, Waiting, matches};
 use super::set_operations::grouped;
 use super::windows::Call;
-use super::{Binder, Relation, clauses, column, filter, mysql, placed, project, wanted, windows};
+use super::{Expressions, Plans, Queries, Relation, Scopes, clauses, column, filter, mysql, placed, project, wanted, windows};
+use crate::Dialect;
 use crate::dialect::SqlMode;
 use crate::token::folded;
 use crate::{SqlError, walk};
@@ -102,15 +103,15 @@ impl Bound {
     }
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     pub(super) fn select(&mut self, select: &Select, order_by: &[OrderByExpr], rows: Rows) -> Result<Relation, SqlError> {
         clauses::of_select(select)?;
         let rows = self.top(select, order_by, rows)?;
-        let is_nested = std::mem::replace(&mut self.variables.is_nested, true) || !self.scopes.is_empty();
+        let is_nested = std::mem::replace(&mut self.variables.is_nested, true) || !self.scopes.stack.is_empty();
         // Queries in this FROM have a WHERE of their own.
-        let around = std::mem::replace(&mut self.wanted, wanted::of_select(select));
+        let around = std::mem::replace(&mut self.context.wanted, wanted::of_select(select));
         let source = self.from(&select.from)?;
-        self.wanted = around;
+        self.context.wanted = around;
         let aliased = self.with_binary_column(select, &source.columns);
         let select = aliased.as_deref().unwrap_or(select);
         let mut scope = Scope::new(source.columns, Clause::Rows("WHERE"));
@@ -151,66 +152,66 @@ impl Binder<'_> {
         let having = bound.having.take();
         let read: Vec<ColumnId> = bound.expressions_mut().flat_map(|expr| expr.columns()).collect();
         let (shared, own) = super::subqueries::split_needed(waiting, read, |_| false);
-        plan = self.with_waiting(plan, shared);
+        plan = self.plans().with_waiting(plan, shared);
         plan = match having {
-            Some(having) => self.kept(plan, having, own),
-            None => self.with_waiting(plan, own),
+            Some(having) => self.plans().kept(plan, having, own),
+            None => self.plans().with_waiting(plan, own),
         };
-        plan = self.with_windows(barrier::above(plan), std::mem::take(&mut bound.windows));
+        plan = self.plans().with_windows(barrier::above(plan), std::mem::take(&mut bound.windows));
         if let Some(qualify) = bound.qualify.take() {
             plan = filter(plan, qualify);
         }
-        plan = barrier::above(self.with_generated(plan, std::mem::take(&mut bound.generated))?);
+        plan = barrier::above(self.plans().with_generated(plan, std::mem::take(&mut bound.generated))?);
         match &select.distinct {
             Some(Distinct::Distinct) if self.sorts_by_unselected(&bound) => {
-                bound.items.iter_mut().for_each(|item| item.value = self.as_shown(item.value.clone()));
+                bound.items.iter_mut().for_each(|item| item.value = self.conversions().as_shown(item.value.clone()));
                 bound.distinct_on = bound.items.iter().map(|item| item.value.clone()).collect();
-                Ok(self.first_of_each(plan, &bound, rows))
+                Ok(self.plans().first_of_each(plan, &bound, rows))
             }
-            Some(Distinct::Distinct) => self.distinct_items(plan, &bound, order_by, rows),
-            Some(Distinct::On(_)) => Ok(self.first_of_each(plan, &bound, rows)),
+            Some(Distinct::Distinct) => self.plans().distinct_items(plan, &bound, order_by, rows),
+            Some(Distinct::On(_)) => Ok(self.plans().first_of_each(plan, &bound, rows)),
             _ => {
                 let plan = self.assigned_before_sort(plan, &mut bound);
-                let sorted = self.sorted(plan, bound.order_by, rows);
-                Ok(self.projected(sorted, bound.items))
+                let sorted = self.plans().sorted(plan, bound.order_by, rows);
+                Ok(self.plans().projected(sorted, bound.items))
             }
         }
     }
 
     /// The clauses above GROUP BY.
     fn clauses(&mut self, select: &Select, order_by: &[OrderByExpr]) -> Result<Bound, SqlError> {
-        self.scope()?.clause = Clause::Items;
+        self.scopes.current()?.clause = Clause::Items;
         let mut items = self.items(select)?;
-        self.scope()?.after_items = true;
+        self.scopes.current()?.after_items = true;
         let constants = self.constant_keys(select, &mut items)?;
         let aliases: Vec<(String, Expr)> =
             items.iter().filter(|item| item.alias).map(|item| (item.name.clone(), item.value.clone())).collect();
         let mut first_aliases = self.first_aliases(select, &aliases)?;
-        if self.dialect.is_mysql() && select.having.is_some() {
+        if self.settings.dialect.is_mysql() && select.having.is_some() {
             first_aliases.extend(self.disambiguated(&items));
         }
-        let scope = self.scope()?;
+        let scope = self.scopes.current()?;
         (scope.aliases, scope.first_aliases) = (aliases, first_aliases);
         scope.clause = Clause::Groups;
-        let having = select.having.as_ref().map(|having| self.condition(having)).transpose()?;
-        self.scope()?.clause = Clause::Items;
-        let qualify = select.qualify.as_ref().map(|qualify| self.condition(qualify)).transpose()?;
+        let having = select.having.as_ref().map(|having| self.expressions().condition(having)).transpose()?;
+        self.scopes.current()?.clause = Clause::Items;
+        let qualify = select.qualify.as_ref().map(|qualify| self.expressions().condition(qualify)).transpose()?;
         let mut keys = vec![];
         for key in order_by {
             if let Ast::Wildcard(_) = &key.expr {
-                keys.extend(items.iter().map(|item| self.sort_key(item.value.clone(), &key.options)));
+                keys.extend(items.iter().map(|item| self.conversions().sort_key(item.value.clone(), &key.options)));
                 continue;
             }
-            let value = self.sorted_by(&key.expr, |binder, key| binder.listed(key, &items, "ORDER BY"))?;
-            keys.push(self.sort_key(value, &key.options));
+            let value = self.expressions().sorted_by(&key.expr, |binder, key| binder.listed(key, &items, "ORDER BY"))?;
+            keys.push(self.conversions().sort_key(value, &key.options));
         }
         let mut distinct_on = vec![];
         if let Some(Distinct::On(written)) = &select.distinct {
             for key in written {
-                distinct_on.push(self.listed(key, &items, "DISTINCT ON")?);
+                distinct_on.push(self.expressions().listed(key, &items, "DISTINCT ON")?);
             }
         }
-        let scope = self.scope()?;
+        let scope = self.scopes.current()?;
         let (windows, generated) = (std::mem::take(&mut scope.windows), std::mem::take(&mut scope.generated));
         Ok(Bound { items, having, qualify, order_by: keys, distinct_on, windows, generated, waiting: vec![], constants })
     }
@@ -218,8 +219,8 @@ impl Binder<'_> {
     /// Names of items that mean these in the clauses above GROUP BY though a column has the name too: `HAVING amount > 10` with
     /// `sum(amount) AS amount`, where the column would be an error. In MySQL those are all. What GROUP BY names is the column.
     fn first_aliases(&mut self, select: &Select, aliases: &[(String, Expr)]) -> Result<Vec<(String, Expr)>, SqlError> {
-        let any = self.dialect.is_mysql();
-        let totals: Vec<ColumnId> = self.scope()?.aggregates.iter().map(|(field, _)| field.id).collect();
+        let any = self.settings.dialect.is_mysql();
+        let totals: Vec<ColumnId> = self.scopes.current()?.aggregates.iter().map(|(field, _)| field.id).collect();
         let is_total = |value: &Expr| value.columns().iter().any(|id| totals.contains(id));
         if !aliases.iter().any(|(_, value)| any || is_total(value)) {
             return Ok(vec![]);
@@ -234,52 +235,16 @@ impl Binder<'_> {
         let columns = self.scopes.last().map_or(&[][..], Scope::columns);
         let count = |name: &str| columns.iter().filter(|column| column.bare && column.name.eq_ignore_ascii_case(name)).count();
         let ambiguous = items.iter().filter(|item| count(&item.name) > 1);
-        ambiguous.filter_map(|item| Some((item.name.clone(), self.output_column(&Ident::new(&item.name), items)?))).collect()
-    }
-
-    /// A key that may be an item by its position or name.
-    pub(super) fn listed(&mut self, key: &Ast, items: &[Item], clause: &str) -> Result<Expr, SqlError> {
-        if let Some(digits) = position(key) {
-            return order::at(digits, items, clause)
-                .and_then(|item| self.copied(&item.value))
-                .map_err(|error| placed(error, key));
-        }
-        if let Some(item) = items.iter().find(|item| item.text.as_deref() == Some(key)) {
-            return self.copied(&item.value);
-        }
-        let output = if let Ast::Identifier(name) = key { self.output_column(name, items) } else { None };
-        match output {
-            Some(output) if clause != "GROUP BY" => self.copied(&output),
-            Some(output) if self.dialect.is_mysql() => {
-                self.value(key).or_else(|error| if error.cause == Cause::AmbiguousColumn { Ok(output) } else { Err(error) })
-            }
-            _ => self.value(key),
-        }
-    }
-
-    /// The value of the output column of a name, unless the name is ambiguous.
-    fn output_column(&self, name: &Ident, items: &[Item]) -> Option<Expr> {
-        let mut named: Vec<&Item> = items.iter().filter(|item| matches(name, &item.name)).collect();
-        if let Some(item) = named.iter().find(|item| item.alias) {
-            return Some(item.value.clone());
-        }
-        // Columns may differ in case alone.
-        let exact = folded(name);
-        if !self.dialect.is_mysql() && self.scopes.last()?.columns().iter().any(|column| column.name == exact) {
-            named.retain(|item| item.name == exact);
-        }
-        let (first, others) = named.split_first()?;
-        others.iter().all(|other| other.value == first.value).then(|| first.value.clone())
-    }
-
-    /// The text of the item that was bound last, if it calls a volatile function.
-    fn text_if_volatile(&self, written: &Ast) -> Option<Box<Ast>> {
-        self.scopes.last().filter(|scope| !scope.volatile_calls.is_empty()).map(|_| Box::new(written.clone()))
+        ambiguous
+            .filter_map(|item| {
+                Some((item.name.clone(), self.scopes.output_column(&Ident::new(&item.name), items, self.settings.dialect)?))
+            })
+            .collect()
     }
 
     fn items(&mut self, select: &Select) -> Result<Vec<Item>, SqlError> {
         if matches!(select.flavor, SelectFlavor::FromFirstNoSelect) {
-            return self.wildcard(None, None);
+            return self.expressions().wildcard(None, None);
         }
         let mut items = Vec::with_capacity(select.projection.len());
         let written = self.written_names(select);
@@ -290,8 +255,8 @@ impl Binder<'_> {
             }
             match item {
                 SelectItem::UnnamedExpr(expr) => {
-                    let value = match self.item(expr) {
-                        Err(_) if self.scope()?.meets_columns => {
+                    let value = match self.expressions().item(expr) {
+                        Err(_) if self.scopes.current()?.meets_columns => {
                             items.extend(self.each_column(item)?);
                             continue;
                         }
@@ -299,26 +264,26 @@ impl Binder<'_> {
                     };
                     let name = match &written {
                         Some(names) => mysql::of_value(expr).unwrap_or_else(|| names[at].clone()),
-                        None => self.name_of(expr),
+                        None => self.scopes.name_of(expr),
                     };
-                    items.push(Item { name, value, alias: false, text: self.text_if_volatile(expr) });
+                    items.push(Item { name, value, alias: false, text: self.scopes.text_if_volatile(expr) });
                 }
                 SelectItem::ExprWithAlias { expr, alias } => {
-                    let keeps_case = written.is_some() || self.dialect.has(crate::dialect::SqlMode::COLUMN_CASE);
+                    let keeps_case = written.is_some() || self.settings.dialect.has(crate::dialect::SqlMode::COLUMN_CASE);
                     let name = if keeps_case { alias.value.clone() } else { folded(alias) };
-                    match self.item(expr) {
-                        Err(_) if self.scope()?.meets_columns => items.extend(self.each_column(item)?),
-                        value => items.push(Item { value: value?, name, alias: true, text: self.text_if_volatile(expr) }),
+                    match self.expressions().item(expr) {
+                        Err(_) if self.scopes.current()?.meets_columns => items.extend(self.each_column(item)?),
+                        value => items.push(Item { value: value?, name, alias: true, text: self.scopes.text_if_volatile(expr) }),
                     }
                 }
                 SelectItem::Wildcard(options) => {
-                    let all = self.wildcard(None, Some(options))?;
-                    self.charge(all.len())?;
+                    let all = self.expressions().wildcard(None, Some(options))?;
+                    self.budget.charge(all.len(), self.columns)?;
                     items.extend(all);
                 }
                 SelectItem::QualifiedWildcard(kind, options) => {
-                    let own = self.wildcard(Some(kind), Some(options)).map_err(|error| placed(error, item))?;
-                    self.charge(own.len())?;
+                    let own = self.expressions().wildcard(Some(kind), Some(options)).map_err(|error| placed(error, item))?;
+                    self.budget.charge(own.len(), self.columns)?;
                     items.extend(own);
                 }
                 SelectItem::ExprWithAliases { .. } => return Err(SqlError::unsupported("a select item with multiple aliases")),
@@ -330,23 +295,60 @@ impl Binder<'_> {
         Ok(items)
     }
 
+    /// Whether a SELECT DISTINCT sorts by columns that it does not select, as MySQL allows without ONLY_FULL_GROUP_BY.
+    fn sorts_by_unselected(&self, bound: &Bound) -> bool {
+        if !self.settings.dialect.is_mysql() || self.settings.dialect.has(SqlMode::ONLY_FULL_GROUP_BY) {
+            return false;
+        }
+        let items: Vec<(Expr, Expr)> = bound.items.iter().map(|item| (item.value.clone(), super::integer(0))).collect();
+        bound.order_by.iter().any(|key| {
+            let mut rest = key.expr.clone();
+            replace_keys(&mut rest, &items);
+            !rest.columns().is_empty()
+        })
+    }
+}
+
+impl Expressions<'_, '_> {
+    /// A key that may be an item by its position or name.
+    pub(super) fn listed(&mut self, key: &Ast, items: &[Item], clause: &str) -> Result<Expr, SqlError> {
+        if let Some(digits) = position(key) {
+            return order::at(digits, items, clause)
+                .and_then(|item| self.functions().copied(&item.value))
+                .map_err(|error| placed(error, key));
+        }
+        if let Some(item) = items.iter().find(|item| item.text.as_deref() == Some(key)) {
+            return self.functions().copied(&item.value);
+        }
+        let output =
+            if let Ast::Identifier(name) = key { self.scopes.output_column(name, items, self.settings.dialect) } else { None };
+        match output {
+            Some(output) if clause != "GROUP BY" => self.functions().copied(&output),
+            Some(output) if self.settings.dialect.is_mysql() => {
+                self.value(key).or_else(|error| if error.cause == Cause::AmbiguousColumn { Ok(output) } else { Err(error) })
+            }
+            _ => self.value(key),
+        }
+    }
+
     /// The value of an item. `current_time` by itself is a text, which programs read as that.
     pub(super) fn item(&mut self, written: &Ast) -> Result<Expr, SqlError> {
-        self.forget_volatile_calls();
+        self.scopes.forget_volatile_calls();
         let value = self.value(written)?;
         if let (Ast::Subquery(_), Some(id)) = (written, value.as_column()) {
-            self.lineages.forget(id);
+            self.columns.lineages.forget(id);
         }
-        let value = self.lifted_value(value, written);
+        let value = self.lifter().lifted_value(value, written);
         // An assigned constant is never compared, and is converted as a literal.
-        let value = if self.changes && self.scopes.len() == 1 && matches!(value, Expr::Literal(_)) {
+        let value = if self.settings.changes && self.scopes.depth() == 1 && matches!(value, Expr::Literal(_)) {
             value
         } else {
-            self.coerced_value(value)
+            self.conversions().coerced_value(value)
         };
         match written {
             Ast::Function(call)
-                if value.data_type() == DataType::Time && !self.dialect.has(crate::dialect::SqlMode::DATETIME_PRECISION) =>
+                if value.data_type() == DataType::Time
+                    && !self.settings.dialect.has(crate::dialect::SqlMode::DATETIME_PRECISION) =>
             {
                 let name = call.name.to_string().to_ascii_lowercase();
                 if matches!(name.as_str(), "current_time" | "curtime") { cast(value, DataType::Utf8) } else { Ok(value) }
@@ -354,25 +356,9 @@ impl Binder<'_> {
             _ => Ok(value),
         }
     }
+}
 
-    /// What an item without a name is called.
-    fn name_of(&self, written: &Ast) -> String {
-        let ident = match written {
-            Ast::Identifier(name) => name,
-            Ast::CompoundIdentifier(parts) => match parts.last() {
-                Some(name) => name,
-                None => return text_name(written),
-            },
-            Ast::Nested(inner) => return self.name_of(inner),
-            other => return text_name(other),
-        };
-        let columns = self.scopes.iter().rev().flat_map(Scope::columns);
-        columns
-            .into_iter()
-            .find(|column| matches(ident, &column.name))
-            .map_or_else(|| folded(ident), |column| column.name.clone())
-    }
-
+impl Plans<'_, '_> {
     /// The items as columns.
     pub(super) fn projected(&mut self, plan: Plan, items: Vec<Item>) -> Relation {
         let mut fields: HashMap<ColumnId, Field> = plan.fields().into_iter().map(|field| (field.id, field)).collect();
@@ -380,11 +366,11 @@ impl Binder<'_> {
         let mut exprs: Vec<(Field, Expr)> = vec![];
         let mut computed = false;
         for Item { name, value, .. } in items {
-            let value = self.as_shown(value);
+            let value = self.conversions().as_shown(value);
             // A repeated column gets an id of its own: grouping sets may set one of the two to NULL.
             let field = match value.as_column().and_then(|id| fields.remove(&id)) {
                 Some(field) => {
-                    let nullable = self.columns[field.id.0 as usize].1;
+                    let nullable = self.columns.types[field.id.0 as usize].1;
                     Field { name, nullable, ..field }
                 }
                 None => {
@@ -396,19 +382,6 @@ impl Binder<'_> {
             columns.push(field);
         }
         Relation { plan: if computed { project(plan, exprs) } else { plan }, columns }
-    }
-
-    /// Whether a SELECT DISTINCT sorts by columns that it does not select, as MySQL allows without ONLY_FULL_GROUP_BY.
-    fn sorts_by_unselected(&self, bound: &Bound) -> bool {
-        if !self.dialect.is_mysql() || self.dialect.has(SqlMode::ONLY_FULL_GROUP_BY) {
-            return false;
-        }
-        let items: Vec<(Expr, Expr)> = bound.items.iter().map(|item| (item.value.clone(), super::integer(0))).collect();
-        bound.order_by.iter().any(|key| {
-            let mut rest = key.expr.clone();
-            replace_keys(&mut rest, &items);
-            !rest.columns().is_empty()
-        })
     }
 
     fn distinct_items(&mut self, plan: Plan, bound: &Bound, order_by: &[OrderByExpr], rows: Rows) -> Result<Relation, SqlError> {
@@ -443,8 +416,8 @@ impl Binder<'_> {
                 order_by: bound.order_by.clone(),
                 ty,
             };
-            let field = self.field(name, ty, true);
-            self.note_value(&field, value);
+            let field = self.columns.field(name, ty, true);
+            self.columns.note_value(&field, value, self.settings.dialect);
             first.push((field.clone(), call));
             field
         };
@@ -460,5 +433,45 @@ impl Binder<'_> {
         }
         let plan = grouped(plan, keys, first);
         Relation { plan: self.sorted(plan, order, rows), columns }
+    }
+}
+
+impl Scopes {
+    /// The value of the output column of a name, unless the name is ambiguous.
+    fn output_column(&self, name: &Ident, items: &[Item], dialect: Dialect) -> Option<Expr> {
+        let mut named: Vec<&Item> = items.iter().filter(|item| matches(name, &item.name)).collect();
+        if let Some(item) = named.iter().find(|item| item.alias) {
+            return Some(item.value.clone());
+        }
+        // Columns may differ in case alone.
+        let exact = folded(name);
+        if !dialect.is_mysql() && self.stack.last()?.columns().iter().any(|column| column.name == exact) {
+            named.retain(|item| item.name == exact);
+        }
+        let (first, others) = named.split_first()?;
+        others.iter().all(|other| other.value == first.value).then(|| first.value.clone())
+    }
+
+    /// The text of the item that was bound last, if it calls a volatile function.
+    fn text_if_volatile(&self, written: &Ast) -> Option<Box<Ast>> {
+        self.stack.last().filter(|scope| !scope.volatile_calls.is_empty()).map(|_| Box::new(written.clone()))
+    }
+
+    /// What an item without a name is called.
+    fn name_of(&self, written: &Ast) -> String {
+        let ident = match written {
+            Ast::Identifier(name) => name,
+            Ast::CompoundIdentifier(parts) => match parts.last() {
+                Some(name) => name,
+                None => return text_name(written),
+            },
+            Ast::Nested(inner) => return self.name_of(inner),
+            other => return text_name(other),
+        };
+        let columns = self.stack.iter().rev().flat_map(Scope::columns);
+        columns
+            .into_iter()
+            .find(|column| matches(ident, &column.name))
+            .map_or_else(|| folded(ident), |column| column.name.clone())
     }
 }

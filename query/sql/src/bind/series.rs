@@ -3,22 +3,24 @@
 use sqlparser::ast::{Expr as Ast, Function as Call, FunctionArg, FunctionArgExpr, FunctionArguments, Ident};
 
 use super::scope::Visible;
-use super::{Binder, Relation};
+use super::{Columns, Queries, Relation, Scopes};
 use crate::{SqlError, TableInfo};
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// Scans a table and remembers its SERIES TIMESTAMP.
     pub(super) fn scan_series(&mut self, info: TableInfo) -> Relation {
-        let ordinal = self.catalog.series_timestamp(&info.name);
+        let ordinal = self.namespace.catalog.series_timestamp(&info.name);
         let relation = self.scan_named(info);
-        self.series.extend(ordinal.and_then(|at| relation.columns.get(at)).map(|field| field.id));
+        self.columns.series.extend(ordinal.and_then(|at| relation.columns.get(at)).map(|field| field.id));
         relation
     }
+}
 
+impl Scopes {
     /// `FIRST(v)`, `LAST(v)` or `TIME_BUCKET(width)` with its time argument; `None` for other calls, and without such a column.
-    pub(super) fn with_series_timestamp(&self, call: &Call) -> Result<Option<Call>, SqlError> {
-        let (FunctionArguments::List(list), Some(scope)) = (&call.args, self.scopes.last()) else { return Ok(None) };
-        if self.series.is_empty() || list.args.len() != 1 || !list.clauses.is_empty() || call.over.is_some() {
+    pub(super) fn with_series_timestamp(&self, call: &Call, columns: &Columns) -> Result<Option<Call>, SqlError> {
+        let (FunctionArguments::List(list), Some(scope)) = (&call.args, self.stack.last()) else { return Ok(None) };
+        if columns.series.is_empty() || list.args.len() != 1 || !list.clauses.is_empty() || call.over.is_some() {
             return Ok(None);
         }
         let name = call.name.to_string().to_ascii_lowercase();
@@ -26,7 +28,7 @@ impl Binder<'_> {
             return Ok(None);
         }
         let is_series =
-            |column: &&Visible| column.table.is_some() && column.value.as_column().is_some_and(|id| self.series.contains(&id));
+            |column: &&Visible| column.table.is_some() && column.value.as_column().is_some_and(|id| columns.series.contains(&id));
         let mut columns = scope.columns().iter().filter(is_series);
         let Some(column) = columns.next() else { return Ok(None) };
         if columns.next().is_some() {

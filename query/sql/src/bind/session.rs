@@ -4,18 +4,18 @@ use sqlparser::ast::{Expr as Ast, Function as Call, FunctionArguments, Spanned, 
 use stoa_plan::functions::{Function, OperatorFunction, Takes};
 use stoa_plan::{DataType, Expr};
 
-use super::Binder;
 use super::literals::cast;
+use super::{Conversions, Expressions, Namespace, Settings};
 use crate::{SqlError, Variable};
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
     /// The value of an expression that refers to session state; `None` if it is another expression.
     pub(super) fn variable(&mut self, written: &Ast) -> Option<Result<Expr, SqlError>> {
         if let Some(value) = self.variable_assignment(written) {
             return Some(value);
         }
         let variable = match written {
-            Ast::Function(call) if let Some(function) = self.session_function(call) => {
+            Ast::Function(call) if let Some(function) = self.conversions().session_function(call) => {
                 return Some(self.session_call(function, call));
             }
             Ast::Identifier(name) if name.quote_style.is_none() => Variable::named(&name.value, None)?,
@@ -31,24 +31,44 @@ impl Binder<'_> {
                 if call.over.is_none() && matches!(&call.args, FunctionArguments::List(list) if list.args.is_empty()) =>
             {
                 let [name] = &call.name.0[..] else { return None };
-                Variable::of_function(&name.as_ident()?.value.to_lowercase(), self.dialect)?
+                Variable::of_function(&name.as_ident()?.value.to_lowercase(), self.settings.dialect)?
             }
             _ => return None,
         };
-        if let (Some(record), Variable::User(name)) = (&self.record, &variable) {
+        if let (Some(record), Variable::User(name)) = (&self.columns.record, &variable) {
             return Some(record.variable(name));
         }
-        self.timeless = false;
+        self.settings.mark_single_use();
         if let Variable::User(name) = &variable
             && let Some(value) = self.assigned_variable(name)
         {
             return Some(value);
         }
-        Some(self.catalog.variable(&variable).map(Expr::Literal))
+        Some(self.settings.variable(&variable).map(Expr::Literal))
     }
 
+    fn session_call(&mut self, function: Function, call: &Call) -> Result<Expr, SqlError> {
+        let (name, parameters) = (call.name.to_string(), function.signature().parameters);
+        self.namespace.require_session(&name, self.settings)?;
+        super::calls::refuse_clauses(&name, call)?;
+        let given = self.calls().arguments(&name, call)?;
+        if given.len() != parameters.len() {
+            return Err(SqlError::of_type(format!("wrong number of arguments for {name}()")));
+        }
+        let args = given.into_iter().zip(parameters).map(|(value, parameter)| match parameter.takes {
+            Takes::Text => self.conversions().text(value),
+            Takes::Double => cast(self.conversions().number(value)?, DataType::Float64),
+            _ => self.conversions().stored(self.conversions().number(value)?, DataType::Int64, false),
+        });
+        let args = args.collect::<Result<_, SqlError>>()?;
+        Ok(self.scopes.identified(Expr::Function { function, args, ty: DataType::Int64 }, call.name.span().start, self.columns))
+    }
+}
+
+impl Conversions<'_> {
     fn session_function(&self, call: &Call) -> Option<Function> {
-        let ([name], FunctionArguments::List(list), true) = (&call.name.0[..], &call.args, self.dialect.is_mysql()) else {
+        let ([name], FunctionArguments::List(list), true) = (&call.name.0[..], &call.args, self.settings.dialect.is_mysql())
+        else {
             return None;
         };
         let function = match name.as_ident()?.value.to_lowercase().as_str() {
@@ -62,28 +82,13 @@ impl Binder<'_> {
         };
         call.over.is_none().then_some(Function::Operator(function))
     }
+}
 
-    fn session_call(&mut self, function: Function, call: &Call) -> Result<Expr, SqlError> {
-        let (name, parameters) = (call.name.to_string(), function.signature().parameters);
-        self.require_session(&name)?;
-        super::calls::refuse_clauses(&name, call)?;
-        let given = self.arguments(&name, call)?;
-        if given.len() != parameters.len() {
-            return Err(SqlError::of_type(format!("wrong number of arguments for {name}()")));
-        }
-        let args = given.into_iter().zip(parameters).map(|(value, parameter)| match parameter.takes {
-            Takes::Text => self.text(value),
-            Takes::Double => cast(self.number(value)?, DataType::Float64),
-            _ => self.stored(self.number(value)?, DataType::Int64, false),
-        });
-        let args = args.collect::<Result<_, SqlError>>()?;
-        Ok(self.identified(Expr::Function { function, args, ty: DataType::Int64 }, call.name.span().start))
-    }
-
+impl Namespace<'_> {
     /// Fails in an expression that outlives the session.
-    pub(super) fn require_session(&mut self, what: &str) -> Result<(), SqlError> {
-        self.timeless = false;
-        if self.views > 0 || self.definition.is_some() || !self.catalog.has_sequences() {
+    pub(super) fn require_session(&mut self, what: &str, settings: &mut Settings<'_>) -> Result<(), SqlError> {
+        settings.mark_single_use();
+        if self.views > 0 || self.definition.is_some() || !settings.has_sequences() {
             return Err(SqlError::unsupported(format!("{what} in a view or stored expression")));
         }
         Ok(())

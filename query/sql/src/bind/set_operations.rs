@@ -11,10 +11,10 @@ use stoa_plan::{
 
 use super::elements::Origin;
 use super::literals::{cast_later, is_text};
-use super::{Binder, Relation, column, common_type, integer, project};
+use super::{Plans, Relation, column, common_type, integer, project};
 use crate::SqlError;
 
-impl Binder<'_> {
+impl Plans<'_, '_> {
     pub(super) fn set_operation(
         &mut self,
         op: SetOperator,
@@ -35,7 +35,8 @@ impl Binder<'_> {
         }
         let types = left.columns.iter().zip(&right.columns).map(|(a, b)| {
             let named = |error: SqlError| SqlError { message: format!("{op} column '{}': {}", a.name, error.message), ..error };
-            let both = self.elements_beside(vec![self.set_operand(&left.plan, a), self.set_operand(&right.plan, b)])?;
+            let both =
+                self.conversions().elements_beside(vec![self.set_operand(&left.plan, a), self.set_operand(&right.plan, b)])?;
             common_type::of_types(&super::coercibility::in_set_operation(&both)).map_err(named)
         });
         let types = types.collect::<Result<Vec<_>, _>>()?;
@@ -57,9 +58,10 @@ impl Binder<'_> {
 
     /// A value with the type that a column contributes. In INSERT and UPDATE, a selected literal has no collation yet.
     fn set_operand(&self, plan: &Plan, field: &Field) -> Expr {
-        let is_literal =
-            self.changes && field.ty == DataType::Utf8 && matches!(super::recursion::definition(plan, field), Expr::Literal(_));
-        if is_literal { Expr::Column(field.id, self.connection_text()) } else { column(field) }
+        let is_literal = self.settings.changes
+            && field.ty == DataType::Utf8
+            && matches!(super::recursion::definition(plan, field), Expr::Literal(_));
+        if is_literal { Expr::Column(field.id, self.conversions().connection_text()) } else { column(field) }
     }
 
     /// Both sides with the columns of both, matched by their names; a column that a side lacks is NULL there.
@@ -88,18 +90,18 @@ impl Binder<'_> {
         let width = relations.first().map_or(0, |relation| relation.columns.len());
         let fields: Vec<Field> = (0..width)
             .map(|at| {
-                let nullable = relations.iter().any(|relation| self.columns[relation.columns[at].id.0 as usize].1);
+                let nullable = relations.iter().any(|relation| self.columns.types[relation.columns[at].id.0 as usize].1);
                 let field = self.copy_of(&relations[0].columns[at], nullable);
-                self.lineages.forget(field.id);
-                let origins = || relations.iter().map(|relation| self.origin(&column(&relation.columns[at])));
+                self.columns.lineages.forget(field.id);
+                let origins = || relations.iter().map(|relation| self.columns.origin(&column(&relation.columns[at])));
                 // Other values must not get the quotes of JSON.
                 let are_entries = origins().all(|origin| origin == Some(Origin::Entry));
                 let origin = origins().flatten().max().min(Some(if are_entries { Origin::Entry } else { Origin::Element }));
-                self.origins.extend(origin.map(|origin| (field.id, origin)));
+                self.columns.origins.extend(origin.map(|origin| (field.id, origin)));
                 // The others have digits of their own.
-                self.quotients.remove(&field.id);
+                self.columns.quotients.remove(&field.id);
                 for relation in &relations {
-                    self.note_precision(&field, &column(&relation.columns[at]));
+                    self.columns.note_precision(&field, &column(&relation.columns[at]), self.settings.dialect);
                 }
                 field
             })
@@ -131,12 +133,13 @@ impl Binder<'_> {
             .iter()
             .zip(types)
             .map(|(own, ty)| {
-                let has_mysql_text = self.is_mysql_time(&column(own)) || self.dialect.is_mysql() && own.ty == DataType::Float64;
+                let has_mysql_text = self.conversions().is_mysql_time(&column(own))
+                    || self.settings.dialect.is_mysql() && own.ty == DataType::Float64;
                 // The step of a recursive query may give a date as the number YYYYMMDD.
-                let is_numeric_time = own.ty.is_numeric() && self.is_mysql_time(&super::null(*ty));
+                let is_numeric_time = own.ty.is_numeric() && self.conversions().is_mysql_time(&super::null(*ty));
                 let value = match own.ty == *ty || ty.is_json() || is_numeric_time || is_text(*ty) && has_mysql_text {
-                    true => self.stored_later(column(own), *ty),
-                    false => self.with_origin_of(own, cast_later(column(own), *ty)),
+                    true => self.conversions().stored_later(column(own), *ty),
+                    false => self.conversions().with_origin_of(own, cast_later(column(own), *ty)),
                 };
                 (self.field_of(&own.name, &value), value)
             })
@@ -159,7 +162,7 @@ impl Binder<'_> {
         let mut columns: Vec<Field> = keys.iter().map(|(field, _)| field.clone()).collect();
         let mut calls = vec![];
         for (shown, (_, key)) in columns.iter_mut().zip(&keys).filter(|(field, _)| field.ty == DataType::Interval) {
-            *shown = self.field(&shown.name, shown.ty, shown.nullable);
+            *shown = self.columns.field(&shown.name, shown.ty, shown.nullable);
             calls.push((shown.clone(), super::aggregates::one_of(key)));
         }
         Relation { plan: grouped(relation.plan, keys, calls), columns }
@@ -169,7 +172,7 @@ impl Binder<'_> {
         let names: Vec<String> = left.columns.iter().map(|column| column.name.clone()).collect();
         let sides = [(left, 1, 0), (right, 0, 1)].map(|(relation, l, r)| {
             let counts = [("on the left", l), ("on the right", r)]
-                .map(|(name, count)| (self.field(name, DataType::Int64, false), integer(count)));
+                .map(|(name, count)| (self.columns.field(name, DataType::Int64, false), integer(count)));
             let own = relation.columns.iter().map(|own| (self.field_of(&own.name, &column(own)), column(own)));
             let exprs: Vec<(Field, Expr)> = own.collect::<Vec<_>>().into_iter().chain(counts).collect();
             let columns = exprs.iter().map(|(field, _)| field.clone()).collect();
@@ -188,7 +191,7 @@ impl Binder<'_> {
                 order_by: vec![],
                 ty: DataType::Int64,
             };
-            (self.field(&count.name, DataType::Int64, true), call)
+            (self.columns.field(&count.name, DataType::Int64, true), call)
         });
         let sums: Vec<(Field, AggregateCall)> = sums.collect();
         let (l, r) = (column(&sums[0].0), column(&sums[1].0));

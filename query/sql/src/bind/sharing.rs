@@ -9,7 +9,7 @@ use sqlparser::ast::{Expr as Ast, Select, SelectItem, TableFactor, Visit, Visito
 use sqlparser::tokenizer::Location;
 use stoa_plan::{BinaryOp, DataType, Expr, Field, Literal, Node, ParameterId, Plan, Query, Subplan, SubplanKind, Value, Values};
 
-use super::Binder;
+use super::Lifter;
 use super::conversion::{Conversion, is_identical, prefixed_literal};
 use super::scope::Clause;
 use crate::{Shape, Zone, walk};
@@ -185,10 +185,10 @@ impl Visitor for ColumnNames<'_> {
     }
 }
 
-impl Binder<'_> {
+impl Lifter<'_> {
     /// Notes that a literal was bound.
     pub(super) fn note_literal(&mut self, place: Location) {
-        if self.views == 0
+        if self.namespace.views == 0
             && let Some(lifting) = &mut self.lifting
             && let Some(at) = lifting.find(place)
         {
@@ -210,9 +210,9 @@ impl Binder<'_> {
         let in_range = matches!(op, BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq);
         // The binder has moved a literal to the right.
         let column = left.as_collation_key().map_or(&*left, |(text, _)| text);
-        let is_stored = column.as_column().is_some_and(|id| self.stored.iter().any(|ids| ids.contains(&id.0)));
+        let is_stored = column.as_column().is_some_and(|id| self.columns.stored.iter().any(|ids| ids.contains(&id.0)));
         if in_rows
-            && self.views == 0
+            && self.namespace.views == 0
             && is_stored
             && (in_range || op == BinaryOp::Eq)
             && let Some(parameter) = self.parameter_for(&right, written, Some((column.data_type(), op)))
@@ -224,8 +224,10 @@ impl Binder<'_> {
 
     /// A literal that UPDATE assigns to a column, as a parameter.
     pub(super) fn lifted_value(&mut self, value: Expr, written: &Ast) -> Expr {
-        let assigned =
-            self.changes && self.views == 0 && self.scopes.len() == 1 && !self.dialect.has(crate::dialect::SqlMode::LATIN1);
+        let assigned = self.settings.changes
+            && self.namespace.views == 0
+            && self.scopes.depth() == 1
+            && !self.settings.dialect.has(crate::dialect::SqlMode::LATIN1);
         let parameter = if assigned { self.parameter_for(&value, [written; 2], None) } else { None };
         parameter.unwrap_or(value)
     }
@@ -243,10 +245,10 @@ impl Binder<'_> {
 
     fn parameter_for(&mut self, value: &Expr, written: [&Ast; 2], comparison: Option<(DataType, BinaryOp)>) -> Option<Expr> {
         let Expr::Literal(value) = value else { return None };
-        let lifting = self.lifting.as_mut().filter(|_| self.catalog.session().zone == Zone::UTC)?;
+        let lifting = self.lifting.as_mut().filter(|_| self.settings.session().zone == Zone::UTC)?;
         let (place, prefixes) = written.into_iter().find_map(prefixed_literal)?;
         let literal = lifting.find(place)?;
-        let conversion = Conversion::record(self.dialect, (&lifting.literals[literal], &prefixes), comparison, value)?;
+        let conversion = Conversion::record(self.settings.dialect, (&lifting.literals[literal], &prefixes), comparison, value)?;
         lifting.uses[literal].1 += 1;
         if let Some(known) = lifting.lifted.iter().find(|own| own.literal == literal && own.conversion == conversion) {
             // A common table expression is bound where it is read: its copies stay equal, so that it can run once.

@@ -10,7 +10,7 @@ use stoa_plan::{DataType, Expr};
 use super::expression::constant_text;
 use super::literals::{cast, folded};
 use super::spelling::{binary, call, plain_args};
-use super::{Binder, arrays, rows, template};
+use super::{Expressions, Functions, arrays, rows, template};
 use crate::{SqlError, types};
 
 pub(super) fn text(value: &str) -> Ast {
@@ -367,7 +367,7 @@ fn with_receiver(function: &Function, receiver: Ast) -> Option<Function> {
     Some(function)
 }
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
     /// The plain call that `column.function(...)` stands for, or `pg_catalog.function(...)`.
     pub(super) fn method(&mut self, function: &Function) -> Option<Function> {
         let (name, before) = function.name.0.split_last().filter(|(_, before)| !before.is_empty())?;
@@ -375,13 +375,15 @@ impl Binder<'_> {
         let plain = Function { name: ObjectName(vec![name.clone()]), ..function.clone() };
         match &before[..] {
             [schema] if schema.value.eq_ignore_ascii_case("pg_catalog") => Some(plain),
-            [schema] if self.is_default_schema(schema) && self.name(&before).is_err() => Some(plain),
+            [schema] if self.namespace.is_default_schema(schema) && self.name(&before).is_err() => Some(plain),
             _ if self.name(&before).is_err() => None,
             [column] => with_receiver(&plain, Ast::Identifier(column.clone())),
             _ => with_receiver(&plain, Ast::CompoundIdentifier(before)),
         }
     }
+}
 
+impl Functions<'_, '_> {
     /// `to_char(number, pattern)`.
     pub(super) fn number_as_text(&mut self, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
         let Some(pattern) = args.get(1).and_then(constant_text) else {

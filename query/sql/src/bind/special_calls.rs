@@ -6,7 +6,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::expression::constant_text;
 use super::literals::{cast, plain_text, string};
-use super::{Binder, intervals, mysql, shorthand, spelling};
+use super::{Calls, Expressions, Functions, intervals, mysql, shorthand, spelling};
 use crate::SqlError;
 use crate::rewrite::element_targets::SET_ELEMENT;
 
@@ -36,7 +36,7 @@ const BY_ARGUMENTS: [&str; 22] = [
     "epoch_ms",
 ];
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
     /// Binds a call of one of [`BY_ARGUMENTS`] or of a function with a lambda; `None` for an ordinary call.
     pub(super) fn special_call(&mut self, call: &Call) -> Result<Option<Expr>, SqlError> {
         let name = call.name.to_string().to_ascii_lowercase();
@@ -52,10 +52,10 @@ impl Binder<'_> {
         let Some(args) = spelling::plain_args(call) else { return Ok(None) };
         match (name.as_str(), &args[..]) {
             ("date_part" | "datepart", [field, time]) => {
-                let field = self.unit(field)?;
+                let field = self.calls().unit(field)?;
                 let time = self.expr(time)?;
                 match constant_text(&field) {
-                    Some(field) => self.time_part(field, time).map(Some),
+                    Some(field) => self.functions().time_part(field, time).map(Some),
                     None => Ok(None),
                 }
             }
@@ -81,16 +81,16 @@ impl Binder<'_> {
                 if span.data_type().is_integer() && time.data_type() == DataType::Timestamp {
                     span = intervals::days(&span)?;
                 }
-                self.moved(op, time, span).map(Some)
+                self.conversions().moved(op, time, span).map(Some)
             }
             // DuckDB's has two directions.
             ("epoch_ms", [value]) => {
                 let value = self.expr(value)?;
                 if value.data_type().is_numeric() {
-                    let instant = self.call(Function::Time(TimeFunction::ToTimestampMillis), vec![value])?;
+                    let instant = self.functions().call(Function::Time(TimeFunction::ToTimestampMillis), vec![value])?;
                     return cast(instant, DataType::Timestamp).map(Some);
                 }
-                let seconds = cast(self.time_part("epoch", value)?, DataType::Decimal { precision: 20, scale: 6 })?;
+                let seconds = cast(self.functions().time_part("epoch", value)?, DataType::Decimal { precision: 20, scale: 6 })?;
                 let all = super::numbers::arithmetic(BinaryOp::Mul, seconds, super::integer(1000))?;
                 cast(all, DataType::Int64).map(Some)
             }
@@ -100,8 +100,8 @@ impl Binder<'_> {
                 super::numbers::arithmetic(BinaryOp::Sub, end, start).map(Some)
             }
             ("datediff" | "date_diff", [unit, start, end]) => {
-                let args = vec![self.unit(unit)?, self.expr(start)?, self.expr(end)?];
-                self.call(Function::Time(TimeFunction::DateDiff), args).map(Some)
+                let args = vec![self.calls().unit(unit)?, self.expr(start)?, self.expr(end)?];
+                self.functions().call(Function::Time(TimeFunction::DateDiff), args).map(Some)
             }
             _ => self.call_by_type(&name, &args),
         }
@@ -112,27 +112,30 @@ impl Binder<'_> {
         match (name, args) {
             ("typeof" | "pg_typeof", [value]) => {
                 let value = self.expr(value)?;
-                Ok(Some(string(&self.reported_type(&value).name())))
+                Ok(Some(string(&self.conversions().reported_type(&value).name())))
             }
-            (SET_ELEMENT, [list, index, value]) => self.with_element_at(list, index, value).map(Some),
+            (SET_ELEMENT, [list, index, value]) => self.calls().with_element_at(list, index, value).map(Some),
             ("default", [column]) => self.default_of(column).map(Some),
-            ("row", [_, ..]) => self.row_constructor(args).map(Some),
+            ("row", [_, ..]) => self.calls().row_constructor(args).map(Some),
             ("enum_code" | "enum_range", [value]) => {
                 let value = self.expr(value)?;
                 let DataType::Enum(ty) = value.data_type() else {
                     return Err(SqlError::of_type(format!("{name} requires an ENUM, not {}", value.data_type().name())));
                 };
-                let labels = self.list(ty.labels().iter().map(|label| string(label)).collect())?;
+                let labels = self.functions().list(ty.labels().iter().map(|label| string(label)).collect())?;
                 if name == "enum_range" {
                     return Ok(Some(labels));
                 }
-                let position = self.call(Function::Nested(NestedFunction::ListPosition), vec![labels, plain_text(value)])?;
+                let position =
+                    self.functions().call(Function::Nested(NestedFunction::ListPosition), vec![labels, plain_text(value)])?;
                 super::numbers::arithmetic(BinaryOp::Sub, position, super::integer(1)).map(Some)
             }
             _ => Ok(None),
         }
     }
+}
 
+impl Calls<'_, '_> {
     /// A unit of time, which may be written as a name.
     fn unit(&mut self, unit: &Ast) -> Result<Expr, SqlError> {
         match unit {
@@ -140,7 +143,9 @@ impl Binder<'_> {
             other => self.expr(other),
         }
     }
+}
 
+impl Functions<'_, '_> {
     /// A field of a time, as `extract` has it: seconds with their fraction.
     pub(super) fn time_part(&mut self, field: &str, time: Expr) -> Result<Expr, SqlError> {
         let field = field.to_ascii_lowercase();

@@ -18,10 +18,30 @@ use super::operators::{balanced, not};
 use super::rows::row;
 use super::scope::{Clause, Scope, Waiting};
 use super::set_operations::grouped;
-use super::{Binder, Relation, column, common_type, filter, integer};
+use super::{Expressions, Plans, Queries, Relation, Scopes, column, common_type, filter, integer};
 use crate::SqlError;
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
+    /// The rows of a plan for which a condition is true.
+    pub(super) fn restricted(&mut self, plan: Plan, written: &Ast) -> Result<Plan, SqlError> {
+        let mut parts = vec![];
+        conditions(written, &mut parts);
+        let mut all = vec![];
+        for part in parts {
+            all.push(match in_query(part) {
+                Some((value, query, negated)) => {
+                    self.expressions().in_subquery(value, query, negated, true).map_err(|error| super::placed(error, part))?
+                }
+                None => self.expressions().condition(part)?,
+            });
+        }
+        let waiting = std::mem::take(&mut self.scopes.current()?.waiting);
+        let condition = balanced(BinaryOp::And, all).unwrap_or_else(|| super::boolean(true));
+        Ok(self.plans().kept(plan, condition, waiting))
+    }
+}
+
+impl Expressions<'_, '_> {
     /// The value of an expression with a subquery.
     pub(super) fn with_subquery(&mut self, written: &Ast) -> Result<Expr, SqlError> {
         self.bound_once(written, |binder| binder.subquery_value(written))
@@ -39,16 +59,16 @@ impl Binder<'_> {
         };
         if let Some((_, value)) = scope.listed.iter().find(|(known, _)| known == written) {
             let value = value.clone();
-            self.share_no_literals();
+            self.lifter().share_no_literals();
             return Ok(value);
         }
-        let (subplans, waiting) = (self.subplans.len(), scope.waiting.len());
+        let (subplans, waiting) = (self.subplans.plans.len(), scope.waiting.len());
         let value = bind(self)?;
         // Calls in views and CTEs appear only in the plan.
-        let is_volatile = self.subplans.iter().skip(subplans).any(|subplan| super::with::is_volatile(&subplan.plan))
-            || self.scope()?.waiting.iter().skip(waiting).any(|join| super::with::is_volatile(&join.plan));
+        let is_volatile = self.subplans.plans.iter().skip(subplans).any(|subplan| super::with::is_volatile(&subplan.plan))
+            || self.scopes.current()?.waiting.iter().skip(waiting).any(|join| super::with::is_volatile(&join.plan));
         if !is_volatile && super::with::volatile(written).is_none() {
-            self.scope()?.listed.push((written.clone(), value.clone()));
+            self.scopes.current()?.listed.push((written.clone(), value.clone()));
         }
         Ok(value)
     }
@@ -67,24 +87,180 @@ impl Binder<'_> {
         }
     }
 
-    /// The rows of a plan for which a condition is true.
-    pub(super) fn restricted(&mut self, plan: Plan, written: &Ast) -> Result<Plan, SqlError> {
-        let mut parts = vec![];
-        conditions(written, &mut parts);
-        let mut all = vec![];
-        for part in parts {
-            all.push(match in_query(part) {
-                Some((value, query, negated)) => {
-                    self.in_subquery(value, query, negated, true).map_err(|error| super::placed(error, part))?
-                }
-                None => self.condition(part)?,
-            });
+    fn exists(&mut self, query: &Query) -> Result<Expr, SqlError> {
+        let plan = rows_alone(self.query(query)?.plan);
+        if !self.scopes.is_apart(&plan) {
+            let mark = self.plans().mark(false);
+            let value = column(&mark);
+            self.scopes.wait(JoinKind::LeftMark(mark), plan, vec![])?;
+            return Ok(value);
         }
-        let waiting = std::mem::take(&mut self.scope()?.waiting);
-        let condition = balanced(BinaryOp::And, all).unwrap_or_else(|| super::boolean(true));
-        Ok(self.kept(plan, condition, waiting))
+        let first = super::order::kept(plan, vec![], Some(1), 0);
+        let count = self.plans().counted_rows("rows", vec![]);
+        let value = self.plans().parameter(grouped(first, vec![], vec![count.clone()]), &count.0);
+        common_type::comparison(BinaryOp::Gt, value, integer(0))
     }
 
+    fn scalar(&mut self, query: &Query) -> Result<Expr, SqlError> {
+        let outside = self.scopes.named.len();
+        if let Some((.., value)) = self.scopes.values.iter().find(|(known, depth, _)| *depth == outside && known == query) {
+            let value = value.clone();
+            self.lifter().share_no_literals();
+            return Ok(value);
+        }
+        let Relation { plan, columns } = self.query(query)?;
+        let [value] = &columns[..] else {
+            return Err(SqlError::new("a scalar subquery must return one column"));
+        };
+        let repeatable =
+            self.scopes.is_apart(&plan) && super::with::volatile(query).is_none() && !super::with::is_volatile(&plan);
+        let value = self.single_value(plan, value)?;
+        if repeatable && self.namespace.views == 0 {
+            self.scopes.values.push((query.clone(), outside, value.clone()));
+        }
+        Ok(value)
+    }
+
+    /// A column of a plan as a scalar subquery.
+    pub(super) fn single_value(&mut self, plan: Plan, value: &Field) -> Result<Expr, SqlError> {
+        if self.scopes.is_apart(&plan) {
+            let parameter = self.plans().parameter(plan, value);
+            return Ok(self.conversions().with_origin_of(value, parameter));
+        }
+        if has_one_row_at_most(&plan) {
+            self.scopes.wait(JoinKind::Left, plan, vec![])?;
+            self.columns.pad(std::slice::from_ref(value));
+            return Ok(column(value));
+        }
+        // More than one row is an error where the value is asked for.
+        let one = self.plans().aggregated(&value.name, F::AnyValue, vec![column(value)], value.ty);
+        let rows = self.plans().counted_rows("rows", vec![]);
+        let args = vec![column(&one.0), column(&rows.0)];
+        self.scopes.wait(JoinKind::Left, grouped(plan, vec![], vec![one, rows]), vec![])?;
+        Ok(self.conversions().with_origin_of(
+            value,
+            Expr::Function { function: Function::Operator(OperatorFunction::SingleRow), args, ty: value.ty },
+        ))
+    }
+
+    /// `value IN (query)`. `filters`: only whether it is true matters.
+    fn in_subquery(&mut self, value: &Ast, query: &Query, negated: bool, filters: bool) -> Result<Expr, SqlError> {
+        let written = row(value).unwrap_or(std::borrow::Cow::Borrowed(std::slice::from_ref(value)));
+        let values = written.iter().map(|value| self.expr(value)).collect::<Result<Vec<_>, _>>()?;
+        let Relation { plan, columns } = self.query(query)?;
+        if columns.len() != values.len() {
+            let (a, b) = (values.len(), columns.len());
+            return Err(SqlError::new(if a == 1 {
+                format!("an IN subquery must return one column, not {b}")
+            } else {
+                format!("cannot compare rows of {a} and {b} values")
+            }));
+        }
+        let mut on = vec![];
+        for (value, own) in values.into_iter().zip(&columns) {
+            let both = self.conversions().nested_beside(self.conversions().elements_beside(vec![value, column(own)])?)?;
+            let mut both =
+                common_type::comparable(self.conversions().numerals_beside(self.conversions().coerced(both))?)?.into_iter();
+            on.extend(both.next().zip(both.next()));
+        }
+        let nullable = on.iter().any(|(a, b)| self.columns.is_nullable(a) || self.columns.is_nullable(b));
+        let apart = self.scopes.is_apart(&plan);
+        // What is NULL counts as not found.
+        let decided = !nullable || (filters && !negated);
+        if decided || (apart && on.len() == 1) {
+            let mark = self.plans().mark(!decided);
+            let found = column(&mark);
+            self.scopes.wait(JoinKind::LeftMark(mark), plan, on)?;
+            return Ok(if negated { not(found) } else { found });
+        }
+        self.in_rows(query, plan, on, negated)
+    }
+
+    /// Rows of values, or a query that reads what is around it: also whether a row may be equal if what is NULL were known.
+    fn in_rows(&mut self, query: &Query, plan: Plan, on: Vec<(Expr, Expr)>, negated: bool) -> Result<Expr, SqlError> {
+        let mark = self.plans().mark(false);
+        let found = column(&mark);
+        let mut open = vec![];
+        for of_query in [false, true] {
+            if on.iter().any(|(value, own)| self.columns.is_nullable(if of_query { own } else { value })) {
+                open.push(self.may_be_in(query, &on, of_query)?);
+            }
+        }
+        self.scopes.wait(JoinKind::LeftMark(mark), plan, on)?;
+        let open = balanced(BinaryOp::Or, open).unwrap_or_else(|| super::boolean(false));
+        let branches = vec![(found, super::boolean(!negated)), (open, super::null(DataType::Bool))];
+        Ok(Expr::Case { branches, otherwise: Some(Box::new(super::boolean(negated))), ty: DataType::Bool })
+    }
+
+    /// Whether a row of a query is not known to differ, among the pairs in which the row outside, or that `of_query`, has a NULL. Only these
+    /// are compared one by one, and they are few as a rule.
+    fn may_be_in(&mut self, query: &Query, on: &[(Expr, Expr)], of_query: bool) -> Result<Expr, SqlError> {
+        let again = self.query(query)?;
+        let (mut possible, mut nulls) = (vec![], vec![]);
+        for ((value, own), other) in on.iter().zip(&again.columns) {
+            // The columns of this copy in the place of those of the first.
+            let other = match own {
+                Expr::Cast { ty, .. } => super::literals::cast_later(column(other), *ty),
+                _ => column(other),
+            };
+            nulls.push(folded(Expr::Unary {
+                op: UnaryOp::IsNull,
+                input: Box::new(if of_query { &other } else { value }.clone()),
+            }));
+            let equal = common_type::comparison(BinaryOp::Eq, value.clone(), other)?;
+            possible.push(Expr::Unary { op: UnaryOp::IsNotFalse, input: Box::new(equal) });
+        }
+        let has_null = balanced(BinaryOp::Or, nulls).unwrap_or_else(|| super::boolean(false));
+        let (rows, on) = match of_query {
+            true => (filter(again.plan, has_null), vec![]),
+            // A key that rows without a NULL do not find.
+            false => (again.plan, vec![(has_null, super::boolean(true))]),
+        };
+        let mark = self.plans().mark(false);
+        let open = column(&mark);
+        // The condition reads the row outside: the subquery depends on it by that.
+        let condition = balanced(BinaryOp::And, possible).unwrap_or_else(|| super::boolean(true));
+        self.scopes.wait(JoinKind::LeftMark(mark), filter(rows, condition), on)?;
+        Ok(open)
+    }
+
+    /// `value op ANY (query)`, `value op ALL (query)`.
+    fn compared_with(&mut self, value: &Ast, op: &BinaryOperator, right: &Ast, all: bool) -> Result<Expr, SqlError> {
+        let Some(query) = subquery(right) else { return self.compared_with_elements(value, op, right, all) };
+        let Some(op) = comparison_operator(op) else {
+            return Err(SqlError::unsupported("ANY or ALL without a comparison operator"));
+        };
+        match (op, all) {
+            (BinaryOp::Eq, false) => return self.in_subquery(value, query, false, false),
+            (BinaryOp::NotEq, true) => return self.in_subquery(value, query, true, false),
+            _ => {}
+        }
+        let op = if all { opposite(op) } else { op };
+        let value = self.expr(value)?;
+        let Relation { plan, columns } = self.query(query)?;
+        let [own] = &columns[..] else { return Err(SqlError::new("an ANY or ALL subquery must return one column")) };
+        let least = self.plans().aggregated("least", F::Min, vec![column(own)], own.ty);
+        let greatest = self.plans().aggregated("greatest", F::Max, vec![column(own)], own.ty);
+        let (rows, known) = (self.plans().counted_rows("rows", vec![]), self.plans().counted_rows("known", vec![column(own)]));
+        let [low, high, count, present] = [&least, &greatest, &rows, &known].map(|(field, _)| column(field));
+        self.scopes.wait(JoinKind::Left, grouped(plan, vec![], vec![least, greatest, rows, known]), vec![])?;
+        let compare = |op, other: Expr| self.conversions().compared(op, value.clone(), other);
+        let holds = match op {
+            BinaryOp::Lt | BinaryOp::LtEq => compare(op, high)?,
+            BinaryOp::Gt | BinaryOp::GtEq => compare(op, low)?,
+            _ => balanced(BinaryOp::Or, vec![compare(op, low)?, compare(op, high)?]).unwrap_or_else(|| super::boolean(false)),
+        };
+        let none = common_type::comparison(BinaryOp::Eq, count.clone(), integer(0))?;
+        let missing = common_type::comparison(BinaryOp::Lt, present, count)?;
+        let is_null = folded(Expr::Unary { op: UnaryOp::IsNull, input: Box::new(value) });
+        let open = balanced(BinaryOp::Or, vec![is_null, missing]).unwrap_or_else(|| super::boolean(false));
+        let branches = vec![(holds, super::boolean(true)), (none, super::boolean(false)), (open, super::null(DataType::Bool))];
+        let any = Expr::Case { branches, otherwise: Some(Box::new(super::boolean(false))), ty: DataType::Bool };
+        Ok(if all { not(any) } else { any })
+    }
+}
+
+impl Plans<'_, '_> {
     /// Joins the subqueries of a condition and keeps the rows for which it is true.
     pub(super) fn kept(&mut self, plan: Plan, condition: Expr, mut waiting: Vec<Waiting>) -> Plan {
         let mut parts = vec![];
@@ -122,34 +298,8 @@ impl Binder<'_> {
         })
     }
 
-    pub(super) fn wait(&mut self, kind: JoinKind, plan: Plan, on: Vec<(Expr, Expr)>) -> Result<(), SqlError> {
-        let scope = self.scope()?;
-        let of_rows = scope.in_aggregate;
-        scope.waiting.push(Waiting { kind, plan, on, of_rows });
-        Ok(())
-    }
-
     fn mark(&mut self, nullable: bool) -> Field {
-        self.field("mark", DataType::Bool, nullable)
-    }
-
-    /// Whether a subquery can run before the query.
-    fn is_apart(&self, plan: &Plan) -> bool {
-        stoa_plan::unnest::free_columns(plan).is_empty() && !self.reads_round(plan)
-    }
-
-    fn exists(&mut self, query: &Query) -> Result<Expr, SqlError> {
-        let plan = rows_alone(self.query(query)?.plan);
-        if !self.is_apart(&plan) {
-            let mark = self.mark(false);
-            let value = column(&mark);
-            self.wait(JoinKind::LeftMark(mark), plan, vec![])?;
-            return Ok(value);
-        }
-        let first = super::order::kept(plan, vec![], Some(1), 0);
-        let count = self.counted_rows("rows", vec![]);
-        let value = self.parameter(grouped(first, vec![], vec![count.clone()]), &count.0);
-        common_type::comparison(BinaryOp::Gt, value, integer(0))
+        self.columns.field("mark", DataType::Bool, nullable)
     }
 
     pub(super) fn counted_rows(&mut self, name: &str, args: Vec<Expr>) -> (Field, AggregateCall) {
@@ -157,164 +307,22 @@ impl Binder<'_> {
     }
 
     pub(super) fn aggregated(&mut self, name: &str, function: F, args: Vec<Expr>, ty: DataType) -> (Field, AggregateCall) {
-        let field = self.field(name, ty, function != F::Count);
+        let field = self.columns.field(name, ty, function != F::Count);
         (field, normalized(AggregateCall { function, args, distinct: false, filter: None, order_by: vec![], ty }))
     }
+}
 
-    fn scalar(&mut self, query: &Query) -> Result<Expr, SqlError> {
-        let outside = self.named.len();
-        if let Some((.., value)) = self.values.iter().find(|(known, depth, _)| *depth == outside && known == query) {
-            let value = value.clone();
-            self.share_no_literals();
-            return Ok(value);
-        }
-        let Relation { plan, columns } = self.query(query)?;
-        let [value] = &columns[..] else {
-            return Err(SqlError::new("a scalar subquery must return one column"));
-        };
-        let repeatable = self.is_apart(&plan) && super::with::volatile(query).is_none() && !super::with::is_volatile(&plan);
-        let value = self.single_value(plan, value)?;
-        if repeatable && self.views == 0 {
-            self.values.push((query.clone(), outside, value.clone()));
-        }
-        Ok(value)
+impl Scopes {
+    pub(super) fn wait(&mut self, kind: JoinKind, plan: Plan, on: Vec<(Expr, Expr)>) -> Result<(), SqlError> {
+        let scope = self.current()?;
+        let of_rows = scope.in_aggregate;
+        scope.waiting.push(Waiting { kind, plan, on, of_rows });
+        Ok(())
     }
 
-    /// A column of a plan as a scalar subquery.
-    pub(super) fn single_value(&mut self, plan: Plan, value: &Field) -> Result<Expr, SqlError> {
-        if self.is_apart(&plan) {
-            let parameter = self.parameter(plan, value);
-            return Ok(self.with_origin_of(value, parameter));
-        }
-        if has_one_row_at_most(&plan) {
-            self.wait(JoinKind::Left, plan, vec![])?;
-            self.pad(std::slice::from_ref(value));
-            return Ok(column(value));
-        }
-        // More than one row is an error where the value is asked for.
-        let one = self.aggregated(&value.name, F::AnyValue, vec![column(value)], value.ty);
-        let rows = self.counted_rows("rows", vec![]);
-        let args = vec![column(&one.0), column(&rows.0)];
-        self.wait(JoinKind::Left, grouped(plan, vec![], vec![one, rows]), vec![])?;
-        Ok(self.with_origin_of(
-            value,
-            Expr::Function { function: Function::Operator(OperatorFunction::SingleRow), args, ty: value.ty },
-        ))
-    }
-
-    /// `value IN (query)`. `filters`: only whether it is true matters.
-    fn in_subquery(&mut self, value: &Ast, query: &Query, negated: bool, filters: bool) -> Result<Expr, SqlError> {
-        let written = row(value).unwrap_or(std::borrow::Cow::Borrowed(std::slice::from_ref(value)));
-        let values = written.iter().map(|value| self.expr(value)).collect::<Result<Vec<_>, _>>()?;
-        let Relation { plan, columns } = self.query(query)?;
-        if columns.len() != values.len() {
-            let (a, b) = (values.len(), columns.len());
-            return Err(SqlError::new(if a == 1 {
-                format!("an IN subquery must return one column, not {b}")
-            } else {
-                format!("cannot compare rows of {a} and {b} values")
-            }));
-        }
-        let mut on = vec![];
-        for (value, own) in values.into_iter().zip(&columns) {
-            let both = self.nested_beside(self.elements_beside(vec![value, column(own)])?)?;
-            let mut both = common_type::comparable(self.numerals_beside(self.coerced(both))?)?.into_iter();
-            on.extend(both.next().zip(both.next()));
-        }
-        let nullable = on.iter().any(|(a, b)| self.is_nullable(a) || self.is_nullable(b));
-        let apart = self.is_apart(&plan);
-        // What is NULL counts as not found.
-        let decided = !nullable || (filters && !negated);
-        if decided || (apart && on.len() == 1) {
-            let mark = self.mark(!decided);
-            let found = column(&mark);
-            self.wait(JoinKind::LeftMark(mark), plan, on)?;
-            return Ok(if negated { not(found) } else { found });
-        }
-        self.in_rows(query, plan, on, negated)
-    }
-
-    /// Rows of values, or a query that reads what is around it: also whether a row may be equal if what is NULL were known.
-    fn in_rows(&mut self, query: &Query, plan: Plan, on: Vec<(Expr, Expr)>, negated: bool) -> Result<Expr, SqlError> {
-        let mark = self.mark(false);
-        let found = column(&mark);
-        let mut open = vec![];
-        for of_query in [false, true] {
-            if on.iter().any(|(value, own)| self.is_nullable(if of_query { own } else { value })) {
-                open.push(self.may_be_in(query, &on, of_query)?);
-            }
-        }
-        self.wait(JoinKind::LeftMark(mark), plan, on)?;
-        let open = balanced(BinaryOp::Or, open).unwrap_or_else(|| super::boolean(false));
-        let branches = vec![(found, super::boolean(!negated)), (open, super::null(DataType::Bool))];
-        Ok(Expr::Case { branches, otherwise: Some(Box::new(super::boolean(negated))), ty: DataType::Bool })
-    }
-
-    /// Whether a row of a query is not known to differ, among the pairs in which the row outside, or that `of_query`, has a NULL. Only these
-    /// are compared one by one, and they are few as a rule.
-    fn may_be_in(&mut self, query: &Query, on: &[(Expr, Expr)], of_query: bool) -> Result<Expr, SqlError> {
-        let again = self.query(query)?;
-        let (mut possible, mut nulls) = (vec![], vec![]);
-        for ((value, own), other) in on.iter().zip(&again.columns) {
-            // The columns of this copy in the place of those of the first.
-            let other = match own {
-                Expr::Cast { ty, .. } => super::literals::cast_later(column(other), *ty),
-                _ => column(other),
-            };
-            nulls.push(folded(Expr::Unary {
-                op: UnaryOp::IsNull,
-                input: Box::new(if of_query { &other } else { value }.clone()),
-            }));
-            let equal = common_type::comparison(BinaryOp::Eq, value.clone(), other)?;
-            possible.push(Expr::Unary { op: UnaryOp::IsNotFalse, input: Box::new(equal) });
-        }
-        let has_null = balanced(BinaryOp::Or, nulls).unwrap_or_else(|| super::boolean(false));
-        let (rows, on) = match of_query {
-            true => (filter(again.plan, has_null), vec![]),
-            // A key that rows without a NULL do not find.
-            false => (again.plan, vec![(has_null, super::boolean(true))]),
-        };
-        let mark = self.mark(false);
-        let open = column(&mark);
-        // The condition reads the row outside: the subquery depends on it by that.
-        let condition = balanced(BinaryOp::And, possible).unwrap_or_else(|| super::boolean(true));
-        self.wait(JoinKind::LeftMark(mark), filter(rows, condition), on)?;
-        Ok(open)
-    }
-
-    /// `value op ANY (query)`, `value op ALL (query)`.
-    fn compared_with(&mut self, value: &Ast, op: &BinaryOperator, right: &Ast, all: bool) -> Result<Expr, SqlError> {
-        let Some(query) = subquery(right) else { return self.compared_with_elements(value, op, right, all) };
-        let Some(op) = comparison_operator(op) else {
-            return Err(SqlError::unsupported("ANY or ALL without a comparison operator"));
-        };
-        match (op, all) {
-            (BinaryOp::Eq, false) => return self.in_subquery(value, query, false, false),
-            (BinaryOp::NotEq, true) => return self.in_subquery(value, query, true, false),
-            _ => {}
-        }
-        let op = if all { opposite(op) } else { op };
-        let value = self.expr(value)?;
-        let Relation { plan, columns } = self.query(query)?;
-        let [own] = &columns[..] else { return Err(SqlError::new("an ANY or ALL subquery must return one column")) };
-        let least = self.aggregated("least", F::Min, vec![column(own)], own.ty);
-        let greatest = self.aggregated("greatest", F::Max, vec![column(own)], own.ty);
-        let (rows, known) = (self.counted_rows("rows", vec![]), self.counted_rows("known", vec![column(own)]));
-        let [low, high, count, present] = [&least, &greatest, &rows, &known].map(|(field, _)| column(field));
-        self.wait(JoinKind::Left, grouped(plan, vec![], vec![least, greatest, rows, known]), vec![])?;
-        let compare = |op, other: Expr| self.compared(op, value.clone(), other);
-        let holds = match op {
-            BinaryOp::Lt | BinaryOp::LtEq => compare(op, high)?,
-            BinaryOp::Gt | BinaryOp::GtEq => compare(op, low)?,
-            _ => balanced(BinaryOp::Or, vec![compare(op, low)?, compare(op, high)?]).unwrap_or_else(|| super::boolean(false)),
-        };
-        let none = common_type::comparison(BinaryOp::Eq, count.clone(), integer(0))?;
-        let missing = common_type::comparison(BinaryOp::Lt, present, count)?;
-        let is_null = folded(Expr::Unary { op: UnaryOp::IsNull, input: Box::new(value) });
-        let open = balanced(BinaryOp::Or, vec![is_null, missing]).unwrap_or_else(|| super::boolean(false));
-        let branches = vec![(holds, super::boolean(true)), (none, super::boolean(false)), (open, super::null(DataType::Bool))];
-        let any = Expr::Case { branches, otherwise: Some(Box::new(super::boolean(false))), ty: DataType::Bool };
-        Ok(if all { not(any) } else { any })
+    /// Whether a subquery can run before the query.
+    fn is_apart(&self, plan: &Plan) -> bool {
+        stoa_plan::unnest::free_columns(plan).is_empty() && !self.reads_round(plan)
     }
 }
 

@@ -5,7 +5,7 @@ use stoa_plan::{DataType, Field};
 
 use super::shorthand::{number, text};
 use super::template::{self, column, derived, ident, item};
-use super::{Binder, Relation};
+use super::{Queries, Relation};
 use crate::SqlError;
 use crate::rewrite::summaries::SUMMARY;
 
@@ -64,16 +64,16 @@ fn summary(query: &Query, columns: &[Field]) -> Result<Query, SqlError> {
     template::query("SELECT * EXCLUDE (place) FROM source ORDER BY place", Some(derived(all, "s", [])), &[])
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     pub(super) fn summarized(&mut self, query: &Query) -> Result<Relation, SqlError> {
         let mut columns = self.query(query)?.columns;
         for field in &mut columns {
-            field.ty = self.reported_type(&super::column(field));
+            field.ty = self.conversions().reported_type(&super::column(field));
         }
         if columns.len() > MAX_COLUMNS {
             return Err(SqlError::new(format!("SUMMARIZE takes at most {MAX_COLUMNS} columns")));
         }
-        self.charge(columns.len() * COLUMN_SIZE)?;
+        self.budget.charge(columns.len() * COLUMN_SIZE, self.columns)?;
         self.query(&summary(query, &columns)?)
     }
 }

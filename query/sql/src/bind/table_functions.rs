@@ -11,7 +11,7 @@ use stoa_plan::{DataType, Expr, Field, Generate, Literal, Plan, TableFunction, V
 
 use super::literals::cast;
 use super::scope::{Clause, Visible};
-use super::{Binder, column, json};
+use super::{Expressions, Functions, column, json};
 use crate::SqlError;
 use crate::error::nearest;
 use crate::token::folded;
@@ -98,7 +98,7 @@ pub(super) fn unnest(args: &[Ast]) -> Result<Written<'_>, SqlError> {
     elements(Written { name: "unnest".to_owned(), function: TableFunction::Elements, args: args.iter().collect() })
 }
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
     /// The function over the rows of a plan, and the table that it gives.
     pub(super) fn generate(
         &mut self,
@@ -107,9 +107,9 @@ impl Binder<'_> {
         numbered: bool,
         alias: Option<&TableAlias>,
     ) -> Result<(Generate, Vec<Visible>), SqlError> {
-        self.forget_volatile_calls();
+        self.scopes.forget_volatile_calls();
         let args = call.args.iter().map(|arg| self.value(arg)).collect::<Result<_, _>>()?;
-        let (mut generate, values) = self.set_returning_call(call, args)?;
+        let (mut generate, values) = self.functions().set_returning_call(call, args)?;
         // The entries of a map are two columns. A struct is expanded if the alias names its fields.
         let is_map = call.function == TableFunction::Unnest
             && matches!(&generate.args[..], [map] if matches!(map.data_type(), DataType::Map(_)));
@@ -120,7 +120,7 @@ impl Binder<'_> {
         };
         let Names { table, columns: named, number } = names(call, own, alias, numbered)?;
         generate.field.name.clone_from(&named[0]);
-        let ordinality = numbered.then(|| self.field(number, DataType::Int64, false));
+        let ordinality = numbered.then(|| self.columns.field(number, DataType::Int64, false));
         let visible = |name: &str, value| Visible {
             database: None,
             table: Some(table.clone()),
@@ -138,28 +138,6 @@ impl Binder<'_> {
         Ok((Generate { input, ordinality, ..generate }, columns))
     }
 
-    /// The node of a call, without an input, and the columns that the call returns.
-    fn set_returning_call(&mut self, call: &Written<'_>, mut args: Vec<Expr>) -> Result<(Generate, Vec<Expr>), SqlError> {
-        let mut function = call.function;
-        if call.name == "generate_subscripts" {
-            args = self.subscript_bounds(&args)?;
-        } else if function == TableFunction::Elements {
-            (function, args) = self.literal_elements(args)?;
-        } else if function == TableFunction::Unnest && matches!(&args[..], [array] if array.data_type().is_json()) {
-            function = TableFunction::JsonElements;
-        }
-        let is_zoned = is_zoned_series(function, &args);
-        let (args, ty) = typed(function, &call.name, args)?;
-        let field = self.field(&call.name, ty, matches!(function, TableFunction::Elements | TableFunction::Unnest));
-        let values = match function {
-            TableFunction::Unnest if args.len() == 1 => vec![self.element(column(&field))],
-            TableFunction::Unnest => unnest::fields_of(&column(&field)).into_iter().map(|value| self.element(value)).collect(),
-            _ if is_zoned => vec![cast(column(&field), DataType::Instant)?],
-            _ => parts(function, &call.name, &field),
-        };
-        Ok((Generate { input: Plan::empty(), function, args, field, ordinality: None, outer: false }, values))
-    }
-
     /// A function of a SELECT list: a row of the result for each of its values.
     pub(super) fn rows_of(&mut self, name: &str, function: TableFunction, call: &Call) -> Result<Expr, SqlError> {
         match self.listed_call(name, function, call)? {
@@ -170,7 +148,7 @@ impl Binder<'_> {
 
     /// The value of such a function. If it is a struct that `unnest` expands into columns, also the number of levels to expand.
     pub(super) fn listed_call(&mut self, name: &str, function: TableFunction, call: &Call) -> Result<(Expr, usize), SqlError> {
-        let scope = self.scope()?;
+        let scope = self.scopes.current()?;
         // GROUP BY and ORDER BY may repeat it. Within the SELECT list, volatile calls at different places are separate.
         let written = Ast::Function(call.clone());
         let is_shared = scope.after_items || super::with::volatile(call).is_none();
@@ -198,22 +176,48 @@ impl Binder<'_> {
         if levels > 1 && is_struct(&value) {
             return Ok((value, levels - 1));
         }
-        self.scope()?.listed.push((written, value.clone()));
+        self.scopes.current()?.listed.push((written, value.clone()));
         Ok((value, 0))
     }
 
     /// Adds a function of the SELECT list to the scope, and returns its only column.
     fn generated_value(&mut self, call: &Written<'_>, args: Vec<Expr>) -> Result<Expr, SqlError> {
-        let (mut generate, mut parts) = self.set_returning_call(call, args)?;
+        let (mut generate, mut parts) = self.functions().set_returning_call(call, args)?;
         // Beside a function with more values, it is padded with NULL.
         generate.field.nullable = true;
-        self.pad(std::slice::from_ref(&generate.field));
+        self.columns.pad(std::slice::from_ref(&generate.field));
         let value = parts.swap_remove(0);
         if !parts.is_empty() {
             return Err(SqlError::new(format!("{}() returns multiple columns and is only allowed in FROM", call.name)));
         }
-        self.scope()?.generated.push(generate);
+        self.scopes.current()?.generated.push(generate);
         Ok(value)
+    }
+}
+
+impl Functions<'_, '_> {
+    /// The node of a call, without an input, and the columns that the call returns.
+    fn set_returning_call(&mut self, call: &Written<'_>, mut args: Vec<Expr>) -> Result<(Generate, Vec<Expr>), SqlError> {
+        let mut function = call.function;
+        if call.name == "generate_subscripts" {
+            args = self.subscript_bounds(&args)?;
+        } else if function == TableFunction::Elements {
+            (function, args) = self.literal_elements(args)?;
+        } else if function == TableFunction::Unnest && matches!(&args[..], [array] if array.data_type().is_json()) {
+            function = TableFunction::JsonElements;
+        }
+        let is_zoned = is_zoned_series(function, &args);
+        let (args, ty) = typed(function, &call.name, args)?;
+        let field = self.columns.field(&call.name, ty, matches!(function, TableFunction::Elements | TableFunction::Unnest));
+        let values = match function {
+            TableFunction::Unnest if args.len() == 1 => vec![self.conversions().element(column(&field))],
+            TableFunction::Unnest => {
+                unnest::fields_of(&column(&field)).into_iter().map(|value| self.conversions().element(value)).collect()
+            }
+            _ if is_zoned => vec![cast(column(&field), DataType::Instant)?],
+            _ => parts(function, &call.name, &field),
+        };
+        Ok((Generate { input: Plan::empty(), function, args, field, ordinality: None, outer: false }, values))
     }
 }
 

@@ -16,13 +16,13 @@ use sqlparser::ast::{
 use stoa_plan::functions::{Function, OperatorFunction};
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::unnest::free_columns;
-use stoa_plan::{DataType, Expr, Field, Node, Plan, Subplan, SubplanKind};
+use stoa_plan::{DataType, Expr, Field, Node, Plan};
 
 use super::grouping::replace_keys;
 use super::literals::{cast, string};
 use super::scope::{Clause, Scope};
 use super::select::Bound;
-use super::{Binder, Relation, column, extended, integer, null, project, single_row};
+use super::{Expressions, Queries, Relation, column, extended, integer, null, project, single_row};
 use crate::{SqlError, Variable, walk};
 
 const READ: Function = Function::Operator(OperatorFunction::ReadVariable);
@@ -140,7 +140,7 @@ fn repeats_assignment(node: &Plan) -> bool {
     repeats
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// Binds the clauses after FROM. The scope of the SELECT is open.
     pub(super) fn assigning_select(
         &mut self,
@@ -160,19 +160,18 @@ impl Binder<'_> {
         if !is_nested {
             return Ok(relation);
         }
-        if !self.rounds.is_empty() || !free_columns(&relation.plan).is_empty() {
+        if !self.scopes.rounds.is_empty() || !free_columns(&relation.plan).is_empty() {
             return Err(SqlError::unsupported(":= in a correlated or recursive query"));
         }
-        let number = self.shared;
-        self.shared += 1;
-        self.subplans.push(Subplan { kind: SubplanKind::Shared(number), plan: relation.plan });
-        Ok(self.scan_of(number, &relation.columns))
+
+        let number = self.subplans.share(relation.plan);
+        Ok(self.plans().scan_of(number, &relation.columns))
     }
 
     /// Finds the variables that the values of a block assign, and their types. Returns whether there are any.
     pub(super) fn begin_assignments<'w>(&mut self, values: impl Iterator<Item = &'w Ast>) -> Result<bool, SqlError> {
         let (mut named, mut live, mut overwritten, mut assigning) = (BTreeSet::new(), BTreeSet::new(), vec![], vec![]);
-        for written in values.filter(|_| self.dialect.is_mysql()) {
+        for written in values.filter(|_| self.settings.dialect.is_mysql()) {
             if let Some((name, value)) = as_assignment(written) {
                 targets(value, &mut named);
                 overwritten.extend(user_name(name).filter(|name| !named.contains(name)));
@@ -184,7 +183,7 @@ impl Binder<'_> {
         if live.is_empty() {
             return Ok(false);
         }
-        self.require_session(":=")?;
+        self.namespace.require_session(":=", self.settings)?;
         if !self.variables.live.is_empty() {
             return Err(SqlError::unsupported(":= in a subquery of an expression"));
         }
@@ -192,31 +191,31 @@ impl Binder<'_> {
             let initial = match self.variables.types.get(name) {
                 _ if overwritten.contains(name) => DataType::Null,
                 Some(ty) => *ty,
-                None => self.catalog.variable(&Variable::User(name.clone()))?.ty,
+                None => self.settings.variable(&Variable::User(name.clone()))?.ty,
             };
             self.variables.types.insert(name.clone(), widened(initial, DataType::Null));
         }
-        (self.variables.live, self.variables.depth) = (live, self.scopes.len());
+        (self.variables.live, self.variables.depth) = (live, self.scopes.depth());
         self.infer_variable_types(&assigning).map(|()| true)
     }
 
     /// Binds the values in a scope that is discarded, until the types are stable.
     fn infer_variable_types(&mut self, values: &[&Ast]) -> Result<(), SqlError> {
-        let mut scope = Scope::new(self.scope()?.columns().to_vec(), Clause::Items);
-        scope.named_windows.clone_from(&self.scope()?.named_windows);
-        std::mem::swap(self.scope()?, &mut scope);
+        let mut scope = Scope::new(self.scopes.current()?.columns().to_vec(), Clause::Items);
+        scope.named_windows.clone_from(&self.scopes.current()?.named_windows);
+        std::mem::swap(self.scopes.current()?, &mut scope);
         for _ in 0..MAX_ROUNDS {
             self.variables.has_widened = false;
             for value in values {
                 // A wider type may resolve an error. Otherwise it recurs when the block is bound.
-                drop(self.value(value));
-                self.scopes.truncate(self.variables.depth);
+                drop(self.expressions().value(value));
+                self.scopes.stack.truncate(self.variables.depth);
             }
             if !self.variables.has_widened {
                 break;
             }
         }
-        *self.scope()? = scope;
+        *self.scopes.current()? = scope;
         Ok(())
     }
 
@@ -237,64 +236,10 @@ impl Binder<'_> {
         Err(SqlError::unsupported(refused))
     }
 
-    /// Binds an assignment, or a call that has one as an argument.
-    pub(super) fn variable_assignment(&mut self, written: &Ast) -> Option<Result<Expr, SqlError>> {
-        if let Some((name, value)) = as_assignment(written).filter(|_| self.dialect.is_mysql()) {
-            return Some(self.assign_variable(name, value));
-        }
-        arguments(written).iter().find_map(assigning_argument)?;
-        let Ast::Function(mut call) = written.clone() else { return None };
-        let FunctionArguments::List(list) = &mut call.args else { return None };
-        for argument in &mut list.args {
-            let Some((name, value)) = assigning_argument(argument) else { continue };
-            let (left, right) = (Box::new(Ast::Identifier(name.clone())), Box::new(value.clone()));
-            *argument =
-                FunctionArg::Unnamed(FunctionArgExpr::Expr(Ast::BinaryOp { left, op: BinaryOperator::Assignment, right }));
-        }
-        Some(self.expr(&Ast::Function(call)))
-    }
-
-    fn assign_variable(&mut self, target: &Ident, written: &Ast) -> Result<Expr, SqlError> {
-        let name =
-            user_name(target).filter(|name| self.variables.live.contains(name) && self.variables.depth == self.scopes.len());
-        let name = name.ok_or_else(|| SqlError::unsupported(":= outside a select list or SET"))?;
-        let value = self.expr(written)?;
-        let value = match value.data_type() {
-            DataType::Bool | DataType::Bit(_) => self.number(value)?,
-            DataType::Float32 => cast(value, DataType::Float64)?,
-            DataType::Null | DataType::Binary | DataType::Collated(_) => value,
-            ty if ty.is_numeric() => self.as_shown(value),
-            _ => self.text(value)?,
-        };
-        let ty = value.data_type();
-        if let Some(known) = self.variables.types.get_mut(&name) {
-            self.variables.has_widened |= widened(*known, ty) != *known;
-            *known = widened(*known, ty);
-        }
-        let id = (target.span.start.line << 32) | target.span.start.column;
-        Ok(Expr::Function { function: ASSIGN, args: vec![value, string(&name), integer(id as i64)], ty })
-    }
-
-    /// The value of a variable that this or an earlier block assigns.
-    pub(super) fn assigned_variable(&mut self, name: &str) -> Option<Result<Expr, SqlError>> {
-        let ty = *self.variables.types.get(name)?;
-        let value = Expr::Function { function: READ, args: vec![string(name)], ty };
-        Some(if ty == DataType::Null {
-            Ok(null(ty))
-        } else if !self.variables.live.contains(name) {
-            let field = self.field(name, ty, true);
-            Ok(self.parameter(project(single_row(), vec![(field.clone(), value)]), &field))
-        } else if self.variables.in_upsert || self.variables.depth != self.scopes.len() {
-            Err(SqlError::unsupported(format!("assigning @{name} and reading it in a subquery or an upsert")))
-        } else {
-            Ok(value)
-        })
-    }
-
     /// Replaces a value that uses assigned variables with a column, which is appended to `ordered`.
     pub(super) fn move_if_ordered(&mut self, value: &mut Expr, ordered: &mut Vec<(Field, Expr)>) {
         if !self.variables.live.is_empty() && value.calls(uses_variable) {
-            let field = self.field_of("assigned", value);
+            let field = self.plans().field_of("assigned", value);
             ordered.push((field.clone(), std::mem::replace(value, column(&field))));
         }
     }
@@ -313,5 +258,61 @@ impl Binder<'_> {
             replace_keys(&mut key.expr, &columns);
         }
         extended(plan, ordered)
+    }
+}
+
+impl Expressions<'_, '_> {
+    /// Binds an assignment, or a call that has one as an argument.
+    pub(super) fn variable_assignment(&mut self, written: &Ast) -> Option<Result<Expr, SqlError>> {
+        if let Some((name, value)) = as_assignment(written).filter(|_| self.settings.dialect.is_mysql()) {
+            return Some(self.assign_variable(name, value));
+        }
+        arguments(written).iter().find_map(assigning_argument)?;
+        let Ast::Function(mut call) = written.clone() else { return None };
+        let FunctionArguments::List(list) = &mut call.args else { return None };
+        for argument in &mut list.args {
+            let Some((name, value)) = assigning_argument(argument) else { continue };
+            let (left, right) = (Box::new(Ast::Identifier(name.clone())), Box::new(value.clone()));
+            *argument =
+                FunctionArg::Unnamed(FunctionArgExpr::Expr(Ast::BinaryOp { left, op: BinaryOperator::Assignment, right }));
+        }
+        Some(self.expr(&Ast::Function(call)))
+    }
+
+    fn assign_variable(&mut self, target: &Ident, written: &Ast) -> Result<Expr, SqlError> {
+        let name =
+            user_name(target).filter(|name| self.variables.live.contains(name) && self.variables.depth == self.scopes.depth());
+        let name = name.ok_or_else(|| SqlError::unsupported(":= outside a select list or SET"))?;
+        let value = self.expr(written)?;
+        let value = match value.data_type() {
+            DataType::Bool | DataType::Bit(_) => self.conversions().number(value)?,
+            DataType::Float32 => cast(value, DataType::Float64)?,
+            DataType::Null | DataType::Binary | DataType::Collated(_) => value,
+            ty if ty.is_numeric() => self.conversions().as_shown(value),
+            _ => self.conversions().text(value)?,
+        };
+        let ty = value.data_type();
+        if let Some(known) = self.variables.types.get_mut(&name) {
+            self.variables.has_widened |= widened(*known, ty) != *known;
+            *known = widened(*known, ty);
+        }
+        let id = (target.span.start.line << 32) | target.span.start.column;
+        Ok(Expr::Function { function: ASSIGN, args: vec![value, string(&name), integer(id as i64)], ty })
+    }
+
+    /// The value of a variable that this or an earlier block assigns.
+    pub(super) fn assigned_variable(&mut self, name: &str) -> Option<Result<Expr, SqlError>> {
+        let ty = *self.variables.types.get(name)?;
+        let value = Expr::Function { function: READ, args: vec![string(name)], ty };
+        Some(if ty == DataType::Null {
+            Ok(null(ty))
+        } else if !self.variables.live.contains(name) {
+            let field = self.columns.field(name, ty, true);
+            Ok(self.plans().parameter(project(single_row(), vec![(field.clone(), value)]), &field))
+        } else if self.variables.in_upsert || self.variables.depth != self.scopes.depth() {
+            Err(SqlError::unsupported(format!("assigning @{name} and reading it in a subquery or an upsert")))
+        } else {
+            Ok(value)
+        })
     }
 }

@@ -7,7 +7,7 @@ use stoa_plan::Query;
 
 use super::scope::Visible;
 use super::search_path::SearchPath;
-use super::{Binder, Instants, template};
+use super::{Binder, Instants, Namespace, Queries, template};
 use crate::token::{self, Lines, on_deep_stack};
 use crate::{Catalog, Dialect, QueryText, SqlError, file_tables, native_types};
 
@@ -54,10 +54,11 @@ fn definition(query: &QueryText, catalog: &dyn Catalog, home: Home, path: Search
     // Spans must be relative to the text that is stored.
     let tokens = template::view_tokens(query.sql(), query.dialect())?;
     on_deep_stack(&tokens, || {
-        let mut binder = Binder { definition: Some(unedited()), search_path: path, ..Binder::new(catalog, query.dialect()) };
-        binder.native_types |= native_types::is_marked(query.sql());
-        binder.query(&template::view_query(&tokens)?)?;
-        Ok(binder.definition.unwrap_or_else(unedited))
+        let mut binder = Binder::new(catalog, query.dialect());
+        (binder.namespace.definition, binder.namespace.search_path) = (Some(unedited()), path);
+        binder.settings.native_types |= native_types::is_marked(query.sql());
+        binder.queries().query(&template::view_query(&tokens)?)?;
+        Ok(binder.namespace.definition.unwrap_or_else(unedited))
     })
 }
 
@@ -76,8 +77,11 @@ pub fn bind_view(query: &QueryText, catalog: &dyn Catalog) -> Result<Query, SqlE
 pub fn bind_stored_view(text: &str, catalog: &dyn Catalog) -> Result<(Query, bool), SqlError> {
     let (dialect, sql) = Dialect::of(text);
     let query = QueryText::new(template::view_tokens(sql, dialect)?, sql).of(dialect);
-    let (native_types, search_path) = (native_types::is_marked(sql), SearchPath::StoredView);
-    let bind = || Binder { native_types, search_path, ..Binder::of(&query, catalog) }.bind(&*query.tree()?, Instants::Kept);
+    let bind = || {
+        let mut binder = Binder::of(&query, catalog);
+        (binder.settings.native_types, binder.namespace.search_path) = (native_types::is_marked(sql), SearchPath::StoredView);
+        binder.bind(&*query.tree()?, Instants::Kept)
+    };
     query.bound(bind).map_err(|error| SqlError { location: None, ..error })
 }
 
@@ -95,7 +99,11 @@ pub fn relocatable_view_text(text: &str, catalog: &dyn Catalog) -> Result<String
 
 fn bind_with(query: &QueryText, catalog: &dyn Catalog, native_types: bool) -> Result<Query, SqlError> {
     let query = query.with_tokens(file_tables::of_view(query.tokens().to_vec())?.0);
-    query.bound(|| Ok(Binder { native_types, ..Binder::of(&query, catalog) }.bind(&*query.tree()?, Instants::Described)?.0))
+    query.bound(|| {
+        let mut binder = Binder::of(&query, catalog);
+        binder.settings.native_types = native_types;
+        Ok(binder.bind(&*query.tree()?, Instants::Described)?.0)
+    })
 }
 
 /// The stored text of a view: its query, with the names of the columns in place of each `*`.
@@ -144,39 +152,43 @@ fn text_for(query: &QueryText, catalog: &dyn Catalog, home: Home) -> Result<Stri
     Ok(text)
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// Notes the name by which a stored view will find the table that is meant now.
     pub(super) fn note_table(&mut self, name: &Ident, qualifier: Option<&Ident>) -> Result<(), SqlError> {
-        let Some(home) = self.definition.as_ref().map(|definition| definition.home) else { return Ok(()) };
+        let Some(home) = self.namespace.definition.as_ref().map(|definition| definition.home) else { return Ok(()) };
         if home == Home::Relocatable {
-            let Some(database) = qualifier.filter(|database| self.is_database(database)) else { return Ok(()) };
-            if self.may_be_cte(name) {
+            let Some(database) = qualifier.filter(|database| self.namespace.is_database(database, self.settings)) else {
+                return Ok(());
+            };
+            if self.scopes.may_be_cte(name) {
                 return Err(SqlError::new(format!("a CTE may hide table '{}': rename the CTE or omit the database", name.value)));
             }
-            return self.note_own_database(database, name, &token::folded(name));
+            return self.namespace.note_own_database(database, name, &token::folded(name));
         }
         let is_edited = match qualifier {
             // A database called `public` may be created later.
-            Some(qualifier) => home != Home::Session && self.is_default_schema(qualifier),
+            Some(qualifier) => home != Home::Session && self.namespace.is_default_schema(qualifier),
             None => home == Home::OtherDatabase && !file_tables::is_file(name),
         };
-        if self.views > 0 || !is_edited {
+        if self.namespace.views > 0 || !is_edited {
             return Ok(());
         }
         if name.span.start.line == 0 {
             return Err(SqlError::new(format!("qualify table '{}' with its database in this view", name.value)));
         }
-        let needs_database = home == Home::OtherDatabase || self.may_be_cte(name);
-        let database = self.catalog.session().database.filter(|_| needs_database);
+        let needs_database = home == Home::OtherDatabase || self.scopes.may_be_cte(name);
+        let database = self.settings.session().database.filter(|_| needs_database);
         let text = database.map(|database| quote_identifier(&database) + ".").unwrap_or_default()
             + &quote_identifier(&token::folded(name));
         let span = qualifier.map_or(name.span, |qualifier| qualifier.span.union(&name.span));
-        if let Some(definition) = &mut self.definition {
+        if let Some(definition) = &mut self.namespace.definition {
             definition.rename(span, text);
         }
         Ok(())
     }
+}
 
+impl Namespace<'_> {
     /// Notes that `database.table` is the table `resolved` of the view's own database.
     pub(super) fn note_own_database(&mut self, database: &Ident, table: &Ident, resolved: &str) -> Result<(), SqlError> {
         let Some(definition) = &mut self.definition else { return Ok(()) };

@@ -11,7 +11,7 @@ use stoa_plan::functions::Volatility;
 use stoa_plan::{BinaryOp, DataType, Expr, Field, Join, JoinKind, Literal, Node, Plan, Side, Value};
 
 use super::operators::balanced;
-use super::{Binder, column, extended, filter, project, single_row};
+use super::{Columns, Plans, Scopes, column, extended, filter, project, single_row};
 
 type CallId = u64;
 
@@ -113,42 +113,15 @@ fn correlate(join: &mut Join) {
     }
 }
 
-impl Binder<'_> {
-    /// Gives a call of a volatile function its id. Calls at the same place are copies that a macro made of its argument.
-    pub(super) fn identified(&mut self, call: Expr, place: Location) -> Expr {
-        let Expr::Function { function, ref args, ty } = call else { return call };
-        // Only a call with constant arguments can be moved anywhere.
-        if function.signature().volatility != Volatility::Volatile || !args.iter().all(|arg| matches!(arg, Expr::Literal(_))) {
-            return call;
-        }
-        let mut known = self.scopes.last().into_iter().flat_map(|scope| &scope.volatile_calls);
-        if let Some((_, known)) = known.find(|(at, known)| place.line > 0 && *at == place && are_alike(known, &call)) {
-            return known.clone();
-        }
-        // Column ids are unique within the statement.
-        let id = Literal { ty: ID_TYPE, value: Value::UInt(self.field(function.name(), ty, false).id.0.into()) };
-        let call = Expr::Function { function, args: [args.clone(), vec![Expr::Literal(id)]].concat(), ty };
-        if let Some(scope) = self.scopes.last_mut() {
-            scope.volatile_calls.push((place, call.clone()));
-        }
-        call
-    }
-
-    /// Starts a value whose calls are separate from earlier ones at the same place, as in two uses of one DEFAULT.
-    pub(super) fn forget_volatile_calls(&mut self) {
-        if let Some(scope) = self.scopes.last_mut() {
-            scope.volatile_calls.clear();
-        }
-    }
-
+impl Plans<'_, '_> {
     /// Makes all copies of a call read one value, in a plan and all subplans.
     pub(super) fn evaluate_calls_once(&mut self, root: &mut Plan) {
-        if self.timeless {
+        if self.settings.is_timeless() {
             return;
         }
-        for mut subplan in std::mem::take(&mut self.subplans) {
+        for mut subplan in std::mem::take(&mut self.subplans.plans) {
             self.hoist_calls(&mut subplan.plan);
-            self.subplans.push(subplan);
+            self.subplans.plans.push(subplan);
         }
         self.hoist_calls(root);
     }
@@ -159,22 +132,51 @@ impl Binder<'_> {
             return;
         }
         let fields = plan.fields();
-        Hoister { binder: self, counts, columns: HashMap::new() }.visit(plan);
+        Hoister { plans: self, counts, columns: HashMap::new() }.visit(plan);
         if plan.fields().len() > fields.len() {
             *plan = project(plan.take(), fields.iter().map(|field| (field.clone(), column(field))).collect());
         }
     }
 }
 
+impl Scopes {
+    /// Gives a call of a volatile function its id. Calls at the same place are copies that a macro made of its argument.
+    pub(super) fn identified(&mut self, call: Expr, place: Location, columns: &mut Columns) -> Expr {
+        let Expr::Function { function, ref args, ty } = call else { return call };
+        // Only a call with constant arguments can be moved anywhere.
+        if function.signature().volatility != Volatility::Volatile || !args.iter().all(|arg| matches!(arg, Expr::Literal(_))) {
+            return call;
+        }
+        let mut known = self.stack.last().into_iter().flat_map(|scope| &scope.volatile_calls);
+        if let Some((_, known)) = known.find(|(at, known)| place.line > 0 && *at == place && are_alike(known, &call)) {
+            return known.clone();
+        }
+        // Column ids are unique within the statement.
+        let id = Literal { ty: ID_TYPE, value: Value::UInt(columns.field(function.name(), ty, false).id.0.into()) };
+        let call = Expr::Function { function, args: [args.clone(), vec![Expr::Literal(id)]].concat(), ty };
+        if let Some(scope) = self.stack.last_mut() {
+            scope.volatile_calls.push((place, call.clone()));
+        }
+        call
+    }
+
+    /// Starts a value whose calls are separate from earlier ones at the same place, as in two uses of one DEFAULT.
+    pub(super) fn forget_volatile_calls(&mut self) {
+        if let Some(scope) = self.stack.last_mut() {
+            scope.volatile_calls.clear();
+        }
+    }
+}
+
 /// Moves the calls of one plan into projections.
-struct Hoister<'b, 'a> {
-    binder: &'b mut Binder<'a>,
+struct Hoister<'p, 'b, 'a> {
+    plans: &'p mut Plans<'b, 'a>,
     counts: HashMap<CallId, (usize, Expr)>,
     /// The columns of the calls that have been moved.
     columns: HashMap<CallId, Field>,
 }
 
-impl Hoister<'_, '_> {
+impl Hoister<'_, '_, '_> {
     fn visit(&mut self, plan: &mut Plan) {
         if let Node::Join(join) = &mut plan.node
             && calls_in(&join.residual).iter().any(|(id, _)| self.counts[id].0 > 1)
@@ -229,7 +231,7 @@ impl Hoister<'_, '_> {
         // A row of VALUES has no input and is evaluated once.
         let mut row = single_row();
         self.column_of(&mut row, id, call);
-        self.binder.parameter(row, &self.columns[&id])
+        self.plans.parameter(row, &self.columns[&id])
     }
 
     /// Makes the value of a call a column of a plan.
@@ -238,7 +240,7 @@ impl Hoister<'_, '_> {
             return column(field);
         }
         remove_ids(&mut call);
-        let field = self.binder.field_of("volatile", &call);
+        let field = self.plans.field_of("volatile", &call);
         match &mut plan.node {
             Node::Project { exprs, .. } => exprs.push((field.clone(), call)),
             _ => *plan = extended(plan.take(), vec![(field.clone(), call)]),

@@ -13,12 +13,34 @@ use super::query::text_name;
 use super::scope::{Visible, matches};
 use super::select::Item;
 use super::shorthand::string;
-use super::{Binder, ROW_COLUMN};
+use super::{Expressions, Functions, Queries, ROW_COLUMN};
 use crate::error::did_you_mean;
 use crate::token::folded;
 use crate::{SqlError, walk};
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
+    /// The columns of a select item that is `unnest` of a struct; `None` for other items.
+    pub(super) fn unnested_fields(&mut self, written: &SelectItem) -> Result<Option<Vec<Item>>, SqlError> {
+        let (SelectItem::UnnamedExpr(Ast::Function(call)) | SelectItem::ExprWithAlias { expr: Ast::Function(call), .. }) =
+            written
+        else {
+            return Ok(None);
+        };
+        if call.over.is_some() || !call.name.to_string().eq_ignore_ascii_case("unnest") {
+            return Ok(None);
+        }
+        self.scopes.forget_volatile_calls();
+        match self.expressions().listed_call("unnest", TableFunction::Elements, call) {
+            // The scope keeps the call, so the item does not bind it again.
+            Ok((_, 0)) => Ok(None),
+            Ok((whole, levels)) => Ok(Some(self.functions().struct_columns(&whole, levels)?.into_iter().map(item).collect())),
+            Err(_) if self.scopes.current()?.meets_columns => Ok(None),
+            Err(error) => Err(super::placed(error, &call.name)),
+        }
+    }
+}
+
+impl Expressions<'_, '_> {
     pub(super) fn wildcard(
         &mut self,
         table: Option<&SelectItemQualifiedWildcardKind>,
@@ -31,17 +53,17 @@ impl Binder<'_> {
             Some(SelectItemQualifiedWildcardKind::ObjectName(name)) => {
                 if let [of, _] = &name.0[..] {
                     database = of.as_ident().cloned();
-                    own = database.as_ref().is_some_and(|database| self.is_database(database));
+                    own = database.as_ref().is_some_and(|database| self.namespace.is_database(database, self.settings));
                 }
                 Some(last(name)?)
             }
             Some(SelectItemQualifiedWildcardKind::Expr(written)) => {
                 let whole = self.item(written)?;
-                let columns = self.struct_columns(&whole, 1)?;
+                let columns = self.functions().struct_columns(&whole, 1)?;
                 return self.with_star_options(columns, options.unwrap_or(&WildcardAdditionalOptions::default()));
             }
         };
-        let scope = self.scope()?;
+        let scope = self.scopes.current()?;
         let is_meant = |column: &&Visible| match &table {
             Some(table) => column.is_of(table, database.as_ref(), own),
             None => column.starred,
@@ -50,16 +72,16 @@ impl Binder<'_> {
             scope.columns().iter().filter(is_meant).filter(|column| column.name != ROW_COLUMN).cloned().collect();
         let is_table = !columns.is_empty();
         if let (true, Some(database), Some(table), Some(column)) = (own, &database, &table, columns.first()) {
-            self.note_own_database(database, table, column.table.as_deref().unwrap_or_default())?;
+            self.namespace.note_own_database(database, table, column.table.as_deref().unwrap_or_default())?;
         }
         if let (false, Some(SelectItemQualifiedWildcardKind::ObjectName(name))) = (is_table, qualifier) {
             let parts: Vec<Ident> = name.0.iter().filter_map(|part| part.as_ident().cloned()).collect();
-            columns = self.name(&parts).and_then(|whole| self.struct_columns(&whole, 1)).unwrap_or_default();
+            columns = self.name(&parts).and_then(|whole| self.functions().struct_columns(&whole, 1)).unwrap_or_default();
         }
         if columns.is_empty() {
             return Err(match &table {
                 Some(table) => {
-                    let tables = self.scope()?.columns().iter().filter_map(|column| column.table.as_deref());
+                    let tables = self.scopes.current()?.columns().iter().filter_map(|column| column.table.as_deref());
                     let message =
                         format!("table '{}' does not exist in FROM{}", folded(table), did_you_mean(&table.value, tables));
                     SqlError::at(message, table.span.start).because(Cause::NoTable)
@@ -70,47 +92,10 @@ impl Binder<'_> {
         let Some(options) = options else { return Ok(columns.into_iter().map(item).collect()) };
         if is_table && is_plain(options) {
             let star = options.wildcard_token.0.span;
-            self.note_star(table.map_or(star, |table| table.span.union(&star)), &columns);
+            self.namespace.note_star(table.map_or(star, |table| table.span.union(&star)), &columns);
             return Ok(columns.into_iter().map(item).collect());
         }
         self.with_star_options(columns, options)
-    }
-
-    /// The columns of a select item that is `unnest` of a struct; `None` for other items.
-    pub(super) fn unnested_fields(&mut self, written: &SelectItem) -> Result<Option<Vec<Item>>, SqlError> {
-        let (SelectItem::UnnamedExpr(Ast::Function(call)) | SelectItem::ExprWithAlias { expr: Ast::Function(call), .. }) =
-            written
-        else {
-            return Ok(None);
-        };
-        if call.over.is_some() || !call.name.to_string().eq_ignore_ascii_case("unnest") {
-            return Ok(None);
-        }
-        self.forget_volatile_calls();
-        match self.listed_call("unnest", TableFunction::Elements, call) {
-            // The scope keeps the call, so the item does not bind it again.
-            Ok((_, 0)) => Ok(None),
-            Ok((whole, levels)) => Ok(Some(self.struct_columns(&whole, levels)?.into_iter().map(item).collect())),
-            Err(_) if self.scope()?.meets_columns => Ok(None),
-            Err(error) => Err(super::placed(error, &call.name)),
-        }
-    }
-
-    /// The fields of a struct. Inner structs are expanded too, down to `levels`.
-    fn struct_columns(&mut self, whole: &Expr, levels: usize) -> Result<Vec<Visible>, SqlError> {
-        let DataType::Struct(ty) = whole.data_type() else {
-            return Err(SqlError::of_type(format!(".* requires a table or a struct, not {}", whole.data_type().name())));
-        };
-        let mut columns = vec![];
-        for (at, (name, field)) in ty.fields().iter().enumerate() {
-            let copy = self.copied(whole)?;
-            let value = self.struct_field(copy, ty, at);
-            match field {
-                DataType::Struct(_) if levels > 1 => columns.extend(self.struct_columns(&value, levels - 1)?),
-                _ => columns.push(Visible { database: None, table: None, name: name.clone(), value, starred: true, bare: true }),
-            }
-        }
-        Ok(columns)
     }
 
     /// Applies ILIKE, EXCLUDE, REPLACE and RENAME.
@@ -150,6 +135,25 @@ impl Binder<'_> {
     }
 }
 
+impl Functions<'_, '_> {
+    /// The fields of a struct. Inner structs are expanded too, down to `levels`.
+    fn struct_columns(&mut self, whole: &Expr, levels: usize) -> Result<Vec<Visible>, SqlError> {
+        let DataType::Struct(ty) = whole.data_type() else {
+            return Err(SqlError::of_type(format!(".* requires a table or a struct, not {}", whole.data_type().name())));
+        };
+        let mut columns = vec![];
+        for (at, (name, field)) in ty.fields().iter().enumerate() {
+            let copy = self.copied(whole)?;
+            let value = self.conversions().struct_field(copy, ty, at);
+            match field {
+                DataType::Struct(_) if levels > 1 => columns.extend(self.struct_columns(&value, levels - 1)?),
+                _ => columns.push(Visible { database: None, table: None, name: name.clone(), value, starred: true, bare: true }),
+            }
+        }
+        Ok(columns)
+    }
+}
+
 /// What `COLUMNS(...)` takes, if an expression is that.
 fn columns_call(written: &Ast) -> Option<&FunctionArgExpr> {
     let Ast::Function(Function { name, args: FunctionArguments::List(list), .. }) = written else { return None };
@@ -160,10 +164,10 @@ fn columns_call(written: &Ast) -> Option<&FunctionArgExpr> {
     }
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// An item with `COLUMNS('pattern')`, `COLUMNS(*)` or `COLUMNS(['a', 'b'])` once for each column that is meant.
     pub(super) fn each_column(&mut self, item: &SelectItem) -> Result<Vec<Item>, SqlError> {
-        self.scope()?.meets_columns = false;
+        self.scopes.current()?.meets_columns = false;
         let (SelectItem::UnnamedExpr(written) | SelectItem::ExprWithAlias { expr: written, .. }) = item else {
             return Ok(vec![]);
         };
@@ -172,12 +176,12 @@ impl Binder<'_> {
             None => ControlFlow::Continue(()),
         });
         let ControlFlow::Break(meant) = found else { return Err(SqlError::new("COLUMNS requires one argument")) };
-        let columns: Vec<Visible> = self.scope()?.columns().iter().filter(|column| column.starred).cloned().collect();
+        let columns: Vec<Visible> = self.scopes.current()?.columns().iter().filter(|column| column.starred).cloned().collect();
         let mut pattern = None;
         let columns: Vec<Visible> = match &meant {
             FunctionArgExpr::Wildcard => columns,
             FunctionArgExpr::WildcardWithOptions(options) if options.opt_replace.is_none() && options.opt_rename.is_none() => {
-                let kept = self.wildcard(None, Some(options))?;
+                let kept = self.expressions().wildcard(None, Some(options))?;
                 columns.into_iter().filter(|column| kept.iter().any(|item| item.value == column.value)).collect()
             }
             FunctionArgExpr::Expr(Ast::Array(names)) => {
@@ -203,7 +207,7 @@ impl Binder<'_> {
             let named = |name: String, (at, part): (usize, &str)| name.replace(&format!("\\{at}"), part);
             (groups.chain([(0, column.name.as_str())]).fold(name, named), written)
         });
-        each.map(|(name, written)| Ok(Item::of_column(name, self.item(&written)?))).collect()
+        each.map(|(name, written)| Ok(Item::of_column(name, self.expressions().item(&written)?))).collect()
     }
 }
 

@@ -16,7 +16,7 @@ use super::keys::{Purpose, comparison_key, has_key};
 use super::literals::cast;
 use super::scope::Clause;
 use super::volatile::are_alike;
-use super::{Binder, EXCLUDE, aggregates, column, common_type, extended};
+use super::{Aggregates, EXCLUDE, Expressions, Plans, aggregates, column, common_type, extended};
 use crate::SqlError;
 use crate::error::did_you_mean;
 use crate::token::folded;
@@ -169,10 +169,10 @@ fn nulls_of_last_argument(call: &mut Called) {
     }
 }
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
     /// A call with OVER: a column that is computed once the rows of the query are known.
     pub(super) fn window(&mut self, name: &str, written: &Called) -> Result<Expr, SqlError> {
-        let scope = self.scope()?;
+        let scope = self.scopes.current()?;
         if scope.clause != Clause::Items || scope.in_aggregate {
             return Err(SqlError::new(format!("the window function '{name}' is not allowed here")));
         }
@@ -187,7 +187,7 @@ impl Binder<'_> {
         let mut partition_by = vec![];
         for key in spec.partition_by.iter().filter(|key| exclusion(key).is_none()) {
             let key = self.expr(key)?;
-            partition_by.push(self.coerced_value(key));
+            partition_by.push(self.conversions().coerced_value(key));
         }
         partition_by.retain(|key| !matches!(key, Expr::Literal(_)));
         let mut order_by = self.order_of(&spec.order_by)?;
@@ -197,59 +197,10 @@ impl Binder<'_> {
         order_by.retain(|key| reads_key || !matches!(key.expr, Expr::Literal(_)));
         let mut over = Over { partition_by, order_by, frame };
         // Functions over `ORDER BY random()` see one order.
-        if let Some(known) = self.scope()?.windows.iter().find(|known| over.is_like(known)) {
+        if let Some(known) = self.scopes.current()?.windows.iter().find(|known| over.is_like(known)) {
             (over.partition_by, over.order_by) = (known.partition_by.clone(), known.order_by.clone());
         }
         self.window_call(name, &written, &over)
-    }
-
-    /// An aggregate over the frames of a window.
-    pub(super) fn of_frames(
-        &mut self,
-        name: &str,
-        function: AggregateFunction,
-        parts: Parts,
-        over: &Over,
-    ) -> Result<Expr, SqlError> {
-        let mut call = aggregates::typed(name, function, parts)?;
-        // The least value is otherwise the first one in its own order, which a moving frame cannot have.
-        let is_extreme = matches!(function, AggregateFunction::Min | AggregateFunction::Max);
-        if is_extreme && (call.ty == DataType::Interval || has_key(call.ty)) && !is_whole(&over.frame, &over.order_by) {
-            call.function = function;
-        }
-        self.window_column(name, of_aggregate(call, over.frame.clone())?, over)
-    }
-
-    /// The column with the results of a call.
-    fn window_column(&mut self, name: &str, typed: Typed, over: &Over) -> Result<Expr, SqlError> {
-        let Typed { mut call, order, ty, nullable } = typed;
-        let Over { partition_by, mut order_by, frame: Frame { exclude, .. } } = over.clone();
-        if !order.is_empty() && order != order_by {
-            if !is_whole(&call.frame, &order_by) {
-                let what = format!("ORDER BY in '{name}' over a frame that is not the whole partition");
-                return Err(SqlError::unsupported(what));
-            }
-            let (start, end) = (FrameBound::UnboundedPreceding, FrameBound::UnboundedFollowing);
-            (order_by, call.frame) = (order, Frame { units: FrameUnits::Rows, start, end, exclude });
-        }
-        let scope = self.scope()?;
-        let same = |known: &&Call| known.call == call && known.partition_by == partition_by && known.order_by == order_by;
-        if let Some(known) = scope.windows.iter().find(same) {
-            return Ok(column(&known.field));
-        }
-        let field = self.field(name, ty, nullable);
-        if let (WindowFunction::Aggregate(function), Some(arg)) = (call.function, call.args.first()) {
-            self.note_aggregate(&field, function, arg);
-        } else if let Some(arg) = call.args.first().filter(|arg| arg.data_type() == ty) {
-            self.note_value(&field, arg);
-            self.lineages.forget(field.id);
-            // The default of `lag` or `lead` must not get the quotes of JSON.
-            let most = if call.args.len() > 2 { Origin::Element } else { Origin::Entry };
-            self.origins.extend(self.origin_before_cast(arg).map(|origin| (field.id, origin.min(most))));
-        }
-        let value = column(&field);
-        self.scope()?.windows.push(Call { field, partition_by, order_by, call });
-        Ok(value)
     }
 
     fn window_call(&mut self, name: &str, written: &Called, over: &Over) -> Result<Expr, SqlError> {
@@ -271,7 +222,7 @@ impl Binder<'_> {
             if ignore_nulls {
                 return refuse("IGNORE NULLS", "is an aggregate");
             }
-            return self.aggregate_value(name, aggregate, parts, Some(over));
+            return self.aggregates().aggregate_value(name, aggregate, parts, Some(over));
         };
         if parts.filter.is_some() {
             return refuse("FILTER", "is not an aggregate");
@@ -285,11 +236,11 @@ impl Binder<'_> {
         }
         let mut args = parts.args;
         if let Some(value) = args.get_mut(..1).filter(|_| picks) {
-            self.coerced(value);
+            self.conversions().coerced(value);
         }
         let (args, ty, nullable) = arguments(name, function, args)?;
         let call = WindowCall { function, args, distinct: false, filter: None, ignore_nulls, frame: over.frame.clone() };
-        self.window_column(name, Typed { call, order: parts.order_by, ty, nullable }, over)
+        self.aggregates().window_column(name, Typed { call, order: parts.order_by, ty, nullable }, over)
     }
 
     /// The frame of a window, whose default is up to the current row and its peers.
@@ -356,7 +307,60 @@ impl Binder<'_> {
         };
         offset_of_range(literal, key.expr.data_type(), &spec.order_by[0].expr, offset).map(make)
     }
+}
 
+impl Aggregates<'_, '_> {
+    /// An aggregate over the frames of a window.
+    pub(super) fn of_frames(
+        &mut self,
+        name: &str,
+        function: AggregateFunction,
+        parts: Parts,
+        over: &Over,
+    ) -> Result<Expr, SqlError> {
+        let mut call = aggregates::typed(name, function, parts)?;
+        // The least value is otherwise the first one in its own order, which a moving frame cannot have.
+        let is_extreme = matches!(function, AggregateFunction::Min | AggregateFunction::Max);
+        if is_extreme && (call.ty == DataType::Interval || has_key(call.ty)) && !is_whole(&over.frame, &over.order_by) {
+            call.function = function;
+        }
+        self.window_column(name, of_aggregate(call, over.frame.clone())?, over)
+    }
+
+    /// The column with the results of a call.
+    fn window_column(&mut self, name: &str, typed: Typed, over: &Over) -> Result<Expr, SqlError> {
+        let Typed { mut call, order, ty, nullable } = typed;
+        let Over { partition_by, mut order_by, frame: Frame { exclude, .. } } = over.clone();
+        if !order.is_empty() && order != order_by {
+            if !is_whole(&call.frame, &order_by) {
+                let what = format!("ORDER BY in '{name}' over a frame that is not the whole partition");
+                return Err(SqlError::unsupported(what));
+            }
+            let (start, end) = (FrameBound::UnboundedPreceding, FrameBound::UnboundedFollowing);
+            (order_by, call.frame) = (order, Frame { units: FrameUnits::Rows, start, end, exclude });
+        }
+        let scope = self.scopes.current()?;
+        let same = |known: &&Call| known.call == call && known.partition_by == partition_by && known.order_by == order_by;
+        if let Some(known) = scope.windows.iter().find(same) {
+            return Ok(column(&known.field));
+        }
+        let field = self.columns.field(name, ty, nullable);
+        if let (WindowFunction::Aggregate(function), Some(arg)) = (call.function, call.args.first()) {
+            self.columns.note_aggregate(&field, function, arg, self.settings.dialect);
+        } else if let Some(arg) = call.args.first().filter(|arg| arg.data_type() == ty) {
+            self.columns.note_value(&field, arg, self.settings.dialect);
+            self.columns.lineages.forget(field.id);
+            // The default of `lag` or `lead` must not get the quotes of JSON.
+            let most = if call.args.len() > 2 { Origin::Element } else { Origin::Entry };
+            self.columns.origins.extend(self.columns.origin_before_cast(arg).map(|origin| (field.id, origin.min(most))));
+        }
+        let value = column(&field);
+        self.scopes.current()?.windows.push(Call { field, partition_by, order_by, call });
+        Ok(value)
+    }
+}
+
+impl Plans<'_, '_> {
     /// The window functions of a query, computed above its rows.
     pub(super) fn with_windows(&mut self, mut plan: Plan, calls: Vec<Call>) -> Plan {
         let mut rest = calls;
@@ -374,7 +378,7 @@ impl Binder<'_> {
                     keys.push(key);
                     continue;
                 }
-                let field = self.field("partition key", key.data_type(), true);
+                let field = self.columns.field("partition key", key.data_type(), true);
                 keys.push(column(&field));
                 computed.push((field, key));
             }

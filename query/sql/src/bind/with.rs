@@ -8,11 +8,11 @@ use sqlparser::ast::{
     Cte, Expr as Ast, Ident, ObjectName, ObjectNamePart, Query, SetExpr, Spanned, TableAlias, TableFactor, Visit, Visitor, With,
 };
 use stoa_plan::functions::{Function, Volatility};
-use stoa_plan::{ColumnId, Expr, Field, FrameUnits, Node, Plan, Subplan, SubplanKind, SubplanScan, WindowCall, WindowFunction};
+use stoa_plan::{ColumnId, Expr, Field, FrameUnits, Node, Plan, SubplanScan, WindowCall, WindowFunction};
 
 use super::recursion::reads_itself;
 use super::scope::matches;
-use super::{Binder, Relation};
+use super::{Plans, Queries, Relation, Scopes};
 use crate::dialect::{Dialect, SqlMode};
 use crate::rewrite::respelled;
 use crate::token::folded;
@@ -41,13 +41,87 @@ impl Named {
     }
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
+    /// The rows of the innermost CTE of a name; within a recursive one, those of its previous round.
+    pub(super) fn named(&mut self, name: &Ident) -> Option<Result<Relation, SqlError>> {
+        let at = self.scopes.named.iter().rposition(|named| matches(name, &named.name));
+        let hidden = at.map_or(0, |at| self.scopes.named[at].rounds);
+        let outer: Vec<_> = self.scopes.rounds.drain(..hidden).collect();
+        let round = self.round(name);
+        self.scopes.rounds.splice(..0, outer);
+        round.map(Ok).or_else(|| Some(self.of_named(at?)))
+    }
+
+    /// Binds the query of a CTE. It sees what was defined before it, and the columns around its definition.
+    fn in_own_scope(&mut self, at: usize, named: &Named) -> Result<Relation, SqlError> {
+        let (later, inner) = (self.scopes.named.split_off(at), self.scopes.stack.split_off(named.depth.min(self.scopes.depth())));
+        let rounds = self.scopes.rounds.split_off(named.rounds);
+        let recursive = named.recursive && reads_itself(&named.name, &named.query.query);
+        let values: Vec<_> = self.scopes.values.extract_if(.., |(_, ctes, _)| *ctes > at || recursive).collect();
+        let in_recursive_with = self.scopes.in_recursive_with;
+        self.scopes.in_recursive_with |= named.recursive;
+        let relation = match recursive {
+            true => self.recursive(&named.name, &named.query),
+            false => {
+                self.query(&named.query.query).and_then(|relation| renamed(relation, &named.query.alias, self.settings.dialect))
+            }
+        };
+        if recursive && let Ok(relation) = &relation {
+            relation.columns.iter().for_each(|field| self.columns.lineages.forget(field.id));
+        }
+        self.scopes.in_recursive_with = in_recursive_with;
+        self.scopes.named.extend(later);
+        self.scopes.stack.extend(inner);
+        self.scopes.rounds.extend(rounds);
+        self.scopes.values.extend(values);
+        relation
+    }
+
+    fn of_named(&mut self, at: usize) -> Result<Relation, SqlError> {
+        let named = self.scopes.named[at].clone();
+        if let Some((number, fields)) = &named.shared {
+            return Ok(self.plans().scan_of(*number, fields));
+        }
+        let subplans = self.subplans.plans.len();
+        let relation = self.in_own_scope(at, &named)?;
+        // A single reference in a subquery or a recursive step may still run many times.
+        let repeated = named.reused || self.scopes.depth() > named.depth || self.scopes.rounds.len() > named.rounds;
+        let plans = || self.subplans.plans.iter().skip(subplans).map(|subplan| &subplan.plan).chain([&relation.plan]);
+        let volatile = repeated && plans().any(is_volatile);
+        let copies_differ = volatile || named.reused && depends_on_tie_order(&relation.plan);
+        if !copies_differ && !is_marked(&named.query.query) {
+            return Ok(relation);
+        }
+        if named.rounds > 0 || !stoa_plan::unnest::free_columns(&relation.plan).is_empty() {
+            let unshared =
+                || SqlError::unsupported(format!("reading the volatile correlated CTE '{}' more than once", named.name));
+            return if volatile && named.reused { Err(unshared()) } else { Ok(relation) };
+        }
+
+        let fields = relation.columns.clone();
+        let number = self.subplans.share(relation.plan);
+        self.scopes.named[at].shared = Some((number, fields.clone()));
+        Ok(self.plans().scan_of(number, &fields))
+    }
+}
+
+impl Plans<'_, '_> {
+    /// Reads rows that are kept under a number.
+    pub(super) fn scan_of(&mut self, number: u32, fields: &[Field]) -> Relation {
+        let columns: Vec<(ColumnId, Field)> =
+            fields.iter().map(|field| (field.id, self.copy_of(field, field.nullable))).collect();
+        let own = columns.iter().map(|(_, field)| field.clone()).collect();
+        Relation { plan: Plan::new(Node::SubplanScan(SubplanScan { subplan: number, columns })), columns: own }
+    }
+}
+
+impl Scopes {
     /// Notes the queries of a WITH, for `query` and each other.
     pub(super) fn define(&mut self, with: &With, query: &Query) {
         let mut references = References::default();
         // Visits never break off.
         let _ = walk::visit(query, &mut references);
-        let (depth, rounds) = (self.scopes.len(), self.rounds.len());
+        let (depth, rounds) = (self.stack.len(), self.rounds.len());
         for cte in &with.cte_tables {
             let name = folded(&cte.alias.name);
             let own = if with.recursive { uses_of(&name, &cte.query) } else { 0 };
@@ -68,75 +142,6 @@ impl Binder<'_> {
     /// Whether a CTE may hide the table of a name.
     pub(super) fn may_be_cte(&self, name: &Ident) -> bool {
         self.in_recursive_with || self.named.iter().any(|named| matches(name, &named.name))
-    }
-
-    /// The rows of the innermost CTE of a name; within a recursive one, those of its previous round.
-    pub(super) fn named(&mut self, name: &Ident) -> Option<Result<Relation, SqlError>> {
-        let at = self.named.iter().rposition(|named| matches(name, &named.name));
-        let hidden = at.map_or(0, |at| self.named[at].rounds);
-        let outer: Vec<_> = self.rounds.drain(..hidden).collect();
-        let round = self.round(name);
-        self.rounds.splice(..0, outer);
-        round.map(Ok).or_else(|| Some(self.of_named(at?)))
-    }
-
-    /// Binds the query of a CTE. It sees what was defined before it, and the columns around its definition.
-    fn in_own_scope(&mut self, at: usize, named: &Named) -> Result<Relation, SqlError> {
-        let (later, inner) = (self.named.split_off(at), self.scopes.split_off(named.depth.min(self.scopes.len())));
-        let rounds = self.rounds.split_off(named.rounds);
-        let recursive = named.recursive && reads_itself(&named.name, &named.query.query);
-        let values: Vec<_> = self.values.extract_if(.., |(_, ctes, _)| *ctes > at || recursive).collect();
-        let in_recursive_with = self.in_recursive_with;
-        self.in_recursive_with |= named.recursive;
-        let relation = match recursive {
-            true => self.recursive(&named.name, &named.query),
-            false => self.query(&named.query.query).and_then(|relation| renamed(relation, &named.query.alias, self.dialect)),
-        };
-        if recursive && let Ok(relation) = &relation {
-            relation.columns.iter().for_each(|field| self.lineages.forget(field.id));
-        }
-        self.in_recursive_with = in_recursive_with;
-        self.named.extend(later);
-        self.scopes.extend(inner);
-        self.rounds.extend(rounds);
-        self.values.extend(values);
-        relation
-    }
-
-    fn of_named(&mut self, at: usize) -> Result<Relation, SqlError> {
-        let named = self.named[at].clone();
-        if let Some((number, fields)) = &named.shared {
-            return Ok(self.scan_of(*number, fields));
-        }
-        let subplans = self.subplans.len();
-        let relation = self.in_own_scope(at, &named)?;
-        // A single reference in a subquery or a recursive step may still run many times.
-        let repeated = named.reused || self.scopes.len() > named.depth || self.rounds.len() > named.rounds;
-        let plans = || self.subplans.iter().skip(subplans).map(|subplan| &subplan.plan).chain([&relation.plan]);
-        let volatile = repeated && plans().any(is_volatile);
-        let copies_differ = volatile || named.reused && depends_on_tie_order(&relation.plan);
-        if !copies_differ && !is_marked(&named.query.query) {
-            return Ok(relation);
-        }
-        if named.rounds > 0 || !stoa_plan::unnest::free_columns(&relation.plan).is_empty() {
-            let unshared =
-                || SqlError::unsupported(format!("reading the volatile correlated CTE '{}' more than once", named.name));
-            return if volatile && named.reused { Err(unshared()) } else { Ok(relation) };
-        }
-        let number = self.shared;
-        self.shared += 1;
-        let fields = relation.columns.clone();
-        self.subplans.push(Subplan { kind: SubplanKind::Shared(number), plan: relation.plan });
-        self.named[at].shared = Some((number, fields.clone()));
-        Ok(self.scan_of(number, &fields))
-    }
-
-    /// Reads rows that are kept under a number.
-    pub(super) fn scan_of(&mut self, number: u32, fields: &[Field]) -> Relation {
-        let columns: Vec<(ColumnId, Field)> =
-            fields.iter().map(|field| (field.id, self.copy_of(field, field.nullable))).collect();
-        let own = columns.iter().map(|(_, field)| field.clone()).collect();
-        Relation { plan: Plan::new(Node::SubplanScan(SubplanScan { subplan: number, columns })), columns: own }
     }
 }
 

@@ -7,10 +7,10 @@ use super::changes::guard::Guard;
 use super::lambdas::list_type;
 use super::literals::cast;
 use super::table_functions::unnest;
-use super::{Binder, column, extended};
+use super::{Plans, column, extended};
 use crate::SqlError;
 
-impl Binder<'_> {
+impl Plans<'_, '_> {
     /// The rows of a plan with the values of functions. Those that read the values of others come after these.
     pub(super) fn with_generated(&mut self, plan: Plan, waiting: Vec<Generate>) -> Result<Plan, SqlError> {
         self.with_guarded_generated(plan, waiting, &Guard(None))
@@ -43,7 +43,7 @@ impl Binder<'_> {
             fields.push(field);
         }
         let (args, ty) = unnest::arguments(lists)?;
-        let row = self.field("values", ty, false);
+        let row = self.columns.field("values", ty, false);
         let value = |(field, value): (Field, Expr)| cast(value, field.ty).map(|value| (field, value));
         let values = fields.into_iter().zip(unnest::fields_of(&column(&row))).map(value).collect::<Result<_, _>>()?;
         let generate = Generate { input, function: TableFunction::Unnest, args, field: row, ordinality: None, outer: false };
@@ -58,7 +58,7 @@ impl Binder<'_> {
             TableFunction::JsonElements => {
                 // The cast turns JSON null into NULL.
                 let json_null = Expr::Literal(Literal { ty: field.ty, value: Value::Str("null".to_owned()) });
-                return self.transform_list(cast(args.swap_remove(0), ty)?, |_, element| {
+                return self.functions().transform_list(cast(args.swap_remove(0), ty)?, |_, element| {
                     Ok(Expr::Function { function: Function::COALESCE, args: vec![element, json_null], ty: field.ty })
                 });
             }

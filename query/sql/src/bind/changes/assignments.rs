@@ -17,7 +17,7 @@ use crate::bind::operators::balanced;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::select::Item;
 use crate::bind::table_functions::unnest::fields_of;
-use crate::bind::{Binder, Relation, boolean, column, extended, order, placed};
+use crate::bind::{Expressions, Functions, Queries, Relation, boolean, column, extended, order, placed};
 
 /// The most assignments that read an earlier one. Each adds a level to the plan.
 const MAX_DEPENDENT: usize = 100;
@@ -31,7 +31,7 @@ pub(super) struct Assigned<'a> {
     pub(super) value: &'a Ast,
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// The address and the new columns of the rows that `query` selects.
     pub(super) fn updated_rows(
         &mut self,
@@ -45,7 +45,7 @@ impl Binder<'_> {
         let plan = self.rows_to_update(query)?;
         let (plan, items) = self.updated_values(change, plan, assigned, in_order, &Guard(None))?;
         self.scopes.pop();
-        Ok(self.projected(plan, items))
+        Ok(self.plans().projected(plan, items))
     }
 
     /// The address and the new columns of the rows of the open scope, with the plan that they read.
@@ -57,10 +57,10 @@ impl Binder<'_> {
         in_order: bool,
         guard: &Guard,
     ) -> Result<(Plan, Vec<Item>), SqlError> {
-        self.scope()?.clause = Clause::Items;
+        self.scopes.current()?.clause = Clause::Items;
         let assigns = self.begin_assignments(assigned.iter().map(|set| set.value))?;
         let columns = &change.info.columns;
-        let mut current = |name: &str| self.name(&[change.alias.clone(), quoted(name)]);
+        let mut current = |name: &str| self.expressions().name(&[change.alias.clone(), quoted(name)]);
         let mut items = vec![Item::of_column(ROW_COLUMN.to_owned(), current(ROW_COLUMN)?)];
         let old = columns.iter().map(|column| current(&column.name)).collect::<Result<Vec<_>, _>>()?;
         let mut new = old.clone();
@@ -68,7 +68,9 @@ impl Binder<'_> {
         for (at, column) in columns.iter().enumerate() {
             let is_automatic = column.expression.as_ref().is_some_and(|text| text.ends_with(ON_UPDATE));
             let value = match is_automatic && assigned.iter().all(|set| set.column != at) {
-                true => self.time_of_update(&old[at], assigned.iter().map(|set| (&old[set.column], &new[set.column])))?,
+                true => {
+                    self.functions().time_of_update(&old[at], assigned.iter().map(|set| (&old[set.column], &new[set.column])))?
+                }
                 false => new[at].clone(),
             };
             items.push(Item::of_column(column.name.clone(), value));
@@ -83,7 +85,7 @@ impl Binder<'_> {
     fn rows_to_update(&mut self, query: &Query) -> Result<Plan, SqlError> {
         let SetExpr::Select(select) = &*query.body else { return Err(SqlError::new("expected SELECT")) };
         if let Some(with) = &query.with {
-            self.define(with, query);
+            self.scopes.define(with, query);
         }
         let rows = self.rows_of_query(query)?;
         let source = self.from(&select.from)?;
@@ -92,37 +94,18 @@ impl Binder<'_> {
         if let Some(condition) = &select.selection {
             plan = self.restricted(plan, condition)?;
         }
-        self.scope()?.clause = Clause::Rows("ORDER BY");
+        self.scopes.current()?.clause = Clause::Rows("ORDER BY");
         let mut keys = vec![];
         for key in &*order::keys(query.order_by.as_ref()) {
             if order::position(&key.expr).is_some() {
                 return Err(placed(SqlError::unsupported("a column position in the ORDER BY of an UPDATE"), &key.expr));
             }
-            let value = self.sorted_by(&key.expr, Self::value)?;
-            keys.push(self.sort_key(value, &key.options));
+            let value = self.expressions().sorted_by(&key.expr, Expressions::value)?;
+            keys.push(self.conversions().sort_key(value, &key.options));
         }
-        let waiting = std::mem::take(&mut self.scope()?.waiting);
-        let plan = self.with_waiting(plan, waiting);
-        Ok(self.sorted(plan, keys, rows))
-    }
-
-    /// Replaces the part of `whole` at a path of fields. As in PostgreSQL, a NULL struct becomes one whose other fields are NULL.
-    fn with_field(&mut self, whole: Expr, path: &[&Ident], value: Expr) -> Result<Expr, SqlError> {
-        const PACK: Function = Function::Nested(NestedFunction::StructPack);
-        let ty = whole.data_type();
-        let Some((name, rest)) = path.split_first() else { return Ok(self.stored_later(self.as_shown(value), ty)) };
-        let DataType::Struct(row) = ty else {
-            let message = format!("cannot assign to field '{}' of {}: expected a struct", name.value, ty.name());
-            return Err(SqlError::of_type(message).placed(name.span.start));
-        };
-        let at = row.position(&name.value).ok_or_else(|| missing_field(row, &name.value).placed(name.span.start))?;
-        let mut args = match whole {
-            // An earlier assignment has already expanded the struct.
-            Expr::Function { function: PACK, args, .. } => args,
-            other => self.charge(row.fields().len()).map(|()| fields_of(&other))?,
-        };
-        args[at] = self.with_field(args[at].clone(), rest, value)?;
-        Ok(Expr::Function { function: PACK, args, ty })
+        let waiting = std::mem::take(&mut self.scopes.current()?.waiting);
+        let plan = self.plans().with_waiting(plan, waiting);
+        Ok(self.plans().sorted(plan, keys, rows))
     }
 
     /// Replaces the assigned values of a row. Returns the plan that they read.
@@ -140,17 +123,17 @@ impl Binder<'_> {
         // Values with user variables are computed in the order of SET.
         let mut ordered = vec![];
         for &Assigned { column: at, ref fields, value: written } in assigned {
-            let mut value = self.item(written)?;
-            if self.dialect.is_mysql() {
+            let mut value = self.expressions().item(written)?;
+            if self.settings.dialect.is_mysql() {
                 value = crate::bind::numbered::assigned(value, row[at].data_type());
-                value = self.assigned_bits(value, row[at].data_type())?;
+                value = self.conversions().assigned_bits(value, row[at].data_type())?;
             }
             if !fields.is_empty() {
                 let current =
                     unread.iter().find(|(own, _)| *own == at).map_or_else(|| row[at].clone(), |(_, field)| column(field));
-                value = self.with_field(current, fields, value)?;
+                value = self.functions().with_field(current, fields, value)?;
             }
-            let scope = self.scope()?;
+            let scope = self.scopes.current()?;
             if !scope.aggregates.is_empty() || !scope.windows.is_empty() || !scope.groupings.is_empty() {
                 return Err(placed(SqlError::unsupported("an aggregate or window function in SET"), written));
             }
@@ -161,8 +144,8 @@ impl Binder<'_> {
                 read.extend(subquery.on.iter().flat_map(|(outer, _)| outer.columns()));
             }
             let stored = unread.extract_if(.., |(_, field)| read.contains(&field.id)).map(|(at, field)| {
-                let value = self.as_shown(std::mem::replace(&mut row[at], column(&field)));
-                (field.clone(), self.stored_later(value, field.ty))
+                let value = self.conversions().as_shown(std::mem::replace(&mut row[at], column(&field)));
+                (field.clone(), self.conversions().stored_later(value, field.ty))
             });
             let stored: Vec<(Field, Expr)> = stored.collect();
             dependent += usize::from(!stored.is_empty());
@@ -172,18 +155,41 @@ impl Binder<'_> {
             if !stored.is_empty() {
                 plan = extended(plan, std::mem::take(&mut ordered));
             }
-            plan = self.with_guarded(extended(plan, stored), waiting, guard);
+            plan = self.plans().with_guarded(extended(plan, stored), waiting, guard);
             self.move_if_ordered(&mut value, &mut ordered);
             let old = std::mem::replace(&mut row[at], value);
             if in_order {
-                let field = self.field("assigned", old.data_type(), true);
-                self.note_value(&field, &old);
-                self.scope()?.reassign(&old, &column(&field));
+                let field = self.columns.field("assigned", old.data_type(), true);
+                self.columns.note_value(&field, &old, self.settings.dialect);
+                self.scopes.current()?.reassign(&old, &column(&field));
                 unread.push((at, field));
             }
         }
         ordered.iter_mut().for_each(|(_, value)| guard.protect(value));
         Ok(extended(self.with_set_functions(plan, guard)?, ordered))
+    }
+}
+
+impl Functions<'_, '_> {
+    /// Replaces the part of `whole` at a path of fields. As in PostgreSQL, a NULL struct becomes one whose other fields are NULL.
+    fn with_field(&mut self, whole: Expr, path: &[&Ident], value: Expr) -> Result<Expr, SqlError> {
+        const PACK: Function = Function::Nested(NestedFunction::StructPack);
+        let ty = whole.data_type();
+        let Some((name, rest)) = path.split_first() else {
+            return Ok(self.conversions().stored_later(self.conversions().as_shown(value), ty));
+        };
+        let DataType::Struct(row) = ty else {
+            let message = format!("cannot assign to field '{}' of {}: expected a struct", name.value, ty.name());
+            return Err(SqlError::of_type(message).placed(name.span.start));
+        };
+        let at = row.position(&name.value).ok_or_else(|| missing_field(row, &name.value).placed(name.span.start))?;
+        let mut args = match whole {
+            // An earlier assignment has already expanded the struct.
+            Expr::Function { function: PACK, args, .. } => args,
+            other => self.budget.charge(row.fields().len(), self.columns).map(|()| fields_of(&other))?,
+        };
+        args[at] = self.with_field(args[at].clone(), rest, value)?;
+        Ok(Expr::Function { function: PACK, args, ty })
     }
 
     /// ON UPDATE CURRENT_TIMESTAMP: the current time if any pair of an old and a new value differs, otherwise `unchanged`.
@@ -193,7 +199,7 @@ impl Binder<'_> {
         pairs: impl Iterator<Item = (&'e Expr, &'e Expr)>,
     ) -> Result<Expr, SqlError> {
         let differences = pairs.map(|(old, new)| {
-            let stored = self.stored_later(self.as_shown(new.clone()), old.data_type());
+            let stored = self.conversions().stored_later(self.conversions().as_shown(new.clone()), old.data_type());
             // A change of case counts, whatever the collation.
             let exact = |value: Expr| {
                 if matches!(value.data_type(), DataType::Collated(_)) {
@@ -202,12 +208,12 @@ impl Binder<'_> {
                     Ok(value)
                 }
             };
-            self.compared(BinaryOp::IsDistinctFrom, exact(old.clone())?, exact(stored)?)
+            self.conversions().compared(BinaryOp::IsDistinctFrom, exact(old.clone())?, exact(stored)?)
         });
         let changed = balanced(BinaryOp::Or, differences.collect::<Result<_, _>>()?).unwrap_or_else(|| boolean(false));
         // Rounding to the column's precision could give a time in the future.
-        let digits = crate::bind::integer(self.second_digits(unchanged).min(6).into());
+        let digits = crate::bind::integer(self.columns.second_digits(unchanged, self.settings.dialect).min(6).into());
         let now = self.call(Function::Time(TimeFunction::Now), vec![digits])?;
-        chosen(vec![changed], vec![self.stored_later(now, unchanged.data_type()), unchanged.clone()])
+        chosen(vec![changed], vec![self.conversions().stored_later(now, unchanged.data_type()), unchanged.clone()])
     }
 }

@@ -4,7 +4,7 @@ use sqlparser::ast::{Assignment, AssignmentTarget, Expr, Ident, Insert, ObjectNa
 use sqlparser::tokenizer::TokenWithSpan;
 use stoa_error::Cause;
 
-use crate::bind::{Binder, null, template};
+use crate::bind::{Expressions, null, template};
 use crate::parse::change::set_targets;
 use crate::{SqlError, TableColumn, TableInfo, prepared};
 
@@ -66,18 +66,18 @@ pub(super) fn in_assignments(assignments: &mut [Assignment], table: &Ident, info
     Ok(())
 }
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
     /// `DEFAULT(column)`.
     pub(in crate::bind) fn default_of(&mut self, written: &Expr) -> Result<stoa_plan::Expr, SqlError> {
         let column = self.expr(written)?;
-        let id = column.as_column().filter(|id| self.stored.iter().any(|table| table.contains(&id.0)));
+        let id = column.as_column().filter(|id| self.columns.stored.iter().any(|table| table.contains(&id.0)));
         let id = id.ok_or_else(|| SqlError::new("DEFAULT() requires a column of a table"))?;
-        match self.defaults.get(&id).map(default).transpose()? {
+        match self.columns.defaults.get(&id).map(default).transpose()? {
             Some(value) => {
                 let value = self.expr(&value)?;
-                Ok(self.stored_later(value, column.data_type()))
+                Ok(self.conversions().stored_later(value, column.data_type()))
             }
-            None if self.is_nullable(&column) => Ok(null(column.data_type())),
+            None if self.columns.is_nullable(&column) => Ok(null(column.data_type())),
             None => Err(SqlError::new(format!("column {written} has no default value"))),
         }
     }

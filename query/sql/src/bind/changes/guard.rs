@@ -9,7 +9,7 @@ use crate::bind::cases::chosen;
 use crate::bind::join::conjuncts;
 use crate::bind::operators::balanced;
 use crate::bind::scope::Waiting;
-use crate::bind::{Binder, boolean, column, extended, filter, integer};
+use crate::bind::{Plans, Queries, boolean, column, extended, filter, integer};
 
 /// The condition that selects the rows of a clause; `None` if all rows belong to it.
 pub(in crate::bind) struct Guard(pub Option<Expr>);
@@ -31,12 +31,12 @@ impl Guard {
     }
 
     /// Calls a set-returning function, which neither repeats nor removes the other rows.
-    pub(in crate::bind) fn generate(&self, binder: &mut Binder<'_>, mut call: Generate) -> Plan {
+    pub(in crate::bind) fn generate(&self, binder: &mut Plans<'_, '_>, mut call: Generate) -> Plan {
         let Some(is_own) = self.0.clone() else { return Plan::new(Node::Generate(Box::new(call))) };
         call.args.iter_mut().filter(|arg| !matches!(arg, Expr::Literal(_))).for_each(|arg| self.mask(arg));
-        binder.pad(std::slice::from_ref(&call.field));
+        binder.columns.pad(std::slice::from_ref(&call.field));
         (call.outer, call.field.nullable) = (true, true);
-        let number = column(call.ordinality.get_or_insert_with(|| binder.field("ordinality", DataType::Int64, true)));
+        let number = column(call.ordinality.get_or_insert_with(|| binder.columns.field("ordinality", DataType::Int64, true)));
         let has_value = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(number.clone()) };
         let branches = vec![(is_own, has_value.clone()), (has_value, equals(&number, 1))];
         let is_kept = Expr::Case { ty: DataType::Bool, branches, otherwise: Some(Box::new(boolean(true))) };
@@ -47,7 +47,7 @@ impl Guard {
     /// without subqueries. Those may be volatile, so they are evaluated once, into a column that the conditions then read.
     pub(super) fn last_condition(
         &self,
-        binder: &mut Binder<'_>,
+        binder: &mut Plans<'_, '_>,
         plan: Plan,
         conditions: &mut Vec<Expr>,
         waiting: Vec<Waiting>,
@@ -58,7 +58,7 @@ impl Guard {
         conditions.push(before);
         let mut first_true = chosen(std::mem::take(conditions), (0..=own).map(|at| integer(at as i64)).collect())?;
         self.mask(&mut first_true);
-        let field = binder.field("condition", DataType::Int64, true);
+        let field = binder.columns.field("condition", DataType::Int64, true);
         conditions.extend((0..own).map(|at| equals(&column(&field), at)));
         let is_own = equals(&column(&field), own);
         conditions.push(chosen(vec![is_own.clone()], vec![after, boolean(false)])?);
@@ -108,7 +108,15 @@ pub(super) fn equals(tag: &Expr, number: usize) -> Expr {
     Expr::Binary { op: BinaryOp::Eq, left: Box::new(tag.clone()), right: Box::new(integer(number as i64)), ty: DataType::Bool }
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
+    /// Adds the set-returning functions of the open scope.
+    pub(super) fn with_set_functions(&mut self, plan: Plan, guard: &Guard) -> Result<Plan, SqlError> {
+        let generated = std::mem::take(&mut self.scopes.current()?.generated);
+        self.plans().with_guarded_generated(plan, generated, guard)
+    }
+}
+
+impl Plans<'_, '_> {
     /// Joins subqueries. One that may fail reads NULL in place of the values of the other rows.
     pub(super) fn with_guarded(&mut self, mut plan: Plan, waiting: Vec<Waiting>, guard: &Guard) -> Plan {
         for mut subquery in waiting {
@@ -134,18 +142,12 @@ impl Binder<'_> {
             masked.push((copy, value));
         }
         if let Some(condition) = guard.0.clone().filter(|_| !masked.is_empty()) {
-            let is_own = self.field("guard", DataType::Bool, true);
+            let is_own = self.columns.field("guard", DataType::Bool, true);
             let outer: Vec<ColumnId> = masked.iter().map(|(copy, _)| copy.id).collect();
             Guard(Some(column(&is_own))).protect_subquery(subquery, &outer);
             masked.push((is_own, condition));
         }
         extended(plan, masked)
-    }
-
-    /// Adds the set-returning functions of the open scope.
-    pub(super) fn with_set_functions(&mut self, plan: Plan, guard: &Guard) -> Result<Plan, SqlError> {
-        let generated = std::mem::take(&mut self.scope()?.generated);
-        self.with_guarded_generated(plan, generated, guard)
     }
 }
 

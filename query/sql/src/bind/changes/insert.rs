@@ -6,7 +6,7 @@ use stoa_error::Cause;
 use stoa_plan::{DataType, Expr, Field, Literal, Query};
 
 use super::{changed_table, defaults, missing_column, statement};
-use crate::bind::{Binder, Relation, column, null, placed, project};
+use crate::bind::{Binder, Queries, Relation, column, null, placed, project};
 use crate::rewrite::dml::BY_NAME;
 use crate::{Catalog, Insert, SqlError, TableColumn, TableInfo};
 
@@ -19,8 +19,9 @@ impl Insert {
         if self.columns != [BY_NAME] {
             return Ok(None);
         }
-        let given =
-            self.source.bound(|| Ok(Binder::new(catalog, self.source.dialect()).query(&parsed(self, catalog)?.2)?.columns))?;
+        let given = self
+            .source
+            .bound(|| Ok(Binder::new(catalog, self.source.dialect()).queries().query(&parsed(self, catalog)?.2)?.columns))?;
         let info = changed_table(&self.table, &self.source, catalog)?;
         let own = |name: String| {
             info.columns.iter().find(|own| own.name.eq_ignore_ascii_case(&name)).map_or(name, |own| own.name.clone())
@@ -57,13 +58,13 @@ pub fn bind_insert(insert: &Insert, catalog: &dyn Catalog) -> Result<Query, SqlE
     insert.source.bound(|| {
         let (info, columns, source) = parsed(insert, catalog)?;
         let mut binder = Binder::new(catalog, insert.source.dialect());
-        binder.changes = true;
-        let relation = binder.rows_for(&info, &columns, &source)?;
+        binder.settings.changes = true;
+        let relation = binder.queries().rows_for(&info, &columns, &source)?;
         Ok(binder.finish(relation)?.0)
     })
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// The rows of a query as those of a table, of whose columns some are named; none: all.
     fn rows_for(&mut self, info: &TableInfo, names: &[ObjectName], source: &Select) -> Result<Relation, SqlError> {
         let targets = targets(info, names)?;
@@ -79,7 +80,7 @@ impl Binder<'_> {
             let error = SqlError::new(format!("INSERT has {given} target columns, but its query returns {found}"));
             return Err(placed(error.because(Cause::ValueCount), source));
         }
-        let relation = self.without_inferred_types(relation, &types);
+        let relation = self.plans().without_inferred_types(relation, &types);
         let in_order = targets.iter().copied().eq(0..info.columns.len());
         if in_order && relation.columns.iter().zip(&types).all(|(column, ty)| column.ty == *ty) {
             let named =
@@ -90,10 +91,10 @@ impl Binder<'_> {
         for (at, own) in info.columns.iter().enumerate() {
             let given = targets.iter().position(|target| *target == at).map(|from| &relation.columns[from]);
             let value = match given {
-                Some(given) => self.stored_later(column(given), own.ty),
+                Some(given) => self.conversions().stored_later(column(given), own.ty),
                 None => default(own)?,
             };
-            exprs.push((self.field_of(&own.name, &value), value));
+            exprs.push((self.plans().field_of(&own.name, &value), value));
         }
         let columns = exprs.iter().map(|(field, _)| field.clone()).collect();
         Ok(Relation { plan: project(relation.plan, exprs), columns })

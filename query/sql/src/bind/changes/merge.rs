@@ -18,7 +18,7 @@ use crate::bind::cases::chosen;
 use crate::bind::join::Joined;
 use crate::bind::operators::balanced;
 use crate::bind::scope::{Clause, Scope, Visible};
-use crate::bind::{Binder, Relation, boolean, column, extended, filter, integer, null};
+use crate::bind::{Queries, Relation, boolean, column, extended, filter, integer, null};
 use crate::parse::target::Target;
 use crate::rewrite::dml::NOTHING;
 use crate::{Catalog, Merge, SqlError};
@@ -68,11 +68,11 @@ pub fn bind_merge_steps(merge: &Merge, only: Option<usize>, catalog: &dyn Catalo
         if let Some(with) = &change.with {
             let mut whole = change.with_clauses(select(vec![], vec![], None)?);
             *whole.body = SetExpr::Merge(Ast::Merge(ast.clone()));
-            binder.define(with, &whole);
+            binder.scopes.define(with, &whole);
         }
         let clauses = Clauses { ast: &ast, change: &change, acting };
-        let (plan, sides) = clauses.join(&mut binder, target, TableName::decode(&merge.table).database)?;
-        let relation = binder.bounded_plan(
+        let (plan, sides) = clauses.join(&mut binder.queries(), target, TableName::decode(&merge.table).database)?;
+        let relation = binder.queries().bounded_plan(
             |relation: &Relation| &relation.plan,
             |binder| match clauses.acting[..] {
                 [at] => clauses.single_step(binder, plan, &sides, at),
@@ -129,7 +129,7 @@ impl Clauses<'_> {
     }
 
     /// The smallest join that has the rows of all steps. `database` qualifies the target.
-    fn join(&self, binder: &mut Binder<'_>, target: Target, database: Option<&str>) -> Result<(Plan, Sides), SqlError> {
+    fn join(&self, binder: &mut Queries<'_, '_>, target: Target, database: Option<&str>) -> Result<(Plan, Sides), SqlError> {
         let mut target = binder.from(&target.replaced_by(&quoted(TARGET)))?;
         target.columns.iter_mut().for_each(|column| column.database = database.map(str::to_owned));
         let [matched, source_only, target_only] = ALL_ROWS.map(|rows| self.acts_on(rows));
@@ -139,7 +139,7 @@ impl Clauses<'_> {
         let mut source = source.map_err(|error| crate::bind::placed(error, &self.ast.source))?;
         let target_marker = address_of(&target.columns).filter(|_| source_only && (matched || target_only));
         let source_marker = (target_only && (matched || source_only)).then(|| {
-            let marker = binder.field("row marker", DataType::Bool, true);
+            let marker = binder.columns.field("row marker", DataType::Bool, true);
             source.plan = extended(source.plan.take(), vec![(marker.clone(), boolean(true))]);
             column(&marker)
         });
@@ -156,7 +156,7 @@ impl Clauses<'_> {
     }
 
     /// Unless an earlier clause competes for its rows, the condition of an only step is a filter, which the optimizer can push down.
-    fn single_step(&self, binder: &mut Binder<'_>, mut plan: Plan, sides: &Sides, at: usize) -> Result<Relation, SqlError> {
+    fn single_step(&self, binder: &mut Queries<'_, '_>, mut plan: Plan, sides: &Sides, at: usize) -> Result<Relation, SqlError> {
         let clause = &self.ast.clauses[at];
         let is_first = self.ast.clauses[..at].iter().all(|earlier| rows_of(earlier) != rows_of(clause));
         if !is_first {
@@ -168,12 +168,12 @@ impl Clauses<'_> {
         }
         let (plan, row) = binder.step_values(self.change, &clause.action, plan, &Guard(None))?;
         let address = address_of(&sides.target).filter(|_| !matches!(clause.action, MergeAction::Insert(_)));
-        Ok(binder.step_output(self.change, plan, Vec::from_iter(address.map(|address| (ROW_COLUMN, address))), row))
+        Ok(binder.plans().step_output(self.change, plan, Vec::from_iter(address.map(|address| (ROW_COLUMN, address))), row))
     }
 
-    fn tagged_steps(&self, binder: &mut Binder<'_>, plan: Plan, sides: &Sides) -> Result<Relation, SqlError> {
+    fn tagged_steps(&self, binder: &mut Queries<'_, '_>, plan: Plan, sides: &Sides) -> Result<Relation, SqlError> {
         // Guards replace any column with NULL.
-        binder.pad(&plan.fields());
+        binder.columns.pad(&plan.fields());
         let (mut plan, tag) = self.tag(binder, barrier::above(plan), sides)?;
         let mut columns = vec![vec![]; self.change.info.columns.len()];
         for (step, at) in self.acting.iter().enumerate() {
@@ -186,25 +186,27 @@ impl Clauses<'_> {
         let changes_target = self.acts_on(MergeClauseKind::Matched) || self.acts_on(MergeClauseKind::NotMatchedBySource);
         let address = address_of(&sides.target).filter(|_| changes_target).unwrap_or_else(|| null(DataType::UInt64));
         let row = columns.into_iter().filter_map(values::by_step).collect();
-        Ok(binder.step_output(self.change, plan, vec![("$step", tag), (ROW_COLUMN, address)], row))
+        Ok(binder.plans().step_output(self.change, plan, vec![("$step", tag), (ROW_COLUMN, address)], row))
     }
 
     /// Adds the number of its step to each row, and removes the rows that have none.
-    fn tag(&self, binder: &mut Binder<'_>, mut plan: Plan, sides: &Sides) -> Result<(Plan, Expr), SqlError> {
+    fn tag(&self, binder: &mut Queries<'_, '_>, mut plan: Plan, sides: &Sides) -> Result<(Plan, Expr), SqlError> {
         let (mut tests, mut tags) = (vec![], vec![]);
         for rows in ALL_ROWS.into_iter().filter(|rows| self.acts_on(*rows)) {
             let (guard, mut conditions, mut steps) = (sides.guard(rows), vec![], vec![]);
             for (at, clause) in self.ast.clauses.iter().enumerate().filter(|(_, clause)| rows_of(clause) == rows) {
                 binder.scopes.push(sides.scope(rows));
-                conditions.push(clause.predicate.as_ref().map_or(Ok(boolean(true)), |written| binder.condition(written))?);
+                conditions.push(
+                    clause.predicate.as_ref().map_or(Ok(boolean(true)), |written| binder.expressions().condition(written))?,
+                );
                 let waiting = binder.scopes.pop().map(|scope| scope.waiting).unwrap_or_default();
-                plan = guard.last_condition(binder, plan, &mut conditions, waiting)?;
+                plan = guard.last_condition(&mut binder.plans(), plan, &mut conditions, waiting)?;
                 steps.push(self.acting.binary_search(&at).map_or(null(DataType::Int64), |step| integer(step as i64)));
             }
             tests.push(guard.0.unwrap_or_else(|| boolean(true)));
             tags.push(chosen(conditions, steps)?);
         }
-        let tag = binder.field("step", DataType::Int64, true);
+        let tag = binder.columns.field("step", DataType::Int64, true);
         let plan = extended(plan, vec![(tag.clone(), chosen(tests, tags)?)]);
         Ok((filter(plan, Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(column(&tag)) }), column(&tag)))
     }

@@ -33,7 +33,7 @@ pub use pipeline::{BoundPipeline, PipelineField, bind_pipeline};
 pub use returning::CHANGED;
 
 use super::sharing::Lifting;
-use super::{Binder, OwnTable, Relation, Sharing, aggregates, column, project, template};
+use super::{Binder, Namespace, OwnTable, Plans, Relation, Sharing, aggregates, column, project, template};
 use crate::error::nearest;
 use crate::parse::change::{SetTarget, set_targets};
 use crate::parse::target::Target;
@@ -116,7 +116,7 @@ pub fn bind_shared_delete(
             addresses_of_all(target, further, ast.selection)?
         };
         let mut binder = change.binder();
-        let relation = binder.query(&change.with_clauses(rows))?;
+        let relation = binder.queries().query(&change.with_clauses(rows))?;
         change.finished(binder, relation)
     })
 }
@@ -145,7 +145,7 @@ pub(super) fn changed_table(name: &str, text: &QueryText, catalog: &dyn Catalog)
     }
     let error = match catalog.view(name) {
         Some(_) => SqlError::new(format!("'{}' is a view and cannot be modified", stoa_plan::names::shown(name))),
-        None => Binder::new(catalog, text.dialect()).missing_table(name),
+        None => Namespace::new(catalog).missing_table(name),
     };
     Err(at_word(error, name, text))
 }
@@ -225,15 +225,15 @@ impl Change<'_> {
             query.order_by = self.first.order();
         }
         let mut binder = self.binder();
-        let relation = binder.updated_rows(self, &query, &assigned, in_order)?;
+        let relation = binder.queries().updated_rows(self, &query, &assigned, in_order)?;
         let types: Vec<DataType> = self.info.columns.iter().map(|column| column.ty).collect();
-        let relation = binder.as_table(relation, 1, &types)?;
+        let relation = binder.plans().as_table(relation, 1, &types)?;
         self.finished(binder, relation)
     }
 
     /// The plan of the statement, and which statements it is for.
     fn finished(&self, mut binder: Binder<'_>, relation: Relation) -> Result<(Query, bool, Sharing), SqlError> {
-        let (lifting, scans) = (binder.lifting.take(), binder.stored.len());
+        let (lifting, scans) = (binder.lifting.take(), binder.columns.stored.len());
         let (query, timeless) = binder.finish(relation)?;
         let (query, sharing) = match (lifting, self.shape) {
             (Some(lifting), Some((shape, _))) => lifting.finish(query, scans, shape),
@@ -274,18 +274,18 @@ impl Change<'_> {
     }
 
     /// A binder that knows the changed table.
-    pub(super) fn binder(&self) -> Binder<'_> {
+    fn binder(&self) -> Binder<'_> {
         let addressed = self.table == TARGET;
         let info = if addressed { with_address(self.info) } else { on_conflict::duplicates(self.info) };
         let table = OwnTable { name: self.table.to_owned(), info, addressed };
         let mut binder = Binder::with_table(self.catalog, self.dialect, table);
-        binder.changes = true;
+        binder.settings.changes = true;
         binder.lifting = self.shape.and_then(|(shape, text)| Lifting::new(shape, text));
         binder
     }
 }
 
-impl Binder<'_> {
+impl Plans<'_, '_> {
     /// The columns from `first` on in the types of a table's. What does not fit is found where there is a row to name.
     pub(super) fn as_table(&mut self, relation: Relation, first: usize, types: &[DataType]) -> Result<Relation, SqlError> {
         if relation.columns.iter().skip(first).zip(types).all(|(own, ty)| own.ty == *ty) {
@@ -296,7 +296,7 @@ impl Binder<'_> {
             if own.ty == ty {
                 return (own.clone(), column(own));
             }
-            let value = self.stored_later(column(own), ty);
+            let value = self.conversions().stored_later(column(own), ty);
             (self.field_of(&own.name, &value), value)
         });
         let mut exprs: Vec<_> = exprs.collect();

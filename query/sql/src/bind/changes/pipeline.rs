@@ -191,10 +191,12 @@ impl PipelineBinder<'_> {
         let ty = target.map(|at| self.table.columns[at].ty);
         let (mut scanned, columns) = self.open_scope(&mut binder, ty);
         let value = match ty {
-            Some(ty) => binder.value(written).and_then(|value| binder.loaded(value, ty))?,
-            None => binder.condition(written)?,
+            Some(ty) => {
+                binder.queries().expressions().value(written).and_then(|value| binder.queries().functions().loaded(value, ty))?
+            }
+            None => binder.queries().expressions().condition(written)?,
         };
-        if !binder.subplans.is_empty()
+        if !binder.subplans.plans.is_empty()
             || binder.scopes.pop().is_none_or(|scope| !scope.waiting.is_empty() || !scope.generated.is_empty())
         {
             return Err(SqlError::unsupported("a subquery or set-returning function in a pipeline"));
@@ -213,7 +215,7 @@ impl PipelineBinder<'_> {
             reference: false,
             revision: 0,
         };
-        let output = binder.field_of("value", &value);
+        let output = binder.plans().field_of("value", &value);
         let plan = project(Plan::new(Node::Scan(records.scan(scanned))), vec![(output.clone(), value)]);
         let (query, cacheable) = binder.finish(Relation { plan, columns: vec![output] })?;
         let slot = self.bound.fields.len() + 2 + self.bound.values.len();
@@ -243,7 +245,7 @@ impl PipelineBinder<'_> {
     fn open_scope(&self, binder: &mut Binder<'_>, target: Option<DataType>) -> (Vec<ScanColumn>, Vec<Field>) {
         let (fields, mut slots) = (&self.bound.fields, vec![]);
         let mut slot = |at: usize, name: &str, ty: DataType| {
-            let field = binder.field(name, ty, true);
+            let field = binder.columns.field(name, ty, true);
             slots.push(ScanColumn { ordinal: at as u32, field: field.clone() });
             column(&field)
         };
@@ -251,10 +253,10 @@ impl PipelineBinder<'_> {
         let variables = variables.map(|(at, field)| (field.name.clone(), slot(at, &field.name, DataType::Utf8))).collect();
         let source_file = slot(fields.len(), "source_file", DataType::Utf8);
         let batch_id = slot(fields.len() + 1, "batch_id", DataType::Int64);
-        binder.record = Some(Box::new(Record { variables, source_file, batch_id, target }));
-        binder.changes = true;
+        binder.columns.record = Some(Box::new(Record { variables, source_file, batch_id, target }));
+        binder.settings.changes = true;
         let ty = |own: &TableColumn| if own.array && own.ty == DataType::Json { DataType::JsonArray } else { own.ty };
-        let columns: Vec<Field> = self.table.columns.iter().map(|own| binder.field(&own.name, ty(own), true)).collect();
+        let columns: Vec<Field> = self.table.columns.iter().map(|own| binder.columns.field(&own.name, ty(own), true)).collect();
         let visible = self.table.columns.iter().zip(&columns).map(|(own, field)| {
             let value = column(field);
             let value =

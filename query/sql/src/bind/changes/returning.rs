@@ -75,8 +75,8 @@ impl TableInfo {
     pub fn bind_result(self, dialect: crate::Dialect, catalog: &dyn Catalog) -> Result<Query, SqlError> {
         let info = TableInfo { name: CHANGED.to_owned(), shard_key: vec![], unique_keys: vec![], reference: false, ..self };
         let mut binder = Binder::new(catalog, dialect);
-        let rows = binder.scan(&info, false);
-        let shown = binder.shown(rows, Instants::Shown)?;
+        let rows = binder.queries().scan(&info, false);
+        let shown = binder.plans().shown(rows, Instants::Shown)?;
         Ok(binder.finish(shown)?.0)
     }
 }

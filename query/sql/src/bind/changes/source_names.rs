@@ -57,7 +57,7 @@ pub(super) fn of(insert: &Insert, ast: &InsertAst, catalog: &dyn Catalog) -> Res
 /// The selected columns whose values reach the new row unchanged.
 fn selected(insert: &Insert, select: &Select, catalog: &dyn Catalog) -> Result<Vec<SourceName>, SqlError> {
     let (info, columns, query) = parsed(insert, catalog)?;
-    let fields = Binder::new(catalog, insert.source.dialect()).query(&query)?.columns;
+    let fields = Binder::new(catalog, insert.source.dialect()).queries().query(&query)?.columns;
     let factors = select.from.iter().flat_map(|from| from.joins.iter().map(|join| &join.relation).chain([&from.relation]));
     let tables: Vec<Ident> = factors.filter_map(name_of).collect();
     let mut names = vec![];

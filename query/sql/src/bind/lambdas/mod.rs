@@ -17,7 +17,7 @@ use stoa_plan::{
 use super::literals::cast;
 use super::scope::{Clause, Scope, Waiting};
 use super::set_operations::grouped;
-use super::{Binder, column, common_type, filter, integer, null, single_row, spelling, volatile};
+use super::{Expressions, Functions, column, common_type, filter, integer, null, single_row, spelling, volatile};
 use crate::SqlError;
 use crate::token::folded;
 use syntax::Lambda;
@@ -65,7 +65,7 @@ pub(super) fn list_type(element: DataType) -> Result<DataType, SqlError> {
     DataType::list(element).check_limits().map_err(SqlError::from)
 }
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
     /// Binds a call of a function that takes a lambda; `None` for other functions.
     pub(super) fn lambda_call(&mut self, name: &str, call: &Call) -> Result<Option<Expr>, SqlError> {
         let Some(function) = syntax::function_named(name) else { return Ok(None) };
@@ -84,60 +84,41 @@ impl Binder<'_> {
         let is_json = argument.data_type().is_json();
         let list = match argument.data_type() {
             // JSON null has no elements.
-            DataType::Json => empty_unless_null(as_list(name, self.copied(&argument)?)?, argument),
+            DataType::Json => empty_unless_null(as_list(name, self.functions().copied(&argument)?)?, argument),
             _ => as_list(name, argument)?,
         };
         // The first function of a FROM clause is bound before its query has a scope.
-        let depth = self.scopes.len();
+        let depth = self.scopes.depth();
         if depth == 0 {
             self.scopes.push(Scope::new(vec![], Clause::Rows("the arguments of a function in FROM")));
         }
         let value =
             if reduces { self.reduce(list, &lambda, args.get(1)) } else { self.map_elements(function, list, &lambda, &args[0]) };
-        self.scopes.truncate(depth);
+        self.scopes.stack.truncate(depth);
         let value = value?;
         Ok(Some(if is_json && element_type(&value).is_json() { cast(value, DataType::JsonArray)? } else { value }))
     }
 
     /// While `native_types` is off, the scalars of a mixed literal get a common type, as in `unnest`.
     fn lambda_argument(&mut self, written: &Ast) -> Result<Expr, SqlError> {
-        let (Ast::Array(array), false) = (written, self.native_types()) else { return self.list_argument(written) };
+        let (Ast::Array(array), false) = (written, self.settings.native_types) else { return self.list_argument(written) };
         let values = array.elem.iter().map(|value| self.expr(value)).collect::<Result<Vec<_>, _>>()?;
-        let are_scalars = !values.iter().any(|value| value.data_type().is_nested() || self.is_element(value));
+        let are_scalars = !values.iter().any(|value| value.data_type().is_nested() || self.columns.is_element(value));
         match super::table_functions::typed(TableFunction::Elements, "unnest", values.clone()) {
             Ok((values, ty)) if are_scalars => super::constructors::typed_list(values, ty),
-            _ => self.list(values),
-        }
-    }
-
-    /// `list_transform` with a body that the binder builds from the element.
-    pub(super) fn transform_list(
-        &mut self,
-        list: Expr,
-        body: impl FnOnce(&mut Self, Expr) -> Result<Expr, SqlError>,
-    ) -> Result<Expr, SqlError> {
-        let list = as_list(LambdaFunction::Transform.name(), list)?;
-        let parameters = self.lambda_parameters(&list, DataType::Null);
-        let body = body(self, column(&parameters.element))?;
-        self.closed_call(LambdaFunction::Transform, list, None, &parameters, body)
-    }
-
-    fn lambda_parameters(&mut self, list: &Expr, accumulator: DataType) -> Parameters {
-        Parameters {
-            element: self.field("element", element_type(list), true),
-            index: self.field("index", DataType::Int64, false),
-            accumulator: self.field("accumulator", accumulator, true),
+            _ => self.functions().list(values),
         }
     }
 
     fn map_elements(&mut self, function: LambdaFunction, list: Expr, lambda: &Lambda, written: &Ast) -> Result<Expr, SqlError> {
-        let parameters = self.lambda_parameters(&list, DataType::Null);
+        let parameters = self.functions().lambda_parameters(&list, DataType::Null);
         let element = column(&parameters.element);
-        let element = if syntax::has_plain_elements(written, &lambda.names) { element } else { self.element(element) };
+        let element =
+            if syntax::has_plain_elements(written, &lambda.names) { element } else { self.conversions().element(element) };
         let (body, subqueries) = self.lambda_body(lambda, &parameters, vec![element, column(&parameters.index)])?;
-        let body = if function == LambdaFunction::Filter { self.truth(body)? } else { body };
+        let body = if function == LambdaFunction::Filter { self.conversions().truth(body)? } else { body };
         if subqueries.is_empty() {
-            return self.closed_call(function, list, None, &parameters, body);
+            return self.functions().closed_call(function, list, None, &parameters, body);
         }
         self.map_by_join(function, list, parameters, body, subqueries)
     }
@@ -158,15 +139,15 @@ impl Binder<'_> {
         };
         let list = if ty != first && initial.is_none() { cast(list, list_type(ty)?)? } else { list };
         if ty != first {
-            self.share_no_literals();
+            self.lifter().share_no_literals();
             (parameters, body) = self.reduce_body(&list, lambda, ty)?;
         }
         let initial = initial.map(|initial| cast(initial, ty)).transpose()?;
-        self.closed_call(LambdaFunction::Reduce, list, initial, &parameters, cast(body, ty)?)
+        self.functions().closed_call(LambdaFunction::Reduce, list, initial, &parameters, cast(body, ty)?)
     }
 
     fn reduce_body(&mut self, list: &Expr, lambda: &Lambda, accumulator: DataType) -> Result<(Parameters, Expr), SqlError> {
-        let parameters = self.lambda_parameters(list, accumulator);
+        let parameters = self.functions().lambda_parameters(list, accumulator);
         let values = [&parameters.accumulator, &parameters.element, &parameters.index].map(column);
         let (body, subqueries) = self.lambda_body(lambda, &parameters, values.into())?;
         if !subqueries.is_empty() {
@@ -178,13 +159,13 @@ impl Binder<'_> {
     /// Binds a body with `values` for its names. Also returns its subqueries, if they must be joined with the elements.
     fn lambda_body(&mut self, lambda: &Lambda, own: &Parameters, values: Vec<Expr>) -> Result<(Expr, Vec<Waiting>), SqlError> {
         // The same text can mean something else inside the lambda, so subqueries are not shared across its boundary.
-        let scalars = std::mem::take(&mut self.values);
-        let scope = self.scope()?;
+        let scalars = std::mem::take(&mut self.scopes.values);
+        let scope = self.scopes.current()?;
         let (listed, waiting) = (std::mem::take(&mut scope.listed), scope.waiting.len());
         scope.lambda_parameters.splice(..0, lambda.names.iter().map(folded).zip(values));
-        let body = if self.native_types() { self.list_argument(&lambda.body) } else { self.expr(&lambda.body) };
-        self.values = scalars;
-        let scope = self.scope()?;
+        let body = if self.settings.native_types { self.list_argument(&lambda.body) } else { self.expr(&lambda.body) };
+        self.scopes.values = scalars;
+        let scope = self.scopes.current()?;
         scope.lambda_parameters.drain(..lambda.names.len().min(scope.lambda_parameters.len()));
         scope.listed = listed;
         let body = body?;
@@ -200,6 +181,50 @@ impl Binder<'_> {
         };
         let needs_join = scope.waiting.iter().skip(waiting).any(is_correlated);
         Ok((body, if needs_join { scope.waiting.split_off(waiting) } else { vec![] }))
+    }
+
+    /// A transform or filter as a correlated aggregate over the unnested elements.
+    fn map_by_join(
+        &mut self,
+        function: LambdaFunction,
+        list: Expr,
+        Parameters { element, index, .. }: Parameters,
+        body: Expr,
+        subqueries: Vec<Waiting>,
+    ) -> Result<Expr, SqlError> {
+        let (value, condition) =
+            if function == LambdaFunction::Filter { (column(&element), body) } else { (body, super::boolean(true)) };
+        let ty = list_type(value.data_type())?;
+        let (result, mut collect) = self.plans().aggregated("elements", AggregateFunction::ArrayAgg, vec![value], ty);
+        collect.order_by = vec![SortKey { expr: column(&index), descending: false, nulls_first: false }];
+        let (function, args) = (TableFunction::Unnest, vec![self.functions().copied(&list)?]);
+        let elements = Generate { input: single_row(), function, args, field: element, ordinality: Some(index), outer: false };
+        let rows = filter(self.plans().with_waiting(Plan::new(Node::Generate(Box::new(elements))), subqueries), condition);
+        let value = empty_unless_null(column(&result), list);
+        self.scopes.wait(JoinKind::Left, grouped(rows, vec![], vec![(result, collect)]), vec![])?;
+        Ok(value)
+    }
+}
+
+impl Functions<'_, '_> {
+    /// `list_transform` with a body that the binder builds from the element.
+    pub(super) fn transform_list(
+        &mut self,
+        list: Expr,
+        body: impl FnOnce(&mut Self, Expr) -> Result<Expr, SqlError>,
+    ) -> Result<Expr, SqlError> {
+        let list = as_list(LambdaFunction::Transform.name(), list)?;
+        let parameters = self.lambda_parameters(&list, DataType::Null);
+        let body = body(self, column(&parameters.element))?;
+        self.closed_call(LambdaFunction::Transform, list, None, &parameters, body)
+    }
+
+    fn lambda_parameters(&mut self, list: &Expr, accumulator: DataType) -> Parameters {
+        Parameters {
+            element: self.columns.field("element", element_type(list), true),
+            index: self.columns.field("index", DataType::Int64, false),
+            accumulator: self.columns.field("accumulator", accumulator, true),
+        }
     }
 
     fn closed_call(
@@ -240,27 +265,5 @@ impl Binder<'_> {
         }
         volatile::remove_ids(&mut body);
         Ok(body)
-    }
-
-    /// A transform or filter as a correlated aggregate over the unnested elements.
-    fn map_by_join(
-        &mut self,
-        function: LambdaFunction,
-        list: Expr,
-        Parameters { element, index, .. }: Parameters,
-        body: Expr,
-        subqueries: Vec<Waiting>,
-    ) -> Result<Expr, SqlError> {
-        let (value, condition) =
-            if function == LambdaFunction::Filter { (column(&element), body) } else { (body, super::boolean(true)) };
-        let ty = list_type(value.data_type())?;
-        let (result, mut collect) = self.aggregated("elements", AggregateFunction::ArrayAgg, vec![value], ty);
-        collect.order_by = vec![SortKey { expr: column(&index), descending: false, nulls_first: false }];
-        let (function, args) = (TableFunction::Unnest, vec![self.copied(&list)?]);
-        let elements = Generate { input: single_row(), function, args, field: element, ordinality: Some(index), outer: false };
-        let rows = filter(self.with_waiting(Plan::new(Node::Generate(Box::new(elements))), subqueries), condition);
-        let value = empty_unless_null(column(&result), list);
-        self.wait(JoinKind::Left, grouped(rows, vec![], vec![(result, collect)]), vec![])?;
-        Ok(value)
     }
 }

@@ -9,14 +9,14 @@ use crate::bind::expression::constant_text;
 use crate::bind::literals::{cast, plain_text, string};
 use crate::bind::operators::balanced;
 use crate::bind::windows::Over;
-use crate::bind::{Binder, collations, common_type, integer, numbers, order, template};
+use crate::bind::{Aggregates, collations, common_type, integer, numbers, order, template};
 use crate::dialect::SqlMode;
 use crate::{SqlError, Variable};
 
 /// Holds every 64-bit integer.
 const WIDE: DataType = DataType::Decimal { precision: 20, scale: 0 };
 
-impl Binder<'_> {
+impl Aggregates<'_, '_> {
     /// GROUP_CONCAT. The last argument is the separator.
     pub(in crate::bind) fn group_concat(&mut self, mut parts: Parts, over: Option<&Over>) -> Result<Expr, SqlError> {
         let missing = || SqlError::new("group_concat requires an argument");
@@ -29,10 +29,11 @@ impl Binder<'_> {
         // MySQL removes duplicates by sorting, and applications rely on that order.
         if parts.distinct && parts.order_by.is_empty() && over.is_none() {
             let keys = parts.args.iter().filter(|arg| !matches!(arg, Expr::Literal(_)));
-            parts.order_by = keys.map(|key| self.sort_key(key.clone(), &Default::default())).collect();
+            parts.order_by = keys.map(|key| self.conversions().sort_key(key.clone(), &Default::default())).collect();
         }
         let collation = collations::derived(&parts.args);
-        let pieces = parts.args.drain(..).map(|arg| self.text(arg).map(plain_text)).collect::<Result<Vec<_>, _>>()?;
+        let pieces =
+            parts.args.drain(..).map(|arg| self.conversions().text(arg).map(plain_text)).collect::<Result<Vec<_>, _>>()?;
         let joined = if parts.distinct && pieces.iter().filter(|piece| !matches!(piece, Expr::Literal(_))).count() > 1 {
             parts.args = pieces.into_iter().map(|piece| collations::applied(piece, collation)).collect();
             self.distinct_rows_joined(parts, separator, over)?
@@ -61,14 +62,13 @@ impl Binder<'_> {
         parts.args = vec![nested(NestedFunction::ListValue, args, DataType::list(element))];
         let rows = self.aggregate_value("array_agg", F::ArrayAgg, parts, over)?;
         let pieces = nested(NestedFunction::Flatten, vec![rows], DataType::list(element));
-        let joined = self.call(Function::Nested(NestedFunction::ListToString), vec![pieces, string("")])?;
-        self.call(Function::Text(TextFunction::Substring), vec![joined, start])
+        let joined = self.functions().call(Function::Nested(NestedFunction::ListToString), vec![pieces, string("")])?;
+        self.functions().call(Function::Text(TextFunction::Substring), vec![joined, start])
     }
 
     /// Applies `group_concat_max_len`. The plan then depends on the session.
     fn within_max_length(&mut self, text: Expr) -> Expr {
-        self.timeless = false;
-        match self.catalog.variable(&Variable::System("group_concat_max_len".to_owned())) {
+        match self.settings.variable(&Variable::System("group_concat_max_len".to_owned())) {
             Ok(Literal { value: Value::Int(bytes), .. }) => {
                 let args = vec![text, integer(bytes.max(4))];
                 Expr::Function { function: Function::Operator(OperatorFunction::CutText), args, ty: DataType::Utf8 }
@@ -87,7 +87,7 @@ impl Binder<'_> {
     ) -> Result<Expr, SqlError> {
         let is_unsigned = parts.args[0].data_type() == DataType::UInt64;
         if !is_unsigned {
-            parts.args[0] = self.stored(parts.args[0].clone(), DataType::Int64, false)?;
+            parts.args[0] = self.conversions().stored(parts.args[0].clone(), DataType::Int64, false)?;
         }
         let mut bits = self.primitive(name, function, parts, over)?;
         if !is_unsigned {
@@ -102,7 +102,7 @@ impl Binder<'_> {
 
     /// The sum of integers, which `mysql_conversions` makes a DECIMAL.
     pub(in crate::bind) fn integer_sum(&mut self, name: &str, mut parts: Parts, over: Option<&Over>) -> Result<Expr, SqlError> {
-        if !self.dialect.has(SqlMode::CONVERSIONS) {
+        if !self.settings.dialect.has(SqlMode::CONVERSIONS) {
             return self.primitive(name, F::Sum, parts, over);
         }
         // Narrower types keep the faster integer sum.

@@ -8,13 +8,13 @@ use crate::SqlError;
 use crate::bind::calls::plain_arguments;
 use crate::bind::expression::constant_text;
 use crate::bind::literals::{cast, is_text, plain_text};
-use crate::bind::{Binder, json};
+use crate::bind::{Conversions, json};
 use crate::dialect::SqlMode;
 
-impl Binder<'_> {
+impl Conversions<'_> {
     /// The result of a call, with MySQL's spacing and key order if the call builds a document.
     pub(in crate::bind) fn formatted_json(&self, call: &Call, value: Expr) -> Expr {
-        if self.dialect.has(SqlMode::CONVERSIONS) && value.data_type().is_json() && builds_document(call) {
+        if self.settings.dialect.has(SqlMode::CONVERSIONS) && value.data_type().is_json() && builds_document(call) {
             json::call(J::Format, vec![value])
         } else {
             value
@@ -23,7 +23,7 @@ impl Binder<'_> {
 
     /// `document ->> path`. MySQL returns the string `null` for JSON null.
     pub(in crate::bind) fn unquoted_at(&self, document: Expr, path: Expr) -> Result<Expr, SqlError> {
-        if !self.dialect.has(SqlMode::CONVERSIONS) {
+        if !self.settings.dialect.has(SqlMode::CONVERSIONS) {
             return json::at(document, path, true);
         }
         Ok(json::call(J::Unquote, vec![cast(json::at(document, path, false)?, DataType::Utf8)?]))
@@ -31,10 +31,10 @@ impl Binder<'_> {
 
     /// The operand of CASE for one WHEN. MySQL compares a string with the JSON text of a document.
     pub(in crate::bind) fn case_operand(&self, operand: Expr, when: &Expr) -> Result<Expr, SqlError> {
-        let as_text = self.dialect.is_mysql()
+        let as_text = self.settings.dialect.is_mysql()
             && operand.data_type() == DataType::Json
             && is_text(when.data_type())
-            && (self.dialect.has(SqlMode::CONVERSIONS) || constant_text(&plain_text(when.clone())) == Some("null"));
+            && (self.settings.dialect.has(SqlMode::CONVERSIONS) || constant_text(&plain_text(when.clone())) == Some("null"));
         if as_text { cast(operand, DataType::Utf8) } else { Ok(operand) }
     }
 }

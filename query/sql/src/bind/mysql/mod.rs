@@ -16,7 +16,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::expression::{as_condition, constant_text};
 use super::literals::{cast, cast_as, cast_later, is_text, plain_text};
-use super::{Binder, boolean, common_type, integer, json, numbered, numbers};
+use super::{Conversions, boolean, common_type, integer, json, numbered, numbers};
 use crate::SqlError;
 use crate::dialect::SqlMode;
 
@@ -26,17 +26,17 @@ pub(super) use names::of_value;
 /// Longest text of a day without a time.
 const DAY: usize = 10;
 
-impl Binder<'_> {
+impl Conversions<'_> {
     /// A value as a condition. In MySQL a number is true unless it is 0.
     pub(super) fn truth(&self, value: Expr) -> Result<Expr, SqlError> {
         let value = self.time_as_number(value)?;
         let value = self.record_condition(numbered::as_number(value))?;
         let value = if value.data_type() == DataType::Bool { value } else { self.as_member(value)? };
-        if !self.dialect.is_mysql() || matches!(value.data_type(), DataType::Bool | DataType::Null) {
+        if !self.settings.dialect.is_mysql() || matches!(value.data_type(), DataType::Bool | DataType::Null) {
             return as_condition(value);
         }
-        let converts =
-            value.data_type() == DataType::Binary || is_text(value.data_type()) && self.dialect.has(SqlMode::CONVERSIONS);
+        let converts = value.data_type() == DataType::Binary
+            || is_text(value.data_type()) && self.settings.dialect.has(SqlMode::CONVERSIONS);
         let value = if converts { self.string_as_number(value)? } else { value };
         let number = constant_text(&value).is_none_or(|text| stoa_functions::exact(text).is_some());
         if value.data_type() == DataType::Utf8 && !(number && matches!(value, Expr::Literal(_))) {
@@ -55,7 +55,7 @@ impl Binder<'_> {
     pub(super) fn truths_beside(&self, exprs: Vec<Expr>, order: bool) -> Result<Vec<Expr>, SqlError> {
         let exprs = self.nested_beside(self.elements_beside(exprs)?)?;
         let any = |is: fn(DataType) -> bool| exprs.iter().any(|expr| is(expr.data_type()));
-        if !self.dialect.is_mysql() || !any(|ty| ty == DataType::Bool) || !any(DataType::is_numeric) {
+        if !self.settings.dialect.is_mysql() || !any(|ty| ty == DataType::Bool) || !any(DataType::is_numeric) {
             return Ok(exprs);
         }
         // A column of truth values stays one, so that indexes answer `active = 1`.
@@ -69,12 +69,14 @@ impl Binder<'_> {
     /// An operand of arithmetic. In MySQL truth values and texts are numbers.
     pub(super) fn number(&self, value: Expr) -> Result<Expr, SqlError> {
         let value = self.time_as_number(value)?;
-        let value = self.record_text_as(self.label_number(value), DataType::Float64);
+        let value = self.columns.record_text_as(self.label_number(value), DataType::Float64);
         let value = plain_text(self.numeric_element(value)?);
         match value.data_type() {
-            DataType::Bool if self.dialect.is_mysql() => cast(value, DataType::Int64),
-            DataType::Utf8 if self.dialect.is_mysql() && !matches!(value, Expr::Literal(_)) => self.string_as_number(value),
-            DataType::Binary if self.dialect.is_mysql() => self.string_as_number(value),
+            DataType::Bool if self.settings.dialect.is_mysql() => cast(value, DataType::Int64),
+            DataType::Utf8 if self.settings.dialect.is_mysql() && !matches!(value, Expr::Literal(_)) => {
+                self.string_as_number(value)
+            }
+            DataType::Binary if self.settings.dialect.is_mysql() => self.string_as_number(value),
             _ => Ok(value),
         }
     }
@@ -83,7 +85,7 @@ impl Binder<'_> {
     pub(super) fn text(&self, value: Expr) -> Result<Expr, SqlError> {
         let value = self.time_as_text(value)?;
         let value = match value.data_type() {
-            DataType::Bool if !self.is_element(&value) => self.number(value)?,
+            DataType::Bool if !self.columns.is_element(&value) => self.number(value)?,
             ty if self.text_differs_from_json(ty) => super::zones::nested_text(value),
             _ => self.float_as_text(self.as_shown(value))?,
         };
@@ -93,7 +95,7 @@ impl Binder<'_> {
     /// Without `native_types`, the text of a nested value is its JSON, which has no NaN or infinities.
     fn text_differs_from_json(&self, ty: DataType) -> bool {
         let is_float = |ty| matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Vector(_));
-        self.native_types() && ty.is_nested() && ty.contains(&is_float)
+        self.settings.native_types && ty.is_nested() && ty.contains(&is_float)
     }
 
     /// A value as one of a column that it is written to, or of a type that it is cast to. MySQL rounds what becomes an integer.
@@ -102,19 +104,19 @@ impl Binder<'_> {
         if numbered::converts(value.data_type(), ty) {
             return cast_as(value, ty, safe);
         }
-        let value = if self.dialect.is_mysql() { numbered::assigned(value, ty) } else { value };
+        let value = if self.settings.dialect.is_mysql() { numbered::assigned(value, ty) } else { value };
         let value = match ty {
-            DataType::Binary if self.dialect.is_mysql() && value.data_type().is_numeric() => self.text(value)?,
+            DataType::Binary if self.settings.dialect.is_mysql() && value.data_type().is_numeric() => self.text(value)?,
             _ if ty.is_json() && value.data_type() != ty => self.as_member(value)?,
             _ if is_text(ty) && self.text_differs_from_json(value.data_type()) => self.text(value)?,
             _ if is_text(ty) => self.float_as_text(value)?,
-            _ if ty.is_integer() && is_text(value.data_type()) && self.is_element(&value) => {
+            _ if ty.is_integer() && is_text(value.data_type()) && self.columns.is_element(&value) => {
                 return cast_as(cast_as(value, json::EXACT, safe)?, ty, safe);
             }
             _ => self.assigned_bits(value, ty)?,
         };
         let has_fraction = matches!(value.data_type(), DataType::Decimal { .. } | DataType::Float32 | DataType::Float64);
-        if !self.dialect.is_mysql() || !ty.is_integer() || !has_fraction {
+        if !self.settings.dialect.is_mysql() || !ty.is_integer() || !has_fraction {
             return cast_as(value, ty, safe);
         }
         let function = Function::Number(NumberFunction::Round);
@@ -122,7 +124,7 @@ impl Binder<'_> {
         cast_as(super::literals::folded(Expr::Function { function, args: vec![value], ty: whole }), ty, safe)
     }
 
-    /// As [`Binder::stored`]; what has no value of the type is left to the executor, which knows the row.
+    /// As [`Conversions::stored`]; what has no value of the type is left to the executor, which knows the row.
     pub(super) fn stored_later(&self, value: Expr, ty: DataType) -> Expr {
         let value = self.as_sent(value, ty);
         let value = if ty.is_integer() { self.assigned_integer(value) } else { value };
@@ -134,7 +136,7 @@ impl Binder<'_> {
     /// The digits behind the point that a function leaves, where MySQL does not show zeros in their place.
     pub(super) fn cut_digits(&self, function: Function, digits: Option<&Option<Value>>) -> Option<i8> {
         match (function, digits) {
-            _ if !self.dialect.is_mysql() => None,
+            _ if !self.settings.dialect.is_mysql() => None,
             (Function::Number(NumberFunction::Floor | NumberFunction::Ceil), _) => Some(0),
             (Function::Number(NumberFunction::Truncate), None) => Some(0),
             (Function::Number(NumberFunction::Truncate), Some(Some(Value::Int(digits)))) => Some((*digits).clamp(0, 38) as i8),
@@ -146,7 +148,7 @@ impl Binder<'_> {
     pub(super) fn arithmetic(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, SqlError> {
         let (left, right) = self.record_operands(op, left, right);
         let (left, right) = self.element_operands(op, left, right)?;
-        if !self.dialect.is_mysql() || self.is_calendar_arithmetic(op, &left, &right) {
+        if !self.settings.dialect.is_mysql() || self.is_calendar_arithmetic(op, &left, &right) {
             return numbers::arithmetic(op, left, right);
         }
         if left.data_type() == DataType::Interval || right.data_type() == DataType::Interval {
@@ -168,7 +170,7 @@ impl Binder<'_> {
             _ => false,
         };
         let time = numbers::arithmetic(op, left, right)?;
-        if self.dialect.is_mysql() && by_days { cast(time, DataType::Date) } else { Ok(time) }
+        if self.settings.dialect.is_mysql() && by_days { cast(time, DataType::Date) } else { Ok(time) }
     }
 }
 

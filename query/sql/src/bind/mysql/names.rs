@@ -4,7 +4,7 @@ use sqlparser::ast::{Expr, Select, Value};
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use crate::bind::Binder;
+use crate::bind::Queries;
 
 /// Words that end a SELECT list.
 const ENDS: [Keyword; 12] = [
@@ -22,10 +22,10 @@ const ENDS: [Keyword; 12] = [
     Keyword::LIMIT,
 ];
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// The names of the items of a SELECT list that have no alias; `None` in Stoa's dialect.
     pub(in crate::bind) fn written_names(&self, select: &Select) -> Option<Vec<String>> {
-        let tokens = self.tokens.as_deref()?;
+        let tokens = self.context.tokens.as_deref()?;
         let place = select.select_token.0.span.start;
         let at = tokens.iter().position(|token| token.span.start == place)?;
         let is_quantifier = |token: &TokenWithSpan| matches!(&token.token, Token::Word(word) if matches!(word.keyword, Keyword::DISTINCT | Keyword::ALL));

@@ -6,7 +6,7 @@ use stoa_plan::{BinaryOp, DataType, Expr};
 
 use crate::SqlError;
 use crate::bind::literals::{cast, folded};
-use crate::bind::{Binder, integer, null, numbers};
+use crate::bind::{Columns, Conversions, integer, null, numbers};
 use crate::dialect::SqlMode;
 
 /// Digits behind the point that a quotient shows more than its dividend: MySQL's `div_precision_increment`.
@@ -18,7 +18,7 @@ const MAX_SHOWN: i8 = 30;
 /// The most digits of a DECIMAL.
 const MAX_DIGITS: i8 = 38;
 
-impl Binder<'_> {
+impl Conversions<'_> {
     /// `left / right`.
     pub(super) fn quotient(&self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
         let types = (left.data_type(), right.data_type());
@@ -30,8 +30,8 @@ impl Binder<'_> {
         }
         let ((digits, scale), (_, divisor)) = (numbers::digits(left.data_type()), numbers::digits(right.data_type()));
         let whole = (digits - scale + divisor) as i8;
-        let shown = (self.scale(&left) + SHOWN).min(MAX_SHOWN);
-        if whole + shown >= MAX_DIGITS && !self.dialect.has(SqlMode::CONVERSIONS) {
+        let shown = (self.columns.scale(&left) + SHOWN).min(MAX_SHOWN);
+        if whole + shown >= MAX_DIGITS && !self.settings.dialect.has(SqlMode::CONVERSIONS) {
             // A hidden digit would take the place of one before the point.
             let wide = |scale: i8| DataType::Decimal { precision: MAX_DIGITS as u8, scale };
             let args = vec![cast(left, wide(scale as i8))?, cast(right, wide(divisor as i8))?, integer(shown.into())];
@@ -42,7 +42,7 @@ impl Binder<'_> {
             }));
         }
         // The division truncates, so rounding needs at least one hidden digit.
-        let fewest = if self.dialect.has(SqlMode::CONVERSIONS) && shown <= 2 * HIDDEN { HIDDEN } else { 1 };
+        let fewest = if self.settings.dialect.has(SqlMode::CONVERSIONS) && shown <= 2 * HIDDEN { HIDDEN } else { 1 };
         let scale = (shown + HIDDEN).min((MAX_DIGITS - whole).max(shown + fewest));
         let ty = DataType::Decimal { precision: (whole + scale).min(MAX_DIGITS) as u8, scale };
         let value = Expr::Binary { op: BinaryOp::Div, left: Box::new(left), right: Box::new(right), ty };
@@ -57,7 +57,7 @@ impl Binder<'_> {
     /// What a number is divided by: NULL in the place of 0, but in statements that change rows, where that is an error.
     pub(in crate::bind) fn divisor(&self, value: Expr) -> Result<Expr, SqlError> {
         let ty = value.data_type();
-        if !self.dialect.is_mysql() || self.changes || !ty.is_numeric() {
+        if !self.settings.dialect.is_mysql() || self.settings.changes || !ty.is_numeric() {
             return Ok(value);
         }
         let zero = cast(integer(0), ty)?;
@@ -73,16 +73,18 @@ impl Binder<'_> {
 
     /// A value with the digits that MySQL shows of it.
     pub(in crate::bind) fn as_shown(&self, value: Expr) -> Expr {
-        if !self.dialect.is_mysql() {
+        if !self.settings.dialect.is_mysql() {
             return value;
         }
         let ty = value.data_type();
-        match self.shown_scale(&value) {
+        match self.columns.shown_scale(&value) {
             Some(shown) => Expr::Cast { input: Box::new(value), ty: rounded(ty, shown), safe: false },
             None => value,
         }
     }
+}
 
+impl Columns {
     /// Digits behind the point that are shown.
     fn scale(&self, value: &Expr) -> i8 {
         let own = if let DataType::Decimal { scale, .. } = value.data_type() { scale } else { 0 };

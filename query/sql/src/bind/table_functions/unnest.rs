@@ -7,7 +7,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Generate, TableFunction};
 use crate::SqlError;
 use crate::bind::common_type::comparison;
 use crate::bind::literals::{cast, is_text};
-use crate::bind::{Binder, integer, json, lambdas};
+use crate::bind::{Functions, integer, json, lambdas};
 
 /// The arguments of [`stoa_plan::TableFunction::Unnest`], and the type of its values.
 pub(in crate::bind) fn arguments(args: Vec<Expr>) -> Result<(Vec<Expr>, DataType), SqlError> {
@@ -56,12 +56,12 @@ pub(in crate::bind) fn fields_of(row: &Expr) -> Vec<Expr> {
     row.data_type().children().into_iter().zip(0..).map(field).collect()
 }
 
-impl Binder<'_> {
+impl Functions<'_, '_> {
     /// The function and arguments for `unnest([a, b])`. The values have the type that they would have in the list.
     pub(super) fn literal_elements(&mut self, values: Vec<Expr>) -> Result<(TableFunction, Vec<Expr>), SqlError> {
         let has = |test: fn(DataType) -> bool| values.iter().any(|value| test(value.data_type()));
         let has_nested = has(DataType::is_nested);
-        let parses = self.native_types() && has(is_text) && has(|ty| !is_text(ty) && ty != DataType::Null);
+        let parses = self.settings.native_types && has(is_text) && has(|ty| !is_text(ty) && ty != DataType::Null);
         if !has_nested && !parses && (has(is_text) || !has(|ty| ty == DataType::Interval)) {
             return Ok((TableFunction::Elements, values));
         }

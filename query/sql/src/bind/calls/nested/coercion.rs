@@ -4,7 +4,7 @@ use stoa_plan::functions::{NestedFunction, Takes, common_type};
 use stoa_plan::{DataType, Expr};
 
 use crate::SqlError;
-use crate::bind::Binder;
+use crate::bind::Conversions;
 use crate::bind::common_type::converted;
 use crate::bind::constructors::prints_alike;
 use crate::bind::literals::{cast, is_text, plain_text};
@@ -37,19 +37,19 @@ fn mixes_values(function: NestedFunction) -> bool {
     matches!(function, F::ListConcat | F::ConcatOperator | F::ListAppend | F::ListPrepend | F::ListReplace | F::ListResize)
 }
 
-impl Binder<'_> {
+impl Conversions<'_> {
     /// Gives constants the element type of a column where that is exact, so that the column needs no cast.
     pub(super) fn coerced_for_nested(&self, function: NestedFunction, args: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         let containers = || classes(function).zip(&args).filter(|(takes, _)| is_container(*takes));
         let of_column = containers().filter(|(_, arg)| !matches!(arg, Expr::Literal(_))).find_map(shared_type);
         let Some(element) = of_column.or_else(|| containers().find_map(shared_type)) else { return Ok(args) };
-        let adapts = of_column.is_some() || self.native_types() || !mixes_values(function);
-        let parses = self.native_types() || !(element.is_numeric() || element.is_nested() || element == DataType::Bool);
+        let adapts = of_column.is_some() || self.settings.native_types || !mixes_values(function);
+        let parses = self.settings.native_types || !(element.is_numeric() || element.is_nested() || element == DataType::Bool);
         let has_text = classes(function).zip(&args).filter_map(shared_type).any(|ty| ty == DataType::Utf8);
         // A column of strings is not converted to the type of what is added to it.
         let is_text_column =
             |(takes, arg): (Takes, &Expr)| !matches!(arg, Expr::Literal(_)) && shared_type((takes, arg)) == Some(DataType::Utf8);
-        let becomes_text = self.native_types() && mixes_values(function) && containers().any(is_text_column);
+        let becomes_text = self.settings.native_types && mixes_values(function) && containers().any(is_text_column);
         let coerce = |(takes, arg): (Takes, Expr)| {
             let (own, is_constant) = (shared_type((takes, &arg)), matches!(arg, Expr::Literal(_)));
             let target = if takes == Takes::Element { element } else { DataType::list(element) };
@@ -62,7 +62,7 @@ impl Binder<'_> {
                 (_, Some(own)) if becomes_text && !own.is_nested() && !own.is_json() => {
                     cast(arg, if takes == Takes::Element { DataType::Utf8 } else { DataType::list(DataType::Utf8) })
                 }
-                (_, Some(own)) if own.is_nested() && self.native_types() => Ok(parsed_like(arg, target)),
+                (_, Some(own)) if own.is_nested() && self.settings.native_types => Ok(parsed_like(arg, target)),
                 // A string need not be a label.
                 (Takes::CommonList, Some(DataType::Enum(_))) if has_text && mixes_values(function) => {
                     cast(arg, DataType::list(DataType::Utf8))
@@ -85,7 +85,9 @@ impl Binder<'_> {
     pub(super) fn needs_json(&self, function: NestedFunction, args: &[Expr]) -> bool {
         let is_document = |(takes, arg): (Takes, &Expr)| match (takes, arg.data_type()) {
             (Takes::Map | Takes::CommonMap | Takes::Collection, DataType::Struct(_)) => true,
-            (Takes::Numbers | Takes::Doubles | Takes::Vector, ty) if ty.element().is_some_and(is_text) => !self.native_types(),
+            (Takes::Numbers | Takes::Doubles | Takes::Vector, ty) if ty.element().is_some_and(is_text) => {
+                !self.settings.native_types
+            }
             (Takes::Lists, ty) if ty.element().is_some_and(DataType::is_json) => true,
             (_, ty) => is_container(takes) && (ty.is_json() || is_text(ty)),
         };
@@ -95,7 +97,7 @@ impl Binder<'_> {
         }
         let shared: Vec<DataType> = arguments().filter(|(takes, _)| *takes != Takes::Vector).filter_map(shared_type).collect();
         let differ = |test: fn(DataType) -> bool| shared.iter().any(|ty| test(*ty) != test(shared[0]));
-        if function == NestedFunction::ListValue || self.native_types() {
+        if function == NestedFunction::ListValue || self.settings.native_types {
             return function != NestedFunction::ListValue && differ(DataType::is_json);
         }
         let types: Vec<DataType> = args.iter().map(Expr::data_type).collect();

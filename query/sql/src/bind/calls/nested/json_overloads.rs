@@ -6,7 +6,7 @@ use stoa_plan::{DataType, Expr};
 use super::coercion::{classes, is_container};
 use crate::SqlError;
 use crate::bind::literals::{cast, string};
-use crate::bind::{Binder, integer, json};
+use crate::bind::{Functions, integer, json};
 
 /// The JSON function that takes the same arguments.
 fn counterpart(function: NestedFunction, arguments: usize) -> Option<JsonFunction> {
@@ -26,7 +26,7 @@ fn counterpart(function: NestedFunction, arguments: usize) -> Option<JsonFunctio
     })
 }
 
-impl Binder<'_> {
+impl Functions<'_, '_> {
     pub(super) fn json_overload(&mut self, function: NestedFunction, args: Vec<Expr>) -> Result<Expr, SqlError> {
         use NestedFunction as F;
         let document = |(takes, arg): (Takes, Expr)| {

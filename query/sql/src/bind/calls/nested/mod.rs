@@ -11,15 +11,15 @@ use crate::SqlError;
 use crate::bind::cases::chosen;
 use crate::bind::elements::unmarked;
 use crate::bind::literals::{cast, folded};
-use crate::bind::{Binder, boolean, json, null};
+use crate::bind::{Functions, boolean, json, null};
 
-impl Binder<'_> {
+impl Functions<'_, '_> {
     /// A call with bound arguments.
     pub(super) fn nested_call(&mut self, function: NestedFunction, args: Vec<Expr>) -> Result<Expr, SqlError> {
-        let args = self.coerced_for_nested(function, args.into_iter().map(unmarked).collect())?;
-        if self.needs_json(function, &args) {
+        let args = self.conversions().coerced_for_nested(function, args.into_iter().map(unmarked).collect())?;
+        if self.conversions().needs_json(function, &args) {
             self.json_overload(function, args)
-        } else if self.native_types() {
+        } else if self.settings.native_types {
             self.native_call(function, args)
         } else {
             self.compatible_call(function, args)
@@ -63,7 +63,7 @@ impl Binder<'_> {
                 self.native_call(F::ConcatOperator, args)
             }
             (F::ListPosition | F::ListRemove | F::ListReplace, 2..) => {
-                let values = args[1..].iter().filter(|value| self.is_nullable(value)).cloned().collect::<Vec<_>>();
+                let values = args[1..].iter().filter(|value| self.columns.is_nullable(value)).cloned().collect::<Vec<_>>();
                 let mut result = self.native_call(function, args)?;
                 for value in &values {
                     let present = folded(Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(self.copied(value)?) });
@@ -72,7 +72,7 @@ impl Binder<'_> {
                 Ok(result)
             }
             (F::ListCount | F::Flatten | F::RegexpSplit | F::Range | F::Series | F::MapFromLists | F::MapValues, _)
-                if args.iter().any(|arg| self.is_nullable(arg)) =>
+                if args.iter().any(|arg| self.columns.is_nullable(arg)) =>
             {
                 let result = self.native_call(function, args)?;
                 let (ty, value) =
@@ -97,7 +97,7 @@ impl Binder<'_> {
         }
         match (function, &args[..]) {
             (Function::Text(TextFunction::Repeat), [list, count])
-                if self.native_types() && list.data_type().element().is_some() =>
+                if self.settings.native_types && list.data_type().element().is_some() =>
             {
                 let indexes = self.nested_call(NestedFunction::Range, vec![count.clone()])?;
                 let copies = self.transform_list(indexes, |binder, _| binder.copied(list))?;
@@ -109,7 +109,7 @@ impl Binder<'_> {
                 if value.data_type().is_json() && (other.data_type().is_json() || json::is_document(other)) =>
             {
                 let copy = self.copied(value)?;
-                let equal = self.compared(BinaryOp::Eq, copy, other.clone())?;
+                let equal = self.conversions().compared(BinaryOp::Eq, copy, other.clone())?;
                 chosen(vec![equal], vec![null(other.data_type()), value.clone()]).map(Some)
             }
             _ => Ok(None),
@@ -125,11 +125,11 @@ impl Binder<'_> {
         };
         let (ty, is_array) = (first.data_type(), json::is_array(first));
         let is_list = ty.element().is_some() || ty == DataType::JsonArray;
-        let is_map = self.native_types() && matches!(ty, DataType::Map(_));
+        let is_map = self.settings.native_types && matches!(ty, DataType::Map(_));
         let given = || args.iter().map(Expr::data_type).filter(|ty| *ty != DataType::Null);
         match function {
             TextFunction::Concat
-                if self.native_types() && given().next().is_some() && given().all(|ty| ty.element().is_some()) =>
+                if self.settings.native_types && given().next().is_some() && given().all(|ty| ty.element().is_some()) =>
             {
                 Some(NestedFunction::ListConcat)
             }

@@ -9,7 +9,7 @@ use crate::SqlError;
 use crate::bind::calls::{plain_arguments, refuse_clauses};
 use crate::bind::elements::unmarked;
 use crate::bind::literals::{cast, string};
-use crate::bind::{Binder, arrays, integer, json, numbers, shorthand};
+use crate::bind::{Calls, Expressions, Functions, arrays, integer, json, numbers, shorthand};
 
 /// The list function that computes an aggregate, with its default argument.
 fn of_aggregate(name: &str) -> Option<(NestedFunction, Option<Expr>)> {
@@ -40,7 +40,7 @@ fn is_split(written: &Ast) -> bool {
     matches!(NestedFunction::named(&call.name.to_string().to_ascii_lowercase()), Some(StringToArray | StringSplit | RegexpMatch))
 }
 
-impl Binder<'_> {
+impl Expressions<'_, '_> {
     /// Binds an expression where a list is expected. `range` and `generate_series` return a list there, and not rows.
     pub(in crate::bind) fn list_argument(&mut self, written: &Ast) -> Result<Expr, SqlError> {
         let call = match written {
@@ -55,9 +55,9 @@ impl Binder<'_> {
             _ => return self.expr(written),
         };
         refuse_clauses(&name, call)?;
-        let args = self.arguments(&name, call)?;
+        let args = self.calls().arguments(&name, call)?;
         if args.iter().all(|arg| arg.data_type().is_integer() || arg.data_type() == DataType::Null) {
-            return self.nested_call(function, args);
+            return self.functions().nested_call(function, args);
         }
         // Only the table function counts in dates, timestamps and decimals.
         self.series_subquery(written)
@@ -69,31 +69,34 @@ impl Binder<'_> {
         let Some(function) = F::named(name) else { return self.derived_function(name, call) };
         refuse_clauses(name, call)?;
         if let F::StructPack | F::StructConcat = function {
-            return self.struct_call(name, call).map(Some);
+            return self.calls().struct_call(name, call).map(Some);
         }
         let (written, mut args) = (plain_arguments(name, call)?, Vec::new());
         for (takes, arg) in classes(function).zip(&written) {
             args.push(if is_container(takes) { self.list_argument(arg)? } else { self.expr(arg)? });
         }
         Ok(Some(match (function, &args[..]) {
-            (F::ListValue, _) => self.list(args)?,
+            (F::ListValue, _) => self.functions().list(args)?,
             (F::ListSum | F::ListAverage | F::ListMedian, [list]) if has_times(list) => {
                 self.aggregate_subquery(written[0], function.signature().name.trim_start_matches("list_"), &[])?
             }
-            (F::ListContains, [list, value]) if !self.native_types() && is_split(written[0]) => {
-                self.nested_call(function, vec![list.clone(), self.text(value.clone())?])?
+            (F::ListContains, [list, value]) if !self.settings.native_types && is_split(written[0]) => {
+                let text = self.conversions().text(value.clone())?;
+                self.functions().nested_call(function, vec![list.clone(), text])?
             }
-            (F::MapFromLists, []) => self.map_literal(&[])?,
-            (F::ListLength, [_, _]) if name == "cardinality" => self.call(Function::Json(JsonFunction::Length), args)?,
-            (F::ListLength, [list, dimension]) => self.dimension_length(list.clone(), dimension.clone())?,
+            (F::MapFromLists, []) => self.calls().map_literal(&[])?,
+            (F::ListLength, [_, _]) if name == "cardinality" => {
+                self.functions().call(Function::Json(JsonFunction::Length), args)?
+            }
+            (F::ListLength, [list, dimension]) => self.functions().dimension_length(list.clone(), dimension.clone())?,
             (F::StructExtract | F::MapExtract, [value, key]) if name != "map_extract_value" => {
-                self.keyed(value.clone(), key.clone())?
+                self.functions().keyed(value.clone(), key.clone())?
             }
             (F::ListExtract | F::ListMin | F::ListMax | F::ListMode, _) => {
-                let value = self.nested_call(function, args)?;
-                self.element(value)
+                let value = self.functions().nested_call(function, args)?;
+                self.conversions().element(value)
             }
-            _ => self.nested_call(function, args)?,
+            _ => self.functions().nested_call(function, args)?,
         }))
     }
 
@@ -110,12 +113,14 @@ impl Binder<'_> {
             }
             _ if is_aggregate => Err(SqlError::new(format!("{name} requires a list and the name of an aggregate as a constant"))),
             ("struct_keys", [value]) => match self.expr(value)?.data_type() {
-                DataType::Struct(ty) => self.list(ty.fields().iter().map(|(name, _)| string(name)).collect()).map(Some),
+                DataType::Struct(ty) => {
+                    self.functions().list(ty.fields().iter().map(|(name, _)| string(name)).collect()).map(Some)
+                }
                 other => Err(SqlError::of_type(format!("struct_keys requires a struct, not {}", other.name()))),
             },
             (_, [value]) => {
                 let value = self.collection(value)?;
-                self.call(Function::Text(TextFunction::Length), vec![value]).map(Some)
+                self.functions().call(Function::Text(TextFunction::Length), vec![value]).map(Some)
             }
             _ => Ok(None),
         }
@@ -134,52 +139,31 @@ impl Binder<'_> {
             NestedFunction::ListSum | NestedFunction::ListAverage | NestedFunction::ListMedian if has_times(&args[0]) => {
                 self.aggregate_subquery(list, aggregate, rest)
             }
-            NestedFunction::ListSum if args[0].data_type().element().is_some() => {
-                self.native_call(function, args).map(|sum| if has_elements { self.element_sum(sum) } else { sum })
-            }
+            NestedFunction::ListSum if args[0].data_type().element().is_some() => self
+                .functions()
+                .native_call(function, args)
+                .map(|sum| if has_elements { self.conversions().element_sum(sum) } else { sum }),
             NestedFunction::ListExtract | NestedFunction::ListMin | NestedFunction::ListMax | NestedFunction::ListMode
                 if has_elements =>
             {
-                self.nested_call(function, args).map(|value| self.element(value))
+                self.functions().nested_call(function, args).map(|value| self.conversions().element(value))
             }
             // The aggregate of no strings is NULL.
             NestedFunction::ListToString => {
-                let list = self.copied(&args[0])?;
-                let count = self.nested_call(NestedFunction::ListCount, vec![list])?;
-                let branches = vec![(self.compared(BinaryOp::Gt, count, integer(0))?, self.nested_call(function, args)?)];
+                let list = self.functions().copied(&args[0])?;
+                let count = self.functions().nested_call(NestedFunction::ListCount, vec![list])?;
+                let branches = vec![(
+                    self.conversions().compared(BinaryOp::Gt, count, integer(0))?,
+                    self.functions().nested_call(function, args)?,
+                )];
                 Ok(Expr::Case { branches, otherwise: None, ty: DataType::Utf8 })
             }
-            _ => self.nested_call(function, args),
+            _ => self.functions().nested_call(function, args),
         }
     }
+}
 
-    /// `array_length(list, dimension)`. Further dimensions are those of the first element.
-    fn dimension_length(&mut self, list: Expr, dimension: Expr) -> Result<Expr, SqlError> {
-        let levels = std::iter::successors(list.data_type().element(), |ty| ty.element()).count();
-        if let Expr::Literal(Literal { value: Value::Int(dimension @ 1..), .. }) = dimension
-            && dimension as usize <= levels
-        {
-            let inner =
-                (1..dimension).try_fold(list, |list, _| self.nested_call(NestedFunction::ListExtract, vec![list, integer(1)]))?;
-            return self.nested_call(NestedFunction::ListLength, vec![inner]);
-        }
-        let depth = numbers::arithmetic(BinaryOp::Sub, cast(dimension, DataType::Int64)?, integer(1))?;
-        let steps = self.call(Function::Text(TextFunction::Repeat), vec![string("[0]"), depth])?;
-        let path = self.call(Function::Text(TextFunction::Concat), vec![string("$"), steps])?;
-        Ok(json::call(JsonFunction::Length, vec![json::document(list)?, path]))
-    }
-
-    /// `struct_extract` and `element_at`: a subscript, or `->` for JSON and for sessions without `native_types`.
-    fn keyed(&mut self, value: Expr, key: Expr) -> Result<Expr, SqlError> {
-        match (value.data_type(), self.native_types()) {
-            (DataType::Struct(_) | DataType::Map(_), false) => {
-                cast(json::as_json(unmarked(self.subscript(value, key)?))?, DataType::Json)
-            }
-            (ty, true) if ty.is_nested() => self.subscript(value, key),
-            _ => json::at(value, key, false),
-        }
-    }
-
+impl Calls<'_, '_> {
     /// `struct_pack`, and the functions that add named arguments to structs.
     fn struct_call(&mut self, name: &str, call: &Call) -> Result<Expr, SqlError> {
         let (mut structs, mut fields, packs) = (Vec::new(), Vec::new(), name == "struct_pack");
@@ -201,16 +185,45 @@ impl Binder<'_> {
             }
         }
         if packs {
-            return self.structure(fields);
+            return self.functions().structure(fields);
         }
         if !fields.is_empty() {
-            structs.push(self.structure(fields)?);
+            structs.push(self.functions().structure(fields)?);
         }
         let given: usize = structs.iter().map(|value| value.data_type().children().len()).sum();
-        let merged = self.native_call(NestedFunction::StructConcat, structs)?;
+        let merged = self.functions().native_call(NestedFunction::StructConcat, structs)?;
         if name != "struct_update" && merged.data_type().children().len() < given {
             return Err(SqlError::new(format!("{name} cannot repeat a field: use struct_update to replace one")));
         }
         Ok(merged)
+    }
+}
+
+impl Functions<'_, '_> {
+    /// `array_length(list, dimension)`. Further dimensions are those of the first element.
+    fn dimension_length(&mut self, list: Expr, dimension: Expr) -> Result<Expr, SqlError> {
+        let levels = std::iter::successors(list.data_type().element(), |ty| ty.element()).count();
+        if let Expr::Literal(Literal { value: Value::Int(dimension @ 1..), .. }) = dimension
+            && dimension as usize <= levels
+        {
+            let inner =
+                (1..dimension).try_fold(list, |list, _| self.nested_call(NestedFunction::ListExtract, vec![list, integer(1)]))?;
+            return self.nested_call(NestedFunction::ListLength, vec![inner]);
+        }
+        let depth = numbers::arithmetic(BinaryOp::Sub, cast(dimension, DataType::Int64)?, integer(1))?;
+        let steps = self.call(Function::Text(TextFunction::Repeat), vec![string("[0]"), depth])?;
+        let path = self.call(Function::Text(TextFunction::Concat), vec![string("$"), steps])?;
+        Ok(json::call(JsonFunction::Length, vec![json::document(list)?, path]))
+    }
+
+    /// `struct_extract` and `element_at`: a subscript, or `->` for JSON and for sessions without `native_types`.
+    fn keyed(&mut self, value: Expr, key: Expr) -> Result<Expr, SqlError> {
+        match (value.data_type(), self.settings.native_types) {
+            (DataType::Struct(_) | DataType::Map(_), false) => {
+                cast(json::as_json(unmarked(self.subscript(value, key)?))?, DataType::Json)
+            }
+            (ty, true) if ty.is_nested() => self.subscript(value, key),
+            _ => json::at(value, key, false),
+        }
     }
 }

@@ -9,9 +9,9 @@ use crate::bind::changes::guard::Guard;
 use crate::bind::changes::insert::{default, targets};
 use crate::bind::changes::{Change, defaults};
 use crate::bind::scope::Clause;
-use crate::bind::{Binder, Relation, column, extended, project};
+use crate::bind::{Conversions, Plans, Queries, Relation, column, extended, project};
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// The columns of the table as a clause writes them, or none for DELETE. Closes the scope of the clause.
     ///
     /// The caller must guard the results, which may be assignment casts.
@@ -29,8 +29,13 @@ impl Binder<'_> {
                     let mut assignments = update.assignments.clone();
                     defaults::in_assignments(&mut assignments, change.alias, change.info)?;
                     let (plan, items) = binder.updated_values(change, plan, &change.assigned(&assignments)?, false, guard)?;
-                    let new = binder.guarded_columns(plan, items.into_iter().skip(1).map(|item| item.value).collect(), guard);
-                    let row = new.columns.iter().zip(&change.info.columns).map(|(new, own)| binder.assignment_cast(new, own.ty));
+                    let new =
+                        binder.plans().guarded_columns(plan, items.into_iter().skip(1).map(|item| item.value).collect(), guard);
+                    let row = new
+                        .columns
+                        .iter()
+                        .zip(&change.info.columns)
+                        .map(|(new, own)| binder.conversions().assignment_cast(new, own.ty));
                     Ok((new.plan, row.collect()))
                 }
                 MergeAction::Delete { .. } => Ok((plan, vec![])),
@@ -64,18 +69,18 @@ impl Binder<'_> {
             return Err(SqlError::at(message, place).because(Cause::ValueCount));
         }
         defaults::in_row(&mut row, &insert.columns, change.info)?;
-        self.scope()?.clause = Clause::Items;
+        self.scopes.current()?.clause = Clause::Items;
         let assigns = self.begin_assignments(row.iter())?;
-        let values = row.iter().map(|value| self.item(value)).collect::<Result<_, _>>()?;
+        let values = row.iter().map(|value| self.expressions().item(value)).collect::<Result<_, _>>()?;
         let plan = self.with_value_inputs(plan, guard).map_err(|error| error.placed(place))?;
         let types: Vec<DataType> = targets.iter().map(|at| change.info.columns[*at].ty).collect();
-        let given = self.guarded_columns(plan, values, guard);
+        let given = self.plans().guarded_columns(plan, values, guard);
         if assigns {
             self.end_assignments(&given.plan)?;
         }
-        let given = self.without_inferred_types(given, &types);
+        let given = self.plans().without_inferred_types(given, &types);
         let row = change.info.columns.iter().enumerate().map(|(at, own)| match targets.iter().position(|target| *target == at) {
-            Some(from) => Ok(self.assignment_cast(&given.columns[from], own.ty)),
+            Some(from) => Ok(self.conversions().assignment_cast(&given.columns[from], own.ty)),
             None => default(own),
         });
         let row = row.collect::<Result<_, _>>()?;
@@ -84,7 +89,7 @@ impl Binder<'_> {
 
     /// Adds the subqueries, windows and set-returning functions that inserted values read.
     fn with_value_inputs(&mut self, plan: Plan, guard: &Guard) -> Result<Plan, SqlError> {
-        let scope = self.scope()?;
+        let scope = self.scopes.current()?;
         if !scope.aggregates.is_empty() || !scope.groupings.is_empty() || !scope.row_markers.is_empty() {
             return Err(SqlError::unsupported("an aggregate in the VALUES of MERGE"));
         }
@@ -93,27 +98,25 @@ impl Binder<'_> {
             window.expressions_mut().for_each(|expr| guard.protect(expr));
             window.partition_by.extend(guard.0.clone());
         }
-        let plan = self.with_guarded(plan, waiting, guard);
-        let plan = self.with_windows(plan, windows);
+        let plan = self.plans().with_guarded(plan, waiting, guard);
+        let plan = self.plans().with_windows(plan, windows);
         self.with_set_functions(plan, guard)
     }
+}
 
+impl Plans<'_, '_> {
     /// Makes values columns of a plan, beside those that later steps read.
     fn guarded_columns(&mut self, plan: Plan, values: Vec<Expr>, guard: &Guard) -> Relation {
         let mut exprs = vec![];
         for value in values {
-            let mut value = self.as_shown(value);
-            let field = self.field("value", value.data_type(), guard.0.is_some() || self.is_nullable(&value));
-            self.note_value(&field, &value);
+            let mut value = self.conversions().as_shown(value);
+            let field = self.columns.field("value", value.data_type(), guard.0.is_some() || self.columns.is_nullable(&value));
+            self.columns.note_value(&field, &value, self.settings.dialect);
             guard.protect(&mut value);
             exprs.push((field, value));
         }
         let columns = exprs.iter().map(|(field, _)| field.clone()).collect();
         Relation { plan: extended(plan, exprs), columns }
-    }
-
-    fn assignment_cast(&self, value: &Field, ty: DataType) -> Expr {
-        if value.ty == ty { column(value) } else { self.stored_later(column(value), ty) }
     }
 
     /// Projects the `first` columns and then a row of the table.
@@ -122,6 +125,12 @@ impl Binder<'_> {
         let exprs: Vec<_> = first.into_iter().chain(row).map(|(name, value)| (self.field_of(name, &value), value)).collect();
         let columns = exprs.iter().map(|(field, _)| field.clone()).collect();
         Relation { plan: project(plan, exprs), columns }
+    }
+}
+
+impl Conversions<'_> {
+    fn assignment_cast(&self, value: &Field, ty: DataType) -> Expr {
+        if value.ty == ty { column(value) } else { self.stored_later(column(value), ty) }
     }
 }
 

@@ -9,9 +9,9 @@ use crate::SqlError;
 use crate::bind::literals::{cast, is_text};
 use crate::bind::operators::concatenation;
 use crate::bind::scope::Visible;
-use crate::bind::{Binder, numbered};
+use crate::bind::{Conversions, Queries, numbered};
 
-/// Whether [`Binder::binary_string_call`] applies to a function.
+/// Whether [`Conversions::binary_string_call`] applies to a function.
 pub(super) fn has_binary_form(function: Function) -> bool {
     match function {
         Function::Text(T::Upper | T::Lower | T::Length | T::Trim | T::TrimStart | T::TrimEnd | T::Mid | T::Left | T::Right) => {
@@ -25,10 +25,11 @@ pub(super) fn has_binary_form(function: Function) -> bool {
     }
 }
 
-impl Binder<'_> {
+impl Queries<'_, '_> {
     /// If one of `columns` is named `binary`, the item `binary x` is that column with an alias.
     pub(in crate::bind) fn with_binary_column(&self, select: &Select, columns: &[Visible]) -> Option<Box<Select>> {
-        if self.has_mysql_conversions() || !columns.iter().any(|column| column.name.eq_ignore_ascii_case("binary")) {
+        if self.conversions().has_mysql_conversions() || !columns.iter().any(|column| column.name.eq_ignore_ascii_case("binary"))
+        {
             return None;
         }
         let mut select = Box::new(select.clone());
@@ -41,7 +42,9 @@ impl Binder<'_> {
         }
         Some(select)
     }
+}
 
+impl Conversions<'_> {
     /// A value as a string or binary string. A string keeps its collation.
     pub(super) fn string_operand(&self, value: Expr) -> Result<Expr, SqlError> {
         match value.data_type() {
@@ -82,7 +85,7 @@ impl Binder<'_> {
             }
             other => is_binary(other),
         };
-        if self.dialect.is_mysql() && (needs_bytes || is_binary(&value)) && !pattern.data_type().is_nested() {
+        if self.settings.dialect.is_mysql() && (needs_bytes || is_binary(&value)) && !pattern.data_type().is_nested() {
             return Ok([self.byte_characters(value)?, self.byte_characters(pattern)?]);
         }
         Ok([self.float_as_text(value)?, self.float_as_text(pattern)?])

@@ -6,12 +6,12 @@ use stoa_plan::{DataType, Expr};
 use super::{convert, is_binary, is_float};
 use crate::SqlError;
 use crate::bind::literals::{cast, cast_as, is_text, string};
-use crate::bind::{Binder, integer, json};
+use crate::bind::{Conversions, integer, json};
 
-impl Binder<'_> {
+impl Conversions<'_> {
     /// Prepares the input of an explicit cast, so that the ordinary cast gives MySQL's result.
     pub(in crate::bind) fn cast_input(&self, value: Expr, ty: DataType) -> Result<Expr, SqlError> {
-        if !self.dialect.is_mysql() || self.is_element(&value) {
+        if !self.settings.dialect.is_mysql() || self.columns.is_element(&value) {
             return Ok(value);
         }
         if !ty.is_numeric() {
@@ -19,19 +19,20 @@ impl Binder<'_> {
         }
         let value = self.number_or_string(self.json_as_number(value, ty)?)?;
         let from = value.data_type();
-        let wraps = self.has_mysql_conversions() && (from.is_integer() || !self.changes && (from.is_numeric() || is_text(from)));
+        let wraps =
+            self.has_mysql_conversions() && (from.is_integer() || !self.settings.changes && (from.is_numeric() || is_text(from)));
         match ty {
             DataType::Int64 if wraps => self.integer_operand(value, M::Signed),
             DataType::UInt64 if wraps => self.integer_operand(value, M::Unsigned),
             _ if ty.is_integer() && is_float(from) => convert(M::RoundEven, value),
-            _ if ty.is_integer() && is_text(from) && !self.changes => convert(M::IntegerPrefix, value),
+            _ if ty.is_integer() && is_text(from) && !self.settings.changes => convert(M::IntegerPrefix, value),
             _ => self.numeral(value),
         }
     }
 
     /// With `mysql_conversions`, a query reads JSON that is not a number as it reads a string. Other values are unchanged.
     pub(super) fn json_as_number(&self, value: Expr, ty: DataType) -> Result<Expr, SqlError> {
-        if !value.data_type().is_json() || !self.has_mysql_conversions() || self.changes {
+        if !value.data_type().is_json() || !self.has_mysql_conversions() || self.settings.changes {
             return Ok(value);
         }
         let prefix = self.cast_input(json::call(JsonFunction::ExtractText, vec![value.clone()]), ty)?;
@@ -53,7 +54,7 @@ impl Binder<'_> {
             "utf16" if is_binary(&value) => convert(M::FromUtf16, value),
             "binary" => cast(self.string_operand(value)?, DataType::Binary),
             "utf8mb4" | "utf8mb3" | "utf8" if is_binary(&value) => {
-                cast_as(value, DataType::Utf8, self.dialect.is_mysql() && !self.changes)
+                cast_as(value, DataType::Utf8, self.settings.dialect.is_mysql() && !self.settings.changes)
             }
             "utf8mb4" | "utf8mb3" | "utf8" => self.text(value),
             other => Err(SqlError::unsupported(format!("CONVERT to character set {other}"))),

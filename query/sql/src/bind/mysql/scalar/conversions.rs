@@ -7,7 +7,7 @@ use super::{convert, is_binary, is_float};
 use crate::SqlError;
 use crate::bind::expression::constant_text;
 use crate::bind::literals::{cast, cast_as, cast_later, is_text, is_text_literal, plain_text};
-use crate::bind::{Binder, integer, json, numbers};
+use crate::bind::{Conversions, integer, json, numbers};
 use crate::dialect::SqlMode;
 
 /// The number that a literal such as `0x10` or `b'1'` stands for.
@@ -21,10 +21,10 @@ fn is_numeral(text: &str) -> bool {
     text.parse::<f64>().is_ok()
 }
 
-impl Binder<'_> {
+impl Conversions<'_> {
     /// Whether `mysql_conversions` is on.
     pub(super) fn has_mysql_conversions(&self) -> bool {
-        self.dialect.has(SqlMode::CONVERSIONS)
+        self.settings.dialect.has(SqlMode::CONVERSIONS)
     }
 
     /// A value in a numeric context, where BIT, ENUM, SET and binary literals are numbers and other binary values are strings.
@@ -41,7 +41,7 @@ impl Binder<'_> {
 
     /// The part of a string that is read as a number. Other values are unchanged.
     pub(super) fn numeral(&self, value: Expr) -> Result<Expr, SqlError> {
-        let is_strict = self.changes && constant_text(&value) != Some("");
+        let is_strict = self.settings.changes && constant_text(&value) != Some("");
         if is_strict || value.data_type() != DataType::Utf8 || constant_text(&value).is_some_and(is_numeral) {
             return Ok(value);
         }
@@ -59,10 +59,10 @@ impl Binder<'_> {
         }
     }
 
-    /// As [`Binder::number`], where a string constant cannot be an interval.
+    /// As [`Conversions::number`], where a string constant cannot be an interval.
     pub(in crate::bind) fn numeric_operand(&self, value: Expr) -> Result<Expr, SqlError> {
-        let value = self.record_text_as(value, self.record_number_type());
-        if !self.dialect.is_mysql() {
+        let value = self.columns.record_text_as(value, self.columns.record_number_type());
+        if !self.settings.dialect.is_mysql() {
             return Ok(value);
         }
         let value = self.number(value)?;
@@ -73,7 +73,7 @@ impl Binder<'_> {
     pub(super) fn integer_operand(&self, value: Expr, conversion: M) -> Result<Expr, SqlError> {
         let value = self.number_or_string(value)?;
         let value = match value.data_type() {
-            DataType::Utf8 if self.changes => cast(value, DataType::Decimal { precision: 38, scale: 0 })?,
+            DataType::Utf8 if self.settings.changes => cast(value, DataType::Decimal { precision: 38, scale: 0 })?,
             DataType::Utf8 => value,
             _ => json::as_number(self.number(value)?),
         };
@@ -95,10 +95,10 @@ impl Binder<'_> {
         const WHOLE: DataType = DataType::Decimal { precision: 38, scale: 0 };
         let is_string =
             matches!(value, Expr::Column(_, DataType::Utf8 | DataType::Collated(_)) | Expr::Parameter(_, DataType::Utf8))
-                || self.is_record_text(&value);
-        if self.dialect.is_mysql() && constant_text(&value).is_some_and(|text| text.contains(['.', 'e', 'E'])) {
+                || self.columns.is_record_text(&value);
+        if self.settings.dialect.is_mysql() && constant_text(&value).is_some_and(|text| text.contains(['.', 'e', 'E'])) {
             cast(value.clone(), WHOLE).unwrap_or(value)
-        } else if self.dialect.is_mysql() && is_string && !self.is_element(&value) {
+        } else if self.settings.dialect.is_mysql() && is_string && !self.columns.is_element(&value) {
             // It stays a string, so that the cast to the column's type reports an invalid one with its row.
             let text = plain_text(value);
             let Ok(whole) = cast_as(text.clone(), WHOLE, true) else { return text };
@@ -113,14 +113,14 @@ impl Binder<'_> {
 
     /// A floating-point number as MySQL writes it: `7` and `1e15`. Other values are unchanged.
     pub(in crate::bind) fn float_as_text(&self, value: Expr) -> Result<Expr, SqlError> {
-        if self.dialect.is_mysql() && is_float(value.data_type()) { convert(M::FloatText, value) } else { Ok(value) }
+        if self.settings.dialect.is_mysql() && is_float(value.data_type()) { convert(M::FloatText, value) } else { Ok(value) }
     }
 
     /// The operands of a comparison. Beside a number, strings are read as numbers.
     pub(in crate::bind) fn numerals_beside(&self, values: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         let any = |is: fn(DataType) -> bool| values.iter().any(|value| is(value.data_type()));
         let is_other = |ty: DataType| !ty.is_numeric() && !is_text(ty) && !matches!(ty, DataType::Binary | DataType::Null);
-        if !self.dialect.is_mysql() || !any(DataType::is_numeric) || any(is_other) {
+        if !self.settings.dialect.is_mysql() || !any(DataType::is_numeric) || any(is_other) {
             return Ok(values);
         }
         let has_float = any(is_float);
@@ -138,7 +138,7 @@ impl Binder<'_> {
 
     /// The alternative results of an expression. Beside a string, numbers are written as strings.
     pub(in crate::bind) fn strings_beside(&self, values: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
-        if !self.dialect.is_mysql() || !values.iter().any(|value| is_text(value.data_type())) {
+        if !self.settings.dialect.is_mysql() || !values.iter().any(|value| is_text(value.data_type())) {
             return Ok(values);
         }
         let write = |value: Expr| -> Result<Expr, SqlError> {

@@ -8,20 +8,27 @@ use super::conversions::hexadecimal;
 use super::{apply, convert, is_binary, is_float};
 use crate::SqlError;
 use crate::bind::literals::{cast, cast_later, folded};
-use crate::bind::{Binder, numbers};
+use crate::bind::{Calls, Conversions, Functions, numbers};
 
 fn is_natural(value: &Expr) -> bool {
     matches!(value, Expr::Literal(Literal { ty: DataType::Int64, value: Value::Int(0..) }))
 }
 
-impl Binder<'_> {
+impl Calls<'_, '_> {
+    /// `CAST(bits AS SIGNED)` of a bit operation, which wraps around also without `mysql_conversions`.
+    pub(in crate::bind) fn signed_bits(&mut self, bits: &Ast) -> Result<Expr, SqlError> {
+        self.expr(bits).and_then(|bits| self.conversions().bit_operand(bits, M::Signed))
+    }
+}
+
+impl Functions<'_, '_> {
     /// A call whose arguments have been converted to numbers.
     pub(super) fn numeric_call(&mut self, number: N, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
         let function = Function::Number(number);
         let Some(ty) = args.first().map(Expr::data_type) else { return self.bytewise_call(function, args) };
         let wide = if ty == DataType::UInt64 { ty } else { DataType::Int64 };
         // Like a division by zero, an invalid logarithm is an error in a statement that modifies rows.
-        let logarithm = if self.changes { M::FiniteOrError } else { M::FiniteOrNull };
+        let logarithm = if self.settings.changes { M::FiniteOrError } else { M::FiniteOrNull };
         match (number, args.len()) {
             (N::Floor | N::Ceil, 1) if ty.is_integer() => return cast(args.swap_remove(0), wide),
             (N::Abs | N::Round, _) if ty.is_integer() => args[0] = cast(args[0].clone(), wide)?,
@@ -32,7 +39,7 @@ impl Binder<'_> {
             (N::Sqrt, 1) => args[0] = convert(M::NonNegative, args[0].clone())?,
             (N::Log, 2) => {
                 let (base, x) = (self.numeric_call(N::Ln, vec![args.remove(0)])?, self.numeric_call(N::Ln, args)?);
-                return numbers::arithmetic(BinaryOp::Div, x, self.divisor(base)?);
+                return numbers::arithmetic(BinaryOp::Div, x, self.conversions().divisor(base)?);
             }
             _ => {}
         }
@@ -42,11 +49,13 @@ impl Binder<'_> {
             N::Asin | N::Acos => convert(M::FiniteOrNull, value),
             N::Exp | N::Power | N::Cot => convert(M::FiniteOrError, value),
             N::Truncate if ty.is_integer() => cast(value, wide),
-            N::Sign if self.has_mysql_conversions() => cast(value, DataType::Int64),
+            N::Sign if self.conversions().has_mysql_conversions() => cast(value, DataType::Int64),
             _ => Ok(value),
         }
     }
+}
 
+impl Conversions<'_> {
     /// The 64 bits of a value, as a signed or unsigned integer.
     pub(super) fn bit_operand(&self, value: Expr, conversion: M) -> Result<Expr, SqlError> {
         let value = hexadecimal(&value).unwrap_or(value);
@@ -60,8 +69,12 @@ impl Binder<'_> {
 
     /// `& | ^ << >>`, which MySQL computes on unsigned 64-bit integers.
     pub(in crate::bind) fn bitwise(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, SqlError> {
-        if !self.dialect.is_mysql() {
-            return numbers::bits(op, self.record_text_as(left, DataType::Int64), self.record_text_as(right, DataType::Int64));
+        if !self.settings.dialect.is_mysql() {
+            return numbers::bits(
+                op,
+                self.columns.record_text_as(left, DataType::Int64),
+                self.columns.record_text_as(right, DataType::Int64),
+            );
         }
         let (left, right) = (self.bit_operand(left, M::Signed)?, self.bit_operand(right, M::Signed)?);
         match op {
@@ -78,14 +91,11 @@ impl Binder<'_> {
         match written {
             Ast::Nested(inner) => self.is_unsigned_bit_operation(inner),
             Ast::UnaryOp { op: UnaryOperator::BitwiseNot, .. }
-            | Ast::BinaryOp { op: BitwiseAnd | BitwiseOr | BitwiseXor | PGBitwiseShiftLeft, .. } => self.dialect.is_mysql(),
+            | Ast::BinaryOp { op: BitwiseAnd | BitwiseOr | BitwiseXor | PGBitwiseShiftLeft, .. } => {
+                self.settings.dialect.is_mysql()
+            }
             _ => false,
         }
-    }
-
-    /// `CAST(bits AS SIGNED)` of a bit operation, which wraps around also without `mysql_conversions`.
-    pub(in crate::bind) fn signed_bits(&mut self, bits: &Ast) -> Result<Expr, SqlError> {
-        self.expr(bits).and_then(|bits| self.bit_operand(bits, M::Signed))
     }
 
     /// Without `mysql_conversions`, a signed column takes the bits of `flags | 1`, even if `flags` is negative.
@@ -95,7 +105,7 @@ impl Binder<'_> {
         if is_bits && is_signed && !self.has_mysql_conversions() { convert(M::Signed, value) } else { Ok(value) }
     }
 
-    /// The operands of arithmetic, after [`Binder::number`].
+    /// The operands of arithmetic, after [`Conversions::number`].
     pub(in crate::bind) fn widened_operands(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<(Expr, Expr), SqlError> {
         let (left, right) = (self.json_as_number(left, DataType::Float64)?, self.json_as_number(right, DataType::Float64)?);
         let types = [left.data_type(), right.data_type()];
@@ -118,7 +128,7 @@ impl Binder<'_> {
         let are_exact = types.iter().all(|ty| ty.is_numeric() && !is_float(*ty));
         let is_unsigned = types[0] == DataType::UInt64 && (types[1] == DataType::UInt64 || is_natural(right));
         let has_decimal = types.iter().any(|ty| matches!(ty, DataType::Decimal { .. }));
-        ((self.dialect.is_mysql() || self.record.is_some() || has_decimal) && are_exact).then(|| {
+        ((self.settings.dialect.is_mysql() || self.columns.record.is_some() || has_decimal) && are_exact).then(|| {
             let ty = if is_unsigned { DataType::UInt64 } else { DataType::Int64 };
             let whole = if types.iter().all(|ty| ty.is_integer()) { ty } else { DataType::Decimal { precision: 38, scale: 0 } };
             let quotient =

@@ -7,7 +7,7 @@ use super::apply;
 use crate::SqlError;
 use crate::bind::expression::constant_text;
 use crate::bind::literals::{is_text, string};
-use crate::bind::{Binder, collations, integer};
+use crate::bind::{Conversions, collations, integer};
 
 /// A match type as the flags of the kernels, which are PostgreSQL's.
 fn flags(match_type: &Expr) -> Result<String, SqlError> {
@@ -24,7 +24,7 @@ fn flags(match_type: &Expr) -> Result<String, SqlError> {
     Ok(letters.chars().filter(|letter| "ci".contains(*letter)).chain([newlines]).collect())
 }
 
-impl Binder<'_> {
+impl Conversions<'_> {
     /// `None` if the call, with the arguments as this leaves them, has the meaning of the default dialect.
     pub(super) fn pattern_call(&self, pattern: P, args: &mut Vec<Expr>) -> Result<Option<Expr>, SqlError> {
         let is_on = self.has_mysql_conversions();

@@ -8,7 +8,7 @@ use stoa_plan::{DataType, Expr};
 use super::{apply, is_temporal, local, unmarked};
 use crate::bind::expression::constant_text;
 use crate::bind::literals::{cast, cast_as, is_text, plain_text, string};
-use crate::bind::{Binder, integer, zones};
+use crate::bind::{Conversions, Functions, integer, zones};
 use crate::dialect::SqlMode;
 use crate::{SqlError, types};
 
@@ -33,7 +33,21 @@ pub(super) fn with_scale(number: Expr, digits: u8) -> Result<Expr, SqlError> {
     cast(number, if scale == 0 { DataType::Int64 } else { DataType::Decimal { precision: 14 + scale, scale: scale as i8 } })
 }
 
-impl Binder<'_> {
+impl Functions<'_, '_> {
+    /// The part of a temporal value that a cast to a date or to YEAR reads. A TIME is on the current date.
+    pub(in crate::bind) fn time_cast_input(&mut self, input: Expr, written: &SqlType) -> Result<Expr, SqlError> {
+        match written {
+            _ if !self.conversions().is_mysql_time(&input) => Ok(input),
+            SqlType::Date | SqlType::Datetime(_) if input.data_type() == DataType::Time => self.date_of(input),
+            SqlType::Custom(name, _) if name.to_string().eq_ignore_ascii_case("year") => {
+                Ok(apply(F::Extract, vec![string("year"), self.date_of(input)?], DataType::Int32))
+            }
+            _ => Ok(input),
+        }
+    }
+}
+
+impl Conversions<'_> {
     /// The session's [`rules`].
     pub(super) fn time_rules(&self, is_strict: bool) -> i64 {
         let modes = [
@@ -42,12 +56,12 @@ impl Binder<'_> {
             (SqlMode::TIMESTAMP_ZONES, rules::OFFSETS),
         ];
         let strict = if is_strict { rules::STRICT } else { 0 };
-        modes.into_iter().filter(|(mode, _)| self.dialect.has(*mode)).fold(strict, |all, (_, rule)| all | rule)
+        modes.into_iter().filter(|(mode, _)| self.settings.dialect.has(*mode)).fold(strict, |all, (_, rule)| all | rule)
     }
 
     /// Whether a value is a date or time of the MySQL dialect.
     pub(in crate::bind) fn is_mysql_time(&self, value: &Expr) -> bool {
-        self.dialect.is_mysql() && is_temporal(value.data_type())
+        self.settings.dialect.is_mysql() && is_temporal(value.data_type())
     }
 
     /// A date or time as a string. Other values are unchanged.
@@ -55,7 +69,7 @@ impl Binder<'_> {
         if !self.is_mysql_time(&value) {
             return Ok(value);
         }
-        let digits = integer(self.second_digits(&value).into());
+        let digits = integer(self.columns.second_digits(&value, self.settings.dialect).into());
         Ok(apply(F::ToText, vec![local(value)?, digits], DataType::Utf8))
     }
 
@@ -64,7 +78,7 @@ impl Binder<'_> {
         if !self.is_mysql_time(&value) {
             return Ok(value);
         }
-        let digits = self.second_digits(&value);
+        let digits = self.columns.second_digits(&value, self.settings.dialect);
         with_scale(apply(F::ToNumber, vec![local(value)?], DataType::Decimal { precision: 20, scale: 6 }), digits)
     }
 
@@ -72,7 +86,7 @@ impl Binder<'_> {
     pub(in crate::bind) fn time_for(&self, value: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
         let from = value.data_type();
         match ty {
-            _ if !self.dialect.is_mysql() => Ok(value),
+            _ if !self.settings.dialect.is_mysql() => Ok(value),
             _ if is_temporal(ty) && from == DataType::Binary => self.time_for(cast_as(value, DataType::Utf8, safe)?, ty, safe),
             _ if is_temporal(ty) && is_readable(from) => {
                 let time = read(value.clone(), ty, self.time_rules(!safe))?;
@@ -89,23 +103,11 @@ impl Binder<'_> {
         }
     }
 
-    /// The part of a temporal value that a cast to a date or to YEAR reads. A TIME is on the current date.
-    pub(in crate::bind) fn time_cast_input(&mut self, input: Expr, written: &SqlType) -> Result<Expr, SqlError> {
-        match written {
-            _ if !self.is_mysql_time(&input) => Ok(input),
-            SqlType::Date | SqlType::Datetime(_) if input.data_type() == DataType::Time => self.date_of(input),
-            SqlType::Custom(name, _) if name.to_string().eq_ignore_ascii_case("year") => {
-                Ok(apply(F::Extract, vec![string("year"), self.date_of(input)?], DataType::Int32))
-            }
-            _ => Ok(input),
-        }
-    }
-
     /// `CAST(input AS DATE | TIME | DATETIME)`; `None` for other casts.
     pub(in crate::bind) fn cast_to_time(&self, input: &Expr, written: &SqlType, safe: bool) -> Result<Option<Expr>, SqlError> {
         let from = input.data_type();
         let (ty, digits) = match written {
-            _ if !self.dialect.is_mysql() || !(is_readable(from) || is_temporal(from) || from == DataType::Binary) => {
+            _ if !self.settings.dialect.is_mysql() || !(is_readable(from) || is_temporal(from) || from == DataType::Binary) => {
                 return Ok(None);
             }
             SqlType::Time(digits, TimezoneInfo::None) => (DataType::Time, *digits),
@@ -113,9 +115,9 @@ impl Binder<'_> {
             SqlType::Datetime(digits) if from != DataType::Time => (DataType::Timestamp, *digits),
             _ => return Ok(None),
         };
-        let safe = safe || (self.dialect.has(SqlMode::CONVERSIONS) && !self.changes);
+        let safe = safe || (self.settings.dialect.has(SqlMode::CONVERSIONS) && !self.settings.changes);
         let time = cast_as(self.time_for(input.clone(), ty, safe)?, ty, safe && !is_temporal(from))?;
-        Ok(Some(match digits.or(self.dialect.has(SqlMode::DATETIME_PRECISION).then_some(0)) {
+        Ok(Some(match digits.or(self.settings.dialect.has(SqlMode::DATETIME_PRECISION).then_some(0)) {
             Some(digits) => self.rounded_time(time, digits.min(6) as u8),
             None => time,
         }))
@@ -124,10 +126,10 @@ impl Binder<'_> {
     /// `type 'text'`. Unlike a cast, a temporal literal must be valid and has the precision of its text.
     pub(in crate::bind) fn typed_literal(&self, text: Expr, written: &SqlType) -> Result<Expr, SqlError> {
         let ty = types::from_sql(written).unwrap_or(DataType::Null);
-        if !self.dialect.is_mysql() || !is_temporal(ty) || types::limit(written).is_some() {
+        if !self.settings.dialect.is_mysql() || !is_temporal(ty) || types::limit(written).is_some() {
             return self.cast(text, written, false);
         }
-        let digits = self.second_digits(&text);
+        let digits = self.columns.second_digits(&text, self.settings.dialect);
         let time = cast(self.time_for(text, ty, false)?, ty)?;
         // Parameters are written with six digits, and must stay literals for the plan cache.
         Ok(if digits == 6 { time } else { self.with_digits(time, digits) })

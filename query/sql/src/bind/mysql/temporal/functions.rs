@@ -11,7 +11,7 @@ use super::{apply, is_temporal, local, nonzero, unmarked};
 use crate::SqlError;
 use crate::bind::expression::constant_text;
 use crate::bind::literals::{cast, plain_text, string};
-use crate::bind::{Binder, elements, integer, null, numbers, spelling, zones};
+use crate::bind::{Calls, Functions, elements, integer, null, numbers, spelling, zones};
 use crate::dialect::SqlMode;
 
 /// How an argument is converted.
@@ -72,15 +72,15 @@ fn keyword(written: &Ast) -> Option<String> {
     Some(word.value.to_ascii_lowercase().trim_start_matches("sql_tsi_").to_owned())
 }
 
-impl Binder<'_> {
+impl Calls<'_, '_> {
     /// A call of a date or time function; `None` for other calls.
     pub(in crate::bind) fn mysql_time_call(&mut self, call: &Call) -> Result<Option<Expr>, SqlError> {
         let name = call.name.to_string().to_ascii_lowercase();
         let Some(args) = spelling::borrowed_args(call) else { return Ok(None) };
         if let Some((function, kinds)) = simple(&name, args.len()) {
             let (args, digits) = self.time_arguments(&args, kinds)?;
-            let value = self.call(function, args)?;
-            return Ok(Some(self.with_digits(value, digits)));
+            let value = self.functions().call(function, args)?;
+            return Ok(Some(self.conversions().with_digits(value, digits)));
         }
         let op = if name.contains("sub") { BinaryOp::Sub } else { BinaryOp::Add };
         match (name.as_str(), &args[..]) {
@@ -112,12 +112,16 @@ impl Binder<'_> {
             ("date", [time]) => cast(self.argument_as(time, As::Date)?, DataType::Date),
             ("timestamp", [_]) => {
                 let (mut args, digits) = self.time_arguments(args, &[As::Date])?;
-                Ok(self.with_digits(cast(args.swap_remove(0), DataType::Timestamp)?, digits))
+                Ok(self.conversions().with_digits(cast(args.swap_remove(0), DataType::Timestamp)?, digits))
             }
-            ("dayofyear", [time]) => self.argument_as(time, As::Day).and_then(|day| self.time_part("doy", day)),
+            ("dayofyear", [time]) => self.argument_as(time, As::Day).and_then(|day| self.functions().time_part("doy", day)),
             ("to_days", [time]) => {
                 let day = self.argument_as(time, As::Day)?;
-                numbers::arithmetic(BinaryOp::Div, self.call(Function::MySqlTime(F::ToSeconds), vec![day])?, integer(86_400))
+                numbers::arithmetic(
+                    BinaryOp::Div,
+                    self.functions().call(Function::MySqlTime(F::ToSeconds), vec![day])?,
+                    integer(86_400),
+                )
             }
             ("datediff", [end, start]) => {
                 let (end, start) = (self.argument_as(end, As::Day)?, self.argument_as(start, As::Day)?);
@@ -126,9 +130,9 @@ impl Binder<'_> {
             ("timestampdiff", [unit, start, end]) if let Some(unit) = keyword(unit) => {
                 let (mut start, mut end) = (self.time_argument(start)?, self.time_argument(end)?);
                 if (start.data_type(), end.data_type()) != (DataType::Time, DataType::Time) {
-                    (start, end) = (nonzero(self.date_of(start)?), nonzero(self.date_of(end)?));
+                    (start, end) = (nonzero(self.functions().date_of(start)?), nonzero(self.functions().date_of(end)?));
                 }
-                self.call(Function::Time(TimeFunction::TimestampDiff), vec![string(&unit), start, end])
+                self.functions().call(Function::Time(TimeFunction::TimestampDiff), vec![string(&unit), start, end])
             }
             ("get_format", [kind, standard]) => match keyword(kind).as_deref() {
                 Some(kind @ ("date" | "time" | "datetime" | "timestamp")) => {
@@ -150,13 +154,13 @@ impl Binder<'_> {
             ty if ty.is_nested() => {
                 Err(SqlError::of_type(format!("expected a date, time, string or number, found {}", ty.name())))
             }
-            _ => self.text(value).map(plain_text),
+            _ => self.conversions().text(value).map(plain_text),
         }
     }
 
     fn argument_as(&mut self, written: &Ast, kind: As) -> Result<Expr, SqlError> {
         let value = self.time_argument(written)?;
-        self.time_converted(value, kind)
+        self.functions().time_converted(value, kind)
     }
 
     /// The converted arguments, and their highest precision.
@@ -165,41 +169,17 @@ impl Binder<'_> {
         for (written, kind) in written.iter().zip(kinds) {
             let value = self.time_argument(written)?;
             if !matches!(kind, As::Integer | As::Text) {
-                digits = self.second_digits(&value).max(digits);
+                digits = self.conversions().columns.second_digits(&value, self.dialect()).max(digits);
             }
-            args.push(self.time_converted(value, *kind)?);
+            args.push(self.functions().time_converted(value, *kind)?);
         }
         Ok((args, digits))
-    }
-
-    fn time_converted(&mut self, value: Expr, kind: As) -> Result<Expr, SqlError> {
-        match kind {
-            As::Date => self.date_of(value),
-            As::Day => self.date_of(value).map(nonzero),
-            As::Time => cast(self.time_for(value, DataType::Time, !self.changes)?, DataType::Time),
-            As::Either => local(value),
-            As::Integer => self.stored(numbers::as_operand(self.number(value)?, DataType::Int64)?, DataType::Int64, false),
-            As::Seconds => numbers::as_operand(self.number(self.as_shown(value))?, DataType::Int64),
-            As::Text => self.text(value).map(plain_text),
-        }
-    }
-
-    /// A value as a DATE or a local TIMESTAMP. A TIME is on the current date.
-    pub(super) fn date_of(&mut self, value: Expr) -> Result<Expr, SqlError> {
-        match value.data_type() {
-            DataType::Time => {
-                numbers::arithmetic(BinaryOp::Add, self.call(Function::Time(TimeFunction::CurrentDate), vec![])?, value)
-            }
-            ty if is_temporal(ty) => local(value),
-            ty if is_readable(ty) => read(value, DataType::Timestamp, self.time_rules(self.changes)),
-            ty => Err(SqlError::of_type(format!("expected a date, found {}", ty.name()))),
-        }
     }
 
     /// `UTC_DATE` and its relatives need no parentheses. Any other name keeps its `error`.
     pub(in crate::bind) fn utc_keyword(&mut self, name: &Ident, error: SqlError) -> Result<Expr, SqlError> {
         let is_keyword = ["utc_date", "utc_time", "utc_timestamp"].iter().any(|known| name.value.eq_ignore_ascii_case(known));
-        if is_keyword && name.quote_style.is_none() && self.dialect.is_mysql() {
+        if is_keyword && name.quote_style.is_none() && self.dialect().is_mysql() {
             self.expr(&spelling::call(&name.value, vec![]))
         } else {
             Err(error)
@@ -207,7 +187,7 @@ impl Binder<'_> {
     }
 
     fn current_time(&mut self, name: &str, function: TimeFunction, args: &[&Ast]) -> Result<Expr, SqlError> {
-        let has_precision = self.dialect.has(SqlMode::DATETIME_PRECISION);
+        let has_precision = self.dialect().has(SqlMode::DATETIME_PRECISION);
         let function = if has_precision && name == "localtime" { TimeFunction::LocalTimestamp } else { function };
         let digits = match args.first().map(|digits| self.expr(digits)).transpose()? {
             Some(Expr::Literal(Literal { value: Value::Int(digits @ 0..), .. })) => digits.min(6) as u8,
@@ -215,21 +195,21 @@ impl Binder<'_> {
             None if has_precision => 0,
             None => VARYING_DIGITS,
         };
-        let now = self.call(Function::Time(function), vec![integer(digits.min(6).into())])?;
-        Ok(self.with_digits(now, digits))
+        let now = self.functions().call(Function::Time(function), vec![integer(digits.min(6).into())])?;
+        Ok(self.conversions().with_digits(now, digits))
     }
 
     /// `EXTRACT(field FROM time)`, in either dialect.
     pub(in crate::bind) fn extract(&mut self, field: &str, time: &Ast) -> Result<Expr, SqlError> {
         let field = field.to_ascii_lowercase();
-        let Some(unit) = IntervalUnit::named(&field).filter(|_| self.dialect.is_mysql()) else {
-            return self.expr(time).and_then(|time| self.time_part(&field, time));
+        let Some(unit) = IntervalUnit::named(&field).filter(|_| self.dialect().is_mysql()) else {
+            return self.expr(time).and_then(|time| self.functions().time_part(&field, time));
         };
         let time = self.time_argument(time)?;
         if time.data_type() == DataType::Interval {
-            return self.time_part(&field, time);
+            return self.functions().time_part(&field, time);
         }
-        let time = if unit.has_time() { local(time)? } else { self.date_of(time)? };
+        let time = if unit.has_time() { local(time)? } else { self.functions().date_of(time)? };
         Ok(apply(F::Extract, vec![string(&field), time], if unit.is_compound() { DataType::Int64 } else { DataType::Int32 }))
     }
 
@@ -238,12 +218,13 @@ impl Binder<'_> {
         let time = local(self.time_argument(time)?)?;
         match (time.data_type(), field) {
             (DataType::Interval, "microsecond") => {
-                numbers::arithmetic(BinaryOp::Mod, self.time_part(field, time)?, integer(1_000_000))
+                numbers::arithmetic(BinaryOp::Mod, self.functions().time_part(field, time)?, integer(1_000_000))
             }
             (DataType::Timestamp | DataType::Interval, "hour" | "minute" | "second") => {
-                self.call(Function::Time(TimeFunction::DatePart), vec![string(field), time])
+                self.functions().call(Function::Time(TimeFunction::DatePart), vec![string(field), time])
             }
             _ => self
+                .functions()
                 .call(Function::Number(NumberFunction::Abs), vec![apply(F::Extract, vec![string(field), time], DataType::Int32)]),
         }
     }
@@ -259,7 +240,7 @@ impl Binder<'_> {
         };
         let time = match constant_text(&time).and_then(|text| date_or_time(text, 0)) {
             Some(Temporal::Time(_)) => read(time, DataType::Time, 0)?,
-            Some(_) => self.date_of(time)?,
+            Some(_) => self.functions().date_of(time)?,
             None => time,
         };
         // The default dialect's `'2 hours'` would otherwise be read as two seconds.
@@ -270,7 +251,7 @@ impl Binder<'_> {
             return numbers::arithmetic(op, time, span);
         }
         let sign = integer(if op == BinaryOp::Sub { -1 } else { 1 });
-        Ok(self.with_digits(apply(F::AddTime, vec![time, span, sign], ty), digits))
+        Ok(self.conversions().with_digits(apply(F::AddTime, vec![time, span, sign], ty), digits))
     }
 
     fn date_format(&mut self, time: &Ast, pattern: &Ast) -> Result<Expr, SqlError> {
@@ -278,7 +259,7 @@ impl Binder<'_> {
         // Without date fields, the result for a TIME does not depend on the current date.
         let is_clock = time.data_type() == DataType::Time
             && constant_text(&pattern).is_some_and(|text| pattern_type(text).0 == DataType::Time);
-        let time = if is_clock { cast(time, DataType::Timestamp)? } else { self.date_of(time)? };
+        let time = if is_clock { cast(time, DataType::Timestamp)? } else { self.functions().date_of(time)? };
         Ok(apply(F::Format, vec![time, pattern], DataType::Utf8))
     }
 
@@ -286,35 +267,78 @@ impl Binder<'_> {
         let (text, pattern) = (self.argument_as(text, As::Text)?, self.argument_as(pattern, As::Text)?);
         let (ty, digits) = constant_text(&pattern).map_or((DataType::Timestamp, 6), pattern_type);
         let (function, parsed) = if ty == DataType::Time { (F::ParseTime, ty) } else { (F::ParseDateTime, DataType::Timestamp) };
-        let time = apply(function, vec![text, pattern, integer(self.time_rules(self.changes))], parsed);
-        Ok(self.with_digits(cast(time, ty)?, digits))
+        let time = apply(
+            function,
+            vec![text, pattern, integer(self.conversions().time_rules(self.conversions().settings.changes))],
+            parsed,
+        );
+        Ok(self.conversions().with_digits(cast(time, ty)?, digits))
     }
 
     fn unix_timestamp(&mut self, time: &Ast) -> Result<Expr, SqlError> {
         let time = self.time_argument(time)?;
-        let digits = if self.dialect.has(SqlMode::DATETIME_PRECISION) { self.second_digits(&time) } else { 0 };
+        let digits = if self.dialect().has(SqlMode::DATETIME_PRECISION) {
+            self.conversions().columns.second_digits(&time, self.dialect())
+        } else {
+            0
+        };
         let instant = match time.data_type() {
             DataType::Instant => unmarked(time),
-            ty if is_readable(ty) => read(time, DataType::Instant, self.time_rules(self.changes))?,
-            _ => cast(self.date_of(time)?, DataType::Instant)?,
+            ty if is_readable(ty) => {
+                read(time, DataType::Instant, self.conversions().time_rules(self.conversions().settings.changes))?
+            }
+            _ => cast(self.functions().date_of(time)?, DataType::Instant)?,
         };
-        if digits == 0 && !self.dialect.has(SqlMode::CONVERSIONS) {
-            return self.call(Function::Time(TimeFunction::UnixTimestamp), vec![nonzero(instant)]);
+        if digits == 0 && !self.dialect().has(SqlMode::CONVERSIONS) {
+            return self.functions().call(Function::Time(TimeFunction::UnixTimestamp), vec![nonzero(instant)]);
         }
-        with_scale(self.call(Function::MySqlTime(F::ToUnixTime), vec![zones::retyped(instant, DataType::Timestamp)])?, digits)
+        with_scale(
+            self.functions().call(Function::MySqlTime(F::ToUnixTime), vec![zones::retyped(instant, DataType::Timestamp)])?,
+            digits,
+        )
     }
 
     fn time_of_unix_time(&mut self, args: &[&Ast]) -> Result<Expr, SqlError> {
         let (mut args, digits) = self.time_arguments(args, &[As::Seconds, As::Text])?;
         let seconds = vec![args.remove(0)];
-        let time = if self.dialect.has(SqlMode::CONVERSIONS) {
+        let time = if self.dialect().has(SqlMode::CONVERSIONS) {
             local(apply(F::FromUnixTime, seconds, DataType::Instant))?
         } else {
-            self.call(Function::Time(TimeFunction::FromUnixtime), seconds)?
+            self.functions().call(Function::Time(TimeFunction::FromUnixtime), seconds)?
         };
         Ok(match args.pop() {
             Some(pattern) => apply(F::Format, vec![time, pattern], DataType::Utf8),
-            None => self.with_digits(time, digits),
+            None => self.conversions().with_digits(time, digits),
         })
+    }
+}
+
+impl Functions<'_, '_> {
+    fn time_converted(&mut self, value: Expr, kind: As) -> Result<Expr, SqlError> {
+        match kind {
+            As::Date => self.date_of(value),
+            As::Day => self.date_of(value).map(nonzero),
+            As::Time => cast(self.conversions().time_for(value, DataType::Time, !self.settings.changes)?, DataType::Time),
+            As::Either => local(value),
+            As::Integer => self.conversions().stored(
+                numbers::as_operand(self.conversions().number(value)?, DataType::Int64)?,
+                DataType::Int64,
+                false,
+            ),
+            As::Seconds => numbers::as_operand(self.conversions().number(self.conversions().as_shown(value))?, DataType::Int64),
+            As::Text => self.conversions().text(value).map(plain_text),
+        }
+    }
+
+    /// A value as a DATE or a local TIMESTAMP. A TIME is on the current date.
+    pub(super) fn date_of(&mut self, value: Expr) -> Result<Expr, SqlError> {
+        match value.data_type() {
+            DataType::Time => {
+                numbers::arithmetic(BinaryOp::Add, self.call(Function::Time(TimeFunction::CurrentDate), vec![])?, value)
+            }
+            ty if is_temporal(ty) => local(value),
+            ty if is_readable(ty) => read(value, DataType::Timestamp, self.conversions().time_rules(self.settings.changes)),
+            ty => Err(SqlError::of_type(format!("expected a date, found {}", ty.name()))),
+        }
     }
 }

@@ -11,7 +11,7 @@ use super::{apply, is_null, is_temporal, nonzero, unmarked};
 use crate::SqlError;
 use crate::bind::expression::constant_text;
 use crate::bind::literals::{cast, is_text, plain_text, string};
-use crate::bind::{Binder, boolean, integer, numbers};
+use crate::bind::{Calls, Conversions, boolean, integer, numbers};
 use crate::dialect::SqlMode;
 
 /// The count and the unit of `INTERVAL count unit`, if MySQL has the unit.
@@ -32,7 +32,67 @@ fn is_date_constant(value: &Expr) -> bool {
             .is_some_and(|text| text.bytes().filter(u8::is_ascii_digit).count() <= 8 && !text.trim().contains(' '))
 }
 
-impl Binder<'_> {
+impl Calls<'_, '_> {
+    /// `time + INTERVAL count unit` and its variants; `None` for other operations.
+    pub(in crate::bind) fn interval_operation(
+        &mut self,
+        left: &Ast,
+        op: &BinaryOperator,
+        right: &Ast,
+    ) -> Result<Option<Expr>, SqlError> {
+        let (time, op, (count, unit)) = match (interval_parts(left), op, interval_parts(right)) {
+            (None, BinaryOperator::Plus, Some(span)) => (left, BinaryOp::Add, span),
+            (None, BinaryOperator::Minus, Some(span)) => (left, BinaryOp::Sub, span),
+            (Some(span), BinaryOperator::Plus, None) => (right, BinaryOp::Add, span),
+            _ => return Ok(None),
+        };
+        self.date_add(time, op, count, &unit).map(Some)
+    }
+
+    /// Adds or subtracts `count` units. The unit decides whether a DATE stays one.
+    pub(super) fn date_add(&mut self, time: &Ast, op: BinaryOp, count: &Ast, name: &str) -> Result<Expr, SqlError> {
+        let (time, count) = (self.time_argument(time)?, self.time_argument(count)?);
+        if count.data_type() == DataType::Interval {
+            return self.conversions().arithmetic(op, time, count);
+        }
+        let unit = IntervalUnit::named(name).ok_or_else(|| SqlError::new(format!("unknown INTERVAL unit {name}")))?;
+        let added = if unit == IntervalUnit::SECOND {
+            self.conversions().columns.second_digits(&count, self.dialect())
+        } else {
+            6 * u8::from(unit.has_microseconds())
+        };
+        let digits = match self.conversions().columns.second_digits(&time, self.dialect()).max(added) {
+            1.. if is_readable(time.data_type()) => VARYING_DIGITS,
+            digits => digits,
+        };
+        let count = if unit.is_compound() {
+            plain_text(self.conversions().text(count)?)
+        } else {
+            self.conversions().time_as_number(self.conversions().as_shown(count))?
+        };
+        let span = apply(F::Interval, vec![count, string(name)], DataType::Interval);
+        let ty = time.data_type();
+        let is_string = is_text(ty) && !matches!(time, Expr::Literal(_)) && self.dialect().has(SqlMode::CONVERSIONS);
+        if ty == DataType::Time || is_string {
+            let span = if op == BinaryOp::Sub { numbers::negated(span)? } else { span };
+            return Ok(self
+                .conversions()
+                .with_digits(apply(F::AddInterval, vec![time, span, boolean(!unit.has_time())], ty), digits));
+        }
+        let stays_date = !unit.has_time() && (ty == DataType::Date || is_date_constant(&time));
+        let time = match ty {
+            DataType::Interval => return numbers::arithmetic(op, time, span),
+            DataType::Instant if !self.dialect().has(SqlMode::TIMESTAMP_ZONES) => time,
+            _ if stays_date => cast(self.functions().date_of(time)?, DataType::Date)?,
+            _ => cast(self.functions().date_of(time)?, DataType::Timestamp)?,
+        };
+        let ty = time.data_type();
+        let sum = cast(numbers::arithmetic(op, nonzero(time), span)?, ty)?;
+        Ok(self.conversions().with_digits(apply(F::InRange, vec![sum], ty), digits))
+    }
+}
+
+impl Conversions<'_> {
     /// The operands of a comparison, with strings and numbers converted if one operand is a date or time.
     pub(in crate::bind) fn times_compared(&self, values: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         let Some(ty) = values.iter().find(|value| self.is_mysql_time(value)).map(Expr::data_type) else { return Ok(values) };
@@ -84,7 +144,7 @@ impl Binder<'_> {
         match (left.data_type(), op, right.data_type()) {
             (Date | Timestamp | Instant, BinaryOp::Add | BinaryOp::Sub, Time)
             | (Time, BinaryOp::Add, Date | Timestamp | Instant) => true,
-            _ if self.dialect.has(SqlMode::CONVERSIONS) => false,
+            _ if self.settings.dialect.has(SqlMode::CONVERSIONS) => false,
             (a, BinaryOp::Sub, b) if is_temporal(a) && is_temporal(b) => true,
             (a, BinaryOp::Add | BinaryOp::Sub, _) if is_temporal(a) => {
                 constant_text(right).is_some() || (a == Date && is_days(right))
@@ -92,53 +152,5 @@ impl Binder<'_> {
             (_, BinaryOp::Add, b) if is_temporal(b) => constant_text(left).is_some() || (b == Date && is_days(left)),
             _ => false,
         }
-    }
-
-    /// `time + INTERVAL count unit` and its variants; `None` for other operations.
-    pub(in crate::bind) fn interval_operation(
-        &mut self,
-        left: &Ast,
-        op: &BinaryOperator,
-        right: &Ast,
-    ) -> Result<Option<Expr>, SqlError> {
-        let (time, op, (count, unit)) = match (interval_parts(left), op, interval_parts(right)) {
-            (None, BinaryOperator::Plus, Some(span)) => (left, BinaryOp::Add, span),
-            (None, BinaryOperator::Minus, Some(span)) => (left, BinaryOp::Sub, span),
-            (Some(span), BinaryOperator::Plus, None) => (right, BinaryOp::Add, span),
-            _ => return Ok(None),
-        };
-        self.date_add(time, op, count, &unit).map(Some)
-    }
-
-    /// Adds or subtracts `count` units. The unit decides whether a DATE stays one.
-    pub(super) fn date_add(&mut self, time: &Ast, op: BinaryOp, count: &Ast, name: &str) -> Result<Expr, SqlError> {
-        let (time, count) = (self.time_argument(time)?, self.time_argument(count)?);
-        if count.data_type() == DataType::Interval {
-            return self.arithmetic(op, time, count);
-        }
-        let unit = IntervalUnit::named(name).ok_or_else(|| SqlError::new(format!("unknown INTERVAL unit {name}")))?;
-        let added = if unit == IntervalUnit::SECOND { self.second_digits(&count) } else { 6 * u8::from(unit.has_microseconds()) };
-        let digits = match self.second_digits(&time).max(added) {
-            1.. if is_readable(time.data_type()) => VARYING_DIGITS,
-            digits => digits,
-        };
-        let count = if unit.is_compound() { plain_text(self.text(count)?) } else { self.time_as_number(self.as_shown(count))? };
-        let span = apply(F::Interval, vec![count, string(name)], DataType::Interval);
-        let ty = time.data_type();
-        let is_string = is_text(ty) && !matches!(time, Expr::Literal(_)) && self.dialect.has(SqlMode::CONVERSIONS);
-        if ty == DataType::Time || is_string {
-            let span = if op == BinaryOp::Sub { numbers::negated(span)? } else { span };
-            return Ok(self.with_digits(apply(F::AddInterval, vec![time, span, boolean(!unit.has_time())], ty), digits));
-        }
-        let stays_date = !unit.has_time() && (ty == DataType::Date || is_date_constant(&time));
-        let time = match ty {
-            DataType::Interval => return numbers::arithmetic(op, time, span),
-            DataType::Instant if !self.dialect.has(SqlMode::TIMESTAMP_ZONES) => time,
-            _ if stays_date => cast(self.date_of(time)?, DataType::Date)?,
-            _ => cast(self.date_of(time)?, DataType::Timestamp)?,
-        };
-        let ty = time.data_type();
-        let sum = cast(numbers::arithmetic(op, nonzero(time), span)?, ty)?;
-        Ok(self.with_digits(apply(F::InRange, vec![sum], ty), digits))
     }
 }

@@ -2,47 +2,27 @@
 
 use stoa_functions::mysql_time::VARYING_DIGITS;
 use stoa_plan::functions::{Function, MySqlTimeFunction, OperatorFunction};
-use stoa_plan::{DataType, Expr, Field, Literal, SubplanKind, Value};
+use stoa_plan::{DataType, Expr, Field, Literal, Value};
 
 use super::{PRECISION, apply, is_null, is_temporal};
-use crate::bind::{Binder, integer};
+use crate::Dialect;
+use crate::bind::{Columns, Conversions, Queries, integer};
 use crate::dialect::SqlMode;
 
-impl Binder<'_> {
-    /// The precision of a time, or of a string or number that is read as one. [`VARYING_DIGITS`] if it has none.
-    pub(in crate::bind) fn second_digits(&self, value: &Expr) -> u8 {
-        use OperatorFunction::{ClockOf, InstantOf};
-        match (value, value.data_type()) {
-            (_, ty) if ty.is_integer() || ty == DataType::Date || is_null(value) => 0,
-            (_, DataType::Decimal { scale, .. }) => self.shown_scale(value).unwrap_or(scale).clamp(0, 6) as u8,
-            (Expr::Literal(Literal { value: Value::Str(text), .. }), _) => written_digits(text),
-            (Expr::Literal(Literal { value: Value::Int(micros), .. }), _) if micros % 1_000_000 == 0 => 0,
-            (_, ty) if !is_temporal(ty) && self.dialect.has(SqlMode::DATETIME_PRECISION) => 6,
-            (_, ty) if !is_temporal(ty) => VARYING_DIGITS,
-            (Expr::Column(id, _), _) => self.precisions.get(id).copied().unwrap_or(VARYING_DIGITS),
-            (Expr::Parameter(id, _), _) => {
-                let subquery =
-                    self.subplans.iter().find(|subplan| matches!(subplan.kind, SubplanKind::Scalar(own) if own == *id));
-                let column = subquery.and_then(|subquery| subquery.plan.fields().first().map(|field| field.id));
-                column.and_then(|column| self.precisions.get(&column).copied()).unwrap_or(VARYING_DIGITS)
-            }
-            (Expr::Function { function: PRECISION, args, .. }, _) => match args.last() {
-                Some(Expr::Literal(Literal { value: Value::Int(digits), .. })) => *digits as u8,
-                _ => VARYING_DIGITS,
-            },
-            (Expr::Cast { input, .. }, _) => self.second_digits(input),
-            (
-                Expr::Case { .. }
-                | Expr::Function { function: Function::Condition(_) | Function::Operator(ClockOf | InstantOf), .. },
-                _,
-            ) => {
-                let times = value.children().into_iter().filter(|child| is_temporal(child.data_type()));
-                times.map(|time| self.second_digits(time)).max().unwrap_or(VARYING_DIGITS)
-            }
-            _ => VARYING_DIGITS,
+impl Queries<'_, '_> {
+    /// Records the declared precisions of a table's columns.
+    pub(in crate::bind) fn note_declared_precisions(&mut self, table: &str, fields: &[Field]) {
+        if fields.iter().any(|field| is_temporal(field.ty) && field.ty != DataType::Date) {
+            let declared = fields.iter().zip(self.namespace.catalog.second_digits(table));
+            // A column without a precision is dumped with 6, and must print the same after a restore.
+            let is_exact = self.settings.dialect.has(SqlMode::DATETIME_PRECISION);
+            let declared = declared.filter(|(_, digits)| is_exact || *digits != Some(6));
+            self.columns.precisions.extend(declared.filter_map(|(field, digits)| Some((field.id, digits?))));
         }
     }
+}
 
+impl Conversions<'_> {
     /// Records the precision of a time. The call is not folded, because a literal cannot record one.
     pub(super) fn with_digits(&self, time: Expr, digits: u8) -> Expr {
         let ty = time.data_type();
@@ -50,7 +30,7 @@ impl Binder<'_> {
             || ty == DataType::Date
             || is_null(&time)
             || digits >= VARYING_DIGITS
-            || digits == self.second_digits(&time)
+            || digits == self.columns.second_digits(&time, self.settings.dialect)
         {
             return time;
         }
@@ -59,26 +39,49 @@ impl Binder<'_> {
 
     /// Rounds a time to a precision.
     pub(super) fn rounded_time(&self, time: Expr, digits: u8) -> Expr {
-        let (ty, is_exact) = (time.data_type(), self.second_digits(&time).min(6) <= digits);
+        let (ty, is_exact) = (time.data_type(), self.columns.second_digits(&time, self.settings.dialect).min(6) <= digits);
         let time = if is_exact { time } else { apply(MySqlTimeFunction::Round, vec![time, integer(digits.into())], ty) };
         self.with_digits(time, digits)
     }
+}
 
-    /// Records the declared precisions of a table's columns.
-    pub(in crate::bind) fn note_declared_precisions(&mut self, table: &str, fields: &[Field]) {
-        if fields.iter().any(|field| is_temporal(field.ty) && field.ty != DataType::Date) {
-            let declared = fields.iter().zip(self.catalog.second_digits(table));
-            // A column without a precision is dumped with 6, and must print the same after a restore.
-            let is_exact = self.dialect.has(SqlMode::DATETIME_PRECISION);
-            let declared = declared.filter(|(_, digits)| is_exact || *digits != Some(6));
-            self.precisions.extend(declared.filter_map(|(field, digits)| Some((field.id, digits?))));
+impl Columns {
+    /// The precision of a time, or of a string or number that is read as one. [`VARYING_DIGITS`] if it has none.
+    pub(in crate::bind) fn second_digits(&self, value: &Expr, dialect: Dialect) -> u8 {
+        use OperatorFunction::{ClockOf, InstantOf};
+        match (value, value.data_type()) {
+            (_, ty) if ty.is_integer() || ty == DataType::Date || is_null(value) => 0,
+            (_, DataType::Decimal { scale, .. }) => self.shown_scale(value).unwrap_or(scale).clamp(0, 6) as u8,
+            (Expr::Literal(Literal { value: Value::Str(text), .. }), _) => written_digits(text),
+            (Expr::Literal(Literal { value: Value::Int(micros), .. }), _) if micros % 1_000_000 == 0 => 0,
+            (_, ty) if !is_temporal(ty) && dialect.has(SqlMode::DATETIME_PRECISION) => 6,
+            (_, ty) if !is_temporal(ty) => VARYING_DIGITS,
+            (Expr::Column(id, _), _) => self.precisions.get(id).copied().unwrap_or(VARYING_DIGITS),
+            (Expr::Parameter(id, _), _) => {
+                let column = self.parameters.get(id.0 as usize);
+                column.and_then(|(column, _)| self.precisions.get(column).copied()).unwrap_or(VARYING_DIGITS)
+            }
+            (Expr::Function { function: PRECISION, args, .. }, _) => match args.last() {
+                Some(Expr::Literal(Literal { value: Value::Int(digits), .. })) => *digits as u8,
+                _ => VARYING_DIGITS,
+            },
+            (Expr::Cast { input, .. }, _) => self.second_digits(input, dialect),
+            (
+                Expr::Case { .. }
+                | Expr::Function { function: Function::Condition(_) | Function::Operator(ClockOf | InstantOf), .. },
+                _,
+            ) => {
+                let times = value.children().into_iter().filter(|child| is_temporal(child.data_type()));
+                times.map(|time| self.second_digits(time, dialect)).max().unwrap_or(VARYING_DIGITS)
+            }
+            _ => VARYING_DIGITS,
         }
     }
 
     /// Records that a column has values of `value`.
-    pub(in crate::bind) fn note_precision(&mut self, field: &Field, value: &Expr) {
+    pub(in crate::bind) fn note_precision(&mut self, field: &Field, value: &Expr, dialect: Dialect) {
         if is_temporal(field.ty) {
-            let digits = self.second_digits(value);
+            let digits = self.second_digits(value, dialect);
             self.precisions.entry(field.id).and_modify(|known| *known = digits.max(*known)).or_insert(digits);
         }
     }

@@ -1,0 +1,59 @@
+//! The columns and parameters of a statement, by id: their types, their nullability, and where their values come from.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use stoa_plan::{ColumnId, DataType, Field, ParameterId};
+
+use super::elements::Origin;
+use super::lineage::Lineages;
+use super::records::Record;
+use crate::TableColumn;
+
+#[derive(Default)]
+pub(super) struct Columns {
+    /// By id: type, and whether there may be NULLs.
+    pub(super) types: Vec<(DataType, bool)>,
+    /// By id: the column of the subquery that computes the value, and whether the value may be NULL.
+    pub(super) parameters: Vec<(ColumnId, bool)>,
+    /// The ids of columns that are read from tables, a range for each table.
+    pub(super) stored: Vec<Range<u32>>,
+    /// The SERIES TIMESTAMP columns among them.
+    pub(super) series: Vec<ColumnId>,
+    pub(super) lineages: Lineages,
+    /// The scanned columns that have a default.
+    pub(super) defaults: HashMap<ColumnId, TableColumn>,
+    /// Unique keys of tables that are read, each with all columns of its table.
+    pub(super) unique_keys: Vec<(Vec<ColumnId>, Vec<ColumnId>)>,
+    /// Columns that derive from elements, while `native_types` is off.
+    pub(super) origins: HashMap<ColumnId, Origin>,
+    /// Columns that have more digits behind the point than MySQL shows, and how many it shows.
+    pub(super) quotients: HashMap<ColumnId, i8>,
+    /// The fractional seconds precision of temporal columns.
+    pub(super) precisions: HashMap<ColumnId, u8>,
+    /// Columns of files and DataFrames whose type may lose information, with the type that does not.
+    pub(super) exact_types: HashMap<ColumnId, DataType>,
+    /// The record that an expression of a pipeline reads.
+    pub(super) record: Option<Box<Record>>,
+}
+
+impl Columns {
+    /// The number of columns so far, which is the id of the next one.
+    pub(super) fn count(&self) -> usize {
+        self.types.len()
+    }
+
+    /// A new column.
+    pub(super) fn field(&mut self, name: impl Into<String>, ty: DataType, nullable: bool) -> Field {
+        let id = ColumnId(u32::try_from(self.types.len()).unwrap_or(u32::MAX));
+        self.types.push((ty, nullable));
+        Field { id, name: name.into(), ty, nullable }
+    }
+
+    /// A new parameter for the value of a column. It is NULL if the column has no row.
+    pub(super) fn parameter(&mut self, column: ColumnId, has_row: bool) -> ParameterId {
+        let id = ParameterId(u32::try_from(self.parameters.len()).unwrap_or(u32::MAX));
+        self.parameters.push((column, self.types[column.0 as usize].1 || !has_row));
+        id
+    }
+}

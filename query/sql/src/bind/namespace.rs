@@ -1,0 +1,25 @@
+//! Where the names of tables and databases are looked up. It changes inside a view.
+
+use super::OwnTable;
+use super::search_path::SearchPath;
+use super::view_text::Definition;
+use crate::Catalog;
+
+pub(super) struct Namespace<'a> {
+    /// For relations only: the session is read through `Settings`.
+    pub(super) catalog: &'a dyn Catalog,
+    pub(super) own: Option<OwnTable>,
+    pub(super) search_path: SearchPath,
+    /// The database of the view that is bound, if that is another one than the session's.
+    pub(super) database: Option<String>,
+    /// The number of views around the part that is bound.
+    pub(super) views: u32,
+    /// The edits to the text of a view that is being defined.
+    pub(super) definition: Option<Definition>,
+}
+
+impl<'a> Namespace<'a> {
+    pub(super) fn new(catalog: &'a dyn Catalog) -> Self {
+        Namespace { catalog, own: None, search_path: SearchPath::Session, database: None, views: 0, definition: None }
+    }
+}
