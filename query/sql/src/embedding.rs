@@ -8,13 +8,14 @@ use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 use stoa_admin::quote_identifier;
 
 use crate::file_tables::{Level, follows_table};
+use crate::rewrite;
 use crate::token::Lines;
 use crate::{Dialect, SqlError, token};
 
 /// The names in a text that stand where tables do, in lower case unless quoted; names of WITH queries are among them.
 #[must_use]
 pub fn table_names(sql: &str) -> Vec<String> {
-    let Ok(tokens) = token::tokenize(sql) else { return vec![] };
+    let Ok(tokens) = rewrite::tokenize(sql) else { return vec![] };
     let mut names = Vec::new();
     for rest in table_positions(&tokens) {
         if let Token::Word(word) = &rest[0].token
@@ -32,7 +33,7 @@ pub fn table_names(sql: &str) -> Vec<String> {
 
 /// Replaces each `database.table` in a query for which `replacement` returns a text. It gets the database in lower case.
 pub fn replace_qualified_tables(sql: &str, mut replacement: impl FnMut(&str, &str) -> Option<String>) -> String {
-    let (tokens, lines) = (token::tokenize(sql).unwrap_or_default(), Lines::new(sql));
+    let (tokens, lines) = (rewrite::tokenize(sql).unwrap_or_default(), Lines::new(sql));
     let (mut replaced, mut end) = (String::new(), 0);
     for rest in table_positions(&tokens) {
         if let [first, period, last, ..] = rest
@@ -70,7 +71,7 @@ fn table_positions(tokens: &[TokenWithSpan]) -> Vec<&[TokenWithSpan]> {
 /// If the text cannot be tokenized.
 pub fn identifiers(sql: &str) -> Result<Vec<String>, SqlError> {
     let (dialect, sql) = Dialect::of(sql);
-    let tokens = token::tokenize_as(sql, dialect)?;
+    let tokens = rewrite::tokenize_as(sql, dialect)?;
     let identifier = |(at, token): (usize, &TokenWithSpan)| match &token.token {
         Token::Word(word) => Some(word.value.clone()),
         // The parser accepts `database.'table'`.
@@ -99,7 +100,7 @@ pub fn parameters(sql: &str) -> Result<(Cow<'_, str>, Vec<Parameter>), SqlError>
     if !sql.contains(['?', '$', ':']) {
         return Ok((Cow::Borrowed(sql), vec![]));
     }
-    let tokens = token::tokenize(sql)?;
+    let tokens = rewrite::tokenize(sql)?;
     let (lines, mut places, mut found) = (Lines::new(sql), BTreeSet::new(), BTreeMap::new());
     let statements = tokens.split(|token| token.token == Token::SemiColon);
     for tokens in statements.filter(|tokens| token::keyword(tokens.first()) != Keyword::PREPARE) {
@@ -134,7 +135,7 @@ pub fn parameters(sql: &str) -> Result<(Cow<'_, str>, Vec<Parameter>), SqlError>
 /// If the text cannot be tokenized, or a value has no literal.
 pub fn inline_parameters(sql: &str, values: &[Option<&stoa_plan::Literal>]) -> Result<String, SqlError> {
     let (lines, mut text, mut end) = (Lines::new(sql), String::new(), 0);
-    let tokens = token::tokenize(sql)?;
+    let tokens = rewrite::tokenize(sql)?;
     // The parser refuses its parameters.
     if crate::parse::pipeline::begins(&tokens) {
         return Ok(sql.to_owned());
@@ -214,7 +215,7 @@ fn opens_subscript(tokens: &[TokenWithSpan]) -> bool {
 /// # Errors
 /// If the text cannot be read.
 pub fn insert_from(sql: &str, table: &str, columns: &[String]) -> Result<Option<String>, SqlError> {
-    let tokens = token::tokenize(sql)?;
+    let tokens = rewrite::tokenize(sql)?;
     let inserts = tokens
         .first()
         .is_some_and(|first| is_keyword(&first.token, Keyword::INSERT) || is_keyword(&first.token, Keyword::REPLACE));

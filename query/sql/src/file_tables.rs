@@ -8,8 +8,9 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 use stoa_plan::names::TableName;
 
-use crate::bind::search_path::{MAX_VIEW_DEPTH, Resolved, SearchPath};
-use crate::token::{fold, tokenize_as};
+use crate::rewrite::tokenize_as;
+use crate::search_path::{MAX_VIEW_DEPTH, Resolved, SearchPath};
+use crate::token::fold;
 use crate::{Catalog, CatalogEntry, Dialect, FileOptions, FileTable, SqlError, Statement};
 
 /// Begins the name of the table of a file.

@@ -161,7 +161,7 @@ fn name(text: &str, quote: u8) -> (Lexeme<'_>, usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::token::tokenize;
+    use crate::rewrite::tokenize;
 
     /// Texts of a few pieces each, in all orders: the lexer agrees with the tokenizer.
     #[test]

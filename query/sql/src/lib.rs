@@ -11,9 +11,11 @@
 #![forbid(unsafe_code)]
 
 mod aliases;
+mod backquotes;
 mod bind;
 mod catalog;
 mod compat;
+mod constants;
 mod dialect;
 mod dimensions;
 mod embedding;
@@ -22,6 +24,7 @@ mod file_tables;
 #[doc(hidden)]
 pub mod internal;
 mod lexeme;
+mod literal_tokens;
 mod literals;
 mod mysql;
 mod native_types;
@@ -34,9 +37,13 @@ mod prepared;
 mod redact;
 mod rewrite;
 mod schemas;
+mod script;
+mod search_path;
+mod sequence_calls;
 mod shape;
 mod source;
 mod statement;
+mod syntax;
 mod table_references;
 mod token;
 mod types;
@@ -45,11 +52,12 @@ mod view_security;
 mod walk;
 mod with_changes;
 
+pub use backquotes::in_backquotes;
 pub use bind::keys::lower_keys;
 pub use bind::stored_defaults::stored_constant;
 pub use bind::{BoundPipeline, PipelineField, bind_pipeline};
 pub use bind::{
-    CHANGED, DEFINED, DUPLICATES, Defined, Lineage, Listing, ON_UPDATE, ResultColumn, SPELLINGS, Sharing, Spelling, bind_delete,
+    CHANGED, DEFINED, DUPLICATES, Defined, Lineage, Listing, ResultColumn, SPELLINGS, Sharing, Spelling, bind_delete,
     bind_duplicate_update, bind_insert, bind_query, bind_query_once, bind_result, bind_shared, bind_shared_delete,
     bind_shared_result, bind_shared_update, bind_stored_view, bind_table_query, bind_update, bind_view, check_stored_view,
     describe_query, relocatable_view_text, temporary_view_text, view_text,
@@ -64,14 +72,18 @@ pub use embedding::{Parameter, identifiers, inline_parameters, insert_from, para
 pub use error::{Location, SqlError};
 pub use file_tables::file_tables;
 pub use literals::literal_rows;
-pub use mysql::{MySqlPart, MySqlSource, MySqlStatement, MySqlToken, Quoting, Reading, mysql_statements, read_mysql};
-pub use native_types::NATIVE_TYPES_MARK;
-pub use numbers::{NumberCall, sequence_of};
-pub use over::{bind_over, in_backquotes, rename_column};
-pub use parse::{ParsedStatement, parse, rename_tables, split, with_arguments};
+pub use mysql::{
+    MySqlPart, MySqlSource, MySqlStatement, MySqlToken, ProgramKind, Quoting, Reading, mysql_statements, read_mysql,
+};
+
+pub use numbers::sequence_of;
+pub use over::{bind_over, rename_column};
+pub use parse::{ParsedStatement, rename_tables, with_arguments};
 pub use prepared::{PreparedStatement, internal_statement, prepare};
 pub use redact::{has_credentials, redact_statement, redact_urls};
 pub use schemas::{DEFAULT_SCHEMAS, without_schemas};
+pub use script::{parse, split};
+pub use sequence_calls::NumberCall;
 pub use shape::Shape;
 pub use source::{Source, SourceBuf};
 pub use statement::pipeline::{
@@ -84,10 +96,10 @@ pub use statement::{
     Shown, Statement, Update,
 };
 pub use statement::{AlterTtl, Declare, MaterializedViewStatement, TtlClause};
-pub use statement::{Locking, ProgramKind, StoredProgram};
+pub use statement::{Locking, ON_UPDATE, StoredProgram};
 pub use stoa_admin::{backquote_identifier, quote_identifier};
 pub use stoa_functions::{Zone, array_of, cast_value, value_at};
-pub use token::reserved_words;
+pub use token::{NATIVE_TYPES_MARK, reserved_words};
 pub use types::parse_type;
 pub use variables::{Variable, constant_sql, inline_variables};
 pub use view_security::{ViewSecurity, invoker_view};

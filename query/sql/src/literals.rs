@@ -290,7 +290,7 @@ fn array(ty: DataType, values: &[Constant<'_>]) -> Option<ArrayRef> {
             _ => None,
         })?,
         DataType::Binary => Arc::new(BinaryArray::from_iter(all(values, |value| match value {
-            Constant::Bytes(digits) => crate::bind::bytes(digits),
+            Constant::Bytes(digits) => crate::constants::bytes(digits),
             _ => None,
         })?)),
         DataType::Interval => stoa_functions::cast(&array(DataType::Utf8, values)?, &ty.to_arrow(), false).ok()?,

@@ -2,10 +2,8 @@
 //!
 //! A comment at the end of their text records that it was on. Its prefix distinguishes it from the comments of users.
 
+use crate::NATIVE_TYPES_MARK;
 use crate::{AlterTable, ColumnDef, Computed, Statement};
-
-/// The end of a definition that is bound with `native_types`.
-pub const NATIVE_TYPES_MARK: &str = " /* stoa:native_types */";
 
 pub(crate) fn is_marked(text: &str) -> bool {
     text.ends_with(NATIVE_TYPES_MARK)

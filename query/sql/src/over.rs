@@ -1,18 +1,19 @@
 //! Queries over one table that no catalog has: the expressions of a definition, over rows that are about to be written.
 
 use sqlparser::tokenizer::Token;
-use stoa_admin::{backquote_identifier, quote_identifier};
+use stoa_admin::quote_identifier;
 use stoa_plan::{Literal, Query};
 
+use crate::rewrite;
 use crate::token::Lines;
-use crate::{Catalog, Dialect, QueryText, SessionNames, SqlError, TableInfo, Variable, bind, token};
+use crate::{Catalog, QueryText, SessionNames, SqlError, TableInfo, Variable, bind};
 
 /// Binds a query that reads `table` only, and whether its plan can be kept, as [`crate::bind_query_once`] does.
 ///
 /// # Errors
 /// What is wrong with the query.
 pub fn bind_over(sql: &str, table: &TableInfo, session: &SessionNames) -> Result<(Query, bool), SqlError> {
-    let query = QueryText::new(token::tokenize(sql)?, sql);
+    let query = QueryText::new(rewrite::tokenize(sql)?, sql);
     bind::bind_stored(&query, &OneTable { table: Some(table), session, values: &[] })
 }
 
@@ -22,7 +23,7 @@ pub fn bind_over(sql: &str, table: &TableInfo, session: &SessionNames) -> Result
 /// # Errors
 /// If the text is none.
 pub fn rename_column(expression: &str, from: &str, to: &str) -> Result<Option<String>, SqlError> {
-    let tokens = token::tokenize(expression)?;
+    let tokens = rewrite::tokenize(expression)?;
     let (lines, mut renamed, mut end) = (Lines::new(expression), String::new(), 0);
     for (at, token) in tokens.iter().enumerate() {
         let Token::Word(word) = &token.token else { continue };
@@ -37,31 +38,6 @@ pub fn rename_column(expression: &str, from: &str, to: &str) -> Result<Option<St
     }
     renamed.push_str(expression.get(end..).unwrap_or_default());
     Ok((end > 0).then_some(renamed))
-}
-
-/// An expression or query with its names in backquotes, which every dialect reads so; `mysql`: with the escapes of MySQL's strings, and
-/// without the comment that names its dialect, which MySQL's clients have anyway.
-#[must_use]
-pub fn in_backquotes(text: &str, mysql: bool) -> String {
-    let text = if mysql { Dialect::of(text).1 } else { text };
-    let Ok(tokens) = token::tokenize(text) else { return text.to_owned() };
-    let (lines, mut written, mut end) = (Lines::new(text), String::new(), 0);
-    for token in &tokens {
-        let other = match &token.token {
-            Token::Word(word) if word.quote_style == Some('"') && Dialect::of_call(&word.value).is_none() => {
-                backquote_identifier(&word.value)
-            }
-            Token::SingleQuotedString(value) if mysql && value.contains('\\') => {
-                format!("'{}'", value.replace('\'', "''").replace('\\', "\\\\"))
-            }
-            _ => continue,
-        };
-        written.push_str(text.get(end..lines.offset(token.span.start)).unwrap_or_default());
-        written.push_str(&other);
-        end = lines.offset(token.span.end);
-    }
-    written.push_str(text.get(end..).unwrap_or_default());
-    written
 }
 
 /// A catalog with at most one table.

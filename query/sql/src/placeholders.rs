@@ -11,8 +11,10 @@ use sqlparser::keywords::Keyword as K;
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 use stoa_plan::Literal;
 
-use crate::token::{self, keyword};
-use crate::{prepared, walk};
+use crate::literal_tokens::literal;
+use crate::parse::tree;
+use crate::token::keyword;
+use crate::walk;
 
 /// A copy of the tree of `tokens` with a value for each placeholder, in the order of the text.
 pub(crate) fn filled<T: Clone + VisitMut>(tree: &T, tokens: &[TokenWithSpan], values: &[Literal]) -> Option<T> {
@@ -52,13 +54,13 @@ fn is_plain_operand(before: &TokenWithSpan, after: Option<&TokenWithSpan>) -> bo
 
 /// The expression of a value. An interval has none, because it may take the following word as its unit.
 fn operand(value: &Literal, span: Span) -> Option<Expr> {
-    let mut tokens = prepared::literal(value)?;
+    let mut tokens = literal(value)?;
     let value = match &mut tokens[..] {
         [Token::Number(digits, _)] => Value::Number(std::mem::take(digits), false),
         [Token::SingleQuotedString(text)] => Value::SingleQuotedString(std::mem::take(text)),
         _ => {
             let tokens: Vec<_> = tokens.into_iter().map(|token| TokenWithSpan::new(token, span)).collect();
-            return token::parser(&tokens).parse_expr().ok().filter(|expr| !matches!(expr, Expr::Interval(_)));
+            return tree::parser(&tokens).parse_expr().ok().filter(|expr| !matches!(expr, Expr::Interval(_)));
         }
     };
     Some(Expr::Value(value.with_span(span)))
@@ -91,11 +93,11 @@ mod tests {
         ] {
             let prepared = crate::prepare(sql).unwrap();
             let tokens = prepared.statement().query_text().unwrap().tokens();
-            let tree = token::parse_statement(tokens).unwrap();
+            let tree = tree::parse_statement(tokens).unwrap();
             for first in 0..values.len() {
                 let values: Vec<_> = values.iter().cycle().skip(first).take(prepared.parameters()).cloned().collect();
                 let bound = prepared.bind(&values).unwrap();
-                let expected = fills.then(|| token::parse_statement(bound.query_text().unwrap().tokens()).unwrap());
+                let expected = fills.then(|| tree::parse_statement(bound.query_text().unwrap().tokens()).unwrap());
                 assert!(filled(&tree, tokens, &values) == expected, "{sql} with {values:?}");
             }
         }

@@ -2,8 +2,8 @@
 
 use sqlparser::tokenizer::Token;
 
-use crate::parse::cursor::is_word;
 use crate::parse::pipeline;
+use crate::token::is_word;
 use crate::{Dialect, SqlError, token};
 
 /// Strings after a word that contains one of these are masked.

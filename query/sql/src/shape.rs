@@ -245,7 +245,7 @@ impl Reader<'_> {
         if matches!(digits.as_bytes(), [b'0', b'0'..=b'9', ..]) || digits.contains(['e', 'E']) {
             self.shape.spellings.push((self.shape.literals.len(), digits.to_owned()));
         }
-        crate::bind::number(digits)
+        crate::constants::number(digits).ok()
     }
 }
 

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use sqlparser::tokenizer::TokenWithSpan;
 
-use crate::{Dialect, MySqlSource, Quoting, SqlError, mysql_statements, token};
+use crate::rewrite;
+use crate::{Dialect, MySqlSource, Quoting, SqlError, mysql_statements};
 
 /// SQL text and its dialect.
 #[derive(Clone, Copy, Debug)]
@@ -98,8 +99,8 @@ impl<'a> Source<'a> {
     /// Its tokens, without white space and comments.
     pub(crate) fn tokens(self) -> Result<Vec<TokenWithSpan>, SqlError> {
         match self.lexed {
-            Some(lexed) => token::rewritten(self.dialect.read(lexed.tokens()?)),
-            None => token::tokenize_as(self.text, self.dialect),
+            Some(lexed) => rewrite::rewritten(self.dialect.read(lexed.tokens()?)),
+            None => rewrite::tokenize_as(self.text, self.dialect),
         }
     }
 

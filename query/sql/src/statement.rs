@@ -23,7 +23,7 @@ pub use change::{Alter, AlterTable, Delete, Insert, Merge, NewKey, OnDuplicate, 
 pub use copy::{Copy, CopyFrom, FileOptions, FileTable};
 pub use create::{BitmapIndex, Check, ColumnDef, Computed, CreateSequence, CreateTable, Ignored, Like};
 pub use declare::Declare;
-pub use dumps::{Locking, ProgramKind, StoredProgram};
+pub use dumps::{Locking, StoredProgram};
 pub use isolation::IsolationLevel;
 pub use materialized_view::MaterializedViewStatement;
 pub use recycle::{DroppedKind, DroppedObject, Recycle};
@@ -363,3 +363,9 @@ impl Statement {
         }
     }
 }
+
+/// The column that holds the address of a row.
+pub(crate) const ROW_COLUMN: &str = "$row";
+
+/// Stands behind the DEFAULT of a column that every change of its row sets to the current time.
+pub const ON_UPDATE: &str = "/* ON UPDATE CURRENT_TIMESTAMP */";

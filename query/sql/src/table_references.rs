@@ -5,6 +5,8 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{Query, SetExpr, TableFactor, Visit, Visitor};
 
+use crate::parse::tree;
+use crate::rewrite;
 use crate::{QueryText, ShowFilter, SqlError, token, walk};
 
 impl QueryText {
@@ -20,8 +22,8 @@ impl ShowFilter {
     #[must_use]
     pub fn table_references(&self) -> usize {
         let ShowFilter::Where(condition) = self else { return 0 };
-        let tokens = token::tokenize(condition).unwrap_or_default();
-        let parse = || token::parser(&tokens).parse_expr().map_err(SqlError::from_parser);
+        let tokens = rewrite::tokenize(condition).unwrap_or_default();
+        let parse = || tree::parser(&tokens).parse_expr().map_err(SqlError::from_parser);
         token::on_deep_stack(&tokens, || Ok(count(&parse()?))).unwrap_or(0)
     }
 }

@@ -1,23 +1,24 @@
-//! Tokens: from text, with their places, and into the parser.
+//! Tokens: from text, with their places.
 
-use sqlparser::ast::{Ident, Query, Statement as Ast, With};
+use sqlparser::ast::{Expr, Ident};
 use sqlparser::dialect::{Dialect as _, Precedence};
 use sqlparser::keywords::{
     Keyword, RESERVED_FOR_COLUMN_ALIAS, RESERVED_FOR_IDENTIFIER, RESERVED_FOR_TABLE_ALIAS, RESERVED_FOR_TABLE_FACTOR,
 };
-use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 
-use crate::dialect::{Dialect, StoaGrammar, fuel};
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
+use stoa_plan::{DataType, Value};
+
+use crate::SqlError;
+use crate::dialect::{Dialect, StoaGrammar};
 use crate::nesting;
 pub(crate) use crate::nesting::{is_shallow, on_deep_stack};
-use crate::parse::change::part_assignments;
-use crate::{SqlError, aliases, rewrite};
 
 static GRAMMAR: StoaGrammar = StoaGrammar::General;
 
-/// How deep parentheses and subqueries may nest.
-const MAX_NESTING: usize = 100;
+/// The end of a definition that is bound with `native_types`.
+pub const NATIVE_TYPES_MARK: &str = " /* stoa:native_types */";
+
 /// How many AND, OR and NOT may follow each other at one level.
 const MAX_CONDITIONS: u32 = 4000;
 /// How many other operators may: `a + b + ...`.
@@ -28,24 +29,6 @@ const MAX_RELATIONS: u32 = 1000;
 /// The tokens of a fixed part of a statement, which have no position in its text.
 pub(crate) fn fixed(sql: &'static str) -> Result<Vec<TokenWithSpan>, SqlError> {
     Ok(lex(sql, Dialect::Stoa)?.into_iter().map(|token| TokenWithSpan::wrap(token.token)).collect())
-}
-
-/// The tokens of a text in Stoa's dialect, white space and comments left out.
-pub(crate) fn tokenize(sql: &str) -> Result<Vec<TokenWithSpan>, SqlError> {
-    tokenize_as(sql, Dialect::Stoa)
-}
-
-/// The tokens of a text, white space and comments left out.
-pub(crate) fn tokenize_as(sql: &str, dialect: Dialect) -> Result<Vec<TokenWithSpan>, SqlError> {
-    rewritten(lex(sql, dialect)?)
-}
-
-/// Checks the limits on the output of a lexer, and applies the rewriters.
-pub(crate) fn rewritten(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>, SqlError> {
-    let tokens = rewrite::calls::unqualified_functions(tokens);
-    check_chains(&tokens)?;
-    nesting::depth(&tokens)?;
-    Ok(rewrite::after_lexing(tokens))
 }
 
 /// The tokens as they are written.
@@ -64,7 +47,7 @@ struct Chains {
 }
 
 /// Chains of operators, set operations and joins become trees as deep as the chain is long.
-fn check_chains(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
+pub(crate) fn check_chains(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
     let mut levels = vec![Chains::default()];
     for token in tokens {
         match &token.token {
@@ -129,52 +112,6 @@ pub(crate) fn precedence(of: Precedence) -> u8 {
     GRAMMAR.prec_value(of)
 }
 
-/// A parser over tokens.
-pub(crate) fn parser(tokens: &[TokenWithSpan]) -> Parser<'static> {
-    fuel::refill(tokens.len());
-    let grammar = match keyword(tokens.first()) {
-        Keyword::INSERT | Keyword::REPLACE if inserts_empty_list(tokens) => &StoaGrammar::EmptyInsert,
-        Keyword::INSERT => &StoaGrammar::Insert,
-        _ => &GRAMMAR,
-    };
-    Parser::new(grammar).with_recursion_limit(MAX_NESTING).with_tokens_with_locations(rewrite::before_parsing(tokens))
-}
-
-/// Whether the column list or the first row of an INSERT is empty.
-fn inserts_empty_list(tokens: &[TokenWithSpan]) -> bool {
-    let head = tokens
-        .iter()
-        .take_while(|token| !matches!(keyword(Some(token)), Keyword::SELECT | Keyword::SET | Keyword::FROM | Keyword::DEFAULT));
-    head.skip_while(|token| token.token != Token::LParen).nth(1).is_some_and(|token| token.token == Token::RParen)
-}
-
-/// Parses tokens that must be one query.
-pub(crate) fn parse_query(tokens: &[TokenWithSpan]) -> Result<Query, SqlError> {
-    let mut parser = parser(tokens);
-    let query = parser.parse_query().map_err(|e| parser_error(e, tokens))?;
-    expect_end(&parser)?;
-    aliases::check(tokens, &query, false)?;
-    Ok(*query)
-}
-
-/// Parses tokens that must be one statement.
-pub(crate) fn parse_statement(tokens: &[TokenWithSpan]) -> Result<Ast, SqlError> {
-    let mut parser = parser(tokens);
-    let statement = parser.parse_statement().map_err(|e| parser_error(e, tokens))?;
-    expect_end(&parser)?;
-    aliases::check(tokens, &statement, false)?;
-    Ok(statement)
-}
-
-/// Parses tokens that must be one statement that changes rows, and the WITH before it.
-pub(crate) fn parse_change(tokens: &[TokenWithSpan]) -> Result<(Ast, Option<With>), SqlError> {
-    let (with, change) = tokens.split_at(behind_with(tokens));
-    let with = if with.is_empty() { None } else { parse_query(&[with, &tokenize("SELECT 1")?].concat())?.with };
-    let mut change = parse_statement(rewrite::element_targets::marked(change).as_deref().unwrap_or(change))?;
-    part_assignments(&mut change)?;
-    Ok((change, with))
-}
-
 /// Where the statement begins that a WITH is of: behind the last of its queries. 0 without one.
 pub(crate) fn behind_with(tokens: &[TokenWithSpan]) -> usize {
     let is_word = |at: usize, word: &str| matches!(tokens.get(at).map(|t| &t.token), Some(Token::Word(w)) if w.quote_style.is_none() && w.value.eq_ignore_ascii_case(word));
@@ -198,23 +135,11 @@ pub(crate) fn behind_with(tokens: &[TokenWithSpan]) -> usize {
     0
 }
 
-/// An error at the end of the text has no place of its own: it is that of the last token.
-fn parser_error(error: ParserError, tokens: &[TokenWithSpan]) -> SqlError {
-    let mut error = SqlError::from_parser(error);
-    if error.location.is_none() {
-        error.location = tokens.last().map(|t| t.span.end.into());
-    }
-    error
-}
+/// Computes an expression as a value of a type; `None` if it is no constant.
+pub(crate) type Evaluate = fn(&Expr, DataType, Dialect) -> Result<Option<Value>, SqlError>;
 
-/// An error unless the parser is at the end.
-pub(crate) fn expect_end(parser: &Parser<'_>) -> Result<(), SqlError> {
-    let next = parser.peek_token();
-    match next.token {
-        Token::EOF => Ok(()),
-        token => Err(SqlError::at(format!("expected the end of the statement, found {token}"), next.span.start)),
-    }
-}
+/// For statements that declare no columns.
+pub(crate) const NO_CONSTANTS: Evaluate = |_, _, _| Ok(None);
 
 /// Finds the part of a text that lies between two places.
 pub(crate) struct Lines<'a> {
@@ -222,17 +147,28 @@ pub(crate) struct Lines<'a> {
     starts: Vec<usize>,
     /// The dialect of the text.
     pub(crate) dialect: Dialect,
+    evaluate: Evaluate,
 }
 
 impl<'a> Lines<'a> {
     pub(crate) fn new(text: &'a str) -> Self {
         let starts = std::iter::once(0).chain(text.match_indices('\n').map(|(i, _)| i + 1)).collect();
-        Lines { text, starts, dialect: Dialect::Stoa }
+        Lines { text, starts, dialect: Dialect::Stoa, evaluate: NO_CONSTANTS }
     }
 
     /// Of a text in a dialect.
     pub(crate) fn of(self, dialect: Dialect) -> Self {
         Lines { dialect, ..self }
+    }
+
+    /// With the function that computes the constants of the text.
+    pub(crate) fn evaluating(self, evaluate: Evaluate) -> Self {
+        Lines { evaluate, ..self }
+    }
+
+    /// The value of an expression of the text; `None` if it is no constant.
+    pub(crate) fn constant(&self, expr: &Expr, ty: DataType) -> Result<Option<Value>, SqlError> {
+        (self.evaluate)(expr, ty, self.dialect)
     }
 
     /// The text from the first to the last of `tokens`, with the name of its dialect: to be read elsewhere.
@@ -254,8 +190,8 @@ impl<'a> Lines<'a> {
         let (Some(first), Some(last)) = (tokens.first(), tokens.last()) else { return "" };
         let (start, end) = (self.offset(first.span.start), self.offset(last.span.end));
         // The output of SHOW CREATE restores a definition with its setting.
-        let is_marked = self.text.get(end..).is_some_and(|rest| rest.starts_with(crate::NATIVE_TYPES_MARK));
-        let end = if is_marked { end + crate::NATIVE_TYPES_MARK.len() } else { end };
+        let is_marked = self.text.get(end..).is_some_and(|rest| rest.starts_with(NATIVE_TYPES_MARK));
+        let end = if is_marked { end + NATIVE_TYPES_MARK.len() } else { end };
         self.text.get(start..end.max(start)).unwrap_or_default().trim()
     }
 }
@@ -276,4 +212,29 @@ pub(crate) fn folded(ident: &Ident) -> String {
 /// As [`folded`], of the parts of a name.
 pub(crate) fn fold(name: &str, quote: Option<char>) -> String {
     if quote.is_some() { name.to_owned() } else { name.to_lowercase() }
+}
+
+pub(crate) fn is_word(token: Option<&Token>, word: &str) -> bool {
+    matches!(token, Some(Token::Word(w)) if w.quote_style.is_none() && w.value.eq_ignore_ascii_case(word))
+}
+
+pub(crate) fn is_one_of(token: &Token, words: &[&str]) -> bool {
+    matches!(token, Token::Word(word) if word.quote_style.is_none() && words.iter().any(|other| word.value.eq_ignore_ascii_case(other)))
+}
+
+/// The name of the user variable that begins with a token, and its length in tokens.
+pub(crate) fn user_name<'t>(first: &Token, second: impl FnOnce() -> Option<&'t Token>) -> Option<(String, usize)> {
+    match first {
+        Token::Word(word) if word.quote_style.is_none() => {
+            word.value.strip_prefix('@').filter(|name| !name.starts_with('@')).map(|name| (name.to_lowercase(), 1))
+        }
+        Token::AtSign => {
+            if let Token::Word(name) = second()? {
+                Some((name.value.to_lowercase(), 2))
+            } else {
+                None
+            }
+        }
+        _ => None,
+    }
 }

@@ -7,6 +7,8 @@ use stoa_error::Cause;
 use stoa_plan::DataType;
 
 use crate::dialect::type_names;
+use crate::parse::tree;
+use crate::rewrite;
 use crate::{SqlError, token};
 
 /// The most digits of a DECIMAL.
@@ -75,11 +77,11 @@ pub(crate) fn from_sql(ty: &Sql) -> Result<DataType, SqlError> {
 /// # Errors
 /// If the text is not the name of a supported type.
 pub fn parse_type(text: &str) -> Result<DataType, SqlError> {
-    let tokens = token::tokenize(text)?;
+    let tokens = rewrite::tokenize(text)?;
     token::on_deep_stack(&tokens, || {
-        let mut parser = token::parser(&tokens);
+        let mut parser = tree::parser(&tokens);
         let ty = type_names::parse(&mut parser).map_err(SqlError::from_parser)?;
-        token::expect_end(&parser)?;
+        tree::expect_end(&parser)?;
         from_sql(&ty)
     })
 }

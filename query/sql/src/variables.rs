@@ -9,10 +9,11 @@ use std::ops::Range;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_plan::{DataType, Literal, Value};
 
-use crate::numbers::is_one_of;
+use crate::literal_tokens;
 use crate::parse::pipeline;
 use crate::token::Lines;
-use crate::{Catalog, Dialect, Source, SourceBuf, SqlError, prepared};
+use crate::token::is_one_of;
+use crate::{Catalog, Dialect, Source, SourceBuf, SqlError};
 
 /// The maximum size of a statement with its variables inlined, in bytes.
 const MAX_INLINED: usize = 64 << 20;
@@ -116,7 +117,7 @@ pub(crate) fn pin_functions(tokens: &mut [TokenWithSpan], dialect: Dialect) {
 /// # Errors
 /// If the text cannot be tokenized.
 pub fn without_session_functions(expression: &str) -> Result<String, SqlError> {
-    let (tokens, lines, dialect) = (crate::token::tokenize(expression)?, Lines::new(expression), Dialect::of(expression).0);
+    let (tokens, lines, dialect) = (crate::rewrite::tokenize(expression)?, Lines::new(expression), Dialect::of(expression).0);
     let (mut result, mut copied) = (String::new(), 0);
     for at in (0..tokens.len()).filter(|at| is_call(&tokens, *at, dialect)) {
         result.push_str(expression.get(copied..lines.offset(tokens[at].span.start)).unwrap_or_default());
@@ -182,23 +183,6 @@ pub fn inline_variables(source: Source<'_>, catalog: &dyn Catalog) -> Result<Opt
     Ok((!found.is_empty()).then(|| SourceBuf { text: inlined + &text[copied..], dialect }))
 }
 
-/// The name of the user variable that begins with a token, and its length in tokens.
-pub(crate) fn user_name<'t>(first: &Token, second: impl FnOnce() -> Option<&'t Token>) -> Option<(String, usize)> {
-    match first {
-        Token::Word(word) if word.quote_style.is_none() => {
-            word.value.strip_prefix('@').filter(|name| !name.starts_with('@')).map(|name| (name.to_lowercase(), 1))
-        }
-        Token::AtSign => {
-            if let Token::Word(name) = second()? {
-                Some((name.value.to_lowercase(), 2))
-            } else {
-                None
-            }
-        }
-        _ => None,
-    }
-}
-
 /// Whether a statement refers to a variable.
 pub(crate) fn has_references(tokens: &[TokenWithSpan], dialect: Dialect) -> bool {
     !pipeline::begins(tokens) && (0..tokens.len()).any(|at| reference(tokens, at, dialect).is_some())
@@ -236,7 +220,7 @@ fn reference(tokens: &[TokenWithSpan], at: usize, dialect: Dialect) -> Option<(V
 /// # Errors
 /// If the value is outside the range of constants.
 pub fn constant_sql(value: &Literal) -> Result<String, SqlError> {
-    let tokens = prepared::literal(value).ok_or_else(|| SqlError::new("the value cannot be written as a constant"))?;
+    let tokens = literal_tokens::literal(value).ok_or_else(|| SqlError::new("the value cannot be written as a constant"))?;
     let text = |token: &Token| match token {
         Token::SingleQuotedString(text) => format!("'{}'", text.replace('\'', "''")),
         Token::Word(word) if word.quote_style.is_some() => crate::quote_identifier(&word.value),

@@ -11,13 +11,20 @@ const ROOT_ITEMS: &str = "self";
 const UNORDERED: &str = "query/engine/src/information_schema/";
 
 /// The root file of a folder, and its modules from the lowest layer to the highest. Modules that `+` joins form one layer.
-const LAYERS: [(&str, &str); 4] = [
+const LAYERS: [(&str, &str); 5] = [
     (
         "query/engine/src/lib.rs",
         "self+error+ingest_error+retry+memory+outcome+consumer+visible+plan_json+pipeline_status+history+activity+store+cluster_store+plan_cache+\
          sequence_ranges+ddl_locks+table_locks+lock_wait+recycle_bin+resource_pools+databases+stored_values+files+file_access+\
          file_tables+given_tables+remote+backup+backups context authorization names transaction statements writes ddl session+pipelines \
          ttl+embedded+admin",
+    ),
+    (
+        "query/sql/src/lib.rs",
+        "self error walk constants syntax dialect+token+nesting view_security lexeme mysql schemas sequence_calls \
+         rewrite literal_tokens backquotes source shape aliases \
+         parse+statement+types+placeholders+literals+numbers+variables+catalog+search_path+file_tables+embedding+redact+native_types \
+         dimensions table_references with_changes bind+over script prepared compat internal",
     ),
     ("exec/src/lib.rs", "self error batch context expression operators pipeline query write"),
     (
@@ -53,9 +60,10 @@ pub fn check(source: Source<'_>, files: &[(String, String)]) -> Vec<Finding> {
         let imported = imports(source.path, files);
         for used in paths(source).into_iter().filter(|used| !(used.is_export && source.path == root)) {
             let path = imported.iter().fold(used.path.clone(), |path, (alias, target)| {
-                // A function may have the name of its module.
+                // A function may have the name of a module.
+                let is_module = matches!(alias.strip_prefix(&parent[..]), Some(&[name]) if rank(name).is_some());
                 path.strip_prefix(&alias[..])
-                    .filter(|_| !target.starts_with(alias))
+                    .filter(|_| !is_module && !target.starts_with(alias))
                     .map_or(path.clone(), |rest| [target, rest].concat())
             });
             let Some(&[first, ..]) = path.strip_prefix(&parent[..]) else { continue };
@@ -195,6 +203,13 @@ mod tests {
         assert_eq!(lines("columnstore/src/database/transaction/mod.rs", text), [0; 0]);
         assert_eq!(lines("columnstore/src/database/mod.rs", "pub use writer::Origin;\nuse writer::Load;"), [2]);
         assert_eq!(lines("columnstore/src/log/record.rs", "use super::super::catalog::Files;"), [1]);
+    }
+
+    #[test]
+    fn modules_of_one_layer_use_each_other() {
+        assert_eq!(problems("query/sql/src/token.rs", "use crate::nesting::depth;"), []);
+        assert_eq!(problems("query/sql/src/nesting.rs", "use crate::token::keyword;"), []);
+        assert_eq!(problems("query/sql/src/parse/set.rs", "use crate::bind::constant;").len(), 1);
     }
 
     #[test]

@@ -9,7 +9,8 @@ use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Value};
 
 use super::common_type::converted;
 use super::{Binder, NoTables, numbers, template};
-use crate::{Dialect, prepared};
+use crate::Dialect;
+use crate::literal_tokens;
 
 /// An operation that is written as part of a literal.
 #[derive(Clone, Debug, PartialEq)]
@@ -119,7 +120,7 @@ impl Conversion {
 
 /// The expression that stands for a value in a prepared statement.
 fn syntax(literal: &Literal) -> Option<Ast> {
-    let tokens: Vec<TokenWithSpan> = prepared::literal(literal)?.into_iter().map(TokenWithSpan::wrap).collect();
+    let tokens: Vec<TokenWithSpan> = literal_tokens::literal(literal)?.into_iter().map(TokenWithSpan::wrap).collect();
     template::expr_of_tokens(&tokens).ok()
 }
 

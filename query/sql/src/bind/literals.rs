@@ -8,12 +8,11 @@ use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::elements::Origin;
 use super::{Conversions, Expressions, access, constructors, integer, json, null, numbered, zones};
+use crate::constants::{MAX_DIGITS, bytes, number};
 use crate::dialect::SqlMode;
 use crate::types::{self, Limit};
 use crate::{SqlError, error};
 
-/// The most digits of a DECIMAL.
-const MAX_DIGITS: usize = 38;
 /// Digits after the point of a number that became a DECIMAL without saying how many it has.
 const DECIMAL_SCALE: i8 = 10;
 const NANOS_PER_DAY: i64 = 86_400_000_000_000;
@@ -21,9 +20,9 @@ const NANOS_PER_DAY: i64 = 86_400_000_000_000;
 /// A constant of a statement.
 pub(super) fn literal(written: &ValueWithSpan) -> Result<Expr, SqlError> {
     Ok(match &written.value {
-        Written::Number(digits, _) => {
-            number(digits).map_err(|message| SqlError::at(message, written.span.start).because(Cause::OutOfRange))?
-        }
+        Written::Number(digits, _) => number(digits)
+            .map(Expr::Literal)
+            .map_err(|message| SqlError::at(message, written.span.start).because(Cause::OutOfRange))?,
         Written::Boolean(value) => super::boolean(*value),
         Written::Null => null(DataType::Null),
         Written::HexStringLiteral(digits) => {
@@ -47,37 +46,6 @@ pub(super) fn literal(written: &ValueWithSpan) -> Result<Expr, SqlError> {
 /// A string constant.
 pub(super) fn string(text: &str) -> Expr {
     Expr::Literal(Literal { ty: DataType::Utf8, value: Value::Str(text.to_owned()) })
-}
-
-/// Integers are BIGINTs if they fit, numbers with an exponent DOUBLEs, all others DECIMALs.
-pub(super) fn number(digits: &str) -> Result<Expr, String> {
-    let literal = |ty, value| Ok(Expr::Literal(Literal { ty, value }));
-    if digits.contains(['e', 'E']) {
-        let value = digits.parse::<f64>().ok().filter(|value| value.is_finite());
-        let value = value.ok_or_else(|| format!("the number {digits} is out of range"))?;
-        return literal(DataType::Float64, Value::Float(value));
-    }
-    if let Ok(value) = digits.parse::<i64>() {
-        return literal(DataType::Int64, Value::Int(value));
-    }
-    if let Ok(value) = digits.parse::<u64>() {
-        return literal(DataType::UInt64, Value::UInt(value));
-    }
-    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-    let all = format!("{whole}{fraction}");
-    let significant = all.trim_start_matches('0').len().max(fraction.len()).max(1);
-    let value = all.parse::<i128>().ok().filter(|_| significant <= MAX_DIGITS);
-    let value = value.ok_or_else(|| format!("the number {digits} has more than {MAX_DIGITS} digits"))?;
-    literal(DataType::Decimal { precision: significant as u8, scale: fraction.len() as i8 }, Value::Decimal(value))
-}
-
-pub(crate) fn bytes(digits: &str) -> Option<Vec<u8>> {
-    let digits = digits.as_bytes();
-    if digits.len() % 2 == 1 {
-        return None;
-    }
-    let pair = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
-    digits.chunks(2).map(pair).collect()
 }
 
 /// The value of an expression without columns that always gives the same, if it has one.

@@ -21,7 +21,7 @@ mod budget;
 mod calls;
 mod cases;
 mod changes;
-pub(crate) mod clauses;
+
 mod coercibility;
 mod collations;
 mod columns;
@@ -69,9 +69,9 @@ mod reshaped;
 mod results;
 mod row_markers;
 mod row_query;
-pub(crate) mod rows;
+mod rows;
 mod scope;
-pub(crate) mod search_path;
+mod search_path;
 mod select;
 mod sequences;
 mod series;
@@ -101,16 +101,16 @@ mod with;
 mod zipped;
 mod zones;
 
-use sqlparser::ast::{Expr as Written, Ident, Query as Ast, Spanned, TableFactor};
+use sqlparser::ast::{Expr as Written, Query as Ast, Spanned};
 use sqlparser::tokenizer::Location;
 use stoa_error::Cause;
 use stoa_plan::{DataType, Expr, Field, Literal, Plan, Query, Value};
 
+use crate::statement::ROW_COLUMN;
 use budget::Budget;
-pub(crate) use changes::ROW_COLUMN;
 pub use changes::{
-    BoundMerge, BoundPipeline, CHANGED, DUPLICATES, ON_UPDATE, PipelineField, StepKind, bind_delete, bind_duplicate_update,
-    bind_insert, bind_merge_steps, bind_pipeline, bind_shared_delete, bind_shared_update, bind_update,
+    BoundMerge, BoundPipeline, CHANGED, DUPLICATES, PipelineField, StepKind, bind_delete, bind_duplicate_update, bind_insert,
+    bind_merge_steps, bind_pipeline, bind_shared_delete, bind_shared_update, bind_update,
 };
 use columns::Columns;
 use layers::{Aggregates, Calls, Conversions, Expressions, Functions, Lifter, Plans, Queries, QueryContext};
@@ -124,19 +124,18 @@ use subplans::Subplans;
 pub use definitions::{DEFINED, Defined};
 pub use lineage::{Lineage, ResultColumn, bind_result};
 pub use listing::Listing;
-pub(crate) use literals::bytes;
+
 pub use locking::{LockWait, LockingQuery, bind_locking};
 pub use row_query::{ColumnReference, RowQuery, RowScope, RowSelection, RowValue, column_references};
 pub use sharing::Sharing;
-pub(crate) use sharing::number;
-pub(crate) use spelling::call;
+
 pub use spelling_reference::{SPELLINGS, Spelling};
 pub use view_text::{bind_stored_view, bind_view, check_stored_view, relocatable_view_text, temporary_view_text, view_text};
 
+use crate::parse::clauses;
+use crate::rewrite::exclusions::EXCLUDE;
+use crate::syntax::name_of;
 use crate::{Catalog, Dialect, QueryText, Shape, SqlError, TableInfo};
-
-/// An EXCLUDE of a window's frame, among its PARTITION BY keys: the parser does not know it.
-pub(crate) const EXCLUDE: &str = "exclude ";
 
 /// Binds a query: its columns and tables are found in `catalog`, everything is typed, subqueries are joins and the result is a plan in the
 /// order in which the query was written (the optimizer of `stoa-plan` orders the joins).
@@ -277,17 +276,6 @@ impl Catalog for NoTables {
 
     fn names(&self) -> Vec<String> {
         vec![]
-    }
-}
-
-/// What columns of a table are called by.
-pub(crate) fn name_of(factor: &TableFactor) -> Option<Ident> {
-    match factor {
-        TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. } => {
-            Some(alias.name.clone())
-        }
-        TableFactor::Table { name, .. } => name.0.last()?.as_ident().cloned(),
-        _ => None,
     }
 }
 

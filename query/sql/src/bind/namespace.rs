@@ -1,9 +1,9 @@
 //! Where the names of tables and databases are looked up. It changes inside a view.
 
 use super::OwnTable;
-use super::search_path::SearchPath;
 use super::view_text::Definition;
 use crate::Catalog;
+use crate::search_path::SearchPath;
 
 pub(super) struct Namespace<'a> {
     /// For relations only: the session is read through `Settings`.

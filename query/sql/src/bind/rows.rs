@@ -8,32 +8,11 @@ use stoa_plan::{AggregateFunction, BinaryOp, DataType, Expr, JoinKind};
 
 use super::operators::{balanced, not};
 use super::set_operations::grouped;
-use super::spelling::{binary, call, number, plain_args};
+use super::spelling::{binary, number, plain_args};
 use super::subqueries::{has_one_row_at_most, subquery};
 use super::{Expressions, Relation, boolean, column};
 use crate::SqlError;
-
-/// The function that a value of a row of several columns is written as: `(subquery, its place from 0, how many there are)`.
-pub(super) const PART: &str = "\u{1}part";
-
-/// The values that several columns are assigned: one for each, if there are as many.
-pub(crate) fn assigned(value: &Ast, columns: usize) -> Option<Vec<Ast>> {
-    let values = match value {
-        Ast::Nested(inner) => return assigned(inner, columns),
-        Ast::Subquery(_) => (0..columns).map(|at| call(PART, vec![value.clone(), number(at), number(columns)])).collect(),
-        value => row(value).map_or_else(|| vec![value.clone()], Cow::into_owned),
-    };
-    (values.len() == columns).then_some(values)
-}
-
-/// The values of a row that is written out: `(a, b)`, `ROW(a, b)`.
-pub(super) fn row(written: &Ast) -> Option<Cow<'_, [Ast]>> {
-    match written {
-        Ast::Tuple(values) => Some(Cow::Borrowed(values)),
-        Ast::Function(call) if call.name.to_string().eq_ignore_ascii_case("row") => plain_args(call).map(Cow::Owned),
-        _ => None,
-    }
-}
+pub(super) use crate::syntax::{PART, row};
 
 /// `(a, b) IS [NOT] NULL`, which is true if the test is true for every value.
 pub(super) fn null_test(values: &[Ast], test: fn(Box<Ast>) -> Ast) -> Option<Ast> {

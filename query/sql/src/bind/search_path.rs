@@ -4,55 +4,15 @@
 //! reader defines can change their meaning. `public.t` and `main.t` skip CTEs and temporary relations too.
 
 use sqlparser::ast::Ident;
-use stoa_plan::names::{TableName, qualified, shown};
+use stoa_plan::names::{TableName, shown};
 
 use super::{Namespace, Queries, Relation, single_row, template};
+use crate::search_path::{MAX_VIEW_DEPTH, Resolved, SearchPath};
 use crate::token::{folded, on_deep_stack};
-use crate::{Catalog, CatalogEntry, Dialect, SqlError, file_tables};
+use crate::{CatalogEntry, Dialect, SqlError, file_tables};
 
-/// Views may name views, so deep.
-pub(crate) const MAX_VIEW_DEPTH: u32 = 32;
 /// A view is parsed at each use. So many of its tokens count as one expression of the statement.
 const TOKENS_PER_EXPRESSION: usize = 4;
-
-/// Where names are looked up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SearchPath {
-    /// In a statement or a temporary view.
-    Session,
-    /// In CREATE VIEW, where a temporary relation is an error.
-    NewView,
-    /// In a stored view.
-    StoredView,
-    /// In a stored view that reads with the privileges of the session.
-    InvokerView,
-}
-
-/// The result of a lookup.
-pub(crate) struct Resolved {
-    /// The name in the catalog.
-    pub(crate) name: String,
-    pub(crate) entry: Option<CatalogEntry>,
-    pub(crate) temporary: bool,
-}
-
-impl SearchPath {
-    /// Looks up `[qualifier.]name`. `database` is that of the enclosing view, unless it is the session's.
-    pub(crate) fn resolve(self, catalog: &dyn Catalog, database: Option<&str>, qualifier: Option<&str>, name: &str) -> Resolved {
-        let is_stored = matches!(self, SearchPath::StoredView | SearchPath::InvokerView);
-        // The default schemas of a stored view were resolved when it was created.
-        let in_schema = !is_stored && qualifier.is_some_and(|schema| catalog.is_default_schema(&schema.to_lowercase()));
-        let database = qualifier.filter(|_| !in_schema).or(database);
-        let name = database.map_or_else(|| name.to_owned(), |database| qualified(database, name));
-        let own = if in_schema || is_stored { None } else { catalog.temporary_relation(&name) };
-        Resolved { temporary: own.is_some(), entry: own.or_else(|| catalog.stored_relation(&name)), name }
-    }
-
-    /// The search path of the query of a view.
-    pub(crate) fn of_view(temporary: bool) -> SearchPath {
-        if temporary { SearchPath::Session } else { SearchPath::StoredView }
-    }
-}
 
 impl Queries<'_, '_> {
     /// The rows that a name stands for.

@@ -36,7 +36,7 @@ impl Calls<'_, '_> {
             other => self.expr(other)?,
         };
         match constant_text(&name) {
-            Some(name) => Ok(string(&crate::numbers::sequence(name))),
+            Some(name) => Ok(string(&crate::sequence_calls::sequence(name))),
             None if name.data_type() == DataType::Null => Ok(name),
             None => Err(SqlError::unsupported("a sequence name that is not a constant string")),
         }

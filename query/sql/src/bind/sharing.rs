@@ -269,11 +269,3 @@ pub(super) fn is_constant(expr: &Expr) -> bool {
         _ => false,
     }
 }
-
-/// A number as it is written.
-pub(crate) fn number(digits: &str) -> Option<Literal> {
-    match super::literals::number(digits) {
-        Ok(Expr::Literal(literal)) => Some(literal),
-        _ => None,
-    }
-}

@@ -8,7 +8,7 @@ use super::expression::constant_text;
 use super::literals::{cast, plain_text, string};
 use super::{Calls, Expressions, Functions, intervals, mysql, shorthand, spelling};
 use crate::SqlError;
-use crate::rewrite::element_targets::SET_ELEMENT;
+use crate::dialect::element_targets::SET_ELEMENT;
 
 /// Functions that take their meaning from how they are called.
 const BY_ARGUMENTS: [&str; 22] = [

@@ -7,6 +7,8 @@ use sqlparser::ast::{
     OrderByOptions, Value,
 };
 
+pub(super) use crate::syntax::{call, number, plain_args, unnamed};
+
 /// What takes the place of a call, if anything does.
 pub(super) fn rewritten(function: &Function) -> Option<Expr> {
     let name = function.name.to_string().to_ascii_lowercase();
@@ -79,10 +81,6 @@ pub(super) fn case(operand: Option<Expr>, branches: Vec<(Expr, Expr)>, otherwise
         conditions: branches.into_iter().map(|(condition, result)| CaseWhen { condition, result }).collect(),
         else_result: otherwise.map(Box::new),
     }
-}
-
-pub(super) fn number(value: usize) -> Expr {
-    Expr::value(Value::Number(value.to_string(), false))
 }
 
 /// Oracle's `decode`; with two arguments it is PostgreSQL's.
@@ -304,32 +302,8 @@ fn json_set(args: Vec<Expr>) -> Option<Expr> {
     }
 }
 
-/// A plain call.
-pub(crate) fn call(name: &str, args: Vec<Expr>) -> Expr {
-    let args = args.into_iter().map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).collect();
-    Expr::Function(Function {
-        name: ObjectName(vec![ObjectNamePart::Identifier(Ident::new(name))]),
-        uses_odbc_syntax: false,
-        parameters: FunctionArguments::None,
-        args: FunctionArguments::List(FunctionArgumentList { duplicate_treatment: None, args, clauses: vec![] }),
-        filter: None,
-        null_treatment: None,
-        over: None,
-        within_group: vec![],
-    })
-}
-
 pub(super) fn binary(left: Box<Expr>, op: BinaryOperator, right: Box<Expr>) -> Expr {
     Expr::Nested(Box::new(Expr::BinaryOp { left, op, right }))
-}
-
-/// The arguments of a call that has nothing but plain ones.
-pub(super) fn plain_args(function: &Function) -> Option<Vec<Expr>> {
-    let FunctionArguments::List(list) = &function.args else { return None };
-    if !list.clauses.is_empty() || list.duplicate_treatment.is_some() || function.over.is_some() || function.filter.is_some() {
-        return None;
-    }
-    list.args.iter().map(unnamed).collect()
 }
 
 /// As [`plain_args`], without copies. A call without parentheses has no arguments.
@@ -340,11 +314,4 @@ pub(super) fn borrowed_args(function: &Function) -> Option<Vec<&Expr>> {
         return None;
     }
     super::calls::plain_arguments("", function).ok()
-}
-
-fn unnamed(arg: &FunctionArg) -> Option<Expr> {
-    match arg {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr.clone()),
-        _ => None,
-    }
 }

@@ -14,6 +14,8 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Span, TokenWithSpan};
 
 use super::spelling::binary;
+use crate::parse::tree;
+use crate::rewrite;
 use crate::{Dialect, SqlError, file_tables, token, walk};
 
 /// An expression from a template.
@@ -24,7 +26,7 @@ pub(super) fn expr(template: &'static str, args: &[&Expr]) -> Result<Expr, SqlEr
 /// A query from a template.
 pub(super) fn query(template: &'static str, source: Option<TableFactor>, args: &[&Expr]) -> Result<Query, SqlError> {
     let tokens = stored_tokens(template)?;
-    Ok(filled(token::on_deep_stack(&tokens, || token::parse_query(&tokens))?, source, args))
+    Ok(filled(token::on_deep_stack(&tokens, || tree::parse_query(&tokens))?, source, args))
 }
 
 /// As [`query`], with `items` as its SELECT list.
@@ -43,12 +45,12 @@ pub(super) fn select(
 
 /// The tokens of the stored definition of a view.
 pub(super) fn view_tokens(definition: &str, dialect: Dialect) -> Result<Vec<TokenWithSpan>, SqlError> {
-    Ok(file_tables::of_view(token::tokenize_as(definition, dialect)?)?.0)
+    Ok(file_tables::of_view(rewrite::tokenize_as(definition, dialect)?)?.0)
 }
 
 /// The query of [`view_tokens`].
 pub(super) fn view_query(tokens: &[TokenWithSpan]) -> Result<Query, SqlError> {
-    token::parse_query(tokens)
+    tree::parse_query(tokens)
 }
 
 /// The tokens of an expression that is stored as its user wrote it. They have no position in the statement.
@@ -60,29 +62,29 @@ pub(super) fn stored_tokens(definition: &str) -> Result<Vec<TokenWithSpan>, SqlE
 
 /// As [`stored_tokens`], with their positions in the definition.
 pub(super) fn definition_tokens(definition: &str) -> Result<Vec<TokenWithSpan>, SqlError> {
-    let mut tokens = token::tokenize(definition)?;
+    let mut tokens = rewrite::tokenize(definition)?;
     crate::variables::pin_functions(&mut tokens, Dialect::of(definition).0);
     Ok(tokens)
 }
 
 /// The tokens of a stored clause of a pipeline.
 pub(super) fn pipeline_tokens(clause: &str, dialect: Dialect) -> Result<Vec<TokenWithSpan>, SqlError> {
-    token::tokenize_as(clause, dialect)
+    rewrite::tokenize_as(clause, dialect)
 }
 
 /// Parses a SET list.
 pub(super) fn assignments_of_tokens(tokens: &[TokenWithSpan]) -> Result<Vec<Assignment>, SqlError> {
-    let mut parser = token::parser(tokens);
+    let mut parser = tree::parser(tokens);
     let assignments = parser.parse_comma_separated(Parser::parse_assignment).map_err(SqlError::from_parser)?;
-    token::expect_end(&parser).map(|()| assignments)
+    tree::expect_end(&parser).map(|()| assignments)
 }
 
 /// The expression that tokens are.
 pub(super) fn expr_of_tokens(tokens: &[TokenWithSpan]) -> Result<Expr, SqlError> {
     token::on_deep_stack(tokens, || {
-        let mut parser = token::parser(tokens);
+        let mut parser = tree::parser(tokens);
         let expr = parser.parse_expr().map_err(SqlError::from_parser)?;
-        token::expect_end(&parser).map(|()| expr)
+        tree::expect_end(&parser).map(|()| expr)
     })
 }
 

@@ -6,8 +6,8 @@ use stoa_admin::quote_identifier;
 use stoa_plan::Query;
 
 use super::scope::Visible;
-use super::search_path::SearchPath;
 use super::{Binder, Instants, Namespace, Queries, template};
+use crate::search_path::SearchPath;
 use crate::token::{self, Lines, on_deep_stack};
 use crate::{Catalog, Dialect, QueryText, SqlError, file_tables, native_types};
 

@@ -75,8 +75,8 @@ mod tests {
     fn only_what_surely_holds_is_pushed_down() {
         let of = |condition: &str| {
             let sql = format!("SELECT * FROM information_schema.t {condition}");
-            let tokens = crate::token::tokenize(&sql).unwrap();
-            let query = crate::token::parse_query(&tokens).unwrap();
+            let tokens = crate::rewrite::tokenize(&sql).unwrap();
+            let query = crate::parse::tree::parse_query(&tokens).unwrap();
             let sqlparser::ast::SetExpr::Select(select) = &*query.body else { panic!("{sql}") };
             of_select(select)
         };

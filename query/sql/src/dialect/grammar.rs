@@ -9,9 +9,9 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
 use super::overlap::{conjunction_or_overlap, is_overlap};
-use super::{fuel, lambdas, mysql_operators, type_names};
-use crate::parse::cursor::is_word;
-use crate::rewrite::element_targets;
+use super::{element_targets, fuel, lambdas, mysql_operators, type_names};
+use crate::token::is_word;
+
 use crate::token::keyword;
 
 /// The grammar.
@@ -67,7 +67,7 @@ impl StoaGrammar {
         }
         if let Some((function, tokens)) = distance(parser) {
             (0..tokens).for_each(|_| parser.advance_token());
-            return Some(parser.parse_subexpr(precedence).map(|right| crate::bind::call(function, vec![expr.clone(), right])));
+            return Some(parser.parse_subexpr(precedence).map(|right| crate::syntax::call(function, vec![expr.clone(), right])));
         }
         if let Some(test) = is_json(parser, expr) {
             return Some(Ok(test));
@@ -193,7 +193,7 @@ fn is_json(parser: &mut Parser<'_>, expr: &Expr) -> Option<Expr> {
         parser.next_token();
     }
     let kind = Expr::value(Value::SingleQuotedString(kind.unwrap_or("value").to_owned()));
-    let test = crate::bind::call("is json", vec![expr.clone(), kind]);
+    let test = crate::syntax::call("is json", vec![expr.clone(), kind]);
     Some(if negated { Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(test) } } else { test })
 }
 
@@ -255,8 +255,8 @@ fn as_call(parser: &mut Parser<'_>, left: &Expr, precedence: u8) -> Option<Resul
     let negated = tokens == 2 && !is_power;
     Some(parser.parse_subexpr(precedence).map(|right| {
         let value = match right {
-            right if is_power => crate::bind::call("power", vec![left.clone(), right]),
-            right if is_glob => crate::bind::call("glob", vec![right, left.clone()]),
+            right if is_power => crate::syntax::call("power", vec![left.clone(), right]),
+            right if is_glob => crate::syntax::call("glob", vec![right, left.clone()]),
             right => Expr::AnyOp {
                 left: Box::new(left.clone()),
                 compare_op: BinaryOperator::Eq,

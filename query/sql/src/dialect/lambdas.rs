@@ -32,7 +32,7 @@ pub(super) fn list(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
     }
     let parameters = parameters(parser)?;
     let apply = |name, list, body| {
-        let mut call = crate::bind::call(name, vec![list, arrow(parameters.clone(), body)]);
+        let mut call = crate::syntax::call(name, vec![list, arrow(parameters.clone(), body)]);
         if let Expr::Function(function) = &mut call {
             function.name = ObjectName::from(vec![Ident::with_span(span, name)]);
         }

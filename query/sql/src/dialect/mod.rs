@@ -4,14 +4,14 @@
 //! defaults and CHECKs, and in statements for the leader of a cluster. The binder asks [`Dialect`] where the two
 //! differ; `bind/mysql/` has what MySQL means there. Plans know no dialect.
 
+pub(crate) mod element_targets;
 pub(crate) mod fuel;
 mod grammar;
 mod lambdas;
 mod mysql_operators;
 mod names;
 mod overlap;
-#[cfg(test)]
-mod precedence;
+
 mod subqueries;
 pub(crate) mod type_names;
 
@@ -255,7 +255,7 @@ mod tests {
     #[test]
     fn an_expression_has_a_dialect_of_its_own() {
         let read = |text: &str| {
-            let tokens = crate::token::tokenize(text).unwrap();
+            let tokens = crate::rewrite::tokenize(text).unwrap();
             tokens.iter().map(|token| token.token.to_string()).collect::<Vec<_>>().join(" ")
         };
         let inner = "SELECT (/* dialect: mysql */a || (b)) || c";

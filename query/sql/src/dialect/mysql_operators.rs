@@ -5,8 +5,8 @@ use sqlparser::keywords::{Keyword, RESERVED_FOR_COLUMN_ALIAS, RESERVED_FOR_TABLE
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
-use crate::bind::call;
-use crate::parse::cursor::is_word;
+use crate::syntax::call;
+use crate::token::is_word;
 use crate::token::keyword;
 
 /// Reads one of the prefix forms, if it is next. `precedence` is that of BINARY.
@@ -31,8 +31,7 @@ pub(super) fn prefix(parser: &mut Parser<'_>, precedence: u8) -> Option<Result<E
 
 /// `@name := x` is an operand that extends as far to the right as possible.
 fn assignment(parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
-    let (name, length) =
-        crate::variables::user_name(&parser.peek_token_ref().token, || Some(&parser.peek_nth_token_ref(1).token))?;
+    let (name, length) = crate::token::user_name(&parser.peek_token_ref().token, || Some(&parser.peek_nth_token_ref(1).token))?;
     (parser.peek_nth_token_ref(length).token == Token::Assignment).then_some(())?;
     let left = Box::new(Expr::Identifier(Ident::with_span(parser.peek_token_ref().span, format!("@{name}"))));
     (0..=length).for_each(|_| parser.advance_token());

@@ -19,6 +19,7 @@ use std::ops::Range;
 use stoa_plan::types::Charset;
 
 use crate::SqlError;
+pub use programs::ProgramKind;
 pub use tokens::MySqlSource;
 
 /// How quotes are read; the session's `sql_mode` has it.
@@ -226,7 +227,7 @@ mod tests {
     use sqlparser::tokenizer::Token;
 
     use super::*;
-    use crate::token::tokenize;
+    use crate::rewrite::tokenize;
 
     /// A text in Stoa's dialect, with the value 7 for every variable.
     fn sql_with(text: impl AsRef<[u8]>, quoting: Quoting) -> Result<String, SqlError> {

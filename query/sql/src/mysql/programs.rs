@@ -6,7 +6,7 @@
 use stoa_error::Cause;
 
 use super::{MySqlPart, MySqlStatement, MySqlToken};
-use crate::{ProgramKind, SqlError};
+use crate::SqlError;
 
 /// Reduces each program among the pieces between semicolons to its verb, kind and name.
 pub(super) fn without_bodies(mut pieces: Vec<MySqlStatement<'_>>) -> Result<Vec<MySqlStatement<'_>>, SqlError> {
@@ -79,6 +79,34 @@ fn is_closed(pieces: &[MySqlStatement<'_>]) -> bool {
         }
     }
     opened <= closed
+}
+
+/// A kind of stored program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProgramKind {
+    /// A stored procedure.
+    Procedure,
+    /// A stored or loadable function.
+    Function,
+    /// A trigger.
+    Trigger,
+    /// A scheduled event.
+    Event,
+}
+
+impl ProgramKind {
+    pub(crate) const ALL: [ProgramKind; 4] = [Self::Procedure, Self::Function, Self::Trigger, Self::Event];
+
+    /// Its name in SQL.
+    #[must_use]
+    pub fn keyword(self) -> &'static str {
+        match self {
+            Self::Procedure => "PROCEDURE",
+            Self::Function => "FUNCTION",
+            Self::Trigger => "TRIGGER",
+            Self::Event => "EVENT",
+        }
+    }
 }
 
 #[cfg(test)]

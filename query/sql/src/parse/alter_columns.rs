@@ -9,7 +9,7 @@ use super::cursor::Cursor;
 use super::{computed, create_table};
 use crate::dialect::SqlMode;
 use crate::token::Lines;
-use crate::{AlterTable, ColumnDef, Computed, CreateTable, Dialect, NewKey, SqlError, bind};
+use crate::{AlterTable, ColumnDef, Computed, CreateTable, NewKey, SqlError};
 
 /// `[COLUMN] [IF NOT EXISTS] {declaration | (declaration, ...)}`, after ADD.
 pub(super) fn add(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlError> {
@@ -37,7 +37,7 @@ fn added_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable
     let (mut column, mut further) = declaration(cursor, name, lines)?;
     if lines.dialect.is_mysql() && !column.nullable && column.default.is_none() && column.computed.is_none() {
         // Only the existing rows get this value.
-        column.default = implicit_default(column.ty, lines.dialect);
+        column.default = implicit_default(column.ty, lines);
         further.push(AlterTable::SetDefault { column: column.name.clone(), default: None });
     }
     Ok(compound(AlterTable::AddColumn(column), further))
@@ -100,7 +100,7 @@ fn constraints(table: CreateTable) -> Vec<AlterTable> {
 }
 
 /// MySQL's value for a NOT NULL column without a default. Dates have none where zero dates are refused.
-fn implicit_default(ty: DataType, dialect: Dialect) -> Option<Value> {
+fn implicit_default(ty: DataType, lines: &Lines<'_>) -> Option<Value> {
     Some(match ty {
         DataType::Bool => Value::Bool(false),
         DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Int64 | DataType::Time => Value::Int(0),
@@ -110,7 +110,7 @@ fn implicit_default(ty: DataType, dialect: Dialect) -> Option<Value> {
         DataType::Utf8 | DataType::Collated(_) => Value::Str(String::new()),
         DataType::Date | DataType::Timestamp | DataType::Instant => {
             let zero = ast::Expr::value(ast::Value::SingleQuotedString("0000-00-00".to_owned()));
-            bind::constant(&zero, ty, dialect).ok()??
+            lines.constant(&zero, ty).ok()??
         }
         DataType::Binary => Value::Bytes(vec![]),
         DataType::Json => Value::Str("null".to_owned()),

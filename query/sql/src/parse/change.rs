@@ -9,8 +9,9 @@ use stoa_error::Cause;
 
 use super::cursor::{Cursor, table_name};
 use super::target::Target;
-use crate::bind::rows;
+use crate::parse::tree;
 use crate::rewrite::dml;
+use crate::syntax;
 use crate::token::{self, Lines, folded};
 use crate::{Delete, QueryText, SqlError, Statement, Update};
 
@@ -19,7 +20,7 @@ pub(super) fn update(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
     refuse("UPDATE", &[("IGNORE", has_ignore(tokens, lines))], tokens[0].span.start)?;
     let (written, tokens) = (tokens, dml::joined_tables(tokens));
     let place = written[0].span.start;
-    let (Ast::Update(update), with) = token::parse_change(&tokens)? else {
+    let (Ast::Update(update), with) = tree::parse_change(&tokens)? else {
         return Err(SqlError::at("expected UPDATE", place));
     };
     let target = Target::of_update(&update, None)?;
@@ -45,7 +46,7 @@ pub(super) fn delete(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
     cursor.next();
     cursor.expect("FROM")?;
     let place = written[0].span.start;
-    let (Ast::Delete(delete), with) = token::parse_change(&tokens)? else {
+    let (Ast::Delete(delete), with) = tree::parse_change(&tokens)? else {
         return Err(SqlError::at("expected DELETE FROM", place));
     };
     let target = Target::of_delete(&delete)?;
@@ -108,7 +109,7 @@ fn parted(assignments: &mut Vec<Assignment>) -> Result<(), SqlError> {
             assignments.push(Assignment { target, value });
             continue;
         };
-        let Some(values) = rows::assigned(&value, columns.len()) else {
+        let Some(values) = syntax::assigned(&value, columns.len()) else {
             let message = format!("cannot assign {} columns from {value}", columns.len());
             return Err(SqlError::at(message, value.span().start));
         };

@@ -5,15 +5,15 @@ use stoa_plan::{DataType, Literal};
 
 use super::cursor::is_word;
 use super::{Cursor, sequence};
-use crate::numbers::{NumberCall, call_at};
+use crate::sequence_calls::{NumberCall, call_at};
 use crate::token::Lines;
-use crate::{Check, ColumnDef, Computed, CreateSequence, SqlError, bind};
+use crate::{Check, ColumnDef, Computed, CreateSequence, SqlError};
 
 /// Takes a clause about the value of a column, if one is next.
 pub(super) fn option(cursor: &mut Cursor<'_>, column: &mut ColumnDef, lines: &Lines<'_>) -> Result<bool, SqlError> {
     let place = cursor.place();
     // ON UPDATE may precede DEFAULT.
-    let only_renews = |computed: &mut Computed| *computed == Computed::Default(format!("NULL {}", bind::ON_UPDATE));
+    let only_renews = |computed: &mut Computed| *computed == Computed::Default(format!("NULL {}", crate::ON_UPDATE));
     if is_word(cursor.peek(), "DEFAULT") && column.computed.take_if(only_renews).is_some() {
         cursor.next();
         default(cursor, column, lines)?;
@@ -137,7 +137,7 @@ fn default(cursor: &mut Cursor<'_>, column: &mut ColumnDef, lines: &Lines<'_>) -
     }
     let value = cursor.operand()?;
     let text = lines.marked(&tokens[..tokens.len() - cursor.rest().len()]);
-    column.default = bind::constant(&value, column.ty, lines.dialect).map_err(|error| error.placed(place))?;
+    column.default = lines.constant(&value, column.ty).map_err(|error| error.placed(place))?;
     // A TIMESTAMPTZ was read in UTC. It keeps its text, which the session reads again in its own zone.
     let is_zoned = column.ty.contains(&|ty| ty == DataType::Instant) && column.default != Some(stoa_plan::Value::Null);
     column.computed = (column.default.is_none() || is_zoned).then_some(Computed::Default(text));
@@ -165,7 +165,7 @@ fn renew_on_update(column: &mut ColumnDef, place: Location) -> Result<(), SqlErr
         (Some(Computed::Default(text)), _) => text.clone(),
         (None, None) => "NULL".to_owned(),
         (None, Some(value)) => {
-            let literal = crate::prepared::literal(&Literal { ty: column.ty, value });
+            let literal = crate::literal_tokens::literal(&Literal { ty: column.ty, value });
             let tokens =
                 literal.ok_or_else(|| SqlError::at("the DEFAULT of this column cannot be written as a literal", place))?;
             tokens.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
@@ -180,7 +180,7 @@ fn renew_on_update(column: &mut ColumnDef, place: Location) -> Result<(), SqlErr
             place,
         ));
     }
-    column.computed = Some(Computed::Default(format!("{default} {}", bind::ON_UPDATE)));
+    column.computed = Some(Computed::Default(format!("{default} {}", crate::ON_UPDATE)));
     Ok(())
 }
 

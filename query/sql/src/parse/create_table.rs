@@ -9,7 +9,7 @@ use stoa_plan::DataType;
 
 use super::cursor::is_word;
 use super::{Cursor, Lines, collations, column_types, computed, keys, query, table_options};
-use crate::bind::ROW_COLUMN;
+use crate::statement::ROW_COLUMN;
 use crate::{
     BitmapIndex, ColumnDef, Computed, CreateSequence, CreateTable, Declare, Like, QueryText, SqlError, Statement, token, types,
 };

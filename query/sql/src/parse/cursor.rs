@@ -7,6 +7,8 @@ use stoa_error::Cause;
 use stoa_plan::names;
 
 use crate::dialect::{Dialect, SqlMode, type_names};
+use crate::parse::tree;
+pub(super) use crate::token::is_word;
 use crate::{SqlError, token};
 
 /// See the module.
@@ -163,7 +165,7 @@ impl<'a> Cursor<'a> {
             };
             depth <= 0 && token.token == Token::Comma
         });
-        let mut parser = token::parser(end.map_or(rest, |end| &rest[..=end]));
+        let mut parser = tree::parser(end.map_or(rest, |end| &rest[..=end]));
         let ty = type_names::parse(&mut parser).map_err(SqlError::from_parser)?;
         self.at += parser.index();
         Ok(ty)
@@ -171,7 +173,7 @@ impl<'a> Cursor<'a> {
 
     /// An expression without comparisons and conditions outside of parentheses.
     pub(super) fn operand(&mut self) -> Result<Expr, SqlError> {
-        let mut parser = token::parser(self.rest());
+        let mut parser = tree::parser(self.rest());
         let expr = parser.parse_subexpr(token::precedence(Precedence::Eq)).map_err(SqlError::from_parser)?;
         self.at += parser.index();
         Ok(expr)
@@ -179,7 +181,7 @@ impl<'a> Cursor<'a> {
 
     /// Any expression.
     pub(super) fn expression(&mut self) -> Result<Expr, SqlError> {
-        let mut parser = token::parser(self.rest());
+        let mut parser = tree::parser(self.rest());
         let expr = parser.parse_expr().map_err(SqlError::from_parser)?;
         self.at += parser.index();
         Ok(expr)
@@ -198,10 +200,6 @@ impl<'a> Cursor<'a> {
         let found = self.peek().map_or_else(|| "the end of the statement".to_owned(), ToString::to_string);
         SqlError::at(format!("{message}, found {found}"), self.place()).because(Cause::Syntax)
     }
-}
-
-pub(crate) fn is_word(token: Option<&Token>, word: &str) -> bool {
-    matches!(token, Some(Token::Word(w)) if w.quote_style.is_none() && w.value.eq_ignore_ascii_case(word))
 }
 
 /// The name of a table with its database if it has one, each lower-case unless quoted.

@@ -61,7 +61,7 @@ pub(super) fn null_marker(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
 fn by_with(cursor: &mut Cursor<'_>, unescape: fn(String) -> String) -> Result<String, SqlError> {
     cursor.expect("BY")?;
     if let Some(Token::HexStringLiteral(digits)) = cursor.peek()
-        && let Some(text) = crate::bind::bytes(digits).and_then(|bytes| String::from_utf8(bytes).ok())
+        && let Some(text) = crate::constants::bytes(digits).and_then(|bytes| String::from_utf8(bytes).ok())
     {
         cursor.next();
         return Ok(text);

@@ -7,12 +7,13 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::{Location, TokenWithSpan};
 
 use super::change::{column_names, set_targets, text};
+use super::clauses;
 use super::cursor::table_name;
-use crate::bind::clauses;
 use crate::lexeme::Lexemes;
 use crate::literals::Literals;
+use crate::parse::tree;
 use crate::rewrite::dml;
-use crate::token::{self, Lines, folded};
+use crate::token::{Lines, folded};
 use crate::{Dialect, Insert, OnDuplicate, QueryText, SqlError, Statement};
 
 /// As [`insert`], if all there is are rows of plain literals.
@@ -55,7 +56,7 @@ pub(super) fn insert(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
     let (parsed, alias) = dml::without_alias(&tokens);
     // The tree of a long statement serves only to check its clauses.
     let shortened = if QueryText::is_long_dml(&parsed) { with_first_row_only(&parsed) } else { None };
-    let (Ast::Insert(insert), with) = token::parse_change(shortened.as_deref().unwrap_or(&parsed[..]))? else {
+    let (Ast::Insert(insert), with) = tree::parse_change(shortened.as_deref().unwrap_or(&parsed[..]))? else {
         return Err(SqlError::at("expected INSERT INTO", place));
     };
     clauses::of_insert(&insert)?;

@@ -8,15 +8,16 @@ use super::change::{column_names, set_targets};
 use super::cursor::table_name;
 use super::insert::column_name;
 use super::target::Target;
+use crate::parse::tree;
 use crate::rewrite::dml::{NOTHING, without_nothing};
-use crate::token::{self, Lines};
+use crate::token::Lines;
 use crate::{Merge, QueryText, SqlError, Statement};
 
 /// `MERGE INTO t [AS a] USING s ON c WHEN ...`.
 pub(super) fn merge(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
     let place = tokens[0].span.start;
     let parsed = without_nothing(tokens);
-    let (Ast::Merge(merge), with) = token::parse_change(&parsed)? else {
+    let (Ast::Merge(merge), with) = tree::parse_change(&parsed)? else {
         return Err(SqlError::at("expected MERGE INTO", place));
     };
     if let Some(OutputClause::Output { .. }) = merge.output {

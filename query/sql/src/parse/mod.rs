@@ -8,6 +8,7 @@ mod alter_columns;
 mod alter_options;
 mod backups;
 pub(crate) mod change;
+pub(crate) mod clauses;
 mod cluster;
 mod collations;
 mod column_attributes;
@@ -27,6 +28,8 @@ mod maintenance;
 mod materialized_views;
 pub(crate) mod merge;
 pub(crate) mod pipeline;
+#[cfg(test)]
+mod precedence;
 mod recycle;
 mod resource_pools;
 mod sequence;
@@ -38,6 +41,7 @@ mod table_names;
 mod table_options;
 pub(crate) mod target;
 mod time_types;
+pub(crate) mod tree;
 mod ttl;
 mod users;
 mod views;
@@ -45,27 +49,12 @@ mod views;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
 
-use crate::token::{self, Lines, on_deep_stack};
+use crate::token::{self, Evaluate, Lines, on_deep_stack};
 use crate::{Access, MaterializedViewStatement, QueryText, Recycle, Source, SqlError, Statement, rewrite, variables};
+
 use cursor::Cursor;
 pub use session::with_arguments;
 pub use table_names::rename_tables;
-
-/// Splits a text at its semicolons and parses each statement.
-///
-/// # Errors
-/// The first statement that cannot be parsed, with line and column.
-pub fn parse(sql: &str) -> Result<Vec<Statement>, SqlError> {
-    Ok(Source::of(sql).parse()?.into_iter().map(|parsed| parsed.statement).collect())
-}
-
-/// As [`parse`], with the text of each statement.
-///
-/// # Errors
-/// As [`parse`].
-pub fn split(sql: &str) -> Result<Vec<(Statement, String)>, SqlError> {
-    Ok(Source::of(sql).parse()?.into_iter().map(|parsed| (parsed.statement, parsed.text)).collect())
-}
 
 /// One statement of a text.
 #[derive(Clone, Debug, PartialEq)]
@@ -78,16 +67,6 @@ pub struct ParsedStatement {
     pub needs_inlining: bool,
 }
 
-impl Source<'_> {
-    /// As [`split`].
-    ///
-    /// # Errors
-    /// As [`parse`].
-    pub fn parse(self) -> Result<Vec<ParsedStatement>, SqlError> {
-        Ok(script(self)?.statements)
-    }
-}
-
 /// A parsed text.
 pub(crate) struct Script {
     pub(crate) statements: Vec<ParsedStatement>,
@@ -95,17 +74,17 @@ pub(crate) struct Script {
     pub(crate) tokens: Vec<TokenWithSpan>,
 }
 
-pub(crate) fn script(source: Source<'_>) -> Result<Script, SqlError> {
-    parse_script(source).map_err(|error| crate::redact::syntax_error(source.text, error))
+pub(crate) fn script(source: Source<'_>, evaluate: Evaluate) -> Result<Script, SqlError> {
+    parse_script(source, evaluate).map_err(|error| crate::redact::syntax_error(source.text, error))
 }
 
-fn parse_script(source: Source<'_>) -> Result<Script, SqlError> {
+fn parse_script(source: Source<'_>, evaluate: Evaluate) -> Result<Script, SqlError> {
     let source @ Source { text, dialect, .. } = source.without_bom();
     if let Some((statement, text)) = insert::in_text(text, dialect) {
         return Ok(Script { statements: vec![ParsedStatement { statement, text, needs_inlining: false }], tokens: vec![] });
     }
     let tokens = rewrite::calls::next_values(source.tokens()?);
-    let lines = Lines::new(text).of(dialect);
+    let lines = Lines::new(text).of(dialect).evaluating(evaluate);
     let parts = || tokens.split(|t| t.token == Token::SemiColon).filter(|part| !part.is_empty());
     let with_text = |part, statement: Statement| {
         let needs_inlining = statement.access() == Access::Ddl && variables::has_references(part, dialect);
@@ -342,7 +321,7 @@ fn query(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<QueryText, SqlEr
         query.counts_found_rows = true;
         return Ok(query);
     }
-    let tree = token::parse_query(tokens)?;
+    let tree = tree::parse_query(tokens)?;
     if !lines.dialect.is_mysql() {
         crate::aliases::check(tokens, &tree, true)?;
     }

@@ -5,7 +5,9 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use super::cursor::{Cursor, is_word};
 use super::set::value_tokens;
 use crate::embedding::parameter;
-use crate::token::{self, Lines};
+use crate::parse::tree;
+use crate::rewrite;
+use crate::token::Lines;
 use crate::{Dialect, OfSession, Parameter, QueryText, SessionList, SqlError, Statement};
 
 /// Settings of PostgreSQL, MySQL and DuckDB, and the values of them that are what Stoa does in any case.
@@ -74,8 +76,8 @@ fn show(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Option<Statement>, 
         _ => return Err(cursor.error("expected the end of the statement")),
     };
     let list = if is_global && list == Variables { SessionList::GlobalVariables } else { list };
-    let tokens = [&token::tokenize(template)?, cursor.rest()].concat();
-    let tree = token::parse_query(&tokens)?;
+    let tokens = [&rewrite::tokenize(template)?, cursor.rest()].concat();
+    let tree = tree::parse_query(&tokens)?;
     Ok(Some(Statement::Session(OfSession::Show { list, query: QueryText::new(tokens, text).of(lines.dialect).parsed(tree) })))
 }
 
@@ -195,7 +197,7 @@ fn deallocate(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
 /// If it has more or fewer parameters than values, or those have names.
 pub fn with_arguments(text: &str, values: &[String]) -> Result<String, SqlError> {
     let (dialect, text) = Dialect::of(text);
-    let tokens: Vec<TokenWithSpan> = token::tokenize_as(text, dialect)?;
+    let tokens: Vec<TokenWithSpan> = rewrite::tokenize_as(text, dialect)?;
     let (lines, mut out, mut end, mut next, mut most) = (Lines::new(text), dialect.mark(), 0, 0, 0);
     for at in 0..tokens.len() {
         let Some((parameter, last)) = parameter(&tokens, at) else { continue };

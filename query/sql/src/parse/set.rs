@@ -41,7 +41,7 @@ pub(super) fn select_into(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Option
     })?;
     let (mut names, mut end) = (vec![], start);
     while end == start || token(end) == Some(&Token::Comma) {
-        let (name, length) = crate::variables::user_name(token(end + 1)?, || token(end + 2))?;
+        let (name, length) = crate::token::user_name(token(end + 1)?, || token(end + 2))?;
         names.push(name);
         end += 1 + length;
     }

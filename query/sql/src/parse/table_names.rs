@@ -7,7 +7,8 @@ use stoa_plan::names::TableName;
 
 use super::alter;
 use super::cursor::{Cursor, is_word};
-use crate::token::{self, Lines};
+use crate::rewrite;
+use crate::token::Lines;
 use crate::{Dialect, SqlError};
 
 /// The text of a statement that creates, changes or drops tables, with other table names and without TEMPORARY. `names` has pairs of old and
@@ -17,7 +18,7 @@ use crate::{Dialect, SqlError};
 /// If the text is not such a statement.
 pub fn rename_tables(statement: &str, names: &[(String, String)]) -> Result<String, SqlError> {
     let (dialect, statement) = Dialect::of(statement);
-    let (tokens, lines) = (token::tokenize_as(statement, dialect)?, Lines::new(statement).of(dialect));
+    let (tokens, lines) = (rewrite::tokenize_as(statement, dialect)?, Lines::new(statement).of(dialect));
     let (mut renamed, mut end) = (dialect.mark(), 0);
     let mut replace = |tokens: &[TokenWithSpan], text: &str| {
         let (Some(first), Some(last)) = (tokens.first(), tokens.last()) else { return };

@@ -10,8 +10,9 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Location;
 use stoa_error::Cause;
 
+use super::clauses;
 use super::cursor::table_name;
-use crate::bind::{clauses, name_of};
+use crate::syntax::name_of;
 use crate::token::folded;
 use crate::{Catalog, SqlError, TableInfo};
 

@@ -4,7 +4,8 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_admin::quote_identifier;
 
 use super::cursor::{Cursor, is_word};
-use crate::token::{self, Lines};
+use crate::rewrite;
+use crate::token::Lines;
 use crate::{ProgramKind, QueryText, SqlError, Statement, ViewSecurity};
 
 /// The words that can follow CREATE or ALTER for a view.
@@ -120,7 +121,7 @@ pub(super) fn definition(
     if !columns.is_empty() {
         let quoted: Vec<String> = columns.iter().map(|c| quote_identifier(c)).collect();
         let sql = format!("SELECT * FROM ({}) AS v ({})", query.sql(), quoted.join(", "));
-        query = QueryText::new(token::tokenize_as(&sql, lines.dialect)?, sql).of(lines.dialect);
+        query = QueryText::new(rewrite::tokenize_as(&sql, lines.dialect)?, sql).of(lines.dialect);
     }
     query.view_security = security;
     Ok(query)

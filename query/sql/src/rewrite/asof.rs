@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn joins_get_the_condition_that_the_parser_wants() {
         let read = |text: &str| {
-            let tokens = with_conditions(crate::token::tokenize(text).unwrap());
+            let tokens = with_conditions(crate::rewrite::tokenize(text).unwrap());
             tokens.iter().map(|token| token.token.to_string()).collect::<Vec<_>>().join(" ")
         };
         assert_eq!(

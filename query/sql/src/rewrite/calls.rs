@@ -2,8 +2,9 @@
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use crate::numbers::{NumberCall, call_at, is_one_of};
 use crate::schemas::{FUNCTIONS, qualifiers};
+use crate::sequence_calls::{NumberCall, call_at};
+use crate::token::is_one_of;
 
 /// Drops `pg_catalog.` before calls, so that the parser recognizes functions with a syntax of their own.
 pub(crate) fn unqualified_functions(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {

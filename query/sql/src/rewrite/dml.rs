@@ -6,8 +6,8 @@ use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use crate::parse::cursor::{Cursor, is_word};
 use crate::token;
+use crate::token::is_word;
 
 /// The column that stands for all which the query of an `INSERT ... BY NAME` has.
 pub(crate) const BY_NAME: &str = "$by name";
@@ -73,18 +73,15 @@ fn is_open(token: &TokenWithSpan) -> bool {
 
 /// `INSERT INTO t AS a ...` without the alias, which the parser does not take there.
 pub(crate) fn without_alias(tokens: &[TokenWithSpan]) -> (Cow<'_, [TokenWithSpan]>, Option<Ident>) {
-    let mut cursor = Cursor::new(tokens);
-    while !cursor.take("INTO") {
-        if cursor.next().is_none() {
-            return (Cow::Borrowed(tokens), None);
-        }
-    }
-    let named = cursor.table().is_ok() && cursor.take("AS");
-    let at = tokens.len() - cursor.rest().len();
-    match cursor.next() {
-        Some(Token::Word(word)) if named => {
-            let alias = Ident { value: word.value.clone(), quote_style: word.quote_style, span: tokens[at].span };
-            (Cow::Owned([&tokens[..at - 1], &tokens[at + 1..]].concat()), Some(alias))
+    let Some(into) = tokens.iter().position(|token| is_word(Some(&token.token), "INTO")) else {
+        return (Cow::Borrowed(tokens), None);
+    };
+    let is_qualified = tokens.get(into + 2).is_some_and(|token| token.token == Token::Period);
+    let at = into + if is_qualified { 4 } else { 2 };
+    match tokens.get(at + 1) {
+        Some(TokenWithSpan { token: Token::Word(word), span }) if token::keyword(tokens.get(at)) == Keyword::AS => {
+            let alias = Ident { value: word.value.clone(), quote_style: word.quote_style, span: *span };
+            (Cow::Owned([&tokens[..at], &tokens[at + 2..]].concat()), Some(alias))
         }
         _ => (Cow::Borrowed(tokens), None),
     }

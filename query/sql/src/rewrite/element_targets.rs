@@ -1,15 +1,13 @@
 //! `SET a[i] = x`. The parser takes only a name as the target, so this becomes `SET a = MARKER a[i] = x`, and the grammar reads everything
 //! from the marker on as one operand. SingleStore's `SET j::key = x` is read the same way.
 
-use sqlparser::ast::{Assignment, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Value};
+use sqlparser::ast::{Assignment, Expr, FunctionArg, FunctionArgExpr, FunctionArguments};
 use sqlparser::keywords::Keyword as K;
-use sqlparser::parser::{Parser, ParserError};
+
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use crate::dialect::element_targets::SET_ELEMENT;
 use crate::token::keyword;
-
-/// The marker, and the name of the call that it becomes.
-pub(crate) const SET_ELEMENT: &str = "set element";
 
 /// Marks the subscripted targets of a statement that changes rows.
 pub(crate) fn marked(tokens: &[TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
@@ -34,43 +32,6 @@ pub(crate) fn marked(tokens: &[TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
         }
     }
     (copied > 0).then(|| [&out, &tokens[copied..]].concat())
-}
-
-/// Reads `MARKER a[i] = x` as a call with the arguments `a`, `i` and `x`.
-pub(crate) fn parse(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
-    parser.advance_token();
-    let list = Expr::Identifier(parser.parse_identifier()?);
-    if parser.peek_token_ref().token == Token::DoubleColon {
-        return json_member(parser, list);
-    }
-    parser.expect_token(&Token::LBracket)?;
-    let index = parser.parse_expr()?;
-    parser.expect_token(&Token::RBracket)?;
-    parser.expect_token(&Token::Eq)?;
-    Ok(crate::bind::call(SET_ELEMENT, vec![list, index, parser.parse_expr()?]))
-}
-
-/// Reads `::a::$b = x` as a call of `json_set_string`. The prefix of the last key selects the type of the value.
-fn json_member(parser: &mut Parser<'_>, document: Expr) -> Result<Expr, ParserError> {
-    let (mut function, mut args) = ("json_set_json", vec![document]);
-    while parser.consume_token(&Token::DoubleColon) {
-        let name = parser.parse_identifier()?.value;
-        let key;
-        (function, key) = match name.split_at_checked(1) {
-            Some(("$", key)) => ("json_set_string", key),
-            Some(("%", key)) => ("json_set_double", key),
-            _ => ("json_set_json", name.as_str()),
-        };
-        let is_index = key.parse::<u32>().is_ok();
-        args.push(Expr::value(if is_index {
-            Value::Number(key.to_owned(), false)
-        } else {
-            Value::SingleQuotedString(key.to_owned())
-        }));
-    }
-    parser.expect_token(&Token::Eq)?;
-    args.push(parser.parse_expr()?);
-    Ok(crate::bind::call(function, args))
 }
 
 /// Combines consecutive assignments to members of one document, as in `SET j::a = 1, j::b = 2`.

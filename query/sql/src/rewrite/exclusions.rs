@@ -4,7 +4,8 @@
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use crate::bind::EXCLUDE;
+/// An EXCLUDE of a window's frame, among its PARTITION BY keys: the parser does not know it.
+pub(crate) const EXCLUDE: &str = "exclude ";
 
 /// The tokens without the EXCLUDE of any frame.
 pub(crate) fn as_keys(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
@@ -119,7 +120,8 @@ fn add_key(tokens: &mut Vec<TokenWithSpan>, what: &str, place: &TokenWithSpan) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::token::{parser, tokenize};
+    use crate::parse::tree::parser;
+    use crate::rewrite::tokenize;
 
     #[test]
     fn exclusions_are_shown_as_they_are_written() {

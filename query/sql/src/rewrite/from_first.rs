@@ -117,7 +117,7 @@ mod tests {
             ),
             ("UPDATE t SET a = 1 FROM u", "UPDATE t SET a = 1 FROM u"),
         ] {
-            let tokens = crate::token::tokenize(text).unwrap();
+            let tokens = crate::rewrite::tokenize(text).unwrap();
             let shown: Vec<String> = tokens.iter().map(|token| token.token.to_string()).collect();
             assert_eq!(shown.join(" "), wanted);
         }

@@ -38,8 +38,10 @@ pub(crate) mod summaries;
 
 use sqlparser::tokenizer::TokenWithSpan;
 
+use crate::{Dialect, SqlError, nesting, token};
+
 /// The rewriters whose result every reader of tokens sees, in their order.
-pub(crate) fn after_lexing(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+fn after_lexing(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let rewriters = [
         samples::of_tables,
         json_keys::as_names,
@@ -55,4 +57,22 @@ pub(crate) fn after_lexing(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
 /// The rewriters whose result only the parser sees.
 pub(crate) fn before_parsing(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
     soft_keywords::as_names(locks::normalized(exclusions::as_keys(tokens)))
+}
+
+/// The tokens of a text in Stoa's dialect, white space and comments left out.
+pub(crate) fn tokenize(sql: &str) -> Result<Vec<TokenWithSpan>, SqlError> {
+    tokenize_as(sql, Dialect::Stoa)
+}
+
+/// The tokens of a text, white space and comments left out.
+pub(crate) fn tokenize_as(sql: &str, dialect: Dialect) -> Result<Vec<TokenWithSpan>, SqlError> {
+    rewritten(token::lex(sql, dialect)?)
+}
+
+/// Checks the limits on the output of a lexer, and applies the rewriters.
+pub(crate) fn rewritten(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>, SqlError> {
+    let tokens = calls::unqualified_functions(tokens);
+    token::check_chains(&tokens)?;
+    nesting::depth(&tokens)?;
+    Ok(after_lexing(tokens))
 }

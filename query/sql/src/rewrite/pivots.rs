@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn statements_become_clauses() {
         let read = |text: &str| {
-            let tokens = crate::token::tokenize(text).unwrap();
+            let tokens = crate::rewrite::tokenize(text).unwrap();
             tokens.iter().map(|token| token.token.to_string()).collect::<Vec<_>>().join(" ")
         };
         for (text, query) in [

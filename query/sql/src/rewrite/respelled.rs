@@ -133,7 +133,7 @@ fn question(tokens: &[TokenWithSpan], before: Option<&TokenWithSpan>) -> Option<
 
 #[cfg(test)]
 mod tests {
-    use crate::token::tokenize;
+    use crate::rewrite::tokenize;
 
     #[test]
     fn the_parser_takes_what_is_written_otherwise() {

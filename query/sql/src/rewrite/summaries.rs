@@ -61,7 +61,7 @@ pub(crate) fn as_queries(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
 
 #[cfg(test)]
 mod tests {
-    use crate::token::tokenize;
+    use crate::rewrite::tokenize;
 
     #[test]
     fn summaries_are_queries_over_queries() {

@@ -4,7 +4,8 @@ use sqlparser::ast::{LimitClause, SetExpr};
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 
-use crate::token::{keyword, tokenize};
+use crate::rewrite::tokenize;
+use crate::token::keyword;
 use crate::{QueryText, SqlError};
 
 impl QueryText {

@@ -10,6 +10,8 @@ use sqlparser::tokenizer::TokenWithSpan;
 use stoa_plan::Literal;
 
 use crate::lexeme::Lexemes;
+use crate::parse::tree;
+use crate::rewrite;
 use crate::{Dialect, Shape, Source, SqlError, Statement, placeholders, token};
 
 /// A longer DML statement is parsed again when it is bound: the trees of a dump would take several times the memory of its tokens.
@@ -78,7 +80,7 @@ impl QueryText {
         match &self.tree {
             Some(Tree::Query(tree)) if self.unbound.is_none() => Ok(tree.clone()),
             Some(Tree::Query(tree)) if let Some(tree) = self.filled(&**tree) => Ok(Arc::new(tree)),
-            _ => token::parse_query(self.tokens()).map(Arc::new),
+            _ => tree::parse_query(self.tokens()).map(Arc::new),
         }
     }
 
@@ -99,7 +101,7 @@ impl QueryText {
             Some(Tree::Dml(tree)) if self.unbound.is_none() => Ok((**tree).clone()),
             // This fails if the WITH has a parameter.
             Some(Tree::Dml(tree)) if let Some(statement) = self.filled(&tree.0) => Ok((statement, tree.1.clone())),
-            _ => token::parse_change(self.tokens()),
+            _ => tree::parse_change(self.tokens()),
         }
     }
 
@@ -183,7 +185,7 @@ impl QueryText {
     }
 
     pub(crate) fn tokens(&self) -> &[TokenWithSpan] {
-        self.tokens.get_or_init(|| token::tokenize_as(&self.sql, self.dialect).unwrap_or_default().into())
+        self.tokens.get_or_init(|| rewrite::tokenize_as(&self.sql, self.dialect).unwrap_or_default().into())
     }
 
     /// Its parts, for a reader of plain statements.

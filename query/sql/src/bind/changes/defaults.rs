@@ -5,8 +5,9 @@ use sqlparser::tokenizer::TokenWithSpan;
 use stoa_error::Cause;
 
 use crate::bind::{Expressions, null, template};
+use crate::literal_tokens;
 use crate::parse::change::set_targets;
-use crate::{SqlError, TableColumn, TableInfo, prepared};
+use crate::{SqlError, TableColumn, TableInfo};
 
 /// Puts defaults in the place of the word, and makes rows of the forms of INSERT that have none: `DEFAULT VALUES` and `SET c = e, ...`.
 pub(super) fn in_insert(insert: &mut Insert, info: &TableInfo) -> Result<(), SqlError> {
@@ -98,7 +99,7 @@ pub(super) fn default(column: &TableColumn) -> Result<Expr, SqlError> {
         return Ok(Expr::Nested(Box::new(expression)));
     }
     let stoa_plan::Expr::Literal(value) = super::insert::default(column)? else { return Ok(Expr::value(Value::Null)) };
-    let literal = prepared::literal(&value);
+    let literal = literal_tokens::literal(&value);
     let literal = literal
         .ok_or_else(|| SqlError::new(format!("the default of column '{}' cannot be written as a literal", column.name)))?;
     let tokens: Vec<TokenWithSpan> = literal.into_iter().map(TokenWithSpan::wrap).collect();

@@ -37,14 +37,9 @@ use super::{Binder, Namespace, OwnTable, Plans, Relation, Sharing, aggregates, c
 use crate::error::nearest;
 use crate::parse::change::{SetTarget, set_targets};
 use crate::parse::target::Target;
+use crate::statement::{ON_UPDATE, ROW_COLUMN};
 use crate::token::folded;
 use crate::{Catalog, Delete, Dialect, QueryText, Shape, SqlError, TableColumn, TableInfo, Update, walk};
-
-/// The column that holds the address of a row.
-pub(crate) const ROW_COLUMN: &str = "$row";
-
-/// Stands behind the DEFAULT of a column that every change of its row sets to the current time.
-pub const ON_UPDATE: &str = "/* ON UPDATE CURRENT_TIMESTAMP */";
 
 /// What the changed table is called inside; no text names it by accident.
 pub(super) const TARGET: &str = "\u{1}target";
@@ -128,7 +123,7 @@ fn addresses_of_all(first: Target, further: Vec<Target>, condition: Option<Expr>
         elem.push(Expr::CompoundIdentifier(vec![target.alias.clone(), quoted(ROW_COLUMN)]));
         from = Target { from, ..target }.replaced_by(&quoted(TARGET));
     }
-    let each = super::call("unnest", vec![Expr::Array(Array { elem, named: true })]);
+    let each = crate::syntax::call("unnest", vec![Expr::Array(Array { elem, named: true })]);
     let rows = template::derived(select(vec![template::item(each, quoted(ROW_COLUMN))], from, condition)?, "addresses", []);
     template::query(r#"SELECT DISTINCT "$row" FROM source WHERE "$row" IS NOT NULL"#, Some(rows), &[])
 }

@@ -8,8 +8,9 @@ use super::format::FormatClauses;
 use super::{fields, name_with, repeated, set_once, settings, take_phrase};
 use crate::parse::cursor::Cursor;
 use crate::parse::delimited::string;
+use crate::parse::tree;
 use crate::statement::pipeline::{check_address, check_no_properties};
-use crate::token::{self, Lines};
+use crate::token::Lines;
 use crate::{NATIVE_TYPES_MARK, OnDuplicate, PipelineDefinition, PipelineSkip, PipelineStatement, SqlError, native_types};
 
 /// The statement after CREATE.
@@ -134,7 +135,7 @@ fn checked_text<T>(
     parse: impl FnOnce(&mut Parser<'static>) -> Result<T, ParserError>,
 ) -> Result<String, SqlError> {
     let tokens = cursor.rest();
-    let mut parser = token::parser(tokens);
+    let mut parser = tree::parser(tokens);
     parse(&mut parser).map_err(SqlError::from_parser)?;
     let tokens = &tokens[..parser.index().min(tokens.len())];
     for _ in tokens {

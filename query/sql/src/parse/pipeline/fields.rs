@@ -54,7 +54,7 @@ pub(super) fn list(cursor: &mut Cursor<'_>, table: &str) -> Result<Vec<FieldMapp
 }
 
 fn target(cursor: &mut Cursor<'_>, table: &str) -> Result<FieldTarget, SqlError> {
-    if let Some((name, length)) = cursor.peek().and_then(|first| crate::variables::user_name(first, || cursor.peek_at(1))) {
+    if let Some((name, length)) = cursor.peek().and_then(|first| crate::token::user_name(first, || cursor.peek_at(1))) {
         for _ in 0..length {
             cursor.next();
         }

@@ -6,7 +6,8 @@ use stoa_plan::pipeline::{RecordFormat, SourceKind};
 
 use super::properties::is_secret;
 use super::{AlterPipeline, PipelineProperties, PipelineStatement};
-use crate::{Dialect, OnDuplicate, SqlError, Statement};
+use crate::token::NO_CONSTANTS;
+use crate::{Dialect, OnDuplicate, Source, SqlError, Statement, parse};
 
 /// SingleStore's default.
 const DEFAULT_BATCH_INTERVAL: Duration = Duration::from_millis(2500);
@@ -129,7 +130,8 @@ impl PipelineDefinition {
     /// # Errors
     /// If the text is not a CREATE PIPELINE statement.
     pub fn from_stored(sql: &str) -> Result<Self, SqlError> {
-        if let Some(Statement::Pipeline(statement)) = crate::parse(sql)?.pop()
+        if let Some(Statement::Pipeline(statement)) =
+            parse::script(Source::of(sql), NO_CONSTANTS)?.statements.pop().map(|parsed| parsed.statement)
             && let PipelineStatement::Create { definition, .. } = *statement
         {
             return Ok(*definition);

@@ -3,6 +3,8 @@
 use sqlparser::ast::{Expr, Spanned};
 
 use super::Dialect;
+use crate::parse::tree;
+use crate::rewrite;
 use crate::token;
 
 /// An expression with parentheses around every part that has parts itself.
@@ -41,10 +43,10 @@ fn tree(expr: &Expr) -> String {
 }
 
 fn parsed(text: &str, dialect: Dialect) -> String {
-    let tokens = token::tokenize_as(text, dialect).unwrap();
-    let mut parser = token::parser(&tokens);
+    let tokens = rewrite::tokenize_as(text, dialect).unwrap();
+    let mut parser = tree::parser(&tokens);
     let expr = parser.parse_expr().unwrap_or_else(|error| panic!("{text}: {error}"));
-    token::expect_end(&parser).unwrap_or_else(|error| panic!("{text}: {error}, behind {expr} at {:?}", expr.span()));
+    tree::expect_end(&parser).unwrap_or_else(|error| panic!("{text}: {error}, behind {expr} at {:?}", expr.span()));
     tree(&expr)
 }
 
@@ -143,8 +145,8 @@ fn pipes_are_or_or_join_texts() {
 #[test]
 fn names_may_be_words_of_operators() {
     for text in ["SELECT a mod FROM t", "SELECT mod, a mod, interval FROM t", "SELECT interval x FROM t"] {
-        let tokens = token::tokenize(text).unwrap();
-        assert!(token::parse_query(&tokens).is_ok(), "{text}");
+        let tokens = rewrite::tokenize(text).unwrap();
+        assert!(tree::parse_query(&tokens).is_ok(), "{text}");
     }
 }
 

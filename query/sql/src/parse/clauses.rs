@@ -18,7 +18,7 @@ fn first(clauses: &[(&str, bool)], place: impl FnOnce() -> sqlparser::tokenizer:
     }
 }
 
-pub(super) fn of_query(query: &Query) -> Result<(), SqlError> {
+pub(crate) fn of_query(query: &Query) -> Result<(), SqlError> {
     let Query { with: _, body: _, order_by, limit_clause, fetch, locks, for_clause, settings, format_clause, pipe_operators: _ } =
         query;
     let fill = match order_by {
@@ -46,7 +46,7 @@ pub(super) fn of_query(query: &Query) -> Result<(), SqlError> {
     first(&clauses, || query.span().start)
 }
 
-pub(super) fn of_select(select: &Select) -> Result<(), SqlError> {
+pub(crate) fn of_select(select: &Select) -> Result<(), SqlError> {
     let Select {
         select_token: _,
         optimizer_hints: _,

@@ -1,0 +1,32 @@
+//! Rewrites the names of a stored text for clients that read double quotes as strings.
+
+use sqlparser::tokenizer::Token;
+use stoa_admin::backquote_identifier;
+
+use crate::token::Lines;
+use crate::{Dialect, rewrite};
+
+/// An expression or query with its names in backquotes, which every dialect reads so; `mysql`: with the escapes of MySQL's strings, and
+/// without the comment that names its dialect, which MySQL's clients have anyway.
+#[must_use]
+pub fn in_backquotes(text: &str, mysql: bool) -> String {
+    let text = if mysql { Dialect::of(text).1 } else { text };
+    let Ok(tokens) = rewrite::tokenize(text) else { return text.to_owned() };
+    let (lines, mut written, mut end) = (Lines::new(text), String::new(), 0);
+    for token in &tokens {
+        let other = match &token.token {
+            Token::Word(word) if word.quote_style == Some('"') && Dialect::of_call(&word.value).is_none() => {
+                backquote_identifier(&word.value)
+            }
+            Token::SingleQuotedString(value) if mysql && value.contains('\\') => {
+                format!("'{}'", value.replace('\'', "''").replace('\\', "\\\\"))
+            }
+            _ => continue,
+        };
+        written.push_str(text.get(end..lines.offset(token.span.start)).unwrap_or_default());
+        written.push_str(&other);
+        end = lines.offset(token.span.end);
+    }
+    written.push_str(text.get(end..).unwrap_or_default());
+    written
+}
