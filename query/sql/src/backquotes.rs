@@ -30,3 +30,18 @@ pub fn in_backquotes(text: &str, mysql: bool) -> String {
     written.push_str(text.get(end..).unwrap_or_default());
     written
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_written_for_every_dialect() {
+        let text = r#""a""b" || 'c\d' || e"#;
+        assert_eq!(in_backquotes(text, false), r#"`a"b` || 'c\d' || e"#);
+        assert_eq!(in_backquotes(text, true), r#"`a"b` || 'c\\d' || e"#);
+        let text = r#"/* dialect: mysql */now() + "a""#;
+        assert_eq!(in_backquotes(text, false), "/* dialect: mysql */now() + `a`");
+        assert_eq!(in_backquotes(text, true), "now() + `a`");
+    }
+}

@@ -183,11 +183,4 @@ mod tests {
         assert_eq!(numbered("SELECT nextval('s'), currval('s') FROM t").unwrap(), None);
         assert!(numbered("SELECT * FROM t WHERE a = last_insert_id()").unwrap().unwrap().ends_with("a = 1"));
     }
-
-    #[test]
-    fn names_are_those_of_postgresql() {
-        for (text, name) in [("s", "s"), ("S", "s"), ("public.s", "s"), ("\"S\"", "S"), ("public.\"a\"\"b\"", "a\"b")] {
-            assert_eq!(sequence(text), name);
-        }
-    }
 }

@@ -81,14 +81,4 @@ mod tests {
         assert_eq!(renamed("A + t.a > a(1) AND b <> 'a'").as_deref(), Some("\"New\" + t.\"New\" > a(1) AND b <> 'a'"));
         assert_eq!(renamed("b + 1"), None);
     }
-
-    #[test]
-    fn names_are_written_for_every_dialect() {
-        let text = r#""a""b" || 'c\d' || e"#;
-        assert_eq!(in_backquotes(text, false), r#"`a"b` || 'c\d' || e"#);
-        assert_eq!(in_backquotes(text, true), r#"`a"b` || 'c\\d' || e"#);
-        let text = r#"/* dialect: mysql */now() + "a""#;
-        assert_eq!(in_backquotes(text, false), "/* dialect: mysql */now() + `a`");
-        assert_eq!(in_backquotes(text, true), "now() + `a`");
-    }
 }

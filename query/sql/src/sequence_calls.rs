@@ -30,7 +30,7 @@ pub enum NumberCall {
 pub(crate) fn call_at(tokens: &[TokenWithSpan]) -> Option<(NumberCall, usize)> {
     let token = |at: usize| tokens.get(at).map(|token| &token.token);
     let word = |at: usize, word: &str| token(at).is_some_and(|token| is_one_of(token, &[word]));
-    if word(0, "NEXT") && word(1, "VALUE") && word(2, "FOR") {
+    if word(0, "NEXT") && word(1, "VALUE") && word(2, "FOR") && !word(3, "UPDATE") {
         let in_schema = crate::DEFAULT_SCHEMAS.iter().any(|schema| word(3, schema)) && token(4) == Some(&Token::Period);
         let last = if in_schema { 5 } else { 3 };
         let Some(Token::Word(name)) = token(last) else { return None };
@@ -66,5 +66,17 @@ pub(crate) fn sequence(text: &str) -> String {
     match name.strip_prefix('"').and_then(|name| name.strip_suffix('"')) {
         Some(quoted) => quoted.replace("\"\"", "\""),
         None => name.to_lowercase(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_those_of_postgresql() {
+        for (text, name) in [("s", "s"), ("S", "s"), ("public.s", "s"), ("\"S\"", "S"), ("public.\"a\"\"b\"", "a\"b")] {
+            assert_eq!(sequence(text), name);
+        }
     }
 }

@@ -238,3 +238,14 @@ pub(crate) fn user_name<'t>(first: &Token, second: impl FnOnce() -> Option<&'t T
         _ => None,
     }
 }
+
+/// The name by which a rewriter marks syntax for the binder. No text has such a token: it contains a space, and has no quotes.
+pub(crate) fn marker(name: &str) -> Token {
+    debug_assert!(name.contains(' '));
+    Token::make_word(name, None)
+}
+
+/// Whether an identifier comes from a [`marker`].
+pub(crate) fn is_marker(ident: &Ident, name: &str) -> bool {
+    ident.quote_style.is_none() && ident.value == name
+}

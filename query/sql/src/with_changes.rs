@@ -98,7 +98,7 @@ fn is_computed_once(query: &[TokenWithSpan]) -> bool {
     query.windows(2).any(|pair| match (&pair[0].token, &pair[1].token) {
         (Token::Word(word), _) if word.keyword == Keyword::TABLESAMPLE => true,
         (Token::Word(word), Token::LParen) => is_volatile(&word.value.to_lowercase()),
-        (_, Token::Word(word)) => word.quote_style.is_some() && word.value == respelled::ONCE,
+        (_, Token::Word(word)) => word.quote_style.is_none() && word.value == respelled::ONCE,
         _ => false,
     })
 }

@@ -16,6 +16,7 @@ use super::literals::{cast, cast_later, folded, is_text, plain_text};
 use super::{
     Calls, Expressions, Functions, aggregates, common_type, defined, elements, json, mysql, null, placed, rows, spelling, zones,
 };
+use crate::dialect::element_targets::SET_ELEMENT;
 use crate::error::nearest;
 use crate::{Dialect, SqlError};
 
@@ -25,6 +26,14 @@ const WHOLE: f64 = 9_007_199_254_740_992.0;
 impl Expressions<'_, '_> {
     /// A call of any function.
     pub(super) fn function(&mut self, call: &Call) -> Result<Expr, SqlError> {
+        // The grammar and the binder write some syntax as calls. A text can spell their names only in quotes.
+        if let Some(name) = call.name.0.last().and_then(|part| part.as_ident()).filter(|name| name.quote_style.is_some())
+            && [SET_ELEMENT, rows::PART, "is json"].iter().any(|own| name.value.eq_ignore_ascii_case(own))
+        {
+            return Err(
+                SqlError::at(format!("function '{}' does not exist", name.value), name.span.start).because(Cause::NoFunction)
+            );
+        }
         if let Some(plain) = self.scopes.with_series_timestamp(call, self.columns)?.or_else(|| self.method(call)) {
             return self.function(&plain);
         }

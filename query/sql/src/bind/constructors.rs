@@ -8,7 +8,7 @@ use super::elements::unmarked;
 use super::literals::{cast, cast_as, folded, is_text_literal, plain_text, string};
 use super::scope::matches;
 use super::string_constants::{is_rounded, parsed_beside};
-use super::{Calls, Conversions, Expressions, Functions, ROW_COLUMN, arrays, json};
+use super::{Calls, Conversions, Expressions, Functions, arrays, json};
 use crate::{SqlError, types};
 
 impl Expressions<'_, '_> {
@@ -20,7 +20,7 @@ impl Expressions<'_, '_> {
 
     /// `table.*` as a struct or a JSON object; `None` if there is no such table.
     pub(super) fn row_of_table(&mut self, table: &Ident, as_struct: bool) -> Result<Option<Expr>, SqlError> {
-        let columns = self.scopes.current()?.columns().iter().filter(|column| column.name != ROW_COLUMN);
+        let columns = self.scopes.current()?.columns().iter().filter(|column| !self.namespace.is_address(column));
         let own = columns.filter(|column| column.is_of(table, None, false));
         let fields: Vec<(String, Expr)> = own.map(|column| (column.name.clone(), column.value.clone())).collect();
         if fields.is_empty() {

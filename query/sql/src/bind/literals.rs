@@ -304,7 +304,7 @@ mod tests {
             ("1e3", DataType::Float64, Value::Float(1000.0)),
         ];
         for (digits, ty, value) in cases {
-            assert_eq!(number(digits).unwrap(), Expr::Literal(Literal { ty, value }), "{digits}");
+            assert_eq!(number(digits).unwrap(), Literal { ty, value }, "{digits}");
         }
         assert!(number("1e400").is_err() && number(&"9".repeat(39)).is_err());
     }

@@ -1,7 +1,8 @@
 //! Where the names of tables and databases are looked up. It changes inside a view.
 
-use super::OwnTable;
+use super::scope::Visible;
 use super::view_text::Definition;
+use super::{OwnTable, ROW_COLUMN};
 use crate::Catalog;
 use crate::search_path::SearchPath;
 
@@ -21,5 +22,10 @@ pub(super) struct Namespace<'a> {
 impl<'a> Namespace<'a> {
     pub(super) fn new(catalog: &'a dyn Catalog) -> Self {
         Namespace { catalog, own: None, search_path: SearchPath::Session, database: None, views: 0, definition: None }
+    }
+
+    /// Whether a column is the address of a row that the statement changes, which `*` omits.
+    pub(super) fn is_address(&self, column: &Visible) -> bool {
+        self.own.is_some() && column.name == ROW_COLUMN
     }
 }

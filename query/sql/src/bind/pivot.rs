@@ -18,7 +18,7 @@ const MAX_VALUES: usize = 1000;
 
 /// Whether an alias stands for the GROUP BY of a PIVOT statement.
 pub(super) fn names_groups(alias: &TableAlias) -> bool {
-    alias.name.value == GROUPS
+    crate::token::is_marker(&alias.name, GROUPS)
 }
 
 impl Queries<'_, '_> {

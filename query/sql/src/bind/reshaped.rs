@@ -25,6 +25,7 @@ impl Queries<'_, '_> {
         let applies = |join: &Join| matches!(join.join_operator, JoinOperator::CrossApply | JoinOperator::OuterApply);
         if let (Some(alias), false) = (alias_of(&table.relation), table.joins.is_empty())
             && !alias.explicit
+            && alias.name.quote_style.is_none()
             && ["positional", "asof"].contains(&folded(&alias.name).as_str())
         {
             return Err(SqlError::at(

@@ -8,6 +8,7 @@ use super::template::{self, column, derived, ident, item};
 use super::{Queries, Relation};
 use crate::SqlError;
 use crate::rewrite::summaries::SUMMARY;
+use crate::token::is_marker;
 
 /// Each column becomes a branch of a UNION ALL.
 const MAX_COLUMNS: usize = 1000;
@@ -16,7 +17,7 @@ const COLUMN_SIZE: usize = 200;
 
 /// Whether a query in FROM stands for its summary.
 pub(super) fn is_summary(alias: Option<&TableAlias>) -> bool {
-    alias.is_some_and(|alias| alias.name.value == SUMMARY)
+    alias.is_some_and(|alias| is_marker(&alias.name, SUMMARY))
 }
 
 /// The statistics of a column `$1`, by their names in the result.

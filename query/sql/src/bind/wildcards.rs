@@ -13,7 +13,7 @@ use super::query::text_name;
 use super::scope::{Visible, matches};
 use super::select::Item;
 use super::shorthand::string;
-use super::{Expressions, Functions, Queries, ROW_COLUMN};
+use super::{Expressions, Functions, Queries};
 use crate::error::did_you_mean;
 use crate::token::folded;
 use crate::{SqlError, walk};
@@ -69,7 +69,7 @@ impl Expressions<'_, '_> {
             None => column.starred,
         };
         let mut columns: Vec<Visible> =
-            scope.columns().iter().filter(is_meant).filter(|column| column.name != ROW_COLUMN).cloned().collect();
+            scope.columns().iter().filter(is_meant).filter(|column| !self.namespace.is_address(column)).cloned().collect();
         let is_table = !columns.is_empty();
         if let (true, Some(database), Some(table), Some(column)) = (own, &database, &table, columns.first()) {
             self.namespace.note_own_database(database, table, column.table.as_deref().unwrap_or_default())?;

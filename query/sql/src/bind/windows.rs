@@ -151,7 +151,7 @@ fn inherited(windows: &[(String, WindowSpec)], mut spec: WindowSpec) -> Result<W
 /// What a key among those of PARTITION BY excludes from the frame, if it stands for that.
 fn exclusion(key: &Ast) -> Option<FrameExclusion> {
     let Ast::Function(call) = key else { return None };
-    Some(match call.name.to_string().trim_matches('"').strip_prefix(EXCLUDE)? {
+    Some(match call.name.to_string().strip_prefix(EXCLUDE)? {
         "current" => FrameExclusion::CurrentRow,
         "group" => FrameExclusion::Group,
         _ => FrameExclusion::Ties,

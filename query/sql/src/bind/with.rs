@@ -149,7 +149,7 @@ impl Scopes {
 fn is_marked(query: &Query) -> bool {
     let SetExpr::Select(select) = &*query.body else { return false };
     let table = select.from.first().map(|table| &table.relation);
-    matches!(table, Some(TableFactor::Derived { alias: Some(alias), .. }) if alias.name.value == respelled::ONCE)
+    matches!(table, Some(TableFactor::Derived { alias: Some(alias), .. }) if crate::token::is_marker(&alias.name, respelled::ONCE))
 }
 
 /// A relation whose columns have the names of an alias.

@@ -9,7 +9,7 @@ use super::cursor::table_name;
 use super::insert::column_name;
 use super::target::Target;
 use crate::parse::tree;
-use crate::rewrite::dml::{NOTHING, without_nothing};
+use crate::rewrite::dml::{does_nothing, without_nothing};
 use crate::token::Lines;
 use crate::{Merge, QueryText, SqlError, Statement};
 
@@ -33,15 +33,14 @@ pub(super) fn merge(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<State
     let mut found = Merge { table, assigned: vec![], inserts: false, inserted: vec![], deletes: false, returning, source };
     for clause in &merge.clauses {
         match &clause.action {
-            MergeAction::Insert(insert) if insert.columns.iter().any(|column| column.to_string() == QUOTED) => {}
+            action if does_nothing(action) => {}
             MergeAction::Insert(insert) => {
                 found.inserts = true;
                 found.inserted.push(insert.columns.iter().filter_map(column_name).collect());
             }
             MergeAction::Delete { .. } => found.deletes = true,
             MergeAction::Update(MergeUpdateExpr { assignments, update_predicate: None, delete_predicate: None, .. }) => {
-                let columns = column_names(set_targets(assignments, &target.alias)?);
-                found.assigned.extend(columns.into_iter().filter(|column| column != NOTHING));
+                found.assigned.extend(column_names(set_targets(assignments, &target.alias)?));
             }
             MergeAction::Update(_) => {
                 let message = "WHERE in a MERGE clause is not supported: use WHEN MATCHED AND condition";
@@ -51,6 +50,3 @@ pub(super) fn merge(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<State
     }
     Ok(Statement::Merge(Merge { source: found.source.parsed_dml(Ast::Merge(merge), with), ..found }))
 }
-
-/// [`NOTHING`] as the parser shows it.
-const QUOTED: &str = "\"$nothing\"";

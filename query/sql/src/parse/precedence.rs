@@ -2,10 +2,8 @@
 
 use sqlparser::ast::{Expr, Spanned};
 
-use super::Dialect;
-use crate::parse::tree;
-use crate::rewrite;
-use crate::token;
+use super::tree;
+use crate::{Dialect, rewrite};
 
 /// An expression with parentheses around every part that has parts itself.
 fn tree(expr: &Expr) -> String {

@@ -3,6 +3,7 @@
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use super::positions::precedes_name;
 use crate::token::keyword;
 
 /// The condition of a join that keeps rows without a match.
@@ -22,7 +23,7 @@ pub(crate) fn with_conditions(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> 
         match (&token.token, keyword(Some(token))) {
             (Token::LParen, _) => depth += 1,
             (Token::RParen, _) => depth = depth.saturating_sub(1),
-            (_, Keyword::ASOF) => {
+            (_, Keyword::ASOF) if !precedes_name(tokens[..at].last()) => {
                 if let Some((kind, words)) = kind(&tokens[at + 1..]) {
                     waiting.push((depth, kind));
                     out.push(token.clone());

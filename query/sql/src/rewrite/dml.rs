@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use sqlparser::ast::Ident;
+use sqlparser::ast::{AssignmentTarget, Ident, MergeAction, ObjectName};
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -13,7 +13,7 @@ use crate::token::is_word;
 pub(crate) const BY_NAME: &str = "$by name";
 
 /// The column by which a clause that does nothing is known: the parser takes no DO NOTHING.
-pub(crate) const NOTHING: &str = "$nothing";
+const NOTHING: &str = "do nothing";
 
 /// The tokens with a list of the column [`BY_NAME`] in the place of these words, and without `BY POSITION`.
 pub(crate) fn by_name(tokens: &[TokenWithSpan]) -> Cow<'_, [TokenWithSpan]> {
@@ -21,7 +21,7 @@ pub(crate) fn by_name(tokens: &[TokenWithSpan]) -> Cow<'_, [TokenWithSpan]> {
     let ends_head = |at: &usize| is_open(&tokens[*at]) || matches!(word(*at), Keyword::BY | Keyword::SELECT | Keyword::VALUES);
     let Some(at) = (token::behind_with(tokens)..tokens.len()).find(ends_head) else { return Cow::Borrowed(tokens) };
     let list = match (word(at), word(at + 1)) {
-        (Keyword::BY, Keyword::NAME) => vec![Token::LParen, Token::make_word(BY_NAME, Some('"')), Token::RParen],
+        (Keyword::BY, Keyword::NAME) => vec![Token::LParen, token::marker(BY_NAME), Token::RParen],
         (Keyword::BY, Keyword::POSITION) => vec![],
         _ => return Cow::Borrowed(tokens),
     };
@@ -90,18 +90,18 @@ pub(crate) fn without_alias(tokens: &[TokenWithSpan]) -> (Cow<'_, [TokenWithSpan
 /// `DO NOTHING` as an assignment of a column that no table has, or an insertion into it.
 pub(crate) fn without_nothing(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
     let word = |at: usize, word: &str| is_word(tokens.get(at).map(|token| &token.token), word);
-    let column = Ident::with_quote('"', NOTHING);
+
     let (mut all, mut inserts, mut at) = (Vec::with_capacity(tokens.len()), false, 0);
     while at < tokens.len() {
         if word(at, "WHEN") && (word(at + 1, "MATCHED") || word(at + 1, "NOT")) {
             inserts = word(at + 1, "NOT") && !word(at + 4, "SOURCE");
         }
-        if !(word(at, "DO") && word(at + 1, "NOTHING")) {
+        if !(at > 0 && word(at - 1, "THEN") && word(at, "DO") && word(at + 1, "NOTHING")) {
             all.push(tokens[at].clone());
             at += 1;
             continue;
         }
-        let column = Token::make_word(&column.value, column.quote_style);
+        let column = token::marker(NOTHING);
         let zero = || Token::Number("0".to_owned(), false);
         let keyword = Token::make_keyword;
         let written = if inserts {
@@ -114,6 +114,19 @@ pub(crate) fn without_nothing(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
         at += 2;
     }
     all
+}
+
+/// Whether an action of MERGE was written as `DO NOTHING`.
+pub(crate) fn does_nothing(action: &MergeAction) -> bool {
+    let is_nothing =
+        |name: &ObjectName| name.0.iter().all(|part| part.as_ident().is_some_and(|name| token::is_marker(name, NOTHING)));
+    match action {
+        MergeAction::Update(update) => {
+            update.assignments.iter().any(|set| matches!(&set.target, AssignmentTarget::ColumnName(name) if is_nothing(name)))
+        }
+        MergeAction::Insert(insert) => insert.columns.iter().any(is_nothing),
+        MergeAction::Delete { .. } => false,
+    }
 }
 
 /// The spellings of an UPDATE or DELETE of several tables that the parser does not take, in ones that it takes: `UPDATE a, b` becomes

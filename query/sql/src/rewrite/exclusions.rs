@@ -4,13 +4,18 @@
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use crate::token;
+
 /// An EXCLUDE of a window's frame, among its PARTITION BY keys: the parser does not know it.
-pub(crate) const EXCLUDE: &str = "exclude ";
+pub(crate) const EXCLUDE: &str = "$exclude ";
 
 /// The tokens without the EXCLUDE of any frame.
-pub(crate) fn as_keys(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
+pub(crate) fn as_keys(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    if !tokens.iter().any(|token| token::keyword(Some(token)) == Keyword::EXCLUDE) {
+        return tokens;
+    }
     let mut out: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len());
-    let mut rest = tokens;
+    let mut rest = &tokens[..];
     while let [token, after @ ..] = rest {
         match excluded(token, after).filter(|_| out.last().is_some_and(ends_frame)) {
             Some((what, words)) => {
@@ -30,10 +35,11 @@ pub(crate) fn as_keys(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
 
 /// The text of an expression with each EXCLUDE where it was written. A text that is cut off is left as it is.
 pub(crate) fn as_written(text: &str) -> String {
-    let mark = format!("\"{EXCLUDE}");
     let mut text = text.to_owned();
-    while let Some((before, behind)) = text.split_once(&mark) {
-        let Some((what, rest)) = behind.split_once("\"()") else { break };
+    while let Some((before, behind)) = text.split_once(EXCLUDE) {
+        let Some((what, rest)) = behind.split_once("()").filter(|(what, _)| ["current", "group", "ties"].contains(what)) else {
+            break;
+        };
         let (before, rest) = match rest.strip_prefix(", ") {
             Some(rest) => (before, rest),
             // It was the only key.
@@ -107,7 +113,7 @@ fn add_key(tokens: &mut Vec<TokenWithSpan>, what: &str, place: &TokenWithSpan) {
     };
     // The name of another window.
     at += usize::from(keyword(at) == Some(Keyword::NoKeyword));
-    let mut key = vec![Token::make_word(&format!("{EXCLUDE}{what}"), Some('"')), Token::LParen, Token::RParen];
+    let mut key = vec![token::marker(&format!("{EXCLUDE}{what}")), Token::LParen, Token::RParen];
     if keyword(at) == Some(Keyword::PARTITION) {
         at += 2;
         key.push(Token::Comma);
@@ -134,7 +140,7 @@ mod tests {
             assert!(parsed.contains(EXCLUDE), "{parsed}");
             assert_eq!(as_written(&parsed), text);
         }
-        let cut = format!("sum(a) OVER (PARTITION BY \"{EXCLUDE}cur");
+        let cut = format!("sum(a) OVER (PARTITION BY {EXCLUDE}cur");
         assert_eq!(as_written(&cut), cut);
     }
 }

@@ -10,6 +10,8 @@ use crate::token::keyword;
 enum Part {
     /// A query may begin here.
     Start,
+    /// The words between a set operation and a second query that begins with FROM.
+    Operation,
     /// The queries of WITH, or the table of an INSERT, behind which one may begin.
     Head,
     /// Anything else.
@@ -33,9 +35,15 @@ pub(crate) fn with_lists(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
             // `* EXCEPT (a)` is no set operation.
             (_, Keyword::UNION | Keyword::EXCEPT | Keyword::INTERSECT) => {
                 let next = tokens[at + 1..].iter().map(|next| keyword(Some(next))).find(|next| !belongs_to_operation(*next));
-                levels[level] = if next == Some(Keyword::FROM) { Part::Start } else { Part::Other };
+                levels[level] = if next == Some(Keyword::FROM) { Part::Operation } else { Part::Other };
             }
-            (_, word) if levels[level] == Part::Start && (belongs_to_operation(word) || explains(word)) => {}
+            (_, word) if level == 0 && levels[level] == Part::Start && explains(word) => {}
+            // MySQL's function `insert(...)` begins no statement.
+            (_, Keyword::INSERT) if levels[level] == Part::Start && keyword(tokens.get(at + 1)) != Keyword::INTO && level > 0 => {
+                levels[level] = Part::Other;
+            }
+            // The name of a query of WITH.
+            _ if levels[level] == Part::Head && keyword(tokens.get(at + 1)) == Keyword::AS => {}
             (_, Keyword::WITH | Keyword::INSERT) if levels[level] == Part::Start => levels[level] = Part::Head,
             (_, Keyword::SELECT | Keyword::VALUES | Keyword::SET | Keyword::DELETE | Keyword::UPDATE) => {
                 levels[level] = Part::Other;

@@ -21,6 +21,8 @@
 //! | `respelled` | `1_000` | The tokenizer's option keeps the underscores and also accepts `1_a` |
 //! | `samples` | `USING SAMPLE` | Tables have no hook |
 //! | `soft_keywords` | `top`, `sample` and others as names | The parser tests for these clauses without asking the dialect |
+//!
+//! A word is rewritten only where it cannot be a name, which `positions` decides. What the binder must recognize is a `token::marker`.
 
 pub(crate) mod asof;
 pub(crate) mod calls;
@@ -31,6 +33,7 @@ pub(crate) mod from_first;
 mod json_keys;
 pub(crate) mod locks;
 pub(crate) mod pivots;
+mod positions;
 pub(crate) mod respelled;
 mod samples;
 mod soft_keywords;
@@ -56,7 +59,7 @@ fn after_lexing(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
 
 /// The rewriters whose result only the parser sees.
 pub(crate) fn before_parsing(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
-    soft_keywords::as_names(locks::normalized(exclusions::as_keys(tokens)))
+    locks::normalized(exclusions::as_keys(soft_keywords::as_names(tokens.to_vec())))
 }
 
 /// The tokens of a text in Stoa's dialect, white space and comments left out.

@@ -4,10 +4,11 @@
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use crate::token::keyword;
+use super::positions::precedes_main_query;
+use crate::token::{keyword, marker};
 
 /// The alias of a PIVOT whose columns are those of its GROUP BY.
-pub(crate) const GROUPS: &str = "$groups";
+pub(crate) const GROUPS: &str = "pivot groups";
 
 /// Words at which a clause of these statements ends.
 const CLAUSES: [Keyword; 8] =
@@ -35,9 +36,7 @@ pub(crate) fn as_queries(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
 
 /// Whether a query may follow these tokens. Behind a parenthesis that is so at the end of a WITH.
 fn begins_query(before: Tokens<'_>) -> bool {
-    let last = before.last();
-    last.is_none_or(|last| matches!(last.token, Token::SemiColon | Token::LParen | Token::RParen))
-        || matches!(keyword(last), Keyword::AS | Keyword::EXPLAIN | Keyword::ANALYZE | Keyword::DESCRIBE)
+    before.last().is_some_and(|last| matches!(last.token, Token::LParen | Token::RParen)) || precedes_main_query(before)
 }
 
 /// Takes the tokens up to one of some words outside of parentheses, or to the end of the query.
@@ -111,7 +110,7 @@ fn query(tokens: Tokens<'_>) -> Option<(Vec<TokenWithSpan>, usize)> {
     if form.starts_with("PIVOT")
         && let Some(groups) = clause(&mut rest, &[Keyword::GROUP, Keyword::BY])
     {
-        query.extend([&made(&format!("AS {GROUPS} (")), groups, &made(")")].concat());
+        query.extend([&made("AS $groups ("), groups, &made(")")].concat());
     }
     // The text of a statement ends where its last token does.
     let length = tokens.len() - rest.len();
@@ -124,7 +123,7 @@ fn token(word: &str) -> Token {
         "(" => Token::LParen,
         ")" => Token::RParen,
         "*" => Token::Mul,
-        GROUPS => Token::make_word(word, Some('"')),
+        "$groups" => marker(GROUPS),
         _ => Token::make_keyword(word),
     }
 }
@@ -141,7 +140,7 @@ mod tests {
             ("PIVOT t ON a, b", "SELECT * FROM t PIVOT ( count ( * ) FOR ( a , b ) IN ( ANY ) )"),
             (
                 "(PIVOT t ON a IN (1) USING sum(x) GROUP BY g ORDER BY g)",
-                "( SELECT * FROM t PIVOT ( sum ( x ) FOR ( a ) IN ( 1 ) ) AS \"$groups\" ( g ) ORDER BY g )",
+                "( SELECT * FROM t PIVOT ( sum ( x ) FOR ( a ) IN ( 1 ) ) AS pivot groups ( g ) ORDER BY g )",
             ),
             ("UNPIVOT t ON a, b INTO NAME k VALUE v;", "SELECT * FROM t UNPIVOT ( v FOR k IN ( a , b ) ) ;"),
         ] {

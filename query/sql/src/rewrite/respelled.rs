@@ -4,8 +4,11 @@
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-/// What `a AS MATERIALIZED (SELECT ...)` is read as has a table of this name: `a AS (SELECT * FROM (SELECT ...) AS "materialized")`.
-pub(crate) const ONCE: &str = "materialized";
+use super::positions::begins_columns;
+use crate::token::marker;
+
+/// What `a AS MATERIALIZED (SELECT ...)` is read as has a table of this name: `a AS (SELECT * FROM (SELECT ...) AS marker)`.
+pub(crate) const ONCE: &str = "materialized query";
 
 fn is(token: Option<&TokenWithSpan>, keyword: Keyword) -> bool {
     matches!(token.map(|token| &token.token), Some(Token::Word(word)) if word.keyword == keyword && word.quote_style.is_none())
@@ -26,12 +29,12 @@ pub(crate) fn respelled(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         return tokens;
     }
     let mut out: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len() + 2);
-    let recursive = tokens.iter().any(|token| is(Some(token), Keyword::RECURSIVE));
+    let recursive = tokens.windows(2).any(|pair| is(pair.first(), Keyword::WITH) && is(pair.last(), Keyword::RECURSIVE));
     // How many parentheses are open, and those of queries that are computed once.
     let (mut depth, mut once, mut at) = (0usize, vec![], 0);
     while let Some(token) = tokens.get(at) {
         let (next, before) = (tokens.get(at + 1), out.last());
-        let opens = next.is_some_and(|next| next.token == Token::LParen);
+        let opens = || next.is_some_and(|next| next.token == Token::LParen) && !begins_columns(&tokens[at + 2..]);
         match &token.token {
             Token::LParen => depth += 1,
             Token::RParen => {
@@ -44,7 +47,7 @@ pub(crate) fn respelled(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                 at += 2;
                 continue;
             }
-            Token::Word(_) if is(Some(token), Keyword::MATERIALIZED) && is(before, Keyword::AS) && opens => {
+            Token::Word(_) if is(Some(token), Keyword::MATERIALIZED) && is(before, Keyword::AS) && opens() => {
                 at += 1;
                 // A recursive query has to be seen as it is, and so have changes.
                 if !recursive && !changes(tokens.get(at + 1)) {
@@ -86,7 +89,7 @@ fn opening() -> [Token; 5] {
 
 /// What stands behind it, in front of its last parenthesis.
 fn closing() -> [Token; 3] {
-    [Token::RParen, Token::make_keyword("AS"), Token::make_word(ONCE, Some('"'))]
+    [Token::RParen, Token::make_keyword("AS"), marker(ONCE)]
 }
 
 /// Adds the rest of a number such as `1_000.5` to its beginning, if that is the first token.
@@ -142,7 +145,7 @@ mod tests {
             tokens.iter().map(|token| token.token.to_string()).collect::<Vec<_>>().join(" ")
         };
         for (text, respelled) in [
-            ("WITH a AS MATERIALIZED (SELECT (1))", "WITH a AS ( SELECT * FROM ( SELECT ( 1 ) ) AS \"materialized\" )"),
+            ("WITH a AS MATERIALIZED (SELECT (1))", "WITH a AS ( SELECT * FROM ( SELECT ( 1 ) ) AS materialized query )"),
             ("WITH a AS NOT MATERIALIZED (SELECT 1)", "WITH a AS ( SELECT 1 )"),
             ("SELECT materialized FROM t", "SELECT materialized FROM t"),
             ("(WITH RECURSIVE a AS MATERIALIZED (SELECT 1))", "( WITH RECURSIVE a AS ( SELECT 1 ) )"),

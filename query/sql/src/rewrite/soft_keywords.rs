@@ -3,6 +3,7 @@
 use sqlparser::keywords::Keyword as K;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use super::positions::{begins_columns, follows_name};
 use crate::token::keyword;
 
 const SOFT: [K; 15] = [
@@ -31,7 +32,7 @@ pub(crate) fn as_names(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         let is_parameter = own == K::VALUE
             && keyword(tokens.get(at - 1)) == K::LAMBDA
             && tokens.get(at + 1).is_some_and(|next| next.token == Token::Colon);
-        if (is_parameter || SOFT.contains(&own) && !begins_clause(own, tokens.get(at + 1)))
+        if (is_parameter || SOFT.contains(&own) && !begins_clause(own, &tokens[at + 1..]))
             && let Token::Word(word) = &mut tokens[at].token
         {
             word.keyword = K::NoKeyword;
@@ -40,21 +41,16 @@ pub(crate) fn as_names(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     tokens
 }
 
-/// Whether the clause of a word may go on with the next token.
-fn begins_clause(word: K, next: Option<&TokenWithSpan>) -> bool {
+/// Whether the clause of a word may go on with the tokens after it.
+fn begins_clause(word: K, after: &[TokenWithSpan]) -> bool {
+    let next = after.first();
     match (word, next.map(|next| &next.token)) {
         (K::CLUSTER | K::CONNECT | K::DISTRIBUTE | K::SORT, _) => keyword(next) == K::BY,
         (K::MEMBER, _) => keyword(next) == K::OF,
-        (_, Some(Token::LParen | Token::Number(..) | Token::SingleQuotedString(_) | Token::Placeholder(_))) => true,
+        (_, Some(Token::LParen)) => word == K::TRIM || !begins_columns(&after[1..]),
+        (_, Some(Token::Number(..) | Token::SingleQuotedString(_) | Token::Placeholder(_))) => true,
         (K::TOP | K::TRIM, _) => false,
-        (_, Some(Token::Word(_))) => !follows_name(keyword(next)),
+        (_, Some(Token::Word(_))) => !follows_name(next),
         _ => false,
     }
-}
-
-/// Whether a word follows names of columns or tables, and none of the soft keywords.
-fn follows_name(word: K) -> bool {
-    matches!(word, K::FROM | K::WHERE | K::GROUP | K::HAVING | K::ORDER | K::LIMIT | K::UNION | K::EXCEPT | K::INTERSECT)
-        || matches!(word, K::JOIN | K::INNER | K::LEFT | K::RIGHT | K::FULL | K::CROSS | K::ON | K::USING)
-        || matches!(word, K::AS | K::ASC | K::DESC | K::IS | K::IN | K::LIKE | K::BETWEEN | K::AND | K::OR)
 }

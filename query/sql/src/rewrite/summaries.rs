@@ -3,20 +3,26 @@
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use crate::token::keyword;
+use super::positions::{begins_join, follows_name, opens_subquery, precedes_main_query};
+use crate::token::{keyword, marker};
 
-/// The name of a query in FROM that stands for its summary; a statement would have to quote it.
-pub(crate) const SUMMARY: &str = "$summary";
+/// The name of a query in FROM that stands for its summary.
+pub(crate) const SUMMARY: &str = "summarized query";
 
 fn is_word(token: &TokenWithSpan) -> bool {
     matches!(&token.token, Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("SUMMARIZE"))
 }
 
-/// Whether a query may begin behind a token, and the next one begins a query or names a table.
-fn begins(before: Option<&TokenWithSpan>, next: Option<&TokenWithSpan>) -> bool {
-    let open = before.is_none_or(|before| matches!(before.token, Token::SemiColon | Token::LParen))
-        || matches!(keyword(before), Keyword::AS | Keyword::EXPLAIN | Keyword::ANALYZE | Keyword::DESCRIBE);
-    open && next.is_some_and(|next| matches!(next.token, Token::Word(_) | Token::SingleQuotedString(_) | Token::LParen))
+/// Whether the word between these tokens begins a summary.
+fn begins(before: &[TokenWithSpan], after: &[TokenWithSpan]) -> bool {
+    let [next, rest @ ..] = after else { return false };
+    // In parentheses it may also be the first column of an expression or the first table of a join.
+    let is_name = || match keyword(Some(next)) {
+        Keyword::SELECT | Keyword::WITH | Keyword::VALUES | Keyword::FROM => false,
+        _ => follows_name(Some(next)) || begins_join(keyword(rest.first())),
+    };
+    matches!(next.token, Token::Word(_) | Token::SingleQuotedString(_) | Token::LParen)
+        && (precedes_main_query(before) || opens_subquery(before) && !is_name())
 }
 
 /// The tokens of a text with these queries.
@@ -27,12 +33,12 @@ pub(crate) fn as_queries(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let mut out = Vec::with_capacity(tokens.len() + 16);
     // How many parentheses are open, and how many were where each summary began.
     let (mut depth, mut open) = (0usize, vec![]);
-    let close = [Token::RParen, Token::make_keyword("AS"), Token::make_word(SUMMARY, Some('"'))];
+    let close = [Token::RParen, Token::make_keyword("AS"), marker(SUMMARY)];
     let end = |out: &mut Vec<TokenWithSpan>, at: &TokenWithSpan| {
         out.extend(close.iter().map(|token| TokenWithSpan::new(token.clone(), at.span)));
     };
     for (at, token) in tokens.iter().enumerate() {
-        if is_word(token) && begins(at.checked_sub(1).map(|before| &tokens[before]), tokens.get(at + 1)) {
+        if is_word(token) && begins(&tokens[..at], &tokens[at + 1..]) {
             let query = [Token::make_keyword("SELECT"), Token::Mul, Token::make_keyword("FROM"), Token::LParen];
             let is_query =
                 [Keyword::SELECT, Keyword::WITH, Keyword::VALUES, Keyword::FROM].contains(&keyword(tokens.get(at + 1)));
@@ -70,9 +76,12 @@ mod tests {
             tokens.iter().map(|token| token.token.to_string()).collect::<Vec<_>>().join(" ")
         };
         for (text, query) in [
-            ("SUMMARIZE t", "SELECT * FROM ( SELECT * FROM t ) AS \"$summary\""),
-            ("SUMMARIZE SELECT (1);", "SELECT * FROM ( SELECT ( 1 ) ) AS \"$summary\" ;"),
-            ("SELECT min FROM (SUMMARIZE a.t) s", "SELECT min FROM ( SELECT * FROM ( SELECT * FROM a . t ) AS \"$summary\" ) s"),
+            ("SUMMARIZE t", "SELECT * FROM ( SELECT * FROM t ) AS summarized query"),
+            ("SUMMARIZE SELECT (1);", "SELECT * FROM ( SELECT ( 1 ) ) AS summarized query ;"),
+            (
+                "SELECT min FROM (SUMMARIZE a.t) s",
+                "SELECT min FROM ( SELECT * FROM ( SELECT * FROM a . t ) AS summarized query ) s",
+            ),
             ("SELECT summarize FROM t", "SELECT summarize FROM t"),
             ("SELECT summarize(a), (summarize) FROM t", "SELECT summarize ( a ) , ( summarize ) FROM t"),
         ] {

@@ -16,9 +16,8 @@ impl Insert {
     /// # Errors
     /// What is wrong with the query.
     pub fn with_names(&self, catalog: &dyn Catalog) -> Result<Option<Insert>, SqlError> {
-        if self.columns != [BY_NAME] {
-            return Ok(None);
-        }
+        let marked = || self.source.tokens().iter().position(|token| token.token == crate::token::marker(BY_NAME));
+        let Some(at) = (self.columns == [BY_NAME]).then(marked).flatten() else { return Ok(None) };
         let given = self
             .source
             .bound(|| Ok(Binder::new(catalog, self.source.dialect()).queries().query(&parsed(self, catalog)?.2)?.columns))?;
@@ -29,10 +28,8 @@ impl Insert {
         let columns: Vec<String> = given.into_iter().map(|column| own(column.name)).collect();
         let list = columns.iter().flat_map(|name| [Token::Comma, Token::make_word(name, Some('"'))]).skip(1);
         let mut tokens = self.source.tokens().to_vec();
-        if let Some(at) = tokens.iter().position(|token| token.token == Token::make_word(BY_NAME, Some('"'))) {
-            let place = tokens[at].span;
-            tokens.splice(at..=at, list.map(|token| TokenWithSpan::new(token, place)));
-        }
+        let place = tokens[at].span;
+        tokens.splice(at..=at, list.map(|token| TokenWithSpan::new(token, place)));
         Ok(Some(Insert { columns, source: self.source.with_tokens(tokens), ..self.clone() }))
     }
 }

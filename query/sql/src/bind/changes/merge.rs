@@ -6,8 +6,8 @@
 mod values;
 
 use sqlparser::ast::{
-    Assignment, AssignmentTarget, Expr as Written, JoinConstraint, JoinOperator, Merge as MergeAst, MergeAction, MergeClause,
-    MergeClauseKind, ObjectName, SetExpr, Statement as Ast, TableWithJoins,
+    Expr as Written, JoinConstraint, JoinOperator, Merge as MergeAst, MergeAction, MergeClause, MergeClauseKind, SetExpr,
+    Statement as Ast, TableWithJoins,
 };
 use stoa_plan::names::TableName;
 use stoa_plan::{BinaryOp, DataType, Expr, Plan, Query, UnaryOp, barrier};
@@ -20,7 +20,7 @@ use crate::bind::operators::balanced;
 use crate::bind::scope::{Clause, Scope, Visible};
 use crate::bind::{Queries, Relation, boolean, column, extended, filter, integer, null};
 use crate::parse::target::Target;
-use crate::rewrite::dml::NOTHING;
+use crate::rewrite::dml::does_nothing;
 use crate::{Catalog, Merge, SqlError};
 
 /// What a step of MERGE does.
@@ -232,14 +232,11 @@ fn check_reachable(clauses: &[MergeClause]) -> Result<(), SqlError> {
 
 /// `None` for DO NOTHING.
 fn step_kind(clause: &MergeClause) -> Option<StepKind> {
-    let is_nothing = |name: &ObjectName| name.0.iter().all(|part| part.as_ident().is_some_and(|column| column.value == NOTHING));
     match &clause.action {
-        MergeAction::Update(update) => match &update.assignments[..] {
-            [Assignment { target: AssignmentTarget::ColumnName(name), .. }] if is_nothing(name) => None,
-            _ => Some(StepKind::Update),
-        },
+        action if does_nothing(action) => None,
+        MergeAction::Update(_) => Some(StepKind::Update),
         MergeAction::Delete { .. } => Some(StepKind::Delete),
-        MergeAction::Insert(insert) => (!insert.columns.iter().any(is_nothing)).then_some(StepKind::Insert),
+        MergeAction::Insert(_) => Some(StepKind::Insert),
     }
 }
 
