@@ -25,6 +25,7 @@ struct Target {
   table @0 :Text;
   order @1 :List(Text);      # the column list of the statement
   zone @2 :Text;             # of timestamps without an offset
+  dialect @3 :UInt8;         # the flags of the assignment cast; other than 0 needs feature level 2
 }
 
 struct Option {

@@ -11,6 +11,7 @@ struct Task {
   skipsDuplicateKey @6 :Bool;
   slices @7 :List(Slice);
   batchId @8 :UInt64;
+  dialect @9 :UInt8;         # the flags of the assignment cast; other than 0 needs feature level 2
 }
 
 struct Property {

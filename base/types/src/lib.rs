@@ -31,5 +31,6 @@ pub use value::{Literal, Value};
 /// Items for the other crates of Stoa. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::declaration::{key_collation, logical_type};
     pub use crate::registry::{checked, declared, stored};
 }

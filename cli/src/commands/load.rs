@@ -74,7 +74,7 @@ fn load(connection: &Connection, args: &LoadArgs, shown: &mut Shown) -> Result<(
             }
         };
         let mut sink = FileRows { rows: &mut *writer, path, rejected: &mut rejected };
-        source.read(&table, connection.pool().current_num_threads(), &mut sink)?;
+        source.with_time_zone(stoa_sql::Zone::UTC).read(&table, connection.pool().current_num_threads(), &mut sink)?;
     }
     let rows = writer.finish()?;
     bar.finish_and_clear();

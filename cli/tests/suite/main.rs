@@ -2,6 +2,7 @@
 
 mod admin;
 mod alter;
+mod assignment;
 mod backup;
 mod backup_location;
 mod backups;

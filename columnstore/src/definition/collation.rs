@@ -41,11 +41,7 @@ impl ColumnDef {
     /// Its collation; `None` if it compares bytes.
     #[must_use]
     pub fn collation(&self) -> Option<Collation> {
-        // Labels are stored in one spelling, so their keys need no collation.
-        if self.ty != DataType::Utf8View || self.sql_type.starts_with("ENUM(") || self.sql_type.starts_with("SET(") {
-            return None;
-        }
-        Collation::split(&self.sql_type).1.filter(|collation| !collation.is_binary())
+        if self.ty == DataType::Utf8View { stoa_types::internal::key_collation(&self.sql_type) } else { None }
     }
 }
 

@@ -4,7 +4,7 @@
 //! are the text columns in which format version 3 stores arrays, structs, maps and intervals. Only this module and `domain` decode declarations.
 
 use arrow::datatypes::DataType as Arrow;
-use stoa_types::internal::stored;
+use stoa_types::internal::{logical_type, stored};
 use stoa_types::{DataType, EnumType};
 
 use super::{ColumnDef, TableDef};
@@ -17,20 +17,7 @@ impl ColumnDef {
     /// Its type in SQL. Its Arrow form is [`ColumnDef::ty`], unless [`ColumnDef::is_interval`].
     #[must_use]
     pub fn logical_type(&self) -> DataType {
-        let is = |name: &str| self.sql_type.eq_ignore_ascii_case(name);
-        let has = |word: &str| self.sql_type.to_ascii_uppercase().contains(word);
-        match &self.ty {
-            Arrow::Utf8View if is("JSON") || is("JSONB") => DataType::Json,
-            Arrow::Utf8View if is(ColumnDef::ARRAY) => DataType::JsonArray,
-            Arrow::Utf8View if is("UUID") => DataType::Uuid,
-            Arrow::Utf8View if is("INTERVAL") => DataType::Interval,
-            Arrow::Utf8View if let Some(collation) = self.collation() => DataType::Collated(collation),
-            Arrow::Utf8View => self.enum_type().map_or(DataType::Utf8, DataType::Enum),
-            Arrow::UInt64 if self.declaration().is("BIT") => DataType::Bit(self.parameter().unwrap_or(1).min(64) as u8),
-            Arrow::Timestamp(..) if has("TZ") || has("WITH TIME ZONE") => DataType::Instant,
-            // Every storable type has a logical one.
-            other => stored(|| DataType::from_arrow(other)).unwrap_or(DataType::Null),
-        }
+        logical_type(&self.ty, &self.sql_type)
     }
 
     /// The ENUM or SET that it is declared as.

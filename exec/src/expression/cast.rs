@@ -59,7 +59,7 @@ impl Cast {
 
     fn choose((own, known): (DataType, Bounds), ty: DataType) -> (How, Option<bounds::Range>, bool) {
         let float = matches!(ty, DataType::Float32 | DataType::Float64);
-        if float && (exact(own) || matches!(own, DataType::Float32 | DataType::Float64)) {
+        if float && (exact(own) || own == DataType::Float32 || own == ty) {
             return (How::Float, None, false);
         }
         let from = bounds::effective(known, own);

@@ -7,10 +7,10 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType as ArrowType, Field, FieldRef, Schema};
 use arrow::error::ArrowError;
 use stoa_error::Cause;
-use stoa_functions::Zone;
+use stoa_functions::internal::CastRules;
 use stoa_plan::DataType;
 
-use crate::interchange::{checked_type, import, in_time_zone, native_type, read_in_zone, to_json};
+use crate::interchange::{assign, checked_type, import, native_type, read_as, to_json};
 use crate::names::unique;
 use crate::values::{Forms, Texts, TypeMismatch};
 use crate::{Column, Table};
@@ -67,8 +67,25 @@ impl Stored {
         }
     }
 
-    /// The values as the writer of the table can cast them to the column's type, or the first row that it cannot have.
-    pub fn converted(&self, array: &ArrayRef, column: &Column, zone: Zone) -> Result<ArrayRef, TypeMismatch> {
+    /// The values as a column of a table stores them, or the first row that does not fit.
+    pub fn assigned(&self, array: &ArrayRef, column: &Column, casts: CastRules) -> Result<ArrayRef, TypeMismatch> {
+        let (field, to) = (self.field.as_ref().clone().with_data_type(array.data_type().clone()), column.assigned_type());
+        let is_read_as_text =
+            |ty: &ArrowType| ty.is_nested() || matches!(ty, ArrowType::Duration(_)) || self.meaning == Meaning::UtcTime;
+        match array.data_type() {
+            ArrowType::Null => Ok(array.clone()),
+            // Strings have the notations of text files.
+            ArrowType::Utf8View if !column.is_text() && native_type(&field) == DataType::Utf8 => parsed(array, column, casts),
+            ty if column.ty == ArrowType::Utf8View && is_read_as_text(ty) => {
+                let texts = self.converted(array, column)?;
+                assign(&DataType::Utf8.to_field(field.name()), &texts, to, (&column.name, &column.sql_type), casts)
+            }
+            _ => assign(&field, array, to, (&column.name, &column.sql_type), casts),
+        }
+    }
+
+    /// The values for a query that reads them as a column's type, to which Arrow can cast them; or the first row that does not fit.
+    pub fn converted(&self, array: &ArrayRef, column: &Column) -> Result<ArrayRef, TypeMismatch> {
         let is_text = column.ty == ArrowType::Utf8View;
         let broken = |error: ArrowError| TypeMismatch { row: 0, what: error.to_string(), cause: Cause::Other };
         match array.data_type() {
@@ -76,19 +93,14 @@ impl Stored {
                 import(array, DataType::Uuid).map_err(broken)
             }
             ArrowType::FixedSizeBinary(12) if self.meaning == Meaning::Interval => {
-                self.converted(&import(array, DataType::Interval).map_err(broken)?, column, zone)
+                self.converted(&import(array, DataType::Interval).map_err(broken)?, column)
             }
             ArrowType::Utf8View if self.meaning == Meaning::Interval && matches!(column.ty, ArrowType::Interval(_)) => {
                 convert_rows(array, |rows| import(rows, DataType::Interval))
             }
             // As in files of text; bytes are those of the text here.
-            ArrowType::Utf8View if !is_text && column.ty != ArrowType::Binary => {
-                let forms = Forms { zone, ..Forms::default() };
-                let column_of = Texts { column: array.as_string_view(), empty_is_null: false, inferred: false, forms };
-                column_of.array_of(column)
-            }
-            _ if let Some(ty) = column.nested_type() => convert_rows(array, |rows| read_in_zone(&self.field, rows, ty, zone)),
-            _ if column.is_instant() => in_time_zone(array, zone).map_err(broken),
+            ArrowType::Utf8View if !is_text && column.ty != ArrowType::Binary => parsed(array, column, CastRules::default()),
+            _ if let Some(ty) = column.nested_type() => convert_rows(array, |rows| read_as(&self.field, rows, ty)),
             _ if is_text && self.meaning == Meaning::NestedInterval => {
                 checked_type(&self.field).and_then(|ty| import(array, ty)).and_then(|array| crate::taken(&array)).map_err(broken)
             }
@@ -109,6 +121,11 @@ impl Stored {
             _ => Ok(Arc::clone(array)),
         }
     }
+}
+
+fn parsed(texts: &ArrayRef, column: &Column, casts: CastRules) -> Result<ArrayRef, TypeMismatch> {
+    let forms = Forms { casts, ..Forms::default() };
+    Texts { column: texts.as_string_view(), empty_is_null: false, inferred: false, forms }.array_of(column)
 }
 
 /// Converts an array, or finds the first row for which that fails.
@@ -135,30 +152,35 @@ pub(crate) struct Arranged<'a> {
     pub stored: &'a [Stored],
     /// Where each column of the table is in the file.
     pub columns: &'a [Option<usize>],
-    /// The zone of local times that go into TIMESTAMPTZ columns.
-    pub zone: Zone,
+    /// The casts of a load; `None` for a query.
+    pub casts: Option<CastRules>,
 }
 
 impl Arranged<'_> {
     /// Rows with all columns of the table. `read`: the positions in the file of the batch's columns. The first row has the number `first`.
     /// The error says what is wrong, and where.
-    pub fn rows(&self, batch: &RecordBatch, read: &[usize], first: u64) -> Result<RecordBatch, String> {
+    pub fn rows(&self, batch: &RecordBatch, read: &[usize], first: u64) -> Result<RecordBatch, (Cause, String)> {
         let (mut fields, mut arrays) = (Vec::new(), Vec::new());
         for (column, at) in self.table.columns.iter().zip(self.columns) {
             let place = at.and_then(|at| read.iter().position(|read| *read == at));
             let array = match (at, place) {
-                (Some(at), Some(place)) => self.stored[*at].converted(batch.column(place), column, self.zone).map_err(
-                    |TypeMismatch { row, what, .. }| {
+                (Some(at), Some(place)) => {
+                    let (stored, values) = (&self.stored[*at], batch.column(place));
+                    let values = self
+                        .casts
+                        .map_or_else(|| stored.converted(values, column), |casts| stored.assigned(values, column, casts));
+                    values.map_err(|TypeMismatch { row, what, cause }| {
                         let row = first + row as u64;
-                        format!("table '{}', column '{}', row {row}: {what}", self.table.name, column.name)
-                    },
-                )?,
+                        (cause, format!("table '{}', column '{}', row {row}: {what}", self.table.name, column.name))
+                    })?
+                }
                 _ => column.missing(batch.num_rows()),
             };
             fields.push(Field::new(&column.name, array.data_type().clone(), true));
             arrays.push(array);
         }
         let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-        RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), arrays, &options).map_err(|error| error.to_string())
+        RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), arrays, &options)
+            .map_err(|error| (Cause::Other, error.to_string()))
     }
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use arrow::datatypes::Field;
 use arrow::ipc::reader::StreamReader;
-use stoa_functions::Zone;
+use stoa_functions::internal::CastRules;
 use stoa_plan::DataType;
 
 use crate::arrays::{Arranged, Meaning, Stored};
@@ -21,8 +21,8 @@ pub(crate) struct File {
     path: PathBuf,
     reader: StreamReader<CheckedMessages>,
     pub stored: Vec<Stored>,
-    /// See [`Arranged::zone`].
-    pub zone: Zone,
+    /// See [`Arranged::casts`].
+    pub casts: Option<CastRules>,
 }
 
 impl File {
@@ -34,7 +34,7 @@ impl File {
         let meaning = |field: &Field| if is_uuid(field) { Meaning::Uuid } else { Meaning::Plain };
         let schema = reader.schema();
         let stored = Stored::all(&schema, schema.fields().iter().map(|field| meaning(field)));
-        Ok(File { path: path.to_owned(), reader, stored, zone: Zone::UTC })
+        Ok(File { path: path.to_owned(), reader, stored, casts: None })
     }
 
     /// Names and types of the columns.
@@ -44,15 +44,17 @@ impl File {
 
     /// Hands all rows to the sink.
     pub fn read<S: Sink>(self, table: &Table, sink: &mut S) -> std::result::Result<(), S::Error> {
-        let File { path, mut reader, stored, zone } = self;
+        let File { path, mut reader, stored, casts } = self;
         let names: Vec<String> = stored.iter().map(|stored| stored.field.name().clone()).collect();
         let columns = table.match_columns(&path, &names)?;
         let (all, arranged) =
-            ((0..names.len()).collect::<Vec<_>>(), Arranged { table, stored: &stored, columns: &columns, zone });
+            ((0..names.len()).collect::<Vec<_>>(), Arranged { table, stored: &stored, columns: &columns, casts });
         let mut first = 1;
         while let Some(batch) = catch_panic(&path, || Ok(reader.next()))? {
             let batch = batch.map_err(|error| Error::content(&path, format!("starting at row {first}: {error}")))?;
-            let rows = catch_panic(&path, || arranged.rows(&batch, &all, first).map_err(|what| Error::content(&path, what)))?;
+            let rows = catch_panic(&path, || {
+                arranged.rows(&batch, &all, first).map_err(|(cause, what)| Error::content(&path, what).because(cause))
+            })?;
             if rows.num_rows() > 0 {
                 sink.rows(&rows, Place { line: None, row: first })?;
             }

@@ -10,6 +10,7 @@ use arrow::datatypes::{DataType, FieldRef};
 pub use encoding_rs::{Encoding, UTF_8};
 use stoa_error::Cause;
 use stoa_functions::Zone;
+use stoa_functions::internal::CastRules;
 
 use crate::arrays::{Meaning, Stored};
 pub use crate::delimited::{Field, Flaw, Kind, Records, Splitter, Syntax, control, end_of_records, is_blank, line_end};
@@ -17,18 +18,8 @@ pub use crate::input::text_stream;
 use crate::interchange::{PARQUET_INTERVAL, is_uuid};
 pub use crate::json::compact;
 use crate::remote::Bytes;
-use crate::values::{self, DATE_FORMAT_HINT, Forms, Texts, TypeMismatch};
+use crate::values::{DATE_FORMAT_HINT, Forms, Texts, TypeMismatch};
 use crate::{Column, Progress, RemoteFile, Sink, Table, parquet};
-
-impl<'a> values::Column<'a> for &[Option<&'a [u8]>] {
-    fn rows(self) -> usize {
-        self.len()
-    }
-
-    fn get(self, row: usize) -> Option<&'a [u8]> {
-        self[row]
-    }
-}
 
 /// Parses text as values of a column. Types without a parser stay strings. With `raw_bytes`, binary values are not hexadecimal.
 ///
@@ -40,7 +31,20 @@ pub fn parse_values(
     zone: Zone,
     raw_bytes: Option<&'static Encoding>,
 ) -> Result<ArrayRef, String> {
-    let forms = Forms { zone, raw_bytes, ..Forms::default() };
+    assign_texts(texts, column, CastRules::in_zone(zone), raw_bytes)
+}
+
+/// As [`parse_values`], with the casts of a session.
+///
+/// # Errors
+/// Describes the first value that does not fit.
+pub fn assign_texts(
+    texts: &[Option<&[u8]>],
+    column: &Column,
+    casts: CastRules,
+    raw_bytes: Option<&'static Encoding>,
+) -> Result<ArrayRef, String> {
+    let forms = Forms { casts, raw_bytes, ..Forms::default() };
     Texts { column: texts, empty_is_null: true, inferred: false, forms }.array_of(column).map_err(|error| reason(&error))
 }
 
@@ -77,7 +81,18 @@ impl TypedColumn {
     /// # Errors
     /// Describes the first value that does not fit.
     pub fn convert(&self, values: &ArrayRef, column: &Column, zone: Zone) -> Result<ArrayRef, String> {
-        self.0.converted(values, column, zone).map_err(|error| reason(&error))
+        if !column.is_text() {
+            return self.assign(values, column, CastRules::in_zone(zone));
+        }
+        self.0.converted(values, column).map_err(|error| reason(&error))
+    }
+
+    /// The assignment cast of its values.
+    ///
+    /// # Errors
+    /// Describes the first value that does not fit.
+    pub fn assign(&self, values: &ArrayRef, column: &Column, casts: CastRules) -> Result<ArrayRef, String> {
+        self.0.assigned(values, column, casts).map_err(|error| reason(&error))
     }
 }
 

@@ -17,6 +17,8 @@ mod filter;
 mod foreign;
 mod input;
 mod interchange;
+#[doc(hidden)]
+pub mod internal;
 mod json;
 mod many;
 mod mysql_times;

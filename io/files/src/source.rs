@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stoa_functions::Zone;
+use stoa_functions::internal::CastRules;
 use stoa_plan::DataType;
 
 use crate::input::{self, Input, Progress};
@@ -17,8 +18,8 @@ pub struct Source {
     content: Content,
     progress: Progress,
     tolerant: bool,
-    /// See [`Source::with_time_zone`].
-    zone: Zone,
+    /// See [`Source::with_casts`].
+    casts: CastRules,
 }
 
 enum Content {
@@ -60,7 +61,7 @@ impl Source {
             Input::Json(text) => Content::Json(Box::new(json::File::open(path, text, table)?)),
             Input::Text(text) => Content::Delimited(Box::new(delimited::File::open(path, text, options, table)?)),
         };
-        Ok(Source { content, zone: Zone::UTC, progress, tolerant: options.skip_bad_rows > 0 })
+        Ok(Source { content, casts: CastRules::default(), progress, tolerant: options.skip_bad_rows > 0 })
     }
 
     /// Names and types of the columns.
@@ -114,11 +115,18 @@ impl Source {
 
     /// Sets the zone of timestamps that have none and are loaded into TIMESTAMPTZ columns. The default is UTC.
     #[must_use]
-    pub fn with_time_zone(mut self, zone: Zone) -> Source {
+    pub fn with_time_zone(self, zone: Zone) -> Source {
+        self.with_casts(CastRules::in_zone(zone))
+    }
+
+    /// Converts values by the assignment cast of a session.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_casts(mut self, casts: CastRules) -> Source {
         match &mut self.content {
-            Content::Parquet(file) => file.zone = zone,
-            Content::Arrow(file) => file.zone = zone,
-            Content::Json(_) | Content::Delimited(_) => self.zone = zone,
+            Content::Parquet(file) => file.casts = Some(casts),
+            Content::Arrow(file) => file.casts = Some(casts),
+            Content::Json(_) | Content::Delimited(_) => self.casts = casts,
         }
         self
     }
@@ -195,8 +203,8 @@ impl Source {
         match self.content {
             Content::Parquet(file) => file.read(table, threads, &self.progress, sink),
             Content::Arrow(file) => file.read(table, sink),
-            Content::Json(file) => file.read(table, self.tolerant, self.zone, threads, sink),
-            Content::Delimited(file) => file.read(table, self.tolerant, self.zone, threads, sink),
+            Content::Json(file) => file.read(table, self.tolerant, self.casts, threads, sink),
+            Content::Delimited(file) => file.read(table, self.tolerant, self.casts, threads, sink),
         }
     }
 }

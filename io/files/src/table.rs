@@ -4,8 +4,9 @@ use std::path::Path;
 
 use arrow::array::{ArrayRef, UInt32Array, new_null_array};
 use arrow::compute::take;
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Field};
 use arrow::error::ArrowError;
+use stoa_functions::internal::CastRules;
 
 use crate::{Error, Result};
 
@@ -30,6 +31,12 @@ impl Column {
     /// Its type, if that is a list, struct, map or vector.
     pub(crate) fn nested_type(&self) -> Option<stoa_plan::DataType> {
         self.ty.is_nested().then(|| stoa_plan::DataType::from_arrow(&self.ty)).flatten()
+    }
+
+    /// The type that values are cast to. Intervals that are stored as text stay that.
+    pub(crate) fn assigned_type(&self) -> stoa_plan::DataType {
+        let ty = stoa_plan::types::internal::logical_type(&self.ty, &self.sql_type);
+        if ty.to_arrow() == self.ty { ty } else { stoa_plan::DataType::from_arrow(&self.ty).unwrap_or(ty) }
     }
 
     /// Whether its TIMESTAMPs are points in time, as clocks of UTC show them.
@@ -59,10 +66,21 @@ impl Table {
     /// # Errors
     /// If a value does not fit its column.
     pub fn with_folders(&self, values: Vec<(String, ArrayRef)>) -> std::result::Result<Table, ArrowError> {
+        self.with_cast_folders(values, CastRules::default())
+    }
+
+    /// As [`Table::with_folders`], with the casts of a session.
+    ///
+    /// # Errors
+    /// If a value does not fit its column.
+    #[doc(hidden)]
+    pub fn with_cast_folders(&self, values: Vec<(String, ArrayRef)>, casts: CastRules) -> std::result::Result<Table, ArrowError> {
         let mut table = self.clone();
         for (name, value) in values {
             if let Some(column) = table.columns.iter_mut().find(|column| column.name.eq_ignore_ascii_case(&name)) {
-                column.default = Some(crate::fitted(&value, &column.ty)?);
+                let (field, shown) = (Field::new(name, value.data_type().clone(), true), (&*column.name, &*column.sql_type));
+                let value = crate::interchange::assign(&field, &value, column.assigned_type(), shown, casts);
+                column.default = Some(value.map_err(|misfit| ArrowError::CastError(misfit.what))?);
             }
         }
         Ok(table)

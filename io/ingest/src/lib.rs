@@ -9,6 +9,8 @@ mod arrays;
 pub mod codec;
 mod error;
 pub mod format;
+#[doc(hidden)]
+pub mod internal;
 mod reader;
 mod slice;
 pub mod source;

@@ -58,6 +58,12 @@ pub trait ClusterStore {
         false
     }
 
+    /// Whether all leaves convert loaded values by the casts of MySQL's dialect.
+    #[doc(hidden)]
+    fn loads_in_mysql_dialect(&self) -> bool {
+        false
+    }
+
     /// Whether all nodes can store secondary indexes.
     fn supports_indexes(&self) -> bool {
         false

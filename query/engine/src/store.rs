@@ -376,6 +376,12 @@ pub trait Store: Send + Sync {
         RetryLimit::NEVER
     }
 
+    /// Whether leaves may read the files and records of a load whose casts are of this dialect.
+    #[doc(hidden)]
+    fn loads_on_leaves(&self, dialect: stoa_sql::internal::CastDialect) -> bool {
+        self.cluster().is_some_and(|cluster| !dialect.is_mysql() || cluster.loads_in_mysql_dialect())
+    }
+
     /// Rows that INSERT gives to a transaction, and so into memory; more are loaded into segments.
     fn insert_rows(&self) -> usize {
         1 << 16

@@ -1,14 +1,13 @@
-//! Conversions of incoming values that need the casts of SQL, which storage does not have: between text and nested types or intervals.
+//! The assignment cast of rows that arrive as Arrow arrays. Storage then checks them against the declarations of their columns.
 
 use std::borrow::Cow;
 
 use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::datatypes::{DataType as Arrow, Field};
 use stoa_columnstore::{ColumnDef, RowNames, TableDef};
-use stoa_error::Cause;
-use stoa_exec::Conversion;
 pub(crate) use stoa_exec::write::value_text;
 use stoa_plan::DataType;
+use stoa_sql::internal::{CastRules, Misfit};
 
 use crate::{Error, Result};
 
@@ -17,7 +16,7 @@ pub(crate) fn mysql_time_literal(text: &str, ty: DataType) -> String {
     format!("({}CAST('{text}' AS {}))", stoa_sql::Dialect::mysql("").mark(), ty.stored().name())
 }
 
-/// As [`stoa_columnstore::conform`], but nested values and intervals may also be given as text or in another nested type.
+/// As [`stoa_columnstore::conform`], after converting values of other types as INSERT does in the default dialect.
 ///
 /// # Errors
 /// The first value that does not fit, with its column, row and path.
@@ -25,14 +24,51 @@ pub fn conform(def: &TableDef, batch: &RecordBatch, names: RowNames) -> Result<R
     Ok(stoa_columnstore::conform(def, &*converted_rows(def, batch, names)?, names)?)
 }
 
-/// The batch with only those conversions.
+/// [`assigned_rows`] without a session.
 pub(crate) fn converted_rows<'b>(def: &TableDef, batch: &'b RecordBatch, names: RowNames) -> Result<Cow<'b, RecordBatch>> {
-    let columns = || def.columns.iter().zip(batch.columns());
-    if batch.num_columns() != def.columns.len() || !columns().any(|(column, values)| needs_cast(column, values.data_type())) {
+    assigned_rows(def, batch, names, CastRules::default())
+}
+
+/// Casts the columns of a batch to those of a table. An array in the stored type of its column has values of that column already, and one
+/// of the type Null has none.
+pub(crate) fn assigned_rows<'b>(
+    def: &TableDef,
+    batch: &'b RecordBatch,
+    names: RowNames,
+    casts: CastRules,
+) -> Result<Cow<'b, RecordBatch>> {
+    let is_stored = |column: &ColumnDef, field: &Field| *field.data_type() == column.ty || field.data_type().is_null();
+    let fields = || def.columns.iter().zip(batch.schema_ref().fields());
+    if batch.num_columns() != def.columns.len() || fields().all(|(column, field)| is_stored(column, field)) {
         return Ok(Cow::Borrowed(batch));
     }
-    let columns = columns().map(|(column, values)| Ok((&column.name, converted(&def.name, column, values, names)?)));
-    Ok(Cow::Owned(RecordBatch::try_from_iter(columns.collect::<Result<Vec<_>>>()?).map_err(stoa_exec::Error::from)?))
+    let columns = fields().zip(batch.columns()).map(|((column, field), values)| {
+        let values =
+            if is_stored(column, field) { values.clone() } else { assigned(&def.name, column, field, values, names, casts)? };
+        Ok((&column.name, values, true))
+    });
+    Ok(Cow::Owned(
+        RecordBatch::try_from_iter_with_nullable(columns.collect::<Result<Vec<_>>>()?).map_err(stoa_exec::Error::from)?,
+    ))
+}
+
+/// Casts values, whose type is that of `field`, to a column.
+pub(crate) fn assigned(
+    table: &str,
+    column: &ColumnDef,
+    field: &Field,
+    values: &ArrayRef,
+    names: RowNames,
+    casts: CastRules,
+) -> Result<ArrayRef> {
+    // The rules of a table validate the intervals that it stores as text.
+    let to = if column.is_interval() { DataType::Utf8 } else { column.logical_type() };
+    stoa_files::internal::assign(field, values, to, (&column.name, &column.sql_type), casts).map_err(
+        |Misfit { row, cause, what }| {
+            let (unit, number) = (names.unit, names.first.saturating_add(row as u64));
+            Error::Known(cause, format!("table '{table}', column '{}', {unit} {number}: {what}", column.name))
+        },
+    )
 }
 
 pub(crate) fn needs_cast(column: &ColumnDef, from: &Arrow) -> bool {
@@ -49,18 +85,7 @@ pub(crate) fn converted(table: &str, column: &ColumnDef, values: &ArrayRef, name
     if !needs_cast(column, values.data_type()) {
         return Ok(values.clone());
     }
-    let field = Field::new(&column.name, values.data_type().clone(), true);
-    let from = stoa_plan::types::internal::checked(|| stoa_files::native_type(&field)).map_err(stoa_sql::SqlError::from)?;
-    let canonical = stoa_files::read_as(&field, values, from).and_then(|values| arrow::compute::cast(&values, &from.to_arrow()));
-    let canonical = canonical.map_err(stoa_exec::Error::from)?;
-    Conversion { column: Some(&column.name), ..Conversion::default() }
-        .apply_with_row(&canonical, from, column.logical_type())
-        .map_err(|(row, error)| {
-            let row = row.map(|row| format!(", {} {}", names.unit, names.first.saturating_add(row as u64))).unwrap_or_default();
-            let (place, what) = (format!("column '{}'", column.name), stoa_exec::Error::from(error).to_string());
-            let what = what.split_once(&format!("{place}: ")).map_or(what.as_str(), |(_, what)| what);
-            Error::Known(Cause::WrongValue, format!("table '{table}', {place}{row}: {what}"))
-        })
+    assigned(table, column, &Field::new(&column.name, values.data_type().clone(), true), values, names, CastRules::default())
 }
 
 /// A type as SQL writes it.

@@ -7,6 +7,7 @@ mod arguments;
 pub mod budget;
 pub mod calendar;
 mod cast;
+mod cast_rules;
 mod condition;
 mod constant;
 mod convert;
@@ -16,6 +17,8 @@ pub mod floats;
 mod footprint;
 mod hash;
 mod integer_texts;
+#[doc(hidden)]
+pub mod internal;
 mod interpreter;
 mod interval;
 pub mod json;

@@ -1,4 +1,6 @@
 //! Items for the other crates of Stoa. They may change in any release.
 
-pub use crate::bind::{BoundMerge, StepKind, bind_merge_steps};
+pub use stoa_functions::internal::{CastDialect, CastRules, Misfit};
+
+pub use crate::bind::{BoundMerge, StepKind, bind_merge_steps, bind_table_rows};
 pub use crate::variables::{calls_session_function, session_functions, unknown_value, without_session_functions};

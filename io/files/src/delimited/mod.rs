@@ -16,7 +16,7 @@ mod types;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use stoa_functions::Zone;
+use stoa_functions::internal::CastRules;
 use stoa_plan::DataType;
 
 pub use self::blocks::end_of_records;
@@ -227,14 +227,14 @@ impl File {
         mut self,
         table: &Table,
         tolerant: bool,
-        zone: Zone,
+        casts: CastRules,
         threads: usize,
         sink: &mut S,
     ) -> Result<(), S::Error> {
         if self.names.is_empty() {
             return Ok(());
         }
-        self.dialect.forms.zone = zone;
+        self.dialect.forms.casts = casts;
         self.dialect.forms.raw_bytes =
             self.dialect.syntax.mysql_fields.then_some(self.text.encoding.unwrap_or(encoding_rs::UTF_8));
         let layout = self.layout(table.clone(), tolerant);

@@ -7,8 +7,9 @@ use arrow::array::{
     new_null_array,
 };
 use arrow::compute::cast;
-use arrow::datatypes::{DataType as Arrow, Field, IntervalMonthDayNano, TimestampMicrosecondType};
+use arrow::datatypes::{DataType as Arrow, Field, IntervalMonthDayNano};
 use stoa_functions::Zone;
+use stoa_functions::internal::CastRules;
 use stoa_plan::types::{DataType, MAX_TYPE_DEPTH};
 
 use super::leaves::trimmed;
@@ -85,7 +86,13 @@ fn polars_enum(field: &Field) -> Option<DataType> {
 /// # Errors
 /// If a value does not fit a nested type.
 pub fn read_as(field: &Field, array: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
-    read_in_zone(field, array, ty, Zone::UTC)
+    if ty.is_nested() || ty == DataType::Interval && checked_type(field)? == ty {
+        let own = checked_type(field)?;
+        let array = import(array, own)?;
+        let conversion = stoa_functions::Conversion { column: Some(field.name()), ..Default::default() };
+        return if own == ty { Ok(array) } else { conversion.apply(&array, own, ty) };
+    }
+    if is_uuid(field) && ty.stored() == DataType::Utf8 { import(array, DataType::Uuid) } else { taken(array) }
 }
 
 /// As [`read_as`], with the zone of local times that become TIMESTAMPTZ values.
@@ -93,25 +100,11 @@ pub fn read_as(field: &Field, array: &ArrayRef, ty: DataType) -> Result<ArrayRef
 /// # Errors
 /// As [`read_as`].
 pub fn read_in_zone(field: &Field, array: &ArrayRef, ty: DataType, zone: Zone) -> Result<ArrayRef> {
-    if ty == DataType::Instant && (zone == Zone::UTC || checked_type(field)? != DataType::Utf8) {
-        return taken(&in_time_zone(array, zone)?);
+    if zone == Zone::UTC || !(ty.is_nested() || ty == DataType::Instant) {
+        return read_as(field, array, ty);
     }
-    if ty.is_nested() || ty == DataType::Instant || ty == DataType::Interval && checked_type(field)? == ty {
-        let own = checked_type(field)?;
-        let array = import(array, own)?;
-        let conversion = stoa_functions::Conversion { column: Some(field.name()), zone, ..Default::default() };
-        return if own == ty { Ok(array) } else { conversion.apply(&array, own, ty) };
-    }
-    if is_uuid(field) && ty.stored() == DataType::Utf8 { import(array, DataType::Uuid) } else { taken(array) }
-}
-
-/// Values for a TIMESTAMPTZ column: dates and timestamps without a zone are local times in `zone`. Other arrays are unchanged.
-pub(crate) fn in_time_zone(array: &ArrayRef, zone: Zone) -> Result<ArrayRef> {
-    if zone == Zone::UTC || !matches!(array.data_type(), Arrow::Timestamp(_, None) | Arrow::Date32 | Arrow::Date64) {
-        return Ok(array.clone());
-    }
-    let local = fitted(array, &DataType::Timestamp.to_arrow())?;
-    Ok(Arc::new(local.as_primitive::<TimestampMicrosecondType>().unary::<_, TimestampMicrosecondType>(|time| zone.instant(time))))
+    super::assign(field, array, ty, (field.name(), &ty.name()), CastRules::in_zone(zone))
+        .map_err(|misfit| arrow::error::ArrowError::CastError(misfit.what))
 }
 
 /// An array in the canonical representation of its [`native_type`]. Struct fields that were not read are NULL.

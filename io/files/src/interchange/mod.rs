@@ -1,5 +1,6 @@
 //! Conversions between the engine's arrays and those of files, clients and other libraries.
 
+mod assign;
 mod export;
 mod import;
 mod json;
@@ -7,9 +8,10 @@ mod leaves;
 mod map_metadata;
 mod text;
 
+pub use assign::assign;
 pub(crate) use export::is_native_json;
 pub use export::{export, needs_export};
-pub(crate) use import::{PARQUET_INTERVAL, checked_type, import, in_time_zone, is_uuid};
+pub(crate) use import::{PARQUET_INTERVAL, checked_type, import, is_uuid};
 pub use import::{native_type, read_as, read_in_zone};
 pub(crate) use json::to_json;
 pub use leaves::map_leaves;

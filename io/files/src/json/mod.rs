@@ -6,7 +6,7 @@ mod shape;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use stoa_functions::Zone;
+use stoa_functions::internal::CastRules;
 use stoa_plan::DataType;
 
 use crate::delimited::{Cutter, Dialect, Kind, Layout, MAX_COLUMNS, Records, Sample, Types, Used, read};
@@ -154,7 +154,7 @@ impl File {
         mut self,
         table: &Table,
         tolerant: bool,
-        zone: Zone,
+        casts: CastRules,
         threads: usize,
         sink: &mut S,
     ) -> std::result::Result<(), S::Error> {
@@ -164,7 +164,7 @@ impl File {
         // Nothing is lost with other keys where only some columns are wanted.
         self.keys.strict &= table.columns.len() >= self.names.len();
         let mut layout = self.layout(table.clone(), tolerant);
-        layout.dialect.forms.zone = zone;
+        layout.dialect.forms.casts = casts;
         // Texts have no line breaks in JSON, so that objects end at the end of a line wherever each has its own.
         let cutter = Cutter {
             input: self.text.rest,

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use stoa_functions::Zone;
+use stoa_functions::internal::CastRules;
 
 use super::{Files, open, paths};
 use crate::{Error, Options, Sink, Table};
@@ -10,17 +11,23 @@ use crate::{Error, Options, Sink, Table};
 /// The table that files are loaded into.
 pub(super) struct Target {
     pub table: Table,
-    /// Of timestamps without an offset.
-    pub zone: Zone,
+    pub casts: CastRules,
 }
 
 impl Files {
     /// Files whose rows always have all columns of a table, in types that can be cast to the table's. Nothing is read yet.
     #[must_use]
     pub fn for_load(paths: Vec<PathBuf>, options: &Options, table: Table, zone: Zone) -> Files {
+        Files::for_load_with(paths, options, table, CastRules::in_zone(zone))
+    }
+
+    /// As [`Files::for_load`], with the casts of a session.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_load_with(paths: Vec<PathBuf>, options: &Options, table: Table, casts: CastRules) -> Files {
         let keys = if options.hive_partitioning == Some(false) { vec![] } else { paths::keys(&paths) };
         let (columns, constants) = keys.into_iter().map(|key| ((key.name, key.ty), key.values)).unzip();
-        let (options, target) = (options.clone(), Some(Target { table, zone }));
+        let (options, target) = (options.clone(), Some(Target { table, casts }));
         Files { count: paths.len(), paths, columns, constants, forms: options.clone(), options, target, ..Files::default() }
     }
 
@@ -33,8 +40,11 @@ impl Files {
     pub(super) fn load_one<S: Sink>(&self, file: usize, target: &Target, threads: usize, sink: &mut S) -> Result<(), S::Error> {
         let path = &self.paths[file];
         let folders = self.columns.iter().zip(&self.constants).map(|((name, _), values)| (name.clone(), values.slice(file, 1)));
-        let table = target.table.with_folders(folders.collect()).map_err(|error| Error::content(path, error.to_string()))?;
-        let source = open(path, &self.options, Some(&table))?.with_time_zone(target.zone);
+        let table = target
+            .table
+            .with_cast_folders(folders.collect(), target.casts)
+            .map_err(|error| Error::content(path, error.to_string()))?;
+        let source = open(path, &self.options, Some(&table))?.with_casts(target.casts);
         self.own_part(file, source)?.map_or(Ok(()), |source| source.read(&table, threads, sink))
     }
 }

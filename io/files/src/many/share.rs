@@ -13,6 +13,7 @@ use arrow::ipc::reader::StreamReader;
 use arrow::ipc::writer::StreamWriter;
 use capnp::serialize;
 use stoa_functions::Zone;
+use stoa_functions::internal::{CastDialect, CastRules};
 use stoa_plan::{Field, Node, Plan, Query, Values, codec};
 use stoa_schema::files_capnp as wire;
 use stoa_schema::limits::{MAX_LIST, MAX_PLAN_BYTES, plan_reader_options};
@@ -213,10 +214,11 @@ impl ShareReader<'_> {
     }
 }
 
-fn write_target(Target { table, zone }: &Target, mut to: wire::target::Builder<'_>) {
+fn write_target(Target { table, casts }: &Target, mut to: wire::target::Builder<'_>) {
     let order = table.order.as_deref().unwrap_or_default();
     to.set_table(&table.name);
-    to.set_zone(zone.name());
+    to.set_zone(casts.zone.name());
+    to.set_dialect(casts.dialect.encode());
     let mut list = to.init_order(order.len() as u32);
     (0..).zip(order).for_each(|(at, name)| list.set(at, name));
 }
@@ -225,7 +227,8 @@ fn read_target(from: wire::target::Reader<'_>, reader: &ShareReader<'_>) -> Resu
     let table = (reader.tables)(&text(from.get_table())?).ok_or_else(|| malformed("its target table does not exist"))?;
     let order: Vec<String> = from.get_order().map_err(malformed)?.iter().map(text).collect::<Result<_>>()?;
     let zone = Zone::parse(&text(from.get_zone())?).map_err(malformed)?;
-    Ok(Target { table: Table { order: (!order.is_empty()).then_some(order), ..table }, zone })
+    let dialect = CastDialect::decode(from.get_dialect()).ok_or_else(|| malformed("its dialect is unknown"))?;
+    Ok(Target { table: Table { order: (!order.is_empty()).then_some(order), ..table }, casts: CastRules { dialect, zone } })
 }
 
 fn read_table(from: wire::table::Reader<'_>, reader: &ShareReader<'_>) -> Result<(String, Arc<Files>)> {

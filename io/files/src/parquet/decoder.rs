@@ -150,9 +150,10 @@ impl Decoder {
             _ => return Err(self.of.damaged(self.rows.start)),
         };
         let (file, table, columns) = (&self.of.file, &self.table, &self.columns);
-        let arranged = Arranged { table, stored: &file.stored, columns, zone: file.zone };
-        let batch = batch.map_err(|e| e.to_string()).and_then(|batch| arranged.rows(&batch, &self.read, self.rows.start));
-        let batch = batch.map_err(|what| file.error(&what))?;
+        let arranged = Arranged { table, stored: &file.stored, columns, casts: file.casts };
+        let batch = batch.map_err(|error| file.error(&error.to_string()))?;
+        let batch =
+            arranged.rows(&batch, &self.read, self.rows.start).map_err(|(cause, what)| file.error(&what).because(cause))?;
         self.rows.start += batch.num_rows() as u64;
         Ok(Some(batch))
     }

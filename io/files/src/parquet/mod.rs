@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, RowSelection};
 use parquet::basic::{ConvertedType, LogicalType, Type as Physical};
 use parquet::schema::types::Type;
-use stoa_functions::Zone;
+use stoa_functions::internal::CastRules;
 use stoa_plan::DataType;
 
 pub use self::cache::limit_footer_cache;
@@ -54,8 +54,8 @@ pub(crate) struct File {
     /// That of the footer, with the page index once a scan has needed it.
     metadata: ArrowReaderMetadata,
     pub stored: Vec<Stored>,
-    /// See [`crate::arrays::Arranged::zone`].
-    pub zone: Zone,
+    /// See [`crate::arrays::Arranged::casts`].
+    pub casts: Option<CastRules>,
     /// Rows that do not pass them are not needed.
     pub filters: Filters,
     /// What is read; `None`: all.
@@ -126,7 +126,7 @@ impl File {
         let (footer, is_cached) =
             catch_panic(path, || Footer::read(path, &bytes).map_err(|e| Error::content(path, e.to_string())))?;
         let (path, metadata, stored) = (path.to_owned(), footer.metadata.clone(), footer.stored.clone());
-        Ok(File { path, bytes, footer, is_cached, metadata, stored, zone: Zone::UTC, filters: Filters::default(), part: None })
+        Ok(File { path, bytes, footer, is_cached, metadata, stored, casts: None, filters: Filters::default(), part: None })
     }
 
     /// Names and types of the columns.

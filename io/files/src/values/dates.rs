@@ -37,7 +37,7 @@ pub(crate) fn orders(text: &[u8]) -> Dated {
     let text = text.trim_ascii();
     let fits = |order: &DateOrder| {
         read(text, *order)
-            .is_some_and(|(_, time)| time.is_none_or(|time| clock(time).is_some_and(|(_, offset)| offset.unwrap_or(0) == 0)))
+            .is_some_and(|(_, time)| time.is_none_or(|time| clock(time).is_some_and(|time| time.offset.unwrap_or(0) == 0)))
     };
     let orders: Vec<DateOrder> = DateOrder::READ.into_iter().filter(fits).collect();
     let timed = orders.first().and_then(|order| read(text, *order)).is_some_and(|(_, time)| time.is_some());

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use encoding_rs::Encoding;
-use stoa_functions::Zone;
+use stoa_functions::internal::CastRules;
 
 use crate::DateOrder;
 
@@ -52,15 +52,15 @@ pub(crate) struct Forms {
     pub dates: Option<DateOrder>,
     /// The usual words for NULL are NULL where values are no texts.
     pub null_words: bool,
-    /// The zone of TIMESTAMPTZ values that have no offset.
-    pub zone: Zone,
+    /// What applies once the notation is decoded.
+    pub casts: CastRules,
     /// Binary and BIT values are the bytes of a file in this encoding, instead of digits.
     pub raw_bytes: Option<&'static Encoding>,
 }
 
 impl Default for Forms {
     fn default() -> Forms {
-        Forms { decimal: b'.', thousands: None, dates: None, null_words: false, zone: Zone::UTC, raw_bytes: None }
+        Forms { decimal: b'.', thousands: None, dates: None, null_words: false, casts: CastRules::default(), raw_bytes: None }
     }
 }
 

@@ -1,6 +1,10 @@
 //! Texts as values in the types of a table.
+//!
+//! The parsers here decode the notations of files, and are fast paths of the assignment cast for the usual forms of values. The cast itself
+//! gets every text that they decline.
 
 mod dates;
+mod declined;
 mod forms;
 mod numbers;
 mod temporal;
@@ -20,6 +24,7 @@ use stoa_kernels::calendar::{ZERO_DAY, ZERO_TIMESTAMP};
 
 use stoa_error::Cause;
 use stoa_functions::Conversion;
+pub(crate) use stoa_functions::internal::Misfit as TypeMismatch;
 use stoa_plan::types::Declaration;
 
 pub(crate) use self::dates::orders;
@@ -38,14 +43,6 @@ const SHOWN: usize = 60;
 /// Ends the message about a date in another format.
 pub(crate) const DATE_FORMAT_HINT: &str = ": use --date-format to set the order of day and month";
 
-/// A value that its column does not take.
-#[derive(Debug)]
-pub(crate) struct TypeMismatch {
-    pub row: usize,
-    pub what: String,
-    pub cause: Cause,
-}
-
 /// The texts of one column.
 pub(crate) trait Column<'a>: Copy {
     /// Number of rows.
@@ -53,6 +50,16 @@ pub(crate) trait Column<'a>: Copy {
 
     /// The text of a row; `None`: NULL.
     fn get(self, row: usize) -> Option<&'a [u8]>;
+}
+
+impl<'a> Column<'a> for &[Option<&'a [u8]>] {
+    fn rows(self) -> usize {
+        self.len()
+    }
+
+    fn get(self, row: usize) -> Option<&'a [u8]> {
+        self[row]
+    }
 }
 
 impl<'a> Column<'a> for &'a StringViewArray {
@@ -93,7 +100,7 @@ impl<'a, C: Column<'a>> Texts<C> {
             {
                 self.bits().map_err(|row| self.mismatch(row, column))?
             }
-            None => self.array(&column.ty, column.is_instant()).map_err(|row| self.mismatch(row, column))?,
+            None => self.array(&column.ty, column.is_instant()).or_else(|row| self.with_cast(row, column))?,
         };
         if !column.nullable && array.null_count() > 0 {
             let row = (0..array.len()).find(|row| array.is_null(*row)).unwrap_or(0);
@@ -119,7 +126,7 @@ impl<'a, C: Column<'a>> Texts<C> {
             texts.append_option(text.map(checked).map(|text| text.ok_or_else(|| self.mismatch(row, column))).transpose()?);
         }
         let texts: ArrayRef = Arc::new(texts.finish());
-        let conversion = Conversion { zone: self.forms.zone, ..Conversion::default() };
+        let conversion = Conversion { zone: self.forms.casts.zone, ..Conversion::default() };
         convert_rows(&texts, |rows| conversion.apply(rows, stoa_plan::DataType::Utf8, ty))
     }
 
@@ -179,21 +186,20 @@ impl<'a, C: Column<'a>> Texts<C> {
             }
             DataType::Date32 => {
                 let has_time = |text: &[u8]| self.inferred && temporal::has_time(text, self.forms.dates);
-                let read = |text: &[u8]| temporal::date(text, self.forms.dates).filter(|_| text.len() <= DATE || !has_time(text));
+                let read =
+                    |text: &[u8]| temporal::stored_date(text, &self.forms).filter(|_| text.len() <= DATE || !has_time(text));
                 let zero = |text: &[u8]| (!self.inferred && is_zero_date(text)).then_some(ZERO_DAY as i32);
                 Arc::new(self.primitive::<Date32Type>(|text| read(text).or_else(|| zero(text)))?)
             }
             DataType::Time64(TimeUnit::Microsecond) => {
                 let read = |text: &[u8]| {
-                    temporal::clock(text).map(|(micros, _)| micros).or_else(|| long_time(text).filter(|_| !self.inferred))
+                    temporal::stored_time(text, self.forms.casts).or_else(|| long_time(text).filter(|_| !self.inferred))
                 };
                 Arc::new(self.primitive::<Time64MicrosecondType>(read)?)
             }
             DataType::Timestamp(TimeUnit::Microsecond, None) => {
                 let read = |text: &[u8]| {
-                    temporal::timestamp(text, self.forms.dates)
-                        .filter(|clock| !(self.inferred && clock.zoned))
-                        .map(|clock| if moments { clock.instant(self.forms.zone) } else { clock.micros })
+                    temporal::stored_timestamp(text, &self.forms, moments, self.inferred)
                         .or_else(|| (!self.inferred && is_zero_date(text)).then_some(ZERO_TIMESTAMP))
                 };
                 Arc::new(self.primitive::<TimestampMicrosecondType>(read)?)

@@ -1,11 +1,11 @@
-//! Days and points in time as text. A zone behind a time is left out, so that the clock that is written stays, as in PostgreSQL.
+//! Days and points in time as text.
 
 use arrow::compute::kernels::cast_utils::Parser;
 use arrow::datatypes::Date32Type;
-use stoa_functions::Zone;
+use stoa_functions::internal::CastRules;
 use stoa_kernels::calendar::checked_days_of;
 
-use super::dates;
+use super::{Forms, dates};
 use crate::DateOrder;
 
 const SECOND: i64 = 1_000_000;
@@ -20,13 +20,58 @@ pub(crate) struct Clock {
     pub zoned: bool,
     /// Microseconds that it is before UTC, if the text has a zone.
     pub offset: Option<i64>,
+    /// See [`TimeOfDay::is_unusual`].
+    is_unusual: bool,
 }
 
-impl Clock {
-    /// Microseconds since 1970 in UTC. `zone` applies if the text has none.
-    pub fn instant(self, zone: Zone) -> i64 {
-        self.offset.map_or_else(|| zone.instant(self.micros), |offset| self.micros - offset)
+/// A time of day as written.
+#[derive(Clone, Copy, Default)]
+pub(super) struct TimeOfDay {
+    pub micros: i64,
+    /// As [`Clock::offset`].
+    pub offset: Option<i64>,
+    /// It has a leap second, or something after its minutes that MySQL takes for seconds.
+    is_unusual: bool,
+}
+
+/// The value of a TIMESTAMP, or with `is_instant` of a TIMESTAMPTZ. `None` leaves the text to the cast.
+#[inline]
+pub(super) fn stored_timestamp(text: &[u8], forms: &Forms, is_instant: bool, inferred: bool) -> Option<i64> {
+    let (clock, casts) = (timestamp(text, forms.dates).filter(|clock| !(inferred && clock.zoned))?, forms.casts);
+    if casts.dialect.is_mysql() && has_other_meaning(text.trim_ascii(), clock, forms.dates) {
+        return None;
     }
+    Some(match clock.offset {
+        None if is_instant => casts.zone.instant(clock.micros),
+        Some(offset) if is_instant => clock.micros - offset,
+        Some(offset) if text.trim_ascii().last().is_some_and(u8::is_ascii_digit) => casts.time_with_offset(clock.micros, offset),
+        _ => clock.micros,
+    })
+}
+
+/// Whether MySQL may refuse a time or read it differently. Its two-digit years begin with 1970, not 1969.
+fn has_other_meaning(text: &[u8], clock: Clock, order: Option<DateOrder>) -> bool {
+    match text {
+        [b'+', ..] => true,
+        [b'6', b'9', ..] if order == Some(DateOrder::YearFirst) => true,
+        _ => clock.is_unusual && starts_with_year(text),
+    }
+}
+
+/// Whether the order of day, month and year is certain.
+pub(super) fn starts_with_year(text: &[u8]) -> bool {
+    matches!(text, [b'+' | b'-', ..]) || text.get(..4).is_some_and(|year| year.iter().all(u8::is_ascii_digit))
+}
+
+/// As [`stored_timestamp`], for a DATE.
+#[inline]
+pub(super) fn stored_date(text: &[u8], forms: &Forms) -> Option<i32> {
+    plain_date(text).or_else(|| i32::try_from(stored_timestamp(text, forms, false, false)?.div_euclid(DAY)).ok())
+}
+
+/// As [`stored_timestamp`], for a TIME.
+pub(super) fn stored_time(text: &[u8], casts: CastRules) -> Option<i64> {
+    clock(text).filter(|time| time.micros < DAY && !(time.is_unusual && casts.dialect.is_mysql())).map(|time| time.micros)
 }
 
 /// The days since 1970 of a date, or of the date in front of a time. `order`: that of day, month and year where it is not `YYYY-MM-DD`.
@@ -48,8 +93,9 @@ pub(crate) fn timestamp(text: &[u8], order: Option<DateOrder>) -> Option<Clock> 
     let (date, time) = split(text);
     let day = plain_date(date).or_else(|| any_date(date)).map(|day| (day, time));
     let (day, time) = day.or_else(|| dates::read(text, order?))?;
-    let (time, offset) = time.map_or(Some((0, None)), clock)?;
-    Some(Clock { micros: i64::from(day).checked_mul(DAY)?.checked_add(time)?, zoned: offset.unwrap_or(0) != 0, offset })
+    let TimeOfDay { micros, offset, is_unusual } = time.map_or(Some(TimeOfDay::default()), clock)?;
+    let micros = i64::from(day).checked_mul(DAY)?.checked_add(micros)?;
+    Some(Clock { micros, zoned: offset.unwrap_or(0) != 0, offset, is_unusual })
 }
 
 /// The date and what is behind the blank or the T that follows it.
@@ -77,7 +123,7 @@ fn pair(tens: u8, ones: u8) -> Option<i32> {
 
 /// The microseconds of `HH:MM`, `HH:MM:SS`, `HH:MM:SS.ffffff` or `HHMMSS`, rounded, `AM` or `PM` behind them or not, and how far the
 /// zone behind them is before UTC.
-pub(super) fn clock(text: &[u8]) -> Option<(i64, Option<i64>)> {
+pub(super) fn clock(text: &[u8]) -> Option<TimeOfDay> {
     let (mut hour, minute, mut second, mut fraction, mut rest) = match text {
         [h1, h2, b':', m1, m2, b':', s1, s2, rest @ ..] => (pair(*h1, *h2)?, pair(*m1, *m2)?, pair(*s1, *s2)?, 0, rest),
         [h1, h2, b':', m1, m2, rest @ ..] => (pair(*h1, *h2)?, pair(*m1, *m2)?, 0, 0, rest),
@@ -105,9 +151,12 @@ pub(super) fn clock(text: &[u8]) -> Option<(i64, Option<i64>)> {
     if hour > 23 || minute > 59 || second > 60 {
         return None;
     }
+    let offset = if rest.is_empty() { None } else { Some(zone(rest)?) };
+    let lacks_seconds = text[2] == b':' && text.get(5) != Some(&b':');
+    let is_unusual = second == 60 || lacks_seconds && (offset.is_some() || fraction > 0);
     // A leap second is the first one of the next minute.
     second += hour * 3600 + minute * 60;
-    Some((i64::from(second) * SECOND + fraction, if rest.is_empty() { None } else { Some(zone(rest)?) }))
+    Some(TimeOfDay { micros: i64::from(second) * SECOND + fraction, offset, is_unusual })
 }
 
 /// The microseconds that a zone is before UTC; `None` if it is no zone.
@@ -120,7 +169,7 @@ fn zone(text: &[u8]) -> Option<i64> {
         _ => return None,
     };
     let offset = i64::from(hours * 3600 + minutes * 60 + seconds) * SECOND;
-    (hours < 24 && minutes < 60 && seconds < 60).then_some(if text.starts_with(b"-") { -offset } else { offset })
+    (hours <= 15 && minutes < 60 && seconds < 60).then_some(if text.starts_with(b"-") { -offset } else { offset })
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Decoding checks the structure of a message. The reader checks ordinals, slots and types against its table.
 
 mod outcome;
-mod task;
+pub(crate) mod task;
 #[cfg(test)]
 mod tests;
 

@@ -1,6 +1,7 @@
 //! The message that gives a leaf its share of a batch.
 
 use capnp::{message, serialize, struct_list};
+use stoa_functions::internal::CastDialect;
 use stoa_plan::pipeline::{RecordFormat, SourceKind};
 use stoa_schema::ingest_capnp as wire;
 
@@ -17,8 +18,18 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// # Errors
 /// If an expression or the message exceeds the limits of the protocol.
 pub fn encode_task(task: &Task, slices: &[Slice]) -> Result<Vec<u8>> {
+    encode_in_dialect(task, CastDialect::default(), slices)
+}
+
+/// As [`encode_task`], with the dialect of its casts.
+///
+/// # Errors
+/// As [`encode_task`].
+pub fn encode_in_dialect(task: &Task, dialect: CastDialect, slices: &[Slice]) -> Result<Vec<u8>> {
     let mut message = message::Builder::new_default();
-    write_task(task, slices, message.init_root()).map_err(|error| Error::Invalid(error.to_string()))?;
+    let mut root: wire::task::Builder<'_> = message.init_root();
+    root.set_dialect(dialect.encode());
+    write_task(task, slices, root).map_err(|error| Error::Invalid(error.to_string()))?;
     let bytes = serialize::write_message_to_words(&message);
     if bytes.len() > MAX_BYTES {
         return Err(Error::Invalid("the list of slices is too large for one message".into()));
@@ -31,7 +42,20 @@ pub fn encode_task(task: &Task, slices: &[Slice]) -> Result<Vec<u8>> {
 /// # Errors
 /// If the message is malformed, or comes from another release.
 pub fn decode_task(bytes: &[u8]) -> Result<Task> {
-    decode(bytes, |message| read_task(message.get_root()?))
+    decode_in_dialect(bytes).map(|(task, _)| task)
+}
+
+/// As [`decode_task`], with the dialect of its casts.
+///
+/// # Errors
+/// As [`decode_task`].
+pub fn decode_in_dialect(bytes: &[u8]) -> Result<(Task, CastDialect)> {
+    decode(bytes, |message| {
+        let root: wire::task::Reader<'_> = message.get_root()?;
+        let dialect =
+            CastDialect::decode(root.get_dialect()).ok_or_else(|| capnp::Error::failed("its dialect is unknown".into()))?;
+        Ok((read_task(root)?, dialect))
+    })
 }
 
 fn write_task(task: &Task, slices: &[Slice], mut to: wire::task::Builder<'_>) -> capnp::Result<()> {

@@ -8,6 +8,7 @@ use arrow::datatypes::SchemaRef;
 use stoa_columnstore::TableDef;
 use stoa_files::decode::text_stream;
 use stoa_files::{Cancel, Options};
+use stoa_functions::internal::CastDialect;
 use stoa_plan::pipeline::{RecordFormat, SourceKind};
 
 use super::avro::{AvroReader, refuse_registry_properties};
@@ -54,7 +55,18 @@ impl Decoder {
         access: &SourceAccess,
         cancel: &Cancel,
     ) -> Result<Decoder> {
-        let fields = Fields::new(spec, def)?;
+        Decoder::in_dialect(spec, CastDialect::default(), def, source, access, cancel)
+    }
+
+    pub(crate) fn in_dialect(
+        spec: &FormatSpec,
+        dialect: CastDialect,
+        def: &TableDef,
+        source: &SourceSpec,
+        access: &SourceAccess,
+        cancel: &Cancel,
+    ) -> Result<Decoder> {
+        let fields = Fields::new(spec, dialect, def)?;
         if !matches!(spec.format, RecordFormat::Avro { registry: Some(_), .. }) {
             refuse_registry_properties(source)?;
         }

@@ -7,10 +7,11 @@ use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, RecordBatchOption
 use arrow::compute::{concat, interleave};
 use arrow::datatypes::{DataType as Arrow, Field, Schema, SchemaRef};
 use arrow::error::ArrowError;
-use stoa_columnstore::{TableDef, cast_column};
+use stoa_columnstore::TableDef;
 use stoa_files::Column;
-use stoa_files::decode::{Encoding, UTF_8, parse_values};
-use stoa_functions::{Conversion, Zone};
+use stoa_files::decode::{Encoding, UTF_8, assign_texts};
+use stoa_functions::Zone;
+use stoa_functions::internal::{CastDialect, CastRules};
 use stoa_plan::DataType;
 
 use super::Misfit;
@@ -40,7 +41,7 @@ pub(super) struct Target {
 }
 
 impl Target {
-    fn new(spec: &FieldSpec, def: &TableDef, columns: &[Column], implicit: bool, zone: Zone) -> Result<Target> {
+    fn new(spec: &FieldSpec, def: &TableDef, columns: &[Column], implicit: bool, casts: CastRules) -> Result<Target> {
         let (name, sql_type) = (spec.name.clone(), "TEXT".to_owned());
         let (mut column, ty) = match spec.column.map(|ordinal| ordinal as usize) {
             None => {
@@ -58,11 +59,11 @@ impl Target {
         target.if_absent = match (&spec.default, default) {
             (Some(Some(text)), _) => {
                 let raw_bytes = (target.column.ty == Arrow::Binary).then_some(UTF_8);
-                IfAbsent::Value(target.parse(&[Some(text.as_bytes())], zone, raw_bytes).map_err(invalid)?)
+                IfAbsent::Value(target.parse(&[Some(text.as_bytes())], casts, raw_bytes).map_err(invalid)?)
             }
             (None, _) if !implicit && !target.is_discarded() => IfAbsent::Reject,
             (None, Some(value)) if *value.data_type() == Arrow::Null => IfAbsent::Computed,
-            (None, Some(value)) => IfAbsent::Value(target.cast(&value).map_err(invalid)?),
+            (None, Some(value)) => IfAbsent::Value(value),
             _ => IfAbsent::Null,
         };
         Ok(target)
@@ -83,17 +84,14 @@ impl Target {
     }
 
     /// Parses text as COPY does.
-    pub fn parse(&self, texts: &[Option<&[u8]>], zone: Zone, raw_bytes: Option<&'static Encoding>) -> Converted {
-        let values = parse_values(texts, &self.column, zone, raw_bytes)?;
-        if *values.data_type() == self.column.ty { Ok(values) } else { self.cast(&values) }
-    }
-
-    /// Casts values as a table writer does.
-    pub fn cast(&self, values: &ArrayRef) -> Converted {
-        if matches!(self.column.ty, Arrow::Interval(_)) && *values.data_type() == Arrow::Utf8View {
-            return Conversion::default().apply(values, DataType::Utf8, self.ty).map_err(reason);
+    pub fn parse(&self, texts: &[Option<&[u8]>], casts: CastRules, raw_bytes: Option<&'static Encoding>) -> Converted {
+        let values = assign_texts(texts, &self.column, casts, raw_bytes)?;
+        if *values.data_type() == self.column.ty {
+            return Ok(values);
         }
-        cast_column(values, &self.column.ty)
+        casts
+            .assign_array(&values, DataType::Utf8, self.ty, (&self.column.name, &self.column.sql_type))
+            .map_err(|misfit| misfit.what)
     }
 }
 
@@ -117,18 +115,19 @@ pub(super) struct Fields {
     pub schema: SchemaRef,
     /// See [`FormatSpec::implicit`].
     pub implicit: bool,
-    pub zone: Zone,
+    pub casts: CastRules,
 }
 
 impl Fields {
-    pub fn new(spec: &FormatSpec, def: &TableDef) -> Result<Fields> {
+    pub fn new(spec: &FormatSpec, dialect: CastDialect, def: &TableDef) -> Result<Fields> {
         let zone = Zone::parse(&spec.zone).map_err(|error| Error::Invalid(reason(error)))?;
+        let casts = CastRules { dialect, zone };
         let table = stoa_exec::load_target(def, false).map_err(|error| Error::Invalid(error.to_string()))?;
-        let targets = spec.fields.iter().map(|field| Target::new(field, def, &table.columns, spec.implicit, zone));
+        let targets = spec.fields.iter().map(|field| Target::new(field, def, &table.columns, spec.implicit, casts));
         let targets = targets.collect::<Result<Vec<_>>>()?;
         let fields: Vec<_> =
             targets.iter().map(|target| Field::new(&target.column.name, target.column.ty.clone(), true)).collect();
-        Ok(Fields { targets, schema: Arc::new(Schema::new(fields)), implicit: spec.implicit, zone })
+        Ok(Fields { targets, schema: Arc::new(Schema::new(fields)), implicit: spec.implicit, casts })
     }
 }
 

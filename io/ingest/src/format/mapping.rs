@@ -8,7 +8,7 @@ use arrow::datatypes::{DataType as Arrow, Field};
 use arrow::error::ArrowError;
 use stoa_files::decode::TypedColumn;
 use stoa_files::{fitted, taken};
-use stoa_functions::Zone;
+use stoa_functions::internal::CastRules;
 use stoa_plan::DataType;
 
 use super::avro::unions;
@@ -99,14 +99,14 @@ impl Found {
 }
 
 /// Converts values as COPY does. A variable gets text that casts back to the value.
-fn convert(column: &TypedColumn, values: &ArrayRef, target: &Target, zone: Zone) -> Converted {
+fn convert(column: &TypedColumn, values: &ArrayRef, target: &Target, casts: CastRules) -> Converted {
     if values.logical_null_count() == values.len() {
         return Ok(new_null_array(&target.column.ty, values.len()));
     }
     if let Some(branches) = values.as_struct_opt().filter(|_| unions::is_union(column.field())) {
         let mut converted = vec![];
         for (field, branch) in branches.fields().iter().zip(branches.columns()) {
-            converted.push(convert(&TypedColumn::new(field.clone()), branch, target, zone)?);
+            converted.push(convert(&TypedColumn::new(field.clone()), branch, target, casts)?);
         }
         return unions::selected(branches, &converted).map_err(reason);
     }
@@ -122,14 +122,12 @@ fn convert(column: &TypedColumn, values: &ArrayRef, target: &Target, zone: Zone)
         _ => None,
     };
     if let Some(plain) = plain {
-        return convert(column, &plain.map_err(reason)?, target, zone);
+        return convert(column, &plain.map_err(reason)?, target, casts);
     }
-    let values = column.convert(values, &target.column, zone)?;
-    match values.data_type() {
-        _ if target.column.ty == Arrow::Utf8View => fitted(&detached(&values), &Arrow::Utf8View).map_err(reason),
-        Arrow::Timestamp(_, Some(_)) => target.cast(&taken(&values).map_err(reason)?),
-        _ => target.cast(&values),
+    if !target.is_variable {
+        return column.assign(values, &target.column, casts);
     }
+    fitted(&detached(&column.convert(values, &target.column, casts.zone)?), &Arrow::Utf8View).map_err(reason)
 }
 
 /// Takes batches that have the top-level members of records as columns, and passes their fields on.
@@ -151,7 +149,7 @@ impl Mapper<'_> {
         let mut keep = vec![missing.is_empty(); rows];
         for target in &fields.targets {
             let Found { column, values, absent } = Found::at_path(columns, batch, target).map_err(failed)?;
-            builder.push(&|rows| convert(&column, &values.slice(rows.start, rows.len()), target, fields.zone), &absent)?;
+            builder.push(&|rows| convert(&column, &values.slice(rows.start, rows.len()), target, fields.casts), &absent)?;
             if target.is_required() {
                 missing.extend(absent.into_iter().filter(|row| std::mem::take(&mut keep[*row])).map(|row| (row, Some(target))));
             }

@@ -118,7 +118,7 @@ impl Chunk {
                 all_rows = (0..rows).collect();
                 all_rows.as_slice()
             };
-            batch.push(&|rows| target.parse(&texts[rows], fields.zone, format.raw_bytes(target)), absent)?;
+            batch.push(&|rows| target.parse(&texts[rows], fields.casts, format.raw_bytes(target)), absent)?;
         }
         batch.finish()
     }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use stoa_columnstore::TableDef;
 use stoa_exec::{CancelToken, MemoryBudget, QueryContext};
+use stoa_functions::internal::CastDialect;
 
 use crate::source::SourceAccess;
 use crate::{Error, Report, Result, Slice, SliceProgress, Task};
@@ -50,13 +51,29 @@ impl BatchReader {
     /// # Errors
     /// As [`SliceReader::new`].
     pub fn new(task: Task, def: &TableDef, access: &SourceAccess, ctx: &QueryContext, threads: usize) -> Result<BatchReader> {
+        BatchReader::in_dialect(task, CastDialect::default(), def, access, ctx, threads)
+    }
+
+    /// As [`BatchReader::new`], with the casts of a dialect.
+    ///
+    /// # Errors
+    /// As [`SliceReader::new`].
+    #[doc(hidden)]
+    pub fn in_dialect(
+        task: Task,
+        dialect: CastDialect,
+        def: &TableDef,
+        access: &SourceAccess,
+        ctx: &QueryContext,
+        threads: usize,
+    ) -> Result<BatchReader> {
         let own = QueryContext { settings: ctx.settings.clone(), cancel: CancelToken::default(), memory: ctx.memory.clone() };
         let is_short = |slice: &Slice| match slice {
             Slice::Offsets(range) => range.offsets.end.saturating_sub(range.offsets.start) <= SHORT_RANGE_OFFSETS,
             Slice::File(_) => false,
         };
         let window = threads.max(if task.slices.iter().all(is_short) { SHORT_RANGE_WINDOW } else { MIN_WINDOW });
-        let reader = Arc::new(SliceReader::new(&task, def, access, &own)?);
+        let reader = Arc::new(SliceReader::in_dialect(&task, dialect, def, access, &own)?);
         let window = if matches!(task.slices.first(), Some(Slice::File(_))) { window.min(reader.max_decoders) } else { window };
         Ok(BatchReader {
             reader,

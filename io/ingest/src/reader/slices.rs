@@ -5,6 +5,7 @@ use stoa_columnstore::TableDef;
 use stoa_error::FailureKind;
 use stoa_exec::{CancelToken, QueryContext, row_bytes};
 use stoa_files::Cancel;
+use stoa_functions::internal::CastDialect;
 
 use crate::format::{Decoder, Locate, Misfit, RecordSink};
 use crate::source::{Source, SourceAccess};
@@ -58,9 +59,24 @@ impl SliceReader {
     /// # Errors
     /// If the source is not allowed, or the task is invalid.
     pub fn new(task: &Task, def: &TableDef, access: &SourceAccess, ctx: &QueryContext) -> Result<SliceReader> {
+        SliceReader::in_dialect(task, CastDialect::default(), def, access, ctx)
+    }
+
+    /// As [`SliceReader::new`], with the casts of a dialect.
+    ///
+    /// # Errors
+    /// As [`SliceReader::new`].
+    #[doc(hidden)]
+    pub fn in_dialect(
+        task: &Task,
+        dialect: CastDialect,
+        def: &TableDef,
+        access: &SourceAccess,
+        ctx: &QueryContext,
+    ) -> Result<SliceReader> {
         Ok(SliceReader {
             source: Source::open(&task.source, access)?,
-            decoder: Decoder::new(&task.format, def, &task.source, access, &Cancel(ctx.cancel.flag().clone()))?,
+            decoder: Decoder::in_dialect(&task.format, dialect, def, &task.source, access, &Cancel(ctx.cancel.flag().clone()))?,
             transform: Transform::new(task, def, ctx)?,
             skip: task.skip,
             max_decoders: (ctx.memory.limit() / DECODER_BYTES).max(1),

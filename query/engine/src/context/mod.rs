@@ -12,6 +12,7 @@ use std::time::Duration;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::Collation;
 use stoa_sql::Dialect;
+use stoa_sql::internal::CastRules;
 
 use self::client::Client;
 use self::diagnostics::Diagnostics;
@@ -90,6 +91,16 @@ impl Context {
     /// The cancellation token of the running statement, for work outside the executor such as planning.
     pub(crate) fn cancel_token(&self) -> CancelToken {
         self.activity.cancel()
+    }
+
+    /// The casts of a dialect in the session's zone.
+    pub(crate) fn casts(&self, dialect: Dialect) -> CastRules {
+        CastRules { dialect: dialect.casts(), zone: self.variables.zone() }
+    }
+
+    /// The dialect of the client, for what has no text that names one.
+    pub(crate) fn client_dialect(&self) -> Dialect {
+        if self.client.mysql { self.mysql_dialect() } else { Dialect::Stoa }
     }
 
     /// The MySQL dialect with the session's `sql_mode`.

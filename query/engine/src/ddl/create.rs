@@ -77,7 +77,7 @@ pub(crate) fn create_table_as(writes: &Writes, table: &CreateTable, query: &Quer
                 columns(table, &bound.output, mysql)?
             };
         let table = CreateTable { columns, ..table.clone() };
-        let plan = writes.queries().physical(bound)?;
+        let plan = filling_plan(writes, query, bound, &Vec::from_iter(table.columns.iter().map(|column| column.ty)))?;
         let fill = &mut |rows: &mut dyn Rows| write_query(writes, &plan, rows, must_stream, cancel);
         let mut notices = vec![];
         let rows = publish(writes, transaction, &definition::with_common_key(writes, &table), Some(fill), &mut notices)?;
@@ -87,11 +87,22 @@ pub(crate) fn create_table_as(writes: &Writes, table: &CreateTable, query: &Quer
 
 /// Fills a temporary table that the leader has created for CREATE TABLE AS.
 pub(super) fn fill_created(writes: &Writes, table: &str, query: &QueryText, cancel: &CancelToken) -> Result<String> {
-    let plan = writes.queries().physical(stoa_sql::bind_table_query(query, &writes.queries().view())?.0)?;
+    let types = Vec::from_iter(crate::existing(writes.store(), table)?.columns.iter().map(|column| column.logical_type()));
+    let plan = filling_plan(writes, query, stoa_sql::bind_table_query(query, &writes.queries().view())?.0, &types)?;
     let rows = with_retries(writes, cancel, |must_stream| {
         load(writes, writes.store().rows(table)?, &mut |rows| write_query(writes, &plan, rows, must_stream, cancel))
     })?;
     Ok(created_with(writes, table, rows))
+}
+
+/// Plans the rows of CREATE TABLE AS. If a column of `bound` has another declared type, the query is bound again as that of an INSERT.
+fn filling_plan(writes: &Writes, query: &QueryText, bound: Query, types: &[DataType]) -> Result<Query> {
+    let fits = bound.output.iter().rev().zip(types.iter().rev()).all(|(field, ty)| inferred_type(field.ty) == *ty);
+    writes.queries().physical(if fits {
+        bound
+    } else {
+        stoa_sql::internal::bind_table_rows(query, &writes.queries().view(), types)?
+    })
 }
 
 /// Repeats a load after a failover, or if it sets the flag of [`LeafWrite::load`].

@@ -83,6 +83,11 @@ impl Dispatcher {
             // As a part of a transaction it can be rolled back.
             return self.transactions().with_fresh_catalog(|| out.send(write::delete_all(self.writes(), table, cancel)?));
         }
+        if let Statement::Copy(load @ stoa_sql::Copy::From(_)) = statement {
+            // Only its text has its dialect.
+            let load = || copy::copy(self.writes(), load, stoa_sql::Dialect::of(text).0, cancel);
+            return out.send(with_visible_names(Outcome::Done(self.transactions().with_fresh_catalog(load)?)));
+        }
         if !statement.changes_catalog() {
             return self.transactions().with_fresh_catalog(|| self.execute(statement, cancel, progress, &mut *out));
         }
@@ -171,7 +176,7 @@ impl Dispatcher {
             Statement::Describe { name } => describe::describe(self.queries(), name),
             Statement::DescribeFile(file) => describe::describe_file(self.queries(), file),
             Statement::DescribeQuery(query) => describe::describe_query(self.queries(), query),
-            Statement::Copy(copy) => done(copy::copy(self.writes(), copy, cancel)?),
+            Statement::Copy(copy) => done(copy::copy(self.writes(), copy, self.cx().client_dialect(), cancel)?),
             #[cfg(feature = "backup")]
             Statement::Admin(command) => {
                 crate::ddl::restore::administer(self.writes(), &self.cx().client.file_access.confine(command)?, cancel)

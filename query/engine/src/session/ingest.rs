@@ -6,16 +6,17 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, NullArray, RecordBatch, UInt32Array, new_null_array};
 use arrow::compute::take;
-use stoa_columnstore::TableDef;
+use stoa_columnstore::{RowNames, TableDef};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::DataType;
-use stoa_sql::{BitmapIndex, ColumnDef, CreateTable, Statement, Zone, quote_identifier};
+use stoa_sql::internal::CastRules;
+use stoa_sql::{BitmapIndex, ColumnDef, CreateTable, Statement, quote_identifier};
 
 use super::Dispatcher;
 use crate::consumer::Out;
 use crate::ddl::create;
-use crate::stored_values::sql_type_name;
+use crate::stored_values::{assigned, sql_type_name};
 use crate::transaction::limits::Workload;
 use crate::transaction::open;
 use crate::visible;
@@ -63,9 +64,11 @@ impl Session {
     ) -> Result<u64> {
         let mut fill = |target: &mut dyn Rows| {
             let sources = ingest.sources(target.table())?;
+            let (cx, mut names) = (self.dispatcher.cx(), RowNames::default());
             for batch in &mut *batches {
                 cancel.check()?;
-                let batch = in_table_order(target.table(), &sources, &batch?, self.dispatcher.cx().variables.zone())?;
+                let batch = in_table_order(target.table(), &sources, &batch?, names, cx.casts(cx.client_dialect()))?;
+                names.first += batch.num_rows() as u64;
                 target.push(&batch)?;
             }
             Ok(cancel.check()?)
@@ -214,7 +217,13 @@ impl Ingest {
 }
 
 /// A batch with all columns of the table. The Arrow type Null asks the table's rules for a computed default.
-fn in_table_order(def: &TableDef, sources: &[Option<usize>], batch: &RecordBatch, zone: Zone) -> Result<RecordBatch> {
+fn in_table_order(
+    def: &TableDef,
+    sources: &[Option<usize>],
+    batch: &RecordBatch,
+    names: RowNames,
+    casts: CastRules,
+) -> Result<RecordBatch> {
     if batch.num_columns() != sources.iter().flatten().count() {
         return Err(Error::Invalid("all batches of an ingest must have the same columns".into()));
     }
@@ -222,7 +231,7 @@ fn in_table_order(def: &TableDef, sources: &[Option<usize>], batch: &RecordBatch
     for (ordinal, (column, source)) in def.columns.iter().zip(sources).enumerate() {
         let values = match source.map(|position| (batch.schema_ref().field(position), batch.column(position))) {
             Some((_, values)) if values.data_type().is_null() => Ok(new_null_array(&column.ty, rows)),
-            Some((field, values)) => stoa_files::read_in_zone(field, values, column.logical_type(), zone),
+            Some((field, values)) => Ok(assigned(&def.name, column, field, values, names, casts)?),
             None => match def.default_value(ordinal)? {
                 Some(value) => take(&value, &UInt32Array::from_value(0, rows), None),
                 None => Ok(Arc::new(NullArray::new(rows)) as ArrayRef),

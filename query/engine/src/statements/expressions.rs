@@ -9,7 +9,7 @@ use stoa_plan::names::{TableName, without_tags};
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::types::declarations::KeyValue;
 use stoa_plan::{DataType, Query};
-use stoa_sql::{Catalog, ColumnReference, RowQuery, RowScope, RowSelection, RowValue, SessionNames, quote_identifier};
+use stoa_sql::{Catalog, ColumnReference, Dialect, RowQuery, RowScope, RowSelection, RowValue, SessionNames, quote_identifier};
 
 use super::Queries;
 use crate::names::view::table_info;
@@ -32,7 +32,12 @@ pub(crate) fn is_generated(def: &TableDef, ordinal: usize) -> bool {
 
 /// A default expression, which reads no columns.
 pub(crate) fn default(text: &str, ty: DataType) -> RowValue {
-    RowValue::Expression(text.to_owned(), Arc::default()).cast(ty)
+    assigned(text, &Arc::default(), ty)
+}
+
+/// The value that an expression gives a column of a type, by the assignment cast of the expression's dialect.
+pub(crate) fn assigned(text: &str, scope: &Arc<RowScope>, ty: DataType) -> RowValue {
+    RowValue::Assigned(Box::new(RowValue::Expression(text.to_owned(), scope.clone())), ty, Dialect::of(text).0)
 }
 
 /// True for the rows that violate a condition.
@@ -63,7 +68,7 @@ pub(crate) fn check(queries: &Queries, def: &TableDef) -> Result<()> {
             }
             Some(Computed::Generated(text)) => {
                 let what = format!("generated column '{}'", column.name);
-                if !is_timeless(&what, RowValue::Expression(text.clone(), given.clone()).cast(column.logical_type()))? {
+                if !is_timeless(&what, assigned(text, &given, column.logical_type()))? {
                     let why = "its expression must be immutable";
                     return Err(Error::Invalid(format!("table '{}', {what}: {why}", def.name)));
                 }

@@ -15,7 +15,8 @@ use stoa_columnstore::{RowNames, TableDef};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, ResultSink};
 use stoa_files::{Cancel, CopyWriter, Files, Options, Rejected, Source, Table};
-use stoa_sql::{Copy, CopyFrom, FileOptions, QueryText, Zone};
+use stoa_sql::internal::CastRules;
+use stoa_sql::{Copy, CopyFrom, Dialect, FileOptions, QueryText};
 
 use super::load::{PendingRows, insert_named};
 use super::rules::Rules;
@@ -26,12 +27,12 @@ use crate::context::client::ClientFiles;
 use crate::file_tables::file_options;
 use crate::names::files::or_cancelled;
 use crate::transaction::lock_waits;
-use crate::{Error, FileRows, Result, Rows, Transaction, conform, count, file_table, with_folders};
+use crate::{Error, FileRows, Result, Rows, Transaction, conform, count, file_table};
 
-pub(crate) fn copy(writes: &Writes, copy: &Copy, cancel: &CancelToken) -> Result<String> {
+pub(crate) fn copy(writes: &Writes, copy: &Copy, dialect: Dialect, cancel: &CancelToken) -> Result<String> {
     match copy {
         Copy::To { query, path, options } => write(writes, query, &writes.names().file_access()?.target(path)?, options, cancel),
-        Copy::From(from) => read(writes, from, cancel).map_err(|error| or_cancelled(error, cancel)),
+        Copy::From(from) => read(writes, from, dialect, cancel).map_err(|error| or_cancelled(error, cancel)),
     }
 }
 
@@ -67,7 +68,7 @@ fn write(writes: &Writes, query: &QueryText, path: &Path, options: &FileOptions,
 }
 
 /// The rows of files into a table: all or none.
-fn read(writes: &Writes, copy: &CopyFrom, cancel: &CancelToken) -> Result<String> {
+fn read(writes: &Writes, copy: &CopyFrom, dialect: Dialect, cancel: &CancelToken) -> Result<String> {
     let def = writes.names().existing(&copy.table)?;
     let is_left_out = |name: &String| name.starts_with('@');
     if let Some(name) = copy.columns.iter().find(|name| def.ordinal(name).is_none() && !is_left_out(name)) {
@@ -88,7 +89,7 @@ fn read(writes: &Writes, copy: &CopyFrom, cancel: &CancelToken) -> Result<String
         paths,
         options: given.for_reading().map_err(Error::Invalid)?,
         of_client,
-        zone: writes.cx().variables.zone(),
+        casts: writes.cx().casts(dialect),
     };
     let (on_key, is_pipe) =
         (OnKey::of_rows(copy.on_duplicate), of_client.is_none() && load.paths.iter().any(|path| is_pipe(path)));
@@ -213,7 +214,7 @@ struct Load<'a> {
     columns: &'a [String],
     paths: Vec<PathBuf>,
     options: Options,
-    zone: Zone,
+    casts: CastRules,
     /// Where the file is if it is the client's.
     of_client: Option<&'a ClientFiles>,
 }
@@ -230,13 +231,13 @@ impl Load<'_> {
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         if let (Some(files), [name]) = (self.of_client, &self.paths[..]) {
             let input = files(&name.to_string_lossy()).map_err(|error| Error::Invalid(format!("{}: {error}", name.display())))?;
-            let source = Source::of_stream(input, name, &self.options, Some(&target))?.with_time_zone(self.zone);
+            let source = Source::of_stream(input, name, &self.options, Some(&target))?.with_casts(self.casts);
             source.read(&target, threads, &mut FileRows { rows, path: name, rejected: &mut rejected })?;
             return Ok(rejected.finish()?);
         }
         for (path, constants) in Files::constants(&self.paths, &self.options) {
-            let target = with_folders(&target, constants)?;
-            let source = Source::open(path, &self.options, Some(&target), Arc::new(|_| ()))?.with_time_zone(self.zone);
+            let target = target.with_cast_folders(constants, self.casts).map_err(stoa_exec::Error::from)?;
+            let source = Source::open(path, &self.options, Some(&target), Arc::new(|_| ()))?.with_casts(self.casts);
             source.read(&target, threads, &mut FileRows { rows: &mut *rows, path, rejected: &mut rejected })?;
         }
         Ok(rejected.finish()?)

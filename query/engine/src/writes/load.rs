@@ -16,6 +16,7 @@ use super::rules::Rules;
 use super::{Writes, change};
 use crate::files::in_file;
 use crate::names::kinds::{Operation, or_view};
+use crate::stored_values::assigned_rows;
 use crate::transaction::idle::Busy;
 use crate::transaction::limits::Workload;
 use crate::transaction::lock_waits;
@@ -59,10 +60,7 @@ impl Writes {
 
     /// Rows on their way into a table, with what its definition computes and checks.
     pub(crate) fn keep_rules(&self, rows: Box<dyn Rows>) -> Box<dyn Rows> {
-        match Rules::of(rows.table()) {
-            Some(rules) => Box::new(RuledRows { rows, rules, writes: self.clone(), names: RowNames::default() }),
-            None => rows,
-        }
+        Box::new(RuledRows { rules: Rules::of(rows.table()), rows, writes: self.clone(), names: RowNames::default() })
     }
 }
 
@@ -165,6 +163,8 @@ impl Rows for PendingRows {
         if batch.num_rows() == 0 {
             return Ok(());
         }
+        let cx = self.writes.cx();
+        let batch = &*assigned_rows(&self.def, batch, self.names, cx.casts(cx.client_dialect()))?;
         let kept =
             self.rules.as_ref().map(|rules| rules.keep(&self.writes, batch, self.names, &CancelToken::default())).transpose()?;
         self.rows.get_mut().push(&conform(&self.def, kept.as_ref().unwrap_or(batch), self.names)?)?;
@@ -252,7 +252,7 @@ impl Rows for LimitedRows {
 
 struct RuledRows {
     rows: Box<dyn Rows>,
-    rules: Rules,
+    rules: Option<Rules>,
     writes: Writes,
     names: RowNames,
 }
@@ -271,7 +271,11 @@ impl Rows for RuledRows {
         if batch.num_rows() == 0 {
             return Ok(());
         }
-        let kept = self.rules.keep(&self.writes, batch, self.names, &CancelToken::default())?;
+        let cx = self.writes.cx();
+        let mut kept = assigned_rows(self.rows.table(), batch, self.names, cx.casts(cx.client_dialect()))?;
+        if let Some(rules) = &self.rules {
+            kept = Cow::Owned(rules.keep(&self.writes, &kept, self.names, &CancelToken::default())?);
+        }
         self.names.first = self.names.first.saturating_add(batch.num_rows() as u64);
         self.rows.push(&kept)
     }

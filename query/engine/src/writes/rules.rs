@@ -256,7 +256,7 @@ impl Rules {
         let given = expressions::scope(def, |ordinal| Some(slots[ordinal]));
         for (ordinal, column) in def.columns.iter().enumerate() {
             if let Some(Computed::Generated(text)) = def.computed(ordinal) {
-                slots[ordinal] = query.push(RowValue::Expression(text.clone(), given.clone()).cast(column.logical_type()));
+                slots[ordinal] = query.push(expressions::assigned(text, &given, column.logical_type()));
             }
         }
         let (all, mut output) = (expressions::scope(def, |ordinal| Some(slots[ordinal])), vec![0]);

@@ -1,30 +1,20 @@
 //! JSON: its operators, and what it is beside values of other types.
 
 use sqlparser::ast::Ident;
+pub(super) use stoa_functions::internal::json::EXACT;
+use stoa_functions::internal::json::extract_text;
 use stoa_plan::functions::{Function, JsonFunction, OperatorFunction};
 use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::expression::constant_text;
 use super::literals::{cast, cast_as, folded, plain_text};
-use super::{arrays, null, zones};
+use super::{arrays, zones};
 use crate::SqlError;
 
-/// What holds every number that becomes an integer.
-pub(super) const EXACT: DataType = DataType::Decimal { precision: 38, scale: 10 };
-
 /// A call of a function of JSON. Constants are computed.
-pub(super) fn call(function: JsonFunction, mut args: Vec<Expr>) -> Expr {
-    // The text of a part is found at once.
-    if let (JsonFunction::ExtractText, [Expr::Function { function: Function::Json(JsonFunction::Part), args: part, .. }]) =
-        (function, &mut args[..])
-    {
-        args = std::mem::take(part);
-    }
-    if let (JsonFunction::ExtractText, [Expr::Function { function: Function::Json(JsonFunction::Quote), args: text, .. }]) =
-        (function, &mut args[..])
-        && let Some(text) = text.pop()
-    {
-        return text;
+pub(super) fn call(function: JsonFunction, args: Vec<Expr>) -> Expr {
+    if function == JsonFunction::ExtractText {
+        return extract_text(args);
     }
     let ty = match function.signature().gives {
         stoa_plan::functions::Gives::Type(ty) => ty,
@@ -74,55 +64,15 @@ pub(super) fn text(value: &str) -> Expr {
     Expr::Literal(Literal { ty: DataType::Utf8, value: Value::Str(value.to_owned()) })
 }
 
-/// A cast from JSON or to it. With `safe`, what has no value of the type is NULL.
-///
-/// # Errors
-/// If a constant has none.
-pub(super) fn converted(expr: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
-    match (expr.data_type(), ty) {
-        (DataType::JsonMember, DataType::Utf8) => Ok(call(JsonFunction::ExtractText, vec![expr])),
-        (from, _) if from.is_json() && (ty.is_json() || ty == DataType::Utf8) => Ok(zones::retyped(expr, ty)),
-        (from, _) if from.is_json() => {
-            let value = call(JsonFunction::ExtractText, vec![expr]);
-            // As of other numbers with a fraction, that is cut off.
-            let value = if ty.is_integer() { cast_as(value, EXACT, safe)? } else { value };
-            cast_as(value, ty, safe)
-        }
-        (_, DataType::JsonArray)
-            if let Some(array) = constant_text(&expr)
-                .filter(|text| text.trim() == "{}" || !is_document(&expr))
-                .and_then(arrays::untyped_literal) =>
-        {
-            Ok(array)
-        }
-        (_, DataType::JsonArray | DataType::JsonMember) => Ok(zones::retyped(converted(expr, DataType::Json, safe)?, ty)),
-        (DataType::Utf8, _) => {
-            let parsed = call(JsonFunction::Parse, vec![expr.clone()]);
-            if safe {
-                let valid = call(JsonFunction::Valid, vec![expr]);
-                let otherwise = Some(Box::new(null(DataType::Json)));
-                return Ok(folded(Expr::Case { branches: vec![(valid, parsed)], otherwise, ty }));
-            }
-            match (&expr, &parsed) {
-                (Expr::Literal(_), Expr::Function { .. }) => match stoa_functions::interpret(&parsed, &|_| None) {
-                    Err(error) => Err(crate::error::of_arrow(&error)),
-                    Ok(_) => Ok(parsed),
-                },
-                _ => Ok(parsed),
-            }
-        }
-        _ => as_json(expr),
-    }
+/// Reads a constant such as `'{1,a}'` that becomes an array without an element type. Other values are unchanged.
+pub(super) fn with_array_literal(value: Expr, ty: DataType) -> Expr {
+    let text = constant_text(&value).filter(|_| ty == DataType::JsonArray && !value.data_type().is_json());
+    text.filter(|text| text.trim() == "{}" || !is_document(&value)).and_then(arrays::untyped_literal).unwrap_or(value)
 }
 
 /// Any value as JSON: a text is a string.
 pub(super) fn as_json(expr: Expr) -> Result<Expr, SqlError> {
-    Ok(match expr.data_type() {
-        ty if ty.is_json() || ty.is_nested() => document(expr)?,
-        DataType::Null => null(DataType::Json),
-        DataType::Instant => call(JsonFunction::ToJson, vec![cast(expr, DataType::Timestamp)?]),
-        _ => call(JsonFunction::ToJson, vec![plain_text(expr)]),
-    })
+    zones::casts().to_json(expr).map_err(|error| crate::error::of_arrow(&error))
 }
 
 /// The arguments of a function whose parameters are values, or paths that are checked when they are constants.

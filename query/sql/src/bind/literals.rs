@@ -2,9 +2,9 @@
 
 use sqlparser::ast::{DataType as SqlType, Expr as Ast, Value as Written, ValueWithSpan};
 use stoa_error::Cause;
-use stoa_functions::{cast_value, interpret};
-use stoa_plan::functions::{Function, HashFunction, JsonFunction, NestedFunction, OperatorFunction, TextFunction};
-use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
+pub(super) use stoa_functions::internal::nodes::{folded, is_text, plain_text, string};
+use stoa_plan::functions::{Function, NestedFunction, OperatorFunction, TextFunction};
+use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::elements::Origin;
 use super::{Conversions, Expressions, access, constructors, integer, json, null, numbered, zones};
@@ -43,23 +43,6 @@ pub(super) fn literal(written: &ValueWithSpan) -> Result<Expr, SqlError> {
     })
 }
 
-/// A string constant.
-pub(super) fn string(text: &str) -> Expr {
-    Expr::Literal(Literal { ty: DataType::Utf8, value: Value::Str(text.to_owned()) })
-}
-
-/// The value of an expression without columns that always gives the same, if it has one.
-pub(super) fn folded(expr: Expr) -> Expr {
-    if matches!(expr, Expr::Literal(_)) || !expr.children().iter().all(|part| matches!(part, Expr::Literal(_))) {
-        return expr;
-    }
-    match stoa_functions::fold(&expr) {
-        Some(value) => Expr::Literal(Literal { ty: expr.data_type(), value }),
-        // The executor knows whether it is ever computed.
-        None => expr,
-    }
-}
-
 /// An INTERVAL of whole days as that.
 pub(super) fn whole_days(value: Value) -> Value {
     if let Value::Interval { months, days, nanos } = value
@@ -81,51 +64,7 @@ pub(super) fn cast(expr: Expr, ty: DataType) -> Result<Expr, SqlError> {
 
 /// As [`cast`]; with `safe`, what has no value of the type is NULL.
 pub(super) fn cast_as(expr: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
-    match expr {
-        expr if expr.data_type() == ty => Ok(expr),
-        Expr::Literal(Literal { value: Value::Null, .. }) => Ok(null(ty)),
-        expr if numbered::converts(expr.data_type(), ty) => numbered::converted(expr, ty, safe),
-        expr if is_text(expr.data_type()) && expr.data_type() != DataType::Utf8 => cast_as(plain_text(expr), ty, safe),
-        // Labels are checked by explicit casts and by the writer, which names the column.
-        expr if is_text(ty) && ty != DataType::Utf8 => Ok(zones::retyped(cast_as(expr, DataType::Utf8, safe)?, ty)),
-        expr if expr.data_type().is_nested() || ty.is_nested() => nested_cast(expr, ty, safe),
-        expr if expr.data_type().is_json() || ty.is_json() => json::converted(expr, ty, safe),
-        expr if expr.data_type() == DataType::Instant || ty == DataType::Instant => zones::converted(expr, ty, safe),
-        expr if expr.data_type() == DataType::Uuid => cast_as(zones::retyped(expr, DataType::Utf8), ty, safe),
-        expr if ty == DataType::Uuid && expr.data_type() == DataType::Binary => uuid(uuid_text(expr, safe)?, safe),
-        expr if ty == DataType::Uuid => uuid(cast_as(expr, DataType::Utf8, safe)?, safe),
-        Expr::Literal(literal) => match cast_value(literal.value, literal.ty, ty, safe) {
-            Ok(value) => Ok(Expr::Literal(Literal { ty, value })),
-            Err(error) => Err(error::of_arrow(&error)),
-        },
-        expr => Ok(Expr::Cast { input: Box::new(expr), ty, safe }),
-    }
-}
-
-fn nested_cast(expr: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
-    let from = expr.data_type();
-    if ty == DataType::Binary {
-        return cast(cast(expr, DataType::Utf8)?, ty);
-    }
-    if !stoa_functions::can_convert(from, ty) {
-        return if safe { Ok(null(ty)) } else { Err(SqlError::of_type(format!("cannot cast {} to {}", from.name(), ty.name()))) };
-    }
-    if zones::affects_nested_cast(from, ty) {
-        return Ok(zones::nested_cast(expr, ty, safe));
-    }
-    let Expr::Literal(literal) = expr else { return Ok(Expr::Cast { input: Box::new(expr), ty, safe }) };
-    let value = cast_value(literal.value, from, ty, safe).map_err(|error| error::of_arrow(&error))?;
-    Ok(Expr::Literal(Literal { ty, value }))
-}
-
-/// Whether values of the type are strings to functions and operators.
-pub(super) fn is_text(ty: DataType) -> bool {
-    matches!(ty, DataType::Utf8 | DataType::Enum(_) | DataType::Collated(_))
-}
-
-/// An ENUM or a collated string as TEXT. Other values are unchanged.
-pub(super) fn plain_text(expr: Expr) -> Expr {
-    if is_text(expr.data_type()) && expr.data_type() != DataType::Utf8 { zones::retyped(expr, DataType::Utf8) } else { expr }
+    zones::casts().cast(json::with_array_literal(expr, ty), ty, safe).map_err(|error| error::of_arrow(&error))
 }
 
 pub(super) fn is_text_literal(expr: &Expr) -> bool {
@@ -138,39 +77,9 @@ fn checked_label(text: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError>
     Ok(access::extracted(NestedFunction::ListExtract, list, integer(1), ty))
 }
 
-/// The text of a UUID from a BLOB, which holds either its 16 bytes or that text.
-fn uuid_text(bytes: Expr, safe: bool) -> Result<Expr, SqlError> {
-    let call = |function, ty| folded(Expr::Function { function, args: vec![bytes.clone()], ty });
-    let hex = call(Function::Hash(HashFunction::Hex), DataType::Utf8);
-    if let Expr::Literal(Literal { value: Value::Bytes(value), .. }) = &bytes {
-        return if value.len() == 16 { Ok(hex) } else { cast_as(bytes, DataType::Utf8, safe) };
-    }
-    let length = cast(call(Function::Text(TextFunction::OctetLength), DataType::Int32), DataType::Int64)?;
-    let is_raw = Expr::Binary { op: BinaryOp::Eq, left: Box::new(length), right: Box::new(integer(16)), ty: DataType::Bool };
-    let otherwise = Some(Box::new(cast_as(bytes, DataType::Utf8, safe)?));
-    Ok(Expr::Case { branches: vec![(is_raw, hex)], otherwise, ty: DataType::Utf8 })
-}
-
-/// A text as a UUID.
-fn uuid(text: Expr, safe: bool) -> Result<Expr, SqlError> {
-    let is_constant = matches!(text, Expr::Literal(_));
-    let args = if safe { vec![text, integer(1)] } else { vec![text] };
-    let value = Expr::Function { function: Function::Operator(OperatorFunction::UuidOf), args, ty: DataType::Uuid };
-    match folded(value) {
-        value @ Expr::Function { .. } if is_constant => match interpret(&value, &|_| None) {
-            Err(error) => Err(error::of_arrow(&error)),
-            Ok(_) => Ok(value),
-        },
-        value => Ok(value),
-    }
-}
-
 /// As [`cast`]; what has no value of the type is left to the executor, which knows the row.
 pub(super) fn cast_later(expr: Expr, ty: DataType) -> Expr {
-    cast(expr.clone(), ty).unwrap_or_else(|_| match ty {
-        _ if ty.is_json() => Expr::Function { function: Function::Json(JsonFunction::Parse), args: vec![expr], ty },
-        _ => Expr::Cast { input: Box::new(expr), ty, safe: false },
-    })
+    zones::casts().cast_later(json::with_array_literal(expr, ty), ty)
 }
 
 impl Expressions<'_, '_> {

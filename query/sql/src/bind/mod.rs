@@ -17,6 +17,7 @@ mod array_sizes;
 mod array_subqueries;
 mod arrays;
 mod asof;
+mod assignment;
 mod budget;
 mod calls;
 mod cases;
@@ -170,6 +171,21 @@ pub fn bind_table_query(query: &QueryText, catalog: &dyn Catalog) -> Result<(Que
     })
 }
 
+/// As [`bind_query`], for the last columns of a new table, whose columns have these types.
+///
+/// # Errors
+/// As [`bind_query`].
+pub fn bind_table_rows(query: &QueryText, catalog: &dyn Catalog, types: &[DataType]) -> Result<Query, SqlError> {
+    query.bound(|| {
+        let mut binder = Binder::of(query, catalog);
+        let relation = binder.queries().query(&*query.tree()?)?;
+        let types = &types[types.len().saturating_sub(relation.columns.len())..];
+        let relation = binder.plans().without_inferred_types(relation, types);
+        let relation = binder.plans().as_table(relation, 0, types)?;
+        Ok(binder.finish(relation)?.0)
+    })
+}
+
 /// As [`bind_query`], for the types that DESCRIBE shows.
 ///
 /// # Errors
@@ -242,19 +258,28 @@ pub(crate) enum Instants {
     Kept,
 }
 
-/// The value of an expression without columns, as one of the type; `None` if it is no constant.
+/// The value of an expression without columns in a column of a type; `None` if it is no constant. Only a TIMESTAMPTZ may depend on the
+/// time zone, and is read in UTC.
 pub(crate) fn constant(expr: &Written, ty: DataType, dialect: Dialect) -> Result<Option<Value>, SqlError> {
-    let mut binder = Binder::new(&NoTables, dialect);
-    binder.settings.changes = true;
-    binder.scopes.push(Scope::new(vec![], scope::Clause::Rows("a DEFAULT")));
-    let value = binder.queries().expressions().value(expr)?;
-    if !binder.settings.is_timeless() || !matches!(value, Expr::Literal(_)) {
-        return Ok(None);
-    }
-    Ok(match binder.conversions().stored(value, ty, false)? {
-        Expr::Literal(literal) => Some(literal.value),
-        _ => None,
-    })
+    let in_zone = |zone| {
+        let mut binder = Binder::new(&NoTables, dialect);
+        zones::begin(zone);
+        binder.settings.changes = true;
+        binder.scopes.push(Scope::new(vec![], scope::Clause::Rows("a DEFAULT")));
+        let value = binder.queries().expressions().value(expr)?;
+        if !binder.settings.is_timeless() || !matches!(value, Expr::Literal(_)) {
+            return Ok(None);
+        }
+        Ok::<_, SqlError>(match binder.conversions().assigned(value, ty)? {
+            Expr::Literal(literal) => Some(literal.value),
+            _ => None,
+        })
+    };
+    // At any instant, one of these has another date than UTC.
+    let elsewhere = [-12, 12].map(|hours| in_zone(crate::Zone::Offset(hours * 3600 + 60)).ok().flatten());
+    let is_zoned = ty.contains(&|ty| ty == DataType::Instant);
+    let is_everywhere = |value: &Value| elsewhere.iter().flatten().all(|other| conversion::is_identical(value, other));
+    Ok(in_zone(crate::Zone::UTC)?.filter(|value| is_zoned || is_everywhere(value)))
 }
 
 /// A constant reads no tables.

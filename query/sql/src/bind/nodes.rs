@@ -1,18 +1,11 @@
 //! Constructors for the plan nodes and expressions that the binder builds most often.
 
+pub(super) use stoa_functions::internal::nodes::{integer, null};
 use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Value, Values};
 
 /// A column as an expression.
 pub(super) fn column(field: &Field) -> Expr {
     Expr::Column(field.id, field.ty)
-}
-
-pub(super) fn null(ty: DataType) -> Expr {
-    Expr::Literal(Literal { ty, value: Value::Null })
-}
-
-pub(super) fn integer(value: i64) -> Expr {
-    Expr::Literal(Literal { ty: DataType::Int64, value: Value::Int(value) })
 }
 
 pub(super) fn boolean(value: bool) -> Expr {

@@ -1,42 +1,17 @@
 //! ENUM, SET and BIT values, which are numbers in some contexts and strings in others.
 
+use stoa_functions::internal::labels::of_bytes;
+pub(super) use stoa_functions::internal::labels::{as_number, converts, has_number, is_bit};
 use stoa_plan::functions::{ConditionFunction, Function, MySqlFunction, OperatorFunction as O, Takes, TextFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
-use super::literals::{cast_as, cast_later, folded, is_text, plain_text, string};
+use super::literals::{cast_later, folded, plain_text, string};
 use super::zones::retyped;
 use super::{Conversions, Functions, cases, collations, integer};
 use crate::SqlError;
 
 fn call(function: O, args: Vec<Expr>, ty: DataType) -> Expr {
     folded(Expr::Function { function: Function::Operator(function), args, ty })
-}
-
-fn of_bytes(bytes: Expr) -> Expr {
-    call(O::BytesToBits, vec![bytes], DataType::UInt64)
-}
-
-pub(super) fn is_bit(ty: DataType) -> bool {
-    matches!(ty, DataType::Bit(_))
-}
-
-/// Whether [`as_number`] converts values of a type.
-pub(super) fn has_number(ty: DataType) -> bool {
-    is_bit(ty) || ty.has_numbered_labels()
-}
-
-/// The position of an ordered ENUM, the mask of a SET, or the bits of a BIT. Other values are unchanged.
-pub(super) fn as_number(value: Expr) -> Expr {
-    let (number, is_wide) = match value.data_type() {
-        DataType::Bit(width) => (retyped(value, DataType::UInt64), width == 64),
-        DataType::Enum(ty) if ty.is_numbered() => {
-            let number = call(O::LabelNumber, vec![plain_text(value), string(&ty.name())], DataType::UInt64);
-            (number, ty.is_set() && ty.labels().len() == 64)
-        }
-        _ => return value,
-    };
-    // Arithmetic on signed and unsigned BIGINTs would give DECIMALs.
-    if is_wide { number } else { cast_later(number, DataType::Int64) }
 }
 
 /// An ENUM or SET as a string of its collation.
@@ -117,31 +92,6 @@ pub(super) fn pass(function: Function, args: &mut [Expr], is_mysql: bool) {
             _ => as_text(value),
         };
     }
-}
-
-/// Whether [`converted`] implements a cast.
-pub(super) fn converts(from: DataType, to: DataType) -> bool {
-    let is_number = from.is_numeric() || from == DataType::Bool;
-    is_bit(from) || is_bit(to) || from.has_numbered_labels() && to.is_numeric() || is_number && to.has_numbered_labels()
-}
-
-pub(super) fn converted(value: Expr, to: DataType, safe: bool) -> Result<Expr, SqlError> {
-    Ok(match (value.data_type(), to) {
-        (DataType::Bit(width), DataType::Binary) => {
-            call(O::BitsToBytes, vec![retyped(value, DataType::UInt64), integer(i64::from(width.div_ceil(8)))], to)
-        }
-        // The writer checks the width.
-        (from, DataType::Bit(_)) if !has_number(from) && (is_text(from) || from == DataType::Binary) => {
-            retyped(of_bytes(cast_as(value, DataType::Binary, safe)?), to)
-        }
-        (_, DataType::Bit(_)) => retyped(cast_as(value, DataType::UInt64, safe)?, to),
-        (DataType::Bit(_), _) => cast_as(retyped(value, DataType::UInt64), to, safe)?,
-        (_, DataType::Enum(ty)) => {
-            let digits = cast_as(cast_as(value, DataType::UInt64, safe)?, DataType::Utf8, safe)?;
-            retyped(call(O::NumberLabel, vec![digits, string(&ty.name())], DataType::Utf8), to)
-        }
-        _ => cast_as(as_number(value), to, safe)?,
-    })
 }
 
 /// A constant for a column of a type: `b'1'` and `0x10` are numbers, as are the strings that dumps write for a BIT(1).

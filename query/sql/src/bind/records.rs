@@ -12,7 +12,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, UnaryOp};
 use super::calls::{plain_arguments, refuse_clauses};
 use super::cases::chosen;
 use super::literals::{cast_as, cast_later, plain_text};
-use super::{Columns, Conversions, Functions, numbered};
+use super::{Columns, Conversions, Functions};
 use crate::SqlError;
 
 const EXACT_SCALE: i8 = 18;
@@ -97,9 +97,7 @@ impl Functions<'_, '_> {
     pub(super) fn loaded(&mut self, value: Expr, ty: DataType) -> Result<Expr, SqlError> {
         let mut value = self.conversions().as_shown(value);
         let has_fraction = value.data_type().is_numeric() && !value.data_type().is_integer();
-        if self.settings.dialect.is_mysql() {
-            value = numbered::assigned(value, ty);
-        } else if ty.is_integer() && has_fraction && self.columns.reads_variable(&value) {
+        if !self.settings.dialect.is_mysql() && ty.is_integer() && has_fraction && self.columns.reads_variable(&value) {
             // Truncation would turn the DOUBLE product of '19.99' and '100' into 1998.
             value = self.call(Function::Number(NumberFunction::Round), vec![value])?;
         }

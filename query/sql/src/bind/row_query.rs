@@ -258,20 +258,17 @@ impl Queries<'_, '_> {
             RowValue::Literal(literal) => Ok(Expr::Literal(literal.clone())),
             RowValue::Expression(_, scope) => Ok(self.row_expression(tokens, scope, slots)?.0),
             RowValue::Assigned(input, ty, dialect) => {
-                let input = self.row_value(input, tokens, slots)?;
+                let input = self.cast_operand(input, *ty, tokens, slots)?;
                 let outside = (
                     std::mem::replace(&mut self.settings.dialect, *dialect),
                     std::mem::replace(&mut self.settings.changes, true),
                 );
-                let value = self.conversions().stored(input, *ty, false);
+                let value = self.conversions().assigned(self.conversions().as_shown(input), *ty);
                 (self.settings.dialect, self.settings.changes) = outside;
                 value
             }
             RowValue::Cast(input, ty) => {
-                let input = self.row_value(input, tokens, slots)?;
-                // A stored column keeps its NaN and infinities under either setting.
-                let becomes_text = value.text().is_none() && input.data_type().is_nested() && super::literals::is_text(*ty);
-                let input = if becomes_text { super::zones::nested_text(input) } else { input };
+                let input = self.cast_operand(input, *ty, tokens, slots)?;
                 self.conversions().explicit_cast(input, if *ty == DataType::Null { DataType::Utf8 } else { *ty }, false)
             }
             RowValue::IsFalse(input) => {
@@ -282,6 +279,19 @@ impl Queries<'_, '_> {
                 Ok(Expr::Unary { op: UnaryOp::IsNull, input: Box::new(self.row_value(input, tokens, slots)?) })
             }
         }
+    }
+
+    /// A stored column keeps its NaN and infinities under either setting of `native_types`.
+    fn cast_operand(
+        &mut self,
+        value: &RowValue,
+        ty: DataType,
+        tokens: &[TokenWithSpan],
+        slots: &[Field],
+    ) -> Result<Expr, SqlError> {
+        let input = self.row_value(value, tokens, slots)?;
+        let becomes_text = value.text().is_none() && input.data_type().is_nested() && super::literals::is_text(ty);
+        Ok(if becomes_text { super::zones::nested_text(input) } else { input })
     }
 
     /// An expression, and the names in it with the slots that they resolve to.

@@ -5,12 +5,14 @@
 use std::cell::Cell;
 
 use stoa_functions::Zone;
+use stoa_functions::internal::CastRules;
+pub(super) use stoa_functions::internal::nodes::retyped;
 use stoa_plan::functions::{Function, OperatorFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::expression::constant_text;
-use super::literals::{cast, cast_as, folded};
-use super::{null, numbers};
+use super::literals::{cast, folded};
+use super::numbers;
 use crate::SqlError;
 
 thread_local! {
@@ -20,11 +22,6 @@ thread_local! {
 /// Begins a statement of a session with this zone.
 pub(super) fn begin(zone: Zone) {
     ZONE.set(zone);
-}
-
-/// The name of the session's zone.
-pub(super) fn name() -> String {
-    ZONE.get().name()
 }
 
 /// Whether all days of the session have 24 hours.
@@ -37,12 +34,9 @@ pub(super) fn clock(instant: i64) -> i64 {
     ZONE.get().clock(instant)
 }
 
-/// The same value under another type that has the same form.
-pub(super) fn retyped(expr: Expr, ty: DataType) -> Expr {
-    match expr {
-        Expr::Literal(literal) => Expr::Literal(Literal { ty, ..literal }),
-        expr => Expr::Cast { input: Box::new(expr), ty, safe: false },
-    }
+/// The casts that do not depend on the dialect.
+pub(super) fn casts() -> CastRules {
+    CastRules::in_zone(ZONE.get())
 }
 
 fn text(value: String) -> Expr {
@@ -53,62 +47,9 @@ fn turned(function: OperatorFunction, value: Expr, zone: Expr, ty: DataType) -> 
     folded(Expr::Function { function: Function::Operator(function), args: vec![value, zone], ty })
 }
 
-/// A point in time as a TIMESTAMP, or the other way round, by the clocks of the session.
-fn by_session(value: Expr, ty: DataType) -> Expr {
-    let function = if ty == DataType::Instant { OperatorFunction::InstantOf } else { OperatorFunction::ClockOf };
-    match ZONE.get() {
-        Zone::UTC => retyped(value, ty),
-        zone => turned(function, value, text(zone.name()), ty),
-    }
-}
-
-/// Whether a nested cast depends on the session's zone. [`Expr::Cast`] works in UTC.
-pub(super) fn affects_nested_cast(from: DataType, to: DataType) -> bool {
-    ZONE.get() != Zone::UTC && from != DataType::Null && [from, to].iter().any(|ty| ty.contains(&|ty| ty == DataType::Instant))
-}
-
-/// A cast from or to a nested type in the session's zone.
-pub(super) fn nested_cast(value: Expr, ty: DataType, safe: bool) -> Expr {
-    cast_in_zone(value, ty, safe, false)
-}
-
 /// A nested value as TEXT. Unlike its JSON, that keeps NaN and infinities.
 pub(super) fn nested_text(value: Expr) -> Expr {
-    cast_in_zone(value, DataType::Utf8, false, true)
-}
-
-fn cast_in_zone(value: Expr, ty: DataType, safe: bool, to_text: bool) -> Expr {
-    let args = vec![value, null(ty), text(ZONE.get().name()), super::integer(safe.into()), super::integer(to_text.into())];
-    folded(Expr::Function { function: Function::Operator(OperatorFunction::CastInZone), args, ty })
-}
-
-/// A cast to a point in time or from one.
-///
-/// # Errors
-/// If a constant has no value of the type.
-pub(super) fn converted(expr: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
-    match (expr.data_type(), ty) {
-        (DataType::Instant, DataType::Timestamp) | (DataType::Timestamp, DataType::Instant) => Ok(by_session(expr, ty)),
-        (DataType::Instant, _) => cast_as(by_session(expr, DataType::Timestamp), ty, safe),
-        (DataType::Utf8, _) => {
-            // What is no time is found before its zone is read.
-            let time = cast_as(expr.clone(), DataType::Timestamp, safe)?;
-            let read = turned(OperatorFunction::ReadInstant, expr.clone(), text(ZONE.get().name()), ty);
-            match (&expr, &read) {
-                (Expr::Literal(_), Expr::Function { .. }) => match stoa_functions::interpret(&read, &|_| None) {
-                    Err(_) if safe => Ok(null(ty)),
-                    Err(error) => Err(crate::error::of_arrow(&error)),
-                    Ok(_) => Ok(read),
-                },
-                _ if safe => {
-                    let is_time = Expr::Unary { op: stoa_plan::UnaryOp::IsNotNull, input: Box::new(time) };
-                    Ok(folded(Expr::Case { branches: vec![(is_time, read)], otherwise: Some(Box::new(null(ty))), ty }))
-                }
-                _ => Ok(read),
-            }
-        }
-        _ => cast_as(cast_as(expr, DataType::Timestamp, safe)?, ty, safe),
-    }
+    casts().nested_text(value)
 }
 
 /// `time AT TIME ZONE zone`: what its clocks show at a point in time, or the point in time at which they show something.

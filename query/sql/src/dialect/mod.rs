@@ -17,6 +17,7 @@ pub(crate) mod type_names;
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace, Word};
+use stoa_functions::internal::CastDialect;
 use stoa_plan::Collation;
 use stoa_plan::types::Charset;
 
@@ -160,6 +161,19 @@ impl Dialect {
 
     pub(crate) fn is_mysql(self) -> bool {
         matches!(self, Dialect::MySql(_))
+    }
+
+    /// The part of it that affects casts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn casts(self) -> CastDialect {
+        let flags = [
+            (self.is_mysql(), CastDialect::MYSQL),
+            (self.has(SqlMode::CONVERSIONS), CastDialect::CONVERSIONS),
+            (self.has(SqlMode::NO_ZERO_DATE), CastDialect::NO_ZERO_DATE),
+            (self.has(SqlMode::TIMESTAMP_ZONES), CastDialect::TIMESTAMP_ZONES),
+        ];
+        flags.into_iter().filter(|(is_on, _)| *is_on).fold(CastDialect::default(), |all, (_, flag)| all.with(flag))
     }
 
     /// Whether `mysql_column_types` is on.

@@ -181,7 +181,8 @@ fn alter_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable
         None => sql_type,
     };
     let using = if cursor.take("USING") { Some(computed::any_text(cursor, lines)?) } else { None };
-    Ok(AlterTable::SetType { column, ty, sql_type, using })
+    let assigns = lines.dialect.is_mysql().then(|| AlterTable::AssignValues(column.clone(), lines.dialect));
+    Ok(alter_columns::compound(AlterTable::SetType { column, ty, sql_type, using }, assigns.into_iter().collect()))
 }
 
 /// What follows DROP.

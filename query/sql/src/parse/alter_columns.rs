@@ -59,7 +59,7 @@ pub(super) fn modify(cursor: &mut Cursor<'_>, renames: bool, lines: &Lines<'_>) 
     Ok(needed(if_needed, if unnumbers { compound(AlterTable::DropAutoIncrement(from), vec![change]) } else { change }))
 }
 
-fn compound(first: AlterTable, further: Vec<AlterTable>) -> AlterTable {
+pub(super) fn compound(first: AlterTable, further: Vec<AlterTable>) -> AlterTable {
     if further.is_empty() { first } else { AlterTable::Compound(std::iter::once(first).chain(further).collect()) }
 }
 

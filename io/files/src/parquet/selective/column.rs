@@ -7,7 +7,6 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanBufferBuilder, DictionaryArr
 use arrow::buffer::{Buffer, NullBuffer};
 use arrow::datatypes::{DataType, UInt32Type};
 use parquet::basic::Encoding;
-use stoa_functions::Zone;
 use stoa_kernels::hybrid::{self, Cursor};
 
 use super::Rows;
@@ -120,7 +119,7 @@ impl ColumnReader {
         };
         let is_supported = of.file.stored[root].meaning == Meaning::Plain
             && (format.ty == column.ty || (format.ty.is_primitive() && column.ty.is_primitive()))
-            && (of.file.zone == Zone::UTC || !column.is_instant())
+            && of.file.casts.is_none()
             && !chunk.encodings().any(is_rare);
         let index = metadata.metadata().offset_index().and_then(|index| index.get(group)?.get(leaf));
         let pages = Pages::new(chunk, rows, index.map(|index| index.page_locations().clone()).unwrap_or_default())?;

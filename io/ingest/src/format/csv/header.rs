@@ -147,7 +147,7 @@ impl Csv {
                 kind == Kind::Null
                     || target.is_discarded()
                     || self.is_null(target, text)
-                    || target.parse(&[Some(text)], fields.zone, self.raw_bytes(target)).is_ok()
+                    || target.parse(&[Some(text)], fields.casts, self.raw_bytes(target)).is_ok()
             })
     }
 

@@ -6,9 +6,10 @@ mod constraints;
 use arrow::array::ArrayRef;
 use stoa_columnstore::{AlterTable as Change, ColumnDef, Computed, TableDef};
 use stoa_error::Cause;
+use stoa_exec::Conversion;
 use stoa_plan::names::LocalName;
 use stoa_plan::{Collation, DataType, Literal, Value};
-use stoa_sql::{AlterTable, CreateSequence, NewKey, RowQuery, RowValue};
+use stoa_sql::{AlterTable, CreateSequence, Dialect, NewKey, RowQuery, RowValue};
 
 use super::keys;
 use crate::ddl::definition::{self, StoredForms};
@@ -374,7 +375,7 @@ impl<'s> Draft<'s> {
         if self.columns[ordinal].is_converted() {
             keys::check_conversion(&before, ordinal, &self.def.columns[ordinal], using.is_some())?;
         }
-        default.map_or(Ok(()), |value| self.convert_default(ordinal, &value, ty))
+        default.map_or(Ok(()), |value| self.convert_default(ordinal, &value, &before.columns[ordinal]))
     }
 
     /// If the values are converted, the column loses its constant default.
@@ -417,16 +418,26 @@ impl<'s> Draft<'s> {
         if source.is_converted() || source.computed {
             return Err(Error::Invalid(format!("cannot alter the type of column '{}' twice", self.def.columns[ordinal].name)));
         }
-        source.value = using.map_or(RowValue::Slot(source.slot), |text| RowValue::Expression(text.to_owned(), scope)).cast(ty);
+        let value = using.map_or(RowValue::Slot(source.slot), |text| RowValue::Expression(text.to_owned(), scope));
+        // Unlike an assignment, ALTER TABLE may remove the fields of a struct.
+        source.value = if ty.is_nested() { value.cast(ty) } else { RowValue::Assigned(Box::new(value), ty, Dialect::Stoa) };
         (source.nullable, self.rebuilds) = (true, true);
         Ok(())
     }
 
-    fn convert_default(&mut self, ordinal: usize, value: &ArrayRef, ty: DataType) -> Result<()> {
-        let column = &self.def.columns[ordinal];
-        let value = stoa_exec::cast(value, &ty.to_arrow(), false).map_err(|error| {
-            let what = format!("the default of column '{}' cannot be cast to {}: {error}", column.name, column.sql_type);
-            Error::Known(Cause::WrongValue, what)
+    fn convert_default(&mut self, ordinal: usize, value: &ArrayRef, old: &ColumnDef) -> Result<()> {
+        let (column, cx) = (&self.def.columns[ordinal], self.writes.cx());
+        let (from, to) = (old.logical_type(), column.logical_type());
+        let value = stoa_exec::cast(value, &from.to_arrow(), false).map_err(stoa_exec::Error::from)?;
+        let value = if from.is_nested() && to.is_nested() {
+            let conversion = Conversion { zone: cx.variables.zone(), ..Conversion::default() };
+            conversion.apply(&value, from, to).map_err(|error| (Cause::WrongValue, error.to_string()))
+        } else {
+            let value = cx.casts(cx.client_dialect()).assign_array(&value, from, to, (&column.name, &column.sql_type));
+            value.map_err(|misfit| (misfit.cause, misfit.what))
+        };
+        let value = value.map_err(|(cause, what)| {
+            Error::Known(cause, format!("the default of column '{}' cannot be cast to {}: {what}", column.name, column.sql_type))
         })?;
         self.def = definition::with_default(self.def.clone(), ordinal, &value)?;
         Ok(())

@@ -31,7 +31,7 @@ pub(crate) fn write(
     task: &Task,
     ctx: &QueryContext,
 ) -> Result<(Written, u64)> {
-    let reader = SliceReader::new(task, target.def, &writes.names().source_access()?, ctx)?;
+    let reader = SliceReader::in_dialect(task, bound.dialect, target.def, &writes.names().source_access()?, ctx)?;
     let (rejects, counts) = (Rejects::new(&ctx.memory), WriteCounts::default());
     let mut writer = Writer { writes, target, bound, skip: task.skip, ctx, rejects, counts, refused: 0, failure: None };
     let mut slices = vec![];

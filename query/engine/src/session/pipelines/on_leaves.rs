@@ -10,14 +10,16 @@ use stoa_columnstore::{TableDef, checksum};
 use stoa_error::{Failure, FailureKind};
 use stoa_exec::CancelToken;
 use stoa_exec::write::WriteCounts;
-use stoa_ingest::codec::{decode_outcome, encode_task};
+use stoa_ingest::codec::decode_outcome;
+use stoa_ingest::internal::encode_in_dialect;
 use stoa_ingest::{Report, Slice, Task};
 use stoa_plan::write::LeafOperator;
+use stoa_sql::internal::CastDialect;
 
 use super::assignment::{Assignment, Division};
+use super::plan::Bound;
 use crate::writes::Writes;
 use crate::writes::leaf_write::LeafWrite;
-use crate::writes::upsert::OnKey;
 use crate::{LeafBatch, LeafShare, Result, Transaction};
 
 /// After an attempt in vain, the session reads for this multiple of the time that was lost,
@@ -41,17 +43,18 @@ impl OnLeaves {
         writes: &Writes,
         transaction: &mut dyn Transaction,
         def: &TableDef,
-        on_key: Option<&OnKey>,
+        bound: &Bound,
         task: &Task,
         cancel: &CancelToken,
     ) -> Result<Option<stoa_ingest::Result<(Report, WriteCounts)>>> {
         let (leaves, began) = (transaction.master_leaves(), Instant::now());
-        if leaves == 0 || task.slices.is_empty() || self.paused_until.lock().is_some_and(|until| began < until) {
+        let is_paused = self.paused_until.lock().is_some_and(|until| began < until);
+        if leaves == 0 || task.slices.is_empty() || is_paused || !writes.store().loads_on_leaves(bound.dialect) {
             return Ok(None);
         }
         let division = self.assignment.lock().divide(&task.slices, leaves);
-        let Some(write) = LeafWrite::pipeline(writes, def, on_key, division.shares.len()) else { return Ok(None) };
-        let shares = encode_shares(task, &division, &write.plan.operator, leaves);
+        let Some(write) = LeafWrite::pipeline(writes, def, bound.on_key.as_ref(), division.shares.len()) else { return Ok(None) };
+        let shares = encode_shares(task, bound.dialect, &division, &write.plan.operator, leaves);
         let Ok(shares) = shares.inspect_err(|error| self.pause(def, began, &error.to_string())) else { return Ok(None) };
         let (mut report, mut failure) = (Report::default(), None);
         let mut expected = division.shares.iter().map(|(_, range)| &task.slices[range.clone()]);
@@ -99,6 +102,7 @@ impl OnLeaves {
 
 fn encode_shares(
     task: &Task,
+    dialect: CastDialect,
     division: &Division,
     operator: &LeafOperator,
     leaves: usize,
@@ -115,7 +119,7 @@ fn encode_shares(
         shares.push(LeafShare {
             leaf: (leaf + rotation as usize % leaves) % leaves,
             step: if operator.bulk { 0 } else { position },
-            task: encode_task(task, &task.slices[range.clone()])?,
+            task: encode_in_dialect(task, dialect, &task.slices[range.clone()])?,
         });
     }
     Ok(shares)

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 
 use stoa_columnstore::TableDef;
 use stoa_ingest::{FieldSpec, FormatSpec, SkipErrors, Slice, SliceReader, Task};
+use stoa_sql::internal::CastDialect;
 use stoa_sql::{PipelineDefinition, PipelineField};
 
 use super::on_leaves::OnLeaves;
@@ -29,6 +30,7 @@ pub(crate) struct BatchPlan {
 /// The part of a plan that may depend on the time.
 pub(crate) struct Bound {
     task: Task,
+    pub dialect: CastDialect,
     pub on_key: Option<OnKey>,
     /// A generated column or a constraint reads an auto-increment column, which only the session can fill that early.
     pub reads_ids: bool,
@@ -40,8 +42,9 @@ impl BatchPlan {
     pub(crate) fn new(writes: &Writes, pipeline: &Pipeline) -> Result<BatchPlan> {
         let def = pipeline.target(writes.store())?;
         let bound = Arc::new(Bound::new(writes, pipeline, &def)?);
-        SliceReader::new(
+        SliceReader::in_dialect(
             &bound.task,
+            bound.dialect,
             &def,
             &writes.names().source_access()?,
             &writes.store().write_context(&writes.cx().cancel_token()),
@@ -91,6 +94,7 @@ impl Bound {
         let (source, skip) = (pipeline.source_spec(), skipped_errors(definition));
         Ok(Bound {
             task: Task { source, format, transform: planned.spec, skip, slices: vec![], batch_id: 0 },
+            dialect: definition.dialect.casts(),
             on_key: on_key.filter(|_| !def.unique_keys.is_empty()),
             reads_ids: planned.reads_ids,
             cacheable: bound.cacheable && planned.cacheable,

@@ -30,7 +30,7 @@ impl Dispatcher {
         // A batch behaves as in the background: it sees neither the client's transaction nor its temporary tables.
         let mut writes = home.writes.scoped(|names| (names.temporary, names.cx.client.mysql) = (names.no_temporary(), false));
         (writes.queries.transactions.open, writes.queries.transactions.mode) = Default::default();
-        let dialect = if self.cx().client.mysql { self.cx().mysql_dialect() } else { Dialect::Stoa };
+        let dialect = self.cx().client_dialect();
         execute(&writes, statement, name, dialect, cancel)
     }
 }

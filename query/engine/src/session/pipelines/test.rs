@@ -5,7 +5,6 @@ use stoa_columnstore::TableDef;
 use stoa_exec::write::id_columns;
 use stoa_exec::{CancelToken, row_bytes};
 use stoa_ingest::BatchReader;
-use stoa_sql::Dialect;
 
 use super::plan::BatchPlan;
 use crate::names::view::table_info;
@@ -27,14 +26,21 @@ pub(crate) fn run(writes: &Writes, pipeline: &Pipeline, limit: Option<u64>, canc
     for (ordinal, column) in def.columns.iter_mut().enumerate() {
         column.nullable |= id_columns(target).any(|id| id == ordinal) || (bound.reads_ids && is_generated(target, ordinal));
     }
-    let dialect = if writes.cx().client.mysql { writes.cx().mysql_dialect() } else { Dialect::Stoa };
+    let dialect = writes.cx().client_dialect();
     let query = writes.queries().physical(table_info(&def).bind_result(dialect, &writes.queries().view())?)?;
     let convert = |rows: &RecordBatch| {
         let columns = def.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect();
         writes.store().execute_over(&query, rows_table(&def, stoa_sql::CHANGED, columns, rows.columns().to_vec())?, cancel)
     };
     let ctx = writes.store().write_context(cancel);
-    let mut reader = BatchReader::new(task, &def, &writes.names().source_access()?, &ctx, writes.store().worker_threads())?;
+    let mut reader = BatchReader::in_dialect(
+        task,
+        bound.dialect,
+        &def,
+        &writes.names().source_access()?,
+        &ctx,
+        writes.store().worker_threads(),
+    )?;
     let (mut batches, mut memory) = (vec![], ctx.memory.reserve("the result of TEST PIPELINE"));
     let mut wanted = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
     while wanted > 0

@@ -109,7 +109,7 @@ impl<'a> TransformPlanner<'a> {
         let (first_rule, scope) = (self.values.len(), expressions::scope(def, |ordinal| slots[ordinal]));
         for (ordinal, column) in def.columns.iter().enumerate() {
             if let Some(Computed::Generated(text)) = def.computed(ordinal) {
-                let value = RowValue::Expression(text.clone(), scope.clone()).cast(column.logical_type());
+                let value = expressions::assigned(text, &scope, column.logical_type());
                 slots[ordinal] = Some(self.bind(Some(ordinal), value)?);
             }
         }

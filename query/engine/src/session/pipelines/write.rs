@@ -94,15 +94,21 @@ impl BatchPlan {
     ) -> Result<Written> {
         let (def, on_key) = (&**self.target(), bound.on_key.as_ref());
         if !self.pipeline.definition.aggregator
-            && let Some(written) = self.on_leaves.write(writes, transaction, def, on_key, task, &ctx.cancel)?
+            && let Some(written) = self.on_leaves.write(writes, transaction, def, bound, task, &ctx.cancel)?
         {
             let (report, counts) = written?;
             return Ok(Written { report, counts, on_leaves: true, ..Written::default() });
         }
         // An attempt on the leaves may have used up the savepoint.
         transaction.savepoint();
-        let mut reader =
-            BatchReader::new(task.clone(), def, &writes.names().source_access()?, ctx, writes.store().worker_threads())?;
+        let mut reader = BatchReader::in_dialect(
+            task.clone(),
+            bound.dialect,
+            def,
+            &writes.names().source_access()?,
+            ctx,
+            writes.store().worker_threads(),
+        )?;
         let mut chunks = std::iter::from_fn(|| next_chunk(writes, def, &mut reader, &ctx.cancel).transpose());
         let counts = match on_key {
             Some(on_key) => upsert(writes, Target { transaction, def }, on_key, &mut chunks, ctx)?,

@@ -25,10 +25,11 @@ impl Load<'_> {
         // Which columns are computed depends on the header of each file. Only for ids does NULL mean the same as no value.
         let computes = (0..def.columns.len()).filter_map(|ordinal| def.computed(ordinal)).any(|how| how.sequence().is_none());
         let needs_session = computes || self.of_client.is_some() || self.options.skip_bad_rows > 0;
-        if needs_session || writes.store().cluster().is_none() || TableName::decode(&def.name).database.is_some() {
+        if needs_session || !writes.store().loads_on_leaves(self.casts.dialect) || TableName::decode(&def.name).database.is_some()
+        {
             return Ok(None);
         }
-        let files = Files::for_load(self.paths.clone(), &self.options, self.target()?, self.zone);
+        let files = Files::for_load_with(self.paths.clone(), &self.options, self.target()?, self.casts);
         let files = FileTables::of_load(INPUT, files, options, &writes.names().file_access()?);
         let writes = &writes.scoped(|names| names.files = files.shared_by(writes.store(), &self.options.cancel));
         let Some(write) = LeafWrite::insert(writes, def, &scan(def), None, None) else { return Ok(None) };

@@ -15,8 +15,8 @@ use stoa_plan::functions::{Function, NumberFunction, OperatorFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::expression::{as_condition, constant_text};
-use super::literals::{cast, cast_as, cast_later, is_text, plain_text};
-use super::{Conversions, boolean, common_type, integer, json, numbered, numbers};
+use super::literals::{cast, is_text, plain_text};
+use super::{Conversions, boolean, common_type, integer, numbered, numbers};
 use crate::SqlError;
 use crate::dialect::SqlMode;
 
@@ -87,50 +87,15 @@ impl Conversions<'_> {
         let value = match value.data_type() {
             DataType::Bool if !self.columns.is_element(&value) => self.number(value)?,
             ty if self.text_differs_from_json(ty) => super::zones::nested_text(value),
-            _ => self.float_as_text(self.as_shown(value))?,
+            _ => self.float_as_text(self.as_shown(value)),
         };
         cast(value, DataType::Utf8)
     }
 
     /// Without `native_types`, the text of a nested value is its JSON, which has no NaN or infinities.
-    fn text_differs_from_json(&self, ty: DataType) -> bool {
+    pub(super) fn text_differs_from_json(&self, ty: DataType) -> bool {
         let is_float = |ty| matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Vector(_));
         self.settings.native_types && ty.is_nested() && ty.contains(&is_float)
-    }
-
-    /// A value as one of a column that it is written to, or of a type that it is cast to. MySQL rounds what becomes an integer.
-    pub(super) fn stored(&self, value: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
-        let value = self.time_for(value, ty, safe)?;
-        if numbered::converts(value.data_type(), ty) {
-            return cast_as(value, ty, safe);
-        }
-        let value = if self.settings.dialect.is_mysql() { numbered::assigned(value, ty) } else { value };
-        let value = match ty {
-            DataType::Binary if self.settings.dialect.is_mysql() && value.data_type().is_numeric() => self.text(value)?,
-            _ if ty.is_json() && value.data_type() != ty => self.as_member(value)?,
-            _ if is_text(ty) && self.text_differs_from_json(value.data_type()) => self.text(value)?,
-            _ if is_text(ty) => self.float_as_text(value)?,
-            _ if ty.is_integer() && is_text(value.data_type()) && self.columns.is_element(&value) => {
-                return cast_as(cast_as(value, json::EXACT, safe)?, ty, safe);
-            }
-            _ => self.assigned_bits(value, ty)?,
-        };
-        let has_fraction = matches!(value.data_type(), DataType::Decimal { .. } | DataType::Float32 | DataType::Float64);
-        if !self.settings.dialect.is_mysql() || !ty.is_integer() || !has_fraction {
-            return cast_as(value, ty, safe);
-        }
-        let function = Function::Number(NumberFunction::Round);
-        let whole = function.signature().result(&[value.data_type()], &[None]);
-        cast_as(super::literals::folded(Expr::Function { function, args: vec![value], ty: whole }), ty, safe)
-    }
-
-    /// As [`Conversions::stored`]; what has no value of the type is left to the executor, which knows the row.
-    pub(super) fn stored_later(&self, value: Expr, ty: DataType) -> Expr {
-        let value = self.as_sent(value, ty);
-        let value = if ty.is_integer() { self.assigned_integer(value) } else { value };
-        // An assignment must not lose struct fields. The cast from JSON reports them.
-        let value = if stoa_functions::drops_fields(value.data_type(), ty) { cast_later(value, DataType::Json) } else { value };
-        self.stored(value.clone(), ty, false).unwrap_or_else(|_| cast_later(value, ty))
     }
 
     /// The digits behind the point that a function leaves, where MySQL does not show zeros in their place.

@@ -41,11 +41,8 @@ impl Draft<'_> {
 
     pub(super) fn assign_values(&mut self, name: &str, dialect: Dialect) -> Result<()> {
         let ordinal = self.final_ordinal(name)?;
-        if let RowValue::Cast(input, ty) = self.columns[ordinal].value.clone()
-            && !ty.is_nested()
-            && !ty.is_json()
-        {
-            self.columns[ordinal].value = RowValue::Assigned(input, ty, dialect);
+        if let RowValue::Assigned(_, _, own) = &mut self.columns[ordinal].value {
+            *own = dialect;
         }
         Ok(())
     }

@@ -88,6 +88,6 @@ impl Conversions<'_> {
         if self.settings.dialect.is_mysql() && (needs_bytes || is_binary(&value)) && !pattern.data_type().is_nested() {
             return Ok([self.byte_characters(value)?, self.byte_characters(pattern)?]);
         }
-        Ok([self.float_as_text(value)?, self.float_as_text(pattern)?])
+        Ok([self.float_as_text(value), self.float_as_text(pattern)])
     }
 }

@@ -1,12 +1,12 @@
 //! Implicit conversions. A query reads the number at the start of a string; a statement that modifies rows rejects anything after it.
 
-use stoa_plan::functions::{Function, MySqlFunction as M};
+use stoa_plan::functions::MySqlFunction as M;
 use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::{convert, is_binary, is_float};
 use crate::SqlError;
 use crate::bind::expression::constant_text;
-use crate::bind::literals::{cast, cast_as, cast_later, is_text, is_text_literal, plain_text};
+use crate::bind::literals::{cast, cast_later, is_text, is_text_literal, plain_text};
 use crate::bind::{Conversions, integer, json, numbers};
 use crate::dialect::SqlMode;
 
@@ -90,30 +90,9 @@ impl Conversions<'_> {
         }
     }
 
-    /// Rounds a value for an integer column: a string such as `'1.5'` away from zero, and a DOUBLE to even.
-    pub(in crate::bind) fn assigned_integer(&self, value: Expr) -> Expr {
-        const WHOLE: DataType = DataType::Decimal { precision: 38, scale: 0 };
-        let is_string =
-            matches!(value, Expr::Column(_, DataType::Utf8 | DataType::Collated(_)) | Expr::Parameter(_, DataType::Utf8))
-                || self.columns.is_record_text(&value);
-        if self.settings.dialect.is_mysql() && constant_text(&value).is_some_and(|text| text.contains(['.', 'e', 'E'])) {
-            cast(value.clone(), WHOLE).unwrap_or(value)
-        } else if self.settings.dialect.is_mysql() && is_string && !self.columns.is_element(&value) {
-            // It stays a string, so that the cast to the column's type reports an invalid one with its row.
-            let text = plain_text(value);
-            let Ok(whole) = cast_as(text.clone(), WHOLE, true) else { return text };
-            let args = vec![cast_later(whole, DataType::Utf8), text];
-            Expr::Function { function: Function::COALESCE, args, ty: DataType::Utf8 }
-        } else if self.has_mysql_conversions() && is_float(value.data_type()) {
-            convert(M::RoundEven, value.clone()).unwrap_or(value)
-        } else {
-            value
-        }
-    }
-
     /// A floating-point number as MySQL writes it: `7` and `1e15`. Other values are unchanged.
-    pub(in crate::bind) fn float_as_text(&self, value: Expr) -> Result<Expr, SqlError> {
-        if self.settings.dialect.is_mysql() && is_float(value.data_type()) { convert(M::FloatText, value) } else { Ok(value) }
+    pub(in crate::bind) fn float_as_text(&self, value: Expr) -> Expr {
+        self.casts().float_as_text(value)
     }
 
     /// The operands of a comparison. Beside a number, strings are read as numbers.
@@ -144,7 +123,7 @@ impl Conversions<'_> {
         let write = |value: Expr| -> Result<Expr, SqlError> {
             match value.data_type() {
                 DataType::Bool => self.text(value),
-                ty if ty.is_numeric() => Ok(cast_later(self.float_as_text(self.as_shown(value))?, DataType::Utf8)),
+                ty if ty.is_numeric() => Ok(cast_later(self.float_as_text(self.as_shown(value)), DataType::Utf8)),
                 _ => Ok(value),
             }
         };

@@ -1,36 +1,25 @@
 //! Casts and implicit conversions between dates or times and strings or numbers.
 
 use sqlparser::ast::{DataType as SqlType, TimezoneInfo};
-use stoa_functions::mysql_time::rules;
+pub(super) use stoa_functions::internal::mysql::is_readable;
 use stoa_plan::functions::MySqlTimeFunction as F;
 use stoa_plan::{DataType, Expr};
 
-use super::{apply, is_temporal, local, unmarked};
-use crate::bind::expression::constant_text;
-use crate::bind::literals::{cast, cast_as, is_text, plain_text, string};
-use crate::bind::{Conversions, Functions, integer, zones};
+use super::{apply, is_temporal};
+use crate::bind::literals::{cast, cast_as, string};
+use crate::bind::{Conversions, Functions, zones};
 use crate::dialect::SqlMode;
+use crate::error::of_arrow;
 use crate::{SqlError, types};
-
-/// Whether MySQL reads values of a type as dates and times.
-pub(super) fn is_readable(ty: DataType) -> bool {
-    is_text(ty) || ty.is_numeric()
-}
 
 /// Converts a string or number to a temporal type.
 pub(super) fn read(value: Expr, ty: DataType, flags: i64) -> Result<Expr, SqlError> {
-    let value = plain_text(value);
-    if ty == DataType::Time {
-        return Ok(apply(F::ToTime, vec![value, integer(flags)], ty));
-    }
-    let (flags, result) = if ty == DataType::Instant { (flags | rules::INSTANT, ty) } else { (flags, DataType::Timestamp) };
-    cast(apply(F::ToDateTime, vec![value, integer(flags), string(&zones::name())], result), ty)
+    zones::casts().read_time(value, ty, flags).map_err(|error| of_arrow(&error))
 }
 
 /// A number of seconds with six fractional digits, reduced to `digits`.
 pub(super) fn with_scale(number: Expr, digits: u8) -> Result<Expr, SqlError> {
-    let scale = digits.min(6);
-    cast(number, if scale == 0 { DataType::Int64 } else { DataType::Decimal { precision: 14 + scale, scale: scale as i8 } })
+    zones::casts().with_scale(number, digits).map_err(|error| of_arrow(&error))
 }
 
 impl Functions<'_, '_> {
@@ -48,15 +37,9 @@ impl Functions<'_, '_> {
 }
 
 impl Conversions<'_> {
-    /// The session's [`rules`].
+    /// The rules by which the session reads dates and times.
     pub(super) fn time_rules(&self, is_strict: bool) -> i64 {
-        let modes = [
-            (SqlMode::NO_ZERO_DATE, rules::NO_ZERO_DATE),
-            (SqlMode::CONVERSIONS, rules::MYSQL_RANGES),
-            (SqlMode::TIMESTAMP_ZONES, rules::OFFSETS),
-        ];
-        let strict = if is_strict { rules::STRICT } else { 0 };
-        modes.into_iter().filter(|(mode, _)| self.settings.dialect.has(*mode)).fold(strict, |all, (_, rule)| all | rule)
+        self.casts().time_rules(is_strict)
     }
 
     /// Whether a value is a date or time of the MySQL dialect.
@@ -69,8 +52,8 @@ impl Conversions<'_> {
         if !self.is_mysql_time(&value) {
             return Ok(value);
         }
-        let digits = integer(self.columns.second_digits(&value, self.settings.dialect).into());
-        Ok(apply(F::ToText, vec![local(value)?, digits], DataType::Utf8))
+        let digits = self.columns.second_digits(&value, self.settings.dialect);
+        self.casts().time_as_text(value, digits).map_err(|error| of_arrow(&error))
     }
 
     /// A date or time as the number `YYYYMMDDhhmmss`. Other values are unchanged.
@@ -79,28 +62,13 @@ impl Conversions<'_> {
             return Ok(value);
         }
         let digits = self.columns.second_digits(&value, self.settings.dialect);
-        with_scale(apply(F::ToNumber, vec![local(value)?], DataType::Decimal { precision: 20, scale: 6 }), digits)
+        self.casts().time_as_number(value, digits).map_err(|error| of_arrow(&error))
     }
 
-    /// The first step of an assignment or cast from or to a temporal type. Other values are unchanged.
+    /// The first step of a cast from or to a temporal type. Other values are unchanged.
     pub(in crate::bind) fn time_for(&self, value: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
-        let from = value.data_type();
-        match ty {
-            _ if !self.settings.dialect.is_mysql() => Ok(value),
-            _ if is_temporal(ty) && from == DataType::Binary => self.time_for(cast_as(value, DataType::Utf8, safe)?, ty, safe),
-            _ if is_temporal(ty) && is_readable(from) => {
-                let time = read(value.clone(), ty, self.time_rules(!safe))?;
-                // The error of the ordinary cast names the column and the row.
-                let is_invalid =
-                    constant_text(&value).is_some() && !matches!(time, Expr::Literal(_)) && cast(value.clone(), ty).is_err();
-                Ok(if is_invalid { value } else { time })
-            }
-            DataType::Time if from == DataType::Date => cast(value, DataType::Timestamp),
-            _ if is_text(ty) || ty == DataType::Binary => self.time_as_text(value),
-            _ if ty.is_integer() && is_temporal(from) => self.time_as_number(self.rounded_time(value, 0)),
-            _ if ty.is_numeric() => self.time_as_number(value),
-            _ => Ok(unmarked(value)),
-        }
+        let digits = self.columns.second_digits(&value, self.settings.dialect);
+        self.casts().time_for(value, digits, ty, safe).map_err(|error| of_arrow(&error))
     }
 
     /// `CAST(input AS DATE | TIME | DATETIME)`; `None` for other casts.

@@ -1,0 +1,98 @@
+//! Every write route stores the same value, or fails with the same cause, as INSERT ... SELECT.
+//!
+//! A case is a value, a column type, a dialect and a time zone. `STOA_ASSIGNMENT_CASES` and `STOA_ASSIGNMENT_SEED` choose another sample.
+
+mod cases;
+mod fast_paths;
+mod routes;
+
+use std::path::Path;
+
+use rand::rngs::StdRng;
+use rand::seq::{IndexedRandom, SliceRandom};
+use rand::SeedableRng;
+use stoa_engine::Session;
+use stoa_exec::Settings;
+
+use self::cases::{Case, DIALECTS, Dialect, TARGETS, VALUES, ZONES};
+use self::routes::Bench;
+use crate::ddl::{open, options};
+use crate::leaves::Leaves;
+
+/// Cases on which routes once disagreed, with the value that they store.
+const KNOWN: [(&str, &str, Dialect, &str, &str); 8] = [
+    ("'2020-01-02 03:04:05+02:00'", "DATETIME", Dialect::Preset, "+09:00", "2020-01-02T10:04:05"),
+    ("'2020-01-02 23:04:05-02:00'", "DATE", Dialect::Preset, "UTC", "2020-01-03"),
+    ("11.90", "INT", Dialect::MySql, "UTC", "12"),
+    ("DATE '2024-06-01'", "INT", Dialect::MySql, "UTC", "20240601"),
+    ("TRUE", "VARCHAR(12)", Dialect::MySql, "UTC", "1"),
+    ("TIMESTAMP '2024-06-01 12:00:00'", "TIMESTAMPTZ", Dialect::Stoa, "America/New_York", "2024-06-01T12:00:00"),
+    ("1.005e0", "DECIMAL(5,2)", Dialect::Stoa, "UTC", "1.01"),
+    ("'24/1/31'", "DATE", Dialect::MySql, "UTC", "2024-01-31"),
+];
+
+fn number(variable: &str, default: usize) -> usize {
+    std::env::var(variable).map_or(default, |text| text.parse().unwrap())
+}
+
+/// A sample of all values, types and dialects, each in a random zone.
+fn sample(count: usize) -> Vec<Case> {
+    let (mut random, mut cases) = (StdRng::seed_from_u64(number("STOA_ASSIGNMENT_SEED", 1) as u64), vec![]);
+    for (source, literals) in VALUES {
+        for (literal, target) in literals.iter().flat_map(|literal| TARGETS.map(|target| (*literal, target))) {
+            cases.extend(DIALECTS.map(|dialect| Case { source, literal, target, dialect, zone: ZONES.choose(&mut random).unwrap() }));
+        }
+    }
+    cases.shuffle(&mut random);
+    cases.truncate(number("STOA_ASSIGNMENT_CASES", count));
+    cases
+}
+
+fn check(session: &Session, files: &Path, count: usize) {
+    let mut problems = vec![];
+    for (literal, target, dialect, zone, expected) in KNOWN {
+        let (source, _) = VALUES.into_iter().find(|(_, literals)| literals.contains(&literal)).unwrap();
+        let bench = Bench::new(session, files, Case { source, literal, target, dialect, zone });
+        assert_eq!(bench.reference().unwrap(), expected, "{literal} into {target}");
+        problems.extend(bench.disagreements());
+    }
+    problems.extend(sample(count).into_iter().flat_map(|case| Bench::new(session, files, case).disagreements()));
+    assert!(problems.is_empty(), "{} disagreements:\n{}", problems.len(), problems.join("\n"));
+}
+
+fn embedded(count: usize) {
+    let folder = tempfile::tempdir().unwrap();
+    check(&open(&folder.path().join("data")), &folder.path().join("files"), count);
+}
+
+fn on_leaves(count: usize) {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::create_dir(folder.path().join("files")).unwrap();
+    let files = vec![folder.path().join("files").canonicalize().unwrap()];
+    // With this setting, leaves read even small files.
+    let settings = Settings { always_shuffle: true, ..Settings::default() };
+    let leaves = Leaves::with_files(folder.path(), &[files.clone(), files.clone()], &files, 2, &settings, &options());
+    check(&leaves.session, &files[0], count);
+}
+
+#[test]
+fn routes_agree() {
+    embedded(60);
+}
+
+#[test]
+fn routes_agree_on_leaves() {
+    on_leaves(4);
+}
+
+#[test]
+#[ignore = "full tier"]
+fn routes_agree_for_all_types() {
+    embedded(usize::MAX);
+}
+
+#[test]
+#[ignore = "full tier"]
+fn routes_agree_on_leaves_for_many_types() {
+    on_leaves(400);
+}

@@ -1,0 +1,63 @@
+//! The assignment cast.
+//!
+//! Where it can, it fails in its outermost [`Expr::Cast`]. A write operator evaluates that one itself, and names the column and the row.
+
+use stoa_plan::functions::{Function, MySqlFunction};
+use stoa_plan::{DataType, Expr, Literal, Value};
+
+use super::mysql::is_float;
+use super::nodes::{call, is_temporal, plain_text};
+use super::{CastDialect, CastRules};
+use crate::{Result, drops_fields};
+
+/// Holds every integer.
+const WHOLE: DataType = DataType::Decimal { precision: 38, scale: 0 };
+
+impl CastRules {
+    /// A value as a column of a type stores it. `digits` is the fractional seconds precision of a time.
+    ///
+    /// # Errors
+    /// If a constant does not fit, or a nested type has no such cast.
+    pub fn assign(self, value: Expr, digits: u8, ty: DataType) -> Result<Expr> {
+        let (from, is_mysql) = (value.data_type(), self.dialect.is_mysql());
+        let value = match from {
+            _ if from == ty => value,
+            DataType::Utf8 | DataType::Collated(_) if is_mysql && ty.is_integer() => self.rounded_numeral(plain_text(value))?,
+            _ if is_float(from) && ty.is_integer() && self.dialect.has(CastDialect::CONVERSIONS) => {
+                let wide = self.cast(value, DataType::Float64, false)?;
+                call(Function::MySql(MySqlFunction::RoundEven), vec![wide], DataType::Float64)
+            }
+            // The kernel would take a number for days or microseconds, and a TIME for one on 1970-01-01.
+            _ if is_temporal(ty) && (from == DataType::Time || from.is_numeric() && !is_mysql) => {
+                return self.cast(self.cast(value, DataType::Utf8, false)?, ty, false);
+            }
+            // An assignment must not lose struct fields. The cast from JSON reports them.
+            _ if drops_fields(from, ty) => self.cast_later(value, DataType::Json),
+            _ => value,
+        };
+        self.cast_in_dialect(value, digits, ty, false)
+    }
+
+    /// As [`CastRules::assign`], but a value that does not fit is left to the executor, which knows its row.
+    #[must_use]
+    pub fn assign_later(self, value: Expr, digits: u8, ty: DataType) -> Expr {
+        self.assign(value.clone(), digits, ty).unwrap_or_else(|_| {
+            if self.cast(value.clone(), ty, false).is_err() {
+                return self.cast_later(value, ty);
+            }
+            // The plain cast would store a wrong value. Behind a cast to its own type, the constant is not folded.
+            let opaque = Expr::Cast { ty: value.data_type(), input: Box::new(value.clone()), safe: false };
+            self.assign(opaque, digits, ty).unwrap_or_else(|_| self.cast_later(value, ty))
+        })
+    }
+
+    /// Rounds a string such as `'1.5'` away from zero. It stays a string, so that an invalid one fails in the cast to the column's type.
+    fn rounded_numeral(self, text: Expr) -> Result<Expr> {
+        let whole = self.cast(self.cast(text.clone(), WHOLE, true)?, DataType::Utf8, false)?;
+        Ok(match whole {
+            Expr::Literal(Literal { value: Value::Null, .. }) => text,
+            Expr::Literal(_) => whole,
+            _ => Expr::Function { function: Function::COALESCE, args: vec![whole, text], ty: DataType::Utf8 },
+        })
+    }
+}
