@@ -115,6 +115,11 @@ impl<'a> Destination<'a> {
         Ok(Destination { query, kind })
     }
 
+    /// As [`WriteSink::take_casts`], if the rows go to a write operator.
+    pub fn take_casts(&mut self, fragment: &mut stoa_plan::Query) -> Result<()> {
+        if let Kind::Write(sink) = &mut self.kind { sink.take_casts(fragment) } else { Ok(()) }
+    }
+
     /// Whether strings may come as codes of dictionaries.
     pub fn takes_codes(&self) -> bool {
         !matches!(self.kind, Kind::Stream(..) | Kind::Write(_))

@@ -170,7 +170,8 @@ impl Query {
     }
 
     fn run(&self, fragment: &FragmentRequest, mut to: Destination<'_>, chain: &Chain<'_>) -> Result<RunProfile> {
-        let plan = decode(&fragment.plan).map_err(|e| Failure::new(FailureKind::User, e.to_string()))?;
+        let mut plan = decode(&fragment.plan).map_err(|e| Failure::new(FailureKind::User, e.to_string()))?;
+        to.take_casts(&mut plan)?;
         // The query counts as running meanwhile: another call of it may be making these rows.
         chain.wait_for(&fragment.awaited)?;
         let received = self.received_for(&plan, fragment)?;

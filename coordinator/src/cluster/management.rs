@@ -48,6 +48,10 @@ impl ClusterStore for Cluster {
         self.shared.admin.catalog().feature_level >= stoa_catalog::FeatureLevel::V1
     }
 
+    fn leaves_name_bad_values(&self) -> bool {
+        self.shared.admin.catalog().feature_level >= FeatureLevel::V2
+    }
+
     fn supports_indexes(&self) -> bool {
         self.shared.admin.catalog().feature_level >= stoa_catalog::FeatureLevel::V1
     }

@@ -101,6 +101,11 @@ impl Expression {
         Ok(values)
     }
 
+    /// The same expression for another execution, which has its own budget.
+    pub(crate) fn with_budget(&self, budget: &Budget) -> Expression {
+        Expression { root: self.root.clone(), text: String::new(), budget: budget.clone(), _constants: None }
+    }
+
     /// The value for the rows of a mask, which has no NULLs.
     pub(crate) fn evaluate_where(&self, batch: &Batch, rows: &BooleanArray) -> Result<ArrayRef> {
         self.evaluate(&node::select(batch, &self.root.columns, rows)?)

@@ -1,11 +1,25 @@
-//! Write operators ([`stoa_plan::write`]): they apply rows to one table of a transaction, through a [`WriteTarget`].
+//! The write operator ([`stoa_plan::write`]): it applies rows to one table of a transaction, through a [`WriteTarget`].
+//!
+//! ```text
+//! source ─▶ assignment cast ─▶ ids, defaults, generated columns ─▶ constraints ─▶ sink ─▶ RETURNING
+//! ```
+//!
+//! `program` has the compiled stages, which executions share. `operator` is one execution, in a session or on a leaf. `staged` adds what
+//! only leaves need: routing to partitions, and rows that wait for ids.
 
+mod bad_row;
+mod cast;
+mod checked_target;
+mod host;
 mod ids;
 #[doc(hidden)]
 pub mod internal;
+mod operator;
+mod program;
 mod repeats;
 mod row_program;
 mod rules;
+mod spool;
 mod staged;
 mod upsert;
 mod writer;
@@ -18,9 +32,11 @@ use stoa_columnstore::{RowSet, TableDef};
 use crate::{Error, MemoryBudget, Reservation, Settings};
 
 pub use ids::{IdColumn, IdDemand, IdRange, id_columns};
+pub use operator::WriteCounts;
 pub use row_program::RowProgram;
 pub use rules::{check_violation_message, generated_column_message, value_text};
-pub use staged::{Applied, HeldRows, Routed, StagedWrite, WriteCounts, in_groups};
+pub use spool::in_groups;
+pub use staged::{Applied, HeldRows, Routed, StagedWrite};
 pub use upsert::{Assign, Upsert, UpsertCounts};
 pub use writer::Writer;
 
@@ -106,6 +122,10 @@ pub fn add_addresses(set: &mut RowSet, rows: &RecordBatch) -> crate::Result<()> 
 #[must_use]
 pub fn merged_twice_message(def: &TableDef) -> String {
     format!("MERGE cannot change a row of table '{}' twice: ensure that at most one source row matches each target row", def.name)
+}
+
+fn malformed(what: &str) -> Error {
+    Error::Internal(format!("a write operator received {what}"))
 }
 
 /// A batch whose columns are matched by position.

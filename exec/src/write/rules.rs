@@ -2,15 +2,19 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, NullArray, RecordBatch};
+use arrow::array::{Array, ArrayRef, AsArray, UInt64Array, new_null_array};
+use arrow::compute::{sort_to_indices, take_arrays};
+use arrow::datatypes::UInt64Type;
 use arrow::util::display::array_value_to_string;
-use stoa_columnstore::{Computed, RowNames, TableDef, conform};
-use stoa_error::{Cause, Failure, FailureKind};
+use stoa_columnstore::{Computed, TableDef};
+use stoa_error::{Cause, FailureKind};
 use stoa_functions::Conversion;
 use stoa_plan::DataType;
 use stoa_plan::write::RowRules;
 
-use super::{RowProgram, unnamed};
+use super::bad_row::{BadRow, Piece, Stop, first_failure};
+use super::host::{RowMap, WriteError, WriteHost};
+use super::malformed;
 use crate::{Error, QueryContext, Result};
 
 /// The number of columns that an error shows of a row.
@@ -19,48 +23,89 @@ const SHOWN_COLUMNS: usize = 12;
 const SHOWN_CHARACTERS: usize = 40;
 
 pub(super) struct CompiledRules {
-    /// The table, whose computed columns may be NULL until they are computed.
-    def: TableDef,
-    rules: RowRules,
-    program: RowProgram,
+    /// The columns whose input is ignored.
+    pub omitted: Vec<u32>,
+    pub program: RowMap,
+    conditions: Vec<String>,
 }
 
 impl CompiledRules {
     pub fn new(rules: &RowRules, def: &TableDef, ctx: &QueryContext) -> Result<CompiledRules> {
-        let (mut loose, width) = (def.clone(), 1 + def.columns.len());
-        for (ordinal, column) in loose.columns.iter_mut().enumerate() {
-            column.nullable |= def.computed(ordinal).is_some();
+        let RowRules { omitted, program, conditions } = rules.clone();
+        if conditions.len() != def.checks.len()
+            || program.output.len() != 1 + def.columns.len() + def.checks.len()
+            || omitted.iter().any(|ordinal| *ordinal as usize >= def.columns.len())
+        {
+            return Err(malformed("constraints that do not match its table"));
         }
-        if rules.conditions.len() != def.checks.len() {
-            return Err(Error::Internal("the constraints of a write operator do not match its table".into()));
-        }
-        let program = RowProgram::with_columns(&rules.program, width, width + def.checks.len(), ctx)?;
-        Ok(CompiledRules { def: loose, rules: rules.clone(), program })
+        Ok(CompiledRules { omitted, program: RowMap::compile(Arc::new(program), ctx), conditions })
     }
 
-    /// Completes and checks rows. Their first column, a number or an address, passes through.
-    pub fn apply(&self, rows: &[ArrayRef], names: RowNames) -> std::result::Result<RecordBatch, Failure> {
-        let def = &self.def;
-        let given = (0u32..).zip(&rows[1..]).map(|(ordinal, values)| match self.rules.omitted.contains(&ordinal) {
-            true => Arc::new(NullArray::new(values.len())) as ArrayRef,
-            false => values.clone(),
-        });
-        let given = conform(def, &unnamed(given)?, names)?;
-        for (ordinal, values) in given.columns().iter().enumerate() {
-            if matches!(def.computed(ordinal), Some(Computed::Generated(_))) && values.null_count() < values.len() {
-                return Err(Failure::new(FailureKind::User, generated_column_message(def, &def.columns[ordinal].name)));
+    /// Completes and checks rows whose last columns are those of the table, in its types.
+    pub fn apply<E: WriteError>(
+        &self,
+        def: &TableDef,
+        rows: &Piece,
+        host: &dyn WriteHost<E>,
+    ) -> std::result::Result<Vec<ArrayRef>, Stop<E>> {
+        let (prefix, given) = rows.columns.split_at(rows.columns.len() - def.columns.len());
+        let mut input =
+            Piece { columns: vec![Arc::new(UInt64Array::from_iter_values(0..rows.rows() as u64))], names: rows.names };
+        for (ordinal, values) in given.iter().enumerate() {
+            let is_written = matches!(def.computed(ordinal), Some(Computed::Generated(_))) && values.null_count() < values.len();
+            if is_written && !host.ignores_generated(ordinal) {
+                return Err(Error::User(generated_column_message(def, &def.columns[ordinal].name)).into());
             }
+            input.columns.push(if is_written { new_null_array(values.data_type(), values.len()) } else { values.clone() });
         }
-        let computed = self.program.run(&[&rows[..1], given.columns()].concat())?;
-        let (columns, violations) = computed.columns().split_at(1 + def.columns.len());
-        for ((check, condition), violated) in def.checks.iter().zip(&self.rules.conditions).zip(violations) {
+        let computed = self.compute(def, &input, host).map_err(|stop| bad_interval(def, &input).map_or(stop, Stop::from))?;
+        let (columns, violations) = computed[1..].split_at(def.columns.len());
+        for ((check, condition), violated) in def.checks.iter().zip(&self.conditions).zip(violations) {
             if let Some(row) = violated.as_boolean_opt().and_then(|flags| flags.iter().position(|flag| flag == Some(true))) {
-                let message = check_violation_message(def, (&check.name, condition), &columns[1..], row);
-                return Err(Error::Known(Cause::FailedCheck, message).into());
+                let message = check_violation_message(def, (&check.name, condition), columns, row);
+                return Err(BadRow::new(def, rows.position(row), Cause::FailedCheck, message).into());
             }
         }
-        Ok(unnamed(columns.iter().cloned())?)
+        Ok([prefix, columns].concat())
     }
+
+    /// Runs the program over numbered rows, and keeps their order.
+    fn compute<E: WriteError>(
+        &self,
+        def: &TableDef,
+        rows: &Piece,
+        host: &dyn WriteHost<E>,
+    ) -> std::result::Result<Vec<ArrayRef>, Stop<E>> {
+        let Some(program) = self.program.compiled() else {
+            let columns = self.program.run(&rows.columns, host).map_err(Stop::Other)?;
+            if columns[0].as_primitive_opt::<UInt64Type>().is_some_and(|numbers| numbers.values().is_sorted()) {
+                return Ok(columns);
+            }
+            let sorted = sort_to_indices(&columns[0], None, None).and_then(|order| take_arrays(&columns, &order, None));
+            return Ok(sorted.map_err(Error::from)?);
+        };
+        let run = |rows: &Piece| program.evaluate(&rows.columns, host.values(), &host.context().budget());
+        run(rows).map_err(|error| {
+            if error.kind() != FailureKind::User {
+                return error.into();
+            }
+            let row = first_failure(rows.rows(), |first, count| run(&rows.slice(first, count)).is_err());
+            let error = run(&rows.slice(row, 1)).err().unwrap_or(error);
+            BadRow::new(def, rows.position(row), error.cause(), error.to_string()).into()
+        })
+    }
+}
+
+/// The first of some numbered rows with an invalid value in an INTERVAL column that is stored as text.
+fn bad_interval(def: &TableDef, rows: &Piece) -> Option<BadRow> {
+    let mut intervals = def.columns.iter().zip(&rows.columns[1..]).enumerate().filter(|(_, (column, _))| column.is_interval());
+    intervals.find_map(|(ordinal, (column, texts))| {
+        let read = crate::cast(texts, &column.logical_type().to_arrow(), true).ok()?;
+        let row = (0..texts.len()).find(|row| texts.is_valid(*row) && read.is_null(*row))?;
+        let text = array_value_to_string(texts, row).ok()?;
+        let what = format!("'{text}' is not a valid INTERVAL");
+        Some(BadRow::of_value(def, ordinal, rows.position(row), text, Cause::WrongValue, &what))
+    })
 }
 
 /// The error message for a row that violates the CHECK constraint with this name and condition.

@@ -1,4 +1,4 @@
-//! The operator of DELETE, UPDATE and MERGE.
+//! Deferred changes of one table, as ON CONFLICT DO UPDATE needs them when its input has several chunks.
 //!
 //! It consumes its whole input before it changes the table, so a statement never reads its own changes (the Halloween problem).
 //! Old rows are collected in a bitmap, and new ones in a spool that overflows to disk. All deletes precede all inserts, so unique

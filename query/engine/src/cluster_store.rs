@@ -58,6 +58,12 @@ pub trait ClusterStore {
         false
     }
 
+    /// Whether the write operators of all leaves report the column and row of a value that cannot be cast.
+    #[doc(hidden)]
+    fn leaves_name_bad_values(&self) -> bool {
+        false
+    }
+
     /// Whether all nodes can store secondary indexes.
     fn supports_indexes(&self) -> bool {
         false

@@ -51,6 +51,7 @@ mod table_locks;
 mod transaction;
 mod ttl;
 mod visible;
+mod write_plan;
 mod writes;
 
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.

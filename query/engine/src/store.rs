@@ -341,6 +341,18 @@ pub trait Store: Send + Sync {
         QueryContext { settings: Settings::default(), cancel: cancel.clone(), memory: MemoryBudget::new(usize::MAX) }
     }
 
+    /// Whether it has leaves that can run write operators.
+    #[doc(hidden)]
+    fn has_leaf_writes(&self) -> bool {
+        self.cluster().is_some_and(ClusterStore::writes_on_leaves)
+    }
+
+    /// Whether some of them may report a failed cast without its column and row.
+    #[doc(hidden)]
+    fn has_old_leaf_writes(&self) -> bool {
+        self.cluster().is_some_and(|cluster| !cluster.leaves_name_bad_values())
+    }
+
     /// Whether scans can yield row addresses as bitmaps ([`stoa_plan::ROW_ADDRESS`]).
     fn scans_bitmaps(&self) -> bool {
         false

@@ -1,5 +1,6 @@
 //! Write operators: the root of a statement that changes a table.
 
+mod casts;
 mod distributed;
 #[doc(hidden)]
 pub mod internal;

@@ -23,7 +23,7 @@ pub enum MergeStep {
 /// What is wrong with the statement, with the place where it is known.
 pub fn bind_merge(merge: &Merge, catalog: &dyn Catalog) -> Result<Vec<MergeStep>, SqlError> {
     let mut all = vec![];
-    while let Some(BoundMerge { steps, query }) = bind_merge_steps(merge, Some(all.len()), catalog)? {
+    while let Some(BoundMerge { steps, query, .. }) = bind_merge_steps(merge, Some(all.len()), catalog)? {
         all.push(match steps[0] {
             StepKind::Update => MergeStep::Update(query),
             StepKind::Delete => MergeStep::Delete(query),
@@ -31,4 +31,10 @@ pub fn bind_merge(merge: &Merge, catalog: &dyn Catalog) -> Result<Vec<MergeStep>
         });
     }
     Ok(all)
+}
+
+/// The rows of an INSERT of plain literals, as [`crate::bind_insert`]'s plan would yield them; `None` if that has to decide.
+#[must_use]
+pub fn literal_rows(insert: &crate::Insert, catalog: &dyn Catalog) -> Option<arrow::array::RecordBatch> {
+    Some(crate::literals::LiteralRows::of(insert, catalog)?.1)
 }

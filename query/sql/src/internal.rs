@@ -1,4 +1,5 @@
 //! Items for the other crates of Stoa. They may change in any release.
 
-pub use crate::bind::{BoundMerge, StepKind, bind_merge_steps};
+pub use crate::bind::{BoundMerge, StepKind, bind_insert_rows, bind_merge_steps, bind_stream};
+pub use crate::literals::LiteralRows;
 pub use crate::variables::{calls_session_function, session_functions, unknown_value, without_session_functions};

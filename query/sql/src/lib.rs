@@ -66,12 +66,12 @@ pub use bind::{
     ColumnReference, LockWait, LockingQuery, RowQuery, RowScope, RowSelection, RowValue, bind_locking, column_references,
 };
 pub use catalog::{Catalog, CatalogEntry, NativeColumns, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
+pub use compat::literal_rows;
 pub use compat::{MergeStep, bind_merge};
 pub use dialect::Dialect;
 pub use embedding::{Parameter, identifiers, inline_parameters, insert_from, parameters, replace_qualified_tables, table_names};
 pub use error::{Location, SqlError};
 pub use file_tables::file_tables;
-pub use literals::literal_rows;
 pub use mysql::{
     MySqlPart, MySqlSource, MySqlStatement, MySqlToken, ProgramKind, Quoting, Reading, mysql_statements, read_mysql,
 };

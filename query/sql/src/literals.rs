@@ -15,9 +15,9 @@ use arrow::datatypes::{
     Date32Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, Time64MicrosecondType,
     TimestampMicrosecondType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
 };
-use arrow::datatypes::{Field, Schema};
+use arrow::datatypes::{Field, Schema, SchemaRef};
 use chrono::{Datelike, NaiveDate, NaiveDateTime, NaiveTime, Timelike};
-use stoa_plan::DataType;
+use stoa_plan::{DataType, Literal, Value};
 
 use crate::lexeme::{Lexeme, Lexemes};
 use crate::{Catalog, Insert, TableInfo};
@@ -27,41 +27,67 @@ const MAX_DIGITS: usize = 15;
 /// Timestamps of these years have a form in nanoseconds too, which the front end may use.
 const YEARS: std::ops::RangeInclusive<i32> = 1700..=2200;
 
-/// The rows of an INSERT of plain literals, as [`crate::bind_insert`]'s plan would yield them; `None` if that has to decide.
-#[must_use]
-pub fn literal_rows(insert: &Insert, catalog: &dyn Catalog) -> Option<RecordBatch> {
-    let mut literals = Literals::read(insert.source.lexemes())?;
-    if !literals.rest.next().is_none_or(|next| next.is("ON") || next.is("RETURNING")) {
-        return None;
-    }
-    let table = catalog.table(&insert.table)?;
-    if insert.source.dialect().has(crate::dialect::SqlMode::LATIN1)
-        && table.columns.iter().any(|column| column.ty == DataType::Binary)
-    {
-        return None;
-    }
-    let from = sources(&table, &literals.columns)?;
-    let width = if literals.columns.is_empty() { table.columns.len() } else { literals.columns.len() };
-    if literals.rows.iter().any(|row| row.len() != width) {
-        return None;
-    }
-    let mut fields = Vec::with_capacity(from.len());
-    let mut arrays = Vec::with_capacity(from.len());
-    for (column, from) in table.columns.iter().zip(from) {
-        fields.push(Field::new(&column.name, column.ty.to_arrow(), column.nullable || column.filled));
-        if let (None, Some(default)) = (from, &column.default) {
-            let rows = UInt32Array::from(vec![0; literals.rows.len()]);
-            arrays.push(take(default, &rows, None).ok()?);
-            continue;
-        }
-        let values: Vec<Constant<'_>> = literals.rows.iter().map(|row| from.map_or(Constant::Null, |at| row[at])).collect();
-        if !column.nullable && !column.filled && values.contains(&Constant::Null) {
+/// Decodes the literals of a VALUES list straight into the columns of a table. Each cell is converted from its own type.
+pub struct LiteralRows {
+    table: TableInfo,
+    /// For each column of the table, its position in a row.
+    from: Vec<Option<usize>>,
+    width: usize,
+    is_utc: bool,
+    schema: SchemaRef,
+}
+
+impl LiteralRows {
+    /// The decoder of an INSERT of plain literals, and the rows that [`crate::bind_insert`]'s plan would yield. `None` if that has to decide.
+    #[must_use]
+    pub fn of(insert: &Insert, catalog: &dyn Catalog) -> Option<(LiteralRows, RecordBatch)> {
+        let mut literals = Literals::read(insert.source.lexemes())?;
+        if !literals.rest.next().is_none_or(|next| next.is("ON") || next.is("RETURNING")) {
             return None;
         }
-        let is_utc = column.ty == DataType::Instant && catalog.session().zone == stoa_functions::Zone::UTC;
-        arrays.push(array(if is_utc { DataType::Timestamp } else { column.ty }, &values)?);
+        let table = catalog.table(&insert.table)?;
+        if insert.source.dialect().has(crate::dialect::SqlMode::LATIN1)
+            && table.columns.iter().any(|column| column.ty == DataType::Binary)
+        {
+            return None;
+        }
+        let from = sources(&table, &literals.columns)?;
+        let width = if literals.columns.is_empty() { table.columns.len() } else { literals.columns.len() };
+        if literals.rows.iter().any(|row| row.len() != width) {
+            return None;
+        }
+        let fields = table.columns.iter().map(|own| Field::new(&own.name, own.ty.to_arrow(), own.nullable || own.filled));
+        let schema = Arc::new(Schema::new(Vec::from_iter(fields)));
+        let is_utc =
+            table.columns.iter().any(|own| own.ty == DataType::Instant) && catalog.session().zone == stoa_functions::Zone::UTC;
+        let decoder = LiteralRows { table, from, width, is_utc, schema };
+        let rows = decoder.decode(literals.rows.len(), |row, at| literals.rows[row][at])?;
+        Some((decoder, rows))
     }
-    RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).ok()
+
+    /// The rows of another VALUES list for the same columns, from its cells in the order of the text. `None` if the binder has to decide.
+    #[must_use]
+    pub fn read(&self, cells: &[Literal]) -> Option<RecordBatch> {
+        let rows = cells.len().checked_div(self.width).filter(|rows| rows * self.width == cells.len())?;
+        self.decode(rows, |row, at| Constant::of(&cells[row * self.width + at]))
+    }
+
+    fn decode<'a>(&self, rows: usize, cell: impl Fn(usize, usize) -> Constant<'a>) -> Option<RecordBatch> {
+        let mut arrays = Vec::with_capacity(self.from.len());
+        for (column, from) in self.table.columns.iter().zip(&self.from) {
+            if let (None, Some(default)) = (from, &column.default) {
+                arrays.push(take(default, &UInt32Array::from(vec![0; rows]), None).ok()?);
+                continue;
+            }
+            let values: Vec<Constant<'_>> = (0..rows).map(|row| from.map_or(Constant::Null, |at| cell(row, at))).collect();
+            if !column.nullable && !column.filled && values.contains(&Constant::Null) {
+                return None;
+            }
+            let is_utc = column.ty == DataType::Instant && self.is_utc;
+            arrays.push(array(if is_utc { DataType::Timestamp } else { column.ty }, &values)?);
+        }
+        RecordBatch::try_new(self.schema.clone(), arrays).ok()
+    }
 }
 
 /// For each column of the table, which of the given values it takes.
@@ -128,6 +154,19 @@ enum Constant<'a> {
     Time(&'a str),
     /// The digits of bytes.
     Bytes(&'a str),
+    /// One that has been decoded, and is none of the above.
+    Typed(&'a Literal),
+}
+
+impl<'a> Constant<'a> {
+    fn of(literal: &'a Literal) -> Constant<'a> {
+        match &literal.value {
+            Value::Null => Constant::Null,
+            Value::Bool(value) => Constant::Bool(*value),
+            Value::Str(text) if literal.ty == DataType::Utf8 => Constant::Text(text, false),
+            _ => Constant::Typed(literal),
+        }
+    }
 }
 
 impl<'a> Literals<'a> {
@@ -276,10 +315,12 @@ fn array(ty: DataType, values: &[Constant<'_>]) -> Option<ArrayRef> {
         }
         DataType::Date => primitive::<Date32Type>(values, |value| match value {
             Constant::Text(text, false) | Constant::Date(text) => days(date(text)?),
+            Constant::Typed(Literal { ty: DataType::Date, value: Value::Int(days) }) => (*days).try_into().ok(),
             _ => None,
         })?,
         DataType::Timestamp => primitive::<TimestampMicrosecondType>(values, |value| match value {
             Constant::Text(text, false) | Constant::Timestamp(text) => Some(timestamp(text)?.and_utc().timestamp_micros()),
+            Constant::Typed(Literal { ty: DataType::Timestamp, value: Value::Int(micros) }) => Some(*micros),
             _ => None,
         })?,
         DataType::Time => primitive::<Time64MicrosecondType>(values, |value| match value {
@@ -291,6 +332,7 @@ fn array(ty: DataType, values: &[Constant<'_>]) -> Option<ArrayRef> {
         })?,
         DataType::Binary => Arc::new(BinaryArray::from_iter(all(values, |value| match value {
             Constant::Bytes(digits) => crate::constants::bytes(digits),
+            Constant::Typed(Literal { ty: DataType::Binary, value: Value::Bytes(bytes) }) => Some(bytes.clone()),
             _ => None,
         })?)),
         DataType::Interval => stoa_functions::cast(&array(DataType::Utf8, values)?, &ty.to_arrow(), false).ok()?,
@@ -322,7 +364,12 @@ fn integers<T: ArrowPrimitiveType<Native: TryFrom<i128>>>(values: &[Constant<'_>
 }
 
 fn integer(value: Constant<'_>) -> Option<i128> {
-    let Constant::Number(digits, negative) = value else { return None };
+    let (digits, negative) = match value {
+        Constant::Number(digits, negative) => (digits, negative),
+        Constant::Typed(Literal { ty, value: Value::Int(number) }) if ty.is_integer() => return Some((*number).into()),
+        Constant::Typed(Literal { ty, value: Value::UInt(number) }) if ty.is_integer() => return Some((*number).into()),
+        _ => return None,
+    };
     if !is_digits(digits) {
         return None;
     }
@@ -332,7 +379,14 @@ fn integer(value: Constant<'_>) -> Option<i128> {
 
 /// A number of few digits: without its point, and how many digits follow that.
 fn scaled(value: Constant<'_>) -> Option<(i64, u32)> {
-    let Constant::Number(digits, negative) = value else { return None };
+    let Constant::Number(digits, negative) = value else {
+        let (number, scale) = match value {
+            Constant::Typed(Literal { ty: DataType::Decimal { scale, .. }, value: Value::Decimal(number) }) => (*number, *scale),
+            _ => (integer(value)?, 0),
+        };
+        let scale = u32::try_from(scale).ok().filter(|scale| (*scale as usize) < MAX_DIGITS)?;
+        return (number.unsigned_abs() < 10u128.pow(MAX_DIGITS as u32)).then_some((number as i64, scale));
+    };
     let (whole, fraction) = match digits.split_once('.') {
         Some((whole, fraction)) => (whole, Some(fraction)),
         None => (digits, None),
@@ -359,6 +413,9 @@ fn number_at(text: &str, place: std::ops::Range<usize>) -> Option<u32> {
 
 /// A number with an exponent is a DOUBLE. Of others, both parts are exact, so that the quotient is the nearest DOUBLE.
 fn float(value: Constant<'_>) -> Option<f64> {
+    if let Constant::Typed(Literal { ty: DataType::Float64, value: Value::Float(number) }) = value {
+        return number.is_finite().then_some(*number);
+    }
     if let Constant::Number(digits, negative) = value
         && digits.contains(['e', 'E'])
     {

@@ -4,11 +4,14 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BinaryArray, RecordBatch};
 use rayon::prelude::*;
-use stoa_columnstore::RowSet;
+use stoa_columnstore::{RowNames, RowSet};
 use stoa_exec::batch::codes::in_one_batch;
 use stoa_exec::scheduler::{Workers, step};
+use stoa_exec::write::internal::{AssignmentCast, Piece};
 use stoa_exec::write::{HeldRows, Routed, in_groups};
 use stoa_exec::{CancelToken, row_bytes};
+use stoa_plan::write::WriteKind;
+use stoa_plan::write::internal::split_casts;
 use stoa_rpc::ipc::RowForm;
 use stoa_rpc::leaf::{Delivery, LeafService};
 use stoa_rpc::{ChunkSink, Failure, FailureKind, Result};
@@ -50,6 +53,7 @@ pub(crate) struct WriteSink<'a> {
     node: &'a dyn Node,
     staging: Arc<Staging>,
     step: u32,
+    cast: Option<Arc<AssignmentCast>>,
     outbox: Outbox<'a>,
     /// Sent at the end, because bitmaps are small.
     deleted: RowSet,
@@ -65,7 +69,18 @@ impl<'a> WriteSink<'a> {
     }
 
     pub(super) fn on(node: &'a dyn Node, staging: Arc<Staging>, step: u32) -> WriteSink<'a> {
-        WriteSink { outbox: outbox(node, &staging, step), node, staging, step, deleted: RowSet::default(), rows: 0 }
+        WriteSink { outbox: outbox(node, &staging, step), node, staging, step, cast: None, deleted: RowSet::default(), rows: 0 }
+    }
+
+    /// Takes over the assignment casts of the fragment that feeds it, so that a value that does not fit is reported with its row.
+    pub fn take_casts(&mut self, fragment: &mut stoa_plan::Query) -> Result<()> {
+        let write = &self.staging.write;
+        if write.operator().steps.get(self.step as usize).is_some_and(|step| step.kind != WriteKind::Delete)
+            && let Some(casts) = split_casts(fragment, write.def().columns.len())
+        {
+            self.cast = Some(Arc::new(AssignmentCast::compile(&casts, write.context())?));
+        }
+        Ok(())
     }
 
     /// Routes the rows that have waited for auto-increment values, and returns when they are staged.
@@ -85,13 +100,21 @@ impl<'a> WriteSink<'a> {
     }
 
     pub fn take(&mut self, batches: &[RecordBatch]) -> Result<()> {
-        let (staging, number) = (self.staging.clone(), self.step);
+        let (staging, number, cast) = (self.staging.clone(), self.step, self.cast.clone());
         let mut groups = vec![];
         for group in in_groups(batches, staging.write.context(), |batch| (batch.num_rows(), row_bytes(batch))) {
             groups.push((self.rows + 1, group));
             self.rows += group.iter().map(|batch| batch.num_rows() as u64).sum::<u64>();
         }
-        self.route_all(&groups, |(first, group)| staging.write.route(number, &in_one_batch(group)?, *first))
+        self.route_all(&groups, |(first, group)| {
+            let (write, mut rows) = (&staging.write, in_one_batch(group)?);
+            if let Some(cast) = &cast {
+                let source = Piece { columns: rows.columns().to_vec(), names: RowNames { first: *first, ..RowNames::default() } };
+                let columns = cast.apply(write.def(), &source, write.context())?.into_iter().map(|values| ("", values, true));
+                rows = RecordBatch::try_from_iter_with_nullable(columns).map_err(stoa_exec::Error::from)?;
+            }
+            write.route(number, &rows, *first)
+        })
     }
 
     fn route_all<T: Sync>(&mut self, groups: &[T], route: impl Fn(&T) -> Result<Routed> + Sync) -> Result<()> {

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use stoa_columnstore::{ColumnDef, RowNames, TableDef, conform};
 use stoa_plan::write::IdRule;
 
-use super::spool::Spooled;
 use super::{Result, Routed, StagedWrite, malformed};
+use crate::write::spool::Spooled;
 use crate::write::{IdColumn, IdDemand, IdRange, unnamed};
 use crate::{QueryContext, Reservation};
 
@@ -43,18 +43,19 @@ pub struct HeldRows {
 
 impl StagedWrite {
     fn inspect_ids(&self, (ordinal, rule): (usize, IdRule), values: &ArrayRef, first: u64) -> Result<IdColumn> {
-        let column = ColumnDef { nullable: true, ..self.def.columns[ordinal].clone() };
+        let column = ColumnDef { nullable: true, ..self.def().columns[ordinal].clone() };
         if rule == IdRule::Always {
             return Ok(IdColumn::new(&new_null_array(&column.ty, values.len()), rule)?);
         }
-        let table = TableDef { name: self.def.name.clone(), columns: vec![column], ..TableDef::default() };
+        let table = TableDef { name: self.def().name.clone(), columns: vec![column], ..TableDef::default() };
         let given = conform(&table, &unnamed([values.clone()])?, RowNames { first, ..RowNames::default() })?;
         Ok(IdColumn::new(given.column(0), rule)?)
     }
 
     /// Keeps a batch if it lacks values, and notes its explicit ones.
     pub(super) fn hold(&self, step: u32, input: &RecordBatch, first: u64) -> Result<bool> {
-        let ids = &self.step(step, input)?.ids;
+        self.step(step, input)?;
+        let ids = &self.id_rules[step as usize];
         if ids.is_empty() {
             return Ok(false);
         }
@@ -66,7 +67,7 @@ impl StagedWrite {
         }
         let missing = Vec::from_iter(demands.iter().map(|demand| demand.missing));
         let waits = missing.iter().any(|count| *count > 0);
-        let rows = if waits { Some(Spooled::new(&unnamed(columns)?, &self.ctx, &self.waiting.memory)?) } else { None };
+        let rows = if waits { Some(Spooled::new(&columns, self.context(), &self.waiting.memory)?) } else { None };
         let (held, sums) = &mut *self.waiting.rows.lock();
         held.extend(rows.map(|rows| HeldRows { step, rows, first, missing, offsets: vec![] }));
         for (sum, demand) in sums.iter_mut().zip(demands) {
@@ -106,9 +107,9 @@ impl StagedWrite {
     /// # Errors
     /// The same.
     pub fn route_held(&self, held: &HeldRows) -> Result<Routed> {
-        let input = held.rows.load(&self.ctx)?;
+        let input = held.rows.load(self.context())?;
         let (mut columns, slices) = (input.columns().to_vec(), self.ids.get().into_iter().flatten().zip(&held.offsets));
-        for (&(ordinal, _), ((range, _), offset)) in self.step(held.step, &input)?.ids.iter().zip(slices) {
+        for (&(ordinal, _), ((range, _), offset)) in self.id_rules.get(held.step as usize).into_iter().flatten().zip(slices) {
             columns[ordinal] = range.fill(input.column(ordinal), *offset)?;
         }
         self.route_numbered(held.step, &unnamed(columns)?, held.first)

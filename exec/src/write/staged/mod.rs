@@ -6,28 +6,30 @@
 
 mod apply;
 mod held;
-mod spool;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use arrow::array::{ArrayRef, RecordBatch, UInt32Array, UInt64Array};
+use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use parking_lot::Mutex;
 use stoa_columnstore::{RowNames, RowSet, TableDef, conform, partition_of_address};
-use stoa_error::{Failure, FailureKind};
-use stoa_plan::write::{IdRule, LeafOperator, RowRules, WriteKind, WriteStep};
+use stoa_error::Failure;
+use stoa_plan::write::{IdRule, LeafOperator, WriteKind, WriteStep};
 
-use super::rules::CompiledRules;
-use super::{IdRange, RowProgram, add_addresses, addresses, id_columns, merged_twice_message, unnamed, without_address};
+use super::bad_row::Piece;
+use super::checked_target::id_collision;
+use super::host::WriteHost;
+use super::operator::{Operator, Reports};
+use super::program::{ProgramOptions, Step, WriteProgram};
+use super::spool::Spooled;
+use super::{IdRange, add_addresses, addresses, id_columns, unnamed};
 use crate::{Error, QueryContext, Reservation};
 use held::Waiting;
-use spool::{Spool, Spooled};
 
-pub use apply::{Applied, WriteCounts};
+pub use apply::Applied;
 pub use held::HeldRows;
-pub use spool::in_groups;
 
 /// Unlike [`Error`], a failure keeps storage errors that are the user's.
 type Result<T> = std::result::Result<T, Failure>;
@@ -37,19 +39,16 @@ const ROUND_ROBIN_ROWS: u64 = 1 << 16;
 
 /// The pending changes of a statement on one leaf. Several threads may route and stage at once.
 pub struct StagedWrite {
-    def: TableDef,
     operator: LeafOperator,
-    steps: Vec<Step>,
-    ctx: QueryContext,
+    changes: Operator,
+    /// For each step, the columns that take values of a sequence.
+    id_rules: Vec<Vec<(usize, IdRule)>>,
     /// The number of partitions in the database.
     partitions: u32,
     /// Those of this leaf.
     own: Vec<u32>,
     /// Counts the rows that were spread without a shard key.
     spread: AtomicU64,
-    memory: Mutex<Reservation>,
-    /// `None` once it is applied.
-    staged: Mutex<Option<Staged>>,
     waiting: Waiting,
     /// See [`StagedWrite::assign_ids`].
     ids: OnceLock<Vec<(IdRange, u64)>>,
@@ -57,20 +56,21 @@ pub struct StagedWrite {
     returned: (Mutex<VecDeque<Spooled>>, Mutex<Reservation>),
 }
 
-#[derive(Default)]
-struct Staged {
-    deleted: RowSet,
-    /// By partition and step.
-    rows: BTreeMap<(u32, u32), Spool>,
-}
+/// A leaf as the host of its operator.
+struct Leaf<'a>(&'a StagedWrite);
 
-/// A compiled [`WriteStep`].
-struct Step {
-    kind: WriteKind,
-    rules: Option<CompiledRules>,
-    assignments: Option<(RowProgram, Option<CompiledRules>)>,
-    /// The columns that take values of a sequence.
-    ids: Vec<(usize, IdRule)>,
+impl WriteHost<Failure> for Leaf<'_> {
+    fn context(&self) -> &QueryContext {
+        self.0.context()
+    }
+
+    fn allocated_ids(&self) -> Vec<(usize, IdRange)> {
+        id_columns(self.0.def()).zip(self.0.ids.get().into_iter().flatten().map(|(range, _)| *range)).collect()
+    }
+
+    fn id_collision(&self, ordinal: usize, id: i64) -> Failure {
+        id_collision(self.0.def(), ordinal, id)
+    }
 }
 
 /// What a batch of input changes.
@@ -83,35 +83,19 @@ pub struct Routed {
 }
 
 fn malformed(what: &str) -> Failure {
-    Error::Internal(format!("a write operator received {what}")).into()
+    super::malformed(what).into()
 }
 
-impl Step {
-    fn compile(step: &WriteStep, nextval: &[u32], def: &TableDef, ctx: &QueryContext) -> Result<Step> {
-        if matches!(step.kind, WriteKind::Upsert(on) if on.key.is_some_and(|key| key >= def.unique_keys.len())) {
-            return Err(malformed("an unknown unique key"));
-        }
-        let nextval = nextval.iter().map(|ordinal| (*ordinal as usize, IdRule::Always));
-        let ids = Vec::from_iter(id_columns(def).zip(step.ids.iter().copied()).chain(nextval));
-        if ids.iter().any(|(ordinal, _)| *ordinal >= def.columns.len()) {
-            return Err(malformed("an unknown column"));
-        }
-        if !ids.is_empty() && !matches!(step.kind, WriteKind::Insert | WriteKind::Upsert(_)) {
-            return Err(malformed("auto-increment rules for existing rows"));
-        }
-        let compile = |rules: &Option<RowRules>| rules.as_ref().map(|rules| CompiledRules::new(rules, def, ctx)).transpose();
-        let width = def.columns.len();
-        let assignments = match &step.assignments {
-            Some((query, rules)) => Some((RowProgram::with_columns(query, 1 + 2 * width, 1 + width, ctx)?, compile(rules)?)),
-            None => None,
-        };
-        Ok(Step { kind: step.kind.clone(), rules: compile(&step.rules)?, assignments, ids })
+fn id_rules(step: &WriteStep, nextval: &[u32], def: &TableDef) -> Result<Vec<(usize, IdRule)>> {
+    let nextval = nextval.iter().map(|ordinal| (*ordinal as usize, IdRule::Always));
+    let ids = Vec::from_iter(id_columns(def).zip(step.ids.iter().copied()).chain(nextval));
+    if ids.iter().any(|(ordinal, _)| *ordinal >= def.columns.len()) {
+        return Err(malformed("an unknown column"));
     }
-
-    /// The number of columns before those of the table.
-    fn prefix(&self) -> usize {
-        usize::from(matches!(self.kind, WriteKind::Update { .. } | WriteKind::Delete))
+    if !ids.is_empty() && !matches!(step.kind, WriteKind::Insert | WriteKind::Upsert(_)) {
+        return Err(malformed("auto-increment rules for existing rows"));
     }
+    Ok(ids)
 }
 
 impl StagedWrite {
@@ -130,31 +114,22 @@ impl StagedWrite {
         if def.reference || def.columns.is_empty() || partitions == 0 || keys.any(|key| *key as usize >= def.columns.len()) {
             return Err(malformed("an unsupported table"));
         }
-        let steps =
-            operator.steps.iter().map(|step| Step::compile(step, &operator.nextval, &def, &ctx)).collect::<Result<_>>()?;
-        let (memory, staged) = (Mutex::new(ctx.memory.reserve("changed rows")), Mutex::new(Some(Staged::default())));
+        let id_rules = operator.steps.iter().map(|step| id_rules(step, &operator.nextval, &def)).collect::<Result<_>>()?;
+        // Rows reach the program with their ids.
+        let steps = Vec::from_iter(operator.steps.iter().map(|step| WriteStep { ids: vec![], ..step.clone() }));
         let spread = AtomicU64::new(u64::from(seed) * ROUND_ROBIN_ROWS);
         let waiting = Waiting::new(id_columns(&def).count() + operator.nextval.len(), &ctx);
         let returned = (Mutex::default(), Mutex::new(ctx.memory.reserve("RETURNING")));
-        Ok(StagedWrite {
-            def,
-            operator,
-            steps,
-            ctx,
-            partitions,
-            own,
-            spread,
-            memory,
-            staged,
-            waiting,
-            ids: OnceLock::new(),
-            returned,
-        })
+        let options = ProgramOptions { affects_once: operator.affects_once, ..ProgramOptions::default() };
+        let program = Arc::new(WriteProgram::compile(Arc::new(def), &steps, options, &ctx)?);
+        let changes =
+            Operator::new(program, Reports { unchanged: operator.counts_unchanged, rows: !operator.returned.is_empty() }, ctx);
+        Ok(StagedWrite { operator, changes, id_rules, partitions, own, spread, waiting, ids: OnceLock::new(), returned })
     }
 
     /// The table.
     pub fn def(&self) -> &TableDef {
-        &self.def
+        &self.changes.program().def
     }
 
     /// Its plan.
@@ -164,13 +139,19 @@ impl StagedWrite {
 
     /// Its memory budget and cancellation.
     pub fn context(&self) -> &QueryContext {
-        &self.ctx
+        self.changes.context()
+    }
+
+    fn host(&self) -> Leaf<'_> {
+        Leaf(self)
     }
 
     /// The step with a number, if the rows have its columns.
     fn step(&self, number: u32, rows: &RecordBatch) -> Result<&Step> {
-        let width = |step: &Step| step.prefix() + if step.kind == WriteKind::Delete { 0 } else { self.def.columns.len() };
-        self.steps
+        let width = |step: &Step| step.prefix() + if step.kind == WriteKind::Delete { 0 } else { self.def().columns.len() };
+        self.changes
+            .program()
+            .steps
             .get(number as usize)
             .filter(|step| width(step) == rows.num_columns())
             .ok_or_else(|| malformed("unexpected columns"))
@@ -189,18 +170,14 @@ impl StagedWrite {
         let (step, names, mut routed) = (self.step(step, input)?, RowNames { first, ..RowNames::default() }, Routed::default());
         if step.prefix() > 0 {
             add_addresses(&mut routed.deleted, input)?;
-            self.check_once(&routed.deleted, input.num_rows() as u64)?;
+            self.changes.check_once(&routed.deleted, input.num_rows() as u64)?;
         }
         if step.kind != WriteKind::Delete {
-            let (address, values) = input.columns().split_at(step.prefix());
-            let values = match &step.rules {
-                Some(rules) => {
-                    let numbers: ArrayRef = Arc::new(UInt64Array::from_value(0, input.num_rows()));
-                    without_address(&rules.apply(&[&[numbers], values].concat(), names)?)
-                }
-                None => unnamed(values.iter().cloned())?,
-            };
-            routed.rows = self.split(address, conform(&self.def, &values, names)?.columns())?;
+            let (program, rows) = (self.changes.program(), Piece { columns: input.columns().to_vec(), names });
+            for rows in program.conform::<Failure>(program.complete(step, vec![rows], &self.host(), None)?, None)? {
+                let (address, values) = rows.columns.split_at(step.prefix());
+                routed.rows.extend(self.split(address, values)?);
+            }
         }
         Ok(routed)
     }
@@ -211,17 +188,17 @@ impl StagedWrite {
     /// If they are not rows of the step.
     pub fn route_received(&self, step: u32, rows: &RecordBatch) -> Result<Vec<(u32, RecordBatch)>> {
         let (address, values) = rows.columns().split_at(self.step(step, rows)?.prefix());
-        if values.iter().map(|values| values.data_type()).eq(self.def.columns.iter().map(|column| &column.ty)) {
+        if values.iter().map(|values| values.data_type()).eq(self.def().columns.iter().map(|column| &column.ty)) {
             return self.split(address, values);
         }
-        self.split(address, conform(&self.def, &unnamed(values.iter().cloned())?, RowNames::default())?.columns())
+        self.split(address, conform(self.def(), &unnamed(values.iter().cloned())?, RowNames::default())?.columns())
     }
 
     /// Without a shard key, an updated row stays in its partition, and a new one on its leaf.
     fn split(&self, address: &[ArrayRef], values: &[ArrayRef]) -> Result<Vec<(u32, RecordBatch)>> {
         let all = unnamed(address.iter().chain(values).cloned())?;
-        let by_partition = if !self.def.shard_key.is_empty() {
-            self.def.rows_by_partition(values, self.partitions as usize)
+        let by_partition = if !self.def().shard_key.is_empty() {
+            self.def().rows_by_partition(values, self.partitions as usize)
         } else if address.is_empty() {
             let turn = self.spread.fetch_add(all.num_rows() as u64, Ordering::Relaxed) / ROUND_ROBIN_ROWS;
             let own = turn.checked_rem(self.own.len() as u64).map(|at| self.own[at as usize]);
@@ -246,10 +223,7 @@ impl StagedWrite {
     /// # Errors
     /// If temporary space runs out, or the statement has ended.
     pub fn stage(&self, ordinal: u32, step: u32, rows: &RecordBatch) -> Result<()> {
-        self.ctx.cancel.check()?;
-        let rows = Spooled::new(rows, &self.ctx, &self.memory)?;
-        self.staged.lock().as_mut().ok_or_else(Failure::cancelled)?.rows.entry((ordinal, step)).or_default().push(rows);
-        Ok(())
+        Ok(self.changes.stage(ordinal, step, rows.columns())?)
     }
 
     /// Stages the deletion of rows of this leaf.
@@ -257,7 +231,7 @@ impl StagedWrite {
     /// # Errors
     /// As [`StagedWrite::union`], or if the statement has ended.
     pub fn stage_deleted(&self, rows: &RowSet) -> Result<()> {
-        self.union(&mut self.staged.lock().as_mut().ok_or_else(Failure::cancelled)?.deleted, rows)
+        Ok(self.changes.stage_deleted(rows)?)
     }
 
     /// Adds deleted rows to others.
@@ -265,15 +239,6 @@ impl StagedWrite {
     /// # Errors
     /// If the sets overlap in a MERGE.
     pub fn union(&self, all: &mut RowSet, more: &RowSet) -> Result<()> {
-        let expected = if self.operator.affects_once { all.len() + more.len() } else { 0 };
-        all.add(more);
-        self.check_once(all, expected)
-    }
-
-    fn check_once(&self, rows: &RowSet, expected: u64) -> Result<()> {
-        if self.operator.affects_once && rows.len() < expected {
-            return Err(Failure::new(FailureKind::User, merged_twice_message(&self.def)));
-        }
-        Ok(())
+        Ok(self.changes.union(all, more)?)
     }
 }

@@ -116,7 +116,7 @@ fn write_query(writes: &Writes, plan: &Query, rows: &mut dyn Rows, must_stream: 
     if is_complete
         && writes.transactions().open.lock().is_none()
         && !must_stream.get()
-        && let Some(write) = LeafWrite::insert(writes, rows.table(), plan, None, None)
+        && let Some(write) = LeafWrite::insert(writes, rows.table(), plan)
         && write.load(writes, rows, must_stream, cancel).map_err(Error::after_delivery)?
     {
         return Ok(());

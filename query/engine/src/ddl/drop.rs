@@ -7,7 +7,7 @@ use super::alter::counter;
 use super::pipeline_guards;
 use super::schema::SchemaTransaction;
 use crate::names::kinds::{self, Operation};
-use crate::writes::{Writes, write};
+use crate::writes::{Writes, run};
 use crate::{Result, Store};
 
 /// What becomes of a dropped table.
@@ -67,7 +67,7 @@ pub(crate) fn truncate(writes: &Writes, table: &str, cancel: &CancelToken) -> Re
     match truncated {
         // A busy table may never be free of locks. DELETE queues for them.
         Err(error) if error.cause() == Cause::RowLocked => {
-            write::delete_all(writes, table, cancel)?;
+            run::delete_all(writes, table, cancel)?;
             writes.cx().diagnostics.set_affected_rows(None);
         }
         truncated => truncated?,

@@ -11,7 +11,9 @@ use stoa_sql::{AlterTtl, Catalog, CreateTable, TtlClause, Zone};
 
 use super::Ddl;
 use crate::recycle_bin::wall_clock;
-use crate::writes::{Writes, write};
+use crate::writes::Writes;
+use crate::writes::compile::compile_delete;
+use crate::writes::run::run_checked;
 use crate::{Error, Result, count, existing};
 
 /// Sets the TTL of a definition. A pause stays in force.
@@ -100,14 +102,8 @@ impl Ddl<'_> {
             self.writes.cx().with_replan(cancel, || {
                 // The plan is of this definition, so retries must end when it changes.
                 check()?;
-                write::delete_rows(
-                    self.writes,
-                    def,
-                    self.writes.queries().physical(expired.clone())?.into(),
-                    None,
-                    cancel,
-                    &check,
-                )
+                let plan = compile_delete(self.writes.queries(), def.clone().into(), expired.clone())?;
+                run_checked(self.writes, &plan, cancel, &check)
             })?;
             rows += self.writes.cx().diagnostics.affected_rows().unwrap_or(0);
         }

@@ -18,7 +18,7 @@ use crate::names::files::or_cancelled;
 use crate::statements::for_update;
 use crate::transaction::open;
 use crate::visible;
-use crate::writes::{copy, insert, merge, write};
+use crate::writes::{copy, run};
 use crate::{Error, Outcome, Result};
 
 /// Why a data directory does not skip partitions.
@@ -81,7 +81,7 @@ impl Dispatcher {
             && self.transactions().open.lock().is_some()
         {
             // As a part of a transaction it can be rolled back.
-            return self.transactions().with_fresh_catalog(|| out.send(write::delete_all(self.writes(), table, cancel)?));
+            return self.transactions().with_fresh_catalog(|| out.send(run::delete_all(self.writes(), table, cancel)?));
         }
         if !statement.changes_catalog() {
             return self.transactions().with_fresh_catalog(|| self.execute(statement, cancel, progress, &mut *out));
@@ -164,7 +164,6 @@ impl Dispatcher {
             Statement::DropView { names, if_exists } => done(views::drop_views(self.writes(), names, *if_exists)?),
             Statement::CreateSequence(sequence) => done(sequences::create_statement(self.writes(), sequence)?),
             Statement::DropSequence { names, if_exists } => done(sequences::drop_statement(self.writes(), names, *if_exists)?),
-            Statement::Insert(insert) => insert::insert(self.writes(), insert, cancel),
             Statement::ShowTables => describe::show_tables(self.queries()),
             Statement::Show(show) => return show::run(self.queries(), show, cancel, progress, out),
             Statement::Use { database } => self.use_database(database).and_then(|()| done(format!("database is {database}"))),
@@ -178,9 +177,9 @@ impl Dispatcher {
             }
             #[cfg(not(feature = "backup"))]
             Statement::Admin(command) => self.store().administer(&self.cx().client.file_access.confine(command)?, cancel),
-            Statement::Update(update) => write::update(self.writes(), update, cancel),
-            Statement::Delete(delete) => write::delete(self.writes(), delete, cancel),
-            Statement::Merge(merge) => merge::merge(self.writes(), merge, cancel),
+            Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
+                run::statement(self.writes(), statement, cancel)
+            }
             Statement::Begin { .. } | Statement::BeginIsolated { .. } => {
                 done(open::statement(self.transactions(), statement, cancel)?)
             }

@@ -9,12 +9,16 @@ use stoa_exec::{CancelToken, Profile, ResultSink};
 use stoa_plan::explain::{self, Explained, tree};
 use stoa_plan::names::TableName;
 use stoa_plan::optimizer::{PassReport, explain_views};
+use stoa_plan::write::Write;
 use stoa_plan::{Node, NodeId, Query, StatisticsSource};
-use stoa_sql::QueryText;
+use stoa_sql::{QueryText, Statement};
 
 use crate::plan_json::{Plans, of_json};
-use crate::writes::{Writes, write};
-use crate::{Outcome, Result};
+use crate::write_plan::{Source, Verb};
+use crate::writes::Writes;
+use crate::writes::compile::{Optimize, compile_explained};
+use crate::writes::leaf_write::LeafWrite;
+use crate::{Error, Outcome, Result};
 
 /// Plans a query, and runs it if `analyze` is set. Of an INSERT, UPDATE or DELETE only the input runs.
 pub(crate) fn run(writes: &Writes, query: &QueryText, (analyze, as_json): (bool, bool), cancel: &CancelToken) -> Result<Outcome> {
@@ -29,8 +33,7 @@ pub(crate) fn run(writes: &Writes, query: &QueryText, (analyze, as_json): (bool,
         writes.queries().physical_traced(bound, passes.as_mut())
     };
     let (mut plans, query) = if let Some(change) = query.explained_change() {
-        let (write, on_leaves) = write::plan(writes, &writes.names().own_names(change), &mut optimize)?;
-        (if on_leaves { write.tree_on_leaves() } else { write.tree() }, write.input)
+        write_tree(writes, &writes.names().own_names(change), &mut optimize)?
     } else {
         // EXPLAIN ANALYZE takes no locks, so it refuses FOR UPDATE.
         let query = optimize(if analyze {
@@ -77,6 +80,22 @@ pub(crate) fn run(writes: &Writes, query: &QueryText, (analyze, as_json): (bool,
         writes.cx().diagnostics.earlier().profile = Some(forms);
     }
     Ok(Outcome::Plan(render(as_json)))
+}
+
+/// The write plan of an INSERT, UPDATE or DELETE, and the input of its operator.
+fn write_tree(writes: &Writes, statement: &Statement, optimize: &mut Optimize<'_>) -> Result<(Vec<(String, Explained)>, Arc<Query>)> {
+    if let Some((resolved, statement)) = writes.queries().resolve_targets(statement)? {
+        return write_tree(&writes.scoped(|names| *names = resolved), &statement, optimize);
+    }
+    writes.queries().check_privileges(statement)?;
+    let plan = compile_explained(writes.queries(), statement, optimize)?;
+    let (Source::Query(input), Some(kind)) = (&plan.source, plan.program.kinds().next().filter(|_| plan.verb != Verb::Merge))
+    else {
+        return Err(Error::Invalid("EXPLAIN supports only queries, INSERT, UPDATE and DELETE".into()));
+    };
+    let on_leaves = LeafWrite::of(writes, &plan, &[]).and_then(|mut write| write.plan.inputs.pop()).map(Arc::new);
+    let write = Write { table: plan.def().name.clone(), kind: kind.clone(), input: on_leaves.as_ref().unwrap_or(input).clone() };
+    Ok((if on_leaves.is_some() { write.tree_on_leaves() } else { write.tree() }, write.input))
 }
 
 /// SHOW PROFILE.

@@ -4,15 +4,12 @@
 //! instead of such values and their texts beside them: the first row that has one without the other is the one at fault.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use stoa_columnstore::{RowNames, TableDef};
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::QueryResult;
-use stoa_plan::functions::{Function, JsonFunction};
 use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, Plan, Query, Value};
-use stoa_sql::{Shape, Sharing};
 
 use super::Writes;
 use super::streamed::{self, Run, Take};
@@ -38,65 +35,9 @@ impl CastQuery {
         Ok(CastQuery { bound: Arc::new(bound), plan })
     }
 
-    /// As [`CastQuery::plan`], kept under a text that has all that it depends on. `bind` also gives whether it is the same whenever it is
-    /// bound.
-    pub fn kept(writes: &Writes, text: &str, bind: impl FnOnce() -> Result<(Query, bool)>) -> Result<CastQuery> {
-        let (basis, plans) = (writes.queries().plan_basis(), writes.store().plans());
-        let [planned, bound] = ["PLANNED", "BOUND"].map(|form| Shape::of(text).under(form));
-        if let Some(basis) = &basis
-            && let (Some(plan), Some(bound)) = (writes.queries().cached_plan(&planned, basis), plans.get(&bound, basis))
-        {
-            return Ok(CastQuery { bound, plan });
-        }
-        let began = Instant::now();
-        let (query, timeless) = bind()?;
-        let query = CastQuery::plan(writes, query)?;
-        if let (true, Some(basis)) = (timeless, basis) {
-            plans.put(&bound, Sharing::only(&bound), basis.clone(), began, query.bound.clone());
-            plans.put(&planned, Sharing::only(&planned), basis, began, query.plan.clone());
-        }
-        Ok(query)
-    }
-
-    /// As [`CastQuery::plan`], kept for all statements of a shape that it is right for. `bind` also gives whether it is the same whenever it is
-    /// bound, and which statements it is for.
-    pub fn shared(
-        writes: &Writes,
-        shape_of: Option<&(Shape, String)>,
-        bind: impl FnOnce(Option<&(Shape, String)>) -> Result<(Query, bool, Sharing)>,
-    ) -> Result<CastQuery> {
-        let (basis, plans) = (writes.queries().plan_basis(), writes.store().plans());
-        let (Some((shape, _)), Some(basis)) = (shape_of, basis) else { return CastQuery::plan(writes, bind(None)?.0) };
-        let [planned, bound] = ["PLANNED", "BOUND"].map(|form| shape.under(form));
-        if let (Some(plan), Some(bound)) = (writes.queries().cached_plan(&planned, &basis), plans.get(&bound, &basis)) {
-            return Ok(CastQuery { bound, plan });
-        }
-        let began = Instant::now();
-        let (query, timeless, sharing) = bind(shape_of)?;
-        let plan = Arc::new(sharing.undefine(writes.queries().physical(sharing.define(query.clone(), shape))?));
-        let (query, values) = (Arc::new(query), sharing.values(shape.literals()).unwrap_or_default());
-        let own = |plan: &Arc<Query>| if values.is_empty() { plan.clone() } else { Arc::new(plan.with_values(&values)) };
-        let found = CastQuery { bound: own(&query), plan: own(&plan) };
-        if timeless {
-            plans.put(&bound, sharing.clone(), basis.clone(), began, query);
-            plans.put(&planned, sharing, basis, began, plan);
-        }
-        Ok(found)
-    }
-
     /// The plan.
     pub fn physical(&self) -> &Query {
         &self.plan
-    }
-
-    /// The positions of the output columns that the query itself validates as JSON. The type alone is no proof: a file can declare it.
-    pub fn validated_json(&self) -> Vec<usize> {
-        let Query { root, output, .. } = &*self.bound;
-        (0..output.len()).filter(|at| is_parsed_json(root, output[*at].id)).collect()
-    }
-
-    pub fn into_physical(self) -> Arc<Query> {
-        self.plan
     }
 
     /// Runs it; `run` executes a plan.
@@ -114,7 +55,7 @@ impl CastQuery {
     }
 
     /// Names the column and the value if the query failed because one does not fit. This runs the query again.
-    pub fn explain_error(&self, error: Error, writes: &Writes, def: &TableDef, run: &Run<'_>) -> Error {
+    fn explain_error(&self, error: Error, writes: &Writes, def: &TableDef, run: &Run<'_>) -> Error {
         let again = |query: &Query, look: &mut Look<'_>| {
             let mut take = |batch: RecordBatch| if look(&batch) { Ok(()) } else { Err(stoa_exec::Error::Cancelled.into()) };
             streamed::each(run, query, &mut take)?
@@ -167,19 +108,6 @@ impl CastQuery {
         // What else is wrong with the query is its first error.
         let _ = run(&writes.queries().physical(query).ok()?, &mut look);
         message
-    }
-}
-
-/// Whether a column is the result of a cast from text to JSON.
-fn is_parsed_json(plan: &Plan, column: ColumnId) -> bool {
-    match &plan.node {
-        Node::Project { input, exprs } => match exprs.iter().find(|(field, _)| field.id == column) {
-            Some((_, Expr::Column(source, _))) => is_parsed_json(input, *source),
-            Some((_, Expr::Function { function, .. })) => *function == Function::Json(JsonFunction::Parse),
-            _ => false,
-        },
-        Node::Sort { input, .. } => is_parsed_json(input, column),
-        _ => false,
     }
 }
 

@@ -17,11 +17,11 @@ use stoa_exec::{CancelToken, ResultSink};
 use stoa_files::{Cancel, CopyWriter, Files, Options, Rejected, Source, Table};
 use stoa_sql::{Copy, CopyFrom, FileOptions, QueryText, Zone};
 
+use super::Writes;
 use super::load::{PendingRows, insert_named};
 use super::rules::Rules;
+use super::target::{Target, check_same};
 use super::upsert::OnKey;
-use super::write::Target;
-use super::{Writes, change};
 use crate::context::client::ClientFiles;
 use crate::file_tables::file_options;
 use crate::names::files::or_cancelled;
@@ -134,7 +134,7 @@ fn read_in_session(
         let left_out = received.as_mut().map(|rows| load.run(rows)).transpose()?.flatten();
         let rules = Rules::of(def).filter(|_| received.is_none());
         return lock_waits::within(writes.transactions(), &def.name, cancel, &|transaction| {
-            change::check_same(transaction, def)?;
+            check_same(transaction, def)?;
             let (rules, names) = (rules.as_ref(), RowNames::default());
             let mut rows = Within { transaction, def, rules, on_key, writes, cancel, rows: 0, names };
             let rejected = match &received {

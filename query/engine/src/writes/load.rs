@@ -12,8 +12,9 @@ use stoa_error::{Cause, FailureKind};
 use stoa_exec::{CancelToken, KeptRows, Progress};
 use stoa_plan::write::DistributedWrite;
 
+use super::Writes;
 use super::rules::Rules;
-use super::{Writes, change};
+use super::target::check_same;
 use crate::files::in_file;
 use crate::names::kinds::{Operation, or_view};
 use crate::transaction::idle::Busy;
@@ -138,7 +139,7 @@ impl PendingRows {
     /// Inserts all rows as one statement, which waits for locks.
     fn insert(&self, cancel: &CancelToken) -> Result<u64> {
         lock_waits::within(self.writes.transactions(), &self.def.name, cancel, &|transaction| {
-            change::check_same(transaction, &self.def)?;
+            check_same(transaction, &self.def)?;
             let mut inserted = 0;
             self.replay(&mut |batch, names| {
                 cancel.check()?;

@@ -1,23 +1,25 @@
 //! Statements and loads that change rows.
 
-mod assigned_ids;
 pub(crate) mod cast_errors;
-pub(crate) mod change;
+pub(crate) mod compile;
 pub(crate) mod copy;
-pub(crate) mod insert;
+mod direct_sink;
+mod host;
 pub(crate) mod leaf_write;
+#[cfg(test)]
+mod literal_tests;
 pub(crate) mod load;
-pub(crate) mod merge;
 pub(crate) mod numbers;
 pub(crate) mod returning;
 pub(crate) mod rules;
+pub(crate) mod run;
 mod safeguards;
 mod sequence_source;
 pub(crate) mod sequences;
+pub(crate) mod stream;
 pub(crate) mod streamed;
-mod unchanged;
+pub(crate) mod target;
 pub(crate) mod upsert;
-pub(crate) mod write;
 
 use std::sync::Arc;
 

@@ -45,15 +45,26 @@ pub(crate) fn pass(writes: &Writes, def: &TableDef, ordinal: usize, ids: &ArrayR
 pub(crate) fn fill(writes: &Writes, def: &TableDef, rows: &RecordBatch, cancel: &CancelToken) -> Result<RecordBatch> {
     let mut columns = rows.columns().to_vec();
     for ordinal in id_columns(def) {
-        let given = IdColumn::new(&columns[ordinal], rule(writes, def, ordinal))?;
-        let explicit = if given.demand.largest.is_some() { bounds(&columns[ordinal])? } else { None };
-        let request = Request { missing: given.demand.missing, explicit };
-        columns[ordinal] = given.filled(&serve(writes, def, ordinal, &request, cancel)?, 0)?;
-        if given.demand.missing == 0 && given.demand.largest.is_some() {
-            writes.cx().diagnostics.current().explicit_id = given.last;
-        }
+        columns[ordinal] = filled(writes, def, ordinal, &columns[ordinal], cancel)?;
     }
     Ok(RecordBatch::try_new(rows.schema(), columns).map_err(stoa_exec::Error::from)?)
+}
+
+/// The same for one column.
+pub(super) fn filled(
+    writes: &Writes,
+    def: &TableDef,
+    ordinal: usize,
+    values: &ArrayRef,
+    cancel: &CancelToken,
+) -> Result<ArrayRef> {
+    let given = IdColumn::new(values, rule(writes, def, ordinal))?;
+    let explicit = if given.demand.largest.is_some() { bounds(values)? } else { None };
+    let range = serve(writes, def, ordinal, &Request { missing: given.demand.missing, explicit }, cancel)?;
+    if given.demand.missing == 0 && given.demand.largest.is_some() {
+        writes.cx().diagnostics.current().explicit_id = given.last;
+    }
+    Ok(given.filled(&range, 0)?)
 }
 
 /// Skips the reserved ids of a column, so that repeated attempts cross a run of used ids in growing steps.
@@ -112,8 +123,17 @@ impl WrittenIds {
 
 /// The rule of an auto-increment column for which a statement supplies values.
 pub(crate) fn rule(writes: &Writes, def: &TableDef, ordinal: usize) -> IdRule {
-    let replaces_zero = is_auto_increment(def, ordinal);
-    if replaces_zero && !writes.cx().variables.effective().stores_zero_ids { IdRule::IfNullOrZero } else { IdRule::IfNull }
+    session_rule(writes, declared_rule(def, ordinal))
+}
+
+/// The same without NO_AUTO_VALUE_ON_ZERO.
+pub(super) fn declared_rule(def: &TableDef, ordinal: usize) -> IdRule {
+    if is_auto_increment(def, ordinal) { IdRule::IfNullOrZero } else { IdRule::IfNull }
+}
+
+/// A rule under the session's `sql_mode`.
+pub(super) fn session_rule(writes: &Writes, rule: IdRule) -> IdRule {
+    if rule == IdRule::IfNullOrZero && writes.cx().variables.effective().stores_zero_ids { IdRule::IfNull } else { rule }
 }
 
 /// Advances the sequence of a column past its explicit values, and takes the missing ones.

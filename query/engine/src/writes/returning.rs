@@ -1,146 +1,84 @@
-//! RETURNING: a query over the rows that a statement has written or deleted.
+//! RETURNING: collects its result from the rows that a statement has written or deleted.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch, new_null_array};
-use arrow::compute::concat_batches;
-use arrow::datatypes::Schema;
-use stoa_columnstore::{BitmapIndex, ColumnDef, RowNames, RowSet, Table, TableDef, conform};
-use stoa_exec::{CancelToken, QueryContext, QueryResult, Reservation};
-use stoa_plan::{Query, ROW_ADDRESS};
+use arrow::array::{Array, ArrayRef, RecordBatch, new_null_array};
+use arrow::datatypes::{Field, Schema};
+use stoa_columnstore::{BitmapIndex, ColumnDef, Table, TableDef};
+use stoa_exec::Reservation;
+use stoa_plan::{DataType, ROW_ADDRESS};
 
-use super::Writes;
-use crate::{Outcome, Result, Transaction};
+use super::host::SessionHost;
+use crate::write_plan::Returning;
+use crate::{Outcome, Result};
 
-/// Rows that are read at a time.
-const READ_ROWS: usize = 8192;
-
-/// A planned RETURNING.
-pub(crate) struct Returning(Arc<Query>);
+/// Rows from the leaves that are evaluated at a time.
+const PROJECTED_ROWS: usize = 8192;
 
 impl Returning {
-    /// Plans it if the statement has one. `text` has all that it depends on: the plan is kept under it.
-    pub fn plan(
-        writes: &Writes,
-        there: bool,
-        text: Option<String>,
-        bind: impl FnOnce() -> Result<(Query, bool)>,
-    ) -> Result<Option<Returning>> {
-        if !there {
-            return Ok(None);
-        }
-        Ok(Some(Returning(match text {
-            Some(text) => writes.queries().kept_plan(&format!("RETURNING {text}"), bind)?,
-            None => Arc::new(writes.queries().physical(bind()?.0)?),
-        })))
-    }
-
-    /// What it gives for rows of the table.
-    pub fn run(&self, writes: &Writes, def: &TableDef, rows: &[RecordBatch], cancel: &CancelToken) -> Result<QueryResult> {
-        let rows = rows.iter().map(|batch| conform(def, batch, RowNames::default()));
-        let rows = rows.collect::<std::result::Result<Vec<_>, _>>()?;
-        let all = concat_batches(&def.schema(), &rows).map_err(stoa_exec::Error::from)?;
-        self.run_over(writes, def, all.columns().to_vec(), cancel)
-    }
-
     /// The ordinals of the columns that it reads. There is at least one, which carries the number of rows.
     pub fn columns(&self) -> Vec<u32> {
-        let read = self.0.scans().into_iter().flat_map(|scan| scan.columns.iter().chain(&scan.filter_columns));
+        let read = self.rows.query().scans().into_iter().flat_map(|scan| scan.columns.iter().chain(&scan.filter_columns));
         let read: BTreeSet<u32> = read.map(|column| column.ordinal).filter(|ordinal| *ordinal != ROW_ADDRESS).collect();
         if read.is_empty() { vec![0] } else { read.into_iter().collect() }
     }
-
-    fn run_over(&self, writes: &Writes, def: &TableDef, rows: Vec<ArrayRef>, cancel: &CancelToken) -> Result<QueryResult> {
-        let columns = def.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect();
-        writes.store().execute_over(&self.0, rows_table(def, stoa_sql::CHANGED, columns, rows)?, cancel)
-    }
 }
 
-/// Collects the result of a statement's RETURNING, if it has one, within the memory limit.
-pub(crate) struct Returned<'a> {
-    returning: Option<&'a Returning>,
-    writes: &'a Writes,
-    def: &'a TableDef,
-    cancel: &'a CancelToken,
-    memory: Reservation,
-    result: Option<QueryResult>,
+/// The result of a statement's RETURNING, if it has one, within the memory limit.
+pub(super) struct Returned<'a> {
+    returning: Option<(&'a Returning, Reservation)>,
+    host: &'a SessionHost<'a>,
+    /// Each with its rank in the result.
+    batches: Vec<(usize, RecordBatch)>,
 }
 
 impl<'a> Returned<'a> {
-    pub fn new(returning: Option<&'a Returning>, writes: &'a Writes, def: &'a TableDef, ctx: &'a QueryContext) -> Returned<'a> {
-        Returned { returning, writes, def, cancel: &ctx.cancel, memory: ctx.memory.reserve("RETURNING"), result: None }
+    pub fn new(returning: Option<&'a Returning>, host: &'a SessionHost<'a>) -> Returned<'a> {
+        Returned {
+            returning: returning.map(|returning| (returning, host.ctx.memory.reserve("RETURNING"))),
+            host,
+            batches: vec![],
+        }
     }
 
-    /// Adds rows of the table.
-    pub fn push(&mut self, rows: impl FnOnce() -> RecordBatch) -> Result<()> {
-        let Some(returning) = self.returning else { return Ok(()) };
-        self.append(returning.run(self.writes, self.def, &[rows()], self.cancel)?)
+    /// Adds rows of the table, after those of the same or a lower rank.
+    pub fn push(&mut self, rank: usize, rows: &[ArrayRef]) -> Result<()> {
+        let Some((returning, memory)) = &mut self.returning else { return Ok(()) };
+        let columns = returning.rows.run(rows, self.host)?;
+        let batch = RecordBatch::try_new(returning.schema.clone(), columns).map_err(stoa_exec::Error::from)?;
+        memory.grow(stoa_exec::row_bytes(&batch))?;
+        self.batches.extend((batch.num_rows() > 0).then_some((rank, batch)));
+        Ok(())
     }
 
     /// Adds rows that have only the [`Returning::columns`].
     pub fn push_projected(&mut self, rows: &RecordBatch) -> Result<()> {
-        let Some(returning) = self.returning else { return Ok(()) };
-        let read = returning.columns();
-        for first in (0..rows.num_rows()).step_by(READ_ROWS) {
-            let rows = rows.slice(first, READ_ROWS.min(rows.num_rows() - first));
-            let columns = (0u32..).zip(&self.def.columns).map(|(ordinal, column)| {
+        let Some(read) = self.returning.as_ref().map(|(returning, _)| returning.columns()) else { return Ok(()) };
+        for first in (0..rows.num_rows()).step_by(PROJECTED_ROWS) {
+            let rows = rows.slice(first, PROJECTED_ROWS.min(rows.num_rows() - first));
+            let columns = (0u32..).zip(&self.host.def.columns).map(|(ordinal, column)| {
                 let values = read.binary_search(&ordinal).ok().and_then(|at| rows.columns().get(at).cloned());
                 values.unwrap_or_else(|| new_null_array(&column.ty, rows.num_rows()))
             });
-            let more = returning.run_over(self.writes, self.def, columns.collect(), self.cancel)?;
-            self.append(more)?;
+            self.push(0, &Vec::from_iter(columns))?;
         }
         Ok(())
     }
 
-    /// Adds the rows that another collector has.
-    pub fn extend(&mut self, other: Returned<'_>) -> Result<()> {
-        drop(other.memory);
-        other.result.map_or(Ok(()), |more| self.append(more))
-    }
-
-    fn append(&mut self, more: QueryResult) -> Result<()> {
-        self.memory.grow(more.batches.iter().map(stoa_exec::row_bytes).sum())?;
-        let Some(result) = &mut self.result else {
-            self.result = Some(more);
-            return Ok(());
+    /// `None` without RETURNING.
+    pub fn finish(mut self) -> Result<Option<Outcome>> {
+        let Some((returning, _)) = self.returning else { return Ok(None) };
+        self.batches.sort_by_key(|(rank, _)| *rank);
+        let field = |(at, (declared, field)): (usize, (&stoa_plan::Field, &Arc<Field>))| {
+            let has_nulls = || self.batches.iter().any(|(_, batch)| batch.column(at).null_count() > 0);
+            Field::clone(field).with_nullable(declared.nullable || declared.ty == DataType::Null || has_nulls())
         };
-        let fields = result.schema.fields().iter().zip(more.schema.fields());
-        let fields: Vec<_> = fields.map(|(old, new)| if new.is_nullable() { new } else { old }).cloned().collect();
-        result.schema = Arc::new(Schema::new(fields));
-        result.batches.extend(more.batches);
-        Ok(())
-    }
-
-    /// Adds rows that are about to be deleted.
-    pub fn push_stored(&mut self, transaction: &dyn Transaction, rows: &RowSet) -> Result<()> {
-        if self.returning.is_none() {
-            return Ok(());
-        }
-        rows.chunks(READ_ROWS).try_for_each(|addresses| {
-            let columns = transaction.read(&self.def.name, &addresses)?;
-            let rows = RecordBatch::try_new(self.def.schema(), columns).map_err(stoa_exec::Error::from)?;
-            self.push(|| rows)
-        })
-    }
-
-    pub fn finish(self) -> Result<Option<QueryResult>> {
-        let Some(mut result) = self.result else {
-            return self.returning.map(|returning| returning.run(self.writes, self.def, &[], self.cancel)).transpose();
-        };
-        for batch in &mut result.batches {
-            *batch = batch.clone().with_schema(result.schema.clone()).map_err(stoa_exec::Error::from)?;
-        }
-        Ok(Some(result))
-    }
-}
-
-/// What a statement gave: the rows of its RETURNING, otherwise a word for people.
-pub(crate) fn outcome((done, returned): (String, Option<QueryResult>)) -> Outcome {
-    match returned {
-        Some(QueryResult { schema, batches, .. }) => Outcome::Rows { schema, batches },
-        None => Outcome::Done(done),
+        let fields = returning.rows.query().output.iter().zip(returning.schema.fields()).enumerate().map(field);
+        let schema = Arc::new(Schema::new(Vec::from_iter(fields)));
+        let batches = self.batches.iter().map(|(_, batch)| RecordBatch::try_new(schema.clone(), batch.columns().to_vec()));
+        let batches = batches.collect::<std::result::Result<_, _>>().map_err(stoa_exec::Error::from)?;
+        Ok(Some(Outcome::Rows { schema, batches }))
     }
 }
 

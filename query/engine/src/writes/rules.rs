@@ -14,12 +14,12 @@ use parking_lot::Mutex;
 use stoa_columnstore::{Check, ColumnDef, Computed, RowNames, TableDef};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
-use stoa_exec::write::{RowProgram, check_violation_message, generated_column_message};
+use stoa_exec::write::{check_violation_message, generated_column_message};
 use stoa_plan::Query;
-use stoa_plan::write::RowRules;
 use stoa_sql::{RowQuery, RowSelection, RowValue, TableInfo, quote_identifier};
 
-use super::leaf_write::NeedsSession;
+pub(crate) use super::compile::condition;
+use super::compile::is_named;
 use super::returning::rows_table;
 use super::{Writes, numbers};
 use crate::names::view::table_info;
@@ -34,8 +34,6 @@ pub(crate) struct Rules {
     /// The table, whose computed columns may be NULL until they are computed.
     def: TableDef,
     info: TableInfo,
-    /// The auto-increment columns that an update assigns.
-    assigned_ids: Vec<usize>,
     /// The last plan with its cache key: the time in it is that of all rows of a statement.
     planned: Mutex<Option<(String, Arc<Query>)>>,
 }
@@ -50,13 +48,8 @@ impl Rules {
             }
             let info =
                 TableInfo { name: stoa_sql::CHANGED.to_owned(), shard_key: vec![], unique_keys: vec![], ..table_info(def) };
-            Rules { info, def: loose, assigned_ids: vec![], planned: Mutex::default() }
+            Rules { info, def: loose, planned: Mutex::default() }
         })
-    }
-
-    /// As [`Rules::of`], for a statement that assigns these columns.
-    pub fn of_update(def: &TableDef, assigned: &[String]) -> Option<Rules> {
-        Rules::of(def).map(|rules| Rules { assigned_ids: numbers::assigned_ids(def, assigned), ..rules })
     }
 
     /// Rows of the table as they are to be written.
@@ -119,41 +112,8 @@ impl Rules {
         }
         let columns = conform(&self.def, &self.batch(columns)?, RowNames::default())?;
         let kept = self.computed(writes, &address, &columns, &vec![false; columns.num_columns()], cancel)?;
-        for &ordinal in &self.assigned_ids {
-            numbers::pass(writes, &self.def, ordinal, columns.column(ordinal), cancel)?;
-        }
         let names = std::iter::once(ROW).chain(self.def.columns.iter().map(|column| column.name.as_str()));
         batch(names.map(str::to_owned).zip(kept).collect(), rows.num_rows())
-    }
-
-    /// The rules for a write operator on the leaves, whose input has these types. `named` has the columns of an INSERT.
-    pub fn for_leaves(
-        &self,
-        writes: &Writes,
-        types: &[DataType],
-        named: Option<&[String]>,
-    ) -> std::result::Result<Option<RowRules>, NeedsSession> {
-        let (mut omitted, mut missing) = (vec![], vec![false; types.len()]);
-        for (ordinal, column) in self.def.columns.iter().enumerate() {
-            let is_given = named.map(|named| is_named(named, column) && types[ordinal] != DataType::Null);
-            match (self.def.computed(ordinal), is_given) {
-                // The operator has filled the column before the rules apply.
-                (Some(Computed::Numbered { .. }), _) => {}
-                // The session warns that it ignores the values.
-                (Some(Computed::Generated(_)), Some(true)) if writes.cx().client.mysql => return Err(NeedsSession),
-                (Some(Computed::Generated(_)), None) | (Some(_), Some(false)) => {
-                    omitted.push(ordinal as u32);
-                    missing[ordinal] = named.is_some();
-                }
-                _ => {}
-            }
-        }
-        if !self.has_work(&missing) {
-            return Ok(None);
-        }
-        let program = self.plan(writes, &missing).ok().filter(|plan| RowProgram::supports(plan) && !has_intervals(&self.def));
-        let conditions = self.def.checks.iter().map(|check| condition(check).to_owned()).collect();
-        Ok(Some(RowRules { omitted, program: Arc::unwrap_or_clone(program.ok_or(NeedsSession)?), conditions }))
     }
 
     /// The columns that a statement gives no values for.
@@ -280,16 +240,6 @@ impl Rules {
 /// The error of a row for which a condition is false, with its values.
 pub(crate) fn broken(def: &TableDef, check: &Check, columns: &[ArrayRef], row: usize) -> Error {
     Error::Known(Cause::FailedCheck, check_violation_message(def, (&check.name, condition(check)), columns, row))
-}
-
-/// The condition of a constraint as the user wrote it.
-pub(crate) fn condition(check: &Check) -> &str {
-    stoa_sql::Dialect::of(check.condition.trim_end_matches(stoa_sql::NATIVE_TYPES_MARK)).1
-}
-
-/// Whether an INSERT with this column list supplies a column.
-pub(super) fn is_named(named: &[String], column: &ColumnDef) -> bool {
-    named.is_empty() || named.iter().any(|name| stoa_plan::types::declarations::is_same_column(name, &column.name))
 }
 
 fn has_intervals(def: &TableDef) -> bool {

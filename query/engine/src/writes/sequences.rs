@@ -17,7 +17,8 @@ use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_sql::{NumberCall, Statement, quote_identifier};
 
-use super::{Writes, write};
+use super::compile::compile_update;
+use super::{Writes, run};
 use crate::names::kinds::no_sequence;
 use crate::names::temporary;
 use crate::sequence_ranges::lease::ALL_VALUES;
@@ -231,7 +232,7 @@ impl Numbering<'_> {
         let Statement::Update(update) = &stoa_sql::internal_statement(template, &def.name, &values)? else { return Ok(None) };
         let outcome = beside.cx().with_replan(cancel, || {
             let def = writable(beside.store(), &def.name, || cancel.clone())?;
-            write::update_table(&beside, &def, update, cancel)
+            run::run(&beside, &compile_update(beside.queries(), def, update)?, &[], None, cancel)
         })?;
         Ok(if let Outcome::Rows { batches, .. } = outcome { SequenceRow::of(&batches) } else { None })
     }

@@ -1,14 +1,12 @@
-//! Rows of a query into a table while the query runs: however many they are, few are in memory. All of them get into the table, or none.
+//! Runs the source query of a write, and hands on its rows as they come: however many they are, few are in memory.
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use stoa_columnstore::TableDef;
 use stoa_exec::{CancelToken, Profile, ResultSink};
 use stoa_plan::Query;
 
-use super::{Writes, change};
-use crate::transaction::lock_waits;
-use crate::{Error, Result, Rows};
+use super::Writes;
+use crate::{Error, Result, Transaction};
 
 /// Runs a plan.
 pub(crate) type Run<'a> = dyn Fn(&Query, &mut ResultSink<'_>) -> Result<Profile> + 'a;
@@ -30,6 +28,23 @@ pub(crate) fn each(run: &Run<'_>, plan: &Query, take: &mut Take<'_>) -> Result<R
     if taken.is_err() { Ok(taken) } else { ran.map(|_| Ok(())) }
 }
 
+/// Runs the input of a write operator. Its rows never reach the client, so it can be retried after it has delivered some.
+pub(crate) fn input<'a>(
+    writes: &'a Writes,
+    transaction: &'a dyn Transaction,
+    cancel: &'a CancelToken,
+) -> impl Fn(&Query, &mut ResultSink<'_>) -> Result<Profile> + 'a {
+    move |plan, sink| match transaction.stream(
+        plan,
+        cancel,
+        &writes.names().authorizer().visible_progress([plan], &writes.cx().progress()),
+        sink,
+    ) {
+        Err(Error::Delivered(error)) => Err(*error),
+        done => done,
+    }
+}
+
 impl Writes {
     /// Runs a plan over what is committed, for a table.
     pub(crate) fn run_committed(&self, plan: &Query, cancel: &CancelToken, sink: &mut ResultSink<'_>) -> Result<Profile> {
@@ -44,51 +59,6 @@ impl Writes {
                 Err(Error::Delivered(error)) => tries.after(*error, cancel)?,
                 done => return done,
             }
-        }
-    }
-}
-
-/// Rows on their way into a table: few are a transaction of their own, more are loaded into segments.
-pub(crate) struct Incoming<'a> {
-    writes: &'a Writes,
-    def: &'a TableDef,
-    held: Vec<RecordBatch>,
-    load: Option<Box<dyn Rows>>,
-    /// See [`Rows::assume_valid_json`].
-    pub valid_json: Vec<usize>,
-}
-
-impl<'a> Incoming<'a> {
-    pub fn new(writes: &'a Writes, def: &'a TableDef) -> Incoming<'a> {
-        Incoming { writes, def, held: vec![], load: None, valid_json: vec![] }
-    }
-
-    pub fn take(&mut self, rows: RecordBatch, cancel: &CancelToken) -> Result<()> {
-        cancel.check()?;
-        self.held.push(rows);
-        if self.load.is_none() {
-            if self.held.iter().map(RecordBatch::num_rows).sum::<usize>() < self.writes.store().insert_rows() {
-                return Ok(());
-            }
-            let mut load = self.writes.store().rows(&self.def.name)?;
-            load.table().check_revision(self.def.revision())?;
-            load.assume_valid_json(&self.valid_json);
-            self.load = Some(load);
-        }
-        let Some(load) = &mut self.load else { return Ok(()) };
-        // Rows that were taken come again only if the query does.
-        self.held.drain(..).try_for_each(|rows| load.push(&rows)).map_err(Error::after_delivery)
-    }
-
-    /// How many rows the table has got.
-    pub fn finish(self, cancel: &CancelToken) -> Result<u64> {
-        let Incoming { writes, def, held, load, .. } = self;
-        match load {
-            Some(load) => load.finish().map_err(Error::after_delivery),
-            None => lock_waits::within(writes.transactions(), &def.name, cancel, &|transaction| {
-                change::check_same(transaction, def)?;
-                change::insert_all(transaction, &def.name, &held)
-            }),
         }
     }
 }

@@ -1,10 +1,13 @@
-//! Tagged rows: one input for several steps of a write operator.
+//! The input of a write operator: its assignment cast, and tagged rows.
 //!
-//! Its columns are the number of the step as a BIGINT, the row address, and the columns of the table unless all steps delete.
+//! Tagged rows are one input for several steps. Their columns are the number of the step as a BIGINT, the row address, and the columns of
+//! the table unless all steps delete.
 
 use std::ops::Range;
 
 use super::WriteKind;
+
+pub use super::casts::{Casts, split_casts};
 
 /// The columns that a step reads of tagged rows with `width` columns.
 #[must_use]

@@ -110,7 +110,7 @@ use crate::statement::ROW_COLUMN;
 use budget::Budget;
 pub use changes::{
     BoundMerge, BoundPipeline, CHANGED, DUPLICATES, PipelineField, StepKind, bind_delete, bind_duplicate_update, bind_insert,
-    bind_merge_steps, bind_pipeline, bind_shared_delete, bind_shared_update, bind_update,
+    bind_insert_rows, bind_merge_steps, bind_pipeline, bind_shared_delete, bind_shared_update, bind_stream, bind_update,
 };
 use columns::Columns;
 use layers::{Aggregates, Calls, Conversions, Expressions, Functions, Lifter, Plans, Queries, QueryContext};

@@ -18,8 +18,8 @@ use stoa_sql::OnDuplicate;
 
 use super::plan::Bound;
 use super::write::{Written, write_counts};
+use crate::writes::target::Target;
 use crate::writes::upsert::OnKey;
-use crate::writes::write::Target;
 use crate::writes::{Writes, numbers};
 use crate::{Error, Result};
 

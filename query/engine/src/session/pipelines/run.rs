@@ -7,7 +7,7 @@ use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Plan, 
 
 use crate::names::view::table_info;
 use crate::pipelines::Pipeline;
-use crate::writes::{Writes, streamed, write};
+use crate::writes::{Writes, streamed};
 use crate::{Outcome, Result, Transaction, count};
 
 /// Loads what the source holds now.
@@ -40,7 +40,7 @@ impl Writes {
     ) -> Result<()> {
         let query = self.queries().physical(key_scan(def, key, ordinals))?;
         match transaction {
-            Some(transaction) => streamed::each(&write::input(self, transaction, cancel), &query, take)?,
+            Some(transaction) => streamed::each(&streamed::input(self, transaction, cancel), &query, take)?,
             None => streamed::each(&|plan, sink| self.run_committed(plan, cancel, sink), &query, take)?,
         }
     }

@@ -16,9 +16,8 @@ use stoa_sql::OnDuplicate;
 
 use super::located;
 use super::plan::{BatchPlan, Bound};
-use crate::writes::change::check_same;
+use crate::writes::target::{Target, check_same};
 use crate::writes::upsert::OnKey;
-use crate::writes::write::Target;
 use crate::writes::{Writes, numbers};
 use crate::{Error, Result, Transaction};
 

@@ -11,7 +11,6 @@ use super::Load;
 use crate::Result;
 use crate::file_tables::{FileTables, is_data_error};
 use crate::writes::Writes;
-use crate::writes::change::insert_on_leaves;
 use crate::writes::leaf_write::LeafWrite;
 
 /// The name of the files in the plan.
@@ -31,8 +30,8 @@ impl Load<'_> {
         let files = Files::for_load(self.paths.clone(), &self.options, self.target()?, self.zone);
         let files = FileTables::of_load(INPUT, files, options, &writes.names().file_access()?);
         let writes = &writes.scoped(|names| names.files = files.shared_by(writes.store(), &self.options.cancel));
-        let Some(write) = LeafWrite::insert(writes, def, &scan(def), None, None) else { return Ok(None) };
-        match insert_on_leaves(writes, def, write, &[], cancel) {
+        let Some(write) = LeafWrite::insert(writes, def, &scan(def)) else { return Ok(None) };
+        match write.insert_all(writes, def, cancel) {
             Err(error) if is_data_error(&error) => {
                 tracing::info!(%error, "leaves could not load the files: reading them on the coordinator");
                 writes.cx().diagnostics.forget_generated_ids();

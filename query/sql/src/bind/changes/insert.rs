@@ -5,10 +5,10 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
 use stoa_plan::{DataType, Expr, Field, Literal, Query};
 
-use super::{changed_table, defaults, missing_column, statement};
+use super::{CHANGED, changed_table, defaults, missing_column, statement};
 use crate::bind::{Binder, Queries, Relation, column, null, placed, project};
 use crate::rewrite::dml::BY_NAME;
-use crate::{Catalog, Insert, SqlError, TableColumn, TableInfo};
+use crate::{Catalog, Dialect, Insert, SqlError, TableColumn, TableInfo};
 
 impl Insert {
     /// An `INSERT ... BY NAME` with the list of the columns that its query has; `None` if it is another INSERT.
@@ -52,13 +52,42 @@ pub(super) fn parsed(insert: &Insert, catalog: &dyn Catalog) -> Result<(TableInf
 /// # Errors
 /// What is wrong with the statement, with the place where it is known.
 pub fn bind_insert(insert: &Insert, catalog: &dyn Catalog) -> Result<Query, SqlError> {
+    Ok(bind_insert_rows(insert, catalog)?.0)
+}
+
+/// As [`bind_insert`], and whether the plan is the same whenever it is bound.
+///
+/// # Errors
+/// As [`bind_insert`].
+pub fn bind_insert_rows(insert: &Insert, catalog: &dyn Catalog) -> Result<(Query, bool), SqlError> {
     insert.source.bound(|| {
         let (info, columns, source) = parsed(insert, catalog)?;
         let mut binder = Binder::new(catalog, insert.source.dialect());
         binder.settings.changes = true;
         let relation = binder.queries().rows_for(&info, &columns, &source)?;
-        Ok(binder.finish(relation)?.0)
+        binder.finish(relation)
     })
+}
+
+/// As [`bind_insert_rows`] for a stream, whose `columns` are ordinals of the table with the types of their values. The plan is a projection
+/// of a scan that has these columns.
+///
+/// # Errors
+/// If the statement is cancelled.
+pub fn bind_stream(
+    info: &TableInfo,
+    columns: &[(usize, DataType)],
+    dialect: Dialect,
+    catalog: &dyn Catalog,
+) -> Result<(Query, bool), SqlError> {
+    let given = columns.iter().enumerate().map(|(at, (_, ty))| TableColumn::plain(&at.to_string(), *ty, true)).collect();
+    let (name, revision) = (CHANGED.to_owned(), info.revision);
+    let source = TableInfo { name, columns: given, shard_key: vec![], unique_keys: vec![], reference: false, revision };
+    let mut binder = Binder::new(catalog, dialect);
+    binder.settings.changes = true;
+    let rows = binder.queries().scan(&source, false);
+    let relation = binder.queries().as_rows_of(info, &Vec::from_iter(columns.iter().map(|(ordinal, _)| *ordinal)), rows)?;
+    binder.finish(relation)
 }
 
 impl Queries<'_, '_> {
@@ -78,8 +107,13 @@ impl Queries<'_, '_> {
             return Err(placed(error.because(Cause::ValueCount), source));
         }
         let relation = self.plans().without_inferred_types(relation, &types);
+        self.as_rows_of(info, &targets, relation)
+    }
+
+    /// Assigns the columns of a relation to those of a table at the ordinals `targets`.
+    fn as_rows_of(&mut self, info: &TableInfo, targets: &[usize], relation: Relation) -> Result<Relation, SqlError> {
         let in_order = targets.iter().copied().eq(0..info.columns.len());
-        if in_order && relation.columns.iter().zip(&types).all(|(column, ty)| column.ty == *ty) {
+        if in_order && relation.columns.iter().zip(&info.columns).all(|(column, own)| column.ty == own.ty) {
             let named =
                 relation.columns.into_iter().zip(&info.columns).map(|(column, own)| Field { name: own.name.clone(), ..column });
             return Ok(Relation { plan: relation.plan, columns: named.collect() });

@@ -41,6 +41,8 @@ pub struct BoundMerge {
     pub steps: Vec<StepKind>,
     /// The rows of the only step, or the [tagged rows](stoa_plan::write::internal) of several.
     pub query: Query,
+    /// Whether it is the same whenever it is bound.
+    pub timeless: bool,
 }
 
 /// Binds all steps of a MERGE, or `only` one of them. `None` if there is no such step.
@@ -79,7 +81,8 @@ pub fn bind_merge_steps(merge: &Merge, only: Option<usize>, catalog: &dyn Catalo
                 _ => clauses.tagged_steps(binder, plan, &sides),
             },
         )?;
-        Ok(Some(BoundMerge { steps, query: binder.finish(relation)?.0 }))
+        let (query, timeless) = binder.finish(relation)?;
+        Ok(Some(BoundMerge { steps, query, timeless }))
     })
 }
 

@@ -1,15 +1,15 @@
-//! The staged rows of one partition, in memory or on disk.
+//! The staged rows of one step and partition, in memory or on disk.
 
-use arrow::array::{BooleanArray, RecordBatch};
+use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use arrow::compute::{concat_batches, filter_record_batch, sort_to_indices, take_record_batch};
 use parking_lot::Mutex;
 use stoa_columnstore::{RowSet, TableDef};
 
+use super::repeats::Repeats;
+use super::writer::SPOOL_SHARE;
+use super::{addresses, unnamed};
 use crate::context::held::Held;
 use crate::context::piece::compact;
-use crate::write::repeats::Repeats;
-use crate::write::writer::SPOOL_SHARE;
-use crate::write::{addresses, unnamed};
 use crate::{Batch, QueryContext, Reservation, Result, row_bytes};
 
 /// Small batches are combined up to this many rows,
@@ -43,8 +43,8 @@ pub(super) struct Spooled {
 
 impl Spooled {
     /// `memory` is shared by all spools of the statement.
-    pub fn new(rows: &RecordBatch, ctx: &QueryContext, memory: &Mutex<Reservation>) -> Result<Spooled> {
-        let rows = compacted(rows)?;
+    pub fn new(columns: &[ArrayRef], ctx: &QueryContext, memory: &Mutex<Reservation>) -> Result<Spooled> {
+        let rows = compacted(columns)?;
         let (bytes, batch) = (row_bytes(&rows), Batch { columns: rows.columns().to_vec(), rows: rows.num_rows() });
         let mut memory = memory.lock();
         let all = memory.bytes() + bytes;
@@ -60,13 +60,13 @@ impl Spooled {
 }
 
 /// A copy that does not keep the strings of other rows alive.
-fn compacted(rows: &RecordBatch) -> Result<RecordBatch> {
-    unnamed(rows.columns().iter().map(compact).collect::<Result<Vec<_>>>()?)
+fn compacted(columns: &[ArrayRef]) -> Result<RecordBatch> {
+    unnamed(columns.iter().map(compact).collect::<Result<Vec<_>>>()?)
 }
 
 /// There must be at least one batch.
 fn concatenated(batches: &[RecordBatch]) -> Result<RecordBatch> {
-    Ok(concat_batches(batches[0].schema_ref(), batches)?)
+    Ok(if let [only] = batches { only.clone() } else { concat_batches(batches[0].schema_ref(), batches)? })
 }
 
 pub(super) fn with_address(rows: &RecordBatch, keep: impl Fn(u64) -> bool) -> Result<RecordBatch> {
@@ -106,7 +106,7 @@ impl Spool {
             return Ok(());
         }
         let mut unique = Spool::default();
-        let mut keep = |rows: RecordBatch| Spooled::new(&rows, ctx, memory).map(|rows| unique.push(rows));
+        let mut keep = |rows: RecordBatch| Spooled::new(rows.columns(), ctx, memory).map(|rows| unique.push(rows));
         self.batches(ctx).try_for_each(|rows| keep(with_address(&rows?, |address| !repeated.contains(address))?))?;
         let row_size = self.0.iter().map(|batch| batch.bytes).sum::<usize>() / self.count() as usize;
         for range in repeated.chunks((ctx.memory.limit() / GROUP_SHARE / row_size.max(1)).max(1)) {
@@ -114,7 +114,7 @@ impl Spool {
             for (batch, _) in self.0.iter().zip(&ranges).filter(|(_, (min, max))| *min <= Some(last) && *max >= Some(first)) {
                 let rows = with_address(&batch.load(ctx)?, |at| (first..=last).contains(&at) && repeated.contains(at))?;
                 count += rows.num_rows();
-                found.push(compacted(&rows)?);
+                found.push(compacted(rows.columns())?);
                 if count > 2 * range.len() {
                     (found, count) = (vec![distinct(def, &found)?], range.len());
                 }
@@ -129,5 +129,5 @@ impl Spool {
 fn distinct(def: &TableDef, batches: &[RecordBatch]) -> Result<RecordBatch> {
     let rows = concatenated(batches)?;
     let sorted = take_record_batch(&rows, &sort_to_indices(rows.column(0), None, None)?)?;
-    compacted(&Repeats::default().remove(def, &sorted)?)
+    compacted(Repeats::default().remove(def, &sorted)?.columns())
 }

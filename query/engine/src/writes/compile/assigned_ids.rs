@@ -3,7 +3,7 @@
 use stoa_columnstore::TableDef;
 use stoa_plan::{BinaryOp, ColumnId, Expr, Join, Node, Plan, Query, Value};
 
-use super::numbers;
+use crate::writes::numbers;
 
 /// Whether an update may write ids that the sequence must pass. The leaves do not report those, so it must run in the session.
 /// With a `step`, the query yields the tagged rows of a MERGE.

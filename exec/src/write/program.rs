@@ -1,0 +1,244 @@
+//! The compiled stages of a write plan, from the assignment cast to the constraints. They are immutable, and executions share them.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, new_null_array};
+use stoa_columnstore::{RowNames, TableDef};
+use stoa_plan::Query;
+use stoa_plan::write::internal::{Casts, split_casts};
+use stoa_plan::write::{IdRule, RowRules, WriteKind, WriteStep};
+
+use super::bad_row::{BadRow, Piece, Stop, conformed, sift};
+use super::cast::AssignmentCast;
+use super::host::{RowMap, WriteError, WriteHost};
+use super::rules::CompiledRules;
+use super::{id_columns, malformed};
+use crate::QueryContext;
+
+/// What a write plan has besides its steps.
+#[derive(Default)]
+pub struct ProgramOptions {
+    /// `None` if the source has the columns that the steps read.
+    pub casts: Option<Casts>,
+    /// Changing a row twice is an error, as in MERGE.
+    pub affects_once: bool,
+    /// The auto-increment columns to which updates may assign values that their sequences must pass.
+    pub assigned_ids: Vec<usize>,
+    /// The columns that an UPDATE may change, if its source ends with their old values.
+    pub old_columns: Vec<usize>,
+}
+
+/// See the module.
+pub struct WriteProgram {
+    pub(super) def: Arc<TableDef>,
+    /// The table, whose computed columns may be NULL until they are computed. `None` if it has no such stage.
+    loose: Option<TableDef>,
+    cast: Option<AssignmentCast>,
+    pub(super) steps: Vec<Step>,
+    pub(super) affects_once: bool,
+    assigned_ids: Vec<usize>,
+    pub(super) old_columns: Vec<usize>,
+}
+
+/// A compiled [`WriteStep`].
+pub(super) struct Step {
+    pub kind: WriteKind,
+    /// The columns that the host fills.
+    ids: Vec<(usize, IdRule)>,
+    rules: Option<CompiledRules>,
+    set_list: Option<SetList>,
+}
+
+struct SetList {
+    values: RowMap,
+    cast: Option<AssignmentCast>,
+    rules: Option<CompiledRules>,
+}
+
+impl Step {
+    fn compile(step: &WriteStep, def: &TableDef, ctx: &QueryContext) -> crate::Result<Step> {
+        if matches!(step.kind, WriteKind::Upsert(on) if on.key.is_some_and(|key| key >= def.unique_keys.len())) {
+            return Err(malformed("an unknown unique key"));
+        }
+        let compile = |rules: &Option<RowRules>| rules.as_ref().map(|rules| CompiledRules::new(rules, def, ctx)).transpose();
+        let set_list = |(query, rules): &(Query, Option<RowRules>)| {
+            if query.output.len() != 1 + def.columns.len() {
+                return Err(malformed("a SET list that does not match its table"));
+            }
+            let mut query = query.clone();
+            let cast =
+                split_casts(&mut query, def.columns.len()).map(|casts| AssignmentCast::compile(&casts, ctx)).transpose()?;
+            Ok(SetList { values: RowMap::compile(Arc::new(query), ctx), cast, rules: compile(rules)? })
+        };
+        Ok(Step {
+            kind: step.kind.clone(),
+            ids: id_columns(def).zip(step.ids.iter().copied()).collect(),
+            rules: compile(&step.rules)?,
+            set_list: step.assignments.as_ref().map(set_list).transpose()?,
+        })
+    }
+
+    /// The number of columns before those of the table.
+    pub fn prefix(&self) -> usize {
+        usize::from(matches!(self.kind, WriteKind::Update { .. } | WriteKind::Delete))
+    }
+}
+
+impl WriteProgram {
+    /// Compiles the steps of a plan. It keeps nothing of the context.
+    ///
+    /// # Errors
+    /// If they do not fit the table, or a cast is not supported.
+    pub fn compile(
+        def: Arc<TableDef>,
+        steps: &[WriteStep],
+        options: ProgramOptions,
+        ctx: &QueryContext,
+    ) -> crate::Result<WriteProgram> {
+        let ProgramOptions { casts, affects_once, assigned_ids, old_columns } = options;
+        let steps = steps.iter().map(|step| Step::compile(step, &def, ctx)).collect::<crate::Result<Vec<_>>>()?;
+        let computes = |step: &Step| step.rules.is_some() || step.set_list.as_ref().is_some_and(|set| set.rules.is_some());
+        let loose = (!assigned_ids.is_empty() || steps.iter().any(|step| computes(step) || !step.ids.is_empty())).then(|| {
+            let mut loose = TableDef { name: def.name.clone(), columns: def.columns.clone(), ..TableDef::default() };
+            loose.columns.iter_mut().enumerate().for_each(|(ordinal, column)| column.nullable |= def.computed(ordinal).is_some());
+            loose
+        });
+        let cast = casts.map(|casts| AssignmentCast::compile(&casts, ctx)).transpose()?;
+        Ok(WriteProgram { def, loose, cast, steps, affects_once, assigned_ids, old_columns })
+    }
+
+    /// The table.
+    #[must_use]
+    pub fn def(&self) -> &Arc<TableDef> {
+        &self.def
+    }
+
+    /// What the rows of each step mean.
+    pub fn kinds(&self) -> impl Iterator<Item = &WriteKind> {
+        self.steps.iter().map(|step| &step.kind)
+    }
+
+    /// Whether it casts values.
+    #[must_use]
+    pub fn has_casts(&self) -> bool {
+        self.cast.is_some() || self.steps.iter().any(|step| step.set_list.as_ref().is_some_and(|set| set.cast.is_some()))
+    }
+
+    /// The plans of its rules and SET lists.
+    pub fn queries(&self) -> impl Iterator<Item = &Arc<Query>> {
+        let maps = self.steps.iter().flat_map(|Step { rules, set_list, .. }| {
+            let rules = rules.iter().chain(set_list.iter().flat_map(|set| &set.rules)).map(|rules| &rules.program);
+            rules.chain(set_list.iter().map(|set| &set.values))
+        });
+        maps.map(RowMap::query)
+    }
+
+    /// The rows that an INSERT or upsert proposes, for a sink that checks NOT NULL and lengths itself. With a list for `bad` rows, those
+    /// are checked too, and the result has the other rows.
+    ///
+    /// # Errors
+    /// For a bad row that has no list; those of the host.
+    pub fn new_rows<E: WriteError>(
+        &self,
+        rows: Piece,
+        host: &dyn WriteHost<E>,
+        mut bad: Option<&mut Vec<BadRow>>,
+    ) -> Result<Vec<Piece>, E> {
+        let [step] = &self.steps[..] else { return Err(malformed("a stream for several steps").into()) };
+        let pieces = self.complete(step, self.convert(rows, host, bad.as_deref_mut())?, host, bad.as_deref_mut())?;
+        if bad.is_some() { self.conform(pieces, bad) } else { Ok(pieces) }
+    }
+
+    /// Checks NOT NULL, lengths and domains, and normalizes values as the table stores them.
+    ///
+    /// # Errors
+    /// For a bad row that has no list.
+    pub fn conform<E: WriteError>(&self, pieces: Vec<Piece>, bad: Option<&mut Vec<BadRow>>) -> Result<Vec<Piece>, E> {
+        sift(pieces, bad, |rows| conformed(&self.def, &rows.columns, rows.names))
+    }
+
+    /// The assignment cast.
+    pub(super) fn convert<E: WriteError>(
+        &self,
+        rows: Piece,
+        host: &dyn WriteHost<E>,
+        bad: Option<&mut Vec<BadRow>>,
+    ) -> Result<Vec<Piece>, E> {
+        match &self.cast {
+            _ if rows.rows() == 0 => Ok(vec![]),
+            Some(cast) => sift(vec![rows], bad, |rows| cast.convert(&self.def, rows, host.values(), host.context())),
+            None => Ok(vec![rows]),
+        }
+    }
+
+    /// Adds ids, defaults and generated columns to the rows of a step, and tests their CHECK constraints.
+    pub(super) fn complete<E: WriteError>(
+        &self,
+        step: &Step,
+        mut pieces: Vec<Piece>,
+        host: &dyn WriteHost<E>,
+        mut bad: Option<&mut Vec<BadRow>>,
+    ) -> Result<Vec<Piece>, E> {
+        let passed = if step.prefix() > 0 { &self.assigned_ids[..] } else { &[] };
+        if pieces.iter().any(|rows| rows.columns.len() != step.prefix() + self.def.columns.len()) {
+            return Err(malformed("unexpected columns").into());
+        }
+        // A refused row must not advance a sequence.
+        if step.rules.is_some() || !step.ids.is_empty() || !passed.is_empty() {
+            pieces = sift(pieces, bad.as_deref_mut(), |rows| self.given::<E>(step.rules.as_ref(), &step.ids, rows))?;
+        }
+        for rows in &mut pieces {
+            for &(ordinal, _) in &step.ids {
+                rows.columns[ordinal] = host.fill_ids(ordinal, &rows.columns[ordinal])?;
+            }
+        }
+        if let Some(rules) = &step.rules {
+            pieces = sift(pieces, bad, |rows| rules.apply(&self.def, rows, host))?;
+        }
+        for rows in &pieces {
+            passed.iter().try_for_each(|ordinal| host.pass_ids(*ordinal, &rows.columns[1 + ordinal]))?;
+        }
+        Ok(pieces)
+    }
+
+    /// The values that the source supplies, as the table stores them. The omitted columns are NULL.
+    fn given<E: WriteError>(
+        &self,
+        rules: Option<&CompiledRules>,
+        ids: &[(usize, IdRule)],
+        rows: &Piece,
+    ) -> Result<Vec<ArrayRef>, Stop<E>> {
+        let (mut columns, first) = (rows.columns.clone(), rows.columns.len() - self.def.columns.len());
+        let generated = ids.iter().filter(|(_, rule)| *rule == IdRule::Always).map(|(ordinal, _)| *ordinal);
+        for ordinal in rules.iter().flat_map(|rules| &rules.omitted).map(|ordinal| *ordinal as usize).chain(generated) {
+            columns[first + ordinal] = new_null_array(&self.def.columns[ordinal].ty, rows.rows());
+        }
+        conformed(self.loose.as_ref().unwrap_or(&self.def), &columns, rows.names)
+    }
+
+    /// Evaluates the SET list of an upsert, as [`super::Assign`] describes.
+    pub(super) fn assign<E: WriteError>(
+        &self,
+        step: &Step,
+        input: &[ArrayRef],
+        host: &dyn WriteHost<E>,
+    ) -> Result<Vec<ArrayRef>, E> {
+        let SetList { values, cast, rules } = step.set_list.as_ref().ok_or_else(|| malformed("no SET list"))?;
+        let mut rows = Piece { columns: values.run(input, host)?, names: RowNames::default() };
+        if let Some(cast) = cast {
+            rows.columns = cast.apply(&self.def, &rows, host.context())?;
+        }
+        if rows.rows() == 0 || (rules.is_none() && self.assigned_ids.is_empty()) {
+            return Ok(rows.columns);
+        }
+        rows.columns = self.given(rules.as_ref(), &[], &rows).map_err(Stop::<E>::into_error)?;
+        if let Some(rules) = rules {
+            rows.columns = rules.apply(&self.def, &rows, host).map_err(Stop::into_error)?;
+        }
+        // The common `id = last_insert_id(id)` changes nothing.
+        for &ordinal in self.assigned_ids.iter().filter(|at| *rows.columns[1 + **at] != *input[1 + **at]) {
+            host.pass_ids(ordinal, &rows.columns[1 + ordinal])?;
+        }
+        Ok(rows.columns)
+    }
+}

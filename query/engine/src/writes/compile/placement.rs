@@ -1,0 +1,96 @@
+//! Decides whether the operator of a plan runs on the leaves.
+//!
+//! It stays in the session for point writes, reference tables and most sequence functions, and if the coordinator computes its input.
+
+use arrow::datatypes::DataType;
+use stoa_columnstore::{ColumnDef, Computed, TableDef, TableKind};
+use stoa_exec::write::{RowProgram, id_columns};
+use stoa_plan::Query;
+use stoa_plan::write::{DistributedWrite, LeafOperator, WriteKind, WriteStep, defer_nextval, is_point_write, leaf_input};
+
+use super::steps::Clause;
+use super::{Draft, is_named, may_change};
+use crate::Store;
+use crate::statements::Queries;
+use crate::statements::expressions::is_generated;
+use crate::stored_values::needs_cast;
+use crate::write_plan::{LeafPlan, Placement, Returning, Verb};
+
+/// Whether leaves can write to a table, and run the rules and SET lists of these steps.
+pub(crate) fn has_leaf_operator(store: &dyn Store, def: &TableDef, steps: &[WriteStep]) -> bool {
+    let is_supported = |WriteStep { rules, assignments, .. }: &WriteStep| {
+        let mut rules = rules.iter().chain(assignments.iter().flat_map(|(_, rules)| rules));
+        // Older leaves do not name the row of an invalid INTERVAL.
+        rules.all(|rules| RowProgram::supports(&rules.program) && !def.columns.iter().any(ColumnDef::is_interval))
+            && assignments.iter().all(|(set_list, _)| RowProgram::supports(set_list))
+    };
+    store.has_leaf_writes() && !def.reference && def.kind() == TableKind::Table && steps.iter().all(is_supported)
+}
+
+pub(super) fn choose(queries: &Queries, def: &TableDef, draft: &Draft<'_>, steps: &[WriteStep], source: &Query) -> Placement {
+    let leaves = has_leaf_operator(queries.store(), def, steps).then(|| on_leaves(queries, def, draft, steps, source));
+    leaves.flatten().map_or(Placement::Session, |leaves| Placement::Leaves(Box::new(leaves)))
+}
+
+fn on_leaves(queries: &Queries, def: &TableDef, draft: &Draft<'_>, steps: &[WriteStep], source: &Query) -> Option<LeafPlan> {
+    let (clauses, returns) = (&draft.clauses, draft.returning.is_some());
+    // Leaves do not report the ids that an update assigns.
+    if !draft.options.assigned_ids.is_empty() || draft.set_list.as_ref().is_some_and(|set_list| set_list.needs_session()) {
+        return None;
+    }
+    let deferred = matches!(draft.verb, Verb::Insert(_)).then(|| defer_nextval(source)).flatten();
+    let (source, calls) = deferred.as_ref().map_or((source, &[][..]), |(query, calls)| (query, &calls[..]));
+    if !calls.iter().all(|(ordinal, _)| takes_nextval(def, source, *ordinal as usize)) {
+        return None;
+    }
+    // Upserts and RETURNING follow the order of a file's rows, which the leaves keep only until they have assigned ids.
+    let is_unordered = draft.verb == Verb::Insert(stoa_sql::OnDuplicate::Refuse) && !returns;
+    let lifted = is_unordered.then(|| source.with_files_on_leaves(&|name| queries.names().files.is_shared(name))).flatten();
+    let source = Some(lifted.as_ref().unwrap_or(source)).filter(|source| !is_point_write(source))?;
+    let (nextval, sequences) = calls.iter().cloned().unzip();
+    let returned = draft.returning.as_ref().map(Returning::columns).unwrap_or_default();
+    let affects_once = draft.options.affects_once;
+    let operator = LeafOperator { steps: steps.to_vec(), affects_once, nextval, returned, ..LeafOperator::default() };
+    // A leaf cannot tell the rows that a MERGE deletes from the old versions of those that it updates.
+    let returns_deleted = returns && clauses.iter().any(|clause| clause.kind == WriteKind::Delete);
+    if !operator.only_deletes() && (returns_deleted || !has_table_types(def, draft, source)) {
+        return None;
+    }
+    let inputs = vec![leaf_input(source, clauses.iter().all(|clause| ignores_order(def, clause, returns)))?];
+    let in_place = clauses.iter().all(|clause| match clause.kind {
+        WriteKind::Delete => true,
+        WriteKind::Update { .. } => !may_change(def, clause.columns, &def.shard_key),
+        WriteKind::Insert | WriteKind::Upsert(_) => false,
+    });
+    let writes_generated = clauses.iter().filter(|clause| clause.inserts()).any(|clause| {
+        def.columns.iter().enumerate().any(|(ordinal, column)| is_generated(def, ordinal) && is_named(clause.columns, column))
+    });
+    Some(LeafPlan {
+        write: DistributedWrite { table: def.name.clone(), operator, inputs, in_place },
+        sequences,
+        writes_generated,
+    })
+}
+
+/// Whether the order of the rows has no effect. An insert stores them in that order unless the table has a sort key.
+fn ignores_order(def: &TableDef, clause: &Clause<'_>, returns: bool) -> bool {
+    match clause.kind {
+        WriteKind::Insert => !def.sort_key.is_empty() && id_columns(def).next().is_none() && !returns,
+        WriteKind::Update { joined, .. } => joined,
+        WriteKind::Upsert(_) | WriteKind::Delete => false,
+    }
+}
+
+/// Whether storage takes the values of a source as they are.
+fn has_table_types(def: &TableDef, draft: &Draft<'_>, source: &Query) -> bool {
+    let prefix = if let [only] = &draft.clauses[..] { usize::from(!only.inserts()) } else { 2 };
+    source.output.len() == prefix + def.columns.len()
+        && !def.columns.iter().zip(&source.output[prefix..]).any(|(column, field)| needs_cast(column, &field.ty.to_arrow()))
+}
+
+/// Whether a column stores the result of `nextval` unchanged, and has no sequence of its own that must pass it.
+fn takes_nextval(def: &TableDef, query: &Query, ordinal: usize) -> bool {
+    let given = query.output[ordinal].ty.to_arrow();
+    def.columns.get(ordinal).is_some_and(|column| column.ty.is_integer() && (given == column.ty || given == DataType::Int64))
+        && matches!(def.computed(ordinal), None | Some(Computed::Default(_)))
+}

@@ -1,0 +1,143 @@
+//! The table that a session's write operator changes.
+
+use std::path::Path;
+
+use arrow::array::{ArrayRef, RecordBatch};
+use stoa_columnstore::{RowNames, RowSet, TableDef};
+use stoa_error::FailureKind;
+use stoa_exec::write::WriteTarget;
+
+use crate::files::in_file;
+use crate::{Error, Result, Transaction};
+
+/// A transaction must see a table as the statement was planned for it.
+pub(crate) fn check_same(transaction: &dyn Transaction, def: &TableDef) -> Result<()> {
+    Ok(transaction.table(&def.name).map_or(Ok(()), |seen| seen.check_revision(def.revision()))?)
+}
+
+/// A table in a transaction of the store.
+pub(crate) struct Target<'a> {
+    pub transaction: &'a mut dyn Transaction,
+    pub def: &'a TableDef,
+}
+
+impl WriteTarget for Target<'_> {
+    type Error = Error;
+
+    fn def(&self) -> &TableDef {
+        self.def
+    }
+
+    fn duplicates(&self, rows: &RecordBatch) -> Result<Vec<(usize, u64)>> {
+        self.transaction.duplicates(&self.def.name, rows)
+    }
+
+    fn read(&self, addresses: &[u64]) -> Result<Vec<ArrayRef>> {
+        self.transaction.read(&self.def.name, addresses)
+    }
+
+    fn delete(&mut self, rows: &RowSet) -> Result<()> {
+        self.transaction.delete_set(&self.def.name, rows).map(drop)
+    }
+
+    fn insert(&mut self, rows: &RecordBatch, numbers: &mut dyn Iterator<Item = u64>) -> Result<()> {
+        let numbers: Vec<u32> = numbers.take(rows.num_rows()).map(|number| number.try_into().unwrap_or(u32::MAX)).collect();
+        self.transaction.insert_numbered(&self.def.name, rows, &numbers).map(drop)
+    }
+
+    fn reinsert(&mut self, rows: &RecordBatch) -> Result<()> {
+        self.transaction.reinsert(&self.def.name, rows).map(drop)
+    }
+}
+
+/// Where the rows that reach a sink are in their stream. The sink counts them from 1.
+#[derive(Default)]
+pub(super) struct Origins {
+    runs: Vec<Origin>,
+    rows: u64,
+}
+
+/// Consecutive rows of one file.
+pub(super) struct Origin {
+    /// The sink's number of the first.
+    start: u64,
+    pub file: String,
+    names: RowNames,
+}
+
+impl Origins {
+    /// Notes the position of the next rows.
+    pub fn push(&mut self, file: &str, names: RowNames, rows: usize) {
+        let start = self.rows + 1;
+        let continues = |last: &Origin| last.file == file && (last.names.unit, last.number(start)) == (names.unit, names.first);
+        if !self.runs.last().is_some_and(continues) {
+            self.runs.push(Origin { start, file: file.to_owned(), names });
+        }
+        self.rows += rows as u64;
+    }
+
+    /// `None` for the rows of a statement.
+    pub fn of(&self, row: u64) -> Option<&Origin> {
+        self.runs.get(self.runs.partition_point(|run| run.start <= row).checked_sub(1)?)
+    }
+}
+
+impl Origin {
+    fn number(&self, row: u64) -> u64 {
+        self.names.first.saturating_add(row - self.start)
+    }
+
+    /// Adds the unit and the file to the error of a duplicate key, for which partitions receive only the numbers.
+    fn locate(&self, error: Error) -> Error {
+        if error.kind() != FailureKind::DuplicateKey {
+            return error;
+        }
+        let mut failure = error.into_failure();
+        failure.message = failure.message.replacen("', row ", &format!("', {} ", self.names.unit), 1);
+        if self.file.is_empty() { failure.into() } else { in_file(failure.into(), Path::new(&self.file)) }
+    }
+}
+
+/// A target whose errors name rows by their position in a stream.
+pub(super) struct Located<'a>(pub Target<'a>, pub &'a Origins);
+
+impl WriteTarget for Located<'_> {
+    type Error = Error;
+
+    fn def(&self) -> &TableDef {
+        self.0.def
+    }
+
+    fn duplicates(&self, rows: &RecordBatch) -> Result<Vec<(usize, u64)>> {
+        self.0.duplicates(rows)
+    }
+
+    fn read(&self, addresses: &[u64]) -> Result<Vec<ArrayRef>> {
+        self.0.read(addresses)
+    }
+
+    fn delete(&mut self, rows: &RowSet) -> Result<()> {
+        self.0.delete(rows)
+    }
+
+    fn insert(&mut self, rows: &RecordBatch, numbers: &mut dyn Iterator<Item = u64>) -> Result<()> {
+        let Located(target, origins) = self;
+        let numbers = Vec::from_iter(numbers.take(rows.num_rows()));
+        let mut done = 0;
+        while let Some(&first) = numbers.get(done) {
+            let (rest, next) = (&numbers[done..], origins.runs.partition_point(|run| run.start <= first));
+            let end = origins.runs.get(next).map_or(u64::MAX, |run| run.start);
+            let run = &rest[..rest.iter().take_while(|number| (first..end).contains(*number)).count().max(1)];
+            let (part, origin) =
+                (if run.len() == rows.num_rows() { rows.clone() } else { rows.slice(done, run.len()) }, origins.of(first));
+            let inserted = target.insert(&part, &mut run.iter().map(|row| origin.map_or(*row, |origin| origin.number(*row))));
+            inserted.map_err(|error| if let Some(origin) = origin { origin.locate(error) } else { error })?;
+            done += run.len();
+        }
+        Ok(())
+    }
+
+    fn reinsert(&mut self, rows: &RecordBatch) -> Result<()> {
+        self.0.reinsert(rows)
+    }
+}
