@@ -40,12 +40,14 @@ fn mutated(text: &str, random: &mut StdRng) -> String {
 fn parsers_agree_with_the_cast() {
     use DataType as T;
     let numbers = [T::Bool, T::Int8, T::Int64, T::UInt64, T::Float32, T::Float64, T::Decimal { precision: 12, scale: 2 }];
-    let types = numbers.map(|ty| (ty, &NUMBERS[..])).into_iter().chain([T::Date, T::Timestamp, T::Instant].map(|ty| (ty, &TIMES[..])));
+    let types =
+        numbers.map(|ty| (ty, &NUMBERS[..])).into_iter().chain([T::Date, T::Timestamp, T::Instant].map(|ty| (ty, &TIMES[..])));
     let dialects = [Dialect::Stoa, Dialect::mysql(""), Dialect::mysql("").with_variables(|_| true)];
     let (mut random, mut problems) = (StdRng::seed_from_u64(1), vec![]);
     for ((ty, seeds), dialect) in types.chain([(T::Time, &CLOCKS[..])]).flat_map(|ty| dialects.map(|dialect| (ty, dialect))) {
         let rules = CastRules { dialect: dialect.casts(), zone: Zone::parse("America/New_York").unwrap() };
-        let column = Column { name: "v".into(), ty: ty.to_arrow(), nullable: true, max_length: None, sql_type: ty.name(), default: None };
+        let column =
+            Column { name: "v".into(), ty: ty.to_arrow(), nullable: true, max_length: None, sql_type: ty.name(), default: None };
         let cast = |texts: &[String]| {
             let texts: ArrayRef = Arc::new(StringViewArray::from_iter_values(texts));
             rules.assign_array(&texts, T::Utf8, ty, ("v", "")).ok()

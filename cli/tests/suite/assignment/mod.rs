@@ -8,9 +8,9 @@ mod routes;
 
 use std::path::Path;
 
+use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
-use rand::SeedableRng;
 use stoa_engine::Session;
 use stoa_exec::Settings;
 
@@ -40,7 +40,13 @@ fn sample(count: usize) -> Vec<Case> {
     let (mut random, mut cases) = (StdRng::seed_from_u64(number("STOA_ASSIGNMENT_SEED", 1) as u64), vec![]);
     for (source, literals) in VALUES {
         for (literal, target) in literals.iter().flat_map(|literal| TARGETS.map(|target| (*literal, target))) {
-            cases.extend(DIALECTS.map(|dialect| Case { source, literal, target, dialect, zone: ZONES.choose(&mut random).unwrap() }));
+            cases.extend(DIALECTS.map(|dialect| Case {
+                source,
+                literal,
+                target,
+                dialect,
+                zone: ZONES.choose(&mut random).unwrap(),
+            }));
         }
     }
     cases.shuffle(&mut random);

@@ -26,7 +26,8 @@ impl Client {
     fn new(base: &Session, dialect: Dialect, zone: &str, native_types: bool) -> Client {
         let session = Session::new(base.store());
         let client = Client(if dialect == Dialect::Stoa { session } else { session.for_mysql() }, dialect);
-        let preset = ["mysql_column_types", "mysql_conversions", "mysql_datetime_precision", "mysql_enum_order", "mysql_timestamp_zones"];
+        let preset =
+            ["mysql_column_types", "mysql_conversions", "mysql_datetime_precision", "mysql_enum_order", "mysql_timestamp_zones"];
         let on = preset.into_iter().filter(|_| dialect == Dialect::Preset).chain(native_types.then_some("native_types"));
         client.run(&on.fold(format!("SET time_zone = '{zone}'"), |sql, name| format!("{sql}, {name} = ON"))).unwrap();
         client
@@ -61,9 +62,11 @@ pub struct Bench {
 
 impl Bench {
     pub fn new(base: &Session, files: &Path, case: Case) -> Bench {
-        let (client, plain) = (Client::new(base, case.dialect, case.zone, false), Client::new(base, Dialect::Stoa, case.zone, false));
+        let (client, plain) =
+            (Client::new(base, case.dialect, case.zone, false), Client::new(base, Dialect::Stoa, case.zone, false));
         let Case { source, literal, target, .. } = case;
-        let tables = format!("DROP TABLE IF EXISTS s, t; CREATE TABLE s (id INT, s {source}); INSERT INTO s VALUES (0, {literal})");
+        let tables =
+            format!("DROP TABLE IF EXISTS s, t; CREATE TABLE s (id INT, s {source}); INSERT INTO s VALUES (0, {literal})");
         plain.run(&tables).and_then(|_| client.run(&format!("CREATE TABLE t (id INT PRIMARY KEY, v {target})"))).unwrap();
         std::fs::create_dir_all(files).unwrap();
         Bench { case, client, plain, files: files.to_owned(), last_id: Cell::new(0), problems: RefCell::default() }
@@ -122,14 +125,17 @@ impl Bench {
         if !agrees {
             let Case { literal, target, dialect, zone, .. } = self.case;
             let (found, expected) = (shown(&found), shown(expected));
-            self.problems.borrow_mut().push(format!("{literal} into {target}, {dialect:?}, {zone} | {route} | {found} | not {expected}"));
+            self.problems
+                .borrow_mut()
+                .push(format!("{literal} into {target}, {dialect:?}, {zone} | {route} | {found} | not {expected}"));
         }
     }
 
     /// `literal` is the outcome of the value as a literal.
     fn statements(&self, reference: &Stored, literal: &Stored) {
         let row = "INSERT INTO t (id) VALUES ($id);";
-        let merge = "MERGE INTO t USING (SELECT $id AS id, s FROM s) AS x ON t.id = x.id WHEN NOT MATCHED THEN INSERT VALUES (x.id, x.s)";
+        let merge =
+            "MERGE INTO t USING (SELECT $id AS id, s FROM s) AS x ON t.id = x.id WHEN NOT MATCHED THEN INSERT VALUES (x.id, x.s)";
         let routes = [
             ("VALUES", "INSERT INTO t VALUES ($id, $literal)".to_owned(), literal),
             ("VALUES, expression", "INSERT INTO t VALUES ($id, coalesce((SELECT s FROM s), NULL))".to_owned(), reference),
@@ -158,11 +164,16 @@ impl Bench {
 
     fn definitions(&self, reference: &Stored, literal: &Stored) {
         let (empty, copy) = ("CREATE TABLE d (id INT, s $source)", "INSERT INTO d (id, s) SELECT $id, s FROM s");
-        let retype = if self.case.dialect == Dialect::Stoa { "ALTER TABLE d ALTER v TYPE $target" } else { "ALTER TABLE d MODIFY v $target" };
+        let (filled, add_and_copy) = (format!("{empty}; {copy}"), format!("ALTER TABLE d ADD v $target AS (s); {copy}"));
+        let retype = if self.case.dialect == Dialect::Stoa {
+            "ALTER TABLE d ALTER v TYPE $target"
+        } else {
+            "ALTER TABLE d MODIFY v $target"
+        };
         let routes = [
             ("DEFAULT", "", "CREATE TABLE d (id INT, v $target DEFAULT ($literal)); INSERT INTO d (id) VALUES ($id)", literal),
-            ("generated column", empty, &format!("ALTER TABLE d ADD v $target AS (s); {copy}"), reference),
-            ("new generated column", &format!("{empty}; {copy}"), "ALTER TABLE d ADD v $target AS (s)", reference),
+            ("generated column", empty, add_and_copy.as_str(), reference),
+            ("new generated column", filled.as_str(), "ALTER TABLE d ADD v $target AS (s)", reference),
             ("CREATE TABLE AS", "", "CREATE TABLE d (id INT, v $target) AS SELECT $id AS id, s AS v FROM s", reference),
             ("ALTER TABLE", "CREATE TABLE d (id INT, v $source); INSERT INTO d SELECT $id, s FROM s", retype, reference),
             (
@@ -178,7 +189,8 @@ impl Bench {
                 self.client.run(&self.expand(sql, id)).map(drop)
             });
             // DDL refuses types without any cast between them before it sees a value.
-            let is_same = |found: &Error, expected: &Error| found.cause() == expected.cause() || found.cause() == Cause::WrongType;
+            let is_same =
+                |found: &Error, expected: &Error| found.cause() == expected.cause() || found.cause() == Cause::WrongType;
             self.compare_with(route, found, expected, is_same);
         }
     }
@@ -187,7 +199,8 @@ impl Bench {
     fn decoded(&self, text: &str) -> Stored {
         if self.case.target.starts_with("BIT") {
             // A file has the digits of its number.
-            let digits = self.case.text().filter(|text| !text.is_empty()).map(|_| Case { target: "BIGINT UNSIGNED", ..self.case });
+            let digits =
+                self.case.text().filter(|text| !text.is_empty()).map(|_| Case { target: "BIGINT UNSIGNED", ..self.case });
             let number = digits.and_then(|case| case.decoded()).unwrap_or(self.case.literal);
             return self.sql(&format!(
                 "CREATE OR REPLACE TABLE d (v BIGINT UNSIGNED); INSERT INTO d VALUES ({number}); INSERT INTO t SELECT $id, v FROM d"
@@ -234,7 +247,8 @@ impl Bench {
         let rows = exporter.run("SELECT s AS v FROM s").unwrap().remove(0);
         let batch = |id: i32| {
             let schema = Schema::new(vec![DataType::Int32.to_field("id"), rows.schema().field(0).clone()]);
-            RecordBatch::try_new(Arc::new(schema), vec![Arc::new(Int32Array::from(vec![id])) as ArrayRef, rows.column(0).clone()]).unwrap()
+            RecordBatch::try_new(Arc::new(schema), vec![Arc::new(Int32Array::from(vec![id])) as ArrayRef, rows.column(0).clone()])
+                .unwrap()
         };
         let columns = vec![("id".into(), DataType::Int32), ("v".into(), stoa_files::native_type(rows.schema().field(0)))];
         let ingest = Ingest { table: "t".into(), temporary: false, columns, create: false, if_exists: IfExists::Append };
@@ -255,9 +269,13 @@ impl Bench {
         let column = self.plain.0.store().table("t").unwrap().columns[1].clone();
         let (ty, is_mysql) = (column.logical_type(), self.case.dialect != Dialect::Stoa);
         let null = Ok("NULL".to_owned());
-        let decoded = if text.is_empty() && !matches!(ty.stored(), DataType::Utf8 | DataType::Binary | DataType::Interval) { &null } else { decoded };
+        let decoded = if text.is_empty() && !matches!(ty.stored(), DataType::Utf8 | DataType::Binary | DataType::Interval) {
+            &null
+        } else {
+            decoded
+        };
         let hexadecimal: String = text.bytes().map(|byte| format!("{byte:02x}")).collect();
-        let encoded = if ty == DataType::Binary { &hexadecimal } else { text };
+        let encoded = if ty == DataType::Binary { hexadecimal.as_str() } else { text };
         let csv = |text: &str| {
             let field = text.replace('"', "\"\"");
             move |path: &Path, id: i32| std::fs::write(path, format!("{id},\"{field}\"\n")).unwrap()
@@ -278,9 +296,9 @@ impl Bench {
 
         let member = encoded.replace('"', "\\\"");
         let json = |path: &Path, id: i32| std::fs::write(path, format!("{{\"id\": {id}, \"v\": \"{member}\"}}\n")).unwrap();
-        // A JSON column gets the JSON string.
-        let string = ty.is_json().then(|| self.sql("INSERT INTO t SELECT $id, to_json(s) FROM s"));
-        self.load("COPY, JSON", "json", "COPY t FROM '$path'", string.as_ref().unwrap_or(decoded), &json);
+        self.load("COPY, JSON", "json", "COPY t FROM '$path'", decoded, &json);
+        // In a pipeline, a string that holds no document is itself one.
+        let string = (ty.is_json() && decoded.is_err()).then(|| self.sql("INSERT INTO t SELECT $id, to_json(s) FROM s"));
         self.load("pipeline, JSON", "json", &pipeline("FORMAT JSON"), string.as_ref().unwrap_or(decoded), &json);
     }
 }
