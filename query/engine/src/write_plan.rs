@@ -11,8 +11,8 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use stoa_columnstore::TableDef;
 use stoa_exec::write::internal::{RowMap, WriteProgram};
+use stoa_plan::Query;
 use stoa_plan::write::DistributedWrite;
-use stoa_plan::{DataType, Query};
 use stoa_sql::OnDuplicate;
 use stoa_sql::internal::LiteralRows;
 
@@ -44,8 +44,8 @@ pub(crate) enum Source {
     Query(Arc<Query>),
     /// A VALUES list of literals. Each execution brings its rows, which this decodes.
     Literals(LiteralRows),
-    /// Batches whose columns have these types.
-    Stream(Vec<DataType>),
+    /// Batches in the types of the table.
+    Stream,
     /// A MERGE whose clauses all do nothing.
     Empty,
 }

@@ -2,6 +2,6 @@
 
 pub use stoa_functions::internal::{CastDialect, CastRules, Misfit};
 
-pub use crate::bind::{BoundMerge, StepKind, bind_insert_rows, bind_merge_steps, bind_stream, bind_table_rows};
+pub use crate::bind::{BoundMerge, StepKind, bind_insert_rows, bind_merge_steps, bind_table_rows};
 pub use crate::literals::LiteralRows;
 pub use crate::variables::{calls_session_function, session_functions, unknown_value, without_session_functions};

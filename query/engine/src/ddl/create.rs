@@ -3,13 +3,12 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, NullArray, RecordBatch, UInt32Array};
-use arrow::compute::take;
 use stoa_columnstore::{Computed, TableDef, TableState};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, ResultSink};
 use stoa_plan::{Collation, DataType, Field, Query};
-use stoa_sql::{ColumnDef, CreateSequence, CreateTable, Like, QueryText};
+use stoa_sql::internal::bind_table_rows;
+use stoa_sql::{ColumnDef, CreateSequence, CreateTable, Like, QueryText, TableColumn};
 
 use super::definition::{self, StoredForms};
 use super::drop::Disposal;
@@ -20,12 +19,15 @@ use crate::names::kinds::{self, Operation};
 use crate::names::{same_name, view};
 use crate::statements::expressions;
 use crate::stored_values::sql_type_name;
+use crate::write_plan::WritePlan;
+use crate::writes::compile::compile_insert;
 use crate::writes::leaf_write::LeafWrite;
-use crate::writes::{Writes, streamed};
+use crate::writes::stream::WriteStream;
+use crate::writes::{Writes, load};
 use crate::{Error, Result, Rows, count, is_sequence};
 
-/// Writes the first rows of a table.
-type Fill<'a> = dyn FnMut(&mut dyn Rows) -> Result<()> + 'a;
+/// Writes the first rows of a table into a bulk load of the store, and finishes that.
+type Fill<'a> = dyn FnMut(Box<dyn Rows>) -> Result<u64> + 'a;
 
 pub(crate) fn create_table(writes: &Writes, written: &CreateTable, cancel: &CancelToken) -> Result<String> {
     let create = &*definition::with_common_key(writes, written);
@@ -48,7 +50,16 @@ fn with_notices(message: String, notices: &[String]) -> String {
 }
 
 /// Creates or replaces a table with the rows that `fill` writes, and returns their number. `fill` runs at most once.
-pub(crate) fn create_filled(writes: &Writes, create: &CreateTable, fill: &mut Fill<'_>) -> Result<u64> {
+pub(crate) fn create_filled(
+    writes: &Writes,
+    create: &CreateTable,
+    fill: &mut dyn FnMut(&mut dyn Rows) -> Result<()>,
+) -> Result<u64> {
+    let fill = &mut |load| {
+        let mut rows = Box::new(WriteStream::of_load(writes, load, &writes.cx().cancel_token()));
+        fill(&mut *rows)?;
+        rows.finish().map_err(Error::after_delivery)
+    };
     let transaction = SchemaTransaction::begin(writes.store(), &[&create.name], &writes.cx().activity.cancel())?;
     publish(writes, transaction, &definition::with_common_key(writes, create), Some(fill), &mut vec![])
 }
@@ -77,8 +88,7 @@ pub(crate) fn create_table_as(writes: &Writes, table: &CreateTable, query: &Quer
                 columns(table, &bound.output, mysql)?
             };
         let table = CreateTable { columns, ..table.clone() };
-        let plan = filling_plan(writes, query, bound, &Vec::from_iter(table.columns.iter().map(|column| column.ty)))?;
-        let fill = &mut |rows: &mut dyn Rows| write_query(writes, &plan, rows, must_stream, cancel);
+        let fill = &mut |load| write_query(writes, (query, &bound), load, must_stream, cancel);
         let mut notices = vec![];
         let rows = publish(writes, transaction, &definition::with_common_key(writes, &table), Some(fill), &mut notices)?;
         Ok(with_notices(created_with(writes, &table.name, rows), &notices))
@@ -87,22 +97,24 @@ pub(crate) fn create_table_as(writes: &Writes, table: &CreateTable, query: &Quer
 
 /// Fills a temporary table that the leader has created for CREATE TABLE AS.
 pub(super) fn fill_created(writes: &Writes, table: &str, query: &QueryText, cancel: &CancelToken) -> Result<String> {
-    let types = Vec::from_iter(crate::existing(writes.store(), table)?.columns.iter().map(|column| column.logical_type()));
-    let plan = filling_plan(writes, query, stoa_sql::bind_table_query(query, &writes.queries().view())?.0, &types)?;
-    let rows = with_retries(writes, cancel, |must_stream| {
-        load(writes, writes.store().rows(table)?, &mut |rows| write_query(writes, &plan, rows, must_stream, cancel))
-    })?;
+    let (bound, _) = stoa_sql::bind_table_query(query, &writes.queries().view())?;
+    let fill = |must_stream: &Cell<bool>| write_query(writes, (query, &bound), writes.store().rows(table)?, must_stream, cancel);
+    let rows = with_retries(writes, cancel, fill)?;
     Ok(created_with(writes, table, rows))
 }
 
-/// Plans the rows of CREATE TABLE AS. If a column of `bound` has another declared type, the query is bound again as that of an INSERT.
-fn filling_plan(writes: &Writes, query: &QueryText, bound: Query, types: &[DataType]) -> Result<Query> {
-    let fits = bound.output.iter().rev().zip(types.iter().rev()).all(|(field, ty)| inferred_type(field.ty) == *ty);
-    writes.queries().physical(if fits {
-        bound
-    } else {
-        stoa_sql::internal::bind_table_rows(query, &writes.queries().view(), types)?
-    })
+/// The write plan of CREATE TABLE AS. Unless `bound` has the types of the table, the query is bound again as that of an INSERT.
+fn filling_plan(writes: &Writes, (query, bound): (&QueryText, &Query), def: &TableDef) -> Result<WritePlan> {
+    let (queries, info) = (writes.queries(), view::table_info(def));
+    let is_string = |ty| matches!(ty, DataType::Utf8 | DataType::Collated(_));
+    let fits = |(field, column): (&Field, &TableColumn)| field.ty == column.ty || is_string(field.ty) && is_string(column.ty);
+    let leading = def.columns.len().saturating_sub(bound.output.len());
+    let rows = match leading == 0 && bound.output.iter().zip(&info.columns).all(fits) {
+        true => bound.clone(),
+        false => bind_table_rows(query, &info, &queries.view())?,
+    };
+    let named = Vec::from_iter(def.columns[leading..].iter().map(|column| column.name.clone()));
+    compile_insert(queries, Arc::new(def.clone()), queries.physical(rows)?, &named)
 }
 
 /// Repeats a load after a failover, or if it sets the flag of [`LeafWrite::load`].
@@ -122,43 +134,23 @@ fn is_skipped(writes: &Writes, create: &CreateTable) -> bool {
 }
 
 /// The query of a temporary table runs in the open transaction, if there is one. It must not begin one, which would not see the table.
-fn write_query(writes: &Writes, plan: &Query, rows: &mut dyn Rows, must_stream: &Cell<bool>, cancel: &CancelToken) -> Result<()> {
-    let is_complete = rows.table().columns.len() <= plan.output.len();
-    if is_complete
-        && writes.transactions().open.lock().is_none()
-        && !must_stream.get()
-        && let Some(write) = LeafWrite::insert(writes, rows.table(), plan)
-        && write.load(writes, rows, must_stream, cancel).map_err(Error::after_delivery)?
-    {
-        return Ok(());
+fn write_query(
+    writes: &Writes,
+    query: (&QueryText, &Query),
+    mut rows: Box<dyn Rows>,
+    must_stream: &Cell<bool>,
+    cancel: &CancelToken,
+) -> Result<u64> {
+    let plan = filling_plan(writes, query, rows.table())?;
+    let on_leaves =
+        LeafWrite::of(writes, &plan, &[]).filter(|_| writes.transactions().open.lock().is_none() && !must_stream.get());
+    let loaded = on_leaves.map_or(Ok(false), |write| write.load(writes, &mut *rows, must_stream, cancel));
+    if !loaded.map_err(Error::after_delivery)? {
+        let run = |plan: &Query, sink: &mut ResultSink<'_>| {
+            writes.queries().read_admitted(plan, true, cancel, &writes.cx().progress(), sink)
+        };
+        load::fill(writes, &plan, &run, cancel, &mut |batch| rows.push(&batch).map_err(Error::after_delivery))?;
     }
-    let run = |plan: &Query, sink: &mut ResultSink<'_>| {
-        writes.queries().read_admitted(plan, true, cancel, &writes.cx().progress(), sink)
-    };
-    streamed::each(&run, plan, &mut |batch| {
-        let batch = if is_complete { batch } else { with_leading_defaults(rows.table(), &batch)? };
-        rows.push(&batch).map_err(Error::after_delivery)
-    })?
-}
-
-/// Adds the columns that precede those of the query. The Arrow type Null asks the table's rules for a computed value.
-fn with_leading_defaults(def: &TableDef, batch: &RecordBatch) -> Result<RecordBatch> {
-    let leading = def.columns.len().saturating_sub(batch.num_columns());
-    let mut arrays: Vec<ArrayRef> = vec![];
-    for column in view::table_info(def).columns.iter().take(leading) {
-        arrays.push(match &column.default {
-            Some(value) => take(value, &UInt32Array::from_value(0, batch.num_rows()), None).map_err(stoa_exec::Error::from)?,
-            None => Arc::new(NullArray::new(batch.num_rows())) as ArrayRef,
-        });
-    }
-    arrays.extend_from_slice(batch.columns());
-    let named = def.columns.iter().zip(arrays).map(|(column, values)| (&column.name, values, true));
-    Ok(RecordBatch::try_from_iter_with_nullable(named).map_err(stoa_exec::Error::from)?)
-}
-
-fn load(writes: &Writes, rows: Box<dyn Rows>, fill: &mut Fill<'_>) -> Result<u64> {
-    let mut rows = writes.keep_rules(rows);
-    fill(&mut *rows)?;
     rows.finish().map_err(Error::after_delivery)
 }
 
@@ -205,7 +197,7 @@ fn publish(
     } else {
         // Nothing else changes, so the table needs no staging.
         return match fill {
-            Some(fill) => load(writes, store.create_table_rows(def)?, fill),
+            Some(fill) => fill(store.create_table_rows(def)?),
             None => store.create_table(def).map(|()| 0),
         };
     }
@@ -223,7 +215,7 @@ fn publish(
     }
     let staged = transaction.stage_table(&def, replaced.as_deref())?;
     let open = || store.retry_limit().retry(&writes.cx().cancel_token(), || store.rows(&staged));
-    let rows = fill.map_or(Ok(0), |fill| load(writes, open()?, fill))?;
+    let rows = fill.map_or(Ok(0), |fill| fill(open()?))?;
     transaction.commit_with(Disposal::Recycle)?;
     Ok(rows)
 }

@@ -24,6 +24,7 @@ use crate::file_access::FileAccess;
 use crate::transaction::limits::Workload;
 use crate::visible;
 use crate::writes::load::LimitedRows;
+use crate::writes::stream::WriteStream;
 use crate::{Error, GivenTable, Outcome, Result, Rows, Session, Store};
 
 impl Session {
@@ -152,7 +153,7 @@ impl Session {
     /// # Errors
     /// If there is no such table, or the session's user may not insert into it.
     pub fn load(&self, table: &str) -> Result<Box<dyn Rows>> {
-        self.dispatcher.here().writes().load(table)
+        self.dispatcher.here().writes().load(table, false, &CancelToken::default())
     }
 
     /// The columns of a table for a client that sends rows. Without `native_types`, nested values and intervals are text.
@@ -187,7 +188,7 @@ impl Session {
     /// Rows on their way into a table, with what its definition computes and checks.
     #[must_use]
     pub fn keep_rules(&self, rows: Box<dyn Rows>) -> Box<dyn Rows> {
-        self.dispatcher.writes().keep_rules(rows)
+        Box::new(WriteStream::of_load(self.dispatcher.writes(), rows, &CancelToken::default()))
     }
 
     /// A session over a store.

@@ -111,7 +111,7 @@ impl Dispatcher {
     }
 
     fn append(&self, table: &str, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
-        let mut rows = self.writes().load_stream(table, cancel)?;
+        let mut rows = self.writes().load(table, true, cancel)?;
         fill(&mut *rows)?;
         rows.finish()
     }

@@ -6,28 +6,26 @@
 
 mod on_leaves;
 
+use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use stoa_columnstore::{RowNames, TableDef};
+use stoa_columnstore::TableDef;
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, ResultSink};
 use stoa_files::{Cancel, CopyWriter, Files, Options, Rejected, Source, Table};
 use stoa_sql::internal::CastRules;
-use stoa_sql::{Copy, CopyFrom, Dialect, FileOptions, QueryText};
+use stoa_sql::{Copy, CopyFrom, Dialect, FileOptions, OnDuplicate, QueryText};
 
 use super::Writes;
-use super::load::{PendingRows, insert_named};
-use super::rules::Rules;
-use super::target::{Target, check_same};
-use super::upsert::OnKey;
+use super::stream::WriteStream;
 use crate::context::client::ClientFiles;
 use crate::file_tables::file_options;
 use crate::names::files::or_cancelled;
 use crate::transaction::lock_waits;
-use crate::{Error, FileRows, Result, Rows, Transaction, conform, count, file_table};
+use crate::{Error, FileRows, Result, Rows, count, file_table};
 
 pub(crate) fn copy(writes: &Writes, copy: &Copy, dialect: Dialect, cancel: &CancelToken) -> Result<String> {
     match copy {
@@ -91,14 +89,13 @@ fn read(writes: &Writes, copy: &CopyFrom, dialect: Dialect, cancel: &CancelToken
         of_client,
         casts: writes.cx().casts(dialect),
     };
-    let (on_key, is_pipe) =
-        (OnKey::of_rows(copy.on_duplicate), of_client.is_none() && load.paths.iter().any(|path| is_pipe(path)));
-    let (rows, rejected) = if on_key.is_none()
+    let is_pipe = of_client.is_none() && load.paths.iter().any(|path| is_pipe(path));
+    let (rows, rejected) = if copy.on_duplicate == OnDuplicate::Refuse
         && let Some(rows) = load.run_on_leaves(writes, named, cancel)?
     {
         (rows, None)
     } else {
-        match read_in_session(writes, &load, on_key.as_ref(), copy.local || is_pipe, cancel) {
+        match read_in_session(writes, &load, copy.on_duplicate, copy.local || is_pipe, cancel) {
             // The statement would run again, and load only the rest of the pipe.
             Err(error) if is_pipe && (error.is_altered() || error.cause() == Cause::RowLocked) => {
                 Err(Error::retryable(format!("{error}; the pipe cannot be read again")))
@@ -124,33 +121,33 @@ fn is_pipe(path: &Path) -> bool {
 fn read_in_session(
     writes: &Writes,
     load: &Load<'_>,
-    on_key: Option<&OnKey>,
+    on_duplicate: OnDuplicate,
     is_stream: bool,
     cancel: &CancelToken,
 ) -> Result<(u64, Option<(u64, PathBuf)>)> {
     let def = load.def;
-    if on_key.is_some() || writes.transactions().open.lock().is_some() {
-        // The statement may restart, so it needs a copy of a stream.
-        let mut received = is_stream.then(|| PendingRows::new(writes, Arc::new(def.clone())));
-        let left_out = received.as_mut().map(|rows| load.run(rows)).transpose()?.flatten();
-        let rules = Rules::of(def).filter(|_| received.is_none());
+    if on_duplicate != OnDuplicate::Refuse || writes.transactions().open.lock().is_some() {
+        let read = || -> Result<_> {
+            let mut rows = WriteStream::staged(writes, def.clone(), on_duplicate, cancel);
+            let rejected = load.run(&mut rows)?;
+            Ok(RefCell::new((rows, rejected)))
+        };
+        // After a restart a file is read again, which gives its rows new ids.
+        let received = is_stream.then(read).transpose()?;
         return lock_waits::within(writes.transactions(), &def.name, cancel, &|transaction| {
-            check_same(transaction, def)?;
-            let (rules, names) = (rules.as_ref(), RowNames::default());
-            let mut rows = Within { transaction, def, rules, on_key, writes, cancel, rows: 0, names };
-            let rejected = match &received {
-                Some(received) => received.replay(&mut |batch, names| rows.write(batch, names)).map(|()| left_out.clone())?,
-                None => load.run(&mut rows)?,
-            };
-            Ok((rows.rows, rejected))
+            let mut apply =
+                |(rows, rejected): &mut (WriteStream, Option<(u64, PathBuf)>)| Ok((rows.apply(transaction)?, rejected.clone()));
+            match &received {
+                Some(received) => apply(&mut received.borrow_mut()),
+                None => apply(read()?.get_mut()),
+            }
         });
     }
     let attempt = || -> Result<_> {
-        let rows = if is_stream { writes.load_stream(&def.name, cancel) } else { writes.load(&def.name) }?;
+        let mut rows = writes.load(&def.name, is_stream, cancel)?;
         rows.table().check_revision(def.revision())?;
-        let mut rows = Watched { rows, cancel };
-        let rejected = load.run(&mut rows)?;
-        Ok((rows.rows.finish()?, rejected))
+        let rejected = load.run(&mut *rows)?;
+        Ok((rows.finish()?, rejected))
     };
     writes.rewriting(cancel, || attempt().map_err(|e| if !is_stream && e.is_lost_node() { e.after_delivery() } else { e }))
 }
@@ -183,34 +180,9 @@ fn as_mysql(given: &FileOptions) -> FileOptions {
     all
 }
 
-/// Rows on their way into a table, until the load is cancelled.
-struct Watched<'a> {
-    rows: Box<dyn Rows>,
-    cancel: &'a CancelToken,
-}
-
-impl Rows for Watched<'_> {
-    fn table(&self) -> &TableDef {
-        self.rows.table()
-    }
-
-    fn number_rows(&mut self, file: &str, unit: &'static str, first: u64) {
-        self.rows.number_rows(file, unit, first);
-    }
-
-    fn push(&mut self, batch: &RecordBatch) -> Result<()> {
-        self.cancel.check()?;
-        self.rows.push(batch)
-    }
-
-    fn finish(self: Box<Self>) -> Result<u64> {
-        self.rows.finish()
-    }
-}
-
 /// Files that are loaded into a table.
 struct Load<'a> {
-    def: &'a TableDef,
+    def: &'a Arc<TableDef>,
     columns: &'a [String],
     paths: Vec<PathBuf>,
     options: Options,
@@ -241,59 +213,5 @@ impl Load<'_> {
             source.read(&target, threads, &mut FileRows { rows: &mut *rows, path, rejected: &mut rejected })?;
         }
         Ok(rejected.finish()?)
-    }
-}
-
-/// Takes rows for a table in the transaction that is open.
-struct Within<'a> {
-    transaction: &'a mut dyn Transaction,
-    def: &'a TableDef,
-    rules: Option<&'a Rules>,
-    /// What becomes of rows whose keys are there.
-    on_key: Option<&'a OnKey>,
-    writes: &'a Writes,
-    cancel: &'a CancelToken,
-    rows: u64,
-    /// Of the next batch.
-    names: RowNames,
-}
-
-impl Rows for Within<'_> {
-    fn table(&self) -> &TableDef {
-        self.def
-    }
-
-    fn number_rows(&mut self, _: &str, unit: &'static str, first: u64) {
-        self.names = RowNames { unit, first };
-    }
-
-    fn push(&mut self, batch: &RecordBatch) -> Result<()> {
-        self.write(batch, self.names)
-    }
-
-    fn finish(self: Box<Self>) -> Result<u64> {
-        Ok(self.rows)
-    }
-}
-
-impl Within<'_> {
-    fn write(&mut self, batch: &RecordBatch, names: RowNames) -> Result<()> {
-        self.cancel.check()?;
-        if batch.num_rows() == 0 {
-            return Ok(());
-        }
-        let kept = self.rules.map(|rules| rules.keep(self.writes, batch, names, self.cancel)).transpose()?;
-        let rows = kept.as_ref().unwrap_or(batch);
-        self.rows += match self.on_key {
-            None => insert_named(self.transaction, self.def, rows, names)?,
-            Some(on_key) => {
-                let rows = conform(self.def, rows, names)?;
-                let target = Target { transaction: &mut *self.transaction, def: self.def };
-                let ctx = self.writes.store().write_context(self.cancel);
-                let written = on_key.run(self.writes, target, &ctx, &mut std::iter::once(Ok(rows)), &mut |_| Ok(()))?;
-                written.added + written.changed
-            }
-        };
-        Ok(())
     }
 }

@@ -55,7 +55,7 @@ impl LeafWrite {
     /// The same for a distributed query that has all columns of the table. The session reports any error of compiling.
     pub fn insert(writes: &Writes, def: &TableDef, rows: &Query) -> Option<LeafWrite> {
         let plan =
-            writes.store().has_leaf_writes().then(|| compile_insert(writes.queries(), def.clone().into(), rows.clone()))?;
+            writes.store().has_leaf_writes().then(|| compile_insert(writes.queries(), def.clone().into(), rows.clone(), &[]))?;
         LeafWrite::of(writes, &plan.ok()?, &[])
     }
 
@@ -63,12 +63,12 @@ impl LeafWrite {
     pub fn pipeline(writes: &Writes, def: &TableDef, on_key: Option<&OnKey>, shares: usize) -> Option<LeafWrite> {
         let on_key = on_key.filter(|_| !def.unique_keys.is_empty());
         let ids = id_columns(def).map(|ordinal| numbers::rule(writes, def, ordinal)).collect();
-        let assignments = match on_key.and_then(OnKey::set_list) {
+        let assignments = match on_key.and_then(|on_key| on_key.set_list.as_ref()) {
             Some(set_list) if set_list.needs_session() => return None,
             Some(set_list) => Some((set_list.query.clone(), row_rules(writes.queries(), def).ok()?)),
             None => None,
         };
-        let (kind, bulk) = (on_key.map_or(WriteKind::Insert, |on_key| WriteKind::Upsert(on_key.on_conflict)), on_key.is_none());
+        let (kind, bulk) = (on_key.map_or(WriteKind::Insert, OnKey::kind), on_key.is_none());
         let steps = vec![WriteStep { kind, rules: None, assignments, ids }; if bulk { 1 } else { shares }];
         has_leaf_operator(writes.store(), def, &steps).then(|| {
             let operator = LeafOperator { steps, bulk, ..LeafOperator::default() };

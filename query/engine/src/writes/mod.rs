@@ -1,6 +1,5 @@
 //! Statements and loads that change rows.
 
-pub(crate) mod cast_errors;
 pub(crate) mod compile;
 pub(crate) mod copy;
 mod direct_sink;
@@ -11,7 +10,6 @@ mod literal_tests;
 pub(crate) mod load;
 pub(crate) mod numbers;
 pub(crate) mod returning;
-pub(crate) mod rules;
 pub(crate) mod run;
 mod safeguards;
 mod sequence_source;

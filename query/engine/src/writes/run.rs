@@ -20,7 +20,7 @@ use super::leaf_write::LeafWrite;
 use super::numbers::WrittenIds;
 use super::returning::Returned;
 use super::streamed::{self, Run, Take};
-use super::target::{Origins, Target, check_same};
+use super::target::{Target, check_same};
 use crate::transaction::lock_waits::within;
 use crate::write_plan::{Source, Verb, WritePlan};
 use crate::{Error, Outcome, Result, Transaction, count};
@@ -108,7 +108,7 @@ impl Execution<'_> {
             (Source::Query(query), _) => streamed::each(run, &with_values(query, self.values), take)?,
             (Source::Literals(_), Some(rows)) => take(rows.clone()),
             (Source::Empty, _) => Ok(()),
-            (Source::Literals(_) | Source::Stream(_), _) => Err(Error::Invalid("the write plan was given no rows".into())),
+            (Source::Literals(_) | Source::Stream, _) => Err(Error::Invalid("the write plan was given no rows".into())),
         }
     }
 
@@ -116,14 +116,14 @@ impl Execution<'_> {
         let Execution { writes, plan, values, cancel, .. } = self;
         writes.cx().diagnostics.forget_generated_ids();
         let host = SessionHost { writes, def: plan.def(), values, ctx: &writes.store().write_context(cancel) };
-        let (mut sink, mut names, origins) = (DirectSink::of_statement(), RowNames::default(), Origins::default());
+        let (mut sink, mut names) = (DirectSink::default(), RowNames::default());
         self.read(&|query, sink| writes.run_committed(query, cancel, sink), &mut |batch| {
             cancel.check()?;
             let pieces = plan.program.new_rows(Piece { columns: batch.columns().to_vec(), names }, &host, None)?;
             names.first += batch.num_rows() as u64;
-            pieces.into_iter().try_for_each(|rows| sink.push(writes, plan, rows, &origins))
+            pieces.into_iter().try_for_each(|rows| sink.push(writes, plan, rows))
         })?;
-        sink.finish(writes, plan, &origins, cancel)
+        sink.finish(writes, plan, cancel)
     }
 
     fn in_session(self, host: &SessionHost<'_>, transaction: &mut dyn Transaction) -> Result<(WriteCounts, Option<Outcome>)> {

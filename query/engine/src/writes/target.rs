@@ -15,6 +15,12 @@ pub(crate) fn check_same(transaction: &dyn Transaction, def: &TableDef) -> Resul
     Ok(transaction.table(&def.name).map_or(Ok(()), |seen| seen.check_revision(def.revision()))?)
 }
 
+/// Rows with all columns of a table.
+pub(super) fn table_batch(def: &TableDef, columns: Vec<ArrayRef>) -> Result<RecordBatch> {
+    let columns = def.columns.iter().zip(columns).map(|(column, values)| (&column.name, values, true));
+    Ok(RecordBatch::try_from_iter_with_nullable(columns).map_err(stoa_exec::Error::from)?)
+}
+
 /// A table in a transaction of the store.
 pub(crate) struct Target<'a> {
     pub transaction: &'a mut dyn Transaction,
@@ -58,10 +64,10 @@ pub(super) struct Origins {
 }
 
 /// Consecutive rows of one file.
-pub(super) struct Origin {
+struct Origin {
     /// The sink's number of the first.
     start: u64,
-    pub file: String,
+    file: String,
     names: RowNames,
 }
 
@@ -76,8 +82,7 @@ impl Origins {
         self.rows += rows as u64;
     }
 
-    /// `None` for the rows of a statement.
-    pub fn of(&self, row: u64) -> Option<&Origin> {
+    fn of(&self, row: u64) -> Option<&Origin> {
         self.runs.get(self.runs.partition_point(|run| run.start <= row).checked_sub(1)?)
     }
 }

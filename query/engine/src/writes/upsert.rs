@@ -1,58 +1,44 @@
-//! Upserts of complete rows, for loads and pipelines.
+//! Upserts of complete rows, for pipelines.
 
-use std::cell::LazyCell;
+use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch};
-use arrow::compute::concat_batches;
-use arrow::datatypes::DataType;
+use arrow::array::RecordBatch;
 use stoa_columnstore::TableDef;
-use stoa_exec::write::internal::CheckedTarget;
-use stoa_exec::write::{RowProgram, Upsert, UpsertCounts};
-use stoa_exec::{CancelToken, QueryContext};
+use stoa_exec::QueryContext;
+use stoa_exec::write::UpsertCounts;
 use stoa_plan::Query;
-use stoa_plan::write::{ConflictAction, OnConflict};
+use stoa_plan::write::WriteKind;
 use stoa_sql::OnDuplicate;
 
-use super::cast_errors::CastQuery;
-use super::compile::{SetList, check_assigned};
-use super::returning::rows_table;
-use super::rules::Rules;
+use super::Writes;
+use super::compile::{SetList, check_assigned, compile_stream};
+use super::host::SessionHost;
 use super::target::Target;
-use super::{Writes, numbers};
-use crate::{Error, Result};
+use crate::Result;
+use crate::write_plan::WritePlan;
 
-/// A planned upsert.
+/// The write plan of an upsert, of which only the sink runs.
 pub(crate) struct OnKey {
-    pub on_conflict: OnConflict,
-    /// The SET list, and the rules for the rows that it produces.
-    assignments: Option<(CastQuery, Option<Rules>, SetList)>,
+    plan: WritePlan,
+    pub set_list: Option<SetList>,
 }
 
 impl OnKey {
-    /// ON DUPLICATE KEY UPDATE with a bound SET list.
-    pub fn of_set_list(writes: &Writes, def: &TableDef, bound: Query, assigned: &[String]) -> Result<OnKey> {
-        check_assigned(def, assigned)?;
-        let query = CastQuery::plan(writes, bound)?;
-        let set_list = SetList::new(def, query.physical().clone(), assigned);
-        let on_conflict = OnConflict { action: ConflictAction::Update, key: None };
-        Ok(OnKey { on_conflict, assignments: Some((query, Rules::of(def), set_list)) })
+    /// `update` is the bound SET list of [`OnDuplicate::Update`], with the columns that it assigns.
+    pub fn new(writes: &Writes, def: &Arc<TableDef>, action: OnDuplicate, update: Option<(Query, Vec<String>)>) -> Result<OnKey> {
+        let set_list = update.map(|(bound, assigned)| -> Result<SetList> {
+            check_assigned(def, &assigned)?;
+            Ok(SetList::new(def, writes.queries().physical(bound)?, &assigned))
+        });
+        let set_list = set_list.transpose()?;
+        Ok(OnKey { plan: compile_stream(writes.queries(), def.clone(), &[], action, set_list.clone())?, set_list })
     }
 
-    /// An upsert without a SET list.
-    pub fn of_rows(on_duplicate: OnDuplicate) -> Option<OnKey> {
-        let action = match on_duplicate {
-            OnDuplicate::Refuse | OnDuplicate::Update => return None,
-            OnDuplicate::Replace => ConflictAction::Replace,
-            OnDuplicate::Skip => ConflictAction::Skip,
-        };
-        Some(OnKey { on_conflict: OnConflict { action, key: None }, assignments: None })
+    pub fn kind(&self) -> WriteKind {
+        self.plan.program.kinds().next().cloned().unwrap_or(WriteKind::Insert)
     }
 
-    pub fn set_list(&self) -> Option<&SetList> {
-        self.assignments.as_ref().map(|(.., set_list)| set_list)
-    }
-
-    /// As [`Upsert::run`].
+    /// Upserts rows as they come. `written` receives those that it inserts or updates.
     pub fn run(
         &self,
         writes: &Writes,
@@ -61,47 +47,7 @@ impl OnKey {
         input: &mut dyn Iterator<Item = stoa_exec::Result<RecordBatch>>,
         written: &mut dyn FnMut(RecordBatch) -> Result<()>,
     ) -> Result<UpsertCounts> {
-        let def = target.def;
-        let program = LazyCell::new(|| RowProgram::compile(self.assignments.as_ref()?.0.physical(), ctx).ok()?);
-        let assign = |columns: Vec<ArrayRef>| -> Result<RecordBatch> {
-            let (query, rules, set_list) =
-                self.assignments.as_ref().ok_or_else(|| Error::Invalid("the upsert has no SET list".into()))?;
-            // After an error the query runs too, because it names the column that a value does not fit.
-            let computed = program.as_ref().and_then(|program| program.run(&columns).ok());
-            let rows = computed.map_or_else(|| run_assignments(writes, def, query, &columns, &ctx.cancel), Ok)?;
-            let Some(rules) = rules.as_ref().filter(|_| rows.num_rows() > 0) else { return Ok(rows) };
-            let rows = rules.keep_addressed(writes, &rows, &ctx.cancel)?;
-            // The common `id = last_insert_id(id)` changes nothing.
-            for &ordinal in set_list.assigned_ids.iter().filter(|at| rows.column(1 + **at) != &columns[1 + **at]) {
-                numbers::pass(writes, def, ordinal, rows.column(1 + ordinal), &ctx.cancel)?;
-            }
-            Ok(rows)
-        };
-        let allocated = || writes.cx().diagnostics.current().allocated.clone();
-        let collided = |ordinal: usize, id: i64| numbers::restart(writes, def, ordinal, id);
-        Upsert { on_conflict: self.on_conflict, assign: &assign, ctx }.run(
-            &mut CheckedTarget::new(&mut target, &allocated, &collided),
-            def,
-            input,
-            written,
-        )
+        let host = SessionHost { writes, def: target.def, values: &[], ctx };
+        self.plan.program.upsert(0, &mut target, &host, input, written)
     }
-}
-
-/// Evaluates a SET list as a query over the existing and the proposed rows.
-fn run_assignments(
-    writes: &Writes,
-    def: &TableDef,
-    query: &CastQuery,
-    rows: &[ArrayRef],
-    cancel: &CancelToken,
-) -> Result<RecordBatch> {
-    let run = |plan: &Query| {
-        let mut columns = vec![("$row".to_owned(), DataType::UInt64)];
-        columns.extend(def.columns.iter().map(|c| (c.name.clone(), c.ty.clone())));
-        columns.extend(def.columns.iter().map(|c| (format!("values${}", c.name), c.ty.clone())));
-        writes.store().execute_over(plan, rows_table(def, stoa_sql::DUPLICATES, columns, rows.to_vec())?, cancel)
-    };
-    let result = query.run(writes, def, &run)?;
-    Ok(concat_batches(&result.schema, &result.batches).map_err(stoa_exec::Error::from)?)
 }

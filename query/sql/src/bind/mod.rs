@@ -111,7 +111,7 @@ use crate::statement::ROW_COLUMN;
 use budget::Budget;
 pub use changes::{
     BoundMerge, BoundPipeline, CHANGED, DUPLICATES, PipelineField, StepKind, bind_delete, bind_duplicate_update, bind_insert,
-    bind_insert_rows, bind_merge_steps, bind_pipeline, bind_shared_delete, bind_shared_update, bind_stream, bind_update,
+    bind_insert_rows, bind_merge_steps, bind_pipeline, bind_shared_delete, bind_shared_update, bind_table_rows, bind_update,
 };
 use columns::Columns;
 use layers::{Aggregates, Calls, Conversions, Expressions, Functions, Lifter, Plans, Queries, QueryContext};
@@ -168,21 +168,6 @@ pub fn bind_table_query(query: &QueryText, catalog: &dyn Catalog) -> Result<(Que
         let relation = binder.plans().shown(relation, Instants::OfColumns)?;
         let arrays = relation.columns.iter().map(|column| column.ty == DataType::JsonArray).collect();
         Ok((binder.finish(relation)?.0, arrays))
-    })
-}
-
-/// As [`bind_query`], for the last columns of a new table, whose columns have these types.
-///
-/// # Errors
-/// As [`bind_query`].
-pub fn bind_table_rows(query: &QueryText, catalog: &dyn Catalog, types: &[DataType]) -> Result<Query, SqlError> {
-    query.bound(|| {
-        let mut binder = Binder::of(query, catalog);
-        let relation = binder.queries().query(&*query.tree()?)?;
-        let types = &types[types.len().saturating_sub(relation.columns.len())..];
-        let relation = binder.plans().without_inferred_types(relation, types);
-        let relation = binder.plans().as_table(relation, 0, types)?;
-        Ok(binder.finish(relation)?.0)
     })
 }
 

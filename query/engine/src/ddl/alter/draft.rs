@@ -7,6 +7,7 @@ use arrow::array::ArrayRef;
 use stoa_columnstore::{AlterTable as Change, ColumnDef, Computed, TableDef};
 use stoa_error::Cause;
 use stoa_exec::Conversion;
+use stoa_exec::write::generated_column_message;
 use stoa_plan::names::LocalName;
 use stoa_plan::{Collation, DataType, Literal, Value};
 use stoa_sql::{AlterTable, CreateSequence, Dialect, NewKey, RowQuery, RowValue};
@@ -16,7 +17,7 @@ use crate::ddl::definition::{self, StoredForms};
 use crate::ddl::{collations, indexes, ttl};
 use crate::names::kinds;
 use crate::statements::expressions::{self, is_generated};
-use crate::writes::{Writes, rules};
+use crate::writes::Writes;
 use crate::{Error, Result};
 
 /// See the module.
@@ -300,7 +301,7 @@ impl<'s> Draft<'s> {
     fn set_computed(&mut self, ordinal: usize, computed: Option<Computed>) -> Result<()> {
         let name = &self.def.columns[ordinal].name;
         if is_generated(&self.def, ordinal) {
-            return Err(rules::generated(&self.def, name));
+            return Err(Error::Invalid(generated_column_message(&self.def, name)));
         }
         if self.columns[ordinal].computed {
             return Err(Error::Invalid(format!(

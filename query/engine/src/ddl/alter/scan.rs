@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::Int64Type;
-use stoa_columnstore::{RowNames, TableDef};
+use stoa_columnstore::TableDef;
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
+use stoa_exec::write::check_violation_message;
 use stoa_plan::{DataType, Literal, Query, Value};
 use stoa_sql::internal::without_session_functions;
 use stoa_sql::{Catalog, RowQuery, RowSelection, RowValue};
@@ -14,10 +15,9 @@ use stoa_sql::{Catalog, RowQuery, RowSelection, RowValue};
 use super::draft::{Draft, Source};
 use crate::names::view::table_info;
 use crate::statements::expressions;
-use crate::writes::Writes;
-use crate::writes::cast_errors::CastQuery;
-use crate::writes::rules::{self, Rules};
-use crate::writes::streamed::{self, Run};
+use crate::writes::compile::{compile_insert, condition};
+use crate::writes::streamed::Run;
+use crate::writes::{Writes, load};
 use crate::{Error, Result, existing};
 
 /// See the module.
@@ -44,7 +44,8 @@ impl Scan<'_> {
         let scope = expressions::scope(&draft.def, |ordinal| Some(slots[ordinal]));
         for check in draft.def.checks.iter().filter(|check| draft.new_checks.contains(&check.name)) {
             if let Some(row) = find(expressions::violation(&check.condition, &scope), &slots)? {
-                return Err(rules::broken(&draft.def, check, row.columns(), 0));
+                let message = check_violation_message(&draft.def, (&check.name, condition(check)), row.columns(), 0);
+                return Err(Error::Known(Cause::FailedCheck, message));
             }
         }
         Ok(())
@@ -61,7 +62,7 @@ impl Scan<'_> {
     /// Writes every row, in its new form, into a staged table.
     pub(crate) fn copy(&self, draft: &Draft<'_>, staged: &str) -> Result<()> {
         let Scan { writes, cancel, .. } = *self;
-        let pending = pending_rules(writes, draft, &*existing(writes.store(), staged)?)?;
+        let mut pending = pending_rules(writes, draft, &*existing(writes.store(), staged)?)?;
         let (mut query, mut output) = (draft.query.clone(), vec![]);
         for (ordinal, (source, column)) in draft.columns.iter().zip(&pending.columns).enumerate() {
             let null = || RowValue::Literal(Literal { ty: column.logical_type(), value: Value::Null });
@@ -70,13 +71,14 @@ impl Scan<'_> {
             let is_text = column.is_interval() || column.logical_type() == DataType::Utf8;
             output.push(query.push(if is_text { value.cast(DataType::Utf8) } else { value }));
         }
-        let converts_nested =
-            draft.columns.iter().zip(&pending.columns).any(|(source, to)| source.is_converted() && to.ty.is_nested());
-        let (plan, rules) = (CastQuery::plan(writes, self.bind(&query, RowSelection::All, &output)?)?, Rules::of(&pending));
         let not_null: Vec<usize> = draft.new_not_null().filter(|ordinal| pending.computed(*ordinal).is_none()).collect();
+        // These get an error of their own.
+        not_null.iter().for_each(|ordinal| pending.columns[*ordinal].nullable = true);
+        let source = writes.queries().physical(self.bind(&query, RowSelection::All, &output)?)?;
+        let plan = compile_insert(writes.queries(), Arc::new(pending), source, &[])?;
         let copy = || {
-            let (mut rows, mut names) = (writes.store().rows(staged).map_err(Error::after_delivery)?, RowNames::default());
-            let mut take = |mut batch: RecordBatch| {
+            let mut rows = writes.store().rows(staged).map_err(Error::after_delivery)?;
+            let mut take = |batch: RecordBatch| {
                 if let Some(ordinal) = not_null.iter().find(|ordinal| batch.column(**ordinal).logical_null_count() > 0) {
                     if draft.columns[*ordinal].slot >= self.table.columns.len() {
                         let what = format!(
@@ -87,18 +89,10 @@ impl Scan<'_> {
                     }
                     return Err(has_nulls(&draft.def, *ordinal));
                 }
-                if let Some(rules) = &rules {
-                    batch = rules.keep_next(writes, &[], &batch, &mut names, cancel)?;
-                }
                 rows.push(&batch).map_err(Error::after_delivery)
             };
             let run: &Run<'_> = &|plan, sink| writes.run_committed(plan, cancel, sink);
-            // A path within a value is of little use without its column.
-            if converts_nested {
-                plan.stream(writes, &draft.def, run, &mut take)?;
-            } else {
-                streamed::each(run, plan.physical(), &mut take)??;
-            }
+            load::fill(writes, &plan, run, cancel, &mut take)?;
             rows.finish().map(drop).map_err(Error::after_delivery)
         };
         self.retrying(|| writes.rewriting(cancel, copy))

@@ -33,7 +33,10 @@ pub(crate) fn write(
 ) -> Result<(Written, u64)> {
     let reader = SliceReader::in_dialect(task, bound.dialect, target.def, &writes.names().source_access()?, ctx)?;
     let (rejects, counts) = (Rejects::new(&ctx.memory), WriteCounts::default());
-    let mut writer = Writer { writes, target, bound, skip: task.skip, ctx, rejects, counts, refused: 0, failure: None };
+    let is_checked = bound.on_key.is_none() && !target.def.unique_keys.is_empty();
+    let ignore = is_checked.then(|| OnKey::new(writes, &target.def.clone().into(), OnDuplicate::Skip, None)).transpose()?;
+    let ignore = ignore.as_ref();
+    let mut writer = Writer { writes, target, bound, ignore, skip: task.skip, ctx, rejects, counts, refused: 0, failure: None };
     let mut slices = vec![];
     for slice in &task.slices {
         let (before, progress) = (writer.refused, reader.read(slice, writes.store().worker_threads(), &mut writer));
@@ -51,6 +54,8 @@ struct Writer<'a, 't> {
     writes: &'a Writes,
     target: Target<'t>,
     bound: &'a Bound,
+    /// Finds the duplicate keys of a plain insert.
+    ignore: Option<&'a OnKey>,
     skip: SkipErrors,
     ctx: &'a QueryContext,
     rejects: Rejects,
@@ -91,11 +96,11 @@ impl Writer<'_, '_> {
     fn write(&mut self, rows: RecordBatch, locate: Locate<'_>) -> Result<()> {
         let (def, bound) = (self.target.def, self.bound);
         let rows = if bound.reads_ids { rows } else { numbers::fill(self.writes, def, &rows, &self.ctx.cancel)? };
-        match (&bound.on_key, OnKey::of_rows(OnDuplicate::Skip)) {
-            (Some(on_key), _) if on_key.set_list().is_some() => self.update(on_key, &rows, locate),
+        match (&bound.on_key, self.ignore) {
+            (Some(on_key), _) if on_key.set_list.is_some() => self.update(on_key, &rows, locate),
             (Some(on_key), _) => self.upsert(on_key, rows, &mut |_| Ok(())),
-            (None, Some(ignore)) if !def.unique_keys.is_empty() => self.insert_new(&ignore, &rows, locate),
-            (None, _) => self.target.transaction.insert(&def.name, &rows).map(|inserted| self.counts.inserted += inserted),
+            (None, Some(ignore)) => self.insert_new(ignore, &rows, locate),
+            (None, None) => self.target.transaction.insert(&def.name, &rows).map(|inserted| self.counts.inserted += inserted),
         }
     }
 

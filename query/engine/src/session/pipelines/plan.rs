@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use stoa_columnstore::TableDef;
 use stoa_ingest::{FieldSpec, FormatSpec, SkipErrors, Slice, SliceReader, Task};
 use stoa_sql::internal::CastDialect;
-use stoa_sql::{PipelineDefinition, PipelineField};
+use stoa_sql::{OnDuplicate, PipelineDefinition, PipelineField};
 
 use super::on_leaves::OnLeaves;
 use super::transform::TransformPlanner;
@@ -73,7 +73,7 @@ impl BatchPlan {
 }
 
 impl Bound {
-    fn new(writes: &Writes, pipeline: &Pipeline, def: &TableDef) -> Result<Bound> {
+    fn new(writes: &Writes, pipeline: &Pipeline, def: &Arc<TableDef>) -> Result<Bound> {
         let definition = &pipeline.definition_to_bind(def);
         let generated = Vec::from_iter((0..def.columns.len()).filter(|ordinal| is_generated(def, *ordinal)));
         let bound = stoa_sql::bind_pipeline(definition, &table_info(def), &generated, &writes.queries().view())?;
@@ -87,10 +87,8 @@ impl Bound {
             planner.push(column, query)?;
         }
         let planned = planner.finish(bound.filter, &bound.columns)?;
-        let on_key = match bound.update {
-            Some((query, assigned)) => Some(OnKey::of_set_list(writes, def, query, &assigned)?),
-            None => OnKey::of_rows(definition.on_duplicate),
-        };
+        let is_upsert = definition.on_duplicate != OnDuplicate::Refuse;
+        let on_key = is_upsert.then(|| OnKey::new(writes, def, definition.on_duplicate, bound.update)).transpose()?;
         let (source, skip) = (pipeline.source_spec(), skipped_errors(definition));
         Ok(Bound {
             task: Task { source, format, transform: planned.spec, skip, slices: vec![], batch_id: 0 },

@@ -9,7 +9,7 @@ use stoa_sql::{RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
 
 use crate::names::view::table_info;
 use crate::statements::expressions::{self, is_generated};
-use crate::writes::{Writes, rules};
+use crate::writes::{Writes, compile};
 use crate::{Error, Result};
 
 pub(crate) struct TransformPlanner<'a> {
@@ -116,7 +116,7 @@ impl<'a> TransformPlanner<'a> {
         let (scope, mut checks) = (expressions::scope(def, |ordinal| slots[ordinal]), vec![]);
         for check in &def.checks {
             let slot = self.bind(None, expressions::violation(&check.condition, &scope))?;
-            checks.push(CheckSpec { slot: slot as u32, condition: rules::condition(check).to_owned() });
+            checks.push(CheckSpec { slot: slot as u32, condition: compile::condition(check).to_owned() });
         }
         let is_id = |slot: usize| id_columns(def).any(|ordinal| slots[ordinal] == Some(slot));
         let reads_ids = self.values[first_rule..].iter().flat_map(ComputedValue::inputs).any(|(slot, _)| is_id(slot));

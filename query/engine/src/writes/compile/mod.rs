@@ -32,7 +32,7 @@ use crate::{Error, Result};
 
 pub(crate) use placement::has_leaf_operator;
 pub(crate) use steps::{SetList, check_assigned, condition, is_named, may_change, row_rules};
-pub(crate) use stream::{StreamSpec, compile_stream};
+pub(crate) use stream::compile_stream;
 
 /// The result of [`compile`].
 pub(crate) struct Compiled {
@@ -69,9 +69,9 @@ pub(crate) fn compile_delete(queries: &Queries, def: Arc<TableDef>, addresses: Q
     Ok(Compiler::new(queries, def).delete_rows(addresses, None)?.plan)
 }
 
-/// Inserts the rows of a distributed query that has all columns of the table.
-pub(crate) fn compile_insert(queries: &Queries, def: Arc<TableDef>, rows: Query) -> Result<WritePlan> {
-    let draft = Draft::new(Verb::Insert(OnDuplicate::Refuse), vec![Clause { kind: WriteKind::Insert, columns: &[] }]);
+/// Inserts the rows of a distributed query that has all columns of the table. It supplies those that are `named`, or else all.
+pub(crate) fn compile_insert(queries: &Queries, def: Arc<TableDef>, rows: Query, named: &[String]) -> Result<WritePlan> {
+    let draft = Draft::new(Verb::Insert(OnDuplicate::Refuse), vec![Clause { kind: WriteKind::Insert, columns: named }]);
     Ok(Compiler::new(queries, def).with_query(draft, rows, None)?.plan)
 }
 

@@ -29,6 +29,7 @@ impl Clause<'_> {
 }
 
 /// The SET list of an upsert.
+#[derive(Clone)]
 pub(crate) struct SetList {
     pub query: Query,
     /// It may change the shard key.
@@ -167,18 +168,15 @@ fn bind_rules(def: &TableDef, omitted: &[u32], catalog: &dyn Catalog) -> Result<
     info.columns.insert(0, TableColumn::plain("$row", DataType::UInt64, false));
     let mut query = RowQuery::new(info.columns.len()).at(catalog.timestamp());
     let mut slots: Vec<usize> = (1..info.columns.len()).collect();
-    let assigned = |text: &String, scope, column: &ColumnDef| {
-        RowValue::Assigned(Box::new(RowValue::Expression(text.clone(), scope)), column.logical_type(), Dialect::of(text).0)
-    };
     for ordinal in omitted.iter().map(|ordinal| *ordinal as usize) {
         if let Some(Computed::Default(text)) = def.computed(ordinal) {
-            slots[ordinal] = query.push(assigned(text, std::sync::Arc::default(), &def.columns[ordinal]));
+            slots[ordinal] = query.push(expressions::default(text, def.columns[ordinal].logical_type()));
         }
     }
     let given = expressions::scope(def, |ordinal| Some(slots[ordinal]));
     for (ordinal, column) in def.columns.iter().enumerate() {
         if let Some(Computed::Generated(text)) = def.computed(ordinal) {
-            slots[ordinal] = query.push(assigned(text, given.clone(), column));
+            slots[ordinal] = query.push(expressions::assigned(text, &given, column.logical_type()));
         }
     }
     let (all, mut output) = (expressions::scope(def, |ordinal| Some(slots[ordinal])), vec![0]);

@@ -1,124 +1,209 @@
 //! Runs the write plan of a stream: its owner pushes batches, and then finishes it. All rows get into the table, or none.
+//!
+//! A batch has all columns of the table, in any types. One of the Arrow type Null has no values, and gets its computed default.
 
 #[cfg(test)]
 mod tests;
 
 use std::borrow::Cow;
+use std::cell::RefCell;
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
-use stoa_columnstore::{RowNames, TableDef};
-use stoa_exec::write::WriteCounts;
-use stoa_exec::write::internal::{BadRow, Operator, Piece, Reports};
-use stoa_exec::{CancelToken, QueryContext};
+use arrow::array::{ArrayRef, RecordBatch, new_null_array};
+use stoa_columnstore::{Computed, RowNames, TableDef};
+use stoa_error::Cause;
+use stoa_exec::write::internal::{Operator, Piece, Reports};
+use stoa_exec::{CancelToken, KeptRows, Progress, QueryContext};
+use stoa_plan::write::DistributedWrite;
 use stoa_sql::OnDuplicate;
+use stoa_sql::internal::CastRules;
 
 use super::Writes;
-use super::direct_sink::DirectSink;
+use super::compile::compile_stream;
 use super::host::SessionHost;
-use super::target::{Located, Origins, Target, check_same};
+use super::target::{Located, Origins, Target, check_same, table_batch};
+use crate::stored_values::assigned_rows;
 use crate::transaction::idle::Busy;
 use crate::transaction::lock_waits::within;
-use crate::write_plan::{Source, Verb, WritePlan};
-use crate::{Error, Result, Rows, Transaction};
+use crate::write_plan::WritePlan;
+use crate::{Error, FileTables, Result, Rows, Transaction, WriteSession};
 
-/// Where the rows of a stream go.
-pub(crate) enum Destination {
-    /// To the plan's table, in the session's transaction or else in one of their own.
-    Table,
-    /// To a load that the caller has opened, such as that of a new or staged table. The plan must be a plain insert.
-    Load(Box<dyn Rows>),
-    /// They wait for [`WriteStream::apply`].
-    Caller,
-}
+/// Bytes of the copy of a bulk load that stay in memory.
+const COPY_BYTES: usize = 16 << 20;
 
-/// Takes a bad row with the name of its file. An error ends the stream.
-pub(crate) type OnBadRow = Box<dyn FnMut(&str, BadRow) -> Result<()> + Send>;
-
-/// See the module. As [`Rows`], it takes batches with the columns that the plan declares.
+/// See the module.
 pub(crate) struct WriteStream {
     writes: Writes,
-    plan: Arc<WritePlan>,
+    def: Arc<TableDef>,
+    on_duplicate: OnDuplicate,
+    casts: CastRules,
+    /// For each set of columns that batches have omitted, such as those that the header of a file lacks.
+    plans: Vec<(Vec<usize>, Arc<WritePlan>)>,
     ctx: QueryContext,
-    sink: Sink,
+    /// A bulk load of the store, which takes no locks. Without one, the rows are staged.
+    load: Option<Box<dyn Rows>>,
+    /// The rows of the load, which are staged instead if its commit meets a lock.
+    copy: Option<KeptRows>,
+    /// These enter a transaction together at the end, so an abandoned stream leaves nothing to undo.
+    staged: Option<Operator>,
     /// Set if it belongs to the session's transaction, which is not idle meanwhile.
     busy: Option<Busy<'static>>,
-    on_bad_row: Option<OnBadRow>,
     /// The position of the next row.
     file: String,
     names: RowNames,
     origins: Origins,
 }
 
-enum Sink {
-    Direct(DirectSink),
-    /// The rows enter a transaction together at the end, so an abandoned stream leaves nothing to undo.
-    Staged(Operator),
+impl WriteStream {
+    /// A stream whose rows wait for [`WriteStream::apply`]. The caller has checked that the session may write to the table.
+    pub fn staged(writes: &Writes, def: Arc<TableDef>, on_duplicate: OnDuplicate, cancel: &CancelToken) -> WriteStream {
+        WriteStream {
+            writes: writes.clone(),
+            def,
+            on_duplicate,
+            casts: writes.cx().casts(writes.cx().client_dialect()),
+            plans: vec![],
+            ctx: writes.store().write_context(cancel),
+            load: None,
+            copy: None,
+            staged: None,
+            busy: None,
+            file: String::new(),
+            names: RowNames::default(),
+            origins: Origins::default(),
+        }
+    }
+
+    /// A stream that is part of the session's transaction.
+    pub fn in_transaction(writes: &Writes, def: Arc<TableDef>, cancel: &CancelToken) -> WriteStream {
+        writes.transactions().set_has_written(true);
+        let busy = Some(Busy::new(Cow::Owned(writes.transactions().clone())));
+        WriteStream { busy, ..WriteStream::staged(writes, def, OnDuplicate::Refuse, cancel) }
+    }
+
+    /// A stream into a bulk load of the store.
+    pub fn of_load(writes: &Writes, load: Box<dyn Rows>, cancel: &CancelToken) -> WriteStream {
+        let def = Arc::new(load.table().clone());
+        WriteStream { load: Some(load), ..WriteStream::staged(writes, def, OnDuplicate::Refuse, cancel) }
+    }
+
+    /// The same for rows that cannot be read again: it keeps a copy, so that it can wait for locked keys.
+    pub fn with_copy(self) -> WriteStream {
+        let copy = (!self.def.unique_keys.is_empty()).then(|| KeptRows::new(COPY_BYTES, self.writes.store().temporary_space()));
+        WriteStream { copy, ..self }
+    }
+
+    /// Writes the staged rows in a transaction of the caller, who rolls it back after an error and may then call this again.
+    /// Returns the number of inserted and replaced rows.
+    pub fn apply(&mut self, transaction: &mut dyn Transaction) -> Result<u64> {
+        let WriteStream { writes, def, ctx, staged, origins, .. } = self;
+        check_same(transaction, def)?;
+        let Some(operator) = staged else { return Ok(0) };
+        let host = SessionHost { writes, def, values: &[], ctx };
+        let counts = operator.apply(&mut Located(Target { transaction, def }, origins), &host, &mut |_, _| Ok(()))?;
+        Ok(counts.inserted + counts.updated)
+    }
+
+    fn plan_for(&mut self, batch: &RecordBatch) -> Result<Arc<WritePlan>> {
+        let is_omitted =
+            |at: &usize| matches!(self.def.computed(*at), Some(Computed::Default(_))) && batch.column(*at).data_type().is_null();
+        let omitted = Vec::from_iter((0..self.def.columns.len()).filter(is_omitted));
+        if let Some((_, plan)) = self.plans.iter().find(|(own, _)| *own == omitted) {
+            return Ok(plan.clone());
+        }
+        let plan = Arc::new(compile_stream(self.writes.queries(), self.def.clone(), &omitted, self.on_duplicate, None)?);
+        self.plans.push((omitted, plan.clone()));
+        Ok(plan)
+    }
+
+    /// Passes a batch through all stages but the sink.
+    fn complete(&self, plan: &WritePlan, batch: &RecordBatch) -> Result<Vec<Piece>> {
+        let WriteStream { writes, def, ctx, names, .. } = self;
+        let batch = assigned_rows(def, batch, *names, self.casts)?;
+        let columns = batch.columns().iter().zip(&def.columns).map(|(values, column)| match values.data_type().is_null() {
+            true => new_null_array(&column.ty, batch.num_rows()),
+            false => values.clone(),
+        });
+        let rows = Piece { columns: columns.collect(), names: *names };
+        let pieces = plan.program.new_rows(rows, &SessionHost { writes, def, values: &[], ctx }, None)?;
+        // An error must come from the call that has the row. A load checks it that early by itself.
+        if self.load.is_some() { Ok(pieces) } else { plan.program.conform(pieces, None) }
+    }
+
+    fn stage(&mut self, plan: &WritePlan, rows: &[ArrayRef]) -> Result<()> {
+        let open = || Operator::new(plan.program.clone(), Reports::default(), self.ctx.clone());
+        Ok(self.staged.get_or_insert_with(open).stage(0, 0, rows)?)
+    }
+
+    /// Applies the staged rows as one statement, which waits for locks.
+    fn run(self, writes: &Writes) -> Result<u64> {
+        let (def, cancel) =
+            (self.def.clone(), if self.busy.is_some() { writes.cx().cancel_token() } else { self.ctx.cancel.clone() });
+        let stream = RefCell::new(self);
+        within(writes.transactions(), &def.name, &cancel, &|transaction| stream.borrow_mut().apply(transaction))
+    }
 }
 
-impl WriteStream {
-    /// Opens a plan of [`super::compile::compile_stream`]. The caller has checked that the session may write to the table.
-    pub fn open(writes: &Writes, plan: Arc<WritePlan>, destination: Destination, cancel: &CancelToken) -> Result<WriteStream> {
-        let (ctx, is_plain) = (writes.store().write_context(cancel), plan.verb == Verb::Insert(OnDuplicate::Refuse));
-        let in_transaction = matches!(destination, Destination::Table) && writes.transactions().writes_in_transaction();
-        let sink = match destination {
-            Destination::Load(_) if !is_plain => return Err(Error::Invalid("a load cannot replace or skip rows".into())),
-            Destination::Load(load) => Sink::Direct(DirectSink::of_stream(&plan, Some(load))),
-            Destination::Table if is_plain && !in_transaction => Sink::Direct(DirectSink::of_stream(&plan, None)),
-            Destination::Table | Destination::Caller => {
-                Sink::Staged(Operator::new(plan.program.clone(), Reports::default(), ctx.clone()))
-            }
-        };
-        let busy = in_transaction.then(|| {
-            writes.transactions().set_has_written(true);
-            Busy::new(Cow::Owned(writes.transactions().clone()))
-        });
-        let (writes, file, names, origins) = (writes.clone(), String::new(), RowNames::default(), Origins::default());
-        Ok(WriteStream { writes, plan, ctx, sink, busy, on_bad_row: None, file, names, origins })
+impl Rows for WriteStream {
+    fn table(&self) -> &TableDef {
+        &self.def
     }
 
-    /// Hands the rows that a cast or a constraint refuses to a callback, in their order, and goes on with the others. A duplicate key
-    /// remains an error, unless the plan is an upsert.
-    pub fn on_bad_row(&mut self, callback: OnBadRow) {
-        self.on_bad_row = Some(callback);
+    fn number_rows(&mut self, file: &str, unit: &'static str, first: u64) {
+        file.clone_into(&mut self.file);
+        self.names = RowNames { unit, first };
+        self.load.iter_mut().for_each(|load| load.number_rows(file, unit, first));
     }
 
-    /// Passes the next batch through all stages but the sink. Unless bad rows have a callback, NOT NULL and lengths are not checked yet.
-    pub fn complete(&mut self, batch: &RecordBatch) -> Result<Vec<Piece>> {
+    fn push(&mut self, batch: &RecordBatch) -> Result<()> {
         self.ctx.cancel.check()?;
-        let WriteStream { writes, plan, ctx, .. } = &*self;
-        let given = batch.columns().iter().map(|values| values.data_type().clone());
-        if !matches!(&plan.source, Source::Stream(types) if types.iter().map(|ty| ty.to_arrow()).eq(given)) {
-            return Err(Error::Invalid(format!("a batch for table '{}' does not have the declared columns", plan.def().name)));
+        let (given, wanted) = (batch.num_columns(), self.def.columns.len());
+        if given != wanted {
+            let what = format!("table '{}' has {wanted} columns, but {given} were given", self.def.name);
+            return Err(Error::Known(Cause::ValueCount, what));
         }
-        let (host, mut bad) = (SessionHost { writes, def: plan.def(), values: &[], ctx }, vec![]);
-        let rows = Piece { columns: batch.columns().to_vec(), names: self.names };
-        let pieces = plan.program.new_rows(rows, &host, self.on_bad_row.is_some().then_some(&mut bad))?;
+        let plan = self.plan_for(batch)?;
+        for rows in self.complete(&plan, batch)? {
+            self.origins.push(&self.file, rows.names, rows.rows());
+            let Some(load) = &mut self.load else {
+                self.stage(&plan, &rows.columns)?;
+                continue;
+            };
+            let rows = table_batch(&self.def, rows.columns)?;
+            load.push(&rows)?;
+            // Few loads need their copy, so this is no error.
+            if let Some(Err(error)) = self.copy.as_mut().map(|copy| copy.push(&rows)) {
+                tracing::debug!(%error, "a load could not keep a copy of its rows, and will not wait for locks");
+                self.copy = None;
+            }
+        }
         self.names.first = self.names.first.saturating_add(batch.num_rows() as u64);
-        if let Some(callback) = &mut self.on_bad_row {
-            bad.sort_by_key(|row| row.position.first);
-            bad.into_iter().try_for_each(|row| callback(&self.file, row))?;
-        }
-        Ok(pieces)
+        Ok(())
     }
 
-    /// Writes all rows in a transaction of the caller, who rolls it back after an error and may then call this again.
-    pub fn apply(&mut self, transaction: &mut dyn Transaction) -> Result<WriteCounts> {
-        let WriteStream { writes, plan, ctx, sink: Sink::Staged(operator), origins, .. } = self else {
-            return Err(Error::Invalid("the rows of a load cannot join a transaction".into()));
-        };
-        let def = &**plan.def();
-        check_same(transaction, def)?;
-        let host = SessionHost { writes, def, values: &[], ctx };
-        operator.apply(&mut Located(Target { transaction, def }, origins), &host, &mut |_, _| Ok(()))
+    /// The operator on the leaves has the stages of the plan.
+    fn write_on_leaves(
+        &mut self,
+        write: &DistributedWrite,
+        session: &mut dyn WriteSession,
+        files: &FileTables,
+        cancel: &CancelToken,
+        progress: &Progress,
+    ) -> Result<bool> {
+        self.load.as_mut().map_or(Ok(false), |load| load.write_on_leaves(write, session, files, cancel, progress))
     }
 
-    /// Makes all rows visible, or adds them to the session's transaction.
-    pub fn close(self) -> Result<WriteCounts> {
-        let (writes, plan, cancel) = (self.writes.clone(), self.plan.clone(), self.ctx.cancel.clone());
-        if let Sink::Direct(sink) = self.sink {
-            let inserted = sink.finish(&writes, &plan, &self.origins, &cancel)?;
-            return Ok(WriteCounts { proposed: inserted, inserted, ..WriteCounts::default() });
+    fn finish(mut self: Box<Self>) -> Result<u64> {
+        let writes = self.writes.clone();
+        if let Some(load) = self.load.take() {
+            let (mut copy, plan) = match (load.finish(), self.copy.take(), self.plans.pop()) {
+                (Err(error), Some(copy), Some((_, plan))) if error.cause() == Cause::RowLocked => (copy, plan),
+                (done, ..) => return done,
+            };
+            while let Some(rows) = copy.pop()? {
+                self.stage(&plan, &rows.columns)?;
+            }
+            return self.run(&writes.with_own_transaction());
         }
         if self.busy.is_some() {
             writes.transactions().begin_implicitly()?;
@@ -126,39 +211,6 @@ impl WriteStream {
                 return Err(Error::Invalid("the transaction ended before its load: no row was inserted".into()));
             }
         }
-        let stream = std::cell::RefCell::new(self);
-        within(writes.transactions(), &plan.def().name, &cancel, &|transaction| stream.borrow_mut().apply(transaction))
-    }
-}
-
-impl Rows for WriteStream {
-    fn table(&self) -> &TableDef {
-        self.plan.def()
-    }
-
-    fn number_rows(&mut self, file: &str, unit: &'static str, first: u64) {
-        file.clone_into(&mut self.file);
-        self.names = RowNames { unit, first };
-    }
-
-    fn push(&mut self, batch: &RecordBatch) -> Result<()> {
-        let mut pieces = self.complete(batch)?;
-        // An error must come from the call that has the row. Only a load checks it that early.
-        let waits = if let Sink::Direct(sink) = &self.sink { sink.holds(&self.writes, batch.num_rows()) } else { true };
-        if waits && self.on_bad_row.is_none() {
-            pieces = self.plan.program.conform::<Error>(pieces, None)?;
-        }
-        for rows in pieces {
-            self.origins.push(&self.file, rows.names, rows.rows());
-            match &mut self.sink {
-                Sink::Direct(sink) => sink.push(&self.writes, &self.plan, rows, &self.origins)?,
-                Sink::Staged(operator) => operator.stage(0, 0, &rows.columns)?,
-            }
-        }
-        Ok(())
-    }
-
-    fn finish(self: Box<Self>) -> Result<u64> {
-        self.close().map(|counts| counts.inserted + counts.updated)
+        self.run(&writes)
     }
 }

@@ -5,10 +5,10 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
 use stoa_plan::{DataType, Expr, Field, Literal, Query};
 
-use super::{CHANGED, changed_table, defaults, missing_column, statement};
+use super::{changed_table, defaults, missing_column, statement};
 use crate::bind::{Binder, Queries, Relation, column, null, placed, project};
 use crate::rewrite::dml::BY_NAME;
-use crate::{Catalog, Dialect, Insert, SqlError, TableColumn, TableInfo};
+use crate::{Catalog, Insert, QueryText, SqlError, TableColumn, TableInfo};
 
 impl Insert {
     /// An `INSERT ... BY NAME` with the list of the columns that its query has; `None` if it is another INSERT.
@@ -69,25 +69,20 @@ pub fn bind_insert_rows(insert: &Insert, catalog: &dyn Catalog) -> Result<(Query
     })
 }
 
-/// As [`bind_insert_rows`] for a stream, whose `columns` are ordinals of the table with the types of their values. The plan is a projection
-/// of a scan that has these columns.
+/// As [`bind_insert`], for CREATE TABLE AS, whose query gives the last columns of the table.
 ///
 /// # Errors
-/// If the statement is cancelled.
-pub fn bind_stream(
-    info: &TableInfo,
-    columns: &[(usize, DataType)],
-    dialect: Dialect,
-    catalog: &dyn Catalog,
-) -> Result<(Query, bool), SqlError> {
-    let given = columns.iter().enumerate().map(|(at, (_, ty))| TableColumn::plain(&at.to_string(), *ty, true)).collect();
-    let (name, revision) = (CHANGED.to_owned(), info.revision);
-    let source = TableInfo { name, columns: given, shard_key: vec![], unique_keys: vec![], reference: false, revision };
-    let mut binder = Binder::new(catalog, dialect);
-    binder.settings.changes = true;
-    let rows = binder.queries().scan(&source, false);
-    let relation = binder.queries().as_rows_of(info, &Vec::from_iter(columns.iter().map(|(ordinal, _)| *ordinal)), rows)?;
-    binder.finish(relation)
+/// What is wrong with the query.
+pub fn bind_table_rows(query: &QueryText, info: &TableInfo, catalog: &dyn Catalog) -> Result<Query, SqlError> {
+    query.bound(|| {
+        let mut binder = Binder::of(query, catalog);
+        let relation = binder.queries().query(&*query.tree()?)?;
+        let targets = Vec::from_iter(info.columns.len().saturating_sub(relation.columns.len())..info.columns.len());
+        let types = Vec::from_iter(targets.iter().map(|at| info.columns[*at].ty));
+        let relation = binder.plans().without_inferred_types(relation, &types);
+        let relation = binder.queries().as_rows_of(info, &targets, relation)?;
+        Ok(binder.finish(relation)?.0)
+    })
 }
 
 impl Queries<'_, '_> {

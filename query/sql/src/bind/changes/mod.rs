@@ -26,7 +26,7 @@ use stoa_plan::names::TableName;
 use stoa_plan::{DataType, Query};
 
 use assignments::Assigned;
-pub use insert::{bind_insert, bind_insert_rows, bind_stream};
+pub use insert::{bind_insert, bind_insert_rows, bind_table_rows};
 pub use merge::{BoundMerge, StepKind, bind_merge_steps};
 pub use on_conflict::{DUPLICATES, bind_duplicate_update};
 pub use pipeline::{BoundPipeline, PipelineField, bind_pipeline};
