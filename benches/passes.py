@@ -50,8 +50,8 @@ def fired(engine: Stoa, sql: str) -> list[str]:
 def seconds(engine: Stoa, sql: str, disabled: str, timeout: float) -> float:
     """The time of one run, at most `timeout`."""
     if engine.process is None:
-        # A temporary table bypasses the plan cache, as a disabled pass does, so that both sides include planning.
-        engine.run("CREATE TEMPORARY TABLE no_plan_cache (a INT); SELECT 1")
+        # Both sides include planning.
+        engine.run("SET plan_cache = OFF; SELECT 1")
     engine.run(f"SET disabled_optimizers = '{disabled}'; SELECT 1")
     assert engine.process
     timer = threading.Timer(timeout, engine.process.kill)

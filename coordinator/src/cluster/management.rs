@@ -215,13 +215,6 @@ impl ClusterStore for Cluster {
         routing::partitions_read(query, all).map(|read| format!("reads {} of {}", read.len(), count(all, "partition")))
     }
 
-    fn statistics_changed(&self, table: &str) -> Option<std::time::Instant> {
-        match self.elsewhere(table) {
-            Some((other, table)) => other.statistics_changed(table),
-            None => self.shared.statistics_changed(&*self.view().ok()?, self.key(table)),
-        }
-    }
-
     fn prefetch_statistics(&self) {
         if let Ok(database) = self.view() {
             self.shared.prefetch_statistics(&database, &database.tables.keys().cloned().collect::<Vec<_>>());

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_catalog::{Command, Definition, Privilege, Scope};
 use stoa_columnstore::{AlterTable, MergeState, MergeStatus, SchemaChange, StorageRequest, Table, TableDef};
+use stoa_engine::internal::PlanTarget;
 use stoa_engine::{
     ClientProcess, ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans,
     RecycleBin, Result, RetryLimit, Rows, Sequences, SessionDefaults, Store, TableCheck, TableLocks, Transaction, existing,
@@ -220,9 +221,20 @@ impl Store for Cluster {
     fn plan_basis(&self) -> Option<PlanBasis> {
         self.view().map(drop).ok()?;
         let scope = format!("{}\n{}", self.user, self.database);
-        // Cached plans were authorized for the current user of that name.
+        // A statement without tables has no privilege to check.
         let catalog = self.shared.admin.catalog();
         (!self.principal.is_dropped(&catalog)).then_some(PlanBasis { scope, definitions: catalog.version, statistics: 0 })
+    }
+
+    fn plan_target(&self) -> PlanTarget {
+        PlanTarget { leaves: self.net().leaves, feature_level: self.shared.admin.catalog().feature_level.0 }
+    }
+
+    fn row_count(&self, table: &str) -> Option<u64> {
+        if let Some((other, table)) = self.elsewhere(table) {
+            return other.row_count(table);
+        }
+        Some(self.shared.summary(&*self.view().ok()?, self.key(table))?.statistics.rows)
     }
 
     fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {

@@ -17,6 +17,16 @@ impl Authorizer<'_> {
         self.store.cluster().map_or(Ok(()), crate::ClusterStore::check_login)
     }
 
+    /// Checks that the user may read a stored table or view.
+    pub(crate) fn check_read(&self, name: &str) -> Result<()> {
+        self.store.cluster().map_or(Ok(()), |cluster| cluster.check_read(name))
+    }
+
+    /// Checks that the user may lock rows of a table.
+    pub(crate) fn check_lock(&self, table: &str) -> Result<()> {
+        self.store.cluster().map_or(Ok(()), |cluster| cluster.check_lock(table))
+    }
+
     /// Checks a statement as the client wrote it, before temporary tables get their internal names.
     pub(crate) fn check_internal_names(&self, statement: &Statement, text: &str) -> Result<()> {
         let cluster = self.store.cluster().filter(|_| statement.changes_catalog());

@@ -230,7 +230,7 @@ pub trait ClusterStore {
         self.forward(sql, cancel)
     }
 
-    /// When the statistics of a table last changed enough to outdate cached plans.
+    /// When the statistics of a table last changed enough to outdate cached plans. Sessions compare row counts instead.
     fn statistics_changed(&self, _table: &str) -> Option<Instant> {
         None
     }

@@ -89,12 +89,12 @@ impl Embedded {
         let workers =
             Workers { scheduler, pool: Arc::default(), settings, memory_limit, admission, space, history: Arc::default() };
         let view_states = ViewStates::start(&database, &workers);
-        let (plans, sequences, ddl_locks, names) = Default::default();
+        let (sequences, ddl_locks, names) = Default::default();
         let drop_retention = DEFAULT_DROP_RETENTION;
         let store = Embedded {
             database,
             workers,
-            plans,
+            plans: Arc::new(Plans::for_memory(memory_limit)),
             sequences,
             ddl_locks,
             table_locks: Arc::default(),
@@ -291,11 +291,12 @@ impl Store for Embedded {
         &self.sequences
     }
 
-    /// Loads, flushes and merges change statistics; small writes do not change them by much.
     fn plan_basis(&self) -> Option<PlanBasis> {
-        let (definitions, segments) = self.database.plan_versions();
-        self.plans.invalidate_changed(segments, &self.database);
-        Some(PlanBasis { scope: self.names.scope(), definitions, statistics: 0 })
+        Some(PlanBasis { scope: self.names.scope(), definitions: self.database.plan_versions().0, statistics: 0 })
+    }
+
+    fn row_count(&self, table: &str) -> Option<u64> {
+        self.database.table(&self.names.kept(table)).map(|table| table.rows())
     }
 
     fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {

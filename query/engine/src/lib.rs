@@ -57,6 +57,7 @@ mod writes;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::ddl::forwarded::stores_session_function;
+    pub use crate::plan_cache::PlanTarget;
 }
 
 pub use activity::{Activity, percent};

@@ -1,39 +1,32 @@
-//! Cached plans, by the shape of their text. A plan is valid while its [`PlanBasis`] is unchanged.
+//! The cache of compiled statements, which all sessions and users of a store share.
+//!
+//! It only stores: `statements::cache` decides whether an entry is right for a session. Entries are immutable, apart from the notes on
+//! when they were last found valid. The least recently used shape is evicted once the entries exceed a limit in bytes.
 
-use std::collections::{HashMap, HashSet};
-use std::num::NonZeroUsize;
+use std::borrow::Cow;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
 
 use arrow::datatypes::SchemaRef;
 use lru::LruCache;
 use parking_lot::Mutex;
-use stoa_columnstore::Database;
+use stoa_columnstore::TableDef;
 use stoa_exec::SmallQuery;
-use stoa_plan::names::TableName;
-use stoa_plan::{Literal, ParameterId, Query};
-use stoa_sql::{Dialect, Shape, Sharing};
+use stoa_plan::{Expr, Field, Literal, ParameterId, Plan, Query, optimizer};
+use stoa_sql::{Dialect, LockingQuery, Sharing, Statement, Zone};
 
-/// The descriptions of the columns of one plan.
-#[derive(Default)]
-pub(crate) struct ResultMetadata {
-    pub entries: Vec<(String, String)>,
-    /// The plan's schema with the entries. The server reuses an encoded header while it gets the same allocation.
-    pub schema: OnceLock<SchemaRef>,
-}
+/// The default limit.
+const MAX_BYTES: usize = 64 << 20;
+
+/// The most entries for one text. They differ in settings, or in values that are not parameters.
+const MAX_VARIANTS: usize = 32;
+
+/// A longer text is seldom repeated.
+const MAX_TEXT: usize = 1 << 16;
 
 /// The values that the parameters of a plan have.
 pub(crate) type Values = Vec<(ParameterId, Literal)>;
-
-/// Shapes whose plans are kept; those that were not asked for the longest go first.
-pub(crate) const SHAPES: NonZeroUsize = NonZeroUsize::new(256).unwrap();
-
-/// Plans of one shape, which differ in literals that are part of them.
-pub(crate) const PLANS: usize = 16;
-
-/// A longer text is seldom asked twice.
-pub(crate) const MAX_TEXT: usize = 1 << 16;
 
 /// What a plan hangs on besides its text.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,157 +39,248 @@ pub struct PlanBasis {
     pub statistics: u64,
 }
 
-/// See the module.
-pub struct Plans {
-    pub(crate) shapes: Mutex<LruCache<String, Vec<Arc<Kept>>>>,
-    /// The version of a data directory's segments that the plans were last checked against,
-    segments_version: AtomicU64,
-    /// and a fingerprint of each table's segments at that time.
-    segments: Mutex<Fingerprints>,
+/// What a plan assumes about the nodes that run it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PlanTarget {
+    /// The number of leaves.
+    pub leaves: usize,
+    /// The feature level of the cluster.
+    pub feature_level: u16,
 }
 
-#[derive(Default)]
-pub(crate) struct Fingerprints {
-    /// See [`Database::changed_tables`].
-    stamp: u64,
-    /// The number of segments and the sum of their IDs, by table ID.
-    tables: HashMap<u64, (usize, u64)>,
-    /// The size of `tables` from which it is rebuilt without the dropped ones.
-    max_tables: usize,
+/// The settings that the binder and the optimizer read. They get no others, so none can be missing from a [`Key`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct BindSettings {
+    pub zone: Zone,
+    pub native_types: bool,
+    /// See [`stoa_sql::Catalog::keeps_result_types`].
+    pub keeps_result_types: bool,
+    pub optimizer: optimizer::Options,
 }
 
-impl Fingerprints {
-    /// Returns the names of the tables whose segments have changed since the last call.
-    fn update(&mut self, database: &Database) -> HashSet<String> {
-        let mut changed = HashSet::new();
-        for table in database.changed_tables(&mut self.stamp) {
-            let fingerprint = (table.segments().count(), table.segments().map(|segment| segment.id()).sum());
-            if self.tables.insert(table.id, fingerprint).unwrap_or_default() != fingerprint {
-                changed.insert(TableName::decode(table.name()).table.to_lowercase());
-            }
-        }
-        if self.tables.len() > self.max_tables {
-            self.tables = database.tables().iter().filter_map(|table| self.tables.remove_entry(&table.id)).collect();
-            self.max_tables = 2 * self.tables.len();
-        }
-        changed
+/// Everything that gives a text its meaning, apart from the catalog.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Key<'a> {
+    /// Of its shape.
+    pub text: Cow<'a, str>,
+    pub dialect: Dialect,
+    /// See [`stoa_sql::Shape::is_internal`].
+    pub is_internal: bool,
+    pub database: Cow<'a, str>,
+    pub settings: BindSettings,
+    /// Identifies the session while it has temporary objects.
+    pub owner: Option<u64>,
+}
+
+impl Key<'_> {
+    pub fn into_owned(self) -> Key<'static> {
+        Key { text: self.text.into_owned().into(), database: self.database.into_owned().into(), ..self }
     }
 }
 
-/// A plan for texts of one shape.
-pub(crate) struct Kept {
-    basis: PlanBasis,
-    sharing: Sharing,
-    dialect: Dialect,
-    /// Whether it is the plan of a part of a statement.
-    internal: bool,
-    /// The segments of one of its tables have changed.
-    pub stale: AtomicBool,
-    /// When planning began.
-    pub began: Instant,
+/// What a name resolved to.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Resolution {
+    /// The internal name of a temporary table, and the text of a temporary view.
+    pub temporary: [Option<String>; 2],
+    pub table: Option<Arc<TableDef>>,
+    pub view: Option<String>,
+}
+
+/// What compiling a statement read from the catalog.
+pub(crate) struct Dependencies {
+    pub names: Vec<(String, Resolution)>,
+    /// The answers of [`stoa_sql::Catalog::is_default_schema`].
+    pub schemas: Vec<(String, bool)>,
+    /// Present if it is valid for one [`PlanBasis::scope`] only.
+    pub scope: Option<String>,
+    pub target: PlanTarget,
+    /// The sizes of the tables that estimates were based on.
+    pub rows: Vec<(String, u64)>,
+    /// The last [`PlanBasis::definitions`] for which they held.
+    pub version: AtomicU64,
+    /// They were not recorded, so any DDL invalidates the entry.
+    pub are_unknown: bool,
+}
+
+/// A privilege that is checked for each execution.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Requirement {
+    Read(String),
+    Lock(String),
+}
+
+/// The descriptions of the columns of one plan.
+#[derive(Default)]
+pub(crate) struct ResultMetadata {
+    pub entries: Vec<(String, String)>,
+    /// The plan's schema with the entries. The server reuses an encoded header while it gets the same allocation.
+    pub schema: OnceLock<SchemaRef>,
+}
+
+/// The row locks of FOR UPDATE.
+pub(crate) struct RowLocks {
+    /// With its query before optimization, from which plans for more rows are made.
+    pub bound: LockingQuery,
+    /// It was written as FOR SHARE.
+    pub is_shared: bool,
+}
+
+/// A query that is ready to run.
+pub(crate) struct CompiledQuery {
     pub plan: Arc<Query>,
     /// The same, if it may read no more than a few rows.
     pub small: Option<SmallQuery>,
-    pub metadata: Arc<ResultMetadata>,
+    pub metadata: ResultMetadata,
+    pub locks: Option<RowLocks>,
 }
 
-impl Kept {
-    fn is_valid(&self, basis: &PlanBasis) -> bool {
-        self.basis == *basis && !self.stale.load(Ordering::Relaxed)
-    }
-
+impl CompiledQuery {
     pub fn with_values(&self, values: &Values) -> Arc<Query> {
         if values.is_empty() { self.plan.clone() } else { Arc::new(self.plan.with_values(values)) }
     }
 
-    /// The values of its parameters, if it is right for these literals on this basis.
-    pub fn values(&self, literals: &[Literal], basis: &PlanBasis) -> Option<Values> {
-        if self.is_valid(basis) { self.sharing.values(literals) } else { None }
+    /// About how much memory it takes.
+    pub fn bytes(&self) -> usize {
+        let metadata: usize = self.metadata.entries.iter().map(|(name, value)| 2 * (name.len() + value.len()) + 256).sum();
+        (1 + usize::from(self.small.is_some()) + usize::from(self.locks.is_some())) * plan_bytes(&self.plan) + metadata
     }
+}
+
+/// About how much memory a plan takes.
+pub(crate) fn plan_bytes(query: &Query) -> usize {
+    let fields = |fields: &[Field]| fields.iter().map(|field| size_of::<Field>() + field.name.len()).sum::<usize>();
+    let mut bytes = size_of::<Query>() + fields(&query.output);
+    for plan in query.plans() {
+        plan.walk(&mut |node| {
+            bytes += size_of::<Plan>() + node.defines().len() * (size_of::<Field>() + 32);
+            for expr in node.expressions() {
+                expr.walk_with_bodies(&mut |part| {
+                    bytes += size_of::<Expr>();
+                    if let Expr::Literal(literal) = part {
+                        bytes += stoa_sql::internal::literal_bytes(literal);
+                    }
+                });
+            }
+        });
+    }
+    bytes
+}
+
+/// A cached statement.
+pub(crate) struct Compiled {
+    pub key: Key<'static>,
+    /// See [`Statement::outline`].
+    pub outline: Statement,
+    pub sharing: Sharing,
+    pub dependencies: Dependencies,
+    pub requirements: Vec<Requirement>,
+    pub query: Arc<CompiledQuery>,
+    /// It was found invalid or outgrown, and goes when its text is compiled again.
+    pub is_stale: AtomicBool,
+}
+
+impl Compiled {
+    fn bytes(&self) -> usize {
+        // A definition may be a copy, or outlive its table.
+        let resolution = |(name, found): &(String, Resolution)| {
+            let columns = found.table.as_ref().map_or(0, |def| size_of::<TableDef>() + 2 * size_of_val(&def.columns[..]));
+            size_of::<Resolution>() + 3 * name.len() + found.view.as_ref().map_or(0, String::len) + columns
+        };
+        let names: usize = self.dependencies.names.iter().map(resolution).sum();
+        size_of::<Compiled>() + self.key.text.len() + self.sharing.bytes() + names + self.query.bytes()
+    }
+}
+
+/// The entries for one text, the newest first, each with its size.
+pub(crate) type Variants = Arc<[(Arc<Compiled>, usize)]>;
+
+/// See the module.
+pub struct Plans {
+    entries: Mutex<Entries>,
+    hasher: RandomState,
+    max_bytes: usize,
+    compilations: AtomicU64,
+}
+
+struct Entries {
+    /// By a hash of the text, the database and the owner.
+    shapes: LruCache<u64, Variants>,
+    bytes: usize,
+}
+
+fn total(variants: &[(Arc<Compiled>, usize)]) -> usize {
+    variants.iter().map(|(_, bytes)| bytes).sum()
 }
 
 impl Default for Plans {
     fn default() -> Plans {
-        Plans {
-            shapes: Mutex::new(LruCache::new(SHAPES)),
-            segments_version: AtomicU64::new(u64::MAX),
-            segments: Mutex::default(),
-        }
+        Plans::for_memory(usize::MAX)
     }
 }
 
 impl Plans {
-    /// Invalidates the plans that read a table whose segments, and thus statistics, have changed. `version` changes with any of them.
-    pub(crate) fn invalidate_changed(&self, version: u64, database: &Database) {
-        if self.segments_version.load(Ordering::Relaxed) == version {
+    /// A cache for a process with this memory limit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_memory(limit: usize) -> Plans {
+        let entries = Mutex::new(Entries { shapes: LruCache::unbounded(), bytes: 0 });
+        Plans { entries, hasher: RandomState::new(), max_bytes: MAX_BYTES.min(limit / 16), compilations: AtomicU64::new(0) }
+    }
+
+    /// How many statements were compiled because they were not found.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn compilations(&self) -> u64 {
+        self.compilations.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn count_compilation(&self) {
+        self.compilations.fetch_add(1, Ordering::Relaxed);
+    }
+
+    #[cfg(test)]
+    pub(crate) fn bytes(&self) -> usize {
+        self.entries.lock().bytes
+    }
+
+    fn hash(&self, key: &Key<'_>) -> Option<u64> {
+        (key.text.len() <= MAX_TEXT).then(|| self.hasher.hash_one((&*key.text, &*key.database, key.owner)))
+    }
+
+    /// The entries that may have a key.
+    pub(crate) fn get(&self, key: &Key<'_>) -> Option<Variants> {
+        let hash = self.hash(key)?;
+        self.entries.lock().shapes.get(&hash).cloned()
+    }
+
+    /// Adds an entry, in place of the stale ones and of one for the same executions.
+    pub(crate) fn put(&self, new: Compiled) {
+        let (Some(hash), bytes) = (self.hash(&new.key), new.bytes()) else { return };
+        if bytes > self.max_bytes / 8 {
             return;
         }
-        let Some(mut known) = self.segments.try_lock() else { return };
-        let changed = known.update(database);
-        for kept in self.shapes.lock().iter().flat_map(|(_, plans)| plans) {
-            if kept.plan.scans().iter().any(|scan| changed.contains(&scan.name().table.to_lowercase())) {
-                kept.stale.store(true, Ordering::Relaxed);
-            }
-        }
-        self.segments_version.store(version, Ordering::Relaxed);
-    }
-
-    /// The plan of a text, if one was made on this basis that is right for its literals.
-    pub(crate) fn get(&self, shape: &Shape, basis: &PlanBasis) -> Option<Arc<Query>> {
-        let (kept, values) = self.find(shape, shape.literals(), basis)?;
-        Some(kept.with_values(&values))
-    }
-
-    /// The plan for a text of this shape with these literals, and the values of its parameters.
-    pub(crate) fn find(&self, shape: &Shape, literals: &[Literal], basis: &PlanBasis) -> Option<(Arc<Kept>, Values)> {
-        let is_for_shape = |kept: &&Arc<Kept>| {
-            kept.dialect == shape.dialect() && kept.internal == shape.is_internal() && kept.sharing.has_spellings_of(shape)
+        let new = Arc::new(new);
+        let stays = |(old, _): &&(Arc<Compiled>, usize)| {
+            let is_same = old.key == new.key && old.sharing == new.sharing && old.dependencies.scope == new.dependencies.scope;
+            !is_same && !old.is_stale.load(Ordering::Relaxed)
         };
-        self.shapes
-            .lock()
-            .get(shape.key())?
-            .iter()
-            .filter(is_for_shape)
-            .find_map(|kept| kept.values(literals, basis).map(|values| (kept.clone(), values)))
-    }
-
-    /// Keeps a plan for the texts of a shape that it is right for.
-    pub(crate) fn put(&self, shape: &Shape, sharing: Sharing, basis: PlanBasis, began: Instant, plan: Arc<Query>) {
-        self.put_described(shape, sharing, basis, began, plan, Arc::default());
-    }
-
-    /// The same with the metadata of its result.
-    pub(crate) fn put_described(
-        &self,
-        shape: &Shape,
-        sharing: Sharing,
-        basis: PlanBasis,
-        began: Instant,
-        plan: Arc<Query>,
-        metadata: Arc<ResultMetadata>,
-    ) {
-        if shape.key().len() > MAX_TEXT {
-            return;
+        let mut entries = self.entries.lock();
+        let old = entries.shapes.pop(&hash).unwrap_or_default();
+        let mut room = self.max_bytes / 4 - bytes;
+        let fits = |(_, bytes): &&(Arc<Compiled>, usize)| room.checked_sub(*bytes).map(|left| room = left).is_some();
+        let others = old.iter().filter(stays).take(MAX_VARIANTS - 1).take_while(fits).cloned();
+        let variants: Variants = std::iter::once((new.clone(), bytes)).chain(others).collect();
+        entries.bytes = entries.bytes - total(&old) + total(&variants);
+        entries.shapes.put(hash, variants);
+        let mut evicted = vec![];
+        while entries.bytes > self.max_bytes
+            && let Some((_, variants)) = entries.shapes.pop_lru()
+        {
+            entries.bytes -= total(&variants);
+            evicted.push(variants);
         }
-        let mut all = self.shapes.lock();
-        let kept = all.get_or_insert_mut(shape.key().to_owned(), Vec::new);
-        let dialect = shape.dialect();
-        let is_other = |kept: &Kept| kept.dialect != dialect || kept.sharing != sharing;
-        let is_right = |kept: &Arc<Kept>| kept.basis.scope != basis.scope || (kept.is_valid(&basis) && is_other(kept));
-        kept.retain(is_right);
-        if kept.len() == PLANS {
-            kept.remove(0);
-        }
-        kept.push(Arc::new(Kept {
-            basis,
-            sharing,
-            dialect,
-            internal: shape.is_internal(),
-            stale: false.into(),
-            began,
-            small: SmallQuery::new(&plan),
-            metadata,
-            plan,
-        }));
+        // Freeing plans takes a while.
+        drop(entries);
     }
 }

@@ -17,6 +17,7 @@ use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
 use stoa_sql::Optimize;
 
 use crate::activity::Listed;
+use crate::plan_cache::PlanTarget;
 use crate::retry::RetryLimit;
 use crate::{
     ClientProcess, ClusterStore, DdlLocks, Error, FileTables, Granted, History, Outcome, PlanBasis, Plans, RecycleBin, Result,
@@ -177,6 +178,18 @@ pub trait Store: Send + Sync {
 
     /// What plans made now hang on; `None` if that is not known.
     fn plan_basis(&self) -> Option<PlanBasis>;
+
+    /// What plans made now assume about the nodes. It changes only with [`PlanBasis::definitions`].
+    #[doc(hidden)]
+    fn plan_target(&self) -> PlanTarget {
+        PlanTarget { leaves: self.net().leaves, feature_level: 0 }
+    }
+
+    /// The approximate number of rows of a table. It is asked for each execution of a plan, so it should be cheap.
+    #[doc(hidden)]
+    fn row_count(&self, table: &str) -> Option<u64> {
+        self.statistics(table).map(|statistics| statistics.rows)
+    }
 
     /// Runs a small query over what is committed, without workers. `None` if it should take the ordinary way.
     fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {

@@ -96,6 +96,16 @@ pub trait Catalog: Send + Sync {
     fn timestamp(&self) -> Option<i64> {
         None
     }
+    /// The value of `last_insert_id()`; `None` without a session.
+    #[doc(hidden)]
+    fn last_insert_id(&self) -> Option<i64> {
+        None
+    }
+    /// Where the binder records parameters, if the statement is compiled for the plan cache.
+    #[doc(hidden)]
+    fn parameters(&self) -> Option<&crate::parameters::Parameters> {
+        None
+    }
     /// The session's `native_types` setting.
     fn native_types(&self) -> bool {
         false

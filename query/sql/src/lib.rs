@@ -31,6 +31,7 @@ mod native_types;
 mod nesting;
 mod numbers;
 mod over;
+mod parameters;
 mod parse;
 mod placeholders;
 mod prepared;

@@ -55,7 +55,8 @@ impl Statement {
         let advances_other = |at: &usize, name: &str| matches!(call_at(&tokens[*at..]), Some((NumberCall::Next(other), _)) if !other.eq_ignore_ascii_case(name));
         let runs = !matches!(self, Statement::DescribeQuery(_) | Statement::Explain { analyze: false, .. });
         let is_constant = |call: &NumberCall| match call {
-            NumberCall::LastInsertId => true,
+            // A cached plan has a parameter for it.
+            NumberCall::LastInsertId => text.shape().is_none(),
             NumberCall::Next(_) | NumberCall::Set { .. } => runs_once,
             NumberCall::Current(name) => runs_once || runs && writes.iter().all(|at| advances_other(at, name)),
             NumberCall::Last => runs_once || runs && writes.is_empty(),

@@ -1,7 +1,7 @@
 //! The shape of a text: what is left of it without the values of its literals and parameters. Queries of one shape share a plan.
 //!
 //! A shape is found without the parser's tokenizer, in a fraction of a microsecond. What may not be read so has no literals: its shape is the
-//! whole text.
+//! whole text. Comments and a final semicolon are not part of a shape, and the sign of a number belongs to its value.
 
 use std::borrow::Cow;
 
@@ -28,7 +28,7 @@ pub struct Shape {
     parameters: Vec<usize>,
     /// Whether the parameters still lack their values.
     unbound: bool,
-    /// The text of the numbers that their value does not determine, such as `1e3` and `007`, by their index.
+    /// The text of the numbers that their value does not determine, such as `1e3`, `007` and `-1`, by their index.
     pub(crate) spellings: Vec<(usize, String)>,
     /// Whether it comes from [`Shape::under`].
     internal: bool,
@@ -38,12 +38,12 @@ impl Source<'_> {
     /// As [`Shape::of`].
     #[must_use]
     pub fn shape(self) -> Shape {
-        Shape::beginning(self, ["SELECT", "WITH"])
+        Shape::beginning(self, &["SELECT", "WITH"])
     }
 
     /// As [`Shape::of_change`].
     pub(crate) fn shape_of_change(self) -> Shape {
-        Shape::beginning(self, ["UPDATE", "DELETE"])
+        Shape::beginning(self, &["UPDATE", "DELETE"])
     }
 }
 
@@ -78,14 +78,11 @@ impl Shape {
         self.unbound
     }
 
-    fn beginning(source: Source<'_>, words: [&str; 2]) -> Shape {
+    fn beginning(source: Source<'_>, words: &[&str]) -> Shape {
         let Source { text, dialect, .. } = source;
         let whole = || Shape { key: text.to_owned(), dialect, ..Shape::default() };
-        if text.len() > MAX_TEXT || !begins(text, words) {
-            return whole();
-        }
-        let mut reader = Reader { text, at: 0, shape: Shape { dialect, ..Shape::default() } };
-        if reader.read().is_some() { reader.shape } else { whole() }
+        let mut reader = Reader { text, at: 0, copied: 0, shape: Shape { dialect, ..Shape::default() } };
+        if text.len() <= MAX_TEXT && reader.read(words).is_some() { reader.shape } else { whole() }
     }
 
     /// The dialect of the text.
@@ -148,11 +145,6 @@ impl Shape {
     }
 }
 
-fn begins(text: &str, words: [&str; 2]) -> bool {
-    let word = text.trim_start();
-    words.iter().any(|begin| word.get(..begin.len()).is_some_and(|word| word.eq_ignore_ascii_case(begin)))
-}
-
 fn in_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || byte >= 0x80
 }
@@ -160,57 +152,147 @@ fn in_word(byte: u8) -> bool {
 struct Reader<'a> {
     text: &'a str,
     at: usize,
+    /// The text before this position is in the key.
+    copied: usize,
     shape: Shape,
 }
 
 impl Reader<'_> {
-    /// Reads all of the text; `None` if a part of it could mean something else to the parser.
-    fn read(&mut self) -> Option<()> {
-        let bytes = self.text.as_bytes();
-        let mut copied = 0;
-        while let Some(byte) = bytes.get(self.at) {
-            let (start, next) = (self.at, bytes.get(self.at + 1).copied().unwrap_or_default());
-            let value = match byte {
-                b'\'' => Some(self.string()?),
-                b'0'..=b'9' => Some(self.number()?),
-                b'.' if next.is_ascii_digit() => return None,
-                b'?' => {
-                    self.at += 1;
-                    self.shape.unbound = true;
-                    self.shape.parameters.push(self.shape.literals.len());
-                    Some(Literal { ty: DataType::Null, value: Value::Null })
-                }
-                b'"' | b'`' => {
-                    self.at += 2 + bytes[self.at + 1..].iter().position(|other| other == byte)?;
-                    None
-                }
-                // Comments, and texts in dollars or with escapes.
-                b'$' | b'#' | b'\\' | b'@' | b';' => return None,
-                b'-' if next == b'-' => return None,
-                b'/' if next == b'*' => return None,
-                byte if in_word(*byte) => {
-                    self.at += bytes[self.at..].iter().take_while(|byte| in_word(**byte)).count();
-                    // The mark of another kind of string, such as `x'00'`.
-                    if bytes.get(self.at) == Some(&b'\'') {
-                        return None;
-                    }
-                    None
-                }
-                _ => {
-                    self.at += 1;
-                    None
-                }
-            };
-            if let Some(value) = value {
-                self.shape.key.push_str(&self.text[copied..start]);
-                self.shape.key.push(LITERAL);
-                copied = self.at;
-                self.shape.literals.push(value);
-                self.shape.places.push(start);
-            }
+    /// Reads a text that begins with one of the words; `None` if a part of it could mean something else to the parser.
+    fn read(&mut self, words: &[&str]) -> Option<()> {
+        self.skip_blanks()?;
+        self.copied = self.at;
+        let rest = &self.text[self.at..];
+        words.iter().find(|word| rest.get(..word.len()).is_some_and(|own| own.eq_ignore_ascii_case(word)))?;
+        self.shape.key.reserve(rest.len());
+        while let Some(byte) = self.text.as_bytes().get(self.at) {
+            self.part(*byte)?;
         }
-        self.shape.key.push_str(&self.text[copied..]);
+        self.shape.key.push_str(self.text[self.copied..].trim_ascii_end());
         Some(())
+    }
+
+    fn part(&mut self, byte: u8) -> Option<()> {
+        let (bytes, start) = (self.text.as_bytes(), self.at);
+        let next = bytes.get(start + 1).copied().unwrap_or_default();
+        match byte {
+            b'\'' => self.string().map(|value| self.add(value, start, start))?,
+            b'x' | b'X' if next == b'\'' => self.bytes().map(|value| self.add(value, start, start))?,
+            b'0'..=b'9' => self.number().map(|value| self.add(value, start, start))?,
+            b'-' if next.is_ascii_digit() && self.expects_operand() => self.negative_number()?,
+            b'.' if next.is_ascii_digit() => return None,
+            b'?' => {
+                self.at += 1;
+                self.shape.unbound = true;
+                self.shape.parameters.push(self.shape.literals.len());
+                self.add(Literal { ty: DataType::Null, value: Value::Null }, start, start);
+            }
+            b'"' | b'`' => self.at += 2 + bytes[start + 1..].iter().position(|other| *other == byte)?,
+            b'@' if next.is_ascii_alphabetic() || matches!(next, b'@' | b'_') => self.at += 1,
+            // Operators, and strings in dollars or with escapes.
+            b'$' | b'#' | b'\\' | b'@' | 1 => return None,
+            b';' => {
+                self.at += 1;
+                self.skip_blanks()?;
+                (self.at == bytes.len()).then(|| self.end_at(start))?;
+            }
+            b'-' | b'/' if matches!([byte, next], [b'-', b'-'] | [b'/', b'*']) => self.comments()?,
+            byte if in_word(byte) => {
+                self.at += bytes[start..].iter().take_while(|byte| in_word(**byte)).count();
+                // The mark of another kind of string, such as `e'\n'`.
+                (bytes.get(self.at) != Some(&b'\'')).then_some(())?;
+            }
+            _ => self.at += 1,
+        }
+        Some(())
+    }
+
+    /// Adds a literal that began at `start`, and has its token at `place`.
+    fn add(&mut self, value: Literal, start: usize, place: usize) {
+        self.shape.key.push_str(&self.text[self.copied..start]);
+        self.shape.key.push(LITERAL);
+        self.copied = self.at;
+        self.shape.literals.push(value);
+        self.shape.places.push(place);
+    }
+
+    fn end_at(&mut self, end: usize) {
+        self.shape.key.push_str(self.text[self.copied..end].trim_ascii_end());
+        self.copied = self.at;
+    }
+
+    /// Skips white space and comments. Versioned and nested comments are left to the parser.
+    fn skip_blanks(&mut self) -> Option<()> {
+        loop {
+            let rest = self.text[self.at..].trim_start_matches([' ', '\t', '\n', '\r']);
+            self.at = self.text.len() - rest.len();
+            self.at += match rest.as_bytes() {
+                [b'/', b'*', b'!', ..] => return None,
+                [b'/', b'*', ..] => rest[2..].find("*/").filter(|end| !rest[2..end + 3].contains("/*"))? + 4,
+                [b'-', b'-', b' ', ..] => {
+                    let line = rest.split('\n').next().unwrap_or(rest);
+                    (!line.trim_end_matches('\r').contains('\r')).then_some(line.len())?
+                }
+                [b'-', b'-', ..] => return None,
+                _ => return Some(()),
+            };
+        }
+    }
+
+    fn comments(&mut self) -> Option<()> {
+        let start = self.at;
+        // After an operator, the tokenizer may take them for a part of it.
+        let before = *self.text.as_bytes()[..start].last()?;
+        (in_word(before) || before.is_ascii_whitespace() || b"(),'\"`".contains(&before)).then_some(())?;
+        self.skip_blanks()?;
+        let is_last = self.text.as_bytes().get(self.at).is_none_or(|next| *next == b';');
+        // In MySQL's dialect, the distances between the tokens of a select item are part of its name.
+        if is_last || !self.shape.dialect.is_mysql() {
+            self.end_at(start);
+            self.shape.key.extend((!is_last).then_some(' '));
+        }
+        Some(())
+    }
+
+    /// Whether a minus here is a sign.
+    fn expects_operand(&self) -> bool {
+        match self.text.as_bytes()[self.copied..self.at] {
+            [.., b'(' | b','] => true,
+            [.., b'(' | b',' | b'=' | b'<' | b'>' | b'+' | b'-' | b'*', b' '] => true,
+            [.., before, b'='] => in_word(before) || matches!(before, b' ' | b'`' | b'"'),
+            _ => false,
+        }
+    }
+
+    fn negative_number(&mut self) -> Option<()> {
+        let start = self.at;
+        self.at += 1;
+        let Literal { ty, value } = self.number()?;
+        let negated = match value {
+            Value::Int(value @ 1..) => Value::Int(-value),
+            Value::Decimal(value @ 1..) => Value::Decimal(-value),
+            value => {
+                self.add(Literal { ty, value }, start + 1, start + 1);
+                return Some(());
+            }
+        };
+        // A negative parameter is bound in parentheses, so `-2 ^ 2` differs from `? ^ 2`.
+        self.shape.spellings.retain(|(at, _)| *at != self.shape.literals.len());
+        self.shape.spellings.push((self.shape.literals.len(), self.text[start..self.at].to_owned()));
+        self.add(Literal { ty, value: negated }, start, start + 1);
+        Some(())
+    }
+
+    fn bytes(&mut self) -> Option<Literal> {
+        let start = self.at;
+        let digits = self.text[start + 2..].split_once('\'')?.0;
+        let bytes = crate::constants::bytes(digits)?;
+        self.at += digits.len() + 3;
+        (self.text.as_bytes().get(self.at) != Some(&b'\'')).then_some(())?;
+        if self.text[start..self.at].contains(|own: char| own.is_ascii_lowercase()) {
+            self.shape.spellings.push((self.shape.literals.len(), self.text[start..self.at].to_owned()));
+        }
+        Some(Literal { ty: DataType::Binary, value: Value::Bytes(bytes) })
     }
 
     fn string(&mut self) -> Option<Literal> {
@@ -264,7 +346,7 @@ mod tests {
         let places: Vec<(u64, u64)> = shape(text).locations(text).iter().map(|place| (place.line, place.column)).collect();
         assert_eq!(places, [(1, 8), (2, 2)]);
         for whole in
-            ["INSERT INTO t VALUES (1)", "SELECT x'00'", "SELECT 1 -- 2", "SELECT 1_000", "SELECT 1; SELECT 2", "SELECT 'a"]
+            ["INSERT INTO t VALUES (1)", "SELECT e'0'", "SELECT 1 /*! 2 */", "SELECT 1_000", "SELECT 1; SELECT 2", "SELECT 'a"]
         {
             assert_eq!((shape(whole).key(), shape(whole).literals.len()), (whole, 0), "{whole}");
         }
@@ -272,5 +354,21 @@ mod tests {
         let prepared = shape("SELECT a FROM t1 WHERE b = ? AND c = 'x'").with_values(&[int(5)]).unwrap();
         assert_eq!((prepared.key(), &prepared.literals[0]), (one.key(), &int(5)));
         assert_eq!(shape("SELECT ?").with_values(&[]), None);
+    }
+
+    #[test]
+    fn what_drivers_add_is_not_part_of_a_shape() {
+        for text in [
+            "SELECT a FROM t WHERE b = 1 AND c = @c;",
+            " /* trace 17 */ SELECT a FROM t WHERE b = -1 AND c = @c /* it's */ ; -- done",
+            "-- one\nSELECT /*+ MAX_EXECUTION_TIME(5) */ a FROM t -- two\r\n WHERE b = -1.5 AND c = @c\n",
+            "SELECT a FROM t WHERE b = X'00ff' AND c = @c",
+        ] {
+            assert_eq!(Shape::of(text).key(), "SELECT a FROM t WHERE b = \u{1} AND c = @c", "{text}");
+        }
+        assert_eq!(
+            Shape::of("SELECT a -1, b - -2").literals.iter().map(|own| &own.value).collect::<Vec<_>>(),
+            [&Value::Int(1), &Value::Int(-2)]
+        );
     }
 }

@@ -23,7 +23,7 @@ const LAYERS: [(&str, &str); 5] = [
         "query/sql/src/lib.rs",
         "self error walk constants syntax dialect+token+nesting view_security lexeme mysql schemas sequence_calls \
          rewrite literal_tokens backquotes source shape aliases \
-         parse+statement+types+placeholders+literals+numbers+variables+catalog+search_path+file_tables+embedding+redact+native_types \
+         parse+statement+types+placeholders+literals+numbers+variables+parameters+catalog+search_path+file_tables+embedding+redact+native_types \
          dimensions table_references with_changes bind+over script prepared compat internal",
     ),
     ("exec/src/lib.rs", "self error batch context expression operators pipeline query write"),

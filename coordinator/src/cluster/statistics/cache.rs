@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use stoa_columnstore::TableDef;
 use stoa_plan::codec::TableSummary;
-use stoa_plan::{ColumnStatistics, TableStatistics};
 
 use crate::cluster::{Database, Shared};
 
@@ -23,7 +22,7 @@ const REFRESH_AGE: Duration = Duration::from_secs(5);
 const BATCH_DELAY: Duration = Duration::from_millis(200);
 /// The pause after the leaves did not answer, or lacked a table.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The relative change of a count from which cached plans are replaced.
+/// The relative change of the row count from which statistics are fetched again.
 const DRIFT: f64 = 0.2;
 /// Fewer new or deleted rows do not cause a fetch, unless the table was empty.
 const MIN_GROWTH: u64 = 100;
@@ -54,9 +53,6 @@ struct Entry {
     /// The definition for which the statistics were fetched.
     def: Option<Arc<TableDef>>,
     summary: Option<Arc<TableSummary>>,
-    /// The statistics as of the last significant change, so that small changes add up.
-    baseline: Option<Arc<TableSummary>>,
-    changed: Option<Instant>,
     /// `None`: they must be fetched before use.
     fetched: Option<Instant>,
     /// Rows that this coordinator has added, less those it deleted, since the last fetch began.
@@ -79,26 +75,9 @@ impl Entry {
     fn store(&mut self, def: &Arc<TableDef>, summary: Option<TableSummary>) {
         let now = Instant::now();
         self.summary = summary.map(|summary| Arc::new(TableSummary { sketches: vec![], ..summary }));
-        let both = self.baseline.as_ref().zip(self.summary.as_ref());
-        if !self.is_for(def) {
-            // Every plan for this definition has waited for this fetch.
-            (self.def, self.baseline) = (Some(def.clone()), self.summary.clone());
-        } else if both.is_none_or(|(old, new)| has_drifted(&old.statistics, &new.statistics)) {
-            (self.changed, self.baseline) = (Some(now), self.summary.clone());
-        }
+        self.def = Some(def.clone());
         self.fetched = (!self.is_overtaken).then_some(now);
     }
-}
-
-fn has_drifted(old: &TableStatistics, new: &TableStatistics) -> bool {
-    let differs = |old: f64, new: f64| (old - new).abs() > DRIFT * old.min(new);
-    let shifted = |old: u64, now: u64| old.abs_diff(now) as f64 > DRIFT * new.rows as f64;
-    let column = |(old, new): (&ColumnStatistics, &ColumnStatistics)| {
-        differs(old.distinct.unwrap_or(0.0), new.distinct.unwrap_or(0.0))
-            || shifted(old.nulls, new.nulls)
-            || shifted(old.most_frequent, new.most_frequent)
-    };
-    differs(old.rows as f64, new.rows as f64) || old.columns.iter().zip(&new.columns).any(column)
 }
 
 impl Cache {
@@ -178,12 +157,18 @@ impl Summaries {
 impl Shared {
     /// The statistics of a table, by its name in lower case.
     pub(in crate::cluster) fn summary(&self, database: &Database, key: String) -> Option<Arc<TableSummary>> {
-        self.with_entry(database, key, |entry| entry.summary.clone())
-    }
-
-    /// When they last changed enough to affect plans.
-    pub(in crate::cluster) fn statistics_changed(&self, database: &Database, key: String) -> Option<Instant> {
-        self.with_entry(database, key, |entry| entry.changed)
+        let (def, cache) = (database.tables.get(&key)?, self.statistics_cache(database));
+        let fetch = |keys: &[String]| super::ask(database, keys, &self.leaves).ok();
+        let mut state = cache.load(database, std::slice::from_ref(&key), MAX_AGE, &fetch);
+        let entry = state.tables.get(&key)?;
+        let found = entry.summary.clone();
+        if !entry.is_fetching
+            && !entry.is_fresh(def, REFRESH_AGE)
+            && (!state.queued.is_empty() || self.start_refresh(database, &cache))
+        {
+            state.queued.insert(key);
+        }
+        found
     }
 
     /// Fetches the statistics of many tables together, unless they are recent.
@@ -201,21 +186,6 @@ impl Shared {
         })
     }
 
-    fn with_entry<T>(&self, database: &Database, key: String, read: impl FnOnce(&Entry) -> Option<T>) -> Option<T> {
-        let (def, cache) = (database.tables.get(&key)?, self.statistics_cache(database));
-        let fetch = |keys: &[String]| super::ask(database, keys, &self.leaves).ok();
-        let mut state = cache.load(database, std::slice::from_ref(&key), MAX_AGE, &fetch);
-        let entry = state.tables.get(&key)?;
-        let found = read(entry);
-        if !entry.is_fetching
-            && !entry.is_fresh(def, REFRESH_AGE)
-            && (!state.queued.is_empty() || self.start_refresh(database, &cache))
-        {
-            state.queued.insert(key);
-        }
-        found
-    }
-
     fn start_refresh(&self, database: &Database, cache: &Arc<Cache>) -> bool {
         let (shared, name, cache) = (self.clone(), database.name.clone(), cache.clone());
         let refresh = move || {
@@ -231,6 +201,8 @@ impl Shared {
 
 #[cfg(test)]
 mod tests {
+    use stoa_plan::TableStatistics;
+
     use super::*;
 
     struct Fixture {
@@ -245,15 +217,15 @@ mod tests {
             Fixture { cache: Cache::default(), database: Database { tables, ..Database::default() }, requested: Mutex::default() }
         }
 
-        /// The cached rows of `t` and the time of their last change, when the leaves answer with `rows`.
-        fn read(&self, max_age: Duration, rows: impl Fn() -> Option<u64>) -> (Option<u64>, Option<Instant>) {
+        /// The cached rows of `t`, when the leaves answer with `rows`.
+        fn read(&self, max_age: Duration, rows: impl Fn() -> Option<u64>) -> Option<u64> {
             let fetch = |keys: &[String]| {
                 self.requested.lock().extend_from_slice(keys);
                 let statistics = TableStatistics { rows: rows()?, ..TableStatistics::default() };
                 Some([("t".to_owned(), TableSummary { statistics, ..TableSummary::default() })].into())
             };
             let state = self.cache.load(&self.database, &["t".to_owned()], max_age, &fetch);
-            (state.tables["t"].summary.as_ref().map(|summary| summary.statistics.rows), state.tables["t"].changed)
+            state.tables["t"].summary.as_ref().map(|summary| summary.statistics.rows)
         }
     }
 
@@ -266,17 +238,10 @@ mod tests {
         };
         std::thread::scope(|scope| {
             for _ in 0..8 {
-                scope.spawn(|| assert_eq!(fixture.read(Duration::MAX, slow), (Some(7), None)));
+                scope.spawn(|| assert_eq!(fixture.read(Duration::MAX, slow), Some(7)));
             }
         });
         assert_eq!(*fixture.requested.lock(), ["t"]);
-    }
-
-    #[test]
-    fn only_significant_changes_outdate_plans() {
-        let fixture = Fixture::new();
-        let changed = [1000, 1100, 1200, 1300].map(|rows| fixture.read(Duration::ZERO, || Some(rows)).1.is_some());
-        assert_eq!(changed, [false, false, false, true]);
     }
 
     #[test]
@@ -297,16 +262,16 @@ mod tests {
             fixture.cache.forget("t");
             Some(0)
         });
-        assert!(matches!(fixture.read(Duration::MAX, || Some(9)), (Some(9), Some(_))));
+        assert_eq!(fixture.read(Duration::MAX, || Some(9)), Some(9));
     }
 
     #[test]
-    fn failures_keep_old_statistics_and_outdate_plans_made_without_any() {
+    fn failures_keep_old_statistics() {
         let fixture = Fixture::new();
-        assert_eq!(fixture.read(Duration::MAX, || None), (None, None));
+        assert_eq!(fixture.read(Duration::MAX, || None), None);
         fixture.cache.forget("t");
         let known = fixture.read(Duration::MAX, || Some(9));
-        assert!(matches!(known, (Some(9), Some(_))));
+        assert_eq!(known, Some(9));
         assert_eq!(fixture.read(Duration::ZERO, || None), known);
     }
 }

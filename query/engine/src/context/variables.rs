@@ -101,6 +101,7 @@ pub(crate) struct Effective {
     /// `wait_timeout` was set. Its initial value is only for drivers that read it.
     pub closes_idle: bool,
     pub optimizer: optimizer::Options,
+    pub caches_plans: bool,
 }
 
 impl Default for Variables {
@@ -314,6 +315,7 @@ impl Variables {
                 .map(|seconds| (seconds * 1e6).round() as i64)
                 .filter(|time| *time > 0),
             timeouts: Timeouts::parse(get),
+            caches_plans: get("plan_cache") == "ON",
             optimizer: optimizer::Options { forced: get("debug_force_optimizers") == "ON", ..self.effective.optimizer },
         };
     }

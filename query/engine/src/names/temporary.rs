@@ -19,6 +19,8 @@ pub(crate) type Discard = fn(&dyn Store, String);
 /// The temporary tables and views of a session; they are dropped with it.
 pub(crate) struct Temporary {
     store: Arc<dyn Store>,
+    /// Differs between sessions.
+    pub id: u64,
     /// The names that the store knows.
     pub tables: Mutex<ByName>,
     /// The texts of views.
@@ -50,7 +52,7 @@ pub(crate) fn unique_number() -> u64 {
 
 impl Temporary {
     pub fn new(store: &Arc<dyn Store>, discard: Discard) -> Temporary {
-        Temporary { store: store.clone(), tables: Mutex::default(), views: Mutex::default(), discard }
+        Temporary { store: store.clone(), id: unique_number(), tables: Mutex::default(), views: Mutex::default(), discard }
     }
 
     /// Whether the session has some.

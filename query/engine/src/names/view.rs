@@ -78,7 +78,7 @@ impl View<'_> {
     }
 
     /// The text of a temporary view.
-    fn temporary_view(&self, name: &str) -> Option<String> {
+    pub(crate) fn temporary_view(&self, name: &str) -> Option<String> {
         let database = self.store.database_name();
         self.temporary.view(database, relative(name, database))
     }

@@ -15,7 +15,6 @@ use crate::ddl::drop::{Disposal, drop_cascade, drop_tables, truncate};
 use crate::ddl::indexes::{self, DropTarget, follows_mysql, warned};
 use crate::ddl::{alter, check_table, create, definition, materialized_views, optimize, recycle, sequences, temporary, views};
 use crate::names::files::or_cancelled;
-use crate::statements::for_update;
 use crate::transaction::open;
 use crate::visible;
 use crate::writes::{copy, insert, merge, write};
@@ -133,8 +132,10 @@ impl Dispatcher {
     fn execute_by_kind(&self, statement: &Statement, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
         let done = |message: String| Ok(Outcome::Done(message));
         let outcome = match statement {
-            Statement::Query(query) if query.locks_rows() => for_update::run(self.queries(), query, cancel),
-            Statement::Query(query) => return self.queries().run_uncached(query, cancel, progress, out),
+            Statement::Query(query) => {
+                let (query, values) = self.queries().compile_query(statement, query)?;
+                return self.queries().run(&query, &values, cancel, progress, out);
+            }
             Statement::Explain { query, analyze, json } => explain::run(self.writes(), query, (*analyze, *json), cancel),
             Statement::CreateTable(table) => done(create::create_table(self.writes(), table, cancel)?),
             Statement::CreateTableAs { table, query } => done(create::create_table_as(self.writes(), table, query, cancel)?),

@@ -11,7 +11,7 @@ use stoa_sql::{Access, PreparedStatement, Shape, Source, SourceBuf, Statement};
 
 use super::Dispatcher;
 use crate::consumer::Out;
-use crate::plan_cache::Kept;
+use crate::plan_cache::Compiled;
 use crate::statements::Queries;
 use crate::visible;
 use crate::{Error, Outcome, Result, Session};
@@ -103,7 +103,7 @@ pub struct Prepared {
     returns_rows: bool,
     hint: Option<std::time::Duration>,
     /// The plan by which it last ran at once, which saves the search among those of all sessions.
-    last_plan: Mutex<Option<Arc<Kept>>>,
+    last_plan: Mutex<Option<Arc<Compiled>>>,
 }
 
 impl Prepared {
@@ -143,7 +143,7 @@ impl Prepared {
         self.database.as_deref()
     }
 
-    fn last_plan(&self) -> &Mutex<Option<Arc<Kept>>> {
+    fn last_plan(&self) -> &Mutex<Option<Arc<Compiled>>> {
         &self.last_plan
     }
 
@@ -223,17 +223,17 @@ impl Dispatcher {
         let session = session.hinted(prepared.hint);
         let (parsed, sql) = (prepared.statement.parsed(), prepared.source().text());
         if values.is_empty() && prepared.parameters() == 0 {
-            let cached = session.queries().run_kept(&prepared.shape, cancel, progress, out);
+            let cached = session.run_cached(&prepared.shape, cancel, progress, out);
             return cached
                 .unwrap_or_else(|| session.run_parsed(vec![parsed.clone()], (&prepared.shape, sql), cancel, progress, out));
         }
         let shape = prepared.shape.with_values(values);
-        if let Some(done) = shape.as_ref().and_then(|shape| session.queries().run_kept(shape, cancel, progress, out)) {
+        if let Some(done) = shape.as_ref().and_then(|shape| session.run_cached(shape, cancel, progress, out)) {
             return done;
         }
-        let statement = prepared.statement.bind(values)?;
-        if let (Some(shape), Some(query)) = (&shape, session.queries().cacheable(&statement)?) {
-            return session.queries().run_to_keep(query, (shape, sql), cancel, progress, out);
+        let mut statement = prepared.statement.bind(values)?;
+        if let Some(shape) = &shape {
+            statement = session.with_shape(statement, shape, sql);
         }
         session.run_one(statement, &parsed.text, cancel, progress, out)
     }
@@ -291,12 +291,11 @@ mod tests {
         assert_eq!(number(&session, &count, &[-1]).unwrap(), Some(5));
         let all = session.prepare("SELECT sum(b) FROM t").unwrap();
         assert_eq!(number(&session, &all, &[]).unwrap(), Some(100));
-        let plan_of = |sql: &str| store.plans().get(&Shape::of(sql), &store.plan_basis().unwrap());
-        let kept = plan_of(all.sql()).unwrap();
+        let compilations = store.plans().compilations();
         assert_eq!(number(&session, &all, &[]).unwrap(), Some(100));
-        assert!(Arc::ptr_eq(&kept, &plan_of(all.sql()).unwrap()));
         // One plan is for all values.
-        assert!(plan_of("SELECT count(*) FROM t WHERE a > 77").is_some());
+        assert_eq!(number(&session, &session.prepare("SELECT count(*) FROM t WHERE a > 77").unwrap(), &[]).unwrap(), Some(0));
+        assert_eq!(store.plans().compilations(), compilations);
         let names = |sql: &str| {
             let columns = session.columns(sql).unwrap();
             columns

@@ -9,6 +9,9 @@ use crate::consumer::{Out, propagate_consumer_error};
 use crate::visible;
 use crate::{Error, Outcome, Result, Session};
 
+/// One attempt of a top-level statement.
+type Run<'a> = dyn Fn(&CancelToken, &mut Out<'_>) -> Result<()> + 'a;
+
 impl Session {
     /// As [`Session::run`], for a text in any dialect.
     ///
@@ -78,13 +81,42 @@ impl Dispatcher {
         out: &mut Out<'_>,
     ) -> Result<()> {
         let (session, shape) = (self.hinted(source.max_execution_time()), source.shape());
-        if let Some(done) = session.queries().run_kept(&shape, cancel, progress, out) {
+        if let Some(done) = session.run_cached(&shape, cancel, progress, out) {
             return done;
         }
         match source.parse() {
             Ok(statements) => session.run_parsed(statements, (&shape, source.text()), cancel, progress, out),
             Err(error) => self.run_script(self.with_constants(source).ok_or(error)?.as_source(), cancel, progress, out),
         }
+    }
+
+    /// Runs the cached statement for a text. `None`: nothing has happened, and the text must be compiled.
+    pub(super) fn run_cached(
+        &self,
+        shape: &Shape,
+        cancel: &CancelToken,
+        progress: &Progress,
+        out: &mut Out<'_>,
+    ) -> Option<Result<()>> {
+        let queries = self.queries();
+        let (entry, values) = queries.cached(shape, (!shape.is_unbound()).then(|| shape.literals())?, None)?;
+        let done = if cancel.check().is_ok()
+            && let Some(found) = queries.found(&entry.query, &values, cancel)
+        {
+            found.and_then(|(schema, batches)| out.send(Outcome::Rows { schema, batches }))
+        } else if queries.is_outgrown(&entry) || !self.transactions().locks().can_read_now(self.store(), &entry.query.plan) {
+            return None;
+        } else {
+            self.run_top_level(&entry.outline, "", cancel, out, &|cancel, out| {
+                self.cx().catch_panic(|| queries.run(&entry.query, &values, cancel, progress, out))
+            })
+        };
+        (!done.as_ref().is_err_and(Error::is_altered)).then_some(done)
+    }
+
+    /// Marks a statement that is all of a text, so that its compiled form is cached.
+    pub(super) fn with_shape(&self, statement: Statement, shape: &Shape, sql: &str) -> Statement {
+        if self.queries().uses_cache() && !shape.is_unbound() { statement.with_shape(shape, sql) } else { statement }
     }
 
     /// Runs the statements of a text that has no cached plan.
@@ -96,11 +128,7 @@ impl Dispatcher {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
-        if let [ParsedStatement { statement, .. }] = &statements[..]
-            && let Some(query) = self.queries().cacheable(statement)?
-        {
-            return self.queries().run_to_keep(query, (shape, sql), cancel, progress, out);
-        }
+        let is_alone = statements.len() == 1;
         for (at, parsed) in statements.into_iter().enumerate() {
             if at > 0 {
                 // This statement may fail: the previous result is complete in any case.
@@ -112,6 +140,9 @@ impl Dispatcher {
             }
             let ParsedStatement { statement, text, .. } = self.inlined(parsed)?;
             let session = self.hinted(Source::of(&text).max_execution_time());
+            if is_alone {
+                return session.run_one(self.with_shape(statement, shape, sql), &text, cancel, progress, out);
+            }
             session.run_one(statement, &text, cancel, progress, &mut Out::new(&mut |outcome| out.send(outcome)))?;
         }
         Ok(())
@@ -152,10 +183,22 @@ impl Dispatcher {
         } else {
             statement.ignore_dimension_sizes();
         }
-        session
-            .transactions()
-            .limits()
-            .limit_statement(&statement, cancel, out, |cancel, out| session.run_limited(&statement, text, cancel, progress, out))
+        session.run_top_level(&statement, text, cancel, out, &|cancel, out| {
+            session.cx().with_replan(cancel, || session.dispatch(&statement, text, cancel, progress, out))
+        })
+    }
+
+    /// Applies the limits and modes of the session to a statement, whether it was parsed or found in the cache.
+    fn run_top_level(
+        &self,
+        statement: &Statement,
+        text: &str,
+        cancel: &CancelToken,
+        out: &mut Out<'_>,
+        run: &Run<'_>,
+    ) -> Result<()> {
+        let limited = |cancel: &CancelToken, out: &mut Out<'_>| self.run_limited(statement, text, cancel, out, run);
+        self.transactions().limits().limit_statement(statement, cancel, out, limited)
     }
 
     fn run_limited(
@@ -163,15 +206,11 @@ impl Dispatcher {
         statement: &Statement,
         text: &str,
         cancel: &CancelToken,
-        progress: &Progress,
         out: &mut Out<'_>,
+        run: &Run<'_>,
     ) -> Result<()> {
         let access = statement.access();
-        let run = |out: &mut Out<'_>| {
-            self.transactions().until_unlocked(statement, cancel, || {
-                self.cx().with_replan(cancel, || self.dispatch(statement, text, cancel, progress, out))
-            })
-        };
+        let run = |out: &mut Out<'_>| self.transactions().until_unlocked(statement, cancel, || run(cancel, out));
         let limit = self.cx().variables.effective().select_limit.filter(|_| access == Access::Read);
         match (statement, limit) {
             (Statement::Query(query), Some(limit)) if !query.has_limit()? => out.limited(limit, run)?,

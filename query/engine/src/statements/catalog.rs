@@ -1,4 +1,6 @@
 //! The catalog as the binder and the optimizer of one statement see it.
+//!
+//! If the statement is compiled for the cache, each call notes a dependency or a requirement, or marks the statement as single-use.
 
 use stoa_plan::{DataType, Query, ScanSource, StatisticsSource, TableStatistics};
 use stoa_sql::{Catalog, CatalogEntry, NativeColumns, SessionNames, SqlError, SystemTable, TableColumn, TableInfo, Wanted};
@@ -8,6 +10,7 @@ use crate::Error;
 use crate::file_tables::{FileTables, Opened};
 use crate::information_schema::{is_streamed, streamed_table};
 use crate::names::view::View;
+use crate::plan_cache::{BindSettings, Requirement};
 
 /// The tables of a store and those of files, as the front end and the optimizer see them.
 pub(crate) struct WithFiles<'a> {
@@ -15,10 +18,22 @@ pub(crate) struct WithFiles<'a> {
     pub files: &'a FileTables,
     /// Runs the queries that the binder needs.
     pub queries: &'a Queries,
+    pub settings: BindSettings,
+}
+
+impl WithFiles<'_> {
+    fn depend_on(&self, name: &str) {
+        self.queries.note(|notes| notes.names.extend([name.to_owned()]));
+    }
+
+    fn require_read(&self, name: &str) {
+        self.queries.note(|notes| notes.requirements.extend([Requirement::Read(name.to_owned())]));
+    }
 }
 
 impl Catalog for WithFiles<'_> {
     fn table(&self, name: &str) -> Option<TableInfo> {
+        self.depend_on(name);
         // On a cluster their rows are where the statement is, unless leaves read them.
         let opened = self.files.opened(name);
         let source = match self.view.store.cluster() {
@@ -33,6 +48,7 @@ impl Catalog for WithFiles<'_> {
     }
 
     fn view(&self, name: &str) -> Option<String> {
+        self.depend_on(name);
         self.view.view(name)
     }
 
@@ -41,6 +57,7 @@ impl Catalog for WithFiles<'_> {
     }
 
     fn is_temporary_view(&self, name: &str) -> bool {
+        self.depend_on(name);
         self.view.is_temporary_view(name)
     }
 
@@ -49,12 +66,14 @@ impl Catalog for WithFiles<'_> {
     }
 
     fn temporary_relation(&self, name: &str) -> Option<CatalogEntry> {
+        self.depend_on(name);
         let source = if self.view.store.cluster().is_some() { ScanSource::Coordinator } else { ScanSource::Latest };
         let given = self.files.given(name).map(|given| CatalogEntry::Table(given.info(source)));
         given.or_else(|| self.queries.names().temporary_relation(&self.view, name))
     }
 
     fn stored_relation(&self, name: &str) -> Option<CatalogEntry> {
+        self.depend_on(name);
         match self.files.opened(name) {
             Some(_) => Catalog::table(self, name).map(CatalogEntry::Table),
             None => self.view.stored_relation(name),
@@ -62,11 +81,16 @@ impl Catalog for WithFiles<'_> {
     }
 
     fn may_read_stored(&self, name: &str) -> std::result::Result<(), SqlError> {
+        self.require_read(name);
         if self.files.opened(name).is_some() { Ok(()) } else { self.view.may_read_stored(name) }
     }
 
     fn is_default_schema(&self, qualifier: &str) -> bool {
-        self.view.is_default_schema(qualifier)
+        let is_default = self.view.is_default_schema(qualifier);
+        if stoa_sql::DEFAULT_SCHEMAS.contains(&qualifier) {
+            self.queries.note(|notes| notes.schemas.extend([(qualifier.to_owned(), is_default)]));
+        }
+        is_default
     }
 
     fn is_cancelled(&self) -> bool {
@@ -78,12 +102,15 @@ impl Catalog for WithFiles<'_> {
     }
 
     fn names(&self) -> Vec<String> {
+        self.queries.mark_single_use();
         let given = self.files.given.iter().map(|table| table.name.clone());
         self.view.names().into_iter().chain(given).collect()
     }
 
     fn may_read(&self, name: &str) -> std::result::Result<(), SqlError> {
-        if self.files.opened(name).is_some() { Ok(()) } else { self.view.may_read(name) }
+        self.depend_on(name);
+        let is_own = self.view.hidden(name).is_some() || self.view.is_temporary_view(name);
+        if is_own { Ok(()) } else { self.may_read_stored(name) }
     }
 
     fn system_table(&self, name: &str, wanted: &Wanted) -> std::result::Result<Option<SystemTable>, SqlError> {
@@ -109,15 +136,23 @@ impl Catalog for WithFiles<'_> {
     }
 
     fn timestamp(&self) -> Option<i64> {
-        self.queries.cx().variables.timestamp()
+        self.queries.recording.as_ref().map(|recording| recording.now).or_else(|| self.queries.cx().variables.timestamp())
+    }
+
+    fn last_insert_id(&self) -> Option<i64> {
+        Some(self.queries.cx().diagnostics.last_insert_id())
+    }
+
+    fn parameters(&self) -> Option<&stoa_sql::internal::Parameters> {
+        self.queries.recording.as_ref().map(|recording| &recording.parameters)
     }
 
     fn native_types(&self) -> bool {
-        self.queries.cx().variables.native_types()
+        self.settings.native_types
     }
 
     fn keeps_result_types(&self) -> bool {
-        self.queries.keeps_result_types
+        self.settings.keeps_result_types
     }
 
     fn second_digits(&self, table: &str) -> Vec<Option<u8>> {

@@ -1,6 +1,7 @@
 //! `SELECT ... FOR UPDATE`: runs the query, locks the rows behind its result, and only then returns it.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use arrow::array::{Array, AsArray, RecordBatch, UInt64Array};
 use arrow::compute::{concat_batches, take_record_batch};
@@ -12,6 +13,7 @@ use stoa_sql::{LockWait, LockingQuery, QueryText};
 
 use super::Queries;
 use crate::names::kinds;
+use crate::plan_cache::{CompiledQuery, Requirement, RowLocks, Values};
 use crate::transaction::lock_waits::Restartable;
 use crate::{Error, Outcome, Result, Transaction};
 
@@ -40,17 +42,46 @@ impl Queries {
     }
 }
 
-pub(crate) fn run(queries: &Queries, text: &QueryText, cancel: &CancelToken) -> Result<Outcome> {
+/// How many rows a query reads at first.
+fn first_window(bound: &LockingQuery) -> u64 {
+    wanted_rows(bound).saturating_add(SPARE_ROWS)
+}
+
+fn wanted_rows(bound: &LockingQuery) -> u64 {
+    bound.limit.map_or(u64::MAX, |limit| limit.saturating_add(bound.offset))
+}
+
+fn plan_window(queries: &Queries, mut query: Query, window: u64) -> Result<Query> {
+    if window < u64::MAX {
+        keep_first(&mut query.root, window);
+    }
+    queries.physical(query)
+}
+
+pub(super) fn compile(queries: &Queries, text: &QueryText) -> Result<CompiledQuery> {
     let bound = queries.bind_locking(text)?;
     for (table, _) in &bound.tables {
-        queries.store().cluster().map_or(Ok(()), |cluster| cluster.check_lock(table))?;
-        queries.transactions().check_writable(table)?;
+        queries.names().authorizer().check_lock(table)?;
+        queries.note(|notes| notes.requirements.extend([Requirement::Lock(table.clone())]));
         kinds::check_modifiable(&*crate::store::existing(queries.store(), table)?)?;
     }
+    let plan = Arc::new(plan_window(queries, bound.query.clone(), first_window(&bound))?);
+    let metadata = queries.result_metadata(&bound.columns);
+    Ok(CompiledQuery { plan, small: None, metadata, locks: Some(RowLocks { bound, is_shared: text.shares_rows() }) })
+}
+
+pub(super) fn run(
+    queries: &Queries,
+    query: &CompiledQuery,
+    RowLocks { bound, is_shared }: &RowLocks,
+    values: &Values,
+    cancel: &CancelToken,
+) -> Result<Outcome> {
+    bound.tables.iter().try_for_each(|(table, _)| queries.transactions().check_writable(table))?;
     queries.transactions().mode.lock().has_read = true;
     queries.transactions().begin_implicitly()?;
     let table = bound.tables.first().map_or("", |(table, _)| table);
-    let work = |transaction: &mut dyn Transaction| locked_rows(queries, &bound, transaction, cancel);
+    let work = |transaction: &mut dyn Transaction| locked_rows(queries, (query, values), bound, transaction, cancel);
     // A table lock would make the other workers of a job queue skip every row.
     let exclusive = bound.tables.iter().filter(|(_, wait)| *wait != LockWait::Skip || bound.limit.is_none());
     let escalates_to: Vec<&str> = exclusive.map(|(table, _)| table.as_str()).collect();
@@ -63,32 +94,28 @@ pub(crate) fn run(queries: &Queries, text: &QueryText, cancel: &CancelToken) -> 
         work: &work,
     }
     .run()?;
-    if text.shares_rows() {
+    if *is_shared {
         queries.cx().diagnostics.warn("the rows were locked exclusively: other FOR SHARE queries wait for them".to_owned());
     }
     let visible: Vec<usize> = (0..rows.num_columns() - bound.tables.len()).collect();
     let rows = rows.project(&visible).map_err(stoa_exec::Error::from)?;
     let batches = (0..rows.num_rows()).step_by(BATCH_ROWS).map(|at| rows.slice(at, BATCH_ROWS.min(rows.num_rows() - at)));
-    let schema = queries.client_schema(rows.schema_ref(), &queries.result_metadata(&bound.columns)).into_owned();
+    let schema = queries.client_schema(rows.schema_ref(), &query.metadata).into_owned();
     Ok(Outcome::Rows { schema, batches: batches.collect() })
 }
 
 fn locked_rows(
     queries: &Queries,
+    (query, values): (&CompiledQuery, &Values),
     bound: &LockingQuery,
     transaction: &mut dyn Transaction,
     cancel: &CancelToken,
 ) -> Result<RecordBatch> {
-    let wanted = bound.limit.map_or(u64::MAX, |limit| limit.saturating_add(bound.offset));
-    let mut window = wanted.saturating_add(SPARE_ROWS);
+    let (wanted, mut window, mut plan) = (wanted_rows(bound), first_window(bound), query.with_values(values));
     // Whether rows may have been locked that are not returned.
     let mut has_surplus = bound.offset > 0;
     loop {
-        let mut query = bound.query.clone();
-        if window < u64::MAX {
-            keep_first(&mut query.root, window);
-        }
-        let result = transaction.execute(&queries.physical(query)?, cancel)?;
+        let result = transaction.execute(&plan, cancel)?;
         let rows = concat_batches(&result.schema, &result.batches).map_err(stoa_exec::Error::from)?;
         let (count, mut next, mut locked) = (rows.num_rows() as u64, 0, vec![]);
         while next < count && (locked.len() as u64) < wanted {
@@ -99,6 +126,7 @@ fn locked_rows(
         }
         if (locked.len() as u64) < wanted && count == window {
             (window, has_surplus) = (window.saturating_mul(SPARE_ROWS), true);
+            plan = Arc::new(plan_window(queries, bound.query.with_values(values), window)?);
             continue;
         }
         if has_surplus || bound.tables.len() > 1 && (locked.len() as u64) < next {

@@ -9,7 +9,7 @@ use stoa_sql::Shape;
 
 use super::Queries;
 use crate::history::Ended;
-use crate::plan_cache::{Kept, Values};
+use crate::plan_cache::{Compiled, CompiledQuery, Values};
 use crate::transaction::open::Open;
 use crate::{Result, Store, Transaction};
 
@@ -20,7 +20,7 @@ impl Queries {
         shape: &Shape,
         literals: &[Literal],
         sql: &str,
-        last: &mut Option<Arc<Kept>>,
+        last: &mut Option<Arc<Compiled>>,
         take: impl FnOnce(Answer<'_>) -> T,
     ) -> Option<T> {
         let _busy = self.transactions().may_be_in_transaction().then(|| self.transactions().busy());
@@ -29,17 +29,9 @@ impl Queries {
         if store.cluster().is_some() {
             return None;
         }
-        let basis = self.plan_basis_in(&**store)?;
-        let values = match last.as_ref().and_then(|kept| kept.values(literals, &basis)) {
-            Some(values) => values,
-            None => {
-                *last = None;
-                let (kept, values) = store.plans().find(shape, literals, &basis)?;
-                *last = kept.small.is_some().then_some(kept);
-                values
-            }
-        };
-        let kept = last.as_ref()?;
+        let (entry, values) = self.cached(shape, literals, last.take().as_ref())?;
+        let kept = &*last.insert(entry).query;
+        self.transactions().has_default_modes().then_some(())?;
         let query = kept.small.as_ref().filter(|query| self.transactions().locks().can_read_now(&**store, query.plan()))?;
         if self.cx().variables.native_types()
             && query.plan().output.iter().any(|field| stoa_files::needs_export(&field.ty.to_field("")))
@@ -65,19 +57,19 @@ impl Queries {
     }
 
     /// What a query finds; `None` if it does not run so. See [`Store::run_small`].
-    pub(crate) fn found(&self, shape: &Shape, cancel: &CancelToken) -> Option<Result<FoundResult>> {
-        let (kept, values) = self.store().plans().find(shape, shape.literals(), &self.plan_basis()?)?;
+    pub(crate) fn found(&self, kept: &CompiledQuery, values: &Values, cancel: &CancelToken) -> Option<Result<FoundResult>> {
         let query = kept.small.as_ref().filter(|query| self.transactions().locks().can_read_now(self.store(), query.plan()))?;
+        self.transactions().has_default_modes().then_some(())?;
         let joins = self.transactions().admit_read(query.plan()).ok()?;
         if let Some(open) = &mut *self.transactions().open.try_lock()? {
             joins.then_some(())?;
             let found = attempt(open, self.store(), cancel, |transaction| transaction.run_small(query, values.clone()))?;
-            return Some(found.map(|found| self.with_metadata(found, &kept)));
+            return Some(found.map(|found| self.with_metadata(found, kept)));
         }
-        self.store().run_small(query, values).map(|found| Ok(self.with_metadata(found, &kept)))
+        self.store().run_small(query, values.clone()).map(|found| Ok(self.with_metadata(found, kept)))
     }
 
-    fn with_metadata(&self, (schema, batches): FoundResult, kept: &Kept) -> FoundResult {
+    fn with_metadata(&self, (schema, batches): FoundResult, kept: &CompiledQuery) -> FoundResult {
         (self.client_schema(&schema, &kept.metadata).into_owned(), batches)
     }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use arrow::datatypes::{Schema, SchemaRef};
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::Query;
-use stoa_sql::{QueryText, ResultColumn};
+use stoa_sql::ResultColumn;
 
 use super::Queries;
 use crate::consumer::Out;
@@ -36,20 +36,6 @@ impl Queries {
         let cached = metadata.schema.get_or_init(describe);
         let is_same = cached.fields().iter().zip(schema.fields()).all(|(old, new)| old.is_nullable() == new.is_nullable());
         if is_same { Cow::Borrowed(cached) } else { Cow::Owned(describe()) }
-    }
-
-    /// Plans and runs a query without the plan cache.
-    pub(crate) fn run_uncached(
-        &self,
-        query: &QueryText,
-        cancel: &CancelToken,
-        progress: &Progress,
-        out: &mut Out<'_>,
-    ) -> Result<()> {
-        let (bound, columns) = stoa_sql::bind_result(query, &self.view())?;
-        let metadata =
-            if self.cx().client.connection.is_some() { self.result_metadata(&columns) } else { ResultMetadata::default() };
-        self.described_rows(&self.physical(bound)?, &metadata, cancel, progress, out)
     }
 
     /// As [`Session::rows`], with metadata.

@@ -1,31 +1,36 @@
 //! Compiles queries, and runs them in the transaction of their session.
 
+mod cache;
 pub(crate) mod catalog;
+mod compile;
 mod export;
 pub(crate) mod expressions;
-pub(crate) mod for_update;
-mod kept;
+mod for_update;
 mod lookup;
 mod metadata;
-mod plans;
 mod privileges;
 mod search_path;
 mod submitted;
 pub(crate) mod variables;
 
+use std::sync::Arc;
+
 use arrow::array::AsArray;
 use stoa_admin::LockScope;
 use stoa_exec::{CancelToken, Profile, Progress, QueryResult, ResultSink};
+use stoa_plan::materialized::deciding_parameters;
 use stoa_plan::{Query, optimizer};
 use stoa_sql::{Catalog, QueryText, Statement};
 
 use self::catalog::WithFiles;
+use self::compile::Recording;
 use self::variables::VariableValues;
 use crate::consumer::Out;
 use crate::context::Context;
 use crate::history::{self, Ran};
 use crate::names::Namespace;
 use crate::names::view::View;
+use crate::plan_cache::{BindSettings, CompiledQuery, Values};
 use crate::transaction::Transactions;
 use crate::transaction::lock_tables::scopes_read;
 use crate::transaction::open::Open;
@@ -37,9 +42,15 @@ pub(crate) struct Queries {
     pub transactions: Transactions,
     /// See [`Catalog::keeps_result_types`].
     pub keeps_result_types: bool,
+    /// Present in the copy that compiles a statement for the cache.
+    recording: Option<Arc<Recording>>,
 }
 
 impl Queries {
+    pub fn new(transactions: Transactions) -> Queries {
+        Queries { transactions, keeps_result_types: false, recording: None }
+    }
+
     pub fn transactions(&self) -> &Transactions {
         &self.transactions
     }
@@ -81,24 +92,31 @@ impl Queries {
 
     /// The tables that a statement sees.
     pub(crate) fn view(&self) -> WithFiles<'_> {
+        self.view_with(self.bind_settings())
+    }
+
+    fn view_with(&self, settings: BindSettings) -> WithFiles<'_> {
         WithFiles {
             view: View {
                 store: self.store(),
                 temporary: &self.names().temporary,
-                zone: self.cx().variables.zone(),
+                zone: settings.zone,
                 server_collation: self.cx().server_collation(),
-                native_types: self.cx().variables.native_types(),
+                native_types: settings.native_types,
                 clients: self.cx().client.others.as_deref(),
                 show: None,
             },
             files: &self.names().files,
             queries: self,
+            settings,
         }
     }
 
     /// The texts that a query of one column gives, while the statement that needs them is bound.
     pub(crate) fn texts(&self, query: Query) -> Result<Vec<String>> {
-        let (plan, cancel) = (self.physical(query)?, self.cx().activity.cancel());
+        self.mark_single_use();
+        let values = self.recording.as_ref().map(|recording| recording.parameters.values()).unwrap_or_default();
+        let (plan, cancel) = (self.physical(query)?.with_values(&values), self.cx().activity.cancel());
         let result = QueryResult::collect(|sink| self.read(&plan, &cancel, &self.cx().progress(), sink))?;
         let columns = result.batches.iter().filter_map(|rows| rows.columns().first()?.as_string_view_opt());
         Ok(columns.flatten().flatten().map(str::to_owned).collect())
@@ -139,6 +157,21 @@ impl Queries {
             scopes.extend(stoa_sql::bind_query(&query, &catalog).iter().flat_map(|query| scopes_read(self.store(), query)));
         }
         Ok(scopes)
+    }
+
+    /// Runs a compiled query, cached or not, and sends its rows.
+    pub(crate) fn run(
+        &self,
+        query: &CompiledQuery,
+        values: &Values,
+        cancel: &CancelToken,
+        progress: &Progress,
+        out: &mut Out<'_>,
+    ) -> Result<()> {
+        match &query.locks {
+            Some(locks) => out.send(for_update::run(self, query, locks, values, cancel)?),
+            None => self.described_rows(&query.with_values(values), &query.metadata, cancel, progress, out),
+        }
     }
 
     pub(crate) fn rows(&self, plan: &Query, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
@@ -195,8 +228,14 @@ impl Queries {
 
     pub(crate) fn physical_traced(&self, query: Query, trace: Option<&mut Vec<optimizer::PassReport>>) -> Result<Query> {
         self.transactions().locks().wait_to_read(&query)?;
-        let options = self.cx().variables.optimizer_options();
-        let query = optimizer::optimize_with(query, &self.view(), self.store().net(), options, trace)?;
-        Ok(stoa_plan::stack::with_depth(query.depth(), || options.after_distribution(self.store().distribute(query))))
+        let view = self.view();
+        let options = view.settings.optimizer;
+        let optimize = |query| {
+            let query = optimizer::optimize_with(query, &view, self.store().net(), options, trace)?;
+            Ok(stoa_plan::stack::with_depth(query.depth(), || options.after_distribution(self.store().distribute(query))))
+        };
+        let Some(recording) = &self.recording else { return optimize(query) };
+        let deciding = deciding_parameters(&query, &view);
+        recording.parameters.optimized(query, &deciding, optimize)
     }
 }

@@ -4,7 +4,6 @@
 //! instead of such values and their texts beside them: the first row that has one without the other is the one at fault.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use stoa_columnstore::{RowNames, TableDef};
@@ -41,19 +40,16 @@ impl CastQuery {
     /// As [`CastQuery::plan`], kept under a text that has all that it depends on. `bind` also gives whether it is the same whenever it is
     /// bound.
     pub fn kept(writes: &Writes, text: &str, bind: impl FnOnce() -> Result<(Query, bool)>) -> Result<CastQuery> {
-        let (basis, plans) = (writes.queries().plan_basis(), writes.store().plans());
+        let (basis, queries) = (writes.store().plan_basis(), writes.queries());
         let [planned, bound] = ["PLANNED", "BOUND"].map(|form| Shape::of(text).under(form));
-        if let Some(basis) = &basis
-            && let (Some(plan), Some(bound)) = (writes.queries().cached_plan(&planned, basis), plans.get(&bound, basis))
-        {
+        if let (Some(plan), Some(bound)) = (queries.cached_part(&planned), queries.cached_part(&bound)) {
             return Ok(CastQuery { bound, plan });
         }
-        let began = Instant::now();
         let (query, timeless) = bind()?;
         let query = CastQuery::plan(writes, query)?;
-        if let (true, Some(basis)) = (timeless, basis) {
-            plans.put(&bound, Sharing::only(&bound), basis.clone(), began, query.bound.clone());
-            plans.put(&planned, Sharing::only(&planned), basis, began, query.plan.clone());
+        if timeless {
+            queries.store_part(&bound, Sharing::only(&bound), basis.clone(), query.bound.clone());
+            queries.store_part(&planned, Sharing::only(&planned), basis, query.plan.clone());
         }
         Ok(query)
     }
@@ -65,21 +61,20 @@ impl CastQuery {
         shape_of: Option<&(Shape, String)>,
         bind: impl FnOnce(Option<&(Shape, String)>) -> Result<(Query, bool, Sharing)>,
     ) -> Result<CastQuery> {
-        let (basis, plans) = (writes.queries().plan_basis(), writes.store().plans());
-        let (Some((shape, _)), Some(basis)) = (shape_of, basis) else { return CastQuery::plan(writes, bind(None)?.0) };
+        let (basis, queries) = (writes.store().plan_basis(), writes.queries());
+        let Some((shape, _)) = shape_of.filter(|_| queries.uses_cache()) else { return CastQuery::plan(writes, bind(None)?.0) };
         let [planned, bound] = ["PLANNED", "BOUND"].map(|form| shape.under(form));
-        if let (Some(plan), Some(bound)) = (writes.queries().cached_plan(&planned, &basis), plans.get(&bound, &basis)) {
+        if let (Some(plan), Some(bound)) = (queries.cached_part(&planned), queries.cached_part(&bound)) {
             return Ok(CastQuery { bound, plan });
         }
-        let began = Instant::now();
         let (query, timeless, sharing) = bind(shape_of)?;
         let plan = Arc::new(sharing.undefine(writes.queries().physical(sharing.define(query.clone(), shape))?));
         let (query, values) = (Arc::new(query), sharing.values(shape.literals()).unwrap_or_default());
         let own = |plan: &Arc<Query>| if values.is_empty() { plan.clone() } else { Arc::new(plan.with_values(&values)) };
         let found = CastQuery { bound: own(&query), plan: own(&plan) };
         if timeless {
-            plans.put(&bound, sharing.clone(), basis.clone(), began, query);
-            plans.put(&planned, sharing, basis, began, plan);
+            queries.store_part(&bound, sharing.clone(), basis.clone(), query);
+            queries.store_part(&planned, sharing, basis, plan);
         }
         Ok(found)
     }

@@ -40,7 +40,7 @@ pub(crate) struct Writes {
 
 impl Writes {
     pub fn new(names: Namespace) -> Writes {
-        Writes { queries: Queries { transactions: Transactions::new(names), keeps_result_types: false }, numbers: Arc::default() }
+        Writes { queries: Queries::new(Transactions::new(names)), numbers: Arc::default() }
     }
 
     /// For the engine's own statements, which create no temporary tables.

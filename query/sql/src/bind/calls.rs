@@ -18,6 +18,7 @@ use super::{
 };
 use crate::dialect::element_targets::SET_ELEMENT;
 use crate::error::nearest;
+use crate::parameters::Input;
 use crate::{Dialect, SqlError};
 
 /// Up to here a DOUBLE has all integers.
@@ -175,14 +176,12 @@ impl Functions<'_, '_> {
             return Ok(value);
         }
         let signature = function.signature();
-        if signature.volatility != Volatility::Immutable {
-            self.settings.mark_single_use();
-        }
         if let Function::Time(time) = function
             && let Some(value) = self.present(time, &args)?
         {
             return Ok(value);
         }
+        self.settings.note_call(function);
         if let Some(value) = self.time_overload(function, &args)? {
             return Ok(value);
         }
@@ -276,15 +275,16 @@ impl Functions<'_, '_> {
     }
 
     /// `now()` and its like, with as many digits of a second as the argument names; `None` for other functions.
-    fn present(&self, function: TimeFunction, args: &[Expr]) -> Result<Option<Expr>, SqlError> {
+    fn present(&mut self, function: TimeFunction, args: &[Expr]) -> Result<Option<Expr>, SqlError> {
         use TimeFunction::{CurrentDate, CurrentTime, LocalTimestamp};
         let of_session = matches!(function, CurrentDate | CurrentTime | LocalTimestamp);
-        let now = if of_session { zones::clock(self.settings.now()) } else { self.settings.now() };
         let unit = match args {
+            _ if Function::Time(function).signature().volatility != Volatility::Stable => return Ok(None),
             [] => 1,
             [Expr::Literal(Literal { value: Value::Int(digits @ 0..=6), .. })] => 10i64.pow(6 - *digits as u32),
             _ => return Ok(None),
         };
+        let now = if of_session { zones::clock(self.settings.now()) } else { self.settings.now() };
         let Some(value) = stoa_functions::at(function, now - now.rem_euclid(unit)) else { return Ok(None) };
         let value = stoa_functions::value_at(&value, 0).map_err(|error| crate::error::of_arrow(&error))?;
         let ty = Function::Time(function).signature().result(&[], &[]);
@@ -294,15 +294,17 @@ impl Functions<'_, '_> {
 
     /// Functions that name the session.
     fn of_session(&mut self, name: &str, call: &Call) -> Option<Expr> {
+        let has_none = || plain_arguments(name, call).is_ok_and(|args| args.is_empty());
         let value = match name {
             "version" => Some(concat!("Stoa ", env!("CARGO_PKG_VERSION")).to_owned()),
             "database" | "schema" | "current_database" | "current_schema" => self.settings.session().database,
-            "user" | "current_user" | "session_user" | "system_user" => self.settings.session().user,
+            "user" | "current_user" | "session_user" | "system_user" if has_none() => {
+                return self.settings.input(Input::User).ok().map(Expr::Literal);
+            }
             _ => return None,
         };
-        let none = plain_arguments(name, call).is_ok_and(|args| args.is_empty());
-        self.settings.mark_single_use();
-        none.then(|| Expr::Literal(Literal { ty: DataType::Utf8, value: value.map_or(Value::Null, Value::Str) }))
+        self.settings.note_context();
+        has_none().then(|| Expr::Literal(Literal { ty: DataType::Utf8, value: value.map_or(Value::Null, Value::Str) }))
     }
 }
 

@@ -1,24 +1,19 @@
-//! The conversion of a literal to a parameter of a cached plan.
+//! The conversion of an operand to a parameter of a cached plan.
 //!
-//! A conversion records the syntax around the literal and reruns the binder's own code for each new value. If that fails, or produces
-//! anything but the cached expression with another value, the cache misses and the statement is bound as usual.
+//! A conversion reruns the binder's own code for each new value. If that fails, or produces anything but the cached expression with
+//! another value, the cache misses and the statement is bound as usual. So a hit raises no error and hides none.
 
-use sqlparser::ast::{DataType as SqlType, Expr as Ast, UnaryOperator};
+use sqlparser::ast::{Expr as Ast, UnaryOperator};
 use sqlparser::tokenizer::{Location, TokenWithSpan};
+use stoa_functions::Zone;
+use stoa_plan::functions::{Function, MySqlTimeFunction};
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Value};
 
 use super::common_type::converted;
+use super::scope::{Clause, Scope};
 use super::{Binder, NoTables, numbers, template};
-use crate::Dialect;
-use crate::literal_tokens;
-
-/// An operation that is written as part of a literal.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) enum Prefix {
-    Minus,
-    /// `DATE '...'`.
-    Type(Box<SqlType>),
-}
+use crate::parameters::{Conversion, Operand, Prefix, Read, Usage};
+use crate::{Catalog, SessionNames, SqlError, TableInfo, Variable, literal_tokens};
 
 /// The position of the literal that an expression consists of, and its prefixes from the innermost.
 pub(super) fn prefixed_literal(written: &Ast) -> Option<(Location, Vec<Prefix>)> {
@@ -35,74 +30,155 @@ pub(super) fn prefixed_literal(written: &Ast) -> Option<(Location, Vec<Prefix>)>
     }
 }
 
-/// See the module. It is valid in the UTC time zone.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct Conversion {
-    dialect: Dialect,
-    prefixes: Vec<Prefix>,
-    /// The type of the column that the literal is compared with, and the operator. `None`: the literal is used as it is.
-    comparison: Option<(DataType, BinaryOp)>,
-    /// The type of the parameter.
-    ty: DataType,
+/// The prefixes that belong to the statement. Those that spell a negative or typed value do not.
+pub(super) fn own_prefixes(literal: &Literal, written: &[Prefix]) -> Option<Vec<Prefix>> {
+    if written.is_empty() && !is_negative(literal) {
+        return Some(vec![]);
+    }
+    written.strip_prefix(&prefixed_literal(&syntax(literal)?)?.1[..]).map(<[Prefix]>::to_vec)
+}
+
+fn is_negative(literal: &Literal) -> bool {
+    literal.ty.is_numeric() && matches!(literal.value, Value::Int(..0) | Value::Decimal(..0))
+}
+
+/// The literal that a constant consists of, inside the call that records its precision if there is one.
+pub(super) fn constant_mut(value: &mut Expr) -> Option<&mut Expr> {
+    match value {
+        Expr::Literal(_) => Some(value),
+        Expr::Function { function: Function::MySqlTime(MySqlTimeFunction::Precision), args, .. } => {
+            constant_mut(args.first_mut()?)
+        }
+        _ => None,
+    }
+}
+
+/// The value of [`constant_mut`].
+pub(super) fn constant(value: &Expr) -> Option<&Literal> {
+    match value {
+        Expr::Literal(literal) => Some(literal),
+        Expr::Function { function: Function::MySqlTime(MySqlTimeFunction::Precision), args, .. } => constant(args.first()?),
+        _ => None,
+    }
+}
+
+/// A session at one point in time, without tables.
+#[derive(Clone, Copy)]
+pub(super) struct Moment<'a> {
+    pub session: &'a dyn Catalog,
+    pub now: i64,
+}
+
+impl Moment<'_> {
+    /// For conversions of literals.
+    pub const NONE: Moment<'static> = Moment { session: &NoTables, now: 0 };
+}
+
+struct Replay<'a> {
+    moment: Moment<'a>,
+    zone: Zone,
+}
+
+impl Catalog for Replay<'_> {
+    fn table(&self, _name: &str) -> Option<TableInfo> {
+        None
+    }
+
+    fn view(&self, _name: &str) -> Option<String> {
+        None
+    }
+
+    fn names(&self) -> Vec<String> {
+        vec![]
+    }
+
+    fn variable(&self, variable: &Variable) -> Result<Literal, SqlError> {
+        self.moment.session.variable(variable)
+    }
+
+    fn last_insert_id(&self) -> Option<i64> {
+        self.moment.session.last_insert_id()
+    }
+
+    fn timestamp(&self) -> Option<i64> {
+        Some(self.moment.now)
+    }
+
+    fn session(&self) -> SessionNames {
+        SessionNames { zone: self.zone, ..self.moment.session.session() }
+    }
 }
 
 impl Conversion {
-    /// The conversion by which the binder has turned `literal` into `bound`; `None` if it cannot be repeated for other values.
-    pub(super) fn record(
-        dialect: Dialect,
-        (literal, prefixes): (&Literal, &[Prefix]),
-        comparison: Option<(DataType, BinaryOp)>,
-        bound: &Literal,
-    ) -> Option<Conversion> {
-        // The sign or type name of a prepared statement's value is not part of the statement.
-        let own = if prefixes.is_empty() { vec![] } else { prefixed_literal(&syntax(literal)?)?.1 };
-        let conversion = Conversion { dialect, prefixes: prefixes.strip_prefix(&own[..])?.to_vec(), comparison, ty: bound.ty };
+    /// The inputs that it reads, if it yields what the binder has made of the operand.
+    pub(super) fn reproduces(&self, bound: &Literal, literals: &[Literal], moment: Moment<'_>) -> Option<Vec<Read>> {
+        let check = |conversion: &Conversion| {
+            conversion.rebind(literals, moment).filter(|(value, _)| is_identical(&value.value, &bound.value))
+        };
         // Only a value that the column can equal leaves the operator as it was written: `n >= 1.5` is bound as `n > 1`.
-        let equality = Conversion { comparison: comparison.map(|(column, _)| (column, BinaryOp::Eq)), ..conversion.clone() };
-        let repeats =
-            |conversion: &Conversion| conversion.apply(literal).is_some_and(|value| is_identical(&value.value, &bound.value));
-        (repeats(&conversion) && repeats(&equality)).then_some(conversion)
+        if let Usage::Compared(column, op) = self.usage
+            && op != BinaryOp::Eq
+        {
+            check(&Conversion { usage: Usage::Compared(column, BinaryOp::Eq), ..self.clone() })?;
+        }
+        check(self).map(|(_, reads)| reads)
     }
 
-    /// The value of the parameter; `None` if the literal needs another plan.
-    pub(super) fn apply(&self, literal: &Literal) -> Option<Literal> {
-        if let Some(value) = self.shortcut(literal) {
-            debug_assert_eq!(Some(&value), self.rebind(literal).as_ref());
+    /// The value of the parameter; `None` if the operand needs another plan.
+    pub(super) fn apply(&self, literals: &[Literal], moment: Moment<'_>) -> Option<Literal> {
+        if let Some(value) = self.shortcut(literals) {
+            debug_assert_eq!(Some(&value), self.rebind(literals, moment).map(|(value, _)| value).as_ref());
             return Some(value);
         }
-        self.rebind(literal)
+        self.rebind(literals, moment).map(|(value, _)| value)
     }
 
-    /// The keys of most point queries need no binder.
-    fn shortcut(&self, literal: &Literal) -> Option<Literal> {
-        let is_plain = self.prefixes.is_empty() && self.comparison.is_none_or(|(column, _)| column == self.ty);
-        match literal.value {
-            _ if !is_plain => None,
-            _ if literal.ty == self.ty && is_bound_unchanged(literal) => Some(literal.clone()),
-            Value::Int(_) if self.comparison.is_some() && literal.ty.is_integer() && self.ty.is_integer() => {
+    /// Most keys and assigned values need no binder.
+    fn shortcut(&self, literals: &[Literal]) -> Option<Literal> {
+        let Operand::Literal(at, prefixes) = &self.operand else { return None };
+        let literal = literals.get(*at).filter(|_| prefixes.is_empty())?;
+        match (self.usage, &literal.value) {
+            (Usage::Compared(column, _), _) if column != self.ty => None,
+            _ if is_bound_unchanged(literal)
+                && let Some(value) = self.typed(literal) =>
+            {
+                Some(value)
+            }
+            (Usage::Compared(..), Value::Int(_)) if literal.ty.is_integer() && self.ty.is_integer() => {
                 converted(literal, self.ty)
             }
             _ => None,
         }
     }
 
-    fn rebind(&self, literal: &Literal) -> Option<Literal> {
-        let mut binder = Binder::new(&NoTables, self.dialect);
-        // The statement may modify rows, so a string that is only partly a number must miss the cache.
-        binder.settings.changes = true;
-        let mut value = if is_bound_unchanged(literal) {
-            Expr::Literal(literal.clone())
-        } else {
-            binder.queries().expressions().expr(&syntax(literal)?).ok()?
+    /// A bound value in the type of the parameter.
+    fn typed(&self, literal: &Literal) -> Option<Literal> {
+        let fits = match (literal.ty, self.ty) {
+            (DataType::Decimal { precision, scale }, DataType::Decimal { precision: most, scale: own })
+                if self.usage == Usage::Widened =>
+            {
+                scale == own && precision <= most
+            }
+            (ty, own) => ty == own,
         };
-        for prefix in &self.prefixes {
-            value = match prefix {
-                Prefix::Minus => numbers::negated(value).ok()?,
-                Prefix::Type(ty) if value.data_type() == DataType::Utf8 => binder.conversions().typed_literal(value, ty).ok()?,
-                Prefix::Type(_) => return None,
-            };
-        }
-        if let Some((ty, cached)) = self.comparison {
+        (fits && literal.value != Value::Null).then(|| Literal { ty: self.ty.stored(), value: literal.value.clone() })
+    }
+
+    fn rebind(&self, literals: &[Literal], moment: Moment<'_>) -> Option<(Literal, Vec<Read>)> {
+        let catalog = Replay { moment, zone: self.zone };
+        let mut binder = Binder::new(&catalog, self.dialect);
+        // The statement may modify rows, so a string that is only partly a number must miss the cache.
+        (binder.settings.changes, binder.settings.native_types) = (true, self.native_types);
+        let mut value = match &self.operand {
+            Operand::Literal(at, prefixes) => binder.prefixed(literals.get(*at)?, prefixes)?,
+            Operand::Session(written, digits) => {
+                binder.scopes.push(Scope::new(vec![], Clause::Items));
+                let value = binder.queries().expressions().expr(written).ok()?;
+                let keeps_digits = matches!(self.usage, Usage::Compared(..)) || binder.conversions().digits(&value) == *digits;
+                keeps_digits.then_some(value)?
+            }
+        };
+        if let Usage::Compared(ty, cached) = self.usage {
             let column = Expr::Column(ColumnId(0), ty);
             value = match binder.conversions().compared(cached, column.clone(), value).ok()? {
                 Expr::Binary { op, left, right, .. }
@@ -113,8 +189,29 @@ impl Conversion {
                 _ => return None,
             };
         }
-        let Expr::Literal(Literal { ty, value }) = value else { return None };
-        (ty == self.ty && value != Value::Null).then(|| Literal { ty: ty.stored(), value })
+        Some((self.typed(constant(&value)?)?, binder.settings.into_reads()?))
+    }
+}
+
+impl Binder<'_> {
+    fn prefixed(&mut self, literal: &Literal, prefixes: &[Prefix]) -> Option<Expr> {
+        // The binder reads the least BIGINT together with its sign.
+        if !prefixes.is_empty() && literal.value == Value::UInt(i64::MIN.unsigned_abs()) {
+            return None;
+        }
+        let mut value = if is_bound_unchanged(literal) {
+            Expr::Literal(literal.clone())
+        } else {
+            self.queries().expressions().expr(&syntax(literal)?).ok()?
+        };
+        for prefix in prefixes {
+            value = match prefix {
+                Prefix::Minus => numbers::negated(value).ok()?,
+                Prefix::Type(ty) if value.data_type() == DataType::Utf8 => self.conversions().typed_literal(value, ty).ok()?,
+                Prefix::Type(_) => return None,
+            };
+        }
+        Some(value)
     }
 }
 

@@ -17,7 +17,9 @@ use crate::SqlError;
 impl Expressions<'_, '_> {
     /// An expression over the columns of the query.
     pub(super) fn expr(&mut self, written: &Ast) -> Result<Expr, SqlError> {
-        self.bounded_expr(written, |binder| binder.any(written)).map_err(|error| placed(error, written))
+        let reads = self.settings.reads().len();
+        let value = self.bounded_expr(written, |binder| binder.any(written)).map_err(|error| placed(error, written))?;
+        Ok(if self.settings.reads().len() == reads { value } else { self.lifter().after_reads(value, written, reads) })
     }
 
     /// A whole expression of a clause.
@@ -239,10 +241,13 @@ impl Expressions<'_, '_> {
         let written = (value, low, high);
         let (value, low, high) = (self.expr(value)?, self.expr(low)?, self.expr(high)?);
         let (above, below, both) = if negated { (Lt, Gt, Or) } else { (GtEq, LtEq, And) };
-        let left = self.conversions().compared(above, value.clone(), low)?;
-        let right = self.conversions().compared(below, value, high)?;
-        let (left, right) =
-            (self.lifter().lifted(left, [written.0, written.1]), self.lifter().lifted(right, [written.0, written.2]));
+        // Each use of a constant is counted, since only one of them may become a parameter.
+        let is_constant = super::conversion::constant(&value).is_some();
+        let constants = if is_constant { [written.0; 2] } else { [written.1, written.2] };
+        let again = if is_constant { self.expr(written.0)? } else { value.clone() };
+        let left = self.conversions().compared(above, value, low)?;
+        let right = self.conversions().compared(below, again, high)?;
+        let (left, right) = (self.lifter().lifted(left, constants[0]), self.lifter().lifted(right, constants[1]));
         Ok(folded(Expr::Binary { op: both, left: Box::new(left), right: Box::new(right), ty: DataType::Bool }))
     }
 }

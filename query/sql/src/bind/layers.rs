@@ -71,10 +71,10 @@ impl<'a> Aggregates<'_, 'a> {
     }
 }
 
-/// Replaces bound literals with parameters of the plan.
+/// Replaces bound constants with parameters of the plan.
 pub(super) struct Lifter<'b> {
     pub(super) settings: &'b Settings<'b>,
-    pub(super) columns: &'b Columns,
+    pub(super) columns: &'b mut Columns,
     pub(super) scopes: &'b Scopes,
     pub(super) namespace: &'b Namespace<'b>,
     pub(super) lifting: &'b mut Option<Lifting>,

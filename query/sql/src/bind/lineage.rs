@@ -106,7 +106,9 @@ impl Queries<'_, '_> {
     /// Binds a query whose rows go to the client.
     pub(super) fn client_result(&mut self, query: &Ast) -> Result<(Relation, Vec<ResultColumn>), SqlError> {
         self.columns.lineages = Lineages(self.settings.dialect.is_mysql().then(HashMap::new));
+        self.lifting.iter_mut().for_each(|lifting| lifting.begin_result(query));
         let relation = self.query(query)?;
+        self.lifting.iter_mut().for_each(|lifting| lifting.end_result(query));
         let known = self.columns.lineages.0.take();
         let traced = |field: &Field| {
             let lineage = known.as_ref()?.get(&field.id).cloned().unwrap_or_default();

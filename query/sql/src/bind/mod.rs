@@ -47,6 +47,7 @@ mod json_table;
 pub(crate) mod keys;
 mod lambdas;
 mod layers;
+mod lifting;
 mod lineage;
 mod listing;
 mod literals;
@@ -114,11 +115,11 @@ pub use changes::{
 };
 use columns::Columns;
 use layers::{Aggregates, Calls, Conversions, Expressions, Functions, Lifter, Plans, Queries, QueryContext};
+use lifting::Lifting;
 use namespace::Namespace;
 use nodes::{boolean, column, extended, filter, integer, null, project, single_row};
 use scope::{Scope, Scopes};
 use settings::Settings;
-use sharing::Lifting;
 use subplans::Subplans;
 
 pub use definitions::{DEFINED, Defined};
@@ -127,7 +128,7 @@ pub use listing::Listing;
 
 pub use locking::{LockWait, LockingQuery, bind_locking};
 pub use row_query::{ColumnReference, RowQuery, RowScope, RowSelection, RowValue, column_references};
-pub use sharing::Sharing;
+pub use sharing::{Sharing, literal_bytes};
 
 pub use spelling_reference::{SPELLINGS, Spelling};
 pub use view_text::{bind_stored_view, bind_view, check_stored_view, relocatable_view_text, temporary_view_text, view_text};
@@ -201,7 +202,7 @@ pub fn bind_shared(
     shape: &Shape,
     text: &str,
 ) -> Result<(Query, bool, Sharing), SqlError> {
-    bind_shared_result(query, catalog, shape, text).map(|(query, timeless, sharing, _)| (query, timeless, sharing))
+    bind_shared_result(query, catalog, shape, text).map(|(query, is_immutable, sharing, _)| (query, is_immutable, sharing))
 }
 
 /// As [`bind_shared`], with the columns of [`bind_result`].
@@ -219,13 +220,9 @@ pub fn bind_shared_result(
         binder.lifting = Lifting::new(shape, text);
         let tree = query.tree()?;
         let (relation, columns) = binder.queries().client_result(&tree)?;
-        let (lifting, scans) = (binder.lifting.take(), binder.columns.stored.len());
-        let (query, timeless) = binder.finish(relation)?;
-        let (query, sharing) = match lifting {
-            Some(lifting) => lifting.without_column_names(&*tree).finish(query, scans, shape),
-            None => (query, Sharing::only(shape)),
-        };
-        Ok((query, timeless, sharing, columns))
+        let parameters = binder.lifting.as_ref().map(Lifting::parameters);
+        let (query, is_immutable) = binder.finish(relation)?;
+        Ok((query, is_immutable, lifting::sharing_of(parameters, shape), columns))
     })
 }
 
@@ -248,7 +245,7 @@ pub(crate) fn constant(expr: &Written, ty: DataType, dialect: Dialect) -> Result
     binder.settings.changes = true;
     binder.scopes.push(Scope::new(vec![], scope::Clause::Rows("a DEFAULT")));
     let value = binder.queries().expressions().value(expr)?;
-    if !binder.settings.is_timeless() || !matches!(value, Expr::Literal(_)) {
+    if !binder.settings.is_immutable() || !matches!(value, Expr::Literal(_)) {
         return Ok(None);
     }
     Ok(match binder.conversions().stored(value, ty, false)? {
@@ -303,7 +300,7 @@ struct Binder<'a> {
     subplans: Subplans,
     scopes: Scopes,
     namespace: Namespace<'a>,
-    /// Literals of the text that may become parameters of the plan.
+    /// Present if constants may become parameters of the plan.
     lifting: Option<Lifting>,
     variables: user_variables::Assignments,
     context: QueryContext,
@@ -314,7 +311,15 @@ impl<'a> Binder<'a> {
     fn of(text: &QueryText, catalog: &'a dyn Catalog) -> Binder<'a> {
         let mut binder = Binder::new(catalog, text.dialect());
         binder.context.tokens = text.dialect().is_mysql().then(|| text.tokens().into());
+        binder.begin_text(text);
         binder
+    }
+
+    /// Lets the literals of a text become parameters, if it is the statement that the catalog has them for.
+    fn begin_text(&mut self, text: &QueryText) {
+        if let Some(lifting) = self.lifting.as_mut().filter(|_| text.shape().is_some()) {
+            lifting.begin_text();
+        }
     }
 
     fn new(catalog: &'a dyn Catalog, dialect: Dialect) -> Binder<'a> {
@@ -325,7 +330,7 @@ impl<'a> Binder<'a> {
             subplans: Subplans::default(),
             scopes: Scopes::default(),
             namespace: Namespace::new(catalog),
-            lifting: None,
+            lifting: catalog.parameters().map(Lifting::of),
             variables: user_variables::Assignments::default(),
             context: QueryContext::default(),
         }
@@ -375,7 +380,11 @@ impl<'a> Binder<'a> {
         let place = self.scopes.outer_column.unwrap_or_else(Location::empty);
         let query = stoa_plan::unnest::unnest(query);
         let query = query.map_err(|error| SqlError::at(error.to_string(), place).because(Cause::NotSupported))?;
-        Ok((stored::stored(query), self.settings.is_timeless()))
+        let mut query = stored::stored(query);
+        if let Some(lifting) = self.lifting {
+            lifting.finish(&mut query, self.columns.stored.len());
+        }
+        Ok((query, self.settings.is_immutable()))
     }
 }
 

@@ -5,10 +5,10 @@ use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
 
 use super::expression::{comparison_operator, constant_text};
 use super::keys::{Purpose, comparison_key};
+use super::lifting::is_constant;
 use super::literals::{cast, folded, is_text};
 use super::nested_operators::is_container;
 use super::rows::row;
-use super::sharing::is_constant;
 use super::{Conversions, Expressions, Functions, collations, common_type, json, numbers};
 use crate::SqlError;
 use crate::dialect::SqlMode;
@@ -41,7 +41,7 @@ impl Expressions<'_, '_> {
         let (mut left, mut right) = (self.expr(left)?, self.expr(right)?);
         use BinaryOperator as O;
         if self.lifting.is_some() && matches!(op, O::Plus | O::Minus | O::Multiply) {
-            (left, right) = self.lifter().lifted_operands(left, right, written);
+            (left, right) = self.lifter().lifted_operands((left, right), written, *op != O::Multiply);
         }
         self.functions().operation(left, op, right)
     }
@@ -74,12 +74,13 @@ impl Expressions<'_, '_> {
         }
         let written = [left, right];
         let (left, right) = (self.expr(left)?, self.expr(right)?);
+        let of_constant = written[usize::from(super::conversion::constant(&left).is_none())];
         let comparison = self.conversions().compared(op, left, right).map_err(|error| {
             // What is no value of the other type is the constant.
             let constant = written.into_iter().find(|side| matches!(side, Ast::Value(_)));
             constant.map_or(error.clone(), |constant| super::placed(error, constant))
         })?;
-        Ok(self.lifter().lifted(comparison, written))
+        Ok(self.lifter().lifted(comparison, of_constant))
     }
 
     pub(super) fn in_list(&mut self, value: &Ast, list: &[Ast], negated: bool) -> Result<Expr, SqlError> {
@@ -110,7 +111,8 @@ impl Expressions<'_, '_> {
             let any = folded(Expr::Binary { op: BinaryOp::Or, left: Box::new(left), right: Box::new(right), ty: DataType::Bool });
             return Ok(if negated { not(any) } else { any });
         }
-        self.conversions().is_among(all, negated)
+        let test = self.conversions().is_among(all, negated)?;
+        Ok(self.lifter().lifted_list(test, list))
     }
 
     pub(super) fn pattern(&mut self, written: &Ast) -> Result<Expr, SqlError> {

@@ -338,7 +338,7 @@ impl Expressions<'_, '_> {
         if let (Ast::Subquery(_), Some(id)) = (written, value.as_column()) {
             self.columns.lineages.forget(id);
         }
-        let value = self.lifter().lifted_value(value, written);
+        let value = self.lifter().lifted_item(value, written);
         // An assigned constant is never compared, and is converted as a literal.
         let value = if self.settings.changes && self.scopes.depth() == 1 && matches!(value, Expr::Literal(_)) {
             value

@@ -6,6 +6,7 @@ use stoa_plan::{DataType, Expr};
 
 use super::literals::cast;
 use super::{Conversions, Expressions, Namespace, Settings};
+use crate::parameters::Input;
 use crate::{SqlError, Variable};
 
 impl Expressions<'_, '_> {
@@ -31,14 +32,18 @@ impl Expressions<'_, '_> {
                 if call.over.is_none() && matches!(&call.args, FunctionArguments::List(list) if list.args.is_empty()) =>
             {
                 let [name] = &call.name.0[..] else { return None };
-                Variable::of_function(&name.as_ident()?.value.to_lowercase(), self.settings.dialect)?
+                let name = name.as_ident()?.value.to_lowercase();
+                let is_stored = self.namespace.views > 0 || self.namespace.definition.is_some();
+                if name == "last_insert_id" && !is_stored && self.settings.has_insert_ids() {
+                    return Some(self.settings.input(Input::LastInsertId).map(Expr::Literal));
+                }
+                Variable::of_function(&name, self.settings.dialect)?
             }
             _ => return None,
         };
         if let (Some(record), Variable::User(name)) = (&self.columns.record, &variable) {
             return Some(record.variable(name));
         }
-        self.settings.mark_single_use();
         if let Variable::User(name) = &variable
             && let Some(value) = self.assigned_variable(name)
         {

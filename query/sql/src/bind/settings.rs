@@ -1,11 +1,14 @@
 //! The only way for the binder to read the session: its settings, its variables and the time.
 
-use stoa_plan::Literal;
+use stoa_plan::functions::{Function, Volatility};
+use stoa_plan::{DataType, Literal, Value};
 
+use super::conversion::Moment;
 use super::zones;
+use crate::parameters::{Input, Read};
 use crate::{Catalog, Dialect, SessionNames, SqlError, Variable};
 
-/// The settings that a part of a statement is bound with, and whether the plan depends on values that change between statements.
+/// The settings that a part of a statement is bound with, and the values of the session that it has read.
 pub(super) struct Settings<'a> {
     /// The dialect of the statement, or of the view or expression in it that is being bound.
     pub(super) dialect: Dialect,
@@ -15,19 +18,38 @@ pub(super) struct Settings<'a> {
     pub(super) changes: bool,
     catalog: &'a dyn Catalog,
     now: i64,
-    timeless: bool,
+    reads: Vec<Read>,
+    /// The plan has values that depend on more than its rows and `reads`.
+    varies: bool,
+}
+
+/// The time of a statement that begins now.
+pub(super) fn now(session: &dyn Catalog) -> i64 {
+    session.timestamp().unwrap_or_else(|| chrono::Utc::now().timestamp_micros())
+}
+
+/// The value of an input in a statement that began at `now`.
+pub(super) fn read(session: &dyn Catalog, input: &Input, now: i64) -> Result<Literal, SqlError> {
+    let (ty, value) = match input {
+        Input::Time => (DataType::Timestamp, Value::Int(now)),
+        Input::Variable(variable) => return session.variable(variable),
+        Input::User => (DataType::Utf8, session.session().user.map_or(Value::Null, Value::Str)),
+        Input::LastInsertId => (DataType::Int64, session.last_insert_id().map_or(Value::Null, Value::Int)),
+    };
+    Ok(Literal { ty, value })
 }
 
 impl<'a> Settings<'a> {
     /// Also sets the time zone of the casts that this thread binds.
     pub(super) fn new(catalog: &'a dyn Catalog, dialect: Dialect) -> Self {
         zones::begin(catalog.session().zone);
-        let now = catalog.timestamp().unwrap_or_else(|| chrono::Utc::now().timestamp_micros());
-        Settings { dialect, native_types: catalog.native_types(), changes: false, catalog, now, timeless: true }
+        let native_types = catalog.native_types();
+        Settings { dialect, native_types, changes: false, catalog, now: now(catalog), reads: vec![], varies: false }
     }
 
-    /// When the statement began, in microseconds since 1970. A plan that contains it must be marked as single-use.
-    pub(super) fn now(&self) -> i64 {
+    /// When the statement began, in microseconds since 1970.
+    pub(super) fn now(&mut self) -> i64 {
+        self.note((Input::Time, Literal { ty: DataType::Timestamp, value: Value::Int(self.now) }));
         self.now
     }
 
@@ -35,15 +57,46 @@ impl<'a> Settings<'a> {
         self.now = now;
     }
 
-    /// The user, the database and the time zone.
+    /// The database and the time zone, which are part of the key of a cached plan. The user is an [`Input`].
     pub(super) fn session(&self) -> SessionNames {
-        self.catalog.session()
+        SessionNames { user: None, ..self.catalog.session() }
     }
 
-    /// The current value of a variable. Marks the plan as single-use.
+    /// The current value of an input.
+    pub(super) fn input(&mut self, input: Input) -> Result<Literal, SqlError> {
+        let value = read(self.catalog, &input, self.now).inspect_err(|_| self.mark_single_use())?;
+        self.note((input, value.clone()));
+        Ok(value)
+    }
+
+    /// The current value of a variable.
     pub(super) fn variable(&mut self, variable: &Variable) -> Result<Literal, SqlError> {
-        self.mark_single_use();
-        self.catalog.variable(variable)
+        self.input(Input::Variable(variable.clone()))
+    }
+
+    fn note(&mut self, read: Read) {
+        if let Some(parameters) = self.catalog.parameters() {
+            parameters.record().guards.push(read.clone());
+        }
+        self.reads.push(read);
+    }
+
+    pub(super) fn reads(&self) -> &[Read] {
+        &self.reads
+    }
+
+    /// The inputs that were read, if nothing else can change the plan's values.
+    pub(super) fn into_reads(self) -> Option<Vec<Read>> {
+        (!self.varies).then_some(self.reads)
+    }
+
+    pub(super) fn moment(&self) -> Moment<'a> {
+        Moment { session: self.catalog, now: self.now }
+    }
+
+    /// Whether values of the session may become parameters.
+    pub(super) fn has_parameters(&self) -> bool {
+        self.catalog.parameters().is_some()
     }
 
     /// See [`Catalog::keeps_result_types`].
@@ -56,13 +109,35 @@ impl<'a> Settings<'a> {
         self.catalog.has_sequences()
     }
 
-    /// Records that binding the statement again may give another plan, or that the plan calls a volatile function.
-    pub(super) fn mark_single_use(&mut self) {
-        self.timeless = false;
+    /// Whether [`Input::LastInsertId`] exists.
+    pub(super) fn has_insert_ids(&self) -> bool {
+        self.catalog.last_insert_id().is_some()
     }
 
-    /// Whether the plan is the same whenever the statement is bound.
-    pub(super) fn is_timeless(&self) -> bool {
-        self.timeless
+    /// Notes a function that the executor evaluates.
+    pub(super) fn note_call(&mut self, function: Function) {
+        match function.signature().volatility {
+            Volatility::Immutable => {}
+            Volatility::Volatile if !function.uses_sequence() => self.varies = true,
+            _ => self.mark_single_use(),
+        }
+    }
+
+    /// Notes a value that differs between databases or releases, but not between the executions of a cached plan.
+    pub(super) fn note_context(&mut self) {
+        self.varies = true;
+    }
+
+    /// Records that binding the statement again may give another plan, or that running it needs the session.
+    pub(super) fn mark_single_use(&mut self) {
+        self.varies = true;
+        if let Some(parameters) = self.catalog.parameters() {
+            parameters.mark_single_use();
+        }
+    }
+
+    /// Whether the plan gives the same values for the same rows in every session and at any time.
+    pub(super) fn is_immutable(&self) -> bool {
+        !self.varies && self.reads.is_empty()
     }
 }

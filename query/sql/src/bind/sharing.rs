@@ -1,271 +1,218 @@
-//! One plan for all values of a literal.
-//!
-//! A literal that is compared with a stored column, or assigned by UPDATE, becomes a parameter of the plan with a [`Conversion`]. Every
-//! other literal is part of the cache key, with its spelling.
+//! Which executions a plan is for, and the values of its parameters in each.
 
-use std::ops::ControlFlow;
+use stoa_plan::{Expr, Field, Literal, Node, ParameterId, Plan, Query, Subplan, SubplanKind, Values};
 
-use sqlparser::ast::{Expr as Ast, Select, SelectItem, TableFactor, Visit, Visitor};
-use sqlparser::tokenizer::Location;
-use stoa_plan::{BinaryOp, DataType, Expr, Field, Literal, Node, ParameterId, Plan, Query, Subplan, SubplanKind, Value, Values};
-
-use super::Lifter;
-use super::conversion::{Conversion, is_identical, prefixed_literal};
-use super::scope::Clause;
-use crate::{Shape, Zone, walk};
-
-/// The ids of parameters that stand for literals begin here; below are those of subqueries.
-const FIRST: u32 = 1 << 31;
-/// With more literals, a text is seldom asked again.
-const MAX_LITERALS: usize = 64;
+use super::conversion::{Moment, is_identical};
+use super::settings;
+use crate::parameters::{Conversion, FIRST, Input, Operand, Parameters, Read, Record};
+use crate::{Catalog, Shape};
 
 /// Which texts of a shape a plan is for.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct Sharing {
-    lifted: Vec<Lifted>,
+    lifted: Vec<(ParameterId, Conversion)>,
+    /// How many literals the shape has.
+    literals: usize,
     /// Literals that must be the same, by their number.
     fixed: Vec<(usize, Literal)>,
     /// The unusual spellings among them.
     spellings: Vec<(usize, String)>,
-}
-
-/// A literal that is a parameter of the plan.
-#[derive(Clone, Debug, PartialEq)]
-struct Lifted {
-    id: ParameterId,
-    literal: usize,
-    conversion: Conversion,
-    /// Whether estimates depend on its value.
-    in_range: bool,
+    /// Values of the session that must be the same.
+    guards: Vec<Read>,
 }
 
 impl Sharing {
     /// For one text.
     #[must_use]
     pub fn only(shape: &Shape) -> Sharing {
-        Sharing::new(shape, vec![])
+        Sharing::new(shape, vec![], |_| true)
     }
 
-    fn new(shape: &Shape, lifted: Vec<Lifted>) -> Sharing {
-        let is_fixed = |at: &usize| lifted.iter().all(|own| own.literal != *at);
-        let fixed = shape.literals.iter().cloned().enumerate().filter(|(at, _)| is_fixed(at)).collect();
-        let spellings = shape.spellings.iter().filter(|(at, _)| is_fixed(at)).cloned().collect();
-        Sharing { lifted, fixed, spellings }
+    fn new(shape: &Shape, lifted: Vec<(ParameterId, Conversion)>, is_fixed: impl Fn(usize) -> bool) -> Sharing {
+        let fixed = shape.literals.iter().enumerate().filter(|(at, _)| is_fixed(*at)).map(|(at, own)| (at, own.clone()));
+        let spellings = shape.spellings.iter().filter(|(at, _)| is_fixed(*at)).cloned().collect();
+        Sharing { lifted, literals: shape.literals.len(), fixed: fixed.collect(), spellings, guards: vec![] }
+    }
+
+    fn is_fixed(&self, literal: usize) -> bool {
+        self.fixed.binary_search_by_key(&literal, |(at, _)| *at).is_ok()
     }
 
     /// Whether a text of the same shape spells the fixed literals alike. `1e3` and `10e2` are equal, but name a column differently.
     #[must_use]
     pub fn has_spellings_of(&self, shape: &Shape) -> bool {
-        shape.spellings.iter().filter(|(at, _)| self.lifted.iter().all(|own| own.literal != *at)).eq(&self.spellings)
+        shape.spellings.iter().filter(|(at, _)| self.is_fixed(*at)).eq(&self.spellings)
     }
 
     /// The values of the parameters for the literals of a text of the same shape; `None` if it needs another plan.
     #[must_use]
     pub fn values(&self, literals: &[Literal]) -> Option<Vec<(ParameterId, Literal)>> {
+        self.values_in(literals, Moment::NONE.session)
+    }
+
+    /// As [`Sharing::values`], with the variables and the time of a session.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn values_in(&self, literals: &[Literal], session: &dyn Catalog) -> Option<Vec<(ParameterId, Literal)>> {
         let is_same = |a: &Literal, b: &Literal| a.ty == b.ty && is_identical(&a.value, &b.value);
-        if !self.fixed.iter().all(|(at, fixed)| literals.get(*at).is_some_and(|literal| is_same(literal, fixed))) {
+        let holds = |(input, value): &Read| settings::read(session, input, 0).is_ok_and(|own| is_same(&own, value));
+        if literals.len() != self.literals
+            || !self.fixed.iter().all(|(at, fixed)| is_same(&literals[*at], fixed))
+            || !self.guards.iter().all(holds)
+        {
             return None;
         }
-        let mut values = Vec::with_capacity(self.lifted.len());
-        for lifted in &self.lifted {
-            values.push((lifted.id, lifted.conversion.apply(literals.get(lifted.literal)?)?));
+        let (mut values, mut moment) = (Vec::with_capacity(self.lifted.len()), None);
+        for (id, conversion) in &self.lifted {
+            let moment = match conversion.operand {
+                Operand::Literal(..) => Moment::NONE,
+                Operand::Session(..) => *moment.get_or_insert_with(|| Moment { session, now: settings::now(session) }),
+            };
+            values.push((*id, conversion.apply(literals, moment)?));
         }
         Some(values)
     }
 
+    /// About how much memory it takes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        /// The syntax tree of a short expression.
+        const EXPRESSION: usize = 1024;
+        let expressions = self.lifted.iter().filter(|(_, own)| matches!(own.operand, Operand::Session(..))).count();
+        let values = self.fixed.iter().map(|(_, value)| value).chain(self.guards.iter().map(|(_, value)| value));
+        size_of_val(&self.lifted[..]) + expressions * EXPRESSION + values.map(literal_bytes).sum::<usize>()
+    }
+
     /// Turns parameters of a query back into literals, which become part of the cache key.
     pub fn fix(&mut self, parameters: &[ParameterId], query: &mut Query, shape: &Shape) {
-        let literals: Vec<usize> = self.lifted.iter().filter(|own| parameters.contains(&own.id)).map(|own| own.literal).collect();
+        let number = |own: &Conversion| if let Operand::Literal(at, _) = own.operand { Some(at) } else { None };
+        let chosen = self.lifted.iter().filter(|(id, _)| parameters.contains(id));
+        let literals: Vec<usize> = chosen.filter_map(|(_, own)| number(own)).collect();
         if !literals.is_empty()
             && let Some(mut values) = self.values(&shape.literals)
         {
-            self.lifted.retain(|own| !literals.contains(&own.literal));
-            values.retain(|(id, _)| self.lifted.iter().all(|own| own.id != *id));
+            self.lifted.retain(|(_, own)| number(own).is_none_or(|at| !literals.contains(&at)));
+            values.retain(|(id, _)| self.lifted.iter().all(|(own, _)| own != id));
             *query = query.with_values(&values);
-            *self = Sharing::new(shape, std::mem::take(&mut self.lifted));
+            *self = Sharing::new(shape, self.lifted.clone(), |at| self.is_fixed(at) || literals.contains(&at));
         }
     }
 
     /// A query with subplans for its parameters, as the optimizer needs it.
     #[must_use]
-    pub fn define(&self, mut query: Query, shape: &Shape) -> Query {
-        let mut next = query.next_column();
-        for (id, value) in self.values(&shape.literals).unwrap_or_default() {
-            let field = Field { id: next, name: "literal".to_owned(), ty: value.ty, nullable: false };
-            next.0 += 1;
-            let values = Values { fields: vec![field], rows: vec![vec![Expr::Literal(value)]] };
-            query.subplans.insert(0, Subplan { kind: SubplanKind::Scalar(id), plan: Plan::new(Node::Values(values)) });
-        }
-        query
+    pub fn define(&self, query: Query, shape: &Shape) -> Query {
+        defined(query, self.values(&shape.literals).unwrap_or_default())
     }
 
     /// The query without them: a plan that values are put into.
     #[must_use]
-    pub fn undefine(&self, mut query: Query) -> Query {
-        query.subplans.retain(|subplan| !matches!(subplan.kind, SubplanKind::Scalar(id) if id.0 >= FIRST));
-        query
+    pub fn undefine(&self, query: Query) -> Query {
+        undefined(query)
     }
 }
 
-/// What the binder knows of the literals of a text.
-pub(super) struct Lifting {
-    locations: Vec<Location>,
-    literals: Vec<Literal>,
-    /// How often each was bound, and lifted.
-    uses: Vec<(u32, u32)>,
-    lifted: Vec<Lifted>,
-    /// All literals are part of the plan.
-    none: bool,
-}
-
-impl Lifting {
-    pub(super) fn new(shape: &Shape, text: &str) -> Option<Lifting> {
-        let uses = vec![(0, 0); shape.literals.len()];
-        let lifting =
-            Lifting { locations: shape.locations(text), literals: shape.literals.clone(), uses, lifted: vec![], none: false };
-        (lifting.literals.len() <= MAX_LITERALS && lifting.locations.len() == lifting.literals.len()).then_some(lifting)
-    }
-
-    /// Excludes the literals that are part of the query's column names.
-    pub(super) fn without_column_names(mut self, query: &impl Visit) -> Lifting {
-        if !self.lifted.is_empty() {
-            // The visit never breaks.
-            let _ = walk::visit(query, &mut ColumnNames(&mut self));
+/// About how much memory a literal takes.
+#[must_use]
+pub fn literal_bytes(literal: &Literal) -> usize {
+    fn heap(value: &stoa_plan::Value) -> usize {
+        use stoa_plan::Value::{Bytes, List, Str, Struct};
+        match value {
+            Str(text) => text.len(),
+            Bytes(bytes) => bytes.len(),
+            List(values) | Struct(values) => size_of_val(&values[..]) + values.iter().map(heap).sum::<usize>(),
+            _ => 0,
         }
-        self
     }
-
-    fn find(&self, place: Location) -> Option<usize> {
-        self.locations.binary_search_by_key(&(place.line, place.column), |other| (other.line, other.column)).ok()
-    }
-
-    /// The plan, and which texts it is for. `scans`: how many tables it reads.
-    pub(super) fn finish(self, query: Query, scans: usize, shape: &Shape) -> (Query, Sharing) {
-        // The order of joins hangs on estimates.
-        let in_range = |literal: usize| self.lifted.iter().any(|lifted| lifted.literal == literal && lifted.in_range);
-        // A literal is a parameter at all of its places or at none: `(a, b) > (1, 2)` compares 1 three times.
-        let is_shared = |lifted: &Lifted| {
-            let (bound, taken) = self.uses[lifted.literal];
-            !self.none && bound == taken && !(scans > 1 && in_range(lifted.literal))
-        };
-        let (lifted, not): (Vec<Lifted>, Vec<Lifted>) = self.lifted.iter().cloned().partition(is_shared);
-        let values: Vec<_> =
-            not.iter().filter_map(|own| Some((own.id, own.conversion.apply(&self.literals[own.literal])?))).collect();
-        let query = if values.is_empty() { query } else { query.with_values(&values) };
-        (query, Sharing::new(shape, lifted))
-    }
+    size_of::<Literal>() + heap(&literal.value)
 }
 
-/// Keeps literals in the cache key if they appear in a column name, as in `SELECT (SELECT n FROM t WHERE id = 1)`.
-struct ColumnNames<'a>(&'a mut Lifting);
+fn defined(mut query: Query, values: Vec<(ParameterId, Literal)>) -> Query {
+    let first = query.next_column().0;
+    let subplans = values.into_iter().zip(first..).map(|((id, value), column)| {
+        let field = Field { id: stoa_plan::ColumnId(column), name: "literal".to_owned(), ty: value.ty, nullable: false };
+        let values = Values { fields: vec![field], rows: vec![vec![Expr::Literal(value)]] };
+        Subplan { kind: SubplanKind::Scalar(id), plan: Plan::new(Node::Values(values)) }
+    });
+    query.subplans.splice(..0, subplans);
+    query
+}
 
-impl ColumnNames<'_> {
-    fn fix(&mut self, named: &impl Visit) -> ControlFlow<()> {
-        walk::expressions(named, |expr| {
-            if let Some(at) = prefixed_literal(expr).and_then(|(place, _)| self.0.find(place)) {
-                self.0.uses[at].0 += 1;
+fn undefined(mut query: Query) -> Query {
+    query.subplans.retain(|subplan| !matches!(subplan.kind, SubplanKind::Scalar(id) if id.0 >= FIRST));
+    query
+}
+
+impl Record {
+    /// Whether the plan is valid for one value of a literal only. `(a, b) > (1, 2)` compares 1 three times, and may lift it once.
+    fn is_fixed(&self, literal: usize) -> bool {
+        let (bound, taken) = self.uses[literal];
+        self.fixes_literals || taken == 0 || bound != taken
+    }
+
+    /// Makes guards of the inputs of some parameters.
+    pub(super) fn pin(&mut self, is_chosen: impl Fn(ParameterId, &Conversion) -> bool) {
+        for lifted in self.lifted.iter_mut().filter(|lifted| !lifted.is_pinned && is_chosen(lifted.id, &lifted.conversion)) {
+            lifted.is_pinned = true;
+            self.guards.extend(lifted.reads.iter().cloned());
+            if let Operand::Literal(at, _) = lifted.conversion.operand {
+                self.uses[at].0 += 1;
             }
-            ControlFlow::Continue(())
-        })
+        }
+    }
+
+    /// Replaces the parameters that can have only one value with it, because the optimizer does more with literals.
+    pub(super) fn inline_fixed(&mut self, query: &mut Query) {
+        let mut values = vec![];
+        for at in 0..self.lifted.len() {
+            let lifted = &self.lifted[at];
+            if lifted.is_pinned || matches!(lifted.conversion.operand, Operand::Literal(literal, _) if self.is_fixed(literal)) {
+                values.push((lifted.id, lifted.value.clone()));
+            } else {
+                self.lifted[at].is_used = true;
+            }
+        }
+        let value = |id| values.iter().find(|(own, _)| *own == id).map(|(_, value)| value.clone());
+        for plan in query.plans_mut().into_iter().filter(|_| !values.is_empty()) {
+            plan.inline_parameters(&value);
+        }
+    }
+
+    pub(super) fn sharing(&self) -> Sharing {
+        let lifted = self.lifted.iter().filter(|own| own.is_used).map(|own| (own.id, own.conversion.clone()));
+        let mut sharing = Sharing::new(&self.text.shape, lifted.collect(), |at| self.is_fixed(at));
+        for read in &self.guards {
+            if !sharing.guards.contains(read) {
+                sharing.guards.push(read.clone());
+            }
+        }
+        sharing
     }
 }
 
-impl Visitor for ColumnNames<'_> {
-    type Break = ();
-
-    fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
-        select.projection.iter().filter(|item| matches!(item, SelectItem::UnnamedExpr(_))).try_for_each(|item| self.fix(item))
-    }
-
-    fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<()> {
-        match factor {
-            TableFactor::Pivot { aggregate_functions, .. } => self.fix(aggregate_functions),
-            _ => ControlFlow::Continue(()),
+impl Parameters {
+    /// Optimizes a query that was bound with these parameters. `deciding`: those whose values decide which plan is possible.
+    ///
+    /// # Errors
+    /// Those of `optimize`.
+    pub fn optimized<E>(
+        &self,
+        mut query: Query,
+        deciding: &[ParameterId],
+        optimize: impl FnOnce(Query) -> Result<Query, E>,
+    ) -> Result<Query, E> {
+        if !deciding.is_empty() {
+            let mut record = self.record();
+            record.pin(|id, _| deciding.contains(&id));
+            record.inline_fixed(&mut query);
         }
-    }
-}
-
-impl Lifter<'_> {
-    /// Notes that a literal was bound.
-    pub(super) fn note_literal(&mut self, place: Location) {
-        if self.namespace.views == 0
-            && let Some(lifting) = &mut self.lifting
-            && let Some(at) = lifting.find(place)
-        {
-            lifting.uses[at].0 += 1;
-        }
+        optimize(defined(query, self.values())).map(undefined)
     }
 
-    /// One part of the plan is for literals at several places.
-    pub(super) fn share_no_literals(&mut self) {
-        if let Some(lifting) = &mut self.lifting {
-            lifting.none = true;
-        }
-    }
-
-    /// A comparison of a stored column and a literal, with a parameter in the place of the literal.
-    pub(super) fn lifted(&mut self, comparison: Expr, written: [&Ast; 2]) -> Expr {
-        let in_rows = matches!(self.scopes.last().map(|scope| scope.clause), Some(Clause::Rows("WHERE" | "ON")));
-        let Expr::Binary { op, left, mut right, ty } = comparison else { return comparison };
-        let in_range = matches!(op, BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq);
-        // The binder has moved a literal to the right.
-        let column = left.as_collation_key().map_or(&*left, |(text, _)| text);
-        let is_stored = column.as_column().is_some_and(|id| self.columns.stored.iter().any(|ids| ids.contains(&id.0)));
-        if in_rows
-            && self.namespace.views == 0
-            && is_stored
-            && (in_range || op == BinaryOp::Eq)
-            && let Some(parameter) = self.parameter_for(&right, written, Some((column.data_type(), op)))
-        {
-            *right = parameter;
-        }
-        Expr::Binary { op, left, right, ty }
-    }
-
-    /// A literal that UPDATE assigns to a column, as a parameter.
-    pub(super) fn lifted_value(&mut self, value: Expr, written: &Ast) -> Expr {
-        let assigned = self.settings.changes
-            && self.namespace.views == 0
-            && self.scopes.depth() == 1
-            && !self.settings.dialect.has(crate::dialect::SqlMode::LATIN1);
-        let parameter = if assigned { self.parameter_for(&value, [written; 2], None) } else { None };
-        parameter.unwrap_or(value)
-    }
-
-    /// The same of `n = n + 1`, where the other operand is no constant.
-    pub(super) fn lifted_operands(&mut self, left: Expr, right: Expr, written: [&Ast; 2]) -> (Expr, Expr) {
-        let in_items = self.scopes.last().is_some_and(|scope| scope.clause == Clause::Items);
-        let is_number = |value: &Expr| value.data_type().is_numeric();
-        let is_literal = |value: &Expr| matches!(value, Expr::Literal(_));
-        if !in_items || !is_number(&left) || !is_number(&right) || is_literal(&left) == is_literal(&right) {
-            return (left, right);
-        }
-        (self.lifted_value(left, written[0]), self.lifted_value(right, written[1]))
-    }
-
-    fn parameter_for(&mut self, value: &Expr, written: [&Ast; 2], comparison: Option<(DataType, BinaryOp)>) -> Option<Expr> {
-        let Expr::Literal(value) = value else { return None };
-        let lifting = self.lifting.as_mut().filter(|_| self.settings.session().zone == Zone::UTC)?;
-        let (place, prefixes) = written.into_iter().find_map(prefixed_literal)?;
-        let literal = lifting.find(place)?;
-        let conversion = Conversion::record(self.settings.dialect, (&lifting.literals[literal], &prefixes), comparison, value)?;
-        lifting.uses[literal].1 += 1;
-        if let Some(known) = lifting.lifted.iter().find(|own| own.literal == literal && own.conversion == conversion) {
-            // A common table expression is bound where it is read: its copies stay equal, so that it can run once.
-            return Some(Expr::Parameter(known.id, value.ty));
-        }
-        let id = ParameterId(FIRST + lifting.lifted.len() as u32);
-        let in_range = comparison.is_some_and(|(_, op)| op != BinaryOp::Eq);
-        lifting.lifted.push(Lifted { id, literal, conversion, in_range });
-        Some(Expr::Parameter(id, value.ty))
-    }
-}
-
-/// Whether an expression is a constant of each text that a plan is for.
-pub(super) fn is_constant(expr: &Expr) -> bool {
-    match expr {
-        Expr::Literal(literal) => literal.value != Value::Null,
-        Expr::Parameter(id, _) => id.0 >= FIRST,
-        _ => false,
+    /// The executions that the plans are for; `None` if only for this one.
+    #[must_use]
+    pub fn sharing(&self) -> Option<Sharing> {
+        let record = self.record();
+        (!record.is_single_use && record.guards.iter().all(|(input, _)| *input != Input::Time)).then(|| record.sharing())
     }
 }

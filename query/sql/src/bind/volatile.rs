@@ -116,7 +116,7 @@ fn correlate(join: &mut Join) {
 impl Plans<'_, '_> {
     /// Makes all copies of a call read one value, in a plan and all subplans.
     pub(super) fn evaluate_calls_once(&mut self, root: &mut Plan) {
-        if self.settings.is_timeless() {
+        if self.settings.is_immutable() {
             return;
         }
         for mut subplan in std::mem::take(&mut self.subplans.plans) {

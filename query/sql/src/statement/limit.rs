@@ -14,6 +14,9 @@ impl QueryText {
     /// # Errors
     /// If it cannot be parsed.
     pub fn has_limit(&self) -> Result<bool, SqlError> {
+        if let Some(is_limited) = self.is_limited {
+            return Ok(is_limited);
+        }
         self.bound(|| {
             let tree = self.tree()?;
             let mut query = &*tree;

@@ -10,6 +10,7 @@ use sqlparser::tokenizer::TokenWithSpan;
 use stoa_plan::Literal;
 
 use crate::lexeme::Lexemes;
+use crate::parameters::{Located, Parameters};
 use crate::parse::tree;
 use crate::rewrite;
 use crate::{Dialect, Shape, Source, SqlError, Statement, placeholders, token};
@@ -37,6 +38,10 @@ pub struct QueryText {
     values: Arc<[Literal]>,
     /// The tokens before those values were substituted. If present, `tree` is theirs and still has placeholders.
     unbound: Option<Arc<[TokenWithSpan]>>,
+    /// Present if it is a client's whole text, with its tokens as they were parsed.
+    located: Option<Arc<Located>>,
+    /// [`QueryText::has_limit`] of the text that this is the outline of.
+    pub(crate) is_limited: Option<bool>,
     /// Whether it has the modifier `SQL_CALC_FOUND_ROWS`.
     pub(crate) counts_found_rows: bool,
     /// The clauses of the view that it defines.
@@ -135,6 +140,8 @@ impl QueryText {
             tree: None,
             values: Arc::default(),
             unbound: None,
+            located: None,
+            is_limited: None,
             counts_found_rows: false,
             view_security: crate::ViewSecurity::default(),
             traces_optimizer: false,
@@ -159,6 +166,20 @@ impl QueryText {
             return None;
         }
         Some((Source::new(&self.sql, self.dialect).shape_of_change().with_values(&self.values)?, self.sql().to_owned()))
+    }
+
+    /// The shape under which its compiled form may be cached. See [`Statement::with_shape`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shape(&self) -> Option<&Shape> {
+        self.located.as_ref().map(|located| &located.shape)
+    }
+
+    /// An empty record for the parameters of a text with a shape.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn parameters(&self) -> Option<Parameters> {
+        self.located.clone().map(Parameters::new)
     }
 
     /// The statement of `EXPLAIN INSERT`, `EXPLAIN UPDATE` or `EXPLAIN DELETE`.
@@ -191,5 +212,28 @@ impl QueryText {
     /// Its parts, for a reader of plain statements.
     pub(crate) fn lexemes(&self) -> Lexemes<'_> {
         self.tokens.get().map_or(Lexemes::Text(&self.sql), |tokens| Lexemes::Tokens(tokens))
+    }
+}
+
+impl Statement {
+    /// The same, marked as the whole of a text with this shape. Rewriting its tokens removes the mark.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_shape(mut self, shape: &Shape, text: &str) -> Statement {
+        if let Statement::Query(query) = &mut self
+            && !query.changes_rows()
+            && !query.counts_found_rows
+        {
+            query.located = Some(Arc::new(Located { shape: shape.clone(), locations: shape.locations(text) }));
+        }
+        self
+    }
+
+    /// What privilege checks, locks and limits need of it: the same kind and target, without a text.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn outline(&self) -> Statement {
+        let is_limited = if let Statement::Query(query) = self { query.has_limit().ok() } else { None };
+        self.with_query_text(QueryText { is_limited, ..QueryText::of_text("") })
     }
 }

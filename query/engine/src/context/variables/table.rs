@@ -106,6 +106,7 @@ pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("optimizer_search_depth", "62", Number, Ignored),
     ("optimizer_switch", "", Text, Ignored),
     ("performance_schema", "OFF", Switch, Fixed),
+    ("plan_cache", "ON", Switch, Works),
     ("profiling", "OFF", Switch, Ignored),
     ("protocol_version", "10", Number, Fixed),
     ("query_cache_size", "0", Number, Ignored),

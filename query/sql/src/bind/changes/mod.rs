@@ -32,7 +32,7 @@ pub use on_conflict::{DUPLICATES, bind_duplicate_update};
 pub use pipeline::{BoundPipeline, PipelineField, bind_pipeline};
 pub use returning::CHANGED;
 
-use super::sharing::Lifting;
+use super::lifting::Lifting;
 use super::{Binder, Namespace, OwnTable, Plans, Relation, Sharing, aggregates, column, project, template};
 use crate::error::nearest;
 use crate::parse::change::{SetTarget, set_targets};
@@ -227,14 +227,10 @@ impl Change<'_> {
     }
 
     /// The plan of the statement, and which statements it is for.
-    fn finished(&self, mut binder: Binder<'_>, relation: Relation) -> Result<(Query, bool, Sharing), SqlError> {
-        let (lifting, scans) = (binder.lifting.take(), binder.columns.stored.len());
+    fn finished(&self, binder: Binder<'_>, relation: Relation) -> Result<(Query, bool, Sharing), SqlError> {
+        let parameters = binder.lifting.as_ref().map(Lifting::parameters);
         let (query, timeless) = binder.finish(relation)?;
-        let (query, sharing) = match (lifting, self.shape) {
-            (Some(lifting), Some((shape, _))) => lifting.finish(query, scans, shape),
-            (None, Some((shape, _))) => (query, Sharing::only(shape)),
-            (_, None) => (query, Sharing::default()),
-        };
+        let sharing = self.shape.map_or_else(Sharing::default, |(shape, _)| super::lifting::sharing_of(parameters, shape));
         Ok((query, timeless, sharing))
     }
 

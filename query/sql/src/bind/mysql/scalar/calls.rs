@@ -3,7 +3,6 @@
 use sqlparser::ast::{Expr as Ast, Function as Call, Spanned, TrimWhereField};
 use stoa_plan::functions::{
     ConditionFunction as C, Function, HashFunction as H, MySqlFunction as M, NumberFunction as N, Takes, TextFunction as T,
-    Volatility,
 };
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
@@ -126,9 +125,7 @@ impl Functions<'_, '_> {
         }
         self.conversions().convert_arguments(function, args)?;
         self.adjust_arguments(function, args)?;
-        if function.signature().volatility != Volatility::Immutable {
-            self.settings.mark_single_use();
-        }
+        self.settings.note_call(function);
         match function {
             Function::Number(number) => self.numeric_call(number, std::mem::take(args)).map(Some),
             _ if has_binary_form(function) && args.iter().any(is_binary) => {

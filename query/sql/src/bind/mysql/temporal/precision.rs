@@ -58,8 +58,9 @@ impl Columns {
             (_, ty) if !is_temporal(ty) => VARYING_DIGITS,
             (Expr::Column(id, _), _) => self.precisions.get(id).copied().unwrap_or(VARYING_DIGITS),
             (Expr::Parameter(id, _), _) => {
-                let column = self.parameters.get(id.0 as usize);
-                column.and_then(|(column, _)| self.precisions.get(column).copied()).unwrap_or(VARYING_DIGITS)
+                // A lifted constant has no column, and is listed under its own id.
+                let column = self.parameters.get(id.0 as usize).map_or(stoa_plan::ColumnId(id.0), |(column, _)| *column);
+                self.precisions.get(&column).copied().unwrap_or(VARYING_DIGITS)
             }
             (Expr::Function { function: PRECISION, args, .. }, _) => match args.last() {
                 Some(Expr::Literal(Literal { value: Value::Int(digits), .. })) => *digits as u8,

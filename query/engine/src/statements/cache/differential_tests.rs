@@ -9,7 +9,7 @@ use stoa_exec::{CancelToken, Progress, Settings};
 use stoa_plan::{DataType, Literal, Value};
 use stoa_sql::Shape;
 
-use crate::{Embedded, Error, GivenTable, Outcome, Session};
+use crate::{Embedded, Error, Outcome, Session};
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, i TINYINT, b BIGINT, w BIGINT UNSIGNED, d DECIMAL(9,2), r FLOAT, f DOUBLE,
         s TEXT, u UUID, day DATE, ts TIMESTAMP, tz TIMESTAMPTZ, tm TIME, ok BOOLEAN, x BLOB, j JSON);
@@ -30,6 +30,8 @@ const TIMES: &str =
 const UUIDS: &str =
     "'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11'|'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11'|'a0eebc999c0b4ef8bb6d6bb9bd380a11'";
 
+const ZONES: &str = "UTC|UTC|+02:00|America/New_York";
+
 /// Columns, the literals that suit them, and prefixes of these.
 const COLUMNS: [(&str, &str, &str); 5] = [
     ("id|i|b|w|d|r|f|ok", NUMBERS, "||-|-|- -"),
@@ -40,7 +42,7 @@ const COLUMNS: [(&str, &str, &str); 5] = [
 ];
 
 /// `#` is a column, `~` a comparison and `?` a value.
-const STATEMENTS: [&str; 12] = [
+const STATEMENTS: [&str; 18] = [
     "SELECT id, # FROM t WHERE # = ?",
     "SELECT id FROM t WHERE # ~ ?",
     "SELECT count(*) FROM t WHERE ? ~ #",
@@ -49,6 +51,12 @@ const STATEMENTS: [&str; 12] = [
     "SELECT l.id FROM t l JOIN t m ON l.id = m.id AND m.# = ?",
     "SELECT (SELECT count(*) FROM t WHERE # ~ ?)",
     "SELECT ? FROM t WHERE id = 1",
+    "SELECT id FROM t WHERE # IN (?, ?)",
+    "SELECT id FROM t WHERE # NOT IN (?, ?) AND id < 7",
+    "SELECT id FROM t WHERE ? BETWEEN # AND coalesce(#, #)",
+    "SELECT id, # FROM t WHERE # ~ ? FOR UPDATE",
+    "SELECT id FROM t WHERE # ~ ? ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED",
+    "/* trace */ SELECT id FROM t /* it's */ WHERE # ~ ?; -- end",
     "UPDATE t SET # = ? WHERE id = 1 RETURNING #",
     "UPDATE t SET # = # + ? WHERE id = 1 RETURNING #",
     "UPDATE t SET s = ? * # WHERE id = 1 RETURNING s",
@@ -107,8 +115,8 @@ fn sessions(folder: &tempfile::TempDir) -> (Session, Session) {
     let cached =
         Session::new(Arc::new(Embedded::open(folder.path(), Options::default(), Settings::default(), 1, 1 << 28).unwrap()));
     run(&cached, TABLE, &[]).unwrap();
-    let uncached = Session::new(cached.store()).with_tables(vec![GivenTable::of_rows("given".into(), vec![], &[]).unwrap()]);
-    assert!(uncached.writes().queries().plan_basis().is_none());
+    let uncached = Session::new(cached.store());
+    run(&uncached, "SET plan_cache = OFF", &[]).unwrap();
     (cached, uncached)
 }
 
@@ -120,7 +128,9 @@ fn run(session: &Session, sql: &str, values: &[Literal]) -> Result<Vec<String>, 
     };
     let mut each = |outcome| {
         if let Outcome::Rows { schema, batches } = outcome {
-            lines.extend(schema.fields().iter().map(|field| format!("{} {}", field.name(), field.data_type())));
+            lines.extend(
+                schema.fields().iter().map(|field| format!("{} {} {}", field.name(), field.data_type(), field.is_nullable())),
+            );
             lines.extend(batches.iter().flat_map(|batch| (0..batch.num_rows()).map(|at| -> String { row(batch, at) })));
         }
         Ok::<(), Error>(())
@@ -131,6 +141,12 @@ fn run(session: &Session, sql: &str, values: &[Literal]) -> Result<Vec<String>, 
     };
     lines.sort();
     ran.map(|()| lines).map_err(|error| error.to_string())
+}
+
+/// Whether the cache has the statement.
+fn is_cached(session: &Session, sql: &str, values: &[Literal]) -> bool {
+    let shape = if sql.contains("SELECT") { Shape::of(sql) } else { Shape::of_change(sql).under("PLANNED") };
+    shape.with_values(values).is_some_and(|shape| session.writes().queries().cached(&shape, shape.literals(), None).is_some())
 }
 
 fn run_and_roll_back(session: &Session, sql: &str, values: &[Literal]) -> Result<Vec<String>, String> {
@@ -144,13 +160,15 @@ fn run_and_roll_back(session: &Session, sql: &str, values: &[Literal]) -> Result
 fn the_cache_changes_no_result_and_no_error() {
     let folder = tempfile::tempdir().unwrap();
     let ((cached, uncached), mut random) = (sessions(&folder), Random(seed()));
-    let mut hits = [0; STATEMENTS.len()];
-    for at in (0..STATEMENTS.len()).cycle().take(192) {
+    let (mut hits, mut wrong) = ([0; STATEMENTS.len()], vec![]);
+    for at in (0..STATEMENTS.len()).cycle().take(16 * STATEMENTS.len()) {
         let (columns, suitable, prefixes) = COLUMNS[random.below(COLUMNS.len() + 2).saturating_sub(2)];
         let template = STATEMENTS[at].replace('#', random.pick(columns)).replace('~', random.pick("=|<|<=|>|>="));
         let template =
             random.pick("|/* dialect: mysql */").to_owned() + &template.replace('?', &format!("{}?", random.pick(prefixes)));
-        let is_query = STATEMENTS[at].starts_with("SELECT");
+        let is_query = STATEMENTS[at].contains("SELECT");
+        let zone = format!("SET TIME ZONE '{}'", random.pick(ZONES));
+        [&cached, &uncached].into_iter().for_each(|session| drop(run(session, &zone, &[]).unwrap()));
         for _ in 0..8 {
             let (mut sql, mut values, is_prepared) = (template.clone(), vec![], random.below(3) == 0);
             for _ in template.matches('?') {
@@ -160,18 +178,70 @@ fn the_cache_changes_no_result_and_no_error() {
                     sql = sql.replacen('?', random.literal(suitable), 1);
                 }
             }
-            let shape = if is_query { Shape::of(&sql) } else { Shape::of_change(&sql).under("PLANNED") };
-            let plan = cached
-                .store()
-                .plans()
-                .get(&shape.with_values(&values).unwrap(), &cached.writes().queries().plan_basis().unwrap());
-            hits[at] += usize::from(plan.is_some());
+            hits[at] += usize::from(is_cached(&cached, &sql, &values));
             // Point lookups run outside of transactions only.
             let run = if is_query { run } else { run_and_roll_back };
-            assert_eq!(run(&cached, &sql, &values), run(&uncached, &sql, &values), "{sql} with {values:?}");
+            let [found, expected] = [&cached, &uncached].map(|session| run(session, &sql, &values));
+            wrong.extend((found != expected).then(|| format!("{sql} with {values:?} after {zone}: {found:?}, not {expected:?}")));
         }
     }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert!(hits.iter().all(|hits| *hits > 0) && hits[0] >= 20, "{hits:?}");
+}
+
+/// `#` is a column, `~` a comparison and `?` a value of the session.
+const SESSION_STATEMENTS: [&str; 14] = [
+    "SELECT id FROM t WHERE # ~ ?",
+    "SELECT id FROM t WHERE ? ~ # FOR UPDATE",
+    "SELECT id FROM t WHERE # BETWEEN ? AND ? OR # IN (?, ?)",
+    "SELECT id FROM t WHERE ? BETWEEN # AND coalesce(#, #)",
+    "SELECT ?",
+    "SELECT ? AS v, id FROM t WHERE v IS NOT NULL ORDER BY v, id",
+    "SELECT ? AS v, concat(v, '!'), v = 'JUNK' FROM t",
+    "SELECT ? UNION ALL SELECT # FROM t",
+    "SELECT id, # - ?, coalesce(#, ?) FROM t",
+    "SELECT id FROM (SELECT id, # AS c FROM t) x WHERE c ~ ?",
+    "SELECT l.id FROM t l JOIN t m ON l.id = m.id AND m.# ~ ?",
+    "SELECT count(*), max(CASE WHEN id > 99 THEN ? END) FROM t WHERE id > 99 AND # = ?",
+    "UPDATE t SET # = ? WHERE id = 1 RETURNING #",
+    "DELETE FROM t WHERE # ~ ? RETURNING id",
+];
+
+const CLOCKS: &str = "now()|now(3)|current_date|localtimestamp|current_time|utc_timestamp()|now() - INTERVAL 1 DAY|current_date + 1|\
+    date_trunc('hour', now())|CAST(now() AS DATE)|year(now())|now() + INTERVAL (@a) HOUR";
+
+const VARIABLES: &str =
+    "@a|@b|-@a|@a + 1|10 / @a|CAST(@a AS INT)|@unset|@@auto_increment_offset|last_insert_id()|LAST_INSERT_ID()|user()";
+
+#[test]
+fn values_of_the_session_are_read_for_each_execution() {
+    let folder = tempfile::tempdir().unwrap();
+    let ((cached, uncached), mut random) = (sessions(&folder), Random(seed()));
+    let (mut hits, mut wrong) = ([0; SESSION_STATEMENTS.len()], vec![]);
+    for at in (0..hits.len()).cycle().take(16 * hits.len()) {
+        let (columns, suitable, _) = COLUMNS[[0, 2, 3, 3][random.below(4)]];
+        let mut sql = SESSION_STATEMENTS[at].replace('#', random.pick(columns)).replace('~', random.pick("=|<|<=|>|>="));
+        while sql.contains('?') {
+            let values = if suitable == TIMES && random.below(4) > 0 { CLOCKS } else { VARIABLES };
+            sql = sql.replacen('?', random.pick(values), 1);
+        }
+        let sql = random.pick("|/* dialect: mysql */").to_owned() + &sql;
+        let zone = random.pick(ZONES);
+        for _ in 0..5 {
+            let time = random.pick("1704153600|1704189600|1704189600.25|1704182400|1704240000|1710052200");
+            let [a, b] = [(); 2].map(|()| random.literal(suitable));
+            let offset = 1 + random.below(3);
+            let set =
+                format!("SET TIME ZONE '{zone}'; SET timestamp = {time}, @a = {a}, @b = {b}, auto_increment_offset = {offset}");
+            [&cached, &uncached].into_iter().for_each(|session| drop(run(session, &set, &[]).unwrap()));
+            hits[at] += usize::from(is_cached(&cached, &sql, &[]));
+            let run = if sql.contains("SELECT") { run } else { run_and_roll_back };
+            let [found, expected] = [&cached, &uncached].map(|session| run(session, &sql, &[]));
+            wrong.extend((found != expected).then(|| format!("{sql} after {set}: {found:?}, not {expected:?}")));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(hits[..12].iter().all(|hits| *hits > 0) && hits[0] >= 20, "{hits:?}");
 }
 
 #[test]
@@ -180,7 +250,7 @@ fn point_queries_share_a_plan_for_every_key_type() {
     let (cached, _) = sessions(&folder);
     for (column, keys) in [
         ("id", "1|2|'7'"),
-        ("b", "-0|-5"),
+        ("b", "5|-5|0"),
         ("s", STRINGS),
         ("u", UUIDS),
         ("d", "1.5|12.25|3"),
@@ -188,11 +258,7 @@ fn point_queries_share_a_plan_for_every_key_type() {
     ] {
         for (at, key) in keys.split('|').enumerate() {
             let sql = format!("SELECT id FROM t WHERE {column} = {key}");
-            assert_eq!(
-                cached.store().plans().get(&Shape::of(&sql), &cached.writes().queries().plan_basis().unwrap()).is_some(),
-                at > 0,
-                "{sql}"
-            );
+            assert_eq!(is_cached(&cached, &sql, &[]), at > 0, "{sql}");
             run(&cached, &sql, &[]).unwrap();
         }
     }

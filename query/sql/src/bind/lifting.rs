@@ -1,0 +1,391 @@
+//! Replaces constants with parameters, so that one plan serves all their values.
+//!
+//! | Place | Literals | Expressions that read the session |
+//! |---|---|---|
+//! | Compared with a stored column in WHERE or ON, or listed after IN | yes | yes |
+//! | Assigned by DML, alone or as an operand of `+`, `-` or `*` | yes | yes |
+//! | A column of the statement's result | no | yes |
+//! | Any other operand | no | dates and times, in a second attempt |
+//!
+//! The whole constant is lifted, so `ts > now() - INTERVAL 1 DAY` compares `ts` with one value, as scans need it.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use sqlparser::ast::{
+    Expr as Ast, FunctionArguments, Query as Tree, Select, SelectItem, SetExpr, Spanned, TableFactor, Visit, Visitor,
+};
+use sqlparser::tokenizer::{Location, Span};
+use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, ParameterId, Query, Value};
+
+use super::conversion::{constant, constant_mut, own_prefixes, prefixed_literal};
+use super::scope::Clause;
+use super::{Conversions, Lifter, Sharing, zones};
+use crate::dialect::SqlMode;
+use crate::parameters::{Conversion, FIRST, Input, Lifted, Located, Operand, Parameters, Read, Record, Usage};
+use crate::{Shape, walk};
+
+/// A text with more literals is seldom repeated.
+const MAX_LITERALS: usize = 256;
+/// The most parts of an expression that is bound again for each execution.
+const MAX_PARTS: usize = 32;
+/// The digits of a DECIMAL that 64 bits hold.
+const SHORT_DECIMAL: u8 = 18;
+
+/// What one binder knows of the parameters of its statement.
+pub(super) struct Lifting {
+    parameters: Parameters,
+    /// Whether the positions of its syntax are those of the statement's text.
+    has_literals: bool,
+    /// The positions of the result columns that read the session.
+    outputs: Vec<Span>,
+    /// The times that have not been lifted, each after the number of reads that preceded it.
+    times: Vec<(usize, Span, Ast)>,
+}
+
+impl Lifting {
+    pub(super) fn of(parameters: &Parameters) -> Lifting {
+        Lifting { parameters: parameters.clone(), has_literals: false, outputs: vec![], times: vec![] }
+    }
+
+    /// For the literals of a text only.
+    pub(super) fn new(shape: &Shape, text: &str) -> Option<Lifting> {
+        let located = Located { shape: shape.clone(), locations: shape.locations(text) };
+        let mut lifting = Lifting::of(&Parameters::new(Arc::new(located)));
+        lifting.begin_text();
+        lifting.has_literals.then_some(lifting)
+    }
+
+    /// Notes that the binder reads the statement's own text.
+    pub(super) fn begin_text(&mut self) {
+        let text = &self.parameters.record().text;
+        self.has_literals = text.locations.len() <= MAX_LITERALS && text.locations.len() == text.shape.literals.len();
+    }
+
+    pub(super) fn parameters(&self) -> Parameters {
+        self.parameters.clone()
+    }
+
+    /// Notes the query whose columns are the result.
+    pub(super) fn begin_result(&mut self, query: &Tree) {
+        let SetExpr::Select(select) = &*query.body else { return };
+        for item in select.projection.iter().filter(|_| self.has_literals) {
+            if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item
+                && is_short(expr)
+            {
+                self.outputs.push(expr.span());
+            }
+        }
+    }
+
+    /// Fixes the literals that are part of the query's column names.
+    pub(super) fn end_result(&mut self, query: &Tree) {
+        let record = &mut *self.parameters.record();
+        if self.has_literals && !record.lifted.is_empty() {
+            // The visit never breaks.
+            let _ = walk::visit(query, &mut ColumnNames(record));
+        }
+    }
+
+    /// Completes a plan that reads `scans` tables.
+    pub(super) fn finish(self, query: &mut Query, scans: usize) {
+        let mut record = self.parameters.record();
+        record.left_over.extend(self.times.into_iter().map(|(_, span, written)| (span, written)));
+        // The order of joins depends on the estimates for ranges.
+        if scans > 1 {
+            record.pin(|_, conversion| matches!(conversion.usage, Usage::Compared(_, op) if op != BinaryOp::Eq));
+        }
+        record.inline_fixed(query);
+    }
+}
+
+/// The texts that a plan is for, if it was bound with [`Lifting::new`].
+pub(super) fn sharing_of(parameters: Option<Parameters>, shape: &Shape) -> Sharing {
+    parameters.map_or_else(|| Sharing::only(shape), |parameters| parameters.record().sharing())
+}
+
+impl Record {
+    fn find(&self, place: Location) -> Option<usize> {
+        self.text.locations.binary_search_by_key(&(place.line, place.column), |other| (other.line, other.column)).ok()
+    }
+
+    fn add(&mut self, conversion: Conversion, value: Value, reads: Vec<Read>) -> ParameterId {
+        if let Operand::Literal(at, _) = conversion.operand {
+            self.uses[at].1 += 1;
+        }
+        for read in &reads {
+            if let Some(at) = self.guards.iter().rposition(|own| own.0 == read.0) {
+                self.guards.remove(at);
+            }
+        }
+        // A common table expression is bound where it is read: its copies stay equal, so that it can run once.
+        if let Some(known) = self.lifted.iter().find(|own| !own.is_pinned && own.conversion == conversion) {
+            return known.id;
+        }
+        let (id, value) = (ParameterId(FIRST + self.lifted.len() as u32), Literal { ty: conversion.ty.stored(), value });
+        self.lifted.push(Lifted { id, conversion, value, reads, is_pinned: false, is_used: false });
+        id
+    }
+}
+
+/// Keeps literals in the cache key if they appear in a column name, as in `SELECT (SELECT n FROM t WHERE id = 1)`.
+struct ColumnNames<'a>(&'a mut Record);
+
+impl ColumnNames<'_> {
+    fn fix(&mut self, named: &impl Visit) -> ControlFlow<()> {
+        walk::expressions(named, |expr| {
+            if let Some(at) = prefixed_literal(expr).and_then(|(place, _)| self.0.find(place)) {
+                self.0.uses[at].0 += 1;
+            }
+            ControlFlow::Continue(())
+        })
+    }
+}
+
+impl Visitor for ColumnNames<'_> {
+    type Break = ();
+
+    fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
+        select.projection.iter().filter(|item| matches!(item, SelectItem::UnnamedExpr(_))).try_for_each(|item| self.fix(item))
+    }
+
+    fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<()> {
+        match factor {
+            TableFactor::Pivot { aggregate_functions, .. } => self.fix(aggregate_functions),
+            _ => ControlFlow::Continue(()),
+        }
+    }
+}
+
+fn is_short(written: &Ast) -> bool {
+    let mut parts = 0;
+    let count = |part: &Ast| {
+        parts += 1;
+        let is_query = matches!(part, Ast::Subquery(_) | Ast::InSubquery { .. } | Ast::Exists { .. });
+        if parts > MAX_PARTS || is_query { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    };
+    walk::expressions(written, count).is_continue()
+}
+
+fn is_temporal(ty: DataType) -> bool {
+    matches!(ty, DataType::Date | DataType::Time | DataType::Timestamp | DataType::Instant)
+}
+
+impl Conversions<'_> {
+    /// The fractional seconds precision of a time in the MySQL dialect, which depends on the value of a literal.
+    pub(super) fn digits(&self, value: &Expr) -> u8 {
+        let has_digits = self.settings.dialect.is_mysql() && is_temporal(value.data_type());
+        if has_digits { self.columns.second_digits(value, self.settings.dialect) } else { 0 }
+    }
+}
+
+impl Lifter<'_> {
+    fn conversions(&self) -> Conversions<'_> {
+        Conversions { settings: self.settings, columns: self.columns }
+    }
+
+    /// The parameters, while the statement's own text is being bound.
+    fn of_text(&self) -> Option<&Parameters> {
+        self.lifting.as_ref().filter(|lifting| lifting.has_literals && self.namespace.views == 0).map(|own| &own.parameters)
+    }
+
+    /// Notes that a literal was bound.
+    pub(super) fn note_literal(&mut self, place: Location) {
+        if let Some(mut record) = self.of_text().map(Parameters::record)
+            && let Some(at) = record.find(place)
+        {
+            record.uses[at].0 += 1;
+        }
+    }
+
+    /// One part of the plan is for literals at several places.
+    pub(super) fn share_no_literals(&mut self) {
+        if let Some(lifting) = &self.lifting {
+            lifting.parameters.record().fixes_literals = true;
+        }
+    }
+
+    /// Handles an expression that has read the session. `earlier`: the number of reads before it.
+    #[inline(never)]
+    pub(super) fn after_reads(&mut self, value: Expr, written: &Ast, earlier: usize) -> Expr {
+        let Some(lifting) = self.lifting.as_mut().filter(|_| constant(&value).is_some()) else { return value };
+        lifting.times.retain(|(before, ..)| *before < earlier);
+        let reads_time = self.settings.reads()[earlier..].iter().any(|(input, _)| *input == Input::Time);
+        if !reads_time || !is_temporal(value.data_type()) || !is_short(written) {
+            return value;
+        }
+        let span = written.span();
+        if lifting.parameters.record().wanted.iter().any(|(place, own)| *place == span && own == written) {
+            return self.session_value(value, written);
+        }
+        lifting.times.push((earlier, span, written.clone()));
+        value
+    }
+
+    /// A comparison of a column and a constant, with a parameter in the place of the constant.
+    pub(super) fn lifted(&mut self, comparison: Expr, written: &Ast) -> Expr {
+        let Expr::Binary { op, left, mut right, ty } = comparison else { return comparison };
+        // The binder has moved a constant to the right.
+        if matches!(op, BinaryOp::Eq | BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq) {
+            self.lift_compared(&left, op, &mut right, written);
+        }
+        Expr::Binary { op, left, right, ty }
+    }
+
+    /// The same for the items of `column IN (...)`.
+    pub(super) fn lifted_list(&mut self, mut test: Expr, written: &[Ast]) -> Expr {
+        match (&mut test, written) {
+            (Expr::Binary { op: BinaryOp::Eq, left, right, .. }, [only]) => self.lift_compared(left, BinaryOp::Eq, right, only),
+            (Expr::InList { input, list, .. }, _) if list.len() == written.len() && list.iter().all(is_constant) => {
+                for (item, written) in list.iter_mut().zip(written) {
+                    self.lift_compared(input, BinaryOp::Eq, item, written);
+                }
+            }
+            _ => {}
+        }
+        test
+    }
+
+    fn lift_compared(&mut self, left: &Expr, op: BinaryOp, value: &mut Expr, written: &Ast) {
+        let column = left.as_collation_key().map_or(left, |(text, _)| text);
+        let Some(id) = column.as_column().filter(|_| self.lifting.is_some()) else { return };
+        let in_rows = matches!(self.scopes.last().map(|scope| scope.clause), Some(Clause::Rows("WHERE" | "ON")));
+        let is_stored = in_rows && self.columns.stored.iter().any(|ids| ids.contains(&id.0));
+        let usage = Usage::Compared(column.data_type(), op);
+        if !(is_stored && self.lift_literal(value, written, usage, None)) && (is_stored || is_temporal(column.data_type())) {
+            self.lift_session(value, written, usage);
+        }
+    }
+
+    /// A value of a select list, as a parameter if DML assigns it or it is a column of the result.
+    pub(super) fn lifted_item(&mut self, value: Expr, written: &Ast) -> Expr {
+        if self.lifting.is_none() || constant(&value).is_none() {
+            return value;
+        }
+        if self.is_assigned() {
+            return self.assigned(value, written, Some(SHORT_DECIMAL));
+        }
+        let is_output = |lifting: &Lifting| is_short(written) && lifting.outputs.contains(&written.span());
+        if self.settings.reads().is_empty() || self.namespace.views > 0 || !self.lifting.as_ref().is_some_and(is_output) {
+            return value;
+        }
+        // A parameter would not get the collation of the connection.
+        let ty = self.conversions().coerced_value(value.clone()).data_type();
+        match self.session_value(value, written) {
+            parameter @ Expr::Parameter(..) if parameter.data_type() != ty => zones::retyped(parameter, ty),
+            value => value,
+        }
+    }
+
+    /// The constant of an assignment such as `n = n + 1`. `adds`: the result is the same if it has leading zeros.
+    pub(super) fn lifted_operands(&mut self, (left, right): (Expr, Expr), written: [&Ast; 2], adds: bool) -> (Expr, Expr) {
+        let in_items = self.scopes.last().is_some_and(|scope| scope.clause == Clause::Items);
+        let are_numbers = left.data_type().is_numeric() && right.data_type().is_numeric();
+        let digits = |other: &Expr, value: &Expr| match (other.data_type(), value.data_type()) {
+            (DataType::Decimal { precision, scale }, DataType::Decimal { scale: own, .. }) if adds => {
+                precision.checked_add_signed(own.checked_sub(scale)?).filter(|digits| *digits <= SHORT_DECIMAL)
+            }
+            _ => None,
+        };
+        match (&left, &right) {
+            _ if !in_items || !are_numbers || !self.is_assigned() => (left, right),
+            (Expr::Literal(_), Expr::Literal(_)) => (left, right),
+            (Expr::Literal(_), _) => (self.assigned(left.clone(), written[0], digits(&right, &left)), right),
+            (_, Expr::Literal(_)) => (left.clone(), self.assigned(right.clone(), written[1], digits(&left, &right))),
+            _ => (left, right),
+        }
+    }
+
+    fn is_assigned(&self) -> bool {
+        self.settings.changes
+            && self.namespace.views == 0
+            && self.scopes.depth() == 1
+            && !self.settings.dialect.has(SqlMode::LATIN1)
+    }
+
+    /// `digits`: the precision to which a shorter DECIMAL is widened.
+    fn assigned(&mut self, mut value: Expr, written: &Ast, digits: Option<u8>) -> Expr {
+        if self.lift_literal(&mut value, written, Usage::Value, digits) { value } else { self.session_value(value, written) }
+    }
+
+    fn session_value(&mut self, mut value: Expr, written: &Ast) -> Expr {
+        self.lift_session(&mut value, written, Usage::Value);
+        value
+    }
+
+    fn lift_literal(&mut self, value: &mut Expr, written: &Ast, usage: Usage, digits: Option<u8>) -> bool {
+        let operand = |parameters: &Parameters| {
+            let ((place, prefixes), record) = (prefixed_literal(written)?, parameters.record());
+            let at = record.find(place)?;
+            Some(Operand::Literal(at, own_prefixes(&record.text.shape.literals[at], &prefixes)?))
+        };
+        let (Expr::Literal(Literal { ty, .. }), Some(operand)) = (&*value, self.of_text().and_then(operand)) else {
+            return false;
+        };
+        let (usage, ty) = match (*ty, digits) {
+            (DataType::Decimal { precision, scale }, Some(digits)) if precision <= digits => {
+                (Usage::Widened, DataType::Decimal { precision: digits, scale })
+            }
+            (ty, _) => (usage, ty),
+        };
+        self.lift(value, operand, usage, ty).is_some()
+    }
+
+    fn lift_session(&mut self, value: &mut Expr, written: &Ast, usage: Usage) {
+        let is_possible = self.settings.has_parameters() && !self.settings.reads().is_empty() && is_short(written);
+        let Some(ty) = constant(value).map(|literal| literal.ty).filter(|_| is_possible && !self.names_column(written)) else {
+            return;
+        };
+        let digits = self.conversions().digits(value);
+        let Some(id) = self.lift(value, Operand::Session(Arc::new(written.clone()), digits), usage, ty) else { return };
+        if is_temporal(ty) && self.settings.dialect.is_mysql() {
+            self.columns.precisions.insert(ColumnId(id.0), digits);
+        }
+        if let Some(lifting) = self.lifting.as_mut() {
+            let span = written.span();
+            lifting.times.retain(|(_, place, own)| *place != span || own != written);
+        }
+    }
+
+    /// Whether an expression has a word such as `user`, which is a column here and would be a function elsewhere.
+    fn names_column(&self, written: &Ast) -> bool {
+        let find = |part: &Ast| {
+            let name = match part {
+                Ast::Identifier(name) => Some(name),
+                Ast::Function(call) if matches!(call.args, FunctionArguments::None) => {
+                    call.name.0.last().and_then(|own| own.as_ident())
+                }
+                _ => None,
+            };
+            let mut columns = self.scopes.stack.iter().flat_map(|scope| scope.columns());
+            let is_column = name.is_some_and(|name| columns.any(|column| column.name.eq_ignore_ascii_case(&name.value)));
+            if is_column { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
+        walk::expressions(written, find).is_break()
+    }
+
+    /// Replaces a constant with a parameter, if its conversion can be repeated for other values.
+    fn lift(&mut self, value: &mut Expr, operand: Operand, usage: Usage, ty: DataType) -> Option<ParameterId> {
+        let (settings, parameters) = (self.settings, &self.lifting.as_ref()?.parameters);
+        let (bound, text) = (constant(value)?, parameters.record().text.clone());
+        let is_literal = matches!(operand, Operand::Literal(..));
+        let (dialect, native_types, zone) = (settings.dialect, settings.native_types, settings.session().zone);
+        let conversion = Conversion { dialect, native_types, zone, operand, usage, ty };
+        let reads = conversion.reproduces(bound, &text.shape.literals, settings.moment())?;
+        if !is_literal && reads.is_empty() {
+            return None;
+        }
+        let id = parameters.record().add(conversion, bound.value.clone(), reads);
+        *constant_mut(value)? = Expr::Parameter(id, ty);
+        Some(id)
+    }
+}
+
+/// Whether an expression has one value, other than NULL, in each execution.
+pub(super) fn is_constant(expr: &Expr) -> bool {
+    match expr {
+        Expr::Literal(literal) => literal.value != Value::Null,
+        Expr::Parameter(id, _) => id.0 >= FIRST,
+        _ => false,
+    }
+}
