@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 use stoa_catalog::{Catalog, Privilege, Scope};
+use stoa_engine::internal::Account;
 use stoa_engine::{Error, Session};
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{MySqlClient, MySqlError, Result};

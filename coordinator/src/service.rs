@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stoa_catalog::{Catalog, Privilege};
+use stoa_engine::internal::Account;
 use stoa_engine::{Error, Outcome, ReplaySafety, Session, Store, existing};
 use stoa_exec::{CancelToken, MetricsHistory, Progress};
 use stoa_plan::names::{TableName, qualified};
@@ -321,7 +322,7 @@ impl SessionService for ClientSession {
     fn describe(&self, table: &str) -> Result<Vec<u8>> {
         let table = &self.table(table);
         let find = || {
-            self.auth().check_described(table)?;
+            self.auth().requirements().check_described(table)?;
             existing(&*self.cluster, table)
         };
         let def = self.session.with_fresh_catalog(find).map_err(Error::into_failure)?;

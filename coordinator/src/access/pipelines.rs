@@ -1,21 +1,13 @@
 //! Privileges on pipelines. A pipeline has no grants of its own: its definer controls it, as do users with privileges on its database.
 
-use stoa_catalog::{FeatureLevel, Privilege, Scope};
+use stoa_catalog::Privilege;
 use stoa_columnstore::{Definer, PipelineDef};
+use stoa_engine::internal::Account;
 use stoa_engine::{Error, PipelineAccess, Result};
-use stoa_sql::{OnDuplicate, PipelineStatement};
 
 use super::{AuthContext, CLUSTER};
 
 impl AuthContext<'_> {
-    /// Statements on an existing pipeline are checked when it has been found.
-    pub(super) fn check_pipeline_statement(&self, statement: &PipelineStatement) -> Result<()> {
-        let PipelineStatement::Create { name, definition, .. } = statement else { return Ok(()) };
-        self.check(Privilege::Create, &self.place(name))?;
-        self.check_load(&definition.table, definition.on_duplicate)?;
-        self.catalog.require(FeatureLevel::V1, "CREATE PIPELINE").map_err(|error| Error::Invalid(error.to_string()))
-    }
-
     /// The user may use a pipeline of the database.
     pub fn check_pipeline(&self, pipeline: &PipelineDef, access: PipelineAccess) -> Result<()> {
         let has_its_name = self.user.to_lowercase() == pipeline.definer.name.to_lowercase();
@@ -26,18 +18,13 @@ impl AuthContext<'_> {
                 if has_its_name && self.is_dropped() {
                     self.check_definer(&pipeline.definer)?;
                 }
-                return self.check_load(&pipeline.target, on_duplicate);
+                return self.requirements().check_load(&pipeline.target, on_duplicate);
             }
         };
         if has_its_name && self.check_definer(&pipeline.definer).is_ok() {
             return self.check_login();
         }
-        self.check(privilege, &self.place(&pipeline.target))
-    }
-
-    fn check_load(&self, table: &str, on_duplicate: OnDuplicate) -> Result<()> {
-        self.check(Privilege::File, &Scope::Everywhere)?;
-        self.check_added(table, on_duplicate)
+        self.check(privilege, &self.requirements().place(&pipeline.target))
     }
 
     /// The user's account; `None` while the cluster has no users.

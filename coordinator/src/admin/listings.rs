@@ -3,6 +3,7 @@
 
 use arrow::array::RecordBatch;
 use stoa_catalog::{LeafState, NodeId, Privilege, Scope};
+use stoa_engine::internal::Account;
 use stoa_engine::{History, NodeRows, PipelineStatus, Result};
 use stoa_exec::MetricsHistory;
 use stoa_rpc::ipc::read_chunk;

@@ -4,6 +4,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use stoa_catalog::{NodeId, Privilege, Scope};
+use stoa_engine::internal::Account;
 use stoa_engine::{ClientProcess, Error, Outcome, Result, process_table};
 use stoa_rpc::Cause;
 use stoa_rpc::peer::{ListedProcess, PeerService};

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stoa_catalog::{Catalog, Leaf, LeafState, NodeId, Partition, Scope, ranges};
+use stoa_engine::internal::Account;
 use stoa_engine::{Outcome, Result, text_table};
 use stoa_rpc::leaf::REFERENCE;
 use stoa_rpc::peer::PeerStatus;

@@ -4,14 +4,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_admin::{LockScope, LockStep, TableLock};
+use stoa_admin::{LockStep, TableLock};
 use stoa_catalog::{FeatureLevel, Privilege, Scope};
 use stoa_columnstore::{Definer, PipelineDef};
+use stoa_engine::internal::Account;
 use stoa_engine::{ClusterStore, Error, Outcome, PipelineAccess, Result, RetryLimit, SequenceAccess, Store, count};
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
 use stoa_rpc::peer::ForLeader;
-use stoa_sql::{SessionNames, Statement};
+use stoa_sql::{PipelineStatement, SessionNames, Statement};
 
 use super::{Cluster, in_parallel, routing};
 use crate::principal::Principal;
@@ -58,7 +59,12 @@ impl ClusterStore for Cluster {
     }
 
     fn check(&self, statement: &Statement) -> Result<()> {
-        self.auth().check_statement(statement)
+        let auth = self.auth();
+        auth.requirements().check_statement(statement)?;
+        if matches!(statement, Statement::Pipeline(pipeline) if matches!(**pipeline, PipelineStatement::Create { .. })) {
+            auth.catalog.require(FeatureLevel::V1, "CREATE PIPELINE").map_err(|error| Error::Invalid(error.to_string()))?;
+        }
+        Ok(())
     }
 
     fn check_read(&self, name: &str) -> Result<()> {
@@ -95,21 +101,11 @@ impl ClusterStore for Cluster {
     }
 
     fn check_lock(&self, table: &str) -> Result<()> {
-        self.auth().check_table(Privilege::Delete, table).or_else(|_| self.auth().check_table(Privilege::Update, table))
+        self.auth().requirements().check_row_locks(table)
     }
 
     fn check_table_lock(&self, lock: &TableLock) -> Result<()> {
-        let (auth, LockScope { database, table }) = (self.auth(), lock.scope.clone());
-        let administers = auth.check(Privilege::Cluster, &Scope::Everywhere);
-        if administers.is_ok() || lock.scope.is_global() {
-            return administers;
-        }
-        let scope = Scope::Table(database, table);
-        if auth.may(Privilege::Insert, &scope) || auth.may(Privilege::Delete, &scope) {
-            Ok(())
-        } else {
-            auth.check(Privilege::Update, &scope)
-        }
+        self.auth().requirements().check_table_lock(&lock.scope)
     }
 
     fn request_table_locks(&self, id: u64, step: LockStep, locks: &[TableLock]) -> Vec<(String, Option<bool>)> {
@@ -121,7 +117,7 @@ impl ClusterStore for Cluster {
     }
 
     fn check_sequence(&self, name: &str, access: SequenceAccess) -> Result<()> {
-        self.auth().check_sequence(name, access)
+        self.auth().requirements().check_sequence(name, access)
     }
 
     fn may_use_internal_names(&self) -> bool {

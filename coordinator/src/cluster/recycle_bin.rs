@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use stoa_catalog::{Catalog, Command, FeatureLevel, Privilege, Scope};
 use stoa_columnstore::{SchemaChange, TableDef, decode_definition};
+use stoa_engine::internal::Account;
 use stoa_engine::{ClusterStore, Dropped, Error, RecycleBin, Result, Store};
 use stoa_rpc::leaf::{Change, REFERENCE};
 

@@ -56,6 +56,8 @@ mod writes;
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::authorization::account::Account;
+    pub use crate::authorization::requirements::Requirements;
     pub use crate::ddl::forwarded::stores_session_function;
 }
 

@@ -1,5 +1,8 @@
 //! Privilege checks. Only clusters have users; the binder checks the tables that a statement reads.
 
+pub(crate) mod account;
+pub(crate) mod requirements;
+
 use stoa_exec::Progress;
 use stoa_plan::Query;
 use stoa_sql::Statement;

@@ -1,0 +1,47 @@
+//! What authorization needs to know of a user.
+
+use stoa_catalog::{Privilege, Scope};
+use stoa_plan::names::TableName;
+
+use crate::Result;
+
+/// A user in a database, with the grants and the catalog of one moment.
+pub trait Account {
+    /// The name of the user.
+    fn user(&self) -> &str;
+
+    /// The database of unqualified names.
+    fn database(&self) -> &str;
+
+    /// Whether the user has a privilege.
+    fn may(&self, privilege: Privilege, scope: &Scope) -> bool;
+
+    /// Whether the user has any privilege there, and so may know that it exists.
+    fn sees(&self, scope: &Scope) -> bool;
+
+    /// Checks that the user has a privilege.
+    ///
+    /// # Errors
+    /// If it is missing, with the GRANT that gives it.
+    fn check(&self, privilege: Privilege, scope: &Scope) -> Result<()>;
+
+    /// Whether a table or view has this name.
+    fn has_relation(&self, name: &str) -> bool;
+
+    /// Whether a view has this name.
+    fn has_view(&self, name: &str) -> bool;
+
+    /// The scope of a table or view.
+    fn table(&self, name: &str) -> Scope {
+        let TableName { database, table } = TableName::decode(name);
+        Scope::Table(database.unwrap_or(self.database()).to_owned(), table.to_lowercase())
+    }
+
+    /// Checks a privilege on a table or view.
+    ///
+    /// # Errors
+    /// As [`Account::check`].
+    fn check_table(&self, privilege: Privilege, name: &str) -> Result<()> {
+        self.check(privilege, &self.table(name))
+    }
+}

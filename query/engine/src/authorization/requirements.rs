@@ -1,0 +1,355 @@
+//! The privileges that each statement requires. The store only says which ones an [`Account`] has.
+
+use stoa_admin::{AdminCommand, LockScope, UserCommand};
+use stoa_catalog::{Privilege, Scope};
+use stoa_plan::names::TableName;
+use stoa_sql::{
+    AlterTable, ColumnDef, Computed, Copy, CreateTable, DroppedKind, MaterializedViewStatement, Merge, OnDuplicate,
+    PipelineStatement, Recycle, Show, Shown, Statement,
+};
+
+use super::account::Account;
+use crate::{Result, SequenceAccess};
+
+/// Checks statements against the privileges of an account.
+#[derive(Clone, Copy)]
+pub struct Requirements<'a> {
+    /// Whose privileges count.
+    pub account: &'a dyn Account,
+}
+
+impl Requirements<'_> {
+    /// The user may run a statement, as far as that does not depend on which tables it reads.
+    ///
+    /// # Errors
+    /// As [`Account::check`].
+    pub fn check_statement(&self, statement: &Statement) -> Result<()> {
+        match statement {
+            Statement::Query(_) | Statement::Explain { .. } | Statement::DescribeQuery(_) => Ok(()),
+            // A temporary view reads with the rights that its session has then.
+            Statement::ShowTables | Statement::Use { .. } | Statement::CreateTemporaryView { .. } => Ok(()),
+            Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => self.check_create_table(table),
+            Statement::CreateView { name, or_replace, .. } => self.check_create_view(name, *or_replace),
+            Statement::MaterializedView(statement) => self.check_materialized_view(statement),
+            Statement::CreateSequence(sequence) => self.account.check(Privilege::Create, &self.place(&sequence.name)),
+            Statement::DropTable { names, .. }
+            | Statement::DropTableCascade { names, .. }
+            | Statement::DropView { names, .. }
+            | Statement::DropSequence { names, .. } => {
+                names.iter().try_for_each(|name| self.account.check_table(Privilege::Drop, name))
+            }
+            Statement::Insert(insert) => self.check_added(&insert.table, insert.on_duplicate),
+            Statement::Update(update) => self.account.check_table(Privilege::Update, &update.table),
+            Statement::Delete(delete) => self.account.check_table(Privilege::Delete, &delete.table),
+            Statement::Merge(merge) => self.check_merge(merge),
+            Statement::Truncate { table } => self.account.check_table(Privilege::Drop, table),
+            Statement::Alter(alter) => {
+                self.account.check_table(Privilege::Alter, &alter.table)?;
+                std::iter::once(&alter.change).chain(&alter.more).try_for_each(|change| self.check_alter(&alter.table, change))
+            }
+            Statement::DropIndex { table, .. } => {
+                table.iter().try_for_each(|table| self.account.check_table(Privilege::Alter, table))
+            }
+            Statement::RenameTables(pairs) => self.check_renames(pairs),
+            Statement::DropTemporaryTable { .. } => Ok(()),
+            Statement::CheckTable { tables } => {
+                tables.iter().try_for_each(|table| self.account.check_table(Privilege::Select, table))
+            }
+            Statement::Optimize { table, .. } => self.account.check_table(Privilege::Alter, table),
+            Statement::Begin { .. }
+            | Statement::BeginIsolated { .. }
+            | Statement::Commit
+            | Statement::Rollback
+            | Statement::Savepoint(_) => Ok(()),
+            Statement::LeaveOut { .. } | Statement::SetTimeZone { .. } | Statement::Session(_) => Ok(()),
+            Statement::ShowMergeStatus { table: Some(table) } => self.check_described(table),
+            Statement::ShowMergeStatus { table: None } => self.account.check(Privilege::Cluster, &Scope::Everywhere),
+            Statement::Describe { name } => self.check_described(name),
+            Statement::Show(show) => self.check_show(show),
+            Statement::Copy(Copy::From(load)) => self.check_added(&load.table, load.on_duplicate),
+            // What they do with files is checked when these are opened.
+            Statement::Copy(Copy::To { .. }) | Statement::DescribeFile(_) => Ok(()),
+            Statement::Admin(command) => self.check_command(command),
+            Statement::Recycle(statement) => self.check_recycle(statement),
+            Statement::Pipeline(statement) => self.check_pipeline_statement(statement),
+        }
+    }
+
+    fn check_create_view(&self, name: &str, or_replace: bool) -> Result<()> {
+        self.account.check(Privilege::Create, &self.place(name))?;
+        if or_replace && self.account.has_relation(name) { self.account.check_table(Privilege::Drop, name) } else { Ok(()) }
+    }
+
+    /// ALTER on the fact table is checked when that table is known.
+    fn check_materialized_view(&self, statement: &MaterializedViewStatement) -> Result<()> {
+        match statement {
+            MaterializedViewStatement::Create { name, or_replace, .. } => self.check_create_view(name, *or_replace),
+            MaterializedViewStatement::Drop { names, .. } => {
+                names.iter().try_for_each(|name| self.account.check_table(Privilege::Drop, name))
+            }
+            MaterializedViewStatement::Rename { name, .. } => self.check_rename(name),
+            MaterializedViewStatement::Refresh { name } => self.account.check_table(Privilege::Select, name),
+        }
+    }
+
+    /// The privileges on an object in the recycle bin are checked when it has been found.
+    fn check_recycle(&self, statement: &Recycle) -> Result<()> {
+        match statement {
+            Recycle::DropTables { names, .. } => {
+                names.iter().try_for_each(|name| self.account.check_table(Privilege::Drop, name))
+            }
+            Recycle::DropDatabase { name, .. } => self.account.check(Privilege::Drop, &Scope::Database(name.clone())),
+            Recycle::Undrop { object, .. } if object.kind == DroppedKind::Table => {
+                self.account.check(Privilege::Create, &self.place(&object.name))
+            }
+            Recycle::Undrop { .. } | Recycle::Purge(_) | Recycle::Show(_) => Ok(()),
+        }
+    }
+
+    fn check_create_table(&self, table: &CreateTable) -> Result<()> {
+        if table.or_replace && (!TableName::decode(&table.name).is_temporary() || self.account.has_relation(&table.name)) {
+            self.account.check_table(Privilege::Drop, &table.name)?;
+        }
+        self.account.check(Privilege::Create, &self.place(&table.name))?;
+        table.columns.iter().try_for_each(|column| self.check_column(column))?;
+        table.like.as_ref().map_or(Ok(()), |like| self.check_described(&like.table))
+    }
+
+    /// Inserts advance the sequence of a column without a check, so attaching an existing sequence is checked instead.
+    fn check_column(&self, column: &ColumnDef) -> Result<()> {
+        match &column.computed {
+            Some(Computed::Numbered { sequence, .. }) if !sequence.name.is_empty() => {
+                self.check_sequence(&sequence.name, SequenceAccess::Advance)
+            }
+            Some(Computed::Numbered { .. } | Computed::Default(_) | Computed::Generated(_)) | None => Ok(()),
+        }
+    }
+
+    /// `setval` needs UPDATE; `nextval` needs UPDATE, as in PostgreSQL, or INSERT, as in MariaDB.
+    ///
+    /// # Errors
+    /// As [`Account::check`].
+    pub fn check_sequence(&self, name: &str, access: SequenceAccess) -> Result<()> {
+        match access {
+            SequenceAccess::Advance if self.account.may(Privilege::Insert, &self.account.table(name)) => Ok(()),
+            SequenceAccess::Advance | SequenceAccess::Set => self.account.check_table(Privilege::Update, name),
+        }
+    }
+
+    /// What a clause of ALTER TABLE needs besides ALTER.
+    fn check_alter(&self, table: &str, change: &AlterTable) -> Result<()> {
+        match change {
+            AlterTable::IfNeeded(change) => self.check_alter(table, change),
+            AlterTable::Compound(changes) => changes.iter().try_for_each(|change| self.check_alter(table, change)),
+            AlterTable::AddColumn(column) => self.check_column(column),
+            AlterTable::Modify { to, .. } => self.check_column(to),
+            AlterTable::SetDefault { default, .. } => {
+                let sequence = default.as_deref().and_then(stoa_sql::sequence_of);
+                sequence.map_or(Ok(()), |name| self.check_sequence(&name, SequenceAccess::Advance))
+            }
+            AlterTable::Number { sequence, .. }
+                if !sequence.name.is_empty() && self.place(&sequence.name) != self.place(table) =>
+            {
+                self.account.check(Privilege::Create, &self.place(&sequence.name))
+            }
+            AlterTable::RenameTable(_) => self.check_rename(table),
+            AlterTable::Number { .. }
+            | AlterTable::Ttl(_)
+            | AlterTable::SetCollation { .. }
+            | AlterTable::DropColumn(_)
+            | AlterTable::DropKeyedColumn(_)
+            | AlterTable::MoveColumn { .. }
+            | AlterTable::RestartAutoIncrement(_)
+            | AlterTable::DropAutoIncrement(_)
+            | AlterTable::SetSeriesTimestamp(_)
+            | AlterTable::AssignValues(..)
+            | AlterTable::ExpectOnline
+            | AlterTable::Notice(_)
+            | AlterTable::RenameColumn { .. }
+            | AlterTable::AddKeys(_)
+            | AlterTable::AddIndex(_)
+            | AlterTable::Declare(_)
+            | AlterTable::DropConstraint { .. }
+            | AlterTable::DropIndex(_)
+            | AlterTable::AddCheck(_)
+            | AlterTable::DropCheck { .. }
+            | AlterTable::SetNullable { .. }
+            | AlterTable::SetType { .. } => Ok(()),
+        }
+    }
+
+    /// Grants follow a renamed table, so a name that an earlier pair introduced needs no check.
+    fn check_renames(&self, pairs: &[(String, String)]) -> Result<()> {
+        let is_new = |at: usize, name: &String| pairs[..at].iter().any(|(_, to)| to == name);
+        let mut sources = pairs.iter().enumerate().filter(|(at, (from, _))| !is_new(*at, from));
+        sources.try_for_each(|(_, (from, _))| self.check_rename(from))
+    }
+
+    /// A renamed table stays in its database and keeps its grants. A view is dropped and created.
+    fn check_rename(&self, name: &str) -> Result<()> {
+        self.account.check_table(Privilege::Alter, name)?;
+        if self.account.has_view(name) {
+            self.account.check_table(Privilege::Drop, name)?;
+            self.account.check(Privilege::Create, &self.place(name))?;
+        }
+        Ok(())
+    }
+
+    fn check_show(&self, show: &Show) -> Result<()> {
+        match show.what {
+            Shown::Columns | Shown::Keys | Shown::CreateTable | Shown::CreateView | Shown::CreateMaterializedView => {
+                show.table.as_ref().map_or(Ok(()), |table| self.check_described(table))
+            }
+            // These list only what the user may see.
+            Shown::Tables
+            | Shown::TemporaryTables
+            | Shown::Databases
+            | Shown::TableStatus
+            | Shown::Collations
+            | Shown::CharacterSets
+            | Shown::Engines
+            | Shown::Plugins
+            | Shown::BinaryLogStatus
+            | Shown::ReplicaStatus
+            | Shown::Triggers
+            | Shown::Events
+            | Shown::Pipelines
+            | Shown::MaterializedViews
+            | Shown::Procedures
+            | Shown::Functions
+            | Shown::ProcessList
+            | Shown::Grants
+            | Shown::CreateDatabase => Ok(()),
+        }
+    }
+
+    fn check_added(&self, table: &str, on_duplicate: OnDuplicate) -> Result<()> {
+        self.account.check_table(Privilege::Insert, table)?;
+        match on_duplicate {
+            OnDuplicate::Refuse | OnDuplicate::Skip => Ok(()),
+            OnDuplicate::Replace => self.account.check_table(Privilege::Delete, table),
+            OnDuplicate::Update => self.account.check_table(Privilege::Update, table),
+        }
+    }
+
+    fn check_merge(&self, merge: &Merge) -> Result<()> {
+        let clauses = [
+            (Privilege::Insert, merge.inserts),
+            (Privilege::Update, !merge.assigned.is_empty()),
+            (Privilege::Delete, merge.deletes),
+        ];
+        clauses
+            .into_iter()
+            .filter(|(_, there)| *there)
+            .try_for_each(|(privilege, _)| self.account.check_table(privilege, &merge.table))
+    }
+
+    /// The columns of a table are visible to users that may read or fill it.
+    ///
+    /// # Errors
+    /// As [`Account::check`].
+    pub fn check_described(&self, table: &str) -> Result<()> {
+        if self.account.may(Privilege::Insert, &self.account.table(table)) {
+            Ok(())
+        } else {
+            self.account.check_table(Privilege::Select, table)
+        }
+    }
+
+    fn check_command(&self, command: &AdminCommand) -> Result<()> {
+        match command {
+            AdminCommand::SetCollation { database, .. } => {
+                self.account.check(Privilege::Alter, &Scope::Database(database.clone()))
+            }
+            AdminCommand::CreateDatabase { name, .. } | AdminCommand::CreateCollatedDatabase { name, .. } => {
+                self.account.check(Privilege::Create, &Scope::Database(name.clone()))
+            }
+            AdminCommand::DropDatabase { name, .. } => self.account.check(Privilege::Drop, &Scope::Database(name.clone())),
+            AdminCommand::Partitions { database } => {
+                let of = Scope::Database(if database.is_empty() { self.account.database() } else { database }.to_owned());
+                if self.account.sees(&of) { Ok(()) } else { self.account.check(Privilege::Select, &of) }
+            }
+            AdminCommand::User(UserCommand::SetPassword { name, .. }) if name.eq_ignore_ascii_case(self.account.user()) => Ok(()),
+            AdminCommand::User(UserCommand::Grants { user }) if user.is_empty() => Ok(()),
+            AdminCommand::ResourcePools => Ok(()),
+            // Their lists have only what the user may see.
+            AdminCommand::Databases | AdminCommand::ProcessList | AdminCommand::KillQuery { .. } => Ok(()),
+            AdminCommand::AddLeaf { .. }
+            | AdminCommand::RemoveLeaf { .. }
+            | AdminCommand::AddCoordinator { .. }
+            | AdminCommand::RemoveCoordinator { .. }
+            | AdminCommand::AttachLeaf { .. }
+            | AdminCommand::DetachLeaf { .. }
+            | AdminCommand::Rebalance { .. }
+            | AdminCommand::ExplainRebalance { .. }
+            | AdminCommand::RestoreRedundancy { .. }
+            | AdminCommand::ExplainRestoreRedundancy { .. }
+            | AdminCommand::SetRedundancy { .. }
+            | AdminCommand::ExplainSetRedundancy { .. }
+            | AdminCommand::SplitPartitions { .. }
+            | AdminCommand::ExplainSplitPartitions { .. }
+            | AdminCommand::CancelRebalance { .. }
+            | AdminCommand::RebalanceStatus { .. }
+            | AdminCommand::ClearOrphans
+            | AdminCommand::ExplainClearOrphans
+            | AdminCommand::Recover { .. }
+            | AdminCommand::ExplainRecover { .. }
+            | AdminCommand::Leaves
+            | AdminCommand::Coordinators
+            | AdminCommand::ClusterStatus
+            | AdminCommand::ClusterNodes
+            | AdminCommand::Backup { .. }
+            | AdminCommand::Restore { .. }
+            | AdminCommand::Backups(_)
+            | AdminCommand::ResourcePool(_)
+            | AdminCommand::User(_) => self.account.check(Privilege::Cluster, &Scope::Everywhere),
+        }
+    }
+
+    /// The database that a table is to be made in.
+    #[must_use]
+    pub fn place(&self, table: &str) -> Scope {
+        Scope::Database(TableName::decode(table).database.unwrap_or(self.account.database()).to_owned())
+    }
+
+    /// Statements on an existing pipeline are checked when it has been found.
+    fn check_pipeline_statement(&self, statement: &PipelineStatement) -> Result<()> {
+        let PipelineStatement::Create { name, definition, .. } = statement else { return Ok(()) };
+        self.account.check(Privilege::Create, &self.place(name))?;
+        self.check_load(&definition.table, definition.on_duplicate)
+    }
+
+    /// The user may load files into a table.
+    ///
+    /// # Errors
+    /// As [`Account::check`].
+    pub fn check_load(&self, table: &str, on_duplicate: OnDuplicate) -> Result<()> {
+        self.account.check(Privilege::File, &Scope::Everywhere)?;
+        self.check_added(table, on_duplicate)
+    }
+
+    /// FOR UPDATE needs UPDATE or DELETE.
+    ///
+    /// # Errors
+    /// As [`Account::check`].
+    pub fn check_row_locks(&self, table: &str) -> Result<()> {
+        self.account.check_table(Privilege::Delete, table).or_else(|_| self.account.check_table(Privilege::Update, table))
+    }
+
+    /// A table lock needs a privilege that changes its rows, and the global lock needs CLUSTER.
+    ///
+    /// # Errors
+    /// As [`Account::check`].
+    pub fn check_table_lock(&self, lock: &LockScope) -> Result<()> {
+        let administers = self.account.check(Privilege::Cluster, &Scope::Everywhere);
+        if administers.is_ok() || lock.is_global() {
+            return administers;
+        }
+        let scope = Scope::Table(lock.database.clone(), lock.table.clone());
+        if self.account.may(Privilege::Insert, &scope) || self.account.may(Privilege::Delete, &scope) {
+            Ok(())
+        } else {
+            self.account.check(Privilege::Update, &scope)
+        }
+    }
+}
