@@ -1,5 +1,7 @@
 //! What a store has besides that is a cluster: nodes to manage, users, and a catalog that other coordinators change too.
 
+pub(crate) mod single_node;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
@@ -8,11 +10,11 @@ use stoa_admin::{LockStep, TableLock};
 use stoa_columnstore::{Definer, PipelineDef};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
-use stoa_plan::Query;
 use stoa_plan::names::has_reserved_character;
+use stoa_plan::{Query, ScanSource};
 use stoa_sql::{OnDuplicate, SessionNames, Statement};
 
-use crate::{Error, Outcome, Result, Store};
+use crate::{Error, FileAccess, Outcome, Result, Store};
 
 /// What a statement does with a sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +35,9 @@ pub enum PipelineAccess {
     /// Reads its source and writes to its target.
     Load(OnDuplicate),
 }
+
+/// The only user of a data directory.
+pub(crate) const ROOT: &str = "root";
 
 fn no_pipelines() -> Error {
     Error::Known(Cause::NotSupported, "this store does not support pipelines".into())
@@ -190,6 +195,21 @@ pub trait ClusterStore {
     /// If the privilege is missing, with the GRANT that gives it.
     fn file_folders(&self) -> Result<Arc<[PathBuf]>>;
 
+    /// The files that the session may use, given what its server allows it.
+    ///
+    /// # Errors
+    /// As [`ClusterStore::file_folders`].
+    #[doc(hidden)]
+    fn file_access(&self, _of_session: &FileAccess) -> Result<FileAccess> {
+        self.file_folders().map(FileAccess::Below)
+    }
+
+    /// The source of a scan whose rows only the session's process has.
+    #[doc(hidden)]
+    fn local_scan_source(&self) -> ScanSource {
+        ScanSource::Coordinator
+    }
+
     /// Whether all leaves that a query runs on have the files of a share, which `stoa_files::write_share` wrote.
     fn leaves_have_files(&self, share: &[u8]) -> bool;
 
@@ -200,6 +220,12 @@ pub trait ClusterStore {
 
     /// The names of the session's user and database.
     fn session(&self) -> SessionNames;
+
+    /// The name of the session's user.
+    #[doc(hidden)]
+    fn user_name(&self) -> String {
+        self.session().user.unwrap_or_else(|| ROOT.to_owned())
+    }
 
     /// Whether lists for the session's user name a table or view.
     fn lists(&self, name: &str) -> bool;

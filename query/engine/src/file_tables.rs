@@ -14,7 +14,7 @@ use stoa_sql::{FileOptions, FileTable};
 
 use crate::file_access::FileAccess;
 use crate::stored_values::sql_type_name;
-use crate::{ClusterStore, Error, GivenTable, Result, Store};
+use crate::{Error, GivenTable, Result, Store};
 
 /// Bytes of files from which on the leaves of a cluster read them: what is less is read before they are asked.
 const MANY: u64 = 4 << 20;
@@ -95,14 +95,14 @@ impl FileTables {
     /// Leaves the files that are large to the leaves of a cluster, if these have them too.
     pub(crate) fn shared_by(mut self, store: &dyn Store, cancel: &Cancel) -> FileTables {
         let net = store.net();
-        self.splits_text = net.leaves > 1 && store.cluster().is_some_and(ClusterStore::splits_files);
+        self.splits_text = net.leaves > 1 && store.deployment().splits_files();
         for table in Arc::make_mut(&mut self.tables).iter_mut().filter(|table| self.splits_text && table.shared.is_none()) {
             let seen = SeenFile::look_remote(table.files.paths(), net.leaves, cancel);
             table.shared = seen.and_then(|seen| SharedTable::new(&table.name, &table.files, &table.options, seen));
         }
         let is_large = |table: &SharedTable| net.leaves > 1 && (table.bytes() >= MANY || net.always_shuffle);
         let large = self.sharing(&is_large);
-        let have_files = |all: Vec<u8>| store.cluster().is_some_and(|cluster| cluster.leaves_have_files(&all));
+        let have_files = |all: Vec<u8>| store.deployment().leaves_have_files(&all);
         let all = || write_share(&large.shared().collect::<Vec<_>>(), 0, 1);
         if large.are_shared() && all().is_ok_and(have_files) { large } else { large.read_here() }
     }

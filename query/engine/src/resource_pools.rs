@@ -9,15 +9,10 @@ use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
 use parking_lot::Mutex;
 use stoa_admin::{DEFAULT_POOL, PoolCommand, PoolSetting, ResourcePools};
 
+use crate::cluster_store::ROOT;
 use crate::{Error, Outcome, Result, Store};
 
 const FILE: &str = "resource_pools.json";
-/// The only user of a data directory.
-const ROOT: &str = "root";
-
-pub(crate) fn user_name(store: &dyn Store) -> String {
-    store.cluster().and_then(|cluster| cluster.session().user).unwrap_or_else(|| ROOT.to_owned())
-}
 
 /// Whether the session's user may manage pools, and so use any of them.
 pub(crate) fn is_administrator(store: &dyn Store) -> bool {

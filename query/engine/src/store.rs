@@ -17,6 +17,7 @@ use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
 use stoa_sql::Optimize;
 
 use crate::activity::Listed;
+use crate::cluster_store::single_node::SingleNode;
 use crate::retry::RetryLimit;
 use crate::{
     ClientProcess, ClusterStore, DdlLocks, Error, FileTables, Granted, History, Outcome, PlanBasis, Plans, RecycleBin, Result,
@@ -110,6 +111,12 @@ pub trait Store: Send + Sync {
     /// What the store has besides if it is a cluster.
     fn cluster(&self) -> Option<&dyn ClusterStore> {
         None
+    }
+
+    /// Its users and other nodes. Unlike [`Store::cluster`], this lets callers treat all stores alike.
+    #[doc(hidden)]
+    fn deployment(&self) -> &dyn ClusterStore {
+        self.cluster().unwrap_or(&SingleNode)
     }
 
     /// Its dropped tables and databases, which all other methods omit; `None` if it keeps none.

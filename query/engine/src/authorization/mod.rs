@@ -17,13 +17,12 @@ pub(crate) struct Authorizer<'a> {
 impl Authorizer<'_> {
     /// Checks that the account that opened the session still exists.
     pub(crate) fn check_login(&self) -> Result<()> {
-        self.store.cluster().map_or(Ok(()), crate::ClusterStore::check_login)
+        self.store.deployment().check_login()
     }
 
     /// Checks a statement as the client wrote it, before temporary tables get their internal names.
     pub(crate) fn check_internal_names(&self, statement: &Statement, text: &str) -> Result<()> {
-        let cluster = self.store.cluster().filter(|_| statement.changes_catalog());
-        cluster.map_or(Ok(()), |cluster| cluster.check_internal_names(text))
+        if statement.changes_catalog() { self.store.deployment().check_internal_names(text) } else { Ok(()) }
     }
 
     /// Checks that the user may see the plan, estimates and counters of a query. They describe the rows that its views hide too.
@@ -34,7 +33,7 @@ impl Authorizer<'_> {
         stored.try_for_each(|scan| cluster.check_read(&scan.table))
     }
 
-    /// The progress that queries report to. Nobody follows it unless they pass [`Session::check_inspection`].
+    /// The progress that queries report to. Nobody follows it unless they pass [`Authorizer::check_inspection`].
     pub(crate) fn visible_progress<'q>(&self, queries: impl IntoIterator<Item = &'q Query>, progress: &Progress) -> Progress {
         if queries.into_iter().all(|query| self.check_inspection(query).is_ok()) { progress.clone() } else { Progress::default() }
     }

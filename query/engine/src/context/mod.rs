@@ -56,7 +56,7 @@ impl Context {
     /// Whether the cluster may have nodes that know neither collations nor the `mysql_*` variables.
     pub(crate) fn has_level_0_nodes(&self) -> bool {
         // Indexes need the same feature level.
-        self.store.cluster().is_some_and(|cluster| !cluster.supports_indexes())
+        !self.store.deployment().supports_indexes()
     }
 
     /// A defect in one statement is that statement's error: the process and the others live on, and all they share is immutable.
@@ -72,9 +72,8 @@ impl Context {
         loop {
             match self.catch_panic(&mut run) {
                 Err(error) if error.is_altered() => {
-                    let stale = tries.after_alter(error, cancel)?;
-                    if let Some(cluster) = self.store.cluster().filter(|_| stale) {
-                        cluster.send_definitions();
+                    if tries.after_alter(error, cancel)? {
+                        self.store.deployment().send_definitions();
                     }
                 }
                 done => return done,

@@ -8,7 +8,7 @@ use stoa_error::Cause;
 use stoa_exec::{PoolLimits, ResourcePool};
 
 use super::Context;
-use crate::resource_pools::{is_administrator, user_name};
+use crate::resource_pools::is_administrator;
 use crate::{Error, Result};
 
 /// See the module.
@@ -45,21 +45,19 @@ impl Pools<'_> {
         if !chosen.is_empty() && self.check_pool(pools, &chosen).is_ok() {
             chosen
         } else {
-            pools.of_user(&user_name(&*self.cx.store)).to_owned()
+            pools.of_user(&self.cx.store.deployment().user_name()).to_owned()
         }
     }
 
     /// Checks `SET resource_pool`.
     pub(crate) fn check_pool_choice(&self, name: &str) -> Result<()> {
         let check = || self.check_pool((*self.cx.store.resource_pools()).as_ref(), &name.to_lowercase());
-        check().or_else(
-            |error| if self.cx.store.cluster().is_some_and(|cluster| cluster.catch_up(0)) { check() } else { Err(error) },
-        )
+        check().or_else(|error| if self.cx.store.deployment().catch_up(0) { check() } else { Err(error) })
     }
 
     fn check_pool(&self, pools: &ResourcePools, name: &str) -> Result<()> {
         pools.check_exists(name).map_err(|message| Error::Known(Cause::WrongSetting, message))?;
-        let user = user_name(&*self.cx.store);
+        let user = self.cx.store.deployment().user_name();
         if pools.of_user(&user) == name || is_administrator(&*self.cx.store) {
             return Ok(());
         }

@@ -62,7 +62,7 @@ fn of_database(source: &Source<'_>, database: &str, store: &dyn Store) -> Rows {
         row.extend(totals.map_or_else(|| vec![Value::Null; COUNTS.len() + 1], Totals::values));
         row.push(number(store.history().view_hits(view.id)));
         // The error of an expression may quote a value of the table.
-        let may_read = store.cluster().is_none_or(|cluster| cluster.check_read(&def.name).is_ok());
+        let may_read = store.deployment().check_read(&def.name).is_ok();
         row.push(totals.filter(|_| may_read).and_then(|totals| totals.skip_reason.as_ref()).map_or(Value::Null, text));
         rows.push(row);
     }

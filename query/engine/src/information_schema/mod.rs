@@ -163,7 +163,7 @@ impl Source<'_> {
 
     /// The tables, for listings that show statistics.
     fn tables_with_statistics(&self) -> Result<Vec<Listed>> {
-        self.databases()?.iter().filter_map(|(_, store)| store.cluster()).for_each(crate::ClusterStore::prefetch_statistics);
+        self.databases()?.iter().for_each(|(_, store)| store.deployment().prefetch_statistics());
         self.tables()
     }
 

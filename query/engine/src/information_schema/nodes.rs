@@ -89,7 +89,7 @@ enum Sight {
 
 impl Sight {
     fn of(store: &dyn Store, table: &str) -> Sight {
-        let may_read = || store.cluster().is_none_or(|cluster| cluster.check_read(table).is_ok());
+        let may_read = || store.deployment().check_read(table).is_ok();
         match is_listed(store, table) {
             false => Sight::Nothing,
             true if may_read() => Sight::Values,

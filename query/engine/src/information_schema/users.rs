@@ -7,7 +7,7 @@ use stoa_plan::Value;
 
 use super::{CATALOG, Rows, Source, number, text, texts};
 use crate::percent;
-use crate::resource_pools::{is_administrator, user_name};
+use crate::resource_pools::is_administrator;
 
 pub(super) const OF_COLUMNS: &str = "GRANTEE TABLE_CATALOG TABLE_SCHEMA TABLE_NAME COLUMN_NAME PRIVILEGE_TYPE IS_GRANTABLE";
 pub(super) const RESOURCE_POOLS: &str = "POOL_NAME #MEMORY_PERCENTAGE #QUERY_TIMEOUT #MAX_CONCURRENCY #SOFT_CPU_LIMIT_PERCENTAGE \
@@ -54,14 +54,12 @@ pub trait Clients: Send + Sync {
 }
 
 fn grantee(source: &Source<'_>) -> String {
-    let user = source.view.store.cluster().and_then(|cluster| cluster.session().user);
-    format!("'{}'@'%'", user.unwrap_or_else(|| "root".to_owned()))
+    format!("'{}'@'%'", source.view.store.deployment().user_name())
 }
 
 /// The session's user: others are no matter of its own.
 pub(super) fn users(source: &Source<'_>) -> Rows {
-    let user = source.view.store.cluster().and_then(|cluster| cluster.session().user);
-    Ok(vec![texts(["%", user.as_deref().unwrap_or("root")]).to_vec()])
+    Ok(vec![texts(["%", &source.view.store.deployment().user_name()]).to_vec()])
 }
 
 /// A row for each privilege on a scope of a kind.
@@ -122,7 +120,7 @@ pub(super) fn resource_pools(source: &Source<'_>) -> Rows {
 /// The users who are assigned to a pool. Only administrators see others than themselves.
 pub(super) fn pool_users(source: &Source<'_>) -> Rows {
     let store = source.view.store;
-    let (pools, own, sees_all) = (store.resource_pools(), user_name(store).to_lowercase(), is_administrator(store));
+    let (pools, own, sees_all) = (store.resource_pools(), store.deployment().user_name().to_lowercase(), is_administrator(store));
     let visible = (*pools).as_ref().users.iter().filter(|(user, _)| sees_all || **user == own);
     Ok(visible.map(|(user, pool)| vec![text(user), text(pool)]).collect())
 }

@@ -24,10 +24,7 @@ impl Namespace {
 
     /// The files that the session's user may use.
     pub(crate) fn file_access(&self) -> Result<FileAccess> {
-        match self.store().cluster() {
-            Some(cluster) => Ok(FileAccess::Below(cluster.file_folders()?)),
-            None => Ok(self.cx().client.file_access.clone()),
-        }
+        self.store().deployment().file_access(&self.cx().client.file_access)
     }
 
     /// The sources that the session's pipelines may read. A confined session does not inherit the access of an unrestricted store.

@@ -74,7 +74,7 @@ pub(crate) fn is_listed(store: &dyn Store, name: &str) -> bool {
         TableKind::Sequence { .. } | TableKind::Pipeline => false,
     });
     let is_hidden = is_temporary(name) || TableName::decode(name).is_dropped() || TableName::decode(name).is_pipeline();
-    is_relation && !is_hidden && store.cluster().is_none_or(|cluster| cluster.lists(name))
+    is_relation && !is_hidden && store.deployment().lists(name)
 }
 
 /// The materialized views of a database, each after its fact table, whether or not the user may see them.

@@ -144,7 +144,7 @@ impl Catalog for View<'_> {
     }
 
     fn may_read_stored(&self, name: &str) -> std::result::Result<(), SqlError> {
-        self.store.cluster().map_or(Ok(()), |cluster| cluster.check_read(name)).map_err(Error::into_sql)
+        self.store.deployment().check_read(name).map_err(Error::into_sql)
     }
 
     fn is_default_schema(&self, qualifier: &str) -> bool {
@@ -164,7 +164,7 @@ impl Catalog for View<'_> {
 
     fn session(&self) -> SessionNames {
         let database = Some(self.store.database_name().to_owned());
-        SessionNames { database, zone: self.zone, ..self.store.cluster().map(crate::ClusterStore::session).unwrap_or_default() }
+        SessionNames { database, zone: self.zone, ..self.store.deployment().session() }
     }
 }
 

@@ -140,18 +140,17 @@ impl Pipeline {
 
     /// Whether the user may see its definition and progress, which takes any privilege on the target.
     pub(crate) fn is_visible(&self, store: &dyn Store) -> bool {
-        store.cluster().is_none_or(|cluster| cluster.lists(&self.stored.target))
-            || self.check(store, PipelineAccess::Control).is_ok()
+        store.deployment().lists(&self.stored.target) || self.check(store, PipelineAccess::Control).is_ok()
     }
 
     /// Whether the user may see rejected records and the errors that quote them, which takes SELECT on the target.
     pub(crate) fn shows_records(&self, store: &dyn Store) -> bool {
-        store.cluster().is_none_or(|cluster| cluster.check_read(&self.stored.target).is_ok())
+        store.deployment().check_read(&self.stored.target).is_ok()
     }
 
     /// Checks the user's privileges for one use of it.
     pub(crate) fn check(&self, store: &dyn Store, access: PipelineAccess) -> Result<()> {
-        store.cluster().map_or(Ok(()), |cluster| cluster.check_pipeline(&self.stored, access))
+        store.deployment().check_pipeline(&self.stored, access)
     }
 
     /// Checks that the user may load a batch now.

@@ -34,7 +34,7 @@ pub fn pipeline_statuses(with_files: bool) -> Vec<PipelineStatus> {
 
 /// The latest status of each pipeline, from this process or the leader.
 pub(crate) fn statuses(store: &dyn Store, with_files: bool) -> Vec<PipelineStatus> {
-    let mut all = store.cluster().map(|cluster| cluster.leader_pipelines(with_files)).unwrap_or_default();
+    let mut all = store.deployment().leader_pipelines(with_files);
     for own in MONITORS.lock().values().map(|monitor| monitor.status(with_files)) {
         match all.iter_mut().find(|other| other.id == own.id && other.database == own.database) {
             Some(other) if !other.running && other.last_poll < own.last_poll => *other = own,

@@ -12,9 +12,7 @@ use crate::stored_values::sql_type_name;
 use crate::{Outcome, Result};
 
 pub(super) fn show_tables(queries: &Queries) -> Result<Outcome> {
-    if let Some(cluster) = queries.store().cluster() {
-        cluster.prefetch_statistics();
-    }
+    queries.store().deployment().prefetch_statistics();
     let mut rows = Vec::new();
     for table in queries.store().tables().iter().filter(|table| is_listed(queries.store(), &table.name)) {
         let kind = if table.reference { "REFERENCE" } else { "SHARDED" };

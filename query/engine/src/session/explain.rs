@@ -40,10 +40,10 @@ pub(crate) fn run(writes: &Writes, query: &QueryText, (analyze, as_json): (bool,
         })?;
         (tree(&query), Arc::new(query))
     };
-    let reads = writes.store().cluster().and_then(|cluster| cluster.partitions_read(&query)).unwrap_or_default();
+    let reads = writes.store().deployment().partitions_read(&query).unwrap_or_default();
     let is_visible = |table: &str, view: &str| {
         let name = TableName { database: TableName::decode(table).database, table: view }.encode();
-        writes.store().cluster().is_none_or(|cluster| cluster.check_read(&name).is_ok())
+        writes.store().deployment().check_read(&name).is_ok()
     };
     let views = with_views.map(|bound| {
         explain_views(bound, &query, &writes.queries().view(), writes.cx().variables.optimizer_options(), &is_visible)

@@ -41,7 +41,7 @@ impl Dispatcher {
         }
         store.history().add(time, error, || Ended {
             number,
-            user: store.cluster().and_then(|cluster| cluster.session().user).unwrap_or_else(|| "root".to_owned()),
+            user: store.deployment().user_name(),
             // A USE may have been among them.
             database: self.database(),
             text: sql.to_owned(),

@@ -244,7 +244,7 @@ fn create_database(queries: &Queries, show: &Show) -> Result<Outcome> {
 
 /// Grants in MySQL's words: programs look for them.
 fn grants(queries: &Queries, user: &str) -> Result<Outcome> {
-    let own = queries.store().cluster().and_then(|cluster| cluster.session().user).unwrap_or_else(|| "root".to_owned());
+    let own = queries.store().deployment().user_name();
     let user = user.split('@').next().filter(|user| !user.is_empty()).unwrap_or(&own);
     if !user.eq_ignore_ascii_case(&own) {
         return Err(Error::Invalid(format!("SHOW GRANTS is only supported for the current user, '{own}'")));
