@@ -63,6 +63,12 @@ pub trait ClusterStore {
         false
     }
 
+    /// Whether all leaves convert loaded values by the casts of MySQL's dialect.
+    #[doc(hidden)]
+    fn loads_in_mysql_dialect(&self) -> bool {
+        false
+    }
+
     /// Whether the write operators of all leaves report the column and row of a value that cannot be cast.
     #[doc(hidden)]
     fn leaves_name_bad_values(&self) -> bool {
