@@ -5,6 +5,7 @@
 //! or one of the encodings that [`batch`] names.
 
 pub mod batch;
+mod compat;
 pub mod context;
 pub mod error;
 pub mod expression;
@@ -13,8 +14,15 @@ mod pipeline;
 pub mod query;
 pub mod write;
 
+/// Items that Stoa's other crates need, and that carry no promise of compatibility.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::query::entry::{Execution, ParameterValues, PreparedQuery};
+}
+
 pub use batch::columns::row_bytes;
 pub use batch::{Batch, Bounds, Layout, LayoutColumn};
+pub use compat::SmallQuery;
 pub use context::disk::TemporarySpace;
 pub use context::kept::KeptRows;
 pub use context::metrics_history::MetricsHistory;
@@ -31,10 +39,10 @@ pub use operators::scan::keys::{explain_indexes, scan_shard_hashes};
 pub use operators::scan::statistics::table_statistics;
 pub use query::admission::{Admission, AdmissionLimits, AdmissionPermit};
 pub use query::delivery::{Tables, stream_query, stream_query_on};
+pub use query::entry::{Answer, FoundResult};
 pub use query::received::{Inbox, ReceivedRows};
 pub use query::relay::Relay;
 pub use query::remote::{Destination, Fragment, Fragments, LeafBatches, LeafRows, ReadLeaves, Received};
-pub use query::small::{Answer, FoundResult, SmallQuery};
 pub use query::stream::{FragmentSink, stream_fragment, stream_fragment_on};
 pub use query::views::{StateBuilder, view_shape};
 pub use query::{QueryResult, ResultSink, Storage, TakeResult};

@@ -7,10 +7,9 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use stoa_exec::internal::PreparedQuery;
 use stoa_exec::scheduler::Workers;
-use stoa_exec::{
-    Admission, CancelToken, MemoryBudget, Parameters, PoolLimits, QueryContext, SmallQuery, StateBuilder, TemporarySpace,
-};
+use stoa_exec::{Admission, CancelToken, MemoryBudget, PoolLimits, QueryContext, StateBuilder, TemporarySpace};
 use stoa_ingest::source::{AllowedSource, SourceAccess};
 use stoa_plan::codec::decode;
 use stoa_rpc::ipc::small_chunk;
@@ -99,8 +98,9 @@ impl Runner {
 
     /// The rows of a small query as one chunk. It takes neither a worker nor admission: it reads a few blocks or declines.
     pub fn look_up(&self, plan: &[u8], tables: &Tables) -> Option<Vec<u8>> {
-        let query = SmallQuery::new(&Arc::new(decode(plan).ok()?))?;
-        let (schema, batches) = query.run(tables, Parameters::default(), &self.setup.settings)?;
+        let plan = decode(plan).ok()?;
+        let (schema, batches) =
+            PreparedQuery::borrowed(&plan).attempt(tables, &[], &self.setup.settings, true)?.into_batches()?;
         let rows = small_chunk(&schema, &batches)?;
         metrics::counter!("stoa_lookups_total").increment(1);
         Some(rows)

@@ -73,6 +73,11 @@ impl Default for Sketch {
 }
 
 impl Sketch {
+    /// Stands in for a sketch that was not computed. It allocates nothing.
+    pub(crate) fn absent() -> Sketch {
+        Sketch { exact: None, count: 0, registers: Vec::new() }
+    }
+
     /// Adds a value.
     #[inline]
     pub fn insert(&mut self, hash: u64) {
@@ -133,7 +138,7 @@ impl Sketch {
     /// Number of distinct values.
     #[must_use]
     pub fn estimate(&self) -> u64 {
-        if self.exact.is_some() { self.count as u64 } else { estimate(&self.registers).round() as u64 }
+        if self.registers.is_empty() { self.count as u64 } else { estimate(&self.registers).round() as u64 }
     }
 
     /// The same values in fewer registers.

@@ -83,6 +83,8 @@ impl Numbering {
 
 /// Counts distinct values, in a sketch and as long as there are few by codes.
 struct DistinctCounter {
+    /// False if only bounds are wanted. Values are then not hashed.
+    is_on: bool,
     sketch: Sketch,
     buckets: Buckets,
     numbering: Option<Numbering>,
@@ -94,11 +96,15 @@ struct DistinctCounter {
 impl DistinctCounter {
     fn new(rows: usize, most_codes: usize) -> DistinctCounter {
         let numbering = Numbering::new(most_codes, rows);
-        DistinctCounter { sketch: Sketch::default(), buckets: Buckets::new(rows), numbering, last: 0, run: 0 }
+        DistinctCounter { is_on: true, sketch: Sketch::default(), buckets: Buckets::new(rows), numbering, last: 0, run: 0 }
+    }
+
+    fn off() -> DistinctCounter {
+        DistinctCounter { is_on: false, sketch: Sketch::absent(), buckets: Buckets::new(0), numbering: None, last: 0, run: 0 }
     }
 
     fn finish(self, (zone, space, blocks, raw_bytes): SummaryParts) -> Summary {
-        let DistinctCounter { sketch, mut buckets, numbering, last, run } = self;
+        let DistinctCounter { sketch, mut buckets, numbering, last, run, .. } = self;
         buckets.add(last, run);
         Summary { zone, space, blocks, sketch, frequent: buckets.frequent(), raw_bytes, codes: numbering.map(|n| n.found) }
     }
@@ -134,7 +140,15 @@ impl DistinctCounter {
 
 /// Looks at a column of a canonical type once. Codes are made if it has no more than `most_codes` distinct values.
 pub(crate) fn summarize(array: &ArrayRef, most_codes: usize) -> Summary {
-    let mut distinct = DistinctCounter::new(array.len(), most_codes);
+    summarize_with(array, DistinctCounter::new(array.len(), most_codes))
+}
+
+/// [`summarize`] without a sketch or frequent values.
+pub(crate) fn summarize_bounds(array: &ArrayRef) -> Summary {
+    summarize_with(array, DistinctCounter::off())
+}
+
+fn summarize_with(array: &ArrayRef, mut distinct: DistinctCounter) -> Summary {
     let parts = match array.data_type() {
         DataType::Utf8View => {
             let strings = array.as_string_view();
@@ -151,7 +165,7 @@ pub(crate) fn summarize(array: &ArrayRef, most_codes: usize) -> Summary {
             (zone_of(array.data_type(), &blocks), KeySpace::Integer, blocks, values.len().div_ceil(8) as u64)
         }
         ty => with_primitive!(array, values => primitive_summary(ty, values, array, &mut distinct), _ => {
-            return summarize_unordered(array);
+            return if distinct.is_on { summarize_unordered(array) } else { unordered(array, distinct.sketch) };
         }),
     };
     distinct.finish(parts)
@@ -160,11 +174,15 @@ pub(crate) fn summarize(array: &ArrayRef, most_codes: usize) -> Summary {
 /// The summary of values without bounds, such as lists: their NULLs, their size and a distinct count from a sample.
 pub(crate) fn summarize_unordered(array: &ArrayRef) -> Summary {
     const SAMPLE: usize = 16 * BLOCK_ROWS;
-    let (nulls, rows) = (array.null_count() as u64, array.len() as u64);
     let sample = array.slice(0, array.len().min(SAMPLE));
     let parts = Parts::of(&sample).ok().filter(|_| matches!(sample.data_type(), DataType::Interval(_)));
     let mut sketch = Sketch::default();
     shard_hashes(&parts.map_or_else(|| vec![sample], |parts| parts.children)).into_iter().for_each(|hash| sketch.insert(hash));
+    unordered(array, sketch)
+}
+
+fn unordered(array: &ArrayRef, sketch: Sketch) -> Summary {
+    let (nulls, rows) = (array.null_count() as u64, array.len() as u64);
     Summary {
         zone: Zone { min: None, max: None, exact: nulls == rows, nulls, rows },
         space: KeySpace::Integer,
@@ -206,7 +224,9 @@ fn block_spans<T: Native>(array: &dyn Array, values: &[T], distinct: &mut Distin
                 min = min.min(ordered);
                 max = max.max(ordered);
             }
-            block.iter().for_each(|v| distinct.push(v.hash()));
+            if distinct.is_on {
+                block.iter().for_each(|v| distinct.push(v.hash()));
+            }
         } else {
             for (i, value) in block.iter().enumerate() {
                 if array.is_null(row + i) {
@@ -216,7 +236,9 @@ fn block_spans<T: Native>(array: &dyn Array, values: &[T], distinct: &mut Distin
                 }
                 min = min.min(value.ordered());
                 max = max.max(value.ordered());
-                distinct.push(value.hash());
+                if distinct.is_on {
+                    distinct.push(value.hash());
+                }
             }
         }
         let rows = block.len();
@@ -262,7 +284,9 @@ fn strings_summary<'a>(array: &dyn Array, value: impl Fn(usize) -> &'a [u8], dis
             let bytes = value(i);
             raw_bytes += bytes.len() as u64;
             longest = longest.max(bytes.len());
-            distinct.push(shard_hash_bytes(bytes));
+            if distinct.is_on {
+                distinct.push(shard_hash_bytes(bytes));
+            }
             let text = KeyedText { key: string_key(bytes), bytes };
             match &mut bounds {
                 None => bounds = Some(Extremes { min: text, max: text }),

@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::path::Path;
+use std::sync::OnceLock;
 
 use arrow::array::{ArrayRef, AsArray};
 use arrow::buffer::Buffer;
@@ -20,7 +21,7 @@ use crate::encoding::shredded::{Child, shred};
 use crate::encoding::{Encoded, EncodedColumn, Encoding, encode, encode_plain, encode_uuids, encode_validity};
 use crate::index::bitmap_index::{AUTO_ROWS, AUTO_VALUES, DECLARED_VALUES, build as build_index, estimate_bytes};
 use crate::index::sketch::Sketch;
-use crate::index::summary::{Summary, summarize, summarize_dictionary, summarize_unordered};
+use crate::index::summary::{Summary, summarize, summarize_bounds, summarize_dictionary, summarize_unordered};
 use crate::index::zone::encode_blocks;
 use crate::values::nested::Parts;
 
@@ -86,7 +87,7 @@ fn write_column(writer: &mut SegmentWriter<impl Write>, column: BuiltColumn) -> 
     Ok(footer)
 }
 
-/// Encodes a column of rows in memory: plain values, zone maps, no bitmap index.
+/// Encodes a column of rows in memory: plain values and zone maps, but no sketch or bitmap index.
 pub(super) fn build_in_memory(column: &ArrayRef) -> Result<HeapColumn> {
     let (encoded, children) = if let DataType::Struct(_) = column.data_type() {
         let fields = Parts::of(column)?.children.iter().map(build_in_memory).collect::<Result<_>>()?;
@@ -94,14 +95,15 @@ pub(super) fn build_in_memory(column: &ArrayRef) -> Result<HeapColumn> {
     } else {
         (encode_plain(column)?, Vec::new())
     };
-    let BuiltColumn { mut footer, data, block_zones, .. } = built(column, summarize(column, 0), encoded, Vec::new());
+    let BuiltColumn { mut footer, data, block_zones, .. } = built(column, summarize_bounds(column), encoded, Vec::new());
+    footer.distinct = footer.zone.rows - footer.zone.nulls;
     (footer.data.length, footer.block_zones.length) = (data.len() as u64, block_zones.len() as u64);
     footer.children = children.iter().map(|child| child.footer.clone()).collect();
     // The copies are aligned like the blobs of a file.
     let zones = (!block_zones.is_empty()).then(|| Buffer::from_slice_ref(block_zones));
     let fields: Vec<&Column> = children.iter().map(|child| &child.column).collect();
     let column = Column::from_blobs(&footer, &fields, Buffer::from_slice_ref(data), zones, None);
-    Ok(HeapColumn { footer, column: column.map_err(crate::Error::Invalid)?, children })
+    Ok(HeapColumn { footer, column: column.map_err(crate::Error::Invalid)?, children, counts: OnceLock::new() })
 }
 
 fn build_column(definition: &ColumnDef, column: &ArrayRef, format: SegmentFormat) -> Result<BuiltColumn> {

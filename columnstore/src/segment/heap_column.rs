@@ -1,10 +1,14 @@
 //! A column that is in no file: of rows in memory, or added after the segment was written.
 
+use std::sync::OnceLock;
+
 use super::column::Column;
 use super::file::Blob;
 use super::footer::ColumnFooter;
 use crate::definition::TableDef;
 use crate::encoding::Encoding;
+use crate::index::frequent::Frequent;
+use crate::index::sketch::Sketch;
 use crate::index::summary::{Summary, summarize};
 use crate::{Error, Result};
 
@@ -13,6 +17,8 @@ pub(super) struct HeapColumn {
     pub(super) footer: ColumnFooter,
     pub(super) column: Column,
     pub(super) children: Vec<HeapColumn>,
+    /// The footer of rows in memory lacks these, because only the optimizer needs them.
+    pub(super) counts: OnceLock<(Sketch, Frequent)>,
 }
 
 impl HeapColumn {
@@ -35,6 +41,6 @@ impl HeapColumn {
             children: Vec::new(),
         };
         let column = Column::from_blobs(&footer, &[], blob, None, None).map_err(Error::Invalid)?;
-        Ok(HeapColumn { footer, column, children: Vec::new() })
+        Ok(HeapColumn { footer, column, children: Vec::new(), counts: OnceLock::new() })
     }
 }

@@ -73,6 +73,13 @@ impl Segment {
         segment
     }
 
+    /// Whether its rows are not in a file yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_in_memory(&self) -> bool {
+        self.memory.is_some()
+    }
+
     /// As [`Segment::index_rows`], for rows in memory too. The hashes are distinct.
     #[must_use]
     pub fn candidates(&self, key: &[u32], hashes: &[u64], most: usize) -> Option<Vec<u32>> {

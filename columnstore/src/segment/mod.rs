@@ -28,6 +28,7 @@ use crate::encoding::Encoding;
 use crate::error::corrupt;
 use crate::index::frequent::Frequent;
 use crate::index::sketch::Sketch;
+use crate::index::summary::{Summary, summarize};
 use crate::index::zone::{Verdict, Zone};
 use crate::{Error, Predicate, Result};
 use footer::ColumnFooter;
@@ -99,7 +100,7 @@ pub struct StoredColumn<'a> {
     pub index_bytes: u64,
     /// The zone map.
     pub zone: &'a Zone,
-    /// Estimate of the distinct values.
+    /// Estimate of the distinct values; an upper bound for rows in memory.
     pub distinct: u64,
 }
 
@@ -295,7 +296,7 @@ impl Segment {
             block_zone_bytes,
             bitmap_index: column.bitmap_index().map(|index| (index.values(), footer.bitmap_index.length)),
             zone: footer.zone.clone(),
-            distinct: footer.distinct,
+            distinct: if self.is_in_memory() { self.value_counts(ordinal)?.0.estimate() } else { footer.distinct },
         })
     }
 
@@ -332,12 +333,16 @@ impl Segment {
         Ok(self.footer(ordinal)?.encoding)
     }
 
-    pub(crate) fn sketch(&self, ordinal: usize) -> Result<&Sketch> {
-        Ok(&self.footer(ordinal)?.sketch)
-    }
-
-    pub(crate) fn frequent(&self, ordinal: usize) -> Result<Frequent> {
-        Ok(self.footer(ordinal)?.frequent)
+    /// The sketch and the frequent values of a column. Rows in memory are counted on first use.
+    pub(crate) fn value_counts(&self, ordinal: usize) -> Result<(&Sketch, Frequent)> {
+        let (Some(memory), Err(slot)) = (&self.memory, self.place(ordinal)) else {
+            return self.footer(ordinal).map(|footer| (&footer.sketch, footer.frequent));
+        };
+        let (sketch, frequent) = self.on_heap(ordinal, slot)?.counts.get_or_init(|| {
+            let Summary { sketch, frequent, .. } = summarize(&memory.columns[ordinal], 0);
+            (sketch, frequent)
+        });
+        Ok((sketch, *frequent))
     }
 
     /// Size of a column's values before encoding, and encoded.

@@ -1,6 +1,7 @@
 //! Tables as immutable snapshots: a query sees the rows that were committed when it started.
 
 pub(crate) mod address;
+pub(crate) mod bounds;
 pub(crate) mod key_conflict;
 pub(crate) mod keys;
 pub(crate) mod listing;

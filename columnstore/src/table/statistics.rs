@@ -1,4 +1,4 @@
-//! Table statistics for the optimizer and for scans, merged from the footers of segments.
+//! Table statistics for the optimizer, merged from the footers of segments. Scans use [bounds](super::bounds) instead.
 //!
 //! Each column is merged on first use. The part that comes from a partition's segments is kept until these change.
 
@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
 
+use super::bounds::ColumnBounds;
 use super::{Stored, Table};
 use crate::index::frequent::Frequent;
 use crate::index::sketch::Sketch;
@@ -59,8 +60,15 @@ pub(crate) fn compare(a: &Datum, b: &Datum) -> Ordering {
     }
 }
 
-/// Statistics by ordinal.
-pub(super) type LazyColumns = Box<[OnceLock<Box<ColumnStatistics>>]>;
+/// By ordinal.
+pub(super) type LazyColumns = Box<[LazyColumn]>;
+
+/// What has been computed for a column of a snapshot.
+#[derive(Default)]
+pub(super) struct LazyColumn {
+    statistics: OnceLock<Box<ColumnStatistics>>,
+    pub(super) bounds: OnceLock<Box<ColumnBounds>>,
+}
 
 /// The merged footers of the segments that a partition had when it was last asked.
 #[derive(Default)]
@@ -101,7 +109,7 @@ struct Merged {
 impl Merged {
     fn of(segment: &Segment, ordinal: usize) -> Result<Merged> {
         let (zone, (raw_bytes, encoded_bytes)) = (segment.zone(ordinal)?, segment.sizes(ordinal)?);
-        let has_values = !zone.is_all_null();
+        let (has_values, (sketch, frequent)) = (!zone.is_all_null(), segment.value_counts(ordinal)?);
         Ok(Merged {
             min: zone.min.clone(),
             max: zone.max.clone(),
@@ -109,8 +117,8 @@ impl Merged {
             max_unknown: has_values && zone.max.is_none(),
             inexact: has_values && !zone.exact,
             nulls: zone.nulls,
-            sketch: segment.sketch(ordinal)?.clone(),
-            frequent: segment.frequent(ordinal)?,
+            sketch: sketch.clone(),
+            frequent,
             raw_bytes,
             encoded_bytes,
         })
@@ -157,12 +165,22 @@ impl Table {
     /// The statistics of one column, if it exists. An unreadable footer makes its bounds unknown; a scan reports the damage.
     #[must_use]
     pub fn column_statistics(&self, ordinal: usize) -> Option<&ColumnStatistics> {
-        let slots = self.column_statistics.get_or_init(|| self.def.columns.iter().map(|_| OnceLock::new()).collect());
         let merge = || match self.merge_footers(ordinal) {
             Ok(merged) => merged.finish(self.rows(), domain(&self.def.columns[ordinal].ty)),
             Err(_) => ColumnStatistics { distinct: self.rows(), ..ColumnStatistics::default() },
         };
-        Some(&**slots.get(ordinal)?.get_or_init(|| Box::new(merge())))
+        Some(&**self.lazy_column(ordinal)?.statistics.get_or_init(|| Box::new(merge())))
+    }
+
+    /// Whether the statistics of any column were computed for this snapshot. Tests check that execution never does that.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_statistics(&self) -> bool {
+        self.column_statistics.get().is_some_and(|columns| columns.iter().any(|column| column.statistics.get().is_some()))
+    }
+
+    pub(super) fn lazy_column(&self, ordinal: usize) -> Option<&LazyColumn> {
+        self.column_statistics.get_or_init(|| self.def.columns.iter().map(|_| LazyColumn::default()).collect()).get(ordinal)
     }
 
     fn merge_footers(&self, ordinal: usize) -> Result<Merged> {

@@ -10,12 +10,13 @@ use stoa_engine::{
     ClientProcess, ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans,
     RecycleBin, Result, RetryLimit, Rows, Sequences, SessionDefaults, Store, TableCheck, TableLocks, Transaction, existing,
 };
+use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::{
-    Admission, CancelToken, FoundResult, Profile, Progress, QueryContext, QueryResult, ResultSink, SmallQuery, Tables,
-    TemporarySpace, stream_query_on,
+    Admission, Answer, CancelToken, Profile, Progress, QueryContext, QueryResult, ResultSink, Tables, TemporarySpace,
+    stream_query_on,
 };
 use stoa_plan::distribute::{self, Net};
-use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
+use stoa_plan::{Query, TableStatistics};
 use stoa_rpc::leaf::{OptimizeHow, REFERENCE};
 use stoa_sql::Optimize;
 
@@ -226,8 +227,10 @@ impl Store for Cluster {
         (!self.principal.is_dropped(&catalog)).then_some(PlanBasis { scope, definitions: catalog.version, statistics: 0 })
     }
 
-    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
-        query.run_elsewhere(&values, &self.shared.settings, |query| self.look_up(query))
+    fn attempt<'q>(&self, query: &'q PreparedQuery<'_>, values: &ParameterValues, may_wait: bool) -> Option<Answer<'q>> {
+        may_wait
+            .then(|| query.attempt_elsewhere(values, &self.shared.settings, |query| self.look_up(query)))?
+            .map(Answer::Batches)
     }
 
     fn net(&self) -> Net {

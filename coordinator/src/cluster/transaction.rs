@@ -29,11 +29,12 @@ use parking_lot::Mutex;
 use stoa_catalog::FeatureLevel;
 use stoa_columnstore::{Clock, RowSet, TableDef};
 use stoa_engine::{Error, FileTables, LeafBatch, LockWaiter, Result, Transaction, WriteSession, is_temporary};
+use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::write::WriteCounts;
-use stoa_exec::{CancelToken, FoundResult, Profile, Progress, ResultSink, SmallQuery};
+use stoa_exec::{Answer, CancelToken, Profile, Progress, ResultSink};
+use stoa_plan::Query;
 use stoa_plan::names::TableName;
 use stoa_plan::write::DistributedWrite;
-use stoa_plan::{Literal, ParameterId, Query};
 use stoa_rpc::ipc::one_chunk;
 use stoa_rpc::leaf::{Freshness, LeafTransaction, Load, LockRequest, NumberedRows, TransactionSetup};
 use stoa_rpc::{Failure, FailureKind, LeafPool};
@@ -304,15 +305,38 @@ impl Transaction for ClusterTransaction {
     }
 
     fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {
+        self.stream_prepared(&PreparedQuery::borrowed(query), &[], cancel, progress, sink)
+    }
+
+    fn stream_prepared(
+        &self,
+        query: &PreparedQuery<'_>,
+        values: &ParameterValues,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
+        // The addresses of a REFERENCE table must come from the leaf that fragments would read.
+        if query.is_write_source(sink)
+            && query.seems_small()
+            && !super::routing::reads_reference(query.plan())
+            && let Some(Answer::Batches((schema, batches))) = self.attempt(query, values, true)
+        {
+            cancel.check()?;
+            (sink.take)(&schema, batches)?;
+            return Ok(Profile::default());
+        }
+        let query = &*query.with_values(values);
         self.usable()?;
         self.note_reads(query)?;
         self.shared.stream((self.home.clone(), Some(self.participants_for(query))), (query, &self.files), cancel, progress, sink)
     }
 
-    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
+    fn attempt<'q>(&self, query: &'q PreparedQuery<'_>, values: &ParameterValues, may_wait: bool) -> Option<Answer<'q>> {
+        may_wait.then_some(())?;
         self.usable().and_then(|()| self.note_reads(query.plan())).ok()?;
         let look_up = |query: &Query| self.shared.look_up(self.home.clone(), &self.participants, query);
-        query.run_elsewhere(&values, &self.shared.settings, look_up)
+        query.attempt_elsewhere(values, &self.shared.settings, look_up).map(Answer::Batches)
     }
 
     fn look(&self) -> Result<()> {

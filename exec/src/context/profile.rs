@@ -1,5 +1,5 @@
-//! What a query did, per plan node: rows, batches, time, memory, scan counters, strategies. Always on: workers count locally and
-//! merge once at the end of a pipeline.
+//! What a query did, per plan node: rows, batches, time, memory, scan counters, strategies. Workers count locally and merge once
+//! at the end of a pipeline. Only small queries whose callers take no profile run without one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -241,6 +241,7 @@ fn bytes(n: u64) -> String {
 /// Collects a [`Profile`] while the query runs.
 #[derive(Debug, Default)]
 pub(crate) struct Recorder {
+    is_off: bool,
     nodes: Mutex<BTreeMap<u32, NodeProfile>>,
 }
 
@@ -253,8 +254,21 @@ pub(crate) struct LocalCounts {
 }
 
 impl Recorder {
+    /// One that drops counts and notes.
+    pub fn off() -> Recorder {
+        Recorder { is_off: true, ..Recorder::default() }
+    }
+
+    /// Whether anybody reads the profile.
+    pub fn is_on(&self) -> bool {
+        !self.is_off
+    }
+
     /// Adds a worker's counts.
     pub fn add(&self, node: NodeId, counts: &LocalCounts) {
+        if self.is_off {
+            return;
+        }
         let mut nodes = self.nodes.lock();
         let entry = nodes.entry(node.0).or_default();
         entry.rows += counts.rows;
@@ -290,6 +304,9 @@ impl Recorder {
     pub fn note(&self, node: NodeId, note: String) {
         /// A node that runs in many rounds has another time to note in each.
         const MOST: usize = 24;
+        if self.is_off {
+            return;
+        }
         let mut nodes = self.nodes.lock();
         let entry = nodes.entry(node.0).or_default();
         if !note.is_empty() && (entry.notes.len() < MOST || ViewSegments::parse(&note).is_some()) {

@@ -181,7 +181,7 @@ impl Executor<'_> {
     /// Whether the estimated groups are many, and all of them are needed.
     fn has_many_groups(&self, plan: &Plan) -> bool {
         !self.ctx.settings.no_fast_paths
-            && !self.selective
+            && self.inline.is_none()
             && self.passing.enough(plan) == usize::MAX
             && plan.rows as usize / STREAMED_VECTORS >= self.ctx.settings.vector_size
     }

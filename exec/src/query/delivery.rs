@@ -14,6 +14,7 @@ use crate::context::held::{Held, Rows};
 use crate::context::profile::{Profile, Progress};
 use crate::expression::sequences::SerialPool;
 use crate::pipeline::Pipeline;
+use crate::query::entry::{Execution, PreparedQuery};
 use crate::query::executor::Executor;
 use crate::query::flow::{Flow, on};
 use crate::query::pool::Pool;
@@ -47,7 +48,8 @@ pub fn stream_query(
     progress: &Progress,
     sink: &mut ResultSink<'_>,
 ) -> Result<Profile> {
-    stream(None, query, tables, ctx, progress, sink)
+    let on = Execution { tables, workers: None, admission: None, context: &|| ctx.clone(), progress };
+    PreparedQuery::borrowed(query).execute(&[], on, sink)
 }
 
 /// As [`stream_query`], on scheduled workers instead of a pool in `tables`.
@@ -62,10 +64,12 @@ pub fn stream_query_on(
     progress: &Progress,
     sink: &mut ResultSink<'_>,
 ) -> Result<Profile> {
-    stream(Some(workers), query, tables, ctx, progress, sink)
+    let on = Execution { tables, workers: Some(workers), admission: None, context: &|| ctx.clone(), progress };
+    PreparedQuery::borrowed(query).execute(&[], on, sink)
 }
 
-fn stream(
+/// Runs a query without a budget of work.
+pub(super) fn run_on_workers(
     workers: Option<&Workers>,
     query: &Query,
     tables: Tables<'_>,
@@ -73,10 +77,6 @@ fn stream(
     progress: &Progress,
     sink: &mut ResultSink<'_>,
 ) -> Result<Profile> {
-    if sink.complete && query.scans().iter().flat_map(|scan| &scan.columns).any(|column| column.ordinal == stoa_plan::ROW_ADDRESS)
-    {
-        ctx.memory.leave_room_for_writes();
-    }
     let depth = query.depth();
     let run = |reads: &_| {
         let started = Instant::now();
@@ -89,7 +89,6 @@ fn stream(
         let pool = serial.as_ref().map(|serial| Pool::serial(&serial.0, pool)).or(pool);
         let mut exec = Executor::new(storage, ctx, progress.clone()).reading(reads);
         exec.leaves = leaves;
-        let pool = pool.and_then(|pool| if serial.is_none() && exec.plan_inline(query) { pool.inline() } else { Some(pool) });
         on(pool.filter(|_| !query.subplans.is_empty()), || run_subplans(query, &mut exec))?;
         deliver(query, &exec, &Flow::new(&exec, pool), sink)?;
         Ok(exec.recorder.finish(started.elapsed(), ctx.memory.peak()))

@@ -24,7 +24,7 @@ impl Executor<'_> {
     /// The pipeline over an exchange's rows.
     pub fn exchange(&self, plan: &Plan, input: &Plan, kind: &ExchangeKind, scope: &Scope) -> Result<Pipeline> {
         match kind {
-            ExchangeKind::Gather if self.small.is_some() => self.open(input, scope),
+            ExchangeKind::Gather if self.inline.is_some() && !self.recorder.is_on() => self.open(input, scope),
             ExchangeKind::Gather => {
                 let rows = self.gather(plan, input)?;
                 Ok(self.rows(rows, false))
@@ -118,7 +118,7 @@ impl Executor<'_> {
     /// Selective scans read all partitions together.
     pub fn partitions(&self, plan: &Plan) -> Result<(usize, u64)> {
         let mut most = (1, 0);
-        if self.selective {
+        if self.inline.is_some() {
             return Ok(most);
         }
         let mut stack = vec![plan];

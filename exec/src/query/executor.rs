@@ -1,5 +1,6 @@
 //! From plan nodes to pipelines: what runs inside one, what breaks it, what runs once and what once a partition.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -7,6 +8,7 @@ use std::sync::atomic::AtomicUsize;
 use parking_lot::Mutex;
 use roaring::RoaringBitmap;
 use stoa_columnstore::Reads;
+use stoa_functions::budget::Budget;
 use stoa_plan::paths::has_path;
 use stoa_plan::{Expr, Field, FilterId, Node, NodeId, Phase, Plan, Scan};
 
@@ -21,12 +23,12 @@ use crate::operators::sink::{Collect, LimitSink, in_order};
 use crate::pipeline::source::BatchSource;
 use crate::pipeline::{Operator, Pipeline, Source, Stage};
 use crate::query::Storage;
+use crate::query::inline::{EXPRESSION_BUDGET, InlineBudget, declined};
 use crate::query::join::Built;
 use crate::query::passing::{Passing, read_by};
 use crate::query::pre_aggregation;
 use crate::query::remote::Leaves;
 use crate::query::required::Required;
-use crate::query::small::{SMALL_BUDGET, ScanLimits};
 use crate::{Error, Layout, LayoutColumn, QueryContext, Reservation, Result};
 
 /// Rows of a morsel of a source in memory.
@@ -42,7 +44,7 @@ pub(crate) struct Executor<'a> {
     /// The tables that it reads: what comes of them is handed on when this has been checked.
     pub reads: Reads,
     pub progress: Progress,
-    pub required: Required,
+    pub required: Cow<'a, Required>,
     /// Values of the scalar subplans that have run.
     pub parameters: Parameters,
     /// Their memory.
@@ -59,12 +61,10 @@ pub(crate) struct Executor<'a> {
     pub passing: Passing,
     /// Rows that leave while the query runs may have codes of dictionaries for strings.
     pub sends_codes: bool,
-    /// All scans read few rows: see [`ScanInput::selective`].
-    pub selective: bool,
     /// All scans end before the first row of the result leaves.
     pub is_blocking: bool,
-    /// The limits of a small query.
-    pub small: Option<ScanLimits>,
+    /// What is left to an attempt on the calling thread. Its scans are selective, and read all partitions together.
+    pub inline: Option<InlineBudget>,
     /// If not empty, scans read only these rows: a bitmap for each segment of a table with one partition.
     pub row_subsets: Vec<Arc<RoaringBitmap>>,
     /// The most workers of a scan.
@@ -112,7 +112,7 @@ impl<'a> Executor<'a> {
             recorder: Recorder::default(),
             reads: Reads::default(),
             progress,
-            required: Required::default(),
+            required: Cow::default(),
             parameters: Parameters::default(),
             parameter_memory: vec![],
             shared: HashMap::new(),
@@ -122,9 +122,8 @@ impl<'a> Executor<'a> {
             broadcasts: Mutex::default(),
             passing: Passing::default(),
             sends_codes: false,
-            selective: false,
             is_blocking: false,
-            small: None,
+            inline: None,
             row_subsets: vec![],
             scan_workers: usize::MAX,
         }
@@ -165,11 +164,14 @@ impl<'a> Executor<'a> {
         own.or_else(|| self.once.tables.lock().get(&node).cloned())
     }
 
+    /// The budget of its expressions.
+    pub fn budget(&self) -> Budget {
+        if self.inline.is_some() { EXPRESSION_BUDGET } else { self.ctx.budget() }
+    }
+
     /// Compiles an expression.
     pub fn compile(&self, expr: &Expr, layout: &Layout) -> Result<Expression> {
-        // A small query cannot be cancelled, so it keeps its fixed budget.
-        let budget = if self.small.is_some() { SMALL_BUDGET } else { self.ctx.budget() };
-        let _budget = budget.enter();
+        let _budget = self.budget().enter();
         Expression::compile(expr, layout, &self.parameters, &self.ctx.settings)
     }
 
@@ -236,7 +238,8 @@ impl<'a> Executor<'a> {
 
     fn scan(&self, plan: &Plan, scan: &Scan, scope: &Scope) -> Result<Pipeline> {
         if let Some(table) = self.storage.external(&scan.table) {
-            return self.external(plan, scan, &*table, scope);
+            // Its rows may be readable only once.
+            return if self.inline.is_some() { Err(declined()) } else { self.external(plan, scan, &*table, scope) };
         }
         self.table_scan(plan, scan, &mut [], scope)
     }
@@ -305,6 +308,7 @@ impl<'a> Executor<'a> {
     fn subplan_scan(&self, plan: &Plan, scan: &stoa_plan::SubplanScan) -> Result<Pipeline> {
         let rows =
             self.shared.get(&scan.subplan).ok_or_else(|| Error::Internal(format!("subplan {} has not run", scan.subplan)))?;
+        self.spend_rows(crate::context::held::rows(&rows.batches))?;
         let mut positions = Vec::new();
         let mut columns = Vec::new();
         for (inner, field) in scan.columns.iter().filter(|(_, f)| self.required.wants(plan, f.id)) {

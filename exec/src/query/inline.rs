@@ -1,64 +1,113 @@
-//! Decides whether a query runs on the calling thread, because waking a worker would take longer than its work.
+//! The budget of an attempt to run a query on the calling thread, where waking a worker would take longer than the work.
+//!
+//! The operators are the ordinary ones. Sources and joins, from which all rows come, fail the attempt when they exceed the budget.
 
-use stoa_plan::{Node, Plan, Query, Scan, SubplanKind};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::context::held::{Held, rows};
-use crate::operators::scan::{Effort, ScanInput, ScanSource};
+use stoa_functions::budget::Budget;
+use stoa_plan::Join;
+
+use crate::context::held::rows;
+use crate::operators::scan::Effort;
+use crate::pipeline::Pipeline;
 use crate::pipeline::run::SMALL_SOURCE;
+use crate::query::exchange::probe_side;
 use crate::query::executor::Executor;
+use crate::query::join::Built;
+use crate::{Error, Result, Settings};
 
-/// The most rows that joins, aggregations and sorts process on the calling thread.
-const MOST_COMBINED: usize = 4096;
+/// Bytes that the operators may hold.
+pub(super) const MEMORY: usize = 16 << 20;
+/// An attempt may have no way to be cancelled, so its expressions have a fixed number of steps.
+pub(super) const EXPRESSION_BUDGET: Budget = Budget::Fixed(MEMORY);
+/// The rows of all sources, on a thread that must not wait. Other threads take a vector of rows.
+const NO_WAIT_ROWS: usize = 1024;
+/// About the most bytes that all scans decode.
+const DECODED_BYTES: usize = 1 << 20;
+/// The rows that all scans filter. One scan filters at most [`SMALL_SOURCE`].
+const FILTERED_ROWS: usize = 4 * SMALL_SOURCE;
+/// A join may look at this many vectors of pairs.
+const PAIR_VECTORS: usize = 16;
+
+/// Who makes an attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// A thread that serves other connections too. It uses only columns that are already verified.
+    NoWait,
+    /// A thread that may wait for the disk.
+    Lookup,
+    /// The same at the start of a whole execution, whose files are checked for changes like those of any scan.
+    Start,
+}
+
+impl Mode {
+    pub fn may_wait(self) -> bool {
+        self != Mode::NoWait
+    }
+}
+
+/// What is left of one resource.
+pub(super) struct Allowance(AtomicUsize);
+
+impl Allowance {
+    pub fn left(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub fn spend(&self, amount: usize) -> Result<()> {
+        self.0.store(self.left().checked_sub(amount).ok_or_else(declined)?, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+/// What an attempt may still do. Only the calling thread spends it.
+pub(crate) struct InlineBudget {
+    pub mode: Mode,
+    /// Rows that sources yield.
+    pub(super) rows: Allowance,
+    /// Bytes that scans decode.
+    pub(super) bytes: Allowance,
+    /// Rows that scans filter.
+    pub(super) filtered: Allowance,
+}
+
+impl InlineBudget {
+    pub fn new(mode: Mode, settings: &Settings) -> InlineBudget {
+        let rows = settings.vector_size.min(if mode.may_wait() { SMALL_SOURCE } else { NO_WAIT_ROWS });
+        let [rows, bytes, filtered] = [rows, DECODED_BYTES, FILTERED_ROWS].map(|amount| Allowance(amount.into()));
+        InlineBudget { mode, rows, bytes, filtered }
+    }
+
+    /// What the next scan may do to find its rows.
+    pub(super) fn effort(&self) -> Effort {
+        Effort { rows: self.filtered.left().min(SMALL_SOURCE), may_wait: self.mode.may_wait() }
+    }
+}
+
+/// Ends an attempt. No caller sees it.
+pub(super) fn declined() -> Error {
+    Error::Unsupported(String::new())
+}
 
 impl Executor<'_> {
-    /// Whether the query is certain to process few rows. If that is due to indexes or zone maps, its scans become selective.
-    pub fn plan_inline(&mut self, query: &Query) -> bool {
-        let mut selective = false;
-        let only_receives = query.subplans.iter().all(|subplan| matches!(subplan.kind, SubplanKind::Received(_)));
-        let inline = self.leaves.is_none() && only_receives && self.most_rows(&query.root, &mut selective).is_some();
-        self.selective = inline && selective;
-        inline
+    /// Charges the rows of a source, if this is an attempt.
+    pub(super) fn spend_rows(&self, rows: usize) -> Result<()> {
+        self.inline.as_ref().map_or(Ok(()), |budget| budget.rows.spend(rows))
     }
 
-    /// An upper bound of a plan's rows; `None` if any of its operators may process many.
-    fn most_rows(&self, plan: &Plan, selective: &mut bool) -> Option<usize> {
-        let mut rows_of = |input: &Plan| stoa_plan::stack::recurse(|| self.most_rows(input, selective));
-        let combined = match &plan.node {
-            Node::Scan(scan) => return self.most_scanned(plan, scan, selective),
-            Node::Filter { input, .. }
-            | Node::Project { input, .. }
-            | Node::Limit { input, .. }
-            | Node::Exchange { input, .. } => return rows_of(input),
-            Node::SubplanScan(scan) => {
-                let batches = &self.shared.get(&scan.subplan)?.batches;
-                (!batches.iter().any(Held::is_on_disk)).then(|| rows(batches))?
-            }
-            Node::Values(values) => values.rows.len(),
-            Node::Join(join) => (rows_of(&join.left)? + 1) * (rows_of(&join.right)? + 1),
-            Node::Aggregate(aggregate) => rows_of(&aggregate.input)?.max(1) * aggregate.grouping_sets.len().max(1),
-            Node::Sort { .. } | Node::Union { .. } => plan.inputs().into_iter().map(rows_of).sum::<Option<usize>>()?,
-            _ => return None,
-        };
-        (combined <= MOST_COMBINED).then_some(combined)
-    }
-
-    /// Errors are left to the scan itself.
-    fn most_scanned(&self, plan: &Plan, scan: &Scan, selective: &mut bool) -> Option<usize> {
-        if scan.is_external() || self.storage.external(&scan.table).is_some() {
-            return None;
+    /// The probe side of a join. An attempt runs it first, which bounds the pairs before any is looked at.
+    pub(super) fn bounded_probe(&self, join: &Join, built: &Built, probe: Pipeline) -> Result<Pipeline> {
+        if self.inline.is_none() {
+            return Ok(probe);
         }
-        let input = ScanInput { selective: true, ..self.scan_input(plan, scan, &self.once).ok()? };
-        let rows = input.table.rows() as usize;
-        if rows < SMALL_SOURCE {
-            return Some(rows);
+        let Built::Table(table) = built else { return Err(declined()) };
+        let (ordered, vector) = (probe.ordered, self.ctx.settings.vector_size);
+        let probing = self.collect_pipeline(probe, probe_side(join), "a join")?;
+        let matches = if !join.on.is_empty() && table.index.is_unique() { 1 } else { table.rows };
+        let count = rows(&probing.batches);
+        if count > vector || count.saturating_mul(matches) > vector.saturating_mul(PAIR_VECTORS) {
+            return Err(declined());
         }
-        if scan.filters.is_empty() || plan.rows > SMALL_SOURCE as f64 || input.settings.no_fast_paths {
-            return None;
-        }
-        self.reads.add_scan(&input.table);
-        let _budget = self.ctx.budget().enter();
-        let mut source = ScanSource::without_morsels(plan.id, scan, &input).ok()?;
-        *selective = true;
-        source.select_morsels(Effort { rows: SMALL_SOURCE - 1, may_wait: true }).ok()?.then(|| source.rows())
+        Ok(self.rows(probing, ordered))
     }
 }

@@ -1,9 +1,11 @@
-//! Runs a whole query: subplans in order, then the root.
+//! Runs a whole query: subplans in order, then the root. Start at `entry`.
 
 pub(crate) mod admission;
 mod aggregate;
 mod ahead;
+mod bounded_scan;
 pub(crate) mod delivery;
+pub(crate) mod entry;
 pub(crate) mod exchange;
 pub(crate) mod executor;
 pub(crate) mod external;
@@ -26,8 +28,8 @@ pub(crate) mod required;
 pub(crate) mod rounds;
 mod scan;
 mod sent;
+mod setup;
 mod skew;
-pub(crate) mod small;
 pub(crate) mod sort;
 pub(crate) mod stream;
 mod union;
@@ -36,6 +38,7 @@ pub(crate) mod views;
 pub(crate) mod window;
 pub mod write_input;
 
+use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -51,6 +54,7 @@ use crate::context::held::{Rows, rows as count};
 use crate::context::profile::Profile;
 use crate::operators::external::ExternalTable;
 use crate::query::executor::Executor;
+use crate::query::required::Required;
 use crate::{Batch, CancelToken, Error, Result};
 
 /// Where scans find their tables.
@@ -128,10 +132,12 @@ fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
 /// Runs the subplans in order and keeps what they give.
 pub(crate) fn run_subplans(query: &Query, exec: &mut Executor<'_>) -> Result<()> {
     exec.is_blocking = external::is_blocking(&query.root);
-    for subplan in &query.subplans {
-        exec.required.add(&subplan.plan, subplan.plan.fields().iter().map(|f| f.id).collect());
-    }
-    exec.required.add(&query.root, query.output.iter().map(|f| f.id).collect());
+    exec.required = Cow::Owned(Required::of(query));
+    collect_subplans(query, exec)
+}
+
+/// The same for an executor that knows the required columns.
+fn collect_subplans(query: &Query, exec: &mut Executor<'_>) -> Result<()> {
     if let Some(leaves) = &exec.leaves {
         leaves.run_ahead(exec, &query.plans())?;
     }

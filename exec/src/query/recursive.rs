@@ -63,7 +63,7 @@ impl Executor<'_> {
         exec.parameters = self.parameters.clone();
         exec.shared = self.shared.clone();
         exec.shared.insert(number, Arc::new(last));
-        exec.required.add(&step, recursive.step.1.iter().copied().collect());
+        exec.required.to_mut().add(&step, recursive.step.1.iter().copied().collect());
         let made = exec.collect(&step, &exec.once, OPERATOR)?;
         self.recorder.add_all(&exec.recorder.finish(Duration::ZERO, 0));
         Ok(made)

@@ -1,14 +1,13 @@
 //! Which columns of each node are read above it. Operators carry only these.
 
-use std::collections::{HashMap, HashSet};
-
+use hashbrown::{HashMap, HashSet};
 use stoa_plan::functions::Function;
-use stoa_plan::{Aggregate, ColumnId, Expr, Join, JoinKind, Node, NodeId, Plan, Side};
+use stoa_plan::{Aggregate, ColumnId, Expr, Join, JoinKind, Node, NodeId, Plan, Query, Side};
 
 use crate::query::exchange::{build_side, probe_side};
 
 /// The columns that are read above each node of a plan, by the node's number.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Required {
     nodes: HashMap<NodeId, HashSet<ColumnId>>,
     /// Columns of the build sides of joins that are only grouped by above them.
@@ -18,6 +17,16 @@ pub(crate) struct Required {
 }
 
 impl Required {
+    /// The columns of all plans of a query.
+    pub fn of(query: &Query) -> Required {
+        let mut required = Required::default();
+        for subplan in &query.subplans {
+            required.add(&subplan.plan, subplan.plan.fields().iter().map(|f| f.id).collect());
+        }
+        required.add(&query.root, query.output.iter().map(|f| f.id).collect());
+        required
+    }
+
     /// Adds a plan whose columns `wanted` are read.
     pub fn add(&mut self, plan: &Plan, wanted: HashSet<ColumnId>) {
         self.read(plan, wanted);

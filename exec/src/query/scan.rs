@@ -5,6 +5,7 @@ use stoa_plan::{ColumnId, Expr, FilterId, Plan, Scan};
 use crate::Result;
 use crate::operators::scan::{Paths, ScanInput, ScanSource};
 use crate::pipeline::{Pipeline, Source};
+use crate::query::bounded_scan::BoundedScan;
 use crate::query::executor::{Executor, Scope};
 
 impl Executor<'_> {
@@ -17,28 +18,29 @@ impl Executor<'_> {
             columns: scan.columns.iter().filter(|c| self.required.wants(plan, c.field.id)).collect(),
             parameters: &self.parameters,
             settings: &self.ctx.settings,
-            selective: self.selective,
+            selective: self.inline.is_some(),
         })
     }
 
     /// Scans a stored table. `outputs` are the expressions of a projection above it, if any. Their paths are replaced by columns.
     pub fn table_scan(&self, plan: &Plan, scan: &Scan, outputs: &mut [Expr], scope: &Scope) -> Result<Pipeline> {
         let mut input = self.scan_input(plan, scan, scope)?;
-        if let Some(limits) = self.small {
-            return self.small_scan(plan, scan, &input, limits);
-        }
-        self.reads.add_scan(&input.table);
-        let _budget = self.ctx.budget().enter();
-        let (rewritten, paths) = if input.settings.no_fast_paths { None } else { Paths::extract(scan, outputs, &input)? }.unzip();
+        let _budget = self.budget().enter();
+        // Opening a child column may wait.
+        let reads_paths = !input.settings.no_fast_paths && self.inline.as_ref().is_none_or(|budget| budget.mode.may_wait());
+        let (rewritten, paths) = if reads_paths { Paths::extract(scan, outputs, &input)? } else { None }.unzip();
         let scan = rewritten.as_ref().unwrap_or(scan);
         if paths.is_some() && !outputs.is_empty() {
             let read: Vec<ColumnId> = outputs.iter().flat_map(Expr::columns).collect();
             input.columns = scan.columns.iter().chain(&scan.filter_columns).filter(|c| read.contains(&c.field.id)).collect();
         }
-        let mut source = ScanSource::new(plan.id, scan, &input, paths.unwrap_or_default())?;
-        if !input.selective {
-            source.limit_batches(self.ctx.memory.buffer_bytes());
+        if let Some(budget) = &self.inline {
+            let scan = BoundedScan::new(self, budget, (plan, scan), &input, paths.unwrap_or_default())?;
+            return Ok(self.rows(scan.rows(&input)?, false));
         }
+        self.reads.add_scan(&input.table);
+        let mut source = ScanSource::new(plan.id, scan, &input, paths.unwrap_or_default())?;
+        source.limit_batches(self.ctx.memory.buffer_bytes());
         if !self.row_subsets.is_empty() {
             source.restrict(&self.row_subsets);
         }

@@ -1,14 +1,17 @@
-//! A fragment whose rows leave while it runs.
+//! A fragment whose rows leave while it runs. Like a [whole query](super::entry), it begins with an attempt on the calling thread.
 
 use std::time::Instant;
 
 use arrow::array::RecordBatch;
 use rayon::ThreadPool;
+use stoa_columnstore::Reads;
 use stoa_plan::Query;
 use stoa_scheduler::Workers;
 
 use crate::context::profile::{Profile, Progress};
+use crate::query::entry::PreparedQuery;
 use crate::query::flow::Flow;
+use crate::query::inline::{InlineBudget, Mode};
 use crate::query::outbound::Outbound;
 use crate::query::pool::Pool;
 use crate::query::remote::fragment_executor;
@@ -66,14 +69,30 @@ fn stream(
     sink: FragmentSink<'_>,
 ) -> Result<Profile> {
     let FragmentSink { codes, take } = sink;
+    let started = Instant::now();
+    let computes = query.subplans.iter().any(|subplan| !matches!(subplan.kind, stoa_plan::SubplanKind::Received(_)));
+    let seems_small =
+        !computes && !ctx.settings.no_fast_paths && !ctx.settings.spill && PreparedQuery::borrowed(query).seems_small();
+    let attempt = |reads: &Reads| {
+        let mut exec = fragment_executor(query, storage, received, ctx, &Progress::default(), reads)?.sending_codes(codes);
+        exec.inline = Some(InlineBudget::new(Mode::Start, &ctx.settings));
+        let (mut outbound, mut parts) = (Outbound::new(&query.output, codes), vec![]);
+        Flow::new(&exec, pool.inline()).fragment(&query.root, &mut |rows| {
+            parts.push(outbound.batches(&rows, &ctx.cancel)?);
+            Ok(true)
+        })?;
+        Ok((parts, exec.recorder.finish(started.elapsed(), ctx.memory.peak())))
+    };
+    if let Some(Ok((parts, profile))) = seems_small.then(|| guarded(attempt)) {
+        progress.add_total(1);
+        progress.add_done(1);
+        return parts.iter().try_for_each(|batches| take(batches)).map(|()| profile);
+    }
     guarded(|reads| {
-        let started = Instant::now();
         let begin = || fragment_executor(query, storage, received, ctx, progress, reads);
-        let computes = query.subplans.iter().any(|subplan| !matches!(subplan.kind, stoa_plan::SubplanKind::Received(_)));
-        let mut exec = if computes { pool.install(begin) } else { begin() }?.sending_codes(codes);
+        let exec = if computes { pool.install(begin) } else { begin() }?.sending_codes(codes);
         let mut outbound = Outbound::new(&query.output, codes);
-        let workers = if exec.plan_inline(query) { pool.inline() } else { Some(pool) };
-        Flow::new(&exec, workers).fragment(&query.root, &mut |rows| {
+        Flow::new(&exec, Some(pool)).fragment(&query.root, &mut |rows| {
             let batches = outbound.batches(&rows, &ctx.cancel)?;
             reads.check()?;
             take(&batches)?;

@@ -17,8 +17,9 @@ const MERGED_ROWS: usize = 1024;
 impl Executor<'_> {
     /// Evaluates the list row by row, which is the order in which sequences advance.
     pub(super) fn values(&self, plan: &Plan, values: &Values) -> Result<Pipeline> {
+        self.spend_rows(values.rows.len())?;
         let (empty, one) = (Layout::default(), Batch { columns: vec![], rows: 1 });
-        let _budget = self.ctx.budget().enter();
+        let _budget = self.budget().enter();
         let _mark = Mark::here();
         let mut cells = vec![vec![]; values.fields.len()];
         for (at, row) in values.rows.iter().enumerate() {

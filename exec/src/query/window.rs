@@ -30,7 +30,7 @@ pub(crate) fn open(exec: &Executor<'_>, plan: &Plan, window: &Window, scope: &Sc
         pipeline.run(exec.context(), plan.id, parts)?.iter_mut().try_for_each(|gathered| parts.flush(gathered))
     };
     let is_direct =
-        exec.leaves.is_none() && exec.small.is_none() && !exec.ctx.settings.no_fast_paths && !window.partition_by.is_empty();
+        exec.leaves.is_none() && exec.inline.is_none() && !exec.ctx.settings.no_fast_paths && !window.partition_by.is_empty();
     match &window.input.node {
         Node::Exchange { input, kind: ExchangeKind::Gather } if is_direct && input.rows >= DIRECT_ROWS => {
             exec.fragments(input, |scope| feed(input, scope, true))?;

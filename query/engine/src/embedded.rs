@@ -16,12 +16,13 @@ use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_columnstore::{
     AlterTable, CheckedSegments, Database, MergeStatus, Options, SchemaChange, StorageListing, StorageRequest, Table, TableDef,
 };
+use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::{
-    Admission, AdmissionLimits, Answer, CancelToken, FoundResult, MemoryBudget, Profile, Progress, QueryContext, QueryResult,
-    ResultSink, Settings, SmallQuery, TemporarySpace,
+    Admission, AdmissionLimits, Answer, CancelToken, MemoryBudget, Profile, Progress, QueryContext, QueryResult, ResultSink,
+    Settings, TemporarySpace,
 };
 use stoa_plan::distribute::{self, Net};
-use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
+use stoa_plan::{Query, TableStatistics};
 use stoa_sql::Optimize;
 use tables::{Committed, WithFiles};
 use view_states::ViewStates;
@@ -298,12 +299,23 @@ impl Store for Embedded {
         Some(PlanBasis { scope: self.names.scope(), definitions, statistics: 0 })
     }
 
-    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
-        query.run(&Committed(self.database.snapshot(), &self.names), values.into_iter().collect(), &self.workers.settings)
+    fn attempt<'q>(&self, query: &'q PreparedQuery<'_>, values: &ParameterValues, may_wait: bool) -> Option<Answer<'q>> {
+        query.attempt(&Committed(self.database.snapshot(), &self.names), values, &self.workers.settings, may_wait)
     }
 
-    fn run_at_once<'q>(&self, query: &'q SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<Answer<'q>> {
-        query.run_at_once(&Committed(self.database.snapshot(), &self.names), values.into_iter().collect(), &self.workers.settings)
+    fn answers_without_waiting(&self) -> bool {
+        true
+    }
+
+    fn stream_prepared(
+        &self,
+        query: &PreparedQuery<'_>,
+        values: &ParameterValues,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
+        self.workers.stream((query, values), &Committed(self.database.snapshot(), &self.names), cancel, progress, sink)
     }
 
     fn net(&self) -> Net {
@@ -315,7 +327,7 @@ impl Store for Embedded {
     }
 
     fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {
-        self.workers.stream(query, &Committed(self.database.snapshot(), &self.names), cancel, progress, sink)
+        self.stream_prepared(&PreparedQuery::borrowed(query), &[], cancel, progress, sink)
     }
 
     fn stream_with_files(
@@ -327,7 +339,7 @@ impl Store for Embedded {
         sink: &mut ResultSink<'_>,
     ) -> Result<Profile> {
         let tables = WithFiles { tables: Committed(self.database.snapshot(), &self.names), files: files.clone() };
-        self.workers.stream(query, &tables, cancel, progress, sink)
+        self.workers.stream((&PreparedQuery::borrowed(query), &[]), &tables, cancel, progress, sink)
     }
 
     fn create_table_rows(&self, def: TableDef) -> Result<Box<dyn Rows>> {

@@ -10,7 +10,7 @@ use arrow::datatypes::SchemaRef;
 use lru::LruCache;
 use parking_lot::Mutex;
 use stoa_columnstore::Database;
-use stoa_exec::SmallQuery;
+use stoa_exec::internal::PreparedQuery;
 use stoa_plan::names::TableName;
 use stoa_plan::{Literal, ParameterId, Query};
 use stoa_sql::{Dialect, Shape, Sharing};
@@ -95,8 +95,8 @@ pub(crate) struct Kept {
     /// When planning began.
     pub began: Instant,
     pub plan: Arc<Query>,
-    /// The same, if it may read no more than a few rows.
-    pub small: Option<SmallQuery>,
+    /// The same with its set-up.
+    pub prepared: PreparedQuery<'static>,
     pub metadata: Arc<ResultMetadata>,
 }
 
@@ -194,7 +194,7 @@ impl Plans {
             internal: shape.is_internal(),
             stale: false.into(),
             began,
-            small: SmallQuery::new(&plan),
+            prepared: PreparedQuery::shared(plan.clone()),
             metadata,
             plan,
         }));

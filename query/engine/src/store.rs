@@ -7,6 +7,7 @@ use std::sync::{Arc, LazyLock};
 use arrow::array::RecordBatch;
 use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_columnstore::{AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableKind};
+use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::{
     Admission, Answer, CancelToken, FoundResult, MemoryBudget, MetricsHistory, Profile, Progress, QueryContext, QueryResult,
     ResultSink, Settings, SmallQuery, TemporarySpace,
@@ -185,16 +186,39 @@ pub trait Store: Send + Sync {
     /// What plans made now hang on; `None` if that is not known.
     fn plan_basis(&self) -> Option<PlanBasis>;
 
+    /// Attempts a query over what is committed on the calling thread; see [`PreparedQuery::attempt`].
+    #[doc(hidden)]
+    fn attempt<'q>(&self, _query: &'q PreparedQuery<'_>, _values: &ParameterValues, _may_wait: bool) -> Option<Answer<'q>> {
+        None
+    }
+
+    /// Whether a thread that must not wait may look up plans and attempt them.
+    #[doc(hidden)]
+    fn answers_without_waiting(&self) -> bool {
+        false
+    }
+
+    /// As [`Store::stream`], for a prepared query and its values.
+    #[doc(hidden)]
+    fn stream_prepared(
+        &self,
+        query: &PreparedQuery<'_>,
+        values: &ParameterValues,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
+        self.stream(&query.with_values(values), cancel, progress, sink)
+    }
+
     /// Runs a small query over what is committed, without workers. `None` if it should take the ordinary way.
     fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
-        let _ = (query, values);
-        None
+        self.attempt(query.prepared(), &values, true)?.into_batches()
     }
 
     /// The same without waiting for anything.
     fn run_at_once<'q>(&self, query: &'q SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<Answer<'q>> {
-        let _ = (query, values);
-        None
+        self.attempt(query.prepared(), &values, false)
     }
 
     /// Between what rows of queries move.

@@ -26,7 +26,7 @@ const LAYERS: [(&str, &str); 5] = [
          parse+statement+types+placeholders+literals+numbers+variables+catalog+search_path+file_tables+embedding+redact+native_types \
          dimensions table_references with_changes bind+over script prepared compat internal",
     ),
-    ("exec/src/lib.rs", "self error batch context expression operators pipeline query write"),
+    ("exec/src/lib.rs", "self error batch context expression operators pipeline query write compat"),
     (
         "columnstore/src/lib.rs",
         "self error snapshot_holds clock checksum disk predicate values encoding index definition options segment table \

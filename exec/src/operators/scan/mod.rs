@@ -27,7 +27,7 @@ use std::sync::{Arc, OnceLock};
 
 use roaring::RoaringBitmap;
 use stoa_columnstore::predicate::TextFilter;
-use stoa_columnstore::{BLOCK_ROWS, Datum, Encoding, Predicate, Scanned, Table};
+use stoa_columnstore::{BLOCK_ROWS, Encoding, Predicate, Scanned, Table};
 use stoa_plan::{ColumnId, DataType, Expr, NodeId, ROW_ADDRESS, Scan, ScanColumn};
 
 use crate::context::profile::ScanCounters;
@@ -137,14 +137,16 @@ pub(crate) struct ScanInput<'a> {
 }
 
 impl ScanInput<'_> {
-    /// A column of the scan's layout, with what the table's statistics know of its values.
+    /// A column of the scan's layout, with what the table's zone maps know of its values.
     fn layout_column(&self, column: &ScanColumn) -> LayoutColumn {
         if self.selective {
             return LayoutColumn::new(column.field.clone(), Bounds::default());
         }
-        let known = self.table.column_statistics(column.ordinal as usize);
-        let without_nulls = known.is_some_and(|known| known.nulls == 0 && known.min.is_some());
-        LayoutColumn { without_nulls, ..LayoutColumn::new(column.field.clone(), bounds(&self.table, column.ordinal as usize)) }
+        let known = self.table.column_bounds(column.ordinal as usize);
+        LayoutColumn {
+            without_nulls: known.without_nulls,
+            ..LayoutColumn::new(column.field.clone(), Bounds { range: known.range })
+        }
     }
 
     fn may_fail(&self, filter: &Expr) -> bool {
@@ -180,7 +182,7 @@ impl ScanInput<'_> {
             predicates.extend(match keys {
                 FilterKeys::Integers(keys, _) => {
                     // NULL keys cost nothing to drop here, while the join would copy all columns for them.
-                    let has_nulls = || !self.selective && table.column_statistics(ordinal).is_some_and(|known| known.nulls > 0);
+                    let has_nulls = || !self.selective && table.column_bounds(ordinal).has_nulls;
                     let not_null = || {
                         has_nulls().then_some(ScanPredicate {
                             ordinal,
@@ -222,21 +224,14 @@ impl ScanInput<'_> {
 impl ScanSource {
     /// The source of a scan node.
     pub fn new(node: NodeId, scan: &Scan, input: &ScanInput<'_>, paths: Paths) -> Result<ScanSource> {
-        let mut source = ScanSource::with_paths(node, scan, input, paths)?;
-        if !input.selective || !source.select_morsels(Effort { rows: usize::MAX, may_wait: true })? {
-            let rows: Vec<usize> = source.segments.iter().map(|source| source.scanned.segment.rows()).collect();
-            (source.morsels, source.rows) = (cutting::morsels(&rows, rayon::current_num_threads()), rows.iter().sum());
-            source.pruned = ScanCounters::default();
-        }
+        let mut source = ScanSource::without_morsels(node, scan, input, paths)?;
+        let rows: Vec<usize> = source.segments.iter().map(|source| source.scanned.segment.rows()).collect();
+        (source.morsels, source.rows) = (cutting::morsels(&rows, rayon::current_num_threads()), rows.iter().sum());
         Ok(source)
     }
 
     /// The same before [`ScanSource::select_morsels`].
-    pub fn without_morsels(node: NodeId, scan: &Scan, input: &ScanInput<'_>) -> Result<ScanSource> {
-        ScanSource::with_paths(node, scan, input, Paths::default())
-    }
-
-    fn with_paths(node: NodeId, scan: &Scan, input: &ScanInput<'_>, paths: Paths) -> Result<ScanSource> {
+    pub fn without_morsels(node: NodeId, scan: &Scan, input: &ScanInput<'_>, paths: Paths) -> Result<ScanSource> {
         let ScanInput { table, parameters, settings, .. } = input;
         let is_stored = |column: &&ScanColumn| paths.get(column.ordinal as usize).is_none();
         table.def.check_revision(scan.revision)?;
@@ -296,8 +291,7 @@ impl ScanSource {
     pub fn limit_batches(&mut self, bytes: usize) {
         let stored: BTreeSet<usize> =
             self.outputs.iter().map(|at| self.paths.get(*at).map_or(*at, |path| path.ordinal)).collect();
-        let known = stored.iter().filter_map(|ordinal| self.table.column_statistics(*ordinal));
-        let row_bytes = known.map(|column| column.average_length as usize + size_of::<u64>()).sum::<usize>();
+        let row_bytes = stored.iter().map(|at| self.table.column_bounds(*at).average_length + size_of::<u64>()).sum::<usize>();
         self.batch_rows = self.batch_rows.min((bytes / row_bytes.max(1)).max(BLOCK_ROWS));
     }
 
@@ -352,8 +346,8 @@ fn has_few_strings(table: &Table, segments: &[SegmentSource], column: &ScanColum
     let (ordinal, largest) =
         (column.ordinal as usize, segments.iter().map(|source| &source.scanned.segment).max_by_key(|s| s.rows()));
     column.field.ty == DataType::Utf8
-        && largest.zip(table.column_statistics(ordinal)).is_some_and(|(segment, known)| {
-            known.distinct * STRING_REPEATS <= segment.rows() as u64
+        && largest.is_some_and(|segment| {
+            table.column_bounds(ordinal).distinct * STRING_REPEATS <= segment.rows() as u64
                 && matches!(segment.encoding(ordinal), Ok(Encoding::Dictionary))
         })
 }
@@ -364,17 +358,8 @@ fn are_selective(keys: usize, table: &Table, ordinal: usize, columns: usize) -> 
     const FEW: usize = 256;
     const VALUES_A_KEY: u64 = 3;
     const ROWS_A_KEY: u64 = 64;
-    let distinct = table.column_statistics(ordinal).map_or(0, |known| known.distinct);
+    let distinct = table.column_bounds(ordinal).distinct;
     (columns > 1 || keys <= FEW) && keys as u64 <= (distinct / VALUES_A_KEY).min(table.rows() / ROWS_A_KEY)
-}
-
-/// What the segments know of a column's values.
-fn bounds(table: &Table, ordinal: usize) -> Bounds {
-    let Some(column) = table.column_statistics(ordinal) else { return Bounds::default() };
-    match (&column.min, &column.max) {
-        (Some(Datum::Int(min)), Some(Datum::Int(max))) => Bounds { range: Some((*min, *max)) },
-        _ => Bounds::default(),
-    }
 }
 
 /// Compiles the conjuncts that read several columns.

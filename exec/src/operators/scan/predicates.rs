@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use roaring::RoaringBitmap;
 use stoa_columnstore::predicate::{KeyMembers, TextFilter};
 use stoa_columnstore::{Datum, KeySet, Predicate, PreparedFilter, Segment, Verdict};
 use stoa_plan::{DataType, Expr};
@@ -141,7 +142,7 @@ impl Prepared {
         segment: &Segment,
         may_tabulate: bool,
     ) -> stoa_columnstore::Result<Prepared> {
-        let prepared = Prepared::new_if(predicates, indexes, paths, segment, &|_| true)?;
+        let prepared = Prepared::new_if(predicates, indexes, paths, segment, None, &|_| true)?;
         let mut prepared = prepared.ok_or_else(|| stoa_columnstore::Error::Invalid("a scan declined to open a column".into()))?;
         prepared.open = prepared.open.into_iter().map(|(i, filter)| (i, filter.with_lookup_table(may_tabulate))).collect();
         for (i, (conjunct, compound)) in compounds.iter().enumerate() {
@@ -155,17 +156,28 @@ impl Prepared {
         Ok(prepared)
     }
 
-    /// The same without compound conditions; `None` if it needs a column that it may not open.
+    /// The same without compound conditions; `None` if it needs a column that it may not open. No `deleted` row is a candidate.
     pub fn new_if(
         predicates: &[ScanPredicate],
         indexes: &IndexFilter,
         paths: &Paths,
         segment: &Segment,
+        deleted: Option<&RoaringBitmap>,
         may_open: &dyn Fn(usize) -> bool,
     ) -> stoa_columnstore::Result<Option<Prepared>> {
         let nothing = |candidates| {
             Ok(Some(Prepared { none: true, open: vec![], compounds: vec![], candidates, paths: SegmentPaths::default() }))
         };
+        let probe = || {
+            let mut found = indexes.candidates(segment)?;
+            found.rows.retain(|row| deleted.is_none_or(|deleted| !deleted.contains(*row)));
+            Some(found)
+        };
+        // The zone maps of rows in memory are built on first use, which a run without the key never needs.
+        let probed = segment.is_in_memory().then(probe);
+        if matches!(&probed, Some(Some(found)) if found.rows.is_empty()) {
+            return nothing(probed.flatten());
+        }
         let mut undecided = vec![];
         for (i, p) in predicates.iter().enumerate() {
             let predicate = in_sql_order(&p.predicate, segment.zone(p.ordinal)?);
@@ -175,7 +187,7 @@ impl Prepared {
                 Verdict::Some => undecided.push((i, p, predicate)),
             }
         }
-        let (candidates, mut open) = (indexes.candidates(segment), vec![]);
+        let (candidates, mut open) = (probed.unwrap_or_else(probe), vec![]);
         if candidates.as_ref().is_some_and(|found| found.rows.is_empty()) {
             return nothing(candidates);
         }

@@ -1,6 +1,7 @@
 //! Selective scans: indexes and zone maps are consulted up front, and only the remaining blocks become morsels.
 
 use stoa_columnstore::{BLOCK_ROWS, Datum, Scanned, Verdict};
+use stoa_plan::ROW_ADDRESS;
 
 use super::predicates::Prepared;
 use super::{MORSEL_BLOCKS, Morsel, ScanSource, ScanState};
@@ -34,7 +35,9 @@ impl ScanSource {
             if !spend((PROBE_COST * self.indexes.keys()).min(segment.rows())) {
                 return Ok(false);
             }
-            let Some(prepared) = Prepared::new_if(&self.predicates, &self.indexes, &self.paths, segment, &is_ready)? else {
+            let deleted = source.scanned.deleted.as_deref();
+            let Some(prepared) = Prepared::new_if(&self.predicates, &self.indexes, &self.paths, segment, deleted, &is_ready)?
+            else {
                 return Ok(false);
             };
             let Ok(prepared) = source.prepared.get_or_init(|| Ok(prepared)) else { return Ok(false) };
@@ -98,7 +101,11 @@ impl ScanSource {
         let segment = Some(&self.segments[morsel.segment].scanned.segment).filter(|segment| segment.begin_lookup())?;
         let read = self.outputs.iter().chain(self.residual.iter().flat_map(|residual| &residual.columns));
         let bytes = |ordinal: &usize| {
-            let column = (effort.may_wait || segment.is_ready(*ordinal)).then(|| segment.stored_column(*ordinal))?;
+            if *ordinal == ROW_ADDRESS as usize {
+                return Some(size_of::<u64>() * rows);
+            }
+            let ordinal = self.paths.get(*ordinal).map_or(*ordinal, |path| path.ordinal);
+            let column = (effort.may_wait || segment.is_ready(ordinal)).then(|| segment.stored_column(ordinal))?;
             Some(column.ok()?.raw_bytes as usize / segment.rows() * rows)
         };
         read.map(bytes).sum()
@@ -106,7 +113,7 @@ impl ScanSource {
 
     /// Deselects the rows of the current morsel that a limit does not reach.
     pub fn keep_first(&self, state: &mut ScanState, mut rows: usize) {
-        if self.residual.is_some() {
+        if self.residual.is_some() || self.yields_row_sets {
             return;
         }
         for word in &mut state.mask {
@@ -117,16 +124,16 @@ impl ScanSource {
         }
     }
 
-    /// The output of the current morsel as values, if it is a single row. That is faster than building arrays.
-    pub fn single_row(&self, state: &ScanState) -> Result<Option<Vec<Option<Datum>>>> {
+    /// Some output columns of the current morsel as values, if it is a single row. That is faster than building arrays.
+    pub fn single_row(&self, state: &ScanState, ordinals: &[usize]) -> Result<Option<Vec<Option<Datum>>>> {
         let morsel = state.morsel.filter(|_| self.residual.is_none() && stoa_kernels::mask::popcount(&state.mask) == 1);
         let Some((morsel, word)) = morsel.zip(state.mask.iter().position(|word| *word != 0)) else { return Ok(None) };
         let row = morsel.first_row + word * 64 + state.mask[word].trailing_zeros() as usize;
         let segment = &self.segments[morsel.segment].scanned.segment;
-        if self.outputs.iter().any(|ordinal| segment.column(*ordinal).is_ok_and(|column| !column.encoded().is_scalar())) {
+        if ordinals.iter().any(|ordinal| segment.column(*ordinal).is_ok_and(|column| !column.encoded().is_scalar())) {
             return Ok(None);
         }
-        let values = self.outputs.iter().map(|ordinal| segment.column(*ordinal)?.encoded().value(row));
+        let values = ordinals.iter().map(|ordinal| segment.column(*ordinal)?.encoded().value(row));
         Ok(Some(values.collect::<stoa_columnstore::Result<_>>()?))
     }
 }

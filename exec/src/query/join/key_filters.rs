@@ -36,7 +36,7 @@ impl KeyFilter {
             Shape { pairs: true, probe: Fate::Drop, build: Fate::Drop } => table.index.is_unique() && build.columns.is_empty(),
             shape => shape.probe == Fate::IfMatched,
         };
-        if !only_filters || !are_same_integers(&pair.0, &pair.1) || exec.selective || exec.ctx.settings.no_fast_paths {
+        if !only_filters || !are_same_integers(&pair.0, &pair.1) || exec.inline.is_some() || exec.ctx.settings.no_fast_paths {
             return None;
         }
         let (column, keys) = (side_key(pair, join.build.other()).as_column()?, table.exact_keys.clone()?);

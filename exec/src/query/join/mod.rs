@@ -64,6 +64,7 @@ fn open_filtered(exec: &Executor<'_>, plan: &Plan, join: &Join, scope: &Scope, f
         }
         (pipeline, join.on.iter().map(|pair| side_key(pair, side.other())).collect())
     };
+    pipeline = exec.bounded_probe(join, &built, pipeline)?;
     let positions = if let Built::Stored(_) = built { keys_as_columns(exec, plan, &mut pipeline, &mut keys)? } else { vec![] };
     let keys = keys.iter().map(|key| exec.compile(key, &pipeline.layout)).collect::<Result<_>>()?;
     let (how, layout) = probe_plan(exec, plan, (join, side), (&build, &pipeline.layout), keys, filters)?;

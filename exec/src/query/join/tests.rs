@@ -260,7 +260,7 @@ fn run(case: &Case, left: &[Row], right: &[Row], settings: &Settings, size: usiz
     }
     let plan = plan(case);
     let wanted: Vec<ColumnId> = plan.fields().iter().filter(|f| f.name == "payload" || f.name == "mark").map(|f| f.id).collect();
-    exec.required.add(&plan, wanted.iter().copied().collect());
+    exec.required.to_mut().add(&plan, wanted.iter().copied().collect());
     let rows = exec.collect(&plan, &Scope::default(), "test")?;
     let described = exec.recorder.finish(std::time::Duration::ZERO, 0).lines(plan.id);
     Ok((rows, wanted, described))

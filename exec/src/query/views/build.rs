@@ -96,7 +96,7 @@ impl StateBuilder {
                     exec.passing.stop_after(plan, max_groups + 1);
                 }
             });
-            let pool = if exec.plan_inline(query) { Pool::Caller(&workers) } else { Pool::Leased(&workers, query.depth()) };
+            let pool = Pool::Leased(&workers, query.depth());
             run_subplans(query, &mut exec)?;
             let mut sink = ResultSink { take: &mut *take, whole: false, complete: true, relay: None };
             deliver(query, &exec, &Flow::new(&exec, Some(pool)), &mut sink)

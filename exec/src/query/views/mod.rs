@@ -51,9 +51,8 @@ impl Executor<'_> {
     /// `None` if the plain aggregation has to run. That also reports the errors of the query and of its table.
     fn view_groups(&self, plan: &Plan, view: u64, scope: &Scope) -> Result<Option<Rows>> {
         let Some(base) = Base::of(self, plan, scope) else { return Ok(None) };
-        // These are known to read few rows.
-        let is_small = self.small.is_some() || self.selective;
-        let reader = if is_small { None } else { ViewReader::new(self, plan, &base, view) };
+        // Reading states has a high fixed cost.
+        let reader = if self.inline.is_some() { None } else { ViewReader::new(self, plan, &base, view) };
         match reader.map_or(Ok(None), |reader| reader.read(scope)) {
             Ok(Some((rows, segments))) => {
                 self.recorder.view_segments(plan.id, segments);

@@ -3,9 +3,9 @@
 //! A region is a list of values for some of the view's keys. It may include more groups than necessary: the state gives exactly the
 //! groups outside it, and the rows give exactly those inside.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
+use hashbrown::HashSet;
 use roaring::RoaringBitmap;
 use stoa_plan::construct::{binary, literal, unary};
 use stoa_plan::{BinaryOp, DataType, Expr, UnaryOp, Value};
@@ -48,7 +48,7 @@ impl ViewReader<'_> {
         };
         let plan = self.states_scan(ranges.cut.iter().cloned());
         self.with_states(&covered.iter().collect::<Vec<_>>(), |exec| {
-            exec.required.add(&plan, HashSet::new());
+            exec.required.to_mut().add(&plan, HashSet::new());
             match exec.open(&plan, &Scope::default())?.source {
                 Source::Scan(scan) => scan.matching_segments(&exec.ctx.cancel),
                 _ => Err(Error::Internal("view states are not a stored table".into())),

@@ -106,7 +106,7 @@ pub(super) fn collect(exec: &mut Executor<'_>, mut plan: Plan, input_rows: u64, 
         next += 1;
     });
     let fields = plan.fields();
-    exec.required.add(&plan, fields.iter().map(|field| field.id).collect());
+    exec.required.to_mut().add(&plan, fields.iter().map(|field| field.id).collect());
     let mut rows = exec.collect(&plan, scope, "a materialized view")?;
     // The files are checked for read errors when the plan ends, so its result must not point into them.
     for held in &mut rows.batches {

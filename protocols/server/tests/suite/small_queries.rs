@@ -219,3 +219,58 @@ fn a_small_query_needs_a_valid_plan_and_sees_its_transaction() {
     run(&session, "ALTER TABLE t DROP COLUMN d");
     assert!(!is_small());
 }
+
+#[test]
+fn execution_computes_no_statistics() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Arc::new(Embedded::open(folder.path(), Options::default(), Settings::default(), 1, 1 << 28).unwrap());
+    let session = Session::new(store.clone());
+    run(&session, "CREATE TABLE t (id INT PRIMARY KEY, s TEXT, d DECIMAL(9,2))");
+    run(&session, "INSERT INTO t SELECT x, 'n' || (x % 7), x / 4.0 FROM generate_series(1, 40000) g(x); OPTIMIZE TABLE t FLUSH");
+    let statements = [
+        "SELECT d FROM t WHERE id = 7",
+        "SELECT s, sum(d * d) FROM t GROUP BY s",
+        "SELECT count(*) FROM t a JOIN t b ON a.id = b.id AND a.s = b.s WHERE b.d < 5000",
+        "UPDATE t SET d = d + 1 WHERE id = 7",
+        "UPDATE t SET d = d + 1 WHERE d + id = 0",
+    ];
+    // Planning reads statistics, so the plans are cached first.
+    statements.iter().for_each(|sql| drop(run(&session, sql)));
+    for (id, sql) in (50_000..).zip(statements) {
+        run(&session, &format!("INSERT INTO t VALUES ({id}, 'new', 1)"));
+        let snapshot = store.database().table("t").unwrap();
+        run(&session, sql);
+        assert!(!snapshot.has_statistics(), "{sql}");
+    }
+    let snapshot = store.database().table("t").unwrap();
+    run(&session, "SELECT max(d) FROM t WHERE s > 'a' AND id > 5");
+    assert!(snapshot.has_statistics(), "planning computes them for the same snapshot");
+}
+
+#[test]
+fn an_updated_row_is_still_a_single_row() {
+    let folder = tempfile::tempdir().unwrap();
+    let session = session(folder.path());
+    let prepared = session.prepare("SELECT n FROM t WHERE id = ?").unwrap();
+    for n in 8..14 {
+        run(&session, "UPDATE t SET n = n + 1 WHERE id = 7");
+        run_prepared(&session, &prepared, &[int(7)]);
+        let row = session.look_up(&prepared, &[int(7)], |answer| matches!(answer, Answer::Row(..)).then(|| found(answer)));
+        assert_eq!(row, Some(Some(vec![n.to_string()])));
+    }
+}
+
+#[test]
+fn the_budget_of_a_join_depends_on_its_pairs() {
+    let folder = tempfile::tempdir().unwrap();
+    let session = session(folder.path());
+    let cases = [
+        ("t a JOIN t b ON b.id = a.id JOIN t c ON c.id = a.id WHERE a.id <= 200", "200", true),
+        ("t a JOIN t b ON a.id + b.id > 0 WHERE a.id <= 400 AND b.id <= 400", "160000", false),
+    ];
+    for (from, count, is_small) in cases {
+        let sql = format!("SELECT count(a.s || b.s) FROM {from}");
+        assert_eq!(text(&run(&session, &sql)), [count]);
+        assert_eq!(session.look_up_text(&sql, found), is_small.then(|| vec![count.to_owned()]), "{sql}");
+    }
+}

@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_columnstore::{RowNames, RowSet, Savepoint, Table, TableDef};
+use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::write::{reserve_buffer, spill_threshold};
-use stoa_exec::{
-    Answer, CancelToken, ExternalTable, FoundResult, Profile, Progress, QueryContext, Reservation, ResultSink, SmallQuery,
-};
-use stoa_plan::{Literal, ParameterId, Query};
+use stoa_exec::{Answer, CancelToken, ExternalTable, Profile, Progress, QueryContext, Reservation, ResultSink};
+use stoa_plan::Query;
 
 use super::{Embedded, Workers, commit_error};
 use crate::databases::Names;
@@ -71,20 +70,23 @@ impl Transaction for EmbeddedTransaction {
     }
 
     fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {
+        self.stream_prepared(&PreparedQuery::borrowed(query), &[], cancel, progress, sink)
+    }
+
+    fn stream_prepared(
+        &self,
+        query: &PreparedQuery<'_>,
+        values: &ParameterValues,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
         self.memory_limit.store(self.workers.context(cancel).memory.limit(), Ordering::Relaxed);
-        self.workers.stream(query, &Seen(&self.transaction, &self.names, &self.files), cancel, progress, sink)
+        self.workers.stream((query, values), &Seen(&self.transaction, &self.names, &self.files), cancel, progress, sink)
     }
 
-    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
-        query.run(&Seen(&self.transaction, &self.names, &self.files), values.into_iter().collect(), &self.workers.settings)
-    }
-
-    fn run_at_once<'q>(&self, query: &'q SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<Answer<'q>> {
-        query.run_at_once(
-            &Seen(&self.transaction, &self.names, &self.files),
-            values.into_iter().collect(),
-            &self.workers.settings,
-        )
+    fn attempt<'q>(&self, query: &'q PreparedQuery<'_>, values: &ParameterValues, may_wait: bool) -> Option<Answer<'q>> {
+        query.attempt(&Seen(&self.transaction, &self.names, &self.files), values, &self.workers.settings, may_wait)
     }
 
     fn table(&self, name: &str) -> Option<Arc<TableDef>> {

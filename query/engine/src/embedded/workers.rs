@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use stoa_exec::internal::{Execution, ParameterValues, PreparedQuery};
 use stoa_exec::scheduler::Scheduler;
 use stoa_exec::{
     Admission, CancelToken, Profile, Progress, QueryContext, ResultSink, Settings, Tables, TemporarySpace, stream_query_on,
@@ -28,15 +29,22 @@ impl Workers {
     /// Runs a query once it is admitted. A small one does not wait.
     pub fn stream(
         &self,
-        query: &Query,
+        (query, values): (&PreparedQuery<'_>, &ParameterValues),
         tables: &dyn stoa_exec::Storage,
         cancel: &CancelToken,
         progress: &Progress,
         sink: &mut ResultSink<'_>,
     ) -> Result<Profile> {
-        let run = |context: &QueryContext, sink: &mut ResultSink<'_>| self.run(query, tables, context, progress, sink);
-        let profile = self.admission.run_local(query, || self.context(cancel), sink, run)?;
-        self.history.count_view_hits(query, &profile);
+        let workers = self.scheduler.workers();
+        let on = Execution {
+            tables: Tables::Local(tables, None),
+            workers: Some(&workers),
+            admission: Some(&self.admission),
+            context: &|| self.context(cancel),
+            progress,
+        };
+        let profile = query.execute(values, on, sink)?;
+        self.history.count_view_hits(query.plan(), &profile);
         Ok(profile)
     }
 

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use stoa_exec::{Answer, CancelToken, FoundResult, SmallQuery};
+use stoa_exec::internal::{ParameterValues, PreparedQuery};
+use stoa_exec::{Answer, CancelToken, FoundResult};
 use stoa_plan::Literal;
 use stoa_sql::Shape;
 
 use super::Queries;
 use crate::history::Ended;
-use crate::plan_cache::{Kept, Values};
+use crate::plan_cache::Kept;
 use crate::transaction::open::Open;
 use crate::{Result, Store, Transaction};
 
@@ -25,8 +26,7 @@ impl Queries {
     ) -> Option<T> {
         let _busy = self.transactions().may_be_in_transaction().then(|| self.transactions().busy());
         let (began, store) = (Instant::now(), &self.cx().store);
-        // A cluster has to be waited for.
-        if store.cluster().is_some() {
+        if !store.answers_without_waiting() {
             return None;
         }
         let basis = self.plan_basis_in(&**store)?;
@@ -35,19 +35,19 @@ impl Queries {
             None => {
                 *last = None;
                 let (kept, values) = store.plans().find(shape, literals, &basis)?;
-                *last = kept.small.is_some().then_some(kept);
+                *last = kept.prepared.may_be_small().then_some(kept);
                 values
             }
         };
         let kept = last.as_ref()?;
-        let query = kept.small.as_ref().filter(|query| self.transactions().locks().can_read_now(&**store, query.plan()))?;
+        let query = self.attemptable(&**store, kept)?;
         if self.cx().variables.native_types()
             && query.plan().output.iter().any(|field| stoa_files::needs_export(&field.ty.to_field("")))
         {
             return None;
         }
         let described;
-        let answer = match self.run_at_once(&**store, query, values)? {
+        let answer = match self.attempt_without_waiting(&**store, query, &values)? {
             Answer::Row(schema, values) => {
                 described = self.client_schema(schema, &kept.metadata);
                 Answer::Row(&described, values)
@@ -64,31 +64,41 @@ impl Queries {
         Some(take(answer))
     }
 
-    /// What a query finds; `None` if it does not run so. See [`Store::run_small`].
+    /// What a query finds; `None` if it does not run so. See [`Store::attempt`].
     pub(crate) fn found(&self, shape: &Shape, cancel: &CancelToken) -> Option<Result<FoundResult>> {
         let (kept, values) = self.store().plans().find(shape, shape.literals(), &self.plan_basis()?)?;
-        let query = kept.small.as_ref().filter(|query| self.transactions().locks().can_read_now(self.store(), query.plan()))?;
+        let query = self.attemptable(self.store(), &kept)?;
         let joins = self.transactions().admit_read(query.plan()).ok()?;
         if let Some(open) = &mut *self.transactions().open.try_lock()? {
             joins.then_some(())?;
-            let found = attempt(open, self.store(), cancel, |transaction| transaction.run_small(query, values.clone()))?;
+            let found =
+                attempt(open, self.store(), cancel, |transaction| transaction.attempt(query, &values, true)?.into_batches())?;
             return Some(found.map(|found| self.with_metadata(found, &kept)));
         }
-        self.store().run_small(query, values).map(|found| Ok(self.with_metadata(found, &kept)))
+        self.store().attempt(query, &values, true)?.into_batches().map(|found| Ok(self.with_metadata(found, &kept)))
+    }
+
+    fn attemptable<'k>(&self, store: &dyn Store, kept: &'k Kept) -> Option<&'k PreparedQuery<'static>> {
+        Some(&kept.prepared).filter(|query| query.may_be_small() && self.transactions().locks().can_read_now(store, query.plan()))
     }
 
     fn with_metadata(&self, (schema, batches): FoundResult, kept: &Kept) -> FoundResult {
         (self.client_schema(&schema, &kept.metadata).into_owned(), batches)
     }
 
-    fn run_at_once<'q>(&self, store: &dyn Store, query: &'q SmallQuery, values: Values) -> Option<Answer<'q>> {
+    fn attempt_without_waiting<'q>(
+        &self,
+        store: &dyn Store,
+        query: &'q PreparedQuery<'_>,
+        values: &ParameterValues,
+    ) -> Option<Answer<'q>> {
         if let Some(open) = &mut *self.transactions().open.try_lock()? {
             // The first statement sets the transaction up, which may wait.
             open.going().ok()?.used.then_some(())?;
-            let run = |transaction: &dyn Transaction| transaction.run_at_once(query, values.clone());
+            let run = |transaction: &dyn Transaction| transaction.attempt(query, values, false);
             return attempt(open, store, &CancelToken::default(), run)?.ok();
         }
-        if self.transactions().read_begins_transaction() { None } else { store.run_at_once(query, values) }
+        if self.transactions().read_begins_transaction() { None } else { store.attempt(query, values, false) }
     }
 
     fn count_lookup(&self, store: &Arc<dyn Store>, began: Instant, sql: &str) {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_columnstore::{RowSet, TableDef};
+use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::write::{IdDemand, IdRange, WriteCounts};
 use stoa_exec::{Answer, CancelToken, FoundResult, Profile, Progress, QueryContext, QueryResult, ResultSink, SmallQuery};
 use stoa_plan::write::DistributedWrite;
@@ -87,16 +88,33 @@ pub trait Transaction: Send {
         QueryResult::collect(|sink| self.stream(query, cancel, &Progress::default(), sink))
     }
 
+    /// As [`crate::Store::attempt`], over the state that the transaction sees.
+    #[doc(hidden)]
+    fn attempt<'q>(&self, _query: &'q PreparedQuery<'_>, _values: &ParameterValues, _may_wait: bool) -> Option<Answer<'q>> {
+        None
+    }
+
+    /// As [`Transaction::stream`], for a prepared query and its values.
+    #[doc(hidden)]
+    fn stream_prepared(
+        &self,
+        query: &PreparedQuery<'_>,
+        values: &ParameterValues,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
+        self.stream(&query.with_values(values), cancel, progress, sink)
+    }
+
     /// As [`crate::Store::run_small`], over the state that the transaction sees.
     fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
-        let _ = (query, values);
-        None
+        self.attempt(query.prepared(), &values, true)?.into_batches()
     }
 
     /// As [`crate::Store::run_at_once`], over that state.
     fn run_at_once<'q>(&self, query: &'q SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<Answer<'q>> {
-        let _ = (query, values);
-        None
+        self.attempt(query.prepared(), &values, false)
     }
 
     /// Takes the snapshots that the transaction reads on all nodes, if it has not: one that stays open for long needs them from the beginning.
