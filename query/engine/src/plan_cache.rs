@@ -12,7 +12,7 @@ use arrow::datatypes::SchemaRef;
 use lru::LruCache;
 use parking_lot::Mutex;
 use stoa_columnstore::TableDef;
-use stoa_exec::SmallQuery;
+use stoa_exec::internal::PreparedQuery;
 use stoa_plan::{Expr, Field, Literal, ParameterId, Plan, Query, optimizer};
 use stoa_sql::{Dialect, LockingQuery, Sharing, Statement, Zone};
 
@@ -129,8 +129,8 @@ pub(crate) struct RowLocks {
 /// A query that is ready to run.
 pub(crate) struct CompiledQuery {
     pub plan: Arc<Query>,
-    /// The same, if it may read no more than a few rows.
-    pub small: Option<SmallQuery>,
+    /// The same with its set-up.
+    pub prepared: PreparedQuery<'static>,
     pub metadata: ResultMetadata,
     pub locks: Option<RowLocks>,
 }
