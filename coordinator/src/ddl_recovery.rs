@@ -1,4 +1,4 @@
-//! Background recovery of DDL. The leader rolls back statements that a crash or an election interrupted, and completes those that had committed.
+//! Background recovery of DDL. The leader rolls back statements that a crash, an election or a lost lease interrupted, and completes those that had committed.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -22,6 +22,7 @@ pub(crate) fn run(shared: &Shared, ended: &AtomicBool) {
     let mut pending: Option<Vec<String>> = None;
     let mut delivered = HashMap::new();
     for round in (0u64..).take_while(|_| !ended.load(Ordering::Relaxed)) {
+        shared.admin.ddl.expire(&shared.admin);
         let mut is_due = round.is_multiple_of(RETRY_ROUNDS);
         if !shared.admin.leads() {
             pending = None;

@@ -8,6 +8,7 @@ use stoa_engine::{Error, Outcome, ReplaySafety, Session, Store, existing};
 use stoa_exec::{CancelToken, MetricsHistory, Progress};
 use stoa_plan::names::{TableName, qualified};
 use stoa_rpc::admin::{AdminCommand, AdminReply};
+use stoa_rpc::internal::{DdlOutcome, DdlReply, DdlRequest, DdlStep};
 use stoa_rpc::ipc::{chunk, one_chunk};
 use stoa_rpc::peer::{Decided, ForLeader, ListedProcess, PeerService, PeerStatus};
 use stoa_rpc::replication::NodeInfo;
@@ -184,6 +185,14 @@ impl PeerService for Coordinator {
         let rows = rows.map_or(Ok(vec![]), |(schema, batches)| chunk(&schema, &batches))?;
         let (changed, version) = (session.affected_rows(), self.membership.catalog().version);
         Ok((Decided::Done { text, changed, rows, version }, session.take_notes()))
+    }
+
+    fn ddl(&self, request: &DdlRequest, cancelled: &Cancelled) -> Result<DdlReply> {
+        let outcome = match request.step {
+            DdlStep::Begin if self.statements.closed() => DdlOutcome::Refused,
+            _ => self.shared.admin.ddl.serve(&self.shared, request, cancelled),
+        };
+        Ok(DdlReply { version: self.membership.catalog().version, outcome })
     }
 
     fn table_locks(&self, id: u64, step: stoa_admin::LockStep, locks: &[stoa_admin::TableLock]) -> Result<bool> {

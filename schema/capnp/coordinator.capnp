@@ -179,6 +179,64 @@ interface Peer {
   tableLocks @9 (id :UInt64, step :TableLockStep, locks :List(TableLock)) -> (granted :Bool);
   # The status of the pipelines that it runs, as JSON; `files`: with the names of pending files. Since version 1.9.
   pipelines @10 (files :Bool) -> (statuses :Data);
+  # A step of a DDL statement that runs on the caller, for the leader. From feature level 2.
+  ddl @11 (request :DdlRequest) -> (result :DdlReply);
+}
+
+struct DdlRequest {
+  lease @0 :UInt64;          # from the reply to `begin`
+  user @1 :Text;
+  database @2 :Text;         # of the unqualified names
+  union {
+    begin @3 :Void;          # grants a lease
+    renew @4 :Void;          # is answered when the next renewal is due; dropping the call ends the lease
+    end @5 :Void;
+    lock @6 :List(Text);     # waits until no other statement holds these names of tables and views; dropping the call ends the wait
+    unlock @7 :List(Text);
+    createTable @8 :Data;    # a Table of manifest.capnp
+    createView :group {
+      name @9 :Text;
+      sql @10 :Text;
+      orReplace @11 :Bool;
+    }
+    commit @12 :List(SchemaChange);
+    renameDatabase :group {
+      from @13 :Text;
+      to @14 :Text;
+    }
+    purgeDatabase @15 :Text;
+  }
+}
+
+# A part of an atomic change of tables and views.
+struct SchemaChange {
+  name @0 :Text;             # of the table or view
+  version @1 :UInt64;        # that the table must have
+  union {
+    dropTable @2 :Void;
+    dropView @3 :Void;
+    createView @4 :Text;     # its query
+    alter @5 :Data;          # the new definition, a Table of manifest.capnp
+    replace :group {
+      staged @6 :Text;
+      stagedVersion @7 :UInt64;
+      definition @8 :Data;
+    }
+  }
+}
+
+struct DdlReply {
+  version @0 :UInt64;        # of the leader's catalog after the step
+  union {
+    done @1 :Void;
+    begun :group {
+      lease @2 :UInt64;
+      retention @3 :UInt64;  # of the recycle bin, in seconds
+      freeSpace @4 :Int64 = -1; # bytes on the fullest disk; -1: not known
+    }
+    failure @5 :Failure;
+    refused @6 :Void;        # nothing was done: this coordinator does not lead, or the lease has ended
+  }
 }
 
 enum TableLockStep {

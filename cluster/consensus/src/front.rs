@@ -191,6 +191,15 @@ impl Consensus {
         self.raft.metrics().borrow().state == ServerState::Leader
     }
 
+    /// The term in which this node leads, as far as it knows. Every election changes it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn leader_term(&self) -> Option<u64> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow();
+        (metrics.state == ServerState::Leader).then_some(metrics.current_term)
+    }
+
     /// While set, this node sends no heartbeats as the leader, so that another one is elected.
     pub fn set_yielding(&self, yielding: bool) {
         self.yielding.store(yielding, Ordering::Relaxed);

@@ -50,6 +50,24 @@ pub fn decode_definition(bytes: &[u8]) -> Result<TableDef> {
     Ok(def)
 }
 
+/// As [`encode_definition`], for the definition of an uncommitted change, which may ask to keep the table's revision.
+#[must_use]
+pub fn encode_proposed(def: &TableDef) -> Vec<u8> {
+    let mut def = def.clone();
+    def.layout.revision = def.layout.revision.committed();
+    encode_definition(&def)
+}
+
+/// The inverse of [`encode_proposed`].
+///
+/// # Errors
+/// As [`decode_definition`].
+pub fn decode_proposed(bytes: &[u8]) -> Result<TableDef> {
+    let mut def = decode_definition(bytes)?;
+    def.layout.revision = def.layout.revision.kept().map_or(Revision::OfVersion, Revision::Keeping);
+    Ok(def)
+}
+
 pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     to.set_name(&def.name);
     to.set_required(if def.uses_native_types() { REQUIRES_NATIVE } else { 0 });

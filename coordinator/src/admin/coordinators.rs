@@ -7,7 +7,6 @@ use stoa_catalog::{Catalog, Command, NodeId};
 use stoa_consensus::Consensus;
 use stoa_engine::{Error, Outcome, Result};
 use stoa_rpc::peer::PeerService;
-use stoa_sql::Statement;
 
 use super::ClusterAdmin;
 use crate::membership::consensus_error;
@@ -87,12 +86,11 @@ impl ClusterAdmin {
         replies.into_iter().filter_map(|(_, status)| status).any(|status| !status.leader.is_empty() && status.leader != address)
     }
 
-    /// The outcome of a forwarded statement whose reply was lost, if it is a REMOVE AGGREGATOR that took effect since the catalog `before`.
+    /// The outcome of a forwarded command whose reply was lost, if it is a REMOVE AGGREGATOR that took effect since the catalog `before`.
     ///
     /// Removing the leader causes an election, which ends the call to it. A sole remaining voter elects itself without a timeout.
-    pub(crate) fn completed_removal(&self, sql: &str, before: &Catalog) -> Option<Outcome> {
-        let statements = stoa_sql::parse(sql).ok()?;
-        let [Statement::Admin(AdminCommand::RemoveCoordinator { address })] = &statements[..] else { return None };
+    pub(crate) fn completed_removal(&self, command: &AdminCommand, before: &Catalog) -> Option<Outcome> {
+        let AdminCommand::RemoveCoordinator { address } = command else { return None };
         let (id, _) = before.coordinator(address)?;
         if !is_removed(&*self.membership.consensus().ok()?, id) {
             return None;

@@ -1,15 +1,16 @@
-//! Statements that change the cluster run on the coordinator that leads: whichever was asked has that one run them.
+//! Calls to the coordinator that leads, and waits for its catalog.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use stoa_catalog::NodeId;
 use stoa_consensus::{Consensus, ConsensusError};
 use stoa_engine::{Error, Outcome, Result};
 use stoa_exec::CancelToken;
 use stoa_replication::internal::Periods;
 use stoa_rpc::ipc::read_chunk;
-use stoa_rpc::peer::{Decided, ForLeader};
+use stoa_rpc::peer::{Decided, ForLeader, PeerService};
 use stoa_rpc::session::Cancelled;
 
 use super::ClusterAdmin;
@@ -18,95 +19,118 @@ use crate::membership::consensus_error;
 /// How long a statement waits for the newest catalog before it fails because something is missing or not allowed.
 const CATCH_UP: Duration = Duration::from_millis(1500);
 /// How long a coordinator may be behind the leader before a session goes on without the change that it made.
-const BEHIND: Duration = Duration::from_secs(5);
+pub(crate) const BEHIND: Duration = Duration::from_secs(5);
 
 const NO_MAJORITY: &str = "nothing was changed: a majority of the coordinators must be up and connected (see SHOW AGGREGATORS)";
 
-/// The outcome of a statement for the leader.
-enum Asked {
-    /// This coordinator leads.
-    Here,
-    Done {
-        outcome: Outcome,
-        /// How many rows it changed, if it is a statement that does.
-        changed: Option<u64>,
-        version: u64,
-        warnings: Vec<String>,
-    },
+pub(crate) const OUTCOME_UNKNOWN: &str = "the leader changed during the statement: its outcome is unknown, check it before retrying";
+
+/// How often a call to the leader looks whether it should give up.
+const POLL: Duration = Duration::from_millis(10);
+
+/// The outcome of one attempt of [`ask_leader`].
+pub(crate) enum Asked<T> {
+    Done(T),
     /// Nothing was done, for this reason.
     NoLeader(String),
 }
 
+/// Another coordinator that leads.
+#[derive(Clone)]
+pub(crate) struct Leader {
+    consensus: Arc<Consensus>,
+    id: NodeId,
+    address: String,
+    peer: Arc<dyn PeerService>,
+}
+
+impl Leader {
+    /// Makes a call; `None` if it was dropped because the caller gave up, or because the leader was replaced, as a hung one is.
+    pub fn call<T>(
+        &self,
+        gives_up: impl Fn() -> bool + Sync,
+        call: impl FnOnce(&dyn PeerService, &Cancelled) -> stoa_rpc::Result<T>,
+    ) -> Option<stoa_rpc::Result<T>> {
+        let replaced = || self.consensus.leader().is_some_and(|other| other.id != self.id);
+        let (done, end) = (AtomicBool::new(false), Cancelled::default());
+        let result = std::thread::scope(|scope| {
+            let watch = scope.spawn(|| {
+                while !done.load(Ordering::Relaxed) {
+                    end.fetch_or(gives_up() || replaced(), Ordering::Relaxed);
+                    std::thread::park_timeout(POLL);
+                }
+            });
+            let result = call(&*self.peer, &end);
+            done.store(true, Ordering::Relaxed);
+            watch.thread().unpark();
+            result
+        });
+        (result.is_ok() || !end.load(Ordering::Relaxed)).then_some(result)
+    }
+
+    pub fn resigned<T>(&self) -> Asked<T> {
+        Asked::NoLeader(format!("{} is no longer the leader", self.address))
+    }
+}
+
+/// Repeats a request until it reaches a leader. `None` if this coordinator leads; it has every change made so far then.
+pub(crate) fn ask_leader<T>(
+    admin: &ClusterAdmin,
+    cancel: &CancelToken,
+    mut ask: impl FnMut(Leader) -> Result<Asked<T>>,
+) -> Result<Option<T>> {
+    let began = Instant::now();
+    loop {
+        cancel.check()?;
+        let consensus = admin.membership.consensus()?;
+        let asked = if consensus.is_leader() {
+            match consensus.confirm_leader() {
+                Ok(_) => return Ok(None),
+                Err(error @ (ConsensusError::NotLeader { .. } | ConsensusError::Unknown(_))) => Asked::NoLeader(error.to_string()),
+                Err(error) => return Err(consensus_error(error)),
+            }
+        } else if let Some(member) = consensus.leader() {
+            match admin.membership.peers().peer(&member.address) {
+                Ok(peer) => ask(Leader { consensus, id: member.id, address: member.address, peer })?,
+                Err(failure) => Asked::NoLeader(format!("the leader is not responding: {failure}")),
+            }
+        } else {
+            Asked::NoLeader(NO_MAJORITY.to_owned())
+        };
+        match asked {
+            Asked::Done(done) => return Ok(Some(done)),
+            Asked::NoLeader(why) if began.elapsed() > Periods::current().leader_wait() => return Err(Error::retryable(why)),
+            Asked::NoLeader(_) => std::thread::sleep(Duration::from_millis(50)),
+        }
+    }
+}
+
+/// The term in which this coordinator leads.
+pub(crate) fn leader_term(admin: &ClusterAdmin) -> Option<u64> {
+    admin.membership.consensus().ok()?.leader_term()
+}
+
 impl ClusterAdmin {
-    /// Has the leader run a statement, and waits until this coordinator has its changes: what it gives. `None` if this coordinator leads;
-    /// it has every change made so far then, and runs the statement itself. The number is that of the rows that it changed, if it is one that does.
+    /// Has the leader run a statement, and waits until this coordinator has its changes. Returns its outcome and the number of rows that
+    /// it changed; `None` if this coordinator leads.
     pub(crate) fn forward(
         &self,
         statement: &ForLeader,
         cancel: &CancelToken,
         raised: &mut Vec<String>,
     ) -> Result<Option<(Outcome, Option<u64>)>> {
-        let began = Instant::now();
-        loop {
+        ask_leader(self, cancel, |leader| {
+            let ran = leader.call(|| cancel.check().is_err(), |peer, end| peer.decide_with_warnings(statement, end));
             cancel.check()?;
-            match self.ask_leader(statement, cancel)? {
-                Asked::Here => return Ok(None),
-                Asked::Done { outcome, changed, version, warnings } => {
+            match ran.ok_or_else(|| Error::retryable(OUTCOME_UNKNOWN))?? {
+                (Decided::Done { text, changed, rows, version }, warnings) => {
                     raised.extend(warnings);
                     self.wait_for(version, BEHIND);
-                    return Ok(Some((outcome, changed)));
+                    Ok(Asked::Done((given(text, rows)?, changed)))
                 }
-                Asked::NoLeader(why) if began.elapsed() > Periods::current().leader_wait() => return Err(Error::retryable(why)),
-                Asked::NoLeader(_) => std::thread::sleep(Duration::from_millis(50)),
+                (Decided::NotLeader, _) => Ok(leader.resigned()),
             }
-        }
-    }
-
-    fn ask_leader(&self, statement: &ForLeader, cancel: &CancelToken) -> Result<Asked> {
-        let consensus = self.membership.consensus()?;
-        if consensus.is_leader() {
-            return match consensus.confirm_leader() {
-                Ok(_) => Ok(Asked::Here),
-                Err(error @ (ConsensusError::NotLeader { .. } | ConsensusError::Unknown(_))) => {
-                    Ok(Asked::NoLeader(error.to_string()))
-                }
-                Err(error) => Err(consensus_error(error)),
-            };
-        }
-        let Some(leader) = consensus.leader() else {
-            return Ok(Asked::NoLeader(NO_MAJORITY.to_owned()));
-        };
-        let peer = match self.membership.peers().peer(&leader.address) {
-            Ok(peer) => peer,
-            Err(failure) => return Ok(Asked::NoLeader(format!("the leader is not responding: {failure}"))),
-        };
-        let replaced = || consensus.leader().is_some_and(|other| other.id != leader.id);
-        let end = Cancelled::default();
-        let (done, end) = (&AtomicBool::new(false), &end);
-        let ran = std::thread::scope(|scope| {
-            // A leader that hangs is replaced, which ends this call; it may have run the statement before.
-            let watch = move || {
-                while !done.load(Ordering::Relaxed) {
-                    end.fetch_or(cancel.check().is_err() || replaced(), Ordering::Relaxed);
-                    std::thread::sleep(Duration::from_millis(10));
-                }
-            };
-            scope.spawn(watch);
-            let ran = peer.decide_with_warnings(statement, end);
-            done.store(true, Ordering::Relaxed);
-            ran
-        });
-        cancel.check()?;
-        match ran {
-            Ok((Decided::Done { text, changed, rows, version }, warnings)) => {
-                Ok(Asked::Done { outcome: given(text, rows)?, changed, version, warnings })
-            }
-            Ok((Decided::NotLeader, _)) => Ok(Asked::NoLeader(format!("{} is no longer the leader", leader.address))),
-            Err(_) if end.load(Ordering::Relaxed) => {
-                Err(Error::retryable("the leader changed during the statement: its outcome is unknown, check it before retrying"))
-            }
-            Err(failure) => Err(failure.into()),
-        }
+        })
     }
 
     /// Waits for the changes that the leader has made so far, unless this coordinator leads. Returns whether the catalog is newer than a version
@@ -148,7 +172,7 @@ impl ClusterAdmin {
         unknown.iter().all(|(id, _)| upgraded.contains(id))
     }
 
-    pub(super) fn wait_for(&self, version: u64, limit: Duration) {
+    pub(crate) fn wait_for(&self, version: u64, limit: Duration) {
         let began = Instant::now();
         loop {
             let (now, left) = (self.catalog().version, limit.saturating_sub(began.elapsed()));

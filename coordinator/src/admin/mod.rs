@@ -9,7 +9,7 @@ mod feature_level;
 pub(crate) mod fencing;
 mod identity;
 mod joining;
-mod leader;
+pub(crate) mod leader;
 pub(crate) mod listings;
 mod moves;
 pub(crate) mod probes;
@@ -35,13 +35,13 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 use stoa_catalog::decisions::Watermarks;
 use stoa_catalog::placement::PlacementKind;
-use stoa_catalog::{Catalog, CatalogError, Command, Database as CatalogDatabase, LeafState, NodeId, Partition};
-use stoa_engine::{DdlLocks, Error, Result, SessionDefaults, TableLocks, count};
+use stoa_catalog::{Catalog, CatalogError, Command, Database as CatalogDatabase, FeatureLevel, LeafState, NodeId, Partition};
+use stoa_engine::{Error, Result, SessionDefaults, TableLocks, count};
 use stoa_rpc::LeafPool;
 use stoa_rpc::leaf::Change;
 
 use crate::Membership;
-use crate::cluster;
+use crate::cluster::{self, DdlLeases};
 use crate::membership::consensus_error;
 use crate::processes::Processes;
 use crate::supervision::Supervision;
@@ -75,8 +75,8 @@ pub struct ClusterAdmin {
     giving: Mutex<()>,
     /// Tables that are being made, by database and name in lower case: on the leaves they may be there already.
     making: Arc<Mutex<HashSet<(String, String)>>>,
-    /// The table names that DDL statements on this coordinator hold.
-    pub(crate) ddl_locks: DdlLocks,
+    /// The DDL statements of the cluster, while this coordinator leads.
+    pub(crate) ddl: DdlLeases,
     pub(crate) table_locks: Arc<TableLocks>,
     /// The other coordinators that were seen to run a release that applies [`Command::Batch`].
     upgraded: Mutex<HashSet<NodeId>>,
@@ -109,7 +109,7 @@ impl ClusterAdmin {
             changing: Mutex::default(),
             giving: Mutex::default(),
             making: Arc::default(),
-            ddl_locks: DdlLocks::default(),
+            ddl: DdlLeases::default(),
             table_locks: Arc::default(),
             upgraded: Mutex::default(),
             clones: Mutex::default(),
@@ -367,6 +367,11 @@ fn usual_placement(catalog: &Catalog) -> PlacementKind {
 pub(crate) fn invalid(error: impl Into<CatalogError>) -> Error {
     let error = error.into();
     Error::Known(error.cause(), error.to_string())
+}
+
+/// Older coordinators would replace the calls with the values of one session.
+pub(crate) fn require_session_functions(catalog: &Catalog) -> Result<()> {
+    catalog.require(FeatureLevel::V2, "a session function in a definition").map_err(invalid)
 }
 
 fn view_of(catalog: &Catalog, name: &str) -> Result<cluster::Database> {

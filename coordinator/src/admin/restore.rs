@@ -130,7 +130,7 @@ fn planned(catalog: &Catalog, name: &str, definitions: &Definitions) -> Result<D
     if definitions.tables.iter().any(|table| stoa_engine::internal::stores_session_function(table.table()))
         || definitions.views.iter().any(|(_, sql)| stoa_sql::internal::calls_session_function(stoa_sql::Source::of(sql)))
     {
-        catalog.require(FeatureLevel::V2, "a session function in a definition").map_err(invalid)?;
+        super::require_session_functions(catalog)?;
     }
     let collation = definitions.collation.clone();
     if collation.is_some() {

@@ -31,6 +31,7 @@ impl Cluster {
             internal,
             client_transactions,
             principal: self.principal.clone(),
+            lease: self.lease.clone(),
             ..Cluster::named(database, &self.user, &self.shared)
         }
     }

@@ -15,6 +15,7 @@ use stoa_rpc::ipc::{RowForm, row_bytes};
 use stoa_rpc::{Failure, FailureKind};
 
 use self::senders::{Round, Route, Senders};
+use super::ddl::StagedTable;
 use super::fragments::{at, in_parallel};
 use super::transaction::{ClusterTransaction, Place};
 use super::{Cluster, Database, Summaries};
@@ -49,6 +50,8 @@ pub(super) struct ClusterRows {
     file: String,
     /// The table gets into the catalog together with these rows.
     creates: Option<(Arc<ClusterAdmin>, Claim)>,
+    /// The table is published after these rows.
+    staged: Option<StagedTable>,
 }
 
 /// The database of the unqualified tables in a query that feeds a load. `None`: that of the loaded table.
@@ -57,6 +60,11 @@ pub(super) type Home<'a> = Option<&'a Arc<Database>>;
 impl Cluster {
     /// Begins a load that also creates its table.
     pub(super) fn load_new_table(&self, def: TableDef, home: Home<'_>) -> Result<ClusterRows> {
+        if self.lease.is_some() {
+            let staged = StagedTable::create(self.on(&self.database), def)?;
+            let rows = self.load_table(&staged.hidden, home)?;
+            return Ok(ClusterRows { staged: Some(staged), ..rows });
+        }
         let def = self.newest(def);
         let claim = self.shared.admin.claim(&self.database, &def.name)?;
         let begin = || ClusterRows::begin(self, self.create_on_leaves(&def)?, Arc::new(def.clone()), home);
@@ -100,6 +108,7 @@ impl ClusterRows {
             names: RowNames::default(),
             file: String::new(),
             creates: None,
+            staged: None,
         })
     }
 
@@ -224,7 +233,7 @@ impl Rows for ClusterRows {
         let loads = self.senders.take().ok_or_else(over)?.finish().map_err(given_up)?;
         let loads: Vec<(Place, _)> = loads.into_iter().map(|sent| (sent.place, Mutex::new(sent.load))).collect();
         in_parallel(&loads, |(place, load)| load.lock().prepare().map_err(|e| at(&place.0, e))).map_err(given_up)?;
-        let ClusterRows { database, def, summaries, transaction, rows, creates, .. } = *self;
+        let ClusterRows { database, def, summaries, transaction, rows, creates, staged, .. } = *self;
         // The threads that had it too have ended.
         let lasts = || Error::Node(Failure::new(FailureKind::Fatal, "the load has already finished"));
         let mut transaction = Arc::into_inner(transaction).ok_or_else(lasts)?;
@@ -245,6 +254,7 @@ impl Rows for ClusterRows {
             let definition = Definition::new(TableDef::clone(&def));
             admin.change(&Command::CreateTable { database: database.clone(), definition })?;
         }
+        staged.map_or(Ok(()), StagedTable::publish)?;
         summaries.forget(&database, &def.name);
         Ok(rows)
     }

@@ -53,8 +53,7 @@ impl ClusterStore for Cluster {
     }
 
     fn check_session_functions(&self) -> Result<()> {
-        let required = self.shared.admin.catalog().require(FeatureLevel::V2, "a session function in a definition");
-        required.map_err(|error| Error::Invalid(error.to_string()))
+        crate::admin::require_session_functions(&self.shared.admin.catalog())
     }
 
     fn check(&self, statement: &Statement) -> Result<()> {
@@ -161,6 +160,10 @@ impl ClusterStore for Cluster {
         auth.sees(&auth.table(name))
     }
 
+    fn has_typed_ddl(&self) -> bool {
+        self.shared.admin.catalog().feature_level >= FeatureLevel::V2
+    }
+
     fn forward(&self, sql: &str, cancel: &CancelToken) -> Result<Option<(Outcome, Option<u64>)>> {
         self.forward_with_warnings(sql, cancel, &mut vec![])
     }
@@ -176,11 +179,7 @@ impl ClusterStore for Cluster {
         // Only the leader knows whether it has committed, so it enforces the timeout.
         cancel.check()?;
         cancel.stop_timer();
-        let (admin, before) = (&self.shared.admin, self.shared.admin.catalog());
-        let forwarded = match admin.forward(&statement, cancel, warnings) {
-            Err(error) if error.is_retryable() => Some((admin.completed_removal(sql, &before).ok_or(error)?, None)),
-            forwarded => forwarded?,
-        };
+        let forwarded = self.shared.admin.forward(&statement, cancel, warnings)?;
         cancel.start_timer()?;
         Ok(forwarded)
     }

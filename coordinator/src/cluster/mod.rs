@@ -7,6 +7,7 @@ mod backup;
 mod chain;
 mod client_transactions;
 mod database;
+mod ddl;
 mod derived_files;
 mod elsewhere;
 mod fragments;
@@ -51,6 +52,7 @@ use crate::principal::Principal;
 pub(crate) use backup::backup;
 pub(crate) use client_transactions::ClientTransactions;
 pub use database::Database;
+pub(crate) use ddl::DdlLeases;
 pub(crate) use fragments::{at, in_parallel};
 pub use in_doubt::{Transactions, Watch};
 pub use numbers::QueryNumbers;
@@ -71,6 +73,8 @@ pub struct Cluster {
     client_transactions: Arc<ClientTransactions>,
     /// If queries leave out some partitions: whether each was online when the session asked for that.
     there: Mutex<Option<Vec<bool>>>,
+    /// For one DDL statement on a coordinator that does not lead.
+    lease: Option<Arc<ddl::LeaderLease>>,
 }
 
 /// What the sessions of a coordinator share.
@@ -123,7 +127,7 @@ impl Cluster {
     pub fn named(database: &str, user: &str, shared: &Shared) -> Cluster {
         let client_transactions = Arc::new(ClientTransactions::new(&shared.transactions));
         let (database, user, there) = (database.to_lowercase(), user.to_owned(), Mutex::default());
-        Cluster { database, internal: false, user, principal: Arc::default(), shared: shared.clone(), client_transactions, there }
+        Cluster { database, internal: false, user, principal: Arc::default(), shared: shared.clone(), client_transactions, there, lease: None }
     }
 
     /// A live or dropped database by its storage name, for the cluster's own work.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use stoa_catalog::{Catalog, Command, FeatureLevel, Privilege, Scope};
 use stoa_columnstore::{SchemaChange, TableDef, decode_definition};
 use stoa_engine::{ClusterStore, Dropped, Error, RecycleBin, Result, Store};
+use stoa_rpc::internal::DdlStep;
 use stoa_rpc::leaf::{Change, REFERENCE};
 
 use super::{Cluster, Shared};
@@ -13,6 +14,9 @@ use crate::admin::{TableClass, invalid};
 
 impl RecycleBin for Cluster {
     fn retention(&self) -> Duration {
+        if let Some(lease) = &self.lease {
+            return lease.grant.retention;
+        }
         let admin = &self.shared.admin;
         if admin.catalog().feature_level >= FeatureLevel::V1 { admin.drop_retention } else { Duration::ZERO }
     }
@@ -31,6 +35,9 @@ impl RecycleBin for Cluster {
     }
 
     fn free_space(&self) -> Option<u64> {
+        if let Some(lease) = &self.lease {
+            return lease.grant.free_space;
+        }
         let (catalog, reports) = (self.shared.admin.catalog(), self.shared.admin.supervision().reports());
         let online = reports.iter().filter(|(id, _)| catalog.is_online(**id)).map(|(_, report)| report);
         online.filter(|report| report.copies.iter().any(|copy| copy.ordinal != REFERENCE)).filter_map(|report| report.free).min()
@@ -45,6 +52,9 @@ impl RecycleBin for Cluster {
     }
 
     fn rename_database(&self, from: &str, to: &str) -> Result<()> {
+        if let Some(lease) = &self.lease {
+            return lease.run(&self.database, DdlStep::RenameDatabase { from: from.to_owned(), to: to.to_owned() }, true);
+        }
         let (admin, auth) = (&self.shared.admin, self.auth());
         let database = auth.catalog.resolve_any(from).map_err(invalid)?;
         if let Some(dropped) = database.dropped() {
@@ -75,7 +85,10 @@ impl RecycleBin for Cluster {
     }
 
     fn purge_database(&self, name: &str) -> Result<()> {
-        self.shared.admin.purge_database(name)
+        match &self.lease {
+            Some(lease) => lease.run(&self.database, DdlStep::PurgeDatabase(name.to_owned()), true),
+            None => self.shared.admin.purge_database(name),
+        }
     }
 }
 

@@ -10,10 +10,12 @@ use stoa_columnstore::{SchemaChange, TableDef, TableState, TableVersion};
 use stoa_engine::{Error, Result, Store, renamed_change};
 use stoa_exec::CancelToken;
 use stoa_plan::names::{LocalName, TableName};
+use stoa_rpc::internal::DdlStep;
 use stoa_rpc::leaf::Change;
 use stoa_rpc::{Cause, Failure, FailureKind};
 
 use super::Cluster;
+use super::ddl::encode_change;
 use crate::admin::{Claim, TableClass};
 
 /// A change with its database, in whose terms it names tables.
@@ -22,6 +24,10 @@ type Placed = (Cluster, SchemaChange);
 impl Cluster {
     /// See [`Store::commit_schema`].
     pub(super) fn commit_changes(&self, changes: &[SchemaChange]) -> Result<()> {
+        if let Some(lease) = &self.lease {
+            let only_locks = changes.iter().all(|change| change.redefined().is_some_and(|(_, def)| def.is_locked()));
+            return lease.run(&self.database, DdlStep::Commit(changes.iter().map(encode_change).collect()), !only_locks);
+        }
         let replaces_view = replaces_view(changes);
         let changes = changes.iter().map(|change| self.place(change)).collect::<Result<Vec<Placed>>>()?;
         let _claims = changes.iter().map(|(home, change)| home.prepare_leaves(change)).collect::<Result<Vec<_>>>()?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_catalog::{Command, Definition, Privilege, Scope};
-use stoa_columnstore::{AlterTable, MergeState, MergeStatus, SchemaChange, StorageRequest, Table, TableDef};
+use stoa_columnstore::{AlterTable, MergeState, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableState, encode_definition};
 use stoa_engine::{
     ClientProcess, ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans,
     RecycleBin, Result, RetryLimit, Rows, Sequences, SessionDefaults, Store, TableCheck, TableLocks, Transaction, existing,
@@ -15,10 +15,12 @@ use stoa_exec::{
 };
 use stoa_plan::distribute::{self, Net};
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
+use stoa_rpc::internal::DdlStep;
 use stoa_rpc::leaf::{OptimizeHow, REFERENCE};
 use stoa_sql::Optimize;
 
 use super::Cluster;
+use super::ddl::LeaderLease;
 use super::elsewhere::plain;
 use super::fragments::{at, in_parallel};
 use super::transaction::ClusterTransaction;
@@ -129,6 +131,9 @@ impl Store for Cluster {
         if let Some((other, _)) = self.elsewhere(&def.name) {
             return other.create_table(plain(&def));
         }
+        if let Some(lease) = &self.lease {
+            return lease.run(&self.database, DdlStep::CreateTable(encode_definition(&def)), def.state() == TableState::Live);
+        }
         let def = self.newest(def);
         let _claim = self.shared.admin.claim(&self.database, &def.name)?;
         // What a try leaves on the leaves, the next one removes.
@@ -159,6 +164,9 @@ impl Store for Cluster {
             return other.create_view(name, sql, or_replace);
         }
         let (name, sql) = (name.to_owned(), sql.to_owned());
+        if let Some(lease) = &self.lease {
+            return lease.run(&self.database, DdlStep::CreateView { name, sql, or_replace }, true);
+        }
         self.shared.admin.change(&Command::CreateView { database: self.storage_name()?, name, sql, or_replace })?;
         if or_replace {
             self.shared.admin.wait_for_followers();
@@ -173,7 +181,7 @@ impl Store for Cluster {
         if if_exists && !self.view()?.views.contains_key(&name.to_lowercase()) {
             return Ok(());
         }
-        self.shared.admin.change(&Command::DropView { database: self.storage_name()?, name: name.to_owned() })
+        self.commit_changes(&[SchemaChange::DropView(name.to_owned())])
     }
 
     fn cluster(&self) -> Option<&dyn ClusterStore> {
@@ -312,7 +320,38 @@ impl Store for Cluster {
     }
 
     fn ddl_locks(&self) -> &DdlLocks {
-        &self.shared.admin.ddl_locks
+        &self.shared.admin.ddl.locks
+    }
+
+    fn begin_ddl(&self, cancel: &CancelToken) -> Result<Option<Arc<dyn Store>>> {
+        if !self.has_typed_ddl() {
+            return Ok(None);
+        }
+        let lease = LeaderLease::begin(&self.shared.admin, &self.user, cancel)?;
+        Ok(lease.map(|lease| Arc::new(Cluster { lease: Some(Arc::new(lease)), ..self.on(&self.database) }) as Arc<dyn Store>))
+    }
+
+    fn lock_names(&self, names: &[String], cancel: &CancelToken) -> Result<()> {
+        match &self.lease {
+            Some(lease) => lease.lock(&self.database, names, cancel),
+            None => self.ddl_locks().acquire(&self.database, names, cancel),
+        }
+    }
+
+    fn unlock_names(&self, names: &[String]) {
+        match &self.lease {
+            // A failure ends the lease, which releases them too.
+            Some(lease) => drop(lease.run(&self.database, DdlStep::Unlock(names.to_vec()), false)),
+            None => self.ddl_locks().release(&self.database, names),
+        }
+    }
+
+    fn forward_command(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Option<Outcome>> {
+        let before = self.shared.admin.catalog();
+        match self.forward(&command.sql(), cancel) {
+            Err(error) if error.is_retryable() => self.shared.admin.completed_removal(command, &before).ok_or(error).map(Some),
+            forwarded => Ok(forwarded?.map(|(outcome, _)| outcome)),
+        }
     }
 
     fn truncate(&self, table: &str, cancel: &CancelToken) -> Result<()> {

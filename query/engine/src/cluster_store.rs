@@ -210,6 +210,12 @@ pub trait ClusterStore {
     /// If nothing would be left.
     fn leave_out(&self, offline: bool) -> Result<String>;
 
+    /// Whether DDL runs on [`Store::begin_ddl`]. Otherwise its text goes to [`ClusterStore::forward`].
+    #[doc(hidden)]
+    fn has_typed_ddl(&self) -> bool {
+        false
+    }
+
     /// Has the leader run a statement that changes the catalog: what it gave, and how many rows it changed if it is one that does. `None`:
     /// this coordinator leads, and runs it itself.
     ///

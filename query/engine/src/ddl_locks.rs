@@ -1,6 +1,6 @@
 //! Serializes DDL by table name, and makes writers wait for a table that DDL has locked.
 //!
-//! All DDL of a store runs in one process, on a cluster the leader. So a staged or locked table whose name no statement holds there was
+//! One process has the locks of a store, on a cluster the leader. So a staged or locked table whose name no statement holds there was
 //! abandoned.
 
 use std::collections::BTreeSet;
@@ -27,42 +27,61 @@ pub struct DdlLocks {
     released: Condvar,
 }
 
+impl DdlLocks {
+    /// Waits for all names at once, so that statements cannot deadlock. Unqualified names are those of `database`.
+    ///
+    /// # Errors
+    /// If the wait is cancelled.
+    #[doc(hidden)]
+    pub fn acquire(&self, database: &str, names: &[String], cancel: &CancelToken) -> Result<()> {
+        let keys: Vec<Key> = names.iter().map(|name| key(database, name)).collect();
+        let mut held = self.held.lock();
+        while keys.iter().any(|key| held.contains(key)) {
+            cancel.check()?;
+            self.released.wait_for(&mut held, POLL);
+        }
+        held.extend(keys);
+        Ok(())
+    }
+
+    /// Releases names that the caller holds.
+    #[doc(hidden)]
+    pub fn release(&self, database: &str, names: &[String]) {
+        let keys: Vec<Key> = names.iter().map(|name| key(database, name)).collect();
+        self.held.lock().retain(|key| !keys.contains(key));
+        self.released.notify_all();
+    }
+}
+
 /// Holds table names until it is dropped.
 pub(crate) struct DdlGuard<'s> {
-    locks: &'s DdlLocks,
-    keys: Vec<Key>,
+    store: &'s dyn Store,
+    names: Vec<String>,
 }
 
 impl<'s> DdlGuard<'s> {
-    /// Waits for all names at once, so that statements cannot deadlock.
     pub fn acquire(store: &'s dyn Store, names: &[&str], cancel: &CancelToken) -> Result<DdlGuard<'s>> {
-        let (locks, keys): (_, Vec<Key>) = (store.ddl_locks(), names.iter().map(|name| key(store, name)).collect());
-        let mut held = locks.held.lock();
-        while keys.iter().any(|key| held.contains(key)) {
-            cancel.check()?;
-            locks.released.wait_for(&mut held, POLL);
-        }
-        held.extend(keys.iter().cloned());
-        Ok(DdlGuard { locks, keys })
+        let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
+        store.lock_names(&names, cancel)?;
+        Ok(DdlGuard { store, names })
     }
 
-    pub fn try_acquire(store: &'s dyn Store, name: &str) -> Option<DdlGuard<'s>> {
-        let (locks, key) = (store.ddl_locks(), key(store, name));
-        let is_free = locks.held.lock().insert(key.clone());
-        is_free.then(|| DdlGuard { locks, keys: vec![key] })
+    /// Only for the process that has the locks.
+    fn try_acquire(store: &'s dyn Store, name: &str) -> Option<DdlGuard<'s>> {
+        let is_free = store.ddl_locks().held.lock().insert(key(store.database_name(), name));
+        is_free.then(|| DdlGuard { store, names: vec![name.to_owned()] })
     }
 }
 
 impl Drop for DdlGuard<'_> {
     fn drop(&mut self) {
-        self.locks.held.lock().retain(|key| !self.keys.contains(key));
-        self.locks.released.notify_all();
+        self.store.unlock_names(&self.names);
     }
 }
 
-fn key(store: &dyn Store, name: &str) -> Key {
+fn key(home: &str, name: &str) -> Key {
     let TableName { database, table } = TableName::decode(name);
-    (database.unwrap_or(store.database_name()).to_owned(), table.to_lowercase())
+    (database.unwrap_or(home).to_owned(), table.to_lowercase())
 }
 
 /// Drops a table if it is staged, and unlocks it if it is locked. The caller holds its name.

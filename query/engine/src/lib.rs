@@ -15,6 +15,7 @@ mod backup;
 #[cfg(feature = "backup")]
 mod backups;
 mod cluster_store;
+mod compat;
 mod consumer;
 mod context;
 mod databases;
@@ -56,7 +57,8 @@ mod writes;
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::ddl::forwarded::stores_session_function;
+    pub use crate::ddl::schema::staged_definition;
+    pub use crate::ddl::variables::stores_session_function;
 }
 
 pub use activity::{Activity, percent};

@@ -277,6 +277,42 @@ pub trait Store: Send + Sync {
         &SHARED
     }
 
+    /// The store on which one DDL statement runs; `None`: this one. It has every schema change and grant that was committed before.
+    ///
+    /// If the statement loses its locks, its next change fails with [`Error::is_altered`], and it can start again.
+    ///
+    /// # Errors
+    /// If the catalog cannot be changed now, or the wait is cancelled.
+    #[doc(hidden)]
+    fn begin_ddl(&self, _cancel: &CancelToken) -> Result<Option<Arc<dyn Store>>> {
+        Ok(None)
+    }
+
+    /// Waits until no other DDL statement holds these names, and takes them. The store then has the latest definitions.
+    ///
+    /// # Errors
+    /// If the wait is cancelled, or the statement has lost its locks.
+    #[doc(hidden)]
+    fn lock_names(&self, names: &[String], cancel: &CancelToken) -> Result<()> {
+        self.ddl_locks().acquire(self.database_name(), names, cancel)
+    }
+
+    /// Releases the names of [`Store::lock_names`].
+    #[doc(hidden)]
+    fn unlock_names(&self, names: &[String]) {
+        self.ddl_locks().release(self.database_name(), names);
+    }
+
+    /// Has the process that owns the catalog run a command that changes it; `None`: that is this process.
+    ///
+    /// # Errors
+    /// Those of the command, or that there is no leader.
+    #[doc(hidden)]
+    fn forward_command(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Option<Outcome>> {
+        let forwarded = self.cluster().map_or(Ok(None), |cluster| cluster.forward(&command.sql(), cancel))?;
+        Ok(forwarded.map(|(outcome, _)| outcome))
+    }
+
     /// The locks of LOCK TABLES. By default all stores of the process share them.
     fn table_locks(&self) -> &Arc<TableLocks> {
         static SHARED: LazyLock<Arc<TableLocks>> = LazyLock::new(Arc::default);

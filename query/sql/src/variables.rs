@@ -1,7 +1,7 @@
 //! References to session state in expressions: `@name`, `@@name`, and functions such as `connection_id()`.
 //!
-//! The binder asks the [`Catalog`] for their typed values each time a statement runs. DDL captures the values of variables, because the
-//! catalog outlives the session: see [`inline_variables`]. Calls of functions are stored, and bound for each session that uses them.
+//! The binder asks the [`Catalog`] for their typed values each time a statement runs. Definitions capture the values of variables, because
+//! the catalog outlives the session: see [`capture_variables`]. Calls of functions are stored, and bound for each session that uses them.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -106,8 +106,11 @@ fn is_call(tokens: &[TokenWithSpan], at: usize, dialect: Dialect) -> bool {
 /// Keeps the meaning of the session functions in a stored expression of a dialect, since it may be bound in another one.
 pub(crate) fn pin_functions(tokens: &mut [TokenWithSpan], dialect: Dialect) {
     for at in (0..tokens.len()).filter(|_| dialect.is_mysql()) {
-        if is_call(tokens, at, dialect) {
-            tokens[at].token = Token::make_word(&format!("{AS_MYSQL}{}", tokens[at].token), None);
+        if let Token::Word(name) = &tokens[at].token
+            && !name.value.starts_with(AS_MYSQL)
+            && is_call(tokens, at, dialect)
+        {
+            tokens[at].token = Token::make_word(&format!("{AS_MYSQL}{}", name.value), None);
         }
     }
 }
@@ -156,6 +159,18 @@ fn query_start(tokens: &[TokenWithSpan]) -> Option<usize> {
 /// # Errors
 /// If the text cannot be tokenized, or a system variable does not exist.
 pub fn inline_variables(source: Source<'_>, catalog: &dyn Catalog) -> Result<Option<SourceBuf>, SqlError> {
+    inline(source, catalog, true)
+}
+
+/// As [`inline_variables`], except in the query of CREATE TABLE AS, which is not stored.
+///
+/// # Errors
+/// As [`inline_variables`].
+pub fn capture_variables(source: Source<'_>, catalog: &dyn Catalog) -> Result<Option<SourceBuf>, SqlError> {
+    inline(source, catalog, false)
+}
+
+fn inline(source: Source<'_>, catalog: &dyn Catalog, in_query: bool) -> Result<Option<SourceBuf>, SqlError> {
     let Source { text, dialect, .. } = source;
     let (tokens, lines) = (source.tokens()?, Lines::new(text));
     // The variables of a pipeline are fields of its records.
@@ -164,23 +179,65 @@ pub fn inline_variables(source: Source<'_>, catalog: &dyn Catalog) -> Result<Opt
     }
     let mut found = BTreeMap::new();
     for tokens in tokens.split(|token| token.token == Token::SemiColon) {
-        let stored = stored_part(tokens).unwrap_or_default();
-        for at in (0..tokens.len()).filter(|at| !stored.contains(at) || !is_call(tokens, *at, dialect)) {
+        let (stored, key_starts) = (stored_part(tokens), key_starts(tokens));
+        let end = stored.as_ref().filter(|_| !in_query).map_or(tokens.len(), |stored| stored.end);
+        let stored = stored.unwrap_or_default();
+        for at in (0..end).filter(|at| !stored.contains(at) || !is_call(tokens, *at, dialect)) {
             if let Some((variable, length)) = reference(tokens, at, dialect) {
-                found.insert(lines.offset(tokens[at].span.start), (lines.offset(tokens[at + length - 1].span.end), variable));
+                let is_key = key_starts[at].is_some_and(|parentheses| ends_key(&tokens[at + length..], parentheses));
+                let end = lines.offset(tokens[at + length - 1].span.end);
+                found.insert(lines.offset(tokens[at].span.start), (end, variable, is_key));
             }
         }
     }
     let (mut inlined, mut copied) = (String::new(), 0);
-    for (start, (end, variable)) in &found {
+    for (start, (end, variable, is_key)) in &found {
         inlined.push_str(text.get(copied..*start).unwrap_or_default());
-        inlined.push_str(&constant_sql(&catalog.variable(variable)?)?);
+        let constant = constant_sql(&catalog.variable(variable)?)?;
+        // A bare integer would be the position of a column.
+        let is_position = *is_key && constant.bytes().all(|byte| byte.is_ascii_digit());
+        inlined.push_str(&if is_position { format!("({constant} + 0)") } else { constant });
         copied = *end;
         if inlined.len() > MAX_INLINED {
             return Err(SqlError::new("the statement exceeds 64 MiB with the values of its variables"));
         }
     }
     Ok((!found.is_empty()).then(|| SourceBuf { text: inlined + &text[copied..], dialect }))
+}
+
+/// For each token that begins a key of ORDER BY, GROUP BY or DISTINCT ON, the number of the key's parentheses before it.
+fn key_starts(tokens: &[TokenWithSpan]) -> Vec<Option<usize>> {
+    let (mut in_keys, mut outer, mut start) = (false, vec![], None);
+    let each = |(at, token): (usize, &TokenWithSpan)| {
+        let follows = |back: usize, words: &[&str]| at.checked_sub(back).is_some_and(|at| is_one_of(&tokens[at].token, words));
+        let own = start.take();
+        match &token.token {
+            Token::LParen => {
+                let opens_list = follows(1, &["ON"]) && follows(2, &["DISTINCT"]) || in_keys && follows(1, &["ROLLUP", "CUBE", "SETS"]);
+                start = if opens_list { Some(0) } else { own.map(|parentheses: usize| parentheses + 1) };
+                outer.push(std::mem::replace(&mut in_keys, start.is_some()));
+            }
+            Token::RParen => in_keys = outer.pop().unwrap_or(false),
+            Token::Comma if in_keys => start = Some(0),
+            word if is_one_of(word, &["BY"]) && follows(1, &["ORDER", "GROUP"]) => (in_keys, start) = (true, Some(0)),
+            word if is_one_of(word, &["LIMIT", "SELECT", "VALUES"]) => in_keys = false,
+            _ => {}
+        }
+        own
+    };
+    tokens.iter().enumerate().map(each).collect()
+}
+
+/// Whether a key ends before these tokens, apart from its closing parentheses.
+fn ends_key(rest: &[TokenWithSpan], parentheses: usize) -> bool {
+    const OPERATORS: [&str; 14] =
+        ["AND", "OR", "XOR", "NOT", "IS", "IN", "BETWEEN", "LIKE", "ILIKE", "REGEXP", "RLIKE", "DIV", "MOD", "COLLATE"];
+    let closing = rest.iter().take(parentheses).take_while(|token| token.token == Token::RParen).count();
+    rest.get(closing).is_none_or(|next| match &next.token {
+        Token::Comma | Token::RParen => true,
+        word @ Token::Word(_) => !is_one_of(word, &OPERATORS),
+        _ => false,
+    })
 }
 
 /// Whether a statement refers to a variable.
@@ -203,10 +260,10 @@ fn reference(tokens: &[TokenWithSpan], at: usize, dialect: Dialect) -> Option<(V
     }
     match (token(0)?, token(1), token(2)) {
         (Token::AtSign, Some(Token::Word(name)), _) => Some((Variable::User(name.value.to_lowercase()), 2)),
-        (Token::Word(word), ..) if word.quote_style.is_some() => None,
         (Token::Word(word), Some(Token::LParen), Some(Token::RParen)) => {
             Some((Variable::of_function(&word.value.to_lowercase(), dialect)?, 3))
         }
+        (Token::Word(word), ..) if word.quote_style.is_some() => None,
         (Token::Word(word), Some(Token::Period), Some(Token::Word(field))) => {
             Some((Variable::named(&word.value, Some(&field.value))?, 3))
         }
@@ -248,5 +305,30 @@ mod tests {
                 assert!(inlined.ends_with(&format!("{columns} {}", query.replace("user()", "'ada'"))), "{inlined}");
             }
         }
+    }
+
+    #[test]
+    fn captured_integers_are_not_positions() {
+        let values = [(Variable::User("n".to_owned()), Literal { ty: DataType::Int64, value: Value::Int(2) })];
+        let session = SessionNames::default();
+        let catalog = OneTable { table: None, session: &session, values: &values };
+        // `#` marks a whole key.
+        for query in [
+            "SELECT a, @n FROM t ORDER BY #, (#) DESC, round(a, @n), (@n) + a, # LIMIT @n, @n",
+            "SELECT DISTINCT ON (#, #) a, @n FROM t ORDER BY #",
+            "SELECT @n + a FROM t GROUP BY @n + a, ROLLUP (#, a), GROUPING SETS ((#), (a, #)), @n IS NULL UNION SELECT a, @n",
+        ] {
+            let sql = format!("CREATE VIEW v AS {query}");
+            let captured = capture_variables(Source::of(&sql.replace('#', "@n")), &catalog).unwrap().unwrap().text;
+            assert_eq!(captured, sql.replace('#', "(2 + 0)").replace("@n", "2"));
+        }
+        let captured = capture_variables(Source::of("CREATE TABLE t (a INT DEFAULT @n) AS SELECT @n"), &catalog);
+        assert_eq!(captured.unwrap().unwrap().text, "CREATE TABLE t (a INT DEFAULT 2) AS SELECT @n");
+    }
+
+    #[test]
+    fn quoted_names_call_session_functions() {
+        assert!(calls_session_function(Source::of("/* dialect: mysql */ SELECT `user`()")));
+        assert!(!calls_session_function(Source::of("/* dialect: mysql */ SELECT `user`")));
     }
 }

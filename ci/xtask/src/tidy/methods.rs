@@ -18,7 +18,7 @@ const MAX_METHODS: usize = 100;
 
 /// The types above the limit, each with its exact count. Lower a ceiling when its type shrinks; never raise one or add a row.
 const CEILINGS: &[(&str, usize)] =
-    &[("stoa_sql::Binder", 493), ("stoa_coordinator::ClusterAdmin", 163), ("stoa_columnstore::Database", 149)];
+    &[("stoa_sql::Binder", 493), ("stoa_coordinator::ClusterAdmin", 162), ("stoa_columnstore::Database", 149)];
 
 /// The number of types that a failure lists.
 const LISTED: usize = 10;

@@ -17,7 +17,7 @@ const LAYERS: [(&str, &str); 5] = [
         "self+error+ingest_error+retry+memory+outcome+consumer+visible+plan_json+pipeline_status+history+activity+store+cluster_store+plan_cache+\
          sequence_ranges+ddl_locks+table_locks+lock_wait+recycle_bin+resource_pools+databases+stored_values+files+file_access+\
          file_tables+given_tables+remote+backup+backups context authorization names transaction statements writes ddl session+pipelines \
-         ttl+embedded+admin",
+         ttl+embedded+admin compat",
     ),
     (
         "query/sql/src/lib.rs",

@@ -3,6 +3,7 @@
 mod cluster;
 mod concurrent;
 mod crash;
+mod followers;
 mod indexes;
 mod materialized_views;
 mod model;

@@ -9,6 +9,7 @@ use stoa_replication::{Mismatch, NodeInfo};
 use stoa_schema::coordinator_capnp::{gate, peer};
 use tokio::sync::mpsc;
 
+use super::ddl::{self, DdlReply, DdlRequest};
 use super::messages::{read_decided, read_entered, read_process, read_status, write_for_leader};
 use super::{Decided, ForLeader, ListedProcess, PeerService, PeerStatus};
 use crate::connection::{Connection, Connections, LinkState, NodeKind, Remote, SHORT, connect, first_reply};
@@ -82,6 +83,10 @@ impl Connection for RemotePeer {
     }
 }
 
+fn check(cancelled: &Cancelled) -> Result<()> {
+    if cancelled.load(Ordering::Relaxed) { Err(Failure::cancelled()) } else { Ok(()) }
+}
+
 impl PeerService for RemotePeer {
     fn node_info(&self) -> NodeInfo {
         self.node
@@ -117,11 +122,18 @@ impl PeerService for RemotePeer {
             let response = request.send().promise.await?;
             Ok((read_decided(response.get()?.get_result()?)?, read_texts(response.get()?.get_warnings()?)?))
         });
-        let (_, nothing) = mpsc::channel::<()>(1);
-        row_stream::drain(nothing, outcome, &mut |_| match cancelled.load(Ordering::Relaxed) {
-            true => Err(Failure::cancelled()),
-            false => Ok(()),
-        })
+        row_stream::drain(mpsc::channel::<()>(1).1, outcome, &mut |_| check(cancelled))
+    }
+
+    fn ddl(&self, request: &DdlRequest, cancelled: &Cancelled) -> Result<DdlReply> {
+        let step = request.clone();
+        let outcome = self.remote.start(move |peer| async move {
+            let mut request = peer.ddl_request();
+            ddl::write_request(&step, request.get().init_request())?;
+            let response = request.send().promise.await.map_err(newer_call)?;
+            Ok(ddl::read_reply(response.get()?.get_result()?)?)
+        });
+        row_stream::drain(mpsc::channel::<()>(1).1, outcome, &mut |_| check(cancelled))
     }
 
     fn table_locks(&self, id: u64, step: LockStep, locks: &[TableLock]) -> Result<bool> {

@@ -1,6 +1,7 @@
 //! What coordinators offer to each other, as blocking calls.
 
 pub(crate) mod client;
+pub(crate) mod ddl;
 pub(crate) mod messages;
 pub(crate) mod server;
 mod table_locks;
@@ -9,6 +10,7 @@ use std::time::Duration;
 
 use stoa_admin::{LockStep, TableLock};
 
+use self::ddl::{DdlReply, DdlRequest};
 use crate::replication::NodeInfo;
 use crate::session::Cancelled;
 use crate::{Failure, FailureKind, Result};
@@ -46,6 +48,15 @@ pub trait PeerService: Send + Sync {
     /// As [`PeerService::decide`].
     fn decide_with_warnings(&self, statement: &ForLeader, cancelled: &Cancelled) -> Result<(Decided, Vec<String>)> {
         Ok((self.decide(statement, cancelled)?, vec![]))
+    }
+
+    /// Runs a step of a DDL statement, as the leader. A step that waits ends soon after `cancelled` is set.
+    ///
+    /// # Errors
+    /// If it does not answer. The step's own failure is in the reply.
+    #[doc(hidden)]
+    fn ddl(&self, _request: &DdlRequest, _cancelled: &Cancelled) -> Result<DdlReply> {
+        Err(Failure::new(FailureKind::Retryable, "this node is not a coordinator"))
     }
 
     /// Applies a step to a set of table locks. Returns whether they are granted, or were until their release.

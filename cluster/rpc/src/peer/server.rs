@@ -60,6 +60,15 @@ impl peer::Server for PeerServer {
         Ok(())
     }
 
+    async fn ddl(self: Rc<Self>, params: peer::DdlParams, mut results: peer::DdlResults) -> capnp::Result<()> {
+        let request = super::ddl::read_request(params.get()?.get_request()?)?;
+        let (service, cancelled) = (self.service()?, Cancelled::default());
+        let _guard = CancelOnDrop(cancelled.clone());
+        let reply = blocking(move || service.ddl(&request, &cancelled)).await?;
+        super::ddl::write_reply(&reply, results.get().init_result());
+        Ok(())
+    }
+
     async fn announce(self: Rc<Self>, params: peer::AnnounceParams, mut results: peer::AnnounceResults) -> capnp::Result<()> {
         let (service, mut address) = (self.service()?, params.get()?.get_address()?.to_string()?);
         if let Some(listen) = address.parse::<SocketAddr>().ok().filter(|listen| listen.ip().is_unspecified()) {

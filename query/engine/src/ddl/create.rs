@@ -86,7 +86,7 @@ pub(crate) fn create_table_as(writes: &Writes, table: &CreateTable, query: &Quer
 }
 
 /// Fills a temporary table that the leader has created for CREATE TABLE AS.
-pub(super) fn fill_created(writes: &Writes, table: &str, query: &QueryText, cancel: &CancelToken) -> Result<String> {
+pub(crate) fn fill_created(writes: &Writes, table: &str, query: &QueryText, cancel: &CancelToken) -> Result<String> {
     let plan = writes.queries().physical(stoa_sql::bind_table_query(query, &writes.queries().view())?.0)?;
     let rows = with_retries(writes, cancel, |must_stream| {
         load(writes, writes.store().rows(table)?, &mut |rows| write_query(writes, &plan, rows, must_stream, cancel))

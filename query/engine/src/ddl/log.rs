@@ -3,13 +3,22 @@
 //! Every field is a string value, which the log formats quote and escape. So no name can forge a line or a field.
 
 use stoa_admin::AdminCommand;
-use stoa_sql::{Access, Statement, redact_statement};
+use stoa_sql::{Access, CreateTable, Statement, quote_identifier, redact_statement};
 
 use super::Ddl;
 use crate::{Error, Result};
 
 /// Characters of CREATE TABLE AS that are logged; its query may contain any amount of data.
 const MAX_QUERY_CHARS: usize = 4096;
+
+/// The statement that creates the table of an ingest.
+pub(crate) fn create_text(create: &CreateTable) -> String {
+    let columns: Vec<_> =
+        create.columns.iter().map(|column| format!("{} {}", quote_identifier(&column.name), column.sql_type)).collect();
+    let or_replace = if create.or_replace { " OR REPLACE" } else { "" };
+    let temporary = if create.temporary { " TEMPORARY" } else { "" };
+    format!("CREATE{or_replace}{temporary} TABLE {} ({})", quote_identifier(&create.name), columns.join(", "))
+}
 
 impl Ddl<'_> {
     /// Logs a statement that has ended, if it is DDL or administration.

@@ -1,4 +1,6 @@
 //! Statements that change the catalog. Each commits its changes through a [`schema::SchemaTransaction`].
+//!
+//! They bind and evaluate in the client's session, on the store from [`crate::Store::begin_ddl`].
 
 pub(crate) mod alter;
 pub(crate) mod check_table;
@@ -8,9 +10,8 @@ mod declarations;
 pub(crate) mod definition;
 pub(crate) mod drop;
 mod foreign_keys;
-pub(crate) mod forwarded;
 pub(crate) mod indexes;
-mod log;
+pub(crate) mod log;
 pub(crate) mod materialized_views;
 pub(crate) mod optimize;
 mod pipeline_guards;
@@ -23,11 +24,12 @@ pub(crate) mod sequences;
 mod series;
 pub(crate) mod temporary;
 mod ttl;
+pub(crate) mod variables;
 pub(crate) mod views;
 
 use crate::writes::Writes;
 
-/// Prepares the DDL of a session, and decides where it runs.
+/// Prepares the DDL of a session.
 pub(crate) struct Ddl<'a> {
     pub writes: &'a Writes,
 }

@@ -14,7 +14,7 @@ use stoa_plan::names::{TableName, has_reserved_character, qualified, relative};
 
 use super::recycle::with_hint;
 use super::schema::SchemaTransaction;
-use super::{forwarded, sequences, ttl};
+use super::{sequences, ttl, variables};
 use crate::databases::Names;
 use crate::names::{kinds, same_name};
 use crate::statements::expressions;
@@ -47,7 +47,7 @@ fn restore(writes: &Writes, source: &Source<'_>, table: &str, name: &str, cancel
     let mut transaction = SchemaTransaction::begin(store, &[name], cancel)?;
     let stored = source.definition(table)?;
     transaction.check_free(name).map_err(with_hint)?;
-    if let Some(cluster) = store.cluster().filter(|_| forwarded::stores_session_function(&stored)) {
+    if let Some(cluster) = store.cluster().filter(|_| variables::stores_session_function(&stored)) {
         cluster.check_session_functions()?;
     }
     let mut names = vec![(stored.name.clone(), name.to_owned())];

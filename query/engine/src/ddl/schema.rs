@@ -36,6 +36,13 @@ struct Staged {
     replaces: Option<TableVersion>,
 }
 
+/// The definition of a new table until its commit, under a name that no other table has.
+#[must_use]
+pub fn staged_definition(def: TableDef) -> TableDef {
+    let hidden = temporary::hidden(&def.name);
+    def.with_materialized_views(vec![]).staged(hidden, temporary::unique_number())
+}
+
 impl<'s> SchemaTransaction<'s> {
     /// Waits until no other DDL statement works on these names.
     pub fn begin(store: &'s dyn Store, names: &[&str], cancel: &CancelToken) -> Result<SchemaTransaction<'s>> {
@@ -137,7 +144,7 @@ impl<'s> SchemaTransaction<'s> {
         };
         self.check_free(&name)?;
         let replaces = self.dropping(&name).and_then(|at| self.changes.remove(at).dropped().cloned());
-        let staged = self.hide(sequences::definition(&name, true), replaces);
+        let staged = self.hide(sequences::definition(&name, true), replaces)?;
         sequences::create(self.store, &staged, options)?;
         Ok(name)
     }
@@ -147,17 +154,17 @@ impl<'s> SchemaTransaction<'s> {
         let hidden =
             |name: &str| self.staged.iter().find(|staged| staged.name == name).map_or(name, |staged| &staged.hidden).to_owned();
         let def = renamed(def, &hidden);
-        let staged = self.hide(def, replaces.map(TableDef::table_version));
+        let staged = self.hide(def, replaces.map(TableDef::table_version))?;
         let name = staged.name.clone();
         self.store.create_table(staged)?;
         Ok(name)
     }
 
-    fn hide(&mut self, def: TableDef, replaces: Option<TableVersion>) -> TableDef {
-        let hidden = temporary::hidden(&def.name);
-        self.guards.extend(DdlGuard::try_acquire(self.store, &hidden));
-        self.staged.push(Staged { hidden: hidden.clone(), name: def.name.clone(), replaces });
-        def.with_materialized_views(vec![]).staged(hidden, temporary::unique_number())
+    fn hide(&mut self, def: TableDef, replaces: Option<TableVersion>) -> Result<TableDef> {
+        let (name, staged) = (def.name.clone(), staged_definition(def));
+        self.guards.push(DdlGuard::acquire(self.store, &[&staged.name], &CancelToken::default())?);
+        self.staged.push(Staged { hidden: staged.name.clone(), name, replaces });
+        Ok(staged)
     }
 
     /// Makes all changes visible.

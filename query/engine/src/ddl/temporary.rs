@@ -2,7 +2,7 @@
 
 use stoa_exec::CancelToken;
 use stoa_plan::names::TableName;
-use stoa_sql::{MaterializedViewStatement, OfSession, QueryText, Recycle, Statement, quote_identifier};
+use stoa_sql::{MaterializedViewStatement, OfSession, QueryText, Recycle, Statement};
 
 use super::Ddl;
 use super::drop::{Disposal, drop_tables};
@@ -11,7 +11,7 @@ use crate::names::temporary::{hidden, is_temporary, no_table};
 use crate::{Error, Result, Store};
 
 impl Ddl<'_> {
-    /// Refuses a CREATE VIEW that reads temporary or given tables. The leader of a cluster, which creates the view, does not know these.
+    /// Refuses a CREATE VIEW that reads temporary or given tables. Other sessions do not know these.
     pub(crate) fn check_view_sources(&self, statement: &Statement) -> Result<()> {
         let (Statement::CreateView { query, .. } | Statement::MaterializedView(MaterializedViewStatement::Create { query, .. })) =
             statement
@@ -28,8 +28,8 @@ impl Ddl<'_> {
         })
     }
 
-    /// DDL with the internal names of temporary tables, and its text for the leader of a cluster; `None` if it names none.
-    pub(crate) fn with_temporary(&self, statement: &Statement, text: &str) -> Result<Option<(Statement, String, Renamed)>> {
+    /// DDL with the internal names of temporary tables; `None` if it names none.
+    pub(crate) fn with_temporary(&self, statement: &Statement) -> Result<Option<(Statement, Renamed)>> {
         if !statement.changes_catalog() {
             return Ok(None);
         }
@@ -39,13 +39,12 @@ impl Ddl<'_> {
         let written = names(&mut statement);
         resolver.statement(&mut statement)?;
         let names: Vec<(String, String)> = written.into_iter().zip(names(&mut statement)).collect();
-        let (statement, text) = match statement {
+        let statement = match statement {
             Statement::DropTemporaryTable { if_exists, .. } => drop_temporary(names, if_exists)?,
             _ if names.iter().all(|(written, resolved)| written == resolved) => return Ok(None),
-            statement if self.writes.store().cluster().is_some() => (statement, stoa_sql::rename_tables(text, &names)?),
-            statement => (statement, text.to_owned()),
+            statement => statement,
         };
-        Ok(Some((statement, text, resolver.renamed)))
+        Ok(Some((statement, resolver.renamed)))
     }
 
     /// CREATE TEMPORARY VIEW.
@@ -116,16 +115,13 @@ pub(crate) fn is_temporary_ddl(statement: &Statement) -> bool {
     }
 }
 
-/// The statement with which the leader of a cluster drops temporary tables.
-fn drop_text(hidden: &[String]) -> String {
-    format!("DROP TABLE IF EXISTS {}", hidden.iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(", "))
-}
-
 /// Drops a table that no session can name any more. If that fails, the table stays invisible.
 pub(crate) fn discard(store: &dyn Store, hidden: String) {
     let (names, cancel) = ([hidden], CancelToken::default());
-    if matches!(store.cluster().map_or(Ok(None), |cluster| cluster.forward(&drop_text(&names), &cancel)), Ok(None)) {
-        let _ = drop_tables(store, &names, true, Disposal::Purge, &cancel);
+    if matches!(store.text_forwarder().map_or(Ok(false), |leader| leader.drop_temporary(&names, &cancel)), Ok(false))
+        && let Ok(leased) = store.begin_ddl(&cancel)
+    {
+        let _ = drop_tables(leased.as_deref().unwrap_or(store), &names, true, Disposal::Purge, &cancel);
     }
 }
 
@@ -222,16 +218,14 @@ impl Resolver<'_> {
     }
 }
 
-/// DROP TEMPORARY TABLE as a statement that names only temporary tables, and its text. `names` has written and resolved names.
-fn drop_temporary(names: Vec<(String, String)>, if_exists: bool) -> Result<(Statement, String)> {
+/// DROP TEMPORARY TABLE as a statement that names only temporary tables. `names` has written and resolved names.
+fn drop_temporary(names: Vec<(String, String)>, if_exists: bool) -> Result<Statement> {
     let (found, missing): (Vec<_>, Vec<_>) = names.into_iter().partition(|(written, resolved)| written != resolved);
     if let Some((name, _)) = missing.first().filter(|_| !if_exists) {
         return Err(Error::Known(stoa_error::Cause::NoTable, format!("temporary table '{name}' does not exist")));
     }
     if found.is_empty() {
-        return Ok((Statement::Session(OfSession::Nothing("no temporary table dropped".to_owned())), String::new()));
+        return Ok(Statement::Session(OfSession::Nothing("no temporary table dropped".to_owned())));
     }
-    let names: Vec<String> = found.into_iter().map(|(_, hidden)| hidden).collect();
-    let text = drop_text(&names);
-    Ok((Statement::DropTable { names, if_exists }, text))
+    Ok(Statement::DropTable { names: found.into_iter().map(|(_, hidden)| hidden).collect(), if_exists })
 }

@@ -1,4 +1,4 @@
-//! Routes a statement: resolves temporary names, checks privileges, forwards DDL to the leader, and calls the module that runs it.
+//! Routes a statement: resolves temporary names, checks privileges, and calls the module that runs it.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_files::Cancel;
 use stoa_plan::names::TableName;
-use stoa_sql::{Alter, AlterTable, Statement, quote_identifier};
+use stoa_sql::{Alter, AlterTable, Statement};
 
 use super::{Dispatcher, describe, explain, show};
 use crate::consumer::Out;
@@ -50,15 +50,16 @@ impl Dispatcher {
         {
             return out.send(Outcome::Done(notice));
         }
-        let Some((statement, text, renamed)) = self.ddl().with_temporary(statement, text)? else {
+        let Some((resolved, renamed)) = self.ddl().with_temporary(statement)? else {
             return self.dispatch_named(statement, text, cancel, progress, out);
         };
-        self.dispatch_named(&statement, &text, cancel, progress, out)?;
+        let text = self.ddl().with_internal_names(statement, &resolved, text)?;
+        self.dispatch_named(&resolved, &text, cancel, progress, out)?;
         self.ddl().note_temporary(renamed);
         Ok(())
     }
 
-    /// Runs a statement here, or on the leader if it changes the catalog of a cluster.
+    /// Runs a statement whose temporary tables have their internal names.
     fn dispatch_named(
         &self,
         statement: &Statement,
@@ -99,13 +100,36 @@ impl Dispatcher {
             // The table is filled outside the transaction. A snapshot taken by its query would show it empty.
             self.transactions().take_snapshot(cancel)?;
         }
-        match self.ddl().run_on_leader(statement, text, cancel)? {
-            Some((outcome, changed)) => {
-                self.cx().diagnostics.set_affected_rows(changed);
-                out.send(outcome)
-            }
-            None => self.execute(statement, cancel, progress, out),
+        if let Statement::Admin(command) = statement {
+            return match self.store().forward_command(command, cancel)? {
+                Some(outcome) => out.send(outcome),
+                None => self.execute(statement, cancel, progress, out),
+            };
         }
+        if let Some((outcome, changed)) = self.ddl().forward_as_text(statement, text, cancel)? {
+            self.cx().diagnostics.set_affected_rows(changed);
+            return out.send(outcome);
+        }
+        self.run_ddl(statement, cancel, |session| session.execute(statement, cancel, progress, out))
+    }
+
+    /// Runs a statement on the store that can change the catalog.
+    pub(super) fn run_ddl<T>(
+        &self,
+        statement: &Statement,
+        cancel: &CancelToken,
+        run: impl FnOnce(&Dispatcher) -> Result<T>,
+    ) -> Result<T> {
+        let Some(store) = self.store().begin_ddl(cancel)? else { return run(self) };
+        let session = Dispatcher { used: Default::default(), ..self.scoped(|names| names.cx.store = store) };
+        // The first check may have missed a revocation.
+        session.queries().check_privileges(statement)?;
+        let result = run(&session);
+        if result.as_ref().is_err_and(|error| error.cause() == Cause::NoTable) {
+            // Staged tables are dropped when their statement loses its locks. That is the error to report.
+            session.store().lock_names(&[], cancel)?;
+        }
+        result
     }
 
     pub(crate) fn execute(
@@ -273,9 +297,7 @@ impl Dispatcher {
                     continue;
                 }
             };
-            let TableName { database, table: plain } = TableName::decode(&table);
-            let path: Vec<_> = database.into_iter().chain([plain]).map(quote_identifier).collect();
-            let text = format!("ALTER TABLE {} DROP INDEX IF EXISTS {}", path.join("."), quote_identifier(name));
+            let text = self.store().text_forwarder().map(|leader| leader.drop_index_text(&table, name)).unwrap_or_default();
             let alter = Alter::of(table.clone(), AlterTable::IfNeeded(Box::new(AlterTable::DropIndex(name.to_owned()))));
             let mut report = |outcome| {
                 if let Outcome::Done(message) = outcome {

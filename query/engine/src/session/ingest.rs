@@ -10,11 +10,11 @@ use stoa_columnstore::TableDef;
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::DataType;
-use stoa_sql::{BitmapIndex, ColumnDef, CreateTable, Statement, Zone, quote_identifier};
+use stoa_sql::{BitmapIndex, ColumnDef, CreateTable, Statement, Zone};
 
 use super::Dispatcher;
 use crate::consumer::Out;
-use crate::ddl::create;
+use crate::ddl::{create, log};
 use crate::stored_values::sql_type_name;
 use crate::transaction::limits::Workload;
 use crate::transaction::open;
@@ -117,74 +117,27 @@ impl Dispatcher {
         // The rows of a new table commit with the table.
         let own = self.with_own_transaction();
         own.transactions().set_autocommit(true, cancel)?;
-        if create.temporary {
-            return if create.or_replace {
-                own.create_staged(create, fill, cancel)
-            } else {
-                own.create_temporary(create, fill, cancel)
-            };
-        }
-        let statement = Statement::CreateTable(create.clone());
+        let written = Statement::CreateTable(create.clone());
+        let (statement, renamed) = self.ddl().with_temporary(&written)?.unwrap_or_else(|| (written, Default::default()));
+        let resolved = if let Statement::CreateTable(resolved) = &statement { resolved } else { create };
         self.queries().check_privileges(&statement)?;
         self.transactions().admit(&statement, cancel)?;
-        let mut rows = 0;
-        let mut run = || {
-            let is_leader = self.store().cluster().is_none_or(crate::ClusterStore::is_leader);
-            rows = if is_leader {
-                let result = create::create_filled(own.writes(), create, fill);
-                self.ddl().log_ddl(
-                    &statement,
-                    &create_text(create, if create.or_replace { "OR REPLACE TABLE" } else { "TABLE" }),
-                    &result,
-                );
-                result?
-            } else {
-                own.create_staged(create, fill, cancel)?
-            };
+        let (mut rows, text) = (0, log::create_text(create));
+        let run_text =
+            |sql: &str, cancel: &CancelToken| own.run_all(sql, cancel, &Progress::default(), &mut Out::new(&mut |_| Ok(())));
+        let run = || {
+            let forwarded = own.ddl().forward_ingest(create, cancel, &run_text, &mut |table| own.append(table, fill, cancel));
+            rows = forwarded.unwrap_or_else(|| {
+                let result = own.run_ddl(&statement, cancel, |session| create::create_filled(session.writes(), resolved, fill));
+                self.ddl().log_ddl(&statement, &text, &result);
+                result.inspect(|_| self.ddl().note_temporary(renamed))
+            })?;
             Ok(())
         };
-        if self.transactions().in_transaction() { open::between(self.transactions(), &statement, cancel, run) } else { run() }?;
+        let commits = self.transactions().in_transaction() && !create.temporary;
+        if commits { open::between(self.transactions(), &statement, cancel, run) } else { run() }?;
         Ok(rows)
     }
-
-    /// Creates and fills a temporary table, which no other session sees meanwhile.
-    fn create_temporary(&self, create: &CreateTable, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
-        self.run_ddl(&create_text(create, "TEMPORARY TABLE"), cancel)?;
-        self.append(&create.name, fill, cancel).inspect_err(|_| self.discard_temporary(&create.name))
-    }
-
-    /// Creates a table from a temporary one, which the leader of a cluster can read.
-    fn create_staged(&self, create: &CreateTable, fill: &mut Fill<'_>, cancel: &CancelToken) -> Result<u64> {
-        let name = format!("{} (ingest {})", create.name, self.store().history().number());
-        let staged = CreateTable { name, ..create.clone() };
-        let rows = self.create_temporary(&staged, fill, cancel)?;
-        let or_replace = if create.or_replace { " OR REPLACE" } else { "" };
-        let temporary = if create.temporary { " TEMPORARY" } else { "" };
-        let sql = format!(
-            "CREATE{or_replace}{temporary} TABLE {} AS SELECT * FROM {}",
-            quote_identifier(&create.name),
-            quote_identifier(&staged.name)
-        );
-        let created = self.run_ddl(&sql, cancel);
-        self.discard_temporary(&staged.name);
-        created.map(|()| rows)
-    }
-
-    /// Drops a temporary table. If that fails, it is dropped with the session.
-    fn discard_temporary(&self, name: &str) {
-        let _ = self.run_ddl(&format!("DROP TEMPORARY TABLE {}", quote_identifier(name)), &CancelToken::default());
-    }
-
-    /// Runs DDL as SQL text, the form in which coordinators forward it to the leader.
-    fn run_ddl(&self, sql: &str, cancel: &CancelToken) -> Result<()> {
-        self.run_all(sql, cancel, &Progress::default(), &mut Out::new(&mut |_| Ok(())))
-    }
-}
-
-fn create_text(create: &CreateTable, kind: &str) -> String {
-    let columns: Vec<_> =
-        create.columns.iter().map(|column| format!("{} {}", quote_identifier(&column.name), column.sql_type)).collect();
-    format!("CREATE {kind} {} ({})", quote_identifier(&create.name), columns.join(", "))
 }
 
 impl Ingest {

@@ -128,12 +128,7 @@ impl Dispatcher {
 
     /// DDL with the current values of its variables.
     fn inlined(&self, parsed: ParsedStatement) -> Result<ParsedStatement> {
-        if parsed.needs_inlining
-            && let Some(inlined) = stoa_sql::inline_variables(Source::of(&parsed.text), &self.here().queries().view())?
-        {
-            return Ok(inlined.as_source().parse()?.pop().unwrap_or(parsed));
-        }
-        Ok(parsed)
+        if parsed.needs_inlining { self.here().ddl().capture_variables(parsed) } else { Ok(parsed) }
     }
 
     /// Runs a top-level statement.

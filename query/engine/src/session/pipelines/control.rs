@@ -79,9 +79,9 @@ pub(super) fn clear_failure(writes: &Writes, pipeline: Pipeline, cancel: &Cancel
     if !matches!(pipeline.state(), PipelineState::Error(_)) {
         return Ok(pipeline);
     }
-    let (store, sql) = (writes.store(), format!("STOP PIPELINE {}", stoa_admin::quote_identifier(&pipeline.name)));
-    if store.cluster().map_or(Ok(None), |cluster| cluster.forward(&sql, cancel))?.is_none() {
-        pipeline.set_state(store, PipelineState::Stopped)?;
+    let store = writes.store();
+    if !store.text_forwarder().map_or(Ok(false), |leader| leader.stop_pipeline(&pipeline.name, cancel))? {
+        pipeline.set_state(store.begin_ddl(cancel)?.as_deref().unwrap_or(store), PipelineState::Stopped)?;
     }
     Pipeline::find(store, &pipeline.name)
 }

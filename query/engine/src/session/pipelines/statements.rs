@@ -1,6 +1,4 @@
 //! Routes the statements on pipelines and checks their privileges.
-//!
-//! Statements that change the catalog run on the leader. The others use only the pipeline's rows, and run on the client's coordinator.
 
 use stoa_columnstore::PipelineState;
 use stoa_exec::CancelToken;

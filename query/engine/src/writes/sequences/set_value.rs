@@ -64,19 +64,23 @@ impl Numbering<'_> {
         Ok(false)
     }
 
-    /// Runs on the leader. The leaves refuse the next renewal of a coordinator that has missed the new version.
+    /// The leaves refuse the next renewal of a coordinator that has missed the new version.
     fn lower_sequence(&self, sequence: &str, value: i64, called: bool, cancel: &CancelToken) -> Result<()> {
         let cluster = self.writes.store().cluster().ok_or_else(|| no_sequence(sequence))?;
-        let name = sequence.replace('"', "\"\"").replace('\'', "''");
-        if cluster.forward(&format!("SELECT setval('\"{name}\"', {value}, {called})"), cancel)?.is_some() {
+        let store = self.writes.store();
+        if store.text_forwarder().map_or(Ok(false), |leader| leader.set_value(sequence, value, called, cancel))? {
             // A leader of an older release revokes nothing.
             Sequences::of(self.writes.store(), sequence).lock().forget();
             return Ok(());
         }
+        // Without a leader, this fails before the value changes.
+        let mut first = Some(store.begin_ddl(cancel)?);
         self.overwrite_sequence(sequence, value, called, cancel)?;
         self.writes.cx().with_replan(cancel, || {
-            let def = writable(self.writes.store(), sequence, || cancel.clone())?;
-            self.writes.store().commit_schema(vec![SchemaChange::Alter { table: def.table_version(), def: (*def).clone() }])
+            let leased = first.take().map_or_else(|| store.begin_ddl(cancel), Ok)?;
+            let def = writable(store, sequence, || cancel.clone())?;
+            let change = SchemaChange::Alter { table: def.table_version(), def: (*def).clone() };
+            leased.as_deref().unwrap_or(store).commit_schema(vec![change])
         })?;
         cluster.confirm_definition(sequence, cancel)?;
         crate::wait(REVOCATION_TIME, cancel)

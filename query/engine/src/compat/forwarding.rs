@@ -1,26 +1,30 @@
-//! Forwards DDL to the leader as text, preceded by the settings and session functions that it depends on.
+//! Below feature level 2, forwards DDL to the leader as text, preceded by the settings and session functions that it depends on.
 //!
 //! The values of session functions travel in user variables. These cannot clash with the client's own, which are inlined.
 
-use stoa_columnstore::TableDef;
 use stoa_exec::CancelToken;
 use stoa_sql::internal::{calls_session_function, session_functions};
 use stoa_sql::{Catalog, Dialect, Source, Statement, constant_sql, quote_identifier};
 
-use super::temporary::discard;
-use super::{Ddl, create};
+use super::statement_text::drop_text;
+use crate::ddl::temporary::discard;
+use crate::ddl::variables::{reparsed, stores_session_function};
+use crate::ddl::{Ddl, create};
 use crate::names::temporary::hidden;
 use crate::visible;
 use crate::{Outcome, Result};
 
-/// Whether a default or a CHECK constraint of a table calls a session function.
-#[must_use]
-pub fn stores_session_function(def: &TableDef) -> bool {
-    let defaults = (0..def.columns.len()).filter_map(|ordinal| def.computed(ordinal)?.expression());
-    defaults.chain(def.checks.iter().map(|check| check.condition.as_str())).any(|text| calls_session_function(Source::of(text)))
-}
-
 impl Ddl<'_> {
+    /// The text of a statement with the internal names of temporary tables, which `resolved` has.
+    pub(crate) fn with_internal_names(&self, written: &Statement, resolved: &Statement, text: &str) -> Result<String> {
+        let names = |statement: &Statement| statement.clone().names_mut().into_iter().map(std::mem::take).collect::<Vec<_>>();
+        match written {
+            _ if self.writes.store().text_forwarder().is_none() => Ok(text.to_owned()),
+            Statement::DropTemporaryTable { .. } => Ok(drop_text(&names(resolved))),
+            _ => Ok(stoa_sql::rename_tables(text, &names(written).into_iter().zip(names(resolved)).collect::<Vec<_>>())?),
+        }
+    }
+
     /// The SET statements that must precede a statement on the leader. Fails if an older node would misread the calls.
     fn function_settings(&self, statement: &Statement, text: &str) -> Result<String> {
         let has_calls = calls_session_function(Source::of(text));
@@ -55,13 +59,13 @@ impl Ddl<'_> {
     ///
     /// The leader does not have this session. So the query of CREATE TABLE AS gets a WITH for the temporary tables and views that it names,
     /// and in a transaction the leader only creates the table, which is filled here.
-    pub(crate) fn run_on_leader(
+    pub(crate) fn forward_as_text(
         &self,
         statement: &Statement,
         text: &str,
         cancel: &CancelToken,
     ) -> Result<Option<(Outcome, Option<u64>)>> {
-        let Some(cluster) = self.writes.store().cluster() else { return Ok(None) };
+        let Some(cluster) = self.writes.store().text_forwarder().map(|forwarder| forwarder.0) else { return Ok(None) };
         let forward = |text: &str| {
             let mut warnings = vec![];
             let forwarded = cluster.forward_with_warnings(&self.with_own_settings(statement, text)?, cancel, &mut warnings);
@@ -69,10 +73,15 @@ impl Ddl<'_> {
             forwarded
         };
         let Statement::CreateTableAs { table, query } = statement else { return forward(text) };
-        let Some((before, after)) = text.rsplit_once(query.sql()) else { return forward(text) };
+        let inlined = reparsed(stoa_sql::inline_variables(Source::of(text), &self.writes.queries().view())?)?;
+        let (text, sql) = match inlined.as_ref().map(|inlined| (&inlined.text, &inlined.statement)) {
+            Some((text, Statement::CreateTableAs { query, .. })) => (text.as_str(), query.sql()),
+            _ => (text, query.sql()),
+        };
+        let Some((before, after)) = text.rsplit_once(sql) else { return forward(text) };
         let fills_here = self.writes.transactions().open.lock().is_some() && self.writes.store().table(&table.name).is_none();
         let after = if fills_here { " WITH NO DATA" } else { after };
-        let forwarded = forward(&format!("{before}{}{after}", self.self_contained(query.sql(), &mut vec![])))?;
+        let forwarded = forward(&format!("{before}{}{after}", self.self_contained(sql, &mut vec![])))?;
         if forwarded.is_none() || !fills_here {
             return Ok(forwarded);
         }
