@@ -32,7 +32,8 @@ impl Authorizer<'_> {
 
     /// Checks a statement as the client wrote it, before temporary tables get their internal names.
     pub(crate) fn check_internal_names(&self, statement: &Statement, text: &str) -> Result<()> {
-        if statement.changes_catalog() { self.store.deployment().check_internal_names(text) } else { Ok(()) }
+        let has_names = statement.changes_catalog() || matches!(statement, Statement::DropIndex { .. });
+        if has_names { self.store.deployment().check_internal_names(text) } else { Ok(()) }
     }
 
     /// Checks that the user may see the plan, estimates and counters of a query. They describe the rows that its views hide too.
