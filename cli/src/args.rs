@@ -157,12 +157,28 @@ impl Cli {
     ///
     /// # Errors
     /// If they are wrong, or two that exclude each other are at the same place.
-    pub fn read(mut command: clap::Command, arguments: Vec<OsString>) -> Result<Cli, clap::Error> {
+    pub fn read(command: clap::Command, arguments: Vec<OsString>) -> Result<Cli, clap::Error> {
+        Cli::read_with_defaults(command, arguments).map(|(cli, _)| cli)
+    }
+
+    /// As [`Cli::read`], and the session defaults of a server that have no field in it.
+    ///
+    /// # Errors
+    /// As [`Cli::read`].
+    #[doc(hidden)]
+    pub fn read_with_defaults(
+        mut command: clap::Command,
+        arguments: Vec<OsString>,
+    ) -> Result<(Cli, stoa_engine::SessionDefaults), clap::Error> {
         let matches = command.try_get_matches_from_mut(arguments)?;
         let cli = Cli::from_arg_matches(&matches)?;
         #[cfg(feature = "cluster")]
         let cli = cli.chosen(&matches).map_err(|what| command.error(clap::error::ErrorKind::ArgumentConflict, what))?;
-        Ok(cli)
+        #[cfg(feature = "cluster")]
+        if let Some((_, matches)) = matches.subcommand() {
+            return Ok((cli, sessions::further_defaults(matches)));
+        }
+        Ok((cli, Default::default()))
     }
 }
 

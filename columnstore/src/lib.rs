@@ -41,6 +41,12 @@ mod snapshot_holds;
 mod table;
 mod values;
 
+/// Items that Stoa's other crates need, and that carry no promise of compatibility.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::database::deadlock::{Deadlock, Resolution, deadlock_error};
+}
+
 pub use catalog::check::{CheckReport, Damage};
 pub use catalog::directory::{FORMAT_VERSION, lock_file};
 pub use checksum::checksum;

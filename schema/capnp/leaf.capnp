@@ -674,6 +674,16 @@ struct LockRequest {
     releaseUnused @10 :Void; # releases the locks of statements that were undone
     validate @11 :List(Text); # checks that no lock was lost and that these tables are unchanged, and keeps them so
     release @12 :UInt64;     # releases all locks; the commit timestamp, or 0
+    # The others need feature level 2.
+    rewind :group {          # queries see the read view until the next `refresh`; the first request chooses its snapshot
+      timestamp @14 :UInt64;
+      freshness @15 :Freshness;
+    }
+    recordReads @16 :Void;   # later queries and key probes record what they read, which `validate` then checks too
+    acquire :group {         # as `wait`, but replies only at a grant, the timeout or a deadlock within a partition
+      millis @17 :UInt32;
+      preempt @18 :UInt64;
+    }
   }
   blocksInserts @13 :Bool;   # for `table`
 }

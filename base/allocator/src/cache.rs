@@ -52,13 +52,27 @@ impl List {
     }
 }
 
-impl Drop for Cache {
-    fn drop(&mut self) {
-        for block in self.0.iter().flat_map(|list| std::iter::from_fn(|| list.pop())) {
-            // SAFETY: by the contract of `keep`.
-            unsafe { libmimalloc_sys::mi_free(block.as_ptr().cast()) };
+impl Cache {
+    fn clear(&self) {
+        for list in &self.0 {
+            while let Some(block) = list.pop() {
+                // SAFETY: by the contract of `keep`.
+                unsafe { libmimalloc_sys::mi_free(block.as_ptr().cast()) };
+            }
+            list.bytes.set(0);
         }
     }
+}
+
+impl Drop for Cache {
+    fn drop(&mut self) {
+        self.clear();
+    }
+}
+
+/// Frees the blocks of this thread.
+pub fn clear() {
+    let _ = CACHE.try_with(Cache::clear);
 }
 
 /// The newest free block of a class.

@@ -46,6 +46,17 @@ pub unsafe fn configure(server_limit: Option<usize>) {
     AVOIDS_POOLS.store(purges_at_once && server_limit.is_some_and(|limit| limit < MIN_LIMIT_TO_POOL), Ordering::Relaxed);
 }
 
+/// Frees the cache of the calling thread, and leaves its partly used pages to other threads. Its next allocation starts a new cache.
+#[doc(hidden)]
+pub fn release_thread_cache() {
+    cache::clear();
+    // The heap of the main thread is static, and ends only with the process.
+    if std::thread::current().name().is_some_and(|name| name != "main") {
+        // SAFETY: mimalloc calls this at the end of every thread, whose blocks stay valid and whose destructors may allocate again.
+        unsafe { mi::mi_thread_done() };
+    }
+}
+
 /// The size to request. A padded block has its own page, which is purged when it is freed. Untouched padding takes no memory.
 fn padded(size: usize) -> usize {
     if POOLED_SIZES.contains(&size) && AVOIDS_POOLS.load(Ordering::Relaxed) { POOLED_SIZES.end } else { size }
@@ -143,6 +154,20 @@ mod tests {
             bytes.shrink_to_fit();
             assert_eq!(bytes, vec![7; size / 3]);
         }
+    }
+
+    #[test]
+    fn blocks_outlive_the_cache_of_their_thread() {
+        let work = || {
+            let mut kept = vec![];
+            for round in 0..50 {
+                kept.extend((1..200).map(|size| vec![round; size * 37]));
+                release_thread_cache();
+                assert!(kept.drain(..kept.len() / 2).all(|bytes: Vec<u8>| bytes.iter().all(|byte| *byte == bytes[0])));
+            }
+        };
+        let threads = [(); 4].map(|()| std::thread::Builder::new().name("waiter".into()).spawn(work).unwrap());
+        threads.into_iter().for_each(|thread| thread.join().unwrap());
     }
 
     #[test]

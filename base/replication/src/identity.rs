@@ -12,6 +12,7 @@ impl FeatureLevel {
     /// Protocol 1.9, which introduced node identities.
     pub const V1: FeatureLevel = FeatureLevel(1);
     /// Stored definitions may call session functions.
+    /// Leaves keep read views, record the keys that transactions read, and wait for locks without a thread.
     #[doc(hidden)]
     pub const V2: FeatureLevel = FeatureLevel(2);
     /// The highest level of this build.

@@ -6,6 +6,8 @@
 //!
 //! Scheduling cannot deadlock. Leasing never waits, every queued worker gets a turn, and a worker that blocks or spins loses its slot.
 
+#[doc(hidden)]
+pub mod internal;
 mod policy;
 mod pools;
 mod slots;

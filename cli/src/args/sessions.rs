@@ -1,14 +1,17 @@
 //! Options of `stoa serve` and coordinators that set the defaults of session variables.
 
-use clap::Args;
+use clap::{Arg, ArgMatches, Args};
 use stoa_engine::SessionDefaults;
 use stoa_sql::IsolationLevel;
 
 use super::Compatibility;
 use super::nodes::parse_seconds;
 
+const SNAPSHOT_ISOLATION: &str = "innodb_snapshot_isolation";
+
 /// Defaults of session variables.
 #[derive(Debug, Args)]
+#[command(arg = snapshot_isolation())]
 pub struct SessionArgs {
     /// Default time limit for a statement, in seconds; 0 disables it
     #[arg(long, value_name = "SECONDS", env = "STOA_STATEMENT_TIMEOUT", default_value_t = 0.0, value_parser = parse_seconds)]
@@ -30,12 +33,36 @@ pub struct SessionArgs {
     pub compatibility: Compatibility,
 }
 
+fn snapshot_isolation() -> Arg {
+    Arg::new(SNAPSHOT_ISOLATION)
+        .long("innodb-snapshot-isolation")
+        .value_name("SWITCH")
+        .env("STOA_INNODB_SNAPSHOT_ISOLATION")
+        .default_value("on")
+        .value_parser(parse_switch)
+        .help("Default of innodb_snapshot_isolation: on, or off for InnoDB's REPEATABLE READ, where writers wait instead of failing")
+}
+
+fn parse_switch(value: &str) -> Result<bool, &'static str> {
+    match value.to_ascii_lowercase().as_str() {
+        "on" | "true" | "1" => Ok(true),
+        "off" | "false" | "0" => Ok(false),
+        _ => Err("expected on or off"),
+    }
+}
+
+/// The defaults from options that have no field, because the released [`SessionArgs`] cannot gain one.
+pub(super) fn further_defaults(matches: &ArgMatches) -> SessionDefaults {
+    let is_off = matches!(matches.try_get_one(SNAPSHOT_ISOLATION), Ok(Some(false)));
+    is_off.then(|| (SNAPSHOT_ISOLATION, "OFF".to_owned())).into_iter().collect()
+}
+
 fn parse_level(name: &str) -> Result<IsolationLevel, &'static str> {
     IsolationLevel::named(name).ok_or("expected auto, read-committed, repeatable-read or serializable")
 }
 
 impl SessionArgs {
-    pub(crate) fn defaults(&self) -> SessionDefaults {
+    pub(crate) fn defaults(&self, further: &SessionDefaults) -> SessionDefaults {
         let defaults = [
             ("statement_timeout", format!("{}s", self.statement_timeout)),
             ("idle_in_transaction_session_timeout", format!("{}s", self.idle_transaction_timeout)),
@@ -50,6 +77,7 @@ impl SessionArgs {
             .into_iter()
             .chain(preset)
             .chain(native_types)
+            .chain(further.iter().cloned())
             .chain(self.wait_timeout.map(|seconds| ("wait_timeout", seconds.to_string())))
             .collect()
     }

@@ -9,7 +9,7 @@ use stoa_coordinator::cluster::{Shared, Watch};
 use stoa_coordinator::{
     ClusterAdmin, Coordinator, LeafTimeouts, Membership, MySqlBackend, Observer, Processes, Supervisor, WatermarkFile,
 };
-use stoa_engine::RetryLimit;
+use stoa_engine::{RetryLimit, SessionDefaults};
 use stoa_exec::{Admission, AdmissionLimits, MemoryBudget, TemporarySpace};
 use stoa_leaf::{Leaf, Setup};
 use stoa_replication::internal::Periods;
@@ -161,6 +161,15 @@ pub fn leaf(args: &LeafArgs) -> Result<()> {
 /// # Errors
 /// If its directory cannot be opened, its address not be listened on, or its cluster not be made or joined.
 pub fn coordinator(args: &CoordinatorArgs) -> Result<()> {
+    coordinator_with_defaults(args, &SessionDefaults::default())
+}
+
+/// As [`coordinator`], with further session defaults.
+///
+/// # Errors
+/// As [`coordinator`].
+#[doc(hidden)]
+pub fn coordinator_with_defaults(args: &CoordinatorArgs, further: &SessionDefaults) -> Result<()> {
     log(&args.node)?;
     let handle = recorder()?;
     let security = args.node.security()?;
@@ -170,7 +179,7 @@ pub fn coordinator(args: &CoordinatorArgs) -> Result<()> {
     let peers = Arc::new(PeerPool::new(Io::start("stoa-peers")?, security.clone()));
     let membership = Arc::new(Membership::open(&args.node.data, peers, Options::default())?);
     let processes = Arc::new(Processes::default());
-    let shared = shared(args, &security, &membership, &processes)?;
+    let shared = shared(args, further, &security, &membership, &processes)?;
     let admission = shared.admission.clone();
     let _transactions = Watch::start(&shared)?;
     let heartbeats =
@@ -213,6 +222,7 @@ pub fn coordinator(args: &CoordinatorArgs) -> Result<()> {
 
 fn shared(
     args: &CoordinatorArgs,
+    further: &SessionDefaults,
     security: &Security,
     membership: &Arc<Membership>,
     processes: &Arc<Processes>,
@@ -231,7 +241,7 @@ fn shared(
                 .with_drop_retention(args.drop_retention)
                 .with_ttl(args.ttl.into())
                 .with_pipeline_sources(args.sources.allowed())
-                .with_session_defaults(args.sessions.defaults()),
+                .with_session_defaults(args.sessions.defaults(further)),
         ),
         leaves,
         settings: defaults.settings,
@@ -261,7 +271,7 @@ fn serve_clients(
 ) -> Result<(Io, Listener)> {
     let secret = &args.node.secret;
     let server = Server::new(Arc::new(MySqlBackend::new(service.clone(), secret)), processes.connections().clone())
-        .with_version_of(&args.sessions.defaults());
+        .with_version_of(&args.sessions.defaults(&SessionDefaults::default()));
     let io = Io::start("stoa-mysql")?;
     let listener = serve_mysql(&io, address, security, args.node.limits(), !secret.is_empty(), Arc::new(server))?;
     let address = listener.address();

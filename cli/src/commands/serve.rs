@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_engine::Embedded;
+use stoa_engine::{Embedded, SessionDefaults};
 use stoa_exec::AdmissionLimits;
 use stoa_rpc::{Io, Limits, Security, Tls, TlsFiles, serve_mysql};
 use stoa_server::{Connections, Directory, Server, Sharing};
@@ -23,11 +23,20 @@ use crate::{Error, Result, scrubbing};
 /// # Errors
 /// If the data directory cannot be opened or the address not be listened on.
 pub fn run(args: &ServeArgs) -> Result<()> {
-    run_then(args, &|_, _| Ok(()))
+    run_with_defaults(args, &SessionDefaults::default())
+}
+
+/// As [`run`], with further session defaults.
+///
+/// # Errors
+/// As [`run`].
+#[doc(hidden)]
+pub fn run_with_defaults(args: &ServeArgs, further: &SessionDefaults) -> Result<()> {
+    run_then(args, further, &|_, _| Ok(()))
 }
 
 /// As [`run`], and calls `ready` with the URL of the console once all ports are open.
-pub(super) fn run_then(args: &ServeArgs, ready: &dyn Fn(&Engine, &str) -> Result<()>) -> Result<()> {
+pub(super) fn run_then(args: &ServeArgs, further: &SessionDefaults, ready: &dyn Fn(&Engine, &str) -> Result<()>) -> Result<()> {
     if !args.engine.connect.is_empty() {
         let what = "stoa serve requires a data directory: in a cluster, clients connect to the coordinators";
         return Err(Error::Invalid(what.into()));
@@ -38,7 +47,9 @@ pub(super) fn run_then(args: &ServeArgs, ready: &dyn Fn(&Engine, &str) -> Result
     renew_certificates(&security.tls)?;
     let signal = signals()?;
     let handle = recorder()?;
-    let engine = Engine::open_with(&args.engine, args.engine.ttl.into(), |store| with_limits(store, args))?;
+    let defaults = args.sessions.defaults(further);
+    let configure = |store| with_limits(store, args).with_session_defaults(defaults.clone());
+    let engine = Engine::open_with(&args.engine, args.engine.ttl.into(), configure)?;
     let (machine, store) = (Machine::watch(engine.directory())?, engine.store().clone());
     let measured = Arc::new(ServedDirectory { handle, machine, store });
     samples::take(&measured)?;
@@ -48,7 +59,7 @@ pub(super) fn run_then(args: &ServeArgs, ready: &dyn Fn(&Engine, &str) -> Result
     let password = &args.engine.password;
     let backend = Arc::new(Directory::new(engine.store().clone(), password).with_files_below(&args.files));
     let limits = Limits { connections: args.connections, insecure: args.insecure };
-    let server = Arc::new(Server::new(backend.clone(), connections.clone()).with_version_of(&args.sessions.defaults()));
+    let server = Arc::new(Server::new(backend.clone(), connections.clone()).with_version_of(&defaults));
     let guarded = !password.is_empty();
     let listener = serve_mysql(&io, &args.mysql_listen, &security, limits.clone(), guarded, server)?;
     let (_console_io, console, console_line) =
@@ -85,5 +96,5 @@ fn with_limits(store: Embedded, args: &ServeArgs) -> Embedded {
     let queue_timeout = Duration::from_secs_f64(args.queue_timeout);
     let queries = AdmissionLimits { running: args.queries, waiting: args.queue, queue_timeout };
     let store = store.with_source_access(stoa_engine::SourceAccess::only(args.files.clone().into(), args.sources.allowed()));
-    store.with_admission(queries, args.query_memory.unwrap_or(usize::MAX)).with_session_defaults(args.sessions.defaults())
+    store.with_admission(queries, args.query_memory.unwrap_or(usize::MAX))
 }

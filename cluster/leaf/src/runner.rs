@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ use crate::received::Incoming;
 use crate::tables::Tables;
 use crate::write::{Staging, Writes};
 
-/// Transactions that may be open at once.
+/// Transactions that may be open at once, besides those that wait for locks: these must not keep out the holders.
 const MOST_TRANSACTIONS: usize = 4096;
 
 /// What queries and transactions share.
@@ -37,8 +37,10 @@ pub(crate) struct Runner {
     transactions: Mutex<BTreeMap<u64, Instant>>,
     /// REFERENCE tables were to be changed here since the last report.
     pub changes_reference: AtomicBool,
-    /// Calls that are waiting for a lock.
-    pub lock_waiters: AtomicUsize,
+    /// Threads that are waiting for a lock.
+    pub blocked_calls: AtomicUsize,
+    /// Transactions that are waiting for a lock without a thread.
+    lock_waiters: AtomicUsize,
     pub pipeline_sources: Mutex<Arc<[AllowedSource]>>,
 }
 
@@ -61,6 +63,7 @@ impl Runner {
             writes: Arc::default(),
             transactions,
             changes_reference,
+            blocked_calls: AtomicUsize::new(0),
             lock_waiters: AtomicUsize::new(0),
             pipeline_sources: Mutex::default(),
         })
@@ -182,7 +185,7 @@ impl Runner {
     /// Lets a transaction in, as long as there are not too many.
     pub fn enter_transaction(self: &Arc<Self>) -> Result<Entered> {
         let mut open = self.transactions.lock();
-        if open.len() >= MOST_TRANSACTIONS {
+        if open.len() >= MOST_TRANSACTIONS + self.lock_waiters.load(Ordering::Relaxed) {
             let what = format!("too many open transactions on this leaf (limit {MOST_TRANSACTIONS}): try again later");
             return Err(Failure::new(FailureKind::Retryable, what));
         }
@@ -194,6 +197,22 @@ impl Runner {
 
 /// A transaction is open as long as this.
 pub(crate) struct Entered(Arc<Runner>, u64);
+
+impl Entered {
+    /// Counts it as a lock waiter until the result is dropped.
+    pub fn waiting(&self) -> Waiting {
+        self.0.lock_waiters.fetch_add(1, Ordering::Relaxed);
+        Waiting(self.0.clone())
+    }
+}
+
+pub(crate) struct Waiting(Arc<Runner>);
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        self.0.lock_waiters.fetch_sub(1, Ordering::Relaxed);
+    }
+}
 
 impl Drop for Entered {
     fn drop(&mut self) {

@@ -141,5 +141,5 @@ fn assemble(tables: &[Arc<Table>], ordinals: &[u32], name: &str) -> stoa_columns
     tables.iter().try_for_each(|table| table.def.check_revision(first.def.revision()))?;
     let partitions: Vec<_> = tables.iter().flat_map(|t| t.partitions.iter().cloned()).collect();
     let def = TableDef { partitions: partitions.len() as u32, ..TableDef::clone(&first.def) };
-    Ok(Table::of_partitions(Arc::new(def), partitions, ordinals.to_vec()))
+    Ok(Table::of_partitions(Arc::new(def), partitions, ordinals.to_vec()).recording_for(tables))
 }

@@ -7,7 +7,7 @@ mod locks;
 mod write;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -18,10 +18,11 @@ use stoa_columnstore::{
 };
 use stoa_exec::Reservation;
 use stoa_exec::scheduler::Workers;
+use stoa_rpc::internal::PendingLocks;
 use stoa_rpc::ipc::{one_chunk, read_chunk};
 use stoa_rpc::leaf::{
-    LeafQuery, LeafTransaction, LeafWrite, Load, LockReply, LockRequest, NumberedRows, QueryLimits, QuerySetup, REFERENCE,
-    TransactionSetup, WriteSetup,
+    Freshness, LeafQuery, LeafTransaction, LeafWrite, Load, LockReply, LockRequest, NumberedRows, QueryLimits, QuerySetup,
+    REFERENCE, TransactionSetup, WriteSetup,
 };
 use stoa_rpc::{Failure, FailureKind, Result, parallel};
 
@@ -105,7 +106,7 @@ impl Part {
 
     /// A table as the transaction sees it. Waits for the prepared transactions on it that may belong to the snapshot.
     pub fn table(&self, name: &str) -> stoa_columnstore::Result<Option<Arc<Table>>> {
-        self.with(|State { transaction, .. }| Ok(transaction.settle(name).map(|()| transaction.table(name)))).unwrap_or(Ok(None))
+        self.with(|State { transaction, .. }| Ok(transaction.query_table(name))).unwrap_or(Ok(None))
     }
 
     fn with<T>(&self, run: impl FnOnce(&mut State) -> Result<T>) -> Result<T> {
@@ -154,7 +155,9 @@ pub(crate) struct Transaction {
     workers: Workers,
     /// Of the rows that it added.
     memory: Mutex<Reservation>,
-    _entered: Entered,
+    has_read_view: AtomicBool,
+    records_reads: AtomicBool,
+    entered: Entered,
 }
 
 impl Transaction {
@@ -176,7 +179,9 @@ impl Transaction {
             runner: runner.clone(),
             workers: runner.workers(),
             memory,
-            _entered: runner.enter_transaction()?,
+            has_read_view: AtomicBool::new(false),
+            records_reads: AtomicBool::new(false),
+            entered: runner.enter_transaction()?,
         })
     }
 
@@ -374,6 +379,29 @@ impl LeafTransaction for Transaction {
 
     fn lock(&self, request: LockRequest) -> Result<LockReply> {
         self.serve_lock(request)
+    }
+
+    fn acquire_locks(self: Arc<Self>, timeout: Duration, preempt: Option<u64>) -> PendingLocks {
+        self.pending_locks(timeout, preempt)
+    }
+
+    fn rewind(&self, timestamp: u64, freshness: Freshness) -> Result<()> {
+        if !self.has_read_view.load(Ordering::Relaxed) {
+            self.refresh(timestamp, freshness)?;
+            self.has_read_view.store(true, Ordering::Relaxed);
+        }
+        self.in_all_parts(|transaction| {
+            transaction.rewind();
+            Ok(())
+        })
+    }
+
+    fn record_reads(&self) -> Result<()> {
+        self.records_reads.store(true, Ordering::Relaxed);
+        self.in_all_parts(|transaction| {
+            transaction.validate_reads();
+            Ok(())
+        })
     }
 
     fn savepoint(&self) -> Result<()> {

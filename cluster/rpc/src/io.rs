@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use stoa_error::count;
+use stoa_scheduler::internal::with_permit;
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -22,6 +23,8 @@ type Job = Box<dyn FnOnce() + Send>;
 const CALLS: usize = 2048;
 /// How many of them are only for [`urgent`] calls: those find a thread whatever clients do.
 const URGENT: usize = 256;
+/// Further threads, for calls that have given up their permits while they wait for other calls.
+const WAITING: usize = 1 << 16;
 
 thread_local! {
     /// What all calls that come in on this thread may have under way.
@@ -83,7 +86,7 @@ impl Io {
         let fail = |e: std::io::Error| Failure::new(FailureKind::Fatal, format!("cannot start an I/O thread: {e}"));
         let runtime = Builder::new_current_thread()
             .enable_all()
-            .max_blocking_threads(calls)
+            .max_blocking_threads(calls + WAITING)
             .thread_stack_size(CALL_STACK_BYTES)
             .thread_name(format!("{name}-call"))
             .build()
@@ -133,13 +136,13 @@ pub(crate) fn gone() -> Failure {
 }
 
 /// Runs a blocking call of a service beside the I/O thread, unless its connection, or all of them together, have too many under way. A
-/// panic in it, a defect, is that call's failure.
+/// panic in it, a defect, is that call's failure. A call that waits for a lock stops counting toward the limit of all connections.
 pub(crate) async fn blocking<T: Send + 'static>(call: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
     let of_connection = ALLOWANCE.try_with(|allowance| allowance.take("this connection")).ok().transpose()?;
     let of_all = ALL.with_borrow(|all| all.as_ref().map(|all| all.take("this node")).transpose())?;
     urgent(move || {
-        let _room = (of_connection, of_all);
-        call()
+        let _room = of_connection;
+        with_permit(of_all, call)
     })
     .await
 }

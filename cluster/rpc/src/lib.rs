@@ -44,6 +44,12 @@ mod transaction;
 mod transport;
 mod web;
 
+/// Items that Stoa's other crates need, and that carry no promise of compatibility.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::transaction::locks::PendingLocks;
+}
+
 #[cfg(feature = "flight")]
 pub use flight::{FlightClient, FlightError, FlightReply, FlightResult, FlightRows, FlightService, FlightSession, serve_flight};
 pub use fragments::{CHECK_INTERVAL, Gather, RemoteProgress, Running};

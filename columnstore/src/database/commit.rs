@@ -71,8 +71,7 @@ impl Database {
             // From here on the log may name these files: a record whose write failed may still be found after a crash.
             added_segments(&changes).for_each(|segment| segment.set_delete_on_drop(false));
             next.checksum = self.write_record(&mut head, &next, on_disk, &body)?;
-            head.catalog = Arc::new(next);
-            head.note_commit(&changes);
+            head.advance(next, &changes);
             syncs = self.must_sync(&head, head.catalog.sequence - 1);
             if let Some(transaction) = lazily_resolved(&changes) {
                 self.lazy_resolutions.lock().push(head.catalog.sequence, transaction);

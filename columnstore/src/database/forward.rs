@@ -45,6 +45,23 @@ impl Forward {
         Some(at.map(|at| self.place(at)))
     }
 
+    /// Replaces the addresses of the rows that it moved into partition `ordinal` with those that they had before.
+    pub(super) fn trace_back(&self, ordinal: u32, rows: &mut RoaringTreemap) {
+        let mut positions = RoaringTreemap::new();
+        for (id, start) in self.segments.iter().zip(&self.starts) {
+            let range = segment_addresses(*id, ordinal);
+            let moved = rows.iter().skip_while(|row| *row < range.start).take_while(|row| *row < range.end);
+            positions.extend(moved.map(|row| *start as u64 + row - range.start));
+            rows.remove_range(range);
+        }
+        if positions.is_empty() {
+            return;
+        }
+        let permuted = (0..).zip(&self.destination).filter(|(_, to)| positions.contains(u64::from(**to))).map(|(at, _)| at);
+        let kept = positions.iter().map(|at| at as usize).filter(|at| *at >= self.destination.len());
+        rows.extend(permuted.chain(kept).map(|at| self.sources.place(at).address(ordinal)));
+    }
+
     fn place(&self, at: usize) -> RowLocation {
         let row = self.destination.get(at).map_or(at, |row| *row as usize);
         let segment = self.starts.partition_point(|start| *start <= row) - 1;
@@ -60,6 +77,18 @@ pub(super) struct Sources {
     /// Numbers of the live rows in memory.
     pub(super) numbers: Vec<u64>,
     pub(super) rows: usize,
+}
+
+impl Sources {
+    /// The location of the live row at a position.
+    fn place(&self, at: usize) -> RowLocation {
+        if let Some(in_memory) = at.checked_sub(self.rows - self.numbers.len()) {
+            return RowLocation::Memory(self.numbers[in_memory]);
+        }
+        let source = &self.segments[self.segments.partition_point(|source| source.first <= at) - 1];
+        let rank = (at - source.first) as u32;
+        RowLocation::Segment { id: source.id, row: source.live.as_ref().map_or(rank, |live| live.select(rank)) }
+    }
 }
 
 pub(super) struct SourceSegment {
@@ -93,6 +122,13 @@ impl LiveRows {
     pub(super) fn rank(&self, row: usize) -> Option<usize> {
         let ((mask, before), bit) = (*self.0.get(row / 32)?, 1u32 << (row % 32));
         (mask & bit != 0).then(|| (before + (mask & (bit - 1)).count_ones()) as usize)
+    }
+
+    /// The inverse of [`LiveRows::rank`].
+    fn select(&self, rank: u32) -> u32 {
+        let word = self.0.partition_point(|(_, before)| *before <= rank) - 1;
+        let (mask, before) = self.0[word];
+        word as u32 * 32 + (before..rank).fold(mask, |mask, _| mask & (mask - 1)).trailing_zeros()
     }
 }
 

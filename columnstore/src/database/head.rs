@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use super::forward::Forward;
 use super::lazy_resolutions::lazily_resolved;
+use super::write_history::WriteHistory;
 use crate::catalog::Catalog;
 use crate::log::{Change, LogWriter};
 
@@ -23,8 +24,7 @@ pub(crate) struct Head {
     /// that commit.
     pub(crate) forwards: Vec<(u64, Arc<Forward>)>,
     pub(super) pauses: CommitPauses,
-    /// By table, the LSN of the last commit or prepare that changed its contents while this copy was the master.
-    modified: BTreeMap<u64, u64>,
+    pub(super) writes: WriteHistory,
 }
 
 impl Head {
@@ -39,12 +39,13 @@ impl Head {
             last_eager: must_sync,
             forwards: Vec::new(),
             pauses: CommitPauses::default(),
-            modified: BTreeMap::new(),
+            writes: WriteHistory::default(),
         }
     }
 
-    /// Records whether the commit of these changes has to be on disk to be acknowledged.
-    pub(super) fn note_commit(&mut self, changes: &[Change]) {
+    /// Moves to the state after a commit. Records what it wrote, and whether it has to be on disk to be acknowledged.
+    pub(super) fn advance(&mut self, next: Catalog, changes: &[Change]) {
+        let before = std::mem::replace(&mut self.catalog, Arc::new(next));
         if lazily_resolved(changes).is_some() {
             return;
         }
@@ -52,22 +53,7 @@ impl Head {
         if !changes.iter().all(is_of_rows) {
             self.must_sync = self.catalog.sequence;
         }
-        self.note_modified(changes);
-    }
-
-    fn note_modified(&mut self, changes: &[Change]) {
-        for change in changes {
-            match change {
-                Change::Prepare { changes, .. } => self.note_modified(changes),
-                Change::DropTable(table) => drop(self.modified.remove(table)),
-                _ => self.modified.extend(change.modified_table().map(|table| (table, self.catalog.sequence))),
-            }
-        }
-    }
-
-    /// Whether a committed or prepared transaction may have changed the contents of a table since a snapshot of the same term.
-    pub(super) fn is_modified_since(&self, snapshot: &Catalog, table: u64) -> bool {
-        self.modified.get(&table).is_some_and(|lsn| *lsn > snapshot.sequence) || snapshot.prepared_on(table).next().is_some()
+        self.writes.note(&before, changes, self.catalog.sequence);
     }
 }
 

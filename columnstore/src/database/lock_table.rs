@@ -3,12 +3,15 @@
 //! - A table lock covers all rows that no other transaction has locked, so escalation never waits for a row.
 //! - A lock is *used* once a statement relies on it. It is only *reserved* if it was granted after a wait, or if its statement was
 //!   undone. A reservation blocks others like any lock, but can be preempted to break a deadlock.
-//! - An owner is in at most one queue, so it has at most one edge in the wait-for graph.
+//! - An owner is in at most one queue, so it has at most one edge in the wait-for graph. Only joining a queue can close a cycle, which
+//!   is broken at once.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::Arc;
+use std::task::{Poll, Waker};
 
-use parking_lot::Condvar;
+use super::deadlock::{Deadlock, LockWait, Resolution, deadlock_error};
+use super::write_history::Footprints;
+use crate::Result;
 
 /// What a lock protects in a table. Rows move, so they are identified by hashes. A collision only causes a needless wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,29 +26,21 @@ pub(super) enum Target {
 /// A table ID and a target.
 pub(super) type LockId = (u64, Target);
 
-/// An edge of the wait-for graph, between transaction IDs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LockWait {
-    /// The transaction that waits.
-    pub waiter: u64,
-    /// The transaction that has the lock.
-    pub holder: u64,
-    /// The holder has only reserved the lock, for a statement that it will restart.
-    pub reserved: bool,
-}
-
 #[derive(Default)]
 pub(super) struct Owner {
     /// The ID of its transaction in the wait-for graph.
     pub id: u64,
-    /// Signalled when it leaves the queues.
-    pub granted: Arc<Condvar>,
+    /// Woken when it leaves the queues, or loses its locks.
+    pub waker: Option<Waker>,
+    /// Its caller follows the wait-for graph itself, and breaks the cycles that it closes.
+    pub finds_deadlocks: bool,
+    is_victim: bool,
     /// The locks to wait for, last first.
     pub wanted: Vec<LockId>,
-    /// Tables that it has validated, which must not change until it ends.
-    pub reads: BTreeSet<u64>,
-    /// Tables that it is about to change, which others cannot validate.
-    pub writes: BTreeSet<u64>,
+    /// The reads that it has validated, which must not change until it ends.
+    pub reads: Footprints,
+    /// The writes that it is about to commit, whose readers cannot validate.
+    pub writes: Footprints,
     /// Its table locks also stop the inserts of transactions that take no locks.
     pub blocks_inserts: bool,
     /// In the order of first use.
@@ -56,6 +51,10 @@ pub(super) struct Owner {
 }
 
 impl Owner {
+    fn wake(&self) {
+        self.waker.iter().for_each(Waker::wake_by_ref);
+    }
+
     pub fn used(&self) -> usize {
         self.used.len()
     }
@@ -142,11 +141,53 @@ impl LockTable {
     /// Replaces the locks that an owner wants. It joins no queue before [`LockTable::advance`].
     pub fn want(&mut self, owner: u64, locks: &[LockId]) {
         self.dequeue(owner);
-        self.owner(owner).wanted = locks.iter().rev().copied().collect();
+        let owner = self.owner(owner);
+        (owner.wanted, owner.is_victim) = (locks.iter().rev().copied().collect(), false);
+    }
+
+    /// Ready once an owner has the locks that it wants, or is the victim of a deadlock.
+    pub fn poll(&mut self, owner: u64) -> Poll<Result<()>> {
+        if !self.advance(owner) {
+            self.break_cycles(owner);
+        }
+        let owner = self.owner(owner);
+        if std::mem::take(&mut owner.is_victim) {
+            return Poll::Ready(Err(deadlock_error()));
+        }
+        if owner.queued_for.is_some() { Poll::Pending } else { Poll::Ready(Ok(())) }
+    }
+
+    /// Breaks the cycles that an owner has closed by joining a queue.
+    fn break_cycles(&mut self, mut start: u64) {
+        let owner = self.owner(start);
+        if owner.finds_deadlocks || owner.used.is_empty() && owner.reserved.is_empty() {
+            return;
+        }
+        while let Some(deadlock) = Deadlock::through(start, |owner| self.edge_from(owner)) {
+            let (member, resolution) = deadlock.resolution();
+            match resolution {
+                Resolution::Preempt(holder) => {
+                    let holder = self.owner(holder).id;
+                    self.preempt(member, holder);
+                }
+                Resolution::Abort => {
+                    self.want(member, &[]);
+                    self.owner(member).is_victim = true;
+                }
+            }
+            self.owner(member).wake();
+            // All edges that have changed begin or end there.
+            start = member;
+        }
+    }
+
+    /// Has all waiters check whether their locks are lost.
+    pub fn wake_all(&self) {
+        self.owners.values().for_each(Owner::wake);
     }
 
     /// Reserves wanted locks in order, and joins the queue of the first that is taken. Returns whether all are granted.
-    pub fn advance(&mut self, owner: u64) -> bool {
+    fn advance(&mut self, owner: u64) -> bool {
         if self.owner(owner).queued_for.is_some() {
             return false;
         }
@@ -190,14 +231,20 @@ impl LockTable {
         }
     }
 
-    fn wait_of(&self, owner: u64) -> Option<LockWait> {
-        let waiter = self.owners.get(&owner)?;
-        let queue = waiter.queued_for?;
-        let (number, table) = (self.holder(queue)?, (queue.0, Target::Table));
-        let holder = self.owners.get(&number)?;
+    /// The edge of an owner, between owner numbers.
+    fn edge_from(&self, waiter: u64) -> Option<LockWait> {
+        let queue = self.owners.get(&waiter)?.queued_for?;
+        let (holder, table) = (self.holder(queue)?, (queue.0, Target::Table));
+        let reserved = &self.owners.get(&holder)?.reserved;
         // Statements under a table lock do not mark each row as used.
-        let uses_table = self.holder(table) == Some(number) && !holder.reserved.contains(&table);
-        Some(LockWait { waiter: waiter.id, holder: holder.id, reserved: holder.reserved.contains(&queue) && !uses_table })
+        let uses_table = self.holder(table) == Some(holder) && !reserved.contains(&table);
+        Some(LockWait { waiter, holder, reserved: reserved.contains(&queue) && !uses_table })
+    }
+
+    /// The same between transaction IDs.
+    fn wait_of(&self, owner: u64) -> Option<LockWait> {
+        let edge = self.edge_from(owner)?;
+        Some(LockWait { waiter: self.owners.get(&owner)?.id, holder: self.owners.get(&edge.holder)?.id, ..edge })
     }
 
     pub fn waits(&self) -> Vec<LockWait> {
@@ -207,6 +254,7 @@ impl LockTable {
     /// Ends an owner's wait and releases its reservations.
     pub fn release_unused(&mut self, owner: u64) {
         self.want(owner, &[]);
+        self.owner(owner).waker.take().into_iter().for_each(Waker::wake);
         let reserved = std::mem::take(&mut self.owner(owner).reserved);
         self.hand_over(reserved);
     }
@@ -214,6 +262,7 @@ impl LockTable {
     pub fn release(&mut self, owner: u64) {
         self.dequeue(owner);
         if let Some(owner) = self.owners.remove(&owner) {
+            owner.wake();
             self.hand_over(owner.used.into_iter().chain(owner.reserved));
         }
     }
@@ -225,11 +274,14 @@ impl LockTable {
             self.holders.remove(&lock);
             waiters.extend(self.queues.remove(&lock).unwrap_or_default());
         }
-        for waiter in waiters {
-            self.owner(waiter).queued_for = None;
-            if self.advance(waiter) {
-                self.owner(waiter).granted.notify_all();
+        waiters.iter().for_each(|waiter| self.owner(*waiter).queued_for = None);
+        waiters.retain(|waiter| {
+            let is_granted = self.advance(*waiter);
+            if is_granted {
+                self.owner(*waiter).wake();
             }
-        }
+            !is_granted
+        });
+        waiters.into_iter().for_each(|waiter| self.break_cycles(waiter));
     }
 }

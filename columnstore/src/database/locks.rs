@@ -1,38 +1,37 @@
 //! The locks of one transaction, and the check that keeps other commits away from locked rows.
 //!
-//! Acquiring a lock never blocks. A refused request is remembered, and [`Locks::wait`] waits for it once the statement is undone.
+//! Acquiring a lock never blocks. A refused request is remembered, and [`Locks::poll`] queues for it once the statement is undone.
 //! Commits check the lock table under the commit lock, and a transaction reads the newest state after it has locked a row. One of
 //! the two therefore always sees the other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::task::{Poll, Waker, ready};
 use std::time::Instant;
 
-use arrow::array::{ArrayRef, UInt32Array};
-use arrow::compute::take;
+use arrow::array::ArrayRef;
 use parking_lot::{Mutex, MutexGuard};
-use roaring::RoaringTreemap;
 use stoa_error::Cause;
+use stoa_scheduler::internal::Parker;
 
 use super::Database;
+use super::deadlock::LockWait;
 use super::head::Head;
-use super::lock_table::{LockId, LockTable, LockWait, Target};
+use super::lock_table::{LockId, LockTable, Target};
 use crate::catalog::Catalog;
 use crate::definition::TableDef;
-use crate::index::key_index::has_key;
 use crate::log::Change;
 use crate::segment::Segment;
 use crate::table::Table;
-use crate::table::address::RowLocation;
+use crate::table::committed_rows::{batches, visit_rows};
+use crate::table::footprint::key_hashes;
 use crate::table::keys::read_rows;
 use crate::values::sharding::shard_hashes;
 use crate::{Error, Reads, Result};
 
 /// The owner of commits that belong to no transaction.
 pub(super) const NO_OWNER: u64 = u64::MAX;
-/// Rows whose keys are read at once.
-const BATCH_ROWS: usize = 8192;
 
 /// The locks of a transaction in one data directory, released on drop. They outlive the transaction in a two-phase commit.
 pub struct Locks {
@@ -106,7 +105,7 @@ impl Locks {
         }
     }
 
-    /// Acquires locks in a fixed order. If one is taken, it and the rest are left for [`Locks::wait`].
+    /// Acquires locks in a fixed order. If one is taken, it and the rest are left for [`Locks::poll`].
     pub(super) fn acquire(&self, table: &Table, mut locks: Vec<LockId>) -> Result<()> {
         locks.sort_unstable();
         let mut all = self.table();
@@ -120,31 +119,55 @@ impl Locks {
         self.in_flight.lock().table = Some(table);
     }
 
+    /// Ready once the locks that were refused or requested are granted, and the last changes of their rows are visible. Deadlocks
+    /// within the data directory are broken. `preempt` is a transaction whose reservations yield, for a cycle that spans several.
+    ///
+    /// # Errors
+    /// [`Error::NotMaster`] if the locks are lost; [`Cause::Deadlock`].
+    #[doc(hidden)]
+    pub fn poll(&self, waker: &Waker, preempt: Option<u64>) -> Poll<Result<()>> {
+        self.poll_as(waker, preempt, false)
+    }
+
     /// Waits for the locks that were refused or requested. Returns `false` at the deadline, keeping the place in the queue.
-    /// `preempt` is a transaction whose reservations yield.
+    /// `preempt` is a transaction whose reservations yield. The caller looks for deadlocks.
     ///
     /// # Errors
     /// [`Error::NotMaster`] if the locks are lost.
-    pub fn wait(&self, deadline: Instant, preempt: Option<u64>) -> Result<bool> {
-        if !self.is_active() || self.wait_for_grant(deadline, preempt) && self.wait_for_commits(deadline) {
-            return Ok(true);
+    pub fn wait(&self, deadline: Instant, mut preempt: Option<u64>) -> Result<bool> {
+        let parker = Parker::default();
+        loop {
+            match self.poll_as(&parker.waker(), preempt.take(), true) {
+                Poll::Ready(granted) => return granted.map(|()| true),
+                Poll::Pending if Instant::now() >= deadline => return Ok(false),
+                Poll::Pending => parker.park(Some(deadline)),
+            }
         }
-        self.check().map(|()| false)
     }
 
-    fn wait_for_grant(&self, deadline: Instant, preempt: Option<u64>) -> bool {
+    fn poll_as(&self, waker: &Waker, preempt: Option<u64>, finds_deadlocks: bool) -> Poll<Result<()>> {
+        if !self.is_active() {
+            return Poll::Ready(Ok(()));
+        }
         let mut table = self.table();
+        let owner = table.owner(self.owner);
+        (owner.waker, owner.finds_deadlocks) = (Some(waker.clone()), finds_deadlocks);
         if let Some(holder) = preempt {
             table.preempt(self.owner, holder);
         }
-        let granted = Arc::clone(&table.owner(self.owner).granted);
-        !granted.wait_while_until(&mut table, |table| !table.advance(self.owner), deadline).timed_out()
+        let granted = table.poll(self.owner)?;
+        drop(table);
+        if granted.is_ready() && self.poll_commits(waker).is_ready() {
+            return Poll::Ready(Ok(()));
+        }
+        self.check()?;
+        Poll::Pending
     }
 
-    fn wait_for_commits(&self, deadline: Instant) -> bool {
+    fn poll_commits(&self, waker: &Waker) -> Poll<()> {
         let mut in_flight = self.in_flight.lock();
         if in_flight.table.is_none() && in_flight.lsn == 0 {
-            return true;
+            return Poll::Ready(());
         }
         let newest = Arc::clone(&self.database.head.lock().catalog);
         if let Some(table) = in_flight.table {
@@ -154,11 +177,9 @@ impl Locks {
         let lsn = in_flight.lsn.min(newest.sequence);
         let are_visible =
             |state: &Catalog| state.sequence >= lsn && !in_flight.prepared.iter().any(|id| state.prepared.contains_key(id));
-        let done = self.database.snapshots.wait_until(deadline, are_visible);
-        if done {
-            *in_flight = InFlight::default();
-        }
-        done
+        ready!(self.database.snapshots.poll(waker, are_visible));
+        *in_flight = InFlight::default();
+        Poll::Ready(())
     }
 
     /// The wait-for graph of the data directory.
@@ -294,64 +315,26 @@ fn locked(table: &Table) -> Error {
     Error::Known(Cause::RowLocked, format!("rows of table '{}' are locked by another transaction", table.name()))
 }
 
-/// Splits addresses into batches of bounded size.
-pub(super) fn batches(rows: &RoaringTreemap) -> impl Iterator<Item = Vec<u64>> {
-    let mut rows = rows.iter();
-    std::iter::repeat_with(move || rows.by_ref().take(BATCH_ROWS).collect::<Vec<_>>()).take_while(|batch| !batch.is_empty())
-}
-
 /// The locks on the unique keys of rows, each with the position of its row. `column` returns a column by its ordinal.
 pub(super) fn key_locks(table: &Table, column: impl Fn(u32) -> ArrayRef) -> Vec<(usize, LockId)> {
-    let mut locks = Vec::new();
-    for (number, key) in (0..).zip(&table.def.unique_keys) {
-        let values = table.def.comparison_keys(&key.columns, key.columns.iter().copied().map(&column).collect());
-        let hashes = shard_hashes(&values).into_iter().enumerate().filter(|(row, _)| has_key(&values, *row));
-        locks.extend(hashes.map(|(row, hash)| (row, (table.id, Target::Key(number, hash)))));
-    }
-    locks
+    key_hashes(&table.def, column).into_iter().map(|(row, (key, hash))| (row, (table.id, Target::Key(key, hash)))).collect()
 }
 
 /// The locks on committed rows, each with the address of its row. The addresses ascend.
 pub(super) fn row_locks(table: &Arc<Table>, addresses: &[u64]) -> Result<Vec<(u64, LockId)>> {
     let (def, reads) = (&table.def, Reads::of(table));
-    let is_keyed = def.unique_keys.iter().any(|key| key.columns.iter().all(|column| !def.columns[*column as usize].nullable));
+    let is_keyed = def.identity_key().is_some();
     let keys: BTreeSet<u32> = def.unique_keys.iter().flat_map(|key| key.columns.iter().copied()).collect();
     let columns: Vec<u32> = (0..def.columns.len() as u32).filter(|column| !is_keyed || keys.contains(column)).collect();
-    let (mut locks, mut rest) = (Vec::new(), addresses);
-    while !rest.is_empty() {
-        let (count, values) = read_unit(table, &columns, rest)?;
+    let mut locks = Vec::new();
+    visit_rows(table, &columns, addresses, &mut |rows, values| {
         let of_keys = key_locks(table, |column| Arc::clone(&values[columns.partition_point(|read| *read < column)]));
-        locks.extend(of_keys.into_iter().map(|(row, lock)| (rest[row], lock)));
+        locks.extend(of_keys.into_iter().map(|(row, lock)| (rows[row], lock)));
         if !is_keyed {
-            locks.extend(rest.iter().zip(shard_hashes(&values)).map(|(address, hash)| (*address, (table.id, Target::Row(hash)))));
+            locks.extend(rows.iter().zip(shard_hashes(&values)).map(|(address, hash)| (*address, (table.id, Target::Row(hash)))));
         }
-        rest = &rest[count..];
-    }
+        Ok(())
+    })?;
     reads.check()?;
     Ok(locks)
-}
-
-/// Reads the rows that are in the same segment or run as the first one. Returns their number and their columns.
-fn read_unit(table: &Table, columns: &[u32], addresses: &[u64]) -> Result<(usize, Vec<ArrayRef>)> {
-    let missing = || Error::Invalid(format!("table '{}' has no such row to lock", table.name()));
-    let (ordinal, place) = RowLocation::of(addresses[0]);
-    let part = &table.partitions[table.partition_of(ordinal).ok_or_else(missing)?];
-    let offsets = |first: u64, rows: usize| -> Vec<u32> {
-        let offsets = addresses.iter().map(|address| address - addresses[0] + first);
-        offsets.take_while(|offset| *offset < rows as u64).map(|offset| offset as u32).collect()
-    };
-    match place {
-        RowLocation::Segment { id, row } => {
-            let mut segments = part.segments.iter().map(|stored| &stored.segment);
-            let segment = segments.find(|segment| segment.id() == id && (row as usize) < segment.rows()).ok_or_else(missing)?;
-            let rows = offsets(row.into(), segment.rows());
-            Ok((rows.len(), read_rows(segment, columns, &rows)?))
-        }
-        RowLocation::Memory(number) => {
-            let run = part.memory.runs().iter().find(|run| (run.first..run.end()).contains(&number)).ok_or_else(missing)?;
-            let rows = UInt32Array::from(offsets(number - run.first, run.rows));
-            let values = columns.iter().map(|column| Ok(take(&run.columns[*column as usize], &rows, None)?));
-            Ok((rows.len(), values.collect::<Result<_>>()?))
-        }
-    }
 }

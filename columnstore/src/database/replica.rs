@@ -82,8 +82,7 @@ impl Database {
         // The master has accepted the record, so it may use the headroom.
         let _ = super::headroom::allocate(&head.log, &next, record.body.len());
         next.checksum = head.log.append(next.sequence, next.term, on_disk, &record.body)?;
-        head.catalog = Arc::new(next);
-        head.note_commit(&changes);
+        head.advance(next, &changes);
         self.ship(head, vec![], std::iter::empty());
         Ok(())
     }

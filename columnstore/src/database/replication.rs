@@ -110,6 +110,7 @@ impl Database {
             self.wake_committers(group_commit);
         }
         head.role = Role::Alone;
+        self.locks.lock().wake_all();
         self.replace_failed_log(head)?;
         self.sync_head(head);
         // If that sync fails, the log is replaced.

@@ -33,6 +33,7 @@ impl Database {
     pub fn set_fence(&self, fence: Fence) {
         let _head = self.head.lock();
         self.fence.set(fence);
+        self.locks.lock().wake_all();
     }
 
     /// Checks that the directory may still serve reads.

@@ -60,6 +60,11 @@ impl TableDef {
         self.unique_keys.iter().map(|key| (key.name.as_str(), &key.columns[..])).chain(prefixes)
     }
 
+    /// The ordinal of its first unique key on NOT NULL columns, which identifies a row across its versions.
+    pub(crate) fn identity_key(&self) -> Option<usize> {
+        self.unique_keys.iter().position(|key| key.columns.iter().all(|column| !self.columns[*column as usize].nullable))
+    }
+
     /// Makes this uncommitted definition keep the revision of `current`, if they differ only in their indexes, materialized views and declarations.
     #[must_use]
     pub fn keeping_revision_of(mut self, current: &TableDef) -> TableDef {

@@ -80,10 +80,11 @@ impl Table {
     /// As [`Segment::column`].
     pub fn look_up(&self, wanted: Wanted<'_>) -> Result<LookupOutcome<'_>> {
         let keys = self.def.index_keys().filter_map(|(_, key)| Some((key, self.key_hash(key, wanted.predicates)?))).collect();
+        self.note_scan(&|key| self.key_hash(key, wanted.predicates).map(|hash| vec![hash]));
         let mut lookup = Lookup { wanted, keys, blocks: 0, found: vec![] };
         let shard = self.key_hash(&self.def.shard_key, wanted.predicates);
         for partition in (0..self.partitions.len()).filter(|at| shard.is_none_or(|hash| self.may_hold(*at, &[hash]))) {
-            for unit in self.scanned(partition)? {
+            for unit in self.scan_units(partition) {
                 if lookup.wanted.rows > 0 && !lookup.search(&unit)? {
                     return Ok(LookupOutcome::Declined);
                 }

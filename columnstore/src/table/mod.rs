@@ -1,6 +1,8 @@
 //! Tables as immutable snapshots: a query sees the rows that were committed when it started.
 
 pub(crate) mod address;
+pub(crate) mod committed_rows;
+pub(crate) mod footprint;
 pub(crate) mod key_conflict;
 pub(crate) mod keys;
 pub(crate) mod listing;
@@ -14,12 +16,14 @@ pub(crate) mod statistics;
 use std::sync::{Arc, OnceLock};
 
 use arrow::array::ArrayRef;
+use parking_lot::Mutex;
 use roaring::RoaringBitmap;
 
 use crate::definition::TableDef;
 use crate::segment::Segment;
 use crate::{Error, Result};
 use address::RowLocation;
+use footprint::Footprint;
 use memory::{MemoryRows, Run};
 use statistics::{LazyColumns, SegmentStatistics, TableStatistics, table_statistics};
 
@@ -38,6 +42,8 @@ pub struct Table {
     ordinals: Option<Vec<u32>>,
     statistics: OnceLock<TableStatistics>,
     column_statistics: OnceLock<LazyColumns>,
+    /// The read sets that its scans add to.
+    footprints: Vec<Arc<Mutex<Footprint>>>,
 }
 
 /// A part of a table's rows: those whose shard key hashes to it.
@@ -107,7 +113,8 @@ impl Default for Partition {
 
 impl Table {
     pub(crate) fn new(id: u64, def: Arc<TableDef>, partitions: Vec<Arc<Partition>>) -> Table {
-        Table { id, def, partitions, ordinals: None, statistics: OnceLock::new(), column_statistics: OnceLock::new() }
+        let (statistics, column_statistics) = Default::default();
+        Table { id, def, partitions, ordinals: None, statistics, column_statistics, footprints: Vec::new() }
     }
 
     /// A table made of partitions that may belong to several data directories. `def` has as many partitions; `ordinals` are their
@@ -213,7 +220,15 @@ impl Table {
     /// # Errors
     /// None: columns are opened when they are read.
     pub fn scanned(&self, partition: usize) -> Result<Vec<Scanned>> {
-        let Some(part) = self.partitions.get(partition) else { return Ok(vec![]) };
+        self.note_scan(&|_| None);
+        Ok(self.scan_units(partition))
+    }
+
+    /// The same for a scan that calls [`Table::note_scan`] itself.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn scan_units(&self, partition: usize) -> Vec<Scanned> {
+        let Some(part) = self.partitions.get(partition) else { return vec![] };
         let ordinal = self.ordinal(partition);
         let stored = |stored: &Stored| Scanned {
             segment: Arc::clone(&stored.segment),
@@ -225,7 +240,7 @@ impl Table {
             let segment = Arc::clone(run.segment(&self.def));
             all.push(Scanned { segment, deleted, address: RowLocation::Memory(run.first).address(ordinal) });
         }
-        Ok(all)
+        all
     }
 
     /// Rows.

@@ -17,6 +17,7 @@ use stoa_rpc::leaf::{InDoubt, LeafService, REFERENCE};
 use stoa_rpc::parallel::Jobs;
 
 use super::Shared;
+use super::deadlocks::DeadlockDetector;
 use super::fragments::in_parallel;
 use super::lost_leaves::give_up;
 use super::open_snapshots::OpenSnapshots;
@@ -34,6 +35,7 @@ pub struct Transactions {
     pub(super) resolving: Jobs,
     pub(super) snapshots: Arc<OpenSnapshots>,
     pub(super) standbys: Standbys,
+    pub(super) deadlocks: Arc<DeadlockDetector>,
 }
 
 impl Transactions {

@@ -7,6 +7,7 @@ mod backup;
 mod chain;
 mod client_transactions;
 mod database;
+mod deadlocks;
 mod derived_files;
 mod elsewhere;
 mod fragments;

@@ -10,6 +10,7 @@
 
 mod ingest;
 mod leaf_writes;
+mod lock_waits;
 mod locks;
 mod other_databases;
 mod places;
@@ -28,7 +29,7 @@ use arrow::compute::take_record_batch;
 use parking_lot::Mutex;
 use stoa_catalog::FeatureLevel;
 use stoa_columnstore::{Clock, RowSet, TableDef};
-use stoa_engine::{Error, FileTables, LeafBatch, LockWaiter, Result, Transaction, WriteSession, is_temporary};
+use stoa_engine::{Error, FileTables, LeafBatch, Result, Transaction, WriteSession, is_temporary};
 use stoa_exec::write::WriteCounts;
 use stoa_exec::{CancelToken, FoundResult, Profile, Progress, ResultSink, SmallQuery};
 use stoa_plan::names::TableName;
@@ -45,7 +46,7 @@ use super::read_time::ReadTime;
 use super::standby::{Standby, setup_on};
 use super::{ClientTransactions, Database, Shared};
 use locks::ReadSet;
-use snapshot::Snapshot;
+use snapshot::{ReadView, Snapshot};
 
 /// Rows that one call carries.
 const ROWS_AT_ONCE: usize = 1 << 13;
@@ -72,7 +73,10 @@ pub(super) struct Participants {
     /// The leaves that were open at the last refresh. Each moves to the new snapshot when it is next used.
     outdated: BTreeMap<String, OnceLock<stoa_rpc::Result<()>>>,
     is_refreshed: bool,
+    read_view: Option<ReadView>,
     locks_writes: bool,
+    /// The leaves record what it reads.
+    records_reads: bool,
 }
 
 impl Participants {
@@ -82,13 +86,24 @@ impl Participants {
         if let Some(open) = open {
             return self.catch_up(address, &*open).map(|()| open);
         }
-        let begin = || self.at_snapshot(address, |timestamp, freshness| self.begin_on(address, timestamp, freshness));
+        let begin_at = |timestamp, freshness| self.begin_on(address, timestamp, freshness);
+        // A leaf only moves forward, so it begins at the read view.
+        let begin = || match &self.read_view {
+            Some(view) => self.at_time(address, &view.time, begin_at),
+            None => self.at_snapshot(address, begin_at),
+        };
         let begun = match self.standby.get() {
             Some(standby) => standby.keep(address, standby.get(address).map_or_else(begin, Ok)?),
             None => begin()?,
         };
         if self.locks_writes {
             begun.lock(LockRequest::Writes).map_err(|e| at(address, e))?;
+        }
+        if self.records_reads {
+            begun.record_reads().map_err(|e| at(address, e))?;
+        }
+        if self.read_view.as_ref().is_some_and(|view| !view.is_active) {
+            self.move_to_snapshot(address, &*begun)?;
         }
         // Another thread may have begun too: the first one counts, and nothing was done on the other.
         Ok(self.open.lock().entry(address.to_owned()).or_insert(begun).clone())
@@ -181,7 +196,9 @@ impl ClusterTransaction {
             standby: OnceLock::new(),
             outdated: BTreeMap::new(),
             is_refreshed: false,
+            read_view: None,
             locks_writes: false,
+            records_reads: false,
         };
         let (shared, client_transactions) = (shared.clone(), client_transactions.clone());
         ClusterTransaction {
@@ -409,7 +426,7 @@ impl Transaction for ClusterTransaction {
 
     fn wait_for_lock(&mut self, timeout: Duration, cancel: &CancelToken) -> Result<()> {
         self.require_locks("row locking")?;
-        self.participants.acquire(timeout, cancel)
+        self.acquire_locks(timeout, cancel)
     }
 
     fn release_unused_locks(&mut self) {
@@ -426,7 +443,20 @@ impl Transaction for ClusterTransaction {
     fn validate_reads(&mut self) -> Result<()> {
         self.require_locks("SERIALIZABLE")?;
         self.reads.get_or_insert_default();
-        Ok(())
+        let is_supported = self.shared.admin.catalog().feature_level >= FeatureLevel::V2;
+        if is_supported && !std::mem::replace(&mut self.participants.records_reads, true) {
+            self.everywhere(|leaf| leaf.record_reads());
+        }
+        self.usable()
+    }
+
+    fn check_read_view(&self) -> Result<()> {
+        self.require(FeatureLevel::V2, "innodb_snapshot_isolation = OFF")
+    }
+
+    fn rewind(&mut self) -> Result<()> {
+        self.check_read_view()?;
+        Ok(self.participants.rewind()?)
     }
 
     fn tables_read(&self) -> Vec<String> {

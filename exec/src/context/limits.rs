@@ -4,15 +4,17 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use super::CancelToken;
 use super::resource_pool::ResourcePool;
-use super::timer::Timer;
+use super::timer::{Timer, Watch};
 use crate::Result;
 use crate::scheduler::Task;
+use crate::scheduler::internal::Parker;
 
 #[derive(Debug, Default)]
 pub(super) struct StatementLimits {
@@ -82,6 +84,29 @@ impl CancelToken {
     pub fn while_locking<T>(&self, lock: impl FnOnce() -> T) -> T {
         let _lent = self.pool().map(|pool| pool.lend());
         lock()
+    }
+
+    /// Parks the thread until `poll` is ready; `None` after the timeout. `poll` runs again only after its waker was woken, and at the end.
+    ///
+    /// # Errors
+    /// If the statement is cancelled meanwhile.
+    #[doc(hidden)]
+    pub fn wait<T>(&self, timeout: Duration, mut poll: impl FnMut(&Waker) -> Poll<T>) -> Result<Option<T>> {
+        let (parker, deadline) = (Parker::default(), Instant::now().checked_add(timeout));
+        let (waker, mut watch) = (parker.waker(), None);
+        loop {
+            if let Poll::Ready(value) = poll(&waker) {
+                return Ok(Some(value));
+            }
+            self.check()?;
+            if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+                return Ok(None);
+            }
+            if watch.is_none() {
+                watch = Some(Watch::start(&self.0, &waker)?);
+            }
+            parker.park(deadline);
+        }
     }
 
     /// Whether the statement waits in the queue of its pool or node.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::{CancelToken, MemoryBudget};
+use crate::scheduler::internal::release_permits;
 use crate::scheduler::{DEFAULT_WEIGHT, Group};
 use crate::{Error, Result};
 
@@ -136,7 +137,9 @@ impl ResourcePool {
     pub(crate) fn wait(&self, cancel: &CancelToken, turn: Turn, poll: &dyn Fn() -> Result<()>) -> Result<PoolSlot<'_>> {
         let mut state = self.state.lock();
         state.last += 1;
-        let (ticket, full) = (state.last, state.limits.queue_depth.filter(|depth| state.queue.len() >= *depth as usize));
+        // The queue may be full of statements that need the locks of this one.
+        let limit = state.limits.queue_depth.filter(|_| turn != Turn::InTransaction || state.locking == 0);
+        let (ticket, full) = (state.last, limit.filter(|depth| state.queue.len() >= *depth as usize));
         state.queue.push_back(ticket);
         let entered = loop {
             if state.admits(ticket, turn) {
@@ -149,6 +152,7 @@ impl ResourcePool {
                 break Err(Error::Overloaded(format!("the queue of resource pool '{name}' is full (MAX_QUEUE_DEPTH = {depth})")));
             }
             cancel.set_queued(true);
+            release_permits();
             self.changed.wait_for(&mut state, POLL);
             if let Err(error) = MutexGuard::unlocked(&mut state, poll) {
                 break Err(error);

@@ -7,9 +7,11 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
+use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{Node, Plan, Query};
 
 use crate::context::resource_pool::{PoolSlot, Turn};
+use crate::scheduler::internal::release_permits;
 use crate::{CancelToken, Error, MemoryBudget, PoolLimits, QueryContext, Relay, ResourcePool, Result, ResultSink};
 
 /// How often a waiting query checks for cancellation and free memory.
@@ -44,6 +46,16 @@ fn is_memory_intensive(plan: &Plan) -> bool {
         Node::Join(_) => plan.inputs().into_iter().all(|input| input.rows > SMALL_ROWS),
         _ => false,
     }
+}
+
+/// Whether a query is small. Admission takes over the others from the limit of their port, and those like `SELECT SLEEP(1)` need none.
+fn is_small_or_released(query: &Query) -> bool {
+    let is_small = Admission::is_small(query);
+    let may_sleep = || query.scans().is_empty() && any_operator(query, |plan| plan.expressions().into_iter().any(is_volatile));
+    if !is_small || may_sleep() {
+        release_permits();
+    }
+    is_small
 }
 
 /// Limits of a node's queries.
@@ -240,7 +252,7 @@ impl Admission {
         run: impl FnOnce(&mut ResultSink<'_>) -> T,
     ) -> Result<T> {
         // Sessions that wait in GET_LOCK must not take the slots that its holder needs.
-        if query.scans().is_empty() && query.uses_sequences() && Admission::is_small(query) {
+        if is_small_or_released(query) && query.scans().is_empty() && query.uses_sequences() {
             return Ok(run(sink));
         }
         self.run_in(self.slot_for(query, cancel)?, 0, cancel, sink, run)
@@ -270,7 +282,7 @@ impl Admission {
         };
         let sink = &mut ResultSink { take: &mut take, whole: sink.whole, complete: sink.complete, relay: None };
         let mut ctx = context();
-        let mut ran = if Admission::is_small(query) {
+        let mut ran = if is_small_or_released(query) {
             run(&ctx, sink)
         } else {
             self.run_in(self.slot_for(query, &ctx.cancel)?, QUERY_OVERHEAD, &ctx.cancel, sink, |sink| run(&ctx, sink))?
@@ -352,6 +364,7 @@ impl Admission {
         let (ticket, began) = (state.last, Instant::now());
         state.waiting.push_back(ticket);
         cancel.set_queued(true);
+        release_permits();
         let outcome = loop {
             if !state.closed && state.waiting.front() == Some(&ticket) && self.has_room(&state, overhead) {
                 cancel.set_admitted();

@@ -316,6 +316,10 @@ impl MySqlSession for ClientSession {
         is_utf8 && !self.is_over() && self.answer_at_once(payload, reply)
     }
 
+    fn is_in_transaction(&self) -> bool {
+        self.inner.session().in_transaction()
+    }
+
     fn idle_timeout(&self) -> Option<std::time::Duration> {
         self.inner.session().wait_timeout()
     }

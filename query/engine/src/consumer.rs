@@ -61,6 +61,16 @@ impl<'a> Out<'a> {
     }
 }
 
+/// The outcomes of a statement, which must not reach the client before it has committed.
+pub(crate) fn collect(run: impl FnOnce(&mut Out<'_>) -> Result<()>) -> Result<Vec<Outcome>> {
+    let mut outcomes = vec![];
+    run(&mut Out::new(&mut |outcome| {
+        outcomes.push(outcome);
+        Ok(())
+    }))?;
+    Ok(outcomes)
+}
+
 /// Runs what hands outcomes to `each`: an error of `each` ends it, and is the one that is returned.
 pub(crate) fn propagate_consumer_error<E: From<Error>>(
     each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,

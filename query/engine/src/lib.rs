@@ -59,6 +59,7 @@ pub mod internal {
     pub use crate::authorization::account::Account;
     pub use crate::authorization::requirements::Requirements;
     pub use crate::ddl::forwarded::stores_session_function;
+    pub use crate::lock_wait::lock_timeout;
 }
 
 pub use activity::{Activity, percent};

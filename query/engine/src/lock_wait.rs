@@ -1,10 +1,10 @@
-//! Lock waits with timeout, cancellation and deadlock detection, for all stores.
+//! Waits for row locks, with timeout and cancellation.
 //!
-//! Each waiter periodically follows the wait-for graph from itself. All members of a cycle apply the same rule, so exactly one acts.
-//! If the cycle contains reservations, the lowest ID that waits for one preempts it. Otherwise the highest ID is the victim.
+//! A waiter parks until the lock table wakes it. [`LockWaiter`] polls instead, for leaves below feature level 2, which wake no one.
 
 use std::time::{Duration, Instant};
 
+use stoa_columnstore::internal::{Deadlock, Resolution, deadlock_error};
 use stoa_columnstore::{LockWait, Locks};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
@@ -20,7 +20,18 @@ const DELAY_PER_WAITER: Duration = Duration::from_millis(10);
 /// The longest time between two checks for cancellation if there are. A grant still ends a wait at once.
 const MAX_CROWDED_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A transaction that waits for locks.
+/// Waits until a transaction has the locks that it was refused in one data directory.
+pub(crate) fn acquire(locks: &Locks, timeout: Duration, cancel: &CancelToken) -> Result<()> {
+    Ok(cancel.wait(timeout, |waker| locks.poll(waker, None))?.ok_or_else(|| lock_timeout(timeout))??)
+}
+
+/// The error of a statement that has waited too long for a row lock.
+#[must_use]
+pub fn lock_timeout(timeout: Duration) -> Error {
+    Error::Known(Cause::LockTimeout, format!("lock wait timeout exceeded after {timeout:?}: another transaction holds the lock"))
+}
+
+/// A transaction that waits for locks, and looks for deadlocks periodically.
 pub trait LockWaiter {
     /// The time before the first check for deadlocks.
     const FIRST_INTERVAL: Duration;
@@ -47,8 +58,7 @@ pub trait LockWaiter {
         while !self.wait(interval.min(timeout.saturating_sub(began.elapsed())), preempt.take())? {
             cancel.check()?;
             if began.elapsed() >= timeout {
-                let message = format!("lock wait timeout exceeded after {timeout:?}: another transaction holds the lock");
-                return Err(Error::Known(Cause::LockTimeout, message));
+                return Err(lock_timeout(timeout));
             }
             if Instant::now() < next_check {
                 continue;
@@ -57,26 +67,18 @@ pub trait LockWaiter {
             let delay = DELAY_PER_WAITER * graph.len().saturating_sub(FEW_WAITERS) as u32;
             next_check = Instant::now() + delay;
             interval = (interval * 2).min(delay.clamp(MAX_INTERVAL, MAX_CROWDED_INTERVAL));
-            let found = cycle(self.id(), &graph);
-            let yielding = found.iter().filter(|edge| edge.reserved).min_by_key(|edge| edge.waiter);
-            preempt = yielding.filter(|edge| edge.waiter == self.id()).map(|edge| edge.holder);
-            let is_victim = yielding.is_none() && found.iter().map(|edge| edge.waiter).max() == Some(self.id());
-            // Edges are collected at different times, so a cycle counts only if it persists.
-            if is_victim && found == cycle(self.id(), &self.graph()) {
-                let message = "deadlock detected while waiting for a lock: run the transaction again";
-                return Err(stoa_columnstore::Error::Known(Cause::Deadlock, message.into()).into());
+            let cycle =
+                |graph: &[LockWait]| Deadlock::through(self.id(), |id| graph.iter().find(|edge| edge.waiter == id).copied());
+            let found = cycle(&graph);
+            match found.as_ref().map(Deadlock::resolution).filter(|(member, _)| *member == self.id()) {
+                Some((_, Resolution::Preempt(holder))) => preempt = Some(holder),
+                // Edges are collected at different times, so a cycle counts only if it persists.
+                Some((_, Resolution::Abort)) if found == cycle(&self.graph()) => return Err(deadlock_error().into()),
+                _ => {}
             }
         }
         Ok(())
     }
-}
-
-/// The cycle through a transaction; empty if there is none.
-fn cycle(start: u64, graph: &[LockWait]) -> Vec<LockWait> {
-    let edge_from = |waiter: u64| graph.iter().find(|edge| edge.waiter == waiter).copied();
-    let mut path: Vec<_> = std::iter::successors(edge_from(start), |edge| edge_from(edge.holder)).take(graph.len()).collect();
-    path.truncate(path.iter().position(|edge| edge.holder == start).map_or(0, |last| last + 1));
-    path
 }
 
 impl LockWaiter for Locks {

@@ -3,6 +3,7 @@
 //! A client waits instead of getting an error as long as a replica takes over soon or the node comes back. Only what has changed nothing is
 //! run again. Errors of the user, of memory and of a full queue are returned at once: another run would end the same way.
 
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use stoa_error::{Cause, FailureKind};
@@ -16,8 +17,6 @@ const CONFLICTS: u32 = 20;
 const RESEND: u32 = 6;
 /// The first pause after a node failed, and the longest.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(500));
-/// How often a pause checks for cancellation.
-const POLL: Duration = Duration::from_millis(10);
 
 /// For how long a statement is run again that failed with its nodes; zero: never.
 #[derive(Clone, Copy, Debug)]
@@ -119,15 +118,7 @@ fn pause(earlier: u32) -> Duration {
 /// # Errors
 /// If the statement is cancelled meanwhile.
 pub fn wait(time: Duration, cancel: &CancelToken) -> Result<()> {
-    let end = Instant::now() + time;
-    loop {
-        cancel.check()?;
-        let left = end.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Ok(());
-        }
-        std::thread::sleep(left.min(POLL));
-    }
+    Ok(cancel.wait(time, |_| Poll::<()>::Pending).map(drop)?)
 }
 
 /// The error for a client whose statement was retried for too long.

@@ -9,6 +9,7 @@
 mod lease;
 mod names;
 mod renewal;
+mod waiters;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,9 +25,7 @@ use stoa_replication::internal::Periods;
 use crate::{Error, Result};
 pub(crate) use lease::Lease;
 pub(crate) use names::NameLease;
-
-/// The longest pause between two attempts, before jitter.
-const MAX_PAUSE: Duration = Duration::from_millis(25);
+use waiters::Waiters;
 
 /// Identifies a session of this process.
 pub(crate) type SessionId = usize;
@@ -37,6 +36,7 @@ pub struct TableLocks {
     state: Mutex<State>,
     /// Lets queries skip the mutex while there are no locks.
     in_use: AtomicBool,
+    waiters: Waiters,
     pub(crate) names: names::NamedLocks,
 }
 
@@ -73,14 +73,24 @@ pub(crate) struct WriteIntent {
 impl WriteIntent {
     /// Turns it into the intent of an open transaction.
     pub fn suspended(self) -> WriteIntent {
-        self.all.state.lock().intents.entry(self.id).and_modify(|intent| intent.is_running = false);
+        self.relax(|state| state.intents.get_mut(&self.id).into_iter().for_each(|intent| intent.is_running = false));
         self
+    }
+
+    /// Weakens it, and wakes the waiters if a pending lock may have waited for that.
+    fn relax(&self, change: impl FnOnce(&mut State)) {
+        let mut state = self.all.state.lock();
+        change(&mut state);
+        if state.sets.values().any(|set| !set.is_granted && self.scopes.iter().any(|scope| set.covering(scope).next().is_some()))
+        {
+            self.all.waiters.wake_all();
+        }
     }
 }
 
 impl Drop for WriteIntent {
     fn drop(&mut self) {
-        self.all.state.lock().intents.remove(&self.id);
+        self.relax(|state| drop(state.intents.remove(&self.id)));
     }
 }
 
@@ -126,7 +136,11 @@ impl TableLocks {
 
     fn apply(&self, session: Option<SessionId>, id: u64, step: LockStep, locks: &[TableLock]) -> bool {
         let mut state = self.unexpired();
-        let set = match (step, state.sets.remove(&id)) {
+        let known = state.sets.remove(&id);
+        if known.as_ref().is_some_and(|set| step == LockStep::Release || set.is_granted && step != LockStep::Renew) {
+            self.waiters.wake_all();
+        }
+        let set = match (step, known) {
             (LockStep::Release, set) => return set.is_some_and(|set| set.is_granted && !set.is_lost),
             (LockStep::AcquireName, _) => {
                 return locks.iter().all(|lock| self.names.grant(&lock.scope.table, id, Some(Instant::now())));
@@ -154,6 +168,20 @@ impl TableLocks {
 
     pub(crate) fn is_in_use(&self) -> bool {
         self.in_use.load(Ordering::Acquire)
+    }
+
+    /// Repeats an attempt whenever a lock or an intent in its way may be gone, until it yields a value.
+    pub(crate) fn wait<T>(
+        &self,
+        timeout: Duration,
+        cancel: &CancelToken,
+        attempt: impl FnMut() -> Result<Option<T>>,
+    ) -> Result<T> {
+        self.waiters.wait(timeout, cancel, attempt)?.ok_or_else(|| {
+            let message =
+                format!("lock wait timeout exceeded after {timeout:?}: another session has locked or is changing the table");
+            Error::Known(Cause::LockTimeout, message)
+        })
     }
 
     /// Registers a write; `None` if it must wait.
@@ -186,25 +214,6 @@ fn lost() -> Error {
 
 pub(crate) fn read_locked(scope: &LockScope) -> Error {
     Error::Known(Cause::ReadLocked, format!("Table '{}' was locked with a READ lock and can't be updated", scope.table))
-}
-
-/// Repeats an attempt until it yields a value. Jitter separates coordinators that compete for a lock.
-pub(crate) fn poll<T>(timeout: Duration, cancel: &CancelToken, mut attempt: impl FnMut() -> Result<Option<T>>) -> Result<T> {
-    let began = Instant::now();
-    cancel.while_locking(|| {
-        loop {
-            if let Some(value) = attempt()? {
-                return Ok(value);
-            }
-            if began.elapsed() >= timeout {
-                let message =
-                    format!("lock wait timeout exceeded after {timeout:?}: another session has locked or is changing the table");
-                return Err(Error::Known(Cause::LockTimeout, message));
-            }
-            let pause = (began.elapsed() / 8).clamp(Duration::from_millis(1), MAX_PAUSE);
-            crate::wait(pause + pause * (lease::random() % 16) as u32 / 16, cancel)?;
-        }
-    })
 }
 
 #[cfg(test)]

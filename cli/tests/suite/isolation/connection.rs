@@ -24,6 +24,14 @@ impl Connection {
         connection
     }
 
+    /// Takes a level of `schedules.txt`.
+    pub fn set_level(&mut self, level: &str) {
+        self.ok(&match level {
+            "INNODB" => "SET transaction_isolation = 'AUTO', innodb_snapshot_isolation = OFF".to_owned(),
+            level => format!("SET transaction_isolation = '{level}'"),
+        });
+    }
+
     fn write(&mut self, number: u8, payload: &[u8]) {
         self.0.write_all(&[&payload.len().to_le_bytes()[..3], &[number], payload].concat()).unwrap();
     }

@@ -11,7 +11,7 @@ const CLIENTS: usize = 4;
 
 pub fn check(address: &str) {
     let mut main = Connection::new(address, "root");
-    for workload in [deadlock, hot_row, bank_transfers, job_queue, large_update, hot_rows_without_key] {
+    for workload in [deadlock, hot_row, bank_transfers, job_queue, large_update, hot_rows_without_key, many_waiters, read_views] {
         main.ok(ROWS);
         workload(address, &mut main);
     }
@@ -23,7 +23,7 @@ fn clients(address: &str, work: impl Fn(usize, &mut Connection) + Sync) {
     std::thread::scope(|scope| {
         for (number, level) in levels.into_iter().enumerate() {
             let (mut client, work) = (Connection::new(address, "root"), &work);
-            client.ok(&format!("SET transaction_isolation = '{level}'"));
+            client.set_level(level);
             scope.spawn(move || work(number, &mut client));
         }
     });
@@ -136,4 +136,49 @@ fn hot_rows_without_key(address: &str, main: &mut Connection) {
         }
     });
     assert_eq!(main.ok("SELECT count(*) FROM u"), "0");
+}
+
+/// There are more waiters than a server runs statements at once, and the holder of the lock still gets on.
+fn many_waiters(address: &str, main: &mut Connection) {
+    main.ok("BEGIN; SELECT n FROM t WHERE id = 1 FOR UPDATE");
+    let mut waiters = [(); 100].map(|()| Connection::new(address, "root"));
+    for waiter in &mut waiters {
+        waiter.set_level("INNODB");
+        waiter.ok("BEGIN");
+        waiter.send("UPDATE t SET n = n + 1 WHERE id = 1");
+    }
+    main.ok("UPDATE t SET n = (SELECT sum(x) FROM range(5) s(x)); COMMIT");
+    std::thread::scope(|scope| {
+        for mut waiter in waiters {
+            scope.spawn(move || assert_eq!(waiter.result() + &waiter.ok("COMMIT"), ""));
+        }
+    });
+    assert_eq!(main.ok("SELECT n FROM t WHERE id = 1"), "110");
+}
+
+/// While others change and move the rows, each query shows the first one's rows with exactly the session's own changes.
+fn read_views(address: &str, main: &mut Connection) {
+    main.ok("DELETE FROM t; INSERT INTO t SELECT x, 0 FROM range(8) s(x)");
+    clients(address, |number, client| {
+        let mut random = StdRng::seed_from_u64(number as u64);
+        client.set_level("INNODB");
+        for _ in 0..6 {
+            let mut rows = Vec::from_iter(client.ok("BEGIN; SELECT n FROM t ORDER BY id").split(' ').map(str::to_owned));
+            // In ascending order, so that there is no deadlock.
+            for id in [random.random_range(0..4), random.random_range(4..8)] {
+                let (before, undoes) = (rows[id].clone(), random.random_ratio(1, 4));
+                let change = format!("SAVEPOINT s; UPDATE t SET n = n + 1 WHERE id = {id}");
+                rows[id] = client.ok(&format!("{change}; SELECT n FROM t WHERE id = {id} FOR UPDATE"));
+                if undoes {
+                    client.ok("ROLLBACK TO s");
+                    rows[id] = before;
+                } else {
+                    client.ok(&format!("INSERT INTO u VALUES ({id}, 1)"));
+                }
+                assert_eq!(client.ok("SELECT n FROM t ORDER BY id"), rows.join(" "));
+            }
+            client.ok(["COMMIT", "COMMIT; OPTIMIZE TABLE t FLUSH", "COMMIT; OPTIMIZE TABLE t FULL", "COMMIT"][number]);
+        }
+    });
+    assert_eq!(main.ok("SELECT id FROM t WHERE n <> (SELECT count(*) FROM u WHERE u.id = t.id)"), "");
 }

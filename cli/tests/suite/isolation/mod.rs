@@ -20,7 +20,7 @@ fn run_schedule(address: &str, level: &str, steps: &str) -> Result<(), String> {
     let mut sessions = [(); 3].map(|()| Connection::new(address, "root"));
     sessions[0].ok(ROWS);
     for session in &mut sessions {
-        session.ok(&format!("SET transaction_isolation = '{level}'"));
+        session.set_level(level);
     }
     for step in steps.lines() {
         let (action, expected) = step.split_once(" =>").unwrap_or((step, ""));
@@ -46,7 +46,7 @@ fn check(address: &str) {
     for schedule in include_str!("schedules.txt").split("\n\n").skip(1) {
         let (title, steps) = schedule.split_once('\n').unwrap();
         let (name, levels) = title.split_once(": ").unwrap();
-        for level in levels.replace("ALL", "AUTO READ-COMMITTED REPEATABLE-READ SERIALIZABLE").split(' ') {
+        for level in levels.replace("ALL", "AUTO READ-COMMITTED REPEATABLE-READ SERIALIZABLE INNODB").split(' ') {
             failures.extend(run_schedule(address, level, steps).err().map(|failure| format!("{name} at {level}: {failure}")));
         }
     }
@@ -63,16 +63,33 @@ fn a_stalled_load_times_out(address: &str) {
     assert_eq!(Connection::new(address, "root").ok("SELECT count(*) FROM t WHERE id = -7"), "0");
 }
 
+/// Runs a test with the address of a new server.
+fn on_server(options: &[&str], test: impl FnOnce(&str)) {
+    let folder = tempfile::tempdir().unwrap();
+    let mut command = stoa(&["serve", "--mysql-listen", "127.0.0.1:0", "--data"]);
+    let mut server = Running(command.arg(folder.path()).args(options).stdout(Stdio::piped()).spawn().unwrap());
+    let mut lines = BufReader::new(server.0.stdout.take().unwrap()).lines();
+    test(lines.next().unwrap().unwrap().rsplit(' ').next().unwrap());
+}
+
 #[test]
 fn isolation_levels_hold_on_a_server() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut command = stoa(&["serve", "--transaction-isolation", "read-committed", "--mysql-listen", "127.0.0.1:0", "--data"]);
-    let mut server = Running(command.arg(folder.path()).stdout(Stdio::piped()).spawn().unwrap());
-    let mut lines = BufReader::new(server.0.stdout.take().unwrap()).lines();
-    let line = lines.next().unwrap().unwrap();
-    let address = line.rsplit(' ').next().unwrap();
-    assert_eq!(Connection::new(address, "root").ok("SELECT @@tx_isolation"), "READ-COMMITTED");
-    check(address);
+    on_server(&["--transaction-isolation", "read-committed"], |address| {
+        assert_eq!(Connection::new(address, "root").ok("SELECT @@tx_isolation"), "READ-COMMITTED");
+        check(address);
+    });
+}
+
+#[test]
+fn only_its_own_option_turns_snapshot_isolation_off() {
+    for (options, value) in [(["--compatibility", "mysql"], "1"), (["--innodb-snapshot-isolation", "off"], "0")] {
+        on_server(&options, |address| {
+            let mut session = Connection::new(address, "root");
+            assert_eq!(session.ok("SELECT @@innodb_snapshot_isolation"), value);
+            session.ok("SET innodb_snapshot_isolation = ON; SET innodb_snapshot_isolation = DEFAULT");
+            assert_eq!(session.ok("SELECT @@innodb_snapshot_isolation"), value);
+        });
+    }
 }
 
 #[test]

@@ -4,9 +4,11 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use stoa_columnstore::{Locks, address_in_partition};
+use stoa_rpc::internal::PendingLocks;
 use stoa_rpc::leaf::{Freshness, LeafTransaction, LockReply, LockRequest, REFERENCE};
 use stoa_rpc::{Failure, FailureKind, Result};
 
@@ -14,7 +16,7 @@ use super::{Part, Transaction, own_addresses, refused};
 use crate::databases::CATCH_UP;
 use crate::databases::snapshots::settled_for_transaction;
 
-/// Further waiters are polled by their coordinators, so that lock holders always find a thread for their calls.
+/// Below feature level 2, further waiters are polled by their coordinators, so that lock holders always find a thread for their calls.
 const MAX_BLOCKED_CALLS: usize = 256;
 /// Bounds the time for which a call keeps the locks of a lost coordinator alive.
 const MAX_WAIT: Duration = Duration::from_secs(1);
@@ -40,13 +42,12 @@ impl Transaction {
             LockRequest::Wait { millis, preempt } => reply.waiting = !self.wait(Duration::from_millis(millis.into()), preempt)?,
             LockRequest::Refresh { timestamp, freshness } => self.refresh(timestamp, freshness)?,
             LockRequest::ReleaseUnused => self.locks().for_each(Locks::release_unused),
-            LockRequest::Validate(tables) if tables.is_empty() => {
-                self.check_leases()?;
-                self.locks().try_for_each(Locks::check)?;
-            }
             LockRequest::Validate(tables) => {
                 self.check_leases()?;
-                self.in_all_parts(|transaction| transaction.claim_reads(&tables))?;
+                self.locks().try_for_each(Locks::check)?;
+                if !tables.is_empty() || self.records_reads.load(Ordering::Relaxed) {
+                    self.in_all_parts(|transaction| transaction.claim_reads(&tables))?;
+                }
             }
             LockRequest::Release(timestamp) => {
                 // Transactions that waited for this one must commit at later timestamps.
@@ -73,20 +74,36 @@ impl Transaction {
         })
     }
 
-    fn in_all_parts(&self, call: impl Fn(&mut stoa_columnstore::Transaction) -> stoa_columnstore::Result<()>) -> Result<()> {
+    pub(super) fn in_all_parts(
+        &self,
+        call: impl Fn(&mut stoa_columnstore::Transaction) -> stoa_columnstore::Result<()>,
+    ) -> Result<()> {
         self.parts().try_for_each(|part| self.in_part(part, &call))
     }
 
-    /// Waits in one partition at a time. Returns whether all locks are granted.
+    /// Queues in one partition at a time, so that the transaction has one edge in the wait-for graph.
+    pub(super) fn pending_locks(self: Arc<Self>, timeout: Duration, mut preempt: Option<u64>) -> PendingLocks {
+        let (began, waiting) = (Instant::now(), self.entered.waiting());
+        Box::new(move |waker| {
+            let (_waiting, preempt) = (&waiting, preempt.take());
+            match self.locks().map(|locks| locks.poll(waker, preempt)).find(|granted| !matches!(granted, Poll::Ready(Ok(())))) {
+                None => Poll::Ready(Ok(true)),
+                Some(Poll::Pending) if began.elapsed() >= timeout => Poll::Ready(Ok(false)),
+                Some(granted) => granted.map(|granted| granted.map(|()| true).map_err(refused)),
+            }
+        })
+    }
+
+    /// The same on this thread, below feature level 2. Returns whether all locks are granted.
     fn wait(&self, time: Duration, preempt: Option<u64>) -> Result<bool> {
-        let may_block = self.runner.lock_waiters.fetch_add(1, Ordering::Relaxed) < MAX_BLOCKED_CALLS;
+        let may_block = self.runner.blocked_calls.fetch_add(1, Ordering::Relaxed) < MAX_BLOCKED_CALLS;
         let deadline = Instant::now() + if may_block { time.min(MAX_WAIT) } else { Duration::ZERO };
         let unfinished = self.locks().map(|locks| locks.wait(deadline, preempt)).find(|granted| !matches!(granted, Ok(true)));
-        self.runner.lock_waiters.fetch_sub(1, Ordering::Relaxed);
+        self.runner.blocked_calls.fetch_sub(1, Ordering::Relaxed);
         unfinished.unwrap_or(Ok(true)).map_err(refused)
     }
 
-    fn refresh(&self, timestamp: u64, freshness: Freshness) -> Result<()> {
+    pub(super) fn refresh(&self, timestamp: u64, freshness: Freshness) -> Result<()> {
         self.check_leases()?;
         let newest = |through| {
             self.parts().try_fold(0, |newest, part| Ok(settled_for_transaction(&part.database, freshness, through)?.max(newest)))

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stoa_mysql::{Command, ErrorCode, FilePiece, Incoming, Outgoing, Status, Summary};
+use stoa_scheduler::internal::with_permit;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
@@ -165,17 +166,22 @@ impl Connection {
         answered.then(|| reply.out.take())
     }
 
-    /// Runs a command beside the I/O thread, and sends its response as it comes.
+    /// Runs a command beside the I/O thread when its turn comes, and sends its response as it comes.
     async fn command(&mut self, payload: Vec<u8>, number: u8) -> Result<(), Ended> {
         let (chunks, responses) = channel(WAITING);
         let (session, cancelled, call) = (self.session.clone(), Cancelled::default(), self.port.calls.begin());
         let on_gone = CancelOnDrop(cancelled.clone());
-        let run = blocking(move || {
+        let (turns, in_transaction) = (self.port.turns.clone(), session.lock().is_in_transaction());
+        let respond = move || {
             let _call = call;
             let mut reply = MySqlReply { out: Outgoing::new(number), chunks: Some((chunks, cancelled.clone())) };
             session.lock().run(&payload, &mut reply, &cancelled)?;
             reply.flush()
-        });
+        };
+        let run = async move {
+            let turn = turns.take(in_transaction).await;
+            blocking(move || with_permit(turn, respond)).await
+        };
         let sent = self.send(responses, &on_gone.0);
         // Both end with the response, or with the client.
         let (ran, sent) = tokio::join!(run, async {

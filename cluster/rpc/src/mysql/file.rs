@@ -63,6 +63,7 @@ impl ClientFile {
             .blocking_send(Piece::Bytes(out.take()))
             .and_then(|()| chunks.blocking_send(Piece::File(sender, first, self.interrupted.clone())));
         asked.map_err(|_| lost())?;
+        stoa_scheduler::internal::release_permits();
         *state = State::Open { pieces, held: Cursor::default() };
         Ok(Box::new(self.clone()))
     }

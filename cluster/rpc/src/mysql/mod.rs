@@ -9,6 +9,7 @@ mod file;
 mod login;
 mod rounds;
 mod threads;
+mod turns;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stoa_mysql::{Capabilities, Digest, ErrorCode, FilePiece, Outgoing, PasswordKey};
+use stoa_scheduler::internal::release_permits;
 use tokio::sync::mpsc::Sender;
 
 use crate::io::gone;
@@ -106,6 +108,12 @@ pub trait MySqlSession: Send {
         false
     }
 
+    /// Whether other sessions may be waiting for its locks. It does not block.
+    #[doc(hidden)]
+    fn is_in_transaction(&self) -> bool {
+        false
+    }
+
     /// How long the client may be silent before its connection is closed.
     fn idle_timeout(&self) -> Option<Duration> {
         None
@@ -146,6 +154,9 @@ impl MySqlReply {
         if self.out.len() >= CHUNK
             && let Some((chunks, cancelled)) = &self.chunks
         {
+            if chunks.capacity() == 0 {
+                release_permits();
+            }
             wait_for(cancelled, async { chunks.reserve().await.ok() })?.send(Piece::Bytes(self.out.take()));
         }
         Ok(())
@@ -176,6 +187,7 @@ struct Port {
     insecure: bool,
     count: AtomicU32,
     calls: Calls,
+    turns: Arc<turns::Turns>,
     /// For passwords of clients without TLS.
     key: Mutex<Option<Arc<PasswordKey>>>,
 }
@@ -206,8 +218,8 @@ pub fn serve_mysql(
 ) -> Result<Listener> {
     let lacks = lacks_for_clients(guarded, security);
     let (calls, insecure, security) = (Calls::default(), limits.insecure, security.clone());
-    let port =
-        Arc::new(Port { service, security, insecure, count: AtomicU32::new(0), calls: calls.clone(), key: Mutex::default() });
+    let (count, turns, key) = Default::default();
+    let port = Arc::new(Port { service, security, insecure, count, calls: calls.clone(), turns, key });
     if guarded {
         // Made before the first client needs it. Without a thread that one waits for it.
         let port = port.clone();

@@ -3,26 +3,36 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
+use std::task::Context;
 use std::time::Duration;
 
 use stoa_schema::leaf_capnp::transaction;
 
 use super::lease::keep_renewing;
-use super::locks::{self, LockReply, LockRequest};
+use super::locks::{self, LockReply, LockRequest, PendingLocks, Request};
 use super::messages::{read_chunk, read_committed, read_duplicates, read_prepared, write_rows};
 use super::write::{LeafWrite, RemoteWrite, WriteSetup};
 use super::{LeafTransaction, NumberedRows};
 use crate::connection::{LONG, Remote};
 use crate::fragments::within;
+use crate::io::gone;
 use crate::leaf::client::LOOKUP_TIME;
 use crate::leaf::load::RemoteLoad;
 use crate::leaf::messages::read_loading;
-use crate::leaf::{LeafQuery, Load, QueryLimits};
+use crate::leaf::{Freshness, LeafQuery, Load, QueryLimits};
 use crate::liveness::Liveness;
 use crate::messages::read_done;
 use crate::query::client::RemoteQuery;
 use crate::query::messages::{read_begun, write_limits};
 use crate::{Io, Result};
+
+const PARTICIPATES: &str = "it is participating in a transaction";
+
+async fn send_lock(transaction: transaction::Client, request: Request) -> Result<LockReply> {
+    let mut call = transaction.lock_request();
+    locks::write_request(&request, call.get().init_request())?;
+    locks::read_reply(call.send().promise.await?.get()?)
+}
 
 /// A transaction, and the leaf that it is on.
 pub(crate) struct RemoteTransaction {
@@ -56,15 +66,18 @@ impl RemoteTransaction {
         })
     }
 
+    fn renew_lease(&self) {
+        self.renewal.get_or_init(|| self.remote.start(|(transaction, _)| keep_renewing(transaction)));
+    }
+
     /// Makes a call; a leaf that does not answer status calls meanwhile counts as hung.
     fn call<T, F>(&self, call: impl FnOnce(transaction::Client) -> F + Send + 'static) -> Result<T>
     where
         T: Send + 'static,
         F: Future<Output = Result<T>> + 'static,
     {
-        self.remote.call(LONG, move |(transaction, leaf)| async move {
-            leaf.while_answering("it is participating in a transaction", call(transaction)).await
-        })
+        self.remote
+            .call(LONG, move |(transaction, leaf)| async move { leaf.while_answering(PARTICIPATES, call(transaction)).await })
     }
 }
 
@@ -215,12 +228,27 @@ impl LeafTransaction for RemoteTransaction {
     }
 
     fn lock(&self, request: LockRequest) -> Result<LockReply> {
-        self.renewal.get_or_init(|| self.remote.start(|(transaction, _)| keep_renewing(transaction)));
-        self.call(move |transaction| async move {
-            let mut call = transaction.lock_request();
-            locks::write_request(&request, call.get().init_request())?;
-            locks::read_reply(call.send().promise.await?.get()?)
+        self.renew_lease();
+        self.call(move |transaction| send_lock(transaction, Request::Lock(request)))
+    }
+
+    fn acquire_locks(self: Arc<Self>, timeout: Duration, preempt: Option<u64>) -> PendingLocks {
+        self.renew_lease();
+        let mut granted = self.remote.start(move |(transaction, leaf)| async move {
+            let reply = leaf.while_answering(PARTICIPATES, send_lock(transaction, Request::Acquire { timeout, preempt }));
+            Ok(!reply.await?.waiting)
+        });
+        Box::new(move |waker| {
+            Pin::new(&mut granted).poll(&mut Context::from_waker(waker)).map(|granted| granted.unwrap_or_else(|_| Err(gone())))
         })
+    }
+
+    fn rewind(&self, timestamp: u64, freshness: Freshness) -> Result<()> {
+        self.call(move |transaction| send_lock(transaction, Request::Rewind { timestamp, freshness })).map(drop)
+    }
+
+    fn record_reads(&self) -> Result<()> {
+        self.call(|transaction| send_lock(transaction, Request::RecordReads)).map(drop)
     }
 
     fn savepoint(&self) -> Result<()> {

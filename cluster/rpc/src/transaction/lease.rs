@@ -1,6 +1,6 @@
 //! The lease on a transaction's locks. A coordinator that hangs keeps its connections open, and must not block other writers.
 //!
-//! The lease begins with the first `lock` call. A `lock` call without a request renews it. Both sides run on their I/O threads, so
+//! The lease begins with the first `lock` call that may take a lock. A `lock` call without a request renews it. Both sides run on their I/O threads, so
 //! busy workers cannot make it expire.
 
 use std::cell::Cell;

@@ -1,5 +1,8 @@
 //! Messages for locks, snapshot refresh and read validation.
 
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
 use stoa_schema::leaf_capnp::{leaf, lock_request, transaction};
 
 use crate::Result;
@@ -51,6 +54,18 @@ pub enum LockRequest {
     Release(u64),
 }
 
+/// A request as it travels. The released [`LockRequest`] cannot have those of feature level 2.
+pub(crate) enum Request {
+    Lock(LockRequest),
+    Rewind { timestamp: u64, freshness: Freshness },
+    RecordReads,
+    Acquire { timeout: Duration, preempt: Option<u64> },
+}
+
+/// A wait for locks, which ends when it is dropped. A call returns whether they were granted in time, or arranges for a wake-up.
+/// The caller of a leaf in the same process also calls it at the timeout.
+pub type PendingLocks = Box<dyn FnMut(&Waker) -> Poll<Result<bool>> + Send>;
+
 /// The reply to a [`LockRequest`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LockReply {
@@ -71,7 +86,25 @@ pub struct LockWait {
     pub reserved: bool,
 }
 
-pub(crate) fn write_request(from: &LockRequest, mut to: lock_request::Builder<'_>) -> capnp::Result<()> {
+pub(crate) fn write_request(from: &Request, mut to: lock_request::Builder<'_>) -> capnp::Result<()> {
+    match *from {
+        Request::Lock(ref request) => write_lock_request(request, to)?,
+        Request::Rewind { timestamp, freshness } => {
+            let mut to = to.init_rewind();
+            to.set_timestamp(timestamp);
+            to.set_freshness(freshness.into());
+        }
+        Request::RecordReads => to.set_record_reads(()),
+        Request::Acquire { timeout, preempt } => {
+            let mut to = to.init_acquire();
+            to.set_millis(timeout.as_micros().div_ceil(1000).try_into().unwrap_or(u32::MAX));
+            to.set_preempt(preempt.unwrap_or(0));
+        }
+    }
+    Ok(())
+}
+
+fn write_lock_request(from: &LockRequest, mut to: lock_request::Builder<'_>) -> capnp::Result<()> {
     match from {
         LockRequest::Writes => to.set_writes(()),
         LockRequest::Rows { table, ordinal, addresses, skip_locked } => {
@@ -102,8 +135,16 @@ pub(crate) fn write_request(from: &LockRequest, mut to: lock_request::Builder<'_
     Ok(())
 }
 
-pub(crate) fn read_request(from: lock_request::Reader<'_>) -> capnp::Result<LockRequest> {
-    Ok(match from.which()? {
+pub(crate) fn read_request(from: lock_request::Reader<'_>) -> capnp::Result<Request> {
+    Ok(Request::Lock(match from.which()? {
+        lock_request::Rewind(to) => {
+            return Ok(Request::Rewind { timestamp: to.get_timestamp(), freshness: to.get_freshness()?.into() });
+        }
+        lock_request::RecordReads(()) => return Ok(Request::RecordReads),
+        lock_request::Acquire(wait) => {
+            let preempt = Some(wait.get_preempt()).filter(|holder| *holder != 0);
+            return Ok(Request::Acquire { timeout: Duration::from_millis(wait.get_millis().into()), preempt });
+        }
         lock_request::Writes(()) => LockRequest::Writes,
         lock_request::Rows(rows) => LockRequest::Rows {
             table: rows.get_table()?.to_string()?,
@@ -125,7 +166,7 @@ pub(crate) fn read_request(from: lock_request::Reader<'_>) -> capnp::Result<Lock
             LockRequest::Validate(tables?.iter().map(|table| Ok(table?.to_string()?)).collect::<capnp::Result<_>>()?)
         }
         lock_request::Release(timestamp) => LockRequest::Release(timestamp),
-    })
+    }))
 }
 
 pub(crate) fn write_reply(reply: Result<LockReply>, mut to: transaction::lock_results::Builder<'_>) -> capnp::Result<()> {

@@ -11,11 +11,13 @@ pub(crate) mod server;
 pub(crate) mod write;
 
 use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
 
 use crate::Result;
 use crate::leaf::{LeafQuery, Load};
 use crate::query::{Freshness, QueryLimits};
-use locks::{LockReply, LockRequest};
+use locks::{LockReply, LockRequest, PendingLocks};
 use write::{LeafWrite, WriteSetup};
 
 /// Changes of rows on a leaf. An ordinal may be [`crate::leaf::REFERENCE`]. Calls come one after the other.
@@ -122,7 +124,32 @@ pub trait LeafTransaction: Send + Sync {
     /// # Errors
     /// A conflict with another transaction, or the loss of a partition.
     fn lock(&self, _request: LockRequest) -> Result<LockReply> {
-        Err(crate::Failure::new(crate::FailureKind::User, "this leaf does not support locks").because(crate::Cause::NotSupported))
+        Err(unsupported("locks"))
+    }
+
+    /// Waits for the locks that were refused or requested, without a thread on the leaf. `preempt` is a transaction whose reservations
+    /// yield. Requires feature level 2.
+    #[doc(hidden)]
+    fn acquire_locks(self: Arc<Self>, _timeout: Duration, _preempt: Option<u64>) -> PendingLocks {
+        Box::new(|_| Poll::Ready(Err(unsupported("queued lock waits"))))
+    }
+
+    /// Makes queries see the read view until the next refresh. The first call chooses its snapshot. Requires feature level 2.
+    ///
+    /// # Errors
+    /// As [`LockRequest::Refresh`].
+    #[doc(hidden)]
+    fn rewind(&self, _timestamp: u64, _freshness: Freshness) -> Result<()> {
+        Err(unsupported("read views"))
+    }
+
+    /// Makes [`LockRequest::Validate`] also check what later queries and key probes read. Requires feature level 2.
+    ///
+    /// # Errors
+    /// If the transaction has ended.
+    #[doc(hidden)]
+    fn record_reads(&self) -> Result<()> {
+        Err(unsupported("read sets"))
     }
 
     /// Begins a statement.
@@ -162,6 +189,11 @@ pub trait LeafTransaction: Send + Sync {
     /// # Errors
     /// If another transaction came first, or the transaction was given up.
     fn commit(&self, ordinal: u32, deciding: bool, prepared: u64) -> Result<u64>;
+}
+
+fn unsupported(feature: &str) -> crate::Failure {
+    crate::Failure::new(crate::FailureKind::User, format!("this leaf does not support {feature}"))
+        .because(crate::Cause::NotSupported)
 }
 
 /// What a leaf must know of a transaction.

@@ -2,14 +2,18 @@
 
 use std::cell::OnceCell;
 use std::sync::Arc;
+use std::task::{Poll, Wake, Waker};
+use std::time::Duration;
 
 use capnp::capability::Rc;
 use capnp_rpc::new_client;
 use stoa_schema::leaf_capnp::transaction;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
 
 use super::LeafTransaction;
 use super::lease::Lease;
-use super::locks::{read_request, write_reply};
+use super::locks::{LockReply, Request, read_request, write_reply};
 use super::messages::{read_rows, write_chunk, write_committed, write_duplicates, write_prepared};
 use super::write::{WriteServer, WriteSetup};
 use crate::Result;
@@ -23,11 +27,42 @@ use crate::query::server::QueryServer;
 pub(crate) struct TransactionServer {
     transaction: Arc<dyn LeafTransaction>,
     lease: OnceCell<Lease>,
+    /// Shared by its lock waits, because a dropped one may still register its waker after the next one has.
+    lock_events: Arc<LockEvents>,
+}
+
+#[derive(Default)]
+struct LockEvents(Notify);
+
+impl Wake for LockEvents {
+    fn wake(self: Arc<Self>) {
+        self.0.notify_waiters();
+    }
 }
 
 impl TransactionServer {
     pub fn new(transaction: Arc<dyn LeafTransaction>) -> TransactionServer {
-        TransactionServer { transaction, lease: OnceCell::new() }
+        TransactionServer { transaction, lease: OnceCell::new(), lock_events: Arc::default() }
+    }
+
+    fn lease(&self) -> &Lease {
+        self.lease.get_or_init(|| Lease::start(&self.transaction))
+    }
+
+    /// Returns whether the locks are granted. Between two events it takes no thread, and counts toward no limit on calls.
+    async fn acquire_locks(&self, timeout: Duration, preempt: Option<u64>) -> Result<bool> {
+        self.lease().renew()?;
+        let mut pending = self.transaction.clone().acquire_locks(timeout, preempt);
+        let deadline = Instant::now() + timeout;
+        loop {
+            let (event, waker) = (self.lock_events.0.notified(), Waker::from(self.lock_events.clone()));
+            let polled;
+            (polled, pending) = blocking(move || Ok((pending(&waker), pending))).await?;
+            if let Poll::Ready(granted) = polled {
+                return granted;
+            }
+            let _ = timeout_at(deadline, event).await;
+        }
     }
 
     /// Runs a call of the transaction beside the I/O thread.
@@ -141,13 +176,25 @@ impl transaction::Server for TransactionServer {
     }
 
     async fn lock(self: Rc<Self>, params: transaction::LockParams, mut results: transaction::LockResults) -> capnp::Result<()> {
-        let lease = self.lease.get_or_init(|| Lease::start(&self.transaction));
         if !params.get()?.has_request() {
-            write_done(lease.renew(), results.get().init_result());
+            write_done(self.lease().renew(), results.get().init_result());
             return Ok(());
         }
-        let request = read_request(params.get()?.get_request()?)?;
-        write_reply(self.call(move |transaction| transaction.lock(request)).await, results.get())
+        let done = |()| LockReply::default();
+        let reply = match read_request(params.get()?.get_request()?)? {
+            Request::Lock(request) => {
+                self.lease();
+                self.call(move |transaction| transaction.lock(request)).await
+            }
+            Request::Rewind { timestamp, freshness } => {
+                self.call(move |transaction| transaction.rewind(timestamp, freshness)).await.map(done)
+            }
+            Request::RecordReads => self.call(|transaction| transaction.record_reads()).await.map(done),
+            Request::Acquire { timeout, preempt } => {
+                self.acquire_locks(timeout, preempt).await.map(|granted| LockReply { waiting: !granted, skipped: vec![] })
+            }
+        };
+        write_reply(reply, results.get())
     }
 
     async fn savepoint(

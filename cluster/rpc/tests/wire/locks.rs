@@ -1,11 +1,14 @@
 //! Golden messages of locks, as the real client writes and reads them.
 
 use std::cell::Cell;
+use std::task::Poll;
+use std::time::Duration;
 
 use capnp::capability::Rc;
 use capnp_rpc::new_client;
 use stoa_rpc::leaf::{Freshness, LockReply, LockRequest, LockWait, TransactionSetup};
 use stoa_rpc::{Io, LeafPool, Security};
+use stoa_scheduler::internal::Parker;
 use stoa_schema::leaf_capnp::{gate, leaf, transaction};
 
 use crate::messages::{check, message};
@@ -24,7 +27,10 @@ fn requests() -> [(&'static str, LockRequest); 8] {
     ]
 }
 
-/// A leaf that expects [`requests`] in order.
+/// The requests that have methods of their own.
+const LATER: [&str; 3] = ["rewind", "record-reads", "acquire"];
+
+/// A leaf that expects [`requests`] and [`LATER`] in order.
 #[derive(Default)]
 struct Checker(Cell<usize>);
 
@@ -65,7 +71,7 @@ impl transaction::Server for Checker {
         if !params.get()?.has_request() {
             return Ok(());
         }
-        let name = requests()[self.0.replace(self.0.get() + 1)].0;
+        let name = requests().map(|(name, _)| name).into_iter().chain(LATER).nth(self.0.replace(self.0.get() + 1)).unwrap();
         check(&format!("transaction-lock-{name}"), &message(|m| m.set_root(params.get().unwrap()).unwrap()));
         results.get().set_waiting(true);
         results.get().set_skipped(&[3u64][..])?;
@@ -85,4 +91,14 @@ fn lock_calls_are_golden_messages() {
     for (_, request) in requests() {
         assert_eq!(transaction.lock(request), Ok(LockReply { waiting: true, skipped: vec![3] }));
     }
+    transaction.rewind(1, Freshness::Latest).unwrap();
+    transaction.record_reads().unwrap();
+    let mut pending = transaction.acquire_locks(Duration::from_millis(1), Some(2));
+    let parker = Parker::default();
+    let mut answer = pending(&parker.waker());
+    while answer.is_pending() {
+        parker.park(None);
+        answer = pending(&parker.waker());
+    }
+    assert_eq!(answer, Poll::Ready(Ok(false)));
 }

@@ -18,9 +18,11 @@ mod view;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
+use stoa_scheduler::internal::Wakers;
 
 use crate::catalog::Catalog;
 use crate::clock::{Clock, MAX_TIMESTAMP};
@@ -50,6 +52,8 @@ struct Versions {
     /// The timestamp at which this history began.
     start: u64,
     is_replica: bool,
+    /// Woken by the next publication or truncation.
+    waiters: Wakers,
 }
 
 /// Identifies a pending commit.
@@ -88,6 +92,7 @@ impl SnapshotHistory {
             decided: BTreeMap::new(),
             start: 0,
             is_replica: false,
+            waiters: Wakers::default(),
         };
         let history = SnapshotHistory { versions: Mutex::new(versions), changed: Condvar::new(), clock, retention };
         history.reset();
@@ -141,6 +146,16 @@ impl SnapshotHistory {
         !self.changed.wait_while_until(&mut self.versions.lock(), |versions| !condition(&versions.newest), deadline).timed_out()
     }
 
+    /// Ready once the newest state satisfies a condition.
+    pub fn poll(&self, waker: &Waker, condition: impl Fn(&Catalog) -> bool) -> Poll<()> {
+        let mut versions = self.versions.lock();
+        if condition(&versions.newest) {
+            return Poll::Ready(());
+        }
+        versions.waiters.add(waker);
+        Poll::Pending
+    }
+
     /// The tables at a timestamp. Does not wait.
     pub fn at(&self, timestamp: u64) -> Result<View> {
         if timestamp > MAX_TIMESTAMP {
@@ -189,6 +204,7 @@ impl SnapshotHistory {
             });
             self.expire(&mut versions);
         }
+        versions.waiters.wake_all();
         self.changed.notify_all();
     }
 

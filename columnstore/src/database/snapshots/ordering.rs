@@ -117,7 +117,9 @@ impl SnapshotHistory {
 
     /// The log was truncated after an LSN: later commits are lost, or prepared again.
     pub fn truncate(&self, lsn: u64) {
-        self.versions.lock().pending.retain(|id, Pending { commit, logged, .. }| {
+        let mut versions = self.versions.lock();
+        versions.waiters.wake_all();
+        versions.pending.retain(|id, Pending { commit, logged, .. }| {
             let is_lost = logged.take_if(|state| state.sequence > lsn).is_some() && !matches!(id, CommitId::Prepared(_));
             if is_lost {
                 commit.abort();

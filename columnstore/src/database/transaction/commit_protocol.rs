@@ -77,7 +77,7 @@ impl Transaction {
     /// [`Error::Invalid`] if it has changed the table already; those of [`TableWriter::prepare`]; [`Error::DuplicateKey`].
     pub fn attach(&mut self, writer: TableWriter) -> Result<()> {
         let table = writer.table();
-        if self.changed.contains_key(&table.id) || self.loads.iter().any(|load| load.table() == table.id) {
+        if self.changed.get_mut().contains_key(&table.id) || self.loads.iter().any(|load| load.table() == table.id) {
             let what = format!("rows cannot be loaded into table '{}': the transaction changed it", table.name());
             return Err(Error::Invalid(what));
         }
@@ -203,13 +203,13 @@ impl Transaction {
     }
 
     fn changed_tables(&self) -> impl Iterator<Item = u64> + Clone {
-        self.changed.keys().copied().chain(self.loads.iter().map(Load::table))
+        Vec::from_iter(self.changed.lock().keys().copied()).into_iter().chain(self.loads.iter().map(Load::table))
     }
 
     fn timeout(&self) -> Duration {
         if !self.loads.is_empty() {
             LOAD_TIMEOUT
-        } else if self.changed.values().any(|changed| changed.truncated) {
+        } else if self.changed.lock().values().any(|changed| changed.truncated) {
             TRUNCATE_TIMEOUT
         } else {
             Duration::ZERO

@@ -1,7 +1,7 @@
 //! Row locking and snapshot refresh, for READ COMMITTED and FOR UPDATE.
 //!
 //! A statement locks rows that it found in its snapshot, and then checks that they are still current. If either step fails, the
-//! caller undoes the statement, waits ([`Locks::wait`]), refreshes the snapshot and restarts it. The commit still checks for write
+//! caller undoes the statement, waits ([`Locks::poll`]), refreshes the snapshot and restarts it. The commit still checks for write
 //! conflicts, so a lost lock causes an abort and never a lost update.
 
 use std::collections::BTreeSet;
@@ -17,10 +17,11 @@ use crate::catalog::Catalog;
 use crate::database::forward::{Forward, forwarded};
 use crate::database::head::Head;
 use crate::database::lock_table::Target;
-use crate::database::locks::{Locks, batches, key_locks, row_locks};
+use crate::database::locks::{Locks, key_locks, row_locks};
 use crate::log::{Change, InsertedRows};
 use crate::table::Table;
 use crate::table::address::RowLocation;
+use crate::table::committed_rows::batches;
 use crate::table::keys::SoughtKeys;
 use crate::{Error, Reads, Result};
 
@@ -62,7 +63,7 @@ impl Transaction {
     /// Makes later writes lock their rows and keys. They fail as [`Transaction::lock_rows`] does, and must then be undone.
     pub fn lock_writes(&mut self) {
         if self.locked_writes == LockedWrites::None {
-            self.locked_writes = if self.changed.is_empty() { LockedWrites::All } else { LockedWrites::Later };
+            self.locked_writes = if self.changed.get_mut().is_empty() { LockedWrites::All } else { LockedWrites::Later };
         }
     }
 
@@ -190,7 +191,7 @@ impl Transaction {
     fn newest(&self, table: &Table) -> Result<Option<Newest>> {
         let head = self.database.head.lock();
         self.locks.check_term(&head)?;
-        if !head.is_modified_since(&self.snapshot.state_of(table.id), table.id) {
+        if !head.writes.is_modified_since(&self.snapshot.state_of(table.id), table.id) {
             return Ok(None);
         }
         let now = head.catalog.table_of(table.id).filter(|now| now.def.is_compatible_with(&table.def));
@@ -220,31 +221,26 @@ impl Transaction {
     /// each changed table; the others are unsettled ([`crate::Database::begin_unsettled`]).
     ///
     /// # Errors
-    /// Those of [`crate::Database::snapshot_at`]; a conflict that the commit would report; those of [`Locks::check`].
+    /// Those of [`crate::Database::snapshot_at`] and [`Locks::check`]; if a changed table was altered or dropped. The next use of a
+    /// table reports a conflict of its rows.
     pub fn refresh(&mut self, timestamp: u64, timeout: Duration) -> Result<()> {
         let newer = self.database.view_at(timestamp)?;
         if newer.base.term != self.snapshot.base.term {
             self.locks.check()?;
         }
-        if newer.is_newer_than(&self.snapshot) {
-            self.changed.values().try_for_each(|changed| newer.settle(&[changed.base.name()], timeout))?;
-            if newer.base.sequence > self.snapshot.base.sequence {
-                self.locks.check_definitions(&newer.base)?;
-            }
-            self.snapshot = newer;
+        if let Some(view) = &mut self.read_view {
+            view.is_active = false;
         }
-        self.rebase()
-    }
-
-    /// Applies the changes to the current snapshot. Forwarding addresses are kept since the first one, for savepoints.
-    pub(super) fn rebase(&mut self) -> Result<()> {
-        for changed in self.changed.values_mut().filter(|changed| !changed.table.def.is_temporary()) {
-            if self.snapshot.table(changed.base.name()).is_none_or(|now| !Arc::ptr_eq(&now, &changed.base)) {
-                let forwards = self.database.head.lock().forwards.clone();
-                *changed = changed.rebased(&self.snapshot.state_of(changed.base.id), &forwards)?;
-            }
+        if !newer.is_newer_than(&self.snapshot) {
+            return Ok(());
         }
-        Ok(())
+        self.changed.get_mut().values().try_for_each(|changed| newer.settle(&[changed.base.name()], timeout))?;
+        let has_ddl = newer.base.definitions != self.snapshot.base.definitions;
+        if has_ddl {
+            self.locks.check_definitions(&newer.base)?;
+        }
+        self.snapshot = newer;
+        self.changed.lock().values_mut().filter(|_| has_ddl).try_for_each(|changed| self.rebase(changed))
     }
 }
 

@@ -6,11 +6,12 @@
 mod commit_protocol;
 mod locking;
 mod read_validation;
+mod read_view;
 mod row_lookup;
 mod two_phase_commit;
 mod write_set;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -36,7 +37,9 @@ use crate::values::sizes::joined;
 use crate::{Error, Reads, Result, in_memory};
 use commit_protocol::CommitMode;
 use locking::LockedWrites;
-use write_set::TableChanges;
+use read_validation::TableRead;
+use read_view::ReadView;
+use write_set::{HiddenRows, TableChanges};
 
 /// How long a transaction waits for commits that may come before it: longer than the recovery of one that was left in doubt takes.
 const IN_DOUBT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,18 +48,19 @@ const IN_DOUBT_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Transaction {
     number: u64,
     snapshot: View,
+    read_view: Option<ReadView>,
     /// Temporary tables that were created after the snapshot, as they were when first used. Only its own session changes them.
     adopted: Mutex<Vec<Arc<Table>>>,
-    /// Its changes of tables, by table id.
-    pub(super) changed: BTreeMap<u64, TableChanges>,
+    /// Its changes of tables, by table id. They may still be based on an earlier snapshot.
+    changed: Mutex<BTreeMap<u64, Arc<TableChanges>>>,
     /// Bulk loads into other tables.
     pub(super) loads: Vec<Load>,
     /// The savepoints that have a number, in ascending order.
     numbered: Vec<(u32, Savepoint)>,
     locks: Arc<Locks>,
     locked_writes: LockedWrites,
-    /// The IDs of the tables that it has read, if its commit validates them.
-    reads: Option<Mutex<BTreeSet<u64>>>,
+    /// What it has read, by table id, if its commit validates that.
+    reads: Option<Mutex<BTreeMap<u64, TableRead>>>,
     /// Dropped last: keeps the directory locked until the files of uncommitted segments are deleted.
     pub(super) database: Arc<Database>,
 }
@@ -64,7 +68,7 @@ pub struct Transaction {
 /// The changes of a transaction so far, to roll back to.
 #[derive(Clone)]
 pub struct Savepoint {
-    changed: BTreeMap<u64, TableChanges>,
+    changed: BTreeMap<u64, Arc<TableChanges>>,
     loads: usize,
     locks: usize,
 }
@@ -109,7 +113,8 @@ impl Database {
             number,
             snapshot,
             adopted: Mutex::default(),
-            changed: BTreeMap::new(),
+            read_view: None,
+            changed: Mutex::default(),
             loads: vec![],
             numbered: vec![],
         }
@@ -120,8 +125,9 @@ impl Transaction {
     /// A table as the transaction sees it; its name is compared without regard to case.
     #[must_use]
     pub fn table(&self, name: &str) -> Option<Arc<Table>> {
-        let table = self.snapshot.table(name).or_else(|| self.adopt(name))?;
-        Some(self.changed.get(&table.id).map_or(table, |changed| Arc::clone(&changed.table)))
+        // The next write or the commit reports the conflict.
+        let outdated = |_| Some(Arc::clone(&self.changed.lock().get(&self.snapshot.table(name)?.id)?.table));
+        self.rebased(name).unwrap_or_else(outdated)
     }
 
     /// Waits for the commits to a table that may belong to the snapshot.
@@ -143,24 +149,24 @@ impl Transaction {
     }
 
     /// The changes to commit. Those of a temporary table that the session has dropped are discarded.
-    fn pending(&self) -> impl Iterator<Item = (&u64, &TableChanges)> {
+    fn pending(&self) -> Vec<Arc<TableChanges>> {
         let is_dropped = |name: &str| TableName::decode(name).is_temporary() && self.database.table(name).is_none();
-        self.changed.iter().filter(move |(_, changed)| !is_dropped(changed.table.name()))
+        self.changed.lock().values().filter(|changed| !is_dropped(changed.table.name())).cloned().collect()
     }
 
     /// A savepoint.
     #[must_use]
     pub fn savepoint(&self) -> Savepoint {
-        Savepoint { changed: self.changed.clone(), loads: self.loads.len(), locks: self.locks.used() }
+        let changed = self.changed.lock().clone();
+        Savepoint { changed, loads: self.loads.len(), locks: self.locks.used() }
     }
 
     /// Rolls back to a savepoint of this transaction.
     pub fn undo(&mut self, savepoint: Savepoint) {
-        self.changed = savepoint.changed;
+        *self.changed.get_mut() = savepoint.changed;
         self.loads.truncate(savepoint.loads);
         self.locks.undo(savepoint.locks);
-        // The savepoint may predate a refresh. The next refresh or the commit reports a conflict again.
-        let _ = self.rebase();
+        self.hide_earlier_changes();
     }
 
     /// Makes a savepoint with a number, in the place of those that have it or a greater one.
@@ -182,7 +188,7 @@ impl Transaction {
 
     pub(super) fn existing(&self, name: &str) -> Result<Arc<Table>> {
         self.settle(name)?;
-        let table = self.table(name).ok_or_else(|| Error::NoSuchTable(name.into()))?;
+        let table = self.rebased(name)?.ok_or_else(|| Error::NoSuchTable(name.into()))?;
         if self.loads.iter().any(|load| load.table() == table.id) {
             return Err(Error::Invalid(format!("a transaction that bulk loads table '{name}' cannot otherwise access it")));
         }
@@ -199,7 +205,7 @@ impl Transaction {
         let columns = canonical_columns(&table.def, batch, numbers.names())?;
         let found = self.duplicates_of(&table, &columns)?;
         if let Some((row, key)) = found.repeated.or_else(|| found.there.first().map(|(row, _, key)| (*row, *key))) {
-            self.note_read(name);
+            self.note_probe(&table, &columns);
             return Err(duplicate(&table.def, key, &columns, row, &numbers));
         }
         self.add(&table, &columns)?;
@@ -228,6 +234,7 @@ impl Transaction {
     ) -> Result<Vec<(usize, u64)>> {
         let (table, numbers) = (self.existing(name)?, numbers.into());
         let columns = canonical_columns(&table.def, batch, numbers.names())?;
+        self.note_probe(&table, &columns);
         let found = self.duplicates_of(&table, &columns)?;
         match found.repeated {
             Some((row, key)) => Err(duplicate(&table.def, key, &columns, row, &numbers)),
@@ -265,7 +272,11 @@ impl Transaction {
     /// Inserts rows of canonical columns, whose keys were checked.
     fn add(&mut self, table: &Arc<Table>, columns: &[ArrayRef]) -> Result<()> {
         let parts = split(table, columns).into_iter().map(|(partition, rows)| Ok((partition, taken(columns, rows.as_deref())?)));
-        self.change(table).insert(parts.collect::<Result<_>>()?)
+        let (parts, base) = (parts.collect::<Result<Vec<_>>>()?, Arc::clone(&self.change(table).base));
+        let hidden = self.hidden_by_insert(&base, &parts)?;
+        self.change(table).insert(parts)?;
+        self.change(table).hide(hidden);
+        Ok(())
     }
 
     /// Deletes rows by the addresses that a query in this transaction returned; returns their number. Repeated addresses count
@@ -283,8 +294,10 @@ impl Transaction {
     /// [`Error::Invalid`] if a row is not there.
     pub fn delete_set(&mut self, name: &str, rows: &RowSet) -> Result<u64> {
         let table = self.existing(name)?;
-        let committed = self.change(&table).delete(rows)?;
+        let (committed, base) = (self.change(&table).delete(rows)?, Arc::clone(&self.change(&table).base));
         self.lock_deleted(name, &committed)?;
+        let hidden = self.hidden_by_delete(&base, &committed)?;
+        self.change(&table).hide(hidden);
         Ok(rows.len())
     }
 
@@ -325,7 +338,8 @@ impl Transaction {
     }
 
     fn change(&mut self, table: &Arc<Table>) -> &mut TableChanges {
-        self.changed.entry(table.id).or_insert_with(|| TableChanges::new(table))
+        let new = || Arc::new(TableChanges::new(table, self.read_view.as_ref().map(|_| HiddenRows::default())));
+        Arc::make_mut(self.changed.get_mut().entry(table.id).or_insert_with(new))
     }
 
     /// Commits: makes the changes durable and publishes them.
@@ -340,11 +354,12 @@ impl Transaction {
     /// The inserted rows, as changes.
     pub(super) fn inserted(&self) -> Result<Vec<Change>> {
         let (mut inserted, mut budget) = (Vec::new(), RecordBudget::new(self.database.options()));
-        for (_, changed) in self.pending() {
+        let pending = self.pending();
+        for changed in &pending {
             inserted.extend(changed.inserts(&self.database, &mut budget)?);
         }
-        let rows = self.pending().flat_map(|(_, changed)| &changed.table.partitions).map(|part| part.own.rows()).sum();
-        self.database.apply_backpressure(&self.changed.keys().copied().collect::<Vec<_>>(), rows)?;
+        let rows = pending.iter().flat_map(|changed| &changed.table.partitions).map(|part| part.own.rows()).sum();
+        self.database.apply_backpressure(&Vec::from_iter(pending.iter().map(|changed| changed.table.id)), rows)?;
         Ok(inserted)
     }
 
@@ -354,13 +369,13 @@ impl Transaction {
         for load in &self.loads {
             changes.extend(load.changes(&head.catalog)?);
         }
-        for (id, changed) in self.pending() {
-            let (_, deleted) = changed.validate(&head.catalog, &head.forwards)?;
+        for changed in self.pending() {
+            let (id, (_, deleted)) = (changed.table.id, changed.validate(&head.catalog, &head.forwards)?);
             if changed.truncated {
-                changes.push(Change::TruncateTable(*id));
+                changes.push(Change::TruncateTable(id));
             }
             let deleted = deleted.into_iter().enumerate().filter(|(_, rows)| !rows.is_empty());
-            changes.extend(deleted.map(|(partition, rows)| Change::Delete { table: *id, partition, rows }));
+            changes.extend(deleted.map(|(partition, rows)| Change::Delete { table: id, partition, rows }));
         }
         changes.extend(inserted);
         Ok(changes)

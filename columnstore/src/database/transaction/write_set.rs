@@ -2,9 +2,13 @@
 //!
 //! Spilled segments are ordinary segments in the transaction's view of the table, so scans, key checks and deletes need no special
 //! case. Their files are deleted with the last savepoint that holds them, or by crash recovery, unless the commit attaches them.
+//!
+//! Savepoints share the changes of each table, so a statement copies only those that it writes. After a refresh they move to the new
+//! snapshot when the table is next used, so a statement does not pay for the other tables either.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use arrow::array::{Array, ArrayRef};
 use roaring::{RoaringBitmap, RoaringTreemap};
@@ -17,6 +21,7 @@ use crate::database::insert::RecordBudget;
 use crate::log::{Change, SegmentEntry};
 use crate::segment::sort::sorted;
 use crate::table::address::RowLocation;
+use crate::table::footprint::Footprint;
 use crate::table::key_conflict::AddedRows;
 use crate::table::memory::MemoryRows;
 use crate::table::row_set::{RowSet, segment_addresses};
@@ -43,10 +48,23 @@ pub(in crate::database) struct TableChanges {
     buffered: Vec<usize>,
     /// The IDs of the uncommitted segments.
     spilled: BTreeSet<u64>,
+    /// `None` if the changes predate the read view, or there is none.
+    pub(super) hidden: Option<HiddenRows>,
+}
+
+/// How changes affect the read view ([`super::read_view`]), by its addresses.
+#[derive(Clone, Default)]
+pub(super) struct HiddenRows {
+    /// Older versions of deleted and inserted rows.
+    pub rows: RoaringTreemap,
+    /// Other rows that share a unique key with an inserted one. Plans rely on unique keys, so queries must not see both.
+    pub duplicates: RoaringTreemap,
+    /// The older version of a deleted row cannot be identified.
+    pub is_incomplete: bool,
 }
 
 impl TableChanges {
-    pub(super) fn new(base: &Arc<Table>) -> TableChanges {
+    pub(super) fn new(base: &Arc<Table>, hidden: Option<HiddenRows>) -> TableChanges {
         TableChanges {
             base: Arc::clone(base),
             table: Arc::clone(base),
@@ -54,11 +72,21 @@ impl TableChanges {
             deleted: vec![RoaringTreemap::new(); base.partitions.len()],
             buffered: vec![0; base.partitions.len()],
             spilled: BTreeSet::new(),
+            hidden,
+        }
+    }
+
+    pub(super) fn hide(&mut self, more: HiddenRows) {
+        if let Some(hidden) = &mut self.hidden {
+            hidden.rows |= more.rows;
+            hidden.duplicates |= more.duplicates;
+            hidden.is_incomplete |= more.is_incomplete;
         }
     }
 
     pub(super) fn truncate(&mut self) {
-        *self = TableChanges { table: Arc::new(self.table.emptied()), truncated: true, ..TableChanges::new(&self.base) };
+        let unchanged = TableChanges::new(&self.base, self.hidden.take());
+        *self = TableChanges { table: Arc::new(self.table.emptied()), truncated: true, ..unchanged };
     }
 
     /// Inserts rows of canonical columns into partitions, all or none.
@@ -198,7 +226,20 @@ impl TableChanges {
             }
         }
         let (truncated, buffered, spilled) = (self.truncated, self.buffered.clone(), self.spilled.clone());
-        Ok(TableChanges { base: Arc::clone(now), table: Arc::new(table), truncated, deleted, buffered, spilled })
+        let hidden = self.hidden.clone();
+        Ok(TableChanges { base: Arc::clone(now), table: Arc::new(table), truncated, deleted, buffered, spilled, hidden })
+    }
+
+    /// The keys that it deletes and inserts.
+    pub(super) fn footprint(&self) -> Footprint {
+        if self.truncated || self.is_large() || self.table.def.unique_keys.is_empty() {
+            return Footprint::Table;
+        }
+        let mut footprint = Footprint::default();
+        self.deleted.iter().for_each(|rows| footprint.add_addresses(&self.base, rows));
+        let runs = self.table.partitions.iter().flat_map(|part| part.own.runs());
+        runs.for_each(|run| footprint.add_rows(&self.table.def, &run.columns));
+        footprint
     }
 
     fn is_large(&self) -> bool {
@@ -210,7 +251,7 @@ impl Transaction {
     /// The approximate size of the inserted rows that are in memory.
     #[must_use]
     pub fn buffered_bytes(&self) -> usize {
-        self.changed.values().flat_map(|changed| &changed.buffered).sum()
+        self.changed.lock().values().flat_map(|changed| &changed.buffered).sum()
     }
 
     /// Moves the inserted rows of the partition that buffers the most from memory to uncommitted segments. They get new addresses.
@@ -219,24 +260,49 @@ impl Transaction {
     /// [`Error::Io`]; the rows stay in memory then.
     pub fn spill(&mut self) -> Result<()> {
         let largest = |changed: &TableChanges| changed.buffered.iter().copied().zip(0..).max().unwrap_or_default();
-        let Some(changed) = self.changed.values_mut().max_by_key(|changed| largest(changed)) else { return Ok(()) };
-        changed.spill(&self.database, largest(changed).1)
+        let Some(changed) = self.changed.get_mut().values_mut().max_by_key(|changed| largest(changed)) else { return Ok(()) };
+        let partition = largest(changed).1;
+        Arc::make_mut(changed).spill(&self.database, partition)
+    }
+
+    /// A table of the snapshot with the transaction's changes.
+    pub(super) fn rebased(&self, name: &str) -> Result<Option<Arc<Table>>> {
+        let Some(table) = self.snapshot.table(name).or_else(|| self.adopt(name)) else { return Ok(None) };
+        let mut all = self.changed.lock();
+        let Some(changed) = all.get_mut(&table.id) else { return Ok(Some(table)) };
+        if !Arc::ptr_eq(&table, &changed.base) {
+            self.rebase(changed)?;
+        }
+        Ok(Some(Arc::clone(&changed.table)))
+    }
+
+    /// Applies changes to the snapshot. Forwarding addresses are kept since the first one, for savepoints.
+    pub(super) fn rebase(&self, changed: &mut Arc<TableChanges>) -> Result<()> {
+        if !changed.table.def.is_temporary() {
+            *changed =
+                Arc::new(changed.rebased(&self.snapshot.state_of(changed.base.id), &forwarding_addresses(&self.database))?);
+        }
+        Ok(())
     }
 
     /// Fails if it has lost against a transaction that is committed, so that waiting cannot help.
     pub(super) fn check_committed_conflicts(&self) -> Result<()> {
-        let catalog = self.database.catalog();
-        let forwards = self.database.head.lock().forwards.clone();
-        self.pending().try_for_each(|(_, changed)| changed.validate(&catalog, &forwards).map(drop))
+        let (catalog, forwards) = (self.database.catalog(), forwarding_addresses(&self.database));
+        self.pending().iter().try_for_each(|changed| changed.validate(&catalog, &forwards).map(drop))
     }
 
     /// Rebases large changes on the published state, so that only the commits after it are checked under the commit lock.
     pub(super) fn validate_early(&mut self) -> Result<()> {
-        for changed in self.changed.values_mut().filter(|changed| changed.is_large() && !changed.table.def.is_temporary()) {
+        let all = self.changed.get_mut().values_mut();
+        for changed in all.filter(|changed| changed.is_large() && !changed.table.def.is_temporary()) {
             let catalog = self.database.catalog();
-            let forwards = self.database.head.lock().forwards.clone();
-            *changed = changed.rebased(&catalog, &forwards)?;
+            *changed = Arc::new(changed.rebased(&catalog, &forwarding_addresses(&self.database))?);
         }
         Ok(())
     }
+}
+
+/// The forwarding addresses of all published moves that an open transaction may need.
+pub(super) fn forwarding_addresses(database: &Database) -> Vec<(u64, Arc<Forward>)> {
+    if database.forwards.load(Ordering::Acquire) { database.head.lock().forwards.clone() } else { Vec::new() }
 }

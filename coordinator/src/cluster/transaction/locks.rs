@@ -1,12 +1,11 @@
-//! Locks and read validation on a cluster. The masters hold the locks; the coordinator waits for them and detects deadlocks.
+//! Locks and read validation on a cluster. The masters hold the locks, and record what a transaction reads there.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use stoa_columnstore::{LockWait, TableDef};
-use stoa_engine::{Error, LockWaiter, Result};
+use stoa_columnstore::TableDef;
+use stoa_engine::{Error, Result};
 use stoa_plan::Query;
 use stoa_rpc::Cause;
 use stoa_rpc::leaf::{LockReply, LockRequest};
@@ -16,18 +15,17 @@ use super::{ClusterTransaction, Participants, ROWS_AT_ONCE};
 use crate::cluster::Database;
 use crate::cluster::fragments::{at, in_parallel};
 
-/// Bounds the time for which a grant goes unnoticed if the leaf does not block.
-const MAX_POLL_INTERVAL: Duration = Duration::from_millis(100);
-
 /// The tables that a SERIALIZABLE transaction has read in one database.
 pub(super) struct ReadSet {
     pub tables: BTreeSet<String>,
+    /// Those whose reads the leaves have not recorded. They are validated as a whole, on all masters.
+    unrecorded: BTreeSet<String>,
     /// The participants there, unless it is the transaction's own database.
     elsewhere: Option<Participants>,
 }
 
 impl Participants {
-    fn request(&self, address: &str, request: LockRequest) -> stoa_rpc::Result<LockReply> {
+    pub(super) fn request(&self, address: &str, request: LockRequest) -> stoa_rpc::Result<LockReply> {
         self.leaf(address)?.lock(request).map_err(|e| at(address, e))
     }
 
@@ -45,39 +43,15 @@ impl Participants {
     }
 }
 
-impl LockWaiter for Participants {
-    const FIRST_INTERVAL: Duration = Duration::from_millis(30);
-
-    fn id(&self) -> u64 {
-        self.number
-    }
-
-    fn wait(&self, time: Duration, preempt: Option<u64>) -> Result<bool> {
-        let began = Instant::now();
-        for address in self.current() {
-            if self.request(&address, LockRequest::Wait { millis: time.as_millis() as u32, preempt })?.waiting {
-                // A leaf with many waiters replies at once.
-                std::thread::sleep(time.min(MAX_POLL_INTERVAL).saturating_sub(began.elapsed()));
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
-    /// A transaction locks rows in one database only, so no cycle spans two.
-    fn graph(&self) -> Vec<LockWait> {
-        let leaves: BTreeSet<&String> = self.database.leaves.iter().chain(self.database.serving()).collect();
-        let waits = |address: &String| self.pool.leaf(address).and_then(|leaf| leaf.lock_waits(&self.database.name));
-        let edges = leaves.into_iter().flat_map(|address| waits(address).unwrap_or_default());
-        edges.map(|edge| LockWait { waiter: edge.waiter, holder: edge.holder, reserved: edge.reserved }).collect()
-    }
-}
-
 impl ClusterTransaction {
     /// Fails while the cluster may have leaves without a lock table.
     pub(super) fn require_locks(&self, feature: &str) -> Result<()> {
+        self.require(FeatureLevel::V1, feature)
+    }
+
+    pub(super) fn require(&self, level: FeatureLevel, feature: &str) -> Result<()> {
         self.usable()?;
-        let required = self.shared.admin.catalog().require(FeatureLevel::V1, feature);
+        let required = self.shared.admin.catalog().require(level, feature);
         required.map_err(|error| Error::Known(Cause::NotSupported, error.to_string()))
     }
 
@@ -128,28 +102,35 @@ impl ClusterTransaction {
         let Some(reads) = &self.reads else { return Ok(()) };
         let (own, mut reads) = (&self.participants, reads.lock());
         let time = own.pin()?;
-        let elsewhere = || own.in_database(database, time);
-        let new = || ReadSet { tables: BTreeSet::new(), elsewhere: (!own.is_on(&database.name)).then(elsewhere) };
+        let (is_own, empty) = (own.is_on(&database.name), BTreeSet::new);
+        let new =
+            || ReadSet { tables: empty(), unrecorded: empty(), elsewhere: (!is_own).then(|| own.in_database(database, time)) };
         let set = reads.entry(database.name.clone()).or_insert_with(new);
         set.tables.insert(table.to_owned());
+        if !(is_own && own.records_reads) {
+            set.unrecorded.insert(table.to_owned());
+        }
         Ok(())
     }
 
-    /// Checks that the tables that were read are unchanged and that no lock was lost. Leaves are visited in a fixed order, so that
-    /// one of two conflicting transactions succeeds.
+    /// Checks that what was read is unchanged and that no lock was lost. Leaves are visited in a fixed order, so that one of two
+    /// conflicting transactions succeeds.
     pub(super) fn validate(&self) -> Result<()> {
         let own = &self.participants;
         let reads = self.reads.as_ref().map(Mutex::lock);
-        for (database, set) in reads.iter().flat_map(|reads| reads.iter()) {
+        for (database, set) in reads.iter().flat_map(|reads| reads.iter()).filter(|(_, set)| !set.unrecorded.is_empty()) {
             // USE may have made it the transaction's database after the read.
             let participants = set.elsewhere.as_ref().filter(|_| !own.is_on(database)).unwrap_or(own);
             participants.begin_everywhere()?;
             for address in participants.database.placement()?.keys() {
-                participants.request(address, LockRequest::Validate(set.tables.iter().cloned().collect()))?;
+                participants.request(address, LockRequest::Validate(set.unrecorded.iter().cloned().collect()))?;
             }
         }
-        if self.has_locking_reads {
-            in_parallel(&own.all(), |(address, _)| own.request(address, LockRequest::Validate(vec![])))?;
+        let validate = |(address, _): &(String, _)| own.request(address, LockRequest::Validate(vec![])).map(drop);
+        if own.records_reads {
+            own.all().iter().try_for_each(validate)?;
+        } else if self.has_locking_reads {
+            in_parallel(&own.all(), validate)?;
         }
         Ok(())
     }

@@ -30,6 +30,8 @@ impl Participants {
             keeps_snapshot: true.into(),
             standby: OnceLock::new(),
             outdated: BTreeMap::new(),
+            read_view: None,
+            records_reads: false,
             ..*self
         }
     }

@@ -3,6 +3,7 @@
 //! A transaction reaches its leaves one by one and cannot change its timestamp, so it pins one first ([`ReadTime`]). An autocommit
 //! statement that reads at most one leaf saves that round trip: each leaf uses its latest state. If the statement then reads a second leaf, it
 //! is retried with a pinned timestamp. Under READ COMMITTED each statement has a snapshot of its own, and writes use the same shortcut.
+//! With `innodb_snapshot_isolation = OFF` writes do so too, and queries go back to one pinned timestamp, the *read view*.
 //!
 //! The leaves hold a pinned snapshot without being participants ([`crate::cluster::open_snapshots`]).
 
@@ -10,6 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use stoa_rpc::leaf::{Freshness, LeafTransaction, LockRequest};
 use stoa_rpc::{Cause, Failure, FailureKind, Result};
 
@@ -25,6 +27,14 @@ pub(super) enum Snapshot {
     /// Each leaf uses its latest state. Holds the leaf that was read, if any.
     Latest(Option<String>),
     Pinned(Arc<ReadTime>),
+}
+
+pub(super) struct ReadView {
+    pub time: Arc<ReadTime>,
+    /// It is the current snapshot.
+    pub is_active: bool,
+    /// The open leaves that keep it.
+    kept_by: Mutex<BTreeSet<String>>,
 }
 
 impl ClusterTransaction {
@@ -50,9 +60,11 @@ impl ClusterTransaction {
         own.standby.take();
         self.readers.clear();
         *self.retains_snapshot.get_mut() = false;
-        own.instead_of_latest.take();
-        own.outdated = own.open.get_mut().keys().map(|address| (address.clone(), OnceLock::new())).collect();
-        (*own.snapshot.get_mut(), own.is_refreshed) = (Snapshot::Unused, true);
+        own.replace_snapshot(Snapshot::Unused);
+        own.is_refreshed = true;
+        if let Some(view) = &mut own.read_view {
+            view.is_active = false;
+        }
         if let Some(reads) = &mut self.reads {
             reads.get_mut().retain(|database, _| own.is_on(database));
         }
@@ -61,6 +73,26 @@ impl ClusterTransaction {
 }
 
 impl Participants {
+    fn replace_snapshot(&mut self, snapshot: Snapshot) {
+        self.instead_of_latest.take();
+        self.outdated = self.open.get_mut().keys().map(|address| (address.clone(), OnceLock::new())).collect();
+        *self.snapshot.get_mut() = snapshot;
+    }
+
+    /// As [`stoa_engine::Transaction::rewind`]. A transaction that only reads makes no call for it.
+    pub(super) fn rewind(&mut self) -> Result<()> {
+        match &mut self.read_view {
+            None => self.read_view = Some(ReadView { time: self.pin()?, is_active: true, kept_by: Mutex::default() }),
+            Some(view) if view.is_active => {}
+            Some(view) => {
+                view.is_active = true;
+                let time = view.time.clone();
+                self.replace_snapshot(Snapshot::Pinned(time));
+            }
+        }
+        Ok(())
+    }
+
     /// Begins a statement that is restarted if it needs a pinned timestamp.
     pub(super) fn begin_restartable(&mut self) {
         let may_restart = self.is_refreshed && self.locks_writes && !self.session.pin_next.load(Ordering::Relaxed);
@@ -77,15 +109,35 @@ impl Participants {
             return in_parallel(&masters, |address| self.leaf(address)).map(drop);
         }
         masters.iter().try_for_each(|address| time.freshness(address).map(drop))?;
-        self.standby.get_or_init(|| standbys.register(self.database.clone(), self.number, time.clone()));
+        let standby = self.standby.get_or_init(|| standbys.register(self.database.clone(), self.number, time.clone()));
+        if self.locks_writes {
+            standby.note_write();
+        }
         time.exclude_later_commits(&self.clock, &self.pool)
     }
 
     /// Moves an open leaf to the current snapshot.
     pub(super) fn catch_up(&self, address: &str, leaf: &dyn LeafTransaction) -> Result<()> {
-        let request = |timestamp, freshness| leaf.lock(LockRequest::Refresh { timestamp, freshness }).map_err(|e| at(address, e));
-        let refresh = || self.at_snapshot(address, request).map(drop);
+        let refresh = || self.move_to_snapshot(address, leaf);
         self.outdated.get(address).map_or(Ok(()), |once| once.get_or_init(refresh).clone())
+    }
+
+    /// A leaf learns of the read view before it moves past it.
+    pub(super) fn move_to_snapshot(&self, address: &str, leaf: &dyn LeafTransaction) -> Result<()> {
+        if let Some(view) = &self.read_view {
+            let is_open = self.open.lock().contains_key(address);
+            if view.is_active || !is_open || !view.kept_by.lock().contains(address) {
+                self.at_time(address, &view.time, |timestamp, freshness| {
+                    leaf.rewind(timestamp, freshness).map_err(|e| at(address, e))
+                })?;
+                view.kept_by.lock().insert(address.to_owned());
+            }
+            if view.is_active {
+                return Ok(());
+            }
+        }
+        let request = |timestamp, freshness| leaf.lock(LockRequest::Refresh { timestamp, freshness }).map_err(|e| at(address, e));
+        self.at_snapshot(address, request).map(drop)
     }
 
     /// The leaves that have the current snapshot, in a fixed order.
@@ -96,8 +148,7 @@ impl Participants {
 
     /// Calls `begin` with the timestamp for a leaf. A leaf with a commit in doubt cannot tell its latest state, and gets a pinned one.
     pub(super) fn at_snapshot<T>(&self, address: &str, begin: impl Fn(u64, Freshness) -> Result<T>) -> Result<T> {
-        let begin_at =
-            |time: &ReadTime| begin(time.timestamp, time.freshness(address)?).inspect_err(|e| self.clock.observe(e.oldest()));
+        let begin_at = |time: &ReadTime| self.at_time(address, time, &begin);
         if !matches!(*self.snapshot.lock(), Snapshot::Latest(_)) {
             return begin_at(&*self.pin()?);
         }
@@ -108,6 +159,10 @@ impl Participants {
             }
             begun => begun,
         }
+    }
+
+    pub(super) fn at_time<T>(&self, address: &str, time: &ReadTime, begin: impl Fn(u64, Freshness) -> Result<T>) -> Result<T> {
+        begin(time.timestamp, time.freshness(address)?).inspect_err(|e| self.clock.observe(e.oldest()))
     }
 
     fn read_clocks(&self) -> ReadTime {

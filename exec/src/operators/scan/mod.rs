@@ -212,7 +212,7 @@ impl ScanInput<'_> {
         let partitions = self.partition.filter(|_| !scan.reference).map_or(0..table.partitions.len(), |one| one..one + 1);
         let hashes = conditions.hashes(table.def.key_columns(&table.def.shard_key));
         for partition in partitions.filter(|partition| hashes.as_ref().is_none_or(|hashes| table.may_hold(*partition, hashes))) {
-            let units = table.scanned(partition)?.into_iter();
+            let units = table.scan_units(partition).into_iter();
             segments.extend(units.map(|scanned| SegmentSource { scanned, subset: None, prepared: OnceLock::new() }));
         }
         Ok(segments)
@@ -251,7 +251,7 @@ impl ScanSource {
             compounds.extend(compound.map(|compound| (at, compound)));
             match column.zip(column.map_or(Ok(None), |column| input.predicate(filter, column))?) {
                 // Predicates are reordered and see whole dictionaries. The residual runs in order, on the remaining rows only.
-                Some((_, Predicate::Function(_))) if input.may_fail(filter) && (at > 0 || has_deleted(table)?) => rest.push(at),
+                Some((_, Predicate::Function(_))) if input.may_fail(filter) && (at > 0 || has_deleted(table)) => rest.push(at),
                 Some((column, predicate)) => {
                     match predicate {
                         Predicate::Function(_) => conditions.add_filter(scan, filter, parameters, settings),
@@ -267,6 +267,7 @@ impl ScanSource {
             }
         }
         input.add_runtime_filters(scan, &mut predicates, &mut conditions);
+        table.note_scan(&|key| conditions.hashes(table.def.key_columns(key)));
         predicates.sort_by_key(|own| predicates::guess(&own.predicate));
         let conditions = if settings.no_fast_paths { KeyConditions::default() } else { conditions };
         let outputs: Vec<usize> = input.columns.iter().map(|column| column.ordinal as usize).collect();
@@ -343,8 +344,8 @@ fn only_column<'a>(scan: &'a Scan, filter: &Expr) -> Option<&'a ScanColumn> {
     stored_columns(scan).find(|column| column.field.id == id)
 }
 
-fn has_deleted(table: &Table) -> Result<bool> {
-    (0..table.partitions.len()).try_fold(false, |any, at| Ok(any || table.scanned(at)?.iter().any(|unit| unit.deleted.is_some())))
+fn has_deleted(table: &Table) -> bool {
+    (0..table.partitions.len()).any(|at| table.scan_units(at).iter().any(|unit| unit.deleted.is_some()))
 }
 
 /// Whether a column has few strings, each of which repeats often within the dictionary of a segment.

@@ -64,6 +64,7 @@ impl<'a> ViewReader<'a> {
 
     /// The groups, with the columns of the aggregation in their order; `None` if no state is of use.
     pub fn read(&self, scope: &Scope) -> Result<Option<(Rows, ViewSegments)>> {
+        self.base.table.note_scan(&|_| None);
         let calls = self.node.calls.iter().zip(&self.matched.calls);
         let measures: Vec<Measure> = calls.map(|((_, call), state)| Measure { call: call.clone(), state: *state }).collect();
         let covered: Vec<Covered> = self.base.segments().filter_map(|stored| Covered::of(stored, self.view)).collect();

@@ -72,6 +72,8 @@ pub(crate) struct Variables {
 pub(crate) struct Effective {
     pub read_only: bool,
     pub isolation: IsolationLevel,
+    /// `innodb_snapshot_isolation` is OFF.
+    pub writes_latest: bool,
     pub lock_timeout: Duration,
     pub select_limit: Option<u64>,
     pub quoting: Quoting,
@@ -286,6 +288,7 @@ impl Variables {
         self.effective = Effective {
             read_only: get("transaction_read_only") == "ON",
             isolation: IsolationLevel::named(get("transaction_isolation")).unwrap_or_default(),
+            writes_latest: get("innodb_snapshot_isolation") == "OFF",
             lock_timeout: self.lock_timeout(),
             select_limit: get("sql_select_limit").parse().ok().filter(|limit| *limit < u64::MAX),
             quoting: Quoting { ansi_quotes: has("ANSI_QUOTES") || has("ANSI"), plain_backslashes: has("NO_BACKSLASH_ESCAPES") },

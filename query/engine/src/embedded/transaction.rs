@@ -14,7 +14,7 @@ use stoa_plan::{Literal, ParameterId, Query};
 
 use super::{Embedded, Workers, commit_error};
 use crate::databases::Names;
-use crate::{FileTables, LockWaiter, Result, Store, Transaction};
+use crate::{FileTables, Result, Store, Transaction};
 
 pub(super) struct EmbeddedTransaction {
     transaction: stoa_columnstore::Transaction,
@@ -135,7 +135,6 @@ impl Transaction for EmbeddedTransaction {
     }
 
     fn duplicates(&self, table: &str, batch: &RecordBatch) -> Result<Vec<(usize, u64)>> {
-        self.transaction.note_read(&self.names.kept(table));
         Ok(self.transaction.duplicates(&self.names.kept(table), batch, RowNames::default())?)
     }
 
@@ -167,7 +166,7 @@ impl Transaction for EmbeddedTransaction {
     }
 
     fn wait_for_lock(&mut self, timeout: Duration, cancel: &CancelToken) -> Result<()> {
-        LockWaiter::acquire(&**self.transaction.locks(), timeout, cancel)
+        crate::lock_wait::acquire(self.transaction.locks(), timeout, cancel)
     }
 
     fn release_unused_locks(&mut self) {
@@ -176,6 +175,15 @@ impl Transaction for EmbeddedTransaction {
 
     fn refresh(&mut self) -> Result<()> {
         self.transaction.refresh(0, Duration::ZERO).map_err(commit_error)
+    }
+
+    fn check_read_view(&self) -> Result<()> {
+        Ok(())
+    }
+
+    fn rewind(&mut self) -> Result<()> {
+        self.transaction.rewind();
+        Ok(())
     }
 
     fn validate_reads(&mut self) -> Result<()> {
@@ -221,8 +229,7 @@ struct Seen<'a>(&'a stoa_columnstore::Transaction, &'a Names, &'a FileTables);
 
 impl stoa_exec::Storage for Seen<'_> {
     fn table(&self, name: &str) -> stoa_exec::Result<Arc<Table>> {
-        self.0.note_read(&self.1.kept(name));
-        self.0.table(&self.1.kept(name)).ok_or_else(|| stoa_columnstore::Error::NoSuchTable(name.to_owned()).into())
+        self.0.query_table(&self.1.kept(name))?.ok_or_else(|| stoa_columnstore::Error::NoSuchTable(name.to_owned()).into())
     }
 
     fn external(&self, name: &str) -> Option<Arc<dyn ExternalTable>> {

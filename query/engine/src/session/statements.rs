@@ -5,7 +5,7 @@ use stoa_plan::Value;
 use stoa_sql::{Access, ParsedStatement, Shape, Source, SourceBuf, Statement};
 
 use super::Dispatcher;
-use crate::consumer::{Out, propagate_consumer_error};
+use crate::consumer::{Out, collect, propagate_consumer_error};
 use crate::visible;
 use crate::{Error, Outcome, Result, Session};
 
@@ -167,9 +167,14 @@ impl Dispatcher {
         out: &mut Out<'_>,
     ) -> Result<()> {
         let access = statement.access();
+        let dispatch = |session: &Dispatcher, out: &mut Out<'_>| session.dispatch(statement, text, cancel, progress, out);
         let run = |out: &mut Out<'_>| {
-            self.transactions().until_unlocked(statement, cancel, || {
-                self.cx().with_replan(cancel, || self.dispatch(statement, text, cancel, progress, out))
+            self.cx().with_replan(cancel, || match dispatch(self, out) {
+                Err(error) if self.transactions().must_queue(statement, &error) => {
+                    let outcomes = self.atomically(cancel, |session| collect(|out| dispatch(&session, out)))?;
+                    outcomes.into_iter().try_for_each(|outcome| out.send(outcome))
+                }
+                done => done,
             })
         };
         let limit = self.cx().variables.effective().select_limit.filter(|_| access == Access::Read);

@@ -9,7 +9,7 @@ use stoa_plan::DataType;
 use stoa_sql::{Changing, Statement};
 
 use super::Dispatcher;
-use crate::consumer::Out;
+use crate::consumer::{Out, collect};
 use crate::{Error, GivenTable, Outcome, Result};
 
 /// The table that a part gave.
@@ -52,19 +52,13 @@ impl Dispatcher {
     fn run_parts(&self, parts: &[Changing], last: &Statement, cancel: &CancelToken, progress: &Progress) -> Result<Vec<Outcome>> {
         let mut given = (*self.names().files.given).clone();
         let run = |statement: &Statement, given: &[GivenTable], keeps_result_types: bool| {
-            let mut outcomes = vec![];
             let mut session = self.scoped(|names| {
                 *names = names.clone().with_temporary_targets();
                 names.files = names.files.with_given(given.to_vec());
             });
             session.writes.queries.keeps_result_types = keeps_result_types;
-            let mut each = |outcome| {
-                outcomes.push(outcome);
-                Ok(())
-            };
             self.cx().diagnostics.current().overwritten.clear();
-            session.dispatch(statement, "", cancel, progress, &mut Out::new(&mut each))?;
-            Ok::<_, Error>(outcomes)
+            collect(|out| session.dispatch(statement, "", cancel, progress, out))
         };
         for part in parts {
             let (mut schema, mut rows) = (None, vec![]);

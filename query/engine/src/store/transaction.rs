@@ -268,7 +268,26 @@ pub trait Transaction: Send {
         Err(unsupported("READ COMMITTED"))
     }
 
-    /// Makes the commit of changes fail if a table that is read from now on was modified after the snapshot.
+    /// Checks that [`Transaction::rewind`] is supported.
+    ///
+    /// # Errors
+    /// If it is not.
+    #[doc(hidden)]
+    fn check_read_view(&self) -> Result<()> {
+        Err(unsupported("innodb_snapshot_isolation = OFF"))
+    }
+
+    /// Makes queries see the *read view* and the transaction's changes, until the next [`Transaction::refresh`], which must precede any
+    /// write. The read view is the snapshot at the first call.
+    ///
+    /// # Errors
+    /// If a node does not answer.
+    #[doc(hidden)]
+    fn rewind(&mut self) -> Result<()> {
+        Err(unsupported("innodb_snapshot_isolation = OFF"))
+    }
+
+    /// Makes the commit of changes fail if a key or table that is read from now on was modified after the snapshot.
     ///
     /// # Errors
     /// If the store cannot validate reads.

@@ -6,13 +6,14 @@
 use std::hash::{BuildHasher, RandomState};
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use stoa_admin::{LockStep, TableLock};
 use stoa_exec::CancelToken;
 
 use super::renewal::Renewal;
-use super::{SessionId, lost, poll};
+use super::waiters::back_off;
+use super::{SessionId, lost};
 use crate::{Result, Store};
 
 /// Holds the locks until it is dropped.
@@ -45,15 +46,20 @@ impl Lease {
         timeout: Duration,
         cancel: &CancelToken,
     ) -> Result<(Lease, Vec<String>)> {
-        let id = random();
+        let (id, began) = (random(), Instant::now());
         let mut lease = Lease { store: store.clone(), id, renewal: None };
         let local = |step| store.table_locks().apply(Some(session), id, step, locks);
-        let acquired = poll(timeout, cancel, || {
-            let skipped = if local(LockStep::Acquire) { broadcast(&**store, id, LockStep::Acquire, locks) } else { None };
+        let acquired = store.table_locks().wait(timeout, cancel, || {
+            let is_free_here = local(LockStep::Acquire);
+            let skipped = if is_free_here { broadcast(&**store, id, LockStep::Acquire, locks) } else { None };
             if skipped.is_none() {
                 // A partial grant could block a transaction that a writer on another coordinator waits for.
                 local(LockStep::Queue);
                 broadcast(&**store, id, LockStep::Queue, locks);
+                // Giving up the local grant has woken this session too.
+                if is_free_here {
+                    back_off(began, cancel)?;
+                }
             }
             Ok(skipped)
         });

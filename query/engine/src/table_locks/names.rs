@@ -14,8 +14,8 @@ use stoa_exec::CancelToken;
 use stoa_replication::internal::Periods;
 
 use super::lease::random;
-use super::poll;
 use super::renewal::Renewal;
+use super::waiters::{Waiters, back_off};
 use crate::{Error, Result, Store};
 
 /// A lock expires after this time without a renewal. All coordinators must agree on it.
@@ -25,7 +25,10 @@ const MAX_COLLISIONS: u32 = 16;
 
 /// The named locks that this process knows.
 #[derive(Default)]
-pub(crate) struct NamedLocks(Mutex<BTreeMap<String, Grant>>);
+pub(crate) struct NamedLocks {
+    grants: Mutex<BTreeMap<String, Grant>>,
+    waiters: Waiters,
+}
 
 struct Grant {
     /// The upper half is the connection id of the holder.
@@ -36,7 +39,7 @@ struct Grant {
 
 impl NamedLocks {
     fn unexpired(&self) -> MutexGuard<'_, BTreeMap<String, Grant>> {
-        let (mut all, now) = (self.0.lock(), Instant::now());
+        let (mut all, now) = (self.grants.lock(), Instant::now());
         all.retain(|_, grant| grant.renewed.is_none_or(|renewed| now < renewed + LEASE_TIME));
         all
     }
@@ -52,7 +55,7 @@ impl NamedLocks {
 
     pub(super) fn remove(&self, name: &str, id: u64) -> bool {
         let mut all = self.unexpired();
-        all.get(name).is_some_and(|grant| grant.id == id) && all.remove(name).is_some()
+        all.get(name).is_some_and(|grant| grant.id == id) && all.remove(name).inspect(|_| self.waiters.wake_all()).is_some()
     }
 
     /// The connection that holds a lock.
@@ -133,12 +136,15 @@ impl NameLease {
         let request =
             Request { store: store.clone(), name: name.to_owned(), id: (u64::from(connection) << 32) | (random() >> 32) };
         let (began, mut collisions) = (Instant::now(), 0);
-        let is_taken = poll(Duration::MAX, cancel, || {
-            let taken = request.attempt()?;
-            collisions += u32::from(taken.is_none());
-            Ok(taken.or((collisions >= MAX_COLLISIONS).then_some(false)).filter(|taken| *taken || began.elapsed() >= timeout))
-        })?;
-        if !is_taken {
+        let attempt = || loop {
+            match request.attempt()? {
+                Some(is_taken) => return Ok(is_taken.then_some(())),
+                None if collisions >= MAX_COLLISIONS && began.elapsed() >= timeout => return Ok(None),
+                None => back_off(began, cancel)?,
+            }
+            collisions += 1;
+        };
+        if request.local().waiters.wait(timeout, cancel, attempt)?.is_none() {
             return Ok(None);
         }
         let mut lease = NameLease { request: request.clone(), renewal: None };

@@ -18,6 +18,8 @@ pub(crate) struct Setup {
     pub level: IsolationLevel,
     /// Writes lock their rows, and statements restart on a new snapshot instead of failing.
     pub locks_writes: bool,
+    /// Queries nevertheless share one snapshot, as in InnoDB.
+    pub keeps_read_view: bool,
     /// Tables to lock first, in a fixed order.
     tables: BTreeSet<String>,
     timeout: Duration,
@@ -63,7 +65,30 @@ impl Transactions {
     /// The level of the current or next transaction.
     pub(crate) fn isolation(&self) -> IsolationLevel {
         let chosen = self.mode.lock().isolation;
-        chosen.unwrap_or_else(|| self.cx().variables.effective().isolation)
+        self.resolved(chosen)
+    }
+
+    /// A chosen level, or else the session's. With `innodb_snapshot_isolation = OFF`, AUTO is InnoDB's default level.
+    pub(super) fn resolved(&self, chosen: Option<IsolationLevel>) -> IsolationLevel {
+        let effective = self.cx().variables.effective();
+        match chosen.unwrap_or(effective.isolation) {
+            IsolationLevel::Auto if effective.writes_latest => IsolationLevel::RepeatableRead,
+            level => level,
+        }
+    }
+
+    /// The setup of a transaction that the client ends.
+    pub(super) fn setup(&self, level: IsolationLevel, transaction: &dyn Transaction) -> Setup {
+        if level != IsolationLevel::RepeatableRead || !self.cx().variables.effective().writes_latest {
+            return Setup::of(level);
+        }
+        let Err(error) = transaction.check_read_view() else {
+            return Setup { locks_writes: true, keeps_read_view: true, ..Setup::of(level) };
+        };
+        self.cx()
+            .diagnostics
+            .warn(format!("this transaction uses snapshot isolation, so concurrent writes can fail it: {error}"));
+        Setup::of(level)
     }
 
     /// The value of `@@transaction_isolation`: the strongest standard level that the session's reads are guaranteed.
@@ -78,9 +103,10 @@ impl Transactions {
 
     /// `SET TRANSACTION ISOLATION LEVEL`.
     pub(crate) fn set_transaction_isolation(&self, level: IsolationLevel) -> Result<()> {
+        let level = self.resolved(Some(level));
         if let Some(Open::Going(going)) = &mut *self.open.lock()
             && level != self.isolation()
-            && !going.set_level(level)
+            && !going.set_level(self, level)
         {
             let message =
                 "the isolation level cannot be changed after the first query of a transaction: COMMIT or ROLLBACK first";

@@ -13,7 +13,7 @@ use stoa_sql::{Access, Delete, Insert, IsolationLevel, Locking, Recycle, Stateme
 use super::{Transactions, open};
 use crate::names::Namespace;
 use crate::names::temporary::is_temporary;
-use crate::table_locks::{Lease, NameLease, SessionId, WriteIntent, poll, read_locked};
+use crate::table_locks::{Lease, NameLease, SessionId, WriteIntent, read_locked};
 use crate::{ClusterStore, Error, Result, Store};
 
 /// The locks that a session holds.
@@ -217,7 +217,7 @@ impl Locks<'_> {
         if scopes.is_empty() || attempt()?.is_some() {
             Ok(())
         } else {
-            poll(self.names.cx().variables.lock_timeout(), &self.names.cx().cancel_token(), attempt)
+            all.wait(self.names.cx().variables.lock_timeout(), &self.names.cx().cancel_token(), attempt)
         }
     }
 
@@ -237,8 +237,9 @@ impl Locks<'_> {
         if scopes.is_empty() {
             return Ok(None);
         }
-        let attempt = || self.names.store().table_locks().try_write(self.lock_owner(), &scopes);
-        attempt()?.map_or_else(|| poll(self.names.cx().variables.lock_timeout(), cancel, attempt), Ok).map(Some)
+        let all = self.names.store().table_locks();
+        let attempt = || all.try_write(self.lock_owner(), &scopes);
+        attempt()?.map_or_else(|| all.wait(self.names.cx().variables.lock_timeout(), cancel, attempt), Ok).map(Some)
     }
 
     /// The same for a table as DML names it, which may be temporary.

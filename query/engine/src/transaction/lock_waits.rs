@@ -11,6 +11,7 @@ use stoa_sql::{Access, Copy, Statement};
 
 use super::Transactions;
 use super::isolation::Setup;
+use super::open::Purpose;
 use crate::retry::{self, Tries};
 use crate::{Error, Result, Transaction};
 
@@ -23,7 +24,7 @@ const MAX_RESTARTS: u32 = 4;
 /// The same for lock waits. A row without a key gets another lock with each update, so a wait does not secure it.
 const MAX_WAITS: u32 = 8;
 
-/// The longest pause of a statement that polls for a lock.
+/// The longest pause of a statement whose commits keep failing.
 const MAX_PAUSE: Duration = Duration::from_millis(500);
 
 /// Runs `work`, which changes a table, in the open transaction or in one of its own. It may run several times.
@@ -71,7 +72,7 @@ impl<T> Restartable<'_, T> {
         };
         open.going()?.keep_intent(self.transactions, self.table, self.cancel)?;
         let (on_change, restarts) = open.going().map(|going| (going.on_change(), going.restarts))?;
-        let done = open.run(self.transactions.store(), self.cancel, &mut |transaction| {
+        let done = open.run_for(Purpose::Write, self.transactions.store(), self.cancel, &mut |transaction| {
             transaction.will_write(self.table)?;
             let mut waited = false;
             let done = self.with_waits(transaction, on_change, restarts, &mut waited);
@@ -203,14 +204,14 @@ impl Retries {
                 self.escalated = Some(Instant::now());
                 Ok(cancel.check()?)
             }
-            Some(began) if had_locks => poll(began, self.timeout, &error, cancel),
+            Some(began) if had_locks => back_off(began, self.timeout, &error, cancel),
             Some(_) => self.tries.after(error, cancel),
         }
     }
 }
 
-/// Pauses before another attempt of a statement that has no lock to queue for.
-fn poll(began: Instant, timeout: Duration, conflict: &Error, cancel: &CancelToken) -> Result<()> {
+/// Pauses after an attempt that had all its locks and still failed to commit, so that there is no lock to queue for.
+fn back_off(began: Instant, timeout: Duration, conflict: &Error, cancel: &CancelToken) -> Result<()> {
     let waited = began.elapsed();
     if waited >= timeout {
         return Err(Error::Known(Cause::LockTimeout, format!("lock wait timeout exceeded: {conflict}")));
@@ -219,24 +220,12 @@ fn poll(began: Instant, timeout: Duration, conflict: &Error, cancel: &CancelToke
 }
 
 impl Transactions {
-    /// Runs a top-level statement. Bulk loads commit without taking locks, so they run again while one is in their way.
-    pub(crate) fn until_unlocked(
-        &self,
-        statement: &Statement,
-        cancel: &CancelToken,
-        mut run: impl FnMut() -> Result<()>,
-    ) -> Result<()> {
-        let repeatable = statement.access() == Access::Write
+    /// Whether a top-level statement must run again in a transaction, which can queue for a lock. Bulk loads take no locks, so their
+    /// commit fails if one is in its way.
+    pub(crate) fn must_queue(&self, statement: &Statement, error: &Error) -> bool {
+        error.cause() == Cause::RowLocked
+            && statement.access() == Access::Write
             && !matches!(statement, Statement::Copy(Copy::From(from)) if from.local)
-            && !self.may_be_in_transaction();
-        let mut began = None;
-        loop {
-            match run() {
-                Err(error) if repeatable && error.cause() == Cause::RowLocked => {
-                    poll(*began.get_or_insert_with(Instant::now), self.cx().variables.lock_timeout(), &error, cancel)?;
-                }
-                done => return done,
-            }
-        }
+            && !self.may_be_in_transaction()
     }
 }

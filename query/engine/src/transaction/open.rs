@@ -28,6 +28,8 @@ pub(crate) struct Going {
     transaction: Box<dyn Transaction>,
     setup: Setup,
     snapshot: Snapshot,
+    /// A query has taken the snapshot of [`Setup::keeps_read_view`].
+    has_read_view: bool,
     /// It began READ ONLY or WITH CONSISTENT SNAPSHOT.
     retains_snapshot: bool,
     /// A statement has seen or changed something: only the client can run the whole of it again.
@@ -53,6 +55,14 @@ enum Snapshot {
     Keep,
 }
 
+/// What a statement does in a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Query,
+    /// It changes or locks rows.
+    Write,
+}
+
 impl Transactions {
     /// The same session with transactions of its own.
     pub(crate) fn with_own_transaction(&self) -> Transactions {
@@ -74,7 +84,7 @@ impl Transactions {
         loop {
             let own = self.with_own_transaction();
             own.mode.lock().explicit = true;
-            *own.open.lock() = Some(Open::begin(own.store(), retries.setup.clone())?);
+            *own.open.lock() = Some(Open::begin(own.store(), |_| retries.setup.clone())?);
             let done = own.compound(&mut run);
             let tables = own.with_going(|going| {
                 retries.setup = going.setup.clone();
@@ -121,9 +131,11 @@ impl Transactions {
     /// Begins a transaction at the session's level.
     pub(super) fn begin_transaction(&self) -> Result<Open> {
         let level = self.isolation();
-        let open = Open::begin(self.store(), Setup::of(level))?;
-        self.mode.lock().isolation = Some(level);
-        Ok(open)
+        self.begin_at(level).inspect(|_| self.mode.lock().isolation = Some(level))
+    }
+
+    fn begin_at(&self, level: IsolationLevel) -> Result<Open> {
+        Open::begin(self.store(), |transaction| self.setup(level, transaction))
     }
 
     /// Rolls back after a deadlock or conflict. MySQL clients expect that to end the transaction; others must acknowledge it.
@@ -150,9 +162,10 @@ const CONFLICT: &str = "a statement conflicted with another transaction";
 
 impl Going {
     /// Changes the isolation level; false if it is too late for that.
-    pub fn set_level(&mut self, level: IsolationLevel) -> bool {
+    pub fn set_level(&mut self, transactions: &Transactions, level: IsolationLevel) -> bool {
         if !self.used {
-            (self.setup, self.snapshot) = (Setup::of(level), Snapshot::Take);
+            (self.setup, self.snapshot) = (transactions.setup(level, &*self.transaction), Snapshot::Take);
+            self.has_read_view = false;
         }
         !self.used
     }
@@ -188,7 +201,7 @@ impl Going {
     }
 
     /// Gives the next statement its database and snapshot. `pins`: a snapshot that outlasts the statement is taken on all nodes now.
-    fn prepare(&mut self, store: &dyn Store, pins: bool, cancel: &CancelToken) -> Result<()> {
+    fn prepare(&mut self, store: &dyn Store, purpose: Purpose, pins: bool, cancel: &CancelToken) -> Result<()> {
         self.begin_statement();
         if self.snapshot == Snapshot::Take && self.setup.level != IsolationLevel::Auto {
             self.begin_again(store)?;
@@ -197,8 +210,14 @@ impl Going {
             self.transaction.use_database(store.database_name())?;
             store.database_name().clone_into(&mut self.database);
         }
-        if self.snapshot == Snapshot::Take {
+        if self.setup.keeps_read_view && purpose == Purpose::Query && self.compound.is_none() {
+            return self.enter_read_view(pins);
+        }
+        // Queries have not applied the setup, so that a transaction that only reads costs no more.
+        if self.snapshot == Snapshot::Take || self.setup.keeps_read_view {
             self.setup.apply(&mut *self.transaction, cancel)?;
+        }
+        if self.snapshot == Snapshot::Take {
             self.snapshot = if self.setup.locks_writes { Snapshot::Refresh } else { Snapshot::Keep };
         }
         let refreshes = self.snapshot == Snapshot::Refresh;
@@ -207,14 +226,34 @@ impl Going {
             self.snapshot = Snapshot::Keep;
         }
         if pins && (refreshes || !self.used) && self.on_change() != OnChange::Restart {
-            return if self.retains_snapshot { self.transaction.retain_snapshot() } else { self.transaction.look() };
+            return self.pin_snapshot();
         }
         Ok(())
     }
 
+    fn pin_snapshot(&self) -> Result<()> {
+        if self.retains_snapshot { self.transaction.retain_snapshot() } else { self.transaction.look() }
+    }
+
+    /// Moves to the snapshot of the queries, which the first one takes.
+    fn enter_read_view(&mut self, pins: bool) -> Result<()> {
+        self.snapshot = Snapshot::Refresh;
+        if !self.has_read_view {
+            self.transaction.refresh()?;
+            // After a write it cannot begin again, and it may not need the node that is missing.
+            if pins
+                && let Err(error) = self.pin_snapshot()
+                && !(self.used && error.is_lost_node())
+            {
+                return Err(error);
+            }
+        }
+        self.transaction.rewind().inspect(|()| self.has_read_view = true)
+    }
+
     /// Replaces a transaction that has done nothing.
     fn begin_again(&mut self, store: &dyn Store) -> Result<()> {
-        (self.transaction, self.snapshot) = (store.begin()?, Snapshot::Take);
+        (self.transaction, self.snapshot, self.has_read_view) = (store.begin()?, Snapshot::Take, false);
         Ok(())
     }
 
@@ -287,8 +326,8 @@ fn begin(
         return Err(Error::Invalid("a transaction is already in progress: COMMIT or ROLLBACK first".into()));
     }
     transactions.locks().unlock_tables()?;
-    let level = level.unwrap_or_else(|| transactions.isolation());
-    let mut begun = Open::begin(transactions.store(), Setup::of(level))?;
+    let level = level.map_or_else(|| transactions.isolation(), |level| transactions.resolved(Some(level)));
+    let mut begun = transactions.begin_at(level)?;
     begun.going()?.retains_snapshot = read_only || snapshot;
     if snapshot {
         begun.run(transactions.store(), cancel, &mut |_| Ok(()))?;
@@ -337,7 +376,7 @@ pub(crate) fn between(
     statement(transactions, &Statement::Commit, cancel)?;
     let done = run();
     if continues {
-        *transactions.open.lock() = Some(Open::begin(transactions.store(), Setup::of(mode.isolation.unwrap_or_default()))?);
+        *transactions.open.lock() = Some(transactions.begin_at(mode.isolation.unwrap_or_default())?);
         *transactions.mode.lock() = mode;
     }
     done
@@ -408,13 +447,13 @@ pub(crate) fn savepoint(transactions: &Transactions, savepoint: &Savepoint) -> R
 }
 
 impl Open {
-    fn begin(store: &dyn Store, setup: Setup) -> Result<Open> {
+    fn begin(store: &dyn Store, setup: impl FnOnce(&dyn Transaction) -> Setup) -> Result<Open> {
         let (transaction, database) = (store.begin()?, store.database_name().to_owned());
-        let snapshot = Snapshot::Take;
         Ok(Open::Going(Going {
+            setup: setup(&*transaction),
             transaction,
-            setup,
-            snapshot,
+            snapshot: Snapshot::Take,
+            has_read_view: false,
             retains_snapshot: false,
             used: false,
             database,
@@ -433,10 +472,21 @@ impl Open {
         }
     }
 
-    /// Runs a statement in the transaction. The first one that asks for something is run again when a node fails under it; from then on
-    /// the transaction is lost with its node.
+    /// Runs a query in the transaction.
     pub fn run<T>(
         &mut self,
+        store: &dyn Store,
+        cancel: &CancelToken,
+        work: &mut dyn FnMut(&mut dyn Transaction) -> Result<T>,
+    ) -> Result<T> {
+        self.run_for(Purpose::Query, store, cancel, work)
+    }
+
+    /// Runs a statement in the transaction. The first one that asks for something is run again when a node fails under it; from then on
+    /// the transaction is lost with its node.
+    pub(super) fn run_for<T>(
+        &mut self,
+        purpose: Purpose,
         store: &dyn Store,
         cancel: &CancelToken,
         work: &mut dyn FnMut(&mut dyn Transaction) -> Result<T>,
@@ -445,7 +495,7 @@ impl Open {
         loop {
             let going = self.going()?;
             // A transaction that does not need the partitions that stay off line does not wait for them.
-            match going.prepare(store, !tries.last_for(FAILOVER), cancel).and_then(|()| work(&mut *going.transaction)) {
+            match going.prepare(store, purpose, !tries.last_for(FAILOVER), cancel).and_then(|()| work(&mut *going.transaction)) {
                 Err(error) if error.is_altered() => {
                     if going.used {
                         *self = Open::Lost(ALTERED);

@@ -137,7 +137,7 @@ impl PathColumn {
         let mut layout = LayoutColumn { without_nulls: true, ..LayoutColumn::new(self.field.clone(), Bounds::default()) };
         let (mut largest, mut is_bounded, mut range) = (0, true, (i128::MAX, i128::MIN));
         for partition in 0..table.partitions.len() {
-            for segment in table.scanned(partition)?.into_iter().map(|scanned| scanned.segment) {
+            for segment in table.scan_units(partition).into_iter().map(|scanned| scanned.segment) {
                 if self.field.ty == DataType::Utf8 && segment.rows() > largest {
                     (largest, layout.numbered) = (segment.rows(), self.has_few_strings(&segment)?);
                 }

@@ -63,6 +63,7 @@ pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("init_connect", "", Text, Fixed),
     ("innodb_lock_wait_timeout", "50", Number, Works),
     ("innodb_read_only", "OFF", Switch, Fixed),
+    ("innodb_snapshot_isolation", "ON", Switch, Works),
     ("innodb_strict_mode", "ON", Switch, Ignored),
     ("interactive_timeout", "28800", Number, Ignored),
     ("join_buffer_size", "262144", Number, Ignored),

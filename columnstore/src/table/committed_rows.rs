@@ -1,0 +1,56 @@
+//! Reads some columns of committed rows by their addresses, without opening runs in memory as segments.
+
+use arrow::array::{ArrayRef, UInt32Array};
+use arrow::compute::take;
+use roaring::RoaringTreemap;
+
+use super::Table;
+use super::address::RowLocation;
+use super::keys::read_rows;
+use crate::{Error, Result};
+
+/// Rows whose keys are read at once.
+const BATCH_ROWS: usize = 8192;
+
+type Visit<'a> = dyn FnMut(&[u64], Vec<ArrayRef>) -> Result<()> + 'a;
+
+/// Splits addresses into batches of bounded size.
+pub(crate) fn batches(rows: &RoaringTreemap) -> impl Iterator<Item = Vec<u64>> {
+    let mut rows = rows.iter();
+    std::iter::repeat_with(move || rows.by_ref().take(BATCH_ROWS).collect::<Vec<_>>()).take_while(|batch| !batch.is_empty())
+}
+
+/// Passes `visit` the addresses and columns of the rows in each segment or run. The addresses ascend.
+pub(crate) fn visit_rows(table: &Table, columns: &[u32], mut addresses: &[u64], visit: &mut Visit<'_>) -> Result<()> {
+    while !addresses.is_empty() {
+        let (count, values) = read_unit(table, columns, addresses)?;
+        visit(&addresses[..count], values)?;
+        addresses = &addresses[count..];
+    }
+    Ok(())
+}
+
+/// Reads the rows that are in the same segment or run as the first one. Returns their number and their columns.
+fn read_unit(table: &Table, columns: &[u32], addresses: &[u64]) -> Result<(usize, Vec<ArrayRef>)> {
+    let missing = || Error::Invalid(format!("table '{}' has no such row to lock", table.name()));
+    let (ordinal, place) = RowLocation::of(addresses[0]);
+    let part = &table.partitions[table.partition_of(ordinal).ok_or_else(missing)?];
+    let offsets = |first: u64, rows: usize| -> Vec<u32> {
+        let offsets = addresses.iter().map(|address| address - addresses[0] + first);
+        offsets.take_while(|offset| *offset < rows as u64).map(|offset| offset as u32).collect()
+    };
+    match place {
+        RowLocation::Segment { id, row } => {
+            let mut segments = part.segments.iter().map(|stored| &stored.segment);
+            let segment = segments.find(|segment| segment.id() == id && (row as usize) < segment.rows()).ok_or_else(missing)?;
+            let rows = offsets(row.into(), segment.rows());
+            Ok((rows.len(), read_rows(segment, columns, &rows)?))
+        }
+        RowLocation::Memory(number) => {
+            let run = part.memory.runs().iter().find(|run| (run.first..run.end()).contains(&number)).ok_or_else(missing)?;
+            let rows = UInt32Array::from(offsets(number - run.first, run.rows));
+            let values = columns.iter().map(|column| Ok(take(&run.columns[*column as usize], &rows, None)?));
+            Ok((rows.len(), values.collect::<Result<_>>()?))
+        }
+    }
+}
