@@ -8,6 +8,7 @@ mod chain;
 mod client_transactions;
 mod database;
 mod ddl;
+mod deadlocks;
 mod derived_files;
 mod elsewhere;
 mod fragments;

@@ -129,8 +129,8 @@ pub(crate) struct RowLocks {
 /// A query that is ready to run.
 pub(crate) struct CompiledQuery {
     pub plan: Arc<Query>,
-    /// The same with its set-up.
-    pub prepared: PreparedQuery<'static>,
+    /// The same with its set-up, if it may start on the calling thread.
+    pub small: Option<PreparedQuery<'static>>,
     pub metadata: ResultMetadata,
     pub locks: Option<RowLocks>,
 }

@@ -5,12 +5,12 @@ use stoa_plan::Value;
 use stoa_sql::{Access, ParsedStatement, Shape, Source, SourceBuf, Statement};
 
 use super::Dispatcher;
-use crate::consumer::{Out, propagate_consumer_error};
+use crate::consumer::{Out, collect, propagate_consumer_error};
 use crate::visible;
 use crate::{Error, Outcome, Result, Session};
 
 /// One attempt of a top-level statement.
-type Run<'a> = dyn Fn(&CancelToken, &mut Out<'_>) -> Result<()> + 'a;
+type Run<'a> = dyn Fn(&Dispatcher, &CancelToken, &mut Out<'_>) -> Result<()> + 'a;
 
 impl Session {
     /// As [`Session::run`], for a text in any dialect.
@@ -178,7 +178,7 @@ impl Dispatcher {
         } else {
             statement.ignore_dimension_sizes();
         }
-        session.run_top_level(&statement, text, cancel, out, &|cancel, out| {
+        session.run_top_level(&statement, text, cancel, out, &|session, cancel, out| {
             session.cx().with_replan(cancel, || session.dispatch(&statement, text, cancel, progress, out))
         })
     }
@@ -205,7 +205,13 @@ impl Dispatcher {
         run: &Run<'_>,
     ) -> Result<()> {
         let access = statement.access();
-        let run = |out: &mut Out<'_>| self.transactions().until_unlocked(statement, cancel, || run(cancel, out));
+        let run = |out: &mut Out<'_>| match run(self, cancel, out) {
+            Err(error) if self.transactions().must_queue(statement, &error) => {
+                let queue = || self.atomically(cancel, |session| collect(|out| run(&session, cancel, out)));
+                self.cx().with_replan(cancel, queue)?.into_iter().try_for_each(|outcome| out.send(outcome))
+            }
+            done => done,
+        };
         let limit = self.cx().variables.effective().select_limit.filter(|_| access == Access::Read);
         match (statement, limit) {
             (Statement::Query(query), Some(limit)) if !query.has_limit()? => out.limited(limit, run)?,

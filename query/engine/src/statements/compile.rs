@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use parking_lot::Mutex;
-use stoa_exec::SmallQuery;
+use stoa_exec::internal::PreparedQuery;
 use stoa_plan::Query;
 use stoa_plan::optimizer::is_volatile;
 use stoa_sql::internal::Parameters;
@@ -99,7 +99,7 @@ impl Queries {
         let (bound, columns) = stoa_sql::bind_result(text, &self.view())?;
         let plan = Arc::new(self.physical(bound)?);
         // A small query may be run twice, on a thread that must not sleep.
-        let small = (self.recording.is_some() && !has_volatile_calls(&plan)).then(|| SmallQuery::new(&plan)).flatten();
+        let small = (self.recording.is_some() && !has_volatile_calls(&plan)).then(|| PreparedQuery::shared(plan.clone()));
         Ok(CompiledQuery { plan, small, metadata: self.result_metadata(&columns), locks: None })
     }
 

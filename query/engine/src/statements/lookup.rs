@@ -71,7 +71,7 @@ impl Queries {
     }
 
     fn attemptable<'k>(&self, store: &dyn Store, kept: &'k CompiledQuery) -> Option<&'k PreparedQuery<'static>> {
-        Some(&kept.prepared).filter(|query| query.may_be_small() && self.transactions().locks().can_read_now(store, query.plan()))
+        kept.small.as_ref().filter(|query| query.may_be_small() && self.transactions().locks().can_read_now(store, query.plan()))
     }
 
     fn with_metadata(&self, (schema, batches): FoundResult, kept: &CompiledQuery) -> FoundResult {
