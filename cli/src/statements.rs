@@ -4,6 +4,7 @@
 use std::io::{self, Read};
 use std::path::PathBuf;
 
+use stoa_error::internal::Position;
 use stoa_error::{Failure, FailureKind};
 
 use crate::copied_rows::CopiedRows;
@@ -123,10 +124,8 @@ impl Part {
             }
             // A cluster returns the place beside its message, which ends with it.
             Error::Node(Failure { place: Some(old), message, .. }) => {
-                let shown = |(line, column): (u64, u64)| format!(" at line {line}, column {column}");
                 let new = moved(old.0, old.1);
-                let what = message.strip_suffix(&shown(old)).unwrap_or(&message);
-                let message = format!("{what}{}", shown(new));
+                let message = format!("{}{}", Position(old.0, old.1).remove(&message), Position(new.0, new.1));
                 Error::Node(Failure { place: Some(new), ..Failure::new(FailureKind::User, message) })
             }
             error => error,

@@ -126,8 +126,8 @@ impl AuthContext<'_> {
 
     /// The database of a table or view, and its key there.
     fn home(&self, name: &str) -> Option<(&Database, String)> {
-        let TableName { database, table } = TableName::decode(name);
-        Some((self.catalog.resolve(database.unwrap_or(self.database)).ok()?, table.to_lowercase()))
+        let name = TableName::decode(name);
+        Some((self.catalog.resolve(name.database_or(self.database)).ok()?, name.folded()))
     }
 
     fn is_unrestricted(&self) -> bool {

@@ -38,6 +38,34 @@ impl<'a> TableName<'a> {
         self.database.map_or_else(|| self.table.to_owned(), |database| format!("{database}{DATABASE_SEPARATOR}{}", self.table))
     }
 
+    /// Its database, where `current` is the current one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn database_or(self, current: &'a str) -> &'a str {
+        self.database.unwrap_or(current)
+    }
+
+    /// Its database and its key within it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn resolve(self, current: &'a str) -> (&'a str, &'a str) {
+        (self.database_or(current), self.table)
+    }
+
+    /// The form in which a database looks it up.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn folded(self) -> String {
+        self.table.to_lowercase()
+    }
+
+    /// The key of another object of its database.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sibling(self, table: &str) -> String {
+        TableName { database: self.database, table }.encode()
+    }
+
     /// What it names within its database.
     #[must_use]
     pub fn local(self) -> LocalName<'a> {

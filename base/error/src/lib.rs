@@ -7,6 +7,8 @@
 
 mod cause;
 mod count;
+#[doc(hidden)]
+pub mod internal;
 
 use stoa_schema::common_capnp::failure;
 

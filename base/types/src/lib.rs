@@ -5,6 +5,7 @@
 mod arrow;
 mod charset;
 mod collation;
+mod column_type;
 mod data_type;
 mod decimal;
 mod declaration;
@@ -31,5 +32,6 @@ pub use value::{Literal, Value};
 /// Items for the other crates of Stoa. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::column_type::{ColumnType, sql_type};
     pub use crate::registry::{checked, declared, stored};
 }

@@ -10,6 +10,7 @@ pub mod methods;
 pub mod modules;
 pub mod parsing;
 pub mod sleeps;
+pub mod spellings;
 mod test_targets;
 mod unsafe_code;
 
@@ -117,6 +118,7 @@ pub fn check(source: Source<'_>) -> Vec<Finding> {
         findings.extend(functions::length(source));
         findings.extend(parsing::check(source));
         findings.extend(sleeps::check(source));
+        findings.extend(spellings::check(source));
     }
     if source.path.ends_with("Cargo.toml") {
         findings.extend(dependencies::table(source));

@@ -1,13 +1,12 @@
 //! Node identities in handshakes and orders. The rules are those of [`NodeInfo`].
 
+use stoa_error::internal::Refusal;
 use stoa_replication::{FeatureLevel, Identity, Mismatch, NodeInfo, Roster};
 use stoa_schema::common_capnp::{identity, node_info};
 use stoa_schema::leaf_capnp::roster;
 
 use crate::messages::read_texts;
 use crate::{Failure, FailureKind, Result};
-
-const REFUSED: &str = "identity check failed";
 
 /// What a node knows about itself and the other nodes. Connection pools consult it on every use, so it must not block.
 pub trait NodeDirectory: Send + Sync {
@@ -21,13 +20,13 @@ pub trait NodeDirectory: Send + Sync {
 /// The failure for a refused node. It is retryable because failover replaces that node.
 #[must_use]
 pub fn refusal(node: &str, mismatch: Mismatch) -> Failure {
-    Failure::new(FailureKind::Retryable, format!("{REFUSED}: {node} {mismatch}"))
+    Failure::new(FailureKind::Retryable, Refusal { reason: &format!("{node} {mismatch}") }.to_string())
 }
 
 /// Whether either side of a connection failed with a [`refusal`].
 #[must_use]
 pub fn is_refusal(failure: &Failure) -> bool {
-    failure.message.contains(REFUSED)
+    Refusal::parse(&failure.message).is_some()
 }
 
 /// The check of the side that accepts a connection.

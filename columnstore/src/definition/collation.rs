@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, StringViewBuilder};
-use arrow::datatypes::DataType;
+use stoa_types::internal::sql_type;
 use stoa_types::{Collation, KeyColumn};
 
 use super::{ColumnDef, TableDef};
@@ -41,11 +41,7 @@ impl ColumnDef {
     /// Its collation; `None` if it compares bytes.
     #[must_use]
     pub fn collation(&self) -> Option<Collation> {
-        // Labels are stored in one spelling, so their keys need no collation.
-        if self.ty != DataType::Utf8View || self.sql_type.starts_with("ENUM(") || self.sql_type.starts_with("SET(") {
-            return None;
-        }
-        Collation::split(&self.sql_type).1.filter(|collation| !collation.is_binary())
+        sql_type::key_collation(&self.ty, &self.sql_type)
     }
 }
 

@@ -7,6 +7,7 @@ use arrow::datatypes::{DataType, Time64MicrosecondType, TimestampMicrosecondType
 use arrow::util::display::array_value_to_string;
 use serde::de::IgnoredAny;
 use stoa_error::Cause;
+use stoa_error::internal::{Place, Problem};
 use uuid::Uuid;
 
 use super::cast::{cast, check_digits};
@@ -122,7 +123,10 @@ pub(crate) fn canonical_column(def: &TableDef, column: &ColumnDef, array: &Array
     let refused = |Violation { cause, row, path, what }| {
         let (unit, number) = (names.unit, names.first.saturating_add(row as u64));
         let within = if path.is_empty() { path } else { format!(" at {}{path}", column.name) };
-        Error::Known(cause, format!("table '{}', column '{}', {unit} {number}: {what}{within}", def.name, column.name))
+        Error::Known(
+            cause,
+            Place::table(&def.name).column(&column.name).row(unit, number).message(Problem::Other(&(what + &within))),
+        )
     };
     let array = cast(array, &column.ty).map_err(|e| match first_refused(array, &column.ty) {
         Some((row, e)) => {
@@ -180,14 +184,14 @@ fn as_declared(column: &ColumnDef, array: ArrayRef) -> std::result::Result<Array
         return Err(Violation::new(
             Cause::TooLong,
             row,
-            format!("a value of length {length} is too long for {}", column.sql_type),
+            format!("a value of length {length} is too long for {}", column.column_type()),
         ));
     }
     match column.logical_type() {
         Logical::Enum(labels) if !labels.is_numbered() => {
             let strings = array.as_string_view();
             match strings.iter().position(|text| text.is_some_and(|text| labels.position(text).is_none())) {
-                Some(row) => Err(wrong(row, format!("'{}' is not one of {}", strings.value(row), column.sql_type))),
+                Some(row) => Err(wrong(row, format!("'{}' is not one of {}", strings.value(row), column.column_type()))),
                 None => Ok(array),
             }
         }
@@ -200,7 +204,7 @@ fn as_declared(column: &ColumnDef, array: ArrayRef) -> std::result::Result<Array
 fn in_domain(column: &ColumnDef, array: ArrayRef) -> std::result::Result<ArrayRef, Violation> {
     let Some(domain) = column.domain() else { return Ok(array) };
     domain.apply(Arc::clone(&array)).map_err(|row| {
-        let (value, ty) = (array_value_to_string(&array, row).unwrap_or_default(), &column.sql_type);
+        let (value, ty) = (array_value_to_string(&array, row).unwrap_or_default(), column.column_type());
         match &column.ty {
             DataType::UInt64 => Violation::new(Cause::TooLong, row, format!("{value} is too long for {ty}")),
             own if own.is_numeric() => Violation::new(Cause::OutOfRange, row, format!("{value} is out of range for {ty}")),
@@ -219,7 +223,7 @@ fn nested_as_declared(column: &ColumnDef, array: &ArrayRef) -> std::result::Resu
         return Err(Violation::new(
             Cause::WrongValue,
             row,
-            format!("a list of length {length} does not fit {}", column.sql_type),
+            format!("a list of length {length} does not fit {}", column.column_type()),
         ));
     }
     let in_parent = |child: &ColumnDef, inner: Violation| match &offsets {
@@ -244,7 +248,7 @@ fn nested_as_declared(column: &ColumnDef, array: &ArrayRef) -> std::result::Resu
         && !Arc::ptr_eq(&given, &keys)
         && let Some(row) = repeated_key(offsets, &keys).map_err(invalid)?
     {
-        return Err(Violation::new(Cause::WrongValue, row, format!("duplicate map key in {}", column.sql_type)));
+        return Err(Violation::new(Cause::WrongValue, row, format!("duplicate map key in {}", column.column_type())));
     }
     Parts { offsets, children }.assemble(&column.ty, array.nulls().cloned()).map_err(invalid)
 }

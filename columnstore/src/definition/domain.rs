@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, Int16Array, StringViewArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType as Arrow, Float64Type, Int16Type, UInt64Type};
+use stoa_types::internal::sql_type;
 use stoa_types::{Declaration, EnumType};
 
 use super::ColumnDef;
@@ -37,7 +38,7 @@ impl ColumnDef {
     /// The parts of its declared type.
     #[must_use]
     pub fn declaration(&self) -> Declaration<'_> {
-        Declaration::parse(&self.sql_type)
+        sql_type::form(&self.sql_type)
     }
 
     /// Whether it checks or normalizes values by a rule that those of `other` have not passed.

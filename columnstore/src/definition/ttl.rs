@@ -88,7 +88,11 @@ impl Ttl {
     pub(super) fn check(&self, def: &TableDef) -> std::result::Result<(), String> {
         let column = def.columns.get(self.column as usize).ok_or("the TTL references an unknown column")?;
         if !matches!(column.ty, DataType::Date32 | DataType::Timestamp(..)) {
-            return Err(format!("TTL column '{}' must be DATE, TIMESTAMP or TIMESTAMPTZ, not {}", column.name, column.sql_type));
+            return Err(format!(
+                "TTL column '{}' must be DATE, TIMESTAMP or TIMESTAMPTZ, not {}",
+                column.name,
+                column.column_type()
+            ));
         }
         if self.unit().is_none() {
             let units = UNITS.map(|(name, ..)| name).join(", ");

@@ -1,10 +1,7 @@
 //! The logical type of a column, and the limits that its declaration adds.
-//!
-//! Nested types describe themselves in [`ColumnDef::ty`]. Scalars that share a representation are told apart by the declared type, as
-//! are the text columns in which format version 3 stores arrays, structs, maps and intervals. Only this module and `domain` decode declarations.
 
 use arrow::datatypes::DataType as Arrow;
-use stoa_types::internal::stored;
+use stoa_types::internal::{ColumnType, sql_type};
 use stoa_types::{DataType, EnumType};
 
 use super::{ColumnDef, TableDef};
@@ -12,30 +9,24 @@ use crate::values::nested::{Shape, child_fields};
 
 impl ColumnDef {
     /// The declared type of an array that is stored as a JSON document.
-    pub const ARRAY: &str = "JSON[]";
+    pub const ARRAY: &str = sql_type::JSON_ARRAY;
 
     /// Its type in SQL. Its Arrow form is [`ColumnDef::ty`], unless [`ColumnDef::is_interval`].
     #[must_use]
     pub fn logical_type(&self) -> DataType {
-        let is = |name: &str| self.sql_type.eq_ignore_ascii_case(name);
-        let has = |word: &str| self.sql_type.to_ascii_uppercase().contains(word);
-        match &self.ty {
-            Arrow::Utf8View if is("JSON") || is("JSONB") => DataType::Json,
-            Arrow::Utf8View if is(ColumnDef::ARRAY) => DataType::JsonArray,
-            Arrow::Utf8View if is("UUID") => DataType::Uuid,
-            Arrow::Utf8View if is("INTERVAL") => DataType::Interval,
-            Arrow::Utf8View if let Some(collation) = self.collation() => DataType::Collated(collation),
-            Arrow::Utf8View => self.enum_type().map_or(DataType::Utf8, DataType::Enum),
-            Arrow::UInt64 if self.declaration().is("BIT") => DataType::Bit(self.parameter().unwrap_or(1).min(64) as u8),
-            Arrow::Timestamp(..) if has("TZ") || has("WITH TIME ZONE") => DataType::Instant,
-            // Every storable type has a logical one.
-            other => stored(|| DataType::from_arrow(other)).unwrap_or(DataType::Null),
-        }
+        sql_type::logical_type(&self.ty, &self.sql_type)
+    }
+
+    /// Its type with the whole declaration.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn column_type(&self) -> ColumnType<'_> {
+        ColumnType::decode(self.logical_type(), &self.sql_type)
     }
 
     /// The ENUM or SET that it is declared as.
     pub(super) fn enum_type(&self) -> Option<EnumType> {
-        stored(|| EnumType::parse(&self.sql_type))
+        sql_type::labels(&self.sql_type)
     }
 
     /// The column as format version 3 stores it: nested values as JSON, and intervals as text.
@@ -53,14 +44,12 @@ impl ColumnDef {
     /// The most characters of a string (bytes of a binary value) that the declared type allows, as `VARCHAR(25)` does.
     #[must_use]
     pub fn max_length(&self) -> Option<usize> {
-        self.parameter().filter(|_| matches!(self.ty, Arrow::Utf8View | Arrow::Binary))
+        sql_type::parameter(&self.sql_type).filter(|_| matches!(self.ty, Arrow::Utf8View | Arrow::Binary))
     }
 
     /// The `n` of a list declared as `T[n]`. `T` may have a size of its own.
     pub(super) fn list_length(&self) -> Option<usize> {
-        let (_, length) = self.sql_type.strip_suffix(']')?.rsplit_once('[')?;
-        let applies = matches!(self.ty, Arrow::List(_));
-        length.trim().parse().ok().filter(|length| applies && *length > 0)
+        sql_type::list_length(&self.sql_type).filter(|_| matches!(self.ty, Arrow::List(_)))
     }
 
     /// Whether its strings are JSON documents.
@@ -103,51 +92,30 @@ impl ColumnDef {
     /// The fractional seconds precision, if the declaration has one.
     #[must_use]
     pub fn declared_second_digits(&self) -> Option<u8> {
-        matches!(self.ty, Arrow::Timestamp(..) | Arrow::Time64(_)).then(|| self.parameter())?.map(|digits| digits.min(6) as u8)
+        matches!(self.ty, Arrow::Timestamp(..) | Arrow::Time64(_))
+            .then(|| sql_type::parameter(&self.sql_type))?
+            .map(|digits| digits.min(6) as u8)
     }
 
     /// The digits of a second that the declared type keeps, as `TIMESTAMP(0)` does; `None` for all.
     #[must_use]
     pub fn second_digits(&self) -> Option<u32> {
-        let digits = self.parameter().filter(|_| matches!(self.ty, Arrow::Timestamp(..) | Arrow::Time64(_)))?;
+        let digits =
+            sql_type::parameter(&self.sql_type).filter(|_| matches!(self.ty, Arrow::Timestamp(..) | Arrow::Time64(_)))?;
         u32::try_from(digits).ok().filter(|digits| *digits < 6)
-    }
-
-    /// The number in parentheses of the declared type.
-    fn parameter(&self) -> Option<usize> {
-        let (_, number) = self.sql_type.split_once('(')?;
-        let number = number.trim_start();
-        number[..number.find(|c: char| !c.is_ascii_digit())?].parse().ok()
     }
 
     /// The element, the fields or the entries of a nested column, each with its part of the declaration.
     pub(super) fn children(&self) -> Vec<ColumnDef> {
-        let declared = match &self.ty {
-            Arrow::List(_) => {
-                without_array_suffix(&self.sql_type).map_or_else(|| arguments(&self.sql_type), |element| vec![element])
-            }
-            Arrow::Map(..) => vec![self.sql_type.as_str()],
-            Arrow::Struct(_) if self.sql_type.to_ascii_uppercase().starts_with("MAP") => arguments(&self.sql_type),
-            Arrow::Struct(_) => arguments(&self.sql_type).into_iter().map(without_field_name).map(without_options).collect(),
-            _ => vec![],
-        };
-        let children = child_fields(&self.ty).iter().enumerate().map(|(at, field)| {
-            let annotated = stored(|| DataType::from_field(field))
-                .filter(|ty| matches!(ty, DataType::Uuid | DataType::Enum(_)) || ty.is_json());
-            let sql_type = match (annotated, declared.get(at).map_or("", |text| text.trim())) {
-                (Some(ty), _) => ty.name(),
-                (_, text) if text.eq_ignore_ascii_case("TIMESTAMP_S") => "TIMESTAMP(0)".to_owned(),
-                (_, text) if text.eq_ignore_ascii_case("TIMESTAMP_MS") => "TIMESTAMP(3)".to_owned(),
-                (_, text) => text.to_owned(),
-            };
-            ColumnDef {
+        let fields = child_fields(&self.ty);
+        let children =
+            fields.iter().zip(sql_type::children(&self.ty, &self.sql_type, fields)).map(|(field, sql_type)| ColumnDef {
                 name: field.name().clone(),
                 ty: field.data_type().clone(),
                 nullable: true,
                 bitmap_index: self.bitmap_index,
                 sql_type,
-            }
-        });
+            });
         children.collect()
     }
 }
@@ -167,53 +135,4 @@ impl TableDef {
     pub(crate) fn may_use_native_encodings(&self) -> bool {
         self.columns.iter().any(|column| column.is_json() || column.is_uuid())
     }
-}
-
-/// `T` of `T[]`, `T[3]` and `T ARRAY`.
-fn without_array_suffix(declared: &str) -> Option<&str> {
-    let bare = declared.strip_suffix(']').and_then(|rest| rest.rsplit_once('[')).map(|(element, _)| element.trim_end());
-    let (element, last) = bare.unwrap_or(declared).rsplit_once(char::is_whitespace).unwrap_or_default();
-    if last.eq_ignore_ascii_case("ARRAY") { Some(element) } else { bare }
-}
-
-/// The characters outside of quotes, with their positions.
-fn unquoted(text: &str) -> impl Iterator<Item = (usize, char)> {
-    let mut quote = None;
-    text.char_indices().filter(move |&(_, c)| {
-        let was_outside = quote.is_none();
-        quote = if was_outside { Some(c).filter(|c| matches!(c, '\'' | '"' | '`')) } else { quote.filter(|open| *open != c) };
-        was_outside && quote.is_none()
-    })
-}
-
-/// `A` and `B` of `NAME(A, B)` and `NAME<A, B>`.
-fn arguments(declared: &str) -> Vec<&str> {
-    let (mut found, mut depth, mut start) = (vec![], 0, 0);
-    for (at, c) in unquoted(declared) {
-        if depth == 1 && matches!(c, ',' | ')' | '>') {
-            found.push(declared[start..at].trim());
-        }
-        depth += i32::from(matches!(c, '(' | '<')) - i32::from(matches!(c, ')' | '>'));
-        if depth == 1 && matches!(c, ',' | '(' | '<') {
-            start = at + 1;
-        }
-    }
-    found
-}
-
-/// `T` of `name T` and `name: T`.
-fn without_field_name(field: &str) -> &str {
-    let is_separator = |c: char| c.is_whitespace() || c == ':';
-    unquoted(field).find(|(_, c)| is_separator(*c)).map_or(field, |(at, _)| field[at..].trim_start_matches(is_separator))
-}
-
-/// `T` of `T NOT NULL`, `T COMMENT 'text'` and the like.
-fn without_options(declared: &str) -> &str {
-    let mut depth = 0;
-    let precedes_option = |&(at, c): &(usize, char)| {
-        depth += i32::from(matches!(c, '(' | '<')) - i32::from(matches!(c, ')' | '>'));
-        let word = declared[at..].trim_start().split([' ', '\'', '"']).next().unwrap_or_default();
-        depth == 0 && c == ' ' && ["NOT", "NULL", "COMMENT", "COLLATE"].iter().any(|option| word.eq_ignore_ascii_case(option))
-    };
-    unquoted(declared).find(precedes_option).map_or(declared, |(at, _)| &declared[..at])
 }

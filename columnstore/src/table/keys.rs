@@ -10,6 +10,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, UInt32Array};
 use arrow::compute::take;
 use arrow::row::{RowConverter, SortField};
+use stoa_error::internal::{Place, Problem};
 
 use super::address::RowLocation;
 use super::{Partition, Stored};
@@ -70,8 +71,17 @@ impl SoughtKeys {
 
     /// A key as text, for messages.
     pub(crate) fn text(&self, row: usize) -> String {
+        format!("({})", self.value_list(row))
+    }
+
+    /// The error of a row whose key another row has.
+    pub(crate) fn duplicate(&self, row: usize, key: &str, place: Place<'_>) -> crate::Error {
+        crate::Error::DuplicateKey(place.message(Problem::DuplicateKey { key, values: &self.value_list(row) }))
+    }
+
+    fn value_list(&self, row: usize) -> String {
         let value = |c: &ArrayRef| arrow::util::display::array_value_to_string(c, row).unwrap_or_default();
-        format!("({})", self.values.iter().map(value).collect::<Vec<_>>().join(", "))
+        self.values.iter().map(value).collect::<Vec<_>>().join(", ")
     }
 
     /// A row whose key another row before it has, and that one.

@@ -69,8 +69,7 @@ impl Cluster {
 
     fn place(&self, change: &SchemaChange) -> Result<Placed> {
         let database = TableName::decode(change.name()).database.unwrap_or(&self.database);
-        if change.redefined().is_some_and(|(_, def)| TableName::decode(&def.name).database.unwrap_or(&self.database) != database)
-        {
+        if change.redefined().is_some_and(|(_, def)| TableName::decode(&def.name).database_or(&self.database) != database) {
             return Err(Error::Invalid(format!(
                 "table '{}': moving a table to another database is not supported in a cluster",
                 change.name()

@@ -145,12 +145,17 @@ pub struct NodeProfile {
 impl NodeProfile {
     /// Adds a note unless it is present. Notes of [`ViewSegments`] are summed.
     pub fn add_note(&mut self, note: String) {
-        if let Some(more) = ViewSegments::parse(&note)
-            && let Some((counts, known)) = self.notes.iter_mut().find_map(|known| Some((ViewSegments::parse(known)?, known)))
-        {
-            *known = counts.plus(more).to_string();
-        } else if !self.notes.contains(&note) {
-            self.notes.push(note);
+        match ViewSegments::parse(&note) {
+            Some(more) => self.add_view_segments(more),
+            None if self.notes.contains(&note) => {}
+            None => self.notes.push(note),
+        }
+    }
+
+    fn add_view_segments(&mut self, more: ViewSegments) {
+        match self.notes.iter_mut().find_map(|known| Some((ViewSegments::parse(known)?, known))) {
+            Some((counts, known)) => *known = counts.plus(more).to_string(),
+            None => self.notes.push(more.to_string()),
         }
     }
 
@@ -299,7 +304,7 @@ impl Recorder {
 
     /// Adds the segments that one run of an aggregation over a materialized view covered.
     pub fn view_segments(&self, node: NodeId, segments: ViewSegments) {
-        self.note(node, segments.to_string());
+        self.nodes.lock().entry(node.0).or_default().add_view_segments(segments);
     }
 
     /// Takes the profile.

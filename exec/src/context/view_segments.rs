@@ -1,4 +1,6 @@
-//! How an aggregation used a materialized view. The counts are a note of its profile, and travel between nodes as one.
+//! How an aggregation used a materialized view.
+//!
+//! Released profiles have no field for the counts, so they are a note. Only this module knows its spelling.
 
 use std::fmt;
 
@@ -37,5 +39,17 @@ impl ViewSegments {
 impl fmt::Display for ViewSegments {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "segments: {} from states, {} corrected, {} scanned", self.from_states, self.corrected, self.scanned)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_survive_their_note() {
+        let segments = ViewSegments { from_states: 0, corrected: 2, scanned: u64::MAX };
+        assert_eq!(segments.to_string(), "segments: 0 from states, 2 corrected, 18446744073709551615 scanned");
+        assert_eq!(ViewSegments::parse(&segments.to_string()), Some(segments));
     }
 }

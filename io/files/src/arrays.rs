@@ -7,6 +7,7 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType as ArrowType, Field, FieldRef, Schema};
 use arrow::error::ArrowError;
 use stoa_error::Cause;
+use stoa_error::internal::{Place, Problem};
 use stoa_functions::Zone;
 use stoa_plan::DataType;
 
@@ -150,7 +151,7 @@ impl Arranged<'_> {
                 (Some(at), Some(place)) => self.stored[*at].converted(batch.column(place), column, self.zone).map_err(
                     |TypeMismatch { row, what, .. }| {
                         let row = first + row as u64;
-                        format!("table '{}', column '{}', row {row}: {what}", self.table.name, column.name)
+                        Place::table(&self.table.name).column(&column.name).row("row", row).message(Problem::Other(&what))
                     },
                 )?,
                 _ => column.missing(batch.num_rows()),

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use arrow::array::RecordBatch;
 use stoa_error::Cause;
+use stoa_error::internal::{self, Problem};
 
 use crate::{Error, Result};
 
@@ -39,7 +40,7 @@ impl BadRow {
     pub fn message(&self, table: &str) -> String {
         let BadRow { line, column, what, .. } = self;
         match column {
-            Some(column) => format!("table '{table}', column '{column}', line {line}: {what}"),
+            Some(column) => internal::Place::table(table).column(column).row("line", *line).message(Problem::Other(what)),
             None => format!("line {line}: {what}"),
         }
     }

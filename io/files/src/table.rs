@@ -6,6 +6,7 @@ use arrow::array::{ArrayRef, UInt32Array, new_null_array};
 use arrow::compute::take;
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
+use stoa_plan::types::internal::{ColumnType, sql_type};
 
 use crate::{Error, Result};
 
@@ -35,6 +36,10 @@ impl Column {
     /// Whether its TIMESTAMPs are points in time, as clocks of UTC show them.
     pub(crate) fn is_instant(&self) -> bool {
         self.sql_type == stoa_plan::DataType::Instant.name()
+    }
+
+    pub(crate) fn column_type(&self) -> ColumnType<'_> {
+        ColumnType::decode(sql_type::logical_type(&self.ty, &self.sql_type), &self.sql_type)
     }
 }
 

@@ -1,7 +1,8 @@
 //! Definitions of columns, as programs see them: by type, length and flags they choose the form of values.
 
 use arrow::datatypes::{DataType, Field};
-use stoa_types::{Charset, ColumnDescription, Declaration};
+use stoa_types::internal::sql_type;
+use stoa_types::{Charset, ColumnDescription};
 
 use crate::greeting::UTF8;
 use crate::wire::{NULL, put_bytes};
@@ -146,9 +147,7 @@ impl Column<'_> {
             (Text, "enum") => (Subtype::Char, self.length, ENUM),
             (Text, "set") => (Subtype::Char, self.length, SET),
             (Text, _) if name.ends_with("text") || name.ends_with("blob") => (Subtype::Blob, self.length, BLOB),
-            (Text, _) if self.character_set == BINARY && Declaration::parse(name).geometry().is_some() => {
-                (Subtype::Geometry, u32::MAX, BLOB)
-            }
+            (Text, _) if self.character_set == BINARY && sql_type::is_geometry(name) => (Subtype::Geometry, u32::MAX, BLOB),
             _ => return,
         };
         (self.subtype, self.length, self.flags) = (Some(subtype), length, self.flags | flags);

@@ -1,19 +1,14 @@
 //! MySQL's wording of common errors, which tools match on in addition to the error code.
 //!
-//! The code alone selects the phrase. Object names are read from the message, because failures from other nodes carry them nowhere else.
-//! A message in an unknown form still gets a phrase, without the name.
+//! The code alone selects the phrase, and the details of the error supply its names. An error without details still gets a phrase.
 
+use stoa_error::internal::{Clause, ErrorDetail, Mention, Object, Problem, Role};
 use stoa_mysql::ErrorCode;
-
-/// The index or key that a message about a table names.
-fn index_name(message: &str) -> Option<&str> {
-    let (_, rest) = message.split_once("': ")?;
-    Some(rest.split_once('\'')?.1.rsplit_once("' ")?.0)
-}
 
 /// The text that a MySQL client receives for an error. `database` is the session's current database.
 pub(crate) fn mysql_message(code: ErrorCode, message: &str, database: &str) -> String {
-    with_names(code, message, database).unwrap_or_else(|| match generic_phrase(code) {
+    let phrase = of_detail(code, message).or_else(|| of_mention(code, message, database));
+    phrase.unwrap_or_else(|| match generic_phrase(code) {
         Some(phrase) => format!("{phrase}: {message}"),
         None => message.to_owned(),
     })
@@ -36,31 +31,48 @@ fn generic_phrase(code: ErrorCode) -> Option<&'static str> {
     })
 }
 
-fn with_names(code: ErrorCode, message: &str, database: &str) -> Option<String> {
-    let kind = match code {
-        ErrorCode::DuplicateKey => return duplicate_entry(message),
-        ErrorCode::IndexExists => return Some(format!("Duplicate key name '{}': {message}", index_name(message)?)),
-        ErrorCode::UnknownIndex => {
-            return Some(format!("Can't DROP '{}'; check that column/key exists", index_name(message)?));
-        }
-        ErrorCode::NoSuchTable | ErrorCode::TableExists => "",
-        ErrorCode::UnknownDatabase | ErrorCode::DatabaseExists => "database ",
-        _ => "column ",
+/// The phrase for an error about a key, an index or a value of a table.
+fn of_detail(code: ErrorCode, message: &str) -> Option<String> {
+    let ErrorDetail { place, problem } =
+        if code == ErrorCode::DuplicateKey { ErrorDetail::parse_duplicate(message)? } else { ErrorDetail::parse(message)? };
+    Some(match (code, problem) {
+        (_, Problem::DuplicateKey { key, values }) => format!("Duplicate entry '{values}' for key '{key}' ({place})"),
+        (ErrorCode::IndexExists, Problem::Exists(_, name)) => format!("Duplicate key name '{name}': {message}"),
+        (ErrorCode::UnknownIndex, Problem::Missing(_, name)) => format!("Can't DROP '{name}'; check that column/key exists"),
+        // A context can name the column of the statement, which takes precedence.
+        _ => format!("{}: {message}", column_phrase(code, place.column.filter(|_| place.context.is_empty())?)?),
+    })
+}
+
+/// The phrase for an error about the first object that it names.
+fn of_mention(code: ErrorCode, message: &str, database: &str) -> Option<String> {
+    let object = match code {
+        ErrorCode::NoSuchTable | ErrorCode::TableExists => Object::Relation,
+        ErrorCode::UnknownDatabase | ErrorCode::DatabaseExists => Object::Database,
+        _ => Object::Column,
     };
-    let (before, quoted) = message.split_once(&format!("{kind}'"))?;
-    let (name, after) = split_at_closing_quote(quoted)?;
+    let Mention { name, role, clause } = Mention::parse(object, message)?;
     let phrase = match code {
-        // The first name is that of the view, not of the missing table.
-        ErrorCode::NoSuchTable if before == "in view " => return None,
-        // A table of this name can exist: the statement needs a view, or an entry in FROM.
-        ErrorCode::NoSuchTable if before == "view " || after.starts_with(" does not exist in FROM") => {
-            return Some(format!("Unknown table '{name}': {message}"));
-        }
+        ErrorCode::NoSuchTable if role == Role::EnclosingView => return None,
+        ErrorCode::NoSuchTable if role == Role::ViewOrAlias => return Some(format!("Unknown table '{name}': {message}")),
         ErrorCode::NoSuchTable if name.contains('.') => format!("Table '{name}' doesn't exist"),
         ErrorCode::NoSuchTable => format!("Table '{database}.{name}' doesn't exist"),
         ErrorCode::TableExists => format!("Table '{name}' already exists"),
         ErrorCode::UnknownDatabase => format!("Unknown database '{name}'"),
         ErrorCode::DatabaseExists => format!("Can't create database '{name}'; database exists"),
+        _ => column_phrase(code, name)?,
+    };
+    // The phrase replaces a leading clause that says the same, and keeps the hint and the position.
+    Some(match clause {
+        Some(Clause { within: None, rest }) => format!("{phrase}{rest}"),
+        // dlt takes any message with "does not exist" for a missing table, so a missing column must not repeat the clause.
+        Some(Clause { within: Some(within), rest }) => format!("{phrase} ({within}){rest}"),
+        None => format!("{phrase}: {message}"),
+    })
+}
+
+fn column_phrase(code: ErrorCode, name: &str) -> Option<String> {
+    Some(match code {
         ErrorCode::UnknownColumn => format!("Unknown column '{name}' in 'field list'"),
         ErrorCode::AmbiguousColumn => format!("Column '{name}' in field list is ambiguous"),
         ErrorCode::ColumnExists => format!("Duplicate column name '{name}'"),
@@ -68,29 +80,7 @@ fn with_names(code: ErrorCode, message: &str, database: &str) -> Option<String> 
         ErrorCode::TooLong => format!("Data too long for column '{name}'"),
         ErrorCode::OutOfRange => format!("Out of range value for column '{name}'"),
         _ => return None,
-    };
-    // The phrase replaces a leading clause that says the same, and keeps the hint and the position.
-    let rest = [" does not exist", " already exists", " is ambiguous"].iter().find_map(|clause| after.strip_prefix(clause));
-    Some(match rest {
-        Some(rest) if !before.contains('\'') => format!("{phrase}{rest}"),
-        // dlt takes any message with "does not exist" for a missing table, so a missing column must not repeat the clause.
-        Some(rest) if before.ends_with(": ") => format!("{phrase} ({}){rest}", before.trim_end_matches(": ")),
-        _ => format!("{phrase}: {message}"),
     })
-}
-
-/// Messages do not escape apostrophes in names, so the closing quote is the first one that ends a word.
-fn split_at_closing_quote(text: &str) -> Option<(&str, &str)> {
-    text.match_indices('\'')
-        .map(|(at, _)| (&text[..at], &text[at + 1..]))
-        .find(|(_, after)| after.is_empty() || after.starts_with([' ', ',', ':', ';', ')']))
-}
-
-fn duplicate_entry(message: &str) -> Option<String> {
-    // Leaves of release 74246764 send the second form.
-    let (place, rest) = message.split_once(": duplicate key ").or_else(|| message.split_once(": there is a row with "))?;
-    let (key, values) = rest.rsplit_once(") already")?.0.split_once(" (")?;
-    Some(format!("Duplicate entry '{values}' for key '{key}' ({place})"))
 }
 
 #[cfg(test)]
@@ -108,6 +98,10 @@ mod tests {
     fn names_can_contain_apostrophes() {
         assert_eq!(mysql_message(ErrorCode::NoSuchTable, "table 'o'b' does not exist", "d"), "Table 'd.o'b' doesn't exist");
         assert_eq!(mysql_message(ErrorCode::TableExists, "'dogs'' already exists", "d"), "Table 'dogs'' already exists");
+        let null = "table 't', column 'dogs' names', row 1: why";
+        assert_eq!(mysql_message(ErrorCode::NotNull, null, "d"), format!("Column 'dogs' names' cannot be null: {null}"));
+        let index = mysql_message(ErrorCode::UnknownIndex, "table 't': index 'dogs' names' does not exist", "d");
+        assert_eq!(index, "Can't DROP 'dogs' names'; check that column/key exists");
     }
 
     #[test]

@@ -78,16 +78,15 @@ impl Names {
 
     /// The name that sessions have for a table that is kept under `name`.
     pub fn seen(&self, name: &str) -> String {
-        let TableName { database, table } = TableName::decode(name);
-        let database = database.unwrap_or(FIRST);
+        let (database, table) = TableName::decode(name).resolve(FIRST);
         if *database == *self.home { table.to_owned() } else { qualified(database, table) }
     }
 
     /// The name of a table of the home, that is kept under `name`.
     pub fn own<'n>(&self, name: &'n str) -> Option<&'n str> {
-        let TableName { database, table } = TableName::decode(name);
+        let (database, table) = TableName::decode(name).resolve(FIRST);
         let is_hidden = || matches!(LocalName::decode(table), LocalName::Database | LocalName::Dropped(_));
-        (*database.unwrap_or(FIRST) == *self.home && !is_hidden()).then_some(table)
+        (*database == *self.home && !is_hidden()).then_some(table)
     }
 
     pub fn kept_def(&self, def: TableDef) -> TableDef {

@@ -61,8 +61,8 @@ impl Drop for DdlGuard<'_> {
 }
 
 fn key(store: &dyn Store, name: &str) -> Key {
-    let TableName { database, table } = TableName::decode(name);
-    (database.unwrap_or(store.database_name()).to_owned(), table.to_lowercase())
+    let name = TableName::decode(name);
+    (name.database_or(store.database_name()).to_owned(), name.folded())
 }
 
 /// Drops a table if it is staged, and unlocks it if it is locked. The caller holds its name.

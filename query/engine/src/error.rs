@@ -1,5 +1,6 @@
 //! What a statement can fail with.
 
+use stoa_error::internal::{Part, Place, Problem};
 use stoa_error::{Cause, Failure, FailureKind};
 use stoa_plan::optimizer::OptimizeError;
 
@@ -82,6 +83,16 @@ impl Error {
     /// The same may succeed later.
     pub fn retryable(message: impl Into<String>) -> Error {
         Error::Node(Failure::new(FailureKind::Retryable, message))
+    }
+
+    pub(crate) fn missing_part(table: &str, part: Part, name: &str) -> Error {
+        let cause = if part == Part::Column { Cause::NoColumn } else { Cause::NoIndex };
+        Error::Known(cause, Place::table(table).message(Problem::Missing(part, name)))
+    }
+
+    pub(crate) fn part_exists(table: &str, part: Part, name: &str) -> Error {
+        let cause = if part == Part::Column { Cause::ColumnExists } else { Cause::IndexExists };
+        Error::Known(cause, Place::table(table).message(Problem::Exists(part, name)))
     }
 
     /// The error of a query of whose rows some were delivered: what might be run again otherwise is not.

@@ -40,8 +40,8 @@ pub(crate) struct Numbers {
 impl Sequences {
     /// All sessions of a process share one range, whatever their user and current database.
     pub(crate) fn of(store: &dyn Store, sequence: &str) -> Arc<Mutex<Taken>> {
-        let TableName { database, table } = TableName::decode(sequence);
-        let key = qualified(database.unwrap_or(store.database_name()), table).to_lowercase();
+        let (database, table) = TableName::decode(sequence).resolve(store.database_name());
+        let key = qualified(database, table).to_lowercase();
         store.sequences().0.lock().entry(key).or_default().clone()
     }
 }

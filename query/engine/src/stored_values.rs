@@ -14,7 +14,8 @@ use crate::{Error, Result};
 
 /// An expression of either dialect for a [`stoa_files::mysql_time_text`].
 pub(crate) fn mysql_time_literal(text: &str, ty: DataType) -> String {
-    format!("({}CAST('{text}' AS {}))", stoa_sql::Dialect::mysql("").mark(), ty.stored().name())
+    let cast = format!("CAST('{text}' AS {})", ty.stored().name());
+    format!("({})", stoa_sql::internal::StoredSql::new(&cast, stoa_sql::Dialect::mysql("")).encode())
 }
 
 /// As [`stoa_columnstore::conform`], but nested values and intervals may also be given as text or in another nested type.

@@ -3,6 +3,7 @@
 use sqlparser::tokenizer::Token;
 use stoa_admin::backquote_identifier;
 
+use crate::dialect::StoredSql;
 use crate::token::Lines;
 use crate::{Dialect, rewrite};
 
@@ -10,7 +11,8 @@ use crate::{Dialect, rewrite};
 /// without the comment that names its dialect, which MySQL's clients have anyway.
 #[must_use]
 pub fn in_backquotes(text: &str, mysql: bool) -> String {
-    let text = if mysql { Dialect::of(text).1 } else { text };
+    let bare = mysql.then(|| StoredSql { dialect: Dialect::Stoa, ..StoredSql::decode(text) }.encode());
+    let text = bare.as_deref().unwrap_or(text);
     let Ok(tokens) = rewrite::tokenize(text) else { return text.to_owned() };
     let (lines, mut written, mut end) = (Lines::new(text), String::new(), 0);
     for token in &tokens {

@@ -3,7 +3,16 @@
 use stoa_plan::Query;
 
 use crate::bind::{BoundMerge, StepKind, bind_merge_steps};
+use crate::dialect::StoredSql;
+pub use crate::dialect::stored::{NATIVE_TYPES_MARK, ON_UPDATE};
 use crate::{Catalog, Merge, SqlError};
+
+/// The stored text of a view without the comment, if the view reads with the privileges of its invoker.
+#[must_use]
+pub fn invoker_view(text: &str) -> Option<String> {
+    let view = StoredSql::decode(text);
+    view.as_invoker.then(|| StoredSql { as_invoker: false, ..view }.encode())
+}
 
 /// What a clause of MERGE does.
 #[derive(Clone, Debug, PartialEq)]

@@ -7,10 +7,11 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 use stoa_admin::quote_identifier;
 
+use crate::dialect::StoredSql;
 use crate::file_tables::{Level, follows_table};
 use crate::rewrite;
 use crate::token::Lines;
-use crate::{Dialect, SqlError, token};
+use crate::{SqlError, token};
 
 /// The names in a text that stand where tables do, in lower case unless quoted; names of WITH queries are among them.
 #[must_use]
@@ -70,7 +71,7 @@ fn table_positions(tokens: &[TokenWithSpan]) -> Vec<&[TokenWithSpan]> {
 /// # Errors
 /// If the text cannot be tokenized.
 pub fn identifiers(sql: &str) -> Result<Vec<String>, SqlError> {
-    let (dialect, sql) = Dialect::of(sql);
+    let StoredSql { text: sql, dialect, .. } = StoredSql::decode(sql);
     let tokens = rewrite::tokenize_as(sql, dialect)?;
     let identifier = |(at, token): (usize, &TokenWithSpan)| match &token.token {
         Token::Word(word) => Some(word.value.clone()),

@@ -5,6 +5,7 @@ use std::fmt;
 use arrow::error::ArrowError;
 use sqlparser::parser::ParserError;
 use sqlparser::tokenizer;
+use stoa_error::internal::Position;
 use stoa_error::{Cause, FailureKind};
 
 /// A place in the text: both counted from 1, columns in characters.
@@ -33,7 +34,7 @@ impl fmt::Display for SqlError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)?;
         match self.location {
-            Some(place) => write!(f, " at line {}, column {}", place.line, place.column),
+            Some(place) => write!(f, "{}", Position(place.line, place.column)),
             None => Ok(()),
         }
     }

@@ -8,10 +8,11 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 use stoa_plan::names::TableName;
 
+use crate::dialect::StoredSql;
 use crate::rewrite::tokenize_as;
 use crate::search_path::{MAX_VIEW_DEPTH, Resolved, SearchPath};
 use crate::token::fold;
-use crate::{Catalog, CatalogEntry, Dialect, FileOptions, FileTable, SqlError, Statement};
+use crate::{Catalog, CatalogEntry, FileOptions, FileTable, SqlError, Statement};
 
 /// Begins the name of the table of a file.
 const FILE: &str = "file:";
@@ -108,7 +109,7 @@ impl Views<'_> {
             return Ok(());
         }
         self.seen.push((name.clone(), temporary));
-        let (dialect, text) = Dialect::of(&text);
+        let StoredSql { text, dialect, .. } = StoredSql::decode(&text);
         let outside = (self.path, self.depth);
         (self.path, self.depth) = (SearchPath::of_view(temporary), self.depth + 1);
         self.add_text(tokenize_as(text, dialect)?, TableName::decode(&name).database)?;

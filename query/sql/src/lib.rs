@@ -66,7 +66,7 @@ pub use bind::{
     ColumnReference, LockWait, LockingQuery, RowQuery, RowScope, RowSelection, RowValue, bind_locking, column_references,
 };
 pub use catalog::{Catalog, CatalogEntry, NativeColumns, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
-pub use compat::{MergeStep, bind_merge};
+pub use compat::{MergeStep, NATIVE_TYPES_MARK, ON_UPDATE, bind_merge, invoker_view};
 pub use dialect::Dialect;
 pub use embedding::{Parameter, identifiers, inline_parameters, insert_from, parameters, replace_qualified_tables, table_names};
 pub use error::{Location, SqlError};
@@ -96,11 +96,11 @@ pub use statement::{
     Shown, Statement, Update,
 };
 pub use statement::{AlterTtl, Declare, MaterializedViewStatement, TtlClause};
-pub use statement::{Locking, ON_UPDATE, StoredProgram};
+pub use statement::{Locking, StoredProgram};
 pub use stoa_admin::{backquote_identifier, quote_identifier};
 pub use stoa_functions::{Zone, array_of, cast_value, value_at};
-pub use token::{NATIVE_TYPES_MARK, reserved_words};
+pub use token::reserved_words;
 pub use types::parse_type;
 pub use variables::{Variable, constant_sql, inline_variables};
-pub use view_security::{ViewSecurity, invoker_view};
+pub use view_security::ViewSecurity;
 pub use with_changes::{Changing, with_changes};

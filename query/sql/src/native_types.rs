@@ -1,18 +1,10 @@
 //! Views, generated columns and CHECK constraints keep the `native_types` setting that they were created with.
-//!
-//! A comment at the end of their text records that it was on. Its prefix distinguishes it from the comments of users.
 
-use crate::NATIVE_TYPES_MARK;
+use crate::dialect::StoredSql;
 use crate::{AlterTable, ColumnDef, Computed, Statement};
 
-pub(crate) fn is_marked(text: &str) -> bool {
-    text.ends_with(NATIVE_TYPES_MARK)
-}
-
-pub(crate) fn mark(text: &mut String) {
-    if !is_marked(text) {
-        text.push_str(NATIVE_TYPES_MARK);
-    }
+fn mark(text: &mut String) {
+    *text = StoredSql { native_types: true, ..StoredSql::decode(text) }.encode();
 }
 
 impl Statement {

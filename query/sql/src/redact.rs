@@ -2,9 +2,10 @@
 
 use sqlparser::tokenizer::Token;
 
+use crate::dialect::StoredSql;
 use crate::parse::pipeline;
 use crate::token::is_word;
-use crate::{Dialect, SqlError, token};
+use crate::{SqlError, token};
 
 /// Strings after a word that contains one of these are masked.
 const SENSITIVE: [&str; 7] = ["IDENTIFIED", "PASSWORD", "SECRET", "CREDENTIAL", "TOKEN", "ACCESS_KEY", "API_KEY"];
@@ -12,7 +13,7 @@ const SENSITIVE: [&str; 7] = ["IDENTIFIED", "PASSWORD", "SECRET", "CREDENTIAL", 
 /// A statement without comments, the credentials of URLs, and strings that may be secrets.
 #[must_use]
 pub fn redact_statement(sql: &str) -> String {
-    let (dialect, sql) = Dialect::of(sql);
+    let StoredSql { text: sql, dialect, .. } = StoredSql::decode(sql);
     let tokens = token::lex(sql, dialect).unwrap_or_default();
     let (mut redacted, mut end, mut is_sensitive) = (String::new(), None, false);
     let (is_pipeline, mut awaits_properties) = (pipeline::begins(&tokens), false);

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use crate::Dialect;
+use crate::dialect::StoredSql;
 use crate::token::{Lines, lex};
 
 /// What PostgreSQL, and what SQLite and DuckDB call the schema of a new session.
@@ -29,7 +29,7 @@ fn may_name(sql: &str, schema: &str) -> bool {
 pub fn without_schemas<'s>(sql: &'s str, is_database: &dyn Fn(&str) -> bool) -> Cow<'s, str> {
     let schemas: Vec<&str> =
         DEFAULT_SCHEMAS.into_iter().chain([FUNCTIONS]).filter(|schema| may_name(sql, schema) && !is_database(schema)).collect();
-    let (dialect, _) = Dialect::of(sql);
+    let dialect = StoredSql::decode(sql).dialect;
     let Some(tokens) = (!schemas.is_empty()).then(|| lex(sql, dialect).ok()).flatten() else { return Cow::Borrowed(sql) };
     let lines = Lines::new(sql);
     let mut text = sql.to_owned();

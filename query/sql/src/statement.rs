@@ -366,6 +366,3 @@ impl Statement {
 
 /// The column that holds the address of a row.
 pub(crate) const ROW_COLUMN: &str = "$row";
-
-/// Stands behind the DEFAULT of a column that every change of its row sets to the current time.
-pub const ON_UPDATE: &str = "/* ON UPDATE CURRENT_TIMESTAMP */";

@@ -10,14 +10,11 @@ use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 use stoa_plan::{DataType, Value};
 
 use crate::SqlError;
-use crate::dialect::{Dialect, StoaGrammar};
+use crate::dialect::{Dialect, StoaGrammar, StoredSql};
 use crate::nesting;
 pub(crate) use crate::nesting::{is_shallow, on_deep_stack};
 
 static GRAMMAR: StoaGrammar = StoaGrammar::General;
-
-/// The end of a definition that is bound with `native_types`.
-pub const NATIVE_TYPES_MARK: &str = " /* stoa:native_types */";
 
 /// How many AND, OR and NOT may follow each other at one level.
 const MAX_CONDITIONS: u32 = 4000;
@@ -173,7 +170,7 @@ impl<'a> Lines<'a> {
 
     /// The text from the first to the last of `tokens`, with the name of its dialect: to be read elsewhere.
     pub(crate) fn marked(&self, tokens: &[TokenWithSpan]) -> String {
-        self.dialect.mark() + self.slice(tokens)
+        StoredSql::new(self.slice(tokens), self.dialect).encode()
     }
 
     /// The byte offset of a place.
@@ -190,8 +187,7 @@ impl<'a> Lines<'a> {
         let (Some(first), Some(last)) = (tokens.first(), tokens.last()) else { return "" };
         let (start, end) = (self.offset(first.span.start), self.offset(last.span.end));
         // The output of SHOW CREATE restores a definition with its setting.
-        let is_marked = self.text.get(end..).is_some_and(|rest| rest.starts_with(NATIVE_TYPES_MARK));
-        let end = if is_marked { end + NATIVE_TYPES_MARK.len() } else { end };
+        let end = end + self.text.get(end..).map_or(0, StoredSql::settings_length);
         self.text.get(start..end.max(start)).unwrap_or_default().trim()
     }
 }

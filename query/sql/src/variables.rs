@@ -117,7 +117,8 @@ pub(crate) fn pin_functions(tokens: &mut [TokenWithSpan], dialect: Dialect) {
 /// # Errors
 /// If the text cannot be tokenized.
 pub fn without_session_functions(expression: &str) -> Result<String, SqlError> {
-    let (tokens, lines, dialect) = (crate::rewrite::tokenize(expression)?, Lines::new(expression), Dialect::of(expression).0);
+    let (tokens, lines, dialect) =
+        (crate::rewrite::tokenize(expression)?, Lines::new(expression), Source::of(expression).dialect);
     let (mut result, mut copied) = (String::new(), 0);
     for at in (0..tokens.len()).filter(|at| is_call(&tokens, *at, dialect)) {
         result.push_str(expression.get(copied..lines.offset(tokens[at].span.start)).unwrap_or_default());

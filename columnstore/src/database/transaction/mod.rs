@@ -387,8 +387,7 @@ struct Duplicates {
 fn duplicate(def: &TableDef, key: usize, columns: &[ArrayRef], row: usize, numbers: &RowNumbers<'_>) -> Error {
     let (unit, number) = (numbers.names().unit, numbers.of(row));
     let key = &def.unique_keys[key];
-    let text = SoughtKeys::new(def, key, columns).text(row);
-    Error::DuplicateKey(format!("table '{}', {unit} {number}: duplicate key {} {text} already exists", def.name, key.name))
+    SoughtKeys::new(def, key, columns).duplicate(row, &key.name, stoa_error::internal::Place::table(&def.name).row(unit, number))
 }
 
 /// The rows for each partition; `None`: all. Without a shard key they go to the smallest partition.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::UInt32Array;
 use roaring::RoaringBitmap;
+use stoa_error::internal::Place;
 
 use crate::definition::TableDef;
 use crate::definition::conform::RowNames;
@@ -71,13 +72,15 @@ impl Origins {
         self.order.as_ref().map_or(0, |order| order.values().len())
     }
 
-    /// How an error about a row of the segment begins.
-    pub fn name(&self, def: &TableDef, row: usize) -> Option<String> {
+    /// Where a row of the segment came from.
+    pub fn place<'a>(&'a self, def: &'a TableDef, row: usize) -> Option<Place<'a>> {
         let mut row = self.order.as_ref().map_or(Some(row), |order| order.values().get(row).map(|row| *row as usize))?;
         for (rows, origin) in &self.parts {
             if row < *rows {
-                let file = if origin.file.is_empty() { String::new() } else { format!("{}: ", origin.file) };
-                return Some(format!("{file}table '{}', {} {}", def.name, origin.names.unit, origin.number(row)));
+                return Some(Place {
+                    context: &origin.file,
+                    ..Place::table(&def.name).row(origin.names.unit, origin.number(row))
+                });
             }
             row -= rows;
         }
@@ -96,7 +99,9 @@ mod tests {
         let first = Origin::new(&file, RowNames { unit: "line", first: 2 });
         let second = Origin::new(&nothing, RowNames { unit: "row", first: 10 }).picked(&[1, 4, 6]).after(1);
         let parts = vec![Some((3, first)), Some((2, second))];
-        let named = |origins: &Origins| (0..6).map_while(|row| origins.name(&def, row)).collect::<Vec<_>>();
+        let named = |origins: &Origins| {
+            (0..6).map_while(|row| origins.place(&def, row)).map(|place| place.to_string()).collect::<Vec<_>>()
+        };
         let lines = ["a.csv: table 't', line 2", "a.csv: table 't', line 3", "a.csv: table 't', line 4"];
         let rows = ["table 't', row 14", "table 't', row 16"];
         let as_they_came = Origins::new(parts.clone(), None).expect("known");

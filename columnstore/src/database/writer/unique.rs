@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use stoa_error::internal::{Place, Problem};
 
 use super::origin::Origins;
 use crate::segment::Segment;
 use crate::table::key_conflict::AddedRows;
 use crate::table::keys::SoughtKeys;
 use crate::table::{Partition, Stored, Table};
-use crate::{Error, Reads, Result};
+use crate::{Reads, Result};
 
 /// The state of the check of a load.
 pub(super) struct Checked {
@@ -77,10 +78,9 @@ fn look(table: &Arc<Table>, segment: &Arc<Segment>, others: &[&Partition], origi
             }
         }
         if let Some(row) = row {
-            let named = origins.get(&segment.id()).and_then(|origins| origins.name(&table.def, row));
-            let named = named.unwrap_or_else(|| format!("table '{}': rows cannot be loaded", table.name()));
-            let what = format!("{named}: duplicate key {} {} already exists", key.name, sought.text(row));
-            return Err(Error::DuplicateKey(what));
+            let place = origins.get(&segment.id()).and_then(|origins| origins.place(&table.def, row));
+            let unknown = Place::table(table.name()).message(Problem::Other("rows cannot be loaded"));
+            return Err(sought.duplicate(row, &key.name, place.unwrap_or(Place { context: &unknown, ..Place::default() })));
         }
     }
     Ok(())

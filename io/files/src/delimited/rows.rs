@@ -253,7 +253,7 @@ impl Layout {
         let is_text =
             |row: &usize| matches!(fields.records.field(row * self.width + fields.at), (text, Kind::Quoted) if !fits(text));
         let Some(row) = (0..fields.rows()).find(is_text) else { return Ok(()) };
-        let what = format!("a text cell is not a valid {}, the type inferred from the first rows", column.sql_type);
+        let what = format!("a text cell is not a valid {}, the type inferred from the first rows", column.column_type());
         Err(TypeMismatch { row, what, cause: Cause::Other })
     }
 

@@ -20,7 +20,7 @@ use stoa_kernels::calendar::{ZERO_DAY, ZERO_TIMESTAMP};
 
 use stoa_error::Cause;
 use stoa_functions::Conversion;
-use stoa_plan::types::Declaration;
+use stoa_plan::types::internal::sql_type;
 
 pub(crate) use self::dates::orders;
 pub(crate) use self::forms::{Forms, is_null_word, unsigned, without_currency};
@@ -89,7 +89,7 @@ impl<'a, C: Column<'a>> Texts<C> {
             Some(ty) => self.nested(ty, column)?,
             None if self.forms.raw_bytes.is_some()
                 && column.ty == DataType::UInt64
-                && Declaration::parse(&column.sql_type).is("BIT") =>
+                && sql_type::form(&column.sql_type).is("BIT") =>
             {
                 self.bits().map_err(|row| self.mismatch(row, column))?
             }
@@ -102,7 +102,7 @@ impl<'a, C: Column<'a>> Texts<C> {
         if let Some(limit) = column.max_length.filter(|_| column.ty == DataType::Utf8View)
             && let Some((row, length)) = self.too_long(limit)
         {
-            let what = format!("a value of length {length} is too long for {}", column.sql_type);
+            let what = format!("a value of length {length} is too long for {}", column.column_type());
             return Err(TypeMismatch { row, what, cause: Cause::TooLong });
         }
         Ok(array)
@@ -144,7 +144,7 @@ impl<'a, C: Column<'a>> Texts<C> {
             DataType::Date32 | DataType::Timestamp(..) if !dates::orders(text).orders.is_empty() => DATE_FORMAT_HINT,
             _ => "",
         };
-        let what = format!("'{shown}{more}' is not a valid {}{way_out}", column.sql_type);
+        let what = format!("'{shown}{more}' is not a valid {}{way_out}", column.column_type());
         TypeMismatch { row, what, cause: Cause::of_value(value, column.ty.is_numeric()) }
     }
 

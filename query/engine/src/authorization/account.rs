@@ -33,8 +33,8 @@ pub trait Account {
 
     /// The scope of a table or view.
     fn table(&self, name: &str) -> Scope {
-        let TableName { database, table } = TableName::decode(name);
-        Scope::Table(database.unwrap_or(self.database()).to_owned(), table.to_lowercase())
+        let name = TableName::decode(name);
+        Scope::Table(name.database_or(self.database()).to_owned(), name.folded())
     }
 
     /// Checks a privilege on a table or view.

@@ -309,7 +309,7 @@ impl Requirements<'_> {
     /// The database that a table is to be made in.
     #[must_use]
     pub fn place(&self, table: &str) -> Scope {
-        Scope::Database(TableName::decode(table).database.unwrap_or(self.account.database()).to_owned())
+        Scope::Database(TableName::decode(table).database_or(self.account.database()).to_owned())
     }
 
     /// Statements on an existing pipeline are checked when it has been found.

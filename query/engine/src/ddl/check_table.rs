@@ -12,8 +12,8 @@ use crate::{Outcome, Result, TableCheck};
 pub(crate) fn run(queries: &Queries, tables: &[String], cancel: &CancelToken) -> Result<Outcome> {
     let mut rows = Vec::new();
     for name in tables {
-        let TableName { database, table } = TableName::decode(name);
-        let shown = format!("{}.{}", database.unwrap_or(queries.store().database_name()), without_tags(table));
+        let (database, table) = TableName::decode(name).resolve(queries.store().database_name());
+        let shown = format!("{database}.{}", without_tags(table));
         let row = |(kind, text): (&str, String)| [shown.clone(), "check".to_owned(), kind.to_owned(), text];
         rows.extend(messages(queries, name, cancel)?.into_iter().map(row));
     }

@@ -15,9 +15,9 @@ pub(super) fn is_collatable(column: &ColumnDef) -> bool {
 
 /// A newly declared column with its own collation, or else the default. The binary collation is not recorded.
 pub(crate) fn resolved(cx: &Context, column: ColumnDef, default: Option<Collation>) -> ColumnDef {
-    let (plain, own) = Collation::split(&column.sql_type);
-    let collation = available(cx, own.or(default).filter(|_| is_collatable(&column)));
-    let sql_type = collation.map_or_else(|| plain.to_owned(), |collation| collation.declare(plain));
+    let declared = column.column_type();
+    let collation = available(cx, declared.collation.or(default).filter(|_| is_collatable(&column)));
+    let sql_type = declared.with_collation(collation).encode();
     ColumnDef { sql_type, ..column }
 }
 

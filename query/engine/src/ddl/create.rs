@@ -307,7 +307,11 @@ fn keep_declared_types(writes: &Writes, query: &QueryText, columns: &mut [Column
             && let Some(source) = def.columns.get(at).filter(|source| source.logical_type() == column.ty)
         {
             let is_binary = collations::is_collatable(source) && column.ty.text_collation().is_none();
-            column.sql_type = if is_binary { Collation::BINARY.declare(&source.sql_type) } else { source.sql_type.clone() };
+            column.sql_type = if is_binary {
+                source.column_type().with_collation(Some(Collation::BINARY)).encode()
+            } else {
+                source.sql_type.clone()
+            };
         }
     }
     Ok(())

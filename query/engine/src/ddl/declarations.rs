@@ -1,7 +1,7 @@
 //! Applies the clauses about comments, options and the details of keys to a table definition.
 
 use stoa_columnstore::TableDef;
-use stoa_error::Cause;
+use stoa_error::internal::Part;
 use stoa_plan::types::declarations::{Declarations, Key, KeyKind, KeyValue};
 use stoa_sql::{Catalog, CreateTable, Declare, NewKey};
 
@@ -20,7 +20,7 @@ pub(crate) fn apply(def: &mut TableDef, clause: &Declare) -> Result<Option<Strin
         Declare::ForeignKey { key, index } => return Ok(Some(foreign_keys::add(def, key, index.as_deref()))),
         Declare::DropForeignKey { name, if_exists } => {
             if !foreign_keys::remove(def, name) && !if_exists {
-                return Err(Error::Known(Cause::NoIndex, format!("table '{}': foreign key '{name}' does not exist", def.name)));
+                return Err(Error::missing_part(&def.name, Part::ForeignKey, name));
             }
         }
         Declare::RenameIndex(from, to) => rename_index(def, from, to)?,
@@ -66,7 +66,7 @@ fn secondary_key(def: &TableDef, name: &str) -> Result<Key> {
     match def.declared_keys().into_iter().find(|key| key.name.eq_ignore_ascii_case(name)) {
         Some(key) if key.is_primary() => Err(Error::Invalid("a primary key cannot be renamed or made invisible".to_owned())),
         Some(key) => Ok(key),
-        None => Err(Error::Known(Cause::NoIndex, format!("table '{}': index '{name}' does not exist", def.name))),
+        None => Err(Error::missing_part(&def.name, Part::Index, name)),
     }
 }
 
@@ -76,7 +76,7 @@ fn rename_index(def: &mut TableDef, from: &str, to: &str) -> Result<()> {
         return Err(Error::Invalid(format!("invalid index name '{to}'")));
     }
     if indexes::is_taken(def, to) && !from.eq_ignore_ascii_case(to) {
-        return Err(Error::Known(Cause::IndexExists, format!("table '{}': index '{to}' already exists", def.name)));
+        return Err(Error::part_exists(&def.name, Part::Index, to));
     }
     let mut built = def.indexes().to_vec();
     let names = def.unique_keys.iter_mut().map(|key| &mut key.name).chain(built.iter_mut().map(|index| &mut index.name));

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use arrow::array::{Array, ArrayRef};
 use stoa_columnstore::{BitmapIndex, Check, ColumnDef, Computed, RowNames, TableDef, UniqueKey};
 use stoa_error::Cause;
+use stoa_plan::types::internal::sql_type;
 use stoa_plan::{DataType, Literal};
 use stoa_sql::{CreateTable, NewKey, Statement};
 
@@ -194,15 +195,6 @@ impl StoredForms {
     }
 }
 
-/// The declaration that storage keeps. Types that fall back to JSON, such as an array of an unknown type, are declared as JSON.
-pub(super) fn stored_sql_type(ty: DataType, declared: &str) -> &str {
-    match ty {
-        DataType::JsonArray => ColumnDef::ARRAY,
-        DataType::Json | DataType::JsonMember if !declared.eq_ignore_ascii_case("JSONB") => "JSON",
-        _ => declared,
-    }
-}
-
 pub(super) fn column_def(c: &stoa_sql::ColumnDef) -> ColumnDef {
     ColumnDef {
         name: c.name.clone(),
@@ -213,7 +205,7 @@ pub(super) fn column_def(c: &stoa_sql::ColumnDef) -> ColumnDef {
             stoa_sql::BitmapIndex::Declared => BitmapIndex::Declared,
             stoa_sql::BitmapIndex::None => BitmapIndex::None,
         },
-        sql_type: stored_sql_type(c.ty, &c.sql_type).to_owned(),
+        sql_type: sql_type::for_storage(c.ty, &c.sql_type).to_owned(),
     }
 }
 

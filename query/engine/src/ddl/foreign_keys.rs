@@ -45,8 +45,7 @@ pub(crate) fn remove(def: &mut TableDef, name: &str) -> bool {
 
 /// The database and the unqualified name of a table.
 fn place<'a>(queries: &'a Queries, def: &'a TableDef) -> (&'a str, &'a str) {
-    let TableName { database, table } = TableName::decode(&def.name);
-    (database.unwrap_or(queries.store().database_name()), table)
+    TableName::decode(&def.name).resolve(queries.store().database_name())
 }
 
 /// The name that the session has for a table.

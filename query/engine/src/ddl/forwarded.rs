@@ -5,7 +5,7 @@
 use stoa_columnstore::TableDef;
 use stoa_exec::CancelToken;
 use stoa_sql::internal::{calls_session_function, session_functions};
-use stoa_sql::{Catalog, Dialect, Source, Statement, constant_sql, quote_identifier};
+use stoa_sql::{Catalog, Source, Statement, constant_sql, quote_identifier};
 
 use super::temporary::discard;
 use super::{Ddl, create};
@@ -127,8 +127,8 @@ impl Ddl<'_> {
         if settings.is_empty() {
             return Ok(text.to_owned());
         }
-        let (dialect, text) = Dialect::of(text);
-        Ok(format!("{}{settings}{text}", dialect.mark()))
+        let sql = stoa_sql::internal::StoredSql::decode(text);
+        Ok(stoa_sql::internal::StoredSql { text: &(settings + sql.text), ..sql }.encode())
     }
 
     /// A query with such a WITH. `around`: the views that it is a part of, which may name themselves.
@@ -137,7 +137,7 @@ impl Ddl<'_> {
         let mut view = |name: &str| {
             let text = self.writes.names().temporary.view(database, name).filter(|_| around.iter().all(|outer| outer != name))?;
             around.push(name.to_owned());
-            let text = self.self_contained(Dialect::of(&text).1, around);
+            let text = self.self_contained(Source::of(&text).text(), around);
             around.pop();
             Some(text)
         };

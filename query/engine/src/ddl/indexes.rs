@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use stoa_columnstore::{IndexDef, TableDef, UniqueKey};
 use stoa_error::Cause;
+use stoa_error::internal::Part;
 use stoa_exec::CancelToken;
 use stoa_plan::names::{TableName, shown};
 use stoa_plan::types::declarations::Key;
@@ -95,7 +96,7 @@ pub(crate) fn add(def: &mut TableDef, index: &Key) -> Result<Option<String>> {
             None if ROW_IDS.iter().any(|id| id.eq_ignore_ascii_case(name)) => {
                 return Ok(Some(format!("{SKIPPED}: '{name}' is not a stored column")));
             }
-            None => return Err(Error::Known(Cause::NoColumn, format!("table '{}': column '{name}' does not exist", def.name))),
+            None => return Err(Error::missing_part(&def.name, Part::Column, name)),
         }
     }
     for replaced in def.declared_keys().iter().filter(|key| key.implicit && index.starts_with(&key.columns())) {
@@ -112,7 +113,7 @@ pub(crate) fn add(def: &mut TableDef, index: &Key) -> Result<Option<String>> {
     let name =
         first.map_or_else(|| index.name.clone(), |first| free_name(first, |name| is_taken(def, name) || is_reserved(name)));
     if is_taken(def, &name) {
-        return Err(Error::Known(Cause::IndexExists, format!("table '{}': index '{name}' already exists", def.name)));
+        return Err(Error::part_exists(&def.name, Part::Index, &name));
     }
     let key = Key { name: name.clone(), parts, ..index.clone() };
     if !key.is_built() {
@@ -138,7 +139,7 @@ pub(crate) fn declare(def: &mut TableDef, index: &Key) -> Option<String> {
 /// The definition without a secondary index or a unique key.
 pub(super) fn without_index(mut def: TableDef, name: &str) -> Result<TableDef> {
     if !is_taken(&def, name) {
-        return Err(Error::Known(Cause::NoIndex, format!("table '{}': index '{name}' does not exist", def.name)));
+        return Err(Error::missing_part(&def.name, Part::Index, name));
     }
     if let Some(at) = def.unique_keys.iter().position(|key| key.name.eq_ignore_ascii_case(name)) {
         def.unique_keys.remove(at);

@@ -104,8 +104,7 @@ impl Contents<'_> {
 
     fn undrop_table(&self, table: &TableDef, new_name: Option<&str>, cancel: &CancelToken) -> Result<String> {
         let (store, original) = (self.writes.store(), original_key(&table.name));
-        let name =
-            new_name.map_or_else(|| original.clone(), |table| TableName { table, ..TableName::decode(&original) }.encode());
+        let name = new_name.map_or_else(|| original.clone(), |table| TableName::decode(&original).sibling(table));
         // Under another name, a view of another user might expose its rows.
         if new_name.is_some() && store.cluster().is_some_and(|cluster| cluster.check_read(&table.name).is_err()) {
             return Err(Error::Denied(format!("permission denied: UNDROP with a new name needs SELECT on table '{original}'")));
@@ -141,7 +140,7 @@ impl Contents<'_> {
         let row = |entry: &Dropped| {
             let (name, key) = (entry.name(), entry.key());
             let (kind, database) = match entry {
-                Dropped::Table(_) => ("TABLE", TableName::decode(key).database.unwrap_or(store.database_name())),
+                Dropped::Table(_) => ("TABLE", TableName::decode(key).database_or(store.database_name())),
                 Dropped::Database(_) => ("DATABASE", name.name),
             };
             [

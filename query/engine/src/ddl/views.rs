@@ -3,6 +3,7 @@
 use stoa_columnstore::SchemaChange;
 use stoa_plan::names::TableName;
 use stoa_sql::QueryText;
+use stoa_sql::internal::StoredSql;
 
 use super::materialized_views;
 use super::schema::SchemaTransaction;
@@ -14,7 +15,7 @@ use crate::writes::Writes;
 pub(crate) fn create_view(writes: &Writes, name: &str, query: &QueryText, or_replace: bool) -> Result<String> {
     let elsewhere = TableName::decode(name).database.is_some();
     let mut query = query.clone();
-    let was_invoker = || writes.store().view(name).is_some_and(|text| stoa_sql::invoker_view(&text).is_some());
+    let was_invoker = || writes.store().view(name).is_some_and(|text| StoredSql::decode(&text).as_invoker);
     query.view_security.as_invoker.get_or_insert_with(was_invoker);
     let text = stoa_sql::view_text(&query, &writes.queries().view(), elsewhere)?;
     let _exclusive = SchemaTransaction::begin(writes.store(), &[name], &writes.cx().cancel_token())?;

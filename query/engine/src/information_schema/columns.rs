@@ -1,8 +1,10 @@
 //! Columns of tables, views and of `information_schema` itself.
 
 use stoa_columnstore::{Computed, TableDef};
+use stoa_plan::types::internal::ColumnType;
 use stoa_plan::{DataType, Value};
 use stoa_sql::Dialect;
+use stoa_sql::internal::StoredSql;
 
 use super::types::MySqlType;
 use super::{CATALOG, CHARACTERS, NAME, Row, Rows, Source, TABLES, collation_name, defaults, number, text, texts, typed, yes_no};
@@ -29,20 +31,24 @@ pub(super) fn columns(source: &Source<'_>) -> Rows {
     let mut all = vec![];
     for (name, columns, _) in TABLES.iter().filter(|(name, ..)| source.may_want(name)) {
         for (at, (column, ty)) in (1..).zip(typed(columns)) {
-            all.push(row(source, (NAME, name), at, ty, "", &Column { name: column, nullable: true, ..Column::default() }));
+            all.push(row(
+                source,
+                (NAME, name),
+                at,
+                ColumnType::undeclared(ty),
+                &Column { name: column, nullable: true, ..Column::default() },
+            ));
         }
     }
     for table in source.tables()? {
         let keys = table.def.declared_keys();
         for (at, column) in table.def.columns.iter().enumerate() {
-            let ty = column.logical_type();
             let place = (&*table.database, &*table.def.name);
             all.push(row(
                 source,
                 place,
                 at as u64 + 1,
-                ty,
-                &column.sql_type,
+                column.column_type(),
                 &of_table(&table.def, at, super::keys::column_key(&keys, &column.name))?,
             ));
         }
@@ -53,7 +59,7 @@ pub(super) fn columns(source: &Source<'_>) -> Rows {
         let Ok(fields) = crate::names::view::view_columns(&definition, &source.view.on(&*store)) else { continue };
         for (at, field) in (1..).zip(fields) {
             let column = Column { name: &field.name, nullable: field.nullable, ..Column::default() };
-            all.push(row(source, (&database, &name), at, field.ty, "", &column));
+            all.push(row(source, (&database, &name), at, ColumnType::undeclared(field.ty), &column));
         }
     }
     Ok(all)
@@ -66,9 +72,9 @@ fn of_table<'d>(def: &'d TableDef, at: usize, key: &'static str) -> Result<Colum
         Some(Computed::Numbered { .. }) => (None, "auto_increment", String::new()),
         Some(Computed::Generated(expression)) => (None, "STORED GENERATED", stoa_sql::in_backquotes(expression, true)),
         Some(Computed::Default(_)) => {
-            let shown = |text: &str| match Dialect::of(text) {
-                (Dialect::Stoa, _) => text.to_owned(),
-                (_, bare) => defaults::current_timestamp(bare).unwrap_or_else(|| bare.to_owned()),
+            let shown = |default: StoredSql<'_>| {
+                let now = defaults::current_timestamp(default).filter(|_| default.dialect != Dialect::Stoa);
+                now.unwrap_or_else(|| StoredSql { dialect: Dialect::Stoa, ..default }.encode())
             };
             (defaults::expression(def, at).map(shown).or(default), "", String::new())
         }
@@ -79,8 +85,8 @@ fn of_table<'d>(def: &'d TableDef, at: usize, key: &'static str) -> Result<Colum
     Ok(Column { name: &column.name, nullable: column.nullable, default, key, extra, generation, comment })
 }
 
-fn row(source: &Source<'_>, (database, table): (&str, &str), at: u64, ty: DataType, declared: &str, column: &Column<'_>) -> Row {
-    let mut of = MySqlType::of(ty, declared);
+fn row(source: &Source<'_>, (database, table): (&str, &str), at: u64, declared: ColumnType<'_>, column: &Column<'_>) -> Row {
+    let (ty, mut of) = (declared.logical, MySqlType::of(declared));
     if ty.is_nested() && source.view.native_types {
         (of.name, of.shown) = (ty.name(), of.declared.clone());
     }

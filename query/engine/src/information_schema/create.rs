@@ -3,6 +3,7 @@
 use arrow::array::Array;
 use stoa_columnstore::{BitmapIndex, Computed, TableDef};
 use stoa_plan::{Collation, DataType};
+use stoa_sql::internal::StoredSql;
 use stoa_sql::{Zone, backquote_identifier, in_backquotes};
 
 use super::types::MySqlType;
@@ -71,16 +72,21 @@ pub(super) fn ours(text: &str) -> String {
 
 /// The statement that makes a view.
 pub(crate) fn create_view(kind: &str, name: &str, definition: &str, mysql: bool) -> String {
-    let invoker = stoa_sql::invoker_view(definition);
-    let (security, query) = invoker.as_deref().map_or(("", definition), |query| ("SQL SECURITY INVOKER ", query));
-    format!("CREATE {security}{kind} {} AS {}", backquote_identifier(name), in_backquotes(query, mysql))
+    let view = StoredSql::decode(definition);
+    let security = if view.as_invoker { "SQL SECURITY INVOKER " } else { "" };
+    format!("CREATE {security}{kind} {} AS {}", backquote_identifier(name), view_query(view, mysql))
+}
+
+/// The query of a view, whose security is shown separately.
+pub(super) fn view_query(view: StoredSql<'_>, mysql: bool) -> String {
+    in_backquotes(&StoredSql { as_invoker: false, ..view }.encode(), mysql)
 }
 
 fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool) -> Result<String> {
     let column = &def.columns[at];
     let ty = column.logical_type();
     let own = |text: String| if mysql { ours(&text) } else { format!(" {text}") };
-    let declared = MySqlType::of(ty, &column.sql_type).declared;
+    let declared = MySqlType::of(column.column_type()).declared;
     let declared = if mysql && matches!(ty, DataType::Enum(_)) { declared.replace('\\', "\\\\") } else { declared };
     let mut line = format!("{} {declared}", backquote_identifier(&column.name));
     if (matches!(ty, DataType::Utf8 | DataType::Collated(_)) || ty.has_numbered_labels())
@@ -106,7 +112,7 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
         Some(Computed::Default(_)) if let Some(expression) = defaults::expression(def, at) => {
             let now = defaults::current_timestamp(expression)
                 .filter(|_| mysql && matches!(ty, DataType::Timestamp | DataType::Instant));
-            line.push_str(&format!(" DEFAULT {}", now.unwrap_or_else(|| computed(&in_backquotes(expression, mysql)))));
+            line.push_str(&format!(" DEFAULT {}", now.unwrap_or_else(|| computed(&in_backquotes(&expression.encode(), mysql)))));
         }
         Some(Computed::Default(_)) | None => match default_literal(def, at, ty, mysql)? {
             Some(value) => line.push_str(&format!(" DEFAULT {value}")),
@@ -117,7 +123,7 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
     line.extend(defaults::on_update(def, at).map(|now| format!(" ON UPDATE {now}")));
     line.push_str(&create_keys::comment("COMMENT ", def.declarations().column_comment(&column.name), mysql));
     line.extend((def.series_timestamp() == Some(at)).then(|| own("SERIES TIMESTAMP".to_owned())));
-    line.extend(super::types::type_option(ty, &column.sql_type, mysql).map(own));
+    line.extend(super::types::type_option(column.column_type(), mysql).map(own));
     line.push_str(&match column.bitmap_index {
         BitmapIndex::Auto => String::new(),
         BitmapIndex::Declared => own("WITH (BITMAP INDEX)".to_owned()),

@@ -3,33 +3,34 @@
 use arrow::array::ArrayRef;
 use stoa_columnstore::{Computed, TableDef};
 use stoa_plan::Literal;
-use stoa_sql::{Dialect, ON_UPDATE, stored_constant};
+use stoa_sql::internal::StoredSql;
+use stoa_sql::stored_constant;
 
 use super::types::MySqlType;
 use crate::Result;
 
-fn stored(def: &TableDef, at: usize) -> Option<&str> {
+fn stored(def: &TableDef, at: usize) -> Option<StoredSql<'_>> {
     let Computed::Default(text) = def.computed(at)? else { return None };
-    Some(text.strip_suffix(ON_UPDATE).map_or(text.as_str(), str::trim_end))
+    Some(StoredSql { on_update: false, ..StoredSql::decode(text) })
 }
 
 /// The default, if it is a constant.
 pub(super) fn constant(def: &TableDef, at: usize) -> Result<Option<ArrayRef>> {
     let ty = def.columns[at].logical_type();
-    match stored(def, at).and_then(|text| stored_constant(text, ty)) {
+    match stored(def, at).and_then(|default| stored_constant(&default.encode(), ty)) {
         Some(value) => Ok(Some(stoa_exec::literal(&Literal { ty, value })?)),
         None => Ok(def.default_value(at)?),
     }
 }
 
 /// The default, if it is not a constant.
-pub(super) fn expression(def: &TableDef, at: usize) -> Option<&str> {
-    stored(def, at).filter(|text| stored_constant(text, def.columns[at].logical_type()).is_none())
+pub(super) fn expression(def: &TableDef, at: usize) -> Option<StoredSql<'_>> {
+    stored(def, at).filter(|default| stored_constant(&default.encode(), def.columns[at].logical_type()).is_none())
 }
 
 /// MySQL's spelling of an expression that is the current time.
-pub(super) fn current_timestamp(expression: &str) -> Option<String> {
-    let text = Dialect::of(expression).1.trim();
+pub(super) fn current_timestamp(expression: StoredSql<'_>) -> Option<String> {
+    let text = expression.text.trim();
     let (name, digits) = text.strip_suffix(')').and_then(|call| call.split_once('(')).unwrap_or((text, ""));
     let digits = if digits.is_empty() { None } else { Some(digits.parse().ok()?) };
     ["current_timestamp", "now"].iter().any(|known| name.eq_ignore_ascii_case(known)).then(|| with_digits(digits))
@@ -38,8 +39,8 @@ pub(super) fn current_timestamp(expression: &str) -> Option<String> {
 /// What follows ON UPDATE. MySQL requires the precision of the column there.
 pub(super) fn on_update(def: &TableDef, at: usize) -> Option<String> {
     let (column, text) = (&def.columns[at], def.computed(at)?.expression()?);
-    let of = MySqlType::of(column.logical_type(), &column.sql_type);
-    text.ends_with(ON_UPDATE).then(|| with_digits(of.seconds.filter(|digits| *digits > 0 && of.declared.contains('('))))
+    let of = MySqlType::of(column.column_type());
+    StoredSql::decode(text).on_update.then(|| with_digits(of.seconds.filter(|digits| *digits > 0 && of.declared.contains('('))))
 }
 
 fn with_digits(digits: Option<u64>) -> String {

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use stoa_columnstore::{StorageDetail, StorageRequest};
 use stoa_plan::Value;
+use stoa_sql::internal::StoredSql;
 
 use super::nodes::value;
 use super::{Rows, Source, may_match, number, text, texts};
@@ -56,7 +57,7 @@ fn of_database(source: &Source<'_>, database: &str, store: &dyn Store) -> Rows {
     let mut rows = vec![];
     for (def, view) in views {
         let Some(sql) = store.view(&view.name) else { continue };
-        let sql = stoa_sql::in_backquotes(&stoa_sql::invoker_view(&sql).unwrap_or(sql), true);
+        let sql = super::create::view_query(StoredSql::decode(&sql), true);
         let totals = totals.get(&view.name.to_lowercase());
         let mut row = texts([database, &view.name, &def.name, &sql]).to_vec();
         row.extend(totals.map_or_else(|| vec![Value::Null; COUNTS.len() + 1], Totals::values));

@@ -6,6 +6,7 @@ use stoa_columnstore::{Computed, TableDef};
 use stoa_plan::DataType;
 use stoa_plan::names::{TableName, without_tags};
 use stoa_plan::types::declarations::Key;
+use stoa_plan::types::internal::ColumnType;
 use stoa_plan::types::{ColumnDescription, Declaration};
 use stoa_sql::{Lineage, ResultColumn};
 
@@ -37,10 +38,10 @@ fn describe(column: &ResultColumn, stored: Option<(&TableDef, &[Key], usize)>, s
         Some((view, name)) => Some((TableName::decode(view), name)),
         None => stored.map(|(def, _, at)| (TableName::decode(&def.name), &def.columns[at].name)),
     };
-    let declared = stored.map_or("", |(def, _, at)| def.columns[at].sql_type.as_str());
+    let declared = ColumnType::decode(column.ty, stored.map_or("", |(def, _, at)| def.columns[at].sql_type.as_str()));
     let is_declared = stored.is_some() || matches!(column.ty, DataType::Bit(_));
-    let ty = if is_declared { MySqlType::of(column.ty, declared) } else { MySqlType::default() };
-    let parts = Declaration::parse(declared);
+    let ty = if is_declared { MySqlType::of(declared) } else { MySqlType::default() };
+    let parts = declared.form;
     let is_float = matches!(column.ty, DataType::Float32 | DataType::Float64);
     let is_year = parts.is("YEAR") && parts.strict;
     // Drivers would decode these wrongly: without MySQL's rules they hold any INT or SMALLINT.
@@ -70,7 +71,7 @@ fn describe(column: &ResultColumn, stored: Option<(&TableDef, &[Key], usize)>, s
 fn float_decimals(lineage: &Lineage, store: &dyn Store) -> Option<u8> {
     let (table, at) = lineage.stored.as_ref().or(lineage.aggregated.as_ref())?;
     let def = store.table(table)?;
-    let parts = Declaration::parse(&def.columns.get(*at)?.sql_type);
+    let parts = def.columns.get(*at)?.declaration();
     parts.scale.filter(|_| parts.strict).map(|scale| scale.min(30) as u8)
 }
 
@@ -80,7 +81,7 @@ fn display_width(logical: DataType, ty: &MySqlType, parts: &Declaration<'_>) -> 
             ty.precision.map(|(digits, scale)| digits + u64::from(scale > 0) + u64::from(!parts.unsigned))
         }
         DataType::Bit(_) | DataType::Float32 | DataType::Float64 => ty.precision.map(|(digits, _)| digits),
-        _ if logical.is_integer() => Declaration::parse(&ty.shown).length,
+        _ if logical.is_integer() => ty.width,
         _ => ty.length,
     }
 }

@@ -28,9 +28,9 @@ const TABLES: &[(&str, &str, Parts)] = &[
 ];
 
 fn find(view: &View<'_>, name: &str) -> Option<(&'static str, Parts)> {
-    let TableName { database, table } = TableName::decode(name);
+    let (database, table) = TableName::decode(name).resolve(view.store.database_name());
     let (_, columns, parts) = TABLES.iter().find(|(known, ..)| known.eq_ignore_ascii_case(table))?;
-    (database.unwrap_or(view.store.database_name()) == NAME).then_some((*columns, *parts))
+    (database == NAME).then_some((*columns, *parts))
 }
 
 /// Whether a name in a statement refers to such a table.

@@ -1,6 +1,7 @@
 //! Databases, tables and views.
 
 use stoa_plan::Value;
+use stoa_sql::internal::StoredSql;
 use stoa_sql::{ShowFilter, Shown};
 
 use super::{CATALOG, CHARACTERS, COLLATION, NAME, Rows, Source, TABLES as SYSTEM, collation_name, number, text, texts};
@@ -89,9 +90,8 @@ pub(super) fn tables(source: &Source<'_>) -> Rows {
 
 pub(super) fn views(source: &Source<'_>) -> Rows {
     let row = |(database, name, definition): (String, String, String)| {
-        let (security, definition) =
-            stoa_sql::invoker_view(&definition).map_or(("DEFINER", definition), |query| ("INVOKER", query));
-        let definition = stoa_sql::in_backquotes(&definition, true);
+        let view = StoredSql::decode(&definition);
+        let (security, definition) = (if view.as_invoker { "INVOKER" } else { "DEFINER" }, super::create::view_query(view, true));
         texts([CATALOG, &database, &name, &definition, "NONE", "NO", "root@%", security, CHARACTERS, COLLATION]).to_vec()
     };
     Ok(source.views()?.into_iter().map(row).collect())

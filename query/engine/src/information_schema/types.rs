@@ -1,6 +1,7 @@
 //! Types by the names that MySQL has for them.
 
 use stoa_plan::DataType;
+use stoa_plan::types::internal::ColumnType;
 use stoa_plan::types::{Declaration, EnumType};
 
 /// A type in MySQL's words.
@@ -16,6 +17,8 @@ pub(super) struct MySqlType {
     pub length: Option<u64>,
     /// Digits, and those behind the point.
     pub precision: Option<(u64, u64)>,
+    /// The display width of an integer.
+    pub width: Option<u64>,
     /// Digits of a second.
     pub seconds: Option<u64>,
 }
@@ -33,13 +36,14 @@ const TEXTS: [(&str, u64); 8] = [
 ];
 
 impl MySqlType {
-    /// Of a column of a type, and that type as it was declared.
-    pub fn of(ty: DataType, declared: &str) -> MySqlType {
-        let parts = Declaration::parse(declared);
-        let name = ty.name();
+    pub fn of(column: ColumnType<'_>) -> MySqlType {
+        let (ty, parts) = (column.logical, column.form);
+        let declared = || Some(column.encode()).filter(|declared| !declared.is_empty()).unwrap_or_else(|| ty.name());
         match ty {
-            DataType::Bool if parts.is("BIT") => MySqlType::of(DataType::Bit(1), ""),
-            DataType::Bool => MySqlType { declared: "boolean".into(), ..MySqlType::of(DataType::Int8, "TINYINT(1)") },
+            DataType::Bool if parts.is("BIT") => MySqlType::of(ColumnType::undeclared(DataType::Bit(1))),
+            DataType::Bool => {
+                MySqlType { declared: "boolean".into(), ..integer(DataType::Int8, &Declaration { length: Some(1), ..parts }) }
+            }
             DataType::Bit(width) => MySqlType { precision: Some((width.into(), 0)), ..named(&format!("bit({width})")) },
             DataType::Int16 if parts.is("YEAR") => named("year"),
             _ if ty.is_integer() => integer(ty, &parts),
@@ -48,26 +52,24 @@ impl MySqlType {
             DataType::Instant if parts.strict => with_seconds("timestamp", &parts),
             DataType::Time if parts.length.is_some() => with_seconds("time", &parts),
             DataType::Utf8 | DataType::Collated(_) => {
-                let is_fixed = (parts.is("CHAR") || parts.is("CHARACTER")) && !declared.contains("VARYING");
-                bytes_or_text(if is_fixed { "char" } else { "varchar" }, "text", &parts)
+                bytes_or_text(if column.is_char() { "char" } else { "varchar" }, "text", &parts)
             }
             DataType::Enum(labels) => enumeration(labels),
             // Clients receive JSON. Field names and labels keep their case.
-            ty if ty.is_nested() => MySqlType {
-                declared: if declared.is_empty() { name } else { declared.to_owned() },
-                ..named(if ty.element().is_some() { "json[]" } else { "json" })
-            },
+            ty if ty.is_nested() => {
+                MySqlType { declared: declared(), ..named(if ty.element().is_some() { "json[]" } else { "json" }) }
+            }
             DataType::Binary if parts.geometry().is_some() => named(&parts.name.to_lowercase()),
             DataType::Binary => bytes_or_text(if parts.is("BINARY") { "binary" } else { "varbinary" }, "blob", &parts),
-            _ => named(&if declared.is_empty() { name } else { declared.to_owned() }.to_lowercase()),
+            _ => named(&declared().to_lowercase()),
         }
     }
 }
 
 /// The column option that restores the meaning of a type in any session. Only MySQL's dialect needs to be told of Stoa's meaning.
-pub(super) fn type_option(ty: DataType, declared: &str, mysql: bool) -> Option<String> {
-    let parts = Declaration::parse(declared);
-    let is_ambiguous = match MySqlType::of(ty, declared).name.as_str() {
+pub(super) fn type_option(column: ColumnType<'_>, mysql: bool) -> Option<String> {
+    let (ty, parts) = (column.logical, column.form);
+    let is_ambiguous = match MySqlType::of(column).name.as_str() {
         "char" | "binary" | "enum" | "year" | "mediumint" => true,
         "time" => parts.length.is_none(),
         "float" | "double" if parts.scale.is_some() => true,
@@ -98,9 +100,10 @@ fn integer(ty: DataType, parts: &Declaration<'_>) -> MySqlType {
         _ => ("bigint", 20, 20),
     };
     let attributes = attributes(ty.to_arrow().is_unsigned_integer(), parts);
-    let shown = format!("{name}({}){attributes}", parts.length.unwrap_or(width));
+    let width = parts.length.unwrap_or(width);
+    let shown = format!("{name}({width}){attributes}");
     let declared = if parts.length.is_some() { shown.clone() } else { format!("{name}{attributes}") };
-    MySqlType { declared, shown, precision: Some((digits, 0)), ..named(name) }
+    MySqlType { declared, shown, width: Some(width), precision: Some((digits, 0)), ..named(name) }
 }
 
 fn fraction(ty: DataType, parts: &Declaration<'_>) -> MySqlType {
@@ -168,7 +171,7 @@ mod tests {
             (DataType::Int8, "TINYINT(1)", "tinyint(1)", "tinyint(1)"),
             (DataType::enumeration(vec!["a".into(), "B".into()]).unwrap(), "", "enum('a','B')", "enum('a','B')"),
         ] {
-            let found = MySqlType::of(ty, written);
+            let found = MySqlType::of(ColumnType::decode(ty, written));
             assert_eq!((found.declared.as_str(), found.shown.as_str()), (declared, shown), "{written}");
         }
     }

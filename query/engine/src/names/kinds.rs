@@ -7,7 +7,6 @@ use stoa_error::Cause;
 use stoa_plan::names::{TableName, shown, without_tags};
 use stoa_sql::SqlError;
 
-use super::temporary::is_temporary;
 use crate::names::same_name;
 use crate::{Error, Result, Store, existing, is_sequence};
 
@@ -73,7 +72,8 @@ pub(crate) fn is_listed(store: &dyn Store, name: &str) -> bool {
         TableKind::Table => true,
         TableKind::Sequence { .. } | TableKind::Pipeline => false,
     });
-    let is_hidden = is_temporary(name) || TableName::decode(name).is_dropped() || TableName::decode(name).is_pipeline();
+    let decoded = TableName::decode(name);
+    let is_hidden = decoded.is_temporary() || decoded.is_dropped() || decoded.is_pipeline();
     is_relation && !is_hidden && store.deployment().lists(name)
 }
 

@@ -34,9 +34,9 @@ pub fn is_temporary(name: &str) -> bool {
 
 /// A name that no other table has, in this process or another one.
 pub(crate) fn hidden(name: &str) -> String {
-    let TableName { database, table } = TableName::decode(name);
+    let name = TableName::decode(name);
     let tag = &format!("{}{:x}", std::process::id(), unique_number());
-    TableName { database, table: &LocalName::Temporary { name: table, tag }.encode() }.encode()
+    name.sibling(&LocalName::Temporary { name: name.table, tag }.encode())
 }
 
 /// The time in nanoseconds, and never the same twice.

@@ -152,9 +152,8 @@ impl Catalog for View<'_> {
     }
 
     fn system_table(&self, name: &str, wanted: &Wanted) -> std::result::Result<Option<SystemTable>, SqlError> {
-        let TableName { database, table } = TableName::decode(name);
-        let database = database.unwrap_or(self.store.database_name());
-        information_schema::table(self, (database, table), wanted).map_err(Error::into_sql)
+        let name = TableName::decode(name).resolve(self.store.database_name());
+        information_schema::table(self, name, wanted).map_err(Error::into_sql)
     }
 
     /// By itself it only describes views.

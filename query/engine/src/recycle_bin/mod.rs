@@ -125,8 +125,8 @@ pub(crate) fn purge_automatically(bin: &dyn RecycleBin, objects: &[&Dropped], re
 
 /// The key that an object had before it was dropped. Other keys stay as they are.
 pub(crate) fn original_key(key: &str) -> String {
-    let TableName { database, table } = TableName::decode(key);
-    TableName { database, table: DroppedName::decode(table).map_or(table, |dropped| dropped.name) }.encode()
+    let name = TableName::decode(key);
+    name.sibling(DroppedName::decode(name.table).map_or(name.table, |dropped| dropped.name))
 }
 
 /// The keys that objects get if they are dropped now; `None` if the recycle bin is disabled or has no room for their `bytes`.
@@ -136,13 +136,13 @@ pub(crate) fn dropped_keys(bin: &dyn RecycleBin, keys: &[&str], bytes: impl Fn(&
         tracing::warn!(object = &*shown(&keys.join(", ")), "disk space is low: dropping without the recycle bin");
         return None;
     }
-    let names: Vec<String> = keys.iter().map(|key| TableName::decode(key).table.to_lowercase()).collect();
+    let names: Vec<String> = keys.iter().map(|key| TableName::decode(key).folded()).collect();
     let entries = bin.entries();
     let earlier = entries.iter().map(Dropped::name).filter(|dropped| names.contains(&dropped.name.to_lowercase()));
     let id = earlier.map(|dropped| dropped.id).fold(wall_clock(), u64::max).saturating_add(1);
     let dropped = |key: &&str| {
-        let TableName { database, table: name } = TableName::decode(key);
-        TableName { database, table: &DroppedName { name, id, retention }.encode() }.encode()
+        let name = TableName::decode(key);
+        name.sibling(&DroppedName { name: name.table, id, retention }.encode())
     };
     Some(keys.iter().map(dropped).collect())
 }

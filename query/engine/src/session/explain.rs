@@ -42,7 +42,7 @@ pub(crate) fn run(writes: &Writes, query: &QueryText, (analyze, as_json): (bool,
     };
     let reads = writes.store().deployment().partitions_read(&query).unwrap_or_default();
     let is_visible = |table: &str, view: &str| {
-        let name = TableName { database: TableName::decode(table).database, table: view }.encode();
+        let name = TableName::decode(table).sibling(view);
         writes.store().deployment().check_read(&name).is_ok()
     };
     let views = with_views.map(|bound| {

@@ -173,8 +173,8 @@ fn conditions(queries: &Queries, show: &Show, of: &'static str) -> Result<(Strin
     let own = queries.store().database_name();
     let (database, table) = match &show.table {
         Some(table) => {
-            let TableName { database, table: plain } = TableName::decode(table);
-            let database = database.unwrap_or(own).to_owned();
+            let (database, plain) = TableName::decode(table).resolve(own);
+            let database = database.to_owned();
             if database != information_schema::NAME && queries.store().view(table).is_none() {
                 queries.names().described(table)?;
             }

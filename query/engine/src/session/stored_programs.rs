@@ -24,7 +24,7 @@ impl Dispatcher {
             ProgramKind::Event => "it will never run",
         };
         if program.kind == ProgramKind::Function {
-            self.skipped_objects.lock().insert(TableName::decode(&program.name).table.to_lowercase());
+            self.skipped_objects.lock().insert(TableName::decode(&program.name).folded());
         }
         self.report_skipped(format!("{statement} '{name}' was skipped: stored programs are not supported, so {consequence}"));
         Ok(())
@@ -39,7 +39,7 @@ impl Dispatcher {
         }
         let used = stoa_sql::identifiers(query.sql())?.into_iter().find(|used| skipped.contains(&used.to_lowercase()));
         let (Some(used), Err(error)) = (used, stoa_sql::bind_view(query, &self.queries().view())) else { return Ok(false) };
-        self.skipped_objects.lock().insert(TableName::decode(name).table.to_lowercase());
+        self.skipped_objects.lock().insert(TableName::decode(name).folded());
         self.report_skipped(format!(
             "CREATE VIEW '{}' was skipped: it depends on '{used}', which was skipped ({error})",
             shown(name)

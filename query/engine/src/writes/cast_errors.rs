@@ -159,7 +159,7 @@ impl CastQuery {
                 let text = source.as_string_view_opt().map(|texts| texts.value(row)).unwrap_or_default();
                 let place = format!("table '{}', column '{}', row {}", def.name, column.name, before + row + 1);
                 let cause = Cause::of_value(text, column.ty.is_numeric());
-                message = Some((cause, format!("{place}: '{text}' is not a valid {}", column.sql_type)));
+                message = Some((cause, format!("{place}: '{text}' is not a valid {}", column.column_type())));
             }
             before += batch.num_rows();
             message.is_none()

@@ -284,7 +284,7 @@ pub(crate) fn broken(def: &TableDef, check: &Check, columns: &[ArrayRef], row: u
 
 /// The condition of a constraint as the user wrote it.
 pub(crate) fn condition(check: &Check) -> &str {
-    stoa_sql::Dialect::of(check.condition.trim_end_matches(stoa_sql::NATIVE_TYPES_MARK)).1
+    stoa_sql::internal::StoredSql::decode(&check.condition).text
 }
 
 /// Whether an INSERT with this column list supplies a column.

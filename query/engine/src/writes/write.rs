@@ -8,7 +8,7 @@ use stoa_exec::write::{WriteTarget, Writer, without_address};
 use stoa_exec::{CancelToken, ResultSink};
 use stoa_plan::Query;
 use stoa_plan::write::{Write, WriteKind, ordered_by_address};
-use stoa_sql::{Delete, ON_UPDATE, Statement, Update};
+use stoa_sql::{Delete, Statement, Update};
 
 use super::cast_errors::CastQuery;
 use super::change::{check_assigned, check_same};
@@ -86,7 +86,7 @@ pub(super) fn update_kind(def: &TableDef, assigned: &[String], joined: bool) -> 
 pub(crate) fn may_change(def: &TableDef, assigned: &[String], key: &[u32]) -> bool {
     key.iter().any(|ordinal| match def.computed(*ordinal as usize) {
         Some(Computed::Generated(_)) => true,
-        Some(Computed::Default(text)) if text.ends_with(ON_UPDATE) => true,
+        Some(Computed::Default(text)) if stoa_sql::internal::StoredSql::decode(text).on_update => true,
         _ => assigned.iter().any(|name| name.to_lowercase() == def.columns[*ordinal as usize].name.to_lowercase()),
     })
 }

@@ -11,10 +11,11 @@ use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, SortKey, Unar
 
 use super::scope::{Clause, Scope, Visible};
 use super::{Binder, Queries, Relation, column, extended, filter, project, template};
+use crate::dialect::StoredSql;
 use crate::over::OneTable;
 use crate::token::{self, Lines};
 use crate::variables::session_functions;
-use crate::{Catalog, Dialect, SessionNames, SqlError, TableInfo, native_types};
+use crate::{Catalog, Dialect, SessionNames, SqlError, TableInfo};
 
 /// The names that an expression can use.
 #[derive(Clone, Debug, Default)]
@@ -152,7 +153,7 @@ impl RowQuery {
             // Values share a projection until one reads another.
             let mut layer: Vec<(Field, Expr)> = vec![];
             for (value, tokens) in self.values.iter().zip(&tokens) {
-                binder.settings.native_types = value.text().is_some_and(native_types::is_marked);
+                binder.settings.native_types = value.text().is_some_and(|text| StoredSql::decode(text).native_types);
                 let expr = binder.queries().row_value(value, tokens, &slots)?;
                 if expr.columns().iter().any(|id| layer.iter().any(|(field, _)| field.id == *id)) {
                     plan = extended(plan, std::mem::take(&mut layer));
@@ -196,7 +197,7 @@ pub fn column_references(
 ) -> Result<Vec<ColumnReference>, SqlError> {
     let tokens = template::definition_tokens(expression)?;
     let names = over_table(table, &OneTable { table: None, session, values: &[] }, &tokens, |mut binder, rows| {
-        binder.settings.native_types = native_types::is_marked(expression);
+        binder.settings.native_types = StoredSql::decode(expression).native_types;
         Ok(binder.queries().row_expression(&tokens, scope, &rows.columns)?.1)
     })?;
     let (lines, mut references) = (Lines::new(expression), vec![]);

@@ -7,9 +7,10 @@ use sqlparser::ast::Ident;
 use stoa_plan::names::{TableName, shown};
 
 use super::{Namespace, Queries, Relation, single_row, template};
+use crate::dialect::StoredSql;
 use crate::search_path::{MAX_VIEW_DEPTH, Resolved, SearchPath};
 use crate::token::{folded, on_deep_stack};
-use crate::{CatalogEntry, Dialect, SqlError, file_tables};
+use crate::{CatalogEntry, SqlError, file_tables};
 
 /// A view is parsed at each use. So many of its tokens count as one expression of the statement.
 const TOKENS_PER_EXPRESSION: usize = 4;
@@ -51,7 +52,7 @@ impl Queries<'_, '_> {
             Some(CatalogEntry::Table(info)) => Ok(self.scan_series(info)),
             // Inside a definer's view, the definer is the invoker.
             Some(CatalogEntry::View(text))
-                if self.namespace.search_path != SearchPath::StoredView && crate::invoker_view(&text).is_some() =>
+                if self.namespace.search_path != SearchPath::StoredView && StoredSql::decode(&text).as_invoker =>
             {
                 self.view(&name, &text, SearchPath::InvokerView)
             }
@@ -73,7 +74,7 @@ impl Queries<'_, '_> {
         if self.namespace.views >= MAX_VIEW_DEPTH {
             return Err(SqlError::new(format!("view '{}' references itself, or views are nested too deeply", shown(name))));
         }
-        let (dialect, text) = Dialect::of(text);
+        let StoredSql { text, dialect, native_types, .. } = StoredSql::decode(text);
         let tokens = template::view_tokens(text, dialect)?;
         let outside = (
             take(&mut self.scopes.stack),
@@ -84,7 +85,7 @@ impl Queries<'_, '_> {
         let written = (replace(&mut self.settings.dialect, dialect), self.context.tokens.take());
         self.context.tokens = dialect.is_mysql().then(|| tokens.as_slice().into());
         self.namespace.views += 1;
-        let native_types = replace(&mut self.settings.native_types, crate::native_types::is_marked(text));
+        let native_types = replace(&mut self.settings.native_types, native_types);
         let search_path = replace(&mut self.namespace.search_path, search_path);
         let database = replace(&mut self.namespace.database, TableName::decode(name).database.map(str::to_owned));
         let relation = on_deep_stack(&tokens, || {

@@ -14,6 +14,7 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Span, TokenWithSpan};
 
 use super::spelling::binary;
+use crate::dialect::StoredSql;
 use crate::parse::tree;
 use crate::rewrite;
 use crate::{Dialect, SqlError, file_tables, token, walk};
@@ -63,7 +64,7 @@ pub(super) fn stored_tokens(definition: &str) -> Result<Vec<TokenWithSpan>, SqlE
 /// As [`stored_tokens`], with their positions in the definition.
 pub(super) fn definition_tokens(definition: &str) -> Result<Vec<TokenWithSpan>, SqlError> {
     let mut tokens = rewrite::tokenize(definition)?;
-    crate::variables::pin_functions(&mut tokens, Dialect::of(definition).0);
+    crate::variables::pin_functions(&mut tokens, StoredSql::decode(definition).dialect);
     Ok(tokens)
 }
 

@@ -7,9 +7,10 @@ use stoa_plan::Query;
 
 use super::scope::Visible;
 use super::{Binder, Instants, Namespace, Queries, template};
+use crate::dialect::StoredSql;
 use crate::search_path::SearchPath;
 use crate::token::{self, Lines, on_deep_stack};
-use crate::{Catalog, Dialect, QueryText, SqlError, file_tables, native_types};
+use crate::{Catalog, QueryText, SqlError, file_tables};
 
 const REMOVE_DATABASE: &str = "remove the name of the database from the query of this view";
 
@@ -46,17 +47,21 @@ impl Definition {
 /// # Errors
 /// If it does, and as [`crate::bind_query`].
 pub fn check_stored_view(query: &QueryText, catalog: &dyn Catalog) -> Result<(), SqlError> {
-    definition(query, catalog, Home::CurrentDatabase, SearchPath::NewView).map(drop)
+    definition(written(query), catalog, Home::CurrentDatabase, SearchPath::NewView).map(drop)
 }
 
-fn definition(query: &QueryText, catalog: &dyn Catalog, home: Home, path: SearchPath) -> Result<Definition, SqlError> {
+fn written(query: &QueryText) -> StoredSql<'_> {
+    StoredSql::new(query.sql(), query.dialect())
+}
+
+fn definition(view: StoredSql<'_>, catalog: &dyn Catalog, home: Home, path: SearchPath) -> Result<Definition, SqlError> {
     let unedited = || Definition { home, stars: vec![], tables: vec![] };
     // Spans must be relative to the text that is stored.
-    let tokens = template::view_tokens(query.sql(), query.dialect())?;
+    let tokens = template::view_tokens(view.text, view.dialect)?;
     on_deep_stack(&tokens, || {
-        let mut binder = Binder::new(catalog, query.dialect());
+        let mut binder = Binder::new(catalog, view.dialect);
         (binder.namespace.definition, binder.namespace.search_path) = (Some(unedited()), path);
-        binder.settings.native_types |= native_types::is_marked(query.sql());
+        binder.settings.native_types |= view.native_types;
         binder.queries().query(&template::view_query(&tokens)?)?;
         Ok(binder.namespace.definition.unwrap_or_else(unedited))
     })
@@ -67,7 +72,7 @@ fn definition(query: &QueryText, catalog: &dyn Catalog, home: Home, path: Search
 /// # Errors
 /// As [`crate::bind_query`].
 pub fn bind_view(query: &QueryText, catalog: &dyn Catalog) -> Result<Query, SqlError> {
-    bind_with(query, catalog, native_types::is_marked(query.sql()))
+    bind_with(query, catalog, written(query).native_types)
 }
 
 /// Binds a result of [`view_text`]. Also returns whether the query is immutable: it depends on neither the time nor the session.
@@ -75,11 +80,11 @@ pub fn bind_view(query: &QueryText, catalog: &dyn Catalog) -> Result<Query, SqlE
 /// # Errors
 /// As [`crate::bind_query`], but without a location, since the text is not that of a statement.
 pub fn bind_stored_view(text: &str, catalog: &dyn Catalog) -> Result<(Query, bool), SqlError> {
-    let (dialect, sql) = Dialect::of(text);
-    let query = QueryText::new(template::view_tokens(sql, dialect)?, sql).of(dialect);
+    let StoredSql { text, dialect, native_types, .. } = StoredSql::decode(text);
+    let query = QueryText::new(template::view_tokens(text, dialect)?, text).of(dialect);
     let bind = || {
         let mut binder = Binder::of(&query, catalog);
-        (binder.settings.native_types, binder.namespace.search_path) = (native_types::is_marked(sql), SearchPath::StoredView);
+        (binder.settings.native_types, binder.namespace.search_path) = (native_types, SearchPath::StoredView);
         binder.bind(&*query.tree()?, Instants::Kept)
     };
     query.bound(bind).map_err(|error| SqlError { location: None, ..error })
@@ -90,11 +95,11 @@ pub fn bind_stored_view(text: &str, catalog: &dyn Catalog) -> Result<(Query, boo
 /// # Errors
 /// As [`bind_stored_view`], and if a name needs its qualifier.
 pub fn relocatable_view_text(text: &str, catalog: &dyn Catalog) -> Result<String, SqlError> {
-    let (dialect, sql) = Dialect::of(text);
-    let query = QueryText::new(template::view_tokens(sql, dialect)?, sql).of(dialect);
-    let edits = definition(&query, catalog, Home::Relocatable, SearchPath::StoredView);
+    let view = StoredSql::decode(text);
+    let edits = definition(view, catalog, Home::Relocatable, SearchPath::StoredView);
     let edits = edits.map_err(|error| SqlError { location: None, ..error })?;
-    Ok(dialect.mark() + &replaced(sql, edits.tables).ok_or_else(|| SqlError::new(REMOVE_DATABASE))?)
+    let text = &replaced(view.text, edits.tables).ok_or_else(|| SqlError::new(REMOVE_DATABASE))?;
+    Ok(StoredSql { text, ..view }.encode())
 }
 
 fn bind_with(query: &QueryText, catalog: &dyn Catalog, native_types: bool) -> Result<Query, SqlError> {
@@ -125,10 +130,10 @@ pub fn temporary_view_text(query: &QueryText, catalog: &dyn Catalog) -> Result<S
 }
 
 fn text_for(query: &QueryText, catalog: &dyn Catalog, home: Home) -> Result<String, SqlError> {
-    let dialect = query.dialect();
-    let is_native = catalog.native_types() || native_types::is_marked(query.sql());
+    let (view, dialect) = (written(query), query.dialect());
+    let is_native = catalog.native_types() || view.native_types;
     let bound = bind_with(query, catalog, is_native)?;
-    let Definition { stars, tables, .. } = definition(query, catalog, home, SearchPath::Session)?;
+    let Definition { stars, tables, .. } = definition(view, catalog, home, SearchPath::Session)?;
     let has_same_columns = |text: &String| {
         let again = template::view_tokens(text, dialect).map(|tokens| QueryText::new(tokens, text.as_str()).of(dialect));
         again.and_then(|again| bind_with(&again, catalog, is_native)).is_ok_and(|again| {
@@ -137,19 +142,14 @@ fn text_for(query: &QueryText, catalog: &dyn Catalog, home: Home) -> Result<Stri
         })
     };
     // Where names are ambiguous the star stays.
-    let expands = !stars.is_empty() && replaced(query.sql(), stars.clone()).as_ref().is_some_and(has_same_columns);
+    let expands = !stars.is_empty() && replaced(view.text, stars.clone()).as_ref().is_some_and(has_same_columns);
     if home == Home::OtherDatabase && !stars.is_empty() && !expands {
         return Err(SqlError::new("duplicate column names: list the columns of the view instead of *"));
     }
-    let text = replaced(query.sql(), if expands { [stars, tables].concat() } else { tables });
-    let mut text = dialect.mark() + &text.ok_or_else(|| SqlError::new("list the columns of the view instead of *"))?;
-    if query.view_security.as_invoker == Some(true) && home != Home::Session {
-        crate::view_security::mark(&mut text);
-    }
-    if is_native {
-        native_types::mark(&mut text);
-    }
-    Ok(text)
+    let text = replaced(view.text, if expands { [stars, tables].concat() } else { tables });
+    let text = &text.ok_or_else(|| SqlError::new("list the columns of the view instead of *"))?;
+    let as_invoker = query.view_security.as_invoker == Some(true) && home != Home::Session;
+    Ok(StoredSql { text, as_invoker, native_types: is_native, ..view }.encode())
 }
 
 impl Queries<'_, '_> {

@@ -1,8 +1,7 @@
 //! What a text means: Stoa's dialect, or that of MySQL with the modes of a session.
 //!
-//! The dialect is passed with the text, as a [`crate::Source`]. Where there is only a string, a leading comment names it: in stored views,
-//! defaults and CHECKs, and in statements for the leader of a cluster. The binder asks [`Dialect`] where the two
-//! differ; `bind/mysql/` has what MySQL means there. Plans know no dialect.
+//! The dialect is passed with the text, as a [`crate::Source`]. Where there is only a string, [`stored`] records it. The binder asks
+//! [`Dialect`] where the two differ; `bind/mysql/` has what MySQL means there. Plans know no dialect.
 
 pub(crate) mod element_targets;
 pub(crate) mod fuel;
@@ -11,7 +10,7 @@ mod lambdas;
 mod mysql_operators;
 mod names;
 mod overlap;
-
+pub(crate) mod stored;
 mod subqueries;
 pub(crate) mod type_names;
 
@@ -21,6 +20,7 @@ use stoa_plan::Collation;
 use stoa_plan::types::Charset;
 
 pub(crate) use grammar::StoaGrammar;
+pub(crate) use stored::StoredSql;
 
 /// The dialect of a text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -78,13 +78,6 @@ impl SqlMode {
     ];
 }
 
-/// Begins the comment that names the dialect of what follows.
-const MARK: &str = " dialect: mysql";
-/// Precedes the collation, which ends a mark.
-const COLLATE: &str = " collate ";
-/// Begins the name of the call that an expression of another dialect becomes.
-const CALL: &str = "$dialect: mysql";
-
 impl Dialect {
     /// MySQL's with the modes of a value of `sql_mode`; those that change no meaning are passed over.
     #[must_use]
@@ -139,25 +132,6 @@ impl Dialect {
         Dialect::MySql(SqlMode(modes & known))
     }
 
-    /// The comment that names it in front of a text; nothing for Stoa's own.
-    #[must_use]
-    pub fn mark(self) -> String {
-        match self {
-            Dialect::Stoa => String::new(),
-            Dialect::MySql(_) => format!("/*{MARK}{} */", self.modes()),
-        }
-    }
-
-    /// The dialect of a text, and the text behind the comment that names it.
-    #[must_use]
-    pub fn of(text: &str) -> (Dialect, &str) {
-        let behind = text.strip_prefix("/*").filter(|text| text.starts_with(MARK)).and_then(|text| text.split_once("*/"));
-        match behind.and_then(|(comment, rest)| Some((named(comment.strip_prefix(MARK)?)?, rest))) {
-            Some(found) => found,
-            None => (Dialect::Stoa, text),
-        }
-    }
-
     pub(crate) fn is_mysql(self) -> bool {
         matches!(self, Dialect::MySql(_))
     }
@@ -173,16 +147,6 @@ impl Dialect {
         matches!(self, Dialect::MySql(modes) if modes.0 & mode.0 != 0)
     }
 
-    /// The dialect of the argument of a call, if the call is there only to name it.
-    pub(crate) fn of_call(name: &str) -> Option<Dialect> {
-        named(name.strip_prefix(CALL)?)
-    }
-
-    fn modes(self) -> String {
-        let flags = SqlMode::NAMES.iter().filter(|(_, mode)| self.has(*mode)).map(|(name, _)| format!(" {name}"));
-        flags.chain(self.collation().map(|collation| format!("{COLLATE}{collation}"))).collect()
-    }
-
     /// The tokens of a text, white space and comments left out. An expression that has a dialect of its own becomes the argument of a call.
     pub(crate) fn read(self, tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         let mut read: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len());
@@ -192,9 +156,9 @@ impl Dialect {
             let span = token.span;
             let own = calls.last().map_or(self, |(dialect, _)| *dialect);
             match &token.token {
-                Token::Whitespace(Whitespace::MultiLineComment(comment)) if comment.starts_with(MARK) => {
-                    if let Some(dialect) = named(&comment[MARK.len()..]) {
-                        let name = Token::make_word(&format!("{CALL}{}", dialect.modes()), Some('"'));
+                Token::Whitespace(Whitespace::MultiLineComment(comment)) => {
+                    if let Some(dialect) = Dialect::of_comment(comment) {
+                        let name = Token::make_word(&dialect.call(), Some('"'));
                         read.extend([name, Token::LParen].map(|token| TokenWithSpan { token, span }));
                         calls.push((dialect, depth));
                     }
@@ -221,17 +185,6 @@ impl Dialect {
         read.extend(calls.iter().map(|_| TokenWithSpan { token: Token::RParen, span: end }));
         read
     }
-}
-
-/// MySQL's dialect with the modes that a comment names; `None` if it has other words too, and so is an ordinary comment.
-fn named(modes: &str) -> Option<Dialect> {
-    let (modes, collation) = match modes.split_once(COLLATE) {
-        Some((modes, name)) => (modes, Some(Collation::named(name.trim())?)),
-        None => (modes, None),
-    };
-    let bit = |mode: &str| SqlMode::NAMES.iter().find(|(name, _)| name.eq_ignore_ascii_case(mode)).map(|(_, mode)| mode.0);
-    let modes = modes.split_whitespace().try_fold(0, |all, mode| Some(all | bit(mode)?))?;
-    Some(Dialect::MySql(SqlMode(modes)).with_collation(collation))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use super::{alter_columns, alter_options, collations, computed, create_table, ke
 use crate::token::Lines;
 use crate::{Alter, AlterTable, ColumnDef, Declare, NewKey, SqlError, Statement};
 use sqlparser::tokenizer::Token;
+use stoa_plan::types::internal::ColumnType;
 
 /// `ALTER TABLE t change`, behind ALTER.
 pub(super) fn alter(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
@@ -175,9 +176,10 @@ fn alter_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable
     let ColumnDef { ty, sql_type, computed: None, .. } = create_table::typed_column(cursor, column.clone(), lines)? else {
         return Err(cursor.error("cannot change the type of a column to SERIAL"));
     };
+    let declared = ColumnType::decode(ty, &sql_type);
     let sql_type = match collations::clause(cursor)? {
-        Some(collation) if ty == stoa_plan::DataType::Utf8 => collation.declare(&sql_type),
-        Some(_) => return Err(SqlError::new(format!("column '{column}' of type {sql_type} cannot have a collation"))),
+        Some(collation) if ty == stoa_plan::DataType::Utf8 => declared.with_collation(Some(collation)).encode(),
+        Some(_) => return Err(SqlError::new(format!("column '{column}' of type {declared} cannot have a collation"))),
         None => sql_type,
     };
     let using = if cursor.take("USING") { Some(computed::any_text(cursor, lines)?) } else { None };

@@ -57,10 +57,10 @@ pub(super) fn column_option(cursor: &mut Cursor<'_>, column: &mut ColumnDef, tab
     let taken = option(cursor, table)?;
     match std::mem::replace(&mut table.collation, default).filter(|collation| !collation.is_coercible()) {
         Some(collation) if column.ty == DataType::Utf8 || column.ty.has_numbered_labels() => {
-            column.sql_type = collation.declare(&column.sql_type);
+            column.sql_type = column.column_type().with_collation(Some(collation)).encode();
         }
         Some(collation) if collation.ignores_case() || collation.ignores_accents() => {
-            let what = format!("column '{}' of type {} cannot have a collation", column.name, column.sql_type);
+            let what = format!("column '{}' of type {} cannot have a collation", column.name, column.column_type());
             note(table, format!("{what}: {collation} is ignored"), SqlError::at(what, place), true);
         }
         _ => {}

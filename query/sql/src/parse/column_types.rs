@@ -1,11 +1,12 @@
 //! MySQL's column types and type attributes, other than dates and times.
 //!
-//! The result is a [`Declaration`] that means the same in every session. Where a name has another meaning in Stoa, the session's
+//! The result is a declaration that means the same in every session. Where a name has another meaning in Stoa, the session's
 //! variables choose one, unless the column says `MYSQL SEMANTICS` or `STOA SEMANTICS`.
 
 use sqlparser::tokenizer::Token;
 use stoa_error::Cause;
-use stoa_plan::types::{Declaration, EnumKind, EnumType};
+use stoa_plan::types::internal::sql_type;
+use stoa_plan::types::{EnumKind, EnumType};
 use stoa_plan::{Collation, DataType};
 
 use super::cursor::{Cursor, is_word};
@@ -161,11 +162,11 @@ impl Written<'_> {
         };
         Ok(Some(match (self.name, self.arguments.len()) {
             ("BOOL" | "BOOLEAN", 0) if self.strict => (DataType::Int8, "TINYINT(1)".to_owned()),
-            ("YEAR", 0 | 1) if self.strict => (DataType::Int16, format!("YEAR {}", Declaration::STRICT)),
+            ("YEAR", 0 | 1) if self.strict => (DataType::Int16, sql_type::strict("YEAR")),
             ("BIT", 1) if !(1..=64).contains(&length) => return Err(self.invalid("the width must be 1 to 64")),
             ("BIT", 0 | 1) if self.strict || length > 1 => (DataType::Bit(length as u8), format!("BIT({length})")),
             ("CHAR" | "BINARY", 1) if self.strict && length > 255 => return Err(self.invalid("the length must be at most 255")),
-            ("CHAR" | "BINARY", 0 | 1) if self.strict => (string, format!("{fixed}({length}) {}", Declaration::STRICT)),
+            ("CHAR" | "BINARY", 0 | 1) if self.strict => (string, sql_type::strict(format_args!("{fixed}({length})"))),
             ("CHAR", 0 | 1) => (string, self.spelled(fixed)),
             ("VARCHAR", 1) => (string, self.spelled(varying)),
             ("TEXT" | "BLOB", 1) => {
@@ -180,7 +181,7 @@ impl Written<'_> {
             // In other systems LONG is an integer.
             ("LONG", 0) if self.mysql => (string, format!("MEDIUM{large}")),
             ("TINYTEXT" | "TEXT" | "MEDIUMTEXT" | "LONGTEXT" | "MEDIUMBLOB", 0) => (string, self.name.replace("TEXT", large)),
-            (name, 0) if Declaration::parse(name).geometry().is_some() => (DataType::Binary, name.to_owned()),
+            (name, 0) if sql_type::is_geometry(name) => (DataType::Binary, name.to_owned()),
             _ => return self.numeric(cursor),
         }))
     }
@@ -213,8 +214,9 @@ impl Written<'_> {
             (_, [_, _]) => self.strict,
             _ => self.strict && name == "MEDIUMINT",
         };
-        let attributes = [(unsigned, "UNSIGNED"), (zerofill, "ZEROFILL"), (has_rule, Declaration::STRICT)];
-        Ok(Some((ty, attributes.into_iter().filter(|(has, _)| *has).fold(self.spelled(name), |all, (_, word)| all + " " + word))))
+        let attributes = [(unsigned, "UNSIGNED"), (zerofill, "ZEROFILL")];
+        let declared = attributes.into_iter().filter(|(has, _)| *has).fold(self.spelled(name), |all, (_, word)| all + " " + word);
+        Ok(Some((ty, if has_rule { sql_type::strict(declared) } else { declared })))
     }
 
     /// A DECIMAL of more than 38 digits keeps its scale, so a value that does not fit is an error and is never rounded.
@@ -239,14 +241,14 @@ pub(super) fn serial(cursor: &mut Cursor<'_>, dialect: Dialect) -> Option<(DataT
 
 /// Takes a column option that belongs to the type, if one is next.
 pub(super) fn option(cursor: &mut Cursor<'_>, column: &mut ColumnDef) -> Result<bool, SqlError> {
-    let declared = Declaration::parse(&column.sql_type);
+    let declared = column.column_type().form;
     if declared.geometry().is_some() && declared.srid.is_none() && cursor.take("SRID") {
         let error = cursor.error("expected the number of a spatial reference system");
         let srid = number(cursor).and_then(|srid| u32::try_from(srid).ok()).ok_or(error)?;
-        column.sql_type = format!("{} SRID {srid}", column.sql_type);
+        column.sql_type = sql_type::with_srid(&column.sql_type, srid);
     } else if matches!(column.ty, DataType::Utf8 | DataType::Enum(_)) && cursor.take("BINARY") {
         if column.ty == DataType::Utf8 || column.ty.has_numbered_labels() {
-            column.sql_type = Collation::named("utf8mb4_bin").unwrap_or(Collation::BINARY).declare(&column.sql_type);
+            column.sql_type = column.column_type().with_collation(Collation::named("utf8mb4_bin")).encode();
         }
     } else {
         return Ok(cursor.take_two("MYSQL", "SEMANTICS") || cursor.take_two("STOA", "SEMANTICS"));
@@ -263,7 +265,7 @@ pub(super) fn finish(column: &mut ColumnDef, table: &mut CreateTable) {
             table.add_unique_key(String::new(), key);
         }
     }
-    let declared = Declaration::parse(&column.sql_type);
+    let declared = column.column_type().form;
     let consequence = match column.ty {
         DataType::Decimal { precision, scale } if declared.strict => {
             let digits = precision - scale.unsigned_abs();

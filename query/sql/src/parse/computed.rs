@@ -5,6 +5,7 @@ use stoa_plan::{DataType, Literal};
 
 use super::cursor::is_word;
 use super::{Cursor, sequence};
+use crate::dialect::StoredSql;
 use crate::sequence_calls::{NumberCall, call_at};
 use crate::token::Lines;
 use crate::{Check, ColumnDef, Computed, CreateSequence, SqlError};
@@ -13,7 +14,7 @@ use crate::{Check, ColumnDef, Computed, CreateSequence, SqlError};
 pub(super) fn option(cursor: &mut Cursor<'_>, column: &mut ColumnDef, lines: &Lines<'_>) -> Result<bool, SqlError> {
     let place = cursor.place();
     // ON UPDATE may precede DEFAULT.
-    let only_renews = |computed: &mut Computed| *computed == Computed::Default(format!("NULL {}", crate::ON_UPDATE));
+    let only_renews = |computed: &mut Computed| *computed == with_on_update("NULL");
     if is_word(cursor.peek(), "DEFAULT") && column.computed.take_if(only_renews).is_some() {
         cursor.next();
         default(cursor, column, lines)?;
@@ -180,14 +181,18 @@ fn renew_on_update(column: &mut ColumnDef, place: Location) -> Result<(), SqlErr
             place,
         ));
     }
-    column.computed = Some(Computed::Default(format!("{default} {}", crate::ON_UPDATE)));
+    column.computed = Some(with_on_update(&default));
     Ok(())
+}
+
+fn with_on_update(default: &str) -> Computed {
+    Computed::Default(StoredSql { on_update: true, ..StoredSql::decode(default) }.encode())
 }
 
 /// Makes a column one that is numbered.
 fn number(column: &mut ColumnDef, sequence: CreateSequence, zero: bool) -> Result<(), String> {
     if !column.ty.is_integer() && !matches!(column.ty, DataType::Decimal { .. }) {
-        return Err(format!("auto-increment column '{}' must be an integer, not {}", column.name, column.sql_type));
+        return Err(format!("auto-increment column '{}' must be an integer, not {}", column.name, column.column_type()));
     }
     column.nullable = false;
     column.computed = Some(Computed::Numbered { sequence, zero });

@@ -9,6 +9,7 @@ use sqlparser::tokenizer::{Location, TokenWithSpan};
 use super::change::{column_names, set_targets, text};
 use super::clauses;
 use super::cursor::table_name;
+use crate::dialect::StoredSql;
 use crate::lexeme::Lexemes;
 use crate::literals::Literals;
 use crate::parse::tree;
@@ -33,7 +34,7 @@ pub(super) fn in_text(sql: &str, dialect: Dialect) -> Option<(Statement, String)
     if found.rest.next().is_some() || !sql.starts_with(|c: char| c.is_ascii_alphabetic()) {
         return None;
     }
-    Some((statement_of(&found, QueryText::of_text(sql).of(dialect))?, dialect.mark() + sql))
+    Some((statement_of(&found, QueryText::of_text(sql).of(dialect))?, StoredSql::new(sql, dialect).encode()))
 }
 
 fn statement_of(found: &Literals<'_>, source: QueryText) -> Option<Statement> {

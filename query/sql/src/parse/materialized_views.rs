@@ -45,7 +45,7 @@ pub(super) fn alter(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     if !cursor.take_two("RENAME", "TO") {
         return Err(cursor.error("expected RENAME TO"));
     }
-    let to = TableName { table: &cursor.name()?, ..TableName::decode(&name) }.encode();
+    let to = TableName::decode(&name).sibling(&cursor.name()?);
     cursor.expect_end()?;
     Ok(Statement::MaterializedView(MaterializedViewStatement::Rename { name, to, if_exists }))
 }

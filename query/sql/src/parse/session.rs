@@ -4,11 +4,12 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::cursor::{Cursor, is_word};
 use super::set::value_tokens;
+use crate::dialect::StoredSql;
 use crate::embedding::parameter;
 use crate::parse::tree;
 use crate::rewrite;
 use crate::token::Lines;
-use crate::{Dialect, OfSession, Parameter, QueryText, SessionList, SqlError, Statement};
+use crate::{OfSession, Parameter, QueryText, SessionList, SqlError, Statement};
 
 /// Settings of PostgreSQL, MySQL and DuckDB, and the values of them that are what Stoa does in any case.
 const SETTINGS: &[(&str, &[&str])] = &[
@@ -196,9 +197,9 @@ fn deallocate(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
 /// # Errors
 /// If it has more or fewer parameters than values, or those have names.
 pub fn with_arguments(text: &str, values: &[String]) -> Result<String, SqlError> {
-    let (dialect, text) = Dialect::of(text);
+    let statement @ StoredSql { text, dialect, .. } = StoredSql::decode(text);
     let tokens: Vec<TokenWithSpan> = rewrite::tokenize_as(text, dialect)?;
-    let (lines, mut out, mut end, mut next, mut most) = (Lines::new(text), dialect.mark(), 0, 0, 0);
+    let (lines, mut out, mut end, mut next, mut most) = (Lines::new(text), String::new(), 0, 0, 0);
     for at in 0..tokens.len() {
         let Some((parameter, last)) = parameter(&tokens, at) else { continue };
         let number = match parameter {
@@ -221,7 +222,7 @@ pub fn with_arguments(text: &str, values: &[String]) -> Result<String, SqlError>
         return Err(SqlError::new(format!("the prepared statement takes {most} values, but got {}", values.len())));
     }
     out.push_str(text.get(end..).unwrap_or_default());
-    Ok(out)
+    Ok(StoredSql { text: &out, ..statement }.encode())
 }
 
 #[cfg(test)]

@@ -7,9 +7,10 @@ use stoa_plan::names::TableName;
 
 use super::alter;
 use super::cursor::{Cursor, is_word};
+use crate::SqlError;
+use crate::dialect::StoredSql;
 use crate::rewrite;
 use crate::token::Lines;
-use crate::{Dialect, SqlError};
 
 /// The text of a statement that creates, changes or drops tables, with other table names and without TEMPORARY. `names` has pairs of old and
 /// new name in the order of the text. Columns, keywords and queries are left alone.
@@ -17,9 +18,9 @@ use crate::{Dialect, SqlError};
 /// # Errors
 /// If the text is not such a statement.
 pub fn rename_tables(statement: &str, names: &[(String, String)]) -> Result<String, SqlError> {
-    let (dialect, statement) = Dialect::of(statement);
+    let sql @ StoredSql { text: statement, dialect, .. } = StoredSql::decode(statement);
     let (tokens, lines) = (rewrite::tokenize_as(statement, dialect)?, Lines::new(statement).of(dialect));
-    let (mut renamed, mut end) = (dialect.mark(), 0);
+    let (mut renamed, mut end) = (String::new(), 0);
     let mut replace = |tokens: &[TokenWithSpan], text: &str| {
         let (Some(first), Some(last)) = (tokens.first(), tokens.last()) else { return };
         renamed.push_str(statement.get(end..lines.offset(first.span.start)).unwrap_or_default());
@@ -41,7 +42,8 @@ pub fn rename_tables(statement: &str, names: &[(String, String)]) -> Result<Stri
             replace(&start[..start.len() - cursor.rest().len()], &quote_identifier(to));
         }
     }
-    Ok(renamed + statement.get(end..).unwrap_or_default())
+    renamed.push_str(statement.get(end..).unwrap_or_default());
+    Ok(StoredSql { text: &renamed, ..sql }.encode())
 }
 
 /// A cursor at each table name.

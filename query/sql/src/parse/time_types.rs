@@ -3,6 +3,7 @@
 use sqlparser::ast::{DataType as SqlType, TimezoneInfo};
 use stoa_plan::DataType;
 use stoa_plan::types::Declaration;
+use stoa_plan::types::internal::sql_type;
 
 use super::column_types::has_clause;
 use super::cursor::Cursor;
@@ -25,5 +26,5 @@ pub(super) fn resolve(written: &SqlType, cursor: &Cursor<'_>, dialect: Dialect) 
         }
         _ => return None,
     };
-    Some((ty, format!("{declared} {}", Declaration::STRICT)))
+    Some((ty, sql_type::strict(declared)))
 }

@@ -6,6 +6,7 @@ use stoa_plan::DataType;
 
 use super::{Check, ColumnDef, CreateSequence, QueryText};
 use crate::Shape;
+use crate::dialect::StoredSql;
 use crate::lexeme::Lexeme;
 use crate::literals::Literals;
 
@@ -48,7 +49,7 @@ impl Insert {
         }
         let rest = rest.to_text();
         let alias = self.alias.as_ref().map(ToString::to_string).unwrap_or_default();
-        Some(format!("{}INTO {} AS {alias} {rest}", self.source.dialect().mark(), self.table))
+        Some(StoredSql::new(&format!("INTO {} AS {alias} {rest}", self.table), self.source.dialect()).encode())
     }
 }
 

@@ -2,6 +2,7 @@
 
 use stoa_error::Cause;
 use stoa_plan::types::declarations::Key;
+use stoa_plan::types::internal::ColumnType;
 use stoa_plan::{Collation, DataType, Value};
 
 use super::{Declare, TtlClause};
@@ -173,6 +174,12 @@ pub struct ColumnDef {
     pub default: Option<Value>,
     /// How it gets a value otherwise.
     pub computed: Option<Computed>,
+}
+
+impl ColumnDef {
+    pub(crate) fn column_type(&self) -> ColumnType<'_> {
+        ColumnType::decode(self.ty, &self.sql_type)
+    }
 }
 
 /// The clause about a column's bitmap index.

@@ -6,8 +6,11 @@ mod constraints;
 use arrow::array::ArrayRef;
 use stoa_columnstore::{AlterTable as Change, ColumnDef, Computed, TableDef};
 use stoa_error::Cause;
+use stoa_error::internal::Part;
 use stoa_plan::names::LocalName;
+use stoa_plan::types::internal::sql_type;
 use stoa_plan::{Collation, DataType, Literal, Value};
+use stoa_sql::internal::StoredSql;
 use stoa_sql::{AlterTable, CreateSequence, NewKey, RowQuery, RowValue};
 
 use super::keys;
@@ -229,7 +232,7 @@ impl<'s> Draft<'s> {
     }
 
     fn ordinal(&self, column: &str) -> Result<usize> {
-        let missing = || Error::Known(Cause::NoColumn, format!("table '{}': column '{column}' does not exist", self.def.name));
+        let missing = || Error::missing_part(&self.def.name, Part::Column, column);
         self.def.ordinal(column).ok_or_else(missing)
     }
 
@@ -313,7 +316,7 @@ impl<'s> Draft<'s> {
     /// A constant default is also the value of rows that predate the column, so it stays and an expression overrides it.
     fn set_default(&mut self, ordinal: usize, default: Option<String>) -> Result<()> {
         let ty = self.def.columns[ordinal].logical_type();
-        let constant = default.as_deref().filter(|text| !text.ends_with(stoa_sql::ON_UPDATE));
+        let constant = default.as_deref().filter(|text| !StoredSql::decode(text).on_update);
         if let Some(text) = constant.filter(|_| ty.has_numbered_labels() || matches!(ty, DataType::Bit(_)))
             && let Some(value) = expressions::initial_value(self.writes.queries(), ty, text)?
         {
@@ -358,7 +361,7 @@ impl<'s> Draft<'s> {
             if !convert || !collations::is_collatable(&column) || column.logical_type().text_collation() == collation {
                 continue;
             }
-            let sql_type = Collation::split(&column.sql_type).0.to_owned();
+            let sql_type = column.column_type().with_collation(None).encode();
             self.def.columns[ordinal] = collations::resolved(self.writes.cx(), ColumnDef { sql_type, ..column }, collation);
             // The cast makes the copy check constraints and compute generated columns again.
             let source = &mut self.columns[ordinal];
@@ -384,7 +387,7 @@ impl<'s> Draft<'s> {
             let way_out = "DROP it and ADD it with the new type";
             return Err(Error::Invalid(format!("generated column '{}' cannot change its type: {way_out}", old.name)));
         }
-        let sql_type = definition::stored_sql_type(ty, declared);
+        let sql_type = sql_type::for_storage(ty, declared);
         let new =
             StoredForms::of(self.writes).column(ColumnDef { ty: ty.to_arrow(), sql_type: sql_type.to_owned(), ..old.clone() });
         let new = collations::resolved(self.writes.cx(), new, self.def.collation());
@@ -425,7 +428,7 @@ impl<'s> Draft<'s> {
     fn convert_default(&mut self, ordinal: usize, value: &ArrayRef, ty: DataType) -> Result<()> {
         let column = &self.def.columns[ordinal];
         let value = stoa_exec::cast(value, &ty.to_arrow(), false).map_err(|error| {
-            let what = format!("the default of column '{}' cannot be cast to {}: {error}", column.name, column.sql_type);
+            let what = format!("the default of column '{}' cannot be cast to {}: {error}", column.name, column.column_type());
             Error::Known(Cause::WrongValue, what)
         })?;
         self.def = definition::with_default(self.def.clone(), ordinal, &value)?;
@@ -461,7 +464,7 @@ fn keeps_values(old: &ColumnDef, new: &ColumnDef) -> bool {
     let finer = new.second_digits().is_none_or(|after| old.second_digits().is_some_and(|before| before <= after));
     let is_free = matches!(new.logical_type(), DataType::Utf8 | DataType::Collated(_)) || old.is_json() && new.is_json();
     // The declaration of a nested type may limit its elements.
-    let is_same =
-        old.logical_type() == new.logical_type() && (!new.ty.is_nested() || old.sql_type.eq_ignore_ascii_case(&new.sql_type));
+    let is_same = old.logical_type() == new.logical_type()
+        && (!new.ty.is_nested() || old.column_type().is_declared_like(new.column_type()));
     new.ty == old.ty && wider && finer && !new.restricts(old) && (is_free || is_same)
 }

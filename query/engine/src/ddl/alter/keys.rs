@@ -1,7 +1,7 @@
 //! Keys in ALTER TABLE. They decide which partition a row is in, so a new key rebuilds the table.
 
 use stoa_columnstore::{ColumnDef, TableDef, UniqueKey};
-use stoa_error::Cause;
+use stoa_error::internal::Part;
 use stoa_sql::NewKey;
 
 use crate::ddl::collations::is_collatable;
@@ -13,7 +13,7 @@ pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
     let mut keyed = def.clone();
     for key in keys {
         let ordinal = |name: &String| {
-            let missing = || Error::Known(Cause::NoColumn, format!("table '{}': column '{name}' does not exist", def.name));
+            let missing = || Error::missing_part(&def.name, Part::Column, name);
             def.ordinal(name).map(|ordinal| ordinal as u32).ok_or_else(missing)
         };
         let columns = key.columns.iter().map(ordinal).collect::<Result<Vec<u32>>>()?;
@@ -31,10 +31,7 @@ pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
             keyed = indexes::without_index(keyed, &name)?;
         }
         if indexes::is_taken(&keyed, &name) {
-            return Err(Error::Known(
-                stoa_error::Cause::IndexExists,
-                format!("table '{}': key '{name}' already exists", def.name),
-            ));
+            return Err(Error::part_exists(&def.name, Part::Key, &name));
         }
         if name == NewKey::PRIMARY {
             columns.iter().for_each(|at| keyed.columns[*at as usize].nullable = false);
@@ -65,7 +62,11 @@ pub(super) fn check_conversion(def: &TableDef, ordinal: usize, to: &ColumnDef, h
         return Ok(());
     }
     let way_out = "create a new table and copy the rows with INSERT ... SELECT";
-    Err(Error::Invalid(format!("column '{}' is part of a key and cannot be changed to {}: {way_out}", to.name, to.sql_type)))
+    Err(Error::Invalid(format!(
+        "column '{}' is part of a key and cannot be changed to {:#}: {way_out}",
+        to.name,
+        to.column_type()
+    )))
 }
 
 /// Fails if the keys that contain a column cannot have its new type.
@@ -74,7 +75,11 @@ pub(super) fn check_type(def: &TableDef, ordinal: usize, to: &ColumnDef) -> Resu
     if ty == stoa_plan::DataType::Interval && is_in_key(def, ordinal)
         || (ty.is_json() || ty.is_nested()) && def.sort_key.contains(&ordinal)
     {
-        return Err(Error::Invalid(format!("column '{}' is part of a key and cannot be changed to {}", to.name, to.sql_type)));
+        return Err(Error::Invalid(format!(
+            "column '{}' is part of a key and cannot be changed to {:#}",
+            to.name,
+            to.column_type()
+        )));
     }
     Ok(())
 }

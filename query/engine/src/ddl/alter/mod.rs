@@ -181,7 +181,7 @@ fn final_names<'p>(
 }
 
 fn database_of<'a>(writes: &'a Writes, name: &'a str) -> &'a str {
-    TableName::decode(name).database.unwrap_or(writes.store().database_name())
+    TableName::decode(name).database_or(writes.store().database_name())
 }
 
 fn check_database(writes: &Writes, from: &str, to: &str) -> Result<()> {

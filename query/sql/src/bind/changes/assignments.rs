@@ -9,7 +9,7 @@ use stoa_plan::unnest::free_columns;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Plan};
 
 use super::guard::Guard;
-use super::{Change, ON_UPDATE, ROW_COLUMN, quoted};
+use super::{Change, ROW_COLUMN, quoted};
 use crate::SqlError;
 use crate::bind::access::missing_field;
 use crate::bind::cases::chosen;
@@ -18,6 +18,7 @@ use crate::bind::scope::{Clause, Scope};
 use crate::bind::select::Item;
 use crate::bind::table_functions::unnest::fields_of;
 use crate::bind::{Expressions, Functions, Queries, Relation, boolean, column, extended, order, placed};
+use crate::dialect::StoredSql;
 
 /// The most assignments that read an earlier one. Each adds a level to the plan.
 const MAX_DEPENDENT: usize = 100;
@@ -66,7 +67,7 @@ impl Queries<'_, '_> {
         let mut new = old.clone();
         let plan = self.assign(plan, &mut new, assigned, in_order, guard)?;
         for (at, column) in columns.iter().enumerate() {
-            let is_automatic = column.expression.as_ref().is_some_and(|text| text.ends_with(ON_UPDATE));
+            let is_automatic = column.expression.as_ref().is_some_and(|text| StoredSql::decode(text).on_update);
             let value = match is_automatic && assigned.iter().all(|set| set.column != at) {
                 true => {
                     self.functions().time_of_update(&old[at], assigned.iter().map(|set| (&old[set.column], &new[set.column])))?

@@ -37,7 +37,7 @@ use super::{Binder, Namespace, OwnTable, Plans, Relation, Sharing, aggregates, c
 use crate::error::nearest;
 use crate::parse::change::{SetTarget, set_targets};
 use crate::parse::target::Target;
-use crate::statement::{ON_UPDATE, ROW_COLUMN};
+use crate::statement::ROW_COLUMN;
 use crate::token::folded;
 use crate::{Catalog, Delete, Dialect, QueryText, Shape, SqlError, TableColumn, TableInfo, Update, walk};
 

@@ -6,16 +6,17 @@ use stoa_plan::pipeline::{RecordFormat, SourceKind};
 
 use super::format::FormatClauses;
 use super::{fields, name_with, repeated, set_once, settings, take_phrase};
+use crate::dialect::StoredSql;
 use crate::parse::cursor::Cursor;
 use crate::parse::delimited::string;
 use crate::parse::tree;
 use crate::statement::pipeline::{check_address, check_no_properties};
 use crate::token::Lines;
-use crate::{NATIVE_TYPES_MARK, OnDuplicate, PipelineDefinition, PipelineSkip, PipelineStatement, SqlError, native_types};
+use crate::{OnDuplicate, PipelineDefinition, PipelineSkip, PipelineStatement, SqlError};
 
 /// The statement after CREATE.
 pub(super) fn create(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<PipelineStatement, SqlError> {
-    let native_types = native_types::is_marked(lines.slice(cursor.rest()));
+    let native_types = StoredSql::new(lines.slice(cursor.rest()), lines.dialect).native_types;
     let or_replace = cursor.take_two("OR", "REPLACE");
     let aggregator = cursor.take("AGGREGATOR");
     if cursor.take("INFERRED") {
@@ -141,5 +142,5 @@ fn checked_text<T>(
     for _ in tokens {
         cursor.next();
     }
-    Ok(lines.slice(tokens).trim_end_matches(NATIVE_TYPES_MARK).to_owned())
+    Ok(StoredSql::new(lines.slice(tokens), lines.dialect).text.to_owned())
 }

@@ -6,22 +6,26 @@ use stoa_plan::pipeline::RecordFormat;
 
 use super::properties::REDACTED;
 use super::{FieldMapping, FieldTarget, PipelineDefinition, PipelineSkip};
-use crate::dialect::SqlMode;
-use crate::{Dialect, FileOptions, NATIVE_TYPES_MARK, OnDuplicate, in_backquotes};
+use crate::dialect::{SqlMode, StoredSql};
+use crate::{Dialect, FileOptions, OnDuplicate, in_backquotes};
 
 impl PipelineDefinition {
     /// The text that the catalog stores. It has no secrets, and does not depend on the names of the pipeline and its database.
     #[must_use]
     pub fn stored_sql(&self) -> String {
-        self.dialect.mark() + &Printer { definition: self, escapes: false }.statement("pipeline", false)
+        self.with_settings(&Printer { definition: self, escapes: false }.statement("pipeline", false), self.dialect)
     }
 
     /// The result of SHOW CREATE PIPELINE for a session in the dialect `reader`.
     #[must_use]
     pub fn show_create(&self, name: &str, reader: Dialect) -> String {
         let escapes = reader.is_mysql() && !reader.has(SqlMode::NO_BACKSLASH_ESCAPES);
-        let mark = if reader.is_mysql() { String::new() } else { self.dialect.mark() };
-        mark + &Printer { definition: self, escapes }.statement(names::parted(name).1, !self.credentials.0.is_empty())
+        let text = Printer { definition: self, escapes }.statement(names::parted(name).1, !self.credentials.0.is_empty());
+        self.with_settings(&text, if reader.is_mysql() { Dialect::Stoa } else { self.dialect })
+    }
+
+    fn with_settings(&self, text: &str, dialect: Dialect) -> String {
+        StoredSql { text, dialect, native_types: self.native_types, ..StoredSql::default() }.encode()
     }
 }
 
@@ -61,7 +65,7 @@ impl Printer<'_> {
             let Some(text) = text else { continue };
             lines.push(format!("{clause} {}", if self.escapes { in_backquotes(text, true) } else { text.clone() }));
         }
-        lines.join("\n") + if definition.native_types { NATIVE_TYPES_MARK } else { "" }
+        lines.join("\n")
     }
 
     fn settings(&self, lines: &mut Vec<String>) {

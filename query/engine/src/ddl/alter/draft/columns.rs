@@ -2,7 +2,8 @@
 
 use stoa_columnstore::Computed;
 use stoa_error::Cause;
-use stoa_sql::{CreateSequence, Dialect, ON_UPDATE, RowValue};
+use stoa_sql::internal::StoredSql;
+use stoa_sql::{CreateSequence, Dialect, RowValue};
 
 use super::{Draft, Numbering, Source};
 use crate::ddl::alter::{counter, keys};
@@ -64,14 +65,14 @@ impl Draft<'_> {
 
     /// SET DEFAULT and DROP DEFAULT, which keep ON UPDATE CURRENT_TIMESTAMP.
     pub(super) fn replace_default(&mut self, ordinal: usize, default: Option<String>) -> Result<()> {
-        let renews = matches!(self.def.computed(ordinal), Some(Computed::Default(text)) if text.ends_with(ON_UPDATE));
+        let renews = matches!(self.def.computed(ordinal), Some(Computed::Default(text)) if StoredSql::decode(text).on_update);
         self.set_default(ordinal, default)?;
         match self
             .def
             .computed(ordinal)
             .and_then(Computed::expression)
             .filter(|_| renews)
-            .map(|text| format!("{text} {ON_UPDATE}"))
+            .map(|text| StoredSql { on_update: true, ..StoredSql::decode(text) }.encode())
         {
             Some(text) => self.set_computed(ordinal, Some(Computed::Default(text))),
             None => Ok(()),
