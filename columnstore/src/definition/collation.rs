@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, StringViewBuilder};
-use arrow::datatypes::DataType;
+use stoa_types::internal::sql_type;
 use stoa_types::{Collation, KeyColumn};
 
 use super::{ColumnDef, TableDef};
@@ -41,7 +41,7 @@ impl ColumnDef {
     /// Its collation; `None` if it compares bytes.
     #[must_use]
     pub fn collation(&self) -> Option<Collation> {
-        if self.ty == DataType::Utf8View { stoa_types::internal::key_collation(&self.sql_type) } else { None }
+        sql_type::key_collation(&self.ty, &self.sql_type)
     }
 }
 

@@ -80,8 +80,8 @@ impl Drop for DdlGuard<'_> {
 }
 
 fn key(home: &str, name: &str) -> Key {
-    let TableName { database, table } = TableName::decode(name);
-    (database.unwrap_or(home).to_owned(), table.to_lowercase())
+    let name = TableName::decode(name);
+    (name.database_or(home).to_owned(), name.folded())
 }
 
 /// Drops a table if it is staged, and unlocks it if it is locked. The caller holds its name.

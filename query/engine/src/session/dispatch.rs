@@ -85,7 +85,7 @@ impl Dispatcher {
         }
         if let Statement::Copy(load @ stoa_sql::Copy::From(_)) = statement {
             // Only its text has its dialect.
-            let load = || copy::copy(self.writes(), load, stoa_sql::Dialect::of(text).0, cancel);
+            let load = || copy::copy(self.writes(), load, stoa_sql::Source::of(text).dialect(), cancel);
             return out.send(with_visible_names(Outcome::Done(self.transactions().with_fresh_catalog(load)?)));
         }
         if !statement.changes_catalog() {

@@ -107,8 +107,8 @@ impl Dispatcher {
         } else if queries.is_outgrown(&entry) || !self.transactions().locks().can_read_now(self.store(), &entry.query.plan) {
             return None;
         } else {
-            self.run_top_level(&entry.outline, "", cancel, out, &|cancel, out| {
-                self.cx().catch_panic(|| queries.run(&entry.query, &values, cancel, progress, out))
+            self.run_top_level(&entry.outline, "", cancel, out, &|session, cancel, out| {
+                self.cx().catch_panic(|| session.queries().run(&entry.query, &values, cancel, progress, out))
             })
         };
         (!done.as_ref().is_err_and(Error::is_altered)).then_some(done)

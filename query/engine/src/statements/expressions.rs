@@ -37,7 +37,7 @@ pub(crate) fn default(text: &str, ty: DataType) -> RowValue {
 
 /// The value that an expression gives a column of a type, by the assignment cast of the expression's dialect.
 pub(crate) fn assigned(text: &str, scope: &Arc<RowScope>, ty: DataType) -> RowValue {
-    RowValue::Assigned(Box::new(RowValue::Expression(text.to_owned(), scope.clone())), ty, Dialect::of(text).0)
+    RowValue::Assigned(Box::new(RowValue::Expression(text.to_owned(), scope.clone())), ty, stoa_sql::Source::of(text).dialect())
 }
 
 /// True for the rows that violate a condition.

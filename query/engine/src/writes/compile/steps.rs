@@ -4,16 +4,17 @@ use std::collections::HashSet;
 
 use stoa_columnstore::{Check, ColumnDef, Computed, TableDef};
 use stoa_exec::write::{generated_column_message, id_columns};
-use stoa_plan::write::{ConflictAction, IdRule, OnConflict, RowRules, WriteKind, WriteStep};
 use stoa_plan::{ColumnId, DataType, Node, Plan, Query};
-use stoa_sql::{Catalog, Dialect, ON_UPDATE, OnDuplicate, RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
+use stoa_plan::write::{ConflictAction, IdRule, OnConflict, RowRules, WriteKind, WriteStep};
+use stoa_sql::{Catalog, Dialect, OnDuplicate, RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
+use stoa_sql::internal::StoredSql;
 
-use super::{Compiler, Draft};
+use crate::{Error, Result};
 use crate::names::view::table_info;
 use crate::statements::Queries;
-use crate::statements::expressions::{self, is_generated};
+use crate::statements::expressions::{is_generated, self};
 use crate::writes::numbers;
-use crate::{Error, Result};
+use super::{Compiler, Draft};
 
 /// A statement, or a clause of MERGE that changes rows.
 pub(super) struct Clause<'a> {
@@ -96,7 +97,7 @@ pub(super) fn update_kind(def: &TableDef, assigned: &[String], joined: bool) -> 
 pub(crate) fn may_change(def: &TableDef, assigned: &[String], key: &[u32]) -> bool {
     key.iter().any(|ordinal| match def.computed(*ordinal as usize) {
         Some(Computed::Generated(_)) => true,
-        Some(Computed::Default(text)) if text.ends_with(ON_UPDATE) => true,
+        Some(Computed::Default(text)) if StoredSql::decode(text).on_update => true,
         _ => assigned.iter().any(|name| name.to_lowercase() == def.columns[*ordinal as usize].name.to_lowercase()),
     })
 }
@@ -114,7 +115,7 @@ pub(crate) fn is_named(named: &[String], column: &ColumnDef) -> bool {
 
 /// The condition of a constraint as the user wrote it.
 pub(crate) fn condition(check: &Check) -> &str {
-    Dialect::of(check.condition.trim_end_matches(stoa_sql::NATIVE_TYPES_MARK)).1
+    StoredSql::decode(&check.condition).text
 }
 
 /// The rules for the rows that an update produces.
@@ -168,7 +169,7 @@ fn bind_rules(def: &TableDef, omitted: &[u32], catalog: &dyn Catalog) -> Result<
     let mut query = RowQuery::new(info.columns.len()).at(catalog.timestamp());
     let mut slots: Vec<usize> = (1..info.columns.len()).collect();
     let assigned = |text: &String, scope, column: &ColumnDef| {
-        RowValue::Assigned(Box::new(RowValue::Expression(text.clone(), scope)), column.logical_type(), Dialect::of(text).0)
+        RowValue::Assigned(Box::new(RowValue::Expression(text.clone(), scope)), column.logical_type(), StoredSql::decode(text).dialect)
     };
     for ordinal in omitted.iter().map(|ordinal| *ordinal as usize) {
         if let Some(Computed::Default(text)) = def.computed(ordinal) {
