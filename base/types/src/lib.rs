@@ -33,6 +33,5 @@ pub use value::{Literal, Value};
 #[doc(hidden)]
 pub mod internal {
 pub use crate::column_type::{ColumnType, sql_type};
-pub use crate::declaration::{key_collation, logical_type};
     pub use crate::registry::{checked, declared, stored};
 }
