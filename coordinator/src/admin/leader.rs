@@ -23,7 +23,8 @@ pub(crate) const BEHIND: Duration = Duration::from_secs(5);
 
 const NO_MAJORITY: &str = "nothing was changed: a majority of the coordinators must be up and connected (see SHOW AGGREGATORS)";
 
-pub(crate) const OUTCOME_UNKNOWN: &str = "the leader changed during the statement: its outcome is unknown, check it before retrying";
+pub(crate) const OUTCOME_UNKNOWN: &str =
+    "the leader changed during the statement: its outcome is unknown, check it before retrying";
 
 /// How often a call to the leader looks whether it should give up.
 const POLL: Duration = Duration::from_millis(10);
@@ -86,7 +87,9 @@ pub(crate) fn ask_leader<T>(
         let asked = if consensus.is_leader() {
             match consensus.confirm_leader() {
                 Ok(_) => return Ok(None),
-                Err(error @ (ConsensusError::NotLeader { .. } | ConsensusError::Unknown(_))) => Asked::NoLeader(error.to_string()),
+                Err(error @ (ConsensusError::NotLeader { .. } | ConsensusError::Unknown(_))) => {
+                    Asked::NoLeader(error.to_string())
+                }
                 Err(error) => return Err(consensus_error(error)),
             }
         } else if let Some(member) = consensus.leader() {

@@ -127,7 +127,16 @@ impl Cluster {
     pub fn named(database: &str, user: &str, shared: &Shared) -> Cluster {
         let client_transactions = Arc::new(ClientTransactions::new(&shared.transactions));
         let (database, user, there) = (database.to_lowercase(), user.to_owned(), Mutex::default());
-        Cluster { database, internal: false, user, principal: Arc::default(), shared: shared.clone(), client_transactions, there, lease: None }
+        Cluster {
+            database,
+            internal: false,
+            user,
+            principal: Arc::default(),
+            shared: shared.clone(),
+            client_transactions,
+            there,
+            lease: None,
+        }
     }
 
     /// A live or dropped database by its storage name, for the cluster's own work.

@@ -19,7 +19,8 @@ impl Authorizer<'_> {
 
     /// Checks a statement as the client wrote it, before temporary tables get their internal names.
     pub(crate) fn check_internal_names(&self, statement: &Statement, text: &str) -> Result<()> {
-        let cluster = self.store.cluster().filter(|_| statement.changes_catalog() || matches!(statement, Statement::DropIndex { .. }));
+        let cluster =
+            self.store.cluster().filter(|_| statement.changes_catalog() || matches!(statement, Statement::DropIndex { .. }));
         cluster.map_or(Ok(()), |cluster| cluster.check_internal_names(text))
     }
 

@@ -213,7 +213,8 @@ fn key_starts(tokens: &[TokenWithSpan]) -> Vec<Option<usize>> {
         let own = start.take();
         match &token.token {
             Token::LParen => {
-                let opens_list = follows(1, &["ON"]) && follows(2, &["DISTINCT"]) || in_keys && follows(1, &["ROLLUP", "CUBE", "SETS"]);
+                let opens_list =
+                    follows(1, &["ON"]) && follows(2, &["DISTINCT"]) || in_keys && follows(1, &["ROLLUP", "CUBE", "SETS"]);
                 start = if opens_list { Some(0) } else { own.map(|parentheses: usize| parentheses + 1) };
                 outer.push(std::mem::replace(&mut in_keys, start.is_some()));
             }

@@ -127,7 +127,9 @@ fn revoked_privileges_stop_ddl_on_every_coordinator() {
     let three = Three::start("table_lease=10000");
     let [first, second] = three.followers;
     three.ok(three.leader, "CREATE USER ada IDENTIFIED BY 'secret'; GRANT SELECT ON t TO ada");
-    for sql in ["DROP TABLE t", "TRUNCATE t", "ALTER TABLE t ADD y INT", "CREATE TABLE c AS SELECT 1", "CREATE VIEW v AS SELECT 1"] {
+    for sql in
+        ["DROP TABLE t", "TRUNCATE t", "ALTER TABLE t ADD y INT", "CREATE TABLE c AS SELECT 1", "CREATE VIEW v AS SELECT 1"]
+    {
         let error = three.run(first, "ada", sql).unwrap_err();
         assert!(error.contains("permission denied"), "{sql}: {error}");
     }

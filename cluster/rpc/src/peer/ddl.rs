@@ -155,13 +155,20 @@ pub(super) fn read_request(from: ddl_request::Reader<'_>) -> capnp::Result<DdlRe
         }
         ddl_request::PurgeDatabase(name) => DdlStep::PurgeDatabase(name?.to_string()?),
     };
-    Ok(DdlRequest { lease: from.get_lease(), user: from.get_user()?.to_string()?, database: from.get_database()?.to_string()?, step })
+    Ok(DdlRequest {
+        lease: from.get_lease(),
+        user: from.get_user()?.to_string()?,
+        database: from.get_database()?.to_string()?,
+        step,
+    })
 }
 
 fn write_change(from: &DdlChange, mut to: schema_change::Builder<'_>) {
     match from {
         DdlChange::DropView(name) | DdlChange::CreateView(name, _) => to.set_name(name),
-        DdlChange::DropTable((name, version)) | DdlChange::Alter((name, version), _) | DdlChange::Replace((name, version), ..) => {
+        DdlChange::DropTable((name, version))
+        | DdlChange::Alter((name, version), _)
+        | DdlChange::Replace((name, version), ..) => {
             to.set_name(name);
             to.set_version(*version);
         }

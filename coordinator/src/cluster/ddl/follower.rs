@@ -46,7 +46,11 @@ impl LeaderLease {
             let (own_leader, own_ended) = (leader.clone(), ended.clone());
             thread("stoa-ddl-lease", move || renew(&own_leader, renewal, &own_ended))?;
             let lease = LeaderLease { admin: admin.clone(), leader, user: user.to_owned(), grant, cancel: cancel.clone(), ended };
-            Ok(if lease.reach(version) { Asked::Done(lease) } else { Asked::NoLeader("this coordinator lags behind the leader".into()) })
+            Ok(if lease.reach(version) {
+                Asked::Done(lease)
+            } else {
+                Asked::NoLeader("this coordinator lags behind the leader".into())
+            })
         })
     }
 
@@ -59,7 +63,9 @@ impl LeaderLease {
     /// Runs a step that does not wait for other statements. `commits`: sessions can see its effect, and it is never rolled back.
     pub fn run(&self, database: &str, step: DdlStep, commits: bool) -> Result<()> {
         let cancelled = OnceLock::new();
-        self.send(database, step, commits, || self.cancel.check().is_err() && cancelled.get_or_init(Instant::now).elapsed() > GRACE)
+        self.send(database, step, commits, || {
+            self.cancel.check().is_err() && cancelled.get_or_init(Instant::now).elapsed() > GRACE
+        })
     }
 
     fn send(&self, database: &str, step: DdlStep, commits: bool, gives_up: impl Fn() -> bool + Sync) -> Result<()> {

@@ -63,9 +63,13 @@ impl Ddl<'_> {
         let store = self.writes.store();
         store.text_forwarder().filter(|forwarder| !forwarder.0.is_leader())?;
         // If that fails, the table is dropped with the session.
-        let discard = |name: &str| drop(run(&format!("DROP TEMPORARY TABLE {}", quote_identifier(name)), &CancelToken::default()));
+        let discard =
+            |name: &str| drop(run(&format!("DROP TEMPORARY TABLE {}", quote_identifier(name)), &CancelToken::default()));
         let mut fill_temporary = |name: &str| {
-            run(&create_text(&CreateTable { name: name.to_owned(), temporary: true, or_replace: false, ..create.clone() }), cancel)?;
+            run(
+                &create_text(&CreateTable { name: name.to_owned(), temporary: true, or_replace: false, ..create.clone() }),
+                cancel,
+            )?;
             append(name).inspect_err(|_| discard(name))
         };
         if create.temporary && !create.or_replace {

@@ -35,7 +35,9 @@ impl Ddl<'_> {
         let bind = || {
             let own = self.writes.queries();
             match own.with_file_tables(statement)? {
-                Some((queries, Statement::CreateTableAs { query, .. })) => Ok(stoa_sql::bind_table_query(&query, &queries.view())?),
+                Some((queries, Statement::CreateTableAs { query, .. })) => {
+                    Ok(stoa_sql::bind_table_query(&query, &queries.view())?)
+                }
                 _ => Ok(stoa_sql::bind_table_query(query, &own.view())?),
             }
         };
