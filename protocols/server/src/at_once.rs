@@ -55,7 +55,10 @@ impl ClientSession {
 
     /// The same for a SELECT.
     fn look_up_text(&mut self, text: &[u8], out: &mut Outgoing) -> Option<()> {
-        let is_select = text.trim_ascii_start().get(..6).is_some_and(|word| word.eq_ignore_ascii_case(b"SELECT"));
+        let start = text.trim_ascii_start();
+        let comment = start.starts_with(b"/*").then(|| start.windows(2).position(|pair| pair == b"*/")).flatten();
+        let start = comment.map_or(start, |end| start[end + 2..].trim_ascii_start());
+        let is_select = start.get(..6).is_some_and(|word| word.eq_ignore_ascii_case(b"SELECT"));
         if !is_select || self.inner.session().store().cluster().is_some() {
             return None;
         }

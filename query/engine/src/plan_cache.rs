@@ -8,6 +8,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use lru::LruCache;
 use parking_lot::Mutex;
@@ -15,6 +16,8 @@ use stoa_columnstore::TableDef;
 use stoa_exec::SmallQuery;
 use stoa_plan::{Expr, Field, Literal, ParameterId, Plan, Query, optimizer};
 use stoa_sql::{Dialect, LockingQuery, Sharing, Statement, Zone};
+
+use crate::write_plan::{Source, WritePlan};
 
 /// The default limit.
 const MAX_BYTES: usize = 64 << 20;
@@ -56,6 +59,8 @@ pub(crate) struct BindSettings {
     /// See [`stoa_sql::Catalog::keeps_result_types`].
     pub keeps_result_types: bool,
     pub optimizer: optimizer::Options,
+    /// A statement that was compiled under `sql_safe_updates` has passed its check.
+    pub safe_updates: bool,
 }
 
 /// Everything that gives a text its meaning, apart from the catalog.
@@ -99,8 +104,6 @@ pub(crate) struct Dependencies {
     pub rows: Vec<(String, u64)>,
     /// The last [`PlanBasis::definitions`] for which they held.
     pub version: AtomicU64,
-    /// They were not recorded, so any DDL invalidates the entry.
-    pub are_unknown: bool,
 }
 
 /// A privilege that is checked for each execution.
@@ -141,14 +144,50 @@ impl CompiledQuery {
     }
 
     /// About how much memory it takes.
-    pub fn bytes(&self) -> usize {
+    fn bytes(&self) -> usize {
         let metadata: usize = self.metadata.entries.iter().map(|(name, value)| 2 * (name.len() + value.len()) + 256).sum();
         (1 + usize::from(self.small.is_some()) + usize::from(self.locks.is_some())) * plan_bytes(&self.plan) + metadata
     }
 }
 
+/// What a statement compiles to.
+pub(crate) enum Body {
+    Query(CompiledQuery),
+    Write(WritePlan),
+}
+
+impl Body {
+    /// The plan that reads stored tables.
+    pub fn source(&self) -> Option<&Query> {
+        match self {
+            Body::Query(query) => Some(&query.plan),
+            Body::Write(WritePlan { source: Source::Query(query), .. }) => Some(query),
+            Body::Write(_) => None,
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        /// For each column of a write: its cast, its field and its decoder.
+        const COLUMN: usize = 512;
+        match self {
+            Body::Query(query) => query.bytes(),
+            Body::Write(plan) => {
+                2 * plan.queries().into_iter().map(plan_bytes).sum::<usize>() + COLUMN * plan.def().columns.len()
+            }
+        }
+    }
+}
+
+/// A compiled statement with the arguments of one execution.
+pub(crate) struct Invocation {
+    pub body: Arc<Body>,
+    pub values: Values,
+    /// Of a [`Source::Literals`].
+    pub rows: Option<RecordBatch>,
+}
+
 /// About how much memory a plan takes.
-pub(crate) fn plan_bytes(query: &Query) -> usize {
+fn plan_bytes(query: &Query) -> usize {
     let fields = |fields: &[Field]| fields.iter().map(|field| size_of::<Field>() + field.name.len()).sum::<usize>();
     let mut bytes = size_of::<Query>() + fields(&query.output);
     for plan in query.plans() {
@@ -175,7 +214,7 @@ pub(crate) struct Compiled {
     pub sharing: Sharing,
     pub dependencies: Dependencies,
     pub requirements: Vec<Requirement>,
-    pub query: Arc<CompiledQuery>,
+    pub body: Arc<Body>,
     /// It was found invalid or outgrown, and goes when its text is compiled again.
     pub is_stale: AtomicBool,
 }
@@ -188,7 +227,7 @@ impl Compiled {
             size_of::<Resolution>() + 3 * name.len() + found.view.as_ref().map_or(0, String::len) + columns
         };
         let names: usize = self.dependencies.names.iter().map(resolution).sum();
-        size_of::<Compiled>() + self.key.text.len() + self.sharing.bytes() + names + self.query.bytes()
+        size_of::<Compiled>() + size_of::<Body>() + self.key.text.len() + self.sharing.bytes() + names + self.body.bytes()
     }
 }
 

@@ -23,7 +23,7 @@ pub enum MergeStep {
 /// What is wrong with the statement, with the place where it is known.
 pub fn bind_merge(merge: &Merge, catalog: &dyn Catalog) -> Result<Vec<MergeStep>, SqlError> {
     let mut all = vec![];
-    while let Some(BoundMerge { steps, query, .. }) = bind_merge_steps(merge, Some(all.len()), catalog)? {
+    while let Some(BoundMerge { steps, query }) = bind_merge_steps(merge, Some(all.len()), catalog)? {
         all.push(match steps[0] {
             StepKind::Update => MergeStep::Update(query),
             StepKind::Delete => MergeStep::Delete(query),

@@ -44,6 +44,27 @@ impl Statement {
         &self,
         number: &mut dyn FnMut(&NumberCall) -> Result<i64, E>,
     ) -> Result<Option<Statement>, E> {
+        self.numbered(true, number)
+    }
+
+    /// As [`Statement::with_numbers`], but leaves the `last_insert_id()` of queries and DML to the binder, which makes it a parameter.
+    ///
+    /// # Errors
+    /// Those of `number`.
+    #[doc(hidden)]
+    pub fn with_sequence_values<E: From<SqlError>>(
+        &self,
+        number: &mut dyn FnMut(&NumberCall) -> Result<i64, E>,
+    ) -> Result<Option<Statement>, E> {
+        use Statement::{Delete, Insert, Merge, Query, Update};
+        self.numbered(!matches!(self, Query(_) | Insert(_) | Update(_) | Delete(_) | Merge(_)), number)
+    }
+
+    fn numbered<E: From<SqlError>>(
+        &self,
+        has_insert_id: bool,
+        number: &mut dyn FnMut(&NumberCall) -> Result<i64, E>,
+    ) -> Result<Option<Statement>, E> {
         let Some(text) = self.query_text().filter(|text| text.calls_numbers()) else { return Ok(None) };
         let tokens = text.tokens();
         let writes: Vec<usize> = (0..tokens.len()).filter(|at| is_write(&tokens[*at..])).collect();
@@ -55,8 +76,7 @@ impl Statement {
         let advances_other = |at: &usize, name: &str| matches!(call_at(&tokens[*at..]), Some((NumberCall::Next(other), _)) if !other.eq_ignore_ascii_case(name));
         let runs = !matches!(self, Statement::DescribeQuery(_) | Statement::Explain { analyze: false, .. });
         let is_constant = |call: &NumberCall| match call {
-            // A cached plan has a parameter for it.
-            NumberCall::LastInsertId => text.shape().is_none(),
+            NumberCall::LastInsertId => has_insert_id,
             NumberCall::Next(_) | NumberCall::Set { .. } => runs_once,
             NumberCall::Current(name) => runs_once || runs && writes.iter().all(|at| advances_other(at, name)),
             NumberCall::Last => runs_once || runs && writes.is_empty(),

@@ -4,6 +4,7 @@ use sqlparser::tokenizer::Token;
 use stoa_admin::quote_identifier;
 use stoa_plan::{Literal, Query};
 
+use crate::parameters::Parameters;
 use crate::rewrite;
 use crate::token::Lines;
 use crate::{Catalog, QueryText, SessionNames, SqlError, TableInfo, Variable, bind};
@@ -14,7 +15,7 @@ use crate::{Catalog, QueryText, SessionNames, SqlError, TableInfo, Variable, bin
 /// What is wrong with the query.
 pub fn bind_over(sql: &str, table: &TableInfo, session: &SessionNames) -> Result<(Query, bool), SqlError> {
     let query = QueryText::new(rewrite::tokenize(sql)?, sql);
-    bind::bind_stored(&query, &OneTable { table: Some(table), session, values: &[] })
+    bind::bind_stored(&query, &OneTable { table: Some(table), session, values: &[], parameters: None })
 }
 
 /// An expression in which a column has another name; `None` if it does not name that column.
@@ -46,6 +47,7 @@ pub(crate) struct OneTable<'a> {
     pub(crate) session: &'a SessionNames,
     /// The results of session functions.
     pub(crate) values: &'a [(Variable, Literal)],
+    pub(crate) parameters: Option<&'a Parameters>,
 }
 
 impl Catalog for OneTable<'_> {
@@ -64,6 +66,10 @@ impl Catalog for OneTable<'_> {
     fn variable(&self, variable: &Variable) -> Result<Literal, SqlError> {
         let known = self.values.iter().find(|(own, _)| own == variable);
         known.map_or_else(|| crate::variables::unknown_value(variable), |(_, value)| Ok(value.clone()))
+    }
+
+    fn parameters(&self) -> Option<&Parameters> {
+        self.parameters
     }
 
     fn session(&self) -> SessionNames {

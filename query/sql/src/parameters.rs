@@ -3,6 +3,7 @@
 //! The binder sees every such input as a constant, and replaces it with a parameter only in a few places. An input that it has used in
 //! any other way is a guard: the plan is valid only for that value. `bind::lifting` fills this record, and `bind::sharing` evaluates it.
 
+use std::mem::Discriminant;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use sqlparser::ast::{DataType as SqlType, Expr as Ast};
@@ -55,6 +56,8 @@ pub(crate) enum Usage {
     Widened,
     /// It compares a column of this type with the value.
     Compared(DataType, BinaryOp),
+    /// It converts the value for a column of this type.
+    Stored(DataType),
 }
 
 /// The binder's way from an operand to the value of a parameter.
@@ -65,6 +68,8 @@ pub(crate) struct Conversion {
     pub zone: Zone,
     pub operand: Operand,
     pub usage: Usage,
+    /// The kind of literal that an item of an IN list must remain, because the list is converted to one type.
+    pub kind: Option<Discriminant<DataType>>,
     /// The type of the parameter.
     pub ty: DataType,
 }
@@ -90,7 +95,10 @@ pub(crate) struct Located {
 }
 
 pub(crate) struct Record {
+    /// The statement, without the cells of [`Parameters::take_cells`].
     pub text: Arc<Located>,
+    /// The whole statement, if the plan takes its cells as rows.
+    pub with_cells: Option<Arc<Located>>,
     /// How often each literal was bound, and how often it was lifted.
     pub uses: Vec<(u32, u32)>,
     pub lifted: Vec<Lifted>,
@@ -115,6 +123,7 @@ impl Parameters {
         Parameters(Arc::new(Mutex::new(Record {
             uses: vec![(0, 0); text.shape.literals.len()],
             text,
+            with_cells: None,
             lifted: vec![],
             guards: vec![],
             fixes_literals: false,
@@ -133,10 +142,23 @@ impl Parameters {
         self.record().is_single_use = true;
     }
 
-    /// Whether a value of the session has become a parameter.
+    /// Notes that the plan decodes the rows of the statement's VALUES list for each execution. This must precede all binding.
+    pub fn take_cells(&self) {
+        let mut record = self.record();
+        let Located { shape, locations } = &*record.text;
+        let Some(locations) = locations.get(shape.cells..).filter(|_| shape.cells > 0) else {
+            record.is_single_use = true;
+            return;
+        };
+        let rest = Arc::new(Located { shape: shape.without_cells(), locations: locations.to_vec() });
+        record.uses.truncate(rest.locations.len());
+        record.with_cells = Some(std::mem::replace(&mut record.text, rest));
+    }
+
+    /// Whether no constant has become a parameter.
     #[must_use]
-    pub fn cover_session(&self) -> bool {
-        self.record().lifted.iter().any(|lifted| !lifted.reads.is_empty())
+    pub fn is_empty(&self) -> bool {
+        self.record().lifted.is_empty()
     }
 
     /// The parameters with which to bind the statement again, if only its uses of the time keep it out of the cache.
@@ -146,7 +168,7 @@ impl Parameters {
         if record.is_single_use || record.left_over.is_empty() || !record.wanted.is_empty() {
             return None;
         }
-        let next = Parameters::new(record.text.clone());
+        let next = Parameters::new(record.with_cells.as_ref().unwrap_or(&record.text).clone());
         next.record().wanted = std::mem::take(&mut record.left_over);
         Some(next)
     }

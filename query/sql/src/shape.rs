@@ -1,4 +1,4 @@
-//! The shape of a text: what is left of it without the values of its literals and parameters. Queries of one shape share a plan.
+//! The shape of a text: what is left of it without the values of its literals and parameters. Statements of one shape share a plan.
 //!
 //! A shape is found without the parser's tokenizer, in a fraction of a microsecond. What may not be read so has no literals: its shape is the
 //! whole text. Comments and a final semicolon are not part of a shape, and the sign of a number belongs to its value.
@@ -32,13 +32,17 @@ pub struct Shape {
     pub(crate) spellings: Vec<(usize, String)>,
     /// Whether it comes from [`Shape::under`].
     internal: bool,
+    /// How many of the first literals are the cells of a VALUES list that has nothing else. The key has only its first row.
+    pub(crate) cells: usize,
+    /// The text was not taken apart.
+    pub(crate) is_whole: bool,
 }
 
 impl Source<'_> {
     /// As [`Shape::of`].
     #[must_use]
     pub fn shape(self) -> Shape {
-        Shape::beginning(self, &["SELECT", "WITH"])
+        Shape::beginning(self, &["SELECT", "WITH", "INSERT", "UPDATE", "DELETE", "REPLACE", "MERGE"])
     }
 
     /// As [`Shape::of_change`].
@@ -48,7 +52,7 @@ impl Source<'_> {
 }
 
 impl Shape {
-    /// The shape of a text that is a query.
+    /// The shape of a text that is a query or DML.
     #[must_use]
     pub fn of(text: &str) -> Shape {
         Source::of(text).shape()
@@ -80,7 +84,7 @@ impl Shape {
 
     fn beginning(source: Source<'_>, words: &[&str]) -> Shape {
         let Source { text, dialect, .. } = source;
-        let whole = || Shape { key: text.to_owned(), dialect, ..Shape::default() };
+        let whole = || Shape { key: text.to_owned(), dialect, is_whole: true, ..Shape::default() };
         let mut reader = Reader { text, at: 0, copied: 0, shape: Shape { dialect, ..Shape::default() } };
         if text.len() <= MAX_TEXT && reader.read(words).is_some() { reader.shape } else { whole() }
     }
@@ -126,6 +130,12 @@ impl Shape {
         let mut literals = self.literals.clone();
         self.parameters.iter().zip(values).for_each(|(at, value)| literals[*at] = value.clone());
         Some(Cow::Owned(literals))
+    }
+
+    /// The shape of the text after its VALUES list of constants.
+    pub(crate) fn without_cells(&self) -> Shape {
+        let spellings = self.spellings.iter().map(|(at, spelling)| (at - self.cells, spelling.clone())).collect();
+        Shape { literals: self.literals[self.cells..].to_vec(), spellings, dialect: self.dialect, ..Shape::default() }
     }
 
     /// Where the literals are for the parser, which counts lines and characters.
@@ -201,10 +211,79 @@ impl Reader<'_> {
                 self.at += bytes[start..].iter().take_while(|byte| in_word(**byte)).count();
                 // The mark of another kind of string, such as `e'\n'`.
                 (bytes.get(self.at) != Some(&b'\'')).then_some(())?;
+                if self.shape.literals.is_empty() && bytes[start..self.at].eq_ignore_ascii_case(b"VALUES") {
+                    self.values();
+                }
             }
             _ => self.at += 1,
         }
         Some(())
+    }
+
+    /// Reads the rows after VALUES if they have only constants, so that their number and their NULLs are not part of the shape.
+    fn values(&mut self) {
+        let start = self.at;
+        let mut rows = Reader { text: self.text, at: start, copied: start, shape: Shape::default() };
+        let Some(width) = rows.rows() else { return };
+        let key = [&self.shape.key, &self.text[self.copied..start], "(", &String::from(LITERAL).repeat(width), ")"].concat();
+        self.shape =
+            Shape { key, dialect: self.shape.dialect, cells: rows.shape.literals.len(), spellings: vec![], ..rows.shape };
+        (self.at, self.copied) = (rows.at, rows.at);
+    }
+
+    /// Returns the width of the rows.
+    fn rows(&mut self) -> Option<usize> {
+        let mut width = 0;
+        loop {
+            let before = self.shape.literals.len();
+            self.takes(b'(').then(|| self.cell())??;
+            while self.takes(b',') {
+                self.cell()?;
+            }
+            let own = self.shape.literals.len() - before;
+            (self.takes(b')') && (before == 0 || own == width)).then_some(())?;
+            width = own;
+            if !self.takes(b',') {
+                return Some(width);
+            }
+        }
+    }
+
+    fn blanks(&self) -> usize {
+        self.text.as_bytes()[self.at..].iter().take_while(|byte| matches!(byte, b' ' | b'\t' | b'\n' | b'\r')).count()
+    }
+
+    fn takes(&mut self, symbol: u8) -> bool {
+        let at = self.at + self.blanks();
+        let is_next = self.text.as_bytes().get(at) == Some(&symbol);
+        if is_next {
+            self.at = at + 1;
+        }
+        is_next
+    }
+
+    fn cell(&mut self) -> Option<()> {
+        const WORDS: [(&str, DataType, Value); 3] = [
+            ("NULL", DataType::Null, Value::Null),
+            ("TRUE", DataType::Bool, Value::Bool(true)),
+            ("FALSE", DataType::Bool, Value::Bool(false)),
+        ];
+        self.at += self.blanks();
+        let (start, rest) = (self.at, &self.text.as_bytes()[self.at..]);
+        self.copied = start;
+        self.shape.key.clear();
+        match rest {
+            [b'\'' | b'?' | b'0'..=b'9', ..] | [b'x' | b'X', b'\'', ..] => self.part(rest[0])?,
+            [b'-', b'0'..=b'9', ..] => self.negative_number()?,
+            _ => {
+                let is_next = |word: &str| rest.get(..word.len()).is_some_and(|own| own.eq_ignore_ascii_case(word.as_bytes()));
+                let (word, ty, value) = WORDS.into_iter().find(|(word, ..)| is_next(word))?;
+                self.at += word.len();
+                self.add(Literal { ty, value }, start, start);
+            }
+        }
+        // The sign of `-0` is not part of its value.
+        self.shape.key.starts_with(LITERAL).then_some(())
     }
 
     /// Adds a literal that began at `start`, and has its token at `place`.
@@ -271,6 +350,7 @@ impl Reader<'_> {
         let negated = match value {
             Value::Int(value @ 1..) => Value::Int(-value),
             Value::Decimal(value @ 1..) => Value::Decimal(-value),
+            Value::Float(value) if value > 0.0 => Value::Float(-value),
             value => {
                 self.add(Literal { ty, value }, start + 1, start + 1);
                 return Some(());
@@ -345,15 +425,24 @@ mod tests {
         let text = "SELECT 'é',\n 12 FROM t";
         let places: Vec<(u64, u64)> = shape(text).locations(text).iter().map(|place| (place.line, place.column)).collect();
         assert_eq!(places, [(1, 8), (2, 2)]);
-        for whole in
-            ["INSERT INTO t VALUES (1)", "SELECT e'0'", "SELECT 1 /*! 2 */", "SELECT 1_000", "SELECT 1; SELECT 2", "SELECT 'a"]
-        {
+        for whole in ["SET @a = 1", "SELECT e'0'", "SELECT 1 /*! 2 */", "SELECT 1_000", "SELECT 1; SELECT 2", "SELECT 'a"] {
             assert_eq!((shape(whole).key(), shape(whole).literals.len()), (whole, 0), "{whole}");
         }
         let int = |value| Literal { ty: DataType::Int64, value: Value::Int(value) };
         let prepared = shape("SELECT a FROM t1 WHERE b = ? AND c = 'x'").with_values(&[int(5)]).unwrap();
         assert_eq!((prepared.key(), &prepared.literals[0]), (one.key(), &int(5)));
         assert_eq!(shape("SELECT ?").with_values(&[]), None);
+    }
+
+    #[test]
+    fn the_rows_of_values_are_not_part_of_a_shape() {
+        let one = Shape::of("INSERT INTO t VALUES (1, 'a') ON DUPLICATE KEY UPDATE n = 2");
+        let more = Shape::of("INSERT INTO t VALUES(-1.5,null),\n (?, X'00') ON DUPLICATE KEY UPDATE n = 007;");
+        assert_eq!((one.key(), one.cells, more.cells), (more.key(), 2, 4));
+        assert_eq!(more.without_cells().spellings, [(0, "007".to_owned())]);
+        for rows in ["(1), (now())", "(1), (2, 3)", "(-0)", "(1 + 2)", "(nullif(1, 2))", "('a' 'b')", "()"] {
+            assert_eq!(Shape::of(&format!("INSERT INTO t VALUES {rows}")).cells, 0, "{rows}");
+        }
     }
 
     #[test]

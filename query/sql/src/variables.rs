@@ -240,7 +240,7 @@ mod tests {
     fn the_query_of_create_table_is_inlined() {
         let values = [(Variable::Account, Literal { ty: DataType::Utf8, value: Value::Str("ada".to_owned()) })];
         let session = SessionNames::default();
-        let catalog = OneTable { table: None, session: &session, values: &values };
+        let catalog = OneTable { table: None, session: &session, values: &values, parameters: None };
         for columns in ["", "(a TEXT DEFAULT ((SELECT user())), b INT AS (1), CHECK (a = user()))"] {
             for query in ["AS SELECT user()", "SELECT user()", "(SELECT user())", "WITH w AS (SELECT user()) SELECT * FROM w"] {
                 let sql = format!("/* dialect: mysql */ CREATE TABLE c {columns} {query}");

@@ -198,7 +198,7 @@ fn finish_column(mut def: TableDef, ordinal: usize) -> TableDef {
     let bind = |itself: bool| {
         let scope = expressions::scope(&def, |at| (!is_generated(&def, at) || itself && at == ordinal).then_some(at));
         let bound = expressions::bind(&def, &SessionNames::default(), RowValue::Expression(text.clone(), scope));
-        bound.map(|(_, timeless)| timeless).map_err(|error| error.cause())
+        bound.map(|(_, is_immutable)| is_immutable).map_err(|error| error.cause())
     };
     let is_default =
         || expressions::bind(&def, &SessionNames::default(), RowValue::Expression(text.clone(), Arc::default())).is_ok();

@@ -114,6 +114,9 @@ impl Dispatcher {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
+        if let Some(cached) = &self.cached {
+            return self.invoke(cached, cancel, progress, out);
+        }
         if let Some(parts) = stoa_sql::with_changes(statement)? {
             return self.run_with_changes(&parts, cancel, progress, out);
         }
@@ -122,7 +125,7 @@ impl Dispatcher {
         }
         let as_mysql = if self.cx().client.mysql { show::of_mysql(statement) } else { None };
         let statement = as_mysql.as_ref().unwrap_or(statement);
-        let numbered = statement.with_numbers(&mut |call| self.writes().numbering().number(call, cancel))?;
+        let numbered = statement.with_sequence_values(&mut |call| self.writes().numbering().number(call, cancel))?;
         let statement = numbered.as_ref().unwrap_or(statement);
         self.queries().check_safe_update(statement)?;
         let _sequences = self.writes().sequence_scope(statement, cancel);
@@ -133,8 +136,7 @@ impl Dispatcher {
         let done = |message: String| Ok(Outcome::Done(message));
         let outcome = match statement {
             Statement::Query(query) => {
-                let (query, values) = self.queries().compile_query(statement, query)?;
-                return self.queries().run(&query, &values, cancel, progress, out);
+                return self.invoke(&self.queries().compile_query(statement, query)?, cancel, progress, out);
             }
             Statement::Explain { query, analyze, json } => explain::run(self.writes(), query, (*analyze, *json), cancel),
             Statement::CreateTable(table) => done(create::create_table(self.writes(), table, cancel)?),
@@ -179,7 +181,7 @@ impl Dispatcher {
             #[cfg(not(feature = "backup"))]
             Statement::Admin(command) => self.store().administer(&self.cx().client.file_access.confine(command)?, cancel),
             Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
-                run::statement(self.writes(), statement, cancel)
+                return self.invoke(&run::invocation(self.writes(), statement)?, cancel, progress, out);
             }
             Statement::Begin { .. } | Statement::BeginIsolated { .. } => {
                 done(open::statement(self.transactions(), statement, cancel)?)
@@ -294,7 +296,7 @@ impl Dispatcher {
     }
 }
 
-fn with_visible_names(outcome: Outcome) -> Outcome {
+pub(super) fn with_visible_names(outcome: Outcome) -> Outcome {
     match outcome {
         Outcome::Done(message) => Outcome::Done(visible::visible(&message)),
         Outcome::Plan(text) => Outcome::Plan(visible::visible(&text)),

@@ -34,6 +34,7 @@ use self::named::NamedStatement;
 use crate::context::Context;
 use crate::ddl::{Ddl, temporary};
 use crate::names::Namespace;
+use crate::plan_cache::Invocation;
 use crate::statements::Queries;
 use crate::transaction::Transactions;
 use crate::transaction::limits::Workload;
@@ -57,6 +58,8 @@ struct Dispatcher {
     prepared: Arc<Mutex<BTreeMap<String, Arc<NamedStatement>>>>,
     /// The stored functions and dependent views that were skipped, in lower case.
     skipped_objects: Arc<Mutex<BTreeSet<String>>>,
+    /// Present in the copy that dispatches the outline of a cached statement.
+    cached: Option<Arc<Invocation>>,
 }
 
 impl Session {
@@ -74,7 +77,7 @@ impl Session {
 impl Dispatcher {
     fn new(cx: Context) -> Dispatcher {
         let (used, prepared, skipped_objects) = Default::default();
-        Dispatcher { writes: Writes::new(Namespace::new(cx, temporary::discard)), used, prepared, skipped_objects }
+        Dispatcher { writes: Writes::new(Namespace::new(cx, temporary::discard)), used, prepared, skipped_objects, cached: None }
     }
 
     fn writes(&self) -> &Writes {

@@ -187,7 +187,7 @@ impl Dispatcher {
         let without = vec![Literal { ty: DataType::Null, value: Value::Null }; prepared.parameters()];
         let statement = session.names().own_names(prepared.bind(&without)?);
         // Describing a statement advances no sequence.
-        let statement = statement.with_numbers(&mut |_| Ok::<_, Error>(0))?.unwrap_or(statement);
+        let statement = statement.with_sequence_values(&mut |_| Ok::<_, Error>(0))?.unwrap_or(statement);
         let bind = || {
             let files = session.queries().with_file_tables(&statement)?;
             let (queries, statement) =

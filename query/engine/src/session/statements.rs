@@ -1,12 +1,17 @@
 //! From a client's text to single statements: splitting, the plan cache, and the settings that apply to top-level statements only.
 
+use std::sync::Arc;
+
 use stoa_exec::{CancelToken, Progress, Relay};
 use stoa_plan::Value;
 use stoa_sql::{Access, ParsedStatement, Shape, Source, SourceBuf, Statement};
 
 use super::Dispatcher;
+use super::dispatch::with_visible_names;
 use crate::consumer::{Out, propagate_consumer_error};
+use crate::plan_cache::{Body, Invocation};
 use crate::visible;
+use crate::writes::run;
 use crate::{Error, Outcome, Result, Session};
 
 /// One attempt of a top-level statement.
@@ -99,19 +104,35 @@ impl Dispatcher {
         out: &mut Out<'_>,
     ) -> Option<Result<()>> {
         let queries = self.queries();
-        let (entry, values) = queries.cached(shape, (!shape.is_unbound()).then(|| shape.literals())?, None)?;
-        let done = if cancel.check().is_ok()
-            && let Some(found) = queries.found(&entry.query, &values, cancel)
+        let (entry, invocation) = queries.cached(shape, (!shape.is_unbound()).then(|| shape.literals())?, None)?;
+        let done = if let Body::Query(query) = &*entry.body
+            && cancel.check().is_ok()
+            && let Some(found) = queries.found(query, &invocation.values, cancel)
         {
             found.and_then(|(schema, batches)| out.send(Outcome::Rows { schema, batches }))
-        } else if queries.is_outgrown(&entry) || !self.transactions().locks().can_read_now(self.store(), &entry.query.plan) {
-            return None;
         } else {
+            // The outline passes the same checks as a parsed statement.
+            let session = queries.can_start(&entry).then(|| Dispatcher { cached: Some(Arc::new(invocation)), ..self.clone() })?;
             self.run_top_level(&entry.outline, "", cancel, out, &|cancel, out| {
-                self.cx().catch_panic(|| queries.run(&entry.query, &values, cancel, progress, out))
+                self.cx().catch_panic(|| session.dispatch(&entry.outline, "", cancel, progress, out))
             })
         };
         (!done.as_ref().is_err_and(Error::is_altered)).then_some(done)
+    }
+
+    /// Runs a compiled statement, cached or not.
+    pub(super) fn invoke(
+        &self,
+        invocation: &Invocation,
+        cancel: &CancelToken,
+        progress: &Progress,
+        out: &mut Out<'_>,
+    ) -> Result<()> {
+        let Invocation { body, values, rows } = invocation;
+        match &**body {
+            Body::Query(query) => self.queries().run(query, values, cancel, progress, out),
+            Body::Write(plan) => out.send(with_visible_names(run::run(self.writes(), plan, values, rows.as_ref(), cancel)?)),
+        }
     }
 
     /// Marks a statement that is all of a text, so that its compiled form is cached.

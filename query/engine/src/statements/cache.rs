@@ -15,13 +15,11 @@ use stoa_plan::Literal;
 use stoa_sql::{Catalog, Shape};
 
 use super::Queries;
-use crate::plan_cache::{BindSettings, Compiled, Dependencies, Key, PlanBasis, Requirement, Resolution, Values};
+use crate::plan_cache::{BindSettings, Body, Compiled, Dependencies, Invocation, Key, PlanBasis, Requirement, Resolution};
+use crate::write_plan::{Source, WritePlan};
 
 /// Tables with fewer rows count as this large: any plan is fast on them.
 const MIN_ROWS: u64 = 1000;
-
-/// A compiled statement, with the values of its parameters for one execution.
-pub(crate) type Hit = (Arc<Compiled>, Values);
 
 impl Queries {
     pub(crate) fn bind_settings(&self) -> BindSettings {
@@ -31,6 +29,7 @@ impl Queries {
             native_types: effective.native_types,
             keeps_result_types: self.keeps_result_types,
             optimizer: effective.optimizer,
+            safe_updates: effective.safe_updates,
         }
     }
 
@@ -55,12 +54,23 @@ impl Queries {
     }
 
     /// The cached statement for a text of this shape with these literals. `last` is tried first.
-    pub(crate) fn cached(&self, shape: &Shape, literals: &[Literal], last: Option<&Arc<Compiled>>) -> Option<Hit> {
+    pub(crate) fn cached(
+        &self,
+        shape: &Shape,
+        literals: &[Literal],
+        last: Option<&Arc<Compiled>>,
+    ) -> Option<(Arc<Compiled>, Invocation)> {
         let (key, basis) = self.cache_key(shape)?;
         let hit = |entry: &Arc<Compiled>| {
             let is_right = entry.key == key && entry.sharing.has_spellings_of(shape) && self.is_valid(entry, &basis);
             let values = is_right.then(|| entry.sharing.values_in(literals, &self.view_with(key.settings)))??;
-            self.meets(&entry.requirements).then(|| (entry.clone(), values))
+            let rows = match &*entry.body {
+                Body::Write(WritePlan { source: Source::Literals(decoder), .. }) => {
+                    Some(decoder.read(entry.sharing.split(literals).0)?)
+                }
+                _ => None,
+            };
+            self.meets(&entry.requirements).then(|| (entry.clone(), Invocation { body: entry.body.clone(), values, rows }))
         };
         last.and_then(hit).or_else(|| self.store().plans().get(&key)?.iter().find_map(|(entry, _)| hit(entry)))
     }
@@ -74,7 +84,7 @@ impl Queries {
     }
 
     fn is_valid(&self, entry: &Compiled, basis: &PlanBasis) -> bool {
-        let Dependencies { names, schemas, scope, target, version, are_unknown, .. } = &entry.dependencies;
+        let Dependencies { names, schemas, scope, target, version, .. } = &entry.dependencies;
         if entry.is_stale.load(Ordering::Relaxed) || scope.as_ref().is_some_and(|scope| *scope != basis.scope) {
             return false;
         }
@@ -83,8 +93,7 @@ impl Queries {
         let holds = if is_current {
             entry.key.owner.is_none() || names.iter().all(|(name, found)| self.temporary_resolution(name) == found.temporary)
         } else {
-            !are_unknown
-                && *target == self.store().plan_target()
+            *target == self.store().plan_target()
                 && names.iter().all(|(name, found)| self.resolution(name) == *found)
                 && schemas.iter().all(|(name, is_default)| self.view().is_default_schema(name) == *is_default)
         };
@@ -105,8 +114,14 @@ impl Queries {
         Resolution { temporary: self.temporary_resolution(name), table: self.store().table(name), view: self.store().view(name) }
     }
 
+    /// Whether a cached statement can start. Otherwise it is compiled again, which also waits for table locks.
+    pub(crate) fn can_start(&self, entry: &Compiled) -> bool {
+        let can_read = |plan| self.transactions().locks().can_read_now(self.store(), plan);
+        !self.is_outgrown(entry) && entry.body.source().is_none_or(can_read)
+    }
+
     /// Whether a table has doubled or halved since a statement was compiled. The entry is then not found again.
-    pub(crate) fn is_outgrown(&self, entry: &Compiled) -> bool {
+    fn is_outgrown(&self, entry: &Compiled) -> bool {
         let differs = |(table, then): &(String, u64)| {
             let [now, then] = [self.store().row_count(table).unwrap_or(*then), *then].map(|rows| rows.max(MIN_ROWS));
             now / 2 >= then || then / 2 >= now

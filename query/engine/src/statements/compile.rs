@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use stoa_exec::SmallQuery;
 use stoa_plan::Query;
@@ -15,7 +16,7 @@ use stoa_sql::internal::Parameters;
 use stoa_sql::{QueryText, Shape, Sharing, Statement};
 
 use super::{Queries, for_update};
-use crate::plan_cache::{Compiled, CompiledQuery, Dependencies, Key, PlanBasis, Requirement, ResultMetadata, Values};
+use crate::plan_cache::{Body, Compiled, CompiledQuery, Dependencies, Invocation, Key, PlanBasis, Requirement};
 use crate::{Error, Result};
 
 /// What compiling one statement has used.
@@ -34,10 +35,13 @@ pub(crate) struct Notes {
     pub requirements: BTreeSet<Requirement>,
 }
 
-/// A body with what it was compiled from.
-struct Attempt<T> {
-    body: T,
-    recording: Arc<Recording>,
+/// Makes the body of a statement, and the rows of its [`Invocation`].
+pub(crate) type Compile<'a> = dyn Fn(&Queries) -> Result<(Body, Option<RecordBatch>)> + 'a;
+
+/// A statement with what it was compiled from.
+struct Attempt {
+    invocation: Invocation,
+    notes: Notes,
     /// `None` if it is right for one execution only.
     sharing: Option<Sharing>,
 }
@@ -57,39 +61,44 @@ impl Queries {
         }
     }
 
-    /// Compiles a query, and returns it with the values of its parameters.
-    pub(crate) fn compile_query(&self, statement: &Statement, text: &QueryText) -> Result<(Arc<CompiledQuery>, Values)> {
-        let compile = |queries: &Queries| queries.query_body(text).map(Arc::new);
-        let (Some(parameters), Some((key, basis))) = (text.parameters(), text.shape().and_then(|shape| self.cache_key(shape)))
-        else {
-            return Ok((compile(self)?, vec![]));
+    /// Compiles a query.
+    pub(crate) fn compile_query(&self, statement: &Statement, text: &QueryText) -> Result<Invocation> {
+        self.compile(statement, &|queries| Ok((Body::Query(queries.query_body(text)?), None)))
+    }
+
+    /// Compiles a statement with `compile`, which may be called more than once.
+    pub(crate) fn compile(&self, statement: &Statement, compile: &Compile<'_>) -> Result<Invocation> {
+        let once = || compile(self).map(|(body, rows)| Invocation { body: Arc::new(body), values: vec![], rows });
+        let Some((key, parameters)) = statement.shape().and_then(|(shape, own)| Some((self.cache_key(shape)?, own))) else {
+            return once();
         };
         self.store().plans().count_compilation();
-        let mut attempt = match self.attempt(parameters.clone(), &compile) {
+        let mut attempt = match self.attempt(parameters.clone(), compile) {
             // The binder may need a constant where it got a parameter.
-            Err(Error::Sql(_)) if parameters.cover_session() => return Ok((compile(self)?, vec![])),
+            Err(Error::Sql(_)) if !parameters.is_empty() => return once(),
             attempt => attempt?,
         };
         if attempt.sharing.is_none()
             && let Some(parameters) = parameters.second_attempt()
-            && let Ok(second @ Attempt { sharing: Some(_), .. }) = self.attempt(parameters, &compile)
+            && let Ok(second @ Attempt { sharing: Some(_), .. }) = self.attempt(parameters, compile)
         {
             attempt = second;
         }
-        let Attempt { body, recording, sharing } = attempt;
+        let Attempt { invocation, notes, sharing } = attempt;
         if let Some(sharing) = sharing {
-            let notes = std::mem::take(&mut *recording.notes.lock());
-            self.store_entry((key, basis), statement.outline(), sharing, Some(notes), body.clone());
+            self.store_entry(key, statement.outline(), sharing, notes, invocation.body.clone());
         }
-        Ok((body, recording.parameters.values()))
+        Ok(invocation)
     }
 
-    fn attempt<T>(&self, parameters: Parameters, compile: &dyn Fn(&Queries) -> Result<T>) -> Result<Attempt<T>> {
+    fn attempt(&self, parameters: Parameters, compile: &Compile<'_>) -> Result<Attempt> {
         let clock = || UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as i64;
         let now = self.cx().variables.timestamp().unwrap_or_else(clock);
         let recording = Arc::new(Recording { parameters, now, notes: Mutex::default() });
-        let body = compile(&Queries { recording: Some(recording.clone()), ..self.clone() })?;
-        Ok(Attempt { body, sharing: recording.parameters.sharing(), recording })
+        let (body, rows) = compile(&Queries { recording: Some(recording.clone()), ..self.clone() })?;
+        let invocation = Invocation { body: Arc::new(body), values: recording.parameters.values(), rows };
+        let notes = std::mem::take(&mut *recording.notes.lock());
+        Ok(Attempt { invocation, notes, sharing: recording.parameters.sharing() })
     }
 
     fn query_body(&self, text: &QueryText) -> Result<CompiledQuery> {
@@ -109,22 +118,20 @@ impl Queries {
         (key, basis): (Key<'_>, PlanBasis),
         outline: Statement,
         sharing: Sharing,
-        notes: Option<Notes>,
-        query: Arc<CompiledQuery>,
+        Notes { mut names, schemas, requirements }: Notes,
+        body: Arc<Body>,
     ) {
-        let (are_unknown, Notes { mut names, schemas, requirements }) = (notes.is_none(), notes.unwrap_or_default());
-        let scanned: BTreeSet<String> = query.plan.scans().into_iter().map(|scan| scan.table.clone()).collect();
+        let scanned: BTreeSet<String> = body.source().into_iter().flat_map(Query::scans).map(|scan| scan.table.clone()).collect();
         names.extend(scanned.iter().cloned());
         names.extend(names.iter().filter_map(|name| self.view().view.hidden(name)).collect::<Vec<_>>());
         let dependencies = Dependencies {
             names: names.into_iter().map(|name| (name.clone(), self.resolution(&name))).collect(),
             // Whether `public` is a database depends on the user's privileges.
-            scope: (are_unknown || !schemas.is_empty()).then_some(basis.scope),
+            scope: (!schemas.is_empty()).then_some(basis.scope),
             schemas: schemas.into_iter().collect(),
             target: self.store().plan_target(),
             rows: scanned.into_iter().map(|table| (table.clone(), self.store().row_count(&table).unwrap_or(0))).collect(),
             version: basis.definitions.into(),
-            are_unknown,
         };
         // Otherwise the binder may have seen other definitions.
         if self.store().plan_basis().is_some_and(|now| now.definitions == basis.definitions) {
@@ -135,39 +142,26 @@ impl Queries {
                 sharing,
                 dependencies,
                 requirements,
-                query,
+                body,
                 is_stale: false.into(),
             });
         }
     }
 
-    /// The cached plan of a part of a write.
-    pub(crate) fn cached_part(&self, shape: &Shape) -> Option<Arc<Query>> {
-        let (entry, values) = self.cached(shape, shape.literals(), None)?;
-        let is_usable = !self.is_outgrown(&entry) && self.transactions().locks().can_read_now(self.store(), &entry.query.plan);
-        is_usable.then(|| entry.query.with_values(&values))
-    }
-
-    /// Caches a part of a write that was planned on this basis.
-    pub(crate) fn store_part(&self, shape: &Shape, sharing: Sharing, basis: Option<PlanBasis>, plan: Arc<Query>) {
-        if let (Some((key @ Key { owner: None, .. }, _)), Some(basis)) = (self.cache_key(shape), basis) {
-            let query = CompiledQuery { plan, small: None, metadata: ResultMetadata::default(), locks: None };
-            self.store_entry((key, basis), Statement::Commit, sharing, None, Arc::new(query));
+    /// The plan of a query of the engine's own, which `name` identifies.
+    pub(crate) fn internal_plan(&self, name: &str, query: impl FnOnce() -> Result<Statement>) -> Result<Arc<Query>> {
+        let shape = Shape::of("").under(name);
+        let invocation = match self.cached(&shape, &[], None).filter(|(entry, _)| self.can_start(entry)) {
+            Some((_, invocation)) => Some(invocation),
+            None => match &query()?.with_shape(&shape, "") {
+                statement @ Statement::Query(text) => Some(self.compile_query(statement, text)?),
+                _ => None,
+            },
+        };
+        match invocation.as_ref().map(|own| (&*own.body, &own.values)) {
+            Some((Body::Query(query), values)) => Ok(query.with_values(values)),
+            _ => Err(Error::Invalid("expected a query".into())),
         }
-    }
-
-    /// The plan of a part of a write, cached under a text that has all that it depends on. `bind` also gives whether it is immutable.
-    pub(crate) fn kept_plan(&self, text: &str, bind: impl FnOnce() -> Result<(Query, bool)>) -> Result<Arc<Query>> {
-        let (basis, shape) = (self.store().plan_basis(), Shape::of(text).under("PART"));
-        if let Some(plan) = self.cached_part(&shape) {
-            return Ok(plan);
-        }
-        let (bound, is_immutable) = bind()?;
-        let plan = Arc::new(self.physical(bound)?);
-        if is_immutable {
-            self.store_part(&shape, Sharing::only(&shape), basis, plan.clone());
-        }
-        Ok(plan)
     }
 }
 

@@ -50,8 +50,8 @@ pub(crate) fn bind(def: &TableDef, names: &SessionNames, value: RowValue) -> Res
 /// Checks that all expressions of a definition are valid.
 pub(crate) fn check(queries: &Queries, def: &TableDef) -> Result<()> {
     let names = queries.view().session();
-    let is_timeless = |what: &str, value: RowValue| match bind(def, &names, value) {
-        Ok((_, timeless)) => Ok(timeless),
+    let is_immutable = |what: &str, value: RowValue| match bind(def, &names, value) {
+        Ok((_, immutable)) => Ok(immutable),
         Err(error) => Err(Error::Known(error.cause(), format!("table '{}', {what}: {error}", def.name))),
     };
     // Generated columns do not read each other.
@@ -59,11 +59,11 @@ pub(crate) fn check(queries: &Queries, def: &TableDef) -> Result<()> {
     for (ordinal, column) in def.columns.iter().enumerate() {
         match def.computed(ordinal) {
             Some(Computed::Default(text)) => {
-                is_timeless(&format!("DEFAULT of column '{}'", column.name), default(text, column.logical_type()))?;
+                is_immutable(&format!("DEFAULT of column '{}'", column.name), default(text, column.logical_type()))?;
             }
             Some(Computed::Generated(text)) => {
                 let what = format!("generated column '{}'", column.name);
-                if !is_timeless(&what, RowValue::Expression(text.clone(), given.clone()).cast(column.logical_type()))? {
+                if !is_immutable(&what, RowValue::Expression(text.clone(), given.clone()).cast(column.logical_type()))? {
                     let why = "its expression must be immutable";
                     return Err(Error::Invalid(format!("table '{}', {what}: {why}", def.name)));
                 }
@@ -73,7 +73,7 @@ pub(crate) fn check(queries: &Queries, def: &TableDef) -> Result<()> {
     }
     def.checks
         .iter()
-        .try_for_each(|check| is_timeless(&format!("CHECK '{}'", check.name), violation(&check.condition, &all)).map(drop))
+        .try_for_each(|check| is_immutable(&format!("CHECK '{}'", check.name), violation(&check.condition, &all)).map(drop))
 }
 
 /// The value of a new column's default in the existing rows; `None` if the expression is volatile.
@@ -97,7 +97,7 @@ pub(crate) fn initial_value(queries: &Queries, ty: DataType, text: &str) -> Resu
 /// The value of a constant TIMESTAMPTZ default. As in PostgreSQL, it is read in the time zone of the session that declares it.
 pub(crate) fn zoned_constant(queries: &Queries, ty: DataType, text: &str) -> Result<Option<stoa_plan::Value>> {
     let is_constant =
-        || bind(&TableDef::default(), &SessionNames::default(), default(text, ty)).is_ok_and(|(_, timeless)| timeless);
+        || bind(&TableDef::default(), &SessionNames::default(), default(text, ty)).is_ok_and(|(_, immutable)| immutable);
     if !ty.contains(&|ty| ty == DataType::Instant) || !is_constant() {
         return Ok(None);
     }

@@ -9,7 +9,7 @@ use stoa_sql::Shape;
 
 use super::Queries;
 use crate::history::Ended;
-use crate::plan_cache::{Compiled, CompiledQuery, Values};
+use crate::plan_cache::{Body, Compiled, CompiledQuery, Invocation, Values};
 use crate::transaction::open::Open;
 use crate::{Result, Store, Transaction};
 
@@ -29,8 +29,8 @@ impl Queries {
         if store.cluster().is_some() {
             return None;
         }
-        let (entry, values) = self.cached(shape, literals, last.take().as_ref())?;
-        let kept = &*last.insert(entry).query;
+        let (entry, Invocation { values, .. }) = self.cached(shape, literals, last.take().as_ref())?;
+        let Body::Query(kept) = &*last.insert(entry).body else { return None };
         self.transactions().has_default_modes().then_some(())?;
         let query = kept.small.as_ref().filter(|query| self.transactions().locks().can_read_now(&**store, query.plan()))?;
         if self.cx().variables.native_types()

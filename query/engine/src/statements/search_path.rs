@@ -68,7 +68,8 @@ impl Queries {
             }
             _ => self.names().without_temporary(),
         };
-        Ok(Some((names, resolved)))
+        // The lookup of the schema is not among the dependencies of a cached plan.
+        Ok(Some((names, resolved.without_shape())))
     }
 
     /// Removes default schemas from the targets. Returns the names that had one, and the others.

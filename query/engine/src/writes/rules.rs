@@ -197,7 +197,7 @@ impl Rules {
         if let Some((_, plan)) = planned.as_ref().filter(|(of, _)| *of == key) {
             return Ok(plan.clone());
         }
-        let plan = writes.queries().kept_plan(&key, || self.bind(writes, missing))?;
+        let plan = Arc::new(writes.queries().physical(self.bind(writes, missing)?.0)?);
         *planned = Some((key, plan.clone()));
         Ok(plan)
     }

@@ -13,7 +13,7 @@ use stoa_plan::{Literal, ParameterId};
 use stoa_sql::{IsolationLevel, OnDuplicate, Statement};
 
 use super::Writes;
-use super::compile::{Compiled, compile};
+use super::compile::compile;
 use super::direct_sink::DirectSink;
 use super::host::{SessionHost, with_values};
 use super::leaf_write::LeafWrite;
@@ -21,19 +21,20 @@ use super::numbers::WrittenIds;
 use super::returning::Returned;
 use super::streamed::{self, Run, Take};
 use super::target::{Origins, Target, check_same};
+use crate::plan_cache::{Body, Invocation};
 use crate::transaction::lock_waits::within;
 use crate::write_plan::{Source, Verb, WritePlan};
 use crate::{Error, Outcome, Result, Transaction, count};
 
-/// Compiles and runs an INSERT, UPDATE, DELETE or MERGE.
-pub(crate) fn statement(writes: &Writes, statement: &Statement, cancel: &CancelToken) -> Result<Outcome> {
-    let Compiled { plan, rows, .. } = compile(writes.queries(), statement, None)?;
-    run(writes, &plan, &[], rows.as_ref(), cancel)
+/// Compiles an INSERT, UPDATE, DELETE or MERGE, for the cache if it has a shape.
+pub(crate) fn invocation(writes: &Writes, statement: &Statement) -> Result<Invocation> {
+    writes.queries().compile(statement, &|queries| compile(queries, statement).map(|own| (Body::Write(own.plan), own.rows)))
 }
 
 /// Deletes all rows of a table.
 pub(crate) fn delete_all(writes: &Writes, table: &str, cancel: &CancelToken) -> Result<Outcome> {
-    statement(writes, &stoa_sql::internal_statement("DELETE FROM $table", table, &[])?, cancel)?;
+    let plan = compile(writes.queries(), &stoa_sql::internal_statement("DELETE FROM $table", table, &[])?)?.plan;
+    run(writes, &plan, &[], None, cancel)?;
     Ok(Outcome::Done(format!("table {table} is empty")))
 }
 

@@ -280,14 +280,9 @@ impl SequenceRow {
     ) -> Result<Option<SequenceRow>> {
         let beside = separate_session(store)?;
         let key = format!("SEQUENCE by{} {}", increment.unwrap_or(0), quote_identifier(sequence));
-        let plan = beside.queries().kept_plan(&key, || {
-            let template =
-                if increment.is_some() { "SELECT * FROM $table WHERE increment_by = ?" } else { "SELECT * FROM $table" };
-            match stoa_sql::internal_statement(template, sequence, increment.as_slice())? {
-                Statement::Query(query) => Ok((stoa_sql::bind_query(&query, &beside.queries().view())?, true)),
-                _ => Err(no_sequence(sequence)),
-            }
-        })?;
+        let template = if increment.is_some() { "SELECT * FROM $table WHERE increment_by = ?" } else { "SELECT * FROM $table" };
+        let query = || Ok(stoa_sql::internal_statement(template, sequence, increment.as_slice())?);
+        let plan = beside.queries().internal_plan(&key, query)?;
         Ok(SequenceRow::of(&beside.store().execute(&plan, cancel)?.batches))
     }
 }

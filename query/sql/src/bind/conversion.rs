@@ -39,7 +39,7 @@ pub(super) fn own_prefixes(literal: &Literal, written: &[Prefix]) -> Option<Vec<
 }
 
 fn is_negative(literal: &Literal) -> bool {
-    literal.ty.is_numeric() && matches!(literal.value, Value::Int(..0) | Value::Decimal(..0))
+    literal.ty.is_numeric() && matches!(literal.value, Value::Int(..0) | Value::Decimal(..0) | Value::Float(..0.0))
 }
 
 /// The literal that a constant consists of, inside the call that records its precision if there is one.
@@ -126,6 +126,9 @@ impl Conversion {
 
     /// The value of the parameter; `None` if the operand needs another plan.
     pub(super) fn apply(&self, literals: &[Literal], moment: Moment<'_>) -> Option<Literal> {
+        if let (Operand::Literal(at, _), Some(kind)) = (&self.operand, self.kind) {
+            (std::mem::discriminant(&literals.get(*at)?.ty) == kind).then_some(())?;
+        }
         if let Some(value) = self.shortcut(literals) {
             debug_assert_eq!(Some(&value), self.rebind(literals, moment).map(|(value, _)| value).as_ref());
             return Some(value);
@@ -138,13 +141,13 @@ impl Conversion {
         let Operand::Literal(at, prefixes) = &self.operand else { return None };
         let literal = literals.get(*at).filter(|_| prefixes.is_empty())?;
         match (self.usage, &literal.value) {
-            (Usage::Compared(column, _), _) if column != self.ty => None,
+            (Usage::Compared(column, _) | Usage::Stored(column), _) if column != self.ty => None,
             _ if is_bound_unchanged(literal)
                 && let Some(value) = self.typed(literal) =>
             {
                 Some(value)
             }
-            (Usage::Compared(..), Value::Int(_)) if literal.ty.is_integer() && self.ty.is_integer() => {
+            (Usage::Compared(..) | Usage::Stored(_), Value::Int(_)) if literal.ty.is_integer() && self.ty.is_integer() => {
                 converted(literal, self.ty)
             }
             _ => None,
@@ -174,10 +177,13 @@ impl Conversion {
             Operand::Session(written, digits) => {
                 binder.scopes.push(Scope::new(vec![], Clause::Items));
                 let value = binder.queries().expressions().expr(written).ok()?;
-                let keeps_digits = matches!(self.usage, Usage::Compared(..)) || binder.conversions().digits(&value) == *digits;
+                let keeps_digits = self.usage != Usage::Value || binder.conversions().digits(&value) == *digits;
                 keeps_digits.then_some(value)?
             }
         };
+        if let Usage::Stored(ty) = self.usage {
+            value = binder.conversions().stored_later(value, ty);
+        }
         if let Usage::Compared(ty, cached) = self.usage {
             let column = Expr::Column(ColumnId(0), ty);
             value = match binder.conversions().compared(cached, column.clone(), value).ok()? {

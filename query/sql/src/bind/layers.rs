@@ -140,9 +140,13 @@ pub(super) struct Expressions<'b, 'a> {
 impl<'a> Expressions<'_, 'a> {
     /// Binds a subquery.
     pub(super) fn query(&mut self, query: &Query) -> Result<Relation, SqlError> {
-        let Expressions { settings, columns, budget, subplans, scopes, namespace, lifting, variables, subqueries } = self;
-        let plans = Plans { settings, columns, budget, subplans };
-        subqueries.bind(Enclosing { plans, scopes, namespace, lifting, variables }, query)
+        self.assigning(
+            false,
+            |Expressions { settings, columns, budget, subplans, scopes, namespace, lifting, variables, subqueries }| {
+                let plans = Plans { settings, columns, budget, subplans };
+                subqueries.bind(Enclosing { plans, scopes, namespace, lifting, variables }, query)
+            },
+        )
     }
 
     pub(super) fn conversions(&self) -> Conversions<'_> {

@@ -2,9 +2,11 @@
 //!
 //! | Place | Literals | Expressions that read the session |
 //! |---|---|---|
-//! | Compared with a stored column in WHERE or ON, or listed after IN | yes | yes |
-//! | Assigned by DML, alone or as an operand of `+`, `-` or `*` | yes | yes |
-//! | A column of the statement's result | no | yes |
+//! | Compared with a stored column in WHERE or ON | yes | yes |
+//! | Listed after IN in the same places | yes | dates and times |
+//! | Assigned by SET, alone or as an operand of `+`, `-` or `*` | yes | yes |
+//! | A cell of the VALUES of an INSERT | yes | yes |
+//! | A column of the statement's result, or a default | no | yes |
 //! | Any other operand | no | dates and times, in a second attempt |
 //!
 //! The whole constant is lifted, so `ts > now() - INTERVAL 1 DAY` compares `ts` with one value, as scans need it.
@@ -20,7 +22,7 @@ use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, ParameterId, Query,
 
 use super::conversion::{constant, constant_mut, own_prefixes, prefixed_literal};
 use super::scope::Clause;
-use super::{Conversions, Lifter, Sharing, zones};
+use super::{Conversions, Expressions, Lifter, Sharing, zones};
 use crate::dialect::SqlMode;
 use crate::parameters::{Conversion, FIRST, Input, Lifted, Located, Operand, Parameters, Read, Record, Usage};
 use crate::{Shape, walk};
@@ -37,6 +39,12 @@ pub(super) struct Lifting {
     parameters: Parameters,
     /// Whether the positions of its syntax are those of the statement's text.
     has_literals: bool,
+    /// A value of SET is being bound, outside of its subqueries.
+    is_assigning: bool,
+    /// The items of an IN list are being lifted.
+    is_listing: bool,
+    /// The statement compares the first column of a unique key with a parameter.
+    selects_key: bool,
     /// The positions of the result columns that read the session.
     outputs: Vec<Span>,
     /// The times that have not been lifted, each after the number of reads that preceded it.
@@ -45,21 +53,32 @@ pub(super) struct Lifting {
 
 impl Lifting {
     pub(super) fn of(parameters: &Parameters) -> Lifting {
-        Lifting { parameters: parameters.clone(), has_literals: false, outputs: vec![], times: vec![] }
+        Lifting {
+            parameters: parameters.clone(),
+            has_literals: false,
+            is_assigning: false,
+            is_listing: false,
+            selects_key: false,
+            outputs: vec![],
+            times: vec![],
+        }
     }
 
     /// For the literals of a text only.
     pub(super) fn new(shape: &Shape, text: &str) -> Option<Lifting> {
         let located = Located { shape: shape.clone(), locations: shape.locations(text) };
         let mut lifting = Lifting::of(&Parameters::new(Arc::new(located)));
-        lifting.begin_text();
+        lifting.begin_text(false);
         lifting.has_literals.then_some(lifting)
     }
 
     /// Notes that the binder reads the statement's own text.
-    pub(super) fn begin_text(&mut self) {
-        let text = &self.parameters.record().text;
-        self.has_literals = text.locations.len() <= MAX_LITERALS && text.locations.len() == text.shape.literals.len();
+    pub(super) fn begin_text(&mut self, changes_rows: bool) {
+        let mut record = self.parameters.record();
+        let Located { shape, locations } = &*record.text;
+        self.has_literals = locations.len() <= MAX_LITERALS && locations.len() == shape.literals.len();
+        // Queries are repeated with the same values, but a long INSERT is not.
+        record.is_single_use |= changes_rows && !self.has_literals;
     }
 
     pub(super) fn parameters(&self) -> Parameters {
@@ -91,9 +110,9 @@ impl Lifting {
     pub(super) fn finish(self, query: &mut Query, scans: usize) {
         let mut record = self.parameters.record();
         record.left_over.extend(self.times.into_iter().map(|(_, span, written)| (span, written)));
-        // The order of joins depends on the estimates for ranges.
-        if scans > 1 {
-            record.pin(|_, conversion| matches!(conversion.usage, Usage::Compared(_, op) if op != BinaryOp::Eq));
+        // The order of joins depends on the estimates for ranges, unless a key decides it.
+        if scans > 1 && !self.selects_key {
+            record.pin(|lifted| matches!(lifted.conversion.usage, Usage::Compared(_, op) if op != BinaryOp::Eq));
         }
         record.inline_fixed(query);
     }
@@ -179,6 +198,16 @@ impl Conversions<'_> {
     }
 }
 
+impl Expressions<'_, '_> {
+    /// Binds a value of SET, or a subquery, which is not one.
+    pub(super) fn assigning<T>(&mut self, is_assigning: bool, bind: impl FnOnce(&mut Self) -> T) -> T {
+        let outside = self.lifting.as_mut().is_some_and(|lifting| std::mem::replace(&mut lifting.is_assigning, is_assigning));
+        let bound = bind(self);
+        self.lifting.iter_mut().for_each(|lifting| lifting.is_assigning = outside);
+        bound
+    }
+}
+
 impl Lifter<'_> {
     fn conversions(&self) -> Conversions<'_> {
         Conversions { settings: self.settings, columns: self.columns }
@@ -234,6 +263,7 @@ impl Lifter<'_> {
 
     /// The same for the items of `column IN (...)`.
     pub(super) fn lifted_list(&mut self, mut test: Expr, written: &[Ast]) -> Expr {
+        self.lifting.iter_mut().for_each(|lifting| lifting.is_listing = true);
         match (&mut test, written) {
             (Expr::Binary { op: BinaryOp::Eq, left, right, .. }, [only]) => self.lift_compared(left, BinaryOp::Eq, right, only),
             (Expr::InList { input, list, .. }, _) if list.len() == written.len() && list.iter().all(is_constant) => {
@@ -243,6 +273,7 @@ impl Lifter<'_> {
             }
             _ => {}
         }
+        self.lifting.iter_mut().for_each(|lifting| lifting.is_listing = false);
         test
     }
 
@@ -255,6 +286,22 @@ impl Lifter<'_> {
         if !(is_stored && self.lift_literal(value, written, usage, None)) && (is_stored || is_temporal(column.data_type())) {
             self.lift_session(value, written, usage);
         }
+        let is_key = || self.columns.unique_keys.iter().any(|(key, _)| key.first() == Some(&id));
+        if op == BinaryOp::Eq
+            && matches!(value, Expr::Parameter(..))
+            && is_key()
+            && let Some(lifting) = self.lifting
+        {
+            lifting.selects_key = true;
+        }
+    }
+
+    /// A cell of VALUES, once it has been converted for a column of this type.
+    pub(super) fn lifted_cell(&mut self, mut value: Expr, written: &Ast, ty: DataType) -> Expr {
+        if self.lifting.is_some() && !self.lift_literal(&mut value, written, Usage::Stored(ty), None) {
+            self.lift_session(&mut value, written, Usage::Stored(ty));
+        }
+        value
     }
 
     /// A value of a select list, as a parameter if DML assigns it or it is a column of the result.
@@ -297,10 +344,7 @@ impl Lifter<'_> {
     }
 
     fn is_assigned(&self) -> bool {
-        self.settings.changes
-            && self.namespace.views == 0
-            && self.scopes.depth() == 1
-            && !self.settings.dialect.has(SqlMode::LATIN1)
+        self.lifting.as_ref().is_some_and(|lifting| lifting.is_assigning) && !self.settings.dialect.has(SqlMode::LATIN1)
     }
 
     /// `digits`: the precision to which a shorter DECIMAL is widened.
@@ -308,7 +352,8 @@ impl Lifter<'_> {
         if self.lift_literal(&mut value, written, Usage::Value, digits) { value } else { self.session_value(value, written) }
     }
 
-    fn session_value(&mut self, mut value: Expr, written: &Ast) -> Expr {
+    /// A value as a parameter, if it is a constant that reads the session.
+    pub(super) fn session_value(&mut self, mut value: Expr, written: &Ast) -> Expr {
         self.lift_session(&mut value, written, Usage::Value);
         value
     }
@@ -366,11 +411,17 @@ impl Lifter<'_> {
 
     /// Replaces a constant with a parameter, if its conversion can be repeated for other values.
     fn lift(&mut self, value: &mut Expr, operand: Operand, usage: Usage, ty: DataType) -> Option<ParameterId> {
-        let (settings, parameters) = (self.settings, &self.lifting.as_ref()?.parameters);
+        let (settings, Lifting { parameters, is_listing, .. }) = (self.settings, self.lifting.as_ref()?);
         let (bound, text) = (constant(value)?, parameters.record().text.clone());
         let is_literal = matches!(operand, Operand::Literal(..));
+        let kind = match operand {
+            _ if !is_listing => None,
+            Operand::Literal(at, _) => Some(std::mem::discriminant(&text.shape.literals[at].ty)),
+            Operand::Session(..) if is_temporal(ty) => None,
+            Operand::Session(..) => return None,
+        };
         let (dialect, native_types, zone) = (settings.dialect, settings.native_types, settings.session().zone);
-        let conversion = Conversion { dialect, native_types, zone, operand, usage, ty };
+        let conversion = Conversion { dialect, native_types, zone, operand, usage, kind, ty };
         let reads = conversion.reproduces(bound, &text.shape.literals, settings.moment())?;
         if !is_literal && reads.is_empty() {
             return None;

@@ -111,7 +111,7 @@ use crate::statement::ROW_COLUMN;
 use budget::Budget;
 pub use changes::{
     BoundMerge, BoundPipeline, CHANGED, DUPLICATES, PipelineField, StepKind, bind_delete, bind_duplicate_update, bind_insert,
-    bind_insert_rows, bind_merge_steps, bind_pipeline, bind_shared_delete, bind_shared_update, bind_stream, bind_update,
+    bind_merge_steps, bind_pipeline, bind_shared_delete, bind_shared_update, bind_stream, bind_update,
 };
 use columns::Columns;
 use layers::{Aggregates, Calls, Conversions, Expressions, Functions, Lifter, Plans, Queries, QueryContext};
@@ -318,7 +318,7 @@ impl<'a> Binder<'a> {
     /// Lets the literals of a text become parameters, if it is the statement that the catalog has them for.
     fn begin_text(&mut self, text: &QueryText) {
         if let Some(lifting) = self.lifting.as_mut().filter(|_| text.shape().is_some()) {
-            lifting.begin_text();
+            lifting.begin_text(self.settings.changes);
         }
     }
 

@@ -111,9 +111,12 @@ impl Queries<'_, '_> {
                     )?
                 }
             };
-            for row in &mut rows {
+            for (row, written) in rows.iter_mut().zip(&written.rows) {
                 let value = std::mem::replace(&mut row[at], super::null(ty));
-                row[at] = if types.is_some() || ty.is_json() {
+                row[at] = if types.is_some() {
+                    let value = self.conversions().stored_later(value, ty);
+                    self.expressions().lifter().lifted_cell(value, &written.content[at], ty)
+                } else if ty.is_json() {
                     self.conversions().stored_later(value, ty)
                 } else {
                     cast_later(value, ty)

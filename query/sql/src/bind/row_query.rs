@@ -115,7 +115,7 @@ impl RowQuery {
         selection: RowSelection,
         output: &[usize],
     ) -> Result<(Query, bool), SqlError> {
-        self.bind_with(table, &OneTable { table: None, session, values: &[] }, selection, output)
+        self.bind_with(table, &OneTable { table: None, session, values: &[], parameters: None }, selection, output)
     }
 
     /// As [`RowQuery::bind`], with the session functions of a catalog.
@@ -132,7 +132,8 @@ impl RowQuery {
     ) -> Result<(Query, bool), SqlError> {
         let values = session_functions().map(|(_, variable)| catalog.variable(&variable).map(|value| (variable, value)));
         let values = values.collect::<Result<Vec<_>, _>>()?;
-        self.bind_with(table, &OneTable { table: None, session: &catalog.session(), values: &values }, selection, output)
+        let catalog = OneTable { table: None, session: &catalog.session(), values: &values, parameters: catalog.parameters() };
+        self.bind_with(table, &catalog, selection, output)
     }
 
     fn bind_with(
@@ -195,10 +196,11 @@ pub fn column_references(
     session: &SessionNames,
 ) -> Result<Vec<ColumnReference>, SqlError> {
     let tokens = template::definition_tokens(expression)?;
-    let names = over_table(table, &OneTable { table: None, session, values: &[] }, &tokens, |mut binder, rows| {
-        binder.settings.native_types = native_types::is_marked(expression);
-        Ok(binder.queries().row_expression(&tokens, scope, &rows.columns)?.1)
-    })?;
+    let names =
+        over_table(table, &OneTable { table: None, session, values: &[], parameters: None }, &tokens, |mut binder, rows| {
+            binder.settings.native_types = native_types::is_marked(expression);
+            Ok(binder.queries().row_expression(&tokens, scope, &rows.columns)?.1)
+        })?;
     let (lines, mut references) = (Lines::new(expression), vec![]);
     for (ordinal, name) in names {
         let is_name = |token: &TokenWithSpan| {
@@ -298,6 +300,7 @@ impl Queries<'_, '_> {
         };
         self.scopes.push(Scope::new(names.columns.iter().map(visible).collect::<Result<_, SqlError>>()?, Clause::Items));
         let value = self.expressions().value(&written)?;
+        let value = self.expressions().lifter().session_value(value, &written);
         let is_scalar = |scope: &Scope| {
             scope.aggregates.is_empty()
                 && scope.groupings.is_empty()

@@ -152,9 +152,14 @@ impl Expressions<'_, '_> {
     pub(super) fn part_of_row(&mut self, call: &Call) -> Result<Expr, SqlError> {
         let args = plain_args(call).unwrap_or_default();
         let [Ast::Subquery(query), at, columns] = &args[..] else { return Err(SqlError::new("expected a subquery")) };
-        let known = self.scopes.current()?.rows.iter().find(|(known, _)| known == &**query).map(|(_, values)| values.clone());
-        let values = match known {
-            Some(values) => values,
+        let known = self.scopes.current()?.rows.iter().find(|(known, _)| known == &**query);
+        let values = match known.map(|(known, values)| (sqlparser::ast::Spanned::span(known), values.clone())) {
+            Some((place, values)) => {
+                if place != sqlparser::ast::Spanned::span(&**query) {
+                    self.lifter().share_no_literals();
+                }
+                values
+            }
             None => {
                 let values = self.row_of(query)?;
                 self.scopes.current()?.rows.push(((**query).clone(), values.clone()));

@@ -4,7 +4,7 @@ use stoa_plan::{Expr, Field, Literal, Node, ParameterId, Plan, Query, Subplan, S
 
 use super::conversion::{Moment, is_identical};
 use super::settings;
-use crate::parameters::{Conversion, FIRST, Input, Operand, Parameters, Read, Record};
+use crate::parameters::{Conversion, FIRST, Input, Lifted, Operand, Parameters, Read, Record};
 use crate::{Catalog, Shape};
 
 /// Which texts of a shape a plan is for.
@@ -13,6 +13,8 @@ pub struct Sharing {
     lifted: Vec<(ParameterId, Conversion)>,
     /// How many literals the shape has.
     literals: usize,
+    /// They follow any number of cells, which the plan takes as rows.
+    follows_cells: bool,
     /// Literals that must be the same, by their number.
     fixed: Vec<(usize, Literal)>,
     /// The unusual spellings among them.
@@ -31,7 +33,7 @@ impl Sharing {
     fn new(shape: &Shape, lifted: Vec<(ParameterId, Conversion)>, is_fixed: impl Fn(usize) -> bool) -> Sharing {
         let fixed = shape.literals.iter().enumerate().filter(|(at, _)| is_fixed(*at)).map(|(at, own)| (at, own.clone()));
         let spellings = shape.spellings.iter().filter(|(at, _)| is_fixed(*at)).cloned().collect();
-        Sharing { lifted, literals: shape.literals.len(), fixed: fixed.collect(), spellings, guards: vec![] }
+        Sharing { lifted, literals: shape.literals.len(), fixed: fixed.collect(), spellings, ..Sharing::default() }
     }
 
     fn is_fixed(&self, literal: usize) -> bool {
@@ -41,7 +43,16 @@ impl Sharing {
     /// Whether a text of the same shape spells the fixed literals alike. `1e3` and `10e2` are equal, but name a column differently.
     #[must_use]
     pub fn has_spellings_of(&self, shape: &Shape) -> bool {
-        shape.spellings.iter().filter(|(at, _)| self.is_fixed(*at)).eq(&self.spellings)
+        let cells = if self.follows_cells { shape.cells } else { 0 };
+        let spellings = shape.spellings.iter().filter_map(|(at, spelling)| Some((at.checked_sub(cells)?, spelling)));
+        spellings.filter(|(at, _)| self.is_fixed(*at)).eq(self.spellings.iter().map(|(at, spelling)| (*at, spelling)))
+    }
+
+    /// The literals of a text that the plan takes as rows, and the others.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn split<'l>(&self, literals: &'l [Literal]) -> (&'l [Literal], &'l [Literal]) {
+        literals.split_at(if self.follows_cells { literals.len().saturating_sub(self.literals) } else { 0 })
     }
 
     /// The values of the parameters for the literals of a text of the same shape; `None` if it needs another plan.
@@ -56,6 +67,7 @@ impl Sharing {
     pub fn values_in(&self, literals: &[Literal], session: &dyn Catalog) -> Option<Vec<(ParameterId, Literal)>> {
         let is_same = |a: &Literal, b: &Literal| a.ty == b.ty && is_identical(&a.value, &b.value);
         let holds = |(input, value): &Read| settings::read(session, input, 0).is_ok_and(|own| is_same(&own, value));
+        let literals = self.split(literals).1;
         if literals.len() != self.literals
             || !self.fixed.iter().all(|(at, fixed)| is_same(&literals[*at], fixed))
             || !self.guards.iter().all(holds)
@@ -151,8 +163,8 @@ impl Record {
     }
 
     /// Makes guards of the inputs of some parameters.
-    pub(super) fn pin(&mut self, is_chosen: impl Fn(ParameterId, &Conversion) -> bool) {
-        for lifted in self.lifted.iter_mut().filter(|lifted| !lifted.is_pinned && is_chosen(lifted.id, &lifted.conversion)) {
+    pub(super) fn pin(&mut self, is_chosen: impl Fn(&Lifted) -> bool) {
+        for lifted in self.lifted.iter_mut().filter(|lifted| !lifted.is_pinned && is_chosen(lifted)) {
             lifted.is_pinned = true;
             self.guards.extend(lifted.reads.iter().cloned());
             if let Operand::Literal(at, _) = lifted.conversion.operand {
@@ -181,6 +193,7 @@ impl Record {
     pub(super) fn sharing(&self) -> Sharing {
         let lifted = self.lifted.iter().filter(|own| own.is_used).map(|own| (own.id, own.conversion.clone()));
         let mut sharing = Sharing::new(&self.text.shape, lifted.collect(), |at| self.is_fixed(at));
+        sharing.follows_cells = self.with_cells.is_some();
         for read in &self.guards {
             if !sharing.guards.contains(read) {
                 sharing.guards.push(read.clone());
@@ -203,7 +216,7 @@ impl Parameters {
     ) -> Result<Query, E> {
         if !deciding.is_empty() {
             let mut record = self.record();
-            record.pin(|id, _| deciding.contains(&id));
+            record.pin(|lifted| deciding.contains(&lifted.id));
             record.inline_fixed(&mut query);
         }
         optimize(defined(query, self.values())).map(undefined)

@@ -13,7 +13,7 @@ use crate::lexeme::Lexemes;
 use crate::parameters::{Located, Parameters};
 use crate::parse::tree;
 use crate::rewrite;
-use crate::{Dialect, Shape, Source, SqlError, Statement, placeholders, token};
+use crate::{Delete, Dialect, Insert, Merge, Shape, Source, SqlError, Statement, Update, placeholders, token};
 
 /// A longer DML statement is parsed again when it is bound: the trees of a dump would take several times the memory of its tokens.
 const MAX_DML_TOKENS: usize = 1000;
@@ -169,17 +169,8 @@ impl QueryText {
     }
 
     /// The shape under which its compiled form may be cached. See [`Statement::with_shape`].
-    #[doc(hidden)]
-    #[must_use]
-    pub fn shape(&self) -> Option<&Shape> {
+    pub(crate) fn shape(&self) -> Option<&Shape> {
         self.located.as_ref().map(|located| &located.shape)
-    }
-
-    /// An empty record for the parameters of a text with a shape.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn parameters(&self) -> Option<Parameters> {
-        self.located.clone().map(Parameters::new)
     }
 
     /// The statement of `EXPLAIN INSERT`, `EXPLAIN UPDATE` or `EXPLAIN DELETE`.
@@ -220,13 +211,42 @@ impl Statement {
     #[doc(hidden)]
     #[must_use]
     pub fn with_shape(mut self, shape: &Shape, text: &str) -> Statement {
-        if let Statement::Query(query) = &mut self
-            && !query.changes_rows()
-            && !query.counts_found_rows
-        {
-            query.located = Some(Arc::new(Located { shape: shape.clone(), locations: shape.locations(text) }));
+        let is_cacheable = match &self {
+            Statement::Query(query) => !query.changes_rows() && !query.counts_found_rows,
+            // DML is seldom repeated with the same values.
+            _ => !shape.is_whole,
+        };
+        if let Some(source) = self.source_mut().filter(|_| is_cacheable) {
+            source.located = Some(Arc::new(Located { shape: shape.clone(), locations: shape.locations(text) }));
         }
         self
+    }
+
+    /// The shape of a marked statement, and an empty record for its parameters.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shape(&self) -> Option<(&Shape, Parameters)> {
+        let located = self.query_text()?.located.as_ref()?;
+        Some((&located.shape, Parameters::new(located.clone())))
+    }
+
+    /// The same without the mark of [`Statement::with_shape`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_shape(mut self) -> Statement {
+        self.source_mut().into_iter().for_each(|source| source.located = None);
+        self
+    }
+
+    fn source_mut(&mut self) -> Option<&mut QueryText> {
+        match self {
+            Statement::Query(source)
+            | Statement::Insert(Insert { source, .. })
+            | Statement::Update(Update { source, .. })
+            | Statement::Delete(Delete { source, .. })
+            | Statement::Merge(Merge { source, .. }) => Some(source),
+            _ => None,
+        }
     }
 
     /// What privilege checks, locks and limits need of it: the same kind and target, without a text.

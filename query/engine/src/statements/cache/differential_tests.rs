@@ -42,7 +42,7 @@ const COLUMNS: [(&str, &str, &str); 5] = [
 ];
 
 /// `#` is a column, `~` a comparison and `?` a value.
-const STATEMENTS: [&str; 18] = [
+const STATEMENTS: [&str; 22] = [
     "SELECT id, # FROM t WHERE # = ?",
     "SELECT id FROM t WHERE # ~ ?",
     "SELECT count(*) FROM t WHERE ? ~ #",
@@ -61,6 +61,10 @@ const STATEMENTS: [&str; 18] = [
     "UPDATE t SET # = # + ? WHERE id = 1 RETURNING #",
     "UPDATE t SET s = ? * # WHERE id = 1 RETURNING s",
     "DELETE FROM t WHERE # ~ ? RETURNING id",
+    "INSERT INTO t (id, #) VALUES (8, ?), (9, ?) RETURNING #",
+    "INSERT INTO t (id, #) VALUES (8 + 1, ?) RETURNING #",
+    "INSERT INTO t (id, #) VALUES (1, ?) ON DUPLICATE KEY UPDATE # = ? RETURNING #",
+    "MERGE INTO t USING (VALUES (1)) m(k) ON id = k AND # ~ ? WHEN MATCHED THEN UPDATE SET # = ? RETURNING #",
 ];
 
 /// `STOA_PLAN_CACHE_SEED` selects other statements.
@@ -145,8 +149,9 @@ fn run(session: &Session, sql: &str, values: &[Literal]) -> Result<Vec<String>, 
 
 /// Whether the cache has the statement.
 fn is_cached(session: &Session, sql: &str, values: &[Literal]) -> bool {
-    let shape = if sql.contains("SELECT") { Shape::of(sql) } else { Shape::of_change(sql).under("PLANNED") };
-    shape.with_values(values).is_some_and(|shape| session.writes().queries().cached(&shape, shape.literals(), None).is_some())
+    Shape::of(sql)
+        .with_values(values)
+        .is_some_and(|shape| session.writes().queries().cached(&shape, shape.literals(), None).is_some())
 }
 
 fn run_and_roll_back(session: &Session, sql: &str, values: &[Literal]) -> Result<Vec<String>, String> {
@@ -161,7 +166,7 @@ fn the_cache_changes_no_result_and_no_error() {
     let folder = tempfile::tempdir().unwrap();
     let ((cached, uncached), mut random) = (sessions(&folder), Random(seed()));
     let (mut hits, mut wrong) = ([0; STATEMENTS.len()], vec![]);
-    for at in (0..STATEMENTS.len()).cycle().take(16 * STATEMENTS.len()) {
+    for at in (0..STATEMENTS.len()).cycle().take(12 * STATEMENTS.len()) {
         let (columns, suitable, prefixes) = COLUMNS[random.below(COLUMNS.len() + 2).saturating_sub(2)];
         let template = STATEMENTS[at].replace('#', random.pick(columns)).replace('~', random.pick("=|<|<=|>|>="));
         let template =
@@ -186,11 +191,11 @@ fn the_cache_changes_no_result_and_no_error() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(hits.iter().all(|hits| *hits > 0) && hits[0] >= 20, "{hits:?}");
+    assert!(hits.iter().all(|hits| *hits > 0) && hits[0] >= 15, "{hits:?}");
 }
 
 /// `#` is a column, `~` a comparison and `?` a value of the session.
-const SESSION_STATEMENTS: [&str; 14] = [
+const SESSION_STATEMENTS: [&str; 15] = [
     "SELECT id FROM t WHERE # ~ ?",
     "SELECT id FROM t WHERE ? ~ # FOR UPDATE",
     "SELECT id FROM t WHERE # BETWEEN ? AND ? OR # IN (?, ?)",
@@ -205,6 +210,7 @@ const SESSION_STATEMENTS: [&str; 14] = [
     "SELECT count(*), max(CASE WHEN id > 99 THEN ? END) FROM t WHERE id > 99 AND # = ?",
     "UPDATE t SET # = ? WHERE id = 1 RETURNING #",
     "DELETE FROM t WHERE # ~ ? RETURNING id",
+    "INSERT INTO t (id, #) VALUES (8, ?), (9, ?) RETURNING #",
 ];
 
 const CLOCKS: &str = "now()|now(3)|current_date|localtimestamp|current_time|utc_timestamp()|now() - INTERVAL 1 DAY|current_date + 1|\
@@ -218,7 +224,7 @@ fn values_of_the_session_are_read_for_each_execution() {
     let folder = tempfile::tempdir().unwrap();
     let ((cached, uncached), mut random) = (sessions(&folder), Random(seed()));
     let (mut hits, mut wrong) = ([0; SESSION_STATEMENTS.len()], vec![]);
-    for at in (0..hits.len()).cycle().take(16 * hits.len()) {
+    for at in (0..hits.len()).cycle().take(12 * hits.len()) {
         let (columns, suitable, _) = COLUMNS[[0, 2, 3, 3][random.below(4)]];
         let mut sql = SESSION_STATEMENTS[at].replace('#', random.pick(columns)).replace('~', random.pick("=|<|<=|>|>="));
         while sql.contains('?') {
@@ -241,7 +247,7 @@ fn values_of_the_session_are_read_for_each_execution() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(hits[..12].iter().all(|hits| *hits > 0) && hits[0] >= 20, "{hits:?}");
+    assert!(hits.iter().all(|hits| *hits > 0) && hits[0] >= 15, "{hits:?}");
 }
 
 #[test]

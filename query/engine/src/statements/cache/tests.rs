@@ -39,9 +39,13 @@ fn counted(session: &Session, sql: &str) -> (i64, bool) {
     (number(session, sql), session.store().plans().compilations() > before)
 }
 
-fn cached_plan(session: &Session, sql: &str) -> Option<Arc<Query>> {
+fn cached_plan(session: &Session, sql: &str) -> Option<Query> {
     let shape = Shape::of(sql);
-    session.writes().queries().cached(&shape, shape.literals(), None).map(|(entry, values)| entry.query.with_values(&values))
+    session
+        .writes()
+        .queries()
+        .cached(&shape, shape.literals(), None)
+        .and_then(|(entry, own)| Some(entry.body.source()?.with_values(&own.values)))
 }
 
 #[test]
@@ -172,7 +176,7 @@ fn changes_of_one_shape_share_a_plan() {
     number(&session, "CREATE TABLE t (a INT PRIMARY KEY, n BIGINT, d DECIMAL(9,2), s TEXT)");
     number(&session, "INSERT INTO t SELECT x, x, 0, 'none' FROM generate_series(0, 9) g(x)");
     let plans = |sql: &str| {
-        let (shape, writes) = (Shape::of_change(sql).under("PLANNED"), session.writes());
+        let (shape, writes) = (Shape::of(sql), session.writes());
         session.store().plans().get(&writes.queries().cache_key(&shape).unwrap().0).map_or(0, |all| all.len())
     };
     let update = "UPDATE t SET n = n + ?, d = ?, s = ? WHERE a = ?";
@@ -254,4 +258,95 @@ fn texts_of_one_shape_share_a_plan_where_it_is_right_for_both() {
     }
     number(&session, "ALTER TABLE t ADD COLUMN more INT");
     assert_eq!(number(&session, "SELECT a + 1 FROM t WHERE a = 20"), 21);
+}
+
+/// The statements of TPC-C, sysbench and typical applications. `{n}` is a number, `{d}` an amount, `{s}` a string and `{t}` a time.
+const TRANSACTIONAL: [&str; 30] = [
+    "SELECT c FROM customer WHERE w = {n} AND d = {n} AND family = {s} ORDER BY data",
+    "SELECT balance, tax FROM customer JOIN warehouse USING (w) WHERE w = {n} AND d = {n} AND c = {n}",
+    "SELECT balance, data FROM customer WHERE w = {n} AND d = {n} AND c = {n} FOR UPDATE",
+    "SELECT c FROM customer WHERE w = {n} AND d = {n} ORDER BY c LIMIT 1 FOR UPDATE",
+    "SELECT id FROM orders WHERE status = {s} ORDER BY due, id LIMIT 1 FOR UPDATE SKIP LOCKED",
+    "SELECT count(DISTINCT i) FROM line JOIN customer s USING (w) WHERE w = {n} AND line.d = {n} AND o >= {n} AND o < {n} AND s.payments < {n}",
+    "SELECT sum(amount) FROM line WHERE w = {n} AND d = {n} AND o = {n}",
+    "SELECT * FROM orders WHERE id = {n} AND created < NOW()",
+    "SELECT * FROM orders WHERE id IN ({n}, {n}, {n}) ORDER BY id",
+    "SELECT id FROM orders WHERE due BETWEEN {t} AND {t} ORDER BY id",
+    "SELECT * FROM orders WHERE id > {n} ORDER BY id LIMIT 20",
+    "UPDATE warehouse SET ytd = ytd + {d} WHERE w = {n}",
+    "UPDATE customer SET balance = balance - {d}, payments = payments + 1, data = {s} WHERE w = {n} AND d = {n} AND c = {n}",
+    "UPDATE customer SET payments = {n}, balance = {d} WHERE w = {n} AND d = {n} AND c = {n}",
+    "UPDATE line SET delivered = now() WHERE w = {n} AND d = {n} AND o = {n}",
+    "UPDATE line SET delivered = {t} WHERE w = {n} AND d = {n} AND o = {n}",
+    "UPDATE orders SET total = total + 1, due = NOW() WHERE id = {n}",
+    "UPDATE orders SET status = {s}, touched = NOW() WHERE id = @id",
+    "DELETE FROM line WHERE w = {n} AND d = {n} AND o = {n}",
+    "INSERT INTO line VALUES ({n}, {n}, {n}, {n}, NULL, {d})",
+    "INSERT INTO line (w, d, o, i, delivered) VALUES ({n}, {n}, {n}, -{n}, {t}){rows}",
+    "INSERT INTO line VALUES ({n}, {n}, {n}, last_insert_id(), now(), {d})",
+    "INSERT INTO orders (status, created, due) VALUES ({s}, NOW(), NOW())",
+    "INSERT INTO orders (status, total) VALUES ({s}, {d})",
+    "INSERT INTO warehouse VALUES ({n}, 0, 1) ON DUPLICATE KEY UPDATE ytd = ytd + {n}",
+    "INSERT INTO warehouse (w) VALUES ({n}) ON CONFLICT (w) DO UPDATE SET tax = {n} RETURNING tax",
+    "REPLACE INTO warehouse VALUES ({n}, {d}, {d})",
+    "INSERT INTO line (w, d, o, i) SELECT w, d, c, payments FROM customer WHERE w = {n} AND c = -{n}",
+    "MERGE INTO warehouse t USING (SELECT w FROM customer WHERE c = {n} LIMIT 1) s ON t.w = s.w WHEN MATCHED THEN UPDATE SET tax = {n}",
+    "/* trace {n} */ DELETE FROM orders WHERE id = -{n};",
+];
+
+#[test]
+fn transactional_statements_are_compiled_once() {
+    let (_folder, session) = open(1 << 28);
+    let tables = "CREATE TABLE warehouse (w INT PRIMARY KEY, ytd DECIMAL(12,2), tax DECIMAL(9,2));
+        CREATE TABLE customer (w INT, d INT, c INT, family VARCHAR(16), balance DECIMAL(12,2), payments INT, data TEXT, PRIMARY KEY (w, d, c));
+        CREATE TABLE line (w INT, d INT, o INT, i INT, delivered DATETIME, amount DECIMAL(6,2), PRIMARY KEY (w, d, o));
+        CREATE TABLE orders (id BIGINT AUTO_INCREMENT PRIMARY KEY, status VARCHAR(10), total DECIMAL(9,2), due DATETIME,
+            created DATETIME DEFAULT CURRENT_TIMESTAMP, touched TIMESTAMP DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP);
+        INSERT INTO orders (status) VALUES ('first')";
+    number(&session, &format!("/* dialect: mysql */{tables}"));
+    let (mut next, mut repeated) = (0, vec![]);
+    for dialect in ["", "/* dialect: mysql */"] {
+        for (round, template) in (0..3).flat_map(|round| TRANSACTIONAL.map(|template| (round, template))) {
+            let mut sql = dialect.to_owned() + &template.replace("{rows}", &", ({n}, {n}, {n}, NULL, NULL)".repeat(round));
+            while sql.contains('{') {
+                next += 1;
+                let amount = format!("{}.25", [7, 1234, 56][round]);
+                sql = sql.replacen("{n}", &next.to_string(), 1).replace("{d}", &amount).replace("{s}", &format!("'s{next}'"));
+                sql = sql.replace("{t}", &format!("'2024-01-0{} 10:00:00'", round + 1));
+            }
+            number(&session, &format!("SET @id = {next}, timestamp = {}", 1_704_190_000 + next));
+            let before = session.store().plans().compilations();
+            session.run(&sql, &CancelToken::default(), &Progress::default(), &mut |_| Ok::<(), Error>(())).expect(&sql);
+            repeated.extend((round > 0 && session.store().plans().compilations() > before).then_some(sql));
+        }
+    }
+    assert!(repeated.is_empty(), "{repeated:#?}");
+}
+
+#[test]
+fn a_cached_write_has_one_time_and_obeys_the_modes_of_its_session() {
+    let (_folder, session) = open(1 << 28);
+    let table =
+        "CREATE TABLE t (id INT PRIMARY KEY, n INT, a DATETIME(6), b DATETIME(6) DEFAULT now(6) ON UPDATE CURRENT_TIMESTAMP(6))";
+    number(&session, &format!("/* dialect: mysql */{table}"));
+    for id in 0..3 {
+        assert_eq!(counted(&session, &format!("INSERT INTO t (id, a) VALUES ({id}, now())")).1, id == 0);
+        assert_eq!(number(&session, "SELECT count(DISTINCT a) FROM t WHERE a = b"), id + 1);
+    }
+    for id in 0..3 {
+        assert_eq!(counted(&session, &format!("UPDATE t SET a = now(), n = 1 WHERE id = {id}")).1, id == 0);
+    }
+    assert_eq!(number(&session, "SELECT count(DISTINCT a) FROM t WHERE a = b"), 3);
+
+    let update = "UPDATE t SET n = n + 1";
+    let error =
+        || session.run(update, &CancelToken::default(), &Progress::default(), &mut |_| Ok::<(), Error>(())).unwrap_err().cause();
+    number(&session, update);
+    number(&session, "SET autocommit = 0");
+    assert!(!counted(&session, update).1);
+    number(&session, "ROLLBACK; SET autocommit = 1; BEGIN READ ONLY");
+    assert_eq!(error(), stoa_error::Cause::ReadOnly);
+    number(&session, "ROLLBACK; SET sql_safe_updates = ON");
+    assert_eq!(error(), stoa_error::Cause::UnsafeUpdate);
+    assert_eq!(number(&session, "SELECT sum(n) FROM t"), 6);
 }

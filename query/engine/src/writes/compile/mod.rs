@@ -21,8 +21,8 @@ use stoa_plan::functions::{Function, JsonFunction};
 use stoa_plan::write::internal::split_casts;
 use stoa_plan::write::{Write, WriteKind, ordered_by_address};
 use stoa_plan::{ColumnId, Expr, Node, Plan, Query};
-use stoa_sql::internal::{BoundMerge, LiteralRows, StepKind, bind_insert_rows, bind_merge_steps};
-use stoa_sql::{Delete, Insert, Merge, OnDuplicate, Shape, Sharing, Statement, Update};
+use stoa_sql::internal::{BoundMerge, LiteralRows, StepKind, bind_merge_steps};
+use stoa_sql::{Catalog, Delete, Insert, Merge, OnDuplicate, Statement, Update};
 
 use self::steps::{Clause, update_kind};
 use super::numbers;
@@ -37,10 +37,6 @@ pub(crate) use stream::{StreamSpec, compile_stream};
 /// The result of [`compile`].
 pub(crate) struct Compiled {
     pub plan: WritePlan,
-    /// The texts of the shape that the plan is right for.
-    pub sharing: Sharing,
-    /// Whether compiling again would give the same plan, as long as the catalog is unchanged.
-    pub timeless: bool,
     /// The rows of the statement, if the plan's source is [`Source::Literals`].
     pub rows: Option<RecordBatch>,
 }
@@ -48,9 +44,9 @@ pub(crate) struct Compiled {
 /// Optimizes and distributes the source of a plan.
 pub(crate) type Optimize<'a> = dyn FnMut(Query) -> Result<Query> + 'a;
 
-/// Compiles a statement whose names are resolved. With its shape and text, literals may become parameters.
-pub(crate) fn compile(queries: &Queries, statement: &Statement, shape: Option<&(Shape, String)>) -> Result<Compiled> {
-    Compiler { shape, ..Compiler::of_statement(queries, statement)? }.statement(statement)
+/// Compiles a statement whose names are resolved.
+pub(crate) fn compile(queries: &Queries, statement: &Statement) -> Result<Compiled> {
+    Compiler::of_statement(queries, statement)?.statement(statement)
 }
 
 /// As [`compile`], for EXPLAIN. The source is a query even if it has only literals.
@@ -78,11 +74,7 @@ pub(crate) fn compile_insert(queries: &Queries, def: Arc<TableDef>, rows: Query)
 struct Compiler<'a> {
     queries: &'a Queries,
     def: Arc<TableDef>,
-    shape: Option<&'a (Shape, String)>,
     optimize: Option<&'a mut Optimize<'a>>,
-    /// Set once the binder has lifted literals.
-    sharing: Option<Sharing>,
-    timeless: bool,
     ctx: QueryContext,
 }
 
@@ -109,7 +101,7 @@ fn not_a_write() -> Error {
 impl<'a> Compiler<'a> {
     fn new(queries: &'a Queries, def: Arc<TableDef>) -> Compiler<'a> {
         let ctx = queries.store().write_context(&CancelToken::default());
-        Compiler { queries, def, shape: None, optimize: None, sharing: None, timeless: true, ctx }
+        Compiler { queries, def, optimize: None, ctx }
     }
 
     fn of_statement(queries: &'a Queries, statement: &Statement) -> Result<Compiler<'a>> {
@@ -139,25 +131,26 @@ impl<'a> Compiler<'a> {
     fn insert(mut self, insert: &Insert) -> Result<Compiled> {
         let view = self.queries.view();
         if let Some((decoder, rows)) = self.optimize.is_none().then(|| LiteralRows::of(insert, &view)).flatten() {
+            view.parameters().inspect(|parameters| parameters.take_cells());
             let draft = self.insert_draft(insert)?;
             return Ok(Compiled { rows: Some(rows), ..self.without_query(draft, Source::Literals(decoder))? });
         }
-        let bound = self.note(bind_insert_rows(insert, &view)?);
+        let bound = stoa_sql::bind_insert(insert, &view)?;
         let valid_json = validated_json(&bound);
         let query = self.source(bound)?;
         let draft = Draft { valid_json, ..self.insert_draft(insert)? };
         self.with_query(draft, query, None)
     }
 
-    fn insert_draft<'i>(&mut self, insert: &'i Insert) -> Result<Draft<'i>> {
+    fn insert_draft<'i>(&self, insert: &'i Insert) -> Result<Draft<'i>> {
         let view = self.queries.view();
         // The rows are of the definition that was there before and is there now.
         self.queries.names().existing(&insert.table)?.check_revision(self.def.revision())?;
         let mut set_list = None;
         if insert.on_duplicate == OnDuplicate::Update {
             check_assigned(&self.def, &insert.assigned)?;
-            let bound = self.note(stoa_sql::bind_duplicate_update(insert, &view)?);
-            set_list = Some(SetList::new(&self.def, self.physical(bound)?, &insert.assigned));
+            let bound = stoa_sql::bind_duplicate_update(insert, &view)?.0;
+            set_list = Some(SetList::new(&self.def, self.queries.physical(bound)?, &insert.assigned));
         }
         let kind = steps::insert_kind(&self.def, insert.on_duplicate, insert.conflict_key.as_deref())?;
         let returning = self.returning(insert.returning.then(|| insert.bind_returning(&view)).transpose()?)?;
@@ -168,7 +161,7 @@ impl<'a> Compiler<'a> {
     fn update(mut self, update: &Update) -> Result<Compiled> {
         let view = self.queries.view();
         check_assigned(&self.def, &update.assigned)?;
-        let bound = self.note_shared(stoa_sql::bind_shared_update(update, &view, self.shape)?);
+        let bound = stoa_sql::bind_update(update, &view)?;
         let query = self.source(if update.joined { ordered_by_address(bound) } else { bound })?;
         let kind = update_kind(&self.def, &update.assigned, update.joined);
         let mut draft = Draft::new(Verb::Update, vec![Clause { kind, columns: &update.assigned }]);
@@ -179,9 +172,9 @@ impl<'a> Compiler<'a> {
         self.with_query(draft, query, None)
     }
 
-    fn delete(mut self, delete: &Delete) -> Result<Compiled> {
+    fn delete(self, delete: &Delete) -> Result<Compiled> {
         let view = self.queries.view();
-        let bound = self.note_shared(stoa_sql::bind_shared_delete(delete, &view, self.shape)?);
+        let bound = stoa_sql::bind_delete(delete, &view)?;
         let returning = self.returning(delete.returning.then(|| delete.bind_returning(&view)).transpose()?)?;
         self.delete_rows(bound, returning)
     }
@@ -199,8 +192,8 @@ impl<'a> Compiler<'a> {
         let bound = bind_merge_steps(merge, None, &view)?;
         let returning = self.returning(merge.returning.then(|| merge.bind_returning(&view)).transpose()?)?;
         let mut draft = Draft { returning, ..Draft::new(Verb::Merge, vec![]) };
-        let Some(BoundMerge { steps, query, timeless }) = bound else { return self.without_query(draft, Source::Empty) };
-        let (bound, mut inserted) = (self.note((query, timeless)), merge.inserted.iter());
+        let Some(BoundMerge { steps, query: bound }) = bound else { return self.without_query(draft, Source::Empty) };
+        let mut inserted = merge.inserted.iter();
         draft.clauses.extend(steps.iter().map(|kind| match kind {
             StepKind::Update => Clause { kind: update_kind(&def, &merge.assigned, false), columns: &merge.assigned },
             StepKind::Delete => Clause { kind: WriteKind::Delete, columns: &[] },
@@ -221,40 +214,22 @@ impl<'a> Compiler<'a> {
         self.with_query(draft, query, by_step)
     }
 
-    fn returning(&mut self, bound: Option<(Query, bool)>) -> Result<Option<Returning>> {
-        let Some(bound) = bound.map(|bound| self.note(bound)) else { return Ok(None) };
-        let query = self.physical(bound)?;
+    fn returning(&self, bound: Option<(Query, bool)>) -> Result<Option<Returning>> {
+        let Some((bound, _)) = bound else { return Ok(None) };
+        let query = self.queries.physical(bound)?;
         let fields = Vec::from_iter(query.output.iter().map(|field| field.ty.to_field(&field.name).with_nullable(true)));
         Ok(Some(Returning { schema: Arc::new(Schema::new(fields)), rows: RowMap::compile(Arc::new(query), &self.ctx) }))
-    }
-
-    fn note(&mut self, (bound, timeless): (Query, bool)) -> Query {
-        self.timeless &= timeless;
-        bound
-    }
-
-    fn note_shared(&mut self, (bound, timeless, sharing): (Query, bool, Sharing)) -> Query {
-        self.sharing = Some(sharing);
-        self.note((bound, timeless))
-    }
-
-    /// Optimizes and distributes any query of the plan, and leaves its parameters open.
-    fn physical(&self, bound: Query) -> Result<Query> {
-        match (&self.sharing, self.shape) {
-            (Some(sharing), Some((shape, _))) => Ok(sharing.undefine(self.queries.physical(sharing.define(bound, shape))?)),
-            _ => self.queries.physical(bound),
-        }
     }
 
     fn source(&mut self, bound: Query) -> Result<Query> {
         match &mut self.optimize {
             Some(optimize) => optimize(bound),
-            None => self.physical(bound),
+            None => self.queries.physical(bound),
         }
     }
 
     /// Finishes a plan whose source is a distributed query. The session runs `own` instead, if there is one.
-    fn with_query(mut self, mut draft: Draft<'_>, query: Query, own: Option<Query>) -> Result<Compiled> {
+    fn with_query(self, mut draft: Draft<'_>, query: Query, own: Option<Query>) -> Result<Compiled> {
         let steps = self.steps(&draft)?;
         let placement = placement::choose(self.queries, &self.def, &draft, &steps, &query);
         let mut query = own.unwrap_or(query);
@@ -269,7 +244,7 @@ impl<'a> Compiler<'a> {
         self.finish(draft, &steps, Source::Query(Arc::new(query)), placement)
     }
 
-    fn without_query(mut self, draft: Draft<'_>, source: Source) -> Result<Compiled> {
+    fn without_query(self, draft: Draft<'_>, source: Source) -> Result<Compiled> {
         let steps = self.steps(&draft)?;
         self.finish(draft, &steps, source, Placement::Session)
     }
@@ -286,9 +261,8 @@ impl<'a> Compiler<'a> {
         // Rules may replace the values of the source.
         valid_json.retain(|ordinal| self.def.computed(*ordinal).is_none());
         let program = Arc::new(WriteProgram::compile(self.def, steps, options, &self.ctx)?);
-        let sharing = self.sharing.or_else(|| self.shape.map(|(shape, _)| Sharing::only(shape))).unwrap_or_default();
         let plan = WritePlan { verb, source, program, valid_json, returning, placement };
-        Ok(Compiled { plan, sharing, timeless: self.timeless, rows: None })
+        Ok(Compiled { plan, rows: None })
     }
 }
 

@@ -123,7 +123,7 @@ pub(crate) fn row_rules(queries: &Queries, def: &TableDef) -> Result<Option<RowR
 }
 
 impl Compiler<'_> {
-    pub(super) fn steps(&mut self, draft: &Draft<'_>) -> Result<Vec<WriteStep>> {
+    pub(super) fn steps(&self, draft: &Draft<'_>) -> Result<Vec<WriteStep>> {
         let def = self.def.clone();
         let step = |clause: &Clause<'_>| -> Result<WriteStep> {
             let rules =
@@ -142,7 +142,7 @@ impl Compiler<'_> {
     }
 
     /// `named` has the columns of an INSERT. `None` if there is nothing to compute or check.
-    fn rules(&mut self, named: Option<&[String]>) -> Result<Option<RowRules>> {
+    fn rules(&self, named: Option<&[String]>) -> Result<Option<RowRules>> {
         let def = self.def.clone();
         let is_omitted = |ordinal: &usize| match def.computed(*ordinal) {
             Some(Computed::Generated(_)) => named.is_none_or(|named| !is_named(named, &def.columns[*ordinal])),
@@ -155,9 +155,9 @@ impl Compiler<'_> {
         if !has_work && omitted.is_empty() && def.checks.is_empty() {
             return Ok(None);
         }
-        let bound = self.note(bind_rules(&def, &omitted, &self.queries.view())?);
+        let bound = bind_rules(&def, &omitted, &self.queries.view())?.0;
         let conditions = def.checks.iter().map(|check| condition(check).to_owned()).collect();
-        Ok(Some(RowRules { omitted, program: self.physical(bound)?, conditions }))
+        Ok(Some(RowRules { omitted, program: self.queries.physical(bound)?, conditions }))
     }
 }
 

@@ -42,7 +42,7 @@ pub(crate) fn compile_stream(queries: &Queries, spec: StreamSpec<'_>) -> Result<
     draft.options.casts = casts(&bound)?;
     if let Some((bound, assigned)) = set_list {
         check_assigned(&def, assigned)?;
-        draft.set_list = Some(SetList::new(&def, compiler.physical(bound)?, assigned));
+        draft.set_list = Some(SetList::new(&def, compiler.queries.physical(bound)?, assigned));
     }
     Ok(compiler.without_query(draft, Source::Stream(columns.iter().map(|(_, ty)| *ty).collect()))?.plan)
 }

@@ -18,7 +18,8 @@ const TABLE: &str =
 
 fn open() -> (tempfile::TempDir, Session) {
     let folder = tempfile::tempdir().unwrap();
-    let session = Session::new(Arc::new(Embedded::open(folder.path(), Options::default(), Settings::default(), 1, 1 << 28).unwrap()));
+    let session =
+        Session::new(Arc::new(Embedded::open(folder.path(), Options::default(), Settings::default(), 1, 1 << 28).unwrap()));
     text(&session, TABLE);
     (folder, session)
 }
@@ -127,21 +128,11 @@ fn a_plan_runs_again_with_other_rows_and_values() {
     let string = |text: &str| Literal { ty: DataType::Utf8, value: Value::Str(text.to_owned()) };
 
     let insert = &stoa_sql::parse("INSERT INTO t (id, s) VALUES (1, 'a') ON DUPLICATE KEY UPDATE n = n + 1").unwrap()[0];
-    let Compiled { plan, rows, timeless: true, .. } = compile(writes.queries(), insert, None).unwrap() else { panic!("not timeless") };
+    let Compiled { plan, rows } = compile(writes.queries(), insert).unwrap();
     run(writes, &plan, &[], rows.as_ref(), &cancel).unwrap();
     let Source::Literals(decoder) = &plan.source else { panic!("the rows are literals") };
     assert!(decoder.read(&[int(1 << 40), string("b")]).is_none());
     run(writes, &plan, &[], decoder.read(&[int(1), string("b"), int(2), string("c")]).as_ref(), &cancel).unwrap();
     assert_eq!(contents(&session), "1:a:8:2 2:c:7:4");
-
-    let parsed = |sql: &str| match stoa_sql::parse(sql).unwrap().remove(0) {
-        Statement::Update(update) => (update.shape().unwrap(), Statement::Update(update)),
-        other => panic!("{other:?}"),
-    };
-    let (shape, update) = parsed("UPDATE t SET n = n + 10 WHERE id = 1");
-    let Compiled { plan, sharing, .. } = compile(writes.queries(), &update, Some(&shape)).unwrap();
-    let values = sharing.values(parsed("UPDATE t SET n = n + 20 WHERE id = 2").0.0.literals()).unwrap();
-    run(writes, &plan, &values, None, &cancel).unwrap();
-    assert_eq!(contents(&session), "1:a:8:2 2:c:27:4");
-    assert_eq!(plan.queries().len(), 2, "the source and the rules");
+    assert_eq!(plan.queries().len(), 3, "the SET list, and the rules of new and updated rows");
 }

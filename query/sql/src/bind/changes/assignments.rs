@@ -3,14 +3,13 @@
 //! WHERE, ORDER BY and LIMIT select among the old rows. Assignments read the old row too, except in MySQL's single-table statements, where
 //! each one reads the values that the assignments before it have stored.
 
-use sqlparser::ast::{Expr as Ast, Ident, Query, SetExpr};
-use stoa_plan::functions::{Function, NestedFunction, TimeFunction};
+use sqlparser::ast::{Expr as Ast, Ident, Query, SetExpr, Value};
+use stoa_plan::functions::{Function, NestedFunction};
 use stoa_plan::unnest::free_columns;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Plan};
 
 use super::guard::Guard;
 use super::{Change, ON_UPDATE, ROW_COLUMN, quoted};
-use crate::SqlError;
 use crate::bind::access::missing_field;
 use crate::bind::cases::chosen;
 use crate::bind::operators::balanced;
@@ -18,6 +17,7 @@ use crate::bind::scope::{Clause, Scope};
 use crate::bind::select::Item;
 use crate::bind::table_functions::unnest::fields_of;
 use crate::bind::{Expressions, Functions, Queries, Relation, boolean, column, extended, order, placed};
+use crate::{Dialect, SqlError};
 
 /// The most assignments that read an earlier one. Each adds a level to the plan.
 const MAX_DEPENDENT: usize = 100;
@@ -69,7 +69,12 @@ impl Queries<'_, '_> {
             let is_automatic = column.expression.as_ref().is_some_and(|text| text.ends_with(ON_UPDATE));
             let value = match is_automatic && assigned.iter().all(|set| set.column != at) {
                 true => {
-                    self.functions().time_of_update(&old[at], assigned.iter().map(|set| (&old[set.column], &new[set.column])))?
+                    let now = self.expressions().time_for(&old[at])?;
+                    self.functions().time_of_update(
+                        now,
+                        &old[at],
+                        assigned.iter().map(|set| (&old[set.column], &new[set.column])),
+                    )?
                 }
                 false => new[at].clone(),
             };
@@ -123,7 +128,7 @@ impl Queries<'_, '_> {
         // Values with user variables are computed in the order of SET.
         let mut ordered = vec![];
         for &Assigned { column: at, ref fields, value: written } in assigned {
-            let mut value = self.expressions().item(written)?;
+            let mut value = self.expressions().assigning(true, |own| own.item(written))?;
             if self.settings.dialect.is_mysql() {
                 value = crate::bind::numbered::assigned(value, row[at].data_type());
                 value = self.conversions().assigned_bits(value, row[at].data_type())?;
@@ -170,6 +175,18 @@ impl Queries<'_, '_> {
     }
 }
 
+impl Expressions<'_, '_> {
+    /// The current time, truncated to the precision of a column: rounding could give a time in the future.
+    fn time_for(&mut self, column: &Expr) -> Result<Expr, SqlError> {
+        let digits = self.columns.second_digits(column, self.settings.dialect).min(6);
+        let written = crate::syntax::call("now", vec![Ast::value(Value::Number(digits.to_string(), false))]);
+        let dialect = std::mem::replace(&mut self.settings.dialect, Dialect::Stoa);
+        let now = self.expr(&written).map(|now| self.lifter().session_value(now, &written));
+        self.settings.dialect = dialect;
+        now
+    }
+}
+
 impl Functions<'_, '_> {
     /// Replaces the part of `whole` at a path of fields. As in PostgreSQL, a NULL struct becomes one whose other fields are NULL.
     fn with_field(&mut self, whole: Expr, path: &[&Ident], value: Expr) -> Result<Expr, SqlError> {
@@ -195,6 +212,7 @@ impl Functions<'_, '_> {
     /// ON UPDATE CURRENT_TIMESTAMP: the current time if any pair of an old and a new value differs, otherwise `unchanged`.
     fn time_of_update<'e>(
         &mut self,
+        now: Expr,
         unchanged: &Expr,
         pairs: impl Iterator<Item = (&'e Expr, &'e Expr)>,
     ) -> Result<Expr, SqlError> {
@@ -211,9 +229,6 @@ impl Functions<'_, '_> {
             self.conversions().compared(BinaryOp::IsDistinctFrom, exact(old.clone())?, exact(stored)?)
         });
         let changed = balanced(BinaryOp::Or, differences.collect::<Result<_, _>>()?).unwrap_or_else(|| boolean(false));
-        // Rounding to the column's precision could give a time in the future.
-        let digits = crate::bind::integer(self.columns.second_digits(unchanged, self.settings.dialect).min(6).into());
-        let now = self.call(Function::Time(TimeFunction::Now), vec![digits])?;
         chosen(vec![changed], vec![self.conversions().stored_later(now, unchanged.data_type()), unchanged.clone()])
     }
 }

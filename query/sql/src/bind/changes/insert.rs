@@ -52,24 +52,17 @@ pub(super) fn parsed(insert: &Insert, catalog: &dyn Catalog) -> Result<(TableInf
 /// # Errors
 /// What is wrong with the statement, with the place where it is known.
 pub fn bind_insert(insert: &Insert, catalog: &dyn Catalog) -> Result<Query, SqlError> {
-    Ok(bind_insert_rows(insert, catalog)?.0)
-}
-
-/// As [`bind_insert`], and whether the plan is the same whenever it is bound.
-///
-/// # Errors
-/// As [`bind_insert`].
-pub fn bind_insert_rows(insert: &Insert, catalog: &dyn Catalog) -> Result<(Query, bool), SqlError> {
     insert.source.bound(|| {
         let (info, columns, source) = parsed(insert, catalog)?;
         let mut binder = Binder::new(catalog, insert.source.dialect());
         binder.settings.changes = true;
+        binder.begin_text(&insert.source);
         let relation = binder.queries().rows_for(&info, &columns, &source)?;
-        binder.finish(relation)
+        Ok(binder.finish(relation)?.0)
     })
 }
 
-/// As [`bind_insert_rows`] for a stream, whose `columns` are ordinals of the table with the types of their values. The plan is a projection
+/// As [`bind_insert`] for a stream, whose `columns` are ordinals of the table with the types of their values. The plan is a projection
 /// of a scan that has these columns.
 ///
 /// # Errors

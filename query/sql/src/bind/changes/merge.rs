@@ -41,8 +41,6 @@ pub struct BoundMerge {
     pub steps: Vec<StepKind>,
     /// The rows of the only step, or the [tagged rows](stoa_plan::write::internal) of several.
     pub query: Query,
-    /// Whether it is the same whenever it is bound.
-    pub timeless: bool,
 }
 
 /// Binds all steps of a MERGE, or `only` one of them. `None` if there is no such step.
@@ -63,8 +61,16 @@ pub fn bind_merge_steps(merge: &Merge, only: Option<usize>, catalog: &dyn Catalo
             return Ok(None);
         }
         let (alias, dialect) = (target.alias.clone(), merge.source.dialect());
-        let change =
-            Change { info: &info, alias: &alias, catalog, dialect, table: TARGET, with, first: First::default(), shape: None };
+        let change = Change {
+            info: &info,
+            alias: &alias,
+            catalog,
+            dialect,
+            table: TARGET,
+            with,
+            first: First::default(),
+            literals: super::Literals::Of(&merge.source),
+        };
         let mut binder = change.binder();
         binder.variables.is_nested = true;
         if let Some(with) = &change.with {
@@ -81,8 +87,7 @@ pub fn bind_merge_steps(merge: &Merge, only: Option<usize>, catalog: &dyn Catalo
                 _ => clauses.tagged_steps(binder, plan, &sides),
             },
         )?;
-        let (query, timeless) = binder.finish(relation)?;
-        Ok(Some(BoundMerge { steps, query, timeless }))
+        Ok(Some(BoundMerge { steps, query: binder.finish(relation)?.0 }))
     })
 }
 

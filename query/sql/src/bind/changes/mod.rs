@@ -26,7 +26,7 @@ use stoa_plan::names::TableName;
 use stoa_plan::{DataType, Query};
 
 use assignments::Assigned;
-pub use insert::{bind_insert, bind_insert_rows, bind_stream};
+pub use insert::{bind_insert, bind_stream};
 pub use merge::{BoundMerge, StepKind, bind_merge_steps};
 pub use on_conflict::{DUPLICATES, bind_duplicate_update};
 pub use pipeline::{BoundPipeline, PipelineField, bind_pipeline};
@@ -69,8 +69,8 @@ pub fn bind_shared_update(
         catalog.may_read(&update.table)?;
         let (alias, condition) = (target.alias.clone(), target_rows(&target, ast.selection));
         let dialect = update.source.dialect();
-        let first = First { order_by: ast.order_by, limit: ast.limit };
-        let change = Change { info: &info, alias: &alias, catalog, dialect, table: TARGET, with, first, shape };
+        let (first, literals) = (First { order_by: ast.order_by, limit: ast.limit }, Literals::of(&update.source, shape));
+        let change = Change { info: &info, alias: &alias, catalog, dialect, table: TARGET, with, first, literals };
         change.shared_rows(target.replaced_by(&quoted(TARGET)), ast.assignments, condition)
     })
 }
@@ -102,8 +102,8 @@ pub fn bind_shared_delete(
         }
         let alias = target.alias.clone();
         let dialect = delete.source.dialect();
-        let first = First { order_by: ast.order_by, limit: ast.limit };
-        let change = Change { info: &info, alias: &alias, catalog, dialect, table: TARGET, with, first, shape };
+        let (first, literals) = (First { order_by: ast.order_by, limit: ast.limit }, Literals::of(&delete.source, shape));
+        let change = Change { info: &info, alias: &alias, catalog, dialect, table: TARGET, with, first, literals };
         let rows = if further.is_empty() {
             let condition = target_rows(&target, ast.selection);
             select(vec![column_item(&alias, ROW_COLUMN)], target.replaced_by(&quoted(TARGET)), condition)?
@@ -174,8 +174,23 @@ pub(super) struct Change<'a> {
     pub(super) table: &'a str,
     pub(super) with: Option<With>,
     pub(super) first: First,
-    /// The shape and the text, if the plan is for all statements of that.
-    pub(super) shape: Option<&'a (Shape, String)>,
+    pub(super) literals: Literals<'a>,
+}
+
+/// Which literals may become parameters.
+#[derive(Clone, Copy)]
+pub(super) enum Literals<'a> {
+    None,
+    /// Those of a statement, if the catalog records its parameters.
+    Of(&'a QueryText),
+    /// Those of a text with this shape.
+    Shared(&'a Shape, &'a str),
+}
+
+impl<'a> Literals<'a> {
+    fn of(text: &'a QueryText, shape: Option<&'a (Shape, String)>) -> Literals<'a> {
+        shape.map_or(Literals::Of(text), |(shape, text)| Literals::Shared(shape, text))
+    }
 }
 
 /// `ORDER BY keys LIMIT n`: which of the rows change.
@@ -199,8 +214,8 @@ impl Change<'_> {
         assignments: Vec<Assignment>,
         condition: Option<Expr>,
     ) -> Result<(Query, bool), SqlError> {
-        let (query, timeless, _) = self.shared_rows(from, assignments, condition)?;
-        Ok((query, timeless))
+        let (query, is_immutable, _) = self.shared_rows(from, assignments, condition)?;
+        Ok((query, is_immutable))
     }
 
     /// As [`Change::new_rows`], and which statements the plan is for.
@@ -229,9 +244,12 @@ impl Change<'_> {
     /// The plan of the statement, and which statements it is for.
     fn finished(&self, binder: Binder<'_>, relation: Relation) -> Result<(Query, bool, Sharing), SqlError> {
         let parameters = binder.lifting.as_ref().map(Lifting::parameters);
-        let (query, timeless) = binder.finish(relation)?;
-        let sharing = self.shape.map_or_else(Sharing::default, |(shape, _)| super::lifting::sharing_of(parameters, shape));
-        Ok((query, timeless, sharing))
+        let (query, is_immutable) = binder.finish(relation)?;
+        let sharing = match self.literals {
+            Literals::Shared(shape, _) => super::lifting::sharing_of(parameters, shape),
+            Literals::None | Literals::Of(_) => Sharing::default(),
+        };
+        Ok((query, is_immutable, sharing))
     }
 
     /// Resolves the assigned columns.
@@ -271,7 +289,11 @@ impl Change<'_> {
         let table = OwnTable { name: self.table.to_owned(), info, addressed };
         let mut binder = Binder::with_table(self.catalog, self.dialect, table);
         binder.settings.changes = true;
-        binder.lifting = self.shape.and_then(|(shape, text)| Lifting::new(shape, text));
+        match self.literals {
+            Literals::None => {}
+            Literals::Of(text) => binder.begin_text(text),
+            Literals::Shared(shape, text) => binder.lifting = Lifting::new(shape, text),
+        }
         binder
     }
 }

@@ -8,7 +8,9 @@ use sqlparser::ast::{
 use stoa_plan::Query;
 
 use super::source_names::{self, SourceName};
-use super::{Change, First, address, broken, changed_table, missing_column, position, quoted, reject, statement, table_as};
+use super::{
+    Change, First, Literals, address, broken, changed_table, missing_column, position, quoted, reject, statement, table_as,
+};
 use crate::parse::insert::{is_values, new_row, new_value};
 use crate::{Catalog, Dialect, Insert, SqlError, TableColumn, TableInfo, walk};
 
@@ -34,9 +36,10 @@ pub fn bind_duplicate_update(insert: &Insert, catalog: &dyn Catalog) -> Result<(
         let info = changed_table(&insert.table, &insert.source, catalog)?;
         catalog.may_read(&insert.table)?;
         let new_values = NewValues { info: &info, alias: &alias, new: &new, sources: &sources };
-        let (query, timeless) = new_values.bind(assignments, condition, insert.source.dialect(), catalog)?;
+        let (query, is_immutable) =
+            new_values.bind(assignments, condition, (insert.source.dialect(), Literals::Of(&insert.source)), catalog)?;
         // Source names depend on more than the text of this clause.
-        Ok((query, timeless && sources.is_empty()))
+        Ok((query, is_immutable && sources.is_empty()))
     })
 }
 
@@ -48,7 +51,7 @@ pub(super) fn bind_assignments(
     dialect: Dialect,
     catalog: &dyn Catalog,
 ) -> Result<(Query, bool), SqlError> {
-    NewValues { info, alias, new: &quoted("excluded"), sources: &[] }.bind(assignments, None, dialect, catalog)
+    NewValues { info, alias, new: &quoted("excluded"), sources: &[] }.bind(assignments, None, (dialect, Literals::None), catalog)
 }
 
 /// What is assigned, and under which condition.
@@ -96,15 +99,14 @@ impl NewValues<'_> {
         mut self,
         mut assignments: Vec<Assignment>,
         mut condition: Option<Expr>,
-        dialect: Dialect,
+        (dialect, literals): (Dialect, Literals<'_>),
         catalog: &dyn Catalog,
     ) -> Result<(Query, bool), SqlError> {
         for value in assignments.iter_mut().map(|assignment| &mut assignment.value).chain(condition.as_mut()) {
             broken(walk::visit_mut(value, &mut self))?;
         }
         let NewValues { info, alias, .. } = self;
-        let change =
-            Change { info, alias, catalog, dialect, table: DUPLICATES, with: None, first: First::default(), shape: None };
+        let change = Change { info, alias, catalog, dialect, table: DUPLICATES, with: None, first: First::default(), literals };
         change.new_rows(vec![table_as(DUPLICATES, alias)?], assignments, condition)
     }
 
