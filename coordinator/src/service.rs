@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stoa_catalog::{Catalog, Privilege};
+use stoa_engine::internal::Account;
 use stoa_engine::{Error, Outcome, ReplaySafety, Session, Store, existing};
 use stoa_exec::{CancelToken, MetricsHistory, Progress};
 use stoa_plan::names::{TableName, qualified};
 use stoa_rpc::admin::{AdminCommand, AdminReply};
+use stoa_rpc::internal::{DdlOutcome, DdlReply, DdlRequest, DdlStep};
 use stoa_rpc::ipc::{chunk, one_chunk};
 use stoa_rpc::peer::{Decided, ForLeader, ListedProcess, PeerService, PeerStatus};
 use stoa_rpc::replication::NodeInfo;
@@ -186,6 +188,14 @@ impl PeerService for Coordinator {
         Ok((Decided::Done { text, changed, rows, version }, session.take_notes()))
     }
 
+    fn ddl(&self, request: &DdlRequest, cancelled: &Cancelled) -> Result<DdlReply> {
+        let outcome = match request.step {
+            DdlStep::Begin if self.statements.closed() => DdlOutcome::Refused,
+            _ => self.shared.admin.ddl.serve(&self.shared, request, cancelled),
+        };
+        Ok(DdlReply { version: self.membership.catalog().version, outcome })
+    }
+
     fn table_locks(&self, id: u64, step: stoa_admin::LockStep, locks: &[stoa_admin::TableLock]) -> Result<bool> {
         Ok(self.shared.admin.table_locks.serve(id, step, locks))
     }
@@ -321,7 +331,7 @@ impl SessionService for ClientSession {
     fn describe(&self, table: &str) -> Result<Vec<u8>> {
         let table = &self.table(table);
         let find = || {
-            self.auth().check_described(table)?;
+            self.auth().requirements().check_described(table)?;
             existing(&*self.cluster, table)
         };
         let def = self.session.with_fresh_catalog(find).map_err(Error::into_failure)?;

@@ -4,14 +4,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_admin::{LockScope, LockStep, TableLock};
+use stoa_admin::{LockStep, TableLock};
 use stoa_catalog::{FeatureLevel, Privilege, Scope};
 use stoa_columnstore::{Definer, PipelineDef};
+use stoa_engine::internal::Account;
 use stoa_engine::{ClusterStore, Error, Outcome, PipelineAccess, Result, RetryLimit, SequenceAccess, Store, count};
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
 use stoa_rpc::peer::ForLeader;
-use stoa_sql::{SessionNames, Statement};
+use stoa_sql::{PipelineStatement, SessionNames, Statement};
 
 use super::{Cluster, in_parallel, routing};
 use crate::principal::Principal;
@@ -61,12 +62,16 @@ impl ClusterStore for Cluster {
     }
 
     fn check_session_functions(&self) -> Result<()> {
-        let required = self.shared.admin.catalog().require(FeatureLevel::V2, "a session function in a definition");
-        required.map_err(|error| Error::Invalid(error.to_string()))
+        crate::admin::require_session_functions(&self.shared.admin.catalog())
     }
 
     fn check(&self, statement: &Statement) -> Result<()> {
-        self.auth().check_statement(statement)
+        let auth = self.auth();
+        auth.requirements().check_statement(statement)?;
+        if matches!(statement, Statement::Pipeline(pipeline) if matches!(**pipeline, PipelineStatement::Create { .. })) {
+            auth.catalog.require(FeatureLevel::V1, "CREATE PIPELINE").map_err(|error| Error::Invalid(error.to_string()))?;
+        }
+        Ok(())
     }
 
     fn check_read(&self, name: &str) -> Result<()> {
@@ -103,21 +108,11 @@ impl ClusterStore for Cluster {
     }
 
     fn check_lock(&self, table: &str) -> Result<()> {
-        self.auth().check_table(Privilege::Delete, table).or_else(|_| self.auth().check_table(Privilege::Update, table))
+        self.auth().requirements().check_row_locks(table)
     }
 
     fn check_table_lock(&self, lock: &TableLock) -> Result<()> {
-        let (auth, LockScope { database, table }) = (self.auth(), lock.scope.clone());
-        let administers = auth.check(Privilege::Cluster, &Scope::Everywhere);
-        if administers.is_ok() || lock.scope.is_global() {
-            return administers;
-        }
-        let scope = Scope::Table(database, table);
-        if auth.may(Privilege::Insert, &scope) || auth.may(Privilege::Delete, &scope) {
-            Ok(())
-        } else {
-            auth.check(Privilege::Update, &scope)
-        }
+        self.auth().requirements().check_table_lock(&lock.scope)
     }
 
     fn request_table_locks(&self, id: u64, step: LockStep, locks: &[TableLock]) -> Vec<(String, Option<bool>)> {
@@ -129,7 +124,7 @@ impl ClusterStore for Cluster {
     }
 
     fn check_sequence(&self, name: &str, access: SequenceAccess) -> Result<()> {
-        self.auth().check_sequence(name, access)
+        self.auth().requirements().check_sequence(name, access)
     }
 
     fn may_use_internal_names(&self) -> bool {
@@ -169,6 +164,10 @@ impl ClusterStore for Cluster {
         auth.sees(&auth.table(name))
     }
 
+    fn has_typed_ddl(&self) -> bool {
+        self.shared.admin.catalog().feature_level >= FeatureLevel::V2
+    }
+
     fn forward(&self, sql: &str, cancel: &CancelToken) -> Result<Option<(Outcome, Option<u64>)>> {
         self.forward_with_warnings(sql, cancel, &mut vec![])
     }
@@ -184,11 +183,7 @@ impl ClusterStore for Cluster {
         // Only the leader knows whether it has committed, so it enforces the timeout.
         cancel.check()?;
         cancel.stop_timer();
-        let (admin, before) = (&self.shared.admin, self.shared.admin.catalog());
-        let forwarded = match admin.forward(&statement, cancel, warnings) {
-            Err(error) if error.is_retryable() => Some((admin.completed_removal(sql, &before).ok_or(error)?, None)),
-            forwarded => forwarded?,
-        };
+        let forwarded = self.shared.admin.forward(&statement, cancel, warnings)?;
         cancel.start_timer()?;
         Ok(forwarded)
     }
@@ -221,13 +216,6 @@ impl ClusterStore for Cluster {
     fn partitions_read(&self, query: &Query) -> Option<String> {
         let all = self.view().ok()?.masters.len();
         routing::partitions_read(query, all).map(|read| format!("reads {} of {}", read.len(), count(all, "partition")))
-    }
-
-    fn statistics_changed(&self, table: &str) -> Option<std::time::Instant> {
-        match self.elsewhere(table) {
-            Some((other, table)) => other.statistics_changed(table),
-            None => self.shared.statistics_changed(&*self.view().ok()?, self.key(table)),
-        }
     }
 
     fn prefetch_statistics(&self) {

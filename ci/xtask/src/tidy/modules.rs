@@ -17,16 +17,16 @@ const LAYERS: [(&str, &str); 5] = [
         "self+error+ingest_error+retry+memory+outcome+consumer+visible+plan_json+pipeline_status+history+activity+store+cluster_store+plan_cache+\
          sequence_ranges+ddl_locks+table_locks+lock_wait+recycle_bin+resource_pools+databases+stored_values+files+file_access+\
          file_tables+given_tables+write_plan+remote+backup+backups context authorization names transaction statements writes ddl session+pipelines \
-         ttl+embedded+admin",
+         ttl+embedded+admin compat",
     ),
     (
         "query/sql/src/lib.rs",
         "self error walk constants syntax dialect+token+nesting view_security lexeme mysql schemas sequence_calls \
          rewrite literal_tokens backquotes source shape aliases \
-         parse+statement+types+placeholders+literals+numbers+variables+catalog+search_path+file_tables+embedding+redact+native_types \
+         parse+statement+types+placeholders+literals+numbers+variables+parameters+catalog+search_path+file_tables+embedding+redact+native_types \
          dimensions table_references with_changes bind+over script prepared compat internal",
     ),
-    ("exec/src/lib.rs", "self error batch context expression operators pipeline query write"),
+    ("exec/src/lib.rs", "self error batch context expression operators pipeline query write compat"),
     (
         "columnstore/src/lib.rs",
         "self error snapshot_holds clock checksum disk predicate values encoding index definition options segment table \
@@ -34,8 +34,8 @@ const LAYERS: [(&str, &str); 5] = [
     ),
     (
         "columnstore/src/database/mod.rs",
-        "lazy_resolutions waiters commit_queue log_tail fence forward head snapshots headroom time_windows tasks ddl_barrier lock_table \
-         view_builds self background indexer view_states \
+        "lazy_resolutions waiters commit_queue log_tail fence forward write_history head snapshots headroom time_windows tasks \
+         ddl_barrier deadlock lock_table view_builds self background indexer view_states \
          group_commit commit replication replica copy prepared_deletes merge_policy rewrite maintenance merge_status repair log_check scrubber \
          locks ddl schema insert backup commit_pause split writer transaction",
     ),

@@ -96,7 +96,7 @@ pub(crate) fn create_table_as(writes: &Writes, table: &CreateTable, query: &Quer
 }
 
 /// Fills a temporary table that the leader has created for CREATE TABLE AS.
-pub(super) fn fill_created(writes: &Writes, table: &str, query: &QueryText, cancel: &CancelToken) -> Result<String> {
+pub(crate) fn fill_created(writes: &Writes, table: &str, query: &QueryText, cancel: &CancelToken) -> Result<String> {
     let (bound, _) = stoa_sql::bind_table_query(query, &writes.queries().view())?;
     let fill = |must_stream: &Cell<bool>| write_query(writes, (query, &bound), writes.store().rows(table)?, must_stream, cancel);
     let rows = with_retries(writes, cancel, fill)?;
@@ -310,7 +310,11 @@ fn keep_declared_types(writes: &Writes, query: &QueryText, columns: &mut [Column
             && let Some(source) = def.columns.get(at).filter(|source| source.logical_type() == column.ty)
         {
             let is_binary = collations::is_collatable(source) && column.ty.text_collation().is_none();
-            column.sql_type = if is_binary { Collation::BINARY.declare(&source.sql_type) } else { source.sql_type.clone() };
+            column.sql_type = if is_binary {
+                source.column_type().with_collation(Some(Collation::BINARY)).encode()
+            } else {
+                source.sql_type.clone()
+            };
         }
     }
     Ok(())

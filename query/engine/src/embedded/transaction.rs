@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_columnstore::{RowNames, RowSet, Savepoint, Table, TableDef};
+use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::write::{reserve_buffer, spill_threshold};
-use stoa_exec::{
-    Answer, CancelToken, ExternalTable, FoundResult, Profile, Progress, QueryContext, Reservation, ResultSink, SmallQuery,
-};
-use stoa_plan::{Literal, ParameterId, Query};
+use stoa_exec::{Answer, CancelToken, ExternalTable, Profile, Progress, QueryContext, Reservation, ResultSink};
+use stoa_plan::Query;
 
 use super::{Embedded, Workers, commit_error};
 use crate::databases::Names;
-use crate::{FileTables, LockWaiter, Result, Store, Transaction};
+use crate::{FileTables, Result, Store, Transaction};
 
 pub(super) struct EmbeddedTransaction {
     transaction: stoa_columnstore::Transaction,
@@ -71,20 +70,23 @@ impl Transaction for EmbeddedTransaction {
     }
 
     fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {
+        self.stream_prepared(&PreparedQuery::borrowed(query), &[], cancel, progress, sink)
+    }
+
+    fn stream_prepared(
+        &self,
+        query: &PreparedQuery<'_>,
+        values: &ParameterValues,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
         self.memory_limit.store(self.workers.context(cancel).memory.limit(), Ordering::Relaxed);
-        self.workers.stream(query, &Seen(&self.transaction, &self.names, &self.files), cancel, progress, sink)
+        self.workers.stream((query, values), &Seen(&self.transaction, &self.names, &self.files), cancel, progress, sink)
     }
 
-    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
-        query.run(&Seen(&self.transaction, &self.names, &self.files), values.into_iter().collect(), &self.workers.settings)
-    }
-
-    fn run_at_once<'q>(&self, query: &'q SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<Answer<'q>> {
-        query.run_at_once(
-            &Seen(&self.transaction, &self.names, &self.files),
-            values.into_iter().collect(),
-            &self.workers.settings,
-        )
+    fn attempt<'q>(&self, query: &'q PreparedQuery<'_>, values: &ParameterValues, may_wait: bool) -> Option<Answer<'q>> {
+        query.attempt(&Seen(&self.transaction, &self.names, &self.files), values, &self.workers.settings, may_wait)
     }
 
     fn table(&self, name: &str) -> Option<Arc<TableDef>> {
@@ -135,7 +137,6 @@ impl Transaction for EmbeddedTransaction {
     }
 
     fn duplicates(&self, table: &str, batch: &RecordBatch) -> Result<Vec<(usize, u64)>> {
-        self.transaction.note_read(&self.names.kept(table));
         Ok(self.transaction.duplicates(&self.names.kept(table), batch, RowNames::default())?)
     }
 
@@ -167,7 +168,7 @@ impl Transaction for EmbeddedTransaction {
     }
 
     fn wait_for_lock(&mut self, timeout: Duration, cancel: &CancelToken) -> Result<()> {
-        LockWaiter::acquire(&**self.transaction.locks(), timeout, cancel)
+        crate::lock_wait::acquire(self.transaction.locks(), timeout, cancel)
     }
 
     fn release_unused_locks(&mut self) {
@@ -176,6 +177,15 @@ impl Transaction for EmbeddedTransaction {
 
     fn refresh(&mut self) -> Result<()> {
         self.transaction.refresh(0, Duration::ZERO).map_err(commit_error)
+    }
+
+    fn check_read_view(&self) -> Result<()> {
+        Ok(())
+    }
+
+    fn rewind(&mut self) -> Result<()> {
+        self.transaction.rewind();
+        Ok(())
     }
 
     fn validate_reads(&mut self) -> Result<()> {
@@ -221,8 +231,7 @@ struct Seen<'a>(&'a stoa_columnstore::Transaction, &'a Names, &'a FileTables);
 
 impl stoa_exec::Storage for Seen<'_> {
     fn table(&self, name: &str) -> stoa_exec::Result<Arc<Table>> {
-        self.0.note_read(&self.1.kept(name));
-        self.0.table(&self.1.kept(name)).ok_or_else(|| stoa_columnstore::Error::NoSuchTable(name.to_owned()).into())
+        self.0.query_table(&self.1.kept(name))?.ok_or_else(|| stoa_columnstore::Error::NoSuchTable(name.to_owned()).into())
     }
 
     fn external(&self, name: &str) -> Option<Arc<dyn ExternalTable>> {

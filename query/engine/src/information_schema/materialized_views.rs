@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use stoa_columnstore::{StorageDetail, StorageRequest};
 use stoa_plan::Value;
+use stoa_sql::internal::StoredSql;
 
 use super::nodes::value;
 use super::{Rows, Source, may_match, number, text, texts};
@@ -56,13 +57,13 @@ fn of_database(source: &Source<'_>, database: &str, store: &dyn Store) -> Rows {
     let mut rows = vec![];
     for (def, view) in views {
         let Some(sql) = store.view(&view.name) else { continue };
-        let sql = stoa_sql::in_backquotes(&stoa_sql::invoker_view(&sql).unwrap_or(sql), true);
+        let sql = super::create::view_query(StoredSql::decode(&sql), true);
         let totals = totals.get(&view.name.to_lowercase());
         let mut row = texts([database, &view.name, &def.name, &sql]).to_vec();
         row.extend(totals.map_or_else(|| vec![Value::Null; COUNTS.len() + 1], Totals::values));
         row.push(number(store.history().view_hits(view.id)));
         // The error of an expression may quote a value of the table.
-        let may_read = store.cluster().is_none_or(|cluster| cluster.check_read(&def.name).is_ok());
+        let may_read = store.deployment().check_read(&def.name).is_ok();
         row.push(totals.filter(|_| may_read).and_then(|totals| totals.skip_reason.as_ref()).map_or(Value::Null, text));
         rows.push(row);
     }

@@ -78,7 +78,7 @@ impl View<'_> {
     }
 
     /// The text of a temporary view.
-    fn temporary_view(&self, name: &str) -> Option<String> {
+    pub(crate) fn temporary_view(&self, name: &str) -> Option<String> {
         let database = self.store.database_name();
         self.temporary.view(database, relative(name, database))
     }
@@ -144,7 +144,7 @@ impl Catalog for View<'_> {
     }
 
     fn may_read_stored(&self, name: &str) -> std::result::Result<(), SqlError> {
-        self.store.cluster().map_or(Ok(()), |cluster| cluster.check_read(name)).map_err(Error::into_sql)
+        self.store.deployment().check_read(name).map_err(Error::into_sql)
     }
 
     fn is_default_schema(&self, qualifier: &str) -> bool {
@@ -152,9 +152,8 @@ impl Catalog for View<'_> {
     }
 
     fn system_table(&self, name: &str, wanted: &Wanted) -> std::result::Result<Option<SystemTable>, SqlError> {
-        let TableName { database, table } = TableName::decode(name);
-        let database = database.unwrap_or(self.store.database_name());
-        information_schema::table(self, (database, table), wanted).map_err(Error::into_sql)
+        let name = TableName::decode(name).resolve(self.store.database_name());
+        information_schema::table(self, name, wanted).map_err(Error::into_sql)
     }
 
     /// By itself it only describes views.
@@ -164,7 +163,7 @@ impl Catalog for View<'_> {
 
     fn session(&self) -> SessionNames {
         let database = Some(self.store.database_name().to_owned());
-        SessionNames { database, zone: self.zone, ..self.store.cluster().map(crate::ClusterStore::session).unwrap_or_default() }
+        SessionNames { database, zone: self.zone, ..self.store.deployment().session() }
     }
 }
 

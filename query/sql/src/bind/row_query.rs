@@ -11,10 +11,11 @@ use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, SortKey, Unar
 
 use super::scope::{Clause, Scope, Visible};
 use super::{Binder, Queries, Relation, column, extended, filter, project, template};
+use crate::dialect::StoredSql;
 use crate::over::OneTable;
 use crate::token::{self, Lines};
 use crate::variables::session_functions;
-use crate::{Catalog, Dialect, SessionNames, SqlError, TableInfo, native_types};
+use crate::{Catalog, Dialect, SessionNames, SqlError, TableInfo};
 
 /// The names that an expression can use.
 #[derive(Clone, Debug, Default)]
@@ -115,7 +116,7 @@ impl RowQuery {
         selection: RowSelection,
         output: &[usize],
     ) -> Result<(Query, bool), SqlError> {
-        self.bind_with(table, &OneTable { table: None, session, values: &[] }, selection, output)
+        self.bind_with(table, &OneTable { table: None, session, values: &[], parameters: None }, selection, output)
     }
 
     /// As [`RowQuery::bind`], with the session functions of a catalog.
@@ -132,7 +133,8 @@ impl RowQuery {
     ) -> Result<(Query, bool), SqlError> {
         let values = session_functions().map(|(_, variable)| catalog.variable(&variable).map(|value| (variable, value)));
         let values = values.collect::<Result<Vec<_>, _>>()?;
-        self.bind_with(table, &OneTable { table: None, session: &catalog.session(), values: &values }, selection, output)
+        let catalog = OneTable { table: None, session: &catalog.session(), values: &values, parameters: catalog.parameters() };
+        self.bind_with(table, &catalog, selection, output)
     }
 
     fn bind_with(
@@ -152,7 +154,7 @@ impl RowQuery {
             // Values share a projection until one reads another.
             let mut layer: Vec<(Field, Expr)> = vec![];
             for (value, tokens) in self.values.iter().zip(&tokens) {
-                binder.settings.native_types = value.text().is_some_and(native_types::is_marked);
+                binder.settings.native_types = value.text().is_some_and(|text| StoredSql::decode(text).native_types);
                 let expr = binder.queries().row_value(value, tokens, &slots)?;
                 if expr.columns().iter().any(|id| layer.iter().any(|(field, _)| field.id == *id)) {
                     plan = extended(plan, std::mem::take(&mut layer));
@@ -195,10 +197,11 @@ pub fn column_references(
     session: &SessionNames,
 ) -> Result<Vec<ColumnReference>, SqlError> {
     let tokens = template::definition_tokens(expression)?;
-    let names = over_table(table, &OneTable { table: None, session, values: &[] }, &tokens, |mut binder, rows| {
-        binder.settings.native_types = native_types::is_marked(expression);
-        Ok(binder.queries().row_expression(&tokens, scope, &rows.columns)?.1)
-    })?;
+    let names =
+        over_table(table, &OneTable { table: None, session, values: &[], parameters: None }, &tokens, |mut binder, rows| {
+            binder.settings.native_types = StoredSql::decode(expression).native_types;
+            Ok(binder.queries().row_expression(&tokens, scope, &rows.columns)?.1)
+        })?;
     let (lines, mut references) = (Lines::new(expression), vec![]);
     for (ordinal, name) in names {
         let is_name = |token: &TokenWithSpan| {
@@ -308,6 +311,7 @@ impl Queries<'_, '_> {
         };
         self.scopes.push(Scope::new(names.columns.iter().map(visible).collect::<Result<_, SqlError>>()?, Clause::Items));
         let value = self.expressions().value(&written)?;
+        let value = self.expressions().lifter().session_value(value, &written);
         let is_scalar = |scope: &Scope| {
             scope.aggregates.is_empty()
                 && scope.groupings.is_empty()

@@ -10,9 +10,10 @@ use sqlparser::tokenizer::TokenWithSpan;
 use stoa_plan::Literal;
 
 use crate::lexeme::Lexemes;
+use crate::parameters::{Located, Parameters};
 use crate::parse::tree;
 use crate::rewrite;
-use crate::{Dialect, Shape, Source, SqlError, Statement, placeholders, token};
+use crate::{Delete, Dialect, Insert, Merge, Shape, Source, SqlError, Statement, Update, placeholders, token};
 
 /// A longer DML statement is parsed again when it is bound: the trees of a dump would take several times the memory of its tokens.
 const MAX_DML_TOKENS: usize = 1000;
@@ -37,6 +38,10 @@ pub struct QueryText {
     values: Arc<[Literal]>,
     /// The tokens before those values were substituted. If present, `tree` is theirs and still has placeholders.
     unbound: Option<Arc<[TokenWithSpan]>>,
+    /// Present if it is a client's whole text, with its tokens as they were parsed.
+    located: Option<Arc<Located>>,
+    /// [`QueryText::has_limit`] of the text that this is the outline of.
+    pub(crate) is_limited: Option<bool>,
     /// Whether it has the modifier `SQL_CALC_FOUND_ROWS`.
     pub(crate) counts_found_rows: bool,
     /// The clauses of the view that it defines.
@@ -135,6 +140,8 @@ impl QueryText {
             tree: None,
             values: Arc::default(),
             unbound: None,
+            located: None,
+            is_limited: None,
             counts_found_rows: false,
             view_security: crate::ViewSecurity::default(),
             traces_optimizer: false,
@@ -159,6 +166,11 @@ impl QueryText {
             return None;
         }
         Some((Source::new(&self.sql, self.dialect).shape_of_change().with_values(&self.values)?, self.sql().to_owned()))
+    }
+
+    /// The shape under which its compiled form may be cached. See [`Statement::with_shape`].
+    pub(crate) fn shape(&self) -> Option<&Shape> {
+        self.located.as_ref().map(|located| &located.shape)
     }
 
     /// The statement of `EXPLAIN INSERT`, `EXPLAIN UPDATE` or `EXPLAIN DELETE`.
@@ -191,5 +203,57 @@ impl QueryText {
     /// Its parts, for a reader of plain statements.
     pub(crate) fn lexemes(&self) -> Lexemes<'_> {
         self.tokens.get().map_or(Lexemes::Text(&self.sql), |tokens| Lexemes::Tokens(tokens))
+    }
+}
+
+impl Statement {
+    /// The same, marked as the whole of a text with this shape. Rewriting its tokens removes the mark.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_shape(mut self, shape: &Shape, text: &str) -> Statement {
+        let is_cacheable = match &self {
+            Statement::Query(query) => !query.changes_rows() && !query.counts_found_rows,
+            // DML is seldom repeated with the same values.
+            _ => !shape.is_whole,
+        };
+        if let Some(source) = self.source_mut().filter(|_| is_cacheable) {
+            source.located = Some(Arc::new(Located { shape: shape.clone(), locations: shape.locations(text) }));
+        }
+        self
+    }
+
+    /// The shape of a marked statement, and an empty record for its parameters.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shape(&self) -> Option<(&Shape, Parameters)> {
+        let located = self.query_text()?.located.as_ref()?;
+        Some((&located.shape, Parameters::new(located.clone())))
+    }
+
+    /// The same without the mark of [`Statement::with_shape`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_shape(mut self) -> Statement {
+        self.source_mut().into_iter().for_each(|source| source.located = None);
+        self
+    }
+
+    fn source_mut(&mut self) -> Option<&mut QueryText> {
+        match self {
+            Statement::Query(source)
+            | Statement::Insert(Insert { source, .. })
+            | Statement::Update(Update { source, .. })
+            | Statement::Delete(Delete { source, .. })
+            | Statement::Merge(Merge { source, .. }) => Some(source),
+            _ => None,
+        }
+    }
+
+    /// What privilege checks, locks and limits need of it: the same kind and target, without a text.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn outline(&self) -> Statement {
+        let is_limited = if let Statement::Query(query) = self { query.has_limit().ok() } else { None };
+        self.with_query_text(QueryText { is_limited, ..QueryText::of_text("") })
     }
 }
