@@ -45,7 +45,10 @@ impl Column {
         self.sql_type == stoa_plan::DataType::Instant.name()
     }
 
-    pub(crate) fn column_type(&self) -> ColumnType<'_> {
+    /// Its type with the whole declaration.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn column_type(&self) -> ColumnType<'_> {
         ColumnType::decode(sql_type::logical_type(&self.ty, &self.sql_type), &self.sql_type)
     }
 }
