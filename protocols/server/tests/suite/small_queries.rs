@@ -248,14 +248,15 @@ fn execution_computes_no_statistics() {
 }
 
 #[test]
-fn an_updated_row_is_still_a_single_row() {
+fn deleted_versions_that_an_index_finds_are_not_read() {
     let folder = tempfile::tempdir().unwrap();
     let session = session(folder.path());
-    let prepared = session.prepare("SELECT n FROM t WHERE id = ?").unwrap();
+    let prepared = session.prepare("SELECT id FROM u WHERE code = ?").unwrap();
     for n in 8..14 {
-        run(&session, "UPDATE t SET n = n + 1 WHERE id = 7");
-        run_prepared(&session, &prepared, &[int(7)]);
-        let row = session.look_up(&prepared, &[int(7)], |answer| matches!(answer, Answer::Row(..)).then(|| found(answer)));
+        run(&session, "UPDATE u SET id = id + 1 WHERE code = 15424");
+        run_prepared(&session, &prepared, &[int(15_424)]);
+        let only_row = |answer: Answer<'_>| matches!(answer, Answer::Row(..)).then(|| found(answer));
+        let row = session.look_up(&prepared, &[int(15_424)], only_row);
         assert_eq!(row, Some(Some(vec![n.to_string()])));
     }
 }
