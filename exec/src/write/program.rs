@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, new_null_array};
+use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use stoa_columnstore::{RowNames, TableDef};
 use stoa_plan::Query;
 use stoa_plan::write::internal::{Casts, split_casts};
@@ -10,9 +10,10 @@ use stoa_plan::write::{IdRule, RowRules, WriteKind, WriteStep};
 
 use super::bad_row::{BadRow, Piece, Stop, conformed, sift};
 use super::cast::AssignmentCast;
+use super::checked_target::CheckedTarget;
 use super::host::{RowMap, WriteError, WriteHost};
 use super::rules::CompiledRules;
-use super::{id_columns, malformed};
+use super::{Upsert, UpsertCounts, WriteTarget, id_columns, malformed, unnamed};
 use crate::QueryContext;
 
 /// What a write plan has besides its steps.
@@ -216,13 +217,29 @@ impl WriteProgram {
         conformed(self.loose.as_ref().unwrap_or(&self.def), &columns, rows.names)
     }
 
-    /// Evaluates the SET list of an upsert, as [`super::Assign`] describes.
-    pub(super) fn assign<E: WriteError>(
+    /// The sink of the upsert step with a number. It consumes complete rows as they come, and passes those that it writes on.
+    ///
+    /// # Errors
+    /// Those of the input, the SET list, the target and the host.
+    pub fn upsert<E: WriteError>(
         &self,
-        step: &Step,
-        input: &[ArrayRef],
+        step: usize,
+        target: &mut dyn WriteTarget<Error = E>,
         host: &dyn WriteHost<E>,
-    ) -> Result<Vec<ArrayRef>, E> {
+        input: &mut dyn Iterator<Item = crate::Result<RecordBatch>>,
+        written: &mut dyn FnMut(RecordBatch) -> Result<(), E>,
+    ) -> Result<UpsertCounts, E> {
+        let Some(step @ &Step { kind: WriteKind::Upsert(on_conflict), .. }) = self.steps.get(step) else {
+            return Err(malformed("no upsert step").into());
+        };
+        let assign = |columns: Vec<ArrayRef>| -> Result<RecordBatch, E> { Ok(unnamed(self.assign(step, &columns, host)?)?) };
+        let (allocated, collided) = (|| host.allocated_ids(), |ordinal: usize, id: i64| host.id_collision(ordinal, id));
+        let mut target = CheckedTarget::new(target, &allocated, &collided);
+        Upsert { on_conflict, assign: &assign, ctx: host.context() }.run(&mut target, &self.def, input, written)
+    }
+
+    /// Evaluates the SET list of an upsert, as [`super::Assign`] describes.
+    fn assign<E: WriteError>(&self, step: &Step, input: &[ArrayRef], host: &dyn WriteHost<E>) -> Result<Vec<ArrayRef>, E> {
         let SetList { values, cast, rules } = step.set_list.as_ref().ok_or_else(|| malformed("no SET list"))?;
         let mut rows = Piece { columns: values.run(input, host)?, names: RowNames::default() };
         if let Some(cast) = cast {

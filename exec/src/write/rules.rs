@@ -9,10 +9,12 @@ use arrow::util::display::array_value_to_string;
 use stoa_columnstore::{Computed, TableDef};
 use stoa_error::{Cause, FailureKind};
 use stoa_functions::Conversion;
-use stoa_plan::DataType;
 use stoa_plan::write::RowRules;
+use stoa_plan::write::internal::split_casts;
+use stoa_plan::{DataType, Query};
 
 use super::bad_row::{BadRow, Piece, Stop, first_failure};
+use super::cast::AssignmentCast;
 use super::host::{RowMap, WriteError, WriteHost};
 use super::malformed;
 use crate::{Error, QueryContext, Result};
@@ -91,8 +93,22 @@ impl CompiledRules {
             }
             let row = first_failure(rows.rows(), |first, count| run(&rows.slice(first, count)).is_err());
             let error = run(&rows.slice(row, 1)).err().unwrap_or(error);
-            BadRow::new(def, rows.position(row), error.cause(), error.to_string()).into()
+            let other = || BadRow::new(def, rows.position(row), error.cause(), error.to_string()).into();
+            self.bad_value(def, &rows.slice(row, 1), host).map_or_else(other, Stop::Row)
         })
+    }
+
+    /// Names the column and the value if a row has failed in the assignment cast of a default or a generated column.
+    fn bad_value<E: WriteError>(&self, def: &TableDef, row: &Piece, host: &dyn WriteHost<E>) -> Option<Box<BadRow>> {
+        let (mut query, ctx) = (Query::clone(self.program.query()), host.context());
+        query.output.truncate(1 + def.columns.len());
+        let cast = AssignmentCast::compile(&split_casts(&mut query, def.columns.len())?, ctx).ok()?;
+        let columns =
+            RowMap::compile(Arc::new(query), ctx).compiled()?.evaluate(&row.columns, host.values(), &ctx.budget()).ok()?;
+        match cast.convert::<Error>(def, &Piece { columns, names: row.names }, host.values(), ctx) {
+            Err(Stop::Row(bad)) => Some(bad),
+            _ => None,
+        }
     }
 }
 

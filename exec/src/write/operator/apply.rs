@@ -5,16 +5,15 @@
 
 use std::collections::BTreeSet;
 
-use arrow::array::{ArrayRef, RecordBatch};
+use arrow::array::RecordBatch;
 use stoa_columnstore::{RowSet, address_in_partition, partition_of_address};
 use stoa_plan::write::WriteKind;
 
 use super::{Operator, Returns, Staged, WriteCounts};
 use crate::Error;
-use crate::write::checked_target::CheckedTarget;
 use crate::write::host::{WriteError, WriteHost};
 use crate::write::spool::{Spool, with_address};
-use crate::write::{Upsert, UpsertCounts, WriteTarget, addresses, equal_rows, malformed, unnamed, without_address};
+use crate::write::{UpsertCounts, WriteTarget, addresses, equal_rows, malformed, unnamed, without_address};
 
 /// Deleted rows that are read at a time for RETURNING.
 const READ_ROWS: usize = 8192;
@@ -165,15 +164,9 @@ impl Operator {
                 }
                 Ok(WriteCounts { updated: count, ..none })
             }
-            WriteKind::Upsert(on_conflict) => {
-                let assign = |columns: Vec<ArrayRef>| -> Result<RecordBatch, E> {
-                    Ok(unnamed(self.program.assign(step, &columns, host)?)?)
-                };
-                let (allocated, collided) = (|| host.allocated_ids(), |ordinal: usize, id: i64| host.id_collision(ordinal, id));
-                let mut target = CheckedTarget::new(target, &allocated, &collided);
-                let upsert = Upsert { on_conflict, assign: &assign, ctx: &self.ctx };
+            WriteKind::Upsert(_) => {
                 let UpsertCounts { added, changed, unchanged } =
-                    upsert.run(&mut target, &self.program.def, &mut batches, &mut |rows| returns(at, &rows))?;
+                    self.program.upsert(at, target, host, &mut batches, &mut |rows| returns(at, &rows))?;
                 Ok(WriteCounts { proposed: count, inserted: added, updated: changed, unchanged, ..none })
             }
             WriteKind::Delete => Err(malformed("new rows for a DELETE").into()),
