@@ -4,21 +4,25 @@ use std::sync::Arc;
 
 use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_catalog::{Command, Definition, Privilege, Scope};
-use stoa_columnstore::{AlterTable, MergeState, MergeStatus, SchemaChange, StorageRequest, Table, TableDef};
+use stoa_columnstore::{AlterTable, MergeState, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableState, encode_definition};
+use stoa_engine::internal::{Account, PlanTarget};
 use stoa_engine::{
     ClientProcess, ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans,
     RecycleBin, Result, RetryLimit, Rows, Sequences, SessionDefaults, Store, TableCheck, TableLocks, Transaction, existing,
 };
+use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::{
-    Admission, CancelToken, FoundResult, Profile, Progress, QueryContext, QueryResult, ResultSink, SmallQuery, Tables,
-    TemporarySpace, stream_query_on,
+    Admission, Answer, CancelToken, Profile, Progress, QueryContext, QueryResult, ResultSink, Tables, TemporarySpace,
+    stream_query_on,
 };
 use stoa_plan::distribute::{self, Net};
-use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
+use stoa_plan::{Query, TableStatistics};
+use stoa_rpc::internal::DdlStep;
 use stoa_rpc::leaf::{OptimizeHow, REFERENCE};
 use stoa_sql::Optimize;
 
 use super::Cluster;
+use super::ddl::LeaderLease;
 use super::elsewhere::plain;
 use super::fragments::{at, in_parallel};
 use super::transaction::ClusterTransaction;
@@ -129,6 +133,9 @@ impl Store for Cluster {
         if let Some((other, _)) = self.elsewhere(&def.name) {
             return other.create_table(plain(&def));
         }
+        if let Some(lease) = &self.lease {
+            return lease.run(&self.database, DdlStep::CreateTable(encode_definition(&def)), def.state() == TableState::Live);
+        }
         let def = self.newest(def);
         let _claim = self.shared.admin.claim(&self.database, &def.name)?;
         // What a try leaves on the leaves, the next one removes.
@@ -159,6 +166,9 @@ impl Store for Cluster {
             return other.create_view(name, sql, or_replace);
         }
         let (name, sql) = (name.to_owned(), sql.to_owned());
+        if let Some(lease) = &self.lease {
+            return lease.run(&self.database, DdlStep::CreateView { name, sql, or_replace }, true);
+        }
         self.shared.admin.change(&Command::CreateView { database: self.storage_name()?, name, sql, or_replace })?;
         if or_replace {
             self.shared.admin.wait_for_followers();
@@ -173,7 +183,7 @@ impl Store for Cluster {
         if if_exists && !self.view()?.views.contains_key(&name.to_lowercase()) {
             return Ok(());
         }
-        self.shared.admin.change(&Command::DropView { database: self.storage_name()?, name: name.to_owned() })
+        self.commit_changes(&[SchemaChange::DropView(name.to_owned())])
     }
 
     fn cluster(&self) -> Option<&dyn ClusterStore> {
@@ -220,13 +230,26 @@ impl Store for Cluster {
     fn plan_basis(&self) -> Option<PlanBasis> {
         self.view().map(drop).ok()?;
         let scope = format!("{}\n{}", self.user, self.database);
-        // Cached plans were authorized for the current user of that name.
+        // A statement without tables has no privilege to check.
         let catalog = self.shared.admin.catalog();
         (!self.principal.is_dropped(&catalog)).then_some(PlanBasis { scope, definitions: catalog.version, statistics: 0 })
     }
 
-    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
-        query.run_elsewhere(&values, &self.shared.settings, |query| self.look_up(query))
+    fn plan_target(&self) -> PlanTarget {
+        PlanTarget { leaves: self.net().leaves, feature_level: self.shared.admin.catalog().feature_level.0 }
+    }
+
+    fn row_count(&self, table: &str) -> Option<u64> {
+        if let Some((other, table)) = self.elsewhere(table) {
+            return other.row_count(table);
+        }
+        Some(self.shared.summary(&*self.view().ok()?, self.key(table))?.statistics.rows)
+    }
+
+    fn attempt<'q>(&self, query: &'q PreparedQuery<'_>, values: &ParameterValues, may_wait: bool) -> Option<Answer<'q>> {
+        may_wait
+            .then(|| query.attempt_elsewhere(values, &self.shared.settings, |query| self.look_up(query)))?
+            .map(Answer::Batches)
     }
 
     fn net(&self) -> Net {
@@ -312,7 +335,38 @@ impl Store for Cluster {
     }
 
     fn ddl_locks(&self) -> &DdlLocks {
-        &self.shared.admin.ddl_locks
+        &self.shared.admin.ddl.locks
+    }
+
+    fn begin_ddl(&self, cancel: &CancelToken) -> Result<Option<Arc<dyn Store>>> {
+        if !self.has_typed_ddl() {
+            return Ok(None);
+        }
+        let lease = LeaderLease::begin(&self.shared.admin, &self.user, cancel)?;
+        Ok(lease.map(|lease| Arc::new(Cluster { lease: Some(Arc::new(lease)), ..self.on(&self.database) }) as Arc<dyn Store>))
+    }
+
+    fn lock_names(&self, names: &[String], cancel: &CancelToken) -> Result<()> {
+        match &self.lease {
+            Some(lease) => lease.lock(&self.database, names, cancel),
+            None => self.ddl_locks().acquire(&self.database, names, cancel),
+        }
+    }
+
+    fn unlock_names(&self, names: &[String]) {
+        match &self.lease {
+            // A failure ends the lease, which releases them too.
+            Some(lease) => drop(lease.run(&self.database, DdlStep::Unlock(names.to_vec()), false)),
+            None => self.ddl_locks().release(&self.database, names),
+        }
+    }
+
+    fn forward_command(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Option<Outcome>> {
+        let before = self.shared.admin.catalog();
+        match self.forward(&command.sql(), cancel) {
+            Err(error) if error.is_retryable() => self.shared.admin.completed_removal(command, &before).ok_or(error).map(Some),
+            forwarded => Ok(forwarded?.map(|(outcome, _)| outcome)),
+        }
     }
 
     fn truncate(&self, table: &str, cancel: &CancelToken) -> Result<()> {

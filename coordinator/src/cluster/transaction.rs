@@ -10,6 +10,7 @@
 
 mod ingest;
 mod leaf_writes;
+mod lock_waits;
 mod locks;
 mod other_databases;
 mod places;
@@ -28,12 +29,13 @@ use arrow::compute::take_record_batch;
 use parking_lot::Mutex;
 use stoa_catalog::FeatureLevel;
 use stoa_columnstore::{Clock, RowSet, TableDef};
-use stoa_engine::{Error, FileTables, LeafBatch, LockWaiter, Result, Transaction, WriteSession, is_temporary};
+use stoa_engine::{Error, FileTables, LeafBatch, Result, Transaction, WriteSession, is_temporary};
+use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::write::WriteCounts;
-use stoa_exec::{CancelToken, FoundResult, Profile, Progress, ResultSink, SmallQuery};
+use stoa_exec::{Answer, CancelToken, Profile, Progress, ResultSink};
+use stoa_plan::Query;
 use stoa_plan::names::TableName;
 use stoa_plan::write::DistributedWrite;
-use stoa_plan::{Literal, ParameterId, Query};
 use stoa_rpc::ipc::one_chunk;
 use stoa_rpc::leaf::{Freshness, LeafTransaction, Load, LockRequest, NumberedRows, TransactionSetup};
 use stoa_rpc::{Failure, FailureKind, LeafPool};
@@ -45,7 +47,7 @@ use super::read_time::ReadTime;
 use super::standby::{Standby, setup_on};
 use super::{ClientTransactions, Database, Shared};
 use locks::ReadSet;
-use snapshot::Snapshot;
+use snapshot::{ReadView, Snapshot};
 
 /// Rows that one call carries.
 const ROWS_AT_ONCE: usize = 1 << 13;
@@ -72,7 +74,10 @@ pub(super) struct Participants {
     /// The leaves that were open at the last refresh. Each moves to the new snapshot when it is next used.
     outdated: BTreeMap<String, OnceLock<stoa_rpc::Result<()>>>,
     is_refreshed: bool,
+    read_view: Option<ReadView>,
     locks_writes: bool,
+    /// The leaves record what it reads.
+    records_reads: bool,
 }
 
 impl Participants {
@@ -82,13 +87,24 @@ impl Participants {
         if let Some(open) = open {
             return self.catch_up(address, &*open).map(|()| open);
         }
-        let begin = || self.at_snapshot(address, |timestamp, freshness| self.begin_on(address, timestamp, freshness));
+        let begin_at = |timestamp, freshness| self.begin_on(address, timestamp, freshness);
+        // A leaf only moves forward, so it begins at the read view.
+        let begin = || match &self.read_view {
+            Some(view) => self.at_time(address, &view.time, begin_at),
+            None => self.at_snapshot(address, begin_at),
+        };
         let begun = match self.standby.get() {
             Some(standby) => standby.keep(address, standby.get(address).map_or_else(begin, Ok)?),
             None => begin()?,
         };
         if self.locks_writes {
             begun.lock(LockRequest::Writes).map_err(|e| at(address, e))?;
+        }
+        if self.records_reads {
+            begun.record_reads().map_err(|e| at(address, e))?;
+        }
+        if self.read_view.as_ref().is_some_and(|view| !view.is_active) {
+            self.move_to_snapshot(address, &*begun)?;
         }
         // Another thread may have begun too: the first one counts, and nothing was done on the other.
         Ok(self.open.lock().entry(address.to_owned()).or_insert(begun).clone())
@@ -181,7 +197,9 @@ impl ClusterTransaction {
             standby: OnceLock::new(),
             outdated: BTreeMap::new(),
             is_refreshed: false,
+            read_view: None,
             locks_writes: false,
+            records_reads: false,
         };
         let (shared, client_transactions) = (shared.clone(), client_transactions.clone());
         ClusterTransaction {
@@ -304,15 +322,38 @@ impl Transaction for ClusterTransaction {
     }
 
     fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {
+        self.stream_prepared(&PreparedQuery::borrowed(query), &[], cancel, progress, sink)
+    }
+
+    fn stream_prepared(
+        &self,
+        query: &PreparedQuery<'_>,
+        values: &ParameterValues,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
+        // The addresses of a REFERENCE table must come from the leaf that fragments would read.
+        if query.is_write_source(sink)
+            && query.seems_small()
+            && !super::routing::reads_reference(query.plan())
+            && let Some(Answer::Batches((schema, batches))) = self.attempt(query, values, true)
+        {
+            cancel.check()?;
+            (sink.take)(&schema, batches)?;
+            return Ok(Profile::default());
+        }
+        let query = &*query.with_values(values);
         self.usable()?;
         self.note_reads(query)?;
         self.shared.stream((self.home.clone(), Some(self.participants_for(query))), (query, &self.files), cancel, progress, sink)
     }
 
-    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
+    fn attempt<'q>(&self, query: &'q PreparedQuery<'_>, values: &ParameterValues, may_wait: bool) -> Option<Answer<'q>> {
+        may_wait.then_some(())?;
         self.usable().and_then(|()| self.note_reads(query.plan())).ok()?;
         let look_up = |query: &Query| self.shared.look_up(self.home.clone(), &self.participants, query);
-        query.run_elsewhere(&values, &self.shared.settings, look_up)
+        query.attempt_elsewhere(values, &self.shared.settings, look_up).map(Answer::Batches)
     }
 
     fn look(&self) -> Result<()> {
@@ -409,7 +450,7 @@ impl Transaction for ClusterTransaction {
 
     fn wait_for_lock(&mut self, timeout: Duration, cancel: &CancelToken) -> Result<()> {
         self.require_locks("row locking")?;
-        self.participants.acquire(timeout, cancel)
+        self.acquire_locks(timeout, cancel)
     }
 
     fn release_unused_locks(&mut self) {
@@ -426,7 +467,20 @@ impl Transaction for ClusterTransaction {
     fn validate_reads(&mut self) -> Result<()> {
         self.require_locks("SERIALIZABLE")?;
         self.reads.get_or_insert_default();
-        Ok(())
+        let is_supported = self.shared.admin.catalog().feature_level >= FeatureLevel::V2;
+        if is_supported && !std::mem::replace(&mut self.participants.records_reads, true) {
+            self.everywhere(|leaf| leaf.record_reads());
+        }
+        self.usable()
+    }
+
+    fn check_read_view(&self) -> Result<()> {
+        self.require(FeatureLevel::V2, "innodb_snapshot_isolation = OFF")
+    }
+
+    fn rewind(&mut self) -> Result<()> {
+        self.check_read_view()?;
+        Ok(self.participants.rewind()?)
     }
 
     fn tables_read(&self) -> Vec<String> {

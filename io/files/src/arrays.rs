@@ -7,6 +7,7 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType as ArrowType, Field, FieldRef, Schema};
 use arrow::error::ArrowError;
 use stoa_error::Cause;
+use stoa_error::internal::{Place, Problem};
 use stoa_functions::internal::CastRules;
 use stoa_plan::DataType;
 
@@ -78,9 +79,9 @@ impl Stored {
             ArrowType::Utf8View if !column.is_text() && native_type(&field) == DataType::Utf8 => parsed(array, column, casts),
             ty if column.ty == ArrowType::Utf8View && is_read_as_text(ty) => {
                 let texts = self.converted(array, column)?;
-                assign(&DataType::Utf8.to_field(field.name()), &texts, to, (&column.name, &column.sql_type), casts)
+                assign(&DataType::Utf8.to_field(field.name()), &texts, to, (&column.name, &column.column_type().to_string()), casts)
             }
-            _ => assign(&field, array, to, (&column.name, &column.sql_type), casts),
+            _ => assign(&field, array, to, (&column.name, &column.column_type().to_string()), casts),
         }
     }
 
@@ -171,7 +172,7 @@ impl Arranged<'_> {
                         .map_or_else(|| stored.converted(values, column), |casts| stored.assigned(values, column, casts));
                     values.map_err(|TypeMismatch { row, what, cause }| {
                         let row = first + row as u64;
-                        (cause, format!("table '{}', column '{}', row {row}: {what}", self.table.name, column.name))
+                        (cause, Place::table(&self.table.name).column(&column.name).row("row", row).message(Problem::Other(&what)))
                     })?
                 }
                 _ => column.missing(batch.num_rows()),

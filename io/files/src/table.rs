@@ -7,6 +7,7 @@ use arrow::compute::take;
 use arrow::datatypes::{DataType, Field};
 use arrow::error::ArrowError;
 use stoa_functions::internal::CastRules;
+use stoa_plan::types::internal::{ColumnType, sql_type};
 
 use crate::{Error, Result};
 
@@ -35,13 +36,20 @@ impl Column {
 
     /// The type that values are cast to. Intervals that are stored as text stay that.
     pub(crate) fn assigned_type(&self) -> stoa_plan::DataType {
-        let ty = stoa_plan::types::internal::logical_type(&self.ty, &self.sql_type);
+        let ty = sql_type::logical_type(&self.ty, &self.sql_type);
         if ty.to_arrow() == self.ty { ty } else { stoa_plan::DataType::from_arrow(&self.ty).unwrap_or(ty) }
     }
 
     /// Whether its TIMESTAMPs are points in time, as clocks of UTC show them.
     pub(crate) fn is_instant(&self) -> bool {
         self.sql_type == stoa_plan::DataType::Instant.name()
+    }
+
+    /// Its type with the whole declaration.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn column_type(&self) -> ColumnType<'_> {
+        ColumnType::decode(sql_type::logical_type(&self.ty, &self.sql_type), &self.sql_type)
     }
 }
 
@@ -78,7 +86,7 @@ impl Table {
         let mut table = self.clone();
         for (name, value) in values {
             if let Some(column) = table.columns.iter_mut().find(|column| column.name.eq_ignore_ascii_case(&name)) {
-                let (field, shown) = (Field::new(name, value.data_type().clone(), true), (&*column.name, &*column.sql_type));
+                let (field, shown) = (Field::new(name, value.data_type().clone(), true), (&*column.name, &*column.column_type().to_string()));
                 let value = crate::interchange::assign(&field, &value, column.assigned_type(), shown, casts);
                 column.default = Some(value.map_err(|misfit| ArrowError::CastError(misfit.what))?);
             }

@@ -16,12 +16,13 @@ use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_columnstore::{
     AlterTable, CheckedSegments, Database, MergeStatus, Options, SchemaChange, StorageListing, StorageRequest, Table, TableDef,
 };
+use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::{
-    Admission, AdmissionLimits, Answer, CancelToken, FoundResult, MemoryBudget, Profile, Progress, QueryContext, QueryResult,
-    ResultSink, Settings, SmallQuery, TemporarySpace,
+    Admission, AdmissionLimits, Answer, CancelToken, MemoryBudget, Profile, Progress, QueryContext, QueryResult, ResultSink,
+    Settings, TemporarySpace,
 };
 use stoa_plan::distribute::{self, Net};
-use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
+use stoa_plan::{Query, TableStatistics};
 use stoa_sql::Optimize;
 use tables::{Committed, WithFiles};
 use view_states::ViewStates;
@@ -89,12 +90,12 @@ impl Embedded {
         let workers =
             Workers { scheduler, pool: Arc::default(), settings, memory_limit, admission, space, history: Arc::default() };
         let view_states = ViewStates::start(&database, &workers);
-        let (plans, sequences, ddl_locks, names) = Default::default();
+        let (sequences, ddl_locks, names) = Default::default();
         let drop_retention = DEFAULT_DROP_RETENTION;
         let store = Embedded {
             database,
             workers,
-            plans,
+            plans: Arc::new(Plans::for_memory(memory_limit)),
             sequences,
             ddl_locks,
             table_locks: Arc::default(),
@@ -291,19 +292,31 @@ impl Store for Embedded {
         &self.sequences
     }
 
-    /// Loads, flushes and merges change statistics; small writes do not change them by much.
     fn plan_basis(&self) -> Option<PlanBasis> {
-        let (definitions, segments) = self.database.plan_versions();
-        self.plans.invalidate_changed(segments, &self.database);
-        Some(PlanBasis { scope: self.names.scope(), definitions, statistics: 0 })
+        Some(PlanBasis { scope: self.names.scope(), definitions: self.database.plan_versions().0, statistics: 0 })
     }
 
-    fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
-        query.run(&Committed(self.database.snapshot(), &self.names), values.into_iter().collect(), &self.workers.settings)
+    fn row_count(&self, table: &str) -> Option<u64> {
+        self.database.table(&self.names.kept(table)).map(|table| table.rows())
     }
 
-    fn run_at_once<'q>(&self, query: &'q SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<Answer<'q>> {
-        query.run_at_once(&Committed(self.database.snapshot(), &self.names), values.into_iter().collect(), &self.workers.settings)
+    fn attempt<'q>(&self, query: &'q PreparedQuery<'_>, values: &ParameterValues, may_wait: bool) -> Option<Answer<'q>> {
+        query.attempt(&Committed(self.database.snapshot(), &self.names), values, &self.workers.settings, may_wait)
+    }
+
+    fn answers_without_waiting(&self) -> bool {
+        true
+    }
+
+    fn stream_prepared(
+        &self,
+        query: &PreparedQuery<'_>,
+        values: &ParameterValues,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
+        self.workers.stream((query, values), &Committed(self.database.snapshot(), &self.names), cancel, progress, sink)
     }
 
     fn net(&self) -> Net {
@@ -315,7 +328,7 @@ impl Store for Embedded {
     }
 
     fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {
-        self.workers.stream(query, &Committed(self.database.snapshot(), &self.names), cancel, progress, sink)
+        self.stream_prepared(&PreparedQuery::borrowed(query), &[], cancel, progress, sink)
     }
 
     fn stream_with_files(
@@ -327,7 +340,7 @@ impl Store for Embedded {
         sink: &mut ResultSink<'_>,
     ) -> Result<Profile> {
         let tables = WithFiles { tables: Committed(self.database.snapshot(), &self.names), files: files.clone() };
-        self.workers.stream(query, &tables, cancel, progress, sink)
+        self.workers.stream((&PreparedQuery::borrowed(query), &[]), &tables, cancel, progress, sink)
     }
 
     fn create_table_rows(&self, def: TableDef) -> Result<Box<dyn Rows>> {

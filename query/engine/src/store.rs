@@ -7,6 +7,7 @@ use std::sync::{Arc, LazyLock};
 use arrow::array::RecordBatch;
 use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_columnstore::{AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableKind};
+use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::{
     Admission, Answer, CancelToken, FoundResult, MemoryBudget, MetricsHistory, Profile, Progress, QueryContext, QueryResult,
     ResultSink, Settings, SmallQuery, TemporarySpace,
@@ -17,6 +18,8 @@ use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
 use stoa_sql::Optimize;
 
 use crate::activity::Listed;
+use crate::cluster_store::single_node::SingleNode;
+use crate::plan_cache::PlanTarget;
 use crate::retry::RetryLimit;
 use crate::{
     ClientProcess, ClusterStore, DdlLocks, Error, FileTables, Granted, History, Outcome, PlanBasis, Plans, RecycleBin, Result,
@@ -112,6 +115,12 @@ pub trait Store: Send + Sync {
         None
     }
 
+    /// Its users and other nodes. Unlike [`Store::cluster`], this lets callers treat all stores alike.
+    #[doc(hidden)]
+    fn deployment(&self) -> &dyn ClusterStore {
+        self.cluster().unwrap_or(&SingleNode)
+    }
+
     /// Its dropped tables and databases, which all other methods omit; `None` if it keeps none.
     fn recycle_bin(&self) -> Option<&dyn RecycleBin> {
         None
@@ -178,16 +187,51 @@ pub trait Store: Send + Sync {
     /// What plans made now hang on; `None` if that is not known.
     fn plan_basis(&self) -> Option<PlanBasis>;
 
+    /// What plans made now assume about the nodes. It changes only with [`PlanBasis::definitions`].
+    #[doc(hidden)]
+    fn plan_target(&self) -> PlanTarget {
+        PlanTarget { leaves: self.net().leaves, feature_level: 0 }
+    }
+
+    /// The approximate number of rows of a table. It is asked for each execution of a plan, so it should be cheap.
+    #[doc(hidden)]
+    fn row_count(&self, table: &str) -> Option<u64> {
+        self.statistics(table).map(|statistics| statistics.rows)
+    }
+
+    /// Attempts a query over what is committed on the calling thread; see [`PreparedQuery::attempt`].
+    #[doc(hidden)]
+    fn attempt<'q>(&self, _query: &'q PreparedQuery<'_>, _values: &ParameterValues, _may_wait: bool) -> Option<Answer<'q>> {
+        None
+    }
+
+    /// Whether a thread that must not wait may look up plans and attempt them.
+    #[doc(hidden)]
+    fn answers_without_waiting(&self) -> bool {
+        false
+    }
+
+    /// As [`Store::stream`], for a prepared query and its values.
+    #[doc(hidden)]
+    fn stream_prepared(
+        &self,
+        query: &PreparedQuery<'_>,
+        values: &ParameterValues,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
+        self.stream(&query.with_values(values), cancel, progress, sink)
+    }
+
     /// Runs a small query over what is committed, without workers. `None` if it should take the ordinary way.
     fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
-        let _ = (query, values);
-        None
+        self.attempt(query.prepared(), &values, true)?.into_batches()
     }
 
     /// The same without waiting for anything.
     fn run_at_once<'q>(&self, query: &'q SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<Answer<'q>> {
-        let _ = (query, values);
-        None
+        self.attempt(query.prepared(), &values, false)
     }
 
     /// Between what rows of queries move.
@@ -275,6 +319,42 @@ pub trait Store: Send + Sync {
     fn ddl_locks(&self) -> &DdlLocks {
         static SHARED: LazyLock<DdlLocks> = LazyLock::new(DdlLocks::default);
         &SHARED
+    }
+
+    /// The store on which one DDL statement runs; `None`: this one. It has every schema change and grant that was committed before.
+    ///
+    /// If the statement loses its locks, its next change fails with [`Error::is_altered`], and it can start again.
+    ///
+    /// # Errors
+    /// If the catalog cannot be changed now, or the wait is cancelled.
+    #[doc(hidden)]
+    fn begin_ddl(&self, _cancel: &CancelToken) -> Result<Option<Arc<dyn Store>>> {
+        Ok(None)
+    }
+
+    /// Waits until no other DDL statement holds these names, and takes them. The store then has the latest definitions.
+    ///
+    /// # Errors
+    /// If the wait is cancelled, or the statement has lost its locks.
+    #[doc(hidden)]
+    fn lock_names(&self, names: &[String], cancel: &CancelToken) -> Result<()> {
+        self.ddl_locks().acquire(self.database_name(), names, cancel)
+    }
+
+    /// Releases the names of [`Store::lock_names`].
+    #[doc(hidden)]
+    fn unlock_names(&self, names: &[String]) {
+        self.ddl_locks().release(self.database_name(), names);
+    }
+
+    /// Has the process that owns the catalog run a command that changes it; `None`: that is this process.
+    ///
+    /// # Errors
+    /// Those of the command, or that there is no leader.
+    #[doc(hidden)]
+    fn forward_command(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Option<Outcome>> {
+        let forwarded = self.cluster().map_or(Ok(None), |cluster| cluster.forward(&command.sql(), cancel))?;
+        Ok(forwarded.map(|(outcome, _)| outcome))
     }
 
     /// The locks of LOCK TABLES. By default all stores of the process share them.

@@ -13,7 +13,8 @@ use crate::{Error, Result};
 
 /// An expression of either dialect for a [`stoa_files::mysql_time_text`].
 pub(crate) fn mysql_time_literal(text: &str, ty: DataType) -> String {
-    format!("({}CAST('{text}' AS {}))", stoa_sql::Dialect::mysql("").mark(), ty.stored().name())
+    let cast = format!("CAST('{text}' AS {})", ty.stored().name());
+    format!("({})", stoa_sql::internal::StoredSql::new(&cast, stoa_sql::Dialect::mysql("")).encode())
 }
 
 /// As [`stoa_columnstore::conform`], after converting values of other types as INSERT does in the default dialect.
@@ -63,7 +64,7 @@ pub(crate) fn assigned(
 ) -> Result<ArrayRef> {
     // The rules of a table validate the intervals that it stores as text.
     let to = if column.is_interval() { DataType::Utf8 } else { column.logical_type() };
-    stoa_files::internal::assign(field, values, to, (&column.name, &column.sql_type), casts).map_err(
+    stoa_files::internal::assign(field, values, to, (&column.name, &column.column_type().to_string()), casts).map_err(
         |Misfit { row, cause, what }| {
             let (unit, number) = (names.unit, names.first.saturating_add(row as u64));
             Error::Known(cause, format!("table '{table}', column '{}', {unit} {number}: {what}", column.name))

@@ -19,7 +19,7 @@ impl<'a, C: Column<'a>> Texts<C> {
         let Some(to) = to.filter(|_| !self.inferred && !column.is_text()) else { return Err(self.mismatch(first, column)) };
         let cast = |texts: Vec<Option<String>>| {
             let texts: ArrayRef = Arc::new(StringViewArray::from_iter(texts));
-            self.forms.casts.assign_array(&texts, DataType::Utf8, to, (&column.name, &column.sql_type))
+            self.forms.casts.assign_array(&texts, DataType::Utf8, to, (&column.name, &column.column_type().to_string()))
         };
         let in_sql = |row: usize| self.in_sql(row, &column.ty).ok_or_else(|| self.mismatch(row, column));
         // Most declined texts are invalid.

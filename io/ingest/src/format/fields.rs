@@ -90,7 +90,7 @@ impl Target {
             return Ok(values);
         }
         casts
-            .assign_array(&values, DataType::Utf8, self.ty, (&self.column.name, &self.column.sql_type))
+            .assign_array(&values, DataType::Utf8, self.ty, (&self.column.name, &self.column.column_type().to_string()))
             .map_err(|misfit| misfit.what)
     }
 }

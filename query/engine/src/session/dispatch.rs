@@ -1,4 +1,4 @@
-//! Routes a statement: resolves temporary names, checks privileges, forwards DDL to the leader, and calls the module that runs it.
+//! Routes a statement: resolves temporary names, checks privileges, and calls the module that runs it.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_files::Cancel;
 use stoa_plan::names::TableName;
-use stoa_sql::{Alter, AlterTable, Statement, quote_identifier};
+use stoa_sql::{Alter, AlterTable, Statement};
 
 use super::{Dispatcher, describe, explain, show};
 use crate::consumer::Out;
@@ -15,7 +15,6 @@ use crate::ddl::drop::{Disposal, drop_cascade, drop_tables, truncate};
 use crate::ddl::indexes::{self, DropTarget, follows_mysql, warned};
 use crate::ddl::{alter, check_table, create, definition, materialized_views, optimize, recycle, sequences, temporary, views};
 use crate::names::files::or_cancelled;
-use crate::statements::for_update;
 use crate::transaction::open;
 use crate::visible;
 use crate::writes::{copy, run};
@@ -50,15 +49,16 @@ impl Dispatcher {
         {
             return out.send(Outcome::Done(notice));
         }
-        let Some((statement, text, renamed)) = self.ddl().with_temporary(statement, text)? else {
+        let Some((resolved, renamed)) = self.ddl().with_temporary(statement)? else {
             return self.dispatch_named(statement, text, cancel, progress, out);
         };
-        self.dispatch_named(&statement, &text, cancel, progress, out)?;
+        let text = self.ddl().with_internal_names(statement, &resolved, text)?;
+        self.dispatch_named(&resolved, &text, cancel, progress, out)?;
         self.ddl().note_temporary(renamed);
         Ok(())
     }
 
-    /// Runs a statement here, or on the leader if it changes the catalog of a cluster.
+    /// Runs a statement whose temporary tables have their internal names.
     fn dispatch_named(
         &self,
         statement: &Statement,
@@ -85,7 +85,7 @@ impl Dispatcher {
         }
         if let Statement::Copy(load @ stoa_sql::Copy::From(_)) = statement {
             // Only its text has its dialect.
-            let load = || copy::copy(self.writes(), load, stoa_sql::Dialect::of(text).0, cancel);
+            let load = || copy::copy(self.writes(), load, stoa_sql::Source::of(text).dialect(), cancel);
             return out.send(with_visible_names(Outcome::Done(self.transactions().with_fresh_catalog(load)?)));
         }
         if !statement.changes_catalog() {
@@ -104,13 +104,36 @@ impl Dispatcher {
             // The table is filled outside the transaction. A snapshot taken by its query would show it empty.
             self.transactions().take_snapshot(cancel)?;
         }
-        match self.ddl().run_on_leader(statement, text, cancel)? {
-            Some((outcome, changed)) => {
-                self.cx().diagnostics.set_affected_rows(changed);
-                out.send(outcome)
-            }
-            None => self.execute(statement, cancel, progress, out),
+        if let Statement::Admin(command) = statement {
+            return match self.store().forward_command(command, cancel)? {
+                Some(outcome) => out.send(outcome),
+                None => self.execute(statement, cancel, progress, out),
+            };
         }
+        if let Some((outcome, changed)) = self.ddl().forward_as_text(statement, text, cancel)? {
+            self.cx().diagnostics.set_affected_rows(changed);
+            return out.send(outcome);
+        }
+        self.run_ddl(statement, cancel, |session| session.execute(statement, cancel, progress, out))
+    }
+
+    /// Runs a statement on the store that can change the catalog.
+    pub(super) fn run_ddl<T>(
+        &self,
+        statement: &Statement,
+        cancel: &CancelToken,
+        run: impl FnOnce(&Dispatcher) -> Result<T>,
+    ) -> Result<T> {
+        let Some(store) = self.store().begin_ddl(cancel)? else { return run(self) };
+        let session = Dispatcher { used: Default::default(), ..self.scoped(|names| names.cx.store = store) };
+        // The first check may have missed a revocation.
+        session.queries().check_privileges(statement)?;
+        let result = run(&session);
+        if result.as_ref().is_err_and(|error| error.cause() == Cause::NoTable) {
+            // Staged tables are dropped when their statement loses its locks. That is the error to report.
+            session.store().lock_names(&[], cancel)?;
+        }
+        result
     }
 
     pub(crate) fn execute(
@@ -120,6 +143,9 @@ impl Dispatcher {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
+        if let Some(cached) = &self.cached {
+            return self.invoke(cached, cancel, progress, out);
+        }
         if let Some(parts) = stoa_sql::with_changes(statement)? {
             return self.run_with_changes(&parts, cancel, progress, out);
         }
@@ -128,7 +154,7 @@ impl Dispatcher {
         }
         let as_mysql = if self.cx().client.mysql { show::of_mysql(statement) } else { None };
         let statement = as_mysql.as_ref().unwrap_or(statement);
-        let numbered = statement.with_numbers(&mut |call| self.writes().numbering().number(call, cancel))?;
+        let numbered = statement.with_sequence_values(&mut |call| self.writes().numbering().number(call, cancel))?;
         let statement = numbered.as_ref().unwrap_or(statement);
         self.queries().check_safe_update(statement)?;
         let _sequences = self.writes().sequence_scope(statement, cancel);
@@ -138,8 +164,9 @@ impl Dispatcher {
     fn execute_by_kind(&self, statement: &Statement, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
         let done = |message: String| Ok(Outcome::Done(message));
         let outcome = match statement {
-            Statement::Query(query) if query.locks_rows() => for_update::run(self.queries(), query, cancel),
-            Statement::Query(query) => return self.queries().run_uncached(query, cancel, progress, out),
+            Statement::Query(query) => {
+                return self.invoke(&self.queries().compile_query(statement, query)?, cancel, progress, out);
+            }
             Statement::Explain { query, analyze, json } => explain::run(self.writes(), query, (*analyze, *json), cancel),
             Statement::CreateTable(table) => done(create::create_table(self.writes(), table, cancel)?),
             Statement::CreateTableAs { table, query } => done(create::create_table_as(self.writes(), table, query, cancel)?),
@@ -183,7 +210,7 @@ impl Dispatcher {
             #[cfg(not(feature = "backup"))]
             Statement::Admin(command) => self.store().administer(&self.cx().client.file_access.confine(command)?, cancel),
             Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
-                run::statement(self.writes(), statement, cancel)
+                return self.invoke(&run::invocation(self.writes(), statement)?, cancel, progress, out);
             }
             Statement::Begin { .. } | Statement::BeginIsolated { .. } => {
                 done(open::statement(self.transactions(), statement, cancel)?)
@@ -277,9 +304,7 @@ impl Dispatcher {
                     continue;
                 }
             };
-            let TableName { database, table: plain } = TableName::decode(&table);
-            let path: Vec<_> = database.into_iter().chain([plain]).map(quote_identifier).collect();
-            let text = format!("ALTER TABLE {} DROP INDEX IF EXISTS {}", path.join("."), quote_identifier(name));
+            let text = self.store().text_forwarder().map(|leader| leader.drop_index_text(&table, name)).unwrap_or_default();
             let alter = Alter::of(table.clone(), AlterTable::IfNeeded(Box::new(AlterTable::DropIndex(name.to_owned()))));
             let mut report = |outcome| {
                 if let Outcome::Done(message) = outcome {
@@ -298,7 +323,7 @@ impl Dispatcher {
     }
 }
 
-fn with_visible_names(outcome: Outcome) -> Outcome {
+pub(super) fn with_visible_names(outcome: Outcome) -> Outcome {
     match outcome {
         Outcome::Done(message) => Outcome::Done(visible::visible(&message)),
         Outcome::Plan(text) => Outcome::Plan(visible::visible(&text)),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use stoa_columnstore::{RowSet, TableDef};
+use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::write::{IdDemand, IdRange, WriteCounts};
 use stoa_exec::{Answer, CancelToken, FoundResult, Profile, Progress, QueryContext, QueryResult, ResultSink, SmallQuery};
 use stoa_plan::write::DistributedWrite;
@@ -87,16 +88,33 @@ pub trait Transaction: Send {
         QueryResult::collect(|sink| self.stream(query, cancel, &Progress::default(), sink))
     }
 
+    /// As [`crate::Store::attempt`], over the state that the transaction sees.
+    #[doc(hidden)]
+    fn attempt<'q>(&self, _query: &'q PreparedQuery<'_>, _values: &ParameterValues, _may_wait: bool) -> Option<Answer<'q>> {
+        None
+    }
+
+    /// As [`Transaction::stream`], for a prepared query and its values.
+    #[doc(hidden)]
+    fn stream_prepared(
+        &self,
+        query: &PreparedQuery<'_>,
+        values: &ParameterValues,
+        cancel: &CancelToken,
+        progress: &Progress,
+        sink: &mut ResultSink<'_>,
+    ) -> Result<Profile> {
+        self.stream(&query.with_values(values), cancel, progress, sink)
+    }
+
     /// As [`crate::Store::run_small`], over the state that the transaction sees.
     fn run_small(&self, query: &SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<FoundResult> {
-        let _ = (query, values);
-        None
+        self.attempt(query.prepared(), &values, true)?.into_batches()
     }
 
     /// As [`crate::Store::run_at_once`], over that state.
     fn run_at_once<'q>(&self, query: &'q SmallQuery, values: Vec<(ParameterId, Literal)>) -> Option<Answer<'q>> {
-        let _ = (query, values);
-        None
+        self.attempt(query.prepared(), &values, false)
     }
 
     /// Takes the snapshots that the transaction reads on all nodes, if it has not: one that stays open for long needs them from the beginning.
@@ -268,7 +286,26 @@ pub trait Transaction: Send {
         Err(unsupported("READ COMMITTED"))
     }
 
-    /// Makes the commit of changes fail if a table that is read from now on was modified after the snapshot.
+    /// Checks that [`Transaction::rewind`] is supported.
+    ///
+    /// # Errors
+    /// If it is not.
+    #[doc(hidden)]
+    fn check_read_view(&self) -> Result<()> {
+        Err(unsupported("innodb_snapshot_isolation = OFF"))
+    }
+
+    /// Makes queries see the *read view* and the transaction's changes, until the next [`Transaction::refresh`], which must precede any
+    /// write. The read view is the snapshot at the first call.
+    ///
+    /// # Errors
+    /// If a node does not answer.
+    #[doc(hidden)]
+    fn rewind(&mut self) -> Result<()> {
+        Err(unsupported("innodb_snapshot_isolation = OFF"))
+    }
+
+    /// Makes the commit of changes fail if a key or table that is read from now on was modified after the snapshot.
     ///
     /// # Errors
     /// If the store cannot validate reads.

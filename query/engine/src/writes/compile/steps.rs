@@ -4,16 +4,17 @@ use std::collections::HashSet;
 
 use stoa_columnstore::{Check, ColumnDef, Computed, TableDef};
 use stoa_exec::write::{generated_column_message, id_columns};
-use stoa_plan::write::{ConflictAction, IdRule, OnConflict, RowRules, WriteKind, WriteStep};
 use stoa_plan::{ColumnId, DataType, Node, Plan, Query};
-use stoa_sql::{Catalog, Dialect, ON_UPDATE, OnDuplicate, RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
+use stoa_plan::write::{ConflictAction, IdRule, OnConflict, RowRules, WriteKind, WriteStep};
+use stoa_sql::{Catalog, Dialect, OnDuplicate, RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
+use stoa_sql::internal::StoredSql;
 
-use super::{Compiler, Draft};
+use crate::{Error, Result};
 use crate::names::view::table_info;
 use crate::statements::Queries;
-use crate::statements::expressions::{self, is_generated};
+use crate::statements::expressions::{is_generated, self};
 use crate::writes::numbers;
-use crate::{Error, Result};
+use super::{Compiler, Draft};
 
 /// A statement, or a clause of MERGE that changes rows.
 pub(super) struct Clause<'a> {
@@ -97,7 +98,7 @@ pub(super) fn update_kind(def: &TableDef, assigned: &[String], joined: bool) -> 
 pub(crate) fn may_change(def: &TableDef, assigned: &[String], key: &[u32]) -> bool {
     key.iter().any(|ordinal| match def.computed(*ordinal as usize) {
         Some(Computed::Generated(_)) => true,
-        Some(Computed::Default(text)) if text.ends_with(ON_UPDATE) => true,
+        Some(Computed::Default(text)) if StoredSql::decode(text).on_update => true,
         _ => assigned.iter().any(|name| name.to_lowercase() == def.columns[*ordinal as usize].name.to_lowercase()),
     })
 }
@@ -115,7 +116,7 @@ pub(crate) fn is_named(named: &[String], column: &ColumnDef) -> bool {
 
 /// The condition of a constraint as the user wrote it.
 pub(crate) fn condition(check: &Check) -> &str {
-    Dialect::of(check.condition.trim_end_matches(stoa_sql::NATIVE_TYPES_MARK)).1
+    StoredSql::decode(&check.condition).text
 }
 
 /// The rules for the rows that an update produces.
@@ -124,7 +125,7 @@ pub(crate) fn row_rules(queries: &Queries, def: &TableDef) -> Result<Option<RowR
 }
 
 impl Compiler<'_> {
-    pub(super) fn steps(&mut self, draft: &Draft<'_>) -> Result<Vec<WriteStep>> {
+    pub(super) fn steps(&self, draft: &Draft<'_>) -> Result<Vec<WriteStep>> {
         let def = self.def.clone();
         let step = |clause: &Clause<'_>| -> Result<WriteStep> {
             let rules =
@@ -143,7 +144,7 @@ impl Compiler<'_> {
     }
 
     /// `named` has the columns of an INSERT. `None` if there is nothing to compute or check.
-    fn rules(&mut self, named: Option<&[String]>) -> Result<Option<RowRules>> {
+    fn rules(&self, named: Option<&[String]>) -> Result<Option<RowRules>> {
         let def = self.def.clone();
         let is_omitted = |ordinal: &usize| match def.computed(*ordinal) {
             Some(Computed::Generated(_)) => named.is_none_or(|named| !is_named(named, &def.columns[*ordinal])),
@@ -156,9 +157,9 @@ impl Compiler<'_> {
         if !has_work && omitted.is_empty() && def.checks.is_empty() {
             return Ok(None);
         }
-        let bound = self.note(bind_rules(&def, &omitted, &self.queries.view())?);
+        let bound = bind_rules(&def, &omitted, &self.queries.view())?.0;
         let conditions = def.checks.iter().map(|check| condition(check).to_owned()).collect();
-        Ok(Some(RowRules { omitted, program: self.physical(bound)?, conditions }))
+        Ok(Some(RowRules { omitted, program: self.queries.physical(bound)?, conditions }))
     }
 }
 
