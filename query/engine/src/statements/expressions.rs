@@ -9,7 +9,7 @@ use stoa_plan::names::{TableName, without_tags};
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::types::declarations::KeyValue;
 use stoa_plan::{DataType, Query};
-use stoa_sql::{Catalog, ColumnReference, Dialect, RowQuery, RowScope, RowSelection, RowValue, SessionNames, quote_identifier};
+use stoa_sql::{Catalog, ColumnReference, RowQuery, RowScope, RowSelection, RowValue, SessionNames, quote_identifier};
 
 use super::Queries;
 use crate::names::view::table_info;

@@ -6,7 +6,7 @@ use stoa_columnstore::{Check, ColumnDef, Computed, TableDef};
 use stoa_exec::write::{generated_column_message, id_columns};
 use stoa_plan::{ColumnId, DataType, Node, Plan, Query};
 use stoa_plan::write::{ConflictAction, IdRule, OnConflict, RowRules, WriteKind, WriteStep};
-use stoa_sql::{Catalog, Dialect, OnDuplicate, RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
+use stoa_sql::{Catalog, OnDuplicate, RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
 use stoa_sql::internal::StoredSql;
 
 use crate::{Error, Result};
