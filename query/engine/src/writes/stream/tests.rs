@@ -18,7 +18,8 @@ const TABLE: &str =
 
 fn open() -> (tempfile::TempDir, Session) {
     let folder = tempfile::tempdir().unwrap();
-    let session = Session::new(Arc::new(Embedded::open(folder.path(), Options::default(), Settings::default(), 1, 1 << 28).unwrap()));
+    let session =
+        Session::new(Arc::new(Embedded::open(folder.path(), Options::default(), Settings::default(), 1, 1 << 28).unwrap()));
     text(&session, TABLE);
     (folder, session)
 }
@@ -127,7 +128,9 @@ fn a_plan_runs_again_with_other_rows_and_values() {
     let string = |text: &str| Literal { ty: DataType::Utf8, value: Value::Str(text.to_owned()) };
 
     let insert = &stoa_sql::parse("INSERT INTO t (id, s) VALUES (1, 'a') ON DUPLICATE KEY UPDATE n = n + 1").unwrap()[0];
-    let Compiled { plan, rows, timeless: true, .. } = compile(writes.queries(), insert, None).unwrap() else { panic!("not timeless") };
+    let Compiled { plan, rows, timeless: true, .. } = compile(writes.queries(), insert, None).unwrap() else {
+        panic!("not timeless")
+    };
     run(writes, &plan, &[], rows.as_ref(), &cancel).unwrap();
     let Source::Literals(decoder) = &plan.source else { panic!("the rows are literals") };
     assert!(decoder.read(&[int(1 << 40), string("b")]).is_none());
