@@ -94,7 +94,7 @@ fn errors_name_the_position_in_the_source() {
 #[test]
 fn a_plan_runs_again_with_other_rows_and_values() {
     let (_folder, session) = open();
-    let (writes, cancel) = (session.writes(), CancelToken::default());
+    let (writes, cancel) = (&session.writes(), CancelToken::default());
     let int = |value| Literal { ty: DataType::Int64, value: Value::Int(value) };
     let string = |text: &str| Literal { ty: DataType::Utf8, value: Value::Str(text.to_owned()) };
 
