@@ -68,3 +68,28 @@ fn plans_and_counters_need_select_on_the_tables_of_a_view() {
         ok("ada", sql);
     }
 }
+
+#[test]
+fn users_share_compiled_statements_but_not_privileges() {
+    let cluster = cluster(1);
+    let ok = |user: &str, sql: &str| run(&cluster, 0, user, sql).unwrap();
+    ok("boss", "CREATE SQL SECURITY INVOKER VIEW v AS SELECT * FROM t; GRANT SELECT ON v TO ada");
+    for (sql, privileges) in [
+        ("SELECT note FROM t WHERE owner = 'ada'", "SELECT"),
+        ("SELECT note FROM v WHERE owner = user()", "SELECT"),
+        ("SELECT note FROM t WHERE owner = 'ada' FOR UPDATE", "SELECT|UPDATE"),
+        ("UPDATE t SET note = 'new' WHERE owner = 'ada'", "SELECT|UPDATE"),
+        ("INSERT INTO t VALUES ('eve', 'more')", "INSERT"),
+        ("DELETE FROM t WHERE owner = 'eve'", "SELECT|DELETE"),
+    ] {
+        for missing in privileges.split('|') {
+            ok("boss", &format!("GRANT {} ON t TO ada", privileges.replace('|', ", ")));
+            ok("ada", sql);
+            ok("boss", &format!("REVOKE {missing} ON t FROM ada"));
+            ok("boss", sql);
+            let error = run(&cluster, 0, "ada", sql).unwrap_err();
+            assert!(error.contains("may not use"), "{sql} without {missing}: {error}");
+        }
+        ok("boss", &format!("GRANT {0} ON t TO ada; REVOKE {0} ON t FROM ada", privileges.replace('|', ", ")));
+    }
+}

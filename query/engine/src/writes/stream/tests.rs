@@ -6,7 +6,7 @@ use stoa_columnstore::Options;
 use stoa_error::Cause;
 use stoa_exec::{Progress, Settings};
 use stoa_plan::{DataType, Literal, Value};
-use stoa_sql::{Dialect, Statement, Zone};
+use stoa_sql::{Dialect, Zone};
 
 use super::*;
 use crate::writes::compile::{Compiled, StreamSpec, compile, compile_stream};
@@ -46,7 +46,7 @@ fn stream(session: &Session, on_duplicate: OnDuplicate, destination: Destination
     let (table, columns) = (session.store().table("t").unwrap(), &[(1, DataType::Utf8), (0, DataType::Utf8)]);
     let spec = StreamSpec { table, columns, on_duplicate, set_list: None, dialect: Dialect::Stoa, zone: Zone::UTC };
     let plan = Arc::new(compile_stream(session.writes().queries(), spec).unwrap());
-    WriteStream::open(session.writes(), plan, destination, &CancelToken::default()).unwrap()
+    WriteStream::open(&session.writes(), plan, destination, &CancelToken::default()).unwrap()
 }
 
 fn batch(rows: &[(Option<&str>, &str)]) -> RecordBatch {
@@ -123,7 +123,7 @@ fn bad_rows_go_to_the_callback_in_order() {
 #[test]
 fn a_plan_runs_again_with_other_rows_and_values() {
     let (_folder, session) = open();
-    let (writes, cancel) = (session.writes(), CancelToken::default());
+    let (writes, cancel) = (&session.writes(), CancelToken::default());
     let int = |value| Literal { ty: DataType::Int64, value: Value::Int(value) };
     let string = |text: &str| Literal { ty: DataType::Utf8, value: Value::Str(text.to_owned()) };
 
