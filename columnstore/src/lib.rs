@@ -44,9 +44,9 @@ mod values;
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.
 #[doc(hidden)]
 pub mod internal {
-pub use crate::database::deadlock::{Deadlock, Resolution, deadlock_error};
-pub use crate::definition::codec::{decode_proposed, encode_proposed};
-pub use crate::table::bounds::ColumnBounds;
+    pub use crate::database::deadlock::{Deadlock, Resolution, deadlock_error};
+    pub use crate::definition::codec::{decode_proposed, encode_proposed};
+    pub use crate::table::bounds::ColumnBounds;
 }
 
 pub use catalog::check::{CheckReport, Damage};

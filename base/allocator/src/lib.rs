@@ -46,15 +46,12 @@ pub unsafe fn configure(server_limit: Option<usize>) {
     AVOIDS_POOLS.store(purges_at_once && server_limit.is_some_and(|limit| limit < MIN_LIMIT_TO_POOL), Ordering::Relaxed);
 }
 
-/// Frees the cache of the calling thread, and leaves its partly used pages to other threads. Its next allocation starts a new cache.
+/// Frees the cache of the calling thread, and returns its empty pages to the allocator.
 #[doc(hidden)]
 pub fn release_thread_cache() {
     cache::clear();
-    // The heap of the main thread is static, and ends only with the process.
-    if std::thread::current().name().is_some_and(|name| name != "main") {
-        // SAFETY: mimalloc calls this at the end of every thread, whose blocks stay valid and whose destructors may allocate again.
-        unsafe { mi::mi_thread_done() };
-    }
+    // SAFETY: it has no preconditions, and frees only pages without live blocks.
+    unsafe { mi::mi_collect(false) };
 }
 
 /// The size to request. A padded block has its own page, which is purged when it is freed. Untouched padding takes no memory.

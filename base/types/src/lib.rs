@@ -32,6 +32,6 @@ pub use value::{Literal, Value};
 /// Items for the other crates of Stoa. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
-pub use crate::column_type::{ColumnType, sql_type};
+    pub use crate::column_type::{ColumnType, sql_type};
     pub use crate::registry::{checked, declared, stored};
 }

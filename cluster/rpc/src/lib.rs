@@ -47,8 +47,8 @@ mod web;
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.
 #[doc(hidden)]
 pub mod internal {
-pub use crate::peer::ddl::{DdlChange, DdlOutcome, DdlReply, DdlRequest, DdlStep, LeaseGrant};
-pub use crate::transaction::locks::PendingLocks;
+    pub use crate::peer::ddl::{DdlChange, DdlOutcome, DdlReply, DdlRequest, DdlStep, LeaseGrant};
+    pub use crate::transaction::locks::PendingLocks;
 }
 
 #[cfg(feature = "flight")]

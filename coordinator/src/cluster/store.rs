@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_catalog::{Command, Definition, Privilege, Scope};
-use stoa_columnstore::{AlterTable, MergeState, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableState, encode_definition};
+use stoa_columnstore::{
+    AlterTable, MergeState, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableState, encode_definition,
+};
 use stoa_engine::internal::{Account, PlanTarget};
 use stoa_engine::{
     ClientProcess, ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans,

@@ -101,7 +101,11 @@ fn bad_value(def: &TableDef, ordinal: usize, row: &Piece, value: &ArrayRef, erro
         return bad("", error.cause(), &error.to_string());
     };
     if !column.ty.is_nested() {
-        return bad(text, Cause::of_value(text, column.ty.is_numeric()), &format!("'{text}' is not a valid {}", column.column_type()));
+        return bad(
+            text,
+            Cause::of_value(text, column.ty.is_numeric()),
+            &format!("'{text}' is not a valid {}", column.column_type()),
+        );
     }
     // The conversion of its text also finds the path within the value.
     let conversion = Conversion { column: Some(&column.name), ..Conversion::default() };

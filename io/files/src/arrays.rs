@@ -79,7 +79,13 @@ impl Stored {
             ArrowType::Utf8View if !column.is_text() && native_type(&field) == DataType::Utf8 => parsed(array, column, casts),
             ty if column.ty == ArrowType::Utf8View && is_read_as_text(ty) => {
                 let texts = self.converted(array, column)?;
-                assign(&DataType::Utf8.to_field(field.name()), &texts, to, (&column.name, &column.column_type().to_string()), casts)
+                assign(
+                    &DataType::Utf8.to_field(field.name()),
+                    &texts,
+                    to,
+                    (&column.name, &column.column_type().to_string()),
+                    casts,
+                )
             }
             _ => assign(&field, array, to, (&column.name, &column.column_type().to_string()), casts),
         }
@@ -172,7 +178,10 @@ impl Arranged<'_> {
                         .map_or_else(|| stored.converted(values, column), |casts| stored.assigned(values, column, casts));
                     values.map_err(|TypeMismatch { row, what, cause }| {
                         let row = first + row as u64;
-                        (cause, Place::table(&self.table.name).column(&column.name).row("row", row).message(Problem::Other(&what)))
+                        (
+                            cause,
+                            Place::table(&self.table.name).column(&column.name).row("row", row).message(Problem::Other(&what)),
+                        )
                     })?
                 }
                 _ => column.missing(batch.num_rows()),

@@ -86,7 +86,8 @@ impl Table {
         let mut table = self.clone();
         for (name, value) in values {
             if let Some(column) = table.columns.iter_mut().find(|column| column.name.eq_ignore_ascii_case(&name)) {
-                let (field, shown) = (Field::new(name, value.data_type().clone(), true), (&*column.name, &*column.column_type().to_string()));
+                let (field, shown) =
+                    (Field::new(name, value.data_type().clone(), true), (&*column.name, &*column.column_type().to_string()));
                 let value = crate::interchange::assign(&field, &value, column.assigned_type(), shown, casts);
                 column.default = Some(value.map_err(|misfit| ArrowError::CastError(misfit.what))?);
             }

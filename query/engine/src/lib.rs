@@ -58,12 +58,12 @@ mod writes;
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.
 #[doc(hidden)]
 pub mod internal {
-pub use crate::authorization::account::Account;
-pub use crate::authorization::requirements::Requirements;
-pub use crate::ddl::schema::staged_definition;
-pub use crate::ddl::variables::stores_session_function;
-pub use crate::lock_wait::lock_timeout;
-pub use crate::plan_cache::PlanTarget;
+    pub use crate::authorization::account::Account;
+    pub use crate::authorization::requirements::Requirements;
+    pub use crate::ddl::schema::staged_definition;
+    pub use crate::ddl::variables::stores_session_function;
+    pub use crate::lock_wait::lock_timeout;
+    pub use crate::plan_cache::PlanTarget;
 }
 
 pub use activity::{Activity, percent};

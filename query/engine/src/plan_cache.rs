@@ -125,6 +125,8 @@ pub(crate) struct ResultMetadata {
 pub(crate) struct RowLocks {
     /// With its query before optimization, from which plans for more rows are made.
     pub bound: LockingQuery,
+    /// The plan for the first rows, with its set-up.
+    pub prepared: PreparedQuery<'static>,
     /// It was written as FOR SHARE.
     pub is_shared: bool,
 }
@@ -161,7 +163,7 @@ impl Body {
     pub fn source(&self) -> Option<&Query> {
         match self {
             Body::Query(query) => Some(&query.plan),
-            Body::Write(WritePlan { source: Source::Query(query), .. }) => Some(query),
+            Body::Write(WritePlan { source: Source::Query(query), .. }) => Some(query.plan()),
             Body::Write(_) => None,
         }
     }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
 use stoa_columnstore::TableDef;
+use stoa_exec::internal::PreparedQuery;
 use stoa_exec::write::internal::{RowMap, WriteProgram};
 use stoa_plan::Query;
 use stoa_plan::write::DistributedWrite;
@@ -41,7 +42,7 @@ pub(crate) enum Verb {
 /// Where the rows come from.
 pub(crate) enum Source {
     /// A distributed query, which reads the table as it was before the statement.
-    Query(Arc<Query>),
+    Query(Box<PreparedQuery<'static>>),
     /// A VALUES list of literals. Each execution brings its rows, which this decodes.
     Literals(LiteralRows),
     /// Batches in the types of the table.
@@ -84,9 +85,9 @@ impl WritePlan {
 
     /// Its source query, rules, SET list and RETURNING, followed by their copies for the leaves. Only the source scans stored tables.
     pub fn queries(&self) -> Vec<&Query> {
-        let source = if let Source::Query(query) = &self.source { Some(query) } else { None };
+        let source = if let Source::Query(query) = &self.source { Some(query.plan()) } else { None };
         let returning = self.returning.iter().map(|returning| returning.rows.query());
-        let mut all = Vec::from_iter(source.into_iter().chain(self.program.queries()).chain(returning).map(|query| &**query));
+        let mut all = Vec::from_iter(source.into_iter().chain(self.program.queries().chain(returning).map(|query| &**query)));
         if let Placement::Leaves(leaves) = &self.placement {
             all.extend(&leaves.write.inputs);
             for step in &leaves.write.operator.steps {

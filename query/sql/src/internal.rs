@@ -6,4 +6,6 @@ pub use crate::bind::{BoundMerge, StepKind, bind_merge_steps, bind_table_rows, l
 pub use crate::dialect::stored::StoredSql;
 pub use crate::literals::LiteralRows;
 pub use crate::parameters::Parameters;
-pub use crate::variables::{calls_session_function, capture_variables, session_functions, unknown_value, without_session_functions};
+pub use crate::variables::{
+    calls_session_function, capture_variables, session_functions, unknown_value, without_session_functions,
+};

@@ -98,7 +98,8 @@ fn write_tree(
         return Err(Error::Invalid("EXPLAIN supports only queries, INSERT, UPDATE and DELETE".into()));
     };
     let on_leaves = LeafWrite::of(writes, &plan, &[]).and_then(|mut write| write.plan.inputs.pop()).map(Arc::new);
-    let write = Write { table: plan.def().name.clone(), kind: kind.clone(), input: on_leaves.as_ref().unwrap_or(input).clone() };
+    let input = on_leaves.clone().unwrap_or_else(|| Arc::new(input.plan().clone()));
+    let write = Write { table: plan.def().name.clone(), kind: kind.clone(), input };
     Ok((if on_leaves.is_some() { write.tree_on_leaves() } else { write.tree() }, write.input))
 }
 

@@ -10,8 +10,8 @@ use stoa_columnstore::{RowNames, TableDef};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::DataType;
-use stoa_sql::{BitmapIndex, ColumnDef, CreateTable, Statement};
 use stoa_sql::internal::CastRules;
+use stoa_sql::{BitmapIndex, ColumnDef, CreateTable, Statement};
 
 use super::Dispatcher;
 use crate::consumer::Out;

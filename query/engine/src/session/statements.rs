@@ -7,9 +7,9 @@ use stoa_plan::Value;
 use stoa_sql::{Access, ParsedStatement, Shape, Source, SourceBuf, Statement};
 
 use super::Dispatcher;
+use super::dispatch::with_visible_names;
 use crate::consumer::{Out, collect, propagate_consumer_error};
 use crate::plan_cache::{Body, Invocation};
-use super::dispatch::with_visible_names;
 use crate::visible;
 use crate::writes::run;
 use crate::{Error, Outcome, Result, Session};

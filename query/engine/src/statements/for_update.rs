@@ -7,7 +7,8 @@ use arrow::array::{Array, AsArray, RecordBatch, UInt64Array};
 use arrow::compute::{concat_batches, take_record_batch};
 use arrow::datatypes::UInt64Type;
 use stoa_error::Cause;
-use stoa_exec::CancelToken;
+use stoa_exec::internal::PreparedQuery;
+use stoa_exec::{CancelToken, Progress, QueryResult};
 use stoa_plan::{Node, Plan, Query};
 use stoa_sql::{LockWait, LockingQuery, QueryText};
 
@@ -67,13 +68,14 @@ pub(super) fn compile(queries: &Queries, text: &QueryText) -> Result<CompiledQue
     }
     let plan = Arc::new(plan_window(queries, bound.query.clone(), first_window(&bound))?);
     let metadata = queries.result_metadata(&bound.columns);
-    Ok(CompiledQuery { plan, small: None, metadata, locks: Some(RowLocks { bound, is_shared: text.shares_rows() }) })
+    let locks = RowLocks { bound, prepared: PreparedQuery::shared(plan.clone()), is_shared: text.shares_rows() };
+    Ok(CompiledQuery { plan, small: None, metadata, locks: Some(locks) })
 }
 
 pub(super) fn run(
     queries: &Queries,
     query: &CompiledQuery,
-    RowLocks { bound, is_shared }: &RowLocks,
+    RowLocks { bound, prepared, is_shared }: &RowLocks,
     values: &Values,
     cancel: &CancelToken,
 ) -> Result<Outcome> {
@@ -81,7 +83,7 @@ pub(super) fn run(
     queries.transactions().mode.lock().has_read = true;
     queries.transactions().begin_implicitly()?;
     let table = bound.tables.first().map_or("", |(table, _)| table);
-    let work = |transaction: &mut dyn Transaction| locked_rows(queries, (query, values), bound, transaction, cancel);
+    let work = |transaction: &mut dyn Transaction| locked_rows(queries, (prepared, values), bound, transaction, cancel);
     // A table lock would make the other workers of a job queue skip every row.
     let exclusive = bound.tables.iter().filter(|(_, wait)| *wait != LockWait::Skip || bound.limit.is_none());
     let escalates_to: Vec<&str> = exclusive.map(|(table, _)| table.as_str()).collect();
@@ -106,16 +108,19 @@ pub(super) fn run(
 
 fn locked_rows(
     queries: &Queries,
-    (query, values): (&CompiledQuery, &Values),
+    (first, values): (&PreparedQuery<'_>, &Values),
     bound: &LockingQuery,
     transaction: &mut dyn Transaction,
     cancel: &CancelToken,
 ) -> Result<RecordBatch> {
-    let (wanted, mut window, mut plan) = (wanted_rows(bound), first_window(bound), query.with_values(values));
+    let (wanted, mut window, mut wider) = (wanted_rows(bound), first_window(bound), None);
     // Whether rows may have been locked that are not returned.
     let mut has_surplus = bound.offset > 0;
     loop {
-        let result = transaction.execute(&plan, cancel)?;
+        let result = match &wider {
+            None => QueryResult::collect(|sink| transaction.stream_prepared(first, values, cancel, &Progress::default(), sink)),
+            Some(plan) => transaction.execute(plan, cancel),
+        }?;
         let rows = concat_batches(&result.schema, &result.batches).map_err(stoa_exec::Error::from)?;
         let (count, mut next, mut locked) = (rows.num_rows() as u64, 0, vec![]);
         while next < count && (locked.len() as u64) < wanted {
@@ -126,7 +131,7 @@ fn locked_rows(
         }
         if (locked.len() as u64) < wanted && count == window {
             (window, has_surplus) = (window.saturating_mul(SPARE_ROWS), true);
-            plan = Arc::new(plan_window(queries, bound.query.with_values(values), window)?);
+            wider = Some(plan_window(queries, bound.query.with_values(values), window)?);
             continue;
         }
         if has_surplus || bound.tables.len() > 1 && (locked.len() as u64) < next {

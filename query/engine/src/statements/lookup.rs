@@ -57,7 +57,12 @@ impl Queries {
     }
 
     /// What a query finds; `None` if it does not run so. See [`Store::attempt`].
-    pub(crate) fn found(&self, kept: &CompiledQuery, values: &ParameterValues, cancel: &CancelToken) -> Option<Result<FoundResult>> {
+    pub(crate) fn found(
+        &self,
+        kept: &CompiledQuery,
+        values: &ParameterValues,
+        cancel: &CancelToken,
+    ) -> Option<Result<FoundResult>> {
         let query = self.attemptable(self.store(), kept)?;
         self.transactions().has_default_modes().then_some(())?;
         let joins = self.transactions().admit_read(query.plan()).ok()?;

@@ -23,7 +23,7 @@ pub(crate) struct SessionHost<'a> {
 }
 
 /// A query of a plan with the values of its parameters.
-pub(super) fn with_values<'q>(query: &'q Query, values: &[(ParameterId, Literal)]) -> Cow<'q, Query> {
+fn with_values<'q>(query: &'q Query, values: &[(ParameterId, Literal)]) -> Cow<'q, Query> {
     if values.is_empty() { Cow::Borrowed(query) } else { Cow::Owned(query.with_values(values)) }
 }
 

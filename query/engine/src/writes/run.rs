@@ -5,9 +5,10 @@
 
 use arrow::array::RecordBatch;
 use stoa_columnstore::RowNames;
-use stoa_exec::CancelToken;
+use stoa_exec::internal::PreparedQuery;
 use stoa_exec::write::WriteCounts;
 use stoa_exec::write::internal::{Operator, Piece, Reports};
+use stoa_exec::{CancelToken, Profile, ResultSink};
 use stoa_plan::write::WriteKind;
 use stoa_plan::{Literal, ParameterId};
 use stoa_sql::{IsolationLevel, OnDuplicate, Statement};
@@ -15,11 +16,11 @@ use stoa_sql::{IsolationLevel, OnDuplicate, Statement};
 use super::Writes;
 use super::compile::compile;
 use super::direct_sink::DirectSink;
-use super::host::{SessionHost, with_values};
+use super::host::SessionHost;
 use super::leaf_write::LeafWrite;
 use super::numbers::WrittenIds;
 use super::returning::Returned;
-use super::streamed::{self, Run, Take};
+use super::streamed::{self, Take};
 use super::target::{Target, check_same};
 use crate::plan_cache::{Body, Invocation};
 use crate::transaction::lock_waits::within;
@@ -104,9 +105,13 @@ impl Execution<'_> {
     }
 
     /// Passes the rows of the source to `take`; `run` executes a query.
-    fn read(self, run: &Run<'_>, take: &mut Take<'_>) -> Result<()> {
+    fn read(
+        self,
+        run: impl FnOnce(&PreparedQuery<'_>, &mut ResultSink<'_>) -> Result<Profile>,
+        take: &mut Take<'_>,
+    ) -> Result<()> {
         match (&self.plan.source, self.rows) {
-            (Source::Query(query), _) => streamed::each(run, &with_values(query, self.values), take)?,
+            (Source::Query(query), _) => streamed::each(|sink| run(query, sink), take)?,
             (Source::Literals(_), Some(rows)) => take(rows.clone()),
             (Source::Empty, _) => Ok(()),
             (Source::Literals(_) | Source::Stream, _) => Err(Error::Invalid("the write plan was given no rows".into())),
@@ -118,7 +123,7 @@ impl Execution<'_> {
         writes.cx().diagnostics.forget_generated_ids();
         let host = SessionHost { writes, def: plan.def(), values, ctx: &writes.store().write_context(cancel) };
         let (mut sink, mut names) = (DirectSink::default(), RowNames::default());
-        self.read(&|query, sink| writes.run_committed(query, cancel, sink), &mut |batch| {
+        self.read(|query, sink| writes.run_committed(&query.with_values(values), cancel, sink), &mut |batch| {
             cancel.check()?;
             let pieces = plan.program.new_rows(Piece { columns: batch.columns().to_vec(), names }, &host, None)?;
             names.first += batch.num_rows() as u64;
@@ -132,7 +137,10 @@ impl Execution<'_> {
         let unchanged = plan.verb == Verb::Update && writes.cx().client.connection.is_some();
         let reports = Reports { unchanged, rows: plan.returning.is_some() };
         let mut operator = Operator::new(plan.program.clone(), reports, host.ctx.clone());
-        self.read(&streamed::input(writes, &*transaction, cancel), &mut |rows| operator.push(&rows, host))?;
+        let input = |query: &PreparedQuery<'_>, sink: &mut ResultSink<'_>| {
+            streamed::input(writes, &*transaction, (query, self.values), cancel, sink)
+        };
+        self.read(input, &mut |rows| operator.push(&rows, host))?;
         let mut returned = Returned::new(plan.returning.as_ref(), host);
         let mut ids = matches!(plan.verb, Verb::Insert(_)).then(|| WrittenIds::begin(writes, host.def));
         let counts = operator.apply(&mut Target { transaction, def: host.def }, host, &mut |step, rows| {

@@ -2,6 +2,7 @@
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
+use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::{CancelToken, Profile, ResultSink};
 use stoa_plan::Query;
 
@@ -15,7 +16,7 @@ pub(crate) type Run<'a> = dyn Fn(&Query, &mut ResultSink<'_>) -> Result<Profile>
 pub(crate) type Take<'a> = dyn FnMut(RecordBatch) -> Result<()> + 'a;
 
 /// Runs a plan and hands on its rows as they come. The inner error is that of `take`, which ends the query.
-pub(crate) fn each(run: &Run<'_>, plan: &Query, take: &mut Take<'_>) -> Result<Result<()>> {
+pub(crate) fn each(run: impl FnOnce(&mut ResultSink<'_>) -> Result<Profile>, take: &mut Take<'_>) -> Result<Result<()>> {
     let mut taken = Ok(());
     let mut hand_on = |_: &SchemaRef, batches: Vec<RecordBatch>| {
         let mut rows = batches.into_iter().filter(|batch| batch.num_rows() > 0);
@@ -24,22 +25,20 @@ pub(crate) fn each(run: &Run<'_>, plan: &Query, take: &mut Take<'_>) -> Result<R
             stoa_exec::Error::Cancelled
         })
     };
-    let ran = run(plan, &mut ResultSink { take: &mut hand_on, whole: false, complete: true, relay: None });
+    let ran = run(&mut ResultSink { take: &mut hand_on, whole: false, complete: true, relay: None });
     if taken.is_err() { Ok(taken) } else { ran.map(|_| Ok(())) }
 }
 
 /// Runs the input of a write operator. Its rows never reach the client, so it can be retried after it has delivered some.
-pub(crate) fn input<'a>(
-    writes: &'a Writes,
-    transaction: &'a dyn Transaction,
-    cancel: &'a CancelToken,
-) -> impl Fn(&Query, &mut ResultSink<'_>) -> Result<Profile> + 'a {
-    move |plan, sink| match transaction.stream(
-        plan,
-        cancel,
-        &writes.names().authorizer().visible_progress([plan], &writes.cx().progress()),
-        sink,
-    ) {
+pub(crate) fn input(
+    writes: &Writes,
+    transaction: &dyn Transaction,
+    (query, values): (&PreparedQuery<'_>, &ParameterValues),
+    cancel: &CancelToken,
+    sink: &mut ResultSink<'_>,
+) -> Result<Profile> {
+    let progress = writes.names().authorizer().visible_progress([query.plan()], &writes.cx().progress());
+    match transaction.stream_prepared(query, values, cancel, &progress, sink) {
         Err(Error::Delivered(error)) => Err(*error),
         done => done,
     }

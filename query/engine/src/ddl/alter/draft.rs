@@ -12,8 +12,8 @@ use stoa_exec::write::generated_column_message;
 use stoa_plan::names::LocalName;
 use stoa_plan::types::internal::sql_type;
 use stoa_plan::{Collation, DataType, Literal, Value};
-use stoa_sql::{AlterTable, CreateSequence, Dialect, NewKey, RowQuery, RowValue};
 use stoa_sql::internal::StoredSql;
+use stoa_sql::{AlterTable, CreateSequence, Dialect, NewKey, RowQuery, RowValue};
 
 use super::keys;
 use crate::ddl::definition::{self, StoredForms};
@@ -437,11 +437,15 @@ impl<'s> Draft<'s> {
             let conversion = Conversion { zone: cx.variables.zone(), ..Conversion::default() };
             conversion.apply(&value, from, to).map_err(|error| (Cause::WrongValue, error.to_string()))
         } else {
-            let value = cx.casts(cx.client_dialect()).assign_array(&value, from, to, (&column.name, &column.column_type().to_string()));
+            let value =
+                cx.casts(cx.client_dialect()).assign_array(&value, from, to, (&column.name, &column.column_type().to_string()));
             value.map_err(|misfit| (misfit.cause, misfit.what))
         };
         let value = value.map_err(|(cause, what)| {
-            Error::Known(cause, format!("the default of column '{}' cannot be cast to {}: {what}", column.name, column.column_type()))
+            Error::Known(
+                cause,
+                format!("the default of column '{}' cannot be cast to {}: {what}", column.name, column.column_type()),
+            )
         })?;
         self.def = definition::with_default(self.def.clone(), ordinal, &value)?;
         Ok(())

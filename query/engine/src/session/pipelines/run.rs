@@ -3,6 +3,7 @@
 use arrow::array::RecordBatch;
 use stoa_columnstore::TableDef;
 use stoa_exec::CancelToken;
+use stoa_exec::internal::PreparedQuery;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Plan, Query, ScanColumn, Value};
 
 use crate::names::view::table_info;
@@ -40,8 +41,11 @@ impl Writes {
     ) -> Result<()> {
         let query = self.queries().physical(key_scan(def, key, ordinals))?;
         match transaction {
-            Some(transaction) => streamed::each(&streamed::input(self, transaction, cancel), &query, take)?,
-            None => streamed::each(&|plan, sink| self.run_committed(plan, cancel, sink), &query, take)?,
+            Some(transaction) => streamed::each(
+                |sink| streamed::input(self, transaction, (&PreparedQuery::borrowed(&query), &[]), cancel, sink),
+                take,
+            )?,
+            None => streamed::each(|sink| self.run_committed(&query, cancel, sink), take)?,
         }
     }
 }

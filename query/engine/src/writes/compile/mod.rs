@@ -14,6 +14,7 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use arrow::datatypes::Schema;
 use stoa_columnstore::TableDef;
+use stoa_exec::internal::PreparedQuery;
 use stoa_exec::write::id_columns;
 use stoa_exec::write::internal::{ProgramOptions, RowMap, WriteProgram};
 use stoa_exec::{CancelToken, QueryContext};
@@ -241,7 +242,7 @@ impl<'a> Compiler<'a> {
         {
             draft.options.old_columns = old_values::append(&mut query, &self.def, columns).unwrap_or_default();
         }
-        self.finish(draft, &steps, Source::Query(Arc::new(query)), placement)
+        self.finish(draft, &steps, Source::Query(Box::new(PreparedQuery::shared(Arc::new(query)))), placement)
     }
 
     fn without_query(self, draft: Draft<'_>, source: Source) -> Result<Compiled> {

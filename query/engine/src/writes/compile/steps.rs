@@ -4,17 +4,17 @@ use std::collections::HashSet;
 
 use stoa_columnstore::{Check, ColumnDef, Computed, TableDef};
 use stoa_exec::write::{generated_column_message, id_columns};
-use stoa_plan::{ColumnId, DataType, Node, Plan, Query};
 use stoa_plan::write::{ConflictAction, IdRule, OnConflict, RowRules, WriteKind, WriteStep};
-use stoa_sql::{Catalog, OnDuplicate, RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
+use stoa_plan::{ColumnId, DataType, Node, Plan, Query};
 use stoa_sql::internal::StoredSql;
+use stoa_sql::{Catalog, OnDuplicate, RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
 
-use crate::{Error, Result};
+use super::{Compiler, Draft};
 use crate::names::view::table_info;
 use crate::statements::Queries;
-use crate::statements::expressions::{is_generated, self};
+use crate::statements::expressions::{self, is_generated};
 use crate::writes::numbers;
-use super::{Compiler, Draft};
+use crate::{Error, Result};
 
 /// A statement, or a clause of MERGE that changes rows.
 pub(super) struct Clause<'a> {

@@ -17,8 +17,8 @@ use crate::bind::scope::{Clause, Scope};
 use crate::bind::select::Item;
 use crate::bind::table_functions::unnest::fields_of;
 use crate::bind::{Expressions, Functions, Queries, Relation, boolean, column, extended, order, placed};
-use crate::{Dialect, SqlError};
 use crate::dialect::StoredSql;
+use crate::{Dialect, SqlError};
 
 /// The most assignments that read an earlier one. Each adds a level to the plan.
 const MAX_DEPENDENT: usize = 100;
