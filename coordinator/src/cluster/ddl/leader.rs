@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use stoa_catalog::{Catalog, Privilege, Scope};
 use stoa_columnstore::decode_definition;
+use stoa_engine::internal::Account;
 use stoa_engine::{DdlLocks, RecycleBin, Result, Store};
 use stoa_exec::CancelToken;
 use stoa_replication::internal::Periods;
