@@ -233,6 +233,18 @@ pub trait ClusterStore {
     /// The names of the session's user and database.
     fn session(&self) -> SessionNames;
 
+    /// Whether it has user accounts besides `root`.
+    #[doc(hidden)]
+    fn has_accounts(&self) -> bool {
+        true
+    }
+
+    /// Whether other processes store the rows. They learn of schema changes after the commit, and requests to them can block.
+    #[doc(hidden)]
+    fn has_leaves(&self) -> bool {
+        true
+    }
+
     /// The name of the session's user.
     #[doc(hidden)]
     fn user_name(&self) -> String {

@@ -121,6 +121,12 @@ pub trait Store: Send + Sync {
         self.cluster().unwrap_or(&SingleNode)
     }
 
+    /// Changes with every change of the catalog.
+    #[doc(hidden)]
+    fn catalog_version(&self) -> u64 {
+        self.cluster().map_or_else(|| self.plan_basis().map_or(0, |basis| basis.definitions), ClusterStore::version)
+    }
+
     /// Its dropped tables and databases, which all other methods omit; `None` if it keeps none.
     fn recycle_bin(&self) -> Option<&dyn RecycleBin> {
         None

@@ -38,10 +38,13 @@ impl Authorizer<'_> {
 
     /// Checks that the user may see the plan, estimates and counters of a query. They describe the rows that its views hide too.
     pub(crate) fn check_inspection(&self, query: &Query) -> Result<()> {
-        let Some(cluster) = self.store.cluster() else { return Ok(()) };
+        let deployment = self.store.deployment();
+        if !deployment.has_accounts() {
+            return Ok(());
+        }
         // Files and system tables are opened with the privileges of the session, even in a view.
         let mut stored = query.scans().into_iter().filter(|scan| !scan.is_external() && !scan.is_on_leaves());
-        stored.try_for_each(|scan| cluster.check_read(&scan.table))
+        stored.try_for_each(|scan| deployment.check_read(&scan.table))
     }
 
     /// The progress that queries report to. Nobody follows it unless they pass [`Authorizer::check_inspection`].

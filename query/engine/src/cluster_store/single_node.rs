@@ -96,6 +96,14 @@ impl ClusterStore for SingleNode {
         Ok(None)
     }
 
+    fn has_accounts(&self) -> bool {
+        false
+    }
+
+    fn has_leaves(&self) -> bool {
+        false
+    }
+
     fn is_leader(&self) -> bool {
         true
     }

@@ -39,7 +39,7 @@ pub(crate) fn create_table(writes: &Writes, written: &CreateTable, cancel: &Canc
         "already exists, skipping"
     } else {
         publish(writes, transaction, create, None, &mut notices)?;
-        let implicit = create.reference && !written.reference && writes.store().cluster().is_some();
+        let implicit = create.reference && !written.reference && writes.store().deployment().has_leaves();
         if implicit { "created as a REFERENCE table, since its unique keys have no column in common" } else { "created" }
     };
     Ok(with_notices(format!("table {} {outcome}", create.name), &notices))

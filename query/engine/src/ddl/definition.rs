@@ -180,11 +180,7 @@ pub(crate) enum StoredForms {
 
 impl StoredForms {
     pub fn of(writes: &Writes) -> StoredForms {
-        if writes.store().cluster().is_none_or(crate::ClusterStore::stores_native_types) {
-            StoredForms::Native
-        } else {
-            StoredForms::Legacy
-        }
+        if writes.store().deployment().stores_native_types() { StoredForms::Native } else { StoredForms::Legacy }
     }
 
     pub fn column(self, column: ColumnDef) -> ColumnDef {

@@ -61,7 +61,7 @@ pub(super) fn resolve(queries: &Queries, def: &mut TableDef) -> Vec<String> {
         key.database.take_if(|database| same_name(database, home) || queries.view().is_default_schema(database));
         if key.parent_columns.is_empty() {
             let name = relative_name(queries, key.database.as_deref().unwrap_or(home), &key.parent);
-            let is_readable = queries.store().cluster().is_none_or(|cluster| cluster.check_read(&name).is_ok());
+            let is_readable = queries.store().deployment().check_read(&name).is_ok();
             let stored = queries.store().table(&name).filter(|_| is_readable);
             let parent = if key.database.is_none() && same_name(&key.parent, own) { Some(&*def) } else { stored.as_deref() };
             let primary = parent.and_then(|parent| parent.declared_keys().into_iter().find(Key::is_primary));

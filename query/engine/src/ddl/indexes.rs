@@ -157,7 +157,7 @@ fn has_default_name(def: &TableDef, key: &UniqueKey) -> bool {
 
 /// Why the store cannot have indexes yet.
 pub(crate) fn unavailable(cx: &Context) -> Option<&'static str> {
-    cx.store.cluster().filter(|cluster| !cluster.supports_indexes()).map(|_| NOT_UPGRADED)
+    cx.has_level_0_nodes().then_some(NOT_UPGRADED)
 }
 
 /// Removes the indexes of a new definition if they are [`unavailable`], and returns the notice.

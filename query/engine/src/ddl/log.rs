@@ -26,10 +26,11 @@ impl Ddl<'_> {
         if !matches!(statement.access(), Access::Ddl | Access::Admin) || !tracing::enabled!(tracing::Level::INFO) {
             return;
         }
-        let user = match self.writes.store().cluster() {
-            Some(cluster) if cluster.is_forwarded() => return,
-            cluster => cluster.and_then(|cluster| cluster.session().user).unwrap_or_else(|| "root".to_owned()),
-        };
+        let deployment = self.writes.store().deployment();
+        if deployment.is_forwarded() {
+            return;
+        }
+        let user = deployment.user_name();
         let sql = match statement {
             // In the canonical form a password is always a string after IDENTIFIED.
             Statement::Admin(command @ AdminCommand::User(_)) => redact_statement(&command.sql()),

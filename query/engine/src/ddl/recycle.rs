@@ -55,8 +55,7 @@ struct Contents<'a> {
 
 impl Contents<'_> {
     fn check_drop(&self, kind: DroppedKind, name: &str) -> Result<()> {
-        let Some(cluster) = self.writes.store().cluster() else { return Ok(()) };
-        cluster.check(&match kind {
+        self.writes.store().deployment().check(&match kind {
             DroppedKind::Table => Statement::DropTable { names: vec![name.to_owned()], if_exists: false },
             DroppedKind::Database => Statement::Admin(AdminCommand::DropDatabase { name: name.to_owned(), if_exists: false }),
         })
@@ -106,7 +105,7 @@ impl Contents<'_> {
         let (store, original) = (self.writes.store(), original_key(&table.name));
         let name = new_name.map_or_else(|| original.clone(), |table| TableName::decode(&original).sibling(table));
         // Under another name, a view of another user might expose its rows.
-        if new_name.is_some() && store.cluster().is_some_and(|cluster| cluster.check_read(&table.name).is_err()) {
+        if new_name.is_some() && store.deployment().check_read(&table.name).is_err() {
             return Err(Error::Denied(format!("permission denied: UNDROP with a new name needs SELECT on table '{original}'")));
         }
         let mut transaction = SchemaTransaction::begin(store, &[&name], cancel)?;

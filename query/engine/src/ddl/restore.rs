@@ -47,8 +47,8 @@ fn restore(writes: &Writes, source: &Source<'_>, table: &str, name: &str, cancel
     let mut transaction = SchemaTransaction::begin(store, &[name], cancel)?;
     let stored = source.definition(table)?;
     transaction.check_free(name).map_err(with_hint)?;
-    if let Some(cluster) = store.cluster().filter(|_| variables::stores_session_function(&stored)) {
-        cluster.check_session_functions()?;
+    if variables::stores_session_function(&stored) {
+        store.deployment().check_session_functions()?;
     }
     let mut names = vec![(stored.name.clone(), name.to_owned())];
     for (ordinal, column) in stored.columns.iter().enumerate() {

@@ -215,7 +215,7 @@ impl<'s> SchemaTransaction<'s> {
             let mut old = existing(self.store, change.name())?;
             if let Some((staged, def)) = change.redefined() {
                 // A leaf deletes a table whose name another one takes, unless it is in this state.
-                if self.store.cluster().is_some() {
+                if self.store.deployment().has_leaves() {
                     old = self.lock(&old, TableState::Renaming)?;
                 }
                 renames.push(SchemaChange::Alter { table: staged.clone(), def: def.clone() });

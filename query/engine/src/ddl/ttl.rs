@@ -52,8 +52,8 @@ pub(crate) fn altered(writes: &Writes, def: TableDef, change: &AlterTtl) -> Resu
 
 /// Fails if the definition has a TTL that the session may not set.
 pub(super) fn permitted(writes: &Writes, def: TableDef) -> Result<TableDef> {
-    if let Some(cluster) = writes.store().cluster().filter(|_| def.ttl().is_some()) {
-        cluster.check_ttl(&def.name)?;
+    if def.ttl().is_some() {
+        writes.store().deployment().check_ttl(&def.name)?;
     }
     Ok(def)
 }
@@ -88,7 +88,7 @@ impl Ddl<'_> {
     /// A change of the definition before the check fails the check, and a later one fails the commit.
     pub(crate) fn expire(&self, def: &TableDef, now: u64, cancel: &CancelToken) -> Result<u64> {
         let check = || {
-            let leads = self.writes.store().cluster().is_none_or(crate::ClusterStore::is_leader);
+            let leads = self.writes.store().deployment().is_leader();
             if leads && self.writes.store().table(&def.name).as_deref() == Some(def) {
                 return Ok(());
             }

@@ -29,7 +29,7 @@ pub(crate) fn create_view(writes: &Writes, name: &str, query: &QueryText, or_rep
 
 pub(super) fn warn_of_definer(writes: &Writes, query: &QueryText) {
     let as_invoker = query.view_security.as_invoker == Some(true);
-    if query.view_security.names_definer && !as_invoker && writes.store().cluster().is_some() {
+    if query.view_security.names_definer && !as_invoker && writes.store().deployment().has_accounts() {
         writes
             .cx()
             .diagnostics

@@ -110,7 +110,7 @@ impl Drop for Temporary {
                 discard(&*store, if database == store.database_name() { hidden } else { qualified(&database, &hidden) });
             }
         };
-        if self.store.cluster().is_none() {
+        if !self.store.deployment().has_leaves() {
             return drop_all();
         }
         // A session ends on a thread that must not wait for other nodes.

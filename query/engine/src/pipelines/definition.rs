@@ -160,7 +160,8 @@ impl Pipeline {
 
     /// A session for background batches, with the definer's privileges and the pipeline's time zone and resource pool.
     pub(crate) fn definer_session(&self, store: &Arc<dyn Store>) -> Result<Writes> {
-        let store = store.cluster().map_or_else(|| Ok(store.clone()), |cluster| cluster.as_definer(&self.stored.definer))?;
+        let store =
+            if store.deployment().has_accounts() { store.deployment().as_definer(&self.stored.definer)? } else { store.clone() };
         let writes = Writes::internal(store);
         writes.use_pipeline_settings(self)?;
         Ok(writes)

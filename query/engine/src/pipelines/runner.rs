@@ -375,8 +375,8 @@ impl Runner {
     pub fn note_failure(&self, error: &Error) -> u64 {
         let retries = self.monitor.note_failure(error);
         // A leaf may have been away when a definition changed.
-        if let Some(cluster) = self.store.cluster().filter(|_| error.is_altered() && retries.is_multiple_of(4)) {
-            cluster.send_definitions();
+        if error.is_altered() && retries.is_multiple_of(4) {
+            self.store.deployment().send_definitions();
         }
         retries
     }

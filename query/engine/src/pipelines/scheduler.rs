@@ -111,10 +111,7 @@ struct Workers {
 
 impl Workers {
     fn tick(&mut self, store: &dyn Store) {
-        let version = match store.cluster() {
-            Some(cluster) => cluster.version(),
-            None => store.plan_basis().map_or(0, |basis| basis.definitions),
-        };
+        let version = store.catalog_version();
         let is_current = self.listed.is_some_and(|(listed, time)| listed == version && time.elapsed() < RELIST);
         if is_current && !self.current.values().any(|worker| worker.thread.is_finished()) {
             return;

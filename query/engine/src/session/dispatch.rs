@@ -20,9 +20,6 @@ use crate::visible;
 use crate::writes::{copy, run};
 use crate::{Error, Outcome, Result};
 
-/// Why a data directory does not skip partitions.
-const ALL_THERE: &str = "partial results require a cluster, not a data directory";
-
 impl Dispatcher {
     /// Runs a statement with the names that temporary tables of the session have in the store.
     pub(super) fn dispatch(
@@ -226,10 +223,7 @@ impl Dispatcher {
                 self.cx().variables.set_time_zone(zone).and_then(|()| done(format!("time zone is {zone}")))
             }
             Statement::Session(of_session) => return self.run_of_session(of_session, cancel, progress, out),
-            Statement::LeaveOut { offline } => match self.store().cluster() {
-                Some(cluster) => done(cluster.leave_out(*offline)?),
-                None => Err(Error::Invalid(ALL_THERE.to_owned())),
-            },
+            Statement::LeaveOut { offline } => done(self.store().deployment().leave_out(*offline)?),
         };
         out.send(with_visible_names(outcome?))
     }
@@ -282,9 +276,8 @@ impl Dispatcher {
         cancel: &CancelToken,
         progress: &Progress,
     ) -> Result<String> {
-        if let Some(cluster) = self.store().cluster() {
-            cluster.catch_up(cluster.version());
-        }
+        let deployment = self.store().deployment();
+        deployment.catch_up(deployment.version());
         let mut messages = vec![];
         for name in names.iter().map(|name| TableName::decode(name)) {
             let (target, name) = (self.ddl().drop_target(&name, table)?, name.table);

@@ -36,11 +36,8 @@ impl Catalog for WithFiles<'_> {
         self.depend_on(name);
         // On a cluster their rows are where the statement is, unless leaves read them.
         let opened = self.files.opened(name);
-        let source = match self.view.store.cluster() {
-            Some(_) if opened.is_some_and(|table| table.shared.is_some()) => ScanSource::LeafFiles,
-            Some(_) => ScanSource::Coordinator,
-            None => ScanSource::Latest,
-        };
+        let is_shared = opened.is_some_and(|table| table.shared.is_some()) && self.view.store.deployment().has_leaves();
+        let source = if is_shared { ScanSource::LeafFiles } else { self.view.store.deployment().local_scan_source() };
         let Some(Opened { files, .. }) = opened else { return Catalog::table(&self.view, name) };
         let column = |(name, ty): &(String, DataType)| TableColumn::plain(name, *ty, true);
         let (columns, revision) = (files.columns().iter().map(column).collect(), source.encode());
@@ -67,7 +64,7 @@ impl Catalog for WithFiles<'_> {
 
     fn temporary_relation(&self, name: &str) -> Option<CatalogEntry> {
         self.depend_on(name);
-        let source = if self.view.store.cluster().is_some() { ScanSource::Coordinator } else { ScanSource::Latest };
+        let source = self.view.store.deployment().local_scan_source();
         let given = self.files.given(name).map(|given| CatalogEntry::Table(given.info(source)));
         given.or_else(|| self.queries.names().temporary_relation(&self.view, name))
     }
@@ -127,7 +124,7 @@ impl Catalog for WithFiles<'_> {
         let table =
             streamed_table(&self.view, name, number, wanted, &self.queries.cx().cancel_token()).map_err(Error::into_sql)?;
         opened.lock().extend(table.clone());
-        let source = if self.view.store.cluster().is_some() { ScanSource::Coordinator } else { ScanSource::Latest };
+        let source = self.view.store.deployment().local_scan_source();
         Ok(table.map(|table| table.info(source)))
     }
 

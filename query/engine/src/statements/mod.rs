@@ -149,7 +149,7 @@ impl Queries {
             return Ok(vec![]);
         }
         let mut scopes = Vec::from_iter(self.transactions().locks().lock_scope(name));
-        self.store().cluster().map_or(Ok(()), |cluster| cluster.check_read(name))?;
+        self.store().deployment().check_read(name)?;
         if self.store().view(name).is_none() {
             existing(self.store(), name)?;
         } else if let Statement::Query(query) = stoa_sql::internal_statement("SELECT * FROM $table", name, &[])? {

@@ -8,7 +8,7 @@ use crate::Result;
 impl Queries {
     /// Checks the privileges on the objects that a statement changes or describes.
     pub(crate) fn check_privileges(&self, statement: &Statement) -> Result<()> {
-        let Some(cluster) = self.store().cluster() else { return Ok(()) };
+        let cluster = self.store().deployment();
         if !self.names().temporary.is_used() {
             return self.transactions().with_fresh_catalog(|| cluster.check(statement));
         }

@@ -36,9 +36,7 @@ impl Queries {
 
     /// Takes the placement of a table from its definition. A scan without a revision reads the latest one.
     fn check_scan(&self, scan: &mut Scan) -> Result<Arc<TableDef>> {
-        if let Some(cluster) = self.store().cluster() {
-            cluster.check_read(&scan.table)?;
-        }
+        self.store().deployment().check_read(&scan.table)?;
         let def = existing(self.store(), &scan.table)?;
         scan.reference = def.reference;
         scan.shard_key = def.encoded_shard_key();

@@ -127,10 +127,7 @@ impl Limits<'_> {
         cancel.start_timer()?;
         let ran = self.transactions.cx().activity.with_token(&cancel, || {
             // A forwarded statement has a slot on its own coordinator.
-            let queues = || {
-                workload != Workload::Metadata
-                    && !self.transactions.store().cluster().is_some_and(crate::ClusterStore::is_forwarded)
-            };
+            let queues = || workload != Workload::Metadata && !self.transactions.store().deployment().is_forwarded();
             let pool = cancel.pool().filter(|_| queues());
             let _slot = pool
                 .map(|pool| {

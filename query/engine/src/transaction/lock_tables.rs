@@ -14,7 +14,7 @@ use super::{Transactions, open};
 use crate::names::Namespace;
 use crate::names::temporary::is_temporary;
 use crate::table_locks::{Lease, NameLease, SessionId, WriteIntent, read_locked};
-use crate::{ClusterStore, Error, Result, Store};
+use crate::{Error, Result, Store};
 
 /// The locks that a session holds.
 #[derive(Default)]
@@ -36,7 +36,7 @@ pub(crate) type Targets<'a> = dyn Fn(&str) -> Result<Vec<LockScope>> + 'a;
 
 /// `None` if locks do not apply. A forwarded statement has passed them on its own coordinator.
 fn scope_in(store: &dyn Store, name: &str) -> Option<LockScope> {
-    if is_temporary(name) || store.cluster().is_some_and(ClusterStore::is_forwarded) {
+    if is_temporary(name) || store.deployment().is_forwarded() {
         return None;
     }
     let TableName { database, table } = TableName::decode(name);
@@ -174,7 +174,7 @@ impl Locks<'_> {
     }
 
     fn check_table_locks(&self, locks: &[TableLock]) -> Result<()> {
-        self.names.store().cluster().map_or(Ok(()), |cluster| locks.iter().try_for_each(|lock| cluster.check_table_lock(lock)))
+        locks.iter().try_for_each(|lock| self.names.store().deployment().check_table_lock(lock))
     }
 
     fn acquire_lease(&self, locks: &[TableLock], cancel: &CancelToken) -> Result<Lease> {

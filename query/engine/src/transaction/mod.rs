@@ -68,7 +68,7 @@ impl Transactions {
     /// Runs what reads the catalog, again with a newer one if something is missing or not allowed: another coordinator may have changed that
     /// shortly before. A transaction stays with the catalog that it has seen.
     pub(crate) fn with_fresh_catalog<T>(&self, mut run: impl FnMut() -> Result<T>) -> Result<T> {
-        let Some(cluster) = self.store().cluster() else { return run() };
+        let cluster = self.store().deployment();
         let (known, free) = (cluster.version(), self.open.try_lock().is_some_and(|open| open.is_none()));
         match run() {
             Err(error) if free && error.is_of_catalog() && cluster.catch_up(known) => run(),

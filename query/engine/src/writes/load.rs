@@ -22,8 +22,8 @@ impl Writes {
     /// copy of its rows to wait for locked keys.
     pub(crate) fn load(&self, table: &str, waits: bool, cancel: &CancelToken) -> Result<Box<dyn Rows>> {
         let hidden = self.names().temporary_name(table);
-        if let (Some(cluster), None) = (self.store().cluster(), &hidden) {
-            self.transactions().with_fresh_catalog(|| cluster.check_insert(table))?;
+        if hidden.is_none() {
+            self.transactions().with_fresh_catalog(|| self.store().deployment().check_insert(table))?;
         }
         self.transactions().check_writable(table)?;
         if self.transactions().writes_in_transaction() {

@@ -8,7 +8,7 @@ use stoa_plan::{DataType, Literal, Query, Value};
 use stoa_sql::{NumberCall, Statement};
 
 use super::Writes;
-use crate::{ClusterStore, Error, SequenceAccess};
+use crate::{Error, SequenceAccess};
 
 struct SessionSequences {
     writes: Writes,
@@ -33,7 +33,7 @@ impl SequenceSource for SessionSequences {
     fn session_function(&self, function: Function, arguments: &[Value], ty: DataType) -> stoa_exec::Result<Value> {
         use OperatorFunction::{AssignVariable, ReadVariable, SetInsertId};
         let writes = &self.writes;
-        if writes.store().cluster().is_some_and(ClusterStore::is_forwarded) {
+        if writes.store().deployment().is_forwarded() {
             return Err(stoa_exec::Error::Unsupported(format!("'{}' in DDL", function.name())));
         }
         let value = match (function, arguments) {

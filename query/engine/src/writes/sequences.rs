@@ -24,7 +24,7 @@ use crate::names::temporary;
 use crate::sequence_ranges::lease::ALL_VALUES;
 use crate::sequence_ranges::{Numbers, Sequences, Taken};
 use crate::store::existing;
-use crate::{ClusterStore, Error, Outcome, Result, SequenceAccess, Store, is_sequence, writable};
+use crate::{Error, Outcome, Result, SequenceAccess, Store, is_sequence, writable};
 
 /// Takes values from sequences for a session.
 pub(crate) struct Numbering<'a> {
@@ -35,7 +35,7 @@ impl Numbering<'_> {
     /// Checks an explicit call of `nextval` or `setval`.
     pub(crate) fn check_sequence(&self, name: &str, access: SequenceAccess) -> Result<()> {
         self.writes.transactions().check_writable(name)?;
-        self.writes.store().cluster().map_or(Ok(()), |cluster| cluster.check_sequence(name, access))
+        self.writes.store().deployment().check_sequence(name, access)
     }
 
     /// What a call about sequences gives.
@@ -88,7 +88,7 @@ impl Numbering<'_> {
         let mut taken = shared.lock();
         self.revalidate(sequence, &mut taken, cancel)?;
         taken.pass(above);
-        if taken.suffices(count, above) && self.writes.store().cluster().is_some() && !taken.lease.covers(arrived) {
+        if taken.suffices(count, above) && self.writes.store().deployment().has_leaves() && !taken.lease.covers(arrived) {
             self.renew(sequence, &mut taken, count, cancel)?;
         }
         if !taken.suffices(count, above) {
@@ -113,7 +113,7 @@ impl Numbering<'_> {
 
     /// Whether another coordinator can hold a range.
     fn shares_sequence(&self, sequence: &str) -> bool {
-        self.writes.store().cluster().is_some_and(ClusterStore::has_other_coordinators) && !temporary::is_temporary(sequence)
+        self.writes.store().deployment().has_other_coordinators() && !temporary::is_temporary(sequence)
     }
 
     fn definitions_version(&self) -> u64 {
@@ -134,7 +134,7 @@ impl Numbering<'_> {
         }
         let identity = self.writes.store().table(sequence).map_or(0, |def| def.identity());
         let is_same = identity == taken.identity;
-        let may_continue = is_same && identity != 0 && taken.left > 0 && self.writes.store().cluster().is_none();
+        let may_continue = is_same && identity != 0 && taken.left > 0 && !self.writes.store().deployment().has_leaves();
         let last = taken.next.saturating_add((taken.left - 1).saturating_mul(taken.increment));
         if !may_continue || self.update_sequence(sequence, ADVANCE, [i64::MIN, 0], vec![], cancel)?.0.last != last {
             *taken = Taken { identity, ahead: if is_same { taken.ahead } else { 0 }, ..Taken::default() };
@@ -181,7 +181,7 @@ impl Numbering<'_> {
         explicit: Option<&RangeInclusive<i64>>,
         cancel: &CancelToken,
     ) -> Result<()> {
-        let (requested, is_shared) = (Instant::now(), self.writes.store().cluster().is_some());
+        let (requested, is_shared) = (Instant::now(), self.writes.store().deployment().has_leaves());
         let guesses = explicit.filter(|_| is_shared).map(|values| taken.lease.uncontended(values)).unwrap_or_default();
         let above = explicit.map_or(i64::MIN, |values| *values.end());
         let (SequenceRow { last, increment, max }, previous) =

@@ -67,9 +67,9 @@ pub(crate) fn alter_table(writes: &Writes, alter: &Alter, cancel: &CancelToken) 
         let reindexed = draft.def.indexes() != table.indexes();
         Ddl { writes }.check_primary_key(&draft.def)?;
         expressions::check(writes.queries(), &draft.def)?;
-        if let Some(cluster) = writes.store().cluster().filter(|_| draft.reads_rows()) {
+        if draft.reads_rows() {
             // Errors show values of rows.
-            cluster.check_read(&table.name)?;
+            writes.store().deployment().check_read(&table.name)?;
         }
         let table = if draft.reads_rows() {
             transaction.check_dependents(&table, &draft.def)?;
@@ -144,7 +144,8 @@ pub(crate) fn rename_tables(writes: &Writes, pairs: &[(String, String)], cancel:
         renames.apply(&table, &mut def);
         expressions::check(writes.queries(), &def)?;
         // Leaves receive the new definitions one by one, and must not take a table that still has its old name for a dropped one.
-        let table = if writes.store().cluster().is_some() { transaction.lock(&table, TableState::Renaming)? } else { table };
+        let table =
+            if writes.store().deployment().has_leaves() { transaction.lock(&table, TableState::Renaming)? } else { table };
         transaction.alter(&table, def);
     }
     transaction.commit()?;
@@ -186,7 +187,7 @@ fn database_of<'a>(writes: &'a Writes, name: &'a str) -> &'a str {
 
 fn check_database(writes: &Writes, from: &str, to: &str) -> Result<()> {
     let [home, target] = [from, to].map(|name| database_of(writes, name));
-    if home == target || writes.store().cluster().is_none() {
+    if home == target || !writes.store().deployment().has_leaves() {
         return Ok(());
     }
     let way_out = format!("RENAME TO {}", qualified(home, TableName::decode(to).table));

@@ -152,7 +152,7 @@ fn new_definition(change: &mut SchemaChange) -> Option<&mut TableDef> {
 /// Like an index, a view adds to the storage and maintenance of its table.
 fn check_alter(store: &dyn Store, table: &str) -> Result<()> {
     let needs_alter = Statement::Optimize { table: table.to_owned(), how: Optimize::Flush };
-    store.cluster().map_or(Ok(()), |cluster| cluster.check(&needs_alter))
+    store.deployment().check(&needs_alter)
 }
 
 fn is_taken(store: &dyn Store, name: &str) -> bool {

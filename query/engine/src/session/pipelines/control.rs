@@ -68,8 +68,7 @@ pub(super) fn stop_all(writes: &Writes, mut all: Vec<Pipeline>, cancel: &CancelT
 
 /// Waits until no batch of an earlier definition can commit.
 pub(super) fn fence(writes: &Writes, pipeline: &Pipeline, cancel: &CancelToken) -> Result<()> {
-    let Some(cluster) = writes.store().cluster() else { return Ok(()) };
-    cluster.confirm_definition(&pipeline.table.name, cancel).map_err(|error| {
+    writes.store().deployment().confirm_definition(&pipeline.table.name, cancel).map_err(|error| {
         Error::Unknown(format!("pipeline '{}' was changed, but its current batch may still commit: {error}", pipeline.name))
     })
 }

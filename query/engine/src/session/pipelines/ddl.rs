@@ -17,7 +17,7 @@ use crate::names::same_name;
 use crate::names::temporary::unique_number;
 use crate::pipelines::{Pipeline, offsets, state};
 use crate::writes::Writes;
-use crate::{ClusterStore, Error, PipelineAccess, Result};
+use crate::{Error, PipelineAccess, Result};
 
 pub(crate) fn create(
     writes: &Writes,
@@ -112,13 +112,14 @@ fn entry(writes: &Writes, definition: &PipelineDefinition, target: &TableDef) ->
 }
 
 fn current_user(writes: &Writes) -> Definer {
-    writes.store().cluster().and_then(ClusterStore::definer).unwrap_or_else(|| Definer { name: "root".into(), account: 0 })
+    writes.store().deployment().definer().unwrap_or_else(|| Definer { name: "root".into(), account: 0 })
 }
 
 /// Its catalog entry. The user takes over from a definer that does not exist, as after a restore into another cluster.
 pub(super) fn with_live_definer(writes: &Writes, pipeline: &Pipeline) -> PipelineDef {
     let mut entry = pipeline.stored().clone();
-    if writes.store().cluster().is_some_and(|cluster| cluster.as_definer(&entry.definer).is_err()) {
+    let deployment = writes.store().deployment();
+    if deployment.has_accounts() && deployment.as_definer(&entry.definer).is_err() {
         entry.definer = current_user(writes);
         writes.cx().diagnostics.warn(format!(
             "the definer of pipeline '{}' no longer exists: it now runs as '{}'",
@@ -170,8 +171,8 @@ pub(super) fn drop_pipeline(writes: &Writes, name: &str, if_exists: bool, cancel
     let Some(table) = store.table(&key) else {
         return if if_exists { Ok(format!("pipeline {name} does not exist, skipping")) } else { Err(Pipeline::missing(name)) };
     };
-    if let (Some(cluster), Some(entry)) = (store.cluster(), table.pipeline()) {
-        cluster.check_pipeline(entry, PipelineAccess::Drop)?;
+    if let Some(entry) = table.pipeline() {
+        store.deployment().check_pipeline(entry, PipelineAccess::Drop)?;
         // A leaf that misses the drop could still commit a batch. A pipeline that cannot be parsed has none.
         if let Ok(pipeline) = Pipeline::load(table.clone()) {
             control::stop(writes, &pipeline, true, cancel)?;

@@ -20,9 +20,8 @@ impl Dispatcher {
             }
             self.transactions().commit_if_open(cancel)?;
         }
-        if let Some(cluster) = self.store().cluster() {
-            cluster.catch_up(cluster.version());
-        }
+        let deployment = self.store().deployment();
+        deployment.catch_up(deployment.version());
         let TableName { database, table: name } = TableName::decode(statement.name().unwrap_or_default());
         let home = self.on_database(database.unwrap_or(self.store().database_name()))?;
         // A batch behaves as in the background: it sees neither the client's transaction nor its temporary tables.
@@ -92,7 +91,7 @@ fn execute(
         }
         PipelineStatement::Test { limit, .. } => {
             let pipeline = loadable()?;
-            store.cluster().map_or(Ok(()), |cluster| cluster.check_read(&pipeline.stored().target))?;
+            store.deployment().check_read(&pipeline.stored().target)?;
             return writes.with_pipeline_settings(&pipeline, || test::run(writes, &pipeline, *limit, cancel));
         }
         PipelineStatement::ShowCreate { .. } => {

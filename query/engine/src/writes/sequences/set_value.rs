@@ -66,7 +66,6 @@ impl Numbering<'_> {
 
     /// The leaves refuse the next renewal of a coordinator that has missed the new version.
     fn lower_sequence(&self, sequence: &str, value: i64, called: bool, cancel: &CancelToken) -> Result<()> {
-        let cluster = self.writes.store().cluster().ok_or_else(|| no_sequence(sequence))?;
         let store = self.writes.store();
         if store.text_forwarder().map_or(Ok(false), |leader| leader.set_value(sequence, value, called, cancel))? {
             // A leader of an older release revokes nothing.
@@ -82,7 +81,7 @@ impl Numbering<'_> {
             let change = SchemaChange::Alter { table: def.table_version(), def: (*def).clone() };
             leased.as_deref().unwrap_or(store).commit_schema(vec![change])
         })?;
-        cluster.confirm_definition(sequence, cancel)?;
+        store.deployment().confirm_definition(sequence, cancel)?;
         crate::wait(REVOCATION_TIME, cancel)
     }
 }
