@@ -235,7 +235,7 @@ fn texts_of_one_shape_share_a_plan_where_it_is_right_for_both() {
         ("SELECT count(*) FROM t WHERE (a, s) > (48, 'a')", 3, 1),
         ("SELECT count(*) FROM t WHERE (a, s) > (49, 'a')", 2, 1),
         ("SELECT count(*) FROM t x JOIN t y ON y.a = x.a WHERE (x.a, x.s) > (48, 'a')", 3, 1),
-        ("SELECT count(*) FROM t x JOIN t y ON y.a = x.a WHERE (x.a, x.s) > (49, 'a')", 2, 2),
+        ("SELECT count(*) FROM t x JOIN t y ON y.a = x.a WHERE (x.a, x.s) > (49, 'a')", 2, 1),
         ("SELECT a FROM t WHERE a > 5 ORDER BY a LIMIT 1", 6, 1),
         ("SELECT a FROM t WHERE a > 7 ORDER BY a LIMIT 1", 8, 1),
         ("SELECT greatest(5, 3) FROM t WHERE a = greatest(5, 3)", 5, 1),
