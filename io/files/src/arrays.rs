@@ -13,6 +13,7 @@ use stoa_plan::DataType;
 
 use crate::interchange::{assign, checked_type, import, native_type, read_as, to_json};
 use crate::names::unique;
+use crate::projection::project;
 use crate::values::{Forms, Texts, TypeMismatch};
 use crate::{Column, Table};
 
@@ -70,6 +71,8 @@ impl Stored {
 
     /// The values as a column of a table stores them, or the first row that does not fit.
     pub fn assigned(&self, array: &ArrayRef, column: &Column, casts: CastRules) -> Result<ArrayRef, TypeMismatch> {
+        let broken = |error: ArrowError| TypeMismatch { row: 0, what: error.to_string(), cause: Cause::Other };
+        let array = &project(array, &column.ty).map_err(broken)?;
         let (field, to) = (self.field.as_ref().clone().with_data_type(array.data_type().clone()), column.assigned_type());
         let is_read_as_text =
             |ty: &ArrowType| ty.is_nested() || matches!(ty, ArrowType::Duration(_)) || self.meaning == Meaning::UtcTime;

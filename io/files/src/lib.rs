@@ -26,6 +26,7 @@ mod names;
 mod options;
 mod parquet;
 mod pasted;
+mod projection;
 mod pushdown;
 mod remote;
 mod row_filter;

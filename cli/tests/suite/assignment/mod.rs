@@ -8,11 +8,12 @@ mod routes;
 
 use std::path::Path;
 
+use arrow::array::RecordBatch;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
-use stoa_engine::Session;
-use stoa_exec::Settings;
+use stoa_engine::{Error, Session};
+use stoa_exec::{CancelToken, Progress, Settings};
 
 use self::cases::{Case, DIALECTS, Dialect, TARGETS, VALUES, ZONES};
 use self::routes::Bench;
@@ -84,6 +85,20 @@ fn on_leaves(count: usize) {
 #[test]
 fn routes_agree() {
     embedded(60);
+}
+
+#[test]
+fn files_may_have_struct_fields_that_the_column_lacks() {
+    let folder = tempfile::tempdir().unwrap();
+    let (session, file) = (open(&folder.path().join("data")), folder.path().join("nested.parquet"));
+    let (cancel, file) = (CancelToken::default(), file.display());
+    let script = format!(
+        "SET native_types = ON; CREATE TABLE t (s STRUCT(a INT), l STRUCT(a INT)[], m MAP(TEXT, STRUCT(a INT)));
+         COPY (SELECT {{'z': 2, 'a': 1}} AS s, [{{'a': 3, 'z': 4}}] AS l, MAP {{'k': {{'a': 5, 'z': 6}}}} AS m) TO '{file}'; COPY t FROM '{file}'"
+    );
+    session.run(&script, &cancel, &Progress::default(), &mut |_| Ok::<(), Error>(())).unwrap();
+    let found = session.query("SELECT 1 FROM t WHERE s.a = 1 AND l[1].a = 3 AND m['k'].a = 5", &cancel).unwrap();
+    assert_eq!(found.batches.iter().map(RecordBatch::num_rows).sum::<usize>(), 1);
 }
 
 #[test]
