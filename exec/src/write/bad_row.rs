@@ -122,7 +122,7 @@ pub(super) fn sift<E: From<Error>>(
             (Ok(columns), ..) => passed.push(Piece { columns, names: piece.names }),
             (Err(Stop::Row(row)), Some(bad), 0 | 1) => bad.push(*row),
             (Err(Stop::Row(_)), Some(_), rows) => {
-                pending.extend([piece.slice(rows / 2, rows - rows / 2), piece.slice(0, rows / 2)])
+                pending.extend([piece.slice(rows / 2, rows - rows / 2), piece.slice(0, rows / 2)]);
             }
             (Err(stop), ..) => return Err(stop.into_error()),
         }

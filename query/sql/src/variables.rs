@@ -313,7 +313,7 @@ mod tests {
     fn captured_integers_are_not_positions() {
         let values = [(Variable::User("n".to_owned()), Literal { ty: DataType::Int64, value: Value::Int(2) })];
         let session = SessionNames::default();
-        let catalog = OneTable { table: None, session: &session, values: &values };
+        let catalog = OneTable { table: None, session: &session, values: &values, parameters: None };
         // `#` marks a whole key.
         for query in [
             "SELECT a, @n FROM t ORDER BY #, (#) DESC, round(a, @n), (@n) + a, # LIMIT @n, @n",

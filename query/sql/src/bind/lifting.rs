@@ -402,7 +402,7 @@ impl Lifter<'_> {
                 }
                 _ => None,
             };
-            let mut columns = self.scopes.stack.iter().flat_map(|scope| scope.columns());
+            let mut columns = self.scopes.stack.iter().flat_map(super::scope::Scope::columns);
             let is_column = name.is_some_and(|name| columns.any(|column| column.name.eq_ignore_ascii_case(&name.value)));
             if is_column { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
