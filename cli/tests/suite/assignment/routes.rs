@@ -29,7 +29,7 @@ impl Client {
         let preset =
             ["mysql_column_types", "mysql_conversions", "mysql_datetime_precision", "mysql_enum_order", "mysql_timestamp_zones"];
         let on = preset.into_iter().filter(|_| dialect == Dialect::Preset).chain(native_types.then_some("native_types"));
-        client.run(&on.fold(format!("SET time_zone = '{zone}'"), |sql, name| format!("{sql}, {name} = ON"))).unwrap();
+        client.run(&on.fold(format!("SET time_zone = '{zone}'"), |sql, name| format!("{sql}; SET {name} = ON"))).unwrap();
         client
     }
 
