@@ -63,7 +63,7 @@ fn check(session: &Session, files: &Path, count: usize) {
         problems.extend(bench.disagreements());
     }
     problems.extend(sample(count).into_iter().flat_map(|case| Bench::new(session, files, case).disagreements()));
-    assert!(problems.is_empty(), "{} disagreements:\n{}", problems.len(), problems.join("\n"));
+    assert!(problems.is_empty(), "{} disagreements", problems.len());
 }
 
 fn embedded(count: usize) {

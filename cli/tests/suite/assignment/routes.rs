@@ -125,9 +125,9 @@ impl Bench {
         if !agrees {
             let Case { literal, target, dialect, zone, .. } = self.case;
             let (found, expected) = (shown(&found), shown(expected));
-            self.problems
-                .borrow_mut()
-                .push(format!("{literal} into {target}, {dialect:?}, {zone} | {route} | {found} | not {expected}"));
+            let problem = format!("{literal} into {target}, {dialect:?}, {zone} | {route} | {found} | not {expected}");
+            eprintln!("{problem}");
+            self.problems.borrow_mut().push(problem);
         }
     }
 
@@ -280,7 +280,8 @@ impl Bench {
             let field = text.replace('"', "\"\"");
             move |path: &Path, id: i32| std::fs::write(path, format!("{id},\"{field}\"\n")).unwrap()
         };
-        let options = "(FORMAT csv, HEADER false, DELIMITER ',', QUOTE '\"', TRIM false, THOUSANDS '', DECIMAL '.')";
+        let options =
+            "(FORMAT csv, HEADER false, DELIMITER ',', QUOTE '\"', TRIM false, THOUSANDS '', DECIMAL '.', DATE_FORMAT 'ymd')";
         self.load("COPY, CSV", "csv", &format!("COPY t FROM '$path' {options}"), decoded, &csv(encoded));
 
         // With MySQL's conventions, BLOB and BIT values are bytes. Its dates begin with the year.
@@ -292,6 +293,8 @@ impl Bench {
             self.load("LOAD DATA", "csv", &format!("LOAD DATA INFILE '$path' INTO TABLE t {fields}"), expected, &csv(field));
         }
         let (field, expected) = raw(self.case.dialect == Dialect::Preset);
+        // A pipeline also has the empty field as the NULL marker of JSON.
+        let expected = if text.is_empty() && ty.is_json() { &null } else { expected };
         self.load("pipeline, CSV", "csv", &pipeline(&format!("{fields} IGNORE 0 LINES")), expected, &csv(field));
 
         let member = encoded.replace('"', "\\\"");

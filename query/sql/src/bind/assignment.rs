@@ -3,6 +3,7 @@
 //! [`CastRules`] defines both for each pair of types. The binder only decides what the source is, where that depends on how it is written.
 
 use arrow::error::ArrowError;
+use stoa_error::Cause;
 use stoa_functions::internal::CastRules;
 use stoa_plan::{DataType, Expr};
 
@@ -33,6 +34,16 @@ impl Conversions<'_> {
         let value = self.source(value.clone(), ty, false).unwrap_or(value);
         let digits = self.columns.second_digits(&value, self.settings.dialect);
         self.casts().assign_later(value, digits, ty)
+    }
+
+    /// Gives the error of a constant that does not fit the cause that it has in a row.
+    pub(super) fn as_misfit(&self, error: SqlError, value: &Expr, ty: DataType) -> SqlError {
+        let Expr::Literal(literal) = value else { return error };
+        let Ok(values) = stoa_functions::array_of(literal) else { return error };
+        match self.casts().assign_array(&values, literal.ty, ty, ("", "")) {
+            Err(misfit) if matches!(misfit.cause, Cause::OutOfRange | Cause::WrongNumber) => error.because(misfit.cause),
+            _ => error,
+        }
     }
 
     fn with_source(

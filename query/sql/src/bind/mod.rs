@@ -252,7 +252,8 @@ pub(crate) fn constant(expr: &Written, ty: DataType, dialect: Dialect) -> Result
         if !binder.settings.is_immutable() || !matches!(value, Expr::Literal(_)) {
             return Ok(None);
         }
-        Ok::<_, SqlError>(match binder.conversions().assigned(value, ty)? {
+        let assigned = binder.conversions().assigned(value.clone(), ty);
+        Ok::<_, SqlError>(match assigned.map_err(|error| binder.conversions().as_misfit(error, &value, ty))? {
             Expr::Literal(literal) => Some(literal.value),
             _ => None,
         })
