@@ -85,8 +85,12 @@ impl Target {
 
     /// Parses text as COPY does.
     pub fn parse(&self, texts: &[Option<&[u8]>], casts: CastRules, raw_bytes: Option<&'static Encoding>) -> Converted {
-        let values = assign_texts(texts, &self.column, casts, raw_bytes)?;
-        if *values.data_type() == self.column.ty {
+        self.typed(assign_texts(texts, &self.column, casts, raw_bytes)?, casts)
+    }
+
+    /// Casts what a reader leaves as text, such as intervals.
+    pub fn typed(&self, values: ArrayRef, casts: CastRules) -> Converted {
+        if *values.data_type() == self.column.ty || *values.data_type() != Arrow::Utf8View {
             return Ok(values);
         }
         casts

@@ -125,7 +125,7 @@ fn convert(column: &TypedColumn, values: &ArrayRef, target: &Target, casts: Cast
         return convert(column, &plain.map_err(reason)?, target, casts);
     }
     if !target.is_variable {
-        return column.assign(values, &target.column, casts);
+        return target.typed(column.assign(values, &target.column, casts)?, casts);
     }
     fitted(&detached(&column.convert(values, &target.column, casts.zone)?), &Arrow::Utf8View).map_err(reason)
 }
