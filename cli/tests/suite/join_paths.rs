@@ -72,7 +72,7 @@ fn key_sets_are_exact_in_integer_encodings() {
         ("plain", "CASE WHEN i % 7 < 3 THEN i * i * 2654435761 % 4294967291 - 2147483648 ELSE i END"),
     ] {
         assert!(pair.compare(&format!(
-            "CREATE OR REPLACE TABLE f AS SELECT i, CAST({key} AS INT) AS k FROM range(20000) s (i);
+            "CREATE OR REPLACE TABLE f AS SELECT i, CAST({key} AS INT) AS k FROM range(40000) s (i);
              OPTIMIZE TABLE f FULL;
              CREATE OR REPLACE TABLE d AS SELECT k FROM f WHERE i % 700 = 4 UNION SELECT CAST(-7 AS INT)"
         )));

@@ -98,7 +98,7 @@ fn bad_value(def: &TableDef, ordinal: usize, row: &Piece, value: &ArrayRef, erro
     let bad = |text: &str, cause, what: &str| BadRow::of_value(def, ordinal, row.names, text.to_owned(), cause, what);
     let texts = crate::cast(value, &DataType::Utf8.to_arrow(), true).ok().filter(|texts| texts.is_valid(0));
     let Some((texts, text)) = texts.as_ref().and_then(|texts| Some((texts, texts.as_string_view_opt()?.value(0)))) else {
-        return bad("", error.cause(), &error.to_string());
+        return bad("", if column.ty.is_nested() { Cause::WrongValue } else { error.cause() }, &error.to_string());
     };
     if !column.ty.is_nested() {
         return bad(

@@ -78,6 +78,10 @@ impl Stored {
             |ty: &ArrowType| ty.is_nested() || matches!(ty, ArrowType::Duration(_)) || self.meaning == Meaning::UtcTime;
         match array.data_type() {
             ArrowType::Null => Ok(array.clone()),
+            // A UUID keeps its 16 bytes in a binary column.
+            ArrowType::FixedSizeBinary(_) if column.ty == ArrowType::Binary && self.meaning == Meaning::Uuid => {
+                cast(array, &column.ty).map_err(broken)
+            }
             // Strings have the notations of text files.
             ArrowType::Utf8View if !column.is_text() && native_type(&field) == DataType::Utf8 => parsed(array, column, casts),
             ty if column.ty == ArrowType::Utf8View && is_read_as_text(ty) => {

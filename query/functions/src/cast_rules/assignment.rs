@@ -5,8 +5,9 @@
 use stoa_plan::functions::{Function, MySqlFunction};
 use stoa_plan::{DataType, Expr, Literal, Value};
 
+use super::json::extract_text;
 use super::mysql::is_float;
-use super::nodes::{call, is_temporal, plain_text};
+use super::nodes::{call, folded, is_temporal, plain_text};
 use super::{CastDialect, CastRules};
 use crate::{Result, drops_fields};
 
@@ -23,6 +24,10 @@ impl CastRules {
         let value = match from {
             _ if from == ty => value,
             DataType::Utf8 | DataType::Collated(_) if is_mysql && ty.is_integer() => self.rounded_numeral(plain_text(value))?,
+            _ if from.is_json() && ty.is_integer() => {
+                let whole = self.cast_in_dialect(value.clone(), digits, ty, true)?;
+                self.numeral_or(whole, folded(extract_text(vec![value])))?
+            }
             _ if is_float(from) && ty.is_integer() && self.dialect.has(CastDialect::CONVERSIONS) => {
                 let wide = self.cast(value, DataType::Float64, false)?;
                 call(Function::MySql(MySqlFunction::RoundEven), vec![wide], DataType::Float64)
@@ -53,7 +58,12 @@ impl CastRules {
 
     /// Rounds a string such as `'1.5'` away from zero. It stays a string, so that an invalid one fails in the cast to the column's type.
     fn rounded_numeral(self, text: Expr) -> Result<Expr> {
-        let whole = self.cast(self.cast(text.clone(), WHOLE, true)?, DataType::Utf8, false)?;
+        self.numeral_or(self.cast(text.clone(), WHOLE, true)?, text)
+    }
+
+    /// The digits of an integer, or `text` where it is NULL.
+    fn numeral_or(self, whole: Expr, text: Expr) -> Result<Expr> {
+        let whole = self.cast(whole, DataType::Utf8, false)?;
         Ok(match whole {
             Expr::Literal(Literal { value: Value::Null, .. }) => text,
             Expr::Literal(_) => whole,
