@@ -19,6 +19,9 @@ mod error;
 mod hangup;
 mod huge_pages;
 #[cfg(feature = "cluster")]
+#[doc(hidden)]
+pub mod internal;
+#[cfg(feature = "cluster")]
 mod machine;
 #[cfg(feature = "cluster")]
 mod measures;

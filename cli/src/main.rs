@@ -35,7 +35,7 @@ fn main() -> ExitCode {
     };
     // SAFETY: no other thread is there yet.
     unsafe { stoa_allocator::configure(server_limit) };
-    stoa_exec::scheduler::internal::set_cache_release(stoa_allocator::release_thread_cache);
+    stoa_exec::scheduler::internal::set_cache_release(stoa_allocator::internal::release_thread_cache);
     let outcome = match &cli.command {
         Command::Sql(args) => commands::sql::run(args),
         Command::Load(args) => commands::load::run(args),
@@ -43,13 +43,13 @@ fn main() -> ExitCode {
         Command::Inspect(args) => commands::inspect::run(args),
         Command::Check(args) => commands::check::run(args),
         #[cfg(feature = "cluster")]
-        Command::Serve(args) => commands::serve::run_with_defaults(args, &defaults),
+        Command::Serve(args) => stoa::internal::serve(args, &defaults),
         #[cfg(feature = "cluster")]
         Command::Demo(args) => commands::demo::run(args),
         #[cfg(feature = "cluster")]
         Command::Leaf(args) => commands::node::leaf(args),
         #[cfg(feature = "cluster")]
-        Command::Coordinator(args) => commands::node::coordinator_with_defaults(args, &defaults),
+        Command::Coordinator(args) => stoa::internal::coordinator(args, &defaults),
         #[cfg(feature = "cluster")]
         Command::Admin(args) => commands::admin::run(args),
         #[cfg(feature = "cluster")]

@@ -46,12 +46,17 @@ pub unsafe fn configure(server_limit: Option<usize>) {
     AVOIDS_POOLS.store(purges_at_once && server_limit.is_some_and(|limit| limit < MIN_LIMIT_TO_POOL), Ordering::Relaxed);
 }
 
-/// Frees the cache of the calling thread, and returns its empty pages to the allocator.
+/// Items for the other crates of Stoa. They may change in any release.
 #[doc(hidden)]
-pub fn release_thread_cache() {
-    cache::clear();
-    // SAFETY: it has no preconditions, and frees only pages without live blocks.
-    unsafe { mi::mi_collect(false) };
+pub mod internal {
+    use super::{cache, mi};
+
+    /// Frees the cache of the calling thread, and returns its empty pages to the allocator.
+    pub fn release_thread_cache() {
+        cache::clear();
+        // SAFETY: it has no preconditions, and frees only pages without live blocks.
+        unsafe { mi::mi_collect(false) };
+    }
 }
 
 /// The size to request. A padded block has its own page, which is purged when it is freed. Untouched padding takes no memory.
@@ -159,7 +164,7 @@ mod tests {
             let mut kept = vec![];
             for round in 0..50 {
                 kept.extend((1..200).map(|size| vec![round; size * 37]));
-                release_thread_cache();
+                internal::release_thread_cache();
                 assert!(kept.drain(..kept.len() / 2).all(|bytes: Vec<u8>| bytes.iter().all(|byte| *byte == bytes[0])));
             }
         };

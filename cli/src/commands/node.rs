@@ -168,8 +168,7 @@ pub fn coordinator(args: &CoordinatorArgs) -> Result<()> {
 ///
 /// # Errors
 /// As [`coordinator`].
-#[doc(hidden)]
-pub fn coordinator_with_defaults(args: &CoordinatorArgs, further: &SessionDefaults) -> Result<()> {
+pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &SessionDefaults) -> Result<()> {
     log(&args.node)?;
     let handle = recorder()?;
     let security = args.node.security()?;

@@ -30,8 +30,7 @@ pub fn run(args: &ServeArgs) -> Result<()> {
 ///
 /// # Errors
 /// As [`run`].
-#[doc(hidden)]
-pub fn run_with_defaults(args: &ServeArgs, further: &SessionDefaults) -> Result<()> {
+pub(crate) fn run_with_defaults(args: &ServeArgs, further: &SessionDefaults) -> Result<()> {
     run_then(args, further, &|_, _| Ok(()))
 }
 

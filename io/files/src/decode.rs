@@ -7,19 +7,22 @@ use std::sync::Arc;
 
 use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, FieldRef};
-pub use encoding_rs::{Encoding, UTF_8};
 use stoa_error::Cause;
 use stoa_functions::Zone;
 use stoa_functions::internal::CastRules;
 
 use crate::arrays::{Meaning, Stored};
+use crate::interchange::{PARQUET_INTERVAL, is_uuid};
+use crate::internal::assign_texts;
+use crate::remote::Bytes;
+use crate::values::{DATE_FORMAT_HINT, TypeMismatch};
+use crate::{Column, Progress, RemoteFile, Sink, Table, parquet};
+
+pub use encoding_rs::{Encoding, UTF_8};
+
 pub use crate::delimited::{Field, Flaw, Kind, Records, Splitter, Syntax, control, end_of_records, is_blank, line_end};
 pub use crate::input::text_stream;
-use crate::interchange::{PARQUET_INTERVAL, is_uuid};
 pub use crate::json::compact;
-use crate::remote::Bytes;
-use crate::values::{DATE_FORMAT_HINT, Forms, Texts, TypeMismatch};
-use crate::{Column, Progress, RemoteFile, Sink, Table, parquet};
 
 /// Parses text as values of a column. Types without a parser stay strings. With `raw_bytes`, binary values are not hexadecimal.
 ///
@@ -34,22 +37,8 @@ pub fn parse_values(
     assign_texts(texts, column, CastRules::in_zone(zone), raw_bytes)
 }
 
-/// As [`parse_values`], with the casts of a session.
-///
-/// # Errors
-/// Describes the first value that does not fit.
-pub fn assign_texts(
-    texts: &[Option<&[u8]>],
-    column: &Column,
-    casts: CastRules,
-    raw_bytes: Option<&'static Encoding>,
-) -> Result<ArrayRef, String> {
-    let forms = Forms { casts, raw_bytes, ..Forms::default() };
-    Texts { column: texts, empty_is_null: true, inferred: false, forms }.array_of(column).map_err(|error| reason(&error))
-}
-
 /// The message without advice about command-line options.
-fn reason(error: &TypeMismatch) -> String {
+pub(crate) fn reason(error: &TypeMismatch) -> String {
     if error.cause == Cause::NoText { "the value is not valid UTF-8" } else { error.what.trim_end_matches(DATE_FORMAT_HINT) }
         .to_owned()
 }
@@ -91,6 +80,7 @@ impl TypedColumn {
     ///
     /// # Errors
     /// Describes the first value that does not fit.
+    #[doc(hidden)]
     pub fn assign(&self, values: &ArrayRef, column: &Column, casts: CastRules) -> Result<ArrayRef, String> {
         self.0.assigned(values, column, casts).map_err(|error| reason(&error))
     }

@@ -1,3 +1,24 @@
 //! Items for the other crates of Stoa. They may change in any release.
 
+use arrow::array::ArrayRef;
+use encoding_rs::Encoding;
+use stoa_functions::internal::CastRules;
+
+use crate::Column;
+use crate::decode::reason;
 pub use crate::interchange::assign;
+use crate::values::{Forms, Texts};
+
+/// As [`crate::decode::parse_values`], with the casts of a session.
+///
+/// # Errors
+/// Describes the first value that does not fit.
+pub fn assign_texts(
+    texts: &[Option<&[u8]>],
+    column: &Column,
+    casts: CastRules,
+    raw_bytes: Option<&'static Encoding>,
+) -> Result<ArrayRef, String> {
+    let forms = Forms { casts, raw_bytes, ..Forms::default() };
+    Texts { column: texts, empty_is_null: true, inferred: false, forms }.array_of(column).map_err(|error| reason(&error))
+}

@@ -85,7 +85,7 @@ impl Shape {
     fn beginning(source: Source<'_>, words: &[&str]) -> Shape {
         let Source { text, dialect, .. } = source;
         let whole = || Shape { key: text.to_owned(), dialect, is_whole: true, ..Shape::default() };
-        let mut reader = Reader { text, at: 0, copied: 0, shape: Shape { dialect, ..Shape::default() } };
+        let mut reader = Reader { text, at: 0, copied: 0, is_insert: false, shape: Shape { dialect, ..Shape::default() } };
         if text.len() <= MAX_TEXT && reader.read(words).is_some() { reader.shape } else { whole() }
     }
 
@@ -164,6 +164,8 @@ struct Reader<'a> {
     at: usize,
     /// The text before this position is in the key.
     copied: usize,
+    /// In a query, the spelling of a VALUES list can name a column.
+    is_insert: bool,
     shape: Shape,
 }
 
@@ -173,7 +175,8 @@ impl Reader<'_> {
         self.skip_blanks()?;
         self.copied = self.at;
         let rest = &self.text[self.at..];
-        words.iter().find(|word| rest.get(..word.len()).is_some_and(|own| own.eq_ignore_ascii_case(word)))?;
+        let first = words.iter().find(|word| rest.get(..word.len()).is_some_and(|own| own.eq_ignore_ascii_case(word)))?;
+        self.is_insert = matches!(*first, "INSERT" | "REPLACE");
         self.shape.key.reserve(rest.len());
         while let Some(byte) = self.text.as_bytes().get(self.at) {
             self.part(*byte)?;
@@ -211,7 +214,7 @@ impl Reader<'_> {
                 self.at += bytes[start..].iter().take_while(|byte| in_word(**byte)).count();
                 // The mark of another kind of string, such as `e'\n'`.
                 (bytes.get(self.at) != Some(&b'\'')).then_some(())?;
-                if self.shape.literals.is_empty() && bytes[start..self.at].eq_ignore_ascii_case(b"VALUES") {
+                if self.is_insert && self.shape.literals.is_empty() && bytes[start..self.at].eq_ignore_ascii_case(b"VALUES") {
                     self.values();
                 }
             }
@@ -223,7 +226,7 @@ impl Reader<'_> {
     /// Reads the rows after VALUES if they have only constants, so that their number and their NULLs are not part of the shape.
     fn values(&mut self) {
         let start = self.at;
-        let mut rows = Reader { text: self.text, at: start, copied: start, shape: Shape::default() };
+        let mut rows = Reader { text: self.text, at: start, copied: start, is_insert: false, shape: Shape::default() };
         let Some(width) = rows.rows() else { return };
         let key = [&self.shape.key, &self.text[self.copied..start], "(", &String::from(LITERAL).repeat(width), ")"].concat();
         self.shape =

@@ -215,7 +215,8 @@ mod tests {
     #[test]
     fn details_survive_their_message() {
         for name in names() {
-            let is_ambiguous = name.contains("': ");
+            // Messages do not escape names, so a quote before a colon can end the place.
+            let is_ambiguous = format!("'{name}").contains("': ");
             for place in places(&name) {
                 let parts = Part::ALL.into_iter().flat_map(|part| [Problem::Exists(part, &name), Problem::Missing(part, &name)]);
                 for problem in parts.chain([Problem::Other("'a': b', row 2: c")]) {

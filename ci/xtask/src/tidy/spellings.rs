@@ -49,9 +49,9 @@ const CODECS: [Codec; 7] = [
             // These read the messages of other libraries.
             "query/sql/src/redact.rs",
             "io/ingest/src/format/json/framing.rs",
-            // These edit the row of an error, and go away with the write plan.
+            // These edit the row of an error from a partition or a transform.
             "query/engine/src/session/pipelines/located.rs",
-            "query/engine/src/writes/load.rs",
+            "query/engine/src/writes/target.rs",
         ],
     },
 ];

@@ -7,7 +7,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use stoa_files::Column;
-use stoa_files::decode::assign_texts;
+use stoa_files::internal::assign_texts;
 use stoa_plan::DataType;
 use stoa_sql::internal::CastRules;
 use stoa_sql::{Dialect, Zone};

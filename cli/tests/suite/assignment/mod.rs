@@ -1,6 +1,6 @@
 //! Every write route stores the same value, or fails with the same cause, as INSERT ... SELECT.
 //!
-//! A case is a value, a column type, a dialect and a time zone. `STOA_ASSIGNMENT_CASES` and `STOA_ASSIGNMENT_SEED` choose another sample.
+//! A case is a value, a column type, a dialect and a time zone.
 
 mod cases;
 mod fast_paths;
@@ -32,13 +32,9 @@ const KNOWN: [(&str, &str, Dialect, &str, &str); 8] = [
     ("'24/1/31'", "DATE", Dialect::MySql, "UTC", "2024-01-31"),
 ];
 
-fn number(variable: &str, default: usize) -> usize {
-    std::env::var(variable).map_or(default, |text| text.parse().unwrap())
-}
-
 /// A sample of all values, types and dialects, each in a random zone.
 fn sample(count: usize) -> Vec<Case> {
-    let (mut random, mut cases) = (StdRng::seed_from_u64(number("STOA_ASSIGNMENT_SEED", 1) as u64), vec![]);
+    let (mut random, mut cases) = (StdRng::seed_from_u64(1), vec![]);
     for (source, literals) in VALUES {
         for (literal, target) in literals.iter().flat_map(|literal| TARGETS.map(|target| (*literal, target))) {
             cases.extend(DIALECTS.map(|dialect| Case {
@@ -51,7 +47,7 @@ fn sample(count: usize) -> Vec<Case> {
         }
     }
     cases.shuffle(&mut random);
-    cases.truncate(number("STOA_ASSIGNMENT_CASES", count));
+    cases.truncate(count);
     cases
 }
 

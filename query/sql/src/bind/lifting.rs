@@ -349,6 +349,10 @@ impl Lifter<'_> {
 
     /// `digits`: the precision to which a shorter DECIMAL is widened.
     fn assigned(&mut self, mut value: Expr, written: &Ast, digits: Option<u8>) -> Expr {
+        // Whether bytes are read as a number or as its digits depends on their value.
+        if value.data_type() == DataType::Binary {
+            return value;
+        }
         if self.lift_literal(&mut value, written, Usage::Value, digits) { value } else { self.session_value(value, written) }
     }
 

@@ -4,7 +4,6 @@ use arrow::array::{ArrayRef, AsArray, NullArray, StringViewArray};
 use stoa_columnstore::Options;
 use stoa_exec::Settings;
 use stoa_plan::{DataType, Literal, Value};
-use stoa_sql::Statement;
 
 use super::*;
 use crate::write_plan::Source;
@@ -40,7 +39,7 @@ fn contents(session: &Session) -> String {
 }
 
 fn staged(session: &Session, on_duplicate: OnDuplicate) -> WriteStream {
-    WriteStream::staged(session.writes(), session.store().table("t").unwrap(), on_duplicate, &CancelToken::default())
+    WriteStream::staged(&session.writes(), session.store().table("t").unwrap(), on_duplicate, &CancelToken::default())
 }
 
 /// Rows with the columns `s` and `id`, both as strings.

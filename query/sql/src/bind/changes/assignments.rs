@@ -70,7 +70,7 @@ impl Queries<'_, '_> {
             let is_automatic = column.expression.as_ref().is_some_and(|text| StoredSql::decode(text).on_update);
             let value = match is_automatic && assigned.iter().all(|set| set.column != at) {
                 true => {
-                    let now = self.expressions().time_for(&old[at])?;
+                    let now = self.current_time(&old[at])?;
                     self.functions().time_of_update(
                         now,
                         &old[at],
@@ -176,13 +176,13 @@ impl Queries<'_, '_> {
     }
 }
 
-impl Expressions<'_, '_> {
+impl Queries<'_, '_> {
     /// The current time, truncated to the precision of a column: rounding could give a time in the future.
-    fn time_for(&mut self, column: &Expr) -> Result<Expr, SqlError> {
+    fn current_time(&mut self, column: &Expr) -> Result<Expr, SqlError> {
         let digits = self.columns.second_digits(column, self.settings.dialect).min(6);
         let written = crate::syntax::call("now", vec![Ast::value(Value::Number(digits.to_string(), false))]);
         let dialect = std::mem::replace(&mut self.settings.dialect, Dialect::Stoa);
-        let now = self.expr(&written).map(|now| self.lifter().session_value(now, &written));
+        let now = self.expressions().expr(&written).map(|now| self.expressions().lifter().session_value(now, &written));
         self.settings.dialect = dialect;
         now
     }
