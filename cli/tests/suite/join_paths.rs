@@ -74,7 +74,7 @@ fn key_sets_are_exact_in_integer_encodings() {
         assert!(pair.compare(&format!(
             "CREATE OR REPLACE TABLE f AS SELECT i, CAST({key} AS INT) AS k FROM range(40000) s (i);
              OPTIMIZE TABLE f FULL;
-             CREATE OR REPLACE TABLE d AS SELECT k FROM f WHERE i % 700 = 4 UNION SELECT CAST(-7 AS INT)"
+             CREATE OR REPLACE TABLE d AS SELECT k FROM f WHERE i % 1400 = 4 UNION SELECT CAST(-7 AS INT)"
         )));
         let sql = "SELECT count(*), sum(i) FROM f WHERE k IN (SELECT k FROM d)";
         assert!(pair.notes(sql, "evaluated by the scan") && pair.notes(sql, &format!("filtered k ({encoding})")), "{encoding}");

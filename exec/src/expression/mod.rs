@@ -68,6 +68,7 @@ pub struct Expression {
     budget: Budget,
     /// The memory of large folded constants.
     _constants: Option<Arc<Lease>>,
+    constant_bytes: usize,
 }
 
 impl Expression {
@@ -78,10 +79,17 @@ impl Expression {
     pub fn compile(expr: &Expr, layout: &Layout, parameters: &Parameters, settings: &Settings) -> Result<Expression> {
         let (budget, mark) = (Budget::current(), Mark::here());
         let root = compile::Compiler { layout, parameters, settings }.root(expr)?;
-        let bytes = mark.bytes();
+        let (constant_bytes, text) = (mark.bytes(), describe::describe(expr, layout));
         drop(mark);
-        let constants = if bytes < LARGE_CONSTANTS { None } else { budget.lease(bytes)?.map(Arc::new) };
-        Ok(Expression { root: Arc::new(root), text: describe::describe(expr, layout), budget, _constants: constants })
+        Expression { root: Arc::new(root), text, budget: budget.clone(), _constants: None, constant_bytes }.charged_to(&budget)
+    }
+
+    /// Charges its large constants to a budget for as long as it lives.
+    pub(crate) fn charged_to(self, budget: &Budget) -> Result<Expression> {
+        if self.constant_bytes < LARGE_CONSTANTS {
+            return Ok(self);
+        }
+        Ok(Expression { _constants: budget.lease(self.constant_bytes)?.map(Arc::new), ..self })
     }
 
     /// The value for every row of the batch, `batch.rows` long, canonical or in an encoded form of [`crate::batch`].
@@ -103,7 +111,7 @@ impl Expression {
 
     /// The same expression for another execution, which has its own budget.
     pub(crate) fn with_budget(&self, budget: &Budget) -> Expression {
-        Expression { root: self.root.clone(), text: String::new(), budget: budget.clone(), _constants: None }
+        Expression { root: self.root.clone(), text: String::new(), budget: budget.clone(), _constants: None, constant_bytes: 0 }
     }
 
     /// The value for the rows of a mask, which has no NULLs.

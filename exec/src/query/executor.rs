@@ -172,7 +172,9 @@ impl<'a> Executor<'a> {
     /// Compiles an expression.
     pub fn compile(&self, expr: &Expr, layout: &Layout) -> Result<Expression> {
         let _budget = self.budget().enter();
-        Expression::compile(expr, layout, &self.parameters, &self.ctx.settings)
+        let expression = Expression::compile(expr, layout, &self.parameters, &self.ctx.settings)?;
+        // A fixed budget bounds each expression, but not their sum.
+        if self.inline.is_some() { expression.charged_to(&self.ctx.budget()) } else { Ok(expression) }
     }
 
     /// Runs a plan and keeps its rows.

@@ -130,10 +130,7 @@ impl Budget {
     /// # Errors
     /// If the memory limit would be exceeded.
     pub fn lease(&self, bytes: usize) -> Result<Option<Lease>> {
-        let Budget::Query(pool, _) = self else {
-            // A mark releases the reservation while the value lives on, so steps bound the total.
-            return reserve(bytes).and_then(|()| spend(bytes / (WORKING_MEMORY / FIXED_STEPS))).map(|()| None);
-        };
+        let Budget::Query(pool, _) = self else { return reserve(bytes).map(|()| None) };
         pool.acquire(bytes).map_err(Exhausted::Memory)?;
         Ok(Some(Lease { pool: pool.clone(), bytes }))
     }
