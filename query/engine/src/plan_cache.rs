@@ -153,6 +153,7 @@ impl CompiledQuery {
 }
 
 /// What a statement compiles to.
+#[expect(clippy::large_enum_variant, reason = "it is only ever behind an Arc")]
 pub(crate) enum Body {
     Query(CompiledQuery),
     Write(WritePlan),

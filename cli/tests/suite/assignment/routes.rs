@@ -111,12 +111,12 @@ impl Bench {
         self.stored("t", |id| self.client.run(&self.expand(sql, id)).map(drop))
     }
 
-    fn compare(&self, route: &str, found: Stored, expected: &Stored) {
+    fn compare(&self, route: &str, found: &Stored, expected: &Stored) {
         self.compare_with(route, found, expected, |found, expected| found.cause() == expected.cause());
     }
 
-    fn compare_with(&self, route: &str, found: Stored, expected: &Stored, is_same: impl Fn(&Error, &Error) -> bool) {
-        let agrees = match (&found, expected) {
+    fn compare_with(&self, route: &str, found: &Stored, expected: &Stored, is_same: impl Fn(&Error, &Error) -> bool) {
+        let agrees = match (found, expected) {
             (Ok(found), Ok(expected)) => found == expected,
             (Err(found), Err(expected)) => is_same(found, expected),
             _ => false,
@@ -124,7 +124,7 @@ impl Bench {
         let shown = |stored: &Stored| stored.as_ref().map_or_else(|error| format!("{:?}: {error}", error.cause()), String::clone);
         if !agrees {
             let Case { literal, target, dialect, zone, .. } = self.case;
-            let (found, expected) = (shown(&found), shown(expected));
+            let (found, expected) = (shown(found), shown(expected));
             let problem = format!("{literal} into {target}, {dialect:?}, {zone} | {route} | {found} | not {expected}");
             eprintln!("{problem}");
             self.problems.borrow_mut().push(problem);
@@ -147,7 +147,7 @@ impl Bench {
             ("MERGE, UPDATE", format!("{row} {merge} WHEN MATCHED THEN UPDATE SET v = x.s"), reference),
         ];
         for (route, sql, expected) in routes {
-            self.compare(route, self.sql(&sql), expected);
+            self.compare(route, &self.sql(&sql), expected);
         }
         let ty = self.plain.0.store().table("s").unwrap().columns[1].logical_type();
         // Clients have no parameters of the other types.
@@ -158,7 +158,7 @@ impl Bench {
                 let (values, cancel) = ([Literal { ty, value }], CancelToken::default());
                 self.client.0.run_prepared(&prepared, &values, &cancel, &Progress::default(), &mut |_| Ok(()))
             });
-            self.compare("parameter", found, literal);
+            self.compare("parameter", &found, literal);
         }
     }
 
@@ -191,7 +191,7 @@ impl Bench {
             // DDL refuses types without any cast between them before it sees a value.
             let is_same =
                 |found: &Error, expected: &Error| found.cause() == expected.cause() || found.cause() == Cause::WrongType;
-            self.compare_with(route, found, expected, is_same);
+            self.compare_with(route, &found, expected, is_same);
         }
     }
 
@@ -223,8 +223,8 @@ impl Bench {
             loaded.map(drop)
         });
         match route.starts_with("pipeline") {
-            true => self.compare_with(route, found, expected, |found, _| found.to_string().contains("column 'v'")),
-            false => self.compare(route, found, expected),
+            true => self.compare_with(route, &found, expected, |found, _| found.to_string().contains("column 'v'")),
+            false => self.compare(route, &found, expected),
         }
     }
 
@@ -253,7 +253,7 @@ impl Bench {
         let columns = vec![("id".into(), DataType::Int32), ("v".into(), stoa_files::native_type(rows.schema().field(0)))];
         let ingest = Ingest { table: "t".into(), temporary: false, columns, create: false, if_exists: IfExists::Append };
         let ingested = |id| self.client.0.ingest(&ingest, &mut std::iter::once(Ok(batch(id))), &CancelToken::default()).map(drop);
-        self.compare("ingest", self.stored("t", ingested), &reference);
+        self.compare("ingest", &self.stored("t", ingested), &reference);
         let loaded = |id| {
             let mut load = self.client.0.load("t")?;
             load.push(&batch(id))?;
@@ -262,7 +262,7 @@ impl Bench {
         // A load has the Arrow types of its table, in which a TIMESTAMPTZ is a time in UTC without a zone.
         let is_instant = self.case.source == "TIMESTAMP" && self.plain.0.store().table("t").unwrap().columns[1].is_instant();
         let in_utc = is_instant.then(|| self.sql("INSERT INTO t SELECT $id, s AT TIME ZONE 'UTC' FROM s"));
-        self.compare("load", self.stored("t", loaded), in_utc.as_ref().unwrap_or(&reference));
+        self.compare("load", &self.stored("t", loaded), in_utc.as_ref().unwrap_or(&reference));
     }
 
     fn text_files(&self, text: &str, decoded: &Stored, reference: &Stored) {

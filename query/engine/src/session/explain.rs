@@ -82,12 +82,10 @@ pub(crate) fn run(writes: &Writes, query: &QueryText, (analyze, as_json): (bool,
     Ok(Outcome::Plan(render(as_json)))
 }
 
+type Properties = Vec<(String, Explained)>;
+
 /// The write plan of an INSERT, UPDATE or DELETE, and the input of its operator.
-fn write_tree(
-    writes: &Writes,
-    statement: &Statement,
-    optimize: &mut Optimize<'_>,
-) -> Result<(Vec<(String, Explained)>, Arc<Query>)> {
+fn write_tree(writes: &Writes, statement: &Statement, optimize: &mut Optimize<'_>) -> Result<(Properties, Arc<Query>)> {
     if let Some((resolved, statement)) = writes.queries().resolve_targets(statement)? {
         return write_tree(&writes.scoped(|names| *names = resolved), &statement, optimize);
     }

@@ -157,7 +157,7 @@ impl Execution<'_> {
         let (cx, deleted) = (self.writes.cx(), removed.saturating_sub(updated));
         match self.plan.verb {
             Verb::Insert(OnDuplicate::Update) => {
-                cx.set_upserted_rows(inserted, updated, if cx.client.mysql { unchanged } else { 0 })
+                cx.set_upserted_rows(inserted, updated, if cx.client.mysql { unchanged } else { 0 });
             }
             Verb::Update => cx.set_updated_rows(updated, unchanged),
             Verb::Insert(_) | Verb::Delete | Verb::Merge => cx.diagnostics.set_changed_rows(inserted + updated + deleted),

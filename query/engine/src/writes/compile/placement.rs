@@ -8,7 +8,7 @@ use stoa_exec::write::{RowProgram, id_columns};
 use stoa_plan::Query;
 use stoa_plan::write::{DistributedWrite, LeafOperator, WriteKind, WriteStep, defer_nextval, is_point_write, leaf_input};
 
-use super::steps::Clause;
+use super::steps::{Clause, SetList};
 use super::{Draft, is_named, may_change};
 use crate::Store;
 use crate::statements::Queries;
@@ -35,7 +35,7 @@ pub(super) fn choose(queries: &Queries, def: &TableDef, draft: &Draft<'_>, steps
 fn on_leaves(queries: &Queries, def: &TableDef, draft: &Draft<'_>, steps: &[WriteStep], source: &Query) -> Option<LeafPlan> {
     let (clauses, returns) = (&draft.clauses, draft.returning.is_some());
     // Leaves do not report the ids that an update assigns.
-    if !draft.options.assigned_ids.is_empty() || draft.set_list.as_ref().is_some_and(|set_list| set_list.needs_session()) {
+    if !draft.options.assigned_ids.is_empty() || draft.set_list.as_ref().is_some_and(SetList::needs_session) {
         return None;
     }
     let deferred = matches!(draft.verb, Verb::Insert(_)).then(|| defer_nextval(source)).flatten();
