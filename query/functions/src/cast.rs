@@ -76,11 +76,7 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
         (DataType::Timestamp(..) | DataType::Time32(_) | DataType::Time64(_), _) => of_times(array, to, safe),
         (text, DataType::Timestamp(..)) if is_text(text) => by_arrow(&(Arc::new(timestamps(array, safe)?) as ArrayRef), to, safe),
         (text, DataType::Float32 | DataType::Float64) if is_text(text) => floats(array, to, safe),
-        (text, DataType::Interval(_)) if is_text(text) => {
-            texts(array)?.as_string_view().iter().flatten().try_for_each(crate::budget::check_pattern)?;
-            let words: StringViewArray = texts(array)?.as_string_view().iter().map(|text| text.map(in_words)).collect();
-            by_arrow(&(Arc::new(words) as ArrayRef), to, safe)
-        }
+        (text, DataType::Interval(_)) if is_text(text) => to_intervals(array, to, safe),
         (from, DataType::Decimal128(precision, scale))
             if is_text(from) || matches!(from, DataType::Float32 | DataType::Float64) =>
         {
@@ -108,6 +104,12 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
         _ if is_text(to) => to_strings(array, to, safe),
         _ => by_arrow(array, to, safe),
     }
+}
+
+fn to_intervals(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, ArrowError> {
+    texts(array)?.as_string_view().iter().flatten().try_for_each(crate::budget::check_pattern)?;
+    let words: StringViewArray = texts(array)?.as_string_view().iter().map(|text| text.map(in_words)).collect();
+    by_arrow(&(Arc::new(words) as ArrayRef), to, safe)
 }
 
 fn to_strings(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, ArrowError> {

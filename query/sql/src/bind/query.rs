@@ -138,21 +138,25 @@ impl Queries<'_, '_> {
             let exprs = fields.iter().cloned().zip(rows.remove(0)).collect();
             return Ok(Relation { plan: project(input, exprs), columns: fields });
         }
-        // A row for each number, in which the values of that row are computed.
         let number = self.columns.field("row", DataType::Int64, false);
-        let args = vec![integer(1), integer(rows.len() as i64), integer(1)];
-        let rows_of =
-            Generate { input, function: TableFunction::Series, args, field: number.clone(), ordinality: None, outer: false };
-        let exprs = fields.iter().enumerate().map(|(at, field)| {
-            let branches = rows.iter().zip(1..).map(|(row, place)| {
-                let (left, right) = (Box::new(column(&number)), Box::new(integer(place)));
-                (Expr::Binary { op: BinaryOp::Eq, left, right, ty: DataType::Bool }, row[at].clone())
-            });
-            (field.clone(), Expr::Case { branches: branches.collect(), otherwise: None, ty: field.ty })
-        });
-        let exprs = exprs.collect();
-        Ok(Relation { plan: project(Plan::new(Node::Generate(Box::new(rows_of))), exprs), columns: fields })
+        Ok(Relation { plan: computed_rows(input, &number, &fields, &rows), columns: fields })
     }
+}
+
+/// A row for each `number`, in which the values of that row are computed.
+fn computed_rows(input: Plan, number: &Field, fields: &[Field], rows: &[Vec<Expr>]) -> Plan {
+    let args = vec![integer(1), integer(rows.len() as i64), integer(1)];
+    let rows_of =
+        Generate { input, function: TableFunction::Series, args, field: number.clone(), ordinality: None, outer: false };
+    let exprs = fields.iter().enumerate().map(|(at, field)| {
+        let branches = rows.iter().zip(1..).map(|(row, place)| {
+            let (left, right) = (Box::new(column(number)), Box::new(integer(place)));
+            (Expr::Binary { op: BinaryOp::Eq, left, right, ty: DataType::Bool }, row[at].clone())
+        });
+        (field.clone(), Expr::Case { branches: branches.collect(), otherwise: None, ty: field.ty })
+    });
+    let exprs = exprs.collect();
+    project(Plan::new(Node::Generate(Box::new(rows_of))), exprs)
 }
 
 /// The name of an item that has none: its text.
