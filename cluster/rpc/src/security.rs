@@ -93,8 +93,8 @@ pub struct TlsFiles {
 }
 
 /// Bytes of a connection, encrypted or not.
-pub(crate) trait Bytes: AsyncRead + AsyncWrite {}
-impl<T: AsyncRead + AsyncWrite> Bytes for T {}
+pub(crate) trait Bytes: AsyncRead + AsyncWrite + Send {}
+impl<T: AsyncRead + AsyncWrite + Send> Bytes for T {}
 
 impl Tls {
     /// Reads certificates and keys: with a certificate and its key a node takes encrypted connections and no others, with authorities it
@@ -146,7 +146,7 @@ impl Tls {
     }
 
     /// The connection as a node sees it; `None` if the other side does not speak TLS where it must.
-    pub(crate) async fn to_client(&self, stream: TcpStream) -> Option<Pin<Box<dyn Bytes>>> {
+    pub(crate) async fn to_client(&self, stream: impl Bytes + Unpin + 'static) -> Option<Pin<Box<dyn Bytes>>> {
         accepted(self.accept(), stream).await
     }
 
@@ -167,7 +167,7 @@ impl Tls {
     }
 }
 
-async fn accepted(config: Option<Arc<ServerConfig>>, stream: TcpStream) -> Option<Pin<Box<dyn Bytes>>> {
+async fn accepted(config: Option<Arc<ServerConfig>>, stream: impl Bytes + Unpin + 'static) -> Option<Pin<Box<dyn Bytes>>> {
     let Some(config) = config else { return Some(Box::pin(stream)) };
     match TlsAcceptor::from(config).accept(stream).await {
         Ok(stream) => Some(Box::pin(stream)),

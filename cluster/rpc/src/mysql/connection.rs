@@ -1,44 +1,36 @@
 //! A connection after its login: commands one at a time, in the order in which they come.
 
+use std::net::TcpStream;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stoa_mysql::{Command, ErrorCode, FilePiece, Incoming, Outgoing, Status, Summary};
-use stoa_scheduler::internal::with_permit;
+use stoa_mysql::{Command, ErrorCode, Incoming, Outgoing, Payload, Status, Summary};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::sync::mpsc::{Receiver, Sender, channel};
 
+use super::loan::{Returned, lend};
 use super::login::{Entered, authenticate, log_in};
 use super::rounds::Socket;
+use super::tcp::Tcp;
 use super::threads::Slot;
-use super::{MySqlError, MySqlReply, MySqlSession, Piece, Port};
-use crate::io::blocking;
+use super::wire::Wire;
+use super::{MySqlError, MySqlReply, MySqlSession, Port};
 use crate::listen::ENTRY;
-use crate::session::Cancelled;
 
 /// Bytes of a command: statements with their values.
 const COMMAND_BYTES: usize = 64 << 20;
-/// Bytes that are read ahead while a command runs.
-const AHEAD: usize = 64 << 10;
-/// Pieces of a response that wait for the client.
-const WAITING: usize = 4;
-/// A client that sends a file and pauses for longer loses its connection if the command was cancelled meanwhile.
-const PAUSE: Duration = Duration::from_secs(1);
 /// How often an idle connection checks whether it was killed.
 const KILL_CHECK: Duration = Duration::from_secs(1);
 
 pub(super) async fn serve(port: Arc<Port>, stream: TcpStream, slot: Slot, count: u32) {
-    let _ = stream.set_nodelay(true);
     let Ok(from) = stream.peer_addr().map(|from| from.ip().to_canonical()) else { return };
+    let Ok(tcp) = Tcp::new(stream) else { return };
     let number = port.service.number(count);
-    let Ok(Some(entered)) = tokio::time::timeout(ENTRY, log_in(&port, stream, from, number)).await else { return };
+    let Ok(Some(entered)) = tokio::time::timeout(ENTRY, log_in(&port, tcp.clone(), from, number)).await else { return };
     let Entered { stream, login, session, next } = entered;
     let (stream, session) = (Socket::new(stream), Arc::new(Mutex::new(session)));
-    let connection = Connection { port, stream, incoming: Incoming::new(COMMAND_BYTES), session };
+    let connection = Connection { port, tcp, stream, incoming: Incoming::new(COMMAND_BYTES), session };
     let admitted = slot.admit().await.map_err(|failure| MySqlError::new(ErrorCode::TooManyConnections, failure.message));
     // The client sees how its connection ends.
     let _ = connection.run(login, admitted, next, (from, number)).await;
@@ -46,6 +38,7 @@ pub(super) async fn serve(port: Arc<Port>, stream: TcpStream, slot: Slot, count:
 
 struct Connection {
     port: Arc<Port>,
+    tcp: Tcp,
     stream: Socket,
     incoming: Incoming,
     session: Arc<Mutex<Box<dyn MySqlSession>>>,
@@ -72,8 +65,9 @@ impl Connection {
             return self.answer(next, admitted).await;
         }
         self.answer(next, admitted).await?;
+        let mut returned = None;
         loop {
-            let payload = match self.incoming.payload() {
+            let payload = match returned.take().map_or_else(|| self.incoming.payload(), |payload| Ok(Some(payload))) {
                 Ok(Some(payload)) => payload,
                 Ok(None) => {
                     self.read_while_idle().await?;
@@ -103,7 +97,7 @@ impl Connection {
                 }
                 _ => match self.at_once(&payload.bytes, payload.next) {
                     Some(response) => self.stream.send_with_round(response, &self.port.calls).await?,
-                    None => self.command(payload.bytes, payload.next).await?,
+                    None => returned = self.lend(payload).await?,
                 },
             }
             if self.session.lock().is_over() {
@@ -159,112 +153,28 @@ impl Connection {
 
     /// The response to a command that need not wait for anything.
     fn at_once(&self, payload: &[u8], number: u8) -> Option<Vec<u8>> {
-        let mut reply = MySqlReply { out: Outgoing::new(number), chunks: None };
+        let mut reply = MySqlReply { out: Outgoing::new(number), wire: None };
         let run = || self.session.try_lock().is_some_and(|mut session| session.run_at_once(payload, &mut reply));
         // A defect shows again beside this thread, which reports it.
         let answered = catch_unwind(AssertUnwindSafe(run)).unwrap_or(false);
         answered.then(|| reply.out.take())
     }
 
-    /// Runs a command beside the I/O thread when its turn comes, and sends its response as it comes.
-    async fn command(&mut self, payload: Vec<u8>, number: u8) -> Result<(), Ended> {
-        let (chunks, responses) = channel(WAITING);
-        let (session, cancelled, call) = (self.session.clone(), Cancelled::default(), self.port.calls.begin());
-        let on_gone = CancelOnDrop(cancelled.clone());
-        let (turns, in_transaction) = (self.port.turns.clone(), session.lock().is_in_transaction());
-        let respond = move || {
-            let _call = call;
-            let mut reply = MySqlReply { out: Outgoing::new(number), chunks: Some((chunks, cancelled.clone())) };
-            session.lock().run(&payload, &mut reply, &cancelled)?;
-            reply.flush()
-        };
-        let run = async move {
-            let turn = turns.take(in_transaction).await;
-            blocking(move || with_permit(turn, respond)).await
-        };
-        let sent = self.send(responses, &on_gone.0);
-        // Both end with the response, or with the client.
-        let (ran, sent) = tokio::join!(run, async {
-            let sent = sent.await;
-            if sent.is_err() {
-                on_gone.0.store(true, Ordering::Relaxed);
-            }
-            sent
-        });
-        sent?;
-        match ran {
-            Ok(()) => Ok(()),
-            // The command did not begin: there are too many.
-            Err(failure) => self.answer(number, Err(MySqlError::new(ErrorCode::TooManyConnections, failure.message))).await,
-        }
+    /// Runs a command beside the I/O thread. Returns the next one, if it was read there.
+    async fn lend(&mut self, first: Payload) -> Result<Option<Payload>, Ended> {
+        self.stream.flush().await?;
+        let mut wire = Wire::default();
+        self.swap(&mut wire);
+        let Returned { mut wire, next, call: _call } =
+            lend((self.port.clone(), self.session.clone()), (&self.tcp, wire), first).await?;
+        self.swap(&mut wire);
+        self.stream.write_all(&wire.unsent).await?;
+        self.stream.flush().await?;
+        if wire.is_in_file { Err(Ended) } else { Ok(next) }
     }
 
-    /// Sends pieces of a response. Commands that come meanwhile wait; few of them are read.
-    async fn send(&mut self, mut responses: Receiver<Piece>, cancelled: &Cancelled) -> Result<(), Ended> {
-        let (mut bytes, mut in_sync) = (vec![0; 4 << 10], true);
-        loop {
-            let room = self.incoming.waiting() < AHEAD;
-            tokio::select! {
-                chunk = responses.recv() => match chunk {
-                    Some(Piece::Bytes(chunk)) => self.stream.write_all(&chunk).await?,
-                    Some(Piece::File(to, first, interrupted)) => {
-                        self.stream.flush().await?;
-                        in_sync &= self.file(&to, first, cancelled, &interrupted).await?;
-                    }
-                    None => {
-                        self.stream.flush().await?;
-                        // The rest of an abandoned file must not be read as commands.
-                        return if in_sync { Ok(()) } else { Err(Ended) };
-                    }
-                },
-                count = self.stream.read(&mut bytes), if room => match count? {
-                    0 => return Err(Ended),
-                    count => self.incoming.push(&bytes[..count]),
-                },
-            }
-        }
-    }
-
-    /// Takes a file of the client, whose command may have enough of it before its end. Returns false if it was abandoned.
-    async fn file(
-        &mut self,
-        to: &Sender<FilePiece>,
-        first: u8,
-        cancelled: &Cancelled,
-        interrupted: &Cancelled,
-    ) -> Result<bool, Ended> {
-        let mut was_cancelled = false;
-        self.incoming.expect(first);
-        loop {
-            match self.incoming.file() {
-                Ok(Some(piece)) => {
-                    let over = matches!(piece, FilePiece::End { .. });
-                    let _ = to.send(piece).await;
-                    if over {
-                        return Ok(true);
-                    }
-                }
-                Ok(None) => match tokio::time::timeout(PAUSE, self.read()).await {
-                    Ok(read) => read?,
-                    Err(_) if interrupted.load(Ordering::Relaxed) => {
-                        let _ = to.send(FilePiece::End { next: self.incoming.expected() }).await;
-                        return Ok(false);
-                    }
-                    Err(_) if was_cancelled => return Err(Ended),
-                    // The command gets another pause to notice, so that it can report its error.
-                    Err(_) => was_cancelled = cancelled.load(Ordering::Relaxed),
-                },
-                Err(_) => return Err(Ended),
-            }
-        }
-    }
-}
-
-/// Ends what runs when its connection does.
-struct CancelOnDrop(Cancelled);
-
-impl Drop for CancelOnDrop {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
+    fn swap(&mut self, wire: &mut Wire) {
+        self.stream.swap(&mut wire.stream);
+        std::mem::swap(&mut self.incoming, &mut wire.incoming);
     }
 }

@@ -3,20 +3,19 @@
 use std::io::{self, Cursor, Read};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use stoa_mysql::{FilePiece, Outgoing};
-use tokio::runtime::Handle;
-use tokio::sync::mpsc::{Receiver, Sender, channel};
 
-use super::{MySqlReply, Piece};
+use super::MySqlReply;
+use super::wire::Wire;
 use crate::Result;
 use crate::io::gone;
-use crate::reply_stream::wait_for;
 use crate::session::Cancelled;
 
-/// Pieces of a file that wait to be read. The client waits for them.
-const WAITING: usize = 8;
+/// A client that pauses for longer in the file of a cancelled command loses its connection.
+const PAUSE: Duration = Duration::from_secs(1);
 
 /// A file that the client has, for the command that runs. It comes when it is asked for, once.
 #[derive(Clone)]
@@ -26,14 +25,14 @@ pub struct ClientFile {
     /// A read was cancelled. Unlike `cancelled`, this stays set after a timeout.
     interrupted: Cancelled,
     /// Any thread may read the file.
-    runtime: Handle,
+    wire: Arc<Mutex<Wire>>,
 }
 
 enum State {
-    /// Nothing was asked for: where that goes, and the number of the packet.
-    Closed { chunks: Sender<Piece>, number: u8 },
-    /// It comes.
-    Open { pieces: Receiver<FilePiece>, held: Cursor<Vec<u8>> },
+    /// Nothing was asked for: the number of the packet that asks.
+    Closed(u8),
+    /// It comes: the latest piece.
+    Open(Cursor<Vec<u8>>),
     /// All of it came. The number of the next packet.
     Ended(u8),
     /// The client is gone.
@@ -41,9 +40,8 @@ enum State {
 }
 
 impl ClientFile {
-    pub(super) fn new(chunks: Sender<Piece>, number: u8, cancelled: Cancelled) -> ClientFile {
-        let state = Arc::new(Mutex::new(State::Closed { chunks, number }));
-        ClientFile { state, cancelled, interrupted: Cancelled::default(), runtime: Handle::current() }
+    pub(super) fn new(wire: Arc<Mutex<Wire>>, number: u8, cancelled: Cancelled) -> ClientFile {
+        ClientFile { state: Arc::new(Mutex::new(State::Closed(number))), cancelled, interrupted: Cancelled::default(), wire }
     }
 
     /// Has the client send it, under the name that the statement has.
@@ -52,19 +50,16 @@ impl ClientFile {
     /// If it was asked for already, or the client is gone.
     pub fn open(&self, name: &str) -> io::Result<Box<dyn Read + Send>> {
         let mut state = self.state.lock();
-        let State::Closed { chunks, number } = &*state else {
+        let State::Closed(number) = *state else {
             return Err(io::Error::other("the statement restarted after the client sent the file: run it again"));
         };
-        let (sender, pieces) = channel(WAITING);
-        let mut out = Outgoing::new(*number);
+        let (mut wire, mut out) = (self.wire.lock(), Outgoing::new(number));
         stoa_mysql::file_request(&mut out, name);
-        let first = out.number();
-        let asked = chunks
-            .blocking_send(Piece::Bytes(out.take()))
-            .and_then(|()| chunks.blocking_send(Piece::File(sender, first, self.interrupted.clone())));
-        asked.map_err(|_| lost())?;
+        wire.incoming.expect(out.number());
+        (wire.is_in_file, *state) = (true, State::Lost);
+        wire.send(out.take(), &self.cancelled).map_err(|_| lost())?;
         stoa_scheduler::internal::release_permits();
-        *state = State::Open { pieces, held: Cursor::default() };
+        *state = State::Open(Cursor::default());
         Ok(Box::new(self.clone()))
     }
 
@@ -74,40 +69,59 @@ impl ClientFile {
     /// If the client is gone.
     pub fn end(&self, reply: &mut MySqlReply) -> Result<()> {
         let mut state = self.state.lock();
-        while let State::Open { pieces, .. } = &mut *state {
-            match pieces.blocking_recv() {
-                Some(FilePiece::Bytes(_)) => {}
-                Some(FilePiece::End { next }) => *state = State::Ended(next),
-                None => *state = State::Lost,
+        let mut heard = Instant::now();
+        let is_cancelled = || [&self.interrupted, &self.cancelled].iter().any(|flag| flag.load(Ordering::Relaxed));
+        while matches!(*state, State::Open(_)) {
+            if let Some(next) = self.advance() {
+                (*state, heard) = (next, Instant::now());
+            } else if heard.elapsed() > PAUSE && is_cancelled() {
+                *state = State::Ended(self.wire.lock().incoming.expected());
             }
         }
         match *state {
             State::Ended(next) => reply.out.go_on(next),
             State::Lost => return Err(gone()),
-            State::Closed { .. } | State::Open { .. } => {}
+            State::Closed(_) | State::Open(_) => {}
         }
         Ok(())
+    }
+
+    /// The state after the next piece; `None` if the client is silent.
+    fn advance(&self) -> Option<State> {
+        let mut wire = self.wire.lock();
+        loop {
+            match wire.incoming.file() {
+                Ok(Some(FilePiece::Bytes(bytes))) => return Some(State::Open(Cursor::new(bytes))),
+                Ok(Some(FilePiece::End { next })) => {
+                    wire.is_in_file = false;
+                    return Some(State::Ended(next));
+                }
+                Ok(None) => match wire.receive() {
+                    Ok(true) => {}
+                    Ok(false) => return None,
+                    Err(_) => return Some(State::Lost),
+                },
+                Err(_) => return Some(State::Lost),
+            }
+        }
     }
 }
 
 impl Read for ClientFile {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut state = self.state.lock();
-        let _runtime = self.runtime.enter();
         // After an interruption, the end of the pieces is not the end of the file.
         while !self.interrupted.load(Ordering::Relaxed) {
-            let State::Open { pieces, held } = &mut *state else {
+            let State::Open(held) = &mut *state else {
                 return if matches!(*state, State::Lost) { Err(lost()) } else { Ok(0) };
             };
             let read = held.read(buffer)?;
             if read > 0 || buffer.is_empty() {
                 return Ok(read);
             }
-            match wait_for(&self.cancelled, async { Some(pieces.recv().await) }) {
-                Ok(Some(FilePiece::Bytes(bytes))) => *held = Cursor::new(bytes),
-                Ok(Some(FilePiece::End { next })) => *state = State::Ended(next),
-                Ok(None) => *state = State::Lost,
-                Err(_) => self.interrupted.store(true, Ordering::Relaxed),
+            match self.advance() {
+                Some(next) => *state = next,
+                None => self.interrupted.store(self.cancelled.load(Ordering::Relaxed), Ordering::Relaxed),
             }
         }
         Err(io::Error::other("reading was cancelled"))

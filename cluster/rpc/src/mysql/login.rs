@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use stoa_mysql::{Capabilities, ErrorCode, Greeting, Incoming, Login, Outgoing, Payload, Step};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
 
+use super::tcp::Tcp;
 use super::{MySqlClient, MySqlError, MySqlSession, Port};
 use crate::io::blocking;
 use crate::security::Bytes;
@@ -57,7 +57,7 @@ fn salt() -> [u8; 20] {
 }
 
 /// Greets a client and logs it in. An error is sent to the client; there is none where the connection has ended.
-pub(super) async fn log_in(port: &Arc<Port>, mut tcp: TcpStream, from: IpAddr, number: u32) -> Option<Entered> {
+pub(super) async fn log_in(port: &Arc<Port>, mut tcp: Tcp, from: IpAddr, number: u32) -> Option<Entered> {
     let capabilities = Capabilities::offered(port.security.tls.accepts());
     let greeting = Greeting { version: port.service.version(), connection: number, salt: salt(), capabilities };
     let mut out = Outgoing::new(0);

@@ -1,15 +1,17 @@
 //! Clients of the MySQL protocol on a port.
 //!
-//! The service is a trait of blocking calls, as the others. I/O threads read payloads and write what the service has written: one waits
-//! for a client that reads slowly, and so the service waits too. A command that is done sooner than another
-//! thread could take it over runs on the I/O thread.
+//! The service is a trait of blocking calls, as the others. Idle connections wait on I/O threads, which also run the commands that wait for
+//! nothing. For any other command, a connection is [lent](loan) to a thread that may block.
 
 mod connection;
 mod file;
+mod loan;
 mod login;
 mod rounds;
+mod tcp;
 mod threads;
 mod turns;
+mod wire;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,13 +19,11 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stoa_mysql::{Capabilities, Digest, ErrorCode, FilePiece, Outgoing, PasswordKey};
-use stoa_scheduler::internal::release_permits;
-use tokio::sync::mpsc::Sender;
+use stoa_mysql::{Capabilities, Digest, ErrorCode, Outgoing, PasswordKey};
 
+use self::wire::Wire;
 use crate::io::gone;
 use crate::listen::{Calls, accept_on, lacks_for_clients};
-use crate::reply_stream::wait_for;
 use crate::session::Cancelled;
 use crate::{Io, Limits, Listener, Result, Security};
 
@@ -125,19 +125,11 @@ pub trait MySqlSession: Send {
     }
 }
 
-/// What a command hands on.
-enum Piece {
-    /// A part of its response.
-    Bytes(Vec<u8>),
-    /// The client sends a file, whose first packet has this number. The flag is set once a read of it was interrupted.
-    File(Sender<FilePiece>, u8, Cancelled),
-}
-
 /// The response to a command. What is written is sent in pieces.
 pub struct MySqlReply {
     out: Outgoing,
     /// Where pieces go; without, the response is sent when it is whole.
-    chunks: Option<(Sender<Piece>, Cancelled)>,
+    wire: Option<(Arc<Mutex<Wire>>, Cancelled)>,
 }
 
 impl MySqlReply {
@@ -152,12 +144,9 @@ impl MySqlReply {
     /// If the client is gone, or the command is cancelled meanwhile. What is written then stays in the response.
     pub fn hand_on(&mut self) -> Result<()> {
         if self.out.len() >= CHUNK
-            && let Some((chunks, cancelled)) = &self.chunks
+            && let Some((wire, cancelled)) = &self.wire
         {
-            if chunks.capacity() == 0 {
-                release_permits();
-            }
-            wait_for(cancelled, async { chunks.reserve().await.ok() })?.send(Piece::Bytes(self.out.take()));
+            wire.lock().send(self.out.take(), cancelled).map_err(|_| crate::Failure::cancelled())?;
         }
         Ok(())
     }
@@ -167,16 +156,9 @@ impl MySqlReply {
     /// # Errors
     /// If the client is gone.
     pub fn client_file(&mut self) -> Result<ClientFile> {
-        self.flush()?;
-        let (chunks, cancelled) = self.chunks.clone().ok_or_else(gone)?;
-        Ok(ClientFile::new(chunks, self.out.number(), cancelled))
-    }
-
-    fn flush(&mut self) -> Result<()> {
-        match &self.chunks {
-            Some((chunks, _)) if !self.out.is_empty() => chunks.blocking_send(Piece::Bytes(self.out.take())).map_err(|_| gone()),
-            _ => Ok(()),
-        }
+        let (wire, cancelled) = self.wire.clone().ok_or_else(gone)?;
+        wire.lock().try_send(self.out.take()).map_err(|_| gone())?;
+        Ok(ClientFile::new(wire, self.out.number(), cancelled))
     }
 }
 

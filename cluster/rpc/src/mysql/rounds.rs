@@ -51,6 +51,11 @@ impl Socket {
         Socket(Rc::new(RefCell::new(Shared { stream, unsent: None, task: Waker::noop().clone() })))
     }
 
+    /// Exchanges the stream, which must be flushed.
+    pub fn swap(&self, stream: &mut Pin<Box<dyn Bytes>>) {
+        std::mem::swap(&mut self.0.borrow_mut().stream, stream);
+    }
+
     /// Has a response sent with the next round. It waits while the one before is not sent.
     pub async fn send_with_round(&mut self, bytes: Vec<u8>, calls: &Calls) -> io::Result<()> {
         if self.0.borrow().unsent.is_some() {

@@ -48,7 +48,6 @@ pub(super) fn serve(
     let (end, ended) = oneshot::channel::<()>();
     if let Ok(stream) = stream.into_std() {
         thread.spawn(move || async move {
-            let Ok(stream) = TcpStream::from_std(stream) else { return };
             // A task of its own is polled for its commands alone.
             let connection = tokio::task::spawn_local(connection::serve(port, stream, Slot(ask), count));
             let _ = ended.await;

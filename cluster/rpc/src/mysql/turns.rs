@@ -1,6 +1,6 @@
 //! Limits the commands that a port runs at once, so that threads and their allocator caches do not grow with the number of clients.
 //!
-//! A command that waits for its turn has no thread. A turn ends with the command, when that waits for a lock or becomes a large query
+//! A command that waits for its turn has no thread. A turn ends with its [loan](super::loan), when a command waits for a lock or becomes a large query
 //! ([`stoa_scheduler::internal`]), and after [`STALL`] in any case. Commands therefore never wait for each other's locks here.
 
 use std::collections::VecDeque;
@@ -66,6 +66,11 @@ impl Turns {
                 Err(_) => self.dispatch(|_| ()),
             }
         }
+    }
+
+    /// Whether a connection may keep its turn between commands. Some turns stay free, so that idle clients delay nobody.
+    pub fn has_spare(&self) -> bool {
+        self.state.lock().running.len() <= self.limit * 3 / 4
     }
 
     /// Changes the state, ends stalled turns and hands out the free ones.

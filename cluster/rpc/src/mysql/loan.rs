@@ -1,0 +1,164 @@
+//! Lends a connection to a thread that may block. It runs a command and writes the response itself.
+//!
+//! Passing a command between threads costs more than a small statement. While few connections are busy, the thread therefore *stays*: it
+//! also reads and runs the commands that follow, until the client pauses or [`TERM`] has passed.
+
+use std::io;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use stoa_mysql::{Command, ErrorCode, Outgoing, Payload};
+use stoa_scheduler::internal::with_permit;
+
+use super::tcp::Tcp;
+use super::turns::Turn;
+use super::wire::Wire;
+use super::{MySqlReply, MySqlSession, Port};
+use crate::io::{blocking, gone};
+use crate::listen::Call;
+use crate::session::Cancelled;
+
+/// After this time the thread starts no further command, and the I/O thread watches for a disconnect.
+const TERM: Duration = Duration::from_millis(100);
+
+/// What the I/O thread gets back.
+pub(super) struct Returned {
+    pub wire: Wire,
+    /// A command that was read and not run.
+    pub next: Option<Payload>,
+    /// Counts the last response until it is sent.
+    pub call: Option<Call>,
+}
+
+struct Loan {
+    port: Arc<Port>,
+    session: Arc<Mutex<Box<dyn MySqlSession>>>,
+    wire: Arc<Mutex<Wire>>,
+    current: Mutex<Current>,
+    deadline: Instant,
+}
+
+/// The latest command.
+struct Current {
+    cancelled: Cancelled,
+    /// Of the first packet of its response.
+    number: u8,
+    call: Option<Call>,
+    /// The connection has ended, so no other command may start.
+    is_last: bool,
+}
+
+/// Cancels the command and closes the connection, unless the loan has ended in order.
+struct Abort<'a>(Option<(&'a Loan, &'a Tcp)>);
+
+impl Drop for Abort<'_> {
+    fn drop(&mut self) {
+        if let Some((loan, tcp)) = self.0 {
+            let mut current = loan.current.lock();
+            current.is_last = true;
+            current.cancelled.store(true, Ordering::Relaxed);
+            tcp.close();
+        }
+    }
+}
+
+/// Runs `first`, and perhaps further commands, beside the I/O thread.
+pub(super) async fn lend(
+    (port, session): (Arc<Port>, Arc<Mutex<Box<dyn MySqlSession>>>),
+    (tcp, wire): (&Tcp, Wire),
+    first: Payload,
+) -> io::Result<Returned> {
+    tcp.block()?;
+    let current = Current { cancelled: Cancelled::default(), number: first.next, call: Some(port.calls.begin()), is_last: false };
+    let loan =
+        Arc::new(Loan { port, session, wire: Arc::new(wire.into()), current: current.into(), deadline: Instant::now() + TERM });
+    let mut abort = Abort(Some((&loan, tcp)));
+    let mut run = std::pin::pin!(loan.clone().start(first));
+    let closed = async {
+        tokio::time::sleep(TERM).await;
+        tcp.closed().await
+    };
+    let ran = tokio::select! {
+        biased;
+        ran = &mut run => ran,
+        _ = closed => {
+            drop(abort);
+            // The connection keeps its slot until its command has ended.
+            let _ = run.await;
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+    };
+    let (mut wire, mut current) = (std::mem::take(&mut *loan.wire.lock()), loan.current.lock());
+    abort.0 = None;
+    let next = ran.unwrap_or_else(|failure| {
+        // There are too many commands, or this one has panicked.
+        let mut out = Outgoing::new(current.number);
+        stoa_mysql::error(&mut out, ErrorCode::TooManyConnections, &failure.message);
+        wire.unsent.extend(out.take());
+        Ok(None)
+    })?;
+    tcp.register()?;
+    Ok(Returned { wire, next, call: current.call.take() })
+}
+
+impl Loan {
+    async fn start(self: Arc<Self>, first: Payload) -> crate::Result<io::Result<Option<Payload>>> {
+        let in_transaction = self.session.lock().is_in_transaction();
+        let turn = Arc::new(self.port.turns.take(in_transaction).await);
+        let held = Arc::downgrade(&turn);
+        blocking(move || Ok(with_permit(turn, || self.serve(first, &held)))).await
+    }
+
+    /// Returns the command that the I/O thread must take over.
+    fn serve(&self, mut payload: Payload, turn: &Weak<Option<Turn>>) -> io::Result<Option<Payload>> {
+        // A command that waits for long gives the turn up.
+        while self.run(&payload)?
+            && turn.strong_count() > 0
+            && let Some(next) = self.next()?
+        {
+            if matches!(Command::read(&next.bytes), Ok(Command::Quit | Command::ChangeUser(_))) {
+                return Ok(Some(next));
+            }
+            payload = next;
+        }
+        Ok(None)
+    }
+
+    /// Returns whether the connection is ready for another command.
+    fn run(&self, payload: &Payload) -> io::Result<bool> {
+        let cancelled = self.begin(payload.next).map_err(io::Error::other)?;
+        let mut reply = MySqlReply { out: Outgoing::new(payload.next), wire: Some((self.wire.clone(), cancelled.clone())) };
+        let mut session = self.session.lock();
+        session.run(&payload.bytes, &mut reply, &cancelled).map_err(io::Error::other)?;
+        let mut wire = self.wire.lock();
+        if !wire.try_send(reply.out.take())? {
+            return Ok(false);
+        }
+        self.current.lock().call = None;
+        Ok(!wire.is_in_file && !session.is_over())
+    }
+
+    fn begin(&self, number: u8) -> crate::Result<Cancelled> {
+        let mut current = self.current.lock();
+        if current.is_last {
+            return Err(gone());
+        }
+        *current = Current { cancelled: Cancelled::default(), number, call: Some(self.port.calls.begin()), is_last: false };
+        Ok(current.cancelled.clone())
+    }
+
+    /// The next command, if the thread may stay and it comes soon.
+    fn next(&self) -> io::Result<Option<Payload>> {
+        let mut wire = self.wire.lock();
+        while Instant::now() < self.deadline && self.port.turns.has_spare() {
+            match wire.incoming.payload() {
+                Ok(None) if wire.receive()? => {}
+                // The I/O thread meets an error again, and reports it.
+                read => return Ok(read.ok().flatten()),
+            }
+        }
+        Ok(None)
+    }
+}
