@@ -80,6 +80,19 @@ impl Segment {
         self.memory.is_some()
     }
 
+    /// A scalar column of a short run in memory. Such a run is soon joined with others, so encoding it to read a few rows does not pay.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unencoded(&self, ordinal: usize) -> Option<&ArrayRef> {
+        const SHORT_RUN: usize = 256;
+        self.memory
+            .as_ref()
+            .filter(|_| self.rows() <= SHORT_RUN)?
+            .columns
+            .get(ordinal)
+            .filter(|column| !column.data_type().is_nested())
+    }
+
     /// As [`Segment::index_rows`], for rows in memory too. The hashes are distinct.
     #[must_use]
     pub fn candidates(&self, key: &[u32], hashes: &[u64], most: usize) -> Option<Vec<u32>> {

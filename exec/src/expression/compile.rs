@@ -43,7 +43,7 @@ impl Compiler<'_> {
         Ok(compiled)
     }
 
-    fn compile(&self, expr: &Expr, depth: usize) -> Result<Compiled> {
+    pub(super) fn compile(&self, expr: &Expr, depth: usize) -> Result<Compiled> {
         if depth > MAX_DEPTH {
             return Err(Error::Unsupported("an expression nested this deep".into()));
         }
@@ -465,7 +465,7 @@ impl Node {
 
     fn children_mut(&mut self) -> Vec<&mut Compiled> {
         match self {
-            Node::Column(_) | Node::Constant(_) | Node::PerEntry(_) => vec![],
+            Node::Column(_) | Node::Constant(_) | Node::PerEntry(_) | Node::Instance(_) => vec![],
             Node::Arithmetic(node) => node.operands_mut(),
             Node::Float(node) => vec![&mut node.left, &mut node.right],
             Node::Bits(node) => vec![&mut node.left, &mut node.right],

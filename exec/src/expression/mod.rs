@@ -29,6 +29,7 @@ mod predicate;
 pub(crate) mod sequences;
 mod stored_nans;
 mod string_set;
+mod template;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -47,6 +48,7 @@ pub(crate) use fallible::may_fail;
 pub(crate) use predicate::{datum, intersect};
 pub use predicate::{native_predicate, scan_predicate};
 pub(crate) use stored_nans::in_sql_order;
+pub(crate) use template::{Template, Templates};
 pub(crate) use text_filter::text_filter;
 pub use value::literal;
 pub(crate) use value::{Evaluated, Ints, from_i64, from_i128, heap_bytes, int_at, integer, total_order};
@@ -107,11 +109,6 @@ impl Expression {
             budget::reserve(stoa_functions::shared_bytes(&values))?;
         }
         Ok(values)
-    }
-
-    /// The same expression for another execution, which has its own budget.
-    pub(crate) fn with_budget(&self, budget: &Budget) -> Expression {
-        Expression { root: self.root.clone(), text: String::new(), budget: budget.clone(), _constants: None, constant_bytes: 0 }
     }
 
     /// The value for the rows of a mask, which has no NULLs.

@@ -18,6 +18,7 @@ use super::lambda::Lambda;
 use super::list::InList;
 use super::logic::{Is, Logic};
 use super::pattern::Pattern;
+use super::template::Instance;
 use super::text::{Concat, Substring};
 use super::value::Evaluated;
 use crate::batch::selected::Kept;
@@ -64,6 +65,7 @@ pub(crate) enum Node {
     Call(Box<Call>),
     Lambda(Box<Lambda>),
     PerEntry(Box<PerEntry>),
+    Instance(Instance),
 }
 
 impl Compiled {
@@ -99,6 +101,7 @@ impl Compiled {
             Node::Call(node) => node.evaluate(batch),
             Node::Lambda(node) => node.evaluate(batch),
             Node::PerEntry(node) => node.evaluate(batch),
+            Node::Instance(node) => node.evaluate(batch),
         }
     }
 

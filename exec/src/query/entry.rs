@@ -17,13 +17,14 @@ use stoa_scheduler::Workers;
 
 use crate::context::held::{Rows, cut};
 use crate::context::profile::{Profile, Progress, Recorder};
+use crate::expression::Templates;
 use crate::operators::scan::Paths;
 use crate::query::bounded_scan::BoundedScan;
 use crate::query::delivery::{Tables, run_on_workers};
 use crate::query::executor::Executor;
 use crate::query::inline::{EXPRESSION_BUDGET, InlineBudget, MEMORY, Mode};
 use crate::query::passing::read_by;
-use crate::query::setup::{Outlook, Setup};
+use crate::query::setup::{Outlook, Setup, templates};
 use crate::query::{ResultSink, Storage, collect_subplans, guarded, output_batches, output_schema, with_schema};
 use crate::{Admission, Batch, CancelToken, MemoryBudget, QueryContext, Result, Settings};
 
@@ -77,6 +78,7 @@ pub struct PreparedQuery<'p> {
     plan: PlanRef<'p>,
     outlook: OnceLock<Outlook>,
     setup: OnceLock<Setup>,
+    templates: OnceLock<Templates>,
     /// Failed attempts in a row, of callers that must not wait and of the others.
     failures: [AtomicU32; 2],
 }
@@ -101,7 +103,13 @@ impl<'p> PreparedQuery<'p> {
     }
 
     fn of(plan: PlanRef<'p>) -> PreparedQuery<'p> {
-        PreparedQuery { plan, outlook: OnceLock::new(), setup: OnceLock::new(), failures: Default::default() }
+        PreparedQuery {
+            plan,
+            outlook: OnceLock::new(),
+            setup: OnceLock::new(),
+            templates: OnceLock::new(),
+            failures: Default::default(),
+        }
     }
 
     /// Its plan, with parameters.
@@ -259,6 +267,9 @@ impl<'p> PreparedQuery<'p> {
         let run = |reads: &Reads| {
             let mut exec = Executor::new(tables, ctx, Progress::default()).reading(reads);
             exec.inline = Some(InlineBudget::new(mode, &ctx.settings));
+            // Many plans run only once, so the second execution compiles for all later ones.
+            let compile = || stack::with_depth(self.plan().depth(), || templates(self.plan(), &ctx.settings));
+            exec.templates = self.setup.get().map(|_| self.templates.get_or_init(compile));
             exec.required = Cow::Borrowed(&self.setup().required);
             exec.parameters.extend(values.iter().cloned());
             run(&mut exec)

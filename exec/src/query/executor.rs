@@ -15,7 +15,7 @@ use stoa_plan::{Expr, Field, FilterId, Node, NodeId, Phase, Plan, Scan};
 use crate::context::OperatorContext;
 use crate::context::held::{Held, Rows, cut, rows};
 use crate::context::profile::{LocalCounts, Progress, Recorder};
-use crate::expression::{Expression, Parameters, sequences};
+use crate::expression::{Expression, Parameters, Templates, sequences};
 use crate::operators::aggregate::GroupedAggregation;
 use crate::operators::join::runtime_filter::FilterKeys;
 use crate::operators::project::Output;
@@ -45,6 +45,8 @@ pub(crate) struct Executor<'a> {
     pub reads: Reads,
     pub progress: Progress,
     pub required: Cow<'a, Required>,
+    /// The expressions that its cached plan has compiled.
+    pub templates: Option<&'a Templates>,
     /// Values of the scalar subplans that have run.
     pub parameters: Parameters,
     /// Their memory.
@@ -113,6 +115,7 @@ impl<'a> Executor<'a> {
             reads: Reads::default(),
             progress,
             required: Cow::default(),
+            templates: None,
             parameters: Parameters::default(),
             parameter_memory: vec![],
             shared: HashMap::new(),
@@ -172,6 +175,9 @@ impl<'a> Executor<'a> {
     /// Compiles an expression.
     pub fn compile(&self, expr: &Expr, layout: &Layout) -> Result<Expression> {
         let _budget = self.budget().enter();
+        if let Some(bound) = self.templates.and_then(|templates| templates.bind(expr, layout, &self.parameters)) {
+            return bound;
+        }
         let expression = Expression::compile(expr, layout, &self.parameters, &self.ctx.settings)?;
         // A fixed budget bounds each expression, but not their sum.
         if self.inline.is_some() { expression.charged_to(&self.ctx.budget()) } else { Ok(expression) }

@@ -17,6 +17,7 @@ impl Executor<'_> {
             filters: scan.runtime_filters.iter().filter_map(published).collect(),
             columns: scan.columns.iter().filter(|c| self.required.wants(plan, c.field.id)).collect(),
             parameters: &self.parameters,
+            templates: self.templates,
             settings: &self.ctx.settings,
             selective: self.inline.is_some(),
         })

@@ -4,6 +4,8 @@ use arrow::datatypes::SchemaRef;
 use stoa_plan::functions::{Function, MySqlFunction};
 use stoa_plan::{ExchangeKind, Expr, Field, Node, Phase, Plan, Query, ROW_ADDRESS};
 
+use crate::Settings;
+use crate::expression::Templates;
 use crate::query::output_schema;
 use crate::query::required::Required;
 
@@ -68,6 +70,19 @@ impl Setup {
     pub fn of(query: &Query) -> Setup {
         Setup { required: Required::of(query), schema: output_schema(&query.output, |_| false), top: Top::of(query) }
     }
+}
+
+/// Compiles the filters, projections and constant rows of a plan.
+pub(super) fn templates(query: &Query, settings: &Settings) -> Templates {
+    let mut templates = Templates::default();
+    for part in query.plans() {
+        part.walk(&mut |plan| {
+            if matches!(plan.node, Node::Scan(_) | Node::Filter { .. } | Node::Project { .. } | Node::Values(_)) {
+                plan.expressions().into_iter().for_each(|expr| templates.add(expr, settings));
+            }
+        });
+    }
+    templates
 }
 
 /// The operators at the top of a plan that only gather, rename or limit the rows of its *body*, and so need no pipeline.

@@ -31,7 +31,7 @@ use stoa_columnstore::{BLOCK_ROWS, Encoding, Predicate, Scanned, Table};
 use stoa_plan::{ColumnId, DataType, Expr, NodeId, ROW_ADDRESS, Scan, ScanColumn};
 
 use crate::context::profile::ScanCounters;
-use crate::expression::{Expression, Parameters, native_predicate, scan_predicate};
+use crate::expression::{Expression, Parameters, Templates, native_predicate, scan_predicate};
 use crate::operators::join::runtime_filter::FilterKeys;
 use crate::{Bounds, Error, Layout, LayoutColumn, Result, Settings};
 
@@ -78,6 +78,8 @@ pub(crate) struct ScanSource {
     pub max_workers: usize,
     /// Whether predicates may be evaluated for values that no row has.
     may_tabulate: bool,
+    /// See [`ScanInput::selective`].
+    selective: bool,
 }
 
 /// A segment and what the predicates are in its terms, once a worker has asked.
@@ -131,6 +133,7 @@ pub(crate) struct ScanInput<'a> {
     /// The columns that are read above the scan.
     pub columns: Vec<&'a ScanColumn>,
     pub parameters: &'a Parameters,
+    pub templates: Option<&'a Templates>,
     pub settings: &'a Settings,
     /// Few rows are expected, so work per table or per dictionary does not pay.
     pub selective: bool,
@@ -147,6 +150,11 @@ impl ScanInput<'_> {
             without_nulls: known.without_nulls,
             ..LayoutColumn::new(column.field.clone(), Bounds { range: known.range })
         }
+    }
+
+    fn compile(&self, filter: &Expr, layout: &Layout) -> Result<Expression> {
+        let bound = self.templates.and_then(|templates| templates.bind(filter, layout, self.parameters));
+        bound.unwrap_or_else(|| Expression::compile(filter, layout, self.parameters, self.settings))
     }
 
     fn may_fail(&self, filter: &Expr) -> bool {
@@ -283,7 +291,10 @@ impl ScanSource {
             pruned: ScanCounters::default(),
             top: None,
             max_workers: usize::MAX,
-            may_tabulate: !settings.no_fast_paths && !scan.filters.iter().any(predicates::may_grow_with_value),
+            selective: input.selective,
+            may_tabulate: !input.selective
+                && !settings.no_fast_paths
+                && !scan.filters.iter().any(predicates::may_grow_with_value),
             batch_rows: settings.vector_size.max(1),
         })
     }
@@ -381,7 +392,7 @@ fn residual(scan: &Scan, input: &ScanInput<'_>, conjuncts: &[usize], outputs: &[
         let layout = Layout { columns: reads.iter().map(|i| input.layout_column(read[*i])).collect() };
         compiled.push(Conjunct {
             filter,
-            expression: Expression::compile(&scan.filters[filter], &layout, input.parameters, input.settings)?,
+            expression: input.compile(&scan.filters[filter], &layout)?,
             reads,
             later: positions(&is_later),
         });

@@ -127,7 +127,16 @@ impl ScanSource {
 
     fn piece_of(&self, Morsel { segment, first_row, rows }: Morsel) -> Result<Piece<'_>> {
         let (scanned, segment_paths) = (&self.segments[segment].scanned, &self.prepared(segment)?.paths);
-        Ok(Piece { scanned, first_row, rows, passed: None, paths: &self.paths, segment_paths, decoded: RefCell::default() })
+        Ok(Piece {
+            scanned,
+            first_row,
+            rows,
+            selective: self.selective,
+            passed: None,
+            paths: &self.paths,
+            segment_paths,
+            decoded: RefCell::default(),
+        })
     }
 
     /// Clears the mask of rows that do not pass: the number of blocks that zone maps excluded.

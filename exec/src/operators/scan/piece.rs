@@ -18,6 +18,8 @@ pub(super) struct Piece<'a> {
     pub scanned: &'a Scanned,
     pub first_row: usize,
     pub rows: usize,
+    /// See [`super::ScanInput::selective`].
+    pub selective: bool,
     /// The rows that passed the predicates, unless all did.
     pub passed: Option<&'a Selection>,
     pub paths: &'a Paths,
@@ -49,6 +51,11 @@ impl Piece<'_> {
     }
 
     fn stored(&self, ordinal: usize, selection: Option<&[u32]>) -> Result<ArrayRef> {
+        if self.selective
+            && let Some(values) = self.scanned.segment.unencoded(ordinal).filter(|values| values.len() == self.rows)
+        {
+            return selection.map_or_else(|| Ok(values.clone()), |rows| gather(values, &rows.to_vec().into()));
+        }
         let mut decoded = self.decoded.borrow_mut();
         let Some(known) = decoded.iter().find(|known| known.ordinal == ordinal) else {
             let column = self.scanned.segment.column(ordinal)?.encoded();

@@ -6,6 +6,7 @@ use stoa_plan::ROW_ADDRESS;
 use super::predicates::Prepared;
 use super::{MORSEL_BLOCKS, Morsel, ScanSource, ScanState};
 use crate::Result;
+use crate::batch::columns::own_bytes;
 use crate::context::profile::ScanCounters;
 
 /// What an index probe and a candidate row count against [`Effort::rows`].
@@ -105,6 +106,9 @@ impl ScanSource {
                 return Some(size_of::<u64>() * rows);
             }
             let ordinal = self.paths.get(*ordinal).map_or(*ordinal, |path| path.ordinal);
+            if let Some(values) = segment.unencoded(ordinal) {
+                return Some(own_bytes(values) / segment.rows() * rows);
+            }
             let column = (effort.may_wait || segment.is_ready(ordinal)).then(|| segment.stored_column(ordinal))?;
             Some(column.ok()?.raw_bytes as usize / segment.rows() * rows)
         };
