@@ -11,6 +11,7 @@ use stoa_error::internal::{Place, Problem};
 use uuid::Uuid;
 
 use super::cast::{cast, check_digits};
+use super::domain::Domain;
 use super::{ColumnDef, TableDef};
 use crate::values::nested::Parts;
 use crate::values::normal::repeated_key;
@@ -97,6 +98,26 @@ pub(crate) fn canonical_columns(def: &TableDef, batch: &RecordBatch, names: RowN
     canonical_columns_trusting(def, batch, names, &[])
 }
 
+/// What the declaration of a column requires of its values, parsed.
+#[derive(Clone, Copy)]
+pub(crate) struct ColumnRules {
+    logical: stoa_types::DataType,
+    domain: Option<Domain>,
+    max_length: Option<usize>,
+    second_digits: Option<u32>,
+}
+
+impl ColumnRules {
+    pub(crate) fn of(column: &ColumnDef) -> ColumnRules {
+        ColumnRules {
+            logical: column.logical_type(),
+            domain: column.domain(),
+            max_length: column.max_length(),
+            second_digits: column.second_digits(),
+        }
+    }
+}
+
 /// As [`canonical_columns`], without parsing the JSON columns at the ordinals `valid_json`.
 pub(crate) fn canonical_columns_trusting(
     def: &TableDef,
@@ -104,22 +125,41 @@ pub(crate) fn canonical_columns_trusting(
     names: RowNames,
     valid_json: &[usize],
 ) -> Result<Vec<ArrayRef>> {
+    let rules = |(ordinal, column)| match ColumnRules::of(column) {
+        own if own.logical.is_json() && valid_json.contains(&ordinal) => {
+            ColumnRules { logical: stoa_types::DataType::Utf8, ..own }
+        }
+        own => own,
+    };
+    columns_by_rules(def, &Vec::from_iter(def.columns.iter().enumerate().map(rules)), batch, names)
+}
+
+/// As [`canonical_columns`], with the rules of each column.
+pub(crate) fn columns_by_rules(
+    def: &TableDef,
+    rules: &[ColumnRules],
+    batch: &RecordBatch,
+    names: RowNames,
+) -> Result<Vec<ArrayRef>> {
     if batch.num_columns() != def.columns.len() {
         let (given, wanted) = (batch.num_columns(), def.columns.len());
         let what = format!("table '{}' has {wanted} columns, but {given} were given", def.name);
         return Err(Error::Known(Cause::ValueCount, what));
     }
-    let canonical = |(ordinal, (column, array)): (usize, (&ColumnDef, _))| {
-        if valid_json.contains(&ordinal) && column.is_json() {
-            return canonical_column(def, &ColumnDef { sql_type: "TEXT".into(), ..column.clone() }, array, names);
-        }
-        canonical_column(def, column, array, names)
-    };
-    def.columns.iter().zip(batch.columns()).enumerate().map(canonical).collect()
+    def.columns.iter().zip(rules).zip(batch.columns()).map(|(column, array)| column_by_rules(def, column, array, names)).collect()
 }
 
 /// A column in its table's type.
 pub(crate) fn canonical_column(def: &TableDef, column: &ColumnDef, array: &ArrayRef, names: RowNames) -> Result<ArrayRef> {
+    column_by_rules(def, (column, &ColumnRules::of(column)), array, names)
+}
+
+fn column_by_rules(
+    def: &TableDef,
+    (column, rules): (&ColumnDef, &ColumnRules),
+    array: &ArrayRef,
+    names: RowNames,
+) -> Result<ArrayRef> {
     let refused = |Violation { cause, row, path, what }| {
         let (unit, number) = (names.unit, names.first.saturating_add(row as u64));
         let within = if path.is_empty() { path } else { format!(" at {}{path}", column.name) };
@@ -139,7 +179,7 @@ pub(crate) fn canonical_column(def: &TableDef, column: &ColumnDef, array: &Array
         let row = (0..array.len()).find(|i| array.is_null(*i)).unwrap_or(0);
         return Err(refused(Violation::new(Cause::NullValue, row, NULL_VIOLATION.into())));
     }
-    as_declared(column, array).map_err(refused)
+    as_declared(column, rules, array).map_err(refused)
 }
 
 /// As [`conform`] for one column, for callers that identify the row themselves.
@@ -152,7 +192,7 @@ pub fn conform_column(column: &ColumnDef, array: &ArrayRef) -> std::result::Resu
         return Err(NULL_VIOLATION.into());
     }
     let reason = |Violation { path, what, .. }| if path.is_empty() { what } else { format!("{what} at {}{path}", column.name) };
-    as_declared(column, array).map_err(reason)
+    as_declared(column, &ColumnRules::of(column), array).map_err(reason)
 }
 
 const NULL_VIOLATION: &str = "NULL in a NOT NULL column";
@@ -173,21 +213,21 @@ impl Violation {
 }
 
 /// Checks and normalizes values of the column's Arrow type.
-fn as_declared(column: &ColumnDef, array: ArrayRef) -> std::result::Result<ArrayRef, Violation> {
+fn as_declared(column: &ColumnDef, rules: &ColumnRules, array: ArrayRef) -> std::result::Result<ArrayRef, Violation> {
     use stoa_types::DataType as Logical;
     let wrong = |row, what| Violation::new(Cause::WrongValue, row, what);
     if column.ty.is_nested() {
         return nested_as_declared(column, &array);
     }
-    let array = in_domain(column, array)?;
-    if let Some((row, length)) = column.max_length().and_then(|limit| too_long(&array, limit)) {
+    let array = in_domain(column, rules.domain, array)?;
+    if let Some((row, length)) = rules.max_length.and_then(|limit| too_long(&array, limit)) {
         return Err(Violation::new(
             Cause::TooLong,
             row,
             format!("a value of length {length} is too long for {}", column.column_type()),
         ));
     }
-    match column.logical_type() {
+    match rules.logical {
         Logical::Enum(labels) if !labels.is_numbered() => {
             let strings = array.as_string_view();
             match strings.iter().position(|text| text.is_some_and(|text| labels.position(text).is_none())) {
@@ -197,12 +237,12 @@ fn as_declared(column: &ColumnDef, array: ArrayRef) -> std::result::Result<Array
         }
         Logical::Uuid => uuids(&array).map_err(|(row, text)| wrong(row, format!("'{text}' is not a valid UUID"))),
         ty if ty.is_json() => no_json(&array).map_or(Ok(array), |(row, what)| Err(wrong(row, format!("invalid JSON: {what}")))),
-        _ => Ok(column.second_digits().map(|digits| rounded(&array, digits)).unwrap_or(array)),
+        _ => Ok(rules.second_digits.map(|digits| rounded(&array, digits)).unwrap_or(array)),
     }
 }
 
-fn in_domain(column: &ColumnDef, array: ArrayRef) -> std::result::Result<ArrayRef, Violation> {
-    let Some(domain) = column.domain() else { return Ok(array) };
+fn in_domain(column: &ColumnDef, domain: Option<Domain>, array: ArrayRef) -> std::result::Result<ArrayRef, Violation> {
+    let Some(domain) = domain else { return Ok(array) };
     domain.apply(Arc::clone(&array)).map_err(|row| {
         let (value, ty) = (array_value_to_string(&array, row).unwrap_or_default(), column.column_type());
         match &column.ty {
@@ -236,7 +276,7 @@ fn nested_as_declared(column: &ColumnDef, array: &ArrayRef) -> std::result::Resu
     let checked = |(child, values): (ColumnDef, ArrayRef)| {
         match check_digits(&values).err().and_then(|_| first_refused(&values, &child.ty)) {
             Some((row, what)) => Err(Violation::new(Cause::WrongValue, row, what)),
-            None => as_declared(&child, values),
+            None => as_declared(&child, &ColumnRules::of(&child), values),
         }
         .map_err(|inner| in_parent(&child, inner))
     };

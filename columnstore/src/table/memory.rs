@@ -132,6 +132,16 @@ impl MemoryRows {
         &self.runs
     }
 
+    /// The runs that have a live row, each with its deleted rows.
+    pub(crate) fn live_runs(&self) -> impl Iterator<Item = (&Run, Option<Arc<RoaringBitmap>>)> {
+        let live = self
+            .runs
+            .iter()
+            .zip(&self.deleted)
+            .filter(|(run, deleted)| deleted.as_ref().is_none_or(|rows| rows.len() < run.rows as u64));
+        live.map(|(run, deleted)| (&**run, deleted.clone()))
+    }
+
     /// The numbers of all deleted rows.
     pub(crate) fn deleted(&self) -> RoaringTreemap {
         self.deleted_from(0).collect()
@@ -235,7 +245,8 @@ impl MemoryRows {
         let mut numbers = Vec::new();
         for run in self.runs.iter().filter(|run| run.first < through) {
             let rows = run.rows.min((through - run.first) as usize);
-            let mut columns: Vec<ArrayRef> = run.columns.iter().map(|c| c.slice(0, rows)).collect();
+            let mut columns: Vec<ArrayRef> =
+                if rows == run.rows { run.columns.to_vec() } else { sizes::slices(&run.columns, &(0..rows)) };
             if let Some(deleted) = self.deleted_of(run) {
                 let live = BooleanArray::from(BooleanBuffer::collect_bool(rows, |row| !deleted.contains(row as u32)));
                 columns = columns.iter().map(|c| filter(c, &live)).collect::<std::result::Result<_, _>>()?;
@@ -244,6 +255,9 @@ impl MemoryRows {
                 numbers.extend((0..rows as u64).map(|row| run.first + row));
             }
             parts.push(columns);
+        }
+        if parts.len() == 1 {
+            return Ok((parts.remove(0), numbers));
         }
         let count = parts.first().map_or(0, Vec::len);
         let column = |i: usize| sizes::joined(&parts.iter().map(|part| part[i].as_ref()).collect::<Vec<&dyn Array>>());

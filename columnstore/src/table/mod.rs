@@ -16,11 +16,12 @@ pub(crate) mod statistics;
 
 use std::sync::{Arc, OnceLock};
 
-use arrow::array::ArrayRef;
+use arrow::array::{ArrayRef, RecordBatch};
 use parking_lot::Mutex;
 use roaring::RoaringBitmap;
 
 use crate::definition::TableDef;
+use crate::definition::conform::{ColumnRules, RowNames, columns_by_rules};
 use crate::segment::Segment;
 use crate::{Error, Result};
 use address::RowLocation;
@@ -43,6 +44,8 @@ pub struct Table {
     ordinals: Option<Vec<u32>>,
     statistics: OnceLock<TableStatistics>,
     column_statistics: OnceLock<LazyColumns>,
+    /// Shared by all snapshots with this definition.
+    rules: Arc<OnceLock<Vec<ColumnRules>>>,
     /// The read sets that its scans add to.
     footprints: Vec<Arc<Mutex<Footprint>>>,
 }
@@ -114,8 +117,8 @@ impl Default for Partition {
 
 impl Table {
     pub(crate) fn new(id: u64, def: Arc<TableDef>, partitions: Vec<Arc<Partition>>) -> Table {
-        let (statistics, column_statistics) = Default::default();
-        Table { id, def, partitions, ordinals: None, statistics, column_statistics, footprints: Vec::new() }
+        let (statistics, column_statistics, rules) = Default::default();
+        Table { id, def, partitions, ordinals: None, statistics, column_statistics, rules, footprints: Vec::new() }
     }
 
     /// A table made of partitions that may belong to several data directories. `def` has as many partitions; `ordinals` are their
@@ -140,8 +143,23 @@ impl Table {
 
     /// A copy to be changed.
     pub(crate) fn clone_of(table: &Table) -> Table {
-        let partitions = table.partitions.clone();
-        Table { ordinals: table.ordinals.clone(), ..Table::new(table.id, Arc::clone(&table.def), partitions) }
+        table.with_rows(table.partitions.clone())
+    }
+
+    fn with_rows(&self, partitions: Vec<Arc<Partition>>) -> Table {
+        let (def, ordinals, rules) = (Arc::clone(&self.def), self.ordinals.clone(), Arc::clone(&self.rules));
+        let (statistics, column_statistics, footprints) = Default::default();
+        Table { id: self.id, def, partitions, ordinals, statistics, column_statistics, rules, footprints }
+    }
+
+    /// The columns of a batch as the table stores them.
+    pub(crate) fn canonical_columns(&self, batch: &RecordBatch, names: RowNames) -> Result<Vec<ArrayRef>> {
+        columns_by_rules(
+            &self.def,
+            self.rules.get_or_init(|| self.def.columns.iter().map(ColumnRules::of).collect()),
+            batch,
+            names,
+        )
     }
 
     /// This table with a partition changed.
@@ -151,7 +169,7 @@ impl Table {
             return Err(Error::Invalid(format!("table '{}' has no partition {number}", self.name())));
         };
         change(Arc::make_mut(partition))?;
-        Ok(Table { ordinals: self.ordinals.clone(), ..Table::new(self.id, Arc::clone(&self.def), partitions) })
+        Ok(self.with_rows(partitions))
     }
 
     /// This table without rows. New rows get numbers that were never used.
@@ -160,7 +178,7 @@ impl Table {
             Arc::new(Partition { memory: MemoryRows::starting_at(part.memory.next()), ..Partition::default() })
         };
         let partitions = self.partitions.iter().map(emptied).collect();
-        Table { ordinals: self.ordinals.clone(), ..Table::new(self.id, Arc::clone(&self.def), partitions) }
+        self.with_rows(partitions)
     }
 
     /// This table with another definition, an altered one: no segment is written.
@@ -278,9 +296,7 @@ impl Partition {
 
     /// The runs in memory that have a live row, each with its deleted rows.
     fn live_runs(&self) -> impl Iterator<Item = (&Run, Option<Arc<RoaringBitmap>>)> {
-        let both = [&self.memory, &self.own].into_iter();
-        let runs = both.flat_map(|memory| memory.runs().iter().map(move |run| (&**run, memory.deleted_of(run))));
-        runs.filter(|(run, deleted)| deleted.as_ref().is_none_or(|rows| rows.len() < run.rows as u64))
+        self.memory.live_runs().chain(self.own.live_runs())
     }
 
     /// Whether a row is here and not deleted.

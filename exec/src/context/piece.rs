@@ -123,8 +123,11 @@ impl Reader<'_> {
 
 /// A column without a dictionary, whose buffers begin with its first row and hold nothing but its rows.
 pub(crate) fn compact(column: &ArrayRef) -> Result<ArrayRef> {
+    /// A copy of fewer bytes would save less than the array itself takes.
+    const TINY: usize = 128;
     Ok(match column.data_type() {
         Arrow::Dictionary(..) => Arc::new(canonical(column, DataType::Utf8)?.as_string_view().gc()),
+        Arrow::Utf8View if column.get_buffer_memory_size() <= TINY => column.clone(),
         Arrow::Utf8View => Arc::new(column.as_string_view().gc()),
         Arrow::BinaryView => Arc::new(column.as_binary_view().gc()),
         ty if ty.is_primitive() || ty.is_null() => column.clone(),

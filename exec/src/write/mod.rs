@@ -26,7 +26,7 @@ mod writer;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, make_comparator};
 use arrow::compute::SortOptions;
-use arrow::datatypes::{DataType, UInt64Type};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, UInt64Type};
 use stoa_columnstore::{RowSet, TableDef};
 
 use crate::{Error, MemoryBudget, Reservation, Settings};
@@ -100,7 +100,10 @@ pub fn reserve_buffer(reservation: &mut Reservation, bytes: usize, threshold: us
 /// # Errors
 /// If it is not numeric.
 pub fn addresses(rows: &RecordBatch) -> crate::Result<Vec<u64>> {
-    Ok(arrow::compute::cast(rows.column(0), &DataType::UInt64)?.as_primitive::<UInt64Type>().values().to_vec())
+    match rows.column(0).as_primitive_opt::<UInt64Type>() {
+        Some(addresses) => Ok(addresses.values().to_vec()),
+        None => Ok(arrow::compute::cast(rows.column(0), &DataType::UInt64)?.as_primitive::<UInt64Type>().values().to_vec()),
+    }
 }
 
 /// Adds the first column of a batch, which has addresses or bitmaps of them, to a set.
@@ -130,7 +133,15 @@ fn malformed(what: &str) -> Error {
 
 /// A batch whose columns are matched by position.
 fn unnamed(columns: impl IntoIterator<Item = ArrayRef>) -> crate::Result<RecordBatch> {
-    Ok(RecordBatch::try_from_iter_with_nullable(columns.into_iter().map(|column| ("", column, true)))?)
+    /// Columns share the field of a recent one with their type, which saves a small write most of its allocations.
+    const RECENT: usize = 8;
+    let columns = Vec::from_iter(columns);
+    let mut fields = Vec::<FieldRef>::with_capacity(columns.len());
+    for ty in columns.iter().map(Array::data_type) {
+        let known = fields.iter().rev().take(RECENT).find(|field| field.data_type() == ty).cloned();
+        fields.push(known.unwrap_or_else(|| Field::new("", ty.clone(), true).into()));
+    }
+    Ok(RecordBatch::try_new(Schema::new(fields).into(), columns)?)
 }
 
 /// A batch without its first column.

@@ -1,6 +1,6 @@
 //! The staged rows of one step and partition, in memory or on disk.
 
-use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
+use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
 use arrow::compute::{concat_batches, filter_record_batch, sort_to_indices, take_record_batch};
 use parking_lot::Mutex;
 use stoa_columnstore::{RowSet, TableDef};
@@ -8,9 +8,10 @@ use stoa_columnstore::{RowSet, TableDef};
 use super::repeats::Repeats;
 use super::writer::SPOOL_SHARE;
 use super::{addresses, unnamed};
+use crate::batch::columns::own_bytes;
 use crate::context::held::Held;
 use crate::context::piece::compact;
-use crate::{Batch, QueryContext, Reservation, Result, row_bytes};
+use crate::{Batch, QueryContext, Reservation, Result};
 
 /// Small batches are combined up to this many rows,
 const GROUP_ROWS: usize = 32 << 10;
@@ -44,8 +45,9 @@ pub(super) struct Spooled {
 impl Spooled {
     /// `memory` is shared by all spools of the statement.
     pub fn new(columns: &[ArrayRef], ctx: &QueryContext, memory: &Mutex<Reservation>) -> Result<Spooled> {
-        let rows = compacted(columns)?;
-        let (bytes, batch) = (row_bytes(&rows), Batch { columns: rows.columns().to_vec(), rows: rows.num_rows() });
+        let columns = columns.iter().map(compact).collect::<Result<Vec<_>>>()?;
+        let bytes = columns.iter().map(own_bytes).sum();
+        let batch = Batch { rows: columns.first().map_or(0, Array::len), columns };
         let mut memory = memory.lock();
         let all = memory.bytes() + bytes;
         let fits = (all <= ctx.memory.limit() / SPOOL_SHARE || ctx.memory.space().is_none()) && ctx.hold(&mut memory, all)?;
@@ -54,8 +56,12 @@ impl Spooled {
     }
 
     pub fn load(&self, ctx: &QueryContext) -> Result<RecordBatch> {
+        self.load_from(0, ctx)
+    }
+
+    fn load_from(&self, first: usize, ctx: &QueryContext) -> Result<RecordBatch> {
         ctx.cancel.check()?;
-        unnamed(self.rows.load()?.columns)
+        unnamed(self.rows.load()?.columns.into_iter().skip(first))
     }
 }
 
@@ -87,7 +93,15 @@ impl Spool {
 
     /// The rows in the order of their arrival.
     pub fn batches<'a>(&'a self, ctx: &'a QueryContext) -> impl Iterator<Item = Result<RecordBatch>> + 'a {
-        let load = |group: &[Spooled]| concatenated(&group.iter().map(|batch| batch.load(ctx)).collect::<Result<Vec<_>>>()?);
+        self.columns_from(0, ctx)
+    }
+
+    /// The same without the columns before `first`.
+    pub fn columns_from<'a>(&'a self, first: usize, ctx: &'a QueryContext) -> impl Iterator<Item = Result<RecordBatch>> + 'a {
+        let load = move |group: &[Spooled]| match group {
+            [only] => only.load_from(first, ctx),
+            _ => concatenated(&group.iter().map(|batch| batch.load_from(first, ctx)).collect::<Result<Vec<_>>>()?),
+        };
         in_groups(&self.0, ctx, |batch| (batch.rows.rows(), batch.bytes)).into_iter().map(load)
     }
 

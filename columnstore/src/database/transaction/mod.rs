@@ -28,7 +28,7 @@ use super::locks::Locks;
 use super::snapshots::View;
 use super::writer::Load;
 use crate::definition::TableDef;
-use crate::definition::conform::{RowNumbers, canonical_columns};
+use crate::definition::conform::RowNumbers;
 use crate::log::Change;
 use crate::table::Table;
 use crate::table::keys::{SoughtKeys, read_rows};
@@ -202,7 +202,7 @@ impl Transaction {
     /// key. Nothing is inserted then.
     pub fn insert<'a>(&mut self, name: &str, batch: &RecordBatch, numbers: impl Into<RowNumbers<'a>>) -> Result<u64> {
         let (table, numbers) = (self.existing(name)?, numbers.into());
-        let columns = canonical_columns(&table.def, batch, numbers.names())?;
+        let columns = table.canonical_columns(batch, numbers.names())?;
         let found = self.duplicates_of(&table, &columns)?;
         if let Some((row, key)) = found.repeated.or_else(|| found.there.first().map(|(row, _, key)| (*row, *key))) {
             self.note_probe(&table, &columns);
@@ -218,7 +218,7 @@ impl Transaction {
     /// [`Error::Invalid`] if a value does not fit.
     pub fn reinsert<'a>(&mut self, name: &str, batch: &RecordBatch, numbers: impl Into<RowNumbers<'a>>) -> Result<u64> {
         let table = self.existing(name)?;
-        self.add(&table, &canonical_columns(&table.def, batch, numbers.into().names())?)?;
+        self.add(&table, &table.canonical_columns(batch, numbers.into().names())?)?;
         Ok(batch.num_rows() as u64)
     }
 
@@ -233,7 +233,7 @@ impl Transaction {
         numbers: impl Into<RowNumbers<'a>>,
     ) -> Result<Vec<(usize, u64)>> {
         let (table, numbers) = (self.existing(name)?, numbers.into());
-        let columns = canonical_columns(&table.def, batch, numbers.names())?;
+        let columns = table.canonical_columns(batch, numbers.names())?;
         self.note_probe(&table, &columns);
         let found = self.duplicates_of(&table, &columns)?;
         match found.repeated {

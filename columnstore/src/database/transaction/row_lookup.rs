@@ -6,7 +6,7 @@ use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::row::{RowConverter, SortField};
 
 use super::Transaction;
-use crate::definition::conform::{RowNames, canonical_columns};
+use crate::definition::conform::RowNames;
 use crate::index::summary::summarize;
 use crate::{BLOCK_ROWS, Datum, Error, FilterCounters, Predicate, Reads, Result, Table};
 
@@ -21,7 +21,7 @@ impl Transaction {
     pub fn locate(&self, name: &str, batch: &RecordBatch) -> Result<Vec<u64>> {
         let table = self.existing(name)?;
         let reads = Reads::of_scan(&table);
-        let columns = canonical_columns(&table.def, batch, RowNames::default())?;
+        let columns = table.canonical_columns(batch, RowNames::default())?;
         let converter = RowConverter::new(columns.iter().map(|c| SortField::new(c.data_type().clone())).collect())?;
         let sought = converter.convert_columns(&columns)?;
         let mut wanted: HashMap<&[u8], Vec<usize>> = HashMap::new();

@@ -13,7 +13,7 @@ use super::{Operator, Returns, Staged, WriteCounts};
 use crate::Error;
 use crate::write::host::{WriteError, WriteHost};
 use crate::write::spool::{Spool, with_address};
-use crate::write::{UpsertCounts, WriteTarget, addresses, equal_rows, malformed, unnamed, without_address};
+use crate::write::{UpsertCounts, WriteTarget, addresses, equal_rows, malformed, unnamed};
 
 /// Deleted rows that are read at a time for RETURNING.
 const READ_ROWS: usize = 8192;
@@ -146,7 +146,8 @@ impl Operator {
         returns: &mut Returns<'_, E>,
     ) -> Result<WriteCounts, E> {
         let (step, count, none, mut numbers) = (&self.program.steps[at], spool.count(), WriteCounts::default(), 1..);
-        let mut batches = spool.batches(&self.ctx).filter(|rows| !rows.as_ref().is_ok_and(|rows| rows.num_rows() == 0));
+        let mut batches =
+            spool.columns_from(step.prefix(), &self.ctx).filter(|rows| !rows.as_ref().is_ok_and(|rows| rows.num_rows() == 0));
         match step.kind {
             WriteKind::Insert => {
                 for rows in batches {
@@ -158,7 +159,7 @@ impl Operator {
             }
             WriteKind::Update { keeps_keys, .. } => {
                 for rows in batches {
-                    let rows = without_address(&rows?);
+                    let rows = rows?;
                     if keeps_keys { target.reinsert(&rows) } else { target.insert(&rows, &mut numbers) }?;
                     returns(at, &rows)?;
                 }

@@ -13,7 +13,7 @@ use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use arrow::compute::filter_record_batch;
 use arrow::compute::kernels::cmp::eq;
 use parking_lot::Mutex;
-use stoa_columnstore::{RowNames, RowSet};
+use stoa_columnstore::{RowNames, RowSet, conform_column};
 use stoa_plan::write::WriteKind;
 use stoa_plan::write::internal::step_columns;
 
@@ -152,17 +152,28 @@ impl Operator {
         let mut pieces = program.complete(step, vec![rows], host, None)?;
         // Targets and upserts conform their own input.
         let compares = self.reports.unchanged && step.prefix() > 0;
-        if compares || (self.reports.rows && !matches!(step.kind, WriteKind::Upsert(_))) {
+        if (compares && old.is_empty()) || (self.reports.rows && !matches!(step.kind, WriteKind::Upsert(_))) {
             pieces = program.conform::<E>(pieces, None)?;
         }
         for rows in pieces {
             if compares && !old.is_empty() {
-                let new = Vec::from_iter(program.old_columns.iter().map(|ordinal| rows.columns[1 + ordinal].clone()));
+                let new = self.changed_columns::<E>(&rows)?;
                 self.with_staged(|staged| equal_rows(old, &new).map(|equal| *staged.unchanged.get_or_insert(0) += equal))?;
             }
             self.stage(0, at as u32, &rows.columns)?;
         }
         Ok(())
+    }
+
+    /// The new values of the columns that an UPDATE may change, as the table stores them.
+    fn changed_columns<E: WriteError>(&self, rows: &Piece) -> Result<Vec<ArrayRef>, E> {
+        let WriteProgram { def, old_columns, .. } = &*self.program;
+        let stored = old_columns.iter().map(|ordinal| conform_column(&def.columns[*ordinal], &rows.columns[1 + ordinal]));
+        stored.collect::<Result<_, _>>().or_else(|why| {
+            // This names the row and the column.
+            self.program.conform::<E>(vec![rows.slice(0, rows.rows())], None)?;
+            Err(Error::User(why).into())
+        })
     }
 
     /// Stages complete rows of a step for a partition, which is 0 for a whole table. Those of an update begin with their old address.
