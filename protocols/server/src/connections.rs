@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use stoa_engine::{Activity, ClientProcess, Clients};
+use stoa_engine::{Activity, ClientProcess, Clients, without_password};
 use stoa_rpc::session::Cancelled;
 
 /// Bytes of a statement that the list shows.
@@ -133,7 +133,7 @@ impl Clients for Connections {
             host: connection.host.clone(),
             database: connection.database.clone(),
             time: connection.since.lock().elapsed(),
-            text: connection.text.clone(),
+            text: connection.text.as_deref().map(without_password),
             progress: connection.activity.as_ref().map_or((0, 0), |activity| activity.progress()),
             pool: connection.activity.as_ref().and_then(|activity| activity.pool()),
             queued: connection.activity.as_ref().is_some_and(|activity| activity.is_queued()),
@@ -164,8 +164,11 @@ impl Listed {
 
     /// The statement that runs, for SHOW PROCESSLIST.
     pub fn runs(&self, database: String, text: &str) {
+        // The list hides passwords, but would miss the keyword of one in the part that is cut off.
+        let mut text = if text.len() > SHOWN { without_password(text) } else { text.to_owned() };
+        text.truncate(text.floor_char_boundary(SHOWN));
+        text.shrink_to_fit();
         if let Some(connection) = self.connections.0.lock().get_mut(&self.number) {
-            let text = text[..text.floor_char_boundary(SHOWN)].to_owned();
             (connection.database, connection.text, *connection.since.lock()) = (database, Some(text), Instant::now());
         }
     }

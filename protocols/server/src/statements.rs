@@ -57,7 +57,7 @@ impl ClientSession {
         reply: &mut MySqlReply,
         cancelled: &Cancelled,
     ) -> Result<(), Stop> {
-        self.listed.runs(self.inner.session().database(), &stoa_engine::without_password(&statement.source()));
+        self.listed.runs(self.inner.session().database(), &statement.source());
         if is_kill(statement) {
             return self.kill_statement(statement, manner, reply, cancelled);
         }

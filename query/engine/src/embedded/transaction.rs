@@ -93,6 +93,10 @@ impl Transaction for EmbeddedTransaction {
         Some(self.names.seen_def(&self.transaction.table(&self.names.kept(name))?.def))
     }
 
+    fn revision(&self, name: &str) -> Option<u64> {
+        self.transaction.table(&self.names.kept(name)).map(|table| table.def.revision())
+    }
+
     fn insert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
         let (table, names) = (self.names.kept(table), RowNames::default());
         let converted = self

@@ -15,7 +15,7 @@ use crate::ddl::drop::{Disposal, drop_cascade, drop_tables, truncate};
 use crate::ddl::indexes::{self, DropTarget, follows_mysql, warned};
 use crate::ddl::{alter, check_table, create, definition, materialized_views, optimize, recycle, sequences, temporary, views};
 use crate::names::files::or_cancelled;
-use crate::transaction::open;
+use crate::transaction::{implicit_commit, open};
 use crate::visible;
 use crate::writes::{copy, run};
 use crate::{Error, Outcome, Result};
@@ -92,10 +92,10 @@ impl Dispatcher {
             && !temporary::is_temporary_ddl(statement)
             && !indexes::is_index_ddl(self.queries(), statement)
         {
-            let with_note = open::noted(self.transactions());
+            let with_note = implicit_commit::noted(self.transactions());
             let mut noted = |outcome| out.send(with_note(outcome));
             let define = || self.dispatch_named(statement, text, cancel, progress, &mut Out::new(&mut noted));
-            return open::between(self.transactions(), statement, cancel, define);
+            return implicit_commit::between(self.transactions(), statement, cancel, define);
         }
         if matches!(statement, Statement::CreateTableAs { .. }) && temporary::is_temporary_ddl(statement) {
             // The table is filled outside the transaction. A snapshot taken by its query would show it empty.

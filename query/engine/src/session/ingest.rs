@@ -17,8 +17,8 @@ use super::Dispatcher;
 use crate::consumer::Out;
 use crate::ddl::{create, log};
 use crate::stored_values::{assigned, sql_type_name};
+use crate::transaction::implicit_commit;
 use crate::transaction::limits::Workload;
-use crate::transaction::open;
 use crate::visible;
 use crate::{Error, Result, Rows, Session, existing};
 
@@ -138,7 +138,7 @@ impl Dispatcher {
             Ok(())
         };
         let commits = self.transactions().in_transaction() && !create.temporary;
-        if commits { open::between(self.transactions(), &statement, cancel, run) } else { run() }?;
+        if commits { implicit_commit::between(self.transactions(), &statement, cancel, run) } else { run() }?;
         Ok(rows)
     }
 }

@@ -27,7 +27,7 @@ impl Dispatcher {
         run: impl FnOnce() -> Result<()>,
     ) -> Result<()> {
         self.cx().diagnostics.ran.lock().take();
-        let store = self.here().cx().store.clone();
+        let store = self.current_store();
         let number = self.cx().activity.expected().unwrap_or_else(|| store.history().number());
         let began = Instant::now();
         let running = self.cx().activity.begin(number, (store.database_name(), sql), cancel, progress);

@@ -101,9 +101,12 @@ pub(super) fn run(
     }
     let visible: Vec<usize> = (0..rows.num_columns() - bound.tables.len()).collect();
     let rows = rows.project(&visible).map_err(stoa_exec::Error::from)?;
-    let batches = (0..rows.num_rows()).step_by(BATCH_ROWS).map(|at| rows.slice(at, BATCH_ROWS.min(rows.num_rows() - at)));
-    let schema = queries.client_schema(rows.schema_ref(), &query.metadata).into_owned();
-    Ok(Outcome::Rows { schema, batches: batches.collect() })
+    let (schema, count) = (queries.client_schema(rows.schema_ref(), &query.metadata).into_owned(), rows.num_rows());
+    let batches = match count {
+        1..=BATCH_ROWS => vec![rows],
+        _ => (0..count).step_by(BATCH_ROWS).map(|at| rows.slice(at, BATCH_ROWS.min(count - at))).collect(),
+    };
+    Ok(Outcome::Rows { schema, batches })
 }
 
 fn locked_rows(
@@ -121,7 +124,10 @@ fn locked_rows(
             None => QueryResult::collect(|sink| transaction.stream_prepared(first, values, cancel, &Progress::default(), sink)),
             Some(plan) => transaction.execute(plan, cancel),
         }?;
-        let rows = concat_batches(&result.schema, &result.batches).map_err(stoa_exec::Error::from)?;
+        let rows = match &result.batches[..] {
+            [only] if *only.schema_ref() == result.schema => only.clone(),
+            all => concat_batches(&result.schema, all).map_err(stoa_exec::Error::from)?,
+        };
         let (count, mut next, mut locked) = (rows.num_rows() as u64, 0, vec![]);
         while next < count && (locked.len() as u64) < wanted {
             cancel.check()?;
@@ -139,6 +145,9 @@ fn locked_rows(
             transaction.savepoint();
             locked = lock(transaction, bound, &rows, locked.into_iter().skip(bound.offset as usize).collect())?;
             transaction.release_unused_locks();
+        }
+        if locked.len() as u64 == count {
+            return Ok(rows);
         }
         return Ok(take_record_batch(&rows, &UInt64Array::from(locked)).map_err(stoa_exec::Error::from)?);
     }

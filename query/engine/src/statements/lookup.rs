@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use stoa_exec::internal::{ParameterValues, PreparedQuery};
+use stoa_exec::internal::ParameterValues;
 use stoa_exec::{Answer, CancelToken, FoundResult};
 use stoa_plan::Literal;
 use stoa_sql::Shape;
@@ -31,15 +31,14 @@ impl Queries {
         }
         let (entry, Invocation { values, .. }) = self.cached(shape, literals, last.take().as_ref())?;
         let Body::Query(kept) = &*last.insert(entry).body else { return None };
-        self.transactions().has_default_modes().then_some(())?;
-        let query = self.attemptable(&**store, kept)?;
+
         if self.cx().variables.native_types()
-            && query.plan().output.iter().any(|field| stoa_files::needs_export(&field.ty.to_field("")))
+            && kept.plan.output.iter().any(|field| stoa_files::needs_export(&field.ty.to_field("")))
         {
             return None;
         }
         let described;
-        let answer = match self.attempt_without_waiting(&**store, query, &values)? {
+        let answer = match self.attempt_small(kept, &values, None)?.ok()? {
             Answer::Row(schema, values) => {
                 described = self.client_schema(schema, &kept.metadata);
                 Answer::Row(&described, values)
@@ -63,39 +62,33 @@ impl Queries {
         values: &ParameterValues,
         cancel: &CancelToken,
     ) -> Option<Result<FoundResult>> {
-        let query = self.attemptable(self.store(), kept)?;
-        self.transactions().has_default_modes().then_some(())?;
-        let joins = self.transactions().admit_read(query.plan()).ok()?;
-        if let Some(open) = &mut *self.transactions().open.try_lock()? {
-            joins.then_some(())?;
-            let found =
-                attempt(open, self.store(), cancel, |transaction| transaction.attempt(query, values, true)?.into_batches())?;
-            return Some(found.map(|found| self.with_metadata(found, kept)));
-        }
-        self.store().attempt(query, values, true)?.into_batches().map(|found| Ok(self.with_metadata(found, kept)))
+        let found = self.attempt_small(kept, values, Some(cancel))?.map(Answer::into_batches).transpose()?;
+        Some(found.map(|found| self.with_metadata(found, kept)))
     }
 
-    fn attemptable<'k>(&self, store: &dyn Store, kept: &'k CompiledQuery) -> Option<&'k PreparedQuery<'static>> {
-        kept.small.as_ref().filter(|query| query.may_be_small() && self.transactions().locks().can_read_now(store, query.plan()))
+    /// Attempts a query in the session's transaction, or over what is committed. A caller that must not wait has no token.
+    fn attempt_small<'q>(
+        &self,
+        kept: &'q CompiledQuery,
+        values: &ParameterValues,
+        cancel: Option<&CancelToken>,
+    ) -> Option<Result<Answer<'q>>> {
+        let (store, transactions, may_wait) = (self.store(), self.transactions(), cancel.is_some());
+        let query = kept.small.as_ref().filter(|query| query.may_be_small())?;
+        (transactions.has_default_modes() && transactions.locks().can_read_now(store, query.plan())).then_some(())?;
+        let joins = !may_wait || transactions.admit_read(query.plan()).ok()?;
+        if let Some(open) = &mut *transactions.open.try_lock()? {
+            // The first statement sets the transaction up, which may wait.
+            (joins && (may_wait || open.going().ok()?.used)).then_some(())?;
+            return attempt(open, store, &cancel.cloned().unwrap_or_default(), |transaction| {
+                transaction.attempt(query, values, may_wait)
+            });
+        }
+        (may_wait || !transactions.read_begins_transaction()).then(|| store.attempt(query, values, may_wait))?.map(Ok)
     }
 
     fn with_metadata(&self, (schema, batches): FoundResult, kept: &CompiledQuery) -> FoundResult {
         (self.client_schema(&schema, &kept.metadata).into_owned(), batches)
-    }
-
-    fn attempt_without_waiting<'q>(
-        &self,
-        store: &dyn Store,
-        query: &'q PreparedQuery<'_>,
-        values: &ParameterValues,
-    ) -> Option<Answer<'q>> {
-        if let Some(open) = &mut *self.transactions().open.try_lock()? {
-            // The first statement sets the transaction up, which may wait.
-            open.going().ok()?.used.then_some(())?;
-            let run = |transaction: &dyn Transaction| transaction.attempt(query, values, false);
-            return attempt(open, store, &CancelToken::default(), run)?.ok();
-        }
-        if self.transactions().read_begins_transaction() { None } else { store.attempt(query, values, false) }
     }
 
     fn count_lookup(&self, store: &Arc<dyn Store>, began: Instant, sql: &str) {

@@ -136,6 +136,12 @@ pub trait Transaction: Send {
     /// The definition of a table as the transaction sees it.
     fn table(&self, name: &str) -> Option<Arc<TableDef>>;
 
+    /// The revision of that definition.
+    #[doc(hidden)]
+    fn revision(&self, name: &str) -> Option<u64> {
+        self.table(name).map(|def| def.revision())
+    }
+
     /// Adds rows; columns are matched by position. How many. Rows that were added before may get new addresses.
     ///
     /// # Errors

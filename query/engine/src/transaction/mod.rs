@@ -1,6 +1,7 @@
 //! The transaction of a session, its locks, and the limits of its statements.
 
 pub(crate) mod idle;
+pub(crate) mod implicit_commit;
 mod isolation;
 pub(crate) mod limits;
 pub(crate) mod lock_tables;

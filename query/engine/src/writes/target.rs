@@ -12,7 +12,7 @@ use crate::{Error, Result, Transaction};
 
 /// A transaction must see a table as the statement was planned for it.
 pub(crate) fn check_same(transaction: &dyn Transaction, def: &TableDef) -> Result<()> {
-    Ok(transaction.table(&def.name).map_or(Ok(()), |seen| seen.check_revision(def.revision()))?)
+    Ok(transaction.revision(&def.name).map_or(Ok(()), |seen| def.check_revision(seen))?)
 }
 
 /// Rows with all columns of a table.
