@@ -17,6 +17,7 @@ mod load;
 mod lookup;
 mod lost_leaves;
 mod management;
+mod merges;
 mod numbers;
 mod open_snapshots;
 mod outcome;

@@ -4,9 +4,7 @@ use std::sync::Arc;
 
 use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_catalog::{Command, Definition, Privilege, Scope};
-use stoa_columnstore::{
-    AlterTable, MergeState, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableState, encode_definition,
-};
+use stoa_columnstore::{AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableState, encode_definition};
 use stoa_engine::internal::{Account, PlanTarget};
 use stoa_engine::{
     ClientProcess, ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans,
@@ -20,13 +18,11 @@ use stoa_exec::{
 use stoa_plan::distribute::{self, Net};
 use stoa_plan::{Query, TableStatistics};
 use stoa_rpc::internal::DdlStep;
-use stoa_rpc::leaf::{OptimizeHow, REFERENCE};
 use stoa_sql::Optimize;
 
 use super::Cluster;
 use super::ddl::LeaderLease;
 use super::elsewhere::plain;
-use super::fragments::{at, in_parallel};
 use super::transaction::ClusterTransaction;
 use crate::admin::TableClass;
 
@@ -397,24 +393,7 @@ impl Store for Cluster {
     }
 
     fn optimize(&self, table: &str, how: Optimize) -> Result<()> {
-        if let Some((other, table)) = self.elsewhere(table) {
-            return other.optimize(table, how);
-        }
-        let def = existing(self, table)?;
-        if def.revision() <= def.version() {
-            // A leaf that missed a change of indexes refuses no plan, and DDL recovery may not have reached it yet.
-            self.shared.retry_limit.retry(&CancelToken::default(), || self.send_definition(&def))?;
-        }
-        let how = match how {
-            Optimize::Merge => OptimizeHow::Merge,
-            Optimize::Full => OptimizeHow::Full,
-            Optimize::Flush => OptimizeHow::Flush,
-        };
-        let database = self.view()?;
-        in_parallel(&database.leaves, |address| {
-            self.shared.leaves.leaf(address)?.optimize(&database.name, &def.name, how).map_err(|e| at(address, e))
-        })?;
-        Ok(())
+        self.optimize_on_leaves(table, how)
     }
 
     fn wait_for_indexes(&self, table: &str, cancel: &CancelToken) -> Result<()> {
@@ -431,34 +410,8 @@ impl Store for Cluster {
         Ok(())
     }
 
-    /// Of the masters; of REFERENCE tables, one copy.
     fn merge_status(&self) -> Result<Vec<MergeStatus>> {
-        let database = self.view()?;
-        let asked = in_parallel(&database.leaves, |address| {
-            self.shared.leaves.leaf(address)?.merge_status(&database.name).map_err(|e| at(address, e))
-        })?;
-        let mut all = Vec::new();
-        for (number, (address, partitions)) in database.leaves.iter().zip(asked).enumerate() {
-            let shown = |ordinal: u32| match ordinal {
-                REFERENCE => number == 0,
-                ordinal => database.masters.get(ordinal as usize).is_some_and(|master| master.as_ref() == Some(address)),
-            };
-            for one in partitions.into_iter().filter(|one| shown(one.ordinal)) {
-                all.push(MergeStatus {
-                    table: one.table,
-                    partition: if one.ordinal == REFERENCE { 0 } else { one.ordinal },
-                    segments: one.segments,
-                    to_merge: one.to_merge,
-                    rows_in_memory: one.rows_in_memory,
-                    deleted_rows: one.deleted_rows,
-                    state: MergeState::named(&one.state),
-                    error: Some(one.error).filter(|error| !error.is_empty()),
-                });
-            }
-        }
-        all.retain(|one| database.tables.get(&one.table.to_lowercase()).is_some_and(|def| !def.is_dropped()));
-        all.sort_by_key(|one| (one.table.to_lowercase(), one.partition));
-        Ok(all)
+        self.merge_status_of_leaves()
     }
 
     fn administer(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {

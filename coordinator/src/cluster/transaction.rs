@@ -13,6 +13,7 @@ mod leaf_writes;
 mod lock_waits;
 mod locks;
 mod other_databases;
+mod participants;
 mod places;
 mod reads;
 mod snapshot;
@@ -28,7 +29,7 @@ use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use parking_lot::Mutex;
 use stoa_catalog::FeatureLevel;
-use stoa_columnstore::{Clock, RowSet, TableDef};
+use stoa_columnstore::{RowSet, TableDef};
 use stoa_engine::{Error, FileTables, LeafBatch, Result, Transaction, WriteSession, is_temporary};
 use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::write::WriteCounts;
@@ -37,97 +38,18 @@ use stoa_plan::Query;
 use stoa_plan::names::TableName;
 use stoa_plan::write::DistributedWrite;
 use stoa_rpc::ipc::one_chunk;
-use stoa_rpc::leaf::{Freshness, LeafTransaction, Load, LockRequest, NumberedRows, TransactionSetup};
-use stoa_rpc::{Failure, FailureKind, LeafPool};
+use stoa_rpc::leaf::{LeafTransaction, Load, LockRequest, NumberedRows};
+use stoa_rpc::{Failure, FailureKind};
 
 use super::elsewhere::one_database;
 use super::fragments::{at, in_parallel};
-use super::open_snapshots::OpenSnapshots;
-use super::read_time::ReadTime;
-use super::standby::{Standby, setup_on};
 use super::{ClientTransactions, Database, Shared};
 use locks::ReadSet;
-use snapshot::{ReadView, Snapshot};
+pub(super) use participants::Participants;
+use snapshot::Snapshot;
 
 /// Rows that one call carries.
 const ROWS_AT_ONCE: usize = 1 << 13;
-
-/// The leaves that take part in a transaction.
-pub(super) struct Participants {
-    database: Arc<Database>,
-    pool: Arc<LeafPool>,
-    number: u64,
-    clock: Arc<Clock>,
-    snapshot: Mutex<Snapshot>,
-    /// The timestamp for the leaves that refuse [`Snapshot::Latest`].
-    instead_of_latest: OnceLock<ReadTime>,
-    session: Arc<ClientTransactions>,
-    /// What they see matters only when they prepare or commit.
-    blind: bool,
-    open: Mutex<BTreeMap<String, Arc<dyn LeafTransaction>>>,
-    /// `None` while the cluster may have leaves that cannot hold snapshots.
-    holds: Option<Arc<OpenSnapshots>>,
-    /// It has a snapshot of `database` that outlasts the statement.
-    keeps_snapshot: AtomicBool,
-    /// Set if the leaves hold that snapshot.
-    standby: OnceLock<Arc<Standby>>,
-    /// The leaves that were open at the last refresh. Each moves to the new snapshot when it is next used.
-    outdated: BTreeMap<String, OnceLock<stoa_rpc::Result<()>>>,
-    is_refreshed: bool,
-    read_view: Option<ReadView>,
-    locks_writes: bool,
-    /// The leaves record what it reads.
-    records_reads: bool,
-}
-
-impl Participants {
-    /// The transaction on a leaf; begins there if it has not.
-    pub fn leaf(&self, address: &str) -> std::result::Result<Arc<dyn LeafTransaction>, Failure> {
-        let open = self.open.lock().get(address).cloned();
-        if let Some(open) = open {
-            return self.catch_up(address, &*open).map(|()| open);
-        }
-        let begin_at = |timestamp, freshness| self.begin_on(address, timestamp, freshness);
-        // A leaf only moves forward, so it begins at the read view.
-        let begin = || match &self.read_view {
-            Some(view) => self.at_time(address, &view.time, begin_at),
-            None => self.at_snapshot(address, begin_at),
-        };
-        let begun = match self.standby.get() {
-            Some(standby) => standby.keep(address, standby.get(address).map_or_else(begin, Ok)?),
-            None => begin()?,
-        };
-        if self.locks_writes {
-            begun.lock(LockRequest::Writes).map_err(|e| at(address, e))?;
-        }
-        if self.records_reads {
-            begun.record_reads().map_err(|e| at(address, e))?;
-        }
-        if self.read_view.as_ref().is_some_and(|view| !view.is_active) {
-            self.move_to_snapshot(address, &*begun)?;
-        }
-        // Another thread may have begun too: the first one counts, and nothing was done on the other.
-        Ok(self.open.lock().entry(address.to_owned()).or_insert(begun).clone())
-    }
-
-    fn begin_on(&self, address: &str, timestamp: u64, freshness: Freshness) -> stoa_rpc::Result<Arc<dyn LeafTransaction>> {
-        // A blind transaction only advances the clock with it, so that it commits after the earlier ones of its session.
-        let timestamp = if self.blind && self.holds.is_none() { 0 } else { timestamp };
-        let setup =
-            TransactionSetup { blind: self.blind, ..setup_on(&self.database, address, self.number, timestamp, freshness) };
-        self.pool.leaf(address)?.begin_transaction(setup).map_err(|e| at(address, e))
-    }
-
-    /// Whether it changes this database.
-    pub fn is_on(&self, database: &str) -> bool {
-        self.database.name == database
-    }
-
-    /// Where the transaction is open.
-    fn all(&self) -> Vec<(String, Arc<dyn LeafTransaction>)> {
-        self.open.lock().iter().map(|(address, leaf)| (address.clone(), leaf.clone())).collect()
-    }
-}
 
 /// A partition of a leaf, or its copy of the REFERENCE tables.
 pub(super) type Place = (String, u32);
@@ -178,29 +100,7 @@ impl ClusterTransaction {
         client_transactions: &Arc<ClientTransactions>,
         blind: bool,
     ) -> ClusterTransaction {
-        let number = client_transactions.number().unwrap_or_else(|| shared.numbers.next(shared.admin.node()));
-        let (pool, clock, session) = (shared.leaves.clone(), shared.clock.clone(), client_transactions.clone());
-        let snapshot = Mutex::new(if blind { Snapshot::Latest(None) } else { Snapshot::Unused });
-        let home = database.clone();
-        let participants = Participants {
-            database,
-            pool,
-            number,
-            clock,
-            snapshot,
-            instead_of_latest: OnceLock::new(),
-            session,
-            blind,
-            open: Mutex::default(),
-            holds: (shared.admin.catalog().feature_level >= FeatureLevel::V1).then(|| shared.transactions.snapshots.clone()),
-            keeps_snapshot: AtomicBool::new(false),
-            standby: OnceLock::new(),
-            outdated: BTreeMap::new(),
-            is_refreshed: false,
-            read_view: None,
-            locks_writes: false,
-            records_reads: false,
-        };
+        let (home, participants) = (database.clone(), Participants::new(database, shared, client_transactions, blind));
         let (shared, client_transactions) = (shared.clone(), client_transactions.clone());
         ClusterTransaction {
             shared,
