@@ -59,15 +59,17 @@ pub use bind::stored_defaults::stored_constant;
 pub use bind::{BoundPipeline, PipelineField, bind_pipeline};
 pub use bind::{
     CHANGED, DEFINED, DUPLICATES, Defined, Lineage, Listing, ResultColumn, SPELLINGS, Sharing, Spelling, bind_delete,
-    bind_duplicate_update, bind_insert, bind_query, bind_query_once, bind_result, bind_shared, bind_shared_delete,
-    bind_shared_result, bind_shared_update, bind_stored_view, bind_table_query, bind_update, bind_view, check_stored_view,
-    describe_query, relocatable_view_text, temporary_view_text, view_text,
+    bind_duplicate_update, bind_insert, bind_query, bind_query_once, bind_result, bind_stored_view, bind_table_query,
+    bind_update, bind_view, check_stored_view, describe_query, relocatable_view_text, temporary_view_text, view_text,
 };
 pub use bind::{
     ColumnReference, LockWait, LockingQuery, RowQuery, RowScope, RowSelection, RowValue, bind_locking, column_references,
 };
 pub use catalog::{Catalog, CatalogEntry, NativeColumns, SessionNames, SystemTable, TableColumn, TableInfo, Wanted};
-pub use compat::{MergeStep, NATIVE_TYPES_MARK, ON_UPDATE, bind_merge, invoker_view, literal_rows};
+pub use compat::{
+    MergeStep, NATIVE_TYPES_MARK, ON_UPDATE, bind_merge, bind_shared, bind_shared_delete, bind_shared_result, bind_shared_update,
+    invoker_view, literal_rows,
+};
 pub use dialect::Dialect;
 pub use embedding::{Parameter, identifiers, inline_parameters, insert_from, parameters, replace_qualified_tables, table_names};
 pub use error::{Location, SqlError};

@@ -22,10 +22,10 @@ use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, ParameterId, Query,
 
 use super::conversion::{constant, constant_mut, own_prefixes, prefixed_literal};
 use super::scope::Clause;
-use super::{Conversions, Expressions, Lifter, Sharing, zones};
+use super::{Conversions, Expressions, Lifter, zones};
 use crate::dialect::SqlMode;
 use crate::parameters::{Conversion, FIRST, Input, Lifted, Located, Operand, Parameters, Read, Record, Usage};
-use crate::{Shape, walk};
+use crate::walk;
 
 /// A text with more literals is seldom repeated.
 const MAX_LITERALS: usize = 256;
@@ -64,14 +64,6 @@ impl Lifting {
         }
     }
 
-    /// For the literals of a text only.
-    pub(super) fn new(shape: &Shape, text: &str) -> Option<Lifting> {
-        let located = Located { shape: shape.clone(), locations: shape.locations(text) };
-        let mut lifting = Lifting::of(&Parameters::new(Arc::new(located)));
-        lifting.begin_text(false);
-        lifting.has_literals.then_some(lifting)
-    }
-
     /// Notes that the binder reads the statement's own text.
     pub(super) fn begin_text(&mut self, changes_rows: bool) {
         let mut record = self.parameters.record();
@@ -79,10 +71,6 @@ impl Lifting {
         self.has_literals = locations.len() <= MAX_LITERALS && locations.len() == shape.literals.len();
         // Queries are repeated with the same values, but a long INSERT is not.
         record.is_single_use |= changes_rows && !self.has_literals;
-    }
-
-    pub(super) fn parameters(&self) -> Parameters {
-        self.parameters.clone()
     }
 
     /// Notes the query whose columns are the result.
@@ -116,11 +104,6 @@ impl Lifting {
         }
         record.inline_fixed(query);
     }
-}
-
-/// The texts that a plan is for, if it was bound with [`Lifting::new`].
-pub(super) fn sharing_of(parameters: Option<Parameters>, shape: &Shape) -> Sharing {
-    parameters.map_or_else(|| Sharing::only(shape), |parameters| parameters.record().sharing())
 }
 
 impl Record {

@@ -41,10 +41,15 @@ pub struct ResultColumn {
 /// # Errors
 /// As [`super::bind_query`].
 pub fn bind_result(query: &QueryText, catalog: &dyn Catalog) -> Result<(Query, Vec<ResultColumn>), SqlError> {
+    client_result(query, catalog).map(|(query, _, columns)| (query, columns))
+}
+
+/// As [`bind_result`], and whether the plan is the same whenever it is bound.
+pub(crate) fn client_result(query: &QueryText, catalog: &dyn Catalog) -> Result<(Query, bool, Vec<ResultColumn>), SqlError> {
     query.bound(|| {
         let (tree, mut binder) = (query.tree()?, Binder::of(query, catalog));
         let (relation, columns) = binder.queries().client_result(&tree)?;
-        Ok((binder.finish(relation)?.0, columns))
+        binder.finish(relation).map(|(query, is_immutable)| (query, is_immutable, columns))
     })
 }
 

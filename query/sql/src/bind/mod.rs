@@ -112,8 +112,9 @@ use crate::statement::ROW_COLUMN;
 use budget::Budget;
 pub use changes::{
     BoundMerge, BoundPipeline, CHANGED, DUPLICATES, PipelineField, StepKind, bind_delete, bind_duplicate_update, bind_insert,
-    bind_merge_steps, bind_pipeline, bind_shared_delete, bind_shared_update, bind_table_rows, bind_update,
+    bind_merge_steps, bind_pipeline, bind_table_rows, bind_update,
 };
+pub(crate) use changes::{deleted_rows, updated_rows};
 use columns::Columns;
 use layers::{Aggregates, Calls, Conversions, Expressions, Functions, Lifter, Plans, Queries, QueryContext};
 use lifting::Lifting;
@@ -124,6 +125,7 @@ use settings::Settings;
 use subplans::Subplans;
 
 pub use definitions::{DEFINED, Defined};
+pub(crate) use lineage::client_result;
 pub use lineage::{Lineage, ResultColumn, bind_result};
 pub use listing::Listing;
 
@@ -137,7 +139,7 @@ pub use view_text::{bind_stored_view, bind_view, check_stored_view, relocatable_
 use crate::parse::clauses;
 use crate::rewrite::exclusions::EXCLUDE;
 use crate::syntax::name_of;
-use crate::{Catalog, Dialect, QueryText, Shape, SqlError, TableInfo};
+use crate::{Catalog, Dialect, QueryText, SqlError, TableInfo};
 
 /// Binds a query: its columns and tables are found in `catalog`, everything is typed, subqueries are joins and the result is a plan in the
 /// order in which the query was written (the optimizer of `stoa-plan` orders the joins).
@@ -189,41 +191,6 @@ fn bind_as(query: &QueryText, catalog: &dyn Catalog, instants: Instants) -> Resu
     query.bound(|| {
         let tree = query.tree()?;
         Binder::of(query, catalog).bind(&tree, instants)
-    })
-}
-
-/// As [`bind_query_once`], for all texts of a shape: the query has parameters in the place of literals, and [`Sharing`] their values. `text`
-/// has the shape and is the query.
-///
-/// # Errors
-/// As [`bind_query`].
-pub fn bind_shared(
-    query: &QueryText,
-    catalog: &dyn Catalog,
-    shape: &Shape,
-    text: &str,
-) -> Result<(Query, bool, Sharing), SqlError> {
-    bind_shared_result(query, catalog, shape, text).map(|(query, is_immutable, sharing, _)| (query, is_immutable, sharing))
-}
-
-/// As [`bind_shared`], with the columns of [`bind_result`].
-///
-/// # Errors
-/// As [`bind_query`].
-pub fn bind_shared_result(
-    query: &QueryText,
-    catalog: &dyn Catalog,
-    shape: &Shape,
-    text: &str,
-) -> Result<(Query, bool, Sharing, Vec<ResultColumn>), SqlError> {
-    query.bound(|| {
-        let mut binder = Binder::of(query, catalog);
-        binder.lifting = Lifting::new(shape, text);
-        let tree = query.tree()?;
-        let (relation, columns) = binder.queries().client_result(&tree)?;
-        let parameters = binder.lifting.as_ref().map(Lifting::parameters);
-        let (query, is_immutable) = binder.finish(relation)?;
-        Ok((query, is_immutable, lifting::sharing_of(parameters, shape), columns))
     })
 }
 
@@ -328,6 +295,9 @@ impl<'a> Binder<'a> {
 
     /// Lets the literals of a text become parameters, if it is the statement that the catalog has them for.
     fn begin_text(&mut self, text: &QueryText) {
+        if let Some(parameters) = &text.parameters {
+            self.lifting = Some(Lifting::of(parameters));
+        }
         if let Some(lifting) = self.lifting.as_mut().filter(|_| text.shape().is_some()) {
             lifting.begin_text(self.settings.changes);
         }

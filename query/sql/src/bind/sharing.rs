@@ -190,7 +190,7 @@ impl Record {
         }
     }
 
-    pub(super) fn sharing(&self) -> Sharing {
+    pub(crate) fn sharing(&self) -> Sharing {
         let lifted = self.lifted.iter().filter(|own| own.is_used).map(|own| (own.id, own.conversion.clone()));
         let mut sharing = Sharing::new(&self.text.shape, lifted.collect(), |at| self.is_fixed(at));
         sharing.follows_cells = self.with_cells.is_some();

@@ -39,7 +39,9 @@ pub struct QueryText {
     /// The tokens before those values were substituted. If present, `tree` is theirs and still has placeholders.
     unbound: Option<Arc<[TokenWithSpan]>>,
     /// Present if it is a client's whole text, with its tokens as they were parsed.
-    located: Option<Arc<Located>>,
+    pub(crate) located: Option<Arc<Located>>,
+    /// Records its literals in place of [`crate::Catalog::parameters`], which released catalogs lack.
+    pub(crate) parameters: Option<Parameters>,
     /// [`QueryText::has_limit`] of the text that this is the outline of.
     pub(crate) is_limited: Option<bool>,
     /// Whether it has the modifier `SQL_CALC_FOUND_ROWS`.
@@ -141,6 +143,7 @@ impl QueryText {
             values: Arc::default(),
             unbound: None,
             located: None,
+            parameters: None,
             is_limited: None,
             counts_found_rows: false,
             view_security: crate::ViewSecurity::default(),

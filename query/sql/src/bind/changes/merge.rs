@@ -69,7 +69,7 @@ pub fn bind_merge_steps(merge: &Merge, only: Option<usize>, catalog: &dyn Catalo
             table: TARGET,
             with,
             first: First::default(),
-            literals: super::Literals::Of(&merge.source),
+            literals: Some(&merge.source),
         };
         let mut binder = change.binder();
         binder.variables.is_nested = true;

@@ -32,14 +32,13 @@ pub use on_conflict::{DUPLICATES, bind_duplicate_update};
 pub use pipeline::{BoundPipeline, PipelineField, bind_pipeline};
 pub use returning::CHANGED;
 
-use super::lifting::Lifting;
-use super::{Binder, Namespace, OwnTable, Plans, Relation, Sharing, aggregates, column, project, template};
+use super::{Binder, Namespace, OwnTable, Plans, Relation, aggregates, column, project, template};
 use crate::error::nearest;
 use crate::parse::change::{SetTarget, set_targets};
 use crate::parse::target::Target;
 use crate::statement::ROW_COLUMN;
 use crate::token::folded;
-use crate::{Catalog, Delete, Dialect, QueryText, Shape, SqlError, TableColumn, TableInfo, Update, walk};
+use crate::{Catalog, Delete, Dialect, QueryText, SqlError, TableColumn, TableInfo, Update, walk};
 
 /// What the changed table is called inside; no text names it by accident.
 pub(super) const TARGET: &str = "\u{1}target";
@@ -50,18 +49,11 @@ pub(super) const TARGET: &str = "\u{1}target";
 /// # Errors
 /// What is wrong with the statement, with the place where it is known.
 pub fn bind_update(update: &Update, catalog: &dyn Catalog) -> Result<Query, SqlError> {
-    Ok(bind_shared_update(update, catalog, None)?.0)
+    Ok(updated_rows(update, catalog)?.0)
 }
 
-/// As [`bind_update`], for all statements of a shape, as [`crate::bind_shared`] has it for queries.
-///
-/// # Errors
-/// As [`bind_update`].
-pub fn bind_shared_update(
-    update: &Update,
-    catalog: &dyn Catalog,
-    shape: Option<&(Shape, String)>,
-) -> Result<(Query, bool, Sharing), SqlError> {
+/// As [`bind_update`], and whether the plan is the same whenever it is bound.
+pub(crate) fn updated_rows(update: &Update, catalog: &dyn Catalog) -> Result<(Query, bool), SqlError> {
     update.source.bound(|| {
         let (Ast::Update(ast), with) = statement(&update.source)? else { return Err(SqlError::new("expected UPDATE")) };
         let target = Target::of_update(&ast, update.target.as_ref())?;
@@ -69,9 +61,9 @@ pub fn bind_shared_update(
         catalog.may_read(&update.table)?;
         let (alias, condition) = (target.alias.clone(), target_rows(&target, ast.selection));
         let dialect = update.source.dialect();
-        let (first, literals) = (First { order_by: ast.order_by, limit: ast.limit }, Literals::of(&update.source, shape));
+        let (first, literals) = (First { order_by: ast.order_by, limit: ast.limit }, Some(&update.source));
         let change = Change { info: &info, alias: &alias, catalog, dialect, table: TARGET, with, first, literals };
-        change.shared_rows(target.replaced_by(&quoted(TARGET)), ast.assignments, condition)
+        change.new_rows(target.replaced_by(&quoted(TARGET)), ast.assignments, condition)
     })
 }
 
@@ -80,18 +72,11 @@ pub fn bind_shared_update(
 /// # Errors
 /// What is wrong with the statement, with the place where it is known.
 pub fn bind_delete(delete: &Delete, catalog: &dyn Catalog) -> Result<Query, SqlError> {
-    Ok(bind_shared_delete(delete, catalog, None)?.0)
+    Ok(deleted_rows(delete, catalog)?.0)
 }
 
-/// As [`bind_delete`], for all statements of a shape.
-///
-/// # Errors
-/// As [`bind_delete`].
-pub fn bind_shared_delete(
-    delete: &Delete,
-    catalog: &dyn Catalog,
-    shape: Option<&(Shape, String)>,
-) -> Result<(Query, bool, Sharing), SqlError> {
+/// As [`bind_delete`], and whether the plan is the same whenever it is bound.
+pub(crate) fn deleted_rows(delete: &Delete, catalog: &dyn Catalog) -> Result<(Query, bool), SqlError> {
     delete.source.bound(|| {
         let (Ast::Delete(ast), with) = statement(&delete.source)? else { return Err(SqlError::new("expected DELETE")) };
         let target = Target::of_delete(&ast)?;
@@ -102,7 +87,7 @@ pub fn bind_shared_delete(
         }
         let alias = target.alias.clone();
         let dialect = delete.source.dialect();
-        let (first, literals) = (First { order_by: ast.order_by, limit: ast.limit }, Literals::of(&delete.source, shape));
+        let (first, literals) = (First { order_by: ast.order_by, limit: ast.limit }, Some(&delete.source));
         let change = Change { info: &info, alias: &alias, catalog, dialect, table: TARGET, with, first, literals };
         let rows = if further.is_empty() {
             let condition = target_rows(&target, ast.selection);
@@ -112,7 +97,7 @@ pub fn bind_shared_delete(
         };
         let mut binder = change.binder();
         let relation = binder.queries().query(&change.with_clauses(rows))?;
-        change.finished(binder, relation)
+        binder.finish(relation)
     })
 }
 
@@ -174,23 +159,8 @@ pub(super) struct Change<'a> {
     pub(super) table: &'a str,
     pub(super) with: Option<With>,
     pub(super) first: First,
-    pub(super) literals: Literals<'a>,
-}
-
-/// Which literals may become parameters.
-#[derive(Clone, Copy)]
-pub(super) enum Literals<'a> {
-    None,
-    /// Those of a statement, if the catalog records its parameters.
-    Of(&'a QueryText),
-    /// Those of a text with this shape.
-    Shared(&'a Shape, &'a str),
-}
-
-impl<'a> Literals<'a> {
-    fn of(text: &'a QueryText, shape: Option<&'a (Shape, String)>) -> Literals<'a> {
-        shape.map_or(Literals::Of(text), |(shape, text)| Literals::Shared(shape, text))
-    }
+    /// The text whose literals may become parameters.
+    pub(super) literals: Option<&'a QueryText>,
 }
 
 /// `ORDER BY keys LIMIT n`: which of the rows change.
@@ -211,20 +181,9 @@ impl Change<'_> {
     pub(super) fn new_rows(
         &self,
         from: Vec<TableWithJoins>,
-        assignments: Vec<Assignment>,
-        condition: Option<Expr>,
-    ) -> Result<(Query, bool), SqlError> {
-        let (query, is_immutable, _) = self.shared_rows(from, assignments, condition)?;
-        Ok((query, is_immutable))
-    }
-
-    /// As [`Change::new_rows`], and which statements the plan is for.
-    fn shared_rows(
-        &self,
-        from: Vec<TableWithJoins>,
         mut assignments: Vec<Assignment>,
         condition: Option<Expr>,
-    ) -> Result<(Query, bool, Sharing), SqlError> {
+    ) -> Result<(Query, bool), SqlError> {
         defaults::in_assignments(&mut assignments, self.alias, self.info)?;
         let in_order = self.dialect.is_mysql() && from.len() == 1 && from[0].joins.is_empty();
         let assigned = self.assigned(&assignments)?;
@@ -238,18 +197,7 @@ impl Change<'_> {
         let relation = binder.queries().updated_rows(self, &query, &assigned, in_order)?;
         let types: Vec<DataType> = self.info.columns.iter().map(|column| column.ty).collect();
         let relation = binder.plans().as_table(relation, 1, &types)?;
-        self.finished(binder, relation)
-    }
-
-    /// The plan of the statement, and which statements it is for.
-    fn finished(&self, binder: Binder<'_>, relation: Relation) -> Result<(Query, bool, Sharing), SqlError> {
-        let parameters = binder.lifting.as_ref().map(Lifting::parameters);
-        let (query, is_immutable) = binder.finish(relation)?;
-        let sharing = match self.literals {
-            Literals::Shared(shape, _) => super::lifting::sharing_of(parameters, shape),
-            Literals::None | Literals::Of(_) => Sharing::default(),
-        };
-        Ok((query, is_immutable, sharing))
+        binder.finish(relation)
     }
 
     /// Resolves the assigned columns.
@@ -289,10 +237,8 @@ impl Change<'_> {
         let table = OwnTable { name: self.table.to_owned(), info, addressed };
         let mut binder = Binder::with_table(self.catalog, self.dialect, table);
         binder.settings.changes = true;
-        match self.literals {
-            Literals::None => {}
-            Literals::Of(text) => binder.begin_text(text),
-            Literals::Shared(shape, text) => binder.lifting = Lifting::new(shape, text),
+        if let Some(text) = self.literals {
+            binder.begin_text(text);
         }
         binder
     }

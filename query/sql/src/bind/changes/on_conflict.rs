@@ -8,11 +8,9 @@ use sqlparser::ast::{
 use stoa_plan::Query;
 
 use super::source_names::{self, SourceName};
-use super::{
-    Change, First, Literals, address, broken, changed_table, missing_column, position, quoted, reject, statement, table_as,
-};
+use super::{Change, First, address, broken, changed_table, missing_column, position, quoted, reject, statement, table_as};
 use crate::parse::insert::{is_values, new_row, new_value};
-use crate::{Catalog, Dialect, Insert, SqlError, TableColumn, TableInfo, walk};
+use crate::{Catalog, Dialect, Insert, QueryText, SqlError, TableColumn, TableInfo, walk};
 
 /// The table that the plan of [`bind_duplicate_update`] scans.
 pub const DUPLICATES: &str = "$duplicates";
@@ -37,7 +35,7 @@ pub fn bind_duplicate_update(insert: &Insert, catalog: &dyn Catalog) -> Result<(
         catalog.may_read(&insert.table)?;
         let new_values = NewValues { info: &info, alias: &alias, new: &new, sources: &sources };
         let (query, is_immutable) =
-            new_values.bind(assignments, condition, (insert.source.dialect(), Literals::Of(&insert.source)), catalog)?;
+            new_values.bind(assignments, condition, (insert.source.dialect(), Some(&insert.source)), catalog)?;
         // Source names depend on more than the text of this clause.
         Ok((query, is_immutable && sources.is_empty()))
     })
@@ -51,7 +49,7 @@ pub(super) fn bind_assignments(
     dialect: Dialect,
     catalog: &dyn Catalog,
 ) -> Result<(Query, bool), SqlError> {
-    NewValues { info, alias, new: &quoted("excluded"), sources: &[] }.bind(assignments, None, (dialect, Literals::None), catalog)
+    NewValues { info, alias, new: &quoted("excluded"), sources: &[] }.bind(assignments, None, (dialect, None), catalog)
 }
 
 /// What is assigned, and under which condition.
@@ -99,7 +97,7 @@ impl NewValues<'_> {
         mut self,
         mut assignments: Vec<Assignment>,
         mut condition: Option<Expr>,
-        (dialect, literals): (Dialect, Literals<'_>),
+        (dialect, literals): (Dialect, Option<&QueryText>),
         catalog: &dyn Catalog,
     ) -> Result<(Query, bool), SqlError> {
         for value in assignments.iter_mut().map(|assignment| &mut assignment.value).chain(condition.as_mut()) {
