@@ -1,14 +1,18 @@
 //! Background recovery of DDL. The leader rolls back statements that a crash, an election or a lost lease interrupted, and completes those that had committed.
+//! Every coordinator drops the temporary tables that its sessions have left behind.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use stoa_catalog::NodeId;
+use stoa_engine::internal::{TemporaryOwner, purge_temporary};
 use stoa_engine::{Result, Store, repair_interrupted_ddl, roll_back_abandoned_ddl};
 
 use crate::access::CLUSTER;
 use crate::admin::TableClass;
+use crate::admin::leader::knows_leader;
 use crate::cluster::{Cluster, Shared};
 
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -41,8 +45,29 @@ pub(crate) fn run(shared: &Shared, ended: &AtomicBool) {
         if is_due {
             // The answers are remembered, for DDL while a coordinator is down.
             shared.admin.all_apply_batches();
+            drop_abandoned_tables(shared);
         }
         std::thread::sleep(INTERVAL);
+    }
+}
+
+/// Drops the temporary tables that outlived their session, because its coordinator stopped or could not reach the leader.
+fn drop_abandoned_tables(shared: &Shared) {
+    let (admin, catalog) = (&shared.admin, shared.admin.catalog());
+    let is_abandoned = |owner: TemporaryOwner| match owner.node == admin.node() {
+        true => !owner.is_running(),
+        // The catalog must be at least as new as the table, or it may lack a coordinator that has just joined.
+        false => admin.leads() && !admin.catalog().coordinators.contains_key(&NodeId(owner.node)),
+    };
+    for database in catalog.databases.keys() {
+        let tables = admin.tables_of(database, TableClass::Temporary);
+        let abandoned = tables.iter().filter(|def| TemporaryOwner::of(&def.name).is_some_and(is_abandoned));
+        let names: Vec<String> = abandoned.map(|def| def.name.clone()).collect();
+        // Waiting for an election would delay the shutdown.
+        if !names.is_empty() && knows_leader(admin) {
+            tracing::info!(database, tables = names.len(), "dropping abandoned temporary tables");
+            succeeded(database, purge_temporary(&store_of(database, shared), &names));
+        }
     }
 }
 

@@ -108,6 +108,11 @@ pub(crate) fn ask_leader<T>(
     }
 }
 
+/// Whether some coordinator is known to lead.
+pub(crate) fn knows_leader(admin: &ClusterAdmin) -> bool {
+    admin.membership.consensus().is_ok_and(|consensus| consensus.leader().is_some())
+}
+
 /// The term in which this coordinator leads.
 pub(crate) fn leader_term(admin: &ClusterAdmin) -> Option<u64> {
     admin.membership.consensus().ok()?.leader_term()

@@ -26,15 +26,26 @@ pub(crate) enum TableClass {
     Pipeline,
     /// Last changed without a new revision, as by a new index or materialized view.
     KeptRevision,
+    /// Of one session or statement.
+    Temporary,
 }
 
 impl TableClass {
-    const ALL: [TableClass; 7] =
-        [Self::Reference, Self::Dropped, Self::Unfinished, Self::Renamed, Self::Paused, Self::Pipeline, Self::KeptRevision];
+    const ALL: [TableClass; 8] = [
+        Self::Reference,
+        Self::Dropped,
+        Self::Unfinished,
+        Self::Renamed,
+        Self::Paused,
+        Self::Pipeline,
+        Self::KeptRevision,
+        Self::Temporary,
+    ];
 
     fn contains(self, def: &TableDef) -> bool {
         match self {
             TableClass::Reference => def.reference,
+            TableClass::Temporary => def.is_temporary(),
             TableClass::Dropped => def.is_dropped(),
             TableClass::Unfinished => def.state() != TableState::Live,
             TableClass::Renamed => !def.former_names().is_empty(),

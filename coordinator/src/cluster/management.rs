@@ -205,6 +205,10 @@ impl ClusterStore for Cluster {
         self.shared.admin.leads() && self.shared.admin.confirm().is_ok()
     }
 
+    fn node(&self) -> u64 {
+        self.shared.admin.node()
+    }
+
     fn version(&self) -> u64 {
         self.shared.admin.catalog().version
     }

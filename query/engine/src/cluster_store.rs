@@ -315,6 +315,12 @@ pub trait ClusterStore {
         true
     }
 
+    /// The id of this coordinator; 0 if it has none.
+    #[doc(hidden)]
+    fn node(&self) -> u64 {
+        0
+    }
+
     /// The version of the catalog on this coordinator.
     fn version(&self) -> u64;
 

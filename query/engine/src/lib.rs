@@ -61,8 +61,10 @@ pub mod internal {
     pub use crate::authorization::account::Account;
     pub use crate::authorization::requirements::Requirements;
     pub use crate::ddl::schema::staged_definition;
+    pub use crate::ddl::temporary::purge_temporary;
     pub use crate::ddl::variables::stores_session_function;
     pub use crate::lock_wait::lock_timeout;
+    pub use crate::names::temporary::TemporaryOwner;
     pub use crate::plan_cache::PlanTarget;
 }
 

@@ -7,7 +7,7 @@ use stoa_sql::{MaterializedViewStatement, OfSession, QueryText, Recycle, Stateme
 use super::Ddl;
 use super::drop::{Disposal, drop_tables};
 use crate::names::Namespace;
-use crate::names::temporary::{hidden, is_temporary, no_table};
+use crate::names::temporary::{is_temporary, no_table};
 use crate::{Error, Result, Store};
 
 impl Ddl<'_> {
@@ -67,20 +67,18 @@ impl Ddl<'_> {
             return Err(stoa_columnstore::Error::AlreadyExists(name.to_owned()).into());
         }
         let text = stoa_sql::temporary_view_text(query, &self.writes.queries().view())?;
-        self.writes.names().temporary.views.lock().insert((database.to_owned(), name.to_lowercase()), text);
+        self.writes.names().temporary.add_view(database, name, text);
         Ok(format!("view {name} created"))
     }
 
     /// Runs a DROP VIEW of temporary views; `None` if the statement is none.
     pub(crate) fn drop_temporary_views(&self, statement: &Statement) -> Result<Option<String>> {
         let Statement::DropView { names, .. } = statement else { return Ok(None) };
-        let mut views = self.writes.names().temporary.views.lock();
-        let keys: Vec<_> =
-            names.iter().map(|name| (self.writes.store().database_name().to_owned(), name.to_lowercase())).collect();
-        match keys.iter().filter(|key| views.contains_key(key)).count() {
+        let (temporary, database) = (&self.writes.names().temporary, self.writes.store().database_name());
+        match names.iter().filter(|name| temporary.view(database, name).is_some()).count() {
             0 => Ok(None),
-            all if all == keys.len() => {
-                views.retain(|key, _| !keys.contains(key));
+            all if all == names.len() => {
+                names.iter().for_each(|name| temporary.remove_view(database, name));
                 Ok(Some(format!("view {} dropped", names.join(", "))))
             }
             _ => Err(Error::Invalid("temporary and stored views must be dropped in separate statements".into())),
@@ -90,13 +88,7 @@ impl Ddl<'_> {
     /// Remembers which temporary tables there are.
     pub(crate) fn note_temporary(&self, renamed: Renamed) {
         for (name, hidden) in renamed.names {
-            let (mut tables, TableName { database, table: name }) =
-                (self.writes.names().temporary.tables.lock(), TableName::decode(&name));
-            let key = (database.unwrap_or(self.writes.store().database_name()).to_owned(), name.to_owned());
-            match hidden {
-                Some(hidden) => tables.insert(key, TableName::decode(&hidden).table.to_owned()),
-                None => tables.remove(&key),
-            };
+            self.writes.names().temporary.set_table(self.writes.store().database_name(), &name, hidden.as_deref());
         }
         if let Some(replaced) = renamed.replaced {
             discard(self.writes.store(), replaced);
@@ -115,14 +107,25 @@ pub(crate) fn is_temporary_ddl(statement: &Statement) -> bool {
     }
 }
 
-/// Drops a table that no session can name any more. If that fails, the table stays invisible.
+/// Drops a table that no session can name any more. After a failure, the DDL recovery of a cluster drops it once its session has ended,
+/// and a data directory when it is next opened.
 pub(crate) fn discard(store: &dyn Store, hidden: String) {
-    let (names, cancel) = ([hidden], CancelToken::default());
-    if matches!(store.text_forwarder().map_or(Ok(false), |leader| leader.drop_temporary(&names, &cancel)), Ok(false))
-        && let Ok(leased) = store.begin_ddl(&cancel)
-    {
-        let _ = drop_tables(leased.as_deref().unwrap_or(store), &names, true, Disposal::Purge, &cancel);
+    if let Err(error) = purge_temporary(store, &[hidden]) {
+        tracing::warn!(%error, "could not drop a temporary table; recovery will retry");
     }
+}
+
+/// Drops temporary tables by their internal names, through any coordinator.
+///
+/// # Errors
+/// If the catalog cannot be changed.
+pub fn purge_temporary(store: &dyn Store, hidden: &[String]) -> Result<()> {
+    let cancel = CancelToken::default();
+    if !store.text_forwarder().map_or(Ok(false), |leader| leader.drop_temporary(hidden, &cancel))? {
+        let leased = store.begin_ddl(&cancel)?;
+        drop_tables(leased.as_deref().unwrap_or(store), hidden, true, Disposal::Purge, &cancel)?;
+    }
+    Ok(())
 }
 
 /// How a statement changes the temporary tables of its session if it succeeds.
@@ -164,7 +167,7 @@ impl Resolver<'_> {
         if !matches!(self.find(name), Ok(None)) {
             return Err(stoa_columnstore::Error::AlreadyExists(name.clone()).into());
         }
-        let internal = hidden(name);
+        let internal = self.names.temporary.new_name(name);
         let written = std::mem::replace(name, internal);
         self.renamed.names.push((written.to_lowercase(), Some(name.clone())));
         Ok(())

@@ -1,7 +1,9 @@
 //! Temporary tables of a session: tables of the store under names that no statement can write, found by the session under its own names.
 //! Its temporary views are texts that only it has.
+//!
+//! The internal name of a table has its owner, so that a cluster can drop the tables that a session has left behind.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -13,6 +15,9 @@ use crate::{Error, Store};
 /// Texts by database, and name in lower case.
 type ByName = BTreeMap<(String, String), String>;
 
+/// The [`Temporary::id`] of each session of this process that may have tables.
+static OWNERS: Mutex<BTreeSet<u64>> = Mutex::new(BTreeSet::new());
+
 /// Drops a table that no session can name any more.
 pub(crate) type Discard = fn(&dyn Store, String);
 
@@ -22,9 +27,9 @@ pub(crate) struct Temporary {
     /// Differs between sessions.
     pub id: u64,
     /// The names that the store knows.
-    pub tables: Mutex<ByName>,
+    tables: Mutex<ByName>,
     /// The texts of views.
-    pub views: Mutex<ByName>,
+    views: Mutex<ByName>,
     pub discard: Discard,
 }
 
@@ -36,9 +41,42 @@ pub fn is_temporary(name: &str) -> bool {
 
 /// A name that no other table has, in this process or another one.
 pub(crate) fn hidden(name: &str) -> String {
+    tagged(name, &format!("{}{:x}", std::process::id(), unique_number()))
+}
+
+fn tagged(name: &str, tag: &str) -> String {
     let name = TableName::decode(name);
-    let tag = &format!("{}{:x}", std::process::id(), unique_number());
     name.sibling(&LocalName::Temporary { name: name.table, tag }.encode())
+}
+
+/// The session that has created a temporary table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TemporaryOwner {
+    /// The id of its coordinator.
+    pub node: u64,
+    session: u64,
+}
+
+impl TemporaryOwner {
+    /// The tags of [`hidden`] and of earlier releases begin with a process id, and so never with a zero.
+    fn new_tag(self) -> String {
+        format!("0{:016x}{:016x}{:016x}", self.node, self.session, unique_number())
+    }
+
+    /// The owner in the internal name of a table. Sequences, staged tables and tables of earlier releases have none.
+    #[must_use]
+    pub fn of(table: &str) -> Option<TemporaryOwner> {
+        let LocalName::Temporary { tag, .. } = TableName::decode(table).local() else { return None };
+        let digits = tag.strip_prefix('0').filter(|digits| digits.len() == 48)?;
+        let number = |at: usize| u64::from_str_radix(digits.get(at..at + 16)?, 16).ok();
+        Some(TemporaryOwner { node: number(0)?, session: number(16)? })
+    }
+
+    /// Whether it is a session of this process that has not ended.
+    #[must_use]
+    pub fn is_running(self) -> bool {
+        OWNERS.lock().contains(&self.session)
+    }
 }
 
 /// The time in nanoseconds, and never the same twice.
@@ -74,6 +112,30 @@ impl Temporary {
         }
     }
 
+    /// An internal name for a new table of the session.
+    pub fn new_name(&self, name: &str) -> String {
+        OWNERS.lock().insert(self.id);
+        tagged(name, &TemporaryOwner { node: self.store.deployment().node(), session: self.id }.new_tag())
+    }
+
+    /// Records the internal name of a table; `None` removes it.
+    pub fn set_table(&self, database: &str, name: &str, hidden: Option<&str>) {
+        let name = TableName::decode(name);
+        let key = key(name.database_or(database), name.table);
+        match hidden {
+            Some(hidden) => self.tables.lock().insert(key, TableName::decode(hidden).table.to_owned()),
+            None => self.tables.lock().remove(&key),
+        };
+    }
+
+    pub fn add_view(&self, database: &str, name: &str, text: String) {
+        self.views.lock().insert(key(database, name), text);
+    }
+
+    pub fn remove_view(&self, database: &str, name: &str) {
+        self.views.lock().remove(&key(database, name));
+    }
+
     /// The text of a view.
     pub fn view(&self, database: &str, name: &str) -> Option<String> {
         find(&self.views.lock(), database, name)
@@ -90,8 +152,12 @@ impl Temporary {
     }
 }
 
+fn key(database: &str, name: &str) -> (String, String) {
+    (database.to_owned(), name.to_lowercase())
+}
+
 fn find(all: &ByName, database: &str, name: &str) -> Option<String> {
-    if all.is_empty() { None } else { all.get(&(database.to_owned(), name.to_lowercase())).cloned() }
+    if all.is_empty() { None } else { all.get(&key(database, name)).cloned() }
 }
 
 fn all_of(all: &ByName, database: &str) -> Vec<(String, String)> {
@@ -102,19 +168,23 @@ impl Drop for Temporary {
     fn drop(&mut self) {
         let tables = std::mem::take(self.tables.get_mut());
         if tables.is_empty() {
+            OWNERS.lock().remove(&self.id);
             return;
         }
-        let (store, discard) = (self.store.clone(), self.discard);
+        let (store, discard, id) = (self.store.clone(), self.discard, self.id);
         let drop_all = move || {
             for ((database, _), hidden) in tables {
                 discard(&*store, if database == store.database_name() { hidden } else { qualified(&database, &hidden) });
             }
+            OWNERS.lock().remove(&id);
         };
         if !self.store.deployment().has_leaves() {
             return drop_all();
         }
         // A session ends on a thread that must not wait for other nodes.
-        let _ = std::thread::Builder::new().name("stoa-temporary".to_owned()).spawn(drop_all);
+        if std::thread::Builder::new().name("stoa-temporary".to_owned()).spawn(drop_all).is_err() {
+            OWNERS.lock().remove(&id);
+        }
     }
 }
 
