@@ -141,7 +141,7 @@ impl<'a> Expressions<'_, 'a> {
     /// Binds a subquery.
     pub(super) fn query(&mut self, query: &Query) -> Result<Relation, SqlError> {
         self.assigning(
-            false,
+            None,
             |Expressions { settings, columns, budget, subplans, scopes, namespace, lifting, variables, subqueries }| {
                 let plans = Plans { settings, columns, budget, subplans };
                 subqueries.bind(Enclosing { plans, scopes, namespace, lifting, variables }, query)

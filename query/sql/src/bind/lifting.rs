@@ -22,7 +22,7 @@ use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, ParameterId, Query,
 
 use super::conversion::{constant, constant_mut, own_prefixes, prefixed_literal};
 use super::scope::Clause;
-use super::{Conversions, Expressions, Lifter, zones};
+use super::{Conversions, Expressions, Lifter, numbered, zones};
 use crate::dialect::SqlMode;
 use crate::parameters::{Conversion, FIRST, Input, Lifted, Located, Operand, Parameters, Read, Record, Usage};
 use crate::walk;
@@ -39,8 +39,8 @@ pub(super) struct Lifting {
     parameters: Parameters,
     /// Whether the positions of its syntax are those of the statement's text.
     has_literals: bool,
-    /// A value of SET is being bound, outside of its subqueries.
-    is_assigning: bool,
+    /// The type of the column while a value of SET is being bound, outside of its subqueries.
+    assigned: Option<DataType>,
     /// The items of an IN list are being lifted.
     is_listing: bool,
     /// The statement compares the first column of a unique key with a parameter.
@@ -56,7 +56,7 @@ impl Lifting {
         Lifting {
             parameters: parameters.clone(),
             has_literals: false,
-            is_assigning: false,
+            assigned: None,
             is_listing: false,
             selects_key: false,
             outputs: vec![],
@@ -182,11 +182,11 @@ impl Conversions<'_> {
 }
 
 impl Expressions<'_, '_> {
-    /// Binds a value of SET, or a subquery, which is not one.
-    pub(super) fn assigning<T>(&mut self, is_assigning: bool, bind: impl FnOnce(&mut Self) -> T) -> T {
-        let outside = self.lifting.as_mut().is_some_and(|lifting| std::mem::replace(&mut lifting.is_assigning, is_assigning));
+    /// Binds a value of SET for a column of a type, or a subquery, which is not one.
+    pub(super) fn assigning<T>(&mut self, column: Option<DataType>, bind: impl FnOnce(&mut Self) -> T) -> T {
+        let outside = self.lifting.as_mut().and_then(|lifting| std::mem::replace(&mut lifting.assigned, column));
         let bound = bind(self);
-        self.lifting.iter_mut().for_each(|lifting| lifting.is_assigning = outside);
+        self.lifting.iter_mut().for_each(|lifting| lifting.assigned = outside);
         bound
     }
 }
@@ -327,13 +327,13 @@ impl Lifter<'_> {
     }
 
     fn is_assigned(&self) -> bool {
-        self.lifting.as_ref().is_some_and(|lifting| lifting.is_assigning) && !self.settings.dialect.has(SqlMode::LATIN1)
+        self.lifting.as_ref().is_some_and(|lifting| lifting.assigned.is_some()) && !self.settings.dialect.has(SqlMode::LATIN1)
     }
 
     /// `digits`: the precision to which a shorter DECIMAL is widened.
     fn assigned(&mut self, mut value: Expr, written: &Ast, digits: Option<u8>) -> Expr {
-        // Whether bytes are read as a number or as its digits depends on their value.
-        if value.data_type() == DataType::Binary {
+        let column = self.lifting.as_ref().and_then(|lifting| lifting.assigned);
+        if column.is_some_and(|column| numbered::depends_on_value(value.data_type(), column)) {
             return value;
         }
         if self.lift_literal(&mut value, written, Usage::Value, digits) { value } else { self.session_value(value, written) }

@@ -5,7 +5,7 @@ pub(super) use stoa_functions::internal::labels::{as_number, converts, has_numbe
 use stoa_plan::functions::{ConditionFunction, Function, MySqlFunction, OperatorFunction as O, Takes, TextFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
-use super::literals::{cast_later, folded, plain_text, string};
+use super::literals::{cast_later, folded, is_text, plain_text, string};
 use super::zones::retyped;
 use super::{Conversions, Functions, cases, collations, integer};
 use crate::SqlError;
@@ -91,6 +91,14 @@ pub(super) fn pass(function: Function, args: &mut [Expr], is_mysql: bool) {
             _ if is_bit(ty) => as_number(value),
             _ => as_text(value),
         };
+    }
+}
+
+/// Whether [`assigned`] may need the value of a constant, for a column of a type or one of its fields.
+pub(super) fn depends_on_value(constant: DataType, column: DataType) -> bool {
+    match constant {
+        DataType::Binary => column.contains(&|ty| ty == DataType::Bool || ty.is_numeric()),
+        _ => is_text(constant) && column.contains(&|ty| ty == DataType::Bool),
     }
 }
 

@@ -129,7 +129,7 @@ impl Queries<'_, '_> {
         // Values with user variables are computed in the order of SET.
         let mut ordered = vec![];
         for &Assigned { column: at, ref fields, value: written } in assigned {
-            let mut value = self.expressions().assigning(true, |own| own.item(written))?;
+            let mut value = self.expressions().assigning(Some(row[at].data_type()), |own| own.item(written))?;
             if self.settings.dialect.is_mysql() {
                 value = crate::bind::numbered::assigned(value, row[at].data_type());
                 value = self.conversions().assigned_bits(value, row[at].data_type())?;
