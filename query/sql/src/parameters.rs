@@ -58,6 +58,19 @@ pub(crate) enum Usage {
     Compared(DataType, BinaryOp),
     /// It converts the value for a column of this type.
     Stored(DataType),
+    /// It matches a column of this type with LIKE. `sql_safe_updates` accepts only patterns that have a prefix.
+    Pattern { column: DataType, escape: Option<char>, has_prefix: bool },
+}
+
+impl Usage {
+    /// Whether the estimated number of rows depends on the value.
+    pub fn affects_estimates(self) -> bool {
+        match self {
+            Usage::Compared(_, op) => op != BinaryOp::Eq,
+            Usage::Pattern { .. } => true,
+            Usage::Value | Usage::Widened | Usage::Stored(_) => false,
+        }
+    }
 }
 
 /// The binder's way from an operand to the value of a parameter.

@@ -11,7 +11,7 @@ use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Value};
 
 use super::common_type::converted;
 use super::scope::{Clause, Scope};
-use super::{Binder, NoTables, numbers, template};
+use super::{Binder, NoTables, collations, numbers, template};
 use crate::parameters::{Conversion, Operand, Prefix, Read, Usage};
 use crate::{Catalog, SessionNames, SqlError, TableInfo, Variable, literal_tokens};
 
@@ -60,6 +60,13 @@ pub(super) fn constant(value: &Expr) -> Option<&Literal> {
         Expr::Function { function: Function::MySqlTime(MySqlTimeFunction::Precision), args, .. } => constant(args.first()?),
         _ => None,
     }
+}
+
+/// Whether a LIKE pattern begins with text. `None` if it lacks text or wildcards, and so matches far more or fewer rows than others.
+pub(super) fn pattern_has_prefix(pattern: &Expr) -> Option<bool> {
+    const WILDCARDS: [char; 2] = ['%', '_'];
+    let Expr::Literal(Literal { value: Value::Str(text), .. }) = pattern else { return None };
+    (text.contains(WILDCARDS) && !text.trim_matches(WILDCARDS).is_empty()).then(|| !text.starts_with(WILDCARDS))
 }
 
 /// A session at one point in time, without tables.
@@ -141,6 +148,7 @@ impl Conversion {
         let Operand::Literal(at, prefixes) = &self.operand else { return None };
         let literal = literals.get(*at).filter(|_| prefixes.is_empty())?;
         match (self.usage, &literal.value) {
+            (Usage::Pattern { .. }, _) => None,
             (Usage::Compared(column, _) | Usage::Stored(column), _) if column != self.ty => None,
             _ if is_bound_unchanged(literal)
                 && let Some(value) = self.typed(literal) =>
@@ -183,6 +191,12 @@ impl Conversion {
         };
         if let Usage::Stored(ty) = self.usage {
             value = binder.conversions().stored_later(value, ty);
+        }
+        if let Usage::Pattern { column, escape, has_prefix } = self.usage {
+            (value.data_type() == DataType::Utf8).then_some(())?;
+            let [column, pattern] = binder.conversions().like_arguments(Expr::Column(ColumnId(0), column), value).ok()?;
+            value = collations::like_operands(column, pattern, escape).ok()?.1;
+            (pattern_has_prefix(&value)? == has_prefix).then_some(())?;
         }
         if let Usage::Compared(ty, cached) = self.usage {
             let column = Expr::Column(ColumnId(0), ty);

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | Compared with a stored column in WHERE or ON | yes | yes |
 //! | Listed after IN in the same places | yes | dates and times |
+//! | A LIKE pattern with text and wildcards, in the same places | yes | no |
 //! | Assigned by SET, alone or as an operand of `+`, `-` or `*` | yes | yes |
 //! | A cell of the VALUES of an INSERT | yes | yes |
 //! | A column of the statement's result, or a default | no | yes |
@@ -20,7 +21,7 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::{Location, Span};
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, ParameterId, Query, Value};
 
-use super::conversion::{constant, constant_mut, own_prefixes, prefixed_literal};
+use super::conversion::{constant, constant_mut, own_prefixes, pattern_has_prefix, prefixed_literal};
 use super::scope::Clause;
 use super::{Conversions, Expressions, Lifter, numbered, zones};
 use crate::dialect::SqlMode;
@@ -98,9 +99,9 @@ impl Lifting {
     pub(super) fn finish(self, query: &mut Query, scans: usize) {
         let mut record = self.parameters.record();
         record.left_over.extend(self.times.into_iter().map(|(_, span, written)| (span, written)));
-        // The order of joins depends on the estimates for ranges, unless a key decides it.
+        // The order of joins depends on the estimates for ranges and patterns, unless a key decides it.
         if scans > 1 && !self.selects_key {
-            record.pin(|lifted| matches!(lifted.conversion.usage, Usage::Compared(_, op) if op != BinaryOp::Eq));
+            record.pin(|lifted| lifted.conversion.usage.affects_estimates());
         }
         record.inline_fixed(query);
     }
@@ -260,11 +261,28 @@ impl Lifter<'_> {
         test
     }
 
+    /// The same for the pattern of `column LIKE pattern`.
+    pub(super) fn lifted_pattern(&mut self, mut test: Expr, column: &Expr, escape: Option<char>, written: &Ast) -> Expr {
+        if let (Expr::Like { pattern, .. }, &Expr::Column(id, column @ (DataType::Utf8 | DataType::Collated(_)))) =
+            (&mut test, column)
+            && self.filters_table(id)
+            && let Some(has_prefix) = pattern_has_prefix(pattern)
+        {
+            self.lift_literal(pattern, written, Usage::Pattern { column, escape, has_prefix }, None);
+        }
+        test
+    }
+
+    /// Whether a column is a stored one in WHERE or ON.
+    fn filters_table(&self, column: ColumnId) -> bool {
+        let in_rows = matches!(self.scopes.last().map(|scope| scope.clause), Some(Clause::Rows("WHERE" | "ON")));
+        in_rows && self.columns.stored.iter().any(|ids| ids.contains(&column.0))
+    }
+
     fn lift_compared(&mut self, left: &Expr, op: BinaryOp, value: &mut Expr, written: &Ast) {
         let column = left.as_collation_key().map_or(left, |(text, _)| text);
         let Some(id) = column.as_column().filter(|_| self.lifting.is_some()) else { return };
-        let in_rows = matches!(self.scopes.last().map(|scope| scope.clause), Some(Clause::Rows("WHERE" | "ON")));
-        let is_stored = in_rows && self.columns.stored.iter().any(|ids| ids.contains(&id.0));
+        let is_stored = self.filters_table(id);
         let usage = Usage::Compared(column.data_type(), op);
         if !(is_stored && self.lift_literal(value, written, usage, None)) && (is_stored || is_temporal(column.data_type())) {
             self.lift_session(value, written, usage);

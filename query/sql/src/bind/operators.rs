@@ -138,12 +138,11 @@ impl Expressions<'_, '_> {
         if self.settings.dialect.has(SqlMode::NO_BACKSLASH_ESCAPES) {
             escape = escape.or(Some('\0'));
         }
-        let (value, pattern) = (self.expr(value)?, self.expr(pattern)?);
-        let [value, pattern] = self.conversions().coerced([self.conversions().time_as_text(value)?, pattern]);
-        let [value, pattern] = self.conversions().like_strings(value, pattern)?;
+        let (tested, written_pattern, pattern) = (self.expr(value)?, pattern, self.expr(pattern)?);
+        let [value, pattern] = self.conversions().like_arguments(tested.clone(), pattern)?;
         let is_array = pattern.data_type().element().is_some() || pattern.data_type() == DataType::JsonArray;
         if !is_array || !matches!(written, Ast::Like { any: true, .. } | Ast::ILike { any: true, .. }) {
-            return like(value, pattern, escape, how);
+            return Ok(self.lifter().lifted_pattern(like(value, pattern, escape, how)?, &tested, escape, written_pattern));
         }
         let found = self.functions().quantified(pattern, false, |_, pattern| like(value, pattern, escape, (false, how.1)))?;
         Ok(if how.0 { not(found) } else { found })
@@ -225,6 +224,12 @@ impl Functions<'_, '_> {
 }
 
 impl Conversions<'_> {
+    /// The operands of LIKE as the strings that the dialect matches.
+    pub(super) fn like_arguments(&self, value: Expr, pattern: Expr) -> Result<[Expr; 2], SqlError> {
+        let [value, pattern] = self.coerced([self.time_as_text(value)?, pattern]);
+        self.like_strings(value, pattern)
+    }
+
     fn regex_match(&self, op: BinaryOp, operands: [Expr; 2]) -> Result<Expr, SqlError> {
         let [value, pattern] = self.coerced(operands);
         regular(op, value, pattern)
