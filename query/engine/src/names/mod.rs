@@ -25,6 +25,8 @@ pub(crate) struct Namespace {
     pub temporary: Arc<Temporary>,
     /// The temporary relations that queries see while the target of the statement skips them.
     pub temporary_sources: Option<Arc<Temporary>>,
+    /// The default schema, such as `public`, that was removed from the target of the statement.
+    pub target_schema: Option<&'static str>,
     /// The files that are tables of the statement.
     pub files: FileTables,
 }
@@ -32,7 +34,7 @@ pub(crate) struct Namespace {
 impl Namespace {
     pub fn new(cx: Context, discard: Discard) -> Namespace {
         let temporary = Arc::new(Temporary::new(&cx.store, discard));
-        Namespace { cx, temporary, temporary_sources: None, files: FileTables::default() }
+        Namespace { cx, temporary, temporary_sources: None, target_schema: None, files: FileTables::default() }
     }
 
     pub fn cx(&self) -> &Context {

@@ -34,6 +34,10 @@ impl WithFiles<'_> {
 impl Catalog for WithFiles<'_> {
     fn table(&self, name: &str) -> Option<TableInfo> {
         self.depend_on(name);
+        // The target was resolved before the recording began, and a database may have taken the name of its schema since.
+        if self.queries.names().target_schema.is_some_and(|schema| !self.is_default_schema(schema)) {
+            self.queries.mark_single_use();
+        }
         // On a cluster their rows are where the statement is, unless leaves read them.
         let opened = self.files.opened(name);
         let is_shared = opened.is_some_and(|table| table.shared.is_some()) && self.view.store.deployment().has_leaves();

@@ -5,7 +5,7 @@
 
 use stoa_admin::{AdminCommand, UserCommand};
 use stoa_plan::names::TableName;
-use stoa_sql::{Catalog, CreateTable, Delete, Insert, Statement, Update};
+use stoa_sql::{Catalog, CreateTable, DEFAULT_SCHEMAS, Delete, Insert, Merge, Statement, Update};
 
 use super::Queries;
 use crate::names::Namespace;
@@ -68,8 +68,7 @@ impl Queries {
             }
             _ => self.names().without_temporary(),
         };
-        // The lookup of the schema is not among the dependencies of a cached plan.
-        Ok(Some((names, resolved.without_shape())))
+        Ok(Some((Namespace { target_schema: target_schema(statement), ..names }, resolved)))
     }
 
     /// Removes default schemas from the targets. Returns the names that had one, and the others.
@@ -94,5 +93,18 @@ impl Queries {
             }
         }
         (stored, others)
+    }
+}
+
+/// The default schema in the target of DML.
+fn target_schema(statement: &Statement) -> Option<&'static str> {
+    match statement {
+        Statement::Insert(Insert { table, .. })
+        | Statement::Update(Update { table, .. })
+        | Statement::Delete(Delete { table, .. })
+        | Statement::Merge(Merge { table, .. }) => {
+            DEFAULT_SCHEMAS.into_iter().find(|schema| TableName::decode(table).database == Some(schema))
+        }
+        _ => None,
     }
 }

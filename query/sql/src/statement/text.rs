@@ -233,14 +233,6 @@ impl Statement {
         Some((&located.shape, Parameters::new(located.clone())))
     }
 
-    /// The same without the mark of [`Statement::with_shape`].
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_shape(mut self) -> Statement {
-        self.source_mut().into_iter().for_each(|source| source.located = None);
-        self
-    }
-
     fn source_mut(&mut self) -> Option<&mut QueryText> {
         match self {
             Statement::Query(source)
