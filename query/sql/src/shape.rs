@@ -12,8 +12,12 @@ use crate::{Dialect, Source};
 
 /// Stands in the place of a literal: no text has it.
 const LITERAL: char = '\u{1}';
-/// A longer text is seldom asked again with other values.
-const MAX_TEXT: usize = 1 << 14;
+/// A longer shape is seldom asked again with other values.
+const MAX_KEY: usize = 1 << 14;
+/// Copying the values of a longer text takes more time than compiling it.
+const MAX_TEXT: usize = 1 << 20;
+/// The most literals that become parameters. A long INSERT with more is decoded faster from its text.
+pub(crate) const MAX_LITERALS: usize = 256;
 
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -177,12 +181,20 @@ impl Reader<'_> {
         let rest = &self.text[self.at..];
         let first = words.iter().find(|word| rest.get(..word.len()).is_some_and(|own| own.eq_ignore_ascii_case(word)))?;
         self.is_insert = matches!(*first, "INSERT" | "REPLACE");
-        self.shape.key.reserve(rest.len());
+        self.shape.key.reserve(rest.len().min(MAX_KEY));
         while let Some(byte) = self.text.as_bytes().get(self.at) {
             self.part(*byte)?;
+            self.is_within_limits().then_some(())?;
         }
         self.shape.key.push_str(self.text[self.copied..].trim_ascii_end());
         Some(())
+    }
+
+    /// A long text has a shape if its length comes from a few values, or from rows of `?`.
+    fn is_within_limits(&self) -> bool {
+        let Shape { key, literals, parameters, .. } = &self.shape;
+        self.text.len() <= MAX_KEY
+            || key.len() + self.at - self.copied <= MAX_KEY && literals.len() - parameters.len() <= MAX_LITERALS
     }
 
     fn part(&mut self, byte: u8) -> Option<()> {
@@ -244,7 +256,7 @@ impl Reader<'_> {
                 self.cell()?;
             }
             let own = self.shape.literals.len() - before;
-            (self.takes(b')') && (before == 0 || own == width)).then_some(())?;
+            (self.takes(b')') && (before == 0 || own == width) && self.is_within_limits()).then_some(())?;
             width = own;
             if !self.takes(b',') {
                 return Some(width);

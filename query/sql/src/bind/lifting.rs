@@ -26,10 +26,9 @@ use super::scope::Clause;
 use super::{Conversions, Expressions, Lifter, numbered, zones};
 use crate::dialect::SqlMode;
 use crate::parameters::{Conversion, FIRST, Input, Lifted, Located, Operand, Parameters, Read, Record, Usage};
+use crate::shape::MAX_LITERALS;
 use crate::walk;
 
-/// A text with more literals is seldom repeated.
-const MAX_LITERALS: usize = 256;
 /// The most parts of an expression that is bound again for each execution.
 const MAX_PARTS: usize = 32;
 /// The digits of a DECIMAL that 64 bits hold.

@@ -7,6 +7,9 @@ use super::settings;
 use crate::parameters::{Conversion, FIRST, Input, Lifted, Operand, Parameters, Read, Record};
 use crate::{Catalog, Shape};
 
+/// A longer value is seldom repeated, so a plan that is valid only for it is not cached.
+const MAX_FIXED_BYTES: usize = 1 << 16;
+
 /// Which texts of a shape a plan is for.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct Sharing {
@@ -226,6 +229,8 @@ impl Parameters {
     #[must_use]
     pub fn sharing(&self) -> Option<Sharing> {
         let record = self.record();
-        (!record.is_single_use && record.guards.iter().all(|(input, _)| *input != Input::Time)).then(|| record.sharing())
+        let is_repeatable = !record.is_single_use && record.guards.iter().all(|(input, _)| *input != Input::Time);
+        let sharing = is_repeatable.then(|| record.sharing())?;
+        sharing.fixed.iter().all(|(_, value)| literal_bytes(value) <= MAX_FIXED_BYTES).then_some(sharing)
     }
 }
