@@ -18,7 +18,7 @@ pub(crate) enum Lexeme<'a> {
     Text(&'a str, bool),
     /// The hexadecimal digits of bytes; only tokens have them.
     Bytes(&'a str),
-    /// `(`, `)`, `,`, `;` or `-`.
+    /// `(`, `)`, `,`, `;` or `-`; of tokens also `.`.
     Symbol(u8),
     /// Anything else.
     Other,
@@ -38,6 +38,42 @@ pub(crate) enum Lexemes<'a> {
     Tokens(&'a [TokenWithSpan]),
     /// Of a text.
     Text(&'a str),
+}
+
+/// A call that returns the time of its statement, such as `NOW(6)` or `CURRENT_DATE`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct ClockCall {
+    /// Its index in [`ClockCall::NAMES`].
+    name: usize,
+    has_parentheses: bool,
+    digits: Option<u8>,
+}
+
+impl ClockCall {
+    const NAMES: [&str; 6] = ["NOW", "CURRENT_TIMESTAMP", "LOCALTIMESTAMP", "UTC_TIMESTAMP", "CURRENT_DATE", "CURDATE"];
+
+    /// Reads the call that begins with a word.
+    pub(crate) fn read(word: Lexeme<'_>, rest: &mut Lexemes<'_>) -> Option<ClockCall> {
+        let (name, mut inner) = (ClockCall::NAMES.iter().position(|name| word.is(name))?, *rest);
+        if inner.next() != Some(Lexeme::Symbol(b'(')) {
+            return Some(ClockCall { name, has_parentheses: false, digits: None });
+        }
+        let (digits, last) = match inner.next()? {
+            Lexeme::Number(digits) => (Some(digits.parse().ok()?), inner.next()?),
+            last => (None, last),
+        };
+        *rest = inner;
+        (last == Lexeme::Symbol(b')')).then_some(ClockCall { name, has_parentheses: true, digits })
+    }
+
+    /// Its canonical spelling.
+    pub(crate) fn sql(self) -> String {
+        let name = ClockCall::NAMES[self.name];
+        match self.digits {
+            Some(digits) => format!("{name}({digits})"),
+            None => [name, if self.has_parentheses { "()" } else { "" }].concat(),
+        }
+    }
 }
 
 impl Lexemes<'_> {
@@ -83,6 +119,7 @@ fn of_token(token: &Token) -> Lexeme<'_> {
         Token::RParen => Lexeme::Symbol(b')'),
         Token::Comma => Lexeme::Symbol(b','),
         Token::SemiColon => Lexeme::Symbol(b';'),
+        Token::Period => Lexeme::Symbol(b'.'),
         Token::Minus => Lexeme::Symbol(b'-'),
         _ => Lexeme::Other,
     }

@@ -3,6 +3,8 @@
 //! The fast path declines what it does not cover exactly (expressions, conversions that round or may fail, names in another
 //! case), and [`crate::bind_insert`] decides. Otherwise its rows are those that the plan would yield.
 
+mod reader;
+
 use std::borrow::Cow;
 use std::sync::Arc;
 
@@ -17,10 +19,12 @@ use arrow::datatypes::{
 };
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use chrono::{Datelike, NaiveDate, NaiveDateTime, NaiveTime, Timelike};
-use stoa_plan::{DataType, Literal, Value};
+use stoa_plan::{DataType, Literal, ParameterId, Value};
 
-use crate::lexeme::{Lexeme, Lexemes};
-use crate::{Catalog, Insert, TableInfo};
+pub(crate) use self::reader::Literals;
+use self::reader::{Constant, Word};
+use crate::lexeme::ClockCall;
+use crate::{Catalog, Insert, TableColumn, TableInfo};
 
 /// Numbers of up to this many digits are exact as DOUBLE.
 const MAX_DIGITS: usize = 15;
@@ -30,17 +34,30 @@ const YEARS: std::ops::RangeInclusive<i32> = 1700..=2200;
 /// Decodes the literals of a VALUES list straight into the columns of a table. Each cell is converted from its own type.
 pub struct LiteralRows {
     table: TableInfo,
-    /// For each column of the table, its position in a row.
-    from: Vec<Option<usize>>,
+    /// For each column of the table.
+    from: Vec<Origin>,
+    /// The number of literals in a row.
     width: usize,
     is_utc: bool,
     schema: SchemaRef,
 }
 
+/// Where the values of a column come from.
+pub(crate) enum Origin {
+    Omitted,
+    /// The literal at this position among those of a row.
+    Cell(usize),
+    /// The time of the statement, and the parameter that has it in later executions.
+    Clock(Literal, Option<ParameterId>),
+}
+
 impl LiteralRows {
-    /// The decoder of an INSERT of plain literals, and the rows that [`crate::bind_insert`]'s plan would yield. `None` if that has to decide.
-    #[must_use]
-    pub fn of(insert: &Insert, catalog: &dyn Catalog) -> Option<(LiteralRows, RecordBatch)> {
+    /// As [`LiteralRows::of`]. `bind` evaluates a call for a column of a type.
+    pub(crate) fn new(
+        insert: &Insert,
+        catalog: &dyn Catalog,
+        bind: &mut dyn FnMut(ClockCall, DataType) -> Option<Origin>,
+    ) -> Option<(LiteralRows, RecordBatch)> {
         let mut literals = Literals::read(insert.source.lexemes())?;
         if !literals.rest.next().is_none_or(|next| next.is("ON") || next.is("RETURNING")) {
             return None;
@@ -56,30 +73,56 @@ impl LiteralRows {
         if literals.rows.iter().any(|row| row.len() != width) {
             return None;
         }
+        let first = &literals.rows[0];
+        let cells: Vec<usize> = (0..width).filter(|at| !matches!(first[*at], Constant::Clock(_))).collect();
+        // If the shape has no rows, only the binder's plan can be cached.
+        let takes_calls = insert.source.shape().is_none_or(|shape| shape.cells > 0);
+        let origin = |(from, column): (Option<usize>, &TableColumn)| match from.map(|at| (at, first[at])) {
+            None => Some(Origin::Omitted),
+            Some((at, Constant::Clock(call))) if takes_calls && literals.rows.iter().all(|row| row[at] == first[at]) => {
+                bind(call, column.ty)
+            }
+            Some((at, _)) => cells.binary_search(&at).ok().map(Origin::Cell),
+        };
+        let from = from.into_iter().zip(&table.columns).map(origin).collect::<Option<_>>()?;
         let fields = table.columns.iter().map(|own| Field::new(&own.name, own.ty.to_arrow(), own.nullable || own.filled));
         let schema = Arc::new(Schema::new(Vec::from_iter(fields)));
         let is_utc =
             table.columns.iter().any(|own| own.ty == DataType::Instant) && catalog.session().zone == stoa_functions::Zone::UTC;
-        let decoder = LiteralRows { table, from, width, is_utc, schema };
-        let rows = decoder.decode(literals.rows.len(), |row, at| literals.rows[row][at])?;
+        let decoder = LiteralRows { table, from, width: cells.len(), is_utc, schema };
+        let rows = decoder.decode(literals.rows.len(), &[], |row, at| literals.rows[row][cells[at]])?;
         Some((decoder, rows))
     }
 
     /// The rows of another VALUES list for the same columns, from its cells in the order of the text. `None` if the binder has to decide.
     #[must_use]
-    pub fn read(&self, cells: &[Literal]) -> Option<RecordBatch> {
+    pub fn read(&self, cells: &[Literal], parameters: &[(ParameterId, Literal)]) -> Option<RecordBatch> {
         let rows = cells.len().checked_div(self.width).filter(|rows| rows * self.width == cells.len())?;
-        self.decode(rows, |row, at| Constant::of(&cells[row * self.width + at]))
+        self.decode(rows, parameters, |row, at| Constant::of(&cells[row * self.width + at]))
     }
 
-    fn decode<'a>(&self, rows: usize, cell: impl Fn(usize, usize) -> Constant<'a>) -> Option<RecordBatch> {
+    fn decode<'a>(
+        &self,
+        rows: usize,
+        parameters: &[(ParameterId, Literal)],
+        cell: impl Fn(usize, usize) -> Constant<'a>,
+    ) -> Option<RecordBatch> {
         let mut arrays = Vec::with_capacity(self.from.len());
+        let repeated = |value: &ArrayRef| take(value, &UInt32Array::from(vec![0; rows]), None).ok();
         for (column, from) in self.table.columns.iter().zip(&self.from) {
-            if let (None, Some(default)) = (from, &column.default) {
-                arrays.push(take(default, &UInt32Array::from(vec![0; rows]), None).ok()?);
-                continue;
-            }
-            let values: Vec<Constant<'_>> = (0..rows).map(|row| from.map_or(Constant::Null, |at| cell(row, at))).collect();
+            let values: Vec<Constant<'_>> = match (from, &column.default) {
+                (Origin::Cell(at), _) => (0..rows).map(|row| cell(row, *at)).collect(),
+                (Origin::Omitted, None) => vec![Constant::Null; rows],
+                (Origin::Omitted, Some(default)) => {
+                    arrays.push(repeated(default)?);
+                    continue;
+                }
+                (Origin::Clock(first, id), _) => {
+                    let time = parameters.iter().find(|(own, _)| Some(*own) == *id).map_or(first, |(_, time)| time);
+                    arrays.push(repeated(&stoa_functions::array_of(time).ok()?)?);
+                    continue;
+                }
+            };
             if !column.nullable && !column.filled && values.contains(&Constant::Null) {
                 return None;
             }
@@ -106,171 +149,6 @@ fn sources(table: &TableInfo, columns: &[Word<'_>]) -> Option<Vec<Option<usize>>
     // Unquoted names may mean a column whose name is not in lower case.
     let lower = |name: &str| !name.contains(|c: char| !c.is_ascii() || c.is_ascii_uppercase());
     table.columns.iter().all(|column| lower(&column.name)).then_some(from)
-}
-
-/// A name as it was written.
-pub(crate) struct Word<'a> {
-    value: &'a str,
-    quoted: bool,
-}
-
-impl Word<'_> {
-    /// The name that it stands for; `None` where folding it is not for here.
-    pub(crate) fn folded(&self) -> Option<Cow<'_, str>> {
-        match self.quoted {
-            true => Some(Cow::Borrowed(self.value)),
-            false => self.value.is_ascii().then(|| Cow::Owned(self.value.to_ascii_lowercase())),
-        }
-    }
-}
-
-/// The parts of an INSERT or REPLACE of plain literals.
-pub(crate) struct Literals<'a> {
-    /// It is a REPLACE.
-    pub(crate) replace: bool,
-    pub(crate) table: Word<'a>,
-    pub(crate) columns: Vec<Word<'a>>,
-    rows: Vec<Vec<Constant<'a>>>,
-    /// What follows the first row.
-    pub(crate) after_first_row: Lexemes<'a>,
-    /// What follows the rows.
-    pub(crate) rest: Lexemes<'a>,
-}
-
-/// Makes a literal of its text.
-type OfText<'a> = fn(&'a str) -> Constant<'a>;
-
-/// A literal.
-#[derive(Clone, Copy, PartialEq)]
-enum Constant<'a> {
-    Null,
-    Bool(bool),
-    /// The digits, and whether a minus is before them.
-    Number(&'a str, bool),
-    /// The text, and whether the quotes in it are doubled yet.
-    Text(&'a str, bool),
-    Date(&'a str),
-    Timestamp(&'a str),
-    Time(&'a str),
-    /// The digits of bytes.
-    Bytes(&'a str),
-    /// One that has been decoded, and is none of the above.
-    Typed(&'a Literal),
-}
-
-impl<'a> Constant<'a> {
-    fn of(literal: &'a Literal) -> Constant<'a> {
-        match &literal.value {
-            Value::Null => Constant::Null,
-            Value::Bool(value) => Constant::Bool(*value),
-            Value::Str(text) if literal.ty == DataType::Utf8 => Constant::Text(text, false),
-            _ => Constant::Typed(literal),
-        }
-    }
-}
-
-impl<'a> Literals<'a> {
-    /// `INSERT INTO table [(columns)] VALUES (literal, ...), ...`; `None` if it begins otherwise.
-    pub(crate) fn read(lexemes: Lexemes<'a>) -> Option<Literals<'a>> {
-        let mut reader = Reader { rest: lexemes };
-        let replace = reader.takes_word("REPLACE");
-        if !replace && !reader.takes_word("INSERT") {
-            return None;
-        }
-        reader.takes_word("INTO").then_some(())?;
-        let table = reader.name()?;
-        let mut columns = Vec::new();
-        if reader.takes(b'(') {
-            columns = reader.list(Reader::name)?;
-        }
-        reader.takes_word("VALUES").then_some(())?;
-        reader.takes(b'(').then_some(())?;
-        let mut rows = vec![reader.list(Reader::constant)?];
-        let after_first_row = reader.rest;
-        while reader.takes(b',') {
-            reader.takes(b'(').then_some(())?;
-            rows.push(reader.list(Reader::constant)?);
-        }
-        Some(Literals { replace, table, columns, rows, after_first_row, rest: reader.rest })
-    }
-}
-
-/// What is still to be read.
-struct Reader<'a> {
-    rest: Lexemes<'a>,
-}
-
-impl<'a> Reader<'a> {
-    fn takes_if(&mut self, is_it: impl FnOnce(Lexeme<'a>) -> bool) -> bool {
-        let mut rest = self.rest;
-        let taken = rest.next().is_some_and(is_it);
-        if taken {
-            self.rest = rest;
-        }
-        taken
-    }
-
-    fn takes(&mut self, symbol: u8) -> bool {
-        self.takes_if(|next| next == Lexeme::Symbol(symbol))
-    }
-
-    fn takes_word(&mut self, word: &str) -> bool {
-        self.takes_if(|next| next.is(word))
-    }
-
-    /// What follows an opening parenthesis, up to the closing one.
-    fn list<T>(&mut self, element: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
-        let mut list = vec![element(self)?];
-        while self.takes(b',') {
-            list.push(element(self)?);
-        }
-        self.takes(b')').then_some(list)
-    }
-
-    /// A name that the parser takes for nothing else.
-    fn name(&mut self) -> Option<Word<'a>> {
-        const OTHERS: [&str; 9] = ["DEFAULT", "DIRECTORY", "FROM", "FUNCTION", "LOCAL", "SELECT", "TABLE", "VALUES", "WITH"];
-        match self.rest.next()? {
-            Lexeme::Name(value) => Some(Word { value, quoted: true }),
-            Lexeme::Word(value) if !OTHERS.iter().any(|other| value.eq_ignore_ascii_case(other)) => {
-                Some(Word { value, quoted: false })
-            }
-            _ => None,
-        }
-    }
-
-    fn constant(&mut self) -> Option<Constant<'a>> {
-        match self.rest.next()? {
-            Lexeme::Text(text, doubled) => Some(Constant::Text(text, doubled)),
-            Lexeme::Bytes(digits) => Some(Constant::Bytes(digits)),
-            Lexeme::Number(digits) => Some(Constant::Number(digits, false)),
-            Lexeme::Symbol(b'-') => match self.rest.next()? {
-                Lexeme::Number(digits) => Some(Constant::Number(digits, true)),
-                _ => None,
-            },
-            Lexeme::Symbol(b'(') => {
-                let negative = self.takes(b'-');
-                let Lexeme::Number(digits) = self.rest.next()? else { return None };
-                self.takes(b')').then_some(Constant::Number(digits, negative))
-            }
-            word @ Lexeme::Word(_) => self.word(word),
-            _ => None,
-        }
-    }
-
-    fn word(&mut self, word: Lexeme<'a>) -> Option<Constant<'a>> {
-        let plain = [("NULL", Constant::Null), ("TRUE", Constant::Bool(true)), ("FALSE", Constant::Bool(false))];
-        if let Some((_, constant)) = plain.iter().find(|(name, _)| word.is(name)) {
-            return Some(*constant);
-        }
-        let typed: [(&str, OfText<'a>); 3] =
-            [("DATE", Constant::Date), ("TIMESTAMP", Constant::Timestamp), ("TIME", Constant::Time)];
-        let (_, constant) = typed.iter().find(|(name, _)| word.is(name))?;
-        match self.rest.next()? {
-            Lexeme::Text(text, false) => Some(constant(text)),
-            _ => None,
-        }
-    }
 }
 
 /// Values as a column of a type; `None` if one is not exactly a value of it.

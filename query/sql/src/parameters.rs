@@ -155,7 +155,7 @@ impl Parameters {
         self.record().is_single_use = true;
     }
 
-    /// Notes that the plan decodes the rows of the statement's VALUES list for each execution. This must precede all binding.
+    /// Notes that the plan decodes the rows of the statement's VALUES list for each execution. This must precede the binding of literals.
     pub fn take_cells(&self) {
         let mut record = self.record();
         let Located { shape, locations } = &*record.text;

@@ -3,6 +3,8 @@
 //! A shape is found without the parser's tokenizer, in a fraction of a microsecond. What may not be read so has no literals: its shape is the
 //! whole text. Comments and a final semicolon are not part of a shape, and the sign of a number belongs to its value.
 
+mod rows;
+
 use std::borrow::Cow;
 
 use sqlparser::tokenizer::Location;
@@ -36,7 +38,7 @@ pub struct Shape {
     pub(crate) spellings: Vec<(usize, String)>,
     /// Whether it comes from [`Shape::under`].
     internal: bool,
-    /// How many of the first literals are the cells of a VALUES list that has nothing else. The key has only its first row.
+    /// How many of the first literals are the cells of a VALUES list of constants. The key has only its first row.
     pub(crate) cells: usize,
     /// The text was not taken apart.
     pub(crate) is_whole: bool,
@@ -235,72 +237,6 @@ impl Reader<'_> {
         Some(())
     }
 
-    /// Reads the rows after VALUES if they have only constants, so that their number and their NULLs are not part of the shape.
-    fn values(&mut self) {
-        let start = self.at;
-        let mut rows = Reader { text: self.text, at: start, copied: start, is_insert: false, shape: Shape::default() };
-        let Some(width) = rows.rows() else { return };
-        let key = [&self.shape.key, &self.text[self.copied..start], "(", &String::from(LITERAL).repeat(width), ")"].concat();
-        self.shape =
-            Shape { key, dialect: self.shape.dialect, cells: rows.shape.literals.len(), spellings: vec![], ..rows.shape };
-        (self.at, self.copied) = (rows.at, rows.at);
-    }
-
-    /// Returns the width of the rows.
-    fn rows(&mut self) -> Option<usize> {
-        let mut width = 0;
-        loop {
-            let before = self.shape.literals.len();
-            self.takes(b'(').then(|| self.cell())??;
-            while self.takes(b',') {
-                self.cell()?;
-            }
-            let own = self.shape.literals.len() - before;
-            (self.takes(b')') && (before == 0 || own == width) && self.is_within_limits()).then_some(())?;
-            width = own;
-            if !self.takes(b',') {
-                return Some(width);
-            }
-        }
-    }
-
-    fn blanks(&self) -> usize {
-        self.text.as_bytes()[self.at..].iter().take_while(|byte| matches!(byte, b' ' | b'\t' | b'\n' | b'\r')).count()
-    }
-
-    fn takes(&mut self, symbol: u8) -> bool {
-        let at = self.at + self.blanks();
-        let is_next = self.text.as_bytes().get(at) == Some(&symbol);
-        if is_next {
-            self.at = at + 1;
-        }
-        is_next
-    }
-
-    fn cell(&mut self) -> Option<()> {
-        const WORDS: [(&str, DataType, Value); 3] = [
-            ("NULL", DataType::Null, Value::Null),
-            ("TRUE", DataType::Bool, Value::Bool(true)),
-            ("FALSE", DataType::Bool, Value::Bool(false)),
-        ];
-        self.at += self.blanks();
-        let (start, rest) = (self.at, &self.text.as_bytes()[self.at..]);
-        self.copied = start;
-        self.shape.key.clear();
-        match rest {
-            [b'\'' | b'?' | b'0'..=b'9', ..] | [b'x' | b'X', b'\'', ..] => self.part(rest[0])?,
-            [b'-', b'0'..=b'9', ..] => self.negative_number()?,
-            _ => {
-                let is_next = |word: &str| rest.get(..word.len()).is_some_and(|own| own.eq_ignore_ascii_case(word.as_bytes()));
-                let (word, ty, value) = WORDS.into_iter().find(|(word, ..)| is_next(word))?;
-                self.at += word.len();
-                self.add(Literal { ty, value }, start, start);
-            }
-        }
-        // The sign of `-0` is not part of its value.
-        self.shape.key.starts_with(LITERAL).then_some(())
-    }
-
     /// Adds a literal that began at `start`, and has its token at `place`.
     fn add(&mut self, value: Literal, start: usize, place: usize) {
         self.shape.key.push_str(&self.text[self.copied..start]);
@@ -455,7 +391,17 @@ mod tests {
         let more = Shape::of("INSERT INTO t VALUES(-1.5,null),\n (?, X'00') ON DUPLICATE KEY UPDATE n = 007;");
         assert_eq!((one.key(), one.cells, more.cells), (more.key(), 2, 4));
         assert_eq!(more.without_cells().spellings, [(0, "007".to_owned())]);
-        for rows in ["(1), (now())", "(1), (2, 3)", "(-0)", "(1 + 2)", "(nullif(1, 2))", "('a' 'b')", "()"] {
+        for rows in [
+            "(1), (now())",
+            "(now())",
+            "(1, now()), (2, now(3))",
+            "(1), (2, 3)",
+            "(-0)",
+            "(1 + 2)",
+            "(nullif(1, 2))",
+            "('a' 'b')",
+            "()",
+        ] {
             assert_eq!(Shape::of(&format!("INSERT INTO t VALUES {rows}")).cells, 0, "{rows}");
         }
     }

@@ -94,6 +94,11 @@ impl Lifting {
         }
     }
 
+    /// Notes a parameter that is used outside of any plan.
+    pub(super) fn keep(&self, id: ParameterId) {
+        self.parameters.record().lifted.iter_mut().for_each(|lifted| lifted.is_used |= lifted.id == id);
+    }
+
     /// Completes a plan that reads `scans` tables.
     pub(super) fn finish(self, query: &mut Query, scans: usize) {
         let mut record = self.parameters.record();
@@ -169,7 +174,7 @@ fn is_short(written: &Ast) -> bool {
     walk::expressions(written, count).is_continue()
 }
 
-fn is_temporal(ty: DataType) -> bool {
+pub(super) fn is_temporal(ty: DataType) -> bool {
     matches!(ty, DataType::Date | DataType::Time | DataType::Timestamp | DataType::Instant)
 }
 

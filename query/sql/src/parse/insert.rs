@@ -39,7 +39,7 @@ pub(super) fn in_text(sql: &str, dialect: Dialect) -> Option<(Statement, String)
 
 fn statement_of(found: &Literals<'_>, source: QueryText) -> Option<Statement> {
     let on_duplicate = if found.replace { OnDuplicate::Replace } else { OnDuplicate::Refuse };
-    let table = found.table.folded()?.into_owned();
+    let table = found.table.as_ref()?.folded()?.into_owned();
     let columns = found.columns.iter().map(|column| Some(column.folded()?.into_owned())).collect::<Option<_>>()?;
     Some(Statement::Insert(Insert { on_duplicate, ..plain(table, columns, source) }))
 }

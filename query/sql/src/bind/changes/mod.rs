@@ -8,6 +8,7 @@ mod assignments;
 mod defaults;
 pub(super) mod guard;
 mod insert;
+mod literal_rows;
 mod merge;
 mod on_conflict;
 mod pipeline;
