@@ -66,7 +66,7 @@ impl Queries {
             let values = is_right.then(|| entry.sharing.values_in(literals, &self.view_with(key.settings)))??;
             let rows = match &*entry.body {
                 Body::Write(WritePlan { source: Source::Literals(decoder), .. }) => {
-                    Some(decoder.read(entry.sharing.split(literals).0)?)
+                    Some(decoder.read(entry.sharing.split(literals).0, &values)?)
                 }
                 _ => None,
             };

@@ -101,8 +101,8 @@ fn a_plan_runs_again_with_other_rows_and_values() {
     let Compiled { plan, rows } = compile(writes.queries(), insert).unwrap();
     run(writes, &plan, &[], rows.as_ref(), &cancel).unwrap();
     let Source::Literals(decoder) = &plan.source else { panic!("the rows are literals") };
-    assert!(decoder.read(&[int(1 << 40), string("b")]).is_none());
-    run(writes, &plan, &[], decoder.read(&[int(1), string("b"), int(2), string("c")]).as_ref(), &cancel).unwrap();
+    assert!(decoder.read(&[int(1 << 40), string("b")], &[]).is_none());
+    run(writes, &plan, &[], decoder.read(&[int(1), string("b"), int(2), string("c")], &[]).as_ref(), &cancel).unwrap();
     assert_eq!(contents(&session), "1:a:8:2 2:c:7:4");
     assert_eq!(plan.queries().len(), 3, "the SET list, and the rules of new and updated rows");
 }
