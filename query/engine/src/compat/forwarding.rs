@@ -1,7 +1,9 @@
 //! Below feature level 2, forwards DDL to the leader as text, preceded by the settings and session functions that it depends on.
+//! At any level, it forwards a CREATE TABLE AS whose files only the leader may have.
 //!
 //! The values of session functions travel in user variables. These cannot clash with the client's own, which are inlined.
 
+use stoa_error::FailureKind;
 use stoa_exec::CancelToken;
 use stoa_sql::internal::{calls_session_function, session_functions};
 use stoa_sql::{Catalog, Source, Statement, constant_sql, quote_identifier};
@@ -12,14 +14,17 @@ use crate::ddl::variables::{reparsed, stores_session_function};
 use crate::ddl::{Ddl, create};
 use crate::names::temporary::hidden;
 use crate::visible;
-use crate::{Outcome, Result};
+use crate::{ClusterStore, Error, Outcome, Result};
+
+type Forwarded = Option<(Outcome, Option<u64>)>;
 
 impl Ddl<'_> {
     /// The text of a statement with the internal names of temporary tables, which `resolved` has.
     pub(crate) fn with_internal_names(&self, written: &Statement, resolved: &Statement, text: &str) -> Result<String> {
         let names = |statement: &Statement| statement.clone().names_mut().into_iter().map(std::mem::take).collect::<Vec<_>>();
+        let may_forward = self.writes.store().text_forwarder().is_some() || self.may_read_leader_files(written);
         match written {
-            _ if self.writes.store().text_forwarder().is_none() => Ok(text.to_owned()),
+            _ if !may_forward => Ok(text.to_owned()),
             Statement::DropTemporaryTable { .. } => Ok(drop_text(&names(resolved))),
             _ => Ok(stoa_sql::rename_tables(text, &names(written).into_iter().zip(names(resolved)).collect::<Vec<_>>())?),
         }
@@ -56,16 +61,36 @@ impl Ddl<'_> {
     }
 
     /// Has the leader of a cluster run DDL, and returns its outcome and the number of changed rows; `None` if it runs here.
-    ///
-    /// The leader does not have this session. So the query of CREATE TABLE AS gets a WITH for the temporary tables and views that it names,
-    /// and in a transaction the leader only creates the table, which is filled here.
-    pub(crate) fn forward_as_text(
+    pub(crate) fn forward_as_text(&self, statement: &Statement, text: &str, cancel: &CancelToken) -> Result<Forwarded> {
+        self.writes.store().text_forwarder().map_or(Ok(None), |leader| self.forward(leader.0, statement, text, cancel))
+    }
+
+    /// As [`Ddl::forward_as_text`], for a statement that has failed here. Earlier releases read the files of CREATE TABLE AS on the
+    /// leader, so programs may have put them only there.
+    pub(crate) fn forward_for_files(
         &self,
+        error: &Error,
         statement: &Statement,
         text: &str,
         cancel: &CancelToken,
-    ) -> Result<Option<(Outcome, Option<u64>)>> {
-        let Some(cluster) = self.writes.store().text_forwarder().map(|forwarder| forwarder.0) else { return Ok(None) };
+    ) -> Result<Forwarded> {
+        let cluster = self.writes.store().deployment();
+        let lacks_files = matches!(error.kind(), FailureKind::User | FailureKind::Denied)
+            && self.may_read_leader_files(statement)
+            && !cluster.is_leader()
+            && self.writes.queries().with_file_tables(statement).is_err();
+        if lacks_files { self.forward(cluster, statement, text, cancel) } else { Ok(None) }
+    }
+
+    fn may_read_leader_files(&self, statement: &Statement) -> bool {
+        matches!(statement, Statement::CreateTableAs { .. })
+            && self.writes.store().deployment().has_other_coordinators()
+            && matches!(stoa_sql::file_tables(statement, &self.writes.queries().view()), Ok(Some((_, files))) if !files.is_empty())
+    }
+
+    /// The leader does not have this session. So the query of CREATE TABLE AS gets a WITH for the temporary tables and views that it names,
+    /// and in a transaction the leader only creates the table, which is filled here.
+    fn forward(&self, cluster: &dyn ClusterStore, statement: &Statement, text: &str, cancel: &CancelToken) -> Result<Forwarded> {
         let forward = |text: &str| {
             let mut warnings = vec![];
             let forwarded = cluster.forward_with_warnings(&self.with_own_settings(statement, text)?, cancel, &mut warnings);

@@ -107,11 +107,15 @@ impl Dispatcher {
                 None => self.execute(statement, cancel, progress, out),
             };
         }
-        if let Some((outcome, changed)) = self.ddl().forward_as_text(statement, text, cancel)? {
-            self.cx().diagnostics.set_affected_rows(changed);
-            return out.send(outcome);
-        }
-        self.run_ddl(statement, cancel, |session| session.execute(statement, cancel, progress, out))
+        let (outcome, changed) = match self.ddl().forward_as_text(statement, text, cancel)? {
+            Some(forwarded) => forwarded,
+            None => match self.run_ddl(statement, cancel, |session| session.execute(statement, cancel, progress, out)) {
+                Ok(()) => return Ok(()),
+                Err(error) => self.ddl().forward_for_files(&error, statement, text, cancel)?.ok_or(error)?,
+            },
+        };
+        self.cx().diagnostics.set_affected_rows(changed);
+        out.send(outcome)
     }
 
     /// Runs a statement on the store that can change the catalog.
