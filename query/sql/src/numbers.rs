@@ -47,7 +47,7 @@ impl Statement {
         self.numbered(true, number)
     }
 
-    /// As [`Statement::with_numbers`], but leaves the `last_insert_id()` of queries and DML to the binder, which makes it a parameter.
+    /// As [`Statement::with_numbers`], but leaves `last_insert_id()` to the binder, which makes it a parameter.
     ///
     /// # Errors
     /// Those of `number`.
@@ -56,8 +56,7 @@ impl Statement {
         &self,
         number: &mut dyn FnMut(&NumberCall) -> Result<i64, E>,
     ) -> Result<Option<Statement>, E> {
-        use Statement::{Delete, Insert, Merge, Query, Update};
-        self.numbered(!matches!(self, Query(_) | Insert(_) | Update(_) | Delete(_) | Merge(_)), number)
+        self.numbered(false, number)
     }
 
     fn numbered<E: From<SqlError>>(

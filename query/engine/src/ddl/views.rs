@@ -18,9 +18,11 @@ pub(crate) fn create_view(writes: &Writes, name: &str, query: &QueryText, or_rep
     let was_invoker = || writes.store().view(name).is_some_and(|text| StoredSql::decode(&text).as_invoker);
     query.view_security.as_invoker.get_or_insert_with(was_invoker);
     let text = stoa_sql::view_text(&query, &writes.queries().view(), elsewhere)?;
-    let _exclusive = SchemaTransaction::begin(writes.store(), &[name], &writes.cx().cancel_token())?;
+    let exclusive = SchemaTransaction::begin(writes.store(), &[name], &writes.cx().cancel_token())?;
     if or_replace {
         materialized_views::check_ordinary(writes.store(), name, "CREATE OR REPLACE")?;
+    } else {
+        exclusive.check_free(name)?;
     }
     writes.store().create_view(name, &text, or_replace)?;
     warn_of_definer(writes, &query);
