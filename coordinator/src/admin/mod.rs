@@ -24,7 +24,7 @@ pub(crate) mod stale_reference;
 mod steps;
 mod table_index;
 mod table_locks;
-mod users;
+pub(crate) mod users;
 mod warnings;
 
 use std::collections::{HashMap, HashSet};

@@ -91,13 +91,18 @@ fn granted(grant: &Grant, database: &str) -> Result<(BTreeSet<Privilege>, Scope)
     if grant.privileges.is_empty() {
         return Ok((Privilege::all_on(&scope), scope));
     }
+    Ok((named_privileges(grant)?, scope))
+}
+
+/// The privileges that a GRANT or REVOKE lists.
+pub(crate) fn named_privileges(grant: &Grant) -> Result<BTreeSet<Privilege>> {
     let privilege = |name: &String| {
         Privilege::parse(name).ok_or_else(|| {
             let all: Vec<String> = Privilege::ALL.iter().map(ToString::to_string).collect();
             Error::Invalid(format!("unknown privilege {name}: valid privileges are ALL, {}", all.join(", ")))
         })
     };
-    Ok((grant.privileges.iter().map(privilege).collect::<Result<_>>()?, scope))
+    grant.privileges.iter().map(privilege).collect()
 }
 
 fn show_grants(catalog: &Catalog, name: &str) -> Result<Outcome> {

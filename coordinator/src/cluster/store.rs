@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stoa_admin::{AdminCommand, ResourcePools};
+use stoa_admin::{AdminCommand, ResourcePools, UserCommand};
 use stoa_catalog::{Command, Definition, Privilege, Scope};
 use stoa_columnstore::{AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableState, encode_definition};
 use stoa_engine::internal::{Account, PlanTarget};
@@ -25,6 +25,7 @@ use super::ddl::LeaderLease;
 use super::elsewhere::plain;
 use super::transaction::ClusterTransaction;
 use crate::admin::TableClass;
+use crate::admin::users::named_privileges;
 
 /// The statistics of the tables that a session sees.
 struct Statistics<'a>(&'a Cluster);
@@ -360,6 +361,10 @@ impl Store for Cluster {
     }
 
     fn forward_command(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Option<Outcome>> {
+        // The text keeps only the letters of a privilege, which could make an unknown one valid.
+        if let AdminCommand::User(UserCommand::Grant(grant) | UserCommand::Revoke(grant)) = command {
+            named_privileges(grant)?;
+        }
         let before = self.shared.admin.catalog();
         match self.forward(&command.sql(), cancel) {
             Err(error) if error.is_retryable() => self.shared.admin.completed_removal(command, &before).ok_or(error).map(Some),

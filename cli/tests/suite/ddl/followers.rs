@@ -133,6 +133,7 @@ fn revoked_privileges_stop_ddl_on_every_coordinator() {
         let error = three.run(first, "ada", sql).unwrap_err();
         assert!(error.contains("permission denied"), "{sql}: {error}");
     }
+    assert!(three.run(first, "root", "GRANT DROP_2 ON t TO ada").unwrap_err().contains("unknown privilege"));
     // The statement passes its check, and then waits for the name.
     three.ok(second, "GRANT DROP ON t TO ada");
     let mut holder = three.begin("t", &alter(600));
