@@ -137,7 +137,7 @@ impl Catalog for WithFiles<'_> {
     }
 
     fn timestamp(&self) -> Option<i64> {
-        self.queries.recording.as_ref().map(|recording| recording.now).or_else(|| self.queries.cx().variables.timestamp())
+        self.queries.now.or_else(|| self.queries.cx().variables.timestamp())
     }
 
     fn last_insert_id(&self) -> Option<i64> {

@@ -22,8 +22,6 @@ use crate::{Error, Result};
 /// What compiling one statement has used.
 pub(crate) struct Recording {
     pub parameters: Parameters,
-    /// The time of the statement, for all of its parts.
-    pub now: i64,
     pub notes: Mutex<Notes>,
 }
 
@@ -68,7 +66,8 @@ impl Queries {
 
     /// Compiles a statement with `compile`, which may be called more than once.
     pub(crate) fn compile(&self, statement: &Statement, compile: &Compile<'_>) -> Result<Invocation> {
-        let once = || compile(self).map(|(body, rows)| Invocation { body: Arc::new(body), values: vec![], rows });
+        let once =
+            || compile(&self.at_current_time()).map(|(body, rows)| Invocation { body: Arc::new(body), values: vec![], rows });
         let Some((key, parameters)) = statement.shape().and_then(|(shape, own)| Some((self.cache_key(shape)?, own))) else {
             return once();
         };
@@ -91,11 +90,14 @@ impl Queries {
         Ok(invocation)
     }
 
-    fn attempt(&self, parameters: Parameters, compile: &Compile<'_>) -> Result<Attempt> {
+    fn at_current_time(&self) -> Queries {
         let clock = || UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as i64;
-        let now = self.cx().variables.timestamp().unwrap_or_else(clock);
-        let recording = Arc::new(Recording { parameters, now, notes: Mutex::default() });
-        let (body, rows) = compile(&Queries { recording: Some(recording.clone()), ..self.clone() })?;
+        Queries { now: Some(self.cx().variables.timestamp().unwrap_or_else(clock)), ..self.clone() }
+    }
+
+    fn attempt(&self, parameters: Parameters, compile: &Compile<'_>) -> Result<Attempt> {
+        let recording = Arc::new(Recording { parameters, notes: Mutex::default() });
+        let (body, rows) = compile(&Queries { recording: Some(recording.clone()), ..self.at_current_time() })?;
         let invocation = Invocation { body: Arc::new(body), values: recording.parameters.values(), rows };
         let notes = std::mem::take(&mut *recording.notes.lock());
         Ok(Attempt { invocation, notes, sharing: recording.parameters.sharing() })

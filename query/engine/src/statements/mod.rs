@@ -44,11 +44,13 @@ pub(crate) struct Queries {
     pub keeps_result_types: bool,
     /// Present in the copy that compiles a statement for the cache.
     recording: Option<Arc<Recording>>,
+    /// The time of the statement that is being compiled, for all of its parts.
+    now: Option<i64>,
 }
 
 impl Queries {
     pub fn new(transactions: Transactions) -> Queries {
-        Queries { transactions, keeps_result_types: false, recording: None }
+        Queries { transactions, keeps_result_types: false, recording: None, now: None }
     }
 
     pub fn transactions(&self) -> &Transactions {
