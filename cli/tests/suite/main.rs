@@ -80,6 +80,7 @@ mod pipeline_columns;
 mod pipeline_files;
 mod pipes;
 mod place;
+mod plan_sharing;
 mod ports;
 mod prepared;
 mod process;

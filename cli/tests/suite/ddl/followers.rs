@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 use stoa_testing::wait_until;
 
 use crate::coordinators::leader;
-use crate::nodes::{Cluster, succeeded};
+use crate::nodes::{Cluster, Node, succeeded};
 
 struct Three {
     cluster: Cluster,
@@ -145,4 +145,53 @@ fn revoked_privileges_stop_ddl_on_every_coordinator() {
     let error = finish(dropping).unwrap_err();
     assert!(error.contains("may not use DROP"), "{error}");
     assert_eq!(three.ok(second, "INSERT INTO t VALUES (2); SELECT sum(x) AS s FROM t"), "s 3");
+}
+
+#[test]
+fn the_leader_reads_the_files_that_a_follower_lacks() {
+    let files = tempfile::tempdir().unwrap();
+    std::fs::write(files.path().join("in.csv"), "x\n1\n2\n").unwrap();
+    let cluster = Cluster::start_with(1, 1, &[("STOA_FILES", files.path().to_str().unwrap())]);
+    let data = format!("{}/follower", cluster.dir());
+    let args = ["coordinator", "--data", &data, "--listen", "127.0.0.1:0", "--join", &cluster.address(0)];
+    let follower = Node::start(&cluster, &args, &cluster.path().join("follower.log"));
+    let run = |sql| succeeded(&cluster.command_at(&follower.address, &["sql", "--format", "csv", "-c", sql]).output().unwrap());
+    let sql = "CREATE TABLE c AS FROM 'in.csv'; CREATE TEMPORARY TABLE u AS FROM 'in.csv'; SELECT count(*) AS n FROM c, u";
+    assert_eq!(run(sql).unwrap(), "n\n4\n");
+    assert!(run("FROM 'in.csv'").is_err());
+    assert!(run("CREATE TABLE d AS FROM 'none.csv'").unwrap_err().contains("none.csv"));
+}
+
+#[test]
+fn temporary_tables_of_a_failed_coordinator_are_dropped() {
+    let cluster = Cluster::with(3, 1);
+    let first = leader(&cluster, &cluster.address(0));
+    let [restarted, removed] = [1, 2].map(|step| (first + step) % 3);
+    let command = |at, sql: &str| cluster.command_at(&cluster.address(at), &["sql", "--format", "csv", "-c", sql]);
+    let run = |sql: &str| succeeded(&command(first, sql).output().unwrap());
+    let clients = [first, restarted, removed].map(|at| {
+        let sql =
+            format!("/* dialect: mysql */ CREATE TEMPORARY TABLE of{at} (id INT AUTO_INCREMENT PRIMARY KEY); SELECT sleep(600)");
+        command(at, &sql).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
+    });
+    let pools = stoa_rpc::LeafPool::new(stoa_rpc::Io::start("test-io").unwrap(), stoa_rpc::Security::new(cluster.secret()));
+    let leaf = pools.leaf(&cluster.address(3)).unwrap();
+    let stored = || {
+        let all = leaf.merge_status("stoa").unwrap();
+        [first, restarted, removed].map(|at| all.iter().any(|one| one.table.starts_with(&format!("of{at}"))))
+    };
+    // Staged tables have a second tag.
+    let are_published = || leaf.merge_status("stoa").unwrap().iter().all(|one| one.table.matches('\u{1}').count() == 1);
+    wait_until("the tables exist", || stored() == [true; 3] && are_published());
+    let [alive, of_restarted, of_removed] = clients;
+    let end = |mut client: Child| client.kill().and_then(|()| client.wait()).unwrap();
+    cluster.signal(restarted, "KILL");
+    end(of_restarted);
+    cluster.start_again();
+    wait_until("the coordinator drops its table", || stored() == [true, false, true]);
+    cluster.signal(removed, "KILL");
+    end(of_removed);
+    run(&format!("REMOVE AGGREGATOR '{}'", cluster.address(removed))).unwrap();
+    wait_until("the leader drops the table", || stored() == [true, false, false]);
+    end(alive);
 }

@@ -1,0 +1,79 @@
+//! Statements that differ only in values share a plan, and have the results that their own plans would.
+
+use stoa_engine::Session;
+use stoa_error::Cause;
+
+use crate::ddl::{embedded_and_on_leaves, ok, run};
+
+const MYSQL: &str = "/* dialect: mysql */";
+
+/// Runs a statement with each value in place of `#`. Returns all rows, and the number of compilations.
+fn each(session: &Session, template: &str, values: &[&str]) -> (String, u64) {
+    let before = session.store().plans().compilations();
+    let rows: Vec<_> = values.iter().flat_map(|value| ok(session, &template.replace('#', value))).collect();
+    (rows.join(" "), session.store().plans().compilations() - before)
+}
+
+#[test]
+fn like_patterns() {
+    embedded_and_on_leaves(|session| {
+        ok(session, "CREATE TABLE t (s TEXT PRIMARY KEY, c TEXT COLLATE utf8mb4_general_ci)");
+        ok(session, "INSERT INTO t VALUES ('ab', 'ab'), ('Ac', 'Ac'), ('b', 'b')");
+        let patterns = ["a%", "A_", "B%", "%b", "%C"];
+        assert_eq!(each(session, "SELECT count(*) FROM t WHERE s LIKE '#'", &patterns), ("1 1 0 2 0".into(), 2));
+        assert_eq!(each(session, &format!("{MYSQL}SELECT count(*) FROM t WHERE c LIKE '#'"), &patterns), ("2 2 1 2 1".into(), 2));
+        assert_eq!(each(session, "SELECT count(*) FROM t JOIN t u USING (c) WHERE t.s LIKE '#'", &patterns).1, 5);
+        ok(session, "SET sql_safe_updates = ON");
+        assert_eq!(each(session, "DELETE FROM t WHERE s LIKE '#' RETURNING s", &["x%", "A%"]), ("Ac".into(), 1));
+        assert_eq!(run(session, "DELETE FROM t WHERE s LIKE '%b' RETURNING s").unwrap_err().cause(), Cause::UnsafeUpdate);
+    });
+}
+
+#[test]
+fn assigned_values() {
+    embedded_and_on_leaves(|session| {
+        ok(session, "CREATE TABLE t (s TEXT, b BLOB, n INT, flag BOOL); INSERT INTO t (n) VALUES (0)");
+        let update = |list: &str, values: &[&str]| each(session, &format!("{MYSQL}UPDATE t SET {list}"), values);
+        assert_eq!(update("b = X'#' RETURNING hex(b)", &["31", "00FF"]), ("31 00FF".into(), 1));
+        assert_eq!(update("n = X'#' RETURNING n", &["31", "10"]), ("1 16".into(), 2));
+        assert_eq!(update("flag = '#' RETURNING flag", &["1", "\0", "\x01"]).0, "true false true");
+        assert_eq!(
+            update("s = '#' RETURNING length(s)", &[&"a".repeat(70_000), &"b".repeat(20_000), "c"]),
+            ("70000 20000 1".into(), 1)
+        );
+    });
+}
+
+#[test]
+fn targets_in_the_default_schema() {
+    embedded_and_on_leaves(|session| {
+        ok(session, "CREATE TABLE t (n INT)");
+        let insert = |values: &[&str]| each(session, "INSERT INTO public.t VALUES #", values).1;
+        assert_eq!(insert(&["(1)", "(2), (NULL)"]), 1);
+        assert_eq!(each(session, "DELETE FROM public.t WHERE n = # RETURNING n", &["1", "2"]), ("1 2".into(), 1));
+        for change in [
+            "CREATE TEMPORARY TABLE u (n INT)",
+            "CREATE TEMPORARY TABLE t (n INT)",
+            "DROP TABLE t, u",
+            "CREATE DATABASE public; CREATE TABLE public.t (n INT)",
+        ] {
+            ok(session, change);
+            insert(&["(1)"]);
+        }
+        assert_eq!(ok(session, "SELECT sum(n) FROM t; SELECT sum(n) FROM public.t"), ["3", "1"]);
+    });
+}
+
+#[test]
+fn rows_with_the_current_time() {
+    embedded_and_on_leaves(|session| {
+        ok(session, "CREATE TABLE t (a TIMESTAMP, n INT, z TIMESTAMPTZ, b TIMESTAMP DEFAULT now()); SET TIME ZONE 'Asia/Tokyo'");
+        let rows = [1, 2, 300].map(|rows| vec!["(NOW(6), 1, current_timestamp(6))"; rows].join(", "));
+        let insert =
+            |verb: &str| each(session, &format!("{verb} INTO t (a, n, z) VALUES #"), &rows.each_ref().map(String::as_str)).1;
+        assert_eq!([insert("INSERT"), insert(&format!("{MYSQL}INSERT IGNORE"))], [1, 1]);
+        ok(session, "SET plan_cache = OFF");
+        insert("INSERT");
+        assert_eq!(ok(session, "SELECT count(DISTINCT a), sum(n) FROM t WHERE a = b AND a = z"), ["9,909"]);
+    });
+}
