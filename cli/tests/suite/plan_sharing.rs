@@ -35,7 +35,7 @@ fn assigned_values() {
         ok(session, "CREATE TABLE t (s TEXT, b BLOB, n INT, flag BOOL); INSERT INTO t (n) VALUES (0)");
         let update = |list: &str, values: &[&str]| each(session, &format!("{MYSQL}UPDATE t SET {list}"), values);
         assert_eq!(update("b = X'#' RETURNING hex(b)", &["31", "00FF"]), ("31 00FF".into(), 1));
-        assert_eq!(update("n = X'#' RETURNING n", &["31", "10"]), ("1 16".into(), 2));
+        assert_eq!(update("n = X'#' RETURNING n", &["01", "10"]), ("1 16".into(), 2));
         assert_eq!(update("flag = '#' RETURNING flag", &["1", "\0", "\x01"]).0, "true false true");
         assert_eq!(
             update("s = '#' RETURNING length(s)", &[&"a".repeat(70_000), &"b".repeat(20_000), "c"]),
