@@ -116,10 +116,16 @@ impl RowQuery {
         selection: RowSelection,
         output: &[usize],
     ) -> Result<(Query, bool), SqlError> {
-        self.bind_with(table, &OneTable { table: None, session, values: &[], parameters: None }, selection, output)
+        self.bind_with(
+            table,
+            &OneTable { table: None, session, values: &[], parameters: None },
+            self.timestamp,
+            selection,
+            output,
+        )
     }
 
-    /// As [`RowQuery::bind`], with the session functions of a catalog.
+    /// As [`RowQuery::bind`], with the time and the session functions of a catalog.
     ///
     /// # Errors
     /// As [`RowQuery::bind`].
@@ -133,14 +139,16 @@ impl RowQuery {
     ) -> Result<(Query, bool), SqlError> {
         let values = session_functions().map(|(_, variable)| catalog.variable(&variable).map(|value| (variable, value)));
         let values = values.collect::<Result<Vec<_>, _>>()?;
+        let now = self.timestamp.or_else(|| catalog.timestamp());
         let catalog = OneTable { table: None, session: &catalog.session(), values: &values, parameters: catalog.parameters() };
-        self.bind_with(table, &catalog, selection, output)
+        self.bind_with(table, &catalog, now, selection, output)
     }
 
     fn bind_with(
         &self,
         table: &TableInfo,
         catalog: &OneTable<'_>,
+        now: Option<i64>,
         selection: RowSelection,
         output: &[usize],
     ) -> Result<(Query, bool), SqlError> {
@@ -148,7 +156,7 @@ impl RowQuery {
         let tokens = tokens.collect::<Result<Vec<_>, _>>()?;
         let deepest = tokens.iter().find(|tokens| !token::is_shallow(tokens));
         over_table(table, catalog, deepest.map_or(&[], Vec::as_slice), |mut binder, Relation { mut plan, columns: mut slots }| {
-            if let Some(now) = self.timestamp {
+            if let Some(now) = now {
                 binder.settings.set_now(now);
             }
             // Values share a projection until one reads another.
