@@ -27,11 +27,11 @@ pub fn deciding_parameters(query: &Query, statistics: &dyn StatisticsSource) -> 
     }
     let mut found = vec![];
     let mut visit = |expr: &Expr| {
-        if let Expr::Binary { left, right, .. } = expr
-            && let Expr::Parameter(id, _) = **right
-            && left.columns().iter().any(|column| tested.contains(column))
+        if matches!(expr, Expr::Binary { .. } | Expr::InList { .. } | Expr::Like { .. })
+            && let [input, values @ ..] = &expr.children()[..]
+            && input.columns().iter().any(|column| tested.contains(column))
         {
-            found.push(id);
+            found.extend(values.iter().filter_map(|value| if let Expr::Parameter(id, _) = **value { Some(id) } else { None }));
         }
     };
     for plan in query.plans() {
