@@ -5,19 +5,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::OnceLock;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use parking_lot::Mutex;
-
-/// A holder that is silent for this long loses its snapshots, unless the node has set another lease.
-const LEASE: Duration = Duration::from_secs(30);
+use stoa_replication::internal::Periods;
 
 /// The holds on the data directories that share a [`crate::Clock`].
 #[derive(Default)]
 pub struct SnapshotHolds {
     holders: Mutex<BTreeMap<u64, Holder>>,
-    lease: OnceLock<Duration>,
 }
 
 struct Holder {
@@ -30,12 +26,6 @@ struct Holder {
 }
 
 impl SnapshotHolds {
-    /// Sets how long a holder may be silent. Only the first call has an effect.
-    #[doc(hidden)]
-    pub fn set_lease(&self, lease: Duration) {
-        self.lease.get_or_init(|| lease);
-    }
-
     /// Holds a snapshot that will be at or after a timestamp, until a report accounts for it.
     pub fn announce(&self, holder: u64, timestamp: u64) {
         self.update(holder, |holder| holder.announced = holder.announced.max(timestamp));
@@ -76,7 +66,7 @@ impl SnapshotHolds {
     }
 
     pub(crate) fn expire(&self, now: Instant) {
-        let lease = self.lease.get().copied().unwrap_or(LEASE);
+        let lease = Periods::current().snapshot_lease;
         self.holders.lock().retain(|_, holder| now < holder.heard + lease);
     }
 }
@@ -97,18 +87,7 @@ mod tests {
         assert_eq!((holds.horizon(), holds.oldest()), (u64::MAX, Some(25)));
         assert!(holds.any_in(&(25..26)) && !holds.any_in(&(0..25)));
         holds.announce(2, 50);
-        holds.expire(Instant::now() + LEASE);
+        holds.expire(Instant::now() + Periods::DEFAULT.snapshot_lease);
         assert_eq!((holds.horizon(), holds.oldest()), (u64::MAX, None));
-    }
-
-    #[test]
-    fn the_lease_can_be_shortened() {
-        let (holds, lease, began) = (SnapshotHolds::default(), LEASE / 5, Instant::now());
-        holds.set_lease(lease);
-        holds.report(1, 30, &[25]);
-        holds.expire(began + lease / 2);
-        assert!(holds.any_in(&(25..26)));
-        holds.expire(Instant::now() + lease);
-        assert!(!holds.any_in(&(25..26)));
     }
 }

@@ -8,7 +8,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use stoa_columnstore::{Clock, Error};
-use stoa_replication::internal::Periods;
 use stoa_rpc::leaf::{Freshness, HoldRequest};
 use stoa_rpc::replication::FeatureLevel;
 use stoa_rpc::{Failure, FailureKind, Result};
@@ -24,7 +23,6 @@ impl ReadClock {
     /// Wraps the clock of the leaf's storage options.
     #[must_use]
     pub fn new(clock: Arc<Clock>) -> ReadClock {
-        clock.holds().set_lease(Periods::current().snapshot_lease);
         ReadClock { clock, synchronized: OnceLock::new() }
     }
 

@@ -16,7 +16,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("base/replication", &[]),
     ("base/scheduler", &[]),
     ("base/types", &[]),
-    ("columnstore", &["kernels", "json", "nested", "types", "schema", "error", "scheduler"]),
+    ("columnstore", &["kernels", "json", "nested", "types", "schema", "error", "replication", "scheduler"]),
     ("query/plan", &["kernels", "types", "schema"]),
     ("query/functions", &["kernels", "json", "nested", "error", "plan"]),
     ("io/files", &["kernels", "schema", "error", "scheduler", "plan", "functions"]),
