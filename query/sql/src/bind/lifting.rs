@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | Compared with a stored column in WHERE or ON | yes | yes |
 //! | Listed after IN in the same places | yes | dates and times |
+//! | A LIKE pattern with text and wildcards, in the same places | yes | no |
 //! | Assigned by SET, alone or as an operand of `+`, `-` or `*` | yes | yes |
 //! | A cell of the VALUES of an INSERT | yes | yes |
 //! | A column of the statement's result, or a default | no | yes |
@@ -20,15 +21,14 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::{Location, Span};
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, ParameterId, Query, Value};
 
-use super::conversion::{constant, constant_mut, own_prefixes, prefixed_literal};
+use super::conversion::{constant, constant_mut, own_prefixes, pattern_has_prefix, prefixed_literal};
 use super::scope::Clause;
-use super::{Conversions, Expressions, Lifter, Sharing, zones};
+use super::{Conversions, Expressions, Lifter, numbered, zones};
 use crate::dialect::SqlMode;
 use crate::parameters::{Conversion, FIRST, Input, Lifted, Located, Operand, Parameters, Read, Record, Usage};
-use crate::{Shape, walk};
+use crate::shape::MAX_LITERALS;
+use crate::walk;
 
-/// A text with more literals is seldom repeated.
-const MAX_LITERALS: usize = 256;
 /// The most parts of an expression that is bound again for each execution.
 const MAX_PARTS: usize = 32;
 /// The digits of a DECIMAL that 64 bits hold.
@@ -39,8 +39,8 @@ pub(super) struct Lifting {
     parameters: Parameters,
     /// Whether the positions of its syntax are those of the statement's text.
     has_literals: bool,
-    /// A value of SET is being bound, outside of its subqueries.
-    is_assigning: bool,
+    /// The type of the column while a value of SET is being bound, outside of its subqueries.
+    assigned: Option<DataType>,
     /// The items of an IN list are being lifted.
     is_listing: bool,
     /// The statement compares the first column of a unique key with a parameter.
@@ -56,20 +56,12 @@ impl Lifting {
         Lifting {
             parameters: parameters.clone(),
             has_literals: false,
-            is_assigning: false,
+            assigned: None,
             is_listing: false,
             selects_key: false,
             outputs: vec![],
             times: vec![],
         }
-    }
-
-    /// For the literals of a text only.
-    pub(super) fn new(shape: &Shape, text: &str) -> Option<Lifting> {
-        let located = Located { shape: shape.clone(), locations: shape.locations(text) };
-        let mut lifting = Lifting::of(&Parameters::new(Arc::new(located)));
-        lifting.begin_text(false);
-        lifting.has_literals.then_some(lifting)
     }
 
     /// Notes that the binder reads the statement's own text.
@@ -79,10 +71,6 @@ impl Lifting {
         self.has_literals = locations.len() <= MAX_LITERALS && locations.len() == shape.literals.len();
         // Queries are repeated with the same values, but a long INSERT is not.
         record.is_single_use |= changes_rows && !self.has_literals;
-    }
-
-    pub(super) fn parameters(&self) -> Parameters {
-        self.parameters.clone()
     }
 
     /// Notes the query whose columns are the result.
@@ -106,21 +94,21 @@ impl Lifting {
         }
     }
 
+    /// Notes a parameter that is used outside of any plan.
+    pub(super) fn keep(&self, id: ParameterId) {
+        self.parameters.record().lifted.iter_mut().for_each(|lifted| lifted.is_used |= lifted.id == id);
+    }
+
     /// Completes a plan that reads `scans` tables.
     pub(super) fn finish(self, query: &mut Query, scans: usize) {
         let mut record = self.parameters.record();
         record.left_over.extend(self.times.into_iter().map(|(_, span, written)| (span, written)));
-        // The order of joins depends on the estimates for ranges, unless a key decides it.
+        // The order of joins depends on the estimates for ranges and patterns, unless a key decides it.
         if scans > 1 && !self.selects_key {
-            record.pin(|lifted| matches!(lifted.conversion.usage, Usage::Compared(_, op) if op != BinaryOp::Eq));
+            record.pin(|lifted| lifted.conversion.usage.affects_estimates());
         }
         record.inline_fixed(query);
     }
-}
-
-/// The texts that a plan is for, if it was bound with [`Lifting::new`].
-pub(super) fn sharing_of(parameters: Option<Parameters>, shape: &Shape) -> Sharing {
-    parameters.map_or_else(|| Sharing::only(shape), |parameters| parameters.record().sharing())
 }
 
 impl Record {
@@ -186,7 +174,7 @@ fn is_short(written: &Ast) -> bool {
     walk::expressions(written, count).is_continue()
 }
 
-fn is_temporal(ty: DataType) -> bool {
+pub(super) fn is_temporal(ty: DataType) -> bool {
     matches!(ty, DataType::Date | DataType::Time | DataType::Timestamp | DataType::Instant)
 }
 
@@ -199,11 +187,11 @@ impl Conversions<'_> {
 }
 
 impl Expressions<'_, '_> {
-    /// Binds a value of SET, or a subquery, which is not one.
-    pub(super) fn assigning<T>(&mut self, is_assigning: bool, bind: impl FnOnce(&mut Self) -> T) -> T {
-        let outside = self.lifting.as_mut().is_some_and(|lifting| std::mem::replace(&mut lifting.is_assigning, is_assigning));
+    /// Binds a value of SET for a column of a type, or a subquery, which is not one.
+    pub(super) fn assigning<T>(&mut self, column: Option<DataType>, bind: impl FnOnce(&mut Self) -> T) -> T {
+        let outside = self.lifting.as_mut().and_then(|lifting| std::mem::replace(&mut lifting.assigned, column));
         let bound = bind(self);
-        self.lifting.iter_mut().for_each(|lifting| lifting.is_assigning = outside);
+        self.lifting.iter_mut().for_each(|lifting| lifting.assigned = outside);
         bound
     }
 }
@@ -277,11 +265,28 @@ impl Lifter<'_> {
         test
     }
 
+    /// The same for the pattern of `column LIKE pattern`.
+    pub(super) fn lifted_pattern(&mut self, mut test: Expr, column: &Expr, escape: Option<char>, written: &Ast) -> Expr {
+        if let (Expr::Like { pattern, .. }, &Expr::Column(id, column @ (DataType::Utf8 | DataType::Collated(_)))) =
+            (&mut test, column)
+            && self.filters_table(id)
+            && let Some(has_prefix) = pattern_has_prefix(pattern)
+        {
+            self.lift_literal(pattern, written, Usage::Pattern { column, escape, has_prefix }, None);
+        }
+        test
+    }
+
+    /// Whether a column is a stored one in WHERE or ON.
+    fn filters_table(&self, column: ColumnId) -> bool {
+        let in_rows = matches!(self.scopes.last().map(|scope| scope.clause), Some(Clause::Rows("WHERE" | "ON")));
+        in_rows && self.columns.stored.iter().any(|ids| ids.contains(&column.0))
+    }
+
     fn lift_compared(&mut self, left: &Expr, op: BinaryOp, value: &mut Expr, written: &Ast) {
         let column = left.as_collation_key().map_or(left, |(text, _)| text);
         let Some(id) = column.as_column().filter(|_| self.lifting.is_some()) else { return };
-        let in_rows = matches!(self.scopes.last().map(|scope| scope.clause), Some(Clause::Rows("WHERE" | "ON")));
-        let is_stored = in_rows && self.columns.stored.iter().any(|ids| ids.contains(&id.0));
+        let is_stored = self.filters_table(id);
         let usage = Usage::Compared(column.data_type(), op);
         if !(is_stored && self.lift_literal(value, written, usage, None)) && (is_stored || is_temporal(column.data_type())) {
             self.lift_session(value, written, usage);
@@ -344,13 +349,13 @@ impl Lifter<'_> {
     }
 
     fn is_assigned(&self) -> bool {
-        self.lifting.as_ref().is_some_and(|lifting| lifting.is_assigning) && !self.settings.dialect.has(SqlMode::LATIN1)
+        self.lifting.as_ref().is_some_and(|lifting| lifting.assigned.is_some()) && !self.settings.dialect.has(SqlMode::LATIN1)
     }
 
     /// `digits`: the precision to which a shorter DECIMAL is widened.
     fn assigned(&mut self, mut value: Expr, written: &Ast, digits: Option<u8>) -> Expr {
-        // Whether bytes are read as a number or as its digits depends on their value.
-        if value.data_type() == DataType::Binary {
+        let column = self.lifting.as_ref().and_then(|lifting| lifting.assigned);
+        if column.is_some_and(|column| numbered::depends_on_value(value.data_type(), column)) {
             return value;
         }
         if self.lift_literal(&mut value, written, Usage::Value, digits) { value } else { self.session_value(value, written) }
