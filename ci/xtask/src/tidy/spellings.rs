@@ -49,8 +49,7 @@ const CODECS: [Codec; 7] = [
             // These read the messages of other libraries.
             "query/sql/src/redact.rs",
             "io/ingest/src/format/json/framing.rs",
-            // These edit the row of an error from a partition or a transform.
-            "query/engine/src/session/pipelines/located.rs",
+            // This edits the row of an error from a partition.
             "query/engine/src/writes/target.rs",
         ],
     },

@@ -7,14 +7,13 @@ use stoa_columnstore::TableDef;
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::CancelToken;
 use stoa_exec::write::{IdDemand, IdRange, WriteCounts, id_columns};
-use stoa_plan::write::{DistributedWrite, LeafOperator, WriteKind, WriteStep};
+use stoa_plan::write::{DistributedWrite, WriteKind, WriteStep};
 use stoa_plan::{Literal, ParameterId, Query};
 
-use super::compile::{compile_insert, has_leaf_operator, row_rules};
+use super::compile::compile_insert;
 use super::host::SessionHost;
 use super::returning::Returned;
 use super::target::check_same;
-use super::upsert::OnKey;
 use super::{Writes, numbers};
 use crate::transaction::lock_waits::within;
 use crate::write_plan::{LeafPlan, Placement, Returning, Verb, WritePlan};
@@ -23,7 +22,7 @@ use crate::{Error, LeafBatch, Outcome, Result, Rows, Transaction, WriteSession};
 /// One execution of a write operator on the leaves.
 pub(crate) struct LeafWrite {
     pub plan: DistributedWrite,
-    /// The sequence of each column in [`LeafOperator::nextval`].
+    /// The sequence of each column in [`stoa_plan::write::LeafOperator::nextval`].
     sequences: Vec<String>,
     /// It has casts, whose failures older leaves do not locate. The session then runs the statement, and does.
     hides_bad_values: bool,
@@ -60,21 +59,14 @@ impl LeafWrite {
     }
 
     /// The operator for the complete rows of a pipeline's batch. An upsert has a step for each share, which keeps the shares in order.
-    pub fn pipeline(writes: &Writes, def: &TableDef, on_key: Option<&OnKey>, shares: usize) -> Option<LeafWrite> {
-        let on_key = on_key.filter(|_| !def.unique_keys.is_empty());
-        let ids = id_columns(def).map(|ordinal| numbers::rule(writes, def, ordinal)).collect();
-        let assignments = match on_key.and_then(|on_key| on_key.set_list.as_ref()) {
-            Some(set_list) if set_list.needs_session() => return None,
-            Some(set_list) => Some((set_list.query.clone(), row_rules(writes.queries(), def).ok()?)),
-            None => None,
-        };
-        let (kind, bulk) = (on_key.map_or(WriteKind::Insert, OnKey::kind), on_key.is_none());
-        let steps = vec![WriteStep { kind, rules: None, assignments, ids }; if bulk { 1 } else { shares }];
-        has_leaf_operator(writes.store(), def, &steps).then(|| {
-            let operator = LeafOperator { steps, bulk, ..LeafOperator::default() };
-            let plan = DistributedWrite { table: def.name.clone(), operator, inputs: vec![], in_place: false };
-            LeafWrite { plan, sequences: vec![], hides_bad_values: false }
-        })
+    pub fn pipeline(writes: &Writes, plan: &WritePlan, shares: usize) -> Option<LeafWrite> {
+        let mut write = LeafWrite::of(writes, plan, &[])?;
+        let step = write.plan.operator.steps.first()?.clone();
+        if step.kind == WriteKind::Insert {
+            return Some(write.in_bulk());
+        }
+        write.plan.operator.steps.resize(shares, step);
+        Some(write)
     }
 
     /// Runs a plain INSERT as a statement, and returns its number of rows. `None`: nothing has changed, and the session must run it.

@@ -3,13 +3,14 @@
 pub(crate) mod compile;
 pub(crate) mod copy;
 mod direct_sink;
-mod host;
+pub(crate) mod host;
 pub(crate) mod leaf_write;
 #[cfg(test)]
 mod literal_tests;
 pub(crate) mod load;
 pub(crate) mod numbers;
 pub(crate) mod returning;
+pub(crate) mod rules;
 pub(crate) mod run;
 mod safeguards;
 mod sequence_source;
@@ -17,7 +18,6 @@ pub(crate) mod sequences;
 pub(crate) mod stream;
 pub(crate) mod streamed;
 pub(crate) mod target;
-pub(crate) mod upsert;
 
 use std::sync::Arc;
 

@@ -41,16 +41,7 @@ pub(crate) fn pass(writes: &Writes, def: &TableDef, ordinal: usize, ids: &ArrayR
     serve(writes, def, ordinal, &Request { missing: 0, explicit: bounds(ids)? }, cancel).map(drop)
 }
 
-/// New rows with numbers where a column that is numbered has none. Numbers that are given are passed by the sequence.
-pub(crate) fn fill(writes: &Writes, def: &TableDef, rows: &RecordBatch, cancel: &CancelToken) -> Result<RecordBatch> {
-    let mut columns = rows.columns().to_vec();
-    for ordinal in id_columns(def) {
-        columns[ordinal] = filled(writes, def, ordinal, &columns[ordinal], cancel)?;
-    }
-    Ok(RecordBatch::try_new(rows.schema(), columns).map_err(stoa_exec::Error::from)?)
-}
-
-/// The same for one column.
+/// Generates the missing values of an auto-increment column, and advances its sequence past the others.
 pub(super) fn filled(
     writes: &Writes,
     def: &TableDef,
@@ -58,7 +49,7 @@ pub(super) fn filled(
     values: &ArrayRef,
     cancel: &CancelToken,
 ) -> Result<ArrayRef> {
-    let given = IdColumn::new(values, rule(writes, def, ordinal))?;
+    let given = IdColumn::new(values, session_rule(writes, declared_rule(def, ordinal)))?;
     let explicit = if given.demand.largest.is_some() { bounds(values)? } else { None };
     let range = serve(writes, def, ordinal, &Request { missing: given.demand.missing, explicit }, cancel)?;
     if given.demand.missing == 0 && given.demand.largest.is_some() {
@@ -121,12 +112,7 @@ impl WrittenIds {
     }
 }
 
-/// The rule of an auto-increment column for which a statement supplies values.
-pub(crate) fn rule(writes: &Writes, def: &TableDef, ordinal: usize) -> IdRule {
-    session_rule(writes, declared_rule(def, ordinal))
-}
-
-/// The same without NO_AUTO_VALUE_ON_ZERO.
+/// The rule of an auto-increment column for which a statement supplies values, without NO_AUTO_VALUE_ON_ZERO.
 pub(super) fn declared_rule(def: &TableDef, ordinal: usize) -> IdRule {
     if is_auto_increment(def, ordinal) { IdRule::IfNullOrZero } else { IdRule::IfNull }
 }
@@ -137,7 +123,7 @@ pub(super) fn session_rule(writes: &Writes, rule: IdRule) -> IdRule {
 }
 
 /// Advances the sequence of a column past its explicit values, and takes the missing ones.
-pub(crate) fn allocate(
+pub(super) fn allocate(
     writes: &Writes,
     def: &TableDef,
     ordinal: usize,

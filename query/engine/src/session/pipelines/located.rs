@@ -9,18 +9,22 @@ use std::ops::Range;
 use arrow::array::{ArrayRef, RecordBatch, make_comparator};
 use arrow::compute::SortOptions;
 use stoa_columnstore::{TableDef, UniqueKey};
+use stoa_error::internal::{ErrorDetail, Problem};
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::QueryContext;
-use stoa_exec::write::{IdColumn, WriteCounts, value_text};
+use stoa_exec::write::internal::{WriteHost, WriteProgram};
+use stoa_exec::write::{WriteCounts, value_text};
 use stoa_ingest::format::Locate;
 use stoa_ingest::{RejectKind, Rejected, Rejects, Report, RowSink, SkipErrors, SliceReader, Task};
 use stoa_sql::OnDuplicate;
 
 use super::plan::Bound;
-use super::write::{Written, write_counts};
+use super::write::{Written, with_ids, write_counts};
+use crate::write_plan::Verb;
+use crate::writes::Writes;
+use crate::writes::compile::compile_batches;
+use crate::writes::host::SessionHost;
 use crate::writes::target::Target;
-use crate::writes::upsert::OnKey;
-use crate::writes::{Writes, numbers};
 use crate::{Error, Result};
 
 /// Writes a batch. Also returns the number of skipped records that the table refused.
@@ -33,10 +37,11 @@ pub(crate) fn write(
 ) -> Result<(Written, u64)> {
     let reader = SliceReader::in_dialect(task, bound.dialect, target.def, &writes.names().source_access()?, ctx)?;
     let (rejects, counts) = (Rejects::new(&ctx.memory), WriteCounts::default());
-    let is_checked = bound.on_key.is_none() && !target.def.unique_keys.is_empty();
-    let ignore = is_checked.then(|| OnKey::new(writes, &target.def.clone().into(), OnDuplicate::Skip, None)).transpose()?;
-    let ignore = ignore.as_ref();
-    let mut writer = Writer { writes, target, bound, ignore, skip: task.skip, ctx, rejects, counts, refused: 0, failure: None };
+    let is_checked = bound.plan.verb == Verb::Insert(OnDuplicate::Refuse) && !target.def.unique_keys.is_empty();
+    let ignore =
+        is_checked.then(|| compile_batches(writes.queries(), bound.plan.def().clone(), OnDuplicate::Skip, None)).transpose()?;
+    let (ignore, host) = (ignore.as_ref().map(|plan| &*plan.program), SessionHost { writes, def: target.def, values: &[], ctx });
+    let mut writer = Writer { host, target, bound, ignore, skip: task.skip, rejects, counts, refused: 0, failure: None };
     let mut slices = vec![];
     for slice in &task.slices {
         let (before, progress) = (writer.refused, reader.read(slice, writes.store().worker_threads(), &mut writer));
@@ -51,13 +56,12 @@ pub(crate) fn write(
 }
 
 struct Writer<'a, 't> {
-    writes: &'a Writes,
+    host: SessionHost<'a>,
     target: Target<'t>,
     bound: &'a Bound,
     /// Finds the duplicate keys of a plain insert.
-    ignore: Option<&'a OnKey>,
+    ignore: Option<&'a WriteProgram>,
     skip: SkipErrors,
-    ctx: &'a QueryContext,
     rejects: Rejects,
     counts: WriteCounts,
     refused: u64,
@@ -81,9 +85,7 @@ impl RowSink for Writer<'_, '_> {
         if !self.bound.reads_ids {
             return Ok(values);
         }
-        let given = IdColumn::new(&values, numbers::rule(self.writes, self.target.def, ordinal))?;
-        let range = numbers::allocate(self.writes, self.target.def, ordinal, given.demand, &self.ctx.cancel);
-        given.filled(&range.map_err(|error| self.stop(error))?, 0)
+        self.host.fill_ids(ordinal, &values).map_err(|error| self.stop(error))
     }
 }
 
@@ -95,23 +97,30 @@ impl Writer<'_, '_> {
 
     fn write(&mut self, rows: RecordBatch, locate: Locate<'_>) -> Result<()> {
         let (def, bound) = (self.target.def, self.bound);
-        let rows = if bound.reads_ids { rows } else { numbers::fill(self.writes, def, &rows, &self.ctx.cancel)? };
-        match (&bound.on_key, self.ignore) {
-            (Some(on_key), _) if on_key.set_list.is_some() => self.update(on_key, &rows, locate),
-            (Some(on_key), _) => self.upsert(on_key, rows, &mut |_| Ok(())),
-            (None, Some(ignore)) => self.insert_new(ignore, &rows, locate),
-            (None, None) => self.target.transaction.insert(&def.name, &rows).map(|inserted| self.counts.inserted += inserted),
+        let program = &*bound.plan.program;
+        let rows = if bound.reads_ids { rows } else { with_ids(program, &self.host, rows)? };
+        match (bound.plan.verb, self.ignore) {
+            (_, Some(ignore)) => self.insert_new(ignore, &rows, locate),
+            (Verb::Insert(OnDuplicate::Refuse), _) => {
+                self.target.transaction.insert(&def.name, &rows).map(|inserted| self.counts.inserted += inserted)
+            }
+            (Verb::Insert(OnDuplicate::Update), _) => self.update(program, &rows, locate),
+            _ => self.upsert(program, rows, &mut |_| Ok(())),
         }
     }
 
-    fn upsert(&mut self, on_key: &OnKey, rows: RecordBatch, written: &mut dyn FnMut(RecordBatch) -> Result<()>) -> Result<()> {
-        let target = Target { transaction: &mut *self.target.transaction, def: self.target.def };
-        self.counts += write_counts(0, on_key.run(self.writes, target, self.ctx, &mut std::iter::once(Ok(rows)), written)?);
+    fn upsert(
+        &mut self,
+        program: &WriteProgram,
+        rows: RecordBatch,
+        written: &mut dyn FnMut(RecordBatch) -> Result<()>,
+    ) -> Result<()> {
+        self.counts += write_counts(0, program.upsert(0, &mut self.target, &self.host, &mut std::iter::once(Ok(rows)), written)?);
         Ok(())
     }
 
     /// Inserts the rows whose keys are new, and refuses the others.
-    fn insert_new(&mut self, ignore: &OnKey, rows: &RecordBatch, locate: Locate<'_>) -> Result<()> {
+    fn insert_new(&mut self, ignore: &WriteProgram, rows: &RecordBatch, locate: Locate<'_>) -> Result<()> {
         let (def, mut unmatched, mut duplicates) = (self.target.def, 0..rows.num_rows(), vec![]);
         self.upsert(ignore, rows.clone(), &mut |written| {
             Ok(find_skipped(def, rows, &written, &mut unmatched, &mut duplicates)?)
@@ -128,23 +137,23 @@ impl Writer<'_, '_> {
     }
 
     /// Upserts runs of rows in order. Their length halves after a failure and doubles after a success.
-    fn update(&mut self, on_key: &OnKey, rows: &RecordBatch, locate: Locate<'_>) -> Result<()> {
+    fn update(&mut self, program: &WriteProgram, rows: &RecordBatch, locate: Locate<'_>) -> Result<()> {
         let (mut next, mut length) = (0, rows.num_rows());
         while next < rows.num_rows() {
             length = length.min(rows.num_rows() - next);
             self.target.transaction.savepoint();
-            let Err(error) = self.upsert(on_key, rows.slice(next, length), &mut |_| Ok(())) else {
+            let Err(error) = self.upsert(program, rows.slice(next, length), &mut |_| Ok(())) else {
                 (next, length) = (next + length, length * 2);
                 continue;
             };
-            self.ctx.cancel.check()?;
+            self.host.ctx.cancel.check()?;
             let Some(kind) = reject_kind(&error) else { return Err(error) };
             self.target.transaction.undo();
             if length > 1 {
                 length /= 2;
                 continue;
             }
-            let ((origin, bytes), (column, reason)) = (locate(next)?, without_place(self.target.def, &error.to_string()));
+            let ((origin, bytes), (column, reason)) = (locate(next)?, without_place(&error.to_string()));
             self.refuse(Rejected { origin, kind, column, reason: format!("ON DUPLICATE KEY UPDATE: {reason}"), bytes })?;
             next += 1;
         }
@@ -202,10 +211,11 @@ fn reject_kind(error: &Error) -> Option<RejectKind> {
 }
 
 /// The column and the reason in the error of a write of one row.
-fn without_place(def: &TableDef, message: &str) -> (Option<String>, String) {
-    let Some((place, reason)) = message.split_once(", row 1: ").filter(|_| message.starts_with("table '")) else {
+fn without_place(message: &str) -> (Option<String>, String) {
+    let Some(ErrorDetail { place, problem: Problem::Other(reason) }) =
+        ErrorDetail::parse(message).filter(|detail| detail.place.row.is_some())
+    else {
         return (None, message.to_owned());
     };
-    let column = def.columns.iter().find(|column| place.ends_with(&format!(", column '{}'", column.name)));
-    (column.map(|column| column.name.clone()), reason.to_owned())
+    (place.column.map(str::to_owned), reason.to_owned())
 }

@@ -53,7 +53,7 @@ impl OnLeaves {
             return Ok(None);
         }
         let division = self.assignment.lock().divide(&task.slices, leaves);
-        let Some(write) = LeafWrite::pipeline(writes, def, bound.on_key.as_ref(), division.shares.len()) else { return Ok(None) };
+        let Some(write) = LeafWrite::pipeline(writes, &bound.plan, division.shares.len()) else { return Ok(None) };
         let shares = encode_shares(task, bound.dialect, &division, &write.plan.operator, leaves);
         let Ok(shares) = shares.inspect_err(|error| self.pause(def, began, &error.to_string())) else { return Ok(None) };
         let (mut report, mut failure) = (Report::default(), None);

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use stoa_columnstore::TableDef;
 use stoa_ingest::{FieldSpec, FormatSpec, SkipErrors, Slice, SliceReader, Task};
 use stoa_sql::internal::CastDialect;
-use stoa_sql::{OnDuplicate, PipelineDefinition, PipelineField};
+use stoa_sql::{PipelineDefinition, PipelineField};
 
 use super::on_leaves::OnLeaves;
 use super::transform::TransformPlanner;
@@ -14,8 +14,9 @@ use crate::Result;
 use crate::names::view::table_info;
 use crate::pipelines::Pipeline;
 use crate::statements::expressions::is_generated;
+use crate::write_plan::WritePlan;
 use crate::writes::Writes;
-use crate::writes::upsert::OnKey;
+use crate::writes::compile::compile_batches;
 
 /// The plan of a pipeline's batches. It is valid until the pipeline or its table is altered.
 pub(crate) struct BatchPlan {
@@ -31,7 +32,8 @@ pub(crate) struct BatchPlan {
 pub(crate) struct Bound {
     task: Task,
     pub dialect: CastDialect,
-    pub on_key: Option<OnKey>,
+    /// Takes the rows of the task.
+    pub plan: WritePlan,
     /// A generated column or a constraint reads an auto-increment column, which only the session can fill that early.
     pub reads_ids: bool,
     cacheable: bool,
@@ -87,13 +89,11 @@ impl Bound {
             planner.push(column, query)?;
         }
         let planned = planner.finish(bound.filter, &bound.columns)?;
-        let is_upsert = definition.on_duplicate != OnDuplicate::Refuse;
-        let on_key = is_upsert.then(|| OnKey::new(writes, def, definition.on_duplicate, bound.update)).transpose()?;
         let (source, skip) = (pipeline.source_spec(), skipped_errors(definition));
         Ok(Bound {
             task: Task { source, format, transform: planned.spec, skip, slices: vec![], batch_id: 0 },
             dialect: definition.dialect.casts(),
-            on_key: on_key.filter(|_| !def.unique_keys.is_empty()),
+            plan: compile_batches(writes.queries(), def.clone(), definition.on_duplicate, bound.update)?,
             reads_ids: planned.reads_ids,
             cacheable: bound.cacheable && planned.cacheable,
         })

@@ -1,14 +1,14 @@
-//! Plans the transform of a pipeline: its own expressions, then the defaults, generated columns and constraints of its table.
+//! Plans the transform of a pipeline: its own expressions, then the [rules](crate::writes::rules) of its table.
 
-use stoa_columnstore::{Computed, TableDef};
+use stoa_columnstore::TableDef;
 use stoa_error::Cause;
 use stoa_exec::write::{RowProgram, id_columns};
 use stoa_ingest::{CheckSpec, ComputedValue, FormatSpec, TransformSpec};
 use stoa_plan::{DataType, Literal, Query, Value};
 use stoa_sql::{RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
 
-use crate::names::view::table_info;
-use crate::statements::expressions::{self, is_generated};
+use crate::statements::expressions::is_generated;
+use crate::writes::rules::{self, CompleteRow};
 use crate::writes::{Writes, compile};
 use crate::{Error, Result};
 
@@ -33,8 +33,7 @@ pub(crate) struct PlannedTransform {
 
 impl<'a> TransformPlanner<'a> {
     pub fn new(writes: &'a Writes, def: &'a TableDef, format: &'a FormatSpec, now: i64) -> TransformPlanner<'a> {
-        let mut slots =
-            TableInfo { name: stoa_sql::CHANGED.to_owned(), shard_key: vec![], unique_keys: vec![], ..table_info(def) };
+        let mut slots = rules::scanned(def);
         let columns = std::mem::take(&mut slots.columns);
         let mut planner = TransformPlanner { writes, def, format, now, columns, slots, values: vec![], cacheable: true };
         for field in &format.fields {
@@ -80,53 +79,50 @@ impl<'a> TransformPlanner<'a> {
         self.push(column, bound)
     }
 
-    fn bind_default(&mut self, ordinal: usize) -> Result<usize> {
-        let value = if let Some(Computed::Default(text)) = self.def.computed(ordinal) {
-            expressions::default(text, self.def.columns[ordinal].logical_type())
-        } else {
-            let TableColumn { ty, default, .. } = &self.columns[ordinal];
-            let value = default.as_ref().map_or(Ok(Value::Null), |default| stoa_exec::value_at(default, 0));
-            RowValue::Literal(Literal { ty: *ty, value: value.map_err(stoa_exec::Error::from)? })
-        };
+    fn bind_default(&mut self, ordinal: usize, value: RowValue) -> Result<usize> {
         // A default reads no slot, but a scan needs one.
         let mut slots = self.slots.clone();
         slots.columns.truncate(1);
         self.bind_over(&slots, Some(ordinal), value)
     }
 
+    /// The slot of a column before the rules. `given` is the one that the statement supplies.
+    fn source_slot(&mut self, ordinal: usize, given: Option<usize>) -> Result<Option<usize>> {
+        let TableColumn { ty, default, interval, expression, .. } = &self.columns[ordinal];
+        match given {
+            // Parsing and printing an interval validates and normalizes it.
+            Some(slot) if *interval => self.bind(Some(ordinal), RowValue::Slot(slot)).map(Some),
+            None if expression.is_none() && !is_generated(self.def, ordinal) => {
+                let value = default.as_ref().map_or(Ok(Value::Null), |default| stoa_exec::value_at(default, 0));
+                let constant = Literal { ty: *ty, value: value.map_err(stoa_exec::Error::from)? };
+                self.bind_default(ordinal, RowValue::Literal(constant)).map(Some)
+            }
+            _ => Ok(given),
+        }
+    }
+
     /// Completes the rows. `given` has the slots of the columns that the statement supplies.
     pub fn finish(mut self, filter: Option<usize>, given: &[Option<usize>]) -> Result<PlannedTransform> {
-        let (def, format, mut slots) = (self.def, self.format, vec![]);
-        for (ordinal, given) in given.iter().enumerate() {
-            slots.push(match *given {
-                _ if is_generated(def, ordinal) => None,
-                // Parsing and printing an interval validates and normalizes it.
-                Some(slot) if self.columns[ordinal].interval => Some(self.bind(Some(ordinal), RowValue::Slot(slot))?),
-                Some(slot) => Some(slot),
-                None => Some(self.bind_default(ordinal)?),
-            });
-        }
-        let (first_rule, scope) = (self.values.len(), expressions::scope(def, |ordinal| slots[ordinal]));
-        for (ordinal, column) in def.columns.iter().enumerate() {
-            if let Some(Computed::Generated(text)) = def.computed(ordinal) {
-                let value = expressions::assigned(text, &scope, column.logical_type());
-                slots[ordinal] = Some(self.bind(Some(ordinal), value)?);
+        let (def, format, mut read) = (self.def, self.format, vec![]);
+        let source = given.iter().enumerate().map(|(ordinal, slot)| self.source_slot(ordinal, *slot)).collect::<Result<_>>()?;
+        let CompleteRow { columns, violations } = rules::complete(def, source, &mut |column, value| {
+            if let Some(ordinal) = column.filter(|ordinal| !is_generated(def, *ordinal)) {
+                return self.bind_default(ordinal, value);
             }
-        }
-        let (scope, mut checks) = (expressions::scope(def, |ordinal| slots[ordinal]), vec![]);
-        for check in &def.checks {
-            let slot = self.bind(None, expressions::violation(&check.condition, &scope))?;
-            checks.push(CheckSpec { slot: slot as u32, condition: compile::condition(check).to_owned() });
-        }
-        let is_id = |slot: usize| id_columns(def).any(|ordinal| slots[ordinal] == Some(slot));
-        let reads_ids = self.values[first_rule..].iter().flat_map(ComputedValue::inputs).any(|(slot, _)| is_id(slot));
+            let slot = self.bind(column, value)?;
+            read.extend(self.values.last().into_iter().flat_map(ComputedValue::inputs).map(|(input, _)| input));
+            Ok(slot)
+        })?;
+        let reads_ids = id_columns(def).any(|ordinal| read.contains(&columns[ordinal]));
         // Without a field list, a record may lack any column.
-        for ordinal in format.fields.iter().filter_map(|field| field.column) {
-            if format.implicit && matches!(def.computed(ordinal as usize), Some(Computed::Default(_))) {
-                self.bind_default(ordinal as usize)?;
+        for ordinal in format.fields.iter().filter_map(|field| field.column).filter(|_| format.implicit) {
+            if let Some(value) = rules::computed_default(def, ordinal as usize) {
+                self.bind_default(ordinal as usize, value)?;
             }
         }
-        let columns = slots.into_iter().flatten().map(|slot| slot as u32).collect();
+        let check = |(check, slot)| CheckSpec { slot: slot as u32, condition: compile::condition(check).to_owned() };
+        let checks = def.checks.iter().zip(violations).map(check).collect();
+        let columns = columns.into_iter().map(|slot| slot as u32).collect();
         let spec = TransformSpec { values: self.values, filter: filter.map(|slot| slot as u32), columns, checks };
         Ok(PlannedTransform { spec, reads_ids, cacheable: self.cacheable })
     }

@@ -7,8 +7,9 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
-use stoa_columnstore::TableDef;
+use stoa_columnstore::{RowNames, TableDef};
 use stoa_error::FailureKind;
+use stoa_exec::write::internal::{Piece, WriteProgram};
 use stoa_exec::write::{UpsertCounts, WriteCounts, spill_threshold};
 use stoa_exec::{CancelToken, QueryContext, row_bytes};
 use stoa_ingest::{BatchReader, Report, Slice, SpooledRejects, Task};
@@ -16,9 +17,10 @@ use stoa_sql::OnDuplicate;
 
 use super::located;
 use super::plan::{BatchPlan, Bound};
+use crate::write_plan::Verb;
+use crate::writes::Writes;
+use crate::writes::host::SessionHost;
 use crate::writes::target::{Target, check_same};
-use crate::writes::upsert::OnKey;
-use crate::writes::{Writes, numbers};
 use crate::{Error, Result, Transaction};
 
 /// Smaller chunks are merged, since each costs a call to the sequences and to every leaf.
@@ -91,7 +93,7 @@ impl BatchPlan {
         task: &Task,
         ctx: &QueryContext,
     ) -> Result<Written> {
-        let (def, on_key) = (&**self.target(), bound.on_key.as_ref());
+        let (def, program) = (&**self.target(), &*bound.plan.program);
         if !self.pipeline.definition.aggregator
             && let Some(written) = self.on_leaves.write(writes, transaction, def, bound, task, &ctx.cancel)?
         {
@@ -108,10 +110,12 @@ impl BatchPlan {
             ctx,
             writes.store().worker_threads(),
         )?;
-        let mut chunks = std::iter::from_fn(|| next_chunk(writes, def, &mut reader, &ctx.cancel).transpose());
-        let counts = match on_key {
-            Some(on_key) => upsert(writes, Target { transaction, def }, on_key, &mut chunks, ctx)?,
-            None => UpsertCounts { added: insert(writes, transaction, def, &mut chunks, ctx)?, ..UpsertCounts::default() },
+        let host = SessionHost { writes, def, values: &[], ctx };
+        let mut chunks = std::iter::from_fn(|| next_chunk(program, &host, &mut reader).transpose());
+        let counts = if bound.plan.verb == Verb::Insert(OnDuplicate::Refuse) {
+            UpsertCounts { added: insert(writes, transaction, def, &mut chunks, ctx)?, ..UpsertCounts::default() }
+        } else {
+            upsert(program, &host, Target { transaction, def }, &mut chunks)?
         };
         let (report, spooled) = reader.finish()?;
         let counts = write_counts(report.slices.iter().map(|slice| slice.rows).sum(), counts);
@@ -120,7 +124,7 @@ impl BatchPlan {
 }
 
 /// The next rows, with their auto-increment values.
-fn next_chunk(writes: &Writes, def: &TableDef, reader: &mut BatchReader, cancel: &CancelToken) -> Result<Option<RecordBatch>> {
+fn next_chunk(program: &WriteProgram, host: &SessionHost<'_>, reader: &mut BatchReader) -> Result<Option<RecordBatch>> {
     let (mut parts, mut bytes) = (vec![], 0);
     while bytes < CHUNK_BYTES
         && let Some(rows) = reader.next_rows()?
@@ -130,7 +134,14 @@ fn next_chunk(writes: &Writes, def: &TableDef, reader: &mut BatchReader, cancel:
     }
     let Some(first) = parts.first() else { return Ok(None) };
     let rows = concat_batches(first.schema_ref(), &parts).map_err(stoa_exec::Error::from)?;
-    numbers::fill(writes, def, &rows, cancel).map(Some)
+    with_ids(program, host, rows).map(Some)
+}
+
+/// Passes the rows of a reader through the stages that precede the sink.
+pub(super) fn with_ids(program: &WriteProgram, host: &SessionHost<'_>, rows: RecordBatch) -> Result<RecordBatch> {
+    let piece = Piece { columns: rows.columns().to_vec(), names: RowNames::default() };
+    let Some(piece) = program.new_rows(piece, host, None)?.pop() else { return Ok(rows) };
+    Ok(RecordBatch::try_new(rows.schema(), piece.columns).map_err(stoa_exec::Error::from)?)
 }
 
 type Chunks<'a> = dyn Iterator<Item = Result<RecordBatch>> + 'a;
@@ -156,11 +167,10 @@ fn insert(
 }
 
 fn upsert(
-    writes: &Writes,
-    target: Target<'_>,
-    on_key: &OnKey,
+    program: &WriteProgram,
+    host: &SessionHost<'_>,
+    mut target: Target<'_>,
     chunks: &mut Chunks<'_>,
-    ctx: &QueryContext,
 ) -> Result<UpsertCounts> {
     // The operator's input cannot carry the class of a source's error.
     let mut failure = None;
@@ -170,6 +180,6 @@ fn upsert(
             stoa_exec::Error::Cancelled
         })
     });
-    let counts = on_key.run(writes, target, ctx, &mut input, &mut |_| Ok(()));
+    let counts = program.upsert(0, &mut target, host, &mut input, &mut |_| Ok(()));
     failure.map_or(counts, Err)
 }

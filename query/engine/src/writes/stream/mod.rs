@@ -111,7 +111,7 @@ impl WriteStream {
         if let Some((_, plan)) = self.plans.iter().find(|(own, _)| *own == omitted) {
             return Ok(plan.clone());
         }
-        let plan = Arc::new(compile_stream(self.writes.queries(), self.def.clone(), &omitted, self.on_duplicate, None)?);
+        let plan = Arc::new(compile_stream(self.writes.queries(), self.def.clone(), &omitted, self.on_duplicate)?);
         self.plans.push((omitted, plan.clone()));
         Ok(plan)
     }
