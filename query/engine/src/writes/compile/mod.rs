@@ -31,9 +31,8 @@ use crate::statements::Queries;
 use crate::write_plan::{Placement, Returning, Source, Verb, WritePlan};
 use crate::{Error, Result};
 
-pub(crate) use placement::has_leaf_operator;
-pub(crate) use steps::{SetList, check_assigned, condition, is_named, may_change, row_rules};
-pub(crate) use stream::compile_stream;
+pub(crate) use steps::{SetList, check_assigned, condition, is_named, may_change};
+pub(crate) use stream::{compile_batches, compile_stream};
 
 /// The result of [`compile`].
 pub(crate) struct Compiled {

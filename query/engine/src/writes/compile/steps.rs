@@ -5,15 +5,13 @@ use std::collections::HashSet;
 use stoa_columnstore::{Check, ColumnDef, Computed, TableDef};
 use stoa_exec::write::{generated_column_message, id_columns};
 use stoa_plan::write::{ConflictAction, IdRule, OnConflict, RowRules, WriteKind, WriteStep};
-use stoa_plan::{ColumnId, DataType, Node, Plan, Query};
+use stoa_plan::{ColumnId, Node, Plan, Query};
+use stoa_sql::OnDuplicate;
 use stoa_sql::internal::StoredSql;
-use stoa_sql::{Catalog, OnDuplicate, RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
 
 use super::{Compiler, Draft};
-use crate::names::view::table_info;
-use crate::statements::Queries;
-use crate::statements::expressions::{self, is_generated};
-use crate::writes::numbers;
+use crate::statements::expressions::is_generated;
+use crate::writes::{numbers, rules};
 use crate::{Error, Result};
 
 /// A statement, or a clause of MERGE that changes rows.
@@ -119,11 +117,6 @@ pub(crate) fn condition(check: &Check) -> &str {
     StoredSql::decode(&check.condition).text
 }
 
-/// The rules for the rows that an update produces.
-pub(crate) fn row_rules(queries: &Queries, def: &TableDef) -> Result<Option<RowRules>> {
-    Compiler::new(queries, def.clone().into()).rules(None)
-}
-
 impl Compiler<'_> {
     pub(super) fn steps(&self, draft: &Draft<'_>) -> Result<Vec<WriteStep>> {
         let def = self.def.clone();
@@ -157,33 +150,8 @@ impl Compiler<'_> {
         if !has_work && omitted.is_empty() && def.checks.is_empty() {
             return Ok(None);
         }
-        let bound = bind_rules(&def, &omitted, &self.queries.view())?.0;
+        let program = rules::program(self.queries, &def, &omitted)?;
         let conditions = def.checks.iter().map(|check| condition(check).to_owned()).collect();
-        Ok(Some(RowRules { omitted, program: self.queries.physical(bound)?, conditions }))
+        Ok(Some(RowRules { omitted, program, conditions }))
     }
-}
-
-/// Computes defaults, then generated columns, then which CHECK constraints are violated. The row number comes first.
-fn bind_rules(def: &TableDef, omitted: &[u32], catalog: &dyn Catalog) -> Result<(Query, bool)> {
-    let mut info = TableInfo { name: stoa_sql::CHANGED.to_owned(), shard_key: vec![], unique_keys: vec![], ..table_info(def) };
-    info.columns.insert(0, TableColumn::plain("$row", DataType::UInt64, false));
-    let mut query = RowQuery::new(info.columns.len()).at(catalog.timestamp());
-    let mut slots: Vec<usize> = (1..info.columns.len()).collect();
-    for ordinal in omitted.iter().map(|ordinal| *ordinal as usize) {
-        if let Some(Computed::Default(text)) = def.computed(ordinal) {
-            slots[ordinal] = query.push(expressions::default(text, def.columns[ordinal].logical_type()));
-        }
-    }
-    let given = expressions::scope(def, |ordinal| Some(slots[ordinal]));
-    for (ordinal, column) in def.columns.iter().enumerate() {
-        if let Some(Computed::Generated(text)) = def.computed(ordinal) {
-            slots[ordinal] = query.push(expressions::assigned(text, &given, column.logical_type()));
-        }
-    }
-    let (all, mut output) = (expressions::scope(def, |ordinal| Some(slots[ordinal])), vec![0]);
-    for (column, slot) in def.columns.iter().zip(slots) {
-        output.push(if column.is_interval() { query.push(RowValue::Slot(slot).cast(DataType::Utf8)) } else { slot });
-    }
-    output.extend(def.checks.iter().map(|check| query.push(expressions::violation(&check.condition, &all))));
-    Ok(query.bind_in(&info, catalog, RowSelection::All, &output)?)
 }
