@@ -2,9 +2,11 @@
 
 use std::fmt;
 
-use arrow::array::{Array, ArrayRef};
+use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::datatypes::UInt64Type;
 use stoa_columnstore::{RowNames, TableDef, conform, conform_column};
 use stoa_error::Cause;
+use stoa_error::internal::{ErrorDetail, Place, Problem};
 
 use super::{unnamed, value_text};
 use crate::Error;
@@ -40,7 +42,7 @@ impl BadRow {
         what: &str,
     ) -> BadRow {
         let (column, RowNames { unit, first }) = (&def.columns[ordinal].name, position);
-        let message = format!("table '{}', column '{column}', {unit} {first}: {what}", def.name);
+        let message = Place::table(&def.name).column(column).row(unit, first).message(Problem::Other(what));
         BadRow { column: Some(column.clone()), value: Some(value), ..BadRow::new(def, position, cause, message) }
     }
 }
@@ -76,6 +78,18 @@ impl<E: From<Error>> From<Error> for Stop<E> {
 }
 
 impl<E: From<Error>> Stop<E> {
+    /// The error for rows that were counted from 1, but have these `numbers` in their source.
+    pub fn renumbered(mut self, numbers: &ArrayRef) -> E {
+        if let Stop::Row(bad) = &mut self
+            && let Some(ErrorDetail { place: place @ Place { row: Some(row), .. }, problem }) = ErrorDetail::parse(&bad.message)
+            && let Some(numbers) = numbers.as_primitive_opt::<UInt64Type>()
+            && let Some(number) = numbers.values().get(bad.position.first.saturating_sub(1) as usize)
+        {
+            bad.message = place.row(row.unit, *number).message(problem);
+        }
+        self.into_error()
+    }
+
     pub fn into_error(self) -> E {
         match self {
             Stop::Row(row) => Error::from(*row).into(),

@@ -1,6 +1,6 @@
 //! What a statement can fail with.
 
-use stoa_error::internal::{Part, Place, Problem};
+use stoa_error::internal::{ErrorDetail, Part, Place, Problem};
 use stoa_error::{Cause, Failure, FailureKind};
 use stoa_plan::optimizer::OptimizeError;
 
@@ -93,6 +93,19 @@ impl Error {
     pub(crate) fn part_exists(table: &str, part: Part, name: &str) -> Error {
         let cause = if part == Part::Column { Cause::ColumnExists } else { Cause::IndexExists };
         Error::Known(cause, Place::table(table).message(Problem::Exists(part, name)))
+    }
+
+    /// The same without the number of the row that a table has refused, where that is no position in the statement's source.
+    pub(crate) fn without_row(self) -> Error {
+        let message = self.to_string();
+        let detail = match self.kind() {
+            FailureKind::DuplicateKey => ErrorDetail::parse_duplicate(&message),
+            FailureKind::User => ErrorDetail::parse(&message),
+            _ => None,
+        };
+        // A position in a file is the same for every reader.
+        let Some(ErrorDetail { place: place @ Place { context: "", row: Some(_), .. }, problem }) = detail else { return self };
+        Failure { message: Place { row: None, ..place }.message(problem), ..self.into_failure() }.into()
     }
 
     /// The error of a query of whose rows some were delivered: what might be run again otherwise is not.

@@ -1,4 +1,6 @@
 //! Runs the operator of a write plan on the leaves, and serves their requests for ids.
+//!
+//! A leaf numbers only the rows that it sees, so its errors reach the user without a row.
 
 use std::cell::Cell;
 
@@ -108,7 +110,7 @@ impl LeafWrite {
         let progress = writes.names().authorizer().visible_progress(&write.plan.inputs, &writes.cx().progress());
         let written = rows.write_on_leaves(&write.plan, &mut host, &writes.names().files.feeding_insert(), cancel, &progress);
         host.report_ids(false);
-        written.inspect_err(|error| must_stream.set(host.must_stream(error)))
+        written.inspect_err(|error| must_stream.set(host.must_stream(error))).map_err(Error::without_row)
     }
 
     fn moves_joined_rows(&self) -> bool {
@@ -142,7 +144,7 @@ impl LeafWrite {
             }
             Err(error) if host.must_stream(&error) => {}
             Err(error) if self.hides_bad_values && may_be_failed_cast(&error) => writes.cx().diagnostics.forget_generated_ids(),
-            Err(error) => return Err(error),
+            Err(error) => return Err(error.without_row()),
         }
         transaction.undo();
         Ok(None)
