@@ -73,7 +73,7 @@ fn on_conflict_do_update_spills_and_still_rejects_repeated_keys() {
     };
     for (key, set) in [("i % 20000", "v = 2"), ("-(i % 20000)", "v = 2"), ("i % 20000", "v = 2 WHERE t.id > 1")] {
         let error = upsert(key, 20_001, set).unwrap_err().to_string();
-        assert!(error.contains("twice: input row 20001 "), "{error}");
+        assert!(error.contains("row 20001: ON CONFLICT DO UPDATE cannot"), "{error}");
     }
     // The first row frees its key for the last one.
     assert_eq!(upsert("i % 20000", 20_001, "id = -1 WHERE t.id = 1").unwrap(), "2 rows inserted, 1 updated");
@@ -88,7 +88,7 @@ fn upserts_of_wide_rows_split_their_chunks() {
     run(&session, &format!("{}; UPDATE t SET s = repeat(s, 100)", table(600))).unwrap();
     let rows = "INSERT INTO t SELECT i % 600 + 1, 1, '' FROM generate_series(1, 601) g(i)";
     let error = run(&session, &format!("{rows} ON CONFLICT DO UPDATE SET v = 1")).unwrap_err().to_string();
-    assert!(error.contains("twice: input row 601 "), "{error}");
+    assert!(error.contains("row 601: ON CONFLICT DO UPDATE cannot"), "{error}");
     assert_eq!(run(&session, &format!("{rows} ON DUPLICATE KEY UPDATE v = v + 1; {TOTALS}")).unwrap(), "600,180300,601");
 }
 

@@ -242,15 +242,17 @@ impl WriteProgram {
     fn assign<E: WriteError>(&self, step: &Step, input: &[ArrayRef], host: &dyn WriteHost<E>) -> Result<Vec<ArrayRef>, E> {
         let SetList { values, cast, rules } = step.set_list.as_ref().ok_or_else(|| malformed("no SET list"))?;
         let mut rows = Piece { columns: values.run(input, host)?, names: RowNames::default() };
+        let numbers = rows.columns[0].clone();
+        let in_source = |stop: Stop<E>| stop.renumbered(&numbers);
         if let Some(cast) = cast {
-            rows.columns = cast.apply(&self.def, &rows, host.context())?;
+            rows.columns = cast.convert(&self.def, &rows, &[], host.context()).map_err(in_source)?;
         }
         if rows.rows() == 0 || (rules.is_none() && self.assigned_ids.is_empty()) {
             return Ok(rows.columns);
         }
-        rows.columns = self.given(rules.as_ref(), &[], &rows).map_err(Stop::<E>::into_error)?;
+        rows.columns = self.given(rules.as_ref(), &[], &rows).map_err(in_source)?;
         if let Some(rules) = rules {
-            rows.columns = rules.apply(&self.def, &rows, host).map_err(Stop::into_error)?;
+            rows.columns = rules.apply(&self.def, &rows, host).map_err(in_source)?;
         }
         // The common `id = last_insert_id(id)` changes nothing.
         for &ordinal in self.assigned_ids.iter().filter(|at| *rows.columns[1 + **at] != *input[1 + **at]) {

@@ -99,7 +99,7 @@ impl<'a, E: From<Error> + From<stoa_columnstore::Error>> Fold<'a, E> {
                     self.slots[at].version = None;
                     self.counts.changed += 1;
                 }
-                (ConflictAction::UpdateOnce, Some(_)) => return Err(changed_twice(self.number(row))),
+                (ConflictAction::UpdateOnce, Some(_)) => return Err(changed_twice(self.def, self.number(row))),
                 (ConflictAction::Update | ConflictAction::UpdateOnce, _) => {
                     self.slots[at].input = Some(row);
                     return Ok(Some(at));
@@ -113,14 +113,19 @@ impl<'a, E: From<Error> + From<stoa_columnstore::Error>> Fold<'a, E> {
         Ok(None)
     }
 
-    /// Updates distinct slots, each with an input row.
+    /// Updates distinct slots, each with an input row. These ascend.
     fn update(&mut self, round: &[(usize, usize)]) -> std::result::Result<(), E> {
         self.upsert.ctx.cancel.check()?;
         let mut old = self.gather(&round.iter().filter_map(|(slot, _)| self.slots[*slot].version).collect::<Vec<_>>())?;
         let proposed = self.gather(&round.iter().map(|(_, row)| (INPUT, *row)).collect::<Vec<_>>())?;
-        let numbers: ArrayRef = std::sync::Arc::new(UInt64Array::from_iter_values(0..round.len() as u64));
+        let numbers: ArrayRef =
+            std::sync::Arc::new(UInt64Array::from_iter_values(round.iter().map(|(_, row)| self.number(*row))));
         let assigned = (self.upsert.assign)([numbers].into_iter().chain(old.clone()).chain(proposed).collect())?;
-        let passed: Vec<u32> = addresses(&assigned)?.iter().map(|number| *number as u32).collect();
+        let position = |(at, number): (usize, u64)| match round.get(at) {
+            Some((_, row)) if self.number(*row) == number => at as u32,
+            _ => round.partition_point(|(_, row)| self.number(*row) < number) as u32,
+        };
+        let passed: Vec<u32> = addresses(&assigned)?.into_iter().enumerate().map(position).collect();
         if !passed.iter().copied().eq(0..round.len() as u32) {
             old = take_arrays(&old, &UInt32Array::from(passed.clone()), None).map_err(Error::from)?;
         }

@@ -7,6 +7,7 @@ mod pending;
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
 use stoa_columnstore::{RowNames, RowSet, TableDef, conform};
+use stoa_error::internal::{Place, Problem};
 use stoa_plan::write::{ConflictAction, OnConflict};
 
 use super::WriteTarget;
@@ -61,8 +62,9 @@ struct Existing {
     holders: Vec<Option<usize>>,
 }
 
-fn changed_twice(number: u64) -> Error {
-    Error::User(format!("ON CONFLICT DO UPDATE cannot change a row twice: input row {number} conflicts with an earlier one"))
+fn changed_twice(def: &TableDef, number: u64) -> Error {
+    let problem = Problem::Other("ON CONFLICT DO UPDATE cannot change a row twice: the input row conflicts with an earlier one");
+    Error::User(Place::table(&def.name).row(RowNames::ROWS, number).message(problem))
 }
 
 impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
@@ -137,7 +139,7 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
         }
         if let Some(pending) = &mut pending {
             for (at, address) in existing.addresses.iter().enumerate() {
-                fold.matched_by(at).map_or(Ok(()), |number| pending.note_match(*address, number))?;
+                fold.matched_by(at).map_or(Ok(()), |number| pending.note_match(def, *address, number))?;
             }
         }
         let ((last, numbers), all): (_, Vec<Version>) = (fold.final_versions(), fold.written.iter().flatten().copied().collect());

@@ -28,9 +28,9 @@ impl Pending {
     }
 
     /// Records that an input row matched an existing one.
-    pub fn note_match(&mut self, address: u64, number: u64) -> crate::Result<()> {
+    pub fn note_match(&mut self, def: &TableDef, address: u64, number: u64) -> crate::Result<()> {
         if self.matched.contains(address) {
-            return Err(changed_twice(number));
+            return Err(changed_twice(def, number));
         }
         self.matched.extend([address]);
         Ok(())
@@ -52,7 +52,7 @@ impl Pending {
             if self.may_collide {
                 target.insert(&rows, &mut numbers.into_iter())?;
             } else if let Some((row, _)) = target.duplicates(&rows)?.first() {
-                return Err(changed_twice(numbers[*row]).into());
+                return Err(changed_twice(def, numbers[*row]).into());
             } else {
                 target.reinsert(&rows)?;
             }

@@ -47,7 +47,9 @@ pub(crate) fn run(
     rows: Option<&RecordBatch>,
     cancel: &CancelToken,
 ) -> Result<Outcome> {
-    Execution { writes, plan, values, rows, cancel }.run(&|| Ok(()))
+    let outcome = Execution { writes, plan, values, rows, cancel }.run(&|| Ok(()));
+    // The rows of a join have no position in its source.
+    if plan.verb == Verb::Merge { outcome.map_err(Error::without_row) } else { outcome }
 }
 
 /// Runs a plan without parameters, and rolls it back if `check` then fails.
