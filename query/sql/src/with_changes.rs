@@ -6,6 +6,7 @@ use std::ops::Range;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_plan::functions::{Function, Volatility};
+use stoa_plan::names::LocalName;
 
 use crate::parse::statement;
 use crate::rewrite::locks::{is_for_share, is_for_update};
@@ -83,7 +84,9 @@ fn without_locking_subqueries(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Re
     let parse = |part: &[TokenWithSpan]| on_deep_stack(part, || statement(part, lines));
     let (with, mut tokens, mut parts) = (&tokens[..behind_with(tokens)], tokens.to_vec(), vec![]);
     while let Some(subquery) = locking_subquery(&tokens) {
-        let (name, span) = (format!("$locked {}", parts.len()), tokens[subquery.start].span);
+        // The tag keeps it apart from the user's tables and CTEs.
+        let name = LocalName::Temporary { name: &format!("$locked {}", parts.len()), tag: "0" }.encode();
+        let span = tokens[subquery.start].span;
         let read = [Token::make_keyword("SELECT"), Token::Mul, Token::make_keyword("FROM"), Token::make_word(&name, Some('"'))];
         parts.push(Changing { name, columns: vec![], statement: parse(&[with, &tokens[subquery.clone()]].concat())? });
         tokens.splice(subquery.start + 1..subquery.end - 1, read.map(|token| TokenWithSpan::new(token, span)));

@@ -36,7 +36,12 @@ const CODECS: [Codec; 7] = [
         spellings: &["\\u{1}"],
         searched: None,
         // Statement shapes and the binder's aliases use the character because no name contains it. They are not keys.
-        files: &["schema/src/names.rs", "query/sql/src/shape", "query/sql/src/syntax.rs", "query/sql/src/bind/changes/mod.rs"],
+        files: &[
+            "schema/src/names.rs",
+            "query/sql/src/shape",
+            "query/sql/src/syntax.rs",
+            "query/sql/src/bind/changes/own_table.rs",
+        ],
     },
     Codec { value: "split_name", spellings: &["__split"], searched: None, files: &["base/replication/src/split.rs"] },
     Codec { value: "ViewSegments", spellings: &[" from states"], searched: None, files: &["exec/src/context/view_segments.rs"] },

@@ -110,6 +110,7 @@ use stoa_plan::{DataType, Expr, Field, Literal, Plan, Query, Value};
 
 use crate::statement::ROW_COLUMN;
 use budget::Budget;
+use changes::own_table::OwnTable;
 pub use changes::{
     BoundMerge, BoundPipeline, CHANGED, DUPLICATES, PipelineField, StepKind, bind_delete, bind_duplicate_update, bind_insert,
     bind_merge_steps, bind_pipeline, bind_shared_delete, bind_shared_update, bind_table_rows, bind_update,
@@ -292,15 +293,6 @@ pub(crate) struct Relation {
     pub(crate) plan: Plan,
     /// In order; one may be there twice, and the plan may have others besides.
     pub(crate) columns: Vec<Field>,
-}
-
-/// A table that only one statement has.
-pub(crate) struct OwnTable {
-    /// The name by which the statement knows it.
-    pub(crate) name: String,
-    pub(crate) info: TableInfo,
-    /// Whether its last column is the address of the row.
-    pub(crate) addressed: bool,
 }
 
 /// Owns the state of one statement, and lends it to the [`layers`].

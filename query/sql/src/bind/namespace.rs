@@ -1,8 +1,8 @@
 //! Where the names of tables and databases are looked up. It changes inside a view.
 
+use super::changes::own_table::{ADDRESS, OwnTable};
 use super::scope::Visible;
 use super::view_text::Definition;
-use super::{OwnTable, ROW_COLUMN};
 use crate::Catalog;
 use crate::search_path::SearchPath;
 
@@ -26,6 +26,6 @@ impl<'a> Namespace<'a> {
 
     /// Whether a column is the address of a row that the statement changes, which `*` omits.
     pub(super) fn is_address(&self, column: &Visible) -> bool {
-        self.own.is_some() && column.name == ROW_COLUMN
+        self.own.is_some() && column.name == ADDRESS
     }
 }

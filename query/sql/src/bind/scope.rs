@@ -370,7 +370,8 @@ impl Scopes {
         let written = parts.iter().map(folded).collect::<Vec<_>>().join(".");
         let mut message = format!("column '{written}' does not exist");
         let name = parts.last().map(|name| name.value.as_str()).unwrap_or_default();
-        let columns = || self.stack.iter().rev().flat_map(|scope| &scope.columns);
+        let is_shown = |column: &&Visible| !stoa_plan::names::has_reserved_character(&column.name);
+        let columns = || self.stack.iter().rev().flat_map(|scope| &scope.columns).filter(is_shown);
         let near = match parts {
             [.., table, _] => {
                 let is_of = |column: &&Visible| column.table.as_ref().is_some_and(|of| matches(table, of));

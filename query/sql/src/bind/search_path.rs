@@ -20,12 +20,11 @@ impl Queries<'_, '_> {
     pub(super) fn relation(&mut self, written: &Ident, qualifier: Option<&Ident>) -> Result<Relation, SqlError> {
         let plain = folded(written);
         if qualifier.is_none() {
+            if let Some(own) = self.namespace.own.as_ref().filter(|own| self.namespace.views == 0 && own.name == plain) {
+                return Ok(own.clone().scan(self));
+            }
             if let Some(relation) = self.named(written) {
                 return relation;
-            }
-            if let Some(own) = self.namespace.own.as_ref().filter(|own| self.namespace.views == 0 && own.name == plain) {
-                let (info, addressed) = (own.info.clone(), own.addressed);
-                return Ok(self.scan(&info, addressed));
             }
         }
         self.note_table(written, qualifier)?;

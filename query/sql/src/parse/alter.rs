@@ -94,7 +94,7 @@ fn change(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlE
     if cursor.take("COLUMN") || of_column {
         let from = cursor.name()?;
         cursor.expect("TO")?;
-        return Ok(AlterTable::RenameColumn { from, to: create_table::column_name(cursor, lines)? });
+        return Ok(AlterTable::RenameColumn { from, to: cursor.declared_name(lines.dialect)? });
     }
     if !cursor.take("TO") {
         cursor.take("AS");

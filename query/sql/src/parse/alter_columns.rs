@@ -33,7 +33,7 @@ fn added_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable
     if let Some(key) = ["SHARD", "SORT"].into_iter().find(|key| create_table::starts_key(cursor, key)) {
         return Err(cursor.error(&format!("ALTER TABLE cannot add a {key} KEY")));
     }
-    let name = create_table::column_name(cursor, lines)?;
+    let name = cursor.declared_name(lines.dialect)?;
     let (mut column, mut further) = declaration(cursor, name, lines)?;
     if lines.dialect.is_mysql() && !column.nullable && column.default.is_none() && column.computed.is_none() {
         // Only the existing rows get this value.
@@ -48,7 +48,7 @@ pub(super) fn modify(cursor: &mut Cursor<'_>, renames: bool, lines: &Lines<'_>) 
     cursor.take("COLUMN");
     let if_needed = cursor.take_two("IF", "EXISTS");
     let from = if renames { cursor.name()? } else { cursor.clone().name()? };
-    let name = create_table::column_name(cursor, lines)?;
+    let name = cursor.declared_name(lines.dialect)?;
     if renames && matches!(cursor.peek(), None | Some(Token::Comma)) {
         return Ok(needed(if_needed, AlterTable::RenameColumn { from, to: name }));
     }

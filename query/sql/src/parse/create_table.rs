@@ -9,7 +9,6 @@ use stoa_plan::DataType;
 
 use super::cursor::is_word;
 use super::{Cursor, Lines, collations, column_types, computed, keys, query, table_options};
-use crate::statement::ROW_COLUMN;
 use crate::{
     BitmapIndex, ColumnDef, Computed, CreateSequence, CreateTable, Declare, Like, QueryText, SqlError, Statement, token, types,
 };
@@ -192,7 +191,7 @@ pub(super) fn set_once(key: &mut Vec<String>, columns: Vec<String>, what: &str, 
 
 fn column(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) -> Result<(), SqlError> {
     let place = cursor.place();
-    let name = column_name(cursor, lines)?;
+    let name = cursor.declared_name(lines.dialect)?;
     if table.columns.iter().any(|c| c.name.eq_ignore_ascii_case(&name)) {
         let message = format!("column '{name}' is specified more than once");
         return Err(SqlError::at(message, place).because(Cause::ColumnExists));
@@ -210,16 +209,6 @@ fn column(cursor: &mut Cursor<'_>, table: &mut CreateTable, lines: &Lines<'_>) -
     }
     table.columns.push(column);
     Ok(())
-}
-
-/// The name of a new column.
-pub(super) fn column_name(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<String, SqlError> {
-    let place = cursor.place();
-    let name = cursor.declared_name(lines.dialect)?;
-    if name.eq_ignore_ascii_case(ROW_COLUMN) {
-        return Err(SqlError::at(format!("invalid column name '{name}'"), place));
-    }
-    Ok(name)
 }
 
 fn untyped_column(name: String) -> ColumnDef {

@@ -119,7 +119,7 @@ fn the_address_is_hidden() {
     addressed(&query.root);
     assert!(crate::catalog::error("SELECT \"$row\" FROM u").contains("column '$row' does not exist"));
     assert!(error("UPDATE u SET \"$row\" = 1").contains("column '$row' does not exist"));
-    assert!(parse("CREATE TABLE x (a INT, \"$row\" INT)").unwrap_err().to_string().contains("invalid column name '$row'"));
+    assert!(error("DELETE FROM u WHERE \"$row\" = 1").contains("column '$row' does not exist"));
 }
 
 #[test]

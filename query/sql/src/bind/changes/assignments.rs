@@ -9,7 +9,7 @@ use stoa_plan::unnest::free_columns;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Plan};
 
 use super::guard::Guard;
-use super::{Change, ROW_COLUMN, quoted};
+use super::{ADDRESS, Change, ROW_COLUMN, quoted};
 use crate::bind::access::missing_field;
 use crate::bind::cases::chosen;
 use crate::bind::operators::balanced;
@@ -62,7 +62,7 @@ impl Queries<'_, '_> {
         let assigns = self.begin_assignments(assigned.iter().map(|set| set.value))?;
         let columns = &change.info.columns;
         let mut current = |name: &str| self.expressions().name(&[change.alias.clone(), quoted(name)]);
-        let mut items = vec![Item::of_column(ROW_COLUMN.to_owned(), current(ROW_COLUMN)?)];
+        let mut items = vec![Item::of_column(ROW_COLUMN.to_owned(), current(ADDRESS)?)];
         let old = columns.iter().map(|column| current(&column.name)).collect::<Result<Vec<_>, _>>()?;
         let mut new = old.clone();
         let plan = self.assign(plan, &mut new, assigned, in_order, guard)?;

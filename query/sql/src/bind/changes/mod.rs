@@ -1,7 +1,7 @@
 //! Statements that change rows. UPDATE, DELETE and ON DUPLICATE KEY UPDATE are each bound as a SELECT from the table that they
 //! change.
 //!
-//! That table is offered under a name of its own, with one more column, `$row`: the address of the row. Its other uses in the same
+//! That table is offered under a name of its own, with one more column: the address of the row. Its other uses in the same
 //! statement, in subqueries, are those of the catalog and do not have the column.
 
 mod assignments;
@@ -10,6 +10,7 @@ pub(super) mod guard;
 mod insert;
 mod merge;
 mod on_conflict;
+pub(super) mod own_table;
 mod pipeline;
 mod returning;
 mod source_names;
@@ -28,9 +29,10 @@ use stoa_plan::{DataType, Query};
 use assignments::Assigned;
 pub use insert::{bind_insert, bind_table_rows};
 pub use merge::{BoundMerge, StepKind, bind_merge_steps};
-pub use on_conflict::{DUPLICATES, bind_duplicate_update};
+pub use on_conflict::bind_duplicate_update;
+use own_table::{ADDRESS, TARGET};
+pub use own_table::{CHANGED, DUPLICATES};
 pub use pipeline::{BoundPipeline, PipelineField, bind_pipeline};
-pub use returning::CHANGED;
 
 use super::lifting::Lifting;
 use super::{Binder, Namespace, OwnTable, Plans, Relation, Sharing, aggregates, column, project, template};
@@ -39,10 +41,7 @@ use crate::parse::change::{SetTarget, set_targets};
 use crate::parse::target::Target;
 use crate::statement::ROW_COLUMN;
 use crate::token::folded;
-use crate::{Catalog, Delete, Dialect, QueryText, Shape, SqlError, TableColumn, TableInfo, Update, walk};
-
-/// What the changed table is called inside; no text names it by accident.
-pub(super) const TARGET: &str = "\u{1}target";
+use crate::{Catalog, Delete, Dialect, QueryText, Shape, SqlError, TableInfo, Update, walk};
 
 /// Binds an UPDATE: the plan yields the address of each row that changes, as `$row`, and then every column of the table in its
 /// order and type, as it is to be.
@@ -106,7 +105,7 @@ pub fn bind_shared_delete(
         let change = Change { info: &info, alias: &alias, catalog, dialect, table: TARGET, with, first, literals };
         let rows = if further.is_empty() {
             let condition = target_rows(&target, ast.selection);
-            select(vec![column_item(&alias, ROW_COLUMN)], target.replaced_by(&quoted(TARGET)), condition)?
+            select(vec![address_item(&alias)], target.replaced_by(&quoted(TARGET)), condition)?
         } else {
             addresses_of_all(target, further, ast.selection)?
         };
@@ -120,7 +119,7 @@ pub fn bind_shared_delete(
 fn addresses_of_all(first: Target, further: Vec<Target>, condition: Option<Expr>) -> Result<Select, SqlError> {
     let (mut from, mut elem) = (first.from.clone(), vec![]);
     for target in std::iter::once(first).chain(further) {
-        elem.push(Expr::CompoundIdentifier(vec![target.alias.clone(), quoted(ROW_COLUMN)]));
+        elem.push(Expr::CompoundIdentifier(vec![target.alias.clone(), quoted(ADDRESS)]));
         from = Target { from, ..target }.replaced_by(&quoted(TARGET));
     }
     let each = crate::syntax::call("unnest", vec![Expr::Array(Array { elem, named: true })]);
@@ -153,17 +152,6 @@ fn at_word(mut error: SqlError, name: &str, text: &QueryText) -> SqlError {
     error
 }
 
-pub(super) fn address() -> TableColumn {
-    TableColumn::plain(ROW_COLUMN, DataType::UInt64, false)
-}
-
-/// A table with the address of the row behind its columns.
-pub(super) fn with_address(info: &TableInfo) -> TableInfo {
-    let mut info = info.clone();
-    info.columns.push(address());
-    info
-}
-
 /// A statement that changes a table.
 pub(super) struct Change<'a> {
     pub(super) info: &'a TableInfo,
@@ -171,7 +159,7 @@ pub(super) struct Change<'a> {
     pub(super) catalog: &'a dyn Catalog,
     pub(super) dialect: Dialect,
     /// What the table with the addresses of its rows is called.
-    pub(super) table: &'a str,
+    pub(super) table: &'static str,
     pub(super) with: Option<With>,
     pub(super) first: First,
     pub(super) literals: Literals<'a>,
@@ -284,9 +272,7 @@ impl Change<'_> {
 
     /// A binder that knows the changed table.
     fn binder(&self) -> Binder<'_> {
-        let addressed = self.table == TARGET;
-        let info = if addressed { with_address(self.info) } else { on_conflict::duplicates(self.info) };
-        let table = OwnTable { name: self.table.to_owned(), info, addressed };
+        let table = OwnTable { name: self.table, info: self.info.clone() };
         let mut binder = Binder::with_table(self.catalog, self.dialect, table);
         binder.settings.changes = true;
         match self.literals {
@@ -338,9 +324,8 @@ pub(super) fn quoted(name: &str) -> Ident {
     Ident::with_quote('"', name)
 }
 
-pub(super) fn column_item(table: &Ident, name: &str) -> SelectItem {
-    let expr = Expr::CompoundIdentifier(vec![table.clone(), quoted(name)]);
-    SelectItem::ExprWithAlias { expr, alias: quoted(name) }
+fn address_item(table: &Ident) -> SelectItem {
+    template::item(Expr::CompoundIdentifier(vec![table.clone(), quoted(ADDRESS)]), quoted(ROW_COLUMN))
 }
 
 pub(super) fn broken(flow: ControlFlow<SqlError>) -> Result<(), SqlError> {
@@ -378,7 +363,7 @@ fn target_rows(target: &Target, condition: Option<Expr>) -> Option<Expr> {
     if !target.is_joined() {
         return condition;
     }
-    let address = Expr::CompoundIdentifier(vec![target.alias.clone(), quoted(ROW_COLUMN)]);
+    let address = Expr::CompoundIdentifier(vec![target.alias.clone(), quoted(ADDRESS)]);
     let is_there = Expr::IsNotNull(Box::new(address));
     Some(match condition {
         Some(condition) => {

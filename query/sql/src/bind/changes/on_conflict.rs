@@ -7,18 +7,11 @@ use sqlparser::ast::{
 };
 use stoa_plan::Query;
 
+use super::own_table::{DUPLICATES, proposed};
 use super::source_names::{self, SourceName};
-use super::{
-    Change, First, Literals, address, broken, changed_table, missing_column, position, quoted, reject, statement, table_as,
-};
+use super::{Change, First, Literals, broken, changed_table, missing_column, position, quoted, reject, statement, table_as};
 use crate::parse::insert::{is_values, new_row, new_value};
-use crate::{Catalog, Dialect, Insert, SqlError, TableColumn, TableInfo, walk};
-
-/// The table that the plan of [`bind_duplicate_update`] scans.
-pub const DUPLICATES: &str = "$duplicates";
-
-/// Begins the names of the columns of a row that was to be inserted.
-const NEW_PREFIX: &str = "values$";
+use crate::{Catalog, Dialect, Insert, SqlError, TableInfo, walk};
 
 /// Binds what `ON DUPLICATE KEY UPDATE` or `ON CONFLICT ... DO UPDATE` does: the plan scans a table named [`DUPLICATES`], whose columns
 /// are `$row`, then those of the row that is there, then, as `values$...`, those of the row that was to be inserted. It yields what
@@ -66,25 +59,6 @@ fn update(on: Option<OnInsert>) -> Result<(Vec<Assignment>, Option<Expr>), SqlEr
     }
 }
 
-/// The table of rows that are there, beside those that were to be inserted.
-pub(super) fn duplicates(info: &TableInfo) -> TableInfo {
-    // Whether a new row may have its NULLs is not checked yet.
-    let new = |c: &TableColumn| TableColumn {
-        interval: c.interval,
-        ..TableColumn::plain(&format!("{NEW_PREFIX}{}", c.name), c.ty, true)
-    };
-    let new: Vec<TableColumn> = info.columns.iter().map(new).collect();
-    let columns = std::iter::once(address()).chain(info.columns.iter().cloned()).chain(new).collect();
-    TableInfo {
-        name: DUPLICATES.to_owned(),
-        columns,
-        shard_key: vec![],
-        unique_keys: vec![],
-        reference: false,
-        revision: info.revision,
-    }
-}
-
 /// `VALUES(c)` and `excluded.c` become the column of the row that was to be inserted.
 struct NewValues<'a> {
     info: &'a TableInfo,
@@ -119,7 +93,7 @@ impl NewValues<'_> {
     }
 
     fn column(&self, at: usize) -> Expr {
-        Expr::CompoundIdentifier(vec![self.alias.clone(), quoted(&format!("{NEW_PREFIX}{}", self.info.columns[at].name))])
+        Expr::CompoundIdentifier(vec![self.alias.clone(), quoted(&proposed(at))])
     }
 }
 

@@ -9,6 +9,7 @@ use sqlparser::ast::{Expr as Ast, Ident, Query as Select, Visitor};
 use sqlparser::tokenizer::TokenWithSpan;
 use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, ScanColumn, names};
 
+use super::own_table::RECORDS;
 use super::{broken, defaults, missing_column, on_conflict, position, quoted};
 use crate::bind::records::Record;
 use crate::bind::scope::{Clause, Scope, Visible};
@@ -17,9 +18,6 @@ use crate::parse::change::set_targets;
 use crate::statement::pipeline::{FieldMapping, FieldTarget};
 use crate::variables::{has_system_references, session_functions};
 use crate::{Catalog, PipelineDefinition, SessionNames, SqlError, TableColumn, TableInfo, Variable, token, walk};
-
-/// The table that the query of a value scans.
-const RECORDS: &str = "$records";
 
 /// A field to extract from each record.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,13 +5,10 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{Ident, OutputClause, Query as Select, SelectItem, Spanned, Statement as Ast, Visitor};
 use stoa_plan::Query;
 
-use super::{OneRow, broken, changed_table, quoted, reject, select, statement, table_as};
+use super::{CHANGED, OneRow, broken, changed_table, quoted, reject, select, statement, table_as};
 use crate::bind::{Binder, Instants, OwnTable};
 use crate::parse::target::Target;
 use crate::{Catalog, Delete, Insert, Merge, QueryText, SqlError, TableInfo, Update, walk};
-
-/// The table that the plans of RETURNING scan: it has the columns of the changed one.
-pub const CHANGED: &str = "$changed";
 
 impl Insert {
     /// Binds RETURNING: the plan scans a table named [`CHANGED`]. Also whether it is the same whenever it is bound.
@@ -95,13 +92,12 @@ fn bind(
         let items = items.ok_or_else(|| SqlError::new("expected RETURNING"))?;
         let info = changed_table(table, text, catalog)?;
         catalog.may_read(table)?;
-        let changed = TableInfo { name: CHANGED.to_owned(), shard_key: vec![], reference: false, ..info };
         for item in &items {
             broken(walk::visit(item, &mut NoQuery))?;
             broken(walk::visit(item, &mut OneRow::new("RETURNING")))?;
         }
         let query = select(items, vec![table_as(CHANGED, &alias)?], None)?;
-        let table = OwnTable { name: CHANGED.to_owned(), info: changed, addressed: false };
+        let table = OwnTable { name: CHANGED, info };
         Binder::with_table(catalog, text.dialect(), table).bind(&query, Instants::Shown)
     })
 }

@@ -1,0 +1,71 @@
+//! The table that only one statement has: the rows that it changes, returns or finds in conflict.
+//!
+//! Its name and those of its extra columns contain a reserved character, so they neither hide a user's name nor are hidden by one.
+
+use stoa_plan::DataType;
+
+use crate::bind::{Queries, Relation};
+use crate::statement::ROW_COLUMN;
+use crate::{TableColumn, TableInfo};
+
+/// The table that the plans of RETURNING scan: it has the columns of the changed one.
+pub const CHANGED: &str = "$changed\u{1}0";
+
+/// The table that the plan of [`crate::bind_duplicate_update`] scans.
+pub const DUPLICATES: &str = "$duplicates\u{1}0";
+
+/// The table that the values of a pipeline scan.
+pub(super) const RECORDS: &str = "$records\u{1}0";
+
+/// The changed table, with the address of each row after its columns.
+pub(super) const TARGET: &str = "\u{1}target";
+
+/// The name by which expressions read the address of a row.
+pub(in crate::bind) const ADDRESS: &str = "\u{1}row";
+
+/// The name by which expressions read a column of the row that was to be inserted.
+pub(super) fn proposed(ordinal: usize) -> String {
+    format!("\u{1}{ordinal}")
+}
+
+/// See the module.
+#[derive(Clone)]
+pub(in crate::bind) struct OwnTable {
+    /// [`TARGET`], [`CHANGED`] or [`DUPLICATES`].
+    pub name: &'static str,
+    /// The table that the statement changes.
+    pub info: TableInfo,
+}
+
+impl OwnTable {
+    pub fn scan(self, binder: &mut Queries<'_, '_>) -> Relation {
+        let OwnTable { name, mut info } = self;
+        let (width, address) = (info.columns.len(), TableColumn::plain(ROW_COLUMN, DataType::UInt64, false));
+        if name == TARGET {
+            info.columns.push(address);
+            let mut rows = binder.scan(&info, true);
+            ADDRESS.clone_into(&mut rows.columns[width].name);
+            return rows;
+        }
+        let table = std::mem::replace(&mut info.name, name.to_owned());
+        (info.shard_key, info.unique_keys, info.reference) = (vec![], vec![], false);
+        if name == CHANGED {
+            let rows = binder.scan(&info, false);
+            binder.note_declared_precisions(&table, &rows.columns);
+            return rows;
+        }
+        // Whether a new row may have its NULLs is not checked yet.
+        let new = |c: &TableColumn| TableColumn {
+            interval: c.interval,
+            ..TableColumn::plain(&format!("values${}", c.name), c.ty, true)
+        };
+        info.columns = std::iter::once(address).chain(info.columns.iter().cloned()).chain(info.columns.iter().map(new)).collect();
+        let mut rows = binder.scan(&info, false);
+        ADDRESS.clone_into(&mut rows.columns[0].name);
+        let (existing, new) = rows.columns[1..].split_at_mut(width);
+        new.iter_mut().enumerate().for_each(|(ordinal, field)| field.name = proposed(ordinal));
+        binder.note_declared_precisions(&table, existing);
+        binder.note_declared_precisions(&table, new);
+        rows
+    }
+}
