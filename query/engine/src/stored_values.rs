@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::datatypes::{DataType as Arrow, Field};
 use stoa_columnstore::{ColumnDef, RowNames, TableDef};
+use stoa_error::internal::{Place, Problem};
 pub(crate) use stoa_exec::write::value_text;
 use stoa_plan::DataType;
 use stoa_sql::internal::{CastRules, Misfit};
@@ -67,7 +68,7 @@ pub(crate) fn assigned(
     stoa_files::internal::assign(field, values, to, (&column.name, &column.column_type().to_string()), casts).map_err(
         |Misfit { row, cause, what }| {
             let (unit, number) = (names.unit, names.first.saturating_add(row as u64));
-            Error::Known(cause, format!("table '{table}', column '{}', {unit} {number}: {what}", column.name))
+            Error::Known(cause, Place::table(table).column(&column.name).row(unit, number).message(Problem::Other(&what)))
         },
     )
 }
@@ -83,7 +84,7 @@ pub(crate) fn needs_cast(column: &ColumnDef, from: &Arrow) -> bool {
 
 /// Values for a column of a table.
 pub(crate) fn converted(table: &str, column: &ColumnDef, values: &ArrayRef, names: RowNames) -> Result<ArrayRef> {
-    if !needs_cast(column, values.data_type()) {
+    if *values.data_type() == column.ty {
         return Ok(values.clone());
     }
     assigned(table, column, &Field::new(&column.name, values.data_type().clone(), true), values, names, CastRules::default())
