@@ -8,12 +8,11 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use stoa_columnstore::TableDef;
-use stoa_engine::{Error, FileTables, Result, Rows, WriteSession, renamed};
+use stoa_engine::{Error, FileTables, Result, Rows, renamed};
 use stoa_exec::context::profile::Profile;
-use stoa_exec::{CancelToken, Fragment, Fragments, HowFar, LeafBatches, Progress, QueryContext, ReadLeaves};
+use stoa_exec::{CancelToken, Fragment, Fragments, HowFar, LeafBatches, QueryContext, ReadLeaves};
 use stoa_plan::Query;
 use stoa_plan::names::{TableName, qualified, relative};
-use stoa_plan::write::DistributedWrite;
 use stoa_rpc::session::StatementOutcome;
 
 use super::fragments::QueryOnLeaves;
@@ -58,8 +57,9 @@ impl Cluster {
     pub(super) fn seen_rows(&self, database: &str, load: impl FnOnce(Home<'_>) -> Result<ClusterRows>) -> Result<Box<dyn Rows>> {
         // A client can send rows without a current database.
         let home = self.view().ok();
-        let rows = Box::new(load(home.as_ref())?);
-        Ok(Box::new(SeenRows { def: self.seen(rows.table(), database), rows, runs_queries: home.is_some() }))
+        let rows = load(home.as_ref())?;
+        let def = self.seen(rows.table(), database);
+        Ok(Box::new(rows.seen_as(def, home.is_some())))
     }
 
     /// The outcome of a statement that may have changed any database.
@@ -83,41 +83,6 @@ impl Cluster {
 /// A definition as it is in its own database.
 pub(super) fn plain(def: &TableDef) -> TableDef {
     renamed(def, &|name| TableName::decode(name).table.to_owned())
-}
-
-struct SeenRows {
-    rows: Box<dyn Rows>,
-    def: Arc<TableDef>,
-    runs_queries: bool,
-}
-
-impl Rows for SeenRows {
-    fn table(&self) -> &TableDef {
-        &self.def
-    }
-
-    fn number_rows(&mut self, file: &str, unit: &'static str, first: u64) {
-        self.rows.number_rows(file, unit, first);
-    }
-
-    fn push(&mut self, batch: &RecordBatch) -> Result<()> {
-        self.rows.push(batch)
-    }
-
-    fn write_on_leaves(
-        &mut self,
-        write: &DistributedWrite,
-        session: &mut dyn WriteSession,
-        files: &FileTables,
-        cancel: &CancelToken,
-        progress: &Progress,
-    ) -> Result<bool> {
-        Ok(self.runs_queries && self.rows.write_on_leaves(write, session, files, cancel, progress)?)
-    }
-
-    fn finish(self: Box<Self>) -> Result<u64> {
-        self.rows.finish()
-    }
 }
 
 /// A query on the leaves of several databases. Plans have the rows of other databases than the session's come to the merging fragment, so

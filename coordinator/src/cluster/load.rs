@@ -36,6 +36,10 @@ const ROUND_BATCHES: usize = 256;
 pub(super) struct ClusterRows {
     database: String,
     def: Arc<TableDef>,
+    /// The same as the session sees it, which may be in another database.
+    seen: Arc<TableDef>,
+    /// The session has a database in which a query can find its tables.
+    runs_queries: bool,
     summaries: Arc<Summaries>,
     transaction: Arc<ClusterTransaction>,
     /// `None` once the load has failed.
@@ -102,6 +106,8 @@ impl ClusterRows {
             round: Round::default(),
             round_bytes: (places.len() * MESSAGE_BYTES).min(memory / ROUND_FRACTION),
             transaction,
+            seen: def.clone(),
+            runs_queries: true,
             def,
             spread: vec![0; places.len()],
             rows: 0,
@@ -116,6 +122,11 @@ impl ClusterRows {
     pub fn creating(mut self, admin: Arc<ClusterAdmin>, claim: Claim) -> ClusterRows {
         self.creates = Some((admin, claim));
         self
+    }
+
+    /// The same for a session of another database.
+    pub fn seen_as(self, seen: Arc<TableDef>, runs_queries: bool) -> ClusterRows {
+        ClusterRows { seen, runs_queries, ..self }
     }
 
     fn route(&mut self, rows: usize) -> Route {
@@ -189,7 +200,7 @@ pub(super) fn placed(def: &TableDef, batch: &RecordBatch, partitions: usize) -> 
 
 impl Rows for ClusterRows {
     fn table(&self) -> &TableDef {
-        &self.def
+        &self.seen
     }
 
     fn number_rows(&mut self, file: &str, unit: &'static str, first: u64) {
@@ -214,7 +225,7 @@ impl Rows for ClusterRows {
         cancel: &CancelToken,
         progress: &Progress,
     ) -> Result<bool> {
-        if self.rows > 0 || !self.transaction.can_write(write) {
+        if self.rows > 0 || !self.runs_queries || !self.transaction.can_write(write) {
             return Ok(false);
         }
         std::mem::take(self.senders.as_mut().ok_or_else(over)?).finish().map_err(given_up)?;

@@ -2,8 +2,8 @@
 
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
-use stoa_columnstore::{RowNames, TableDef, conform};
-use stoa_engine::Result;
+use stoa_columnstore::{RowNames, TableDef};
+use stoa_engine::{Result, conform};
 use stoa_rpc::{Failure, FailureKind};
 
 use super::{ClusterTransaction, Place, ROWS_AT_ONCE, numbered};
