@@ -69,7 +69,6 @@ pub fn cast(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
         (DataType::Decimal64(..) | DataType::Decimal128(..), DataType::Float32) => {
             cast(&cast(array, &DataType::Float64, safe)?, to, safe)
         }
-        (DataType::Float64, DataType::Float32) => narrow_floats(array, safe),
         (DataType::Date32, _) if to.is_integer() => by_arrow(&by_arrow(array, &DataType::Int32, safe)?, to, safe),
         (text, DataType::Date32) if is_text(text) => Ok(Arc::new(days(array, safe)?)),
         (text, DataType::Time64(_)) if is_text(text) => by_arrow(&(Arc::new(clocks(array, safe)?) as ArrayRef), to, safe),
@@ -133,17 +132,6 @@ fn to_strings(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, A
             by_arrow(&(Arc::new(values.with_precision_and_scale(38, *scale)?) as ArrayRef), to, safe)
         }
         _ => by_arrow(array, to, safe),
-    }
-}
-
-/// A finite DOUBLE does not become an infinite FLOAT.
-fn narrow_floats(array: &ArrayRef, safe: bool) -> Result<ArrayRef, ArrowError> {
-    let (wide, narrow) = (array.as_primitive::<Float64Type>(), by_arrow(array, &DataType::Float32, safe)?);
-    let beyond = BooleanArray::from_unary(wide, |value| value.is_finite() && (value as f32).is_infinite());
-    match beyond.values().set_indices().find(|row| wide.is_valid(*row)) {
-        None => Ok(narrow),
-        Some(_) if safe => arrow::compute::nullif(&narrow, &beyond),
-        Some(row) => overflow(format!("overflow: {:e} is out of range for FLOAT", wide.value(row))),
     }
 }
 

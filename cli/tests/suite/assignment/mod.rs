@@ -21,7 +21,7 @@ use crate::ddl::{open, options};
 use crate::leaves::Leaves;
 
 /// Cases on which routes once disagreed, with the value that they store.
-const KNOWN: [(&str, &str, Dialect, &str, &str); 8] = [
+const KNOWN: [(&str, &str, Dialect, &str, &str); 9] = [
     ("'2020-01-02 03:04:05+02:00'", "DATETIME", Dialect::Preset, "+09:00", "2020-01-02T10:04:05"),
     ("'2020-01-02 23:04:05-02:00'", "DATE", Dialect::Preset, "UTC", "2020-01-03"),
     ("11.90", "INT", Dialect::MySql, "UTC", "12"),
@@ -29,6 +29,7 @@ const KNOWN: [(&str, &str, Dialect, &str, &str); 8] = [
     ("TRUE", "VARCHAR(12)", Dialect::MySql, "UTC", "1"),
     ("TIMESTAMP '2024-06-01 12:00:00'", "TIMESTAMPTZ", Dialect::Stoa, "America/New_York", "2024-06-01T12:00:00"),
     ("1.005e0", "DECIMAL(5,2)", Dialect::Stoa, "UTC", "1.01"),
+    ("1e300", "FLOAT", Dialect::Stoa, "UTC", "inf"),
     ("'24/1/31'", "DATE", Dialect::MySql, "UTC", "2024-01-31"),
 ];
 
