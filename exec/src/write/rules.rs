@@ -1,5 +1,7 @@
 //! Computed defaults, generated columns and CHECK constraints, compiled for a write operator, and their errors.
 
+pub(super) mod stages;
+
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, UInt64Array, new_null_array};
@@ -13,7 +15,8 @@ use stoa_plan::write::RowRules;
 use stoa_plan::write::internal::split_casts;
 use stoa_plan::{DataType, Query};
 
-use super::bad_row::{BadRow, Piece, Stop, first_failure};
+use self::stages::Stage;
+use super::bad_row::{BadRow, Piece, Stop, conformed, first_failure};
 use super::cast::AssignmentCast;
 use super::host::{RowMap, WriteError, WriteHost};
 use super::malformed;
@@ -28,6 +31,8 @@ pub(super) struct CompiledRules {
     /// The columns whose input is ignored.
     pub omitted: Vec<u32>,
     pub program: RowMap,
+    /// If there are any, they run instead of the program.
+    stages: Vec<Stage>,
     conditions: Vec<String>,
 }
 
@@ -40,7 +45,8 @@ impl CompiledRules {
         {
             return Err(malformed("constraints that do not match its table"));
         }
-        Ok(CompiledRules { omitted, program: RowMap::compile(Arc::new(program), ctx), conditions })
+        let (program, stages) = stages::split(def, program, ctx);
+        Ok(CompiledRules { omitted, stages, program: RowMap::compile(Arc::new(program), ctx), conditions })
     }
 
     /// Completes and checks rows whose last columns are those of the table, in its types.
@@ -78,8 +84,29 @@ impl CompiledRules {
         rows: &Piece,
         host: &dyn WriteHost<E>,
     ) -> std::result::Result<Vec<ArrayRef>, Stop<E>> {
-        let Some(program) = self.program.compiled() else {
-            let columns = self.program.run(&rows.columns, host).map_err(Stop::Other)?;
+        if self.stages.is_empty() {
+            return self.evaluate(def, (&self.program, rows), rows, host);
+        }
+        let mut computed = rows.clone();
+        for Stage { program, normalized } in &self.stages {
+            computed.columns = self.evaluate(def, (program, &computed), rows, host)?;
+            for (at, table) in normalized {
+                computed.columns[*at] = conformed::<E>(table, &computed.columns[*at..=*at], rows.names)?.remove(0);
+            }
+        }
+        Ok(computed.columns)
+    }
+
+    /// Runs the program or a stage over its input. `given` is the input of the whole program.
+    fn evaluate<E: WriteError>(
+        &self,
+        def: &TableDef,
+        (map, rows): (&RowMap, &Piece),
+        given: &Piece,
+        host: &dyn WriteHost<E>,
+    ) -> std::result::Result<Vec<ArrayRef>, Stop<E>> {
+        let Some(program) = map.compiled() else {
+            let columns = map.run(&rows.columns, host).map_err(Stop::Other)?;
             if columns[0].as_primitive_opt::<UInt64Type>().is_some_and(|numbers| numbers.values().is_sorted()) {
                 return Ok(columns);
             }
@@ -94,7 +121,7 @@ impl CompiledRules {
             let row = first_failure(rows.rows(), |first, count| run(&rows.slice(first, count)).is_err());
             let error = run(&rows.slice(row, 1)).err().unwrap_or(error);
             let other = || BadRow::new(def, rows.position(row), error.cause(), error.to_string()).into();
-            self.bad_value(def, &rows.slice(row, 1), host).map_or_else(other, Stop::Row)
+            self.bad_value(def, &given.slice(row, 1), host).map_or_else(other, Stop::Row)
         })
     }
 

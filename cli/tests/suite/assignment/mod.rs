@@ -5,6 +5,7 @@
 mod cases;
 mod fast_paths;
 mod routes;
+mod rules;
 
 use std::path::Path;
 
@@ -53,7 +54,8 @@ fn sample(count: usize) -> Vec<Case> {
 }
 
 fn check(session: &Session, files: &Path, count: usize) {
-    let mut problems = vec![];
+    let mut problems = rules::disagreements(session, files);
+    problems.iter().for_each(|problem| eprintln!("{problem}"));
     for (literal, target, dialect, zone, expected) in KNOWN {
         let (source, _) = VALUES.into_iter().find(|(_, literals)| literals.contains(&literal)).unwrap();
         let bench = Bench::new(session, files, Case { source, literal, target, dialect, zone });

@@ -20,10 +20,10 @@ use super::cases::{Case, Dialect};
 type Stored = Result<String, Error>;
 
 /// A session with a dialect.
-struct Client(Session, Dialect);
+pub struct Client(Session, Dialect);
 
 impl Client {
-    fn new(base: &Session, dialect: Dialect, zone: &str, native_types: bool) -> Client {
+    pub fn new(base: &Session, dialect: Dialect, zone: &str, native_types: bool) -> Client {
         let session = Session::new(base.store());
         let client = Client(if dialect == Dialect::Stoa { session } else { session.for_mysql() }, dialect);
         let preset =
@@ -37,7 +37,7 @@ impl Client {
         if self.1 == Dialect::Stoa { Source::of(sql) } else { Source::new(sql, self.0.mysql_dialect()) }
     }
 
-    fn run(&self, sql: &str) -> Result<Vec<RecordBatch>, Error> {
+    pub fn run(&self, sql: &str) -> Result<Vec<RecordBatch>, Error> {
         let mut rows = vec![];
         self.0.run_source(self.source(sql), &CancelToken::default(), &Progress::default(), &mut |outcome| {
             if let Outcome::Rows { batches, .. } | Outcome::More(batches) = outcome {
@@ -306,6 +306,6 @@ impl Bench {
     }
 }
 
-fn pipeline(clauses: &str) -> String {
+pub fn pipeline(clauses: &str) -> String {
     format!("CREATE PIPELINE p AS LOAD DATA FS '$path' INTO TABLE t {clauses}; START PIPELINE p FOREGROUND")
 }
