@@ -10,6 +10,9 @@ use sqlparser::ast::{
 /// The function that a value of a row of several columns is written as: `(subquery, its place from 0, how many there are)`.
 pub(crate) const PART: &str = "\u{1}part";
 
+/// The function that a computed default is written as: `(expression, 'its stored definition', 'the type of its column')`.
+pub(crate) const COMPUTED_DEFAULT: &str = "\u{1}default";
+
 /// A plain call.
 pub(crate) fn call(name: &str, args: Vec<Expr>) -> Expr {
     let args = args.into_iter().map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).collect();

@@ -19,6 +19,7 @@ use super::{
 use crate::dialect::element_targets::SET_ELEMENT;
 use crate::error::nearest;
 use crate::parameters::Input;
+use crate::syntax::COMPUTED_DEFAULT;
 use crate::{Dialect, SqlError};
 
 /// Up to here a DOUBLE has all integers.
@@ -29,7 +30,7 @@ impl Expressions<'_, '_> {
     pub(super) fn function(&mut self, call: &Call) -> Result<Expr, SqlError> {
         // The grammar and the binder write some syntax as calls. A text can spell their names only in quotes.
         if let Some(name) = call.name.0.last().and_then(|part| part.as_ident()).filter(|name| name.quote_style.is_some())
-            && [SET_ELEMENT, rows::PART, "is json"].iter().any(|own| name.value.eq_ignore_ascii_case(own))
+            && [SET_ELEMENT, rows::PART, COMPUTED_DEFAULT, "is json"].iter().any(|own| name.value.eq_ignore_ascii_case(own))
         {
             return Err(
                 SqlError::at(format!("function '{}' does not exist", name.value), name.span.start).because(Cause::NoFunction)
@@ -72,6 +73,9 @@ impl Expressions<'_, '_> {
                 Some(other) => self.expr(&other),
                 None => self.window(&name, call),
             };
+        }
+        if name == COMPUTED_DEFAULT {
+            return self.computed_default(&plain_arguments(&name, call)?);
         }
         if name == rows::PART {
             return self.part_of_row(call);

@@ -3,10 +3,13 @@
 use sqlparser::ast::{Assignment, AssignmentTarget, Expr, Ident, Insert, ObjectName, SetExpr, Value};
 use sqlparser::tokenizer::TokenWithSpan;
 use stoa_error::Cause;
+use stoa_plan::DataType;
 
 use crate::bind::{Expressions, null, template};
+use crate::dialect::StoredSql;
 use crate::literal_tokens;
 use crate::parse::change::set_targets;
+use crate::syntax::{self, COMPUTED_DEFAULT};
 use crate::{SqlError, TableColumn, TableInfo};
 
 /// Puts defaults in the place of the word, and makes rows of the forms of INSERT that have none: `DEFAULT VALUES` and `SET c = e, ...`.
@@ -68,6 +71,25 @@ pub(super) fn in_assignments(assignments: &mut [Assignment], table: &Ident, info
 }
 
 impl Expressions<'_, '_> {
+    /// A call of [`COMPUTED_DEFAULT`]. As for an omitted column, the default is evaluated and assigned in its own dialect.
+    pub(in crate::bind) fn computed_default(&mut self, args: &[&Expr]) -> Result<stoa_plan::Expr, SqlError> {
+        let text = |at: usize| if let Expr::Value(text) = args.get(at)? { text.value.clone().into_string() } else { None };
+        let (Some(value), Some(definition), Some(ty)) = (args.first(), text(1), text(2)) else {
+            return Err(SqlError::new("expected a default"));
+        };
+        let dialect = StoredSql::decode(&definition).dialect;
+        if dialect == self.settings.dialect {
+            return self.expr(value);
+        }
+        // Labels are assigned alike in all dialects, and only the column knows their numbers.
+        let ty = crate::parse_type(&ty).ok().filter(|parsed| parsed.name() == ty && !matches!(parsed, DataType::Enum(_)));
+        let outside = std::mem::replace(&mut self.settings.dialect, dialect);
+        let value = self.expr(value).map(|value| self.conversions().as_shown(value));
+        let value = value.map(|value| if let Some(ty) = ty { self.conversions().stored_later(value, ty) } else { value });
+        self.settings.dialect = outside;
+        value
+    }
+
     /// `DEFAULT(column)`.
     pub(in crate::bind) fn default_of(&mut self, written: &Expr) -> Result<stoa_plan::Expr, SqlError> {
         let column = self.expr(written)?;
@@ -95,8 +117,14 @@ fn is_default(expr: &Expr) -> bool {
 /// What a column holds where nothing is given.
 pub(super) fn default(column: &TableColumn) -> Result<Expr, SqlError> {
     if let Some(expression) = &column.expression {
-        let expression = template::expr_of_tokens(&template::stored_tokens(expression)?)?;
-        return Ok(Expr::Nested(Box::new(expression)));
+        let value = template::expr_of_tokens(&template::stored_tokens(expression)?)?;
+        let ty = match column.ty {
+            _ if column.interval => DataType::Interval,
+            DataType::Collated(_) => DataType::Utf8,
+            ty => ty,
+        };
+        let [definition, ty] = [expression.clone(), ty.name()].map(|text| Expr::value(Value::SingleQuotedString(text)));
+        return Ok(syntax::call(COMPUTED_DEFAULT, vec![value, definition, ty]));
     }
     let stoa_plan::Expr::Literal(value) = super::insert::default(column)? else { return Ok(Expr::value(Value::Null)) };
     let literal = literal_tokens::literal(&value);
