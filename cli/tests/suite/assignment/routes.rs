@@ -143,6 +143,13 @@ impl Bench {
             ("upsert", format!("{row} INSERT INTO t VALUES ($id, NULL) ON DUPLICATE KEY UPDATE v = $literal"), literal),
             ("UPDATE", format!("{row} UPDATE t SET v = $literal WHERE id = $id"), literal),
             ("UPDATE, subquery", format!("{row} UPDATE t SET v = (SELECT s FROM s) WHERE id = $id"), reference),
+            // Unlike a write by key, these run on the leaves.
+            ("UPDATE, join", format!("{row} UPDATE t SET v = s.s FROM s WHERE t.id - $id = s.id"), reference),
+            (
+                "upsert, query",
+                format!("{row} INSERT INTO t SELECT $id, s FROM s ON CONFLICT (id) DO UPDATE SET v = excluded.v"),
+                reference,
+            ),
             ("MERGE, INSERT", merge.to_owned(), reference),
             ("MERGE, UPDATE", format!("{row} {merge} WHEN MATCHED THEN UPDATE SET v = x.s"), reference),
         ];
@@ -254,6 +261,11 @@ impl Bench {
         let ingest = Ingest { table: "t".into(), temporary: false, columns, create: false, if_exists: IfExists::Append };
         let ingested = |id| self.client.0.ingest(&ingest, &mut std::iter::once(Ok(batch(id))), &CancelToken::default()).map(drop);
         self.compare("ingest", &self.stored("t", ingested), &reference);
+        let staged = |id| {
+            let outcome = self.client.run("BEGIN").and_then(|_| ingested(id));
+            self.client.run("COMMIT").and(outcome)
+        };
+        self.compare("ingest, transaction", &self.stored("t", staged), &reference);
         let loaded = |id| {
             let mut load = self.client.0.load("t")?;
             load.push(&batch(id))?;
