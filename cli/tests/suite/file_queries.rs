@@ -185,3 +185,11 @@ fn strings_of_parquet_files_with_different_dictionaries_are_grouped_and_joined()
         "SELECT count(*) AS n FROM '*.parquet' a JOIN '2.parquet' b ON a.kind = b.kind WHERE b.i <= 4 AND a.kind <> 'k2'";
     assert_eq!(place.csv(joined), "n\n10000\n");
 }
+
+#[test]
+fn a_file_does_not_hide_a_table_with_its_internal_name() {
+    let place = Place::new();
+    place.file("a.csv", "id\n2\n");
+    let sql = r#"CREATE TABLE "file:a" AS SELECT 7 AS id; SELECT t.id + a.id AS n FROM "file:a" t, 'a.csv'"#;
+    assert_eq!(place.csv(sql), "n\n9\n");
+}

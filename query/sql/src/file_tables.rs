@@ -153,6 +153,18 @@ fn with_names(tokens: &[TokenWithSpan], name: impl Fn(&FileTable) -> String) -> 
     if !tokens.windows(2).any(begins) {
         return Ok(None);
     }
+    let written = Vec::from_iter(tokens.iter().filter_map(|token| match &token.token {
+        Token::Word(word) if word.value.starts_with(FILE) => Some(&word.value),
+        _ => None,
+    }));
+    // A file must not hide a table that the text names.
+    let name = |file: &FileTable| {
+        let mut free = name(file);
+        while written.iter().any(|taken| taken.eq_ignore_ascii_case(&free)) {
+            free.push('.');
+        }
+        free
+    };
     let (mut out, mut found, mut levels) = (Vec::with_capacity(tokens.len()), vec![], vec![Level::default()]);
     let (mut at, mut expects) = (0, false);
     while let Some(token) = tokens.get(at) {
