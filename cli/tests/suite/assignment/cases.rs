@@ -143,10 +143,16 @@ impl Case {
         })
     }
 
+    /// The string as a literal, with a minus sign for the parentheses that a negative number can have in a file.
+    pub fn signed(&self) -> &'static str {
+        if self.literal == "'(12.50)'" && self.has_numeric_target() { "'-12.50'" } else { self.literal }
+    }
+
     /// The number that a hexadecimal literal is in a numeric context of MySQL's dialect.
     pub fn hexadecimal_number(&self) -> Option<String> {
         let digits = self.literal.strip_prefix("x'")?.strip_suffix('\'').filter(|digits| *digits != "3132")?;
         let is_number = self.dialect != Dialect::Stoa && (self.has_numeric_target() || self.target == "BOOLEAN");
-        is_number.then(|| u128::from_str_radix(digits, 16).unwrap().to_string()).filter(|_| digits.len() <= 16)
+        // One of more than 64 bits has no number, so VALUES is its reference.
+        is_number.then(|| u64::from_str_radix(digits, 16).map_or(self.literal.to_owned(), |number| number.to_string()))
     }
 }

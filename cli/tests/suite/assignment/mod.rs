@@ -34,6 +34,24 @@ const KNOWN: [(&str, &str, Dialect, &str, &str); 9] = [
     ("'24/1/31'", "DATE", Dialect::MySql, "UTC", "2024-01-31"),
 ];
 
+/// Cases that routes once refused with different causes.
+const REFUSED: [(&str, &str, Dialect); 9] = [
+    ("'24/1/31'", "DATETIME(3)", Dialect::Stoa),
+    ("-129", "SET('a', 'b')", Dialect::MySql),
+    ("1e300", "ENUM('a', '12', 'true')", Dialect::Preset),
+    ("'0000-00-00'", "BIT(16)", Dialect::Preset),
+    ("'(12.50)'", "BIT(16)", Dialect::Preset),
+    ("'(12.50)'", "BIGINT UNSIGNED", Dialect::MySql),
+    ("'(12.50)'", "INT", Dialect::Stoa),
+    ("x'a0eebc999c0b4ef8bb6d6bb9bd380a11'", "BIGINT", Dialect::Preset),
+    ("x'a0eebc999c0b4ef8bb6d6bb9bd380a11'", "DOUBLE", Dialect::MySql),
+];
+
+fn case(literal: &'static str, target: &'static str, dialect: Dialect, zone: &'static str) -> Case {
+    let (source, _) = VALUES.into_iter().find(|(_, literals)| literals.contains(&literal)).unwrap();
+    Case { source, literal, target, dialect, zone }
+}
+
 /// A sample of all values, types and dialects, each in a random zone.
 fn sample(count: usize) -> Vec<Case> {
     let (mut random, mut cases) = (StdRng::seed_from_u64(1), vec![]);
@@ -53,22 +71,22 @@ fn sample(count: usize) -> Vec<Case> {
     cases
 }
 
-fn check(session: &Session, files: &Path, count: usize) {
+fn check(session: &Session, files: &Path, cases: Vec<Case>) {
     let mut problems = rules::disagreements(session, files);
     problems.iter().for_each(|problem| eprintln!("{problem}"));
     for (literal, target, dialect, zone, expected) in KNOWN {
-        let (source, _) = VALUES.into_iter().find(|(_, literals)| literals.contains(&literal)).unwrap();
-        let bench = Bench::new(session, files, Case { source, literal, target, dialect, zone });
+        let bench = Bench::new(session, files, case(literal, target, dialect, zone));
         assert_eq!(bench.reference().unwrap(), expected, "{literal} into {target}");
         problems.extend(bench.disagreements());
     }
-    problems.extend(sample(count).into_iter().flat_map(|case| Bench::new(session, files, case).disagreements()));
+    let refused = REFUSED.map(|(literal, target, dialect)| case(literal, target, dialect, "UTC"));
+    problems.extend(refused.into_iter().chain(cases).flat_map(|case| Bench::new(session, files, case).disagreements()));
     assert!(problems.is_empty(), "{} disagreements", problems.len());
 }
 
-fn embedded(count: usize) {
+fn embedded(cases: Vec<Case>) {
     let folder = tempfile::tempdir().unwrap();
-    check(&open(&folder.path().join("data")), &folder.path().join("files"), count);
+    check(&open(&folder.path().join("data")), &folder.path().join("files"), cases);
 }
 
 fn on_leaves(count: usize) {
@@ -78,12 +96,12 @@ fn on_leaves(count: usize) {
     // With this setting, leaves read even small files.
     let settings = Settings { always_shuffle: true, ..Settings::default() };
     let leaves = Leaves::with_files(folder.path(), &[files.clone(), files.clone()], &files, 2, &settings, &options());
-    check(&leaves.session, &files[0], count);
+    check(&leaves.session, &files[0], sample(count));
 }
 
 #[test]
 fn routes_agree() {
-    embedded(60);
+    embedded(sample(60));
 }
 
 #[test]
@@ -105,10 +123,34 @@ fn routes_agree_on_leaves() {
     on_leaves(4);
 }
 
+/// All cases take about 20 CPU minutes in a debug build, so they run in parts.
+fn quarter(number: usize) {
+    let all = sample(usize::MAX);
+    embedded(all.chunks(all.len().div_ceil(4)).nth(number - 1).unwrap().to_vec());
+}
+
 #[test]
 #[ignore = "full tier"]
-fn routes_agree_for_all_types() {
-    embedded(usize::MAX);
+fn routes_agree_for_all_types_1() {
+    quarter(1);
+}
+
+#[test]
+#[ignore = "full tier"]
+fn routes_agree_for_all_types_2() {
+    quarter(2);
+}
+
+#[test]
+#[ignore = "full tier"]
+fn routes_agree_for_all_types_3() {
+    quarter(3);
+}
+
+#[test]
+#[ignore = "full tier"]
+fn routes_agree_for_all_types_4() {
+    quarter(4);
 }
 
 #[test]

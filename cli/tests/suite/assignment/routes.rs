@@ -80,10 +80,10 @@ impl Bench {
     /// A line for each route with another outcome.
     pub fn disagreements(self) -> Vec<String> {
         let reference = self.reference();
-        let literal = self.case.hexadecimal_number().map(|number| self.sql(&format!("INSERT INTO t SELECT $id, {number}")));
+        let literal = self.case.hexadecimal_number().map(|number| self.sql(&format!("INSERT INTO t VALUES ($id, {number})")));
         self.statements(&reference, literal.as_ref().unwrap_or(&reference));
         self.definitions(&reference, literal.as_ref().unwrap_or(&reference));
-        let decoded = self.case.text().map(|text| self.decoded(text));
+        let decoded = self.case.text().map(|_| self.decoded());
         self.arrays(decoded.as_ref());
         if let Some((text, decoded)) = self.case.text().zip(decoded) {
             self.text_files(text, &decoded, &reference);
@@ -203,17 +203,19 @@ impl Bench {
     }
 
     /// The outcome of the value that a string stands for in a file.
-    fn decoded(&self, text: &str) -> Stored {
+    fn decoded(&self) -> Stored {
         if self.case.target.starts_with("BIT") {
             // A file has the digits of its number.
             let digits =
                 self.case.text().filter(|text| !text.is_empty()).map(|_| Case { target: "BIGINT UNSIGNED", ..self.case });
-            let number = digits.and_then(|case| case.decoded()).unwrap_or(self.case.literal);
+            let number = digits.map_or(self.case.literal, |case| case.decoded().unwrap_or(case.signed()));
             return self.sql(&format!(
                 "CREATE OR REPLACE TABLE d (v BIGINT UNSIGNED); INSERT INTO d VALUES ({number}); INSERT INTO t SELECT $id, v FROM d"
             ));
         }
-        let Some(literal) = self.case.decoded() else { return self.sql(&format!("INSERT INTO t SELECT $id, '{text}'")) };
+        let Some(literal) = self.case.decoded() else {
+            return self.sql(&format!("INSERT INTO t SELECT $id, {}", self.case.signed()));
+        };
         let mysql = Client::new(&self.plain.0, Dialect::MySql, self.case.zone, false);
         self.stored("t", |id| mysql.run(&format!("INSERT INTO t VALUES ({id}, {literal})")).map(drop))
     }
@@ -294,7 +296,10 @@ impl Bench {
         };
         let options =
             "(FORMAT csv, HEADER false, DELIMITER ',', QUOTE '\"', TRIM false, THOUSANDS '', DECIMAL '.', DATE_FORMAT 'ymd')";
-        self.load("COPY, CSV", "csv", &format!("COPY t FROM '$path' {options}"), decoded, &csv(encoded));
+        // With a DATE_FORMAT, a year may have two digits in any dialect.
+        let is_date = matches!(ty, DataType::Date | DataType::Timestamp | DataType::Instant);
+        let date = (is_date && text == "24/1/31").then(|| self.sql("INSERT INTO t SELECT $id, '2024-01-31'"));
+        self.load("COPY, CSV", "csv", &format!("COPY t FROM '$path' {options}"), date.as_ref().unwrap_or(decoded), &csv(encoded));
 
         // With MySQL's conventions, BLOB and BIT values are bytes. Its dates begin with the year.
         let is_bytes = matches!(ty, DataType::Binary | DataType::Bit(_)) && !text.is_empty();

@@ -22,8 +22,13 @@ impl<'a, C: Column<'a>> Texts<C> {
             self.forms.casts.assign_array(&texts, DataType::Utf8, to, (&column.name, &column.column_type().to_string()))
         };
         let in_sql = |row: usize| self.in_sql(row, &column.ty).ok_or_else(|| self.mismatch(row, column));
+        // The cause is that of the value, not of its notation.
+        let refused = |row: usize, cause| match self.mismatch(row, column) {
+            mismatch if column.ty.is_numeric() => TypeMismatch { cause, ..mismatch },
+            mismatch => mismatch,
+        };
         // Most declined texts are invalid.
-        cast(vec![Some(in_sql(first)?)]).map_err(|_| self.mismatch(first, column))?;
+        cast(vec![Some(in_sql(first)?)]).map_err(|misfit| refused(first, misfit.cause))?;
 
         let Texts { empty_is_null, inferred, forms, .. } = self;
         let parse = |texts: &[Option<&'a [u8]>]| {
@@ -37,7 +42,7 @@ impl<'a, C: Column<'a>> Texts<C> {
             }
         }
         let is_declined = BooleanArray::from(Vec::from_iter(declined.iter().map(Option::is_some)));
-        let cast = cast(declined).map_err(|misfit| self.mismatch(misfit.row, column))?;
+        let cast = cast(declined).map_err(|misfit| refused(misfit.row, misfit.cause))?;
         let parsed = parse(&texts).map_err(|row| self.mismatch(row, column))?;
         zip(&is_declined, &cast, &parsed).map_err(|_| self.mismatch(first, column))
     }

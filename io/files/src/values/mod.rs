@@ -98,7 +98,7 @@ impl<'a, C: Column<'a>> Texts<C> {
                 && column.ty == DataType::UInt64
                 && sql_type::form(&column.sql_type).is("BIT") =>
             {
-                self.bits().map_err(|row| self.mismatch(row, column))?
+                self.bits().map_err(|row| TypeMismatch { cause: Cause::OutOfRange, ..self.mismatch(row, column) })?
             }
             None => self.array(&column.ty, column.is_instant()).or_else(|row| self.with_cast(row, column))?,
         };

@@ -62,7 +62,7 @@ impl CastRules {
     }
 
     /// The digits of an integer, or `text` where it is NULL.
-    fn numeral_or(self, whole: Expr, text: Expr) -> Result<Expr> {
+    pub(super) fn numeral_or(self, whole: Expr, text: Expr) -> Result<Expr> {
         let whole = self.cast(whole, DataType::Utf8, false)?;
         Ok(match whole {
             Expr::Literal(Literal { value: Value::Null, .. }) => text,

@@ -61,7 +61,12 @@ impl CastRules {
             (DataType::Bit(_), _) => self.cast(retyped(value, DataType::UInt64), to, safe)?,
             (_, DataType::Bit(_)) => retyped(self.cast(value, DataType::UInt64, safe)?, to),
             (_, DataType::Enum(ty)) => {
-                let digits = self.cast(self.cast(value, DataType::UInt64, safe)?, DataType::Utf8, safe)?;
+                let number = self.cast(value.clone(), DataType::UInt64, true)?;
+                // A negative or huge number fails as any other does that has no label.
+                let digits = match safe {
+                    true => self.cast(number, DataType::Utf8, true)?,
+                    false => self.numeral_or(number, self.cast(value, DataType::Utf8, false)?)?,
+                };
                 retyped(call(Function::Operator(O::NumberLabel), vec![digits, string(&ty.name())], DataType::Utf8), to)
             }
             _ => self.cast(as_number(value), to, safe)?,
