@@ -35,7 +35,8 @@ const KNOWN: [(&str, &str, Dialect, &str, &str); 9] = [
 ];
 
 /// Cases that routes once refused with different causes.
-const REFUSED: [(&str, &str, Dialect); 9] = [
+const REFUSED: [(&str, &str, Dialect); 10] = [
+    ("TIME '23:59:59.654321'", "DECIMAL(5,2)", Dialect::MySql),
     ("'24/1/31'", "DATETIME(3)", Dialect::Stoa),
     ("-129", "SET('a', 'b')", Dialect::MySql),
     ("1e300", "ENUM('a', '12', 'true')", Dialect::Preset),

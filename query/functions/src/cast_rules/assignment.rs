@@ -47,7 +47,9 @@ impl CastRules {
     #[must_use]
     pub fn assign_later(self, value: Expr, digits: u8, ty: DataType) -> Expr {
         self.assign(value.clone(), digits, ty).unwrap_or_else(|_| {
-            if self.cast(value.clone(), ty, false).is_err() {
+            // In MySQL's dialect, it is the number of a time that does not fit.
+            let is_number = self.dialect.is_mysql() && is_temporal(value.data_type()) && ty.is_numeric();
+            if !is_number && self.cast(value.clone(), ty, false).is_err() {
                 return self.cast_later(value, ty);
             }
             // The plain cast would store a wrong value. Behind a cast to its own type, the constant is not folded.
