@@ -5,6 +5,7 @@
 mod cases;
 mod fast_paths;
 mod routes;
+mod rules;
 
 use std::path::Path;
 
@@ -21,7 +22,7 @@ use crate::ddl::{open, options};
 use crate::leaves::Leaves;
 
 /// Cases on which routes once disagreed, with the value that they store.
-const KNOWN: [(&str, &str, Dialect, &str, &str); 8] = [
+const KNOWN: [(&str, &str, Dialect, &str, &str); 9] = [
     ("'2020-01-02 03:04:05+02:00'", "DATETIME", Dialect::Preset, "+09:00", "2020-01-02T10:04:05"),
     ("'2020-01-02 23:04:05-02:00'", "DATE", Dialect::Preset, "UTC", "2020-01-03"),
     ("11.90", "INT", Dialect::MySql, "UTC", "12"),
@@ -29,8 +30,28 @@ const KNOWN: [(&str, &str, Dialect, &str, &str); 8] = [
     ("TRUE", "VARCHAR(12)", Dialect::MySql, "UTC", "1"),
     ("TIMESTAMP '2024-06-01 12:00:00'", "TIMESTAMPTZ", Dialect::Stoa, "America/New_York", "2024-06-01T12:00:00"),
     ("1.005e0", "DECIMAL(5,2)", Dialect::Stoa, "UTC", "1.01"),
+    ("1e300", "FLOAT", Dialect::Stoa, "UTC", "inf"),
     ("'24/1/31'", "DATE", Dialect::MySql, "UTC", "2024-01-31"),
 ];
+
+/// Cases that routes once refused with different causes.
+const REFUSED: [(&str, &str, Dialect); 10] = [
+    ("TIME '23:59:59.654321'", "DECIMAL(5,2)", Dialect::MySql),
+    ("'24/1/31'", "DATETIME(3)", Dialect::Stoa),
+    ("-129", "SET('a', 'b')", Dialect::MySql),
+    ("1e300", "ENUM('a', '12', 'true')", Dialect::Preset),
+    ("'0000-00-00'", "BIT(16)", Dialect::Preset),
+    ("'(12.50)'", "BIT(16)", Dialect::Preset),
+    ("'(12.50)'", "BIGINT UNSIGNED", Dialect::MySql),
+    ("'(12.50)'", "INT", Dialect::Stoa),
+    ("x'a0eebc999c0b4ef8bb6d6bb9bd380a11'", "BIGINT", Dialect::Preset),
+    ("x'a0eebc999c0b4ef8bb6d6bb9bd380a11'", "DOUBLE", Dialect::MySql),
+];
+
+fn case(literal: &'static str, target: &'static str, dialect: Dialect, zone: &'static str) -> Case {
+    let (source, _) = VALUES.into_iter().find(|(_, literals)| literals.contains(&literal)).unwrap();
+    Case { source, literal, target, dialect, zone }
+}
 
 /// A sample of all values, types and dialects, each in a random zone.
 fn sample(count: usize) -> Vec<Case> {
@@ -51,21 +72,22 @@ fn sample(count: usize) -> Vec<Case> {
     cases
 }
 
-fn check(session: &Session, files: &Path, count: usize) {
-    let mut problems = vec![];
+fn check(session: &Session, files: &Path, cases: Vec<Case>) {
+    let mut problems = rules::disagreements(session, files);
+    problems.iter().for_each(|problem| eprintln!("{problem}"));
     for (literal, target, dialect, zone, expected) in KNOWN {
-        let (source, _) = VALUES.into_iter().find(|(_, literals)| literals.contains(&literal)).unwrap();
-        let bench = Bench::new(session, files, Case { source, literal, target, dialect, zone });
+        let bench = Bench::new(session, files, case(literal, target, dialect, zone));
         assert_eq!(bench.reference().unwrap(), expected, "{literal} into {target}");
         problems.extend(bench.disagreements());
     }
-    problems.extend(sample(count).into_iter().flat_map(|case| Bench::new(session, files, case).disagreements()));
+    let refused = REFUSED.map(|(literal, target, dialect)| case(literal, target, dialect, "UTC"));
+    problems.extend(refused.into_iter().chain(cases).flat_map(|case| Bench::new(session, files, case).disagreements()));
     assert!(problems.is_empty(), "{} disagreements", problems.len());
 }
 
-fn embedded(count: usize) {
+fn embedded(cases: Vec<Case>) {
     let folder = tempfile::tempdir().unwrap();
-    check(&open(&folder.path().join("data")), &folder.path().join("files"), count);
+    check(&open(&folder.path().join("data")), &folder.path().join("files"), cases);
 }
 
 fn on_leaves(count: usize) {
@@ -75,12 +97,12 @@ fn on_leaves(count: usize) {
     // With this setting, leaves read even small files.
     let settings = Settings { always_shuffle: true, ..Settings::default() };
     let leaves = Leaves::with_files(folder.path(), &[files.clone(), files.clone()], &files, 2, &settings, &options());
-    check(&leaves.session, &files[0], count);
+    check(&leaves.session, &files[0], sample(count));
 }
 
 #[test]
 fn routes_agree() {
-    embedded(60);
+    embedded(sample(60));
 }
 
 #[test]
@@ -102,10 +124,34 @@ fn routes_agree_on_leaves() {
     on_leaves(4);
 }
 
+/// All cases take about 20 CPU minutes in a debug build, so they run in parts.
+fn quarter(number: usize) {
+    let all = sample(usize::MAX);
+    embedded(all.chunks(all.len().div_ceil(4)).nth(number - 1).unwrap().to_vec());
+}
+
 #[test]
 #[ignore = "full tier"]
-fn routes_agree_for_all_types() {
-    embedded(usize::MAX);
+fn routes_agree_for_all_types_1() {
+    quarter(1);
+}
+
+#[test]
+#[ignore = "full tier"]
+fn routes_agree_for_all_types_2() {
+    quarter(2);
+}
+
+#[test]
+#[ignore = "full tier"]
+fn routes_agree_for_all_types_3() {
+    quarter(3);
+}
+
+#[test]
+#[ignore = "full tier"]
+fn routes_agree_for_all_types_4() {
+    quarter(4);
 }
 
 #[test]

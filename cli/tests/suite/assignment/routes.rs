@@ -20,10 +20,10 @@ use super::cases::{Case, Dialect};
 type Stored = Result<String, Error>;
 
 /// A session with a dialect.
-struct Client(Session, Dialect);
+pub struct Client(Session, Dialect);
 
 impl Client {
-    fn new(base: &Session, dialect: Dialect, zone: &str, native_types: bool) -> Client {
+    pub fn new(base: &Session, dialect: Dialect, zone: &str, native_types: bool) -> Client {
         let session = Session::new(base.store());
         let client = Client(if dialect == Dialect::Stoa { session } else { session.for_mysql() }, dialect);
         let preset =
@@ -37,7 +37,7 @@ impl Client {
         if self.1 == Dialect::Stoa { Source::of(sql) } else { Source::new(sql, self.0.mysql_dialect()) }
     }
 
-    fn run(&self, sql: &str) -> Result<Vec<RecordBatch>, Error> {
+    pub fn run(&self, sql: &str) -> Result<Vec<RecordBatch>, Error> {
         let mut rows = vec![];
         self.0.run_source(self.source(sql), &CancelToken::default(), &Progress::default(), &mut |outcome| {
             if let Outcome::Rows { batches, .. } | Outcome::More(batches) = outcome {
@@ -80,10 +80,10 @@ impl Bench {
     /// A line for each route with another outcome.
     pub fn disagreements(self) -> Vec<String> {
         let reference = self.reference();
-        let literal = self.case.hexadecimal_number().map(|number| self.sql(&format!("INSERT INTO t SELECT $id, {number}")));
+        let literal = self.case.hexadecimal_number().map(|number| self.sql(&format!("INSERT INTO t VALUES ($id, {number})")));
         self.statements(&reference, literal.as_ref().unwrap_or(&reference));
         self.definitions(&reference, literal.as_ref().unwrap_or(&reference));
-        let decoded = self.case.text().map(|text| self.decoded(text));
+        let decoded = self.case.text().map(|_| self.decoded());
         self.arrays(decoded.as_ref());
         if let Some((text, decoded)) = self.case.text().zip(decoded) {
             self.text_files(text, &decoded, &reference);
@@ -143,6 +143,13 @@ impl Bench {
             ("upsert", format!("{row} INSERT INTO t VALUES ($id, NULL) ON DUPLICATE KEY UPDATE v = $literal"), literal),
             ("UPDATE", format!("{row} UPDATE t SET v = $literal WHERE id = $id"), literal),
             ("UPDATE, subquery", format!("{row} UPDATE t SET v = (SELECT s FROM s) WHERE id = $id"), reference),
+            // Unlike a write by key, these run on the leaves.
+            ("UPDATE, join", format!("{row} UPDATE t SET v = s.s FROM s WHERE t.id - $id = s.id"), reference),
+            (
+                "upsert, query",
+                format!("{row} INSERT INTO t SELECT $id, s FROM s ON CONFLICT (id) DO UPDATE SET v = excluded.v"),
+                reference,
+            ),
             ("MERGE, INSERT", merge.to_owned(), reference),
             ("MERGE, UPDATE", format!("{row} {merge} WHEN MATCHED THEN UPDATE SET v = x.s"), reference),
         ];
@@ -196,17 +203,19 @@ impl Bench {
     }
 
     /// The outcome of the value that a string stands for in a file.
-    fn decoded(&self, text: &str) -> Stored {
+    fn decoded(&self) -> Stored {
         if self.case.target.starts_with("BIT") {
             // A file has the digits of its number.
             let digits =
                 self.case.text().filter(|text| !text.is_empty()).map(|_| Case { target: "BIGINT UNSIGNED", ..self.case });
-            let number = digits.and_then(|case| case.decoded()).unwrap_or(self.case.literal);
+            let number = digits.map_or(self.case.literal, |case| case.decoded().unwrap_or(case.signed()));
             return self.sql(&format!(
                 "CREATE OR REPLACE TABLE d (v BIGINT UNSIGNED); INSERT INTO d VALUES ({number}); INSERT INTO t SELECT $id, v FROM d"
             ));
         }
-        let Some(literal) = self.case.decoded() else { return self.sql(&format!("INSERT INTO t SELECT $id, '{text}'")) };
+        let Some(literal) = self.case.decoded() else {
+            return self.sql(&format!("INSERT INTO t SELECT $id, {}", self.case.signed()));
+        };
         let mysql = Client::new(&self.plain.0, Dialect::MySql, self.case.zone, false);
         self.stored("t", |id| mysql.run(&format!("INSERT INTO t VALUES ({id}, {literal})")).map(drop))
     }
@@ -254,6 +263,11 @@ impl Bench {
         let ingest = Ingest { table: "t".into(), temporary: false, columns, create: false, if_exists: IfExists::Append };
         let ingested = |id| self.client.0.ingest(&ingest, &mut std::iter::once(Ok(batch(id))), &CancelToken::default()).map(drop);
         self.compare("ingest", &self.stored("t", ingested), &reference);
+        let staged = |id| {
+            let outcome = self.client.run("BEGIN").and_then(|_| ingested(id));
+            self.client.run("COMMIT").and(outcome)
+        };
+        self.compare("ingest, transaction", &self.stored("t", staged), &reference);
         let loaded = |id| {
             let mut load = self.client.0.load("t")?;
             load.push(&batch(id))?;
@@ -282,7 +296,10 @@ impl Bench {
         };
         let options =
             "(FORMAT csv, HEADER false, DELIMITER ',', QUOTE '\"', TRIM false, THOUSANDS '', DECIMAL '.', DATE_FORMAT 'ymd')";
-        self.load("COPY, CSV", "csv", &format!("COPY t FROM '$path' {options}"), decoded, &csv(encoded));
+        // With a DATE_FORMAT, a year may have two digits in any dialect.
+        let is_date = matches!(ty, DataType::Date | DataType::Timestamp | DataType::Instant);
+        let date = (is_date && text == "24/1/31").then(|| self.sql("INSERT INTO t SELECT $id, '2024-01-31'"));
+        self.load("COPY, CSV", "csv", &format!("COPY t FROM '$path' {options}"), date.as_ref().unwrap_or(decoded), &csv(encoded));
 
         // With MySQL's conventions, BLOB and BIT values are bytes. Its dates begin with the year.
         let is_bytes = matches!(ty, DataType::Binary | DataType::Bit(_)) && !text.is_empty();
@@ -306,6 +323,6 @@ impl Bench {
     }
 }
 
-fn pipeline(clauses: &str) -> String {
+pub fn pipeline(clauses: &str) -> String {
     format!("CREATE PIPELINE p AS LOAD DATA FS '$path' INTO TABLE t {clauses}; START PIPELINE p FOREGROUND")
 }
