@@ -123,25 +123,12 @@ impl Piece {
     }
 }
 
-/// Passes rows through a stage. With a list for bad rows, the others go on. Halving keeps the work at n log n however many there are.
-pub(super) fn sift<E: From<Error>>(
-    mut pending: Vec<Piece>,
-    mut bad: Option<&mut Vec<BadRow>>,
-    stage: impl Fn(&Piece) -> Result<Vec<ArrayRef>, Stop<E>>,
-) -> Result<Vec<Piece>, E> {
-    let mut passed = Vec::with_capacity(pending.len());
-    pending.reverse();
-    while let Some(piece) = pending.pop() {
-        match (stage(&piece), &mut bad, piece.rows()) {
-            (Ok(columns), ..) => passed.push(Piece { columns, names: piece.names }),
-            (Err(Stop::Row(row)), Some(bad), 0 | 1) => bad.push(*row),
-            (Err(Stop::Row(_)), Some(_), rows) => {
-                pending.extend([piece.slice(rows / 2, rows - rows / 2), piece.slice(0, rows / 2)]);
-            }
-            (Err(stop), ..) => return Err(stop.into_error()),
-        }
-    }
-    Ok(passed)
+/// Passes rows through a stage.
+pub(super) fn through<E: From<Error>>(
+    rows: &Piece,
+    stage: impl FnOnce(&Piece) -> Result<Vec<ArrayRef>, Stop<E>>,
+) -> Result<Piece, E> {
+    Ok(Piece { columns: stage(rows).map_err(Stop::into_error)?, names: rows.names })
 }
 
 /// The first of some rows that fails, given that one does. `fails` tests the rows at an offset with a length.

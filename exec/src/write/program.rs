@@ -8,7 +8,7 @@ use stoa_plan::Query;
 use stoa_plan::write::internal::{Casts, split_casts};
 use stoa_plan::write::{IdRule, RowRules, WriteKind, WriteStep};
 
-use super::bad_row::{BadRow, Piece, Stop, conformed, sift};
+use super::bad_row::{Piece, Stop, conformed, through};
 use super::cast::AssignmentCast;
 use super::checked_target::CheckedTarget;
 use super::host::{RowMap, WriteError, WriteHost};
@@ -134,72 +134,50 @@ impl WriteProgram {
         maps.map(RowMap::query)
     }
 
-    /// The rows that an INSERT or upsert proposes, for a sink that checks NOT NULL and lengths itself. With a list for `bad` rows, those
-    /// are checked too, and the result has the other rows.
+    /// The rows that an INSERT or upsert proposes, for a sink that checks NOT NULL and lengths itself. `None` if there are none.
     ///
     /// # Errors
-    /// For a bad row that has no list; those of the host.
-    pub fn new_rows<E: WriteError>(
-        &self,
-        rows: Piece,
-        host: &dyn WriteHost<E>,
-        mut bad: Option<&mut Vec<BadRow>>,
-    ) -> Result<Vec<Piece>, E> {
+    /// For a bad row; those of the host.
+    pub fn new_rows<E: WriteError>(&self, rows: Piece, host: &dyn WriteHost<E>) -> Result<Option<Piece>, E> {
         let [step] = &self.steps[..] else { return Err(malformed("a stream for several steps").into()) };
-        let pieces = self.complete(step, self.convert(rows, host, bad.as_deref_mut())?, host, bad.as_deref_mut())?;
-        if bad.is_some() { self.conform(pieces, bad) } else { Ok(pieces) }
+        self.convert(rows, host)?.map(|rows| self.complete(step, rows, host)).transpose()
     }
 
     /// Checks NOT NULL, lengths and domains, and normalizes values as the table stores them.
     ///
     /// # Errors
-    /// For a bad row that has no list.
-    pub fn conform<E: WriteError>(&self, pieces: Vec<Piece>, bad: Option<&mut Vec<BadRow>>) -> Result<Vec<Piece>, E> {
-        sift(pieces, bad, |rows| conformed(&self.def, &rows.columns, rows.names))
+    /// For a bad row.
+    pub fn conform<E: WriteError>(&self, rows: &Piece) -> Result<Piece, E> {
+        through(rows, |rows| conformed(&self.def, &rows.columns, rows.names))
     }
 
-    /// The assignment cast.
-    pub(super) fn convert<E: WriteError>(
-        &self,
-        rows: Piece,
-        host: &dyn WriteHost<E>,
-        bad: Option<&mut Vec<BadRow>>,
-    ) -> Result<Vec<Piece>, E> {
+    /// The assignment cast; `None` if there are no rows.
+    pub(super) fn convert<E: WriteError>(&self, rows: Piece, host: &dyn WriteHost<E>) -> Result<Option<Piece>, E> {
         match &self.cast {
-            _ if rows.rows() == 0 => Ok(vec![]),
-            Some(cast) => sift(vec![rows], bad, |rows| cast.convert(&self.def, rows, host.values(), host.context())),
-            None => Ok(vec![rows]),
+            _ if rows.rows() == 0 => Ok(None),
+            Some(cast) => through(&rows, |rows| cast.convert(&self.def, rows, host.values(), host.context())).map(Some),
+            None => Ok(Some(rows)),
         }
     }
 
     /// Adds ids, defaults and generated columns to the rows of a step, and tests their CHECK constraints.
-    pub(super) fn complete<E: WriteError>(
-        &self,
-        step: &Step,
-        mut pieces: Vec<Piece>,
-        host: &dyn WriteHost<E>,
-        mut bad: Option<&mut Vec<BadRow>>,
-    ) -> Result<Vec<Piece>, E> {
+    pub(super) fn complete<E: WriteError>(&self, step: &Step, mut rows: Piece, host: &dyn WriteHost<E>) -> Result<Piece, E> {
         let passed = if step.prefix() > 0 { &self.assigned_ids[..] } else { &[] };
-        if pieces.iter().any(|rows| rows.columns.len() != step.prefix() + self.def.columns.len()) {
+        if rows.columns.len() != step.prefix() + self.def.columns.len() {
             return Err(malformed("unexpected columns").into());
         }
         // A refused row must not advance a sequence.
         if step.rules.is_some() || !step.ids.is_empty() || !passed.is_empty() {
-            pieces = sift(pieces, bad.as_deref_mut(), |rows| self.given::<E>(step.rules.as_ref(), &step.ids, rows))?;
+            rows = through(&rows, |rows| self.given::<E>(step.rules.as_ref(), &step.ids, rows))?;
         }
-        for rows in &mut pieces {
-            for &(ordinal, _) in &step.ids {
-                rows.columns[ordinal] = host.fill_ids(ordinal, &rows.columns[ordinal])?;
-            }
+        for &(ordinal, _) in &step.ids {
+            rows.columns[ordinal] = host.fill_ids(ordinal, &rows.columns[ordinal])?;
         }
         if let Some(rules) = &step.rules {
-            pieces = sift(pieces, bad, |rows| rules.apply(&self.def, rows, host))?;
+            rows = through(&rows, |rows| rules.apply(&self.def, rows, host))?;
         }
-        for rows in &pieces {
-            passed.iter().try_for_each(|ordinal| host.pass_ids(*ordinal, &rows.columns[1 + ordinal]))?;
-        }
-        Ok(pieces)
+        passed.iter().try_for_each(|ordinal| host.pass_ids(*ordinal, &rows.columns[1 + ordinal]))?;
+        Ok(rows)
     }
 
     /// The values that the source supplies, as the table stores them. The omitted columns are NULL.

@@ -109,17 +109,15 @@ impl Operator {
     pub fn push<E: WriteError>(&mut self, batch: &RecordBatch, host: &dyn WriteHost<E>) -> Result<(), E> {
         let (source, old) = batch.columns().split_at(batch.num_columns().saturating_sub(self.program.old_columns.len()));
         let names = RowNames { first: 1 + self.pushed.iter().sum::<u64>(), ..RowNames::default() };
-        for rows in self.program.convert(Piece { columns: source.to_vec(), names }, host, None)? {
-            if self.pushed.len() == 1 {
-                self.push_step(0, rows.columns, old, host)?;
-                continue;
-            }
-            let tagged = unnamed(rows.columns)?;
-            for at in 0..self.pushed.len() {
-                let own = rows_of_step(&tagged, at, &self.program.steps[at].kind)?;
-                if own.num_rows() > 0 {
-                    self.push_step(at, own.columns().to_vec(), &[], host)?;
-                }
+        let Some(rows) = self.program.convert(Piece { columns: source.to_vec(), names }, host)? else { return Ok(()) };
+        if self.pushed.len() == 1 {
+            return self.push_step(0, rows.columns, old, host);
+        }
+        let tagged = unnamed(rows.columns)?;
+        for at in 0..self.pushed.len() {
+            let own = rows_of_step(&tagged, at, &self.program.steps[at].kind)?;
+            if own.num_rows() > 0 {
+                self.push_step(at, own.columns().to_vec(), &[], host)?;
             }
         }
         Ok(())
@@ -149,20 +147,17 @@ impl Operator {
         if step.kind == WriteKind::Delete {
             return Ok(());
         }
-        let mut pieces = program.complete(step, vec![rows], host, None)?;
+        let mut rows = program.complete(step, rows, host)?;
         // Targets and upserts conform their own input.
         let compares = self.reports.unchanged && step.prefix() > 0;
         if (compares && old.is_empty()) || (self.reports.rows && !matches!(step.kind, WriteKind::Upsert(_))) {
-            pieces = program.conform::<E>(pieces, None)?;
+            rows = program.conform::<E>(&rows)?;
         }
-        for rows in pieces {
-            if compares && !old.is_empty() {
-                let new = self.changed_columns::<E>(&rows)?;
-                self.with_staged(|staged| equal_rows(old, &new).map(|equal| *staged.unchanged.get_or_insert(0) += equal))?;
-            }
-            self.stage(0, at as u32, &rows.columns)?;
+        if compares && !old.is_empty() {
+            let new = self.changed_columns::<E>(&rows)?;
+            self.with_staged(|staged| equal_rows(old, &new).map(|equal| *staged.unchanged.get_or_insert(0) += equal))?;
         }
-        Ok(())
+        Ok(self.stage(0, at as u32, &rows.columns)?)
     }
 
     /// The new values of the columns that an UPDATE may change, as the table stores them.
@@ -171,7 +166,7 @@ impl Operator {
         let stored = old_columns.iter().map(|ordinal| conform_column(&def.columns[*ordinal], &rows.columns[1 + ordinal]));
         stored.collect::<Result<_, _>>().or_else(|why| {
             // This names the row and the column.
-            self.program.conform::<E>(vec![rows.slice(0, rows.rows())], None)?;
+            self.program.conform::<E>(rows)?;
             Err(Error::User(why).into())
         })
     }

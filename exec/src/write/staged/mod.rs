@@ -174,10 +174,9 @@ impl StagedWrite {
         }
         if step.kind != WriteKind::Delete {
             let (program, rows) = (self.changes.program(), Piece { columns: input.columns().to_vec(), names });
-            for rows in program.conform::<Failure>(program.complete(step, vec![rows], &self.host(), None)?, None)? {
-                let (address, values) = rows.columns.split_at(step.prefix());
-                routed.rows.extend(self.split(address, values)?);
-            }
+            let rows = program.conform::<Failure>(&program.complete(step, rows, &self.host())?)?;
+            let (address, values) = rows.columns.split_at(step.prefix());
+            routed.rows.extend(self.split(address, values)?);
         }
         Ok(routed)
     }

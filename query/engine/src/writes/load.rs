@@ -43,9 +43,9 @@ pub(crate) fn fill(writes: &Writes, plan: &WritePlan, run: &Run<'_>, cancel: &Ca
     let host = SessionHost { writes, def: plan.def(), values: &[], ctx: &writes.store().write_context(cancel) };
     let mut names = RowNames::default();
     streamed::each(|sink| run(query.plan(), sink), &mut |batch| {
-        let pieces = plan.program.new_rows(Piece { columns: batch.columns().to_vec(), names }, &host, None)?;
+        let rows = plan.program.new_rows(Piece { columns: batch.columns().to_vec(), names }, &host)?;
         names.first += batch.num_rows() as u64;
-        pieces.into_iter().try_for_each(|rows| take(table_batch(plan.def(), rows.columns)?))
+        rows.map_or(Ok(()), |rows| take(table_batch(plan.def(), rows.columns)?))
     })?
 }
 

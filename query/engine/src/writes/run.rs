@@ -127,9 +127,9 @@ impl Execution<'_> {
         let (mut sink, mut names) = (DirectSink::default(), RowNames::default());
         self.read(|query, sink| writes.run_committed(&query.with_values(values), cancel, sink), &mut |batch| {
             cancel.check()?;
-            let pieces = plan.program.new_rows(Piece { columns: batch.columns().to_vec(), names }, &host, None)?;
+            let rows = plan.program.new_rows(Piece { columns: batch.columns().to_vec(), names }, &host)?;
             names.first += batch.num_rows() as u64;
-            pieces.into_iter().try_for_each(|rows| sink.push(writes, plan, rows))
+            rows.map_or(Ok(()), |rows| sink.push(writes, plan, rows))
         })?;
         sink.finish(writes, plan, cancel)
     }

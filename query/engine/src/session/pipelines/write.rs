@@ -140,7 +140,7 @@ fn next_chunk(program: &WriteProgram, host: &SessionHost<'_>, reader: &mut Batch
 /// Passes the rows of a reader through the stages that precede the sink.
 pub(super) fn with_ids(program: &WriteProgram, host: &SessionHost<'_>, rows: RecordBatch) -> Result<RecordBatch> {
     let piece = Piece { columns: rows.columns().to_vec(), names: RowNames::default() };
-    let Some(piece) = program.new_rows(piece, host, None)?.pop() else { return Ok(rows) };
+    let Some(piece) = program.new_rows(piece, host)? else { return Ok(rows) };
     Ok(RecordBatch::try_new(rows.schema(), piece.columns).map_err(stoa_exec::Error::from)?)
 }
 

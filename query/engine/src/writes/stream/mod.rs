@@ -117,7 +117,7 @@ impl WriteStream {
     }
 
     /// Passes a batch through all stages but the sink.
-    fn complete(&self, plan: &WritePlan, batch: &RecordBatch) -> Result<Vec<Piece>> {
+    fn complete(&self, plan: &WritePlan, batch: &RecordBatch) -> Result<Option<Piece>> {
         let WriteStream { writes, def, ctx, names, .. } = self;
         let batch = assigned_rows(def, batch, *names, self.casts)?;
         let columns = batch.columns().iter().zip(&def.columns).map(|(values, column)| match values.data_type().is_null() {
@@ -125,9 +125,9 @@ impl WriteStream {
             false => values.clone(),
         });
         let rows = Piece { columns: columns.collect(), names: *names };
-        let pieces = plan.program.new_rows(rows, &SessionHost { writes, def, values: &[], ctx }, None)?;
+        let rows = plan.program.new_rows(rows, &SessionHost { writes, def, values: &[], ctx })?;
         // An error must come from the call that has the row. A load checks it that early by itself.
-        if self.load.is_some() { Ok(pieces) } else { plan.program.conform(pieces, None) }
+        if self.load.is_some() { Ok(rows) } else { rows.map(|rows| plan.program.conform(&rows)).transpose() }
     }
 
     fn stage(&mut self, plan: &WritePlan, rows: &[ArrayRef]) -> Result<()> {
@@ -163,18 +163,18 @@ impl Rows for WriteStream {
             return Err(Error::Known(Cause::ValueCount, what));
         }
         let plan = self.plan_for(batch)?;
-        for rows in self.complete(&plan, batch)? {
+        if let Some(rows) = self.complete(&plan, batch)? {
             self.origins.push(&self.file, rows.names, rows.rows());
-            let Some(load) = &mut self.load else {
+            if let Some(load) = &mut self.load {
+                let rows = table_batch(&self.def, rows.columns)?;
+                load.push(&rows)?;
+                // Few loads need their copy, so this is no error.
+                if let Some(Err(error)) = self.copy.as_mut().map(|copy| copy.push(&rows)) {
+                    tracing::debug!(%error, "a load could not keep a copy of its rows, and will not wait for locks");
+                    self.copy = None;
+                }
+            } else {
                 self.stage(&plan, &rows.columns)?;
-                continue;
-            };
-            let rows = table_batch(&self.def, rows.columns)?;
-            load.push(&rows)?;
-            // Few loads need their copy, so this is no error.
-            if let Some(Err(error)) = self.copy.as_mut().map(|copy| copy.push(&rows)) {
-                tracing::debug!(%error, "a load could not keep a copy of its rows, and will not wait for locks");
-                self.copy = None;
             }
         }
         self.names.first = self.names.first.saturating_add(batch.num_rows() as u64);
