@@ -79,7 +79,10 @@ impl Ddl<'_> {
             && self.may_read_leader_files(statement)
             && !cluster.is_leader()
             && self.writes.queries().with_file_tables(statement).is_err();
-        if lacks_files { self.forward(cluster, statement, text, cancel) } else { Ok(None) }
+        // The leader would generate other ids than this session.
+        let effective = self.writes.cx().variables.effective();
+        let has_own_ids = effective.stores_zero_ids || effective.id_series != [1, 1];
+        if lacks_files && !has_own_ids { self.forward(cluster, statement, text, cancel) } else { Ok(None) }
     }
 
     fn may_read_leader_files(&self, statement: &Statement) -> bool {
