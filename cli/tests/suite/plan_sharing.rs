@@ -77,3 +77,44 @@ fn rows_with_the_current_time() {
         assert_eq!(ok(session, "SELECT count(DISTINCT a), sum(n) FROM t WHERE a = b AND a = z"), ["9,909"]);
     });
 }
+
+#[test]
+fn seeded_random_numbers_restart_with_each_statement() {
+    embedded_and_on_leaves(|session| {
+        ok(session, &format!("{MYSQL}CREATE TABLE t (n INT, r DOUBLE DEFAULT (rand(3)))"));
+        let insert = format!("{MYSQL}INSERT INTO t (n) VALUES (#) RETURNING concat(round(r, 3), '/', round(rand(5), 3))");
+        assert_eq!(each(session, &insert, &["1", "2", "3"]).0, ["0.906/0.406"; 3].join(" "));
+    });
+}
+
+#[test]
+fn compiled_expressions_take_the_values_of_each_execution() {
+    embedded_and_on_leaves(|session| {
+        ok(session, "CREATE TABLE t (k INT PRIMARY KEY, n BIGINT, d DECIMAL(20, 2), s TEXT)");
+        ok(
+            session,
+            "INSERT INTO t VALUES (1, 5, 1.25, 'a'), (2, NULL, -3, 'a string of more than twelve bytes'), (3, 0, NULL, NULL)",
+        );
+        let values = ["1", "2", "3", "0", "7", "2147483647", "4"];
+        for template in [
+            "SELECT n + #, d * #, s || '#' FROM t WHERE k = 1",
+            "SELECT k, n * #, CASE WHEN n > # THEN d ELSE # END FROM t WHERE k + n <> # OR s < '#' ORDER BY k",
+            "SELECT k FROM t WHERE n <> 0 AND # % n < k ORDER BY k",
+            "UPDATE t SET n = n + #, d = coalesce(d, #) - #.5, s = '#' WHERE k < 4 RETURNING k, n, d, s, n - #",
+            "UPDATE t SET n = 10 % #, k = k + # + 3 WHERE k = 3 RETURNING k, n",
+        ] {
+            let [cached, compiled] = ["ON", "OFF"].map(|setting| {
+                ok(session, &format!("SET plan_cache = {setting}"));
+                values.map(|value| {
+                    ok(session, "BEGIN");
+                    let mut result = run(session, &template.replace('#', value)).map_err(|error| error.cause());
+                    ok(session, "ROLLBACK");
+                    result.iter_mut().for_each(|rows| rows.sort());
+                    result
+                })
+            });
+            assert!(cached[2].is_ok(), "{template}");
+            assert_eq!(cached, compiled, "{template}");
+        }
+    });
+}

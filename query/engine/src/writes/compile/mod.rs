@@ -18,7 +18,7 @@ use stoa_exec::internal::PreparedQuery;
 use stoa_exec::write::id_columns;
 use stoa_exec::write::internal::{ProgramOptions, RowMap, WriteProgram};
 use stoa_exec::{CancelToken, QueryContext};
-use stoa_plan::functions::{Function, JsonFunction};
+use stoa_plan::functions::{Function, JsonFunction, MySqlFunction};
 use stoa_plan::write::internal::split_casts;
 use stoa_plan::write::{Write, WriteKind, ordered_by_address};
 use stoa_plan::{ColumnId, Expr, Node, Plan, Query};
@@ -262,8 +262,18 @@ impl<'a> Compiler<'a> {
         valid_json.retain(|ordinal| self.def.computed(*ordinal).is_none());
         let program = Arc::new(WriteProgram::compile(self.def, steps, options, &self.ctx)?);
         let plan = WritePlan { verb, source, program, valid_json, returning, placement };
+        if plan.queries().into_iter().any(has_generator) {
+            self.queries.mark_single_use();
+        }
         Ok(Compiled { plan, rows: None })
     }
+}
+
+/// Whether a query calls `RAND(seed)`. A compiled call holds its generator, which each statement must start anew.
+fn has_generator(query: &Query) -> bool {
+    let mut found = false;
+    query.root.walk(&mut |plan| found |= plan.calls(|function| function == Function::MySql(MySqlFunction::RandomSequence)));
+    found
 }
 
 /// The positions of the output columns that a bound query validates as JSON. The type alone is no proof: a file can declare it.
