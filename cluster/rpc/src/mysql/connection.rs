@@ -1,7 +1,6 @@
 //! A connection after its login: commands one at a time, in the order in which they come.
 
 use std::net::TcpStream;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +14,7 @@ use super::rounds::Socket;
 use super::tcp::Tcp;
 use super::threads::Slot;
 use super::wire::Wire;
-use super::{MySqlError, MySqlReply, MySqlSession, Port};
+use super::{MySqlError, MySqlSession, Port, at_once};
 use crate::listen::ENTRY;
 
 /// Bytes of a command: statements with their values.
@@ -95,8 +94,10 @@ impl Connection {
                         break;
                     }
                 }
-                _ => match self.at_once(&payload.bytes, payload.next) {
-                    Some(response) => self.stream.send_with_round(response, &self.port.calls).await?,
+                _ => match at_once(&self.session, &payload) {
+                    Some(response) => {
+                        unless_killed(&self.session, self.stream.send_with_round(response, &self.port.calls)).await?
+                    }
                     None => returned = self.lend(payload).await?,
                 },
             }
@@ -104,7 +105,7 @@ impl Connection {
                 break;
             }
         }
-        Ok(self.stream.flush().await?)
+        self.flush().await
     }
 
     /// Waits for input. KILL must end the wait, because an idle session can hold locks.
@@ -139,7 +140,7 @@ impl Connection {
             Err(error) => stoa_mysql::error(&mut out, error.code, &error.message),
         }
         self.stream.write_all(&out.take()).await?;
-        Ok(self.stream.flush().await?)
+        self.flush().await
     }
 
     async fn read(&mut self) -> Result<(), Ended> {
@@ -151,30 +152,43 @@ impl Connection {
         Err(Ended)
     }
 
-    /// The response to a command that need not wait for anything.
-    fn at_once(&self, payload: &[u8], number: u8) -> Option<Vec<u8>> {
-        let mut reply = MySqlReply { out: Outgoing::new(number), wire: None };
-        let run = || self.session.try_lock().is_some_and(|mut session| session.run_at_once(payload, &mut reply));
-        // A defect shows again beside this thread, which reports it.
-        let answered = catch_unwind(AssertUnwindSafe(run)).unwrap_or(false);
-        answered.then(|| reply.out.take())
-    }
-
     /// Runs a command beside the I/O thread. Returns the next one, if it was read there.
     async fn lend(&mut self, first: Payload) -> Result<Option<Payload>, Ended> {
-        self.stream.flush().await?;
+        self.flush().await?;
         let mut wire = Wire::default();
         self.swap(&mut wire);
         let Returned { mut wire, next, call: _call } =
             lend((self.port.clone(), self.session.clone()), (&self.tcp, wire), first).await?;
         self.swap(&mut wire);
-        self.stream.write_all(&wire.unsent).await?;
-        self.stream.flush().await?;
+        unless_killed(&self.session, self.stream.write_all(wire.unsent.make_contiguous())).await?;
+        self.flush().await?;
         if wire.is_in_file { Err(Ended) } else { Ok(next) }
+    }
+
+    async fn flush(&mut self) -> Result<(), Ended> {
+        unless_killed(&self.session, self.stream.flush()).await
     }
 
     fn swap(&mut self, wire: &mut Wire) {
         self.stream.swap(&mut wire.stream);
         std::mem::swap(&mut self.incoming, &mut wire.incoming);
+    }
+}
+
+/// Waits for a client that does not read. KILL must end the wait, because its session can hold locks.
+async fn unless_killed(
+    session: &Mutex<Box<dyn MySqlSession>>,
+    send: impl Future<Output = std::io::Result<()>>,
+) -> Result<(), Ended> {
+    let killed = async {
+        tokio::time::sleep(KILL_CHECK).await;
+        while !session.lock().is_over() {
+            tokio::time::sleep(KILL_CHECK).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        sent = send => Ok(sent?),
+        () = killed => Err(Ended),
     }
 }

@@ -15,8 +15,8 @@ use stoa_scheduler::internal::with_permit;
 use super::tcp::Tcp;
 use super::turns::Turn;
 use super::wire::Wire;
-use super::{MySqlReply, MySqlSession, Port};
-use crate::io::{blocking, gone};
+use super::{MySqlReply, MySqlSession, Port, at_once};
+use crate::io::blocking;
 use crate::listen::Call;
 use crate::session::Cancelled;
 
@@ -108,44 +108,54 @@ impl Loan {
         let in_transaction = self.session.lock().is_in_transaction();
         let turn = Arc::new(self.port.turns.take(in_transaction).await);
         let held = Arc::downgrade(&turn);
-        blocking(move || Ok(with_permit(turn, || self.serve(first, &held)))).await
+        blocking(move || Ok(with_permit(turn, || self.serve(&first, &held)))).await
     }
 
     /// Returns the command that the I/O thread must take over.
-    fn serve(&self, mut payload: Payload, turn: &Weak<Option<Turn>>) -> io::Result<Option<Payload>> {
+    fn serve(&self, first: &Payload, turn: &Weak<Option<Turn>>) -> io::Result<Option<Payload>> {
+        let mut response = self.run(first, &self.begin(first)?)?;
         // A command that waits for long gives the turn up.
-        while self.run(&payload)?
+        while self.send(response)?
             && turn.strong_count() > 0
             && let Some(next) = self.next()?
         {
             if matches!(Command::read(&next.bytes), Ok(Command::Quit | Command::ChangeUser(_))) {
                 return Ok(Some(next));
             }
-            payload = next;
+            let cancelled = self.begin(&next)?;
+            response = at_once(&self.session, &next).map_or_else(|| self.run(&next, &cancelled), Ok)?;
         }
         Ok(None)
     }
 
-    /// Returns whether the connection is ready for another command.
-    fn run(&self, payload: &Payload) -> io::Result<bool> {
-        let cancelled = self.begin(payload.next).map_err(io::Error::other)?;
+    /// Returns the end of the response.
+    fn run(&self, payload: &Payload, cancelled: &Cancelled) -> io::Result<Vec<u8>> {
         let mut reply = MySqlReply { out: Outgoing::new(payload.next), wire: Some((self.wire.clone(), cancelled.clone())) };
-        let mut session = self.session.lock();
-        session.run(&payload.bytes, &mut reply, &cancelled).map_err(io::Error::other)?;
+        self.session.lock().run(&payload.bytes, &mut reply, cancelled).map_err(io::Error::other)?;
+        Ok(reply.out.take())
+    }
+
+    /// Returns whether the connection is ready for another command.
+    fn send(&self, response: Vec<u8>) -> io::Result<bool> {
         let mut wire = self.wire.lock();
-        if !wire.try_send(reply.out.take())? {
+        if !wire.try_send(response)? {
             return Ok(false);
         }
         self.current.lock().call = None;
-        Ok(!wire.is_in_file && !session.is_over())
+        Ok(!wire.is_in_file && !self.session.lock().is_over())
     }
 
-    fn begin(&self, number: u8) -> crate::Result<Cancelled> {
+    fn begin(&self, payload: &Payload) -> io::Result<Cancelled> {
         let mut current = self.current.lock();
         if current.is_last {
-            return Err(gone());
+            return Err(io::ErrorKind::ConnectionAborted.into());
         }
-        *current = Current { cancelled: Cancelled::default(), number, call: Some(self.port.calls.begin()), is_last: false };
+        *current = Current {
+            cancelled: Cancelled::default(),
+            number: payload.next,
+            call: Some(self.port.calls.begin()),
+            is_last: false,
+        };
         Ok(current.cancelled.clone())
     }
 

@@ -14,12 +14,13 @@ mod turns;
 mod wire;
 
 use std::net::IpAddr;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stoa_mysql::{Capabilities, Digest, ErrorCode, Outgoing, PasswordKey};
+use stoa_mysql::{Capabilities, Digest, ErrorCode, Outgoing, PasswordKey, Payload};
 
 use self::wire::Wire;
 use crate::io::gone;
@@ -141,7 +142,7 @@ impl MySqlReply {
     /// Hands on what is written if it is much; waits for a client that reads slowly.
     ///
     /// # Errors
-    /// If the client is gone, or the command is cancelled meanwhile. What is written then stays in the response.
+    /// If the client is gone, or the command is cancelled meanwhile. What is written then precedes the rest of the response.
     pub fn hand_on(&mut self) -> Result<()> {
         if self.out.len() >= CHUNK
             && let Some((wire, cancelled)) = &self.wire
@@ -160,6 +161,15 @@ impl MySqlReply {
         wire.lock().try_send(self.out.take()).map_err(|_| gone())?;
         Ok(ClientFile::new(wire, self.out.number(), cancelled))
     }
+}
+
+/// The response to a command that need not wait for anything.
+fn at_once(session: &Mutex<Box<dyn MySqlSession>>, payload: &Payload) -> Option<Vec<u8>> {
+    let mut reply = MySqlReply { out: Outgoing::new(payload.next), wire: None };
+    let run = || session.try_lock().is_some_and(|mut session| session.run_at_once(&payload.bytes, &mut reply));
+    // A defect shows again when the command runs in full, which reports it.
+    let answered = catch_unwind(AssertUnwindSafe(run)).unwrap_or(false);
+    answered.then(|| reply.out.take())
 }
 
 /// What all connections to a port share.

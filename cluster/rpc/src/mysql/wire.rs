@@ -1,5 +1,6 @@
 //! The stream of a connection while its socket is in blocking mode. Each step returns within the socket's timeout, so callers can be cancelled.
 
+use std::collections::VecDeque;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::atomic::Ordering;
@@ -17,7 +18,7 @@ pub(super) struct Wire {
     pub stream: Pin<Box<dyn Bytes>>,
     pub incoming: Incoming,
     /// Output that the client has not taken yet.
-    pub unsent: Vec<u8>,
+    pub unsent: VecDeque<u8>,
     /// The client is sending a file, whose rest must not be read as commands.
     pub is_in_file: bool,
 }
@@ -25,7 +26,7 @@ pub(super) struct Wire {
 /// A closed connection.
 impl Default for Wire {
     fn default() -> Wire {
-        Wire { stream: Box::pin(tokio::io::empty()), incoming: Incoming::new(0), unsent: vec![], is_in_file: false }
+        Wire { stream: Box::pin(tokio::io::empty()), incoming: Incoming::new(0), unsent: VecDeque::new(), is_in_file: false }
     }
 }
 
@@ -49,12 +50,12 @@ impl Wire {
     /// Adds output and sends what the client takes. Returns whether that was all.
     pub fn try_send(&mut self, bytes: Vec<u8>) -> io::Result<bool> {
         if self.unsent.is_empty() {
-            self.unsent = bytes;
+            self.unsent = bytes.into();
         } else {
             self.unsent.extend(bytes);
         }
         if !self.unsent.is_empty() {
-            let sent = step(self.stream.write(&self.unsent))?;
+            let sent = step(self.stream.write(self.unsent.make_contiguous()))?;
             self.unsent.drain(..sent.unwrap_or(0));
         }
         Ok(self.unsent.is_empty() && step(self.stream.flush())?.is_some())

@@ -4,6 +4,7 @@ mod at_once;
 mod calls;
 mod client;
 mod column_types;
+mod connections;
 mod conversation;
 mod declarations;
 mod dumps;
