@@ -45,8 +45,8 @@ pub(crate) enum Lexemes<'a> {
 pub(crate) struct ClockCall {
     /// Its index in [`ClockCall::NAMES`].
     name: usize,
-    has_parentheses: bool,
-    digits: Option<u8>,
+    pub has_parentheses: bool,
+    pub digits: Option<u8>,
 }
 
 impl ClockCall {
@@ -66,9 +66,13 @@ impl ClockCall {
         (last == Lexeme::Symbol(b')')).then_some(ClockCall { name, has_parentheses: true, digits })
     }
 
+    pub(crate) fn name(self) -> &'static str {
+        ClockCall::NAMES[self.name]
+    }
+
     /// Its canonical spelling.
     pub(crate) fn sql(self) -> String {
-        let name = ClockCall::NAMES[self.name];
+        let name = self.name();
         match self.digits {
             Some(digits) => format!("{name}({digits})"),
             None => [name, if self.has_parentheses { "()" } else { "" }].concat(),

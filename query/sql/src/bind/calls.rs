@@ -75,7 +75,7 @@ impl Expressions<'_, '_> {
             };
         }
         if name == COMPUTED_DEFAULT {
-            return self.computed_default(&plain_arguments(&name, call)?);
+            return self.calls().computed_default(&plain_arguments(&name, call)?);
         }
         if name == rows::PART {
             return self.part_of_row(call);

@@ -5,7 +5,7 @@ use sqlparser::tokenizer::TokenWithSpan;
 use stoa_error::Cause;
 use stoa_plan::DataType;
 
-use crate::bind::{Expressions, null, template};
+use crate::bind::{Calls, Expressions, null, template};
 use crate::dialect::StoredSql;
 use crate::literal_tokens;
 use crate::parse::change::set_targets;
@@ -70,7 +70,7 @@ pub(super) fn in_assignments(assignments: &mut [Assignment], table: &Ident, info
     Ok(())
 }
 
-impl Expressions<'_, '_> {
+impl Calls<'_, '_> {
     /// A call of [`COMPUTED_DEFAULT`]. As for an omitted column, the default is evaluated and assigned in its own dialect.
     pub(in crate::bind) fn computed_default(&mut self, args: &[&Expr]) -> Result<stoa_plan::Expr, SqlError> {
         let text = |at: usize| if let Expr::Value(text) = args.get(at)? { text.value.clone().into_string() } else { None };
@@ -78,18 +78,20 @@ impl Expressions<'_, '_> {
             return Err(SqlError::new("expected a default"));
         };
         let dialect = StoredSql::decode(&definition).dialect;
-        if dialect == self.settings.dialect {
+        if dialect == self.dialect() {
             return self.expr(value);
         }
         // Labels are assigned alike in all dialects, and only the column knows their numbers.
         let ty = crate::parse_type(&ty).ok().filter(|parsed| parsed.name() == ty && !matches!(parsed, DataType::Enum(_)));
-        let outside = std::mem::replace(&mut self.settings.dialect, dialect);
+        let outside = std::mem::replace(&mut self.functions().settings.dialect, dialect);
         let value = self.expr(value).map(|value| self.conversions().as_shown(value));
         let value = value.map(|value| if let Some(ty) = ty { self.conversions().stored_later(value, ty) } else { value });
-        self.settings.dialect = outside;
+        self.functions().settings.dialect = outside;
         value
     }
+}
 
+impl Expressions<'_, '_> {
     /// `DEFAULT(column)`.
     pub(in crate::bind) fn default_of(&mut self, written: &Expr) -> Result<stoa_plan::Expr, SqlError> {
         let column = self.expr(written)?;

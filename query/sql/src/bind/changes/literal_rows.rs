@@ -9,7 +9,7 @@ use crate::bind::scope::{Clause, Scope};
 use crate::bind::{Binder, template};
 use crate::lexeme::ClockCall;
 use crate::literals::{LiteralRows, Origin};
-use crate::{Catalog, Insert};
+use crate::{Catalog, Insert, syntax};
 
 impl LiteralRows {
     /// The decoder of an INSERT of plain literals, and the rows that [`crate::bind_insert`]'s plan would yield. `None` if that has to decide.
@@ -29,7 +29,12 @@ impl LiteralRows {
 impl Binder<'_> {
     fn clock_cell(&mut self, call: ClockCall, ty: DataType) -> Option<Origin> {
         is_temporal(ty).then_some(())?;
-        let written = template::expr_of_tokens(&template::stored_tokens(&call.sql()).ok()?).ok()?;
+        let written = match call.has_parentheses {
+            true => {
+                syntax::call(&call.name().to_lowercase(), Vec::from_iter(call.digits.map(|digits| syntax::number(digits.into()))))
+            }
+            false => template::expr(call.name(), &[]).ok()?,
+        };
         let value = self.queries().expressions().value(&written).ok()?;
         let value = self.conversions().stored_later(value, ty);
         let time = constant(&value).filter(|time| time.value != Value::Null)?;

@@ -97,7 +97,10 @@ pub(crate) fn deleted_rows(delete: &Delete, catalog: &dyn Catalog) -> Result<(Qu
         };
         let mut binder = change.binder();
         let relation = binder.queries().query(&change.with_clauses(rows))?;
-        binder.finish(relation)
+        let mut bound = binder.finish(relation)?;
+        // As an alias, this name would be visible to WHERE and ORDER BY.
+        ROW_COLUMN.clone_into(&mut bound.0.output[0].name);
+        Ok(bound)
     })
 }
 
@@ -109,7 +112,11 @@ fn addresses_of_all(first: Target, further: Vec<Target>, condition: Option<Expr>
         from = Target { from, ..target }.replaced_by(&quoted(TARGET));
     }
     let each = crate::syntax::call("unnest", vec![Expr::Array(Array { elem, named: true })]);
-    let rows = template::derived(select(vec![template::item(each, quoted(ROW_COLUMN))], from, condition)?, "addresses", []);
+    let rows = template::derived(
+        select(vec![template::item(each, quoted(ADDRESS))], from, condition)?,
+        "addresses",
+        [quoted(ROW_COLUMN)],
+    );
     template::query(r#"SELECT DISTINCT "$row" FROM source WHERE "$row" IS NOT NULL"#, Some(rows), &[])
 }
 
@@ -272,7 +279,7 @@ pub(super) fn quoted(name: &str) -> Ident {
 }
 
 fn address_item(table: &Ident) -> SelectItem {
-    template::item(Expr::CompoundIdentifier(vec![table.clone(), quoted(ADDRESS)]), quoted(ROW_COLUMN))
+    template::item(Expr::CompoundIdentifier(vec![table.clone(), quoted(ADDRESS)]), quoted(ADDRESS))
 }
 
 pub(super) fn broken(flow: ControlFlow<SqlError>) -> Result<(), SqlError> {
