@@ -160,7 +160,7 @@ fn what_does_not_fit_is_named_and_changes_nothing() {
         ("REPLACE INTO t SELECT id, v, n * 10000000 FROM t WHERE id = 1", "column 'n', row 1: '15000000.00' is not a valid"),
         (
             "INSERT INTO t VALUES (9, 'x', 0), (1, 'x', 1) ON DUPLICATE KEY UPDATE n = id * 99999999",
-            "column 'n', row 1: '99999999'",
+            "column 'n', row 2: '99999999'",
         ),
         ("UPDATE t SET n = 1 / 0", "division by zero"),
         ("UPDATE t SET v = 'much too long'", "is too long for VARCHAR(10)"),

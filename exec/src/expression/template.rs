@@ -46,6 +46,7 @@ enum Input {
 
 impl Template {
     /// A template for batches of any size.
+    #[allow(clippy::redundant_closure_for_method_calls, reason = "the closure is generic over the compiler's lifetime")]
     pub fn compile(expr: &Expr, settings: &Settings) -> Result<Template> {
         Template::with(expr, settings, |compiler, expr| compiler.root(expr))
     }

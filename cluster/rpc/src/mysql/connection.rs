@@ -96,7 +96,7 @@ impl Connection {
                 }
                 _ => match at_once(&self.session, &payload) {
                     Some(response) => {
-                        unless_killed(&self.session, self.stream.send_with_round(response, &self.port.calls)).await?
+                        unless_killed(&self.session, self.stream.send_with_round(response, &self.port.calls)).await?;
                     }
                     None => returned = self.lend(payload).await?,
                 },

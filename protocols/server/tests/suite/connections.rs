@@ -19,8 +19,8 @@ fn pipelined_commands_of_many_clients_are_answered_in_order() {
     }
     for client in &mut clients {
         for n in 0..10 {
-            client.response(1).unwrap();
-            assert_eq!(client.response(1).unwrap(), [[[Some(n.to_string())]]]);
+            client.response(0).unwrap();
+            assert_eq!(client.response(0).unwrap(), [[[Some(n.to_string())]]]);
         }
         assert_eq!(client.read(1), None);
     }
