@@ -35,7 +35,12 @@ impl<'a> TableName<'a> {
     /// Its key.
     #[must_use]
     pub fn encode(self) -> String {
-        self.database.map_or_else(|| self.table.to_owned(), |database| format!("{database}{DATABASE_SEPARATOR}{}", self.table))
+        let mut key = String::with_capacity(self.database.map_or(0, |database| database.len() + 1) + self.table.len());
+        if let Some(database) = self.database {
+            key.push_str(database);
+            key.push(DATABASE_SEPARATOR);
+        }
+        key + self.table
     }
 
     /// Its database, where `current` is the current one.

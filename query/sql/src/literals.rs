@@ -9,8 +9,8 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use arrow::array::{
-    ArrayRef, ArrowPrimitiveType, BinaryArray, BooleanArray, Decimal64Array, Decimal128Array, PrimitiveArray, RecordBatch,
-    StringViewArray, UInt32Array,
+    ArrayRef, ArrowPrimitiveType, BinaryArray, BooleanArray, Decimal64Array, Decimal128Array, NullBufferBuilder, PrimitiveArray,
+    RecordBatch, StringViewBuilder, UInt32Array,
 };
 use arrow::compute::take;
 use arrow::datatypes::{
@@ -185,11 +185,11 @@ fn array(ty: DataType, values: &[Constant<'_>]) -> Option<ArrayRef> {
             return None;
         }
         DataType::Utf8 | DataType::Collated(_) | DataType::Json | DataType::JsonArray | DataType::Enum(_) | DataType::Uuid => {
-            Arc::new(StringViewArray::from_iter(all(values, |value| match value {
+            strings(all(values, |value| match value {
                 Constant::Text(text, false) => Some(Cow::Borrowed(text)),
                 Constant::Text(text, true) => Some(Cow::Owned(text.replace("''", "'"))),
                 _ => None,
-            })?))
+            })?)
         }
         DataType::Date => primitive::<Date32Type>(values, |value| match value {
             Constant::Text(text, false) | Constant::Date(text) => days(date(text)?),
@@ -221,6 +221,14 @@ fn array(ty: DataType, values: &[Constant<'_>]) -> Option<ArrayRef> {
     })
 }
 
+/// The default builder would allocate 16 KiB for the first long string.
+fn strings(texts: Vec<Option<Cow<'_, str>>>) -> ArrayRef {
+    let bytes = texts.iter().flatten().map(|text| text.len()).sum::<usize>().clamp(1, 2 << 20);
+    let mut builder = StringViewBuilder::with_capacity(texts.len()).with_fixed_block_size(bytes as u32);
+    builder.extend(texts);
+    Arc::new(builder.finish())
+}
+
 /// The values of what is not NULL; `None` if one has none.
 fn all<'a, T>(values: &[Constant<'a>], value: impl Fn(Constant<'a>) -> Option<T>) -> Option<Vec<Option<T>>> {
     let one = |constant: &Constant<'a>| match constant {
@@ -234,7 +242,13 @@ fn primitive<T: ArrowPrimitiveType>(
     values: &[Constant<'_>],
     value: impl Fn(Constant<'_>) -> Option<T::Native>,
 ) -> Option<ArrayRef> {
-    Some(Arc::new(all(values, value)?.into_iter().collect::<PrimitiveArray<T>>()))
+    let (mut natives, mut nulls) = (Vec::with_capacity(values.len()), NullBufferBuilder::new(values.len()));
+    for constant in values {
+        let is_valid = !matches!(constant, Constant::Null);
+        natives.push(if is_valid { value(*constant)? } else { T::Native::default() });
+        nulls.append(is_valid);
+    }
+    Some(Arc::new(PrimitiveArray::<T>::new(natives.into(), nulls.finish())))
 }
 
 fn integers<T: ArrowPrimitiveType<Native: TryFrom<i128>>>(values: &[Constant<'_>]) -> Option<ArrayRef> {

@@ -110,8 +110,8 @@ impl Dialect {
     }
 
     fn modes(self) -> String {
-        let flags = SqlMode::NAMES.iter().filter(|(_, mode)| self.has(*mode)).map(|(name, _)| format!(" {name}"));
-        flags.chain(self.collation().map(|collation| format!("{COLLATE}{collation}"))).collect()
+        let flags = SqlMode::NAMES.iter().filter(|(_, mode)| self.has(*mode)).flat_map(|(name, _)| [" ", *name]);
+        String::from_iter(flags) + &self.collation().map_or_else(String::new, |collation| format!("{COLLATE}{collation}"))
     }
 }
 

@@ -90,6 +90,7 @@ pub enum MySqlToken<'a> {
 impl MySqlToken<'_> {
     /// Whether it is a word, in whatever case.
     #[must_use]
+    #[inline]
     pub fn is(&self, word: &str) -> bool {
         matches!(self, MySqlToken::Word(found) if found.eq_ignore_ascii_case(word))
     }
@@ -125,10 +126,10 @@ pub fn mysql_statements(text: &[u8], quoting: Quoting) -> Result<Vec<MySqlStatem
 /// As [`mysql_statements`].
 pub fn read_mysql(text: &[u8], reading: Reading) -> Result<Vec<MySqlStatement<'_>>, SqlError> {
     let mut statements = vec![];
-    let mut parts: Vec<MySqlPart<'_>> = vec![];
+    let mut parts: Vec<MySqlPart<'_>> = Vec::with_capacity((text.len() / 2).min(64));
     let mut lexer = lexer::Lexer::new(text, reading);
     while let Some(part) = lexer.next(&parts)? {
-        if part.token == MySqlToken::Symbol(b')')
+        if matches!(part.token, MySqlToken::Symbol(b')'))
             && let Some(name) = session_function(&parts)
         {
             parts.pop();
@@ -138,12 +139,8 @@ pub fn read_mysql(text: &[u8], reading: Reading) -> Result<Vec<MySqlStatement<'_
             }
             continue;
         }
-        // The parser needs this modifier of the outermost SELECT.
-        let counts = part.token.is("SQL_CALC_FOUND_ROWS") && parts.len() <= 2;
-        if !counts && is_hint(&part.token) && follows_select(&parts) {
-            continue;
-        }
-        if is_dml_hint(&part.token, &parts) {
+        if matches!(part.token, MySqlToken::Word(_)) && (is_select_hint(&part.token, &parts) || is_dml_hint(&part.token, &parts))
+        {
             continue;
         }
         match (&part.token, parts.last_mut()) {
@@ -172,7 +169,8 @@ fn without_index_hints(mut parts: Vec<MySqlPart<'_>>) -> Vec<MySqlPart<'_>> {
     let is = |part: &MySqlPart<'_>, words: &[&str]| words.iter().any(|word| part.token.is(word));
     let mut at = 0;
     while at + 2 < parts.len() {
-        let begins = is(&parts[at], &["USE", "FORCE", "IGNORE"]) && is(&parts[at + 1], &["INDEX", "KEY"]);
+        let is_short_word = matches!(parts[at + 1].token, MySqlToken::Word(word) if matches!(word.len(), 3 | 5));
+        let begins = is_short_word && is(&parts[at + 1], &["INDEX", "KEY"]) && is(&parts[at], &["USE", "FORCE", "IGNORE"]);
         let behind = &parts[at + 2..];
         let open = begins.then(|| behind.iter().position(|part| !is(part, &["FOR", "JOIN", "ORDER", "GROUP", "BY"])));
         let open = open.flatten().filter(|open| behind[*open].token == MySqlToken::Symbol(b'('));
@@ -197,7 +195,12 @@ fn is_hint(token: &MySqlToken<'_>) -> bool {
         "HIGH_PRIORITY",
         "STRAIGHT_JOIN",
     ];
-    HINTS.iter().any(|hint| token.is(hint))
+    matches!(token, MySqlToken::Word(word) if word.len() > 8) && HINTS.iter().any(|hint| token.is(hint))
+}
+
+/// The parser needs `SQL_CALC_FOUND_ROWS` of the outermost SELECT.
+fn is_select_hint(token: &MySqlToken<'_>, parts: &[MySqlPart<'_>]) -> bool {
+    is_hint(token) && follows_select(parts) && !(token.is("SQL_CALC_FOUND_ROWS") && parts.len() <= 2)
 }
 
 /// Modifiers of UPDATE and DELETE that only affect MyISAM's locks and indexes.

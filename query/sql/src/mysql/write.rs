@@ -67,8 +67,14 @@ impl MySqlStatement<'_> {
         for (at, part) in self.parts.iter().enumerate().take(parts.end).skip(parts.start) {
             self.put_gap(&mut out, last, part);
             last = part.place.end;
-            depth += i32::from(part.token == MySqlToken::Symbol(b'(')) - i32::from(part.token == MySqlToken::Symbol(b')'));
-            in_list = in_list && !["FROM", "ORDER", "GROUP", "LIMIT"].iter().any(|word| part.token.is(word));
+            match &part.token {
+                MySqlToken::Symbol(b'(') => depth += 1,
+                MySqlToken::Symbol(b')') => depth -= 1,
+                word @ MySqlToken::Word(_) if in_list => {
+                    in_list = !["FROM", "ORDER", "GROUP", "LIMIT"].iter().any(|end| word.is(end))
+                }
+                _ => {}
+            }
             match &part.token {
                 MySqlToken::System { .. } | MySqlToken::User(_) | MySqlToken::Function(_) => {
                     out.push_str(&value(&part.token)?);
@@ -130,7 +136,7 @@ fn is_start(token: &MySqlToken<'_>) -> bool {
 fn put(out: &mut String, token: &MySqlToken<'_>) {
     match token {
         // A word with a dollar could begin a string in Stoa's dialect.
-        MySqlToken::Word(word) if word.contains('$') => put_name(out, "", &word.to_lowercase()),
+        MySqlToken::Word(word) if word.bytes().any(|byte| byte == b'$') => put_name(out, "", &word.to_lowercase()),
         MySqlToken::Word(text) | MySqlToken::Number(text) => out.push_str(text),
         MySqlToken::Name(name) => put_name(out, "", name),
         MySqlToken::Text(text) => {
