@@ -46,6 +46,7 @@ mod values;
 pub mod internal {
     pub use crate::database::deadlock::{Deadlock, Resolution, deadlock_error};
     pub use crate::definition::codec::{decode_proposed, encode_proposed};
+    pub use crate::definition::conform::ColumnRules;
     pub use crate::table::bounds::ColumnBounds;
 }
 

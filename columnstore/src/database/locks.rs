@@ -4,7 +4,7 @@
 //! Commits check the lock table under the commit lock, and a transaction reads the newest state after it has locked a row. One of
 //! the two therefore always sees the other.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Poll, Waker, ready};
@@ -324,8 +324,8 @@ pub(super) fn key_locks(table: &Table, column: impl Fn(u32) -> ArrayRef) -> Vec<
 pub(super) fn row_locks(table: &Arc<Table>, addresses: &[u64]) -> Result<Vec<(u64, LockId)>> {
     let (def, reads) = (&table.def, Reads::of(table));
     let is_keyed = def.identity_key().is_some();
-    let keys: BTreeSet<u32> = def.unique_keys.iter().flat_map(|key| key.columns.iter().copied()).collect();
-    let columns: Vec<u32> = (0..def.columns.len() as u32).filter(|column| !is_keyed || keys.contains(column)).collect();
+    let is_key = |column: &u32| def.unique_keys.iter().any(|key| key.columns.contains(column));
+    let columns: Vec<u32> = (0..def.columns.len() as u32).filter(|column| !is_keyed || is_key(column)).collect();
     let mut locks = Vec::new();
     visit_rows(table, &columns, addresses, &mut |rows, values| {
         let of_keys = key_locks(table, |column| Arc::clone(&values[columns.partition_point(|read| *read < column)]));

@@ -100,7 +100,7 @@ pub(crate) fn canonical_columns(def: &TableDef, batch: &RecordBatch, names: RowN
 
 /// What the declaration of a column requires of its values, parsed.
 #[derive(Clone, Copy)]
-pub(crate) struct ColumnRules {
+pub struct ColumnRules {
     logical: stoa_types::DataType,
     domain: Option<Domain>,
     max_length: Option<usize>,
@@ -108,7 +108,23 @@ pub(crate) struct ColumnRules {
 }
 
 impl ColumnRules {
-    pub(crate) fn of(column: &ColumnDef) -> ColumnRules {
+    /// As [`conform_column`], for the column that these are the rules of.
+    ///
+    /// # Errors
+    /// Why some value does not fit.
+    pub fn conform(&self, column: &ColumnDef, array: &ArrayRef) -> std::result::Result<ArrayRef, String> {
+        let array = cast(array, &column.ty)?;
+        if !column.nullable && array.null_count() > 0 {
+            return Err(NULL_VIOLATION.into());
+        }
+        let reason =
+            |Violation { path, what, .. }| if path.is_empty() { what } else { format!("{what} at {}{path}", column.name) };
+        as_declared(column, self, array).map_err(reason)
+    }
+
+    /// Parses the declaration of a column.
+    #[must_use]
+    pub fn of(column: &ColumnDef) -> ColumnRules {
         ColumnRules {
             logical: column.logical_type(),
             domain: column.domain(),
@@ -187,12 +203,7 @@ fn column_by_rules(
 /// # Errors
 /// Why some value does not fit.
 pub fn conform_column(column: &ColumnDef, array: &ArrayRef) -> std::result::Result<ArrayRef, String> {
-    let array = cast(array, &column.ty)?;
-    if !column.nullable && array.null_count() > 0 {
-        return Err(NULL_VIOLATION.into());
-    }
-    let reason = |Violation { path, what, .. }| if path.is_empty() { what } else { format!("{what} at {}{path}", column.name) };
-    as_declared(column, &ColumnRules::of(column), array).map_err(reason)
+    ColumnRules::of(column).conform(column, array)
 }
 
 const NULL_VIOLATION: &str = "NULL in a NOT NULL column";

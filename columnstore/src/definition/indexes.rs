@@ -79,7 +79,9 @@ impl TableDef {
 
     /// Whether at most the indexes, materialized views and declarations have changed since an earlier definition of this table.
     pub(crate) fn is_compatible_with(&self, earlier: &TableDef) -> bool {
-        self == earlier || (self.layout.revision.kept() == Some(earlier.revision()) && self.name == earlier.name)
+        std::ptr::eq(self, earlier)
+            || self == earlier
+            || (self.layout.revision.kept() == Some(earlier.revision()) && self.name == earlier.name)
     }
 
     /// As in MySQL, a dropped column leaves its indexes, and an index goes with its last column.

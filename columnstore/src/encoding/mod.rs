@@ -64,6 +64,7 @@ use nulls::Nulls;
 pub use pairs::{PairFilter, Relation};
 pub(crate) use rows::{read_rows, write_rows};
 pub use selection::Selection;
+pub(crate) use single::{ValueTest, array_of, is_scalar, value_at};
 use stoa_kernels::mask as kernels;
 pub(crate) use tabulated::Tabulation;
 use text_filter::TextPlan;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use arrow::array::ArrayRef;
+use roaring::RoaringBitmap;
 use stoa_types::KeyColumn;
 
 use super::stored::{SegmentSource, StoredSegment};
@@ -64,7 +65,7 @@ impl IndexedRows {
 impl Segment {
     /// A segment without a file and a number.
     pub(crate) fn in_memory(def: &Arc<TableDef>, memory: &Arc<IndexedRows>) -> Segment {
-        let path = PathBuf::from(format!("rows of table '{}' in memory", def.name));
+        let path = PathBuf::from(["rows of table '", &def.name, "' in memory"].concat());
         let rows = memory.columns.first().map_or(0, |column| column.len());
         let stored = StoredSegment::new(0, rows, 0, path, SegmentSource::Memory, FileFingerprint::default());
         let mut segment = Segment::through(Arc::new(stored), def, None);
@@ -80,25 +81,32 @@ impl Segment {
         self.memory.is_some()
     }
 
-    /// A scalar column of a short run in memory. Such a run is soon joined with others, so encoding it to read a few rows does not pay.
+    /// A flat column of rows in memory. Runs are soon joined with others, so encoding one to read a few rows does not pay.
     #[doc(hidden)]
     #[must_use]
     pub fn unencoded(&self, ordinal: usize) -> Option<&ArrayRef> {
-        const SHORT_RUN: usize = 256;
-        self.memory
-            .as_ref()
-            .filter(|_| self.rows() <= SHORT_RUN)?
-            .columns
-            .get(ordinal)
-            .filter(|column| !column.data_type().is_nested())
+        self.memory.as_ref()?.columns.get(ordinal).filter(|column| !column.data_type().is_nested())
     }
 
     /// As [`Segment::index_rows`], for rows in memory too. The hashes are distinct.
     #[must_use]
     pub fn candidates(&self, key: &[u32], hashes: &[u64], most: usize) -> Option<Vec<u32>> {
-        let Some(memory) = &self.memory else { return self.index_rows(key, hashes, most) };
+        self.live_candidates(key, hashes, most, None)
+    }
+
+    /// The same without deleted rows. In memory, where a row that is often updated has many versions, they do not count toward `most`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn live_candidates(&self, key: &[u32], hashes: &[u64], most: usize, deleted: Option<&RoaringBitmap>) -> Option<Vec<u32>> {
+        let is_live = |row: &u32| deleted.is_none_or(|deleted| !deleted.contains(*row));
+        let Some(memory) = &self.memory else {
+            let mut rows = self.index_rows(key, hashes, most)?;
+            rows.retain(is_live);
+            return Some(rows);
+        };
         let index = memory.index(self.def.key_columns(key));
-        let mut rows: Vec<u32> = hashes.iter().flat_map(|hash| index.rows(*hash)).copied().take(most.saturating_add(1)).collect();
+        let mut rows: Vec<u32> =
+            hashes.iter().flat_map(|hash| index.rows(*hash)).copied().filter(is_live).take(most.saturating_add(1)).collect();
         rows.sort_unstable();
         (rows.len() <= most).then_some(rows)
     }

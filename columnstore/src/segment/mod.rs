@@ -12,6 +12,7 @@ mod in_memory;
 mod indexes;
 mod json;
 mod opened;
+mod rows;
 pub(crate) mod sort;
 mod state_file;
 mod states;

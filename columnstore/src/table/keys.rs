@@ -115,17 +115,17 @@ impl SoughtKeys {
         partition: &Partition,
     ) -> Result<Vec<(usize, RowLocation)>> {
         let key = &def.unique_keys[number];
-        let mut found = Vec::new();
+        let (key_columns, mut found) = (Vec::from_iter(def.key_columns(&key.columns)), Vec::new());
         let seen = earlier.map_or(0, |earlier| earlier.memory.next());
         for (memory, seen) in [(&partition.memory, seen), (&partition.own, 0)] {
             for run in memory.runs().iter().filter(|run| run.end() > seen) {
-                let columns: Vec<&ArrayRef> = key.columns.iter().map(|c| &run.columns[*c as usize]).collect();
                 let read = |rows: &[u32]| {
                     let rows = UInt32Array::from(rows.to_vec());
-                    let values = columns.iter().map(|c| take(c, &rows, None)).collect::<std::result::Result<_, _>>()?;
+                    let values =
+                        key.columns.iter().map(|c| Ok(take(&run.columns[*c as usize], &rows, None)?)).collect::<Result<_>>()?;
                     Ok(def.comparison_keys(&key.columns, values))
                 };
-                let (index, number_of) = (run.key(def, number), |row: u32| run.first + u64::from(row));
+                let (index, number_of) = (run.index(&key_columns), |row: u32| run.first + u64::from(row));
                 let mut candidates = Vec::new();
                 for &(_, sought) in self.by_hash() {
                     let live = index.rows(self.hashes[sought as usize]).iter().filter(|row| memory.is_live(number_of(**row)));
@@ -244,6 +244,11 @@ pub(crate) fn read_rows(segment: &Segment, columns: &[u32], rows: &[u32]) -> Res
         return taken(&read_rows(segment, columns, &ascending)?, places);
     }
     segment.file().begin_lookup();
+    if let [row] = rows
+        && columns.iter().all(|column| segment.is_scalar(*column as usize))
+    {
+        return columns.iter().map(|column| segment.value_array(*column as usize, *row as usize)).collect();
+    }
     let first = rows.first().map_or(0, |row| *row as usize / BLOCK_ROWS * BLOCK_ROWS);
     let end = rows.last().map_or(0, |row| (*row as usize + 1).next_multiple_of(BLOCK_ROWS).min(segment.rows()));
     let selection: Vec<u32> = rows.iter().map(|row| row - first as u32).collect();

@@ -6,12 +6,14 @@
 //! with a bitmap of deleted rows. Rows have numbers, which their run's place gives: a deleted row stays until the flusher takes its
 //! neighbours.
 
+use std::ops::RangeBounds;
 use std::sync::{Arc, OnceLock};
 
 use arrow::array::{Array, ArrayRef, BooleanArray};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::filter;
 use roaring::{RoaringBitmap, RoaringTreemap};
+use stoa_types::KeyColumn;
 
 use crate::Result;
 use crate::definition::TableDef;
@@ -33,9 +35,10 @@ const FEW_DELETED: u64 = 4096;
 pub(crate) struct MemoryRows {
     /// The number of the first row; earlier ones are in segments.
     first: u64,
-    runs: Vec<Arc<Run>>,
+    /// Each write copies its partition, and most leave these lists as they are.
+    runs: Arc<Vec<Arc<Run>>>,
     /// The deleted rows of each run, by their position in it.
-    deleted: Vec<Option<Arc<RoaringBitmap>>>,
+    deleted: Arc<Vec<Option<Arc<RoaringBitmap>>>>,
 }
 
 /// Consecutive rows.
@@ -66,9 +69,9 @@ impl Run {
         self.segment.get_or_init(|| Arc::new(Segment::in_memory(def, &self.indexed)))
     }
 
-    /// The index of a unique key, by its number.
-    pub(crate) fn key(&self, def: &TableDef, number: usize) -> &KeyIndex {
-        self.indexed.index(def.key_columns(&def.unique_keys[number].columns))
+    /// The index of a key.
+    pub(crate) fn index(&self, key: &[KeyColumn]) -> &KeyIndex {
+        self.indexed.index(key.iter().copied())
     }
 
     /// Runs that follow each other as one, with the indexes that the first one has.
@@ -133,13 +136,13 @@ impl MemoryRows {
     }
 
     /// The runs that have a live row, each with its deleted rows.
-    pub(crate) fn live_runs(&self) -> impl Iterator<Item = (&Run, Option<Arc<RoaringBitmap>>)> {
+    pub(crate) fn live_runs(&self) -> impl Iterator<Item = (&Run, Option<&Arc<RoaringBitmap>>)> {
         let live = self
             .runs
             .iter()
-            .zip(&self.deleted)
+            .zip(&*self.deleted)
             .filter(|(run, deleted)| deleted.as_ref().is_none_or(|rows| rows.len() < run.rows as u64));
-        live.map(|(run, deleted)| (&**run, deleted.clone()))
+        live.map(|(run, deleted)| (&**run, deleted.as_ref()))
     }
 
     /// The numbers of all deleted rows.
@@ -149,7 +152,7 @@ impl MemoryRows {
 
     /// The numbers of the deleted rows from a run on, ascending.
     fn deleted_from(&self, run: usize) -> impl Iterator<Item = u64> {
-        let runs = self.runs.iter().zip(&self.deleted).skip(run);
+        let runs = self.runs.iter().zip(&*self.deleted).skip(run);
         runs.flat_map(|(run, deleted)| deleted.iter().flat_map(|rows| rows.iter()).map(move |row| run.first + u64::from(row)))
     }
 
@@ -182,16 +185,20 @@ impl MemoryRows {
         if run.rows == 0 {
             return Ok(());
         }
-        self.runs.push(Arc::new(run));
-        self.deleted.push(None);
+        self.replace(self.runs.len().., Some((run, None)));
         while let Some(from) = self.joinable() {
             let joined = Run::joined(&self.runs[from..])?;
-            self.deleted[from] = self.deleted_within(from, &joined);
-            self.deleted.truncate(from + 1);
-            self.runs.truncate(from);
-            self.runs.push(Arc::new(joined));
+            let deleted = self.deleted_within(from, &joined);
+            self.replace(from.., Some((joined, deleted)));
         }
         Ok(())
+    }
+
+    /// Replaces some runs by another with its deleted rows, or by none.
+    fn replace(&mut self, range: impl RangeBounds<usize> + Clone, new: Option<(Run, Option<Arc<RoaringBitmap>>)>) {
+        let (run, deleted) = new.unzip();
+        Arc::make_mut(&mut self.runs).splice(range.clone(), run.map(Arc::new));
+        Arc::make_mut(&mut self.deleted).splice(range, deleted);
     }
 
     /// The runs from this one on are to be joined: they are of the last one's tier, or of lower ones, and enough.
@@ -211,7 +218,7 @@ impl MemoryRows {
     /// The same rows with other columns, which `columns` gives.
     pub(crate) fn altered(&self, columns: impl Fn(&[ArrayRef]) -> Result<Vec<ArrayRef>>) -> Result<MemoryRows> {
         let altered = |run: &Arc<Run>| Ok(Arc::new(Run::new(run.first, columns(&run.columns)?.into())));
-        let runs = self.runs.iter().map(altered).collect::<Result<_>>()?;
+        let runs = Arc::new(self.runs.iter().map(altered).collect::<Result<_>>()?);
         Ok(MemoryRows { first: self.first, runs, deleted: self.deleted.clone() })
     }
 
@@ -219,7 +226,7 @@ impl MemoryRows {
     pub(crate) fn delete(&mut self, numbers: impl IntoIterator<Item = u64>) {
         for number in numbers {
             if let Some((at, row)) = self.locate(number) {
-                Arc::make_mut(self.deleted[at].get_or_insert_default()).insert(row);
+                Arc::make_mut(Arc::make_mut(&mut self.deleted)[at].get_or_insert_default()).insert(row);
             }
         }
     }
@@ -228,14 +235,13 @@ impl MemoryRows {
     pub(crate) fn seal(&mut self, through: u64) {
         let through = through.clamp(self.first, self.next());
         let flushed = self.runs.partition_point(|run| run.end() <= through);
-        self.runs.drain(..flushed);
-        self.deleted.drain(..flushed);
+        self.replace(..flushed, None);
         self.first = through;
         if let Some(run) = self.runs.first().filter(|run| run.first < through) {
             let skip = (through - run.first) as usize;
             let rest = Run::new(through, run.columns.iter().map(|c| c.slice(skip, run.rows - skip)).collect());
-            self.deleted[0] = self.deleted_within(0, &rest);
-            self.runs[0] = Arc::new(rest);
+            let deleted = self.deleted_within(0, &rest);
+            self.replace(..1, Some((rest, deleted)));
         }
     }
 

@@ -247,6 +247,25 @@ impl Table {
     #[doc(hidden)]
     #[must_use]
     pub fn scan_units(&self, partition: usize) -> Vec<Scanned> {
+        self.units_with(partition, &mut |_, _| true)
+    }
+
+    /// The same without the runs in memory in which no live row has a key with this hash. `skipped` gets the size of each.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn scan_units_of_key(&self, partition: usize, key: &[u32], hash: u64, skipped: &mut dyn FnMut(usize)) -> Vec<Scanned> {
+        let key = Vec::from_iter(self.def.key_columns(key));
+        self.units_with(partition, &mut |run, deleted| {
+            // The live version of a row is its last.
+            let is_found = run.index(&key).rows(hash).iter().rev().any(|row| deleted.is_none_or(|rows| !rows.contains(*row)));
+            if !is_found {
+                skipped(run.rows);
+            }
+            is_found
+        })
+    }
+
+    fn units_with(&self, partition: usize, keeps: &mut impl FnMut(&Run, Option<&Arc<RoaringBitmap>>) -> bool) -> Vec<Scanned> {
         let Some(part) = self.partitions.get(partition) else { return vec![] };
         let ordinal = self.ordinal(partition);
         let stored = |stored: &Stored| Scanned {
@@ -255,9 +274,9 @@ impl Table {
             address: RowLocation::Segment { id: stored.segment.id(), row: 0 }.address(ordinal),
         };
         let mut all: Vec<Scanned> = part.segments.iter().map(stored).collect();
-        for (run, deleted) in part.live_runs() {
+        for (run, deleted) in part.live_runs().filter(|(run, deleted)| keeps(run, *deleted)) {
             let segment = Arc::clone(run.segment(&self.def));
-            all.push(Scanned { segment, deleted, address: RowLocation::Memory(run.first).address(ordinal) });
+            all.push(Scanned { segment, deleted: deleted.cloned(), address: RowLocation::Memory(run.first).address(ordinal) });
         }
         all
     }
@@ -295,7 +314,7 @@ impl Partition {
     }
 
     /// The runs in memory that have a live row, each with its deleted rows.
-    fn live_runs(&self) -> impl Iterator<Item = (&Run, Option<Arc<RoaringBitmap>>)> {
+    fn live_runs(&self) -> impl Iterator<Item = (&Run, Option<&Arc<RoaringBitmap>>)> {
         self.memory.live_runs().chain(self.own.live_runs())
     }
 

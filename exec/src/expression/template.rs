@@ -145,8 +145,15 @@ impl Templates {
         }
     }
 
-    /// Binds the template of an expression, if it has one.
-    pub fn bind(&self, expr: &Expr, layout: &Layout, parameters: &Parameters) -> Option<Result<Expression>> {
-        Some(self.0.get(&std::ptr::from_ref(expr).addr())?.bind(|id| layout.position(id), |id| parameters.get(&id)))
+    /// Binds the template of an expression, or calls `compile` if it has none.
+    pub fn bind_or(
+        templates: Option<&Templates>,
+        expr: &Expr,
+        layout: &Layout,
+        parameters: &Parameters,
+        compile: impl FnOnce() -> Result<Expression>,
+    ) -> Result<Expression> {
+        let template = templates.and_then(|all| all.0.get(&std::ptr::from_ref(expr).addr()));
+        template.map_or_else(compile, |template| template.bind(|id| layout.position(id), |id| parameters.get(&id)))
     }
 }

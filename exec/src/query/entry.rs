@@ -12,10 +12,9 @@ use std::time::Instant;
 use arrow::array::{Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use stoa_columnstore::{Datum, Reads};
-use stoa_plan::{Field, Literal, Node, ParameterId, Query, ROW_ADDRESS, stack};
+use stoa_plan::{Literal, Node, ParameterId, Query, ROW_ADDRESS, stack};
 use stoa_scheduler::Workers;
 
-use crate::context::held::{Rows, cut};
 use crate::context::profile::{Profile, Progress, Recorder};
 use crate::expression::Templates;
 use crate::operators::scan::Paths;
@@ -77,6 +76,7 @@ pub struct Execution<'a> {
 pub struct PreparedQuery<'p> {
     plan: PlanRef<'p>,
     outlook: OnceLock<Outlook>,
+    reads_addresses: OnceLock<bool>,
     setup: OnceLock<Setup>,
     templates: OnceLock<Templates>,
     /// Failed attempts in a row, of callers that must not wait and of the others.
@@ -106,6 +106,7 @@ impl<'p> PreparedQuery<'p> {
         PreparedQuery {
             plan,
             outlook: OnceLock::new(),
+            reads_addresses: OnceLock::new(),
             setup: OnceLock::new(),
             templates: OnceLock::new(),
             failures: Default::default(),
@@ -142,7 +143,8 @@ impl<'p> PreparedQuery<'p> {
     /// Whether it finds the rows that a statement changes or locks. Nobody looks at the profile of such a query if it is small.
     #[must_use]
     pub fn is_write_source(&self, sink: &ResultSink<'_>) -> bool {
-        sink.complete && self.plan().scans().iter().flat_map(|scan| &scan.columns).any(|column| column.ordinal == ROW_ADDRESS)
+        let reads = || self.plan().scans().iter().flat_map(|scan| &scan.columns).any(|column| column.ordinal == ROW_ADDRESS);
+        sink.complete && *self.reads_addresses.get_or_init(reads)
     }
 
     fn outlook(&self) -> Outlook {
@@ -284,13 +286,14 @@ impl<'p> PreparedQuery<'p> {
         let exec = &*exec;
         if exec.recorder.is_on() {
             // A profile shows every operator.
-            return self.batches(exec, &query.output, &exec.collect(&query.root, &exec.once, "the result")?);
+            let rows = exec.collect(&query.root, &exec.once, "the result")?;
+            return self.batches(output_batches(&query.output, &rows, &exec.ctx.cancel)?);
         }
         let body = top.body(query);
         if top.limit.is_some() {
             exec.passing.read_at_most(body, read_by(top.limit, 0));
         }
-        let mut rows = match (&body.node, &top.ordinals, &exec.inline) {
+        let rows = match (&body.node, &top.ordinals, &exec.inline) {
             (Node::Scan(scan), Some(ordinals), Some(budget))
                 if !budget.mode.may_wait() && exec.storage.external(&scan.table).is_none() =>
             {
@@ -306,14 +309,11 @@ impl<'p> PreparedQuery<'p> {
             }
             _ => exec.collect(body, &exec.once, "the result")?,
         };
-        if top.limit.is_some() {
-            cut(&mut rows.batches, 0, top.limit);
-        }
-        self.batches(exec, &top.columns, &rows)
+        self.batches(top.apply(query, exec, rows)?)
     }
 
-    fn batches(&self, exec: &Executor<'_>, columns: &[Field], rows: &Rows) -> Result<Answer<'_>> {
-        let (batches, planned) = (output_batches(columns, rows, &exec.ctx.cancel)?, &self.setup().schema);
+    fn batches(&self, batches: Vec<Batch>) -> Result<Answer<'_>> {
+        let (columns, planned) = (&self.plan().output, &self.setup().schema);
         let has_null = |at: usize| batches.iter().any(|batch| batch.columns[at].null_count() > 0);
         let is_planned = planned.fields().iter().enumerate().all(|(at, field)| field.is_nullable() || !has_null(at));
         let schema = if is_planned { planned.clone() } else { output_schema(columns, has_null) };

@@ -175,12 +175,11 @@ impl<'a> Executor<'a> {
     /// Compiles an expression.
     pub fn compile(&self, expr: &Expr, layout: &Layout) -> Result<Expression> {
         let _budget = self.budget().enter();
-        if let Some(bound) = self.templates.and_then(|templates| templates.bind(expr, layout, &self.parameters)) {
-            return bound;
-        }
-        let expression = Expression::compile(expr, layout, &self.parameters, &self.ctx.settings)?;
-        // A fixed budget bounds each expression, but not their sum.
-        if self.inline.is_some() { expression.charged_to(&self.ctx.budget()) } else { Ok(expression) }
+        Templates::bind_or(self.templates, expr, layout, &self.parameters, || {
+            let expression = Expression::compile(expr, layout, &self.parameters, &self.ctx.settings)?;
+            // A fixed budget bounds each expression, but not their sum.
+            if self.inline.is_some() { expression.charged_to(&self.ctx.budget()) } else { Ok(expression) }
+        })
     }
 
     /// Runs a plan and keeps its rows.

@@ -32,6 +32,7 @@ mod setup;
 mod skew;
 pub(crate) mod sort;
 pub(crate) mod stream;
+mod top;
 mod union;
 mod values;
 pub(crate) mod views;
@@ -50,12 +51,12 @@ use stoa_plan::distribute::shared::keeps;
 use stoa_plan::{DataType, Field, Literal, Plan, Query, SubplanKind, Value};
 
 use crate::batch::canonical;
-use crate::context::held::{Rows, rows as count};
+use crate::context::held::{Held, Rows, rows as count};
 use crate::context::profile::Profile;
 use crate::operators::external::ExternalTable;
 use crate::query::executor::Executor;
 use crate::query::required::Required;
-use crate::{Batch, CancelToken, Error, Result};
+use crate::{Batch, CancelToken, Error, Layout, Result};
 
 /// Where scans find their tables.
 pub trait Storage: Send + Sync {
@@ -196,9 +197,13 @@ pub(crate) fn record_batches(output: &[Field], rows: &Rows, cancel: &CancelToken
 
 /// The columns of the output in its order and in canonical types, none of them in a mapped file.
 pub(crate) fn output_batches(output: &[Field], rows: &Rows, cancel: &CancelToken) -> Result<Vec<Batch>> {
-    let positions = output.iter().map(|f| rows.layout.position(f.id)).collect::<Result<Vec<_>>>()?;
-    let mut batches = Vec::with_capacity(rows.batches.len());
-    for batch in rows.batches.iter().filter(|b| b.rows() > 0) {
+    output_columns(output, &rows.layout, &rows.batches, cancel)
+}
+
+fn output_columns(output: &[Field], layout: &Layout, rows: &[Held], cancel: &CancelToken) -> Result<Vec<Batch>> {
+    let positions = output.iter().map(|f| layout.position(f.id)).collect::<Result<Vec<_>>>()?;
+    let mut batches = Vec::with_capacity(rows.len());
+    for batch in rows.iter().filter(|b| b.rows() > 0) {
         cancel.check()?;
         let batch = batch.load()?;
         let columns = output.iter().zip(&positions).map(|(f, p)| Ok(in_memory(&canonical(&batch.columns[*p], f.ty)?)?));

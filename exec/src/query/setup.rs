@@ -2,12 +2,13 @@
 
 use arrow::datatypes::SchemaRef;
 use stoa_plan::functions::{Function, MySqlFunction};
-use stoa_plan::{ExchangeKind, Expr, Field, Node, Phase, Plan, Query, ROW_ADDRESS};
+use stoa_plan::{Node, Phase, Plan, Query};
 
 use crate::Settings;
 use crate::expression::Templates;
 use crate::query::output_schema;
 use crate::query::required::Required;
+use crate::query::top::Top;
 
 /// Twice the default budget of rows, since estimates are rough.
 const MANY_ROWS: f64 = 8192.0;
@@ -68,7 +69,8 @@ pub(super) struct Setup {
 
 impl Setup {
     pub fn of(query: &Query) -> Setup {
-        Setup { required: Required::of(query), schema: output_schema(&query.output, |_| false), top: Top::of(query) }
+        let required = Required::of(query);
+        Setup { top: Top::of(query, &required), required, schema: output_schema(&query.output, |_| false) }
     }
 }
 
@@ -83,62 +85,4 @@ pub(super) fn templates(query: &Query, settings: &Settings) -> Templates {
         });
     }
     templates
-}
-
-/// The operators at the top of a plan that only gather, rename or limit the rows of its *body*, and so need no pipeline.
-#[derive(Debug)]
-pub(super) struct Top {
-    operators: usize,
-    /// The result's columns, with the ids that they have in the body.
-    pub columns: Vec<Field>,
-    pub limit: Option<u64>,
-    /// Their ordinals in the table, if the body is a scan that reads them as they are stored.
-    pub ordinals: Option<Vec<usize>>,
-}
-
-impl Top {
-    fn of(query: &Query) -> Top {
-        let (mut top, mut body) = (Top { operators: 0, columns: query.output.clone(), limit: None, ordinals: None }, &query.root);
-        while let Some(input) = only_input(body).filter(|_| top.absorb(body)) {
-            (top.operators, body) = (top.operators + 1, input);
-        }
-        if let Node::Scan(scan) = &body.node {
-            let ordinal = |field: &Field| {
-                let column = scan.columns.iter().find(|column| column.field.id == field.id)?;
-                (column.field.ty == field.ty && column.ordinal != ROW_ADDRESS).then_some(column.ordinal as usize)
-            };
-            top.ordinals = top.columns.iter().map(ordinal).collect();
-        }
-        top
-    }
-
-    /// Takes over the work of an operator, if it can.
-    fn absorb(&mut self, plan: &Plan) -> bool {
-        match &plan.node {
-            Node::Exchange { kind: ExchangeKind::Gather, .. } => {}
-            Node::Limit { fetch: Some(fetch @ 1..), skip: 0, .. } => self.limit = Some(self.limit.unwrap_or(*fetch).min(*fetch)),
-            Node::Project { exprs, .. } => {
-                let source = |column: &Field| match exprs.iter().find(|(field, _)| field.id == column.id)? {
-                    (_, Expr::Column(id, ty)) if *ty == column.ty => Some(*id),
-                    _ => None,
-                };
-                let Some(ids) = self.columns.iter().map(source).collect::<Option<Vec<_>>>() else { return false };
-                self.columns.iter_mut().zip(ids).for_each(|(column, id)| column.id = id);
-            }
-            _ => return false,
-        }
-        true
-    }
-
-    /// The plan below these operators.
-    pub fn body<'q>(&self, query: &'q Query) -> &'q Plan {
-        (0..self.operators).fold(&query.root, |plan, _| only_input(plan).unwrap_or(plan))
-    }
-}
-
-fn only_input(plan: &Plan) -> Option<&Plan> {
-    match &plan.node {
-        Node::Exchange { input, .. } | Node::Limit { input, .. } | Node::Project { input, .. } => Some(input),
-        _ => None,
-    }
 }

@@ -100,9 +100,13 @@ pub fn reserve_buffer(reservation: &mut Reservation, bytes: usize, threshold: us
 /// # Errors
 /// If it is not numeric.
 pub fn addresses(rows: &RecordBatch) -> crate::Result<Vec<u64>> {
-    match rows.column(0).as_primitive_opt::<UInt64Type>() {
+    address_values(rows.column(0))
+}
+
+fn address_values(column: &ArrayRef) -> crate::Result<Vec<u64>> {
+    match column.as_primitive_opt::<UInt64Type>() {
         Some(addresses) => Ok(addresses.values().to_vec()),
-        None => Ok(arrow::compute::cast(rows.column(0), &DataType::UInt64)?.as_primitive::<UInt64Type>().values().to_vec()),
+        None => Ok(arrow::compute::cast(column, &DataType::UInt64)?.as_primitive::<UInt64Type>().values().to_vec()),
     }
 }
 
@@ -111,12 +115,16 @@ pub fn addresses(rows: &RecordBatch) -> crate::Result<Vec<u64>> {
 /// # Errors
 /// If it has neither.
 pub fn add_addresses(set: &mut RowSet, rows: &RecordBatch) -> crate::Result<()> {
-    if let Some(bitmaps) = rows.column(0).as_binary_opt::<i32>() {
+    add_address_column(set, rows.column(0))
+}
+
+fn add_address_column(set: &mut RowSet, column: &ArrayRef) -> crate::Result<()> {
+    if let Some(bitmaps) = column.as_binary_opt::<i32>() {
         for bitmap in bitmaps.iter().flatten() {
             set.add(&RowSet::from_bytes(bitmap)?);
         }
     } else {
-        set.extend(addresses(rows)?);
+        set.extend(address_values(column)?);
     }
     Ok(())
 }
@@ -159,6 +167,9 @@ pub fn without_address(rows: &RecordBatch) -> RecordBatch {
 pub fn equal_rows(old: &[ArrayRef], new: &[ArrayRef]) -> crate::Result<u64> {
     let mut equal: Vec<usize> = (0..new.first().map_or(0, Array::len)).collect();
     for (old, new) in old.iter().zip(new) {
+        if equal.is_empty() {
+            break;
+        }
         let compare = make_comparator(old, new, SortOptions::default())?;
         equal.retain(|row| compare(*row, *row).is_eq());
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
+use stoa_columnstore::internal::ColumnRules;
 use stoa_columnstore::{RowNames, TableDef};
 use stoa_plan::Query;
 use stoa_plan::write::internal::{Casts, split_casts};
@@ -38,7 +39,7 @@ pub struct WriteProgram {
     pub(super) steps: Vec<Step>,
     pub(super) affects_once: bool,
     assigned_ids: Vec<usize>,
-    pub(super) old_columns: Vec<usize>,
+    pub(super) old_columns: Vec<(usize, ColumnRules)>,
 }
 
 /// A compiled [`WriteStep`].
@@ -105,6 +106,7 @@ impl WriteProgram {
             loose
         });
         let cast = casts.map(|casts| AssignmentCast::compile(&casts, ctx)).transpose()?;
+        let old_columns = old_columns.into_iter().map(|at| (at, ColumnRules::of(&def.columns[at]))).collect();
         Ok(WriteProgram { def, loose, cast, steps, affects_once, assigned_ids, old_columns })
     }
 

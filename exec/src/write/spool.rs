@@ -71,8 +71,8 @@ fn compacted(columns: &[ArrayRef]) -> Result<RecordBatch> {
 }
 
 /// There must be at least one batch.
-fn concatenated(batches: &[RecordBatch]) -> Result<RecordBatch> {
-    Ok(if let [only] = batches { only.clone() } else { concat_batches(batches[0].schema_ref(), batches)? })
+fn concatenated(mut batches: Vec<RecordBatch>) -> Result<RecordBatch> {
+    Ok(if batches.len() == 1 { batches.remove(0) } else { concat_batches(batches[0].schema_ref(), &batches)? })
 }
 
 pub(super) fn with_address(rows: &RecordBatch, keep: impl Fn(u64) -> bool) -> Result<RecordBatch> {
@@ -98,10 +98,8 @@ impl Spool {
 
     /// The same without the columns before `first`.
     pub fn columns_from<'a>(&'a self, first: usize, ctx: &'a QueryContext) -> impl Iterator<Item = Result<RecordBatch>> + 'a {
-        let load = move |group: &[Spooled]| match group {
-            [only] => only.load_from(first, ctx),
-            _ => concatenated(&group.iter().map(|batch| batch.load_from(first, ctx)).collect::<Result<Vec<_>>>()?),
-        };
+        let load =
+            move |group: &[Spooled]| concatenated(group.iter().map(|batch| batch.load_from(first, ctx)).collect::<Result<_>>()?);
         in_groups(&self.0, ctx, |batch| (batch.rows.rows(), batch.bytes)).into_iter().map(load)
     }
 
@@ -130,17 +128,17 @@ impl Spool {
                 count += rows.num_rows();
                 found.push(compacted(rows.columns())?);
                 if count > 2 * range.len() {
-                    (found, count) = (vec![distinct(def, &found)?], range.len());
+                    (found, count) = (vec![distinct(def, found)?], range.len());
                 }
             }
-            keep(distinct(def, &found)?)?;
+            keep(distinct(def, found)?)?;
         }
         *self = unique;
         Ok(())
     }
 }
 
-fn distinct(def: &TableDef, batches: &[RecordBatch]) -> Result<RecordBatch> {
+fn distinct(def: &TableDef, batches: Vec<RecordBatch>) -> Result<RecordBatch> {
     let rows = concatenated(batches)?;
     let sorted = take_record_batch(&rows, &sort_to_indices(rows.column(0), None, None)?)?;
     compacted(Repeats::default().remove(def, &sorted)?.columns())

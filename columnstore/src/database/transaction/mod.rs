@@ -248,7 +248,7 @@ impl Transaction {
             return Ok(found);
         }
         self.lock_keys(table.name(), columns)?;
-        for (number, key) in table.def.unique_keys.iter().enumerate() {
+        for (number, key) in table.def.unique_keys.iter().enumerate().filter(|_| columns[0].len() > 1) {
             let repeated = SoughtKeys::new(&table.def, key, columns).repeated()?;
             found.repeated = found.repeated.or_else(|| repeated.map(|(row, _)| (row, number)));
         }

@@ -19,7 +19,7 @@ impl ScanSource {
             recorder.add_scan(self.node, &ScanCounters { bytes: self.bytes_read(&counted), ..counted });
         }
         let path = |source: &SegmentSource| Some(source.prepared.get()?.as_ref().ok()?.candidates.as_ref()?.path);
-        for path in self.segments.iter().filter_map(path).collect::<BTreeSet<_>>() {
+        for path in self.segments.iter().filter_map(path).chain(self.skips_runs.then_some(0)).collect::<BTreeSet<_>>() {
             recorder.note(self.node, format!("searched index {}", self.indexes.describe(path, &self.table.def)));
         }
         for (index, predicate) in self.predicates.iter().enumerate() {

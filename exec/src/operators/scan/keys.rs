@@ -2,6 +2,7 @@
 //!
 //! Both yield a superset of the matching rows, so the scan still applies every filter.
 
+use roaring::RoaringBitmap;
 use std::borrow::Cow;
 use stoa_plan::types::KeyColumn;
 
@@ -49,8 +50,12 @@ impl Equalities {
             lists.map(|(_, hashes)| hashes).min_by_key(|hashes| hashes.len())
         };
         let first = key.next()?;
-        key.try_fold(of_column(first)?.clone(), |before, column| {
+        key.try_fold(of_column(first)?.clone(), |mut before, column| {
             let next = of_column(column)?;
+            if let ([hash], [next]) = (&mut before[..], &next[..]) {
+                *hash = combine(*hash, *next);
+                return Some(before);
+            }
             let fits = before.len() * next.len() <= MOST_COMBINATIONS.max(before.len()).max(next.len());
             fits.then(|| distinct(before.iter().flat_map(|a| next.iter().map(move |b| combine(*a, *b))).collect()))
         })
@@ -206,13 +211,19 @@ impl IndexFilter {
         self.paths.iter().flatten().map(|probe| probe.hashes.len()).sum()
     }
 
+    /// The columns and the hash of the first path, if that looks up a single key.
+    pub fn single_key(&self) -> Option<(&[u32], u64)> {
+        let [Probe { key, hashes, .. }] = &self.paths.first()?[..] else { return None };
+        if let [hash] = hashes[..] { Some((key, hash)) } else { None }
+    }
+
     /// The rows that the most selective path finds; `None` if scanning the segment is cheaper.
-    pub fn candidates(&self, segment: &Segment) -> Option<Candidates> {
+    pub fn candidates(&self, segment: &Segment, deleted: Option<&RoaringBitmap>) -> Option<Candidates> {
         let (mut best, mut most) = (None, (segment.rows() / ROWS_PER_PROBE).max(FEW));
         for (path, probes) in self.paths.iter().enumerate() {
             let found = probes.iter().try_fold(vec![], |before: Vec<u32>, Probe { key, hashes, .. }| {
                 let left = most.checked_sub(before.len()).filter(|left| hashes.len() <= *left)?;
-                let rows = segment.candidates(key, hashes, left)?;
+                let rows = segment.live_candidates(key, hashes, left, deleted)?;
                 Some(if before.is_empty() { rows } else { distinct([before, rows].concat()) })
             });
             let Some(rows) = found else { continue };

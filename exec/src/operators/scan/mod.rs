@@ -71,6 +71,8 @@ pub(crate) struct ScanSource {
     residual: Option<Residual>,
     /// The counters of the blocks that are in no morsel.
     pruned: ScanCounters,
+    /// The first access path has excluded runs in memory, which are not among the segments.
+    skips_runs: bool,
     /// A sort with a limit above it.
     top: Option<Top>,
     batch_rows: usize,
@@ -153,8 +155,9 @@ impl ScanInput<'_> {
     }
 
     fn compile(&self, filter: &Expr, layout: &Layout) -> Result<Expression> {
-        let bound = self.templates.and_then(|templates| templates.bind(filter, layout, self.parameters));
-        bound.unwrap_or_else(|| Expression::compile(filter, layout, self.parameters, self.settings))
+        Templates::bind_or(self.templates, filter, layout, self.parameters, || {
+            Expression::compile(filter, layout, self.parameters, self.settings)
+        })
     }
 
     fn may_fail(&self, filter: &Expr) -> bool {
@@ -216,16 +219,20 @@ impl ScanInput<'_> {
         }
     }
 
-    /// The segments of the partitions that can hold matching rows.
-    fn segments(&self, scan: &Scan, conditions: &KeyConditions) -> Result<Vec<SegmentSource>> {
-        let (table, mut segments) = (&self.table, Vec::new());
+    /// The segments that can hold matching rows, and the counters of the runs in memory that an index excludes.
+    fn segments(&self, scan: &Scan, conditions: &KeyConditions, indexes: &IndexFilter) -> (Vec<SegmentSource>, ScanCounters) {
+        let (table, mut segments, mut pruned) = (&self.table, Vec::new(), ScanCounters::default());
+        let mut skipped = |rows| pruned.add(&selective::pruned(rows, &[], true, true));
         let partitions = self.partition.filter(|_| !scan.reference).map_or(0..table.partitions.len(), |one| one..one + 1);
         let hashes = conditions.hashes(table.def.key_columns(&table.def.shard_key));
         for partition in partitions.filter(|partition| hashes.as_ref().is_none_or(|hashes| table.may_hold(*partition, hashes))) {
-            let units = table.scan_units(partition).into_iter();
-            segments.extend(units.map(|scanned| SegmentSource { scanned, subset: None, prepared: OnceLock::new() }));
+            let units = match indexes.single_key().filter(|_| self.selective) {
+                Some((key, hash)) => table.scan_units_of_key(partition, key, hash, &mut skipped),
+                None => table.scan_units(partition),
+            };
+            segments.extend(units.into_iter().map(|scanned| SegmentSource { scanned, subset: None, prepared: OnceLock::new() }));
         }
-        Ok(segments)
+        (segments, pruned)
     }
 }
 
@@ -274,10 +281,12 @@ impl ScanSource {
         predicates.sort_by_key(|own| predicates::guess(&own.predicate));
         let conditions = if settings.no_fast_paths { KeyConditions::default() } else { conditions };
         let outputs: Vec<usize> = input.columns.iter().map(|column| column.ordinal as usize).collect();
+        let indexes = conditions.index_filter(&table.def);
+        let (segments, pruned) = input.segments(scan, &conditions, &indexes);
         Ok(ScanSource {
             node,
             table: table.clone(),
-            segments: input.segments(scan, &conditions)?,
+            segments,
             morsels: Vec::new(),
             morsel_keys: None,
             rows: 0,
@@ -286,9 +295,10 @@ impl ScanSource {
             yields_row_sets: row_sets::is_requested(&input.columns)?,
             predicates,
             compounds,
-            indexes: conditions.index_filter(&table.def),
+            indexes,
             paths,
-            pruned: ScanCounters::default(),
+            skips_runs: pruned.blocks > 0,
+            pruned,
             top: None,
             max_workers: usize::MAX,
             selective: input.selective,

@@ -50,11 +50,22 @@ impl Piece<'_> {
         self.segment_paths.read(self.paths, ordinal, &self.scanned.segment, span, &|| self.stored(path.ordinal, selection))
     }
 
+    /// Reads rows in memory, or a single row, without the set-up of a decoder.
+    fn few_rows(&self, ordinal: usize, selection: Option<&[u32]>) -> Option<Result<ArrayRef>> {
+        let (segment, first) = (&self.scanned.segment, self.first_row);
+        Some(match selection {
+            Some([row]) if segment.is_scalar(ordinal) => segment.value_array(ordinal, first + *row as usize).map_err(Into::into),
+            Some(rows) => gather(segment.unencoded(ordinal)?, &Vec::from_iter(rows.iter().map(|row| row + first as u32)).into()),
+            None if self.rows == segment.rows() => Ok(segment.unencoded(ordinal)?.clone()),
+            None => Ok(segment.unencoded(ordinal)?.slice(first, self.rows)),
+        })
+    }
+
     fn stored(&self, ordinal: usize, selection: Option<&[u32]>) -> Result<ArrayRef> {
         if self.selective
-            && let Some(values) = self.scanned.segment.unencoded(ordinal).filter(|values| values.len() == self.rows)
+            && let Some(values) = self.few_rows(ordinal, selection)
         {
-            return selection.map_or_else(|| Ok(values.clone()), |rows| gather(values, &rows.to_vec().into()));
+            return values;
         }
         let mut decoded = self.decoded.borrow_mut();
         let Some(known) = decoded.iter().find(|known| known.ordinal == ordinal) else {

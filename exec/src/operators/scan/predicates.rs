@@ -168,33 +168,23 @@ impl Prepared {
         let nothing = |candidates| {
             Ok(Some(Prepared { none: true, open: vec![], compounds: vec![], candidates, paths: SegmentPaths::default() }))
         };
-        let probe = || {
-            let mut found = indexes.candidates(segment)?;
-            found.rows.retain(|row| deleted.is_none_or(|deleted| !deleted.contains(*row)));
-            Some(found)
-        };
-        // The zone maps of rows in memory are built on first use, which a run without the key never needs.
-        let probed = segment.is_in_memory().then(probe);
-        if matches!(&probed, Some(Some(found)) if found.rows.is_empty()) {
-            return nothing(probed.flatten());
+        // The zone maps of rows in memory are built on first use, which a run with few candidates never needs.
+        let (mut undecided, mut open) = (Vec::from_iter(predicates.iter().enumerate()), vec![]);
+        if !segment.is_in_memory() && !retain_undecided(&mut undecided, segment)? {
+            return nothing(None);
         }
-        let mut undecided = vec![];
-        for (i, p) in predicates.iter().enumerate() {
-            let predicate = in_sql_order(&p.predicate, segment.zone(p.ordinal)?);
-            match segment.verdict(p.ordinal, &predicate)? {
-                Verdict::None => return nothing(None),
-                Verdict::All => {}
-                Verdict::Some => undecided.push((i, p, predicate)),
+        let mut candidates = indexes.candidates(segment, deleted);
+        if let Some(Candidates { rows, .. }) = &mut candidates {
+            test_by_value(&mut undecided, rows, segment, may_open)?;
+            if rows.is_empty() {
+                return nothing(candidates);
             }
         }
-        let (candidates, mut open) = (probed.unwrap_or_else(probe), vec![]);
-        if candidates.as_ref().is_some_and(|found| found.rows.is_empty()) {
-            return nothing(candidates);
-        }
-        for (i, p, predicate) in undecided {
+        for (i, p) in undecided {
             if !may_open(p.ordinal) {
                 return Ok(None);
             }
+            let predicate = in_sql_order(&p.predicate, segment.zone(p.ordinal)?);
             let filter = segment.column(p.ordinal)?.prepare(&predicate).with_text(p.text.clone());
             match filter.verdict() {
                 Verdict::None => return nothing(None),
@@ -205,4 +195,39 @@ impl Prepared {
         let Some(paths) = SegmentPaths::new(paths, segment)? else { return nothing(None) };
         Ok(Some(Prepared { none: false, open, compounds: vec![], candidates, paths }))
     }
+}
+
+/// Predicates with their indexes.
+type Undecided<'a> = Vec<(usize, &'a ScanPredicate)>;
+
+/// Keeps the predicates that the zone maps of a segment leave open. Returns false if no row passes.
+fn retain_undecided(predicates: &mut Undecided<'_>, segment: &Segment) -> stoa_columnstore::Result<bool> {
+    let mut at = 0;
+    while let Some((_, p)) = predicates.get(at) {
+        match segment.verdict(p.ordinal, &in_sql_order(&p.predicate, segment.zone(p.ordinal)?))? {
+            Verdict::None => return Ok(false),
+            Verdict::All => _ = predicates.remove(at),
+            Verdict::Some => at += 1,
+        }
+    }
+    Ok(true)
+}
+
+/// Applies predicates to a few rows one by one, which costs less than preparing filters. Keeps the predicates that it cannot apply.
+fn test_by_value(
+    predicates: &mut Undecided<'_>,
+    rows: &mut Vec<u32>,
+    segment: &Segment,
+    may_open: &dyn Fn(usize) -> bool,
+) -> stoa_columnstore::Result<()> {
+    // Some encodings decode a block for each value.
+    let (few, mut at) = (if segment.is_in_memory() { 32 } else { 3 }, 0);
+    while let Some((_, p)) = predicates.get(at).filter(|_| (1..=few).contains(&rows.len())) {
+        if (segment.is_in_memory() || may_open(p.ordinal)) && segment.retain_passing(p.ordinal, &p.predicate, rows)? {
+            predicates.remove(at);
+        } else {
+            at += 1;
+        }
+    }
+    Ok(())
 }

@@ -15,6 +15,9 @@ const CANDIDATE_COST: usize = 16;
 /// Up to this many candidates of a segment get a morsel per block. More share morsels, so that they are read in batches.
 const SPARSE: usize = 16;
 
+/// The strings of a run in memory with up to this many rows are measured exactly.
+const SHORT_RUN: usize = 64;
+
 /// How much a selective scan may do.
 #[derive(Clone, Copy)]
 pub(crate) struct Effort {
@@ -69,7 +72,7 @@ impl ScanSource {
                     }
                 }
             }
-            self.pruned.add(&pruned(segment.rows(), &self.morsels[before..], prepared));
+            self.pruned.add(&pruned(segment.rows(), &self.morsels[before..], prepared.none, prepared.candidates.is_some()));
         }
         Ok(true)
     }
@@ -107,7 +110,9 @@ impl ScanSource {
             }
             let ordinal = self.paths.get(*ordinal).map_or(*ordinal, |path| path.ordinal);
             if let Some(values) = segment.unencoded(ordinal) {
-                return Some(own_bytes(values) / segment.rows() * rows);
+                // Buffers may be shared with other runs, but measuring strings takes time for each.
+                let bytes = if segment.rows() <= SHORT_RUN { own_bytes(values) } else { values.get_buffer_memory_size() };
+                return Some(bytes / segment.rows() * rows);
             }
             let column = (effort.may_wait || segment.is_ready(ordinal)).then(|| segment.stored_column(ordinal))?;
             Some(column.ok()?.raw_bytes as usize / segment.rows() * rows)
@@ -134,24 +139,24 @@ impl ScanSource {
         let Some((morsel, word)) = morsel.zip(state.mask.iter().position(|word| *word != 0)) else { return Ok(None) };
         let row = morsel.first_row + word * 64 + state.mask[word].trailing_zeros() as usize;
         let segment = &self.segments[morsel.segment].scanned.segment;
-        if ordinals.iter().any(|ordinal| segment.column(*ordinal).is_ok_and(|column| !column.encoded().is_scalar())) {
+        if !ordinals.iter().all(|ordinal| segment.is_scalar(*ordinal)) {
             return Ok(None);
         }
-        let values = ordinals.iter().map(|ordinal| segment.column(*ordinal)?.encoded().value(row));
+        let values = ordinals.iter().map(|ordinal| segment.value(*ordinal, row));
         Ok(Some(values.collect::<stoa_columnstore::Result<_>>()?))
     }
 }
 
 /// The counters of the part of a segment that its morsels leave out.
-fn pruned(rows: usize, morsels: &[Morsel], prepared: &Prepared) -> ScanCounters {
+pub(super) fn pruned(rows: usize, morsels: &[Morsel], is_skipped: bool, by_index: bool) -> ScanCounters {
     let rows = (rows - morsels.iter().map(|morsel| morsel.rows).sum::<usize>()) as u64;
     let blocks = rows.div_ceil(BLOCK_ROWS as u64);
     ScanCounters {
         segments: morsels.first().is_none_or(|first| first.first_row > 0).into(),
-        segments_skipped: prepared.none.into(),
+        segments_skipped: is_skipped.into(),
         blocks,
         blocks_skipped: blocks,
-        blocks_by_index: if prepared.candidates.is_some() { blocks } else { 0 },
+        blocks_by_index: if by_index { blocks } else { 0 },
         rows,
         ..ScanCounters::default()
     }

@@ -13,7 +13,7 @@ use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use arrow::compute::filter_record_batch;
 use arrow::compute::kernels::cmp::eq;
 use parking_lot::Mutex;
-use stoa_columnstore::{RowNames, RowSet, conform_column};
+use stoa_columnstore::{RowNames, RowSet};
 use stoa_plan::write::WriteKind;
 use stoa_plan::write::internal::step_columns;
 
@@ -21,7 +21,7 @@ use super::bad_row::Piece;
 use super::host::{WriteError, WriteHost};
 use super::program::WriteProgram;
 use super::spool::{Spool, Spooled};
-use super::{add_addresses, equal_rows, merged_twice_message, unnamed};
+use super::{add_address_column, equal_rows, merged_twice_message, unnamed};
 use crate::{Error, QueryContext, Reservation};
 
 pub(super) use apply::Targets;
@@ -134,12 +134,12 @@ impl Operator {
         let (step, rows) = (&program.steps[at], Piece { columns, names });
         self.pushed[at] += rows.rows() as u64;
         if step.prefix() > 0 {
-            let addresses = unnamed([rows.columns[0].clone()])?;
+            let addresses = &rows.columns[0];
             self.with_staged(|staged| {
                 let expected = if program.affects_once { staged.deleted.len() + rows.rows() as u64 } else { 0 };
-                add_addresses(&mut staged.deleted, &addresses)?;
+                add_address_column(&mut staged.deleted, addresses)?;
                 if step.kind == WriteKind::Delete && self.reports.rows && !self.only_deletes() {
-                    add_addresses(staged.deleted_by_step.entry(at).or_default(), &addresses)?;
+                    add_address_column(staged.deleted_by_step.entry(at).or_default(), addresses)?;
                 }
                 self.check_once(&staged.deleted, expected)
             })?;
@@ -163,7 +163,7 @@ impl Operator {
     /// The new values of the columns that an UPDATE may change, as the table stores them.
     fn changed_columns<E: WriteError>(&self, rows: &Piece) -> Result<Vec<ArrayRef>, E> {
         let WriteProgram { def, old_columns, .. } = &*self.program;
-        let stored = old_columns.iter().map(|ordinal| conform_column(&def.columns[*ordinal], &rows.columns[1 + ordinal]));
+        let stored = old_columns.iter().map(|(ordinal, rules)| rules.conform(&def.columns[*ordinal], &rows.columns[1 + ordinal]));
         stored.collect::<Result<_, _>>().or_else(|why| {
             // This names the row and the column.
             self.program.conform::<E>(rows)?;

@@ -1,0 +1,49 @@
+//! Random access to single rows of a segment. It prepares no filter, and encodes no rows in memory.
+
+use arrow::array::ArrayRef;
+
+use super::Segment;
+use crate::encoding::{ValueTest, array_of, is_scalar, value_at};
+use crate::{Datum, Predicate, Result};
+
+#[doc(hidden)]
+impl Segment {
+    /// Whether the values of a column are [`Datum`]s.
+    #[must_use]
+    pub fn is_scalar(&self, ordinal: usize) -> bool {
+        self.def.columns.get(ordinal).is_some_and(|column| is_scalar(&column.ty))
+    }
+
+    /// A value of a scalar column; `None` is NULL.
+    ///
+    /// # Errors
+    /// As [`Segment::column`].
+    pub fn value(&self, ordinal: usize, row: usize) -> Result<Option<Datum>> {
+        match self.unencoded(ordinal) {
+            Some(values) => value_at(values, row),
+            None => self.column(ordinal)?.encoded().value(row),
+        }
+    }
+
+    /// The same as an array of the canonical type, which keeps no other row alive.
+    ///
+    /// # Errors
+    /// As [`Segment::column`].
+    pub fn value_array(&self, ordinal: usize, row: usize) -> Result<ArrayRef> {
+        array_of(self.value(ordinal, row)?, &self.def.columns[ordinal].ty)
+    }
+
+    /// Keeps the rows that satisfy a predicate. Returns false, and keeps all, for functions and for float or nested columns.
+    ///
+    /// # Errors
+    /// As [`Segment::column`].
+    pub fn retain_passing(&self, ordinal: usize, predicate: &Predicate, rows: &mut Vec<u32>) -> Result<bool> {
+        let Some(test) = ValueTest::new(predicate, &self.def.columns[ordinal].ty)? else { return Ok(false) };
+        for at in (0..rows.len()).rev() {
+            if !test.passes(self.value(ordinal, rows[at] as usize)?.as_ref()) {
+                rows.remove(at);
+            }
+        }
+        Ok(true)
+    }
+}
