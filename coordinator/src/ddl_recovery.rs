@@ -7,8 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use stoa_catalog::NodeId;
-use stoa_engine::internal::{TemporaryOwner, purge_temporary};
+use stoa_engine::internal::{is_running, purge_temporary};
 use stoa_engine::{Result, Store, repair_interrupted_ddl, roll_back_abandoned_ddl};
+use stoa_plan::names::TemporaryOwner;
 
 use crate::access::CLUSTER;
 use crate::admin::TableClass;
@@ -55,7 +56,7 @@ pub(crate) fn run(shared: &Shared, ended: &AtomicBool) {
 fn drop_abandoned_tables(shared: &Shared) {
     let (admin, catalog) = (&shared.admin, shared.admin.catalog());
     let is_abandoned = |owner: TemporaryOwner| match owner.node == admin.node() {
-        true => !owner.is_running(),
+        true => !is_running(owner),
         // The catalog must be at least as new as the table, or it may lack a coordinator that has just joined.
         false => admin.leads() && !admin.catalog().coordinators.contains_key(&NodeId(owner.node)),
     };

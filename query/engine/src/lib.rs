@@ -64,7 +64,7 @@ pub mod internal {
     pub use crate::ddl::temporary::purge_temporary;
     pub use crate::ddl::variables::stores_session_function;
     pub use crate::lock_wait::lock_timeout;
-    pub use crate::names::temporary::TemporaryOwner;
+    pub use crate::names::temporary::is_running;
     pub use crate::plan_cache::PlanTarget;
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use stoa_plan::names::{LocalName, TableName, qualified};
+use stoa_plan::names::{LocalName, TableName, TemporaryOwner, qualified};
 
 use crate::{Error, Store};
 
@@ -49,34 +49,10 @@ fn tagged(name: &str, tag: &str) -> String {
     name.sibling(&LocalName::Temporary { name: name.table, tag }.encode())
 }
 
-/// The session that has created a temporary table.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TemporaryOwner {
-    /// The id of its coordinator.
-    pub node: u64,
-    session: u64,
-}
-
-impl TemporaryOwner {
-    /// The tags of [`hidden`] and of earlier releases begin with a process id, and so never with a zero.
-    fn new_tag(self) -> String {
-        format!("0{:016x}{:016x}{:016x}", self.node, self.session, unique_number())
-    }
-
-    /// The owner in the internal name of a table. Sequences, staged tables and tables of earlier releases have none.
-    #[must_use]
-    pub fn of(table: &str) -> Option<TemporaryOwner> {
-        let LocalName::Temporary { tag, .. } = TableName::decode(table).local() else { return None };
-        let digits = tag.strip_prefix('0').filter(|digits| digits.len() == 48)?;
-        let number = |at: usize| u64::from_str_radix(digits.get(at..at + 16)?, 16).ok();
-        Some(TemporaryOwner { node: number(0)?, session: number(16)? })
-    }
-
-    /// Whether it is a session of this process that has not ended.
-    #[must_use]
-    pub fn is_running(self) -> bool {
-        OWNERS.lock().contains(&self.session)
-    }
+/// Whether an owner is a session of this process that has not ended.
+#[must_use]
+pub fn is_running(owner: TemporaryOwner) -> bool {
+    OWNERS.lock().contains(&owner.session)
 }
 
 /// The time in nanoseconds, and never the same twice.
@@ -115,7 +91,7 @@ impl Temporary {
     /// An internal name for a new table of the session.
     pub fn new_name(&self, name: &str) -> String {
         OWNERS.lock().insert(self.id);
-        tagged(name, &TemporaryOwner { node: self.store.deployment().node(), session: self.id }.new_tag())
+        tagged(name, &TemporaryOwner { node: self.store.deployment().node(), session: self.id }.tag(unique_number()))
     }
 
     /// Records the internal name of a table; `None` removes it.
