@@ -48,6 +48,12 @@ impl<'a> ColumnType<'a> {
         ColumnType { collation, ..self }
     }
 
+    /// As [`ColumnType::encode`], with `T[][]` for each `T[n][m]`. The first size stays if `is_vector_element` holds for the name `T`.
+    #[must_use]
+    pub fn encode_without_dimension_sizes(self, is_vector_element: impl Fn(&str) -> bool) -> String {
+        ColumnType { spelling: &sql_type::without_dimension_sizes(self.spelling, is_vector_element), ..self }.encode()
+    }
+
     /// The labels of an ENUM or a SET.
     #[must_use]
     pub fn labels(self) -> Option<EnumType> {
@@ -96,6 +102,19 @@ mod tests {
             let ty = ColumnType::decode(sql_type::logical_type(&stored, declared), declared);
             assert_eq!((ty.encode().as_str(), ty.to_string().as_str()), (declared, shown));
             assert_eq!(ty.labels().is_some(), ty.form.is("ENUM"));
+        }
+    }
+
+    #[test]
+    fn only_multidimensional_arrays_lose_their_sizes() {
+        for (declared, expected) in [
+            ("INT[3]", "INT[3]"),
+            ("INT[2] [3]", "INT[] []"),
+            ("FLOAT[2][3]", "FLOAT[2][]"),
+            ("STRUCT(\"a[1][2]\" INT[][2], b INT[4])", "STRUCT(\"a[1][2]\" INT[][], b INT[4])"),
+        ] {
+            let ty = ColumnType::decode(DataType::Null, declared);
+            assert_eq!(ty.encode_without_dimension_sizes(|name| name == "FLOAT"), expected);
         }
     }
 

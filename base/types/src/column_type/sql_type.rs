@@ -116,6 +116,24 @@ pub fn is_geometry(name: &str) -> bool {
     form(name).geometry().is_some()
 }
 
+/// See [`super::ColumnType::encode_without_dimension_sizes`].
+pub(super) fn without_dimension_sizes(declared: &str, is_vector_element: impl Fn(&str) -> bool) -> String {
+    let (mut out, mut copied, mut open) = (String::new(), 0, None);
+    for (at, c) in unquoted(declared) {
+        if c == '[' {
+            open = Some(at);
+        } else if let Some(open) = open.take_if(|_| c == ']') {
+            let (before, after) = (declared[..open].trim_end(), declared[at + 1..].trim_start());
+            let element = before.rsplit([' ', '(', '<', ',', ':']).next().unwrap_or_default();
+            if before.ends_with(']') || after.starts_with('[') && !is_vector_element(element) {
+                out.push_str(&declared[copied..=open]);
+                copied = at;
+            }
+        }
+    }
+    out + &declared[copied..]
+}
+
 /// `T` of `T[]`, `T[3]` and `T ARRAY`.
 fn without_array_suffix(declared: &str) -> Option<&str> {
     let bare = declared.strip_suffix(']').and_then(|rest| rest.rsplit_once('[')).map(|(element, _)| element.trim_end());
