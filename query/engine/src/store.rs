@@ -1,11 +1,11 @@
 //! What a session needs of the place where the tables are.
 
+mod reports;
 mod rows;
 mod transaction;
 
 use std::sync::{Arc, LazyLock};
 
-use arrow::array::RecordBatch;
 use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_columnstore::{AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableKind};
 use stoa_exec::internal::{ParameterValues, PreparedQuery};
@@ -17,7 +17,6 @@ use stoa_plan::distribute::Net;
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
 use stoa_sql::Optimize;
 
-use crate::activity::Listed;
 use crate::cluster_store::single_node::SingleNode;
 use crate::plan_cache::PlanTarget;
 use crate::retry::RetryLimit;
@@ -26,6 +25,7 @@ use crate::{
     Sequences, TableLocks,
 };
 
+pub use reports::{NodeRows, TableCheck};
 pub use rows::Rows;
 pub use transaction::{LeafBatch, LeafShare, Transaction, WriteSession};
 
@@ -144,18 +144,7 @@ pub trait Store: Send + Sync {
     /// # Errors
     /// If that cannot be asked.
     fn running(&self) -> Result<Vec<ClientProcess>> {
-        let process = |listed: Listed| ClientProcess {
-            id: listed.number,
-            user: "root".to_owned(),
-            host: "localhost".to_owned(),
-            database: listed.database,
-            time: listed.time,
-            text: Some(listed.text),
-            progress: listed.progress,
-            pool: listed.pool,
-            queued: listed.queued,
-        };
-        Ok(self.history().running().into_iter().map(process).collect())
+        Ok(self.history().running().into_iter().map(reports::local_process).collect())
     }
 
     /// The statements that ended last on each coordinator, as far as the session's user may see them.
@@ -485,26 +474,6 @@ pub trait Store: Send + Sync {
     fn insert_rows(&self) -> usize {
         1 << 16
     }
-}
-
-/// The findings of [`Store::check_table`].
-#[derive(Clone, Debug, Default)]
-pub struct TableCheck {
-    /// Files that were repaired, and copies that could not be checked.
-    pub warnings: Vec<String>,
-    /// Files that remain damaged.
-    pub errors: Vec<String>,
-    /// No copy of some partition could be checked.
-    pub incomplete: bool,
-}
-
-/// Rows that a node has for a table of `information_schema`, in columns with the names that these have there.
-#[derive(Clone, Debug)]
-pub struct NodeRows {
-    /// The address of the node; empty: this process, which is no part of a cluster.
-    pub address: String,
-    /// The rows.
-    pub rows: RecordBatch,
 }
 
 /// A table that must be there.

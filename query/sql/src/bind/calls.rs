@@ -99,20 +99,7 @@ impl Expressions<'_, '_> {
             return Ok(value);
         }
         if let Some(function) = Function::named(&name) {
-            refuse_clauses(&name, call)?;
-            if function.uses_sequence() {
-                let value = self.sequence_call(function, &plain_arguments(&name, call)?)?;
-                return Ok(self.scopes.identified(value, call.name.span().start, self.columns));
-            }
-            let args = self.calls().arguments(&name, call)?;
-            let value = self.functions().call(function, args)?;
-            let value = self.scopes.identified(value, call.name.span().start, self.columns);
-            let is_uuid = matches!(function, Function::Hash(HashFunction::Uuid | HashFunction::TimeUuid));
-            return Ok(if is_uuid && self.settings.native_types && !self.settings.dialect.is_mysql() {
-                zones::retyped(value, DataType::Uuid)
-            } else {
-                value
-            });
+            return self.scalar_call(&name, function, call);
         }
         if name == "columns" {
             self.scopes.current()?.meets_columns = true;
@@ -130,6 +117,23 @@ impl Expressions<'_, '_> {
             }
             None => self.functions().pipeline_function(&name, call).unwrap_or_else(|| Err(no_function(&name))),
         }
+    }
+
+    fn scalar_call(&mut self, name: &str, function: Function, call: &Call) -> Result<Expr, SqlError> {
+        refuse_clauses(name, call)?;
+        if function.uses_sequence() {
+            let value = self.sequence_call(function, &plain_arguments(name, call)?)?;
+            return Ok(self.scopes.identified(value, call.name.span().start, self.columns));
+        }
+        let args = self.calls().arguments(name, call)?;
+        let value = self.functions().call(function, args)?;
+        let value = self.scopes.identified(value, call.name.span().start, self.columns);
+        let is_uuid = matches!(function, Function::Hash(HashFunction::Uuid | HashFunction::TimeUuid));
+        Ok(if is_uuid && self.settings.native_types && !self.settings.dialect.is_mysql() {
+            zones::retyped(value, DataType::Uuid)
+        } else {
+            value
+        })
     }
 
     /// An expression that has another dialect than what is around it.
