@@ -6,4 +6,4 @@ pub use super::checked_target::{CheckedTarget, as_integers, id_collision};
 pub use super::host::{RowMap, WriteError, WriteHost};
 pub use super::operator::{Operator, Reports, Returns};
 pub use super::program::{ProgramOptions, WriteProgram};
-pub use super::rules::stages::staged_rules;
+pub use super::rules::stages::runs_in_stages;

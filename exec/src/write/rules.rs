@@ -45,7 +45,7 @@ impl CompiledRules {
         {
             return Err(malformed("constraints that do not match its table"));
         }
-        let (program, stages) = stages::split(def, program, ctx);
+        let stages = stages::split(def, &program, ctx);
         Ok(CompiledRules { omitted, stages, program: RowMap::compile(Arc::new(program), ctx), conditions })
     }
 

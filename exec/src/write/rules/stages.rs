@@ -1,7 +1,7 @@
 //! Splits the rules of a table where one reads a computed value that its column rounds, trims or pads.
 //!
-//! Only storage normalizes values, so that happens between the projections of the bound program. A barrier at its root says that no
-//! optimizer has merged them.
+//! Only storage normalizes values, so that happens between the projections of the bound program. A physical plan is never split,
+//! because the optimizer may have merged the values of different columns.
 
 use std::sync::Arc;
 
@@ -18,15 +18,18 @@ pub(super) struct Stage {
     pub normalized: Vec<(usize, TableDef)>,
 }
 
-/// The program for rules that must run in stages, from their bound query. `None` if they need not.
+/// Whether a program of rules runs in stages, and so must stay as it was bound.
 #[must_use]
-pub fn staged_rules(def: &TableDef, bound: &Query) -> Option<Query> {
-    let (values, mut is_read) = (normalized_values(def, &bound.root), false);
+pub fn runs_in_stages(def: &TableDef, program: &Query) -> bool {
+    let Node::Project { input, .. } = &program.root.node else { return false };
+    let (values, mut is_read, mut is_physical) = (normalized_values(def, &program.root), false, false);
     let reads = |(field, expr): &(Field, Expr)| values.iter().any(|(id, _)| *id != field.id && expr.columns().contains(id));
-    let Node::Project { input, .. } = &bound.root.node else { return None };
-    input.walk(&mut |plan| is_read |= matches!(&plan.node, Node::Project { exprs, .. } if exprs.iter().any(reads)));
-    let barrier = || Node::Limit { input: Box::new(bound.root.clone()), fetch: None, skip: 0 };
-    is_read.then(|| Query { root: Plan::new(barrier()), ..bound.clone() })
+    input.walk(&mut |plan| match &plan.node {
+        Node::Project { exprs, .. } => is_read |= exprs.iter().any(reads),
+        Node::Exchange { .. } => is_physical = true,
+        _ => {}
+    });
+    is_read && !is_physical
 }
 
 /// The values below the root of a bound program that are computed for a column that may change them.
@@ -45,11 +48,9 @@ fn normalized_values<'d>(def: &'d TableDef, root: &Plan) -> Vec<(ColumnId, &'d C
     values
 }
 
-/// A program without its barrier, and its stages. It has none unless it comes from [`staged_rules`].
-pub(super) fn split(def: &TableDef, mut query: Query, ctx: &QueryContext) -> (Query, Vec<Stage>) {
-    let Node::Limit { input, fetch: None, skip: 0 } = &mut query.root.node else { return (query, vec![]) };
-    query.root = input.take();
-    let Some(scan) = query.scans().first().map(|scan| Scan::clone(scan)) else { return (query, vec![]) };
+/// The stages of a program; none unless it [`runs_in_stages`].
+pub(super) fn split(def: &TableDef, query: &Query, ctx: &QueryContext) -> Vec<Stage> {
+    let Some(scan) = query.scans().first().copied().filter(|_| runs_in_stages(def, query)) else { return vec![] };
     let (values, mut rest, mut stages) = (normalized_values(def, &query.root), Some(query.root.clone()), vec![]);
     while let Some(mut root) = rest.take() {
         if let Node::Project { input, .. } = &mut root.node
@@ -67,5 +68,5 @@ pub(super) fn split(def: &TableDef, mut query: Query, ctx: &QueryContext) -> (Qu
         stage.number();
         stages.insert(0, Stage { program: RowMap::compile(Arc::new(stage), ctx), normalized });
     }
-    (query, stages)
+    stages
 }

@@ -3,7 +3,7 @@
 //! Statements and streams bind them as one program. A pipeline binds each value apart, because its reader names the column of any error.
 
 use stoa_columnstore::{Computed, TableDef};
-use stoa_exec::write::internal::staged_rules;
+use stoa_exec::write::internal::runs_in_stages;
 use stoa_plan::{DataType, Query};
 use stoa_sql::{Catalog, RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
 
@@ -62,5 +62,5 @@ pub(crate) fn program(queries: &Queries, def: &TableDef, omitted: &[u32]) -> Res
     }
     output.extend(violations);
     let (bound, _) = query.bind_in(&info, &catalog, RowSelection::All, &output)?;
-    staged_rules(def, &bound).map_or_else(|| queries.physical(bound), Ok)
+    if runs_in_stages(def, &bound) { Ok(bound) } else { queries.physical(bound) }
 }

@@ -4,6 +4,7 @@
 
 use arrow::datatypes::DataType;
 use stoa_columnstore::{ColumnDef, Computed, TableDef, TableKind};
+use stoa_exec::write::internal::runs_in_stages;
 use stoa_exec::write::{RowProgram, id_columns};
 use stoa_plan::Query;
 use stoa_plan::write::{DistributedWrite, LeafOperator, WriteKind, WriteStep, defer_nextval, is_point_write, leaf_input};
@@ -20,9 +21,12 @@ use crate::write_plan::{LeafPlan, Placement, Returning, Verb};
 pub(crate) fn has_leaf_operator(store: &dyn Store, def: &TableDef, steps: &[WriteStep]) -> bool {
     let is_supported = |WriteStep { rules, assignments, .. }: &WriteStep| {
         let mut rules = rules.iter().chain(assignments.iter().flat_map(|(_, rules)| rules));
-        // Older leaves do not name the row of an invalid INTERVAL.
-        rules.all(|rules| RowProgram::supports(&rules.program) && !def.columns.iter().any(ColumnDef::is_interval))
-            && assignments.iter().all(|(set_list, _)| RowProgram::supports(set_list))
+        // Older leaves have no stages, and do not name the row of an invalid INTERVAL.
+        rules.all(|rules| {
+            RowProgram::supports(&rules.program)
+                && !runs_in_stages(def, &rules.program)
+                && !def.columns.iter().any(ColumnDef::is_interval)
+        }) && assignments.iter().all(|(set_list, _)| RowProgram::supports(set_list))
     };
     store.has_leaf_writes() && !def.reference && def.kind() == TableKind::Table && steps.iter().all(is_supported)
 }
