@@ -193,3 +193,18 @@ fn a_file_does_not_hide_a_table_with_its_internal_name() {
     let sql = r#"CREATE TABLE "file:a" AS SELECT 7 AS id; SELECT t.id + a.id AS n FROM "file:a" t, 'a.csv'"#;
     assert_eq!(place.csv(sql), "n\n9\n");
 }
+
+#[test]
+fn files_and_tables_keep_apart_behind_views_and_temporary_names() {
+    let view = r#"CREATE TABLE "file:a" AS SELECT 7 AS id; CREATE VIEW v AS SELECT * FROM "file:a""#;
+    for sql in [
+        format!("{view}; SELECT v.id + a.id AS n FROM v, 'a.csv'"),
+        format!("CREATE DATABASE o; USE o; {view}; USE stoa; SELECT v.id + a.id AS n FROM o.v, 'a.csv'"),
+        format!(r#"{view}; CREATE DATABASE o; CREATE VIEW o.v AS SELECT t.id + a.id AS n FROM "file:a" t, 'a.csv'; TABLE o.v"#),
+        r#"CREATE TEMPORARY TABLE "file:a" AS SELECT 7 AS id; SELECT 7 + id AS n FROM 'a.csv'"#.to_owned(),
+    ] {
+        let place = Place::new();
+        place.file("a.csv", "id\n2\n");
+        assert_eq!(place.csv(&sql), "n\n9\n", "{sql}");
+    }
+}

@@ -192,7 +192,7 @@ impl Names {
             let list = scan.runtime_filters.iter().map(|(id, column)| format!("f{} on {}", id.0, self.column(*column)));
             lines.push(format!("run-time filters: {}", joined(list)));
         }
-        (format!("Scan {}{kind}: {columns}", scan.table), lines)
+        (format!("Scan {}{kind}: {columns}", crate::names::without_tags(&scan.table)), lines)
     }
 
     fn join(&self, join: &Join) -> (String, Vec<String>) {

@@ -6,7 +6,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
-use stoa_plan::names::TableName;
+use stoa_plan::names::{LocalName, TableName};
 
 use crate::dialect::StoredSql;
 use crate::rewrite::tokenize_as;
@@ -59,7 +59,7 @@ pub fn file_tables(statement: &Statement, catalog: &dyn Catalog) -> Result<Optio
         // An INSERT of literals has been read without tokens.
         (_, Some(query)) if query.has_tokens() => {
             views.add_named(query.tokens(), None)?;
-            if let Some((tokens, files)) = with_names(query.tokens(), |file| file.name.clone())? {
+            if let Some((tokens, files)) = with_names(query.tokens(), |file| unused_name(file, query.tokens(), catalog))? {
                 views.files.extend(files);
                 renamed = Some(statement.with_query_text(query.with_tokens(tokens)));
             }
@@ -70,20 +70,28 @@ pub fn file_tables(statement: &Statement, catalog: &dyn Catalog) -> Result<Optio
     Ok((!are_open || views.streams).then(|| (renamed.unwrap_or_else(|| statement.clone()), views.files)))
 }
 
+/// A name for a file of a statement that no relation of its text or of the catalog has, so that neither hides the other.
+fn unused_name(file: &FileTable, tokens: &[TokenWithSpan], catalog: &dyn Catalog) -> String {
+    let name = file.name.as_str();
+    let is_taken = tokens.iter().any(|token| matches!(&token.token, Token::Word(word) if word.value.eq_ignore_ascii_case(name)))
+        || SearchPath::Session.resolve(catalog, None, None, name).entry.is_some();
+    if is_taken { LocalName::Temporary { name, tag: "0" }.encode() } else { name.to_owned() }
+}
+
 /// The tokens of a view with names in the place of its files. A name depends on its files and options alone, so that all views of a
 /// statement agree on it.
 pub(crate) fn of_view(tokens: Vec<TokenWithSpan>) -> Result<Named, SqlError> {
     let name = |file: &FileTable| {
         let mut hasher = DefaultHasher::new();
         (&file.paths, &file.options).hash(&mut hasher);
-        format!("{}:{:x}", named(file.paths.clone(), vec![]).name, hasher.finish())
+        LocalName::Temporary { name: &named(file.paths.clone(), vec![]).name, tag: &format!("{:x}", hasher.finish()) }.encode()
     };
     Ok(with_names(&tokens, name)?.unwrap_or((tokens, vec![])))
 }
 
-/// Whether a name is that of the table of a file, which is in no database.
+/// Whether a name is that of a file of a view, which is in no database.
 pub(crate) fn is_file(name: &Ident) -> bool {
-    name.value.starts_with(FILE)
+    matches!(LocalName::decode(&name.value), LocalName::Temporary { name, .. } if name.starts_with(FILE))
 }
 
 /// Collects the files of views.
@@ -153,18 +161,6 @@ fn with_names(tokens: &[TokenWithSpan], name: impl Fn(&FileTable) -> String) -> 
     if !tokens.windows(2).any(begins) {
         return Ok(None);
     }
-    let written = Vec::from_iter(tokens.iter().filter_map(|token| match &token.token {
-        Token::Word(word) if word.value.starts_with(FILE) => Some(&word.value),
-        _ => None,
-    }));
-    // A file must not hide a table that the text names.
-    let name = |file: &FileTable| {
-        let mut free = name(file);
-        while written.iter().any(|taken| taken.eq_ignore_ascii_case(&free)) {
-            free.push('.');
-        }
-        free
-    };
     let (mut out, mut found, mut levels) = (Vec::with_capacity(tokens.len()), vec![], vec![Level::default()]);
     let (mut at, mut expects) = (0, false);
     while let Some(token) = tokens.get(at) {
