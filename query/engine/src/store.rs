@@ -14,6 +14,7 @@ use stoa_exec::{
     ResultSink, Settings, SmallQuery, TemporarySpace,
 };
 use stoa_plan::distribute::Net;
+use stoa_plan::names::LocalName;
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
 use stoa_sql::Optimize;
 
@@ -474,6 +475,11 @@ pub trait Store: Send + Sync {
     fn insert_rows(&self) -> usize {
         1 << 16
     }
+}
+
+/// The name of rows in memory that the binder calls `name`, such as [`stoa_sql::CHANGED`]. No statement can write it.
+pub(crate) fn rows_name(name: &str) -> String {
+    LocalName::Temporary { name, tag: "0" }.encode()
 }
 
 /// A table that must be there.

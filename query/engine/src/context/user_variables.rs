@@ -46,7 +46,8 @@ impl Context {
 
     /// Restores the variables before a query runs again after a conflict or a failover. The batches of an upsert are not such attempts.
     pub(crate) fn undo_assignments(&self, query: &Query) -> Result<()> {
-        if query.scans().iter().any(|scan| scan.table == stoa_sql::DUPLICATES) {
+        let duplicates = crate::store::rows_name(stoa_sql::DUPLICATES);
+        if query.scans().iter().any(|scan| scan.table == duplicates) {
             return Ok(());
         }
         let overwritten = std::mem::take(&mut self.diagnostics.current().overwritten);

@@ -228,6 +228,16 @@ impl Queries {
         self.physical_traced(query, None)
     }
 
+    /// The same for a query over rows in memory, which must not get the locks, keys or statistics of a table with their name.
+    pub(crate) fn physical_over_rows(&self, mut query: Query) -> Result<Query> {
+        query.root.walk_mut(&mut |plan| {
+            if let stoa_plan::Node::Scan(scan) = &mut plan.node {
+                scan.table = crate::store::rows_name(&scan.table);
+            }
+        });
+        self.physical(query)
+    }
+
     pub(crate) fn physical_traced(&self, query: Query, trace: Option<&mut Vec<optimizer::PassReport>>) -> Result<Query> {
         self.transactions().locks().wait_to_read(&query)?;
         let view = self.view();

@@ -62,5 +62,5 @@ pub(crate) fn program(queries: &Queries, def: &TableDef, omitted: &[u32]) -> Res
     }
     output.extend(violations);
     let (bound, _) = query.bind_in(&info, &catalog, RowSelection::All, &output)?;
-    if runs_in_stages(def, &bound) { Ok(bound) } else { queries.physical(bound) }
+    if runs_in_stages(def, &bound) { Ok(bound) } else { queries.physical_over_rows(bound) }
 }

@@ -229,7 +229,7 @@ fn returning_reads_the_changed_rows() {
         let query = bound(sql).unwrap_or_else(|e| panic!("{e}: {sql}"));
         check(&query);
         assert_eq!(names(&query), columns, "{sql}");
-        assert!(scans(&query.root).iter().all(|scan| scan.table == stoa_sql::CHANGED), "{sql}");
+        assert!(scans(&query.root).iter().all(|scan| scan.table == "$changed"), "{sql}");
     }
     let error = |sql| bound(sql).unwrap_err().to_string();
     assert_eq!(error("DELETE FROM u RETURNING zz"), "column 'zz' does not exist at line 1, column 25");
@@ -269,7 +269,7 @@ fn on_duplicate_reads_both_rows() {
     assert_eq!(names(&query), ["$row", "a", "x", "y"]);
     assert_eq!(query.output[2].ty, DataType::Int32);
     let [scan] = scans(&query.root)[..] else { panic!("one scan") };
-    assert_eq!(scan.table, stoa_sql::DUPLICATES);
+    assert_eq!(scan.table, "$duplicates");
     let columns: Vec<(u32, &str)> = scan.columns.iter().map(|c| (c.ordinal, c.field.name.as_str())).collect();
     assert_eq!(columns, [(0, "$row"), (1, "a"), (2, "x"), (3, "y"), (5, "values$x"), (6, "values$y")]);
     let Node::Project { exprs, .. } = &query.root.node else { panic!("a projection: {:?}", query.root) };

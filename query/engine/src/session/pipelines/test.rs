@@ -10,6 +10,7 @@ use super::plan::BatchPlan;
 use crate::names::view::table_info;
 use crate::pipelines::{Pipeline, next_slices};
 use crate::statements::expressions::is_generated;
+use crate::store::rows_name;
 use crate::writes::Writes;
 use crate::writes::returning::rows_table;
 use crate::{Outcome, Result, count};
@@ -27,10 +28,14 @@ pub(crate) fn run(writes: &Writes, pipeline: &Pipeline, limit: Option<u64>, canc
         column.nullable |= id_columns(target).any(|id| id == ordinal) || (bound.reads_ids && is_generated(target, ordinal));
     }
     let dialect = writes.cx().client_dialect();
-    let query = writes.queries().physical(table_info(&def).bind_result(dialect, &writes.queries().view())?)?;
+    let query = writes.queries().physical_over_rows(table_info(&def).bind_result(dialect, &writes.queries().view())?)?;
     let convert = |rows: &RecordBatch| {
         let columns = def.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect();
-        writes.store().execute_over(&query, rows_table(&def, stoa_sql::CHANGED, columns, rows.columns().to_vec())?, cancel)
+        writes.store().execute_over(
+            &query,
+            rows_table(&def, &rows_name(stoa_sql::CHANGED), columns, rows.columns().to_vec())?,
+            cancel,
+        )
     };
     let ctx = writes.store().write_context(cancel);
     let mut reader = BatchReader::in_dialect(

@@ -55,7 +55,7 @@ impl<'a> TransformPlanner<'a> {
     /// Adds a bound expression and returns its slot.
     pub fn push(&mut self, column: Option<usize>, bound: Query) -> Result<usize> {
         // The optimizer may introduce operators that a row program lacks.
-        let candidates = [self.writes.queries().physical(bound.clone())?, bound];
+        let candidates = [self.writes.queries().physical_over_rows(bound.clone())?, bound];
         let query = candidates.into_iter().find(RowProgram::supports).ok_or_else(|| {
             let place =
                 column.map_or_else(|| "a condition".to_owned(), |ordinal| format!("column '{}'", self.columns[ordinal].name));

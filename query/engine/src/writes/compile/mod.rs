@@ -150,7 +150,7 @@ impl<'a> Compiler<'a> {
         if insert.on_duplicate == OnDuplicate::Update {
             check_assigned(&self.def, &insert.assigned)?;
             let bound = stoa_sql::bind_duplicate_update(insert, &view)?.0;
-            set_list = Some(SetList::new(&self.def, self.queries.physical(bound)?, &insert.assigned));
+            set_list = Some(SetList::new(&self.def, self.queries.physical_over_rows(bound)?, &insert.assigned));
         }
         let kind = steps::insert_kind(&self.def, insert.on_duplicate, insert.conflict_key.as_deref())?;
         let returning = self.returning(insert.returning.then(|| insert.bind_returning(&view)).transpose()?)?;
@@ -216,7 +216,7 @@ impl<'a> Compiler<'a> {
 
     fn returning(&self, bound: Option<(Query, bool)>) -> Result<Option<Returning>> {
         let Some((bound, _)) = bound else { return Ok(None) };
-        let query = self.queries.physical(bound)?;
+        let query = self.queries.physical_over_rows(bound)?;
         let fields = Vec::from_iter(query.output.iter().map(|field| field.ty.to_field(&field.name).with_nullable(true)));
         Ok(Some(Returning { schema: Arc::new(Schema::new(fields)), rows: RowMap::compile(Arc::new(query), &self.ctx) }))
     }

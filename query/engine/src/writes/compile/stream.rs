@@ -14,6 +14,7 @@ use super::steps::{Clause, SetList, check_assigned, insert_kind};
 use super::{Compiler, Draft};
 use crate::Result;
 use crate::statements::Queries;
+use crate::store::rows_name;
 use crate::write_plan::{LeafPlan, Placement, Source, Verb, WritePlan};
 
 /// The plan for batches with all columns of a table, which need not be in the catalog yet. Those at the ordinals `omitted` get their
@@ -26,7 +27,7 @@ pub(crate) fn compile_stream(
 ) -> Result<WritePlan> {
     let given = def.columns.iter().enumerate().filter(|(ordinal, _)| !omitted.contains(ordinal));
     // An empty list would stand for all columns, so it ends with a reserved name.
-    let named = Vec::from_iter(given.map(|(_, column)| column.name.clone()).chain([stoa_sql::CHANGED.to_owned()]));
+    let named = Vec::from_iter(given.map(|(_, column)| column.name.clone()).chain([rows_name(stoa_sql::CHANGED)]));
     let clause = Clause { kind: insert_kind(&def, on_duplicate, None)?, columns: &named };
     let draft = Draft::new(Verb::Insert(on_duplicate), vec![clause]);
     Ok(Compiler::new(queries, def).without_query(draft, Source::Stream)?.plan)
@@ -42,7 +43,8 @@ pub(crate) fn compile_batches(
 ) -> Result<WritePlan> {
     update.iter().try_for_each(|(_, assigned)| check_assigned(&def, assigned))?;
     let (on_duplicate, update) = if def.unique_keys.is_empty() { (OnDuplicate::Refuse, None) } else { (on_duplicate, update) };
-    let set_list = update.map(|(bound, assigned)| queries.physical(bound).map(|query| SetList::new(&def, query, &assigned)));
+    let set_list =
+        update.map(|(bound, assigned)| queries.physical_over_rows(bound).map(|query| SetList::new(&def, query, &assigned)));
     let clause = Clause { kind: insert_kind(&def, on_duplicate, None)?, columns: &[] };
     let draft = Draft { set_list: set_list.transpose()?, ..Draft::new(Verb::Insert(on_duplicate), vec![clause]) };
     let (table, compiler) = (def.name.clone(), Compiler::new(queries, def));

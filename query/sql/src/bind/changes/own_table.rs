@@ -1,6 +1,7 @@
 //! The table that only one statement has: the rows that it changes, returns or finds in conflict.
 //!
-//! Its name and those of its extra columns contain a reserved character, so they neither hide a user's name nor are hidden by one.
+//! [`TARGET`] and the names of the extra columns contain a reserved character, so they neither hide a user's name nor are hidden by one.
+//! The other names need none, because their plans read no other table.
 
 use stoa_plan::DataType;
 
@@ -9,13 +10,13 @@ use crate::statement::ROW_COLUMN;
 use crate::{TableColumn, TableInfo};
 
 /// The table that the plans of RETURNING scan: it has the columns of the changed one.
-pub const CHANGED: &str = "$changed\u{1}0";
+pub const CHANGED: &str = "$changed";
 
 /// The table that the plan of [`crate::bind_duplicate_update`] scans.
-pub const DUPLICATES: &str = "$duplicates\u{1}0";
+pub const DUPLICATES: &str = "$duplicates";
 
 /// The table that the values of a pipeline scan.
-pub(super) const RECORDS: &str = "$records\u{1}0";
+pub(super) const RECORDS: &str = "$records";
 
 /// The changed table, with the address of each row after its columns.
 pub(super) const TARGET: &str = "\u{1}target";
@@ -47,11 +48,13 @@ impl OwnTable {
             ADDRESS.clone_into(&mut rows.columns[width].name);
             return rows;
         }
-        let table = std::mem::replace(&mut info.name, name.to_owned());
+        let mut digits = binder.namespace.catalog.second_digits(&info.name);
+        digits.resize(width, None);
+        name.clone_into(&mut info.name);
         (info.shard_key, info.unique_keys, info.reference) = (vec![], vec![], false);
         if name == CHANGED {
             let rows = binder.scan(&info, false);
-            binder.note_declared_precisions(&table, &rows.columns);
+            binder.columns.declare_precisions(rows.columns.iter().zip(digits), binder.settings.dialect);
             return rows;
         }
         // Whether a new row may have its NULLs is not checked yet.
@@ -62,10 +65,8 @@ impl OwnTable {
         info.columns = std::iter::once(address).chain(info.columns.iter().cloned()).chain(info.columns.iter().map(new)).collect();
         let mut rows = binder.scan(&info, false);
         ADDRESS.clone_into(&mut rows.columns[0].name);
-        let (existing, new) = rows.columns[1..].split_at_mut(width);
-        new.iter_mut().enumerate().for_each(|(ordinal, field)| field.name = proposed(ordinal));
-        binder.note_declared_precisions(&table, existing);
-        binder.note_declared_precisions(&table, new);
+        rows.columns[1 + width..].iter_mut().enumerate().for_each(|(ordinal, field)| field.name = proposed(ordinal));
+        binder.columns.declare_precisions(rows.columns[1..].iter().zip(digits.repeat(2)), binder.settings.dialect);
         rows
     }
 }

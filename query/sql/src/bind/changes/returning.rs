@@ -70,9 +70,8 @@ impl TableInfo {
     /// # Errors
     /// If the statement is cancelled.
     pub fn bind_result(self, dialect: crate::Dialect, catalog: &dyn Catalog) -> Result<Query, SqlError> {
-        let info = TableInfo { name: CHANGED.to_owned(), shard_key: vec![], unique_keys: vec![], reference: false, ..self };
         let mut binder = Binder::new(catalog, dialect);
-        let rows = binder.queries().scan(&info, false);
+        let rows = OwnTable { name: CHANGED, info: self }.scan(&mut binder.queries());
         let shown = binder.plans().shown(rows, Instants::Shown)?;
         Ok(binder.finish(shown)?.0)
     }

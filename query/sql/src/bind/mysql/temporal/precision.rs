@@ -14,10 +14,7 @@ impl Queries<'_, '_> {
     pub(in crate::bind) fn note_declared_precisions(&mut self, table: &str, fields: &[Field]) {
         if fields.iter().any(|field| is_temporal(field.ty) && field.ty != DataType::Date) {
             let declared = fields.iter().zip(self.namespace.catalog.second_digits(table));
-            // A column without a precision is dumped with 6, and must print the same after a restore.
-            let is_exact = self.settings.dialect.has(SqlMode::DATETIME_PRECISION);
-            let declared = declared.filter(|(_, digits)| is_exact || *digits != Some(6));
-            self.columns.precisions.extend(declared.filter_map(|(field, digits)| Some((field.id, digits?))));
+            self.columns.declare_precisions(declared, self.settings.dialect);
         }
     }
 }
@@ -46,6 +43,22 @@ impl Conversions<'_> {
 }
 
 impl Columns {
+    /// Replaces what is known of the precisions of some columns with what they declare.
+    pub(in crate::bind) fn declare_precisions<'f>(
+        &mut self,
+        declared: impl Iterator<Item = (&'f Field, Option<u8>)>,
+        dialect: Dialect,
+    ) {
+        // A column without a precision is dumped with 6, and must print the same after a restore.
+        let is_exact = dialect.has(SqlMode::DATETIME_PRECISION);
+        for (field, digits) in declared {
+            match digits.filter(|digits| is_exact || *digits != 6) {
+                Some(digits) => self.precisions.insert(field.id, digits),
+                None => self.precisions.remove(&field.id),
+            };
+        }
+    }
+
     /// The precision of a time, or of a string or number that is read as one. [`VARYING_DIGITS`] if it has none.
     pub(in crate::bind) fn second_digits(&self, value: &Expr, dialect: Dialect) -> u8 {
         use OperatorFunction::{ClockOf, InstantOf};
