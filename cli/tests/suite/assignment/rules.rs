@@ -10,7 +10,10 @@ use super::cases::Dialect;
 use super::routes::{Client, pipeline};
 
 /// The dialect of a table, its columns after `id`, and the value of `v` in the row with the id 1. `None` if the row is refused.
-const TABLES: [(Dialect, &str, Option<&str>); 11] = [
+const TABLES: [(Dialect, &str, Option<&str>); 14] = [
+    (Dialect::MySql, "d DATETIME(2) DEFAULT '2024-01-01 00:00:00.1', v TEXT AS (d)", Some("2024-01-01 00:00:00.10")),
+    (Dialect::MySql, "d DATETIME(2) DEFAULT (now(6)), v INT AS (length(d)) CHECK (length(d) = 22)", Some("22")),
+    (Dialect::Preset, "d TIME(6) DEFAULT '10:00:00', v TEXT AS (concat(d))", Some("10:00:00.000000")),
     (Dialect::Preset, "d YEAR DEFAULT (24 + floor(rand())), v INT AS (d)", Some("2024")),
     (Dialect::Preset, "d CHAR(5) DEFAULT (repeat('a ', 1 + floor(rand()))), v INT AS (length(d)) CHECK (v = 1)", Some("1")),
     (Dialect::Preset, "d INT, v YEAR AS (id) CHECK (v > 2000)", Some("2001")),
@@ -60,6 +63,15 @@ pub fn disagreements(base: &Session, files: &Path) -> Vec<String> {
             if found.as_deref() != expected || written.is_ok() != expected.is_some() {
                 problems.push(format!("{columns} | {sql} | {found:?}, {:?}", written.err()));
             }
+        }
+    }
+    for clause in ["SET v = d", "ON DUPLICATE KEY UPDATE v = d"] {
+        let mysql = client(Dialect::MySql);
+        mysql.run("CREATE OR REPLACE TABLE t (id INT PRIMARY KEY, d TIME(2) DEFAULT '10:00:00', v TEXT)").unwrap();
+        mysql.run(&format!("INSERT INTO t (id) VALUES ({})", u8::from(clause.starts_with("ON")))).unwrap();
+        mysql.run(&pipeline(&format!("FORMAT JSON (id) {clause}")).replace("$path", path.to_str().unwrap())).unwrap();
+        if plain.run("DROP PIPELINE p; SELECT 1 FROM t WHERE v = '10:00:00.00'").unwrap().is_empty() {
+            problems.push(format!("a pipeline with {clause} ignores the precision of a column"));
         }
     }
     problems

@@ -26,6 +26,20 @@ pub(crate) fn scope(def: &TableDef, slot: impl Fn(usize) -> Option<usize>) -> Ar
     Arc::new(RowScope { table: plain_name(def), columns: columns.collect() })
 }
 
+/// Has the expressions of a query read slots as queries read the columns of a table. `slots` are pairs of an ordinal and a slot.
+pub(crate) fn declare_columns(query: &mut RowQuery, def: &TableDef, slots: impl Iterator<Item = (usize, usize)>) {
+    for (ordinal, slot) in slots.filter(|(ordinal, _)| def.columns[*ordinal].ty.is_temporal()) {
+        query.declare_precision(slot, def.columns[ordinal].declared_second_digits());
+    }
+}
+
+/// A query over the rows of a table.
+pub(crate) fn row_query(def: &TableDef) -> RowQuery {
+    let mut query = RowQuery::new(def.columns.len());
+    declare_columns(&mut query, def, (0..def.columns.len()).enumerate());
+    query
+}
+
 pub(crate) fn is_generated(def: &TableDef, ordinal: usize) -> bool {
     matches!(def.computed(ordinal), Some(Computed::Generated(_)))
 }
@@ -47,7 +61,7 @@ pub(crate) fn violation(condition: &str, scope: &Arc<RowScope>) -> RowValue {
 
 /// The plan of one value for each row of a table, and whether it is independent of the time of the statement.
 pub(crate) fn bind(def: &TableDef, names: &SessionNames, value: RowValue) -> Result<(Query, bool)> {
-    let mut query = RowQuery::new(def.columns.len());
+    let mut query = row_query(def);
     let slot = query.push(value);
     Ok(query.bind(&table_info(def), names, RowSelection::All, &[slot])?)
 }

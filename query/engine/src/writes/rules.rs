@@ -56,6 +56,7 @@ pub(crate) fn program(queries: &Queries, def: &TableDef, omitted: &[u32]) -> Res
     let mut query = RowQuery::new(info.columns.len()).at(catalog.timestamp());
     let given = (0..def.columns.len()).map(|ordinal| (!omitted.contains(&(ordinal as u32))).then_some(1 + ordinal));
     let CompleteRow { columns, violations } = complete(def, given.collect(), &mut |_, value| Ok(query.push(value)))?;
+    expressions::declare_columns(&mut query, def, columns.iter().copied().enumerate());
     let mut output = vec![0];
     for (column, slot) in def.columns.iter().zip(columns) {
         output.push(if column.is_interval() { query.push(RowValue::Slot(slot).cast(DataType::Utf8)) } else { slot });

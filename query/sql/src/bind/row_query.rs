@@ -52,6 +52,15 @@ impl RowValue {
         RowValue::Cast(Box::new(self), ty)
     }
 
+    fn dialect(&self) -> Dialect {
+        match self {
+            RowValue::Slot(_) | RowValue::Literal(_) => Dialect::Stoa,
+            RowValue::Expression(text, _) => StoredSql::decode(text).dialect,
+            RowValue::Assigned(_, _, dialect) => *dialect,
+            RowValue::Cast(value, _) | RowValue::IsFalse(value) | RowValue::IsNull(value) => value.dialect(),
+        }
+    }
+
     fn text(&self) -> Option<&str> {
         match self {
             RowValue::Slot(_) | RowValue::Literal(_) => None,
@@ -80,19 +89,27 @@ pub struct RowQuery {
     width: usize,
     values: Vec<RowValue>,
     timestamp: Option<i64>,
+    /// Slots with their declared fractional seconds precisions. A later entry replaces an earlier one.
+    precisions: Vec<(usize, Option<u8>)>,
 }
 
 impl RowQuery {
     /// A query over a table with `width` columns.
     #[must_use]
     pub fn new(width: usize) -> RowQuery {
-        RowQuery { width, values: vec![], timestamp: None }
+        RowQuery { width, values: vec![], timestamp: None, precisions: vec![] }
     }
 
     /// The same at the time of [`crate::Catalog::timestamp`].
     #[must_use]
     pub fn at(self, timestamp: Option<i64>) -> RowQuery {
         RowQuery { timestamp, ..self }
+    }
+
+    /// Has expressions read a slot as a column with this fractional seconds precision, or without one.
+    #[doc(hidden)]
+    pub fn declare_precision(&mut self, slot: usize, digits: Option<u8>) {
+        self.precisions.push((slot, digits));
     }
 
     /// Adds a value and returns its slot.
@@ -163,6 +180,8 @@ impl RowQuery {
             let mut layer: Vec<(Field, Expr)> = vec![];
             for (value, tokens) in self.values.iter().zip(&tokens) {
                 binder.settings.native_types = value.text().is_some_and(|text| StoredSql::decode(text).native_types);
+                let declared = self.precisions.iter().filter_map(|(at, digits)| Some((slots.get(*at)?, *digits)));
+                binder.columns.declare_precisions(declared, value.dialect());
                 let expr = binder.queries().row_value(value, tokens, &slots)?;
                 if expr.columns().iter().any(|id| layer.iter().any(|(field, _)| field.id == *id)) {
                     plan = extended(plan, std::mem::take(&mut layer));

@@ -86,7 +86,7 @@ impl<'s> Draft<'s> {
     /// Applies clauses in order. One that needs a later clause, such as a CHECK on a column that is yet to be added, is retried at the end.
     pub fn of(writes: &'s Writes, table: &TableDef, clauses: &[&AlterTable]) -> Result<Draft<'s>> {
         let columns = table.columns.iter().enumerate().map(|(slot, column)| Source::new(slot, column.nullable)).collect();
-        let (def, query) = (table.clone(), RowQuery::new(table.columns.len()));
+        let (def, query) = (table.clone(), expressions::row_query(table));
         let mut draft = Draft {
             writes,
             def,

@@ -30,12 +30,13 @@ pub(crate) struct Scan<'a> {
 impl Scan<'_> {
     /// Checks the existing rows against the new NOT NULL and CHECK constraints.
     pub(crate) fn validate(&self, draft: &Draft<'_>) -> Result<()> {
+        let slots: Vec<usize> = draft.columns.iter().map(|source| source.slot).collect();
         let find = |violation: RowValue, shown: &[usize]| {
             let mut query = draft.query.clone();
+            expressions::declare_columns(&mut query, &draft.def, slots.iter().copied().enumerate());
             let violation = query.push(violation);
             self.first_row(&query, RowSelection::AnyWhere(violation), shown)
         };
-        let slots: Vec<usize> = draft.columns.iter().map(|source| source.slot).collect();
         for ordinal in draft.new_not_null() {
             if find(RowValue::IsNull(Box::new(RowValue::Slot(slots[ordinal]))), &[slots[ordinal]])?.is_some() {
                 return Err(has_nulls(&draft.def, ordinal));

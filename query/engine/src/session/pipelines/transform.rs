@@ -7,7 +7,7 @@ use stoa_ingest::{CheckSpec, ComputedValue, FormatSpec, TransformSpec};
 use stoa_plan::{DataType, Literal, Query, Value};
 use stoa_sql::{RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
 
-use crate::statements::expressions::is_generated;
+use crate::statements::expressions::{declare_columns, is_generated};
 use crate::writes::rules::{self, CompleteRow};
 use crate::writes::{Writes, compile};
 use crate::{Error, Result};
@@ -20,6 +20,8 @@ pub(crate) struct TransformPlanner<'a> {
     columns: Vec<TableColumn>,
     /// The table that expressions scan, with a column for each slot.
     slots: TableInfo,
+    /// The ordinal and the slot of each value of a column.
+    column_slots: Vec<(usize, usize)>,
     values: Vec<ComputedValue>,
     cacheable: bool,
 }
@@ -35,7 +37,8 @@ impl<'a> TransformPlanner<'a> {
     pub fn new(writes: &'a Writes, def: &'a TableDef, format: &'a FormatSpec, now: i64) -> TransformPlanner<'a> {
         let mut slots = rules::scanned(def);
         let columns = std::mem::take(&mut slots.columns);
-        let mut planner = TransformPlanner { writes, def, format, now, columns, slots, values: vec![], cacheable: true };
+        let mut planner =
+            TransformPlanner { writes, def, format, now, columns, slots, column_slots: vec![], values: vec![], cacheable: true };
         for field in &format.fields {
             planner.add_slot(field.column.map(|ordinal| ordinal as usize), DataType::Utf8);
         }
@@ -47,6 +50,7 @@ impl<'a> TransformPlanner<'a> {
     /// A slot with the type of a column, or else with `ty`.
     fn add_slot(&mut self, column: Option<usize>, ty: DataType) -> usize {
         let slot = self.slots.columns.len();
+        self.column_slots.extend(column.map(|ordinal| (ordinal, slot)));
         let like = column.map_or_else(|| TableColumn::plain("", ty, true), |ordinal| self.columns[ordinal].clone());
         self.slots.columns.push(TableColumn { name: slot.to_string(), nullable: true, ..like });
         slot
@@ -73,6 +77,7 @@ impl<'a> TransformPlanner<'a> {
     fn bind_over(&mut self, slots: &TableInfo, column: Option<usize>, value: RowValue) -> Result<usize> {
         let is_text_interval = column.is_some_and(|ordinal| self.columns[ordinal].interval);
         let mut query = RowQuery::new(slots.columns.len()).at(Some(self.now));
+        declare_columns(&mut query, self.def, self.column_slots.iter().copied());
         let output = query.push(if is_text_interval { value.cast(DataType::Utf8) } else { value });
         let (bound, cacheable) = query.bind_in(slots, &self.writes.queries().view(), RowSelection::All, &[output])?;
         self.cacheable &= cacheable;

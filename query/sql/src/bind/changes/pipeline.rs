@@ -71,7 +71,13 @@ pub fn bind_pipeline(
         table,
         generated,
         alias: Ident::with_quote('`', names::parted(&definition.table).1),
-        catalog: BatchCatalog { session: catalog.session(), native_types: definition.native_types, now, functions },
+        catalog: BatchCatalog {
+            session: catalog.session(),
+            native_types: definition.native_types,
+            now,
+            functions,
+            second_digits: catalog.second_digits(&table.name),
+        },
         bound: BoundPipeline {
             implicit: !definition.has_field_list(),
             columns,
@@ -255,6 +261,7 @@ impl PipelineBinder<'_> {
         binder.settings.changes = true;
         let ty = |own: &TableColumn| if own.array && own.ty == DataType::Json { DataType::JsonArray } else { own.ty };
         let columns: Vec<Field> = self.table.columns.iter().map(|own| binder.columns.field(&own.name, ty(own), true)).collect();
+        binder.queries().note_declared_precisions(&self.table.name, &columns);
         let visible = self.table.columns.iter().zip(&columns).map(|(own, field)| {
             let value = column(field);
             let value =
@@ -305,6 +312,8 @@ struct BatchCatalog {
     now: i64,
     /// The results of session functions, which only the defaults of the table may call.
     functions: Vec<(Variable, Literal)>,
+    /// The declared precisions of the table.
+    second_digits: Vec<Option<u8>>,
 }
 
 impl Catalog for BatchCatalog {
@@ -314,6 +323,10 @@ impl Catalog for BatchCatalog {
 
     fn view(&self, _name: &str) -> Option<String> {
         None
+    }
+
+    fn second_digits(&self, _table: &str) -> Vec<Option<u8>> {
+        self.second_digits.clone()
     }
 
     fn names(&self) -> Vec<String> {
