@@ -118,3 +118,27 @@ fn compiled_expressions_take_the_values_of_each_execution() {
         }
     });
 }
+
+#[test]
+fn a_bad_value_has_one_error_with_and_without_the_cache() {
+    embedded_and_on_leaves(|session| {
+        ok(session, "CREATE TABLE t (id INT PRIMARY KEY, i TINYINT, d DATE, u UUID, n INT)");
+        ok(session, "INSERT INTO t (id) VALUES (1); SET timestamp = 1700000000");
+        let values = [("i", "1000.5"), ("i", "now()"), ("d", "'x'"), ("d", "current_time"), ("u", "now()"), ("u", "1")];
+        for (dialect, (column, value)) in values.into_iter().flat_map(|value| [("", value), (MYSQL, value)]) {
+            for sql in [
+                format!("{dialect}INSERT INTO t (id, {column}) VALUES (2, NULL), (3, {value})"),
+                format!("{dialect}UPDATE t SET {column} = {value}, n = {column} IS NULL WHERE id = 1"),
+            ] {
+                let [cached, uncached] = ["ON", "OFF"].map(|setting| {
+                    ok(session, &format!("SET plan_cache = {setting}"));
+                    let error = run(session, &sql).unwrap_err();
+                    (error.cause(), error.to_string())
+                });
+                assert_eq!(cached, uncached, "{sql}");
+            }
+        }
+        let error = run(session, &format!("{MYSQL}UPDATE t SET i = x'31'")).unwrap_err();
+        assert!(error.cause() == Cause::WrongNumber && error.to_string().contains("ambiguous"), "{error}");
+    });
+}

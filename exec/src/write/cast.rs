@@ -4,6 +4,7 @@ use arrow::array::{Array, ArrayRef, AsArray};
 use stoa_columnstore::TableDef;
 use stoa_error::{Cause, FailureKind};
 use stoa_functions::Conversion;
+use stoa_functions::internal::Misfit;
 use stoa_plan::write::internal::Casts;
 use stoa_plan::{DataType, Expr, Literal, ParameterId};
 
@@ -100,12 +101,10 @@ fn bad_value(def: &TableDef, ordinal: usize, row: &Piece, value: &ArrayRef, erro
     let Some((texts, text)) = texts.as_ref().and_then(|texts| Some((texts, texts.as_string_view_opt()?.value(0)))) else {
         return bad("", if column.ty.is_nested() { Cause::WrongValue } else { error.cause() }, &error.to_string());
     };
-    if !column.ty.is_nested() {
-        return bad(
-            text,
-            Cause::of_value(text, column.ty.is_numeric()),
-            &format!("'{text}' is not a valid {}", column.column_type()),
-        );
+    if !column.ty.is_nested()
+        && let Some(misfit) = Misfit::of_value(value, column.logical_type(), &column.column_type().to_string())
+    {
+        return bad(text, misfit.cause, &misfit.what);
     }
     // The conversion of its text also finds the path within the value.
     let conversion = Conversion { column: Some(&column.name), ..Conversion::default() };

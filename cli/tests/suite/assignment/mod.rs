@@ -35,7 +35,10 @@ const KNOWN: [(&str, &str, Dialect, &str, &str); 9] = [
 ];
 
 /// Cases that routes once refused with different causes.
-const REFUSED: [(&str, &str, Dialect); 10] = [
+const REFUSED: [(&str, &str, Dialect); 13] = [
+    ("'20240131102030'", "INTERVAL", Dialect::Stoa),
+    ("''", "INTERVAL", Dialect::Stoa),
+    ("x'3132'", "INT", Dialect::MySql),
     ("TIME '23:59:59.654321'", "DECIMAL(5,2)", Dialect::MySql),
     ("'24/1/31'", "DATETIME(3)", Dialect::Stoa),
     ("-129", "SET('a', 'b')", Dialect::MySql),

@@ -310,8 +310,9 @@ impl Bench {
             self.load("LOAD DATA", "csv", &format!("LOAD DATA INFILE '$path' INTO TABLE t {fields}"), expected, &csv(field));
         }
         let (field, expected) = raw(self.case.dialect == Dialect::Preset);
-        // A pipeline also has the empty field as the NULL marker of JSON.
-        let expected = if text.is_empty() && ty.is_json() { &null } else { expected };
+        // A pipeline reads an empty field as NULL for the types that are only stored as strings, too.
+        let expected =
+            if text.is_empty() && (ty.is_json() || matches!(ty, DataType::Interval | DataType::Uuid)) { &null } else { expected };
         self.load("pipeline, CSV", "csv", &pipeline(&format!("{fields} IGNORE 0 LINES")), expected, &csv(field));
 
         let member = encoded.replace('"', "\\\"");

@@ -28,6 +28,23 @@ pub struct Misfit {
     pub what: String,
 }
 
+impl Misfit {
+    /// The error for one value that the cast to a scalar column has refused. `None` if it has no text form.
+    #[must_use]
+    pub fn of_value(value: &ArrayRef, to: DataType, declared: &str) -> Option<Misfit> {
+        let text = text_of(value)?;
+        let (shown, more) = text.char_indices().nth(SHOWN).map_or((&text[..], ""), |(end, _)| (&text[..end], "..."));
+        let (cause, hint) = match Cause::of_value(&text, to.to_arrow().is_numeric()) {
+            // No range is exceeded: `0x31` may mean 1 or 49.
+            Cause::OutOfRange if DataType::from_arrow(value.data_type()) == Some(DataType::Binary) => {
+                (Cause::WrongNumber, ": a binary string of digits is ambiguous, so write the number or cast it to CHAR")
+            }
+            cause => (cause, ""),
+        };
+        Some(Misfit { row: 0, cause, what: format!("'{shown}{more}' is not a valid {declared}{hint}") })
+    }
+}
+
 impl CastRules {
     /// The assignment cast of values in the Arrow form of `from`. `column` is the name and the declared type that an error shows.
     ///
@@ -74,16 +91,15 @@ impl CastRules {
             let what = message(conversion.apply(value, from, to).as_ref().err().unwrap_or(error));
             return (Cause::WrongValue, what.strip_prefix(&format!("column '{name}': ")).unwrap_or(&what).to_owned());
         }
-        let operand = last_operand(expr).and_then(|operand| text_of(&evaluate(operand, value).ok()?));
-        let cause = match &operand {
-            Some(text) => Cause::of_value(text, to.to_arrow().is_numeric()),
-            None => explained(error).map_or(Cause::Other, |(cause, _)| cause),
+        let operand = last_operand(expr).and_then(|operand| evaluate(operand, value).ok());
+        let own = operand.and_then(|operand| Misfit::of_value(&operand, to, declared)).map(|misfit| misfit.cause);
+        let cause = own.unwrap_or_else(|| explained(error).map_or(Cause::Other, |(cause, _)| cause));
+        let Some(Misfit { what, .. }) = Misfit::of_value(value, to, declared).filter(|_| !to.is_json()) else {
+            return (cause, message(error));
         };
-        let Some(text) = text_of(value).filter(|_| !to.is_json()) else { return (cause, message(error)) };
-        let (shown, more) = text.char_indices().nth(SHOWN).map_or((&text[..], ""), |(end, _)| (&text[..end], "..."));
         let is_epoch = from.is_numeric() && is_temporal(to) && to != DataType::Time;
         let hint = if is_epoch { ": for Unix time, load it into a BIGINT column and use to_timestamp(seconds)" } else { "" };
-        (cause, format!("'{shown}{more}' is not a valid {declared}{hint}"))
+        (cause, what + hint)
     }
 }
 

@@ -47,15 +47,24 @@ impl CastRules {
     #[must_use]
     pub fn assign_later(self, value: Expr, digits: u8, ty: DataType) -> Expr {
         self.assign(value.clone(), digits, ty).unwrap_or_else(|_| {
-            // In MySQL's dialect, it is the number of a time that does not fit.
-            let is_number = self.dialect.is_mysql() && is_temporal(value.data_type()) && ty.is_numeric();
-            if !is_number && self.cast(value.clone(), ty, false).is_err() {
+            // The plain cast names the column. It must fail too, and a time may be the statement's, which a cached plan has as a parameter.
+            if !is_temporal(value.data_type()) && self.cast(value.clone(), ty, false).is_err() {
                 return self.cast_later(value, ty);
             }
-            // The plain cast would store a wrong value. Behind a cast to its own type, the constant is not folded.
-            let opaque = Expr::Cast { ty: value.data_type(), input: Box::new(value.clone()), safe: false };
-            self.assign(opaque, digits, ty).unwrap_or_else(|_| self.cast_later(value, ty))
+            self.assign_unfolded(value, digits, ty)
         })
+    }
+
+    /// As [`CastRules::assign_later`], but a constant fails exactly as a parameter with its value does.
+    #[must_use]
+    pub fn assign_as_parameter(self, value: Expr, digits: u8, ty: DataType) -> Expr {
+        self.assign(value.clone(), digits, ty).unwrap_or_else(|_| self.assign_unfolded(value, digits, ty))
+    }
+
+    /// Behind a cast to its own type, a constant is not folded.
+    fn assign_unfolded(self, value: Expr, digits: u8, ty: DataType) -> Expr {
+        let opaque = Expr::Cast { ty: value.data_type(), input: Box::new(value.clone()), safe: false };
+        self.assign(opaque, digits, ty).unwrap_or_else(|_| self.cast_later(value, ty))
     }
 
     /// Rounds a string such as `'1.5'` away from zero. It stays a string, so that an invalid one fails in the cast to the column's type.

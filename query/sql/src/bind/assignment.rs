@@ -30,10 +30,19 @@ impl Conversions<'_> {
 
     /// The assignment cast. A value that does not fit is left to the executor, which knows the row.
     pub(super) fn stored_later(&self, value: Expr, ty: DataType) -> Expr {
+        self.stored_by(CastRules::assign_later, value, ty)
+    }
+
+    /// The same for a value of a SET list, which is a parameter or a constant depending on the plan cache.
+    pub(super) fn stored_by_set(&self, value: Expr, ty: DataType) -> Expr {
+        self.stored_by(CastRules::assign_as_parameter, self.as_shown(value), ty)
+    }
+
+    fn stored_by(&self, assign: fn(CastRules, Expr, u8, DataType) -> Expr, value: Expr, ty: DataType) -> Expr {
         let value = self.as_sent(value, ty);
         let value = self.source(value.clone(), ty, false).unwrap_or(value);
         let digits = self.columns.second_digits(&value, self.settings.dialect);
-        self.casts().assign_later(value, digits, ty)
+        assign(self.casts(), value, digits, ty)
     }
 
     /// Gives the error of a constant that does not fit the cause that it has in a row.
@@ -41,7 +50,9 @@ impl Conversions<'_> {
         let Expr::Literal(literal) = value else { return error };
         let Ok(values) = stoa_functions::array_of(literal) else { return error };
         match self.casts().assign_array(&values, literal.ty, ty, ("", "")) {
-            Err(misfit) if matches!(misfit.cause, Cause::OutOfRange | Cause::WrongNumber) => error.because(misfit.cause),
+            Err(misfit) if error.cause != Cause::WrongType || matches!(misfit.cause, Cause::OutOfRange | Cause::WrongNumber) => {
+                error.because(misfit.cause)
+            }
             _ => error,
         }
     }

@@ -107,7 +107,7 @@ pub(super) fn assigned(value: Expr, ty: DataType) -> Expr {
     let Expr::Literal(Literal { value: constant, .. }) = &value else { return value };
     match constant {
         Value::Str(text) if ty == DataType::Bool && matches!(text.as_bytes(), [0 | 1]) => super::boolean(text != "\0"),
-        // Digits may be a string that a driver sent as bytes.
+        // Digits stay bytes, which the cast refuses: `0x31` is 49 and `_binary '1'` is 1, but they are the same token.
         Value::Bytes(bytes) if std::str::from_utf8(bytes).is_ok_and(is_number) => value,
         Value::Bytes(_) if ty == DataType::Bool || ty.is_numeric() => of_bytes(value),
         _ => value,

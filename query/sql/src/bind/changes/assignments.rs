@@ -150,8 +150,8 @@ impl Queries<'_, '_> {
                 read.extend(subquery.on.iter().flat_map(|(outer, _)| outer.columns()));
             }
             let stored = unread.extract_if(.., |(_, field)| read.contains(&field.id)).map(|(at, field)| {
-                let value = self.conversions().as_shown(std::mem::replace(&mut row[at], column(&field)));
-                (field.clone(), self.conversions().stored_later(value, field.ty))
+                let value = std::mem::replace(&mut row[at], column(&field));
+                (field.clone(), self.conversions().stored_by_set(value, field.ty))
             });
             let stored: Vec<(Field, Expr)> = stored.collect();
             dependent += usize::from(!stored.is_empty());
@@ -194,7 +194,7 @@ impl Functions<'_, '_> {
         const PACK: Function = Function::Nested(NestedFunction::StructPack);
         let ty = whole.data_type();
         let Some((name, rest)) = path.split_first() else {
-            return Ok(self.conversions().stored_later(self.conversions().as_shown(value), ty));
+            return Ok(self.conversions().stored_by_set(value, ty));
         };
         let DataType::Struct(row) = ty else {
             let message = format!("cannot assign to field '{}' of {}: expected a struct", name.value, ty.name());
@@ -218,7 +218,7 @@ impl Functions<'_, '_> {
         pairs: impl Iterator<Item = (&'e Expr, &'e Expr)>,
     ) -> Result<Expr, SqlError> {
         let differences = pairs.map(|(old, new)| {
-            let stored = self.conversions().stored_later(self.conversions().as_shown(new.clone()), old.data_type());
+            let stored = self.conversions().stored_by_set(new.clone(), old.data_type());
             // A change of case counts, whatever the collation.
             let exact = |value: Expr| {
                 if matches!(value.data_type(), DataType::Collated(_)) {
