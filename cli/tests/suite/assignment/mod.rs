@@ -35,7 +35,8 @@ const KNOWN: [(&str, &str, Dialect, &str, &str); 9] = [
 ];
 
 /// Cases that routes once refused with different causes.
-const REFUSED: [(&str, &str, Dialect); 13] = [
+const REFUSED: [(&str, &str, Dialect); 14] = [
+    ("x'ff00'", "INT", Dialect::MySql),
     ("'20240131102030'", "INTERVAL", Dialect::Stoa),
     ("''", "INTERVAL", Dialect::Stoa),
     ("x'3132'", "INT", Dialect::MySql),

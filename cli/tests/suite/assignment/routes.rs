@@ -139,6 +139,7 @@ impl Bench {
         let routes = [
             ("VALUES", "INSERT INTO t VALUES ($id, $literal)".to_owned(), literal),
             ("VALUES, expression", "INSERT INTO t VALUES ($id, coalesce((SELECT s FROM s), NULL))".to_owned(), reference),
+            ("SELECT, constant", "INSERT INTO t SELECT $id, $literal FROM s ORDER BY s.id".to_owned(), literal),
             ("REPLACE", format!("{row} REPLACE INTO t SELECT $id, s FROM s"), reference),
             ("upsert", format!("{row} INSERT INTO t VALUES ($id, NULL) ON DUPLICATE KEY UPDATE v = $literal"), literal),
             ("UPDATE", format!("{row} UPDATE t SET v = $literal WHERE id = $id"), literal),
@@ -283,11 +284,7 @@ impl Bench {
         let column = self.plain.0.store().table("t").unwrap().columns[1].clone();
         let (ty, is_mysql) = (column.logical_type(), self.case.dialect != Dialect::Stoa);
         let null = Ok("NULL".to_owned());
-        let decoded = if text.is_empty() && !matches!(ty.stored(), DataType::Utf8 | DataType::Binary | DataType::Interval) {
-            &null
-        } else {
-            decoded
-        };
+        let decoded = if text.is_empty() && !matches!(ty.stored(), DataType::Utf8 | DataType::Binary) { &null } else { decoded };
         let hexadecimal: String = text.bytes().map(|byte| format!("{byte:02x}")).collect();
         let encoded = if ty == DataType::Binary { hexadecimal.as_str() } else { text };
         let csv = |text: &str| {
@@ -311,8 +308,7 @@ impl Bench {
         }
         let (field, expected) = raw(self.case.dialect == Dialect::Preset);
         // A pipeline reads an empty field as NULL for the types that are only stored as strings, too.
-        let expected =
-            if text.is_empty() && (ty.is_json() || matches!(ty, DataType::Interval | DataType::Uuid)) { &null } else { expected };
+        let expected = if text.is_empty() && (ty.is_json() || ty == DataType::Uuid) { &null } else { expected };
         self.load("pipeline, CSV", "csv", &pipeline(&format!("{fields} IGNORE 0 LINES")), expected, &csv(field));
 
         let member = encoded.replace('"', "\\\"");

@@ -206,6 +206,10 @@ impl<'a, C: Column<'a>> Texts<C> {
             }
             DataType::Binary if self.forms.raw_bytes.is_some() => self.raw_bytes(),
             DataType::Binary => self.bytes()?,
+            DataType::Interval(_) => {
+                let (values, Texts { empty_is_null, inferred, forms, .. }) = (Vec::from_iter(self.values()), self);
+                Texts { column: values.as_slice(), empty_is_null, inferred, forms }.texts()?
+            }
             // Types that are none of these are cast by the writer.
             _ => self.texts()?,
         })

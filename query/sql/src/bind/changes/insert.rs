@@ -3,10 +3,10 @@
 use sqlparser::ast::{Ident, ObjectName, Query as Select, SetExpr, Spanned, Statement as Ast};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
-use stoa_plan::{DataType, Expr, Field, Literal, Query};
+use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, Plan, Query};
 
 use super::{changed_table, defaults, missing_column, statement};
-use crate::bind::{Binder, Queries, Relation, column, null, placed, project};
+use crate::bind::{Binder, Queries, Relation, column, null, numbered, placed, project};
 use crate::rewrite::dml::BY_NAME;
 use crate::{Catalog, Insert, QueryText, SqlError, TableColumn, TableInfo};
 
@@ -110,13 +110,35 @@ impl Queries<'_, '_> {
         for (at, own) in info.columns.iter().enumerate() {
             let given = targets.iter().position(|target| *target == at).map(|from| &relation.columns[from]);
             let value = match given {
-                Some(given) => self.conversions().stored_later(column(given), own.ty),
+                Some(given) => {
+                    let needs_value = self.settings.dialect.is_mysql() && numbered::depends_on_value(given.ty, own.ty);
+                    let constant = needs_value.then(|| selected_constant(&relation.plan, given.id)).flatten();
+                    self.conversions().stored_later(constant.unwrap_or_else(|| column(given)), own.ty)
+                }
                 None => default(own)?,
             };
             exprs.push((self.plans().field_of(&own.name, &value), value));
         }
         let columns = exprs.iter().map(|(field, _)| field.clone()).collect();
         Ok(Relation { plan: project(relation.plan, exprs), columns })
+    }
+}
+
+/// The constant that a SELECT list has for a column.
+fn selected_constant(mut plan: &Plan, mut id: ColumnId) -> Option<Expr> {
+    loop {
+        plan = match &plan.node {
+            Node::Sort { input, .. } | Node::Limit { input, .. } => input,
+            Node::Project { input, exprs } => {
+                let (_, value) = exprs.iter().find(|(field, _)| field.id == id)?;
+                if matches!(value, Expr::Literal(_)) {
+                    return Some(value.clone());
+                }
+                id = value.as_column()?;
+                input
+            }
+            _ => return None,
+        };
     }
 }
 
