@@ -121,7 +121,7 @@ pub fn writable(store: &dyn Store, name: &str, cancel: impl Fn() -> CancelToken)
             return Ok(def);
         }
         // The lock may come from a backup, or from a statement that could not unlock because the disk was full.
-        if store.cluster().is_none() {
+        if !store.deployment().has_leaves() {
             roll_back_if_abandoned(store, name)?;
         }
         wait(POLL, &cancel())?;

@@ -16,7 +16,8 @@ const FILE: &str = "resource_pools.json";
 
 /// Whether the session's user may manage pools, and so use any of them.
 pub(crate) fn is_administrator(store: &dyn Store) -> bool {
-    store.cluster().is_none() || store.grants().iter().flat_map(|granted| &granted.privileges).any(|name| name == "CLUSTER")
+    !store.deployment().has_accounts()
+        || store.grants().iter().flat_map(|granted| &granted.privileges).any(|name| name == "CLUSTER")
 }
 
 /// Each pool with the values of [`PoolSetting::ALL`], the built-in one first.

@@ -29,7 +29,7 @@ pub(super) fn random() -> u64 {
 
 /// Sends a request to the other coordinators. Returns `None` if one does not grant the locks, or else those that did not answer.
 fn broadcast(store: &dyn Store, id: u64, step: LockStep, locks: &[TableLock]) -> Option<Vec<String>> {
-    let replies = store.cluster().map(|cluster| cluster.request_table_locks(id, step, locks)).unwrap_or_default();
+    let replies = store.deployment().request_table_locks(id, step, locks);
     replies
         .into_iter()
         .filter(|(_, reply)| *reply != Some(true))
@@ -64,7 +64,7 @@ impl Lease {
             Ok(skipped)
         });
         let skipped = acquired.inspect_err(|_| drop(broadcast(&**store, id, LockStep::Release, &[])))?;
-        if store.cluster().is_some() {
+        if store.deployment().has_leaves() {
             lease.start_renewal()?;
         }
         Ok((lease, skipped))

@@ -83,13 +83,13 @@ impl Request {
 
     fn send(&self, step: LockStep) -> Vec<Option<bool>> {
         let lock = TableLock { scope: LockScope { database: String::new(), table: self.name.clone() }, exclusive: true };
-        let replies = self.store.cluster().map(|cluster| cluster.request_table_locks(self.id, step, &[lock]));
-        replies.into_iter().flatten().map(|(_, reply)| reply).collect()
+        let replies = self.store.deployment().request_table_locks(self.id, step, &[lock]);
+        replies.into_iter().map(|(_, reply)| reply).collect()
     }
 
     /// Whether the lock was taken; `None` if it is free here, but another coordinator refused.
     fn attempt(&self) -> Result<Option<bool>> {
-        if !self.local().grant(&self.name, self.id, self.store.cluster().map(|_| Instant::now())) {
+        if !self.local().grant(&self.name, self.id, self.store.deployment().has_leaves().then(Instant::now)) {
             return Ok(Some(false));
         }
         let replies = self.send(LockStep::AcquireName);
@@ -148,7 +148,7 @@ impl NameLease {
             return Ok(None);
         }
         let mut lease = NameLease { request: request.clone(), renewal: None };
-        if store.cluster().is_some() {
+        if store.deployment().has_leaves() {
             let releasing = request.clone();
             lease.renewal = Some(Renewal::start(move || request.renew(), move || drop(releasing.send(LockStep::ReleaseName)))?);
         }
