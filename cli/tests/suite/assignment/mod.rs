@@ -22,7 +22,15 @@ use crate::ddl::{open, options};
 use crate::leaves::Leaves;
 
 /// Cases on which routes once disagreed, with the value that they store.
-const KNOWN: [(&str, &str, Dialect, &str, &str); 9] = [
+const KNOWN: [(&str, &str, Dialect, &str, &str); 11] = [
+    ("'69-01-02'", "DATE", Dialect::MySql, "UTC", "2069-01-02"),
+    (
+        "CAST('a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11' AS UUID)",
+        "BLOB",
+        Dialect::Stoa,
+        "UTC",
+        "61306565626339392d396330622d346566382d626236642d366262396264333830613131",
+    ),
     ("'2020-01-02 03:04:05+02:00'", "DATETIME", Dialect::Preset, "+09:00", "2020-01-02T10:04:05"),
     ("'2020-01-02 23:04:05-02:00'", "DATE", Dialect::Preset, "UTC", "2020-01-03"),
     ("11.90", "INT", Dialect::MySql, "UTC", "12"),
@@ -34,9 +42,12 @@ const KNOWN: [(&str, &str, Dialect, &str, &str); 9] = [
     ("'24/1/31'", "DATE", Dialect::MySql, "UTC", "2024-01-31"),
 ];
 
-/// Cases that routes once refused with different causes.
-const REFUSED: [(&str, &str, Dialect); 14] = [
-    ("x'ff00'", "INT", Dialect::MySql),
+/// Cases that INSERT ... SELECT refuses, and on which routes once disagreed.
+const REFUSED: [(&str, &str, Dialect); 17] = [
+    ("x'ff00'", "TINYINT", Dialect::MySql),
+    ("'69-01-02'", "DATE", Dialect::Stoa),
+    ("CAST('[1,2]' AS JSON)", "BIT(16)", Dialect::Stoa),
+    ("''", "UUID", Dialect::Preset),
     ("'20240131102030'", "INTERVAL", Dialect::Stoa),
     ("''", "INTERVAL", Dialect::Stoa),
     ("x'3132'", "INT", Dialect::MySql),

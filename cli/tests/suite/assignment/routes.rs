@@ -250,7 +250,10 @@ impl Bench {
             export(&path, id);
             native.run(&format!("INSERT INTO t SELECT * FROM read_parquet('{}')", path.display())).map(drop)
         });
-        let in_file = decoded.unwrap_or(&reference);
+        // A file has a UUID as 16 bytes, which a binary column keeps.
+        let is_bytes = (self.case.source, self.case.target) == ("UUID", "BLOB");
+        let bytes = is_bytes.then(|| self.sql("INSERT INTO t SELECT $id, x'a0eebc999c0b4ef8bb6d6bb9bd380a11'"));
+        let in_file = decoded.or(bytes.as_ref()).unwrap_or(&reference);
         self.load("COPY, Parquet", "parquet", "COPY t FROM '$path'", in_file, &export);
         self.load("pipeline, Parquet", "parquet", &pipeline("FORMAT PARQUET"), in_file, &export);
 
@@ -295,7 +298,12 @@ impl Bench {
             "(FORMAT csv, HEADER false, DELIMITER ',', QUOTE '\"', TRIM false, THOUSANDS '', DECIMAL '.', DATE_FORMAT 'ymd')";
         // With a DATE_FORMAT, a year may have two digits in any dialect.
         let is_date = matches!(ty, DataType::Date | DataType::Timestamp | DataType::Instant);
-        let date = (is_date && text == "24/1/31").then(|| self.sql("INSERT INTO t SELECT $id, '2024-01-31'"));
+        let date = match text {
+            "24/1/31" => Some("2024-01-31"),
+            "69-01-02" if !is_mysql => Some("1969-01-02"),
+            _ => None,
+        };
+        let date = date.filter(|_| is_date).map(|date| self.sql(&format!("INSERT INTO t SELECT $id, '{date}'")));
         self.load("COPY, CSV", "csv", &format!("COPY t FROM '$path' {options}"), date.as_ref().unwrap_or(decoded), &csv(encoded));
 
         // With MySQL's conventions, BLOB and BIT values are bytes. Its dates begin with the year.

@@ -6,6 +6,7 @@ use stoa_plan::functions::{Function, MySqlFunction};
 use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::json::extract_text;
+use super::labels::is_bit;
 use super::mysql::is_float;
 use super::nodes::{call, folded, is_temporal, plain_text};
 use super::{CastDialect, CastRules};
@@ -28,6 +29,7 @@ impl CastRules {
                 let whole = self.cast_in_dialect(value.clone(), digits, ty, true)?;
                 self.numeral_or(whole, folded(extract_text(vec![value])))?
             }
+            _ if from.is_json() && is_bit(ty) => self.assign(value, digits, DataType::UInt64)?,
             _ if is_float(from) && ty.is_integer() && self.dialect.has(CastDialect::CONVERSIONS) => {
                 let wide = self.cast(value, DataType::Float64, false)?;
                 call(Function::MySql(MySqlFunction::RoundEven), vec![wide], DataType::Float64)

@@ -47,7 +47,7 @@ impl Conversions<'_> {
 
     /// Gives the error of a constant that does not fit the cause that it has in a row.
     pub(super) fn as_misfit(&self, error: SqlError, value: &Expr, ty: DataType) -> SqlError {
-        let Expr::Literal(literal) = value else { return error };
+        let Ok(Expr::Literal(literal)) = &self.source(value.clone(), ty, false) else { return error };
         let Ok(values) = stoa_functions::array_of(literal) else { return error };
         match self.casts().assign_array(&values, literal.ty, ty, ("", "")) {
             Err(misfit) if error.cause != Cause::WrongType || matches!(misfit.cause, Cause::OutOfRange | Cause::WrongNumber) => {
