@@ -124,6 +124,12 @@ pub trait Catalog: Send + Sync {
         let _ = table;
         vec![]
     }
+    /// The declared type of each column of a table, by its [`TableInfo::name`], as definitions store it.
+    #[doc(hidden)]
+    fn declared_types(&self, table: &str) -> Vec<String> {
+        let _ = table;
+        vec![]
+    }
     /// The ordinal of the SERIES TIMESTAMP column of a table, by its [`TableInfo::name`].
     fn series_timestamp(&self, table: &str) -> Option<usize> {
         let _ = table;

@@ -3,6 +3,7 @@
 //! A case is a value, a column type, a dialect and a time zone.
 
 mod cases;
+mod declared;
 mod fast_paths;
 mod routes;
 mod rules;
@@ -88,6 +89,7 @@ fn sample(count: usize) -> Vec<Case> {
 }
 
 fn check(session: &Session, files: &Path, cases: Vec<Case>) {
+    declared::check(session);
     let mut problems = rules::disagreements(session, files);
     problems.iter().for_each(|problem| eprintln!("{problem}"));
     for (literal, target, dialect, zone, expected) in KNOWN {

@@ -107,6 +107,10 @@ impl Catalog for View<'_> {
         def.columns.iter().map(stoa_columnstore::ColumnDef::declared_second_digits).collect()
     }
 
+    fn declared_types(&self, table: &str) -> Vec<String> {
+        self.store.table(table).iter().flat_map(|def| &def.columns).map(|column| column.column_type().encode()).collect()
+    }
+
     fn series_timestamp(&self, table: &str) -> Option<usize> {
         self.store.table(table)?.series_timestamp()
     }

@@ -160,6 +160,10 @@ impl Catalog for WithFiles<'_> {
         self.view.second_digits(table)
     }
 
+    fn declared_types(&self, table: &str) -> Vec<String> {
+        self.view.declared_types(table)
+    }
+
     fn native_columns(&self, table: &str) -> Option<NativeColumns> {
         if let Some(given) = self.files.scanned(table) {
             return Some(NativeColumns { types: given.rows.native_types()?, inferred: false });

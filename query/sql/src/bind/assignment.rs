@@ -35,7 +35,7 @@ impl Conversions<'_> {
 
     /// The same for a value of a SET list, which is a parameter or a constant depending on the plan cache.
     pub(super) fn stored_by_set(&self, value: Expr, ty: DataType) -> Expr {
-        self.stored_by(CastRules::assign_as_parameter, self.as_shown(value), ty)
+        self.stored_by(CastRules::assign_as_parameter, value, ty)
     }
 
     fn stored_by(&self, assign: fn(CastRules, Expr, u8, DataType) -> Expr, value: Expr, ty: DataType) -> Expr {

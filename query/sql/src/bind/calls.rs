@@ -140,7 +140,8 @@ impl Expressions<'_, '_> {
     fn in_dialect(&mut self, dialect: Dialect, call: &Call) -> Result<Expr, SqlError> {
         let [value] = plain_arguments("the dialect", call)?[..] else { return Err(SqlError::new("expected one expression")) };
         let outside = std::mem::replace(&mut self.settings.dialect, dialect);
-        let value = self.expr(value).map(|value| self.conversions().as_shown(value));
+        // MySQL's dialect rounds a quotient where it is shown, and others do not know that it has hidden digits.
+        let value = self.expr(value).map(|value| if outside.is_mysql() { value } else { self.conversions().as_shown(value) });
         self.settings.dialect = outside;
         value
     }

@@ -29,6 +29,8 @@ pub(super) struct Columns {
     pub(super) origins: HashMap<ColumnId, Origin>,
     /// Columns that have more digits behind the point than MySQL shows, and how many it shows.
     pub(super) quotients: HashMap<ColumnId, i8>,
+    /// Items of SELECT lists that are such values, cast to the digits that are shown.
+    pub(super) rounded_quotients: Vec<ColumnId>,
     /// The fractional seconds precision of temporal columns.
     pub(super) precisions: HashMap<ColumnId, u8>,
     /// Columns of files and DataFrames whose type may lose information, with the type that does not.

@@ -1,9 +1,9 @@
 //! New columns for values. A column inherits how its value is presented: the scale that MySQL shows, and whether it is an element.
 
-use stoa_plan::{AggregateFunction, Expr, Field};
+use stoa_plan::{AggregateFunction, Expr, Field, Node};
 
 use super::elements::Origin;
-use super::{Columns, Plans, column};
+use super::{Columns, Plans, Relation, column};
 use crate::Dialect;
 
 impl Plans<'_, '_> {
@@ -13,6 +13,21 @@ impl Plans<'_, '_> {
         let field = self.columns.field(name, expr.data_type(), nullable);
         self.columns.note_value(&field, expr, self.settings.dialect);
         field
+    }
+
+    /// The result of a SELECT list with all digits of its quotients, for a table. Only the target column rounds them.
+    pub(super) fn with_exact_quotients(&mut self, mut relation: Relation) -> Relation {
+        let Node::Project { exprs, .. } = &mut relation.plan.node else { return relation };
+        for (field, value) in exprs {
+            if let Expr::Cast { input, .. } = value
+                && self.columns.rounded_quotients.contains(&field.id)
+            {
+                let exact = self.field_of(&field.name, input);
+                relation.columns.iter_mut().filter(|own| own.id == field.id).for_each(|own| own.clone_from(&exact));
+                (*field, *value) = (exact, Expr::clone(input));
+            }
+        }
+        relation
     }
 
     /// A column that has the values of another one.

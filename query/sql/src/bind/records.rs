@@ -94,8 +94,7 @@ impl Functions<'_, '_> {
     }
 
     /// A value as SET stores it in a column.
-    pub(super) fn loaded(&mut self, value: Expr, ty: DataType) -> Result<Expr, SqlError> {
-        let mut value = self.conversions().as_shown(value);
+    pub(super) fn loaded(&mut self, mut value: Expr, ty: DataType) -> Result<Expr, SqlError> {
         let has_fraction = value.data_type().is_numeric() && !value.data_type().is_integer();
         if !self.settings.dialect.is_mysql() && ty.is_integer() && has_fraction && self.columns.reads_variable(&value) {
             // Truncation would turn the DOUBLE product of '19.99' and '100' into 1998.

@@ -366,6 +366,7 @@ impl Plans<'_, '_> {
         let mut exprs: Vec<(Field, Expr)> = vec![];
         let mut computed = false;
         for Item { name, value, .. } in items {
+            let exact = value.data_type();
             let value = self.conversions().as_shown(value);
             // A repeated column gets an id of its own: grouping sets may set one of the two to NULL.
             let field = match value.as_column().and_then(|id| fields.remove(&id)) {
@@ -378,6 +379,7 @@ impl Plans<'_, '_> {
                     self.field_of(name, &value)
                 }
             };
+            self.columns.rounded_quotients.extend((field.ty != exact).then_some(field.id));
             exprs.push((field.clone(), value));
             columns.push(field);
         }

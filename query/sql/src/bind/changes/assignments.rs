@@ -8,6 +8,7 @@ use stoa_plan::functions::{Function, NestedFunction};
 use stoa_plan::unnest::free_columns;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Plan};
 
+use super::declared::as_declared;
 use super::guard::Guard;
 use super::{ADDRESS, Change, ROW_COLUMN, quoted};
 use crate::bind::access::missing_field;
@@ -46,7 +47,8 @@ impl Queries<'_, '_> {
         let plan = self.rows_to_update(query)?;
         let (plan, items) = self.updated_values(change, plan, assigned, in_order, &Guard(None))?;
         self.scopes.pop();
-        Ok(self.plans().projected(plan, items))
+        let relation = self.plans().projected(plan, items);
+        Ok(self.plans().with_exact_quotients(relation))
     }
 
     /// The address and the new columns of the rows of the open scope, with the plan that they read.
@@ -65,7 +67,9 @@ impl Queries<'_, '_> {
         let mut items = vec![Item::of_column(ROW_COLUMN.to_owned(), current(ADDRESS)?)];
         let old = columns.iter().map(|column| current(&column.name)).collect::<Result<Vec<_>, _>>()?;
         let mut new = old.clone();
-        let plan = self.assign(plan, &mut new, assigned, in_order, guard)?;
+        let mut declared = change.catalog.declared_types(&change.info.name);
+        declared.resize(columns.len(), String::new());
+        let plan = self.assign(plan, &mut new, &declared, assigned, in_order, guard)?;
         for (at, column) in columns.iter().enumerate() {
             let is_automatic = column.expression.as_ref().is_some_and(|text| StoredSql::decode(text).on_update);
             let value = match is_automatic && assigned.iter().all(|set| set.column != at) {
@@ -74,7 +78,7 @@ impl Queries<'_, '_> {
                     self.functions().time_of_update(
                         now,
                         &old[at],
-                        assigned.iter().map(|set| (&old[set.column], &new[set.column])),
+                        assigned.iter().map(|set| (&old[set.column], &new[set.column], &*declared[set.column])),
                     )?
                 }
                 false => new[at].clone(),
@@ -119,6 +123,7 @@ impl Queries<'_, '_> {
         &mut self,
         mut plan: Plan,
         row: &mut [Expr],
+        declared: &[String],
         assigned: &[Assigned<'_>],
         in_order: bool,
         guard: &Guard,
@@ -149,11 +154,16 @@ impl Queries<'_, '_> {
                 read.extend(free_columns(&subquery.plan));
                 read.extend(subquery.on.iter().flat_map(|(outer, _)| outer.columns()));
             }
-            let stored = unread.extract_if(.., |(_, field)| read.contains(&field.id)).map(|(at, field)| {
+            let (mut stored, mut normalized) = (vec![], vec![]);
+            for (at, mut field) in unread.extract_if(.., |(_, field)| read.contains(&field.id)) {
+                let given = self.plans().copy_of(&field, true);
+                let seen = as_declared(&self.conversions(), column(&given), &declared[at])?;
+                if seen != column(&given) {
+                    normalized.push((std::mem::replace(&mut field, given), seen));
+                }
                 let value = std::mem::replace(&mut row[at], column(&field));
-                (field.clone(), self.conversions().stored_by_set(value, field.ty))
-            });
-            let stored: Vec<(Field, Expr)> = stored.collect();
+                stored.push((field.clone(), self.conversions().stored_by_set(value, field.ty)));
+            }
             dependent += usize::from(!stored.is_empty());
             if dependent > MAX_DEPENDENT {
                 return Err(placed(SqlError::new(format!("more than {MAX_DEPENDENT} assignments read an earlier one")), written));
@@ -161,7 +171,7 @@ impl Queries<'_, '_> {
             if !stored.is_empty() {
                 plan = extended(plan, std::mem::take(&mut ordered));
             }
-            plan = self.plans().with_guarded(extended(plan, stored), waiting, guard);
+            plan = self.plans().with_guarded(extended(extended(plan, stored), normalized), waiting, guard);
             self.move_if_ordered(&mut value, &mut ordered);
             let old = std::mem::replace(&mut row[at], value);
             if in_order {
@@ -210,15 +220,17 @@ impl Functions<'_, '_> {
         Ok(Expr::Function { function: PACK, args, ty })
     }
 
-    /// ON UPDATE CURRENT_TIMESTAMP: the current time if any pair of an old and a new value differs, otherwise `unchanged`.
+    /// ON UPDATE CURRENT_TIMESTAMP: the current time if any old value differs from the new one as its declared type stores it,
+    /// otherwise `unchanged`.
     fn time_of_update<'e>(
         &mut self,
         now: Expr,
         unchanged: &Expr,
-        pairs: impl Iterator<Item = (&'e Expr, &'e Expr)>,
+        values: impl Iterator<Item = (&'e Expr, &'e Expr, &'e str)>,
     ) -> Result<Expr, SqlError> {
-        let differences = pairs.map(|(old, new)| {
+        let differences = values.map(|(old, new, declared)| {
             let stored = self.conversions().stored_by_set(new.clone(), old.data_type());
+            let stored = as_declared(&self.conversions(), stored, declared)?;
             // A change of case counts, whatever the collation.
             let exact = |value: Expr| {
                 if matches!(value.data_type(), DataType::Collated(_)) {

@@ -100,6 +100,7 @@ impl Queries<'_, '_> {
 
     /// Assigns the columns of a relation to those of a table at the ordinals `targets`.
     fn as_rows_of(&mut self, info: &TableInfo, targets: &[usize], relation: Relation) -> Result<Relation, SqlError> {
+        let relation = self.plans().with_exact_quotients(relation);
         let in_order = targets.iter().copied().eq(0..info.columns.len());
         if in_order && relation.columns.iter().zip(&info.columns).all(|(column, own)| column.ty == own.ty) {
             let named =

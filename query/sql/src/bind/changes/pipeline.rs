@@ -77,6 +77,7 @@ pub fn bind_pipeline(
             now,
             functions,
             second_digits: catalog.second_digits(&table.name),
+            declared_types: catalog.declared_types(&table.name),
         },
         bound: BoundPipeline {
             implicit: !definition.has_field_list(),
@@ -314,6 +315,7 @@ struct BatchCatalog {
     functions: Vec<(Variable, Literal)>,
     /// The declared precisions of the table.
     second_digits: Vec<Option<u8>>,
+    declared_types: Vec<String>,
 }
 
 impl Catalog for BatchCatalog {
@@ -327,6 +329,10 @@ impl Catalog for BatchCatalog {
 
     fn second_digits(&self, _table: &str) -> Vec<Option<u8>> {
         self.second_digits.clone()
+    }
+
+    fn declared_types(&self, _table: &str) -> Vec<String> {
+        self.declared_types.clone()
     }
 
     fn names(&self) -> Vec<String> {

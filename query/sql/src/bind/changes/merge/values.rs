@@ -108,8 +108,7 @@ impl Plans<'_, '_> {
     /// Makes values columns of a plan, beside those that later steps read.
     fn guarded_columns(&mut self, plan: Plan, values: Vec<Expr>, guard: &Guard) -> Relation {
         let mut exprs = vec![];
-        for value in values {
-            let mut value = self.conversions().as_shown(value);
+        for mut value in values {
             let field = self.columns.field("value", value.data_type(), guard.0.is_some() || self.columns.is_nullable(&value));
             self.columns.note_value(&field, &value, self.settings.dialect);
             guard.protect(&mut value);
