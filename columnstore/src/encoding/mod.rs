@@ -435,6 +435,14 @@ impl EncodedColumn {
         if self.nulls.is_null(row) { Ok(None) } else { self.body.value(self.kind, row) }
     }
 
+    /// The same as an array.
+    pub(crate) fn value_array(&self, row: usize) -> Result<ArrayRef> {
+        match &self.body {
+            Body::Constant(body) if row < self.rows && !self.nulls.is_null(row) => Ok(Arc::clone(body.entries())),
+            _ => array_of(self.value(row)?, &self.ty),
+        }
+    }
+
     fn check_range(&self, first_row: usize, rows: usize) -> Result<()> {
         if first_row.checked_add(rows).is_some_and(|end| end <= self.rows) {
             return Ok(());

@@ -143,7 +143,7 @@ mod tests {
     fn the_array_of_a_value_equals_its_row() {
         for (array, column) in columns() {
             for row in 0..array.len() {
-                let single = array_of(column.value(row).unwrap(), array.data_type()).unwrap().to_data();
+                let single = column.value_array(row).unwrap().to_data();
                 single.validate_full().unwrap();
                 assert_eq!(single, array.slice(row, 1).to_data(), "{}", column.describe());
             }

@@ -6,6 +6,8 @@ use crate::values::sharding::shard_hashes;
 
 /// The keys of a unit by their hashes. A key with a NULL is none.
 pub(crate) struct KeyIndex {
+    /// A Bloom filter with one bit for each key. Most runs are short, and a probe then touches no other memory.
+    filter: [u64; 4],
     hashes: Vec<u64>,
     rows: Vec<u32>,
 }
@@ -17,8 +19,14 @@ impl KeyIndex {
         let hashes = shard_hashes(columns);
         pairs.extend(hashes.into_iter().map(spread).zip(0u32..).filter(|(_, row)| has_key(columns, *row as usize)));
         pairs.sort_unstable();
+        KeyIndex::of_sorted(pairs)
+    }
+
+    fn of_sorted(pairs: Vec<(u64, u32)>) -> KeyIndex {
+        let mut filter = [0; 4];
+        pairs.iter().map(|(hash, _)| filter_bit(*hash)).for_each(|(word, bit)| filter[word] |= bit);
         let (hashes, rows) = pairs.into_iter().unzip();
-        KeyIndex { hashes, rows }
+        KeyIndex { filter, hashes, rows }
     }
 
     /// The index of indexed units that follow each other, each given with its first row.
@@ -29,17 +37,24 @@ impl KeyIndex {
         }
         // Sorted runs are merged.
         all.sort();
-        let (hashes, rows) = all.into_iter().unzip();
-        KeyIndex { hashes, rows }
+        KeyIndex::of_sorted(all)
     }
 
     /// The rows whose key has this hash.
     pub(crate) fn rows(&self, hash: u64) -> &[u32] {
         let hash = spread(hash);
+        let (word, bit) = filter_bit(hash);
+        if self.filter[word] & bit == 0 {
+            return &[];
+        }
         let start = first_not_below(&self.hashes, hash);
         let length = self.hashes[start..].iter().take_while(|h| **h == hash).count();
         &self.rows[start..start + length]
     }
+}
+
+fn filter_bit(hash: u64) -> (usize, u64) {
+    ((hash >> 62) as usize, 1 << (hash >> 56 & 63))
 }
 
 /// A bijection that makes the high bits of shard hashes uniform again: the keys of a partition share them. Part of the format.

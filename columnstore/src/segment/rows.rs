@@ -30,7 +30,10 @@ impl Segment {
     /// # Errors
     /// As [`Segment::column`].
     pub fn value_array(&self, ordinal: usize, row: usize) -> Result<ArrayRef> {
-        array_of(self.value(ordinal, row)?, &self.def.columns[ordinal].ty)
+        match self.unencoded(ordinal) {
+            Some(values) => array_of(value_at(values, row)?, values.data_type()),
+            None => self.column(ordinal)?.encoded().value_array(row),
+        }
     }
 
     /// Keeps the rows that satisfy a predicate. Returns false, and keeps all, for functions and for float or nested columns.

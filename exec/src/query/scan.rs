@@ -20,6 +20,7 @@ impl Executor<'_> {
             templates: self.templates,
             settings: &self.ctx.settings,
             selective: self.inline.is_some(),
+            is_profiled: self.recorder.is_on(),
         })
     }
 

@@ -28,7 +28,7 @@ use std::sync::{Arc, OnceLock};
 use roaring::RoaringBitmap;
 use stoa_columnstore::predicate::TextFilter;
 use stoa_columnstore::{BLOCK_ROWS, Encoding, Predicate, Scanned, Table};
-use stoa_plan::{ColumnId, DataType, Expr, NodeId, ROW_ADDRESS, Scan, ScanColumn};
+use stoa_plan::{ColumnId, DataType, Expr, Field, NodeId, ROW_ADDRESS, Scan, ScanColumn};
 
 use crate::context::profile::ScanCounters;
 use crate::expression::{Expression, Parameters, Templates, native_predicate, scan_predicate};
@@ -139,13 +139,16 @@ pub(crate) struct ScanInput<'a> {
     pub settings: &'a Settings,
     /// Few rows are expected, so work per table or per dictionary does not pay.
     pub selective: bool,
+    /// Whether a profile shows the names of its columns.
+    pub is_profiled: bool,
 }
 
 impl ScanInput<'_> {
     /// A column of the scan's layout, with what the table's zone maps know of its values.
     fn layout_column(&self, column: &ScanColumn) -> LayoutColumn {
         if self.selective {
-            return LayoutColumn::new(column.field.clone(), Bounds::default());
+            let name = if self.is_profiled { column.field.name.clone() } else { String::new() };
+            return LayoutColumn::new(Field { name, ..column.field }, Bounds::default());
         }
         let known = self.table.column_bounds(column.ordinal as usize);
         LayoutColumn {
@@ -224,9 +227,13 @@ impl ScanInput<'_> {
         let (table, mut segments, mut pruned) = (&self.table, Vec::new(), ScanCounters::default());
         let mut skipped = |rows| pruned.add(&selective::pruned(rows, &[], true, true));
         let partitions = self.partition.filter(|_| !scan.reference).map_or(0..table.partitions.len(), |one| one..one + 1);
-        let hashes = conditions.hashes(table.def.key_columns(&table.def.shard_key));
+        let key = indexes.single_key();
+        let hashes = match key {
+            Some((columns, hash)) if columns == table.def.shard_key => Some(vec![hash]),
+            _ => conditions.hashes(table.def.key_columns(&table.def.shard_key)),
+        };
         for partition in partitions.filter(|partition| hashes.as_ref().is_none_or(|hashes| table.may_hold(*partition, hashes))) {
-            let units = match indexes.single_key().filter(|_| self.selective) {
+            let units = match key.filter(|_| self.selective) {
                 Some((key, hash)) => table.scan_units_of_key(partition, key, hash, &mut skipped),
                 None => table.scan_units(partition),
             };
@@ -355,7 +362,15 @@ fn stored_columns(scan: &Scan) -> impl Iterator<Item = &ScanColumn> {
 
 /// The column of the table that a filter reads, if it reads nothing else.
 fn only_column<'a>(scan: &'a Scan, filter: &Expr) -> Option<&'a ScanColumn> {
-    let [id] = filter.columns()[..] else { return None };
+    let id = match filter {
+        Expr::Binary { left, right, .. }
+            if let (Expr::Column(id, _), Expr::Parameter(..) | Expr::Literal(_)) = (&**left, &**right) =>
+        {
+            *id
+        }
+        _ if let [id] = filter.columns()[..] => id,
+        _ => return None,
+    };
     stored_columns(scan).find(|column| column.field.id == id)
 }
 

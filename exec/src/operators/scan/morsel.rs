@@ -107,10 +107,20 @@ impl ScanSource {
             state.rest = Some(self.gather(morsel, rows, &mut state.counters)?).filter(|batch| batch.rows > 0);
             return Ok(());
         }
-        state.counters.blocks_skipped += initial_mask(&mut state.mask, morsel, candidates, source.scanned.deleted.as_deref());
+        // The predicates of a selective scan cannot fail on deleted rows, and leave few rows to look up.
+        let deleted = source.scanned.deleted.as_deref();
+        let (before, after) = if self.selective && prepared.paths.filters.is_empty() { (None, deleted) } else { (deleted, None) };
+        state.counters.blocks_skipped += initial_mask(&mut state.mask, morsel, candidates, before);
         self.within_range(index, &mut state.mask)?;
         state.counters.blocks_skipped += self.within_top(state, &source.scanned.segment, morsel)?;
-        state.counters.blocks_skipped += self.apply(state, &source.scanned.segment, prepared, morsel)?;
+        let mut rows = count(&state.mask);
+        if !prepared.is_unfiltered() {
+            state.counters.blocks_skipped += self.apply(state, &source.scanned.segment, prepared, morsel, &mut rows)?;
+        }
+        if let Some(deleted) = after.filter(|_| rows > 0) {
+            rows = clear_selected(&mut state.mask, deleted, morsel, rows);
+        }
+        state.counters.rows_selected += rows;
         state.morsel = Some(morsel);
         state.done = 0;
         Ok(())
@@ -139,8 +149,15 @@ impl ScanSource {
         })
     }
 
-    /// Clears the mask of rows that do not pass: the number of blocks that zone maps excluded.
-    fn apply(&self, state: &mut ScanState, segment: &Segment, prepared: &Prepared, morsel: Morsel) -> Result<u64> {
+    /// Clears the mask of rows that do not pass, and updates their count. Returns the number of blocks that zone maps excluded.
+    fn apply(
+        &self,
+        state: &mut ScanState,
+        segment: &Segment,
+        prepared: &Prepared,
+        morsel: Morsel,
+        rows: &mut u64,
+    ) -> Result<u64> {
         let mut order: Vec<(f64, usize, usize)> = Vec::with_capacity(prepared.open.len());
         for (slot, (i, _)) in prepared.open.iter().enumerate() {
             let (measured, predicate) = (&mut state.measured[*i], &self.predicates[*i]);
@@ -158,12 +175,13 @@ impl ScanSource {
         }
         order.sort_by(|a, b| a.0.total_cmp(&b.0));
         let mut blocks = FilterCounters::default();
-        let mut rows_in = count(&state.mask);
         for (_, i, slot) in order {
+            let rows_in = *rows;
             if rows_in == 0 {
                 break;
             }
-            let started = Instant::now();
+            // Measurements order the filters of later morsels.
+            let started = (self.morsels.len() > 1).then(Instant::now);
             let evaluated = blocks.blocks_evaluated + blocks.bitmap_index_used;
             if let Some(predicate) = self.predicates.get(i) {
                 let column = segment.column(predicate.ordinal)?;
@@ -176,12 +194,13 @@ impl ScanSource {
                 paths.filter(&paths.filters[slot], segment, rows, &mut state.mask, &mut blocks)?;
             }
             let rows_out = count(&state.mask);
-            if blocks.blocks_evaluated + blocks.bitmap_index_used > evaluated || rows_out < rows_in {
+            if let Some(started) = started
+                && (blocks.blocks_evaluated + blocks.bitmap_index_used > evaluated || rows_out < rows_in)
+            {
                 state.measured[i].add(morsel.rows, rows_in, rows_out, started.elapsed().as_nanos() as u64);
             }
-            rows_in = rows_out;
+            *rows = rows_out;
         }
-        state.counters.rows_selected += rows_in;
         state.counters.blocks_by_index += blocks.bitmap_index_used;
         Ok(blocks.blocks_skipped)
     }
@@ -253,17 +272,20 @@ impl ScanSource {
         let words = first * BLOCK_WORDS..first * BLOCK_WORDS + rows.div_ceil(64);
         let piece = self.piece_of(Morsel { first_row, rows, ..morsel })?;
         let residual = self.residual.as_ref().filter(|residual| residual.open(piece.segment_paths).next().is_some());
-        if residual.is_none() && self.top.is_none() && (selected == rows || self.outputs.is_empty()) {
-            state.counters.values_decoded += (selected * self.outputs.len()) as u64;
-            let columns = self.outputs.iter().map(|ordinal| piece.read(*ordinal, None)).collect::<Result<_>>()?;
-            return Ok(Batch { columns, rows: selected });
+        let is_final = residual.is_none() && self.top.is_none();
+        if is_final && (selected == rows || self.outputs.is_empty()) {
+            return self.read_outputs(&piece, None, selected, &mut state.counters);
+        }
+        if is_final
+            && selected == 1
+            && let Some(row) = first_selected(&state.mask[words.clone()])
+        {
+            return self.read_outputs(&piece, Some(&[row as u32]), 1, &mut state.counters);
         }
         state.passed.assign(&state.mask[words]);
         let (piece, passed) = (Piece { passed: Some(&state.passed), ..piece }, state.passed.rows());
-        if residual.is_none() && self.top.is_none() {
-            state.counters.values_decoded += (selected * self.outputs.len()) as u64;
-            let columns = self.outputs.iter().map(|ordinal| piece.read(*ordinal, Some(passed))).collect::<Result<_>>()?;
-            return Ok(Batch { columns, rows: selected });
+        if is_final {
+            return self.read_outputs(&piece, Some(passed), selected, &mut state.counters);
         }
         let mut selection = std::mem::take(&mut state.selection);
         passed.clone_into(&mut selection);
@@ -274,6 +296,21 @@ impl ScanSource {
         let batch = self.outputs(&piece, &mut selection, read, &mut state.counters);
         state.selection = selection;
         batch
+    }
+
+    fn read_outputs(
+        &self,
+        piece: &Piece<'_>,
+        selection: Option<&[u32]>,
+        rows: usize,
+        counters: &mut ScanCounters,
+    ) -> Result<Batch> {
+        counters.values_decoded += (rows * self.outputs.len()) as u64;
+        let mut columns = Vec::with_capacity(self.outputs.len());
+        for ordinal in &self.outputs {
+            columns.push(piece.read(*ordinal, selection)?);
+        }
+        Ok(Batch { columns, rows })
     }
 
     /// The output columns of the selected rows, of which some are read. The keys of a sort above come first, as they may exclude rows.
@@ -359,6 +396,20 @@ fn initial_mask(words: &mut Vec<u64>, morsel: Morsel, candidates: Option<&[u32]>
     }
     let blocks = candidates.chunk_by(|a, b| *a as usize / BLOCK_ROWS == *b as usize / BLOCK_ROWS).count();
     (morsel.rows.div_ceil(BLOCK_ROWS) - blocks) as u64
+}
+
+/// As [`clear`] for a mask with so many ones. Returns how many are left.
+fn clear_selected(mask: &mut [u64], deleted: &RoaringBitmap, morsel: Morsel, rows: u64) -> u64 {
+    match first_selected(mask).filter(|_| rows == 1) {
+        Some(row) if !deleted.contains((morsel.first_row + row) as u32) => return 1,
+        Some(row) => mask[row / 64] = 0,
+        None => clear(mask, deleted, morsel),
+    }
+    count(mask)
+}
+
+pub(super) fn first_selected(mask: &[u64]) -> Option<usize> {
+    mask.iter().position(|word| *word != 0).map(|at| at * 64 + mask[at].trailing_zeros() as usize)
 }
 
 /// Clears the bits of deleted rows.

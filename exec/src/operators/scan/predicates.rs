@@ -133,6 +133,11 @@ pub(super) struct Prepared {
 }
 
 impl Prepared {
+    /// Whether no filter is left to apply to a mask.
+    pub fn is_unfiltered(&self) -> bool {
+        self.open.is_empty() && self.compounds.is_empty() && self.paths.filters.is_empty()
+    }
+
     /// Asks the segment's zone maps and indexes, and prepares the predicates that remain.
     pub fn new(
         predicates: &[ScanPredicate],

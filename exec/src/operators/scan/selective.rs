@@ -3,6 +3,7 @@
 use stoa_columnstore::{BLOCK_ROWS, Datum, Scanned, Verdict};
 use stoa_plan::ROW_ADDRESS;
 
+use super::morsel::first_selected;
 use super::predicates::Prepared;
 use super::{MORSEL_BLOCKS, Morsel, ScanSource, ScanState};
 use crate::Result;
@@ -109,6 +110,11 @@ impl ScanSource {
                 return Some(size_of::<u64>() * rows);
             }
             let ordinal = self.paths.get(*ordinal).map_or(*ordinal, |path| path.ordinal);
+            if effort.may_wait
+                && let Some(width) = self.table.def.columns[ordinal].ty.primitive_width()
+            {
+                return Some(width * rows);
+            }
             if let Some(values) = segment.unencoded(ordinal) {
                 // Buffers may be shared with other runs, but measuring strings takes time for each.
                 let bytes = if segment.rows() <= SHORT_RUN { own_bytes(values) } else { values.get_buffer_memory_size() };
@@ -136,13 +142,12 @@ impl ScanSource {
     /// Some output columns of the current morsel as values, if it is a single row. That is faster than building arrays.
     pub fn single_row(&self, state: &ScanState, ordinals: &[usize]) -> Result<Option<Vec<Option<Datum>>>> {
         let morsel = state.morsel.filter(|_| self.residual.is_none() && stoa_kernels::mask::popcount(&state.mask) == 1);
-        let Some((morsel, word)) = morsel.zip(state.mask.iter().position(|word| *word != 0)) else { return Ok(None) };
-        let row = morsel.first_row + word * 64 + state.mask[word].trailing_zeros() as usize;
+        let Some((morsel, row)) = morsel.zip(first_selected(&state.mask)) else { return Ok(None) };
         let segment = &self.segments[morsel.segment].scanned.segment;
         if !ordinals.iter().all(|ordinal| segment.is_scalar(*ordinal)) {
             return Ok(None);
         }
-        let values = ordinals.iter().map(|ordinal| segment.value(*ordinal, row));
+        let values = ordinals.iter().map(|ordinal| segment.value(*ordinal, morsel.first_row + row));
         Ok(Some(values.collect::<stoa_columnstore::Result<_>>()?))
     }
 }

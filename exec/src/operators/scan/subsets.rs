@@ -32,9 +32,8 @@ impl ScanSource {
 
     /// Whether so many rows of a subset fit a batch, and no filter needs a mask of them.
     pub(super) fn can_gather(&self, morsel: Morsel, prepared: &Prepared, rows: usize) -> bool {
-        let is_unfiltered = prepared.open.is_empty() && prepared.compounds.is_empty() && prepared.paths.filters.is_empty();
         let is_plain = self.morsel_keys.is_none() && !self.yields_row_sets;
-        is_unfiltered && is_plain && rows <= self.batch_rows && self.segments[morsel.segment].scanned.deleted.is_none()
+        prepared.is_unfiltered() && is_plain && rows <= self.batch_rows && self.segments[morsel.segment].scanned.deleted.is_none()
     }
 
     /// If the segment of a morsel is restricted, the rows to read. `candidates` are those that an index found in the morsel.

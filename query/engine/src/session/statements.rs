@@ -141,7 +141,7 @@ impl Dispatcher {
         if self.queries().uses_cache() && !shape.is_unbound() { statement.with_shape(shape, sql) } else { statement }
     }
 
-    /// Runs the statements of a text that has no cached plan.
+    /// Runs the statements of a text that has no cached plan. The caller applies the hint of a single statement.
     pub(super) fn run_parsed(
         &self,
         statements: Vec<ParsedStatement>,
@@ -161,10 +161,10 @@ impl Dispatcher {
                 self.cx().diagnostics.begin_statement();
             }
             let ParsedStatement { statement, text, .. } = self.inlined(parsed)?;
-            let session = self.hinted(Source::of(&text).max_execution_time());
             if is_alone {
-                return session.run_one(self.with_shape(statement, shape, sql), &text, cancel, progress, out);
+                return self.run_one(self.with_shape(statement, shape, sql), &text, cancel, progress, out);
             }
+            let session = self.hinted(Source::of(&text).max_execution_time());
             session.run_one(statement, &text, cancel, progress, &mut Out::new(&mut |outcome| out.send(outcome)))?;
         }
         Ok(())
