@@ -53,7 +53,7 @@ impl ClusterStore for Cluster {
         self.shared.admin.catalog().feature_level >= FeatureLevel::V2
     }
 
-    fn leaves_name_bad_values(&self) -> bool {
+    fn leaves_run_whole_plans(&self) -> bool {
         self.shared.admin.catalog().feature_level >= FeatureLevel::V2
     }
 

@@ -69,9 +69,9 @@ pub trait ClusterStore {
         false
     }
 
-    /// Whether the write operators of all leaves report the column and row of a value that cannot be cast.
+    /// Whether the write operators of all leaves run rules in stages, and name the column and row of a failed cast.
     #[doc(hidden)]
-    fn leaves_name_bad_values(&self) -> bool {
+    fn leaves_run_whole_plans(&self) -> bool {
         false
     }
 

@@ -5,17 +5,19 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::task::{Poll, Waker};
+use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
 use stoa_columnstore::{SchemaChange, TableDef, TableState};
 use stoa_exec::CancelToken;
 use stoa_plan::names::TableName;
 
 use crate::{Result, Store, existing, wait};
 
-/// How often a waiting statement checks for cancellation, or looks at the catalog.
-const POLL: Duration = Duration::from_millis(2);
+/// A writer looks at the catalog again after a tenth of the time that it has waited for a locked table, within these bounds.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(2);
+const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 
 /// Database and table, in lower case.
 type Key = (String, String);
@@ -24,7 +26,8 @@ type Key = (String, String);
 #[derive(Default)]
 pub struct DdlLocks {
     held: Mutex<BTreeSet<Key>>,
-    released: Condvar,
+    /// The statements that wait for names. They register while they have locked `held`.
+    waiters: Mutex<Vec<Waker>>,
 }
 
 impl DdlLocks {
@@ -35,12 +38,15 @@ impl DdlLocks {
     #[doc(hidden)]
     pub fn acquire(&self, database: &str, names: &[String], cancel: &CancelToken) -> Result<()> {
         let keys: Vec<Key> = names.iter().map(|name| key(database, name)).collect();
-        let mut held = self.held.lock();
-        while keys.iter().any(|key| held.contains(key)) {
-            cancel.check()?;
-            self.released.wait_for(&mut held, POLL);
-        }
-        held.extend(keys);
+        cancel.wait(Duration::MAX, |waker| {
+            let mut held = self.held.lock();
+            if keys.iter().any(|key| held.contains(key)) {
+                self.waiters.lock().push(waker.clone());
+                return Poll::Pending;
+            }
+            held.extend(keys.iter().cloned());
+            Poll::Ready(())
+        })?;
         Ok(())
     }
 
@@ -49,7 +55,7 @@ impl DdlLocks {
     pub fn release(&self, database: &str, names: &[String]) {
         let keys: Vec<Key> = names.iter().map(|name| key(database, name)).collect();
         self.held.lock().retain(|key| !keys.contains(key));
-        self.released.notify_all();
+        self.waiters.lock().drain(..).for_each(Waker::wake);
     }
 }
 
@@ -115,6 +121,7 @@ pub fn roll_back_abandoned_ddl(store: &dyn Store) -> Result<()> {
 /// # Errors
 /// If the table does not exist, or the statement is cancelled.
 pub fn writable(store: &dyn Store, name: &str, cancel: impl Fn() -> CancelToken) -> Result<Arc<TableDef>> {
+    let mut began = None;
     loop {
         let def = existing(store, name)?;
         if !def.is_locked() {
@@ -124,6 +131,6 @@ pub fn writable(store: &dyn Store, name: &str, cancel: impl Fn() -> CancelToken)
         if !store.deployment().has_leaves() {
             roll_back_if_abandoned(store, name)?;
         }
-        wait(POLL, &cancel())?;
+        wait((began.get_or_insert_with(Instant::now).elapsed() / 10).clamp(SHORTEST_PAUSE, LONGEST_PAUSE), &cancel())?;
     }
 }

@@ -148,7 +148,8 @@ impl CompiledQuery {
     /// About how much memory it takes.
     fn bytes(&self) -> usize {
         let metadata: usize = self.metadata.entries.iter().map(|(name, value)| 2 * (name.len() + value.len()) + 256).sum();
-        (1 + usize::from(self.small.is_some()) + usize::from(self.locks.is_some())) * plan_bytes(&self.plan) + metadata
+        // A prepared query has a plan and templates, which are about as large.
+        (1 + 2 * usize::from(self.small.is_some() || self.locks.is_some())) * plan_bytes(&self.plan) + metadata
     }
 }
 
@@ -175,7 +176,7 @@ impl Body {
         match self {
             Body::Query(query) => query.bytes(),
             Body::Write(plan) => {
-                2 * plan.queries().into_iter().map(plan_bytes).sum::<usize>() + COLUMN * plan.def().columns.len()
+                3 * plan.queries().into_iter().map(plan_bytes).sum::<usize>() + COLUMN * plan.def().columns.len()
             }
         }
     }

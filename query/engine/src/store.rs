@@ -427,7 +427,7 @@ pub trait Store: Send + Sync {
     /// Whether some of them may report a failed cast without its column and row.
     #[doc(hidden)]
     fn has_old_leaf_writes(&self) -> bool {
-        self.cluster().is_some_and(|cluster| !cluster.leaves_name_bad_values())
+        self.cluster().is_some_and(|cluster| !cluster.leaves_run_whole_plans())
     }
 
     /// Whether scans can yield row addresses as bitmaps ([`stoa_plan::ROW_ADDRESS`]).

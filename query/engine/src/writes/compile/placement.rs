@@ -24,7 +24,7 @@ pub(crate) fn has_leaf_operator(store: &dyn Store, def: &TableDef, steps: &[Writ
         // Older leaves have no stages, and do not name the row of an invalid INTERVAL.
         rules.all(|rules| {
             RowProgram::supports(&rules.program)
-                && !runs_in_stages(def, &rules.program)
+                && (store.deployment().leaves_run_whole_plans() || !runs_in_stages(def, &rules.program))
                 && !def.columns.iter().any(ColumnDef::is_interval)
         }) && assignments.iter().all(|(set_list, _)| RowProgram::supports(set_list))
     };
