@@ -9,7 +9,7 @@ use stoa_types::{Collation, KeyColumn};
 use super::{ColumnDef, TableDef};
 use crate::Datum;
 use crate::values::normal::normalized;
-use crate::values::sharding::{rows_by_partition, value_hash};
+use crate::values::sharding::{rows_by_key, value_hash};
 
 /// The array that is hashed and compared in place of the values of a key column.
 #[must_use]
@@ -84,11 +84,8 @@ impl TableDef {
     /// The rows of a batch that belong to each partition. The table must have a shard key.
     #[must_use]
     pub fn rows_by_partition(&self, columns: &[ArrayRef], partitions: usize) -> Vec<Vec<u32>> {
-        let mut columns = columns.to_vec();
-        for column in self.key_columns(&self.shard_key) {
-            columns[column.ordinal as usize] = comparison_key(column, &columns[column.ordinal as usize]);
-        }
-        rows_by_partition(&self.shard_key, &columns, partitions)
+        let keys = self.key_columns(&self.shard_key).map(|column| comparison_key(column, &columns[column.ordinal as usize]));
+        rows_by_key(&Vec::from_iter(keys), partitions)
     }
 
     /// The hash that a value of a column has in keys.

@@ -27,6 +27,8 @@ const JOINED_ROWS: usize = 1 << 17;
 const JOINED_BYTES: usize = 1 << 28;
 /// So many runs of a tier are joined.
 const FANOUT: usize = 4;
+/// The same for the shortest runs of a transaction. Its commit joins them anyway, and mostly comes first.
+const OWN_FANOUT: usize = 16;
 /// Fewer deleted rows cost a scan too little to justify an early flush.
 const FEW_DELETED: u64 = 4096;
 
@@ -47,7 +49,7 @@ pub(crate) struct Run {
     pub(crate) first: u64,
     pub(crate) rows: usize,
     pub(crate) columns: Arc<[ArrayRef]>,
-    /// Bytes in memory, which other runs may share.
+    /// Bytes in memory, which other runs may share. Only committed runs are measured.
     bytes: usize,
     /// Bytes of its values.
     size: usize,
@@ -58,7 +60,7 @@ pub(crate) struct Run {
 impl Run {
     fn new(first: u64, columns: Arc<[ArrayRef]>) -> Run {
         let rows = columns.first().map_or(0, Array::len);
-        let bytes = columns.iter().map(arrow::array::Array::get_array_memory_size).sum();
+        let bytes = if first < super::OWN_ROWS { columns.iter().map(Array::get_array_memory_size).sum() } else { 0 };
         let size = row_bytes(&columns, None);
         let indexed = Arc::new(IndexedRows::new(Arc::clone(&columns)));
         Run { first, rows, columns, bytes, size, segment: OnceLock::new(), indexed }
@@ -126,7 +128,7 @@ impl MemoryRows {
         held >= limit || held - live > live.max(limit / 4).max(FEW_DELETED)
     }
 
-    /// Bytes of the columns.
+    /// Bytes of the columns, if the rows are committed.
     pub(crate) fn bytes(&self) -> usize {
         self.runs.iter().map(|run| run.bytes).sum()
     }
@@ -212,7 +214,8 @@ impl MemoryRows {
         let count = self.runs.iter().rev().take_while(fits).count();
         let from = self.runs.len() - count;
         let lower = self.runs[from..].iter().any(|run| run.tier() < tier);
-        (count > 1 && (lower || count >= FANOUT)).then_some(from)
+        let enough = if tier == 0 && self.first >= super::OWN_ROWS { OWN_FANOUT } else { FANOUT };
+        (count > 1 && (lower || count >= enough)).then_some(from)
     }
 
     /// The same rows with other columns, which `columns` gives.
@@ -273,7 +276,8 @@ impl MemoryRows {
 
 /// Columns as one that shares nothing with them.
 fn join(parts: &[&dyn Array]) -> Result<ArrayRef> {
-    crate::disk::mapped::compact_strings(&sizes::joined(parts)?)
+    let joined = sizes::joined(parts)?;
+    if joined.data_type().is_primitive() { Ok(joined) } else { crate::disk::mapped::compact_strings(&joined) }
 }
 
 #[cfg(test)]

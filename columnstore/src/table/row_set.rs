@@ -2,7 +2,6 @@
 //!
 //! The addresses of a segment are consecutive and aligned, so a set splits into one bitmap per segment without visiting its rows.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -88,11 +87,12 @@ impl RowSet {
     /// The rows of each partition, by its ordinal.
     #[must_use]
     pub fn by_partition(&self) -> Vec<(u32, RowSet)> {
-        let mut parts: BTreeMap<u32, Vec<_>> = BTreeMap::new();
-        for (high, rows) in self.0.bitmaps().filter(|(_, rows)| !rows.is_empty()) {
-            parts.entry(partition_of_address(u64::from(high) << 32)).or_default().push((high, rows.clone()));
-        }
-        parts.into_iter().map(|(ordinal, rows)| (ordinal, RowSet(RoaringTreemap::from_bitmaps(rows)))).collect()
+        let bitmaps = Vec::from_iter(self.0.bitmaps().filter(|(_, rows)| !rows.is_empty()));
+        let ordinal = |high: u32| partition_of_address(u64::from(high) << 32);
+        let set = |own: &[(u32, &RoaringBitmap)]| {
+            RowSet(RoaringTreemap::from_bitmaps(own.iter().map(|&(high, rows)| (high, rows.clone()))))
+        };
+        bitmaps.chunk_by(|a, b| ordinal(a.0) == ordinal(b.0)).map(|own| (ordinal(own[0].0), set(own))).collect()
     }
 
     /// [`address_in_partition`] for a set whose rows are all in one partition.
@@ -184,7 +184,13 @@ impl Partition {
             RowLocation::Memory(first) => rows.iter().all(|row| self.is_live(RowLocation::Memory(first + u64::from(row)))),
             RowLocation::Segment { id, .. } => self.segments.iter().find(|s| s.segment.id() == id).is_some_and(|stored| {
                 rows.max().is_none_or(|last| (last as usize) < stored.segment.rows())
-                    && stored.deleted.as_ref().is_none_or(|deleted| deleted.intersection_len(rows) == 0)
+                    && stored.deleted.as_ref().is_none_or(|deleted| {
+                        if rows.len() > FEW_ROWS {
+                            deleted.intersection_len(rows) == 0
+                        } else {
+                            !rows.iter().any(|row| deleted.contains(row))
+                        }
+                    })
             }),
         }
     }
@@ -203,9 +209,12 @@ impl Partition {
                 RowLocation::Segment { id, .. } => {
                     let Some(stored) = self.segments.iter_mut().find(|s| s.segment.id() == id) else { continue };
                     let deleted = Arc::make_mut(stored.deleted.get_or_insert_default());
-                    *deleted |= &rows;
                     if rows.len() > FEW_ROWS {
+                        *deleted |= &rows;
                         deleted.optimize();
+                    } else {
+                        // A union would rebuild each container that it touches.
+                        deleted.extend(&rows);
                     }
                 }
             }

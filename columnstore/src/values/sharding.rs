@@ -87,9 +87,14 @@ fn of_codes(codes: &UInt32Array, entries: &[u64]) -> Vec<u64> {
 #[must_use]
 pub fn rows_by_partition(shard_key: &[u32], columns: &[ArrayRef], partitions: usize) -> Vec<Vec<u32>> {
     let keys: Vec<ArrayRef> = shard_key.iter().map(|k| Arc::clone(&columns[*k as usize])).collect();
-    let rows = columns.first().map_or(0, Array::len);
+    rows_by_key(&keys, partitions)
+}
+
+/// The same, from the columns of the shard key alone.
+pub(crate) fn rows_by_key(keys: &[ArrayRef], partitions: usize) -> Vec<Vec<u32>> {
+    let rows = keys.first().map_or(0, Array::len);
     let mut rows_of: Vec<Vec<u32>> = vec![Vec::with_capacity(rows / partitions + rows / 8); partitions];
-    for (row, hash) in (0u32..).zip(shard_hashes(&keys)) {
+    for (row, hash) in (0u32..).zip(shard_hashes(keys)) {
         rows_of[partition_of(hash, partitions)].push(row);
     }
     rows_of

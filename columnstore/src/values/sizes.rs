@@ -14,6 +14,9 @@ use crate::{Error, Result};
 pub(crate) fn row_bytes(columns: &[ArrayRef], picked: Option<&[u32]>) -> usize {
     let bytes = |column: &ArrayRef| {
         let rows = picked.map_or(column.len(), <[u32]>::len);
+        if let Some(width) = column.data_type().primitive_width() {
+            return rows * width;
+        }
         let texts: usize = if let Some(strings) = column.as_string_view_opt() {
             // The lower half of a view's first word is the string's length.
             let length = |view: &u128| *view as u32 as usize;

@@ -11,6 +11,7 @@ mod row_lookup;
 mod two_phase_commit;
 mod write_set;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -208,7 +209,7 @@ impl Transaction {
             self.note_probe(&table, &columns);
             return Err(duplicate(&table.def, key, &columns, row, &numbers));
         }
-        self.add(&table, &columns)?;
+        self.add(&table, columns)?;
         Ok(batch.num_rows() as u64)
     }
 
@@ -218,7 +219,7 @@ impl Transaction {
     /// [`Error::Invalid`] if a value does not fit.
     pub fn reinsert<'a>(&mut self, name: &str, batch: &RecordBatch, numbers: impl Into<RowNumbers<'a>>) -> Result<u64> {
         let table = self.existing(name)?;
-        self.add(&table, &table.canonical_columns(batch, numbers.into().names())?)?;
+        self.add(&table, table.canonical_columns(batch, numbers.into().names())?)?;
         Ok(batch.num_rows() as u64)
     }
 
@@ -270,12 +271,18 @@ impl Transaction {
     }
 
     /// Inserts rows of canonical columns, whose keys were checked.
-    fn add(&mut self, table: &Arc<Table>, columns: &[ArrayRef]) -> Result<()> {
-        let parts = split(table, columns).into_iter().map(|(partition, rows)| Ok((partition, taken(columns, rows.as_deref())?)));
-        let (parts, base) = (parts.collect::<Result<Vec<_>>>()?, Arc::clone(&self.change(table).base));
+    fn add(&mut self, table: &Arc<Table>, columns: Vec<ArrayRef>) -> Result<()> {
+        let parts = match &split(table, &columns)[..] {
+            [(partition, None)] => vec![(*partition, columns)],
+            parts => {
+                parts.iter().map(|(at, rows)| Ok((*at, taken(&columns, rows.as_deref())?.into_owned()))).collect::<Result<_>>()?
+            }
+        };
+        let base = Arc::clone(&self.change(table).base);
         let hidden = self.hidden_by_insert(&base, &parts)?;
-        self.change(table).insert(parts)?;
-        self.change(table).hide(hidden);
+        let changes = self.change(table);
+        changes.insert(parts)?;
+        changes.hide(hidden);
         Ok(())
     }
 
@@ -418,8 +425,8 @@ fn split(table: &Table, columns: &[ArrayRef]) -> Vec<(usize, Option<Vec<u32>>)> 
     rows_of.into_iter().enumerate().filter(|(_, rows)| !rows.is_empty()).map(|(p, rows)| (p, Some(rows))).collect()
 }
 
-fn taken(columns: &[ArrayRef], rows: Option<&[u32]>) -> Result<Vec<ArrayRef>> {
-    let Some(rows) = rows else { return Ok(columns.to_vec()) };
+fn taken<'a>(columns: &'a [ArrayRef], rows: Option<&[u32]>) -> Result<Cow<'a, [ArrayRef]>> {
+    let Some(rows) = rows else { return Ok(Cow::Borrowed(columns)) };
     let rows = UInt32Array::from(rows.to_vec());
     Ok(columns.iter().map(|c| take(c, &rows, None)).collect::<std::result::Result<_, _>>()?)
 }

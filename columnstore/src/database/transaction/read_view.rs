@@ -120,6 +120,10 @@ impl Transaction {
         let mut hidden = HiddenRows::default();
         let Some(old) = self.old_version(base)? else { return Ok(hidden) };
         for (partition, rows) in deleted {
+            if Arc::ptr_eq(&old.partitions[*partition], &base.partitions[*partition]) {
+                hidden.rows |= rows;
+                continue;
+            }
             let mut rows = rows.clone();
             hidden.take_same(&old, *partition, &mut rows);
             if rows.is_empty() {
