@@ -16,6 +16,8 @@ struct WaitState {
     wakeups: u64,
     /// The sync has succeeded.
     done: bool,
+    /// A thread has begun to wait. Until then a notification, which is a system call, is not needed.
+    is_awaited: bool,
 }
 
 /// The wake-ups before a wait: later ones end it, even if they come before it begins.
@@ -35,30 +37,36 @@ impl Waiters {
     /// Waits until the sync has succeeded (`true`), or until a wake-up or the timeout (`false`: the caller checks again).
     pub fn wait(&self, Wakeups(seen): Wakeups, timeout: Option<Duration>) -> bool {
         let waits = |state: &mut WaitState| !state.done && state.wakeups == seen;
+        let mut state = self.state();
+        state.is_awaited = true;
         match timeout {
-            None => self.woken.wait_while(self.state(), waits).unwrap_or_else(PoisonError::into_inner).done,
-            Some(timeout) => {
-                self.woken.wait_timeout_while(self.state(), timeout, waits).unwrap_or_else(PoisonError::into_inner).0.done
-            }
+            None => self.woken.wait_while(state, waits).unwrap_or_else(PoisonError::into_inner).done,
+            Some(timeout) => self.woken.wait_timeout_while(state, timeout, waits).unwrap_or_else(PoisonError::into_inner).0.done,
         }
     }
 
     /// The sync has succeeded: releases all.
     pub fn finish(&self) {
-        self.state().done = true;
-        self.woken.notify_all();
+        self.notify(|state| state.done = true, Condvar::notify_all);
     }
 
     /// Has all waiters check again.
     pub fn wake_all(&self) {
-        self.state().wakeups += 1;
-        self.woken.notify_all();
+        self.notify(|state| state.wakeups += 1, Condvar::notify_all);
     }
 
     /// Has one waiter check again, and every thread that took [`Waiters::wakeups`] and does not wait yet.
     pub fn wake_one(&self) {
-        self.state().wakeups += 1;
-        self.woken.notify_one();
+        self.notify(|state| state.wakeups += 1, Condvar::notify_one);
+    }
+
+    fn notify(&self, change: fn(&mut WaitState), notify: fn(&Condvar)) {
+        let mut state = self.state();
+        change(&mut state);
+        if state.is_awaited {
+            drop(state);
+            notify(&self.woken);
+        }
     }
 }
 

@@ -27,7 +27,7 @@ use crate::{Error, Result};
 pub(crate) fn write_rows(columns: &[ArrayRef]) -> Result<Vec<u8>> {
     let rows = columns.first().map_or(0, Array::len);
     let count = u32::try_from(rows).map_err(|_| Error::Invalid(format!("{rows} rows are too many for one commit")))?;
-    let mut out = Vec::with_capacity(64 + rows * columns.len() * 8);
+    let mut out = Vec::with_capacity(256 + (rows + 1) * columns.len() * 8);
     out.extend(count.to_le_bytes());
     columns.iter().try_for_each(|column| write_column(column, &mut out))?;
     Ok(out)

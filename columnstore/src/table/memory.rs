@@ -41,6 +41,9 @@ pub(crate) struct MemoryRows {
     runs: Arc<Vec<Arc<Run>>>,
     /// The deleted rows of each run, by their position in it.
     deleted: Arc<Vec<Option<Arc<RoaringBitmap>>>>,
+    /// The live rows and the bytes of all runs, which each commit asks for several times.
+    rows: u64,
+    bytes: usize,
 }
 
 /// Consecutive rows.
@@ -119,7 +122,7 @@ impl MemoryRows {
 
     /// Rows that are not deleted.
     pub(crate) fn rows(&self) -> u64 {
-        self.next() - self.first - self.deleted.iter().flatten().map(|rows| rows.len()).sum::<u64>()
+        self.rows
     }
 
     /// Whether it holds enough rows for a flush. Deleted rows count, and bring the flush forward if they are the majority.
@@ -130,7 +133,7 @@ impl MemoryRows {
 
     /// Bytes of the columns, if the rows are committed.
     pub(crate) fn bytes(&self) -> usize {
-        self.runs.iter().map(|run| run.bytes).sum()
+        self.bytes
     }
 
     pub(crate) fn runs(&self) -> &[Arc<Run>] {
@@ -198,9 +201,17 @@ impl MemoryRows {
 
     /// Replaces some runs by another with its deleted rows, or by none.
     fn replace(&mut self, range: impl RangeBounds<usize> + Clone, new: Option<(Run, Option<Arc<RoaringBitmap>>)>) {
+        let live = |run: &Run, deleted: Option<&Arc<RoaringBitmap>>| run.rows as u64 - deleted.map_or(0, |rows| rows.len());
+        if let Some((run, deleted)) = &new {
+            self.rows += live(run, deleted.as_ref());
+            self.bytes += run.bytes;
+        }
         let (run, deleted) = new.unzip();
-        Arc::make_mut(&mut self.runs).splice(range.clone(), run.map(Arc::new));
-        Arc::make_mut(&mut self.deleted).splice(range, deleted);
+        let old = Arc::make_mut(&mut self.runs).splice(range.clone(), run.map(Arc::new));
+        for (run, deleted) in old.zip(Arc::make_mut(&mut self.deleted).splice(range, deleted)) {
+            self.rows -= live(&run, deleted.as_ref());
+            self.bytes -= run.bytes;
+        }
     }
 
     /// The runs from this one on are to be joined: they are of the last one's tier, or of lower ones, and enough.
@@ -221,15 +232,16 @@ impl MemoryRows {
     /// The same rows with other columns, which `columns` gives.
     pub(crate) fn altered(&self, columns: impl Fn(&[ArrayRef]) -> Result<Vec<ArrayRef>>) -> Result<MemoryRows> {
         let altered = |run: &Arc<Run>| Ok(Arc::new(Run::new(run.first, columns(&run.columns)?.into())));
-        let runs = Arc::new(self.runs.iter().map(altered).collect::<Result<_>>()?);
-        Ok(MemoryRows { first: self.first, runs, deleted: self.deleted.clone() })
+        let runs = self.runs.iter().map(altered).collect::<Result<Vec<_>>>()?;
+        Ok(MemoryRows { bytes: runs.iter().map(|run| run.bytes).sum(), runs: Arc::new(runs), ..self.clone() })
     }
 
     /// Deletes rows that are here.
     pub(crate) fn delete(&mut self, numbers: impl IntoIterator<Item = u64>) {
         for number in numbers {
             if let Some((at, row)) = self.locate(number) {
-                Arc::make_mut(Arc::make_mut(&mut self.deleted)[at].get_or_insert_default()).insert(row);
+                let deleted = Arc::make_mut(&mut self.deleted)[at].get_or_insert_default();
+                self.rows -= u64::from(Arc::make_mut(deleted).insert(row));
             }
         }
     }

@@ -83,7 +83,7 @@ impl Dialect {
     pub fn mark(self) -> String {
         match self {
             Dialect::Stoa => String::new(),
-            Dialect::MySql(_) => format!("/*{DIALECT_MARK}{} */", self.modes()),
+            Dialect::MySql(_) => self.with_modes(["/*", DIALECT_MARK]) + " */",
         }
     }
 
@@ -101,7 +101,7 @@ impl Dialect {
 
     /// The name of the call whose argument is in this dialect.
     pub(super) fn call(self) -> String {
-        format!("{CALL}{}", self.modes())
+        self.with_modes([CALL])
     }
 
     /// The dialect of the argument of a call, if the call is there only to name it.
@@ -109,9 +109,17 @@ impl Dialect {
         named(name.strip_prefix(CALL)?)
     }
 
-    fn modes(self) -> String {
-        let flags = SqlMode::NAMES.iter().filter(|(_, mode)| self.has(*mode)).flat_map(|(name, _)| [" ", *name]);
-        String::from_iter(flags) + &self.collation().map_or_else(String::new, |collation| format!("{COLLATE}{collation}"))
+    fn with_modes<const N: usize>(self, start: [&str; N]) -> String {
+        // Every parsed statement is marked, and a short one then needs one allocation.
+        let mut text = String::with_capacity(256);
+        text.extend(start);
+        for (name, _) in SqlMode::NAMES.iter().filter(|(_, mode)| self.has(*mode)) {
+            text.extend([" ", *name]);
+        }
+        if let Some(collation) = self.collation() {
+            text.extend([COLLATE, &collation.to_string()]);
+        }
+        text
     }
 }
 
