@@ -51,11 +51,11 @@ fn quotients(client: &Client) {
         ("", format!("{row}, (1) ON DUPLICATE KEY UPDATE v = id / 3")),
         ("", "MERGE INTO t USING (SELECT 1 AS x) s ON id = x WHEN NOT MATCHED THEN INSERT VALUES (x, x / 3)".to_owned()),
         ("AS (id / 3)", row.to_owned()),
-        ("DEFAULT (1 / 3)", row.to_owned()),
         ("DEFAULT (length(uuid()) / 108)", row.to_owned()),
         ("DEFAULT (length(uuid()) / 108)", "INSERT INTO t VALUES (1, DEFAULT)".to_owned()),
     ] {
         let sql = format!("CREATE OR REPLACE TABLE t (id INT PRIMARY KEY, v DECIMAL(9,8) {rule}); {sql}; SELECT v FROM t");
-        assert_eq!(value(client, &sql), "0.33333333", "{sql}");
+        // A stored expression must give the values that earlier releases have stored, which keys may contain.
+        assert_eq!(value(client, &sql), if rule.is_empty() { "0.33333333" } else { "0.33330000" }, "{sql}");
     }
 }

@@ -84,7 +84,7 @@ impl Expressions<'_, '_> {
             return Ok(value);
         }
         if let Some(dialect) = Dialect::of_call(&name) {
-            return self.in_dialect(dialect, call);
+            return self.calls().in_dialect(dialect, call);
         }
         if name == "grouping" || name == "grouping_id" {
             return self.grouping(call);
@@ -135,19 +135,18 @@ impl Expressions<'_, '_> {
             value
         })
     }
-
-    /// An expression that has another dialect than what is around it.
-    fn in_dialect(&mut self, dialect: Dialect, call: &Call) -> Result<Expr, SqlError> {
-        let [value] = plain_arguments("the dialect", call)?[..] else { return Err(SqlError::new("expected one expression")) };
-        let outside = std::mem::replace(&mut self.settings.dialect, dialect);
-        // MySQL's dialect rounds a quotient where it is shown, and others do not know that it has hidden digits.
-        let value = self.expr(value).map(|value| if outside.is_mysql() { value } else { self.conversions().as_shown(value) });
-        self.settings.dialect = outside;
-        value
-    }
 }
 
 impl Calls<'_, '_> {
+    /// An expression that has another dialect than what is around it.
+    fn in_dialect(&mut self, dialect: Dialect, call: &Call) -> Result<Expr, SqlError> {
+        let [value] = plain_arguments("the dialect", call)?[..] else { return Err(SqlError::new("expected one expression")) };
+        let outside = std::mem::replace(&mut self.functions().settings.dialect, dialect);
+        let value = self.expr(value).map(|value| self.conversions().as_shown(value));
+        self.functions().settings.dialect = outside;
+        value
+    }
+
     /// The plain arguments of a call.
     pub(super) fn arguments(&mut self, name: &str, call: &Call) -> Result<Vec<Expr>, SqlError> {
         plain_arguments(name, call)?.into_iter().map(|arg| self.expr(arg)).collect()

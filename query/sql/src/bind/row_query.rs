@@ -288,17 +288,12 @@ impl Queries<'_, '_> {
             RowValue::Literal(literal) => Ok(Expr::Literal(literal.clone())),
             RowValue::Expression(_, scope) => Ok(self.row_expression(tokens, scope, slots)?.0),
             RowValue::Assigned(input, ty, dialect) => {
-                // In the expression's own dialect, a quotient reaches the cast with all its digits.
-                let own = input.text().map_or(self.settings.dialect, |text| crate::Dialect::of(text).0);
-                let outside = std::mem::replace(&mut self.settings.dialect, own);
-                let input = self.cast_operand(input, *ty, tokens, slots);
-                self.settings.dialect = outside;
-                let input = input?;
+                let input = self.cast_operand(input, *ty, tokens, slots)?;
                 let outside = (
                     std::mem::replace(&mut self.settings.dialect, *dialect),
                     std::mem::replace(&mut self.settings.changes, true),
                 );
-                let value = self.conversions().assigned(input, *ty);
+                let value = self.conversions().assigned(self.conversions().as_shown(input), *ty);
                 (self.settings.dialect, self.settings.changes) = outside;
                 value
             }

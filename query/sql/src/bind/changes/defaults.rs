@@ -84,7 +84,7 @@ impl Calls<'_, '_> {
         // Labels are assigned alike in all dialects, and only the column knows their numbers.
         let ty = crate::parse_type(&ty).ok().filter(|parsed| parsed.name() == ty && !matches!(parsed, DataType::Enum(_)));
         let outside = std::mem::replace(&mut self.functions().settings.dialect, dialect);
-        let value = self.expr(value);
+        let value = self.expr(value).map(|value| self.conversions().as_shown(value));
         let value = value.map(|value| if let Some(ty) = ty { self.conversions().stored_later(value, ty) } else { value });
         self.functions().settings.dialect = outside;
         value
