@@ -9,7 +9,7 @@ use std::time::Duration;
 use stoa_catalog::NodeId;
 use stoa_engine::internal::{is_running, purge_temporary};
 use stoa_engine::{Result, Store, repair_interrupted_ddl, roll_back_abandoned_ddl};
-use stoa_plan::names::TemporaryOwner;
+use stoa_plan::names::internal::TemporaryOwner;
 
 use crate::access::CLUSTER;
 use crate::admin::TableClass;

@@ -133,32 +133,37 @@ impl<'a> DroppedName<'a> {
     }
 }
 
-/// The session that has created a temporary table.
-///
-/// It is part of the tag, because a node of an earlier release drops the unknown fields of a definition that it stores or passes on.
+/// Items for the other crates of Stoa. They may change in any release.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TemporaryOwner {
-    /// The id of its coordinator.
-    pub node: u64,
-    /// Its id on that node.
-    pub session: u64,
-}
+pub mod internal {
+    use super::{LocalName, TableName};
 
-impl TemporaryOwner {
-    /// The tag of its table with this number. Tags without an owner begin with a process id, and so never with a zero.
-    #[must_use]
-    pub fn tag(self, number: u64) -> String {
-        format!("0{:016x}{:016x}{number:016x}", self.node, self.session)
+    /// The session that has created a temporary table.
+    ///
+    /// It is part of the tag, because a node of an earlier release drops the unknown fields of a definition that it stores or passes on.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub struct TemporaryOwner {
+        /// The id of its coordinator.
+        pub node: u64,
+        /// Its id on that node.
+        pub session: u64,
     }
 
-    /// The owner in the key of a table. Sequences, staged tables and tables of earlier releases have none.
-    #[must_use]
-    pub fn of(key: &str) -> Option<TemporaryOwner> {
-        let LocalName::Temporary { tag, .. } = TableName::decode(key).local() else { return None };
-        let digits = tag.strip_prefix('0').filter(|digits| digits.len() == 48)?;
-        let number = |at: usize| u64::from_str_radix(digits.get(at..at + 16)?, 16).ok();
-        Some(TemporaryOwner { node: number(0)?, session: number(16)? })
+    impl TemporaryOwner {
+        /// The tag of its table with this number. Tags without an owner begin with a process id, and so never with a zero.
+        #[must_use]
+        pub fn tag(self, number: u64) -> String {
+            format!("0{:016x}{:016x}{number:016x}", self.node, self.session)
+        }
+
+        /// The owner in the key of a table. Sequences, staged tables and tables of earlier releases have none.
+        #[must_use]
+        pub fn of(key: &str) -> Option<TemporaryOwner> {
+            let LocalName::Temporary { tag, .. } = TableName::decode(key).local() else { return None };
+            let digits = tag.strip_prefix('0').filter(|digits| digits.len() == 48)?;
+            let number = |at: usize| u64::from_str_radix(digits.get(at..at + 16)?, 16).ok();
+            Some(TemporaryOwner { node: number(0)?, session: number(16)? })
+        }
     }
 }
 

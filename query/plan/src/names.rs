@@ -3,7 +3,7 @@
 //! Names are relative to the session: only those of other databases are qualified.
 
 #[doc(hidden)]
-pub use stoa_schema::names::TemporaryOwner;
+pub use stoa_schema::names::internal;
 pub use stoa_schema::names::{DroppedName, LocalName, TableName, has_reserved_character, shown, without_tags};
 
 use crate::{Node, Plan, Query, Scan};

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use stoa_plan::names::{LocalName, TableName, TemporaryOwner, qualified};
+use stoa_plan::names::internal::TemporaryOwner;
+use stoa_plan::names::{LocalName, TableName, qualified};
 
 use crate::{Error, Store};
 
