@@ -187,7 +187,7 @@ BAD = {
     "FORMAT CSV": [(b"1", None), (b"1,a,b", None), (b'1,"a"b', None), (b"1,\xff", "s"), (b"3000000000,a", "id"), (b"N/A,a", "id"), (b'1,"a', None)],
     "FORMAT JSON (id <- id, s <- s)": [
         *((text, None) for text in [b'{"id":1,"s":', b'{"id":1,"s":"a', b'{"id":1,"s":[', b"12 ab", b'{"id":1,"s":"\xff"}', b'{"id":1,"s":1}x']),
-        *((text, "id") for text in [b'{"id":1e10,"s":1}', b'{"id":1.5,"s":1}', b"[1]"]),
+        *((text, "id") for text in [b'{"id":1e10,"s":1}', b'{"id":2147483647.5,"s":1}', b"[1]"]),
         *((text, "s") for text in [b'{"id":1}', b'{"id":1,"s":"\\ud800"}']),
     ],
 }

@@ -63,7 +63,9 @@ impl CastRules {
         let digits = if from == DataType::Date { 0 } else { VARYING_DIGITS };
         let expr = self.assign_later(Expr::Column(ColumnId(0), from), digits, to);
         let run = |values: &ArrayRef| cast(&evaluate(&expr, values)?, &to.to_arrow(), false);
-        run(values).map_err(|error| {
+        // A caller that skips bad rows passes slices, which still hold their bytes.
+        let own = if from == to { values.clone() } else { detached(values, 0, values.len()) };
+        run(&own).map_err(|error| {
             let (mut row, mut end) = (0, values.len());
             while end - row > 1 {
                 let middle = row + (end - row) / 2;
