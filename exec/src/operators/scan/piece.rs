@@ -57,7 +57,8 @@ impl Piece<'_> {
             Some([row]) if segment.is_scalar(ordinal) => segment.value_array(ordinal, first + *row as usize).map_err(Into::into),
             Some(rows) => gather(segment.unencoded(ordinal)?, &Vec::from_iter(rows.iter().map(|row| row + first as u32)).into()),
             None if self.rows == segment.rows() => Ok(segment.unencoded(ordinal)?.clone()),
-            None => Ok(segment.unencoded(ordinal)?.slice(first, self.rows)),
+            // A slice would keep the bytes of other rows, which a cast from binary to text validates too.
+            None => gather(segment.unencoded(ordinal)?, &Vec::from_iter(first as u32..(first + self.rows) as u32).into()),
         })
     }
 
