@@ -75,7 +75,7 @@ def start_node(stack: ExitStack, command: list[str], ports: int) -> list[str]:
     process = spawn(stack, [*command, "--data", data, "--log-level", "error"], stdout=subprocess.PIPE)
     addresses: list[str] = []
     for line in process.stdout or ():
-        addresses += [word for word in line.split() if word.startswith(f"{HOST}:")]
+        addresses += [word for word in line.replace("grpc://", "").split() if word.startswith(f"{HOST}:")]
         if len(addresses) >= ports:
             return addresses
     raise SystemExit(f"{command} did not start")
