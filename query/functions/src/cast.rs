@@ -223,7 +223,10 @@ fn by_arrow(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
         }
         from => match cast_with_options(array, to, &options) {
             Err(ArrowError::InvalidArgumentError(_)) if *from == DataType::Binary && is_text(to) => {
-                Err(ArrowError::CastError("a string is not valid UTF-8: check its character set".to_owned()))
+                // Arrow validates the whole buffer, including the bytes outside of a slice and under NULLs.
+                let own: arrow::array::BinaryArray = array.as_binary::<i32>().iter().collect();
+                cast_with_options(&own, to, &options)
+                    .map_err(|_| ArrowError::CastError("a string is not valid UTF-8: check its character set".to_owned()))
             }
             // The optimizer relies on TRY_CAST never failing.
             Err(_) if safe && !can_cast_types(from, to) => Ok(new_null_array(to, array.len())),

@@ -2,12 +2,12 @@
 //!
 //! Both yield a superset of the matching rows, so the scan still applies every filter.
 
-use roaring::RoaringBitmap;
 use std::borrow::Cow;
-use stoa_plan::types::KeyColumn;
 
+use roaring::RoaringBitmap;
 use stoa_columnstore::{Datum, Predicate, Segment, TableDef, value_hash};
 use stoa_kernels::hash::combine;
+use stoa_plan::types::KeyColumn;
 use stoa_plan::{BinaryOp, Collation, Expr, Scan, ScanColumn};
 
 use super::only_column;

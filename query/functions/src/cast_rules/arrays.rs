@@ -1,6 +1,6 @@
 //! Evaluates a cast over an array, for rows that come from files and clients instead of a plan.
 
-use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, BooleanArray, Scalar, new_null_array};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Scalar, new_null_array};
 use arrow::compute::kernels::{cmp, zip::zip};
 use arrow::compute::{is_not_null, not, nullif};
 use arrow::datatypes::DataType as Arrow;
@@ -63,15 +63,13 @@ impl CastRules {
         let digits = if from == DataType::Date { 0 } else { VARYING_DIGITS };
         let expr = self.assign_later(Expr::Column(ColumnId(0), from), digits, to);
         let run = |values: &ArrayRef| cast(&evaluate(&expr, values)?, &to.to_arrow(), false);
-        // A caller that skips bad rows passes slices, which still hold their bytes.
-        let own = if from == to { values.clone() } else { detached(values, 0, values.len()) };
-        run(&own).map_err(|error| {
+        run(values).map_err(|error| {
             let (mut row, mut end) = (0, values.len());
             while end - row > 1 {
                 let middle = row + (end - row) / 2;
-                if run(&detached(values, row, middle - row)).is_ok() { row = middle } else { end = middle }
+                if run(&values.slice(row, middle - row)).is_ok() { row = middle } else { end = middle }
             }
-            let value = detached(values, row, 1);
+            let value = values.slice(row, 1);
             let (cause, what) = self.explain(&expr, &value, (from, to), column, &run(&value).err().unwrap_or(error));
             Misfit { row, cause, what }
         })
@@ -115,19 +113,10 @@ fn text_of(value: &ArrayRef) -> Option<String> {
     Some(cast(value, &Arrow::Utf8View, true).ok()?.as_string_view_opt()?.iter().next()??.to_owned())
 }
 
-/// A slice without the bytes of other rows. Arrow's cast from binary to text validates the whole buffer.
-fn detached(values: &ArrayRef, first: usize, rows: usize) -> ArrayRef {
-    let slice = values.slice(first, rows);
-    slice.as_binary_opt::<i32>().map_or(slice.clone(), |bytes| std::sync::Arc::new(bytes.iter().collect::<BinaryArray>()))
-}
-
 /// The value of an expression whose only column is `input`.
 fn evaluate(expr: &Expr, input: &ArrayRef) -> Result<ArrayRef> {
     // An operand that is not needed for a row must not fail for it.
-    let unless = |expr: &Expr, done: &BooleanArray| {
-        let rest = nullif(input, done)?;
-        evaluate(expr, &detached(&rest, 0, rest.len()))
-    };
+    let unless = |expr: &Expr, done: &BooleanArray| evaluate(expr, &nullif(input, done)?);
     match expr {
         Expr::Column(..) => Ok(input.clone()),
         Expr::Cast { input: operand, ty, .. } if operand.data_type().stored() == ty.stored() => evaluate(operand, input),
