@@ -33,5 +33,5 @@ pub use value::{Literal, Value};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::column_type::{ColumnType, sql_type};
-    pub use crate::registry::{checked, declared, stored};
+    pub use crate::registry::quota::{TypeQuota, checked, declared, stored};
 }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use arrow_schema::{DataType as Arrow, Field, FieldRef, Fields};
 
 use crate::DataType;
-use crate::registry::{CAPACITY_MIB, Entry, Extent, Registry};
+use crate::registry::quota::{PROCESS_MIB, SESSION_MIB, USER_MIB};
+use crate::registry::{Entry, Extent, Registry};
 
 /// The most levels of lists, structs and maps in a type.
 pub const MAX_TYPE_DEPTH: usize = 32;
@@ -35,7 +36,10 @@ pub enum TypeError {
     InvalidSet,
     #[error("VECTOR must have between 1 and {MAX_VECTOR_DIMENSIONS} dimensions, not {0}")]
     Dimensions(u64),
-    #[error("the STRUCT, MAP and ENUM types used by this process exceed {CAPACITY_MIB} MiB: restart it to use new ones")]
+    #[error(
+        "too many distinct STRUCT, MAP and ENUM types: the limit is {SESSION_MIB} MiB per session, and {USER_MIB} MiB per user and \
+         {PROCESS_MIB} MiB per process until a restart"
+    )]
     TooManyTypes,
 }
 

@@ -1,72 +1,16 @@
 //! Interned definitions of recursive types, which keep [`DataType`](crate::DataType) `Copy` and its comparison constant in time.
 //!
-//! Equal definitions share one allocation for the life of the process. Statements and submitted plans can name new types, so
-//! their total size is bounded.
-//!
-//! Type inference often falls back to another type when one cannot be built, which is wrong if the cause is a full registry. Code that
-//! takes types from users therefore runs in [`checked`], which fails even if the error was discarded. The types that execution derives
-//! from accepted ones have a reserve, and those of [`stored`] tables have no limit.
+//! Equal definitions share one allocation for the life of the process. The released API returns `'static` references into them, so they
+//! cannot be freed, and [`quota`] bounds them instead.
 
-use std::cell::Cell;
+pub(crate) mod quota;
+
 use std::collections::HashMap;
 use std::fmt;
 use std::hash::{BuildHasherDefault, DefaultHasher, Hash, Hasher};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{OnceLock, PoisonError, RwLock};
 
 use crate::TypeError;
-
-/// The size of all definitions of a process, in MiB, from which queries can add none.
-pub(crate) const CAPACITY_MIB: usize = 256;
-
-/// The same for the declarations of columns.
-const DECLARED_MIB: usize = CAPACITY_MIB + 32;
-/// The same for types that are derived from accepted ones.
-const DERIVED_MIB: usize = 2 * CAPACITY_MIB;
-
-static USED_BYTES: AtomicUsize = AtomicUsize::new(0);
-
-thread_local! {
-    /// The limit of the enclosing [`checked`], [`declared`] or [`stored`], in bytes.
-    static LIMIT: Cell<Option<usize>> = const { Cell::new(None) };
-    /// The number of definitions that did not fit.
-    static REFUSALS: Cell<u64> = const { Cell::new(0) };
-}
-
-/// Runs code that builds types from a statement, a file or the data of a client.
-///
-/// # Errors
-/// If the registry refused a type on this thread, whatever `work` did with that error.
-pub fn checked<T>(work: impl FnOnce() -> T) -> Result<T, TypeError> {
-    let before = REFUSALS.get();
-    let result = with_limit(CAPACITY_MIB << 20, work);
-    if REFUSALS.get() == before { Ok(result) } else { Err(TypeError::TooManyTypes) }
-}
-
-/// As [`checked`], for the declaration of a column. Queries cannot use up the room for these.
-///
-/// # Errors
-/// As [`checked`].
-pub fn declared<T>(work: impl FnOnce() -> T) -> Result<T, TypeError> {
-    with_limit(DECLARED_MIB << 20, || checked(work))
-}
-
-/// Runs code that reads the types of a stored table, which always fit.
-pub fn stored<T>(work: impl FnOnce() -> T) -> T {
-    with_limit(usize::MAX, work)
-}
-
-/// The highest limit of nested calls applies.
-fn with_limit<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
-    struct Restore(Option<usize>);
-    impl Drop for Restore {
-        fn drop(&mut self) {
-            LIMIT.set(self.0);
-        }
-    }
-    let _outer = Restore(LIMIT.replace(LIMIT.get().max(Some(bytes))));
-    work()
-}
 
 /// The extent of a type's tree.
 #[derive(Clone, Copy)]
@@ -118,12 +62,9 @@ impl<D: Eq + Hash, C> Registry<D, C> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).get(definition).copied()
     }
 
-    /// Adds a definition of about `bytes` bytes unless the capacity is used up.
+    /// Adds a definition of about `bytes` bytes unless a quota is used up.
     pub fn try_add(&self, definition: D, extent: Extent, bytes: usize) -> Result<&'static Entry<D, C>, TypeError> {
-        if USED_BYTES.load(Ordering::Relaxed).saturating_add(bytes) > LIMIT.get().unwrap_or(DERIVED_MIB << 20) {
-            REFUSALS.set(REFUSALS.get() + 1);
-            return Err(TypeError::TooManyTypes);
-        }
+        quota::admit(bytes)?;
         Ok(self.add(definition, extent, bytes))
     }
 
@@ -136,7 +77,7 @@ impl<D: Eq + Hash, C> Registry<D, C> {
         definition.hash(&mut hasher);
         let entry = &*Box::leak(Box::new(Entry { definition, extent, cache: OnceLock::new(), hash: hasher.finish() }));
         entries.insert(&entry.definition, entry);
-        USED_BYTES.fetch_add(bytes + size_of::<Entry<D, C>>(), Ordering::Relaxed);
+        quota::charge(bytes + size_of::<Entry<D, C>>());
         entry
     }
 }

@@ -33,7 +33,7 @@ impl Login {
                 .fields()
                 .iter()
                 .map(|field| field.name().clone())
-                .zip(sql_types(&schema, session.native_types())?)
+                .zip(session.with_type_quota(|| sql_types(&schema, session.native_types()))?)
                 .collect(),
             create: options.if_not_exist() == TableNotExistOption::Create,
             if_exists: match options.if_exists() {

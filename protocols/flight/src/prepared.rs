@@ -85,7 +85,8 @@ impl Login {
         if (work.has_several_rows() || work.bound.iter().any(is_nested))
             && let Some(sql) = work.insert_from(&work.bound[0])?
         {
-            work = Work { session: work.session.with_tables(vec![given(&work.bound)?]), sql, bound: vec![], ..work };
+            let table = work.session.with_type_quota(|| given(&work.bound))?;
+            work = Work { session: work.session.with_tables(vec![table]), sql, bound: vec![], ..work };
         }
         Ok(self.complete(&work, false, cancelled)?.0)
     }
@@ -100,7 +101,7 @@ impl Work {
 
     /// The values of a row, in the order of the parameters.
     pub fn values(&self, rows: &RecordBatch, row: usize) -> Result<Vec<Literal>> {
-        let (given, mut next) = (literals(rows, row, self.session.native_types())?, 0);
+        let (given, mut next) = (self.session.with_type_quota(|| literals(rows, row, self.session.native_types()))?, 0);
         let mut value = |parameter: &Parameter| {
             let at = match parameter {
                 Parameter::Next => {

@@ -47,7 +47,9 @@ pub fn execute(session: &Session, sql: &str, answer: &mut dyn Answer, cancelled:
 /// # Errors
 /// If the plan is none, or as [`execute`].
 pub fn execute_plan(session: &Session, plan: &[u8], answer: &mut dyn Answer, cancelled: &Cancelled) -> Result<()> {
-    let decoded = stoa_plan::types::internal::checked(|| decode(plan)).unwrap_or_else(|error| Err(error.into()));
+    let decoded = session
+        .with_type_quota(|| stoa_plan::types::internal::checked(|| decode(plan)))
+        .unwrap_or_else(|error| Err(error.into()));
     let query = decoded.map_err(|e| Failure::new(FailureKind::User, e.to_string()))?;
     let (cancel, progress) = (CancelToken::from(cancelled.clone()), followed(answer));
     session.run_plan(&query, &cancel, &progress, &mut |outcome| send(session, answer, outcome)).map_err(ReplyError::into_failure)

@@ -19,6 +19,8 @@ pub struct Activity {
     next: AtomicU64,
     /// Whether its statements are not worth a place among those that ended.
     watches: AtomicBool,
+    /// Created by the first statement, when the user is known.
+    pub(crate) types: std::sync::OnceLock<stoa_plan::types::internal::TypeQuota>,
 }
 
 struct Running {

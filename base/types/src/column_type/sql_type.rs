@@ -5,7 +5,7 @@
 
 use arrow_schema::{DataType as Arrow, FieldRef};
 
-use crate::registry::stored;
+use crate::registry::quota::stored;
 use crate::{Collation, DataType, Declaration, EnumType};
 
 /// The declaration of an array that is stored as a JSON document.

@@ -353,7 +353,8 @@ fn inspect(path: &Path, options: &Options) -> Result<Inspected> {
 fn inspect_all(paths: &[PathBuf], options: &Options) -> Vec<Result<Inspected>> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from).min(paths.len());
     let part = paths.len().div_ceil(threads.max(1)).max(1);
-    let look = |paths: &[PathBuf]| -> Vec<Result<Inspected>> { paths.iter().map(|path| inspect(path, options)).collect() };
+    let quota = &stoa_plan::types::internal::TypeQuota::current();
+    let look = |paths: &[PathBuf]| quota.apply(|| paths.iter().map(|path| inspect(path, options)).collect::<Vec<_>>());
     std::thread::scope(|scope| {
         let parts: Vec<_> = paths.chunks(part).map(|paths| (paths, scope.spawn(move || look(paths)))).collect();
         // A defect in a reader shows again where the file is read.

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::Collation;
+use stoa_plan::types::internal::TypeQuota;
 use stoa_sql::Dialect;
 use stoa_sql::internal::CastRules;
 
@@ -58,6 +59,11 @@ impl Context {
     pub(crate) fn has_level_0_nodes(&self) -> bool {
         // Indexes need the same feature level.
         !self.store.deployment().supports_indexes()
+    }
+
+    /// What the session and its user may add to the type registry.
+    pub(crate) fn type_quota(&self) -> &TypeQuota {
+        self.activity.types.get_or_init(|| TypeQuota::new(self.store.deployment().user_name()))
     }
 
     /// A defect in one statement is that statement's error: the process and the others live on, and all they share is immutable.

@@ -55,7 +55,7 @@ impl Session {
     /// # Errors
     /// As [`Session::prepare`].
     pub fn prepare_source(&self, source: Source<'_>) -> Result<Prepared> {
-        self.dispatcher.prepare_source(source)
+        self.with_type_quota(|| self.dispatcher.prepare_source(source))
     }
 
     /// Names and types of the columns that a query will give, whatever the values of its parameters are; `None` if the text is no query.
@@ -63,7 +63,7 @@ impl Session {
     /// # Errors
     /// If the text cannot be parsed, or names what there is not.
     pub fn columns(&self, sql: &str) -> Result<Option<SchemaRef>> {
-        self.dispatcher.describe(&stoa_sql::prepare(sql)?)
+        self.with_type_quota(|| self.dispatcher.describe(&stoa_sql::prepare(sql)?))
     }
 
     /// As [`Session::columns`], without parsing the statement again.
@@ -71,7 +71,7 @@ impl Session {
     /// # Errors
     /// If the query cannot be bound.
     pub fn prepared_columns(&self, prepared: &Prepared) -> Result<Option<SchemaRef>> {
-        self.dispatcher.describe(&prepared.statement)
+        self.with_type_quota(|| self.dispatcher.describe(&prepared.statement))
     }
 
     /// Runs a prepared statement with a value for each parameter, in their order.

@@ -15,6 +15,12 @@ impl Session {
     pub fn activity(&self) -> &Arc<Activity> {
         &self.dispatcher.cx().activity
     }
+
+    /// Runs code that builds types from the data of the session's client.
+    #[doc(hidden)]
+    pub fn with_type_quota<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.dispatcher.cx().type_quota().apply(work)
+    }
 }
 
 impl Dispatcher {
@@ -31,7 +37,7 @@ impl Dispatcher {
         let number = self.cx().activity.expected().unwrap_or_else(|| store.history().number());
         let began = Instant::now();
         let running = self.cx().activity.begin(number, (store.database_name(), sql), cancel, progress);
-        let ended = run();
+        let ended = self.cx().type_quota().apply(run);
         drop(running);
         // A client that has enough rows ends a query in the same way.
         let wanted = |error: &&Error| !matches!(error, Error::Exec(stoa_exec::Error::Cancelled)) || cancel.check().is_err();

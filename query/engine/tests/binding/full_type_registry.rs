@@ -7,7 +7,7 @@ use std::sync::Arc;
 use stoa_engine::{Embedded, Session};
 use stoa_exec::{CancelToken, Settings};
 use stoa_plan::DataType;
-use stoa_plan::types::internal::checked;
+use stoa_plan::types::internal::{TypeQuota, checked, declared};
 
 use super::Database;
 
@@ -20,11 +20,30 @@ fn open(folder: &Path) -> Database {
     Database { session: Session::new(Arc::new(store)), _folder: tempfile::tempdir().unwrap() }
 }
 
-fn fill_registry() {
-    for bytes in (0..24).rev().map(|power| 1 << power) {
-        let add = |number: u32| checked(|| DataType::enumeration(vec![format!("{number}{}", "x".repeat(bytes))]));
+/// Adds types until the quota of this thread refuses even the smallest.
+fn fill(tag: &str) {
+    for bytes in (0..22).rev().map(|power| 1 << power) {
+        let add = |number: u32| checked(|| DataType::enumeration(vec![format!("{tag}{number}{}", "x".repeat(bytes))]));
         assert!((0..100).any(|number| add(number).is_err()));
     }
+}
+
+/// Uses up the quotas of one session, one user and the process in turn, and then that of root's queries.
+fn fill_registry() {
+    let session = |user: &str| TypeQuota::new(user.to_owned());
+    let can_add = |user: &str, label: String| session(user).apply(|| checked(|| DataType::enumeration(vec![label]))).is_ok();
+    session("first").apply(|| fill("a"));
+    assert!(can_add("first", "a".repeat(1 << 20)));
+    for tag in ["b", "c"] {
+        session("first").apply(|| {
+            fill(tag);
+            assert!(declared(|| fill(&tag.to_uppercase())).is_err());
+        });
+    }
+    assert!(!can_add("first", "small".to_owned()) && can_add("second", "b".repeat(1 << 20)));
+    fill("d");
+    assert!(can_add("third", "small".to_owned()) && !can_add("third", "c".repeat(1 << 20)));
+    session("root").apply(|| fill("e"));
 }
 
 #[test]
@@ -55,10 +74,10 @@ fn check(folder: &Path) {
         fails("UPDATE e SET l = ['bad']", "'bad'");
         database.ok("UPDATE e SET v = 'high'");
         assert_eq!(database.ok("SELECT v, s.x FROM e").values, ["high", "1"]);
-        fails("SELECT {'fresh': 1}", "exceed 256 MiB");
-        fails(&format!("CREATE TABLE j AS SELECT * FROM '{}'", folder.join("rows.json").display()), "exceed 256 MiB");
+        fails("SELECT {'fresh': 1}", "too many distinct");
+        fails(&format!("CREATE TABLE j AS SELECT * FROM '{}'", folder.join("rows.json").display()), "too many distinct");
     }
-    fails("SELECT list_zip(l, l) FROM e", "exceed 256 MiB");
+    fails("SELECT list_zip(l, l) FROM e", "too many distinct");
     database.ok("CREATE TABLE orders (state ENUM('new', 'paid'))");
     fails("INSERT INTO orders VALUES ('bad')", "'bad'");
 }
