@@ -93,6 +93,7 @@ mod recover;
 mod redundancy;
 mod reference;
 mod repair;
+mod repeatability;
 mod resource_limits;
 mod restart;
 mod rolled_back;

@@ -8,8 +8,7 @@ use std::sync::atomic::Ordering;
 use stoa_plan::distribute::is_in_place;
 use stoa_plan::distribute::shared::{keeps, kept};
 use stoa_plan::{
-    ColumnId, ExchangeKind, Expr, Field, Node, NodeId, Plan, Query, Side, Subplan, SubplanKind, SubplanScan, Values,
-    is_repeatable, nameless,
+    ColumnId, ExchangeKind, Expr, Field, Node, NodeId, Plan, Query, Side, Subplan, SubplanKind, SubplanScan, Values, nameless,
 };
 
 use crate::context::held::{Held, Rows};
@@ -130,7 +129,8 @@ impl Leaves<'_> {
         if let Some(known) = self.sent.lock().by_exchange.get(&exchange.id) {
             return Ok(known.clone());
         }
-        let (plan, wanted) = (is_repeatable(exchange).then(|| nameless(exchange)), wanted(exec, exchange));
+        let (plan, wanted) =
+            ((!stoa_plan::internal::has_volatile_calls(exchange)).then(|| nameless(exchange)), wanted(exec, exchange));
         let same = plan.as_ref().and_then(|plan| self.sent.lock().same(plan, &wanted));
         let rows = if let Some(same) = same {
             exec.recorder.note(exchange.id, "the same rows as before".into());

@@ -33,7 +33,7 @@ mod windows;
 use std::mem::discriminant;
 
 use crate::functions::Function;
-use crate::optimizer::is_volatile;
+use crate::repeatability::Repeatability;
 use crate::types::KeyColumn;
 use crate::{
     Aggregate, ColumnId, DataType, ExchangeKind, Expr, Field, FilterId, Node, Plan, Query, ROW_ADDRESS, Scan, SortKey,
@@ -285,7 +285,7 @@ fn place(plan: Plan, net: Placing<'_>) -> (Plan, Place) {
 }
 
 fn place_node(plan: Plan, reader: Reader<'_>, net: Placing<'_>) -> (Plan, Place) {
-    if plan.calls(Function::uses_sequence) {
+    if plan.calls(Function::runs_in_one_place) {
         return place_in_session(plan, net);
     }
     let Plan { id, rows, node } = plan;
@@ -433,7 +433,7 @@ pub fn sorted_below<'a>(input: &'a Plan, keys: &[SortKey]) -> Option<&'a Plan> {
 fn place_for(plan: Plan, reader: Reader<'_>, net: Placing<'_>) -> (Plan, Place) {
     match place_node(plan, reader, net) {
         // Each fragment would compute different rows.
-        (plan, Place::Everywhere) if plan.expressions().into_iter().any(is_volatile) => (plan, Place::Merged),
+        (plan, Place::Everywhere) if Repeatability::of_operator(&plan) != Repeatability::Repeatable => (plan, Place::Merged),
         placed => placed,
     }
 }

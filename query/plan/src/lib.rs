@@ -17,12 +17,15 @@ pub mod barrier;
 pub mod codec;
 #[doc(hidden)]
 pub mod construct;
+mod copies;
 mod cost;
 pub mod distribute;
 pub mod explain;
 pub mod expr;
 pub mod functions;
 mod generate;
+#[doc(hidden)]
+pub mod internal;
 pub mod ir;
 pub mod keys;
 mod lambda;
@@ -32,6 +35,7 @@ pub mod names;
 pub mod optimizer;
 pub mod paths;
 pub mod pipeline;
+mod repeatability;
 #[cfg(test)]
 mod sample;
 mod sequences;
@@ -49,7 +53,8 @@ pub use expr::{AggregateCall, AggregateFunction, BinaryOp, Expr, UnaryOp};
 pub use generate::{Generate, TableFunction};
 pub use ir::*;
 pub use lambda::{LambdaCall, LambdaFunction};
-pub use nameless::{is_repeatable, nameless};
+pub use nameless::nameless;
+pub use repeatability::is_repeatable;
 pub use statistics::{ColumnStatistics, StatisticsSource, TableStatistics};
 pub use stoa_types as types;
 pub use stoa_types::{

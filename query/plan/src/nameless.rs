@@ -2,8 +2,7 @@
 
 use hashbrown::HashMap;
 
-use crate::optimizer::predicates::is_volatile;
-use crate::{ColumnId, ExchangeKind, Expr, FilterId, Node, NodeId, Plan};
+use crate::{ColumnId, ExchangeKind, Expr, FilterId, Literal, Node, NodeId, Plan, Value};
 
 /// Numbers by where something appears first.
 struct Numbers<T>(HashMap<T, u32>);
@@ -20,6 +19,7 @@ impl<T: Eq + std::hash::Hash + Copy> Numbers<T> {
 pub fn nameless(plan: &Plan) -> Plan {
     let mut plan = plan.clone();
     let (mut columns, mut filters) = (Numbers::<ColumnId>(HashMap::new()), Numbers::<FilterId>(HashMap::new()));
+    let mut rounds = Numbers::<u32>(HashMap::new());
     plan.walk_mut(&mut |node| {
         (node.id, node.rows) = (NodeId::default(), 0.0);
         let mut number = |id: &mut ColumnId| *id = ColumnId(columns.of(*id));
@@ -28,10 +28,16 @@ pub fn nameless(plan: &Plan) -> Plan {
             field.name.clear();
         }
         let mut within = |expr: &mut Expr| {
-            expr.walk_mut(&mut |part| {
-                if let Expr::Column(id, _) = part {
-                    number(id);
+            expr.walk_mut(&mut |part| match part {
+                Expr::Column(id, _) => number(id),
+                // NaN is not equal to itself, and -0 is equal to 0.
+                Expr::Literal(Literal { value, .. })
+                    if let Value::Float(float) = *value
+                        && (float.is_nan() || float == 0.0 && float.is_sign_negative()) =>
+                {
+                    *value = Value::UInt(float.to_bits());
                 }
+                _ => {}
             });
         };
         node.expressions_mut().into_iter().for_each(&mut within);
@@ -47,19 +53,19 @@ pub fn nameless(plan: &Plan) -> Plan {
                     number(column);
                 }
             }
+            Node::Recursive(recursive) => {
+                recursive.number = u32::MAX - rounds.of(recursive.number);
+                recursive.seed.1.iter_mut().chain(&mut recursive.step.1).for_each(number);
+            }
+            Node::SubplanScan(scan) if let Some(round) = rounds.0.get(&scan.subplan) => {
+                scan.subplan = u32::MAX - round;
+                scan.columns.iter_mut().for_each(|(id, _)| number(id));
+            }
             Node::Union { inputs, .. } => inputs.iter_mut().flat_map(|(_, ids)| ids).for_each(number),
             _ => {}
         }
     });
     plan
-}
-
-/// Whether a plan gives the same rows whenever it runs on the same ones.
-#[must_use]
-pub fn is_repeatable(plan: &Plan) -> bool {
-    let mut repeatable = true;
-    plan.walk(&mut |node| repeatable &= !node.expressions().into_iter().any(is_volatile));
-    repeatable
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ pub(crate) mod column_pruning;
 mod common_subplan;
 mod conditional_aggregation;
 mod count_pushdown;
+mod cte_filter_pushdown;
 mod deferred_group_keys;
 mod distinct_aggregate_rewrite;
 mod eager_aggregation;

@@ -1,6 +1,6 @@
 //! Functions that need the session: sequences, user variables and named locks. They run in the merging fragment.
 
-use crate::functions::{Function, OperatorFunction};
+use crate::functions::{Function, MySqlFunction, OperatorFunction};
 use crate::{Expr, Plan, Query};
 
 impl Function {
@@ -9,6 +9,11 @@ impl Function {
     pub fn uses_sequence(self) -> bool {
         use OperatorFunction::{CurrentValue, LastValue, NextValue, SetValue};
         matches!(self, Function::Operator(NextValue | SetValue | CurrentValue | LastValue)) || self.uses_session_state()
+    }
+
+    /// Whether its calls share a state. Fragments with a generator each would repeat the numbers of `RAND(seed)`.
+    pub(crate) fn runs_in_one_place(self) -> bool {
+        self.uses_sequence() || self == Function::MySql(MySqlFunction::RandomSequence)
     }
 
     /// Whether it uses a user variable, a named lock or the insert id.

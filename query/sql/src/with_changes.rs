@@ -87,14 +87,14 @@ fn without_locking_subqueries(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Re
         // The tag keeps it apart from the user's tables and CTEs.
         let name = LocalName::Temporary { name: &format!("$locked {}", parts.len()), tag: "0" }.encode();
         let span = tokens[subquery.start].span;
-        let read = [Token::make_keyword("SELECT"), Token::Mul, Token::make_keyword("FROM"), Token::make_word(&name, Some('"'))];
+        let read = all_of(TokenWithSpan::new(Token::make_word(&name, Some('"')), span));
         parts.push(Changing { name, columns: vec![], statement: parse(&[with, &tokens[subquery.clone()]].concat())? });
-        tokens.splice(subquery.start + 1..subquery.end - 1, read.map(|token| TokenWithSpan::new(token, span)));
+        tokens.splice(subquery.start + 1..subquery.end - 1, read);
     }
     Ok((parts, parse(&tokens)?))
 }
 
-/// Whether a plain CTE must give every part the same rows, and so runs as a part of its own.
+/// Whether a plain CTE runs in its place among the changes even if only one part reads it.
 fn is_computed_once(query: &[TokenWithSpan]) -> bool {
     let is_volatile =
         |name: &str| Function::named(name).is_some_and(|function| function.signature().volatility == Volatility::Volatile);
@@ -104,6 +104,33 @@ fn is_computed_once(query: &[TokenWithSpan]) -> bool {
         (_, Token::Word(word)) => word.quote_style.is_none() && word.value == respelled::ONCE,
         _ => false,
     })
+}
+
+/// The number of CTEs and main statements that may read a table. `rest` follows a CTE.
+fn readers(name: &str, mut rest: &[TokenWithSpan]) -> usize {
+    let reads = |part: &[TokenWithSpan]| {
+        (1..part.len()).any(|at| {
+            let begins_table =
+                matches!(keyword(part.get(at - 1)), Keyword::FROM | Keyword::JOIN | Keyword::USING | Keyword::TABLE)
+                    || matches!(part[at - 1].token, Token::Comma | Token::LParen);
+            begins_table && matches!(&part[at].token, Token::Word(word) if word.value.eq_ignore_ascii_case(name))
+        })
+    };
+    let mut count = 0;
+    while rest.first().is_some_and(|first| first.token == Token::Comma)
+        && let Some(open) = (0..rest.len()).find(|at| keyword(rest.get(*at)) == Keyword::AS).map(|at| at + 1)
+        && let Some(close) = closing(rest, open)
+    {
+        count += usize::from(reads(&rest[open..close]));
+        rest = &rest[close + 1..];
+    }
+    count + usize::from(reads(rest))
+}
+
+/// `SELECT * FROM table`.
+fn all_of(table: TokenWithSpan) -> Vec<TokenWithSpan> {
+    let start = [Token::make_keyword("SELECT"), Token::Mul, Token::make_keyword("FROM")];
+    start.map(|token| TokenWithSpan::new(token, table.span)).into_iter().chain([table]).collect()
 }
 
 /// The parenthesis that closes the one at `open`.
@@ -144,14 +171,20 @@ pub fn with_changes(whole: &Statement) -> Result<Option<(Vec<Changing>, Statemen
     if !has_changing_cte(tokens) {
         return without_locking_subqueries(tokens, &lines).map(Some);
     }
+    without_changing_ctes(tokens, &lines).map(Some)
+}
+
+/// Makes a part of each CTE that changes or locks rows, or that must be evaluated once.
+fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<(Vec<Changing>, Statement), SqlError> {
     let recursive = keyword(tokens.get(1)) == Keyword::RECURSIVE;
     let first = 1 + usize::from(recursive);
     let behind = |plain: &[TokenWithSpan], rest: &[TokenWithSpan]| {
         let with = if plain.is_empty() { &[][..] } else { &tokens[..first] };
         let part = [with, plain, rest].concat();
-        on_deep_stack(&part, || statement(&part, &lines))
+        on_deep_stack(&part, || statement(&part, lines))
     };
     let (mut found, mut plain, mut at): (Vec<Changing>, Vec<TokenWithSpan>, usize) = (vec![], vec![], first);
+    let mut has_changes = false;
     loop {
         let end = || SqlError::at("expected a CTE", tokens[at.min(tokens.len() - 1)].span.start);
         let Some(Token::Word(name)) = tokens.get(at).map(|token| &token.token) else { return Err(end()) };
@@ -169,11 +202,17 @@ pub fn with_changes(whole: &Statement) -> Result<Option<(Vec<Changing>, Statemen
             });
             let statement = behind(&plain, if changes(body.first()) { body } else { &tokens[open..=close] })?;
             found.push(Changing { name: fold(&name.value, name.quote_style), columns: names.collect(), statement });
+            has_changes |= changes(body.first()) || locks(body);
         } else {
-            if !plain.is_empty() {
-                plain.push(TokenWithSpan::new(Token::Comma, tokens[at].span));
-            }
+            let before = plain.len();
+            plain.extend((before > 0).then(|| TokenWithSpan::new(Token::Comma, tokens[at].span)));
             plain.extend_from_slice(&tokens[at..=close]);
+            // No query is repeatable while the parts change its tables.
+            if readers(&name.value, &tokens[close + 1..]) > 1 {
+                let statement = behind(&plain, &all_of(tokens[at].clone()))?;
+                found.push(Changing { name: fold(&name.value, name.quote_style), columns: vec![], statement });
+                plain.truncate(before);
+            }
         }
         at = close + 1;
         if tokens.get(at).is_none_or(|token| token.token != Token::Comma) {
@@ -181,10 +220,10 @@ pub fn with_changes(whole: &Statement) -> Result<Option<(Vec<Changing>, Statemen
         }
         at += 1;
     }
-    if found.is_empty() {
-        return Err(SqlError::unsupported("a data-modifying CTE below the top level").placed(start));
+    if !has_changes {
+        return Err(SqlError::unsupported("a data-modifying CTE below the top level").placed(tokens[0].span.start));
     }
-    Ok(Some((found, behind(&plain, &tokens[at..])?)))
+    Ok((found, behind(&plain, &tokens[at..])?))
 }
 
 #[cfg(test)]

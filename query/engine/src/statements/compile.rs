@@ -11,7 +11,7 @@ use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use stoa_exec::internal::PreparedQuery;
 use stoa_plan::Query;
-use stoa_plan::optimizer::is_volatile;
+use stoa_plan::internal::has_volatile_calls;
 use stoa_sql::internal::Parameters;
 use stoa_sql::{QueryText, Shape, Sharing, Statement};
 
@@ -110,7 +110,8 @@ impl Queries {
         let (bound, columns) = stoa_sql::bind_result(text, &self.view())?;
         let plan = Arc::new(self.physical(bound)?);
         // A small query may be run twice, on a thread that must not sleep.
-        let small = (self.recording.is_some() && !has_volatile_calls(&plan)).then(|| PreparedQuery::shared(plan.clone()));
+        let small = (self.recording.is_some() && !plan.plans().into_iter().any(has_volatile_calls))
+            .then(|| PreparedQuery::shared(plan.clone()));
         Ok(CompiledQuery { plan, small, metadata: self.result_metadata(&columns), locks: None })
     }
 
@@ -165,12 +166,4 @@ impl Queries {
             _ => Err(Error::Invalid("expected a query".into())),
         }
     }
-}
-
-fn has_volatile_calls(query: &Query) -> bool {
-    let mut found = false;
-    for plan in query.plans() {
-        plan.walk(&mut |node| found |= node.expressions().into_iter().any(is_volatile));
-    }
-    found
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use arrow::array::ArrayRef;
 use stoa_columnstore::{AlterTable, Computed, TableDef};
+use stoa_plan::internal::has_volatile_calls;
 use stoa_plan::names::{TableName, without_tags};
-use stoa_plan::optimizer::is_volatile;
 use stoa_plan::types::declarations::KeyValue;
 use stoa_plan::{DataType, Query};
 use stoa_sql::{Catalog, ColumnReference, RowQuery, RowScope, RowSelection, RowValue, SessionNames, quote_identifier};
@@ -100,11 +100,7 @@ pub(crate) fn initial_value(queries: &Queries, ty: DataType, text: &str) -> Resu
     let mut query = RowQuery::new(0);
     let slot = query.push(default(text, ty));
     let (query, _) = query.bind_in(&table_info(&TableDef::default()), &queries.view(), RowSelection::All, &[slot])?;
-    let mut volatile = false;
-    for plan in query.plans() {
-        plan.walk(&mut |plan| volatile |= plan.expressions().into_iter().any(is_volatile));
-    }
-    if volatile {
+    if query.plans().into_iter().any(has_volatile_calls) {
         return Ok(None);
     }
     let rows = queries.store().execute(&queries.physical(query)?, &queries.cx().cancel_token())?;

@@ -51,7 +51,7 @@ impl<'a> Stages<'a> {
         }
         plan.inputs_mut().into_iter().for_each(|input| crate::stack::recurse(|| self.visit(input)));
         let staged = match &plan.node {
-            _ if plan.calls(Function::uses_sequence) => None,
+            _ if plan.calls(Function::runs_in_one_place) => None,
             Node::Aggregate(groups) if groups.grouping_sets.is_empty() => quantiles::plan(self, groups, plan.rows),
             Node::Aggregate(groups) => grouping_sets::plan(self, groups, plan.rows),
             Node::Window(window) => windows::plan(self, window),
@@ -95,7 +95,7 @@ impl<'a> Stages<'a> {
 
     /// A plan with the same rows that is cheap to read several times.
     fn rereadable(&mut self, plan: Plan) -> Plan {
-        if is_plain_scan(&plan) { plan } else { self.materialize(plan) }
+        if is_plain_scan(&plan) && crate::is_repeatable(&plan) { plan } else { self.materialize(plan) }
     }
 
     /// A parameter with the value of an expression over a plan of one row.

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use hashbrown::HashMap;
 
 use super::estimate::Estimator;
-use crate::nameless::{is_repeatable, nameless};
-use crate::{Expr, Node, ParameterId, Plan, Query, Subplan, SubplanKind, SubplanScan};
+use crate::copies::read_instead;
+use crate::nameless::nameless;
+use crate::repeatability::has_volatile_calls;
+use crate::{Expr, Node, ParameterId, Plan, Query, Subplan, SubplanKind};
 
 /// Shares what is worth it.
 pub fn run(query: &mut Query, estimator: &mut Estimator<'_>) {
@@ -81,9 +83,9 @@ fn constant(subplan: &Subplan) -> Option<ParameterId> {
     }
 }
 
-/// Whether a plan gives the same rows whenever it runs, and needs nothing that runs before but constants.
+/// Whether a plan calls no volatile function, and needs nothing that runs before but constants.
 fn is_shareable(plan: &Plan, constants: &[ParameterId]) -> bool {
-    let mut shareable = is_repeatable(plan);
+    let mut shareable = !has_volatile_calls(plan);
     plan.walk(&mut |node| {
         let mut depends = matches!(node.node, Node::SubplanScan(_));
         for expr in node.expressions() {
@@ -100,8 +102,7 @@ fn replace(within: &mut Plan, shared: &Plan, number: u32, kept: &mut Option<Plan
     if !same {
         return within.inputs_mut().into_iter().for_each(|input| replace(input, shared, number, kept));
     }
-    let fields = within.fields();
+
     let of_kept = kept.get_or_insert_with(|| within.clone()).fields();
-    let columns = of_kept.iter().map(|field| field.id).zip(fields).collect();
-    within.node = Node::SubplanScan(SubplanScan { subplan: number, columns });
+    read_instead(within, number, &of_kept.iter().map(|field| field.id).collect::<Vec<_>>());
 }

@@ -14,7 +14,7 @@ use super::predicates::{is_volatile, substitute};
 use super::{distinct_aggregate_rewrite, split_distinct_aggregates, window_to_join};
 use crate::cost::CostModel;
 use crate::distribute::{covers, partitioning};
-use crate::nameless::is_repeatable;
+
 use crate::{Aggregate, ColumnId, DataType, Expr, Join, Node, Phase, Plan, Query, Side};
 use side::GroupedSide;
 
@@ -56,7 +56,7 @@ impl Rule<'_> {
         let (cost, other) = (self.pairs(&apart), self.pairs(together.as_ref().unwrap_or(&aggregate.input)));
         let costs = self.estimator.costs;
         let is_cheaper = costs.min_eager_reduction * cost + read * arguments.len() as f64 / costs.min_join_expansion < other;
-        if is_cheaper && is_repeatable(&apart) { Some(apart) } else { together }
+        if is_cheaper { Some(apart) } else { together }
     }
 
     /// The aggregation with those sides of its join grouped for which that pays. Between leaves each groups its own rows: those of a key

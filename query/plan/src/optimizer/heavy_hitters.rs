@@ -9,9 +9,9 @@ use super::adaptive_preaggregation::has_many_values;
 use super::estimate::{Estimate, Estimator};
 use super::is_volatile;
 use super::two_steps::{as_it_is, call, column, is_exact, new_field};
+use crate::copies::rename;
 use crate::distribute::{Net, partitioning};
 use crate::functions::{Function, OperatorFunction};
-use crate::unnest::rename;
 use crate::{Aggregate, AggregateCall, AggregateFunction, BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Literal};
 use crate::{Node, Phase, Plan, Query, Side, SortKey, Subplan, SubplanKind, SubplanScan, Value};
 

@@ -8,7 +8,7 @@ use hashbrown::HashSet;
 use super::estimate::{Estimate, Estimator};
 use super::predicates::is_volatile;
 use super::two_steps::{has_room, is_exact};
-use crate::nameless::is_repeatable;
+use crate::repeatability::has_volatile_calls;
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, ColumnId, Expr, Join, JoinKind, Node, Phase, Plan, Query, Side};
 
 /// What the readers of a plan depend on beside its columns.
@@ -93,7 +93,7 @@ fn simplify(plan: &mut Plan, columns: &HashSet<ColumnId>, reads: Reads, estimato
         JoinKind::Inner if !reads.duplicates => join.build,
         _ => return None,
     };
-    if join.side(side).fields().iter().any(|field| columns.contains(&field.id)) || !is_repeatable(join.side(side)) {
+    if join.side(side).fields().iter().any(|field| columns.contains(&field.id)) || has_volatile_calls(join.side(side)) {
         return None;
     }
     if join.kind != JoinKind::Inner {

@@ -13,9 +13,9 @@ use super::runtime_filters::filterable;
 use super::two_steps::{as_it_is, is_exact};
 use super::window_to_join::rows_read;
 use crate::barrier::may_fail_by_row;
+use crate::copies::{copied, rename};
 use crate::distribute::joins::row_bytes;
-use crate::nameless::is_repeatable;
-use crate::unnest::{copied, rename};
+use crate::repeatability::is_repeatable;
 use crate::{AggregateCall, AggregateFunction, ColumnId, Expr, Join, JoinKind, Node, Plan, Query, Side, SortKey};
 
 /// Runs the rule on all plans of the query, whose joins have their order.

@@ -5,10 +5,10 @@ use std::str::FromStr;
 use super::estimate::Estimator;
 use super::{
     abbreviated_keys, adaptive_preaggregation, column_pruning, common_subplan, conditional_aggregation, count_pushdown,
-    deferred_group_keys, distinct_aggregate_rewrite, eager_aggregation, empty_result, filter_pushdown, group_key_elimination,
-    heavy_hitters, join_elimination, late_materialization, limit_pushdown, materialized_views, mode_rewrite, null_safe_join_keys,
-    path_pushdown, projection_elimination, runtime_filters, semi_join_deduplication, sum_rewrite, union_pushdown, window_to_join,
-    window_top_n,
+    cte_filter_pushdown, deferred_group_keys, distinct_aggregate_rewrite, eager_aggregation, empty_result, filter_pushdown,
+    group_key_elimination, heavy_hitters, join_elimination, late_materialization, limit_pushdown, materialized_views,
+    mode_rewrite, null_safe_join_keys, path_pushdown, projection_elimination, runtime_filters, semi_join_deduplication,
+    sum_rewrite, union_pushdown, window_to_join, window_top_n,
 };
 use crate::distribute::Net;
 use crate::{Query, SubplanKind};
@@ -79,6 +79,13 @@ pub const PASSES: &[Pass] = &[
     required("join_order", "Pushes filters down, simplifies outer joins and orders joins by cost", |query, cx| {
         reorder(query, &mut cx.estimator);
     }),
+    optional(
+        "cte_filter_pushdown",
+        "Pushes the filters of all readers into a CTE or view that is evaluated once",
+        |query, cx| {
+            cte_filter_pushdown::run(query, &cx.estimator);
+        },
+    ),
     optional("join_elimination", "Removes joins, sorts and group keys that cannot affect the result", |query, cx| {
         join_elimination::run(query, &cx.estimator);
     }),

@@ -9,8 +9,8 @@ use super::estimate::Estimator;
 use super::fallible::is_total;
 use super::predicates::{binary, is_volatile};
 use super::two_steps::{call, column, is_exact, new_field, typed_columns};
+use crate::copies::rename;
 use crate::distribute::{Net, spans_partitions};
-use crate::unnest::rename;
 use crate::{
     Aggregate, AggregateCall, AggregateFunction, BinaryOp, ColumnId, DataType, Expr, Field, Join, Node, Phase, Plan, Query, Side,
 };

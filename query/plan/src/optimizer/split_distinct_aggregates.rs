@@ -7,7 +7,7 @@
 use super::estimate::Estimator;
 use super::predicates::is_volatile;
 use super::two_steps::{call, column};
-use crate::unnest::{copied, rename};
+use crate::copies::{copied, rename};
 use crate::{Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, Expr, Field, Literal, Node, Phase, Plan, Value};
 
 /// Whether an aggregation has parts, over rows that cost little to read again.
@@ -24,6 +24,8 @@ pub(super) fn has_parts(aggregate: &Aggregate, arguments: &[Expr]) -> bool {
         !matches!(call.ty, DataType::Interval | DataType::Null) && !call.ty.is_nested() && (is_plain || !call.distinct)
     };
     aggregate.grouping_sets.is_empty()
+        && crate::is_repeatable(&aggregate.input)
+        && !aggregate.keys.iter().any(|(_, key)| is_volatile(key))
         && (arguments.len() > 1 || aggregate.calls.iter().any(|(_, call)| !call.distinct))
         && aggregate.calls.iter().all(|(_, call)| can_be_apart(call))
 }
@@ -32,8 +34,7 @@ pub(super) fn has_parts(aggregate: &Aggregate, arguments: &[Expr]) -> bool {
 fn is_scanned(plan: &Plan) -> bool {
     match &plan.node {
         Node::Scan(scan) => !scan.is_external(),
-        Node::Filter { input, predicate } => is_scanned(input) && !is_volatile(predicate),
-        Node::Project { input, exprs } => is_scanned(input) && !exprs.iter().any(|(_, expr)| is_volatile(expr)),
+        Node::Filter { input, .. } | Node::Project { input, .. } => is_scanned(input),
         _ => false,
     }
 }

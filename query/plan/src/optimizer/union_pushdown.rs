@@ -6,8 +6,8 @@ use hashbrown::HashMap;
 use super::estimate::Estimator;
 use super::predicates::is_volatile;
 use super::two_steps::{TwoSteps, new_field, one_group};
+use crate::copies::rename;
 use crate::distribute::partitioning;
-use crate::unnest::rename;
 use crate::{Aggregate, ColumnId, Field, Node, Phase, Plan, Query, SortKey};
 
 /// Runs the rule on all plans of the query.

@@ -5,8 +5,8 @@
 
 use super::estimate::Estimator;
 use super::two_steps::{column, is_exact};
-use crate::nameless::is_repeatable;
-use crate::unnest::{copied, rename};
+use crate::copies::{copied, rename};
+use crate::repeatability::is_repeatable;
 use crate::{
     Aggregate, AggregateCall, AggregateFunction as F, ColumnId, DataType, Field, FrameBound, FrameExclusion, FrameUnits,
 };

@@ -134,7 +134,7 @@ impl Unnester<'_> {
         let calls: HashMap<ColumnId, F> = aggregate.calls.iter().map(|(field, call)| (field.id, call.function)).collect();
         let id = aggregate.grouping_id.clone().map(|field| field.id);
         // The columns of the aggregation get other ids, so that the fixed ones can have theirs.
-        let (plan, ids) = self.copy(&Plan::new(Node::Aggregate(Box::new(aggregate))));
+        let (plan, ids) = crate::copies::renumbered(Plan::new(Node::Aggregate(Box::new(aggregate))), self.next);
         let on = outside.columns.iter().map(|outer| {
             let group = &groups.columns[&outer.id];
             (column(&columns[&outer.id]), Expr::Column(ids[&group.id], group.ty))

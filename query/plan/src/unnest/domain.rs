@@ -2,16 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use hashbrown::HashMap;
-
-use super::{Result, Unnester, outer_columns};
+use super::{Result, Unnester, free_columns, outer_columns};
 use crate::barrier::may_fail_by_row;
+use crate::copies::{self, copied, renumbered};
 use crate::optimizer::fallible::can_fail;
 use crate::optimizer::predicates::{conjunction, is_volatile, split_conjuncts};
-use crate::{
-    Aggregate, AggregateFunction, ColumnId, DataType, Expr, Field, Join, JoinKind, Node, Phase, Plan, Subplan, SubplanKind,
-    SubplanScan,
-};
+use crate::repeatability::{has_volatile_calls, is_repeatable};
+use crate::{Aggregate, ColumnId, Expr, Field, Join, JoinKind, Node, Phase, Plan, Subplan, SubplanKind};
 
 /// The left side of a dependent join, for its right one.
 pub(super) struct Outside {
@@ -19,11 +16,11 @@ pub(super) struct Outside {
     pub(super) ids: Vec<ColumnId>,
     /// A plan that has all values of the columns, and perhaps more.
     source: Plan,
-    /// Recursive queries around the part at hand, whose rows carry the columns from round to round.
+    /// The recursive queries around the current part, and the shared subplans, whose rows carry the columns.
     pub(super) rounds: Vec<Round>,
 }
 
-/// A recursive query with the columns that carry the outer ones, in their order.
+/// A recursive query or shared subplan with the columns that carry the outer ones, in their order.
 pub(super) struct Round {
     pub(super) number: u32,
     pub(super) fields: Vec<Field>,
@@ -34,38 +31,56 @@ impl Unnester<'_> {
     pub(super) fn outside(&mut self, join: &mut Join, columns: Vec<Field>) -> Result<Outside> {
         let ids: Vec<ColumnId> = columns.iter().map(|field| field.id).collect();
         let round = self.reads_round(&join.left);
-        if round && !is_repeatable(&join.left) {
+        if round && (has_volatile_calls(&join.left) || !is_repeatable(source(join, &ids))) {
             return super::refused("with a volatile outer query");
         }
         if !round && is_shared(join, &ids) {
-            let fields = join.left.fields();
-            let (plan, ids) = self.copy(&join.left);
-            let number = *self.shared;
-            *self.shared += 1;
-            self.subplans.push(Subplan { kind: SubplanKind::Shared(number), plan });
-            let columns = fields.into_iter().map(|field| (ids[&field.id], field)).collect();
-            join.left = Plan::new(Node::SubplanScan(SubplanScan { subplan: number, columns }));
+            let (number, shared) = self.share(join.left.clone(), &join.left.fields());
+            copies::read_instead(&mut join.left, number, &shared);
         }
-        Ok(Outside { columns, source: restricted(&join.left, source(join, &ids)), ids, rounds: vec![] })
+        let mut outside = Outside { columns, source: restricted(&join.left, source(join, &ids)), ids, rounds: vec![] };
+        if !round && free_columns(&outside.source).is_empty() {
+            self.evaluate_copies_once(&mut join.right, &mut outside)?;
+        }
+        Ok(outside)
+    }
+
+    /// Adds a shared subplan. Returns its number, and the ids that some of its columns have there.
+    fn share(&mut self, plan: Plan, columns: &[Field]) -> (u32, Vec<ColumnId>) {
+        let ((plan, ids), number) = (renumbered(plan, self.next), *self.shared);
+        *self.shared += 1;
+        self.subplans.push(Subplan { kind: SubplanKind::Shared(number), plan });
+        (number, columns.iter().map(|field| ids[&field.id]).collect())
+    }
+
+    /// As [`copies::evaluate_copies_once`], for the parts that read the outer columns. Their subplans have the rows for all outer values.
+    fn evaluate_copies_once(&mut self, right: &mut Plan, outside: &mut Outside) -> Result<()> {
+        for size in copies::repeated_sizes(&[right]) {
+            for part in copies::repeated_parts(&[right], size) {
+                if part.outer.is_empty() || !part.outer.iter().all(|id| outside.ids.contains(id)) || self.reads_round(&part.plan)
+                {
+                    continue;
+                }
+                let (rows, stand_ins) = self.push(part.plan.clone(), outside, &[])?;
+                let mut fields: Vec<Field> = outside.ids.iter().map(|id| stand_ins.columns[id].clone()).collect();
+                let (number, ids) =
+                    self.share(super::push::present(rows, &stand_ins), &[fields.clone(), part.plan.fields()].concat());
+                fields.iter_mut().zip(&ids).for_each(|(field, id)| field.id = *id);
+                part.visit_copies(right, &mut |copy| copies::read_instead(copy, number, &ids[fields.len()..]));
+                outside.rounds.push(Round { number, fields });
+            }
+        }
+        Ok(())
     }
 
     /// Whether a plan reads a round of a recursive query around it.
     pub(super) fn reads_round(&self, plan: &Plan) -> bool {
-        let (mut read, mut own) = (vec![], vec![]);
-        plan.walk(&mut |node| match &node.node {
-            Node::SubplanScan(scan) => read.push(scan.subplan),
-            Node::Recursive(recursive) => own.push(recursive.number),
-            _ => {}
-        });
-        let known = |number: &u32| {
-            own.contains(number) || self.subplans.iter().any(|subplan| subplan.kind == SubplanKind::Shared(*number))
-        };
-        !read.iter().all(known)
+        copies::reads_round(plan, self.subplans)
     }
 
     /// The distinct values of the outer columns, in columns of their own.
     pub(super) fn domain(&mut self, outside: &Outside) -> (Plan, BTreeMap<ColumnId, Field>) {
-        let (input, copied) = self.copy(&outside.source);
+        let (input, copied) = copied(&outside.source, self.next);
         let mut carried = BTreeMap::new();
         let keys = outside.columns.iter().map(|outer| {
             let own = self.field(&outer.name, outer.ty, outer.nullable);
@@ -76,47 +91,6 @@ impl Unnester<'_> {
         let aggregate = Aggregate { input, keys, grouping_sets: vec![], grouping_id: None, calls: vec![], phase: Phase::Single };
         (Plan::new(Node::Aggregate(Box::new(aggregate))), carried)
     }
-
-    /// As [`copied`].
-    pub(super) fn copy(&mut self, plan: &Plan) -> (Plan, HashMap<ColumnId, ColumnId>) {
-        copied(plan, self.next)
-    }
-}
-
-/// The plan with other ids for all columns that it defines, and which those are.
-pub(crate) fn copied(plan: &Plan, next: &mut ColumnId) -> (Plan, HashMap<ColumnId, ColumnId>) {
-    let mut plan = plan.clone();
-    let mut ids: HashMap<ColumnId, ColumnId> = HashMap::new();
-    plan.walk_mut(&mut |node| {
-        for field in node.defines_mut() {
-            let id = *ids.entry(field.id).or_insert_with(|| {
-                let id = *next;
-                next.0 += 1;
-                id
-            });
-            field.id = id;
-        }
-    });
-    plan.walk_mut(&mut |node| {
-        node.expressions_mut().into_iter().for_each(|expr| rename(expr, &ids));
-        let same = |id: &mut ColumnId| *id = ids.get(id).copied().unwrap_or(*id);
-        match &mut node.node {
-            Node::Union { inputs, .. } => inputs.iter_mut().flat_map(|(_, own)| own).for_each(same),
-            Node::Recursive(recursive) => recursive.seed.1.iter_mut().chain(&mut recursive.step.1).for_each(same),
-            Node::SubplanScan(scan) => scan.columns.iter_mut().for_each(|(id, _)| same(id)),
-            _ => {}
-        }
-    });
-    (plan, ids)
-}
-
-/// Reads the columns of a copy in the place of others.
-pub(crate) fn rename(expr: &mut Expr, ids: &HashMap<ColumnId, ColumnId>) {
-    expr.walk_mut(&mut |part| {
-        if let Expr::Column(id, _) = part {
-            *id = ids.get(id).copied().unwrap_or(*id);
-        }
-    });
 }
 
 /// The smallest part of a plan that has all values of the columns. With `same` it has no others; otherwise joins and conditions beside it
@@ -212,36 +186,10 @@ const MOST_COPIED: usize = 32;
 
 /// Whether both sides of a dependent join read the left one from a shared subplan.
 pub(super) fn is_shared(join: &Join, ids: &[ColumnId]) -> bool {
-    let (mut copied, mut has_window) = (0, false);
-    source(join, ids).walk(&mut |plan| {
+    let (source, mut copied, mut is_costly) = (source(join, ids), 0, false);
+    source.walk(&mut |plan| {
         copied += 1;
-        // A copy of a window may order ties differently.
-        has_window |= matches!(plan.node, Node::Window(_));
+        is_costly |= matches!(plan.node, Node::Window(_) | Node::Recursive(_));
     });
-    copied > MOST_COPIED || has_window || !is_repeatable(&join.left)
-}
-
-/// Whether a plan gives the same rows whenever it runs.
-fn is_repeatable(plan: &Plan) -> bool {
-    let mut repeatable = true;
-    plan.walk(&mut |node| {
-        repeatable &= !node.expressions().iter().any(|expr| is_volatile(expr));
-        repeatable &= match &node.node {
-            Node::Limit { .. } | Node::Sort { fetch: Some(_), .. } | Node::Recursive(_) => false,
-            Node::Sort { skip, .. } => *skip == 0,
-            // Sums of floats depend on the order of the rows.
-            Node::Aggregate(aggregate) => !aggregate.calls.iter().any(|(_, call)| {
-                let float = call.args.first().is_some_and(|arg| matches!(arg.data_type(), DataType::Float32 | DataType::Float64));
-                let picks = matches!(
-                    call.function,
-                    AggregateFunction::AnyValue | AggregateFunction::FirstValue | AggregateFunction::LastValue
-                );
-                picks
-                    || (float
-                        && !matches!(call.function, AggregateFunction::Min | AggregateFunction::Max | AggregateFunction::Count))
-            }),
-            _ => true,
-        };
-    });
-    repeatable
+    copied > MOST_COPIED || is_costly || !is_repeatable(&join.left)
 }

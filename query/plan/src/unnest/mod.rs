@@ -12,11 +12,11 @@
 
 mod aggregates;
 mod domain;
+pub(crate) mod guards;
 mod identity;
 mod pull;
 mod push;
-
-pub(crate) use domain::{copied, rename};
+mod row_checks;
 
 use std::collections::BTreeMap;
 
@@ -164,7 +164,7 @@ impl Unnester<'_> {
         }
         let ids: Vec<ColumnId> = outer.iter().map(|field| field.id).collect();
         let mut pulled = vec![];
-        let is_volatile = !crate::is_repeatable(&join.right);
+        let is_volatile = crate::repeatability::has_volatile_calls(&join.right);
         if !is_volatile {
             join.right = pull::up(join.right.take(), &ids, &mut pulled);
         }

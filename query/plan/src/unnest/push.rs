@@ -346,7 +346,7 @@ fn equality(part: &Expr, outer: &[ColumnId]) -> Option<Equal> {
 }
 
 /// The rows that equalities with stand-ins leave: conditions that are left out with [`filtered`] do not hold for NULL.
-fn present(input: Plan, stand_ins: &StandIns) -> Plan {
+pub(super) fn present(input: Plan, stand_ins: &StandIns) -> Plan {
     let is_present = |field: &Field| Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(column(field)) };
     match conjunction(stand_ins.columns.values().filter(|field| stand_ins.equal && field.nullable).map(is_present)) {
         Some(predicate) => Plan::new(Node::Filter { input: Box::new(input), predicate }),

@@ -28,7 +28,6 @@ mod collations;
 mod columns;
 mod common_type;
 mod composite_aggregates;
-mod conditional_subqueries;
 mod constructors;
 mod conversion;
 mod defined;
@@ -347,8 +346,10 @@ impl<'a> Binder<'a> {
         let mut plans = self.plans();
         plans.cast_native_columns(&mut relation.plan);
         plans.evaluate_calls_once(&mut relation.plan);
-        plans.defer_row_checks(&mut relation.plan);
+
         let mut query = Query { subplans: self.subplans.plans, root: relation.plan, output: relation.columns };
+        stoa_plan::internal::evaluate_copies_once(&mut query);
+        stoa_plan::internal::guard_subqueries(&mut query);
         stoa_plan::barrier::remove_unneeded(&mut query);
         let place = self.scopes.outer_column.unwrap_or_else(Location::empty);
         let query = stoa_plan::unnest::unnest(query);

@@ -6,6 +6,7 @@
 
 use sqlparser::ast::{BinaryOperator, Expr as Ast, Query, UnaryOperator};
 use stoa_plan::functions::{Function, OperatorFunction};
+use stoa_plan::internal::has_volatile_calls;
 use stoa_plan::{
     AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Node, Plan, Side, UnaryOp,
 };
@@ -65,8 +66,8 @@ impl Expressions<'_, '_> {
         let (subplans, waiting) = (self.subplans.plans.len(), scope.waiting.len());
         let value = bind(self)?;
         // Calls in views and CTEs appear only in the plan.
-        let is_volatile = self.subplans.plans.iter().skip(subplans).any(|subplan| super::with::is_volatile(&subplan.plan))
-            || self.scopes.current()?.waiting.iter().skip(waiting).any(|join| super::with::is_volatile(&join.plan));
+        let is_volatile = self.subplans.plans.iter().skip(subplans).any(|subplan| has_volatile_calls(&subplan.plan))
+            || self.scopes.current()?.waiting.iter().skip(waiting).any(|join| has_volatile_calls(&join.plan));
         if !is_volatile && super::with::volatile(written).is_none() {
             self.scopes.current()?.listed.push((written.clone(), value.clone()));
         }
@@ -112,8 +113,7 @@ impl Expressions<'_, '_> {
         let [value] = &columns[..] else {
             return Err(SqlError::new("a scalar subquery must return one column"));
         };
-        let repeatable =
-            self.scopes.is_apart(&plan) && super::with::volatile(query).is_none() && !super::with::is_volatile(&plan);
+        let repeatable = self.scopes.is_apart(&plan) && super::with::volatile(query).is_none() && !has_volatile_calls(&plan);
         let value = self.single_value(plan, value)?;
         if repeatable && self.namespace.views == 0 {
             self.scopes.values.push((query.clone(), outside, value.clone()));

@@ -99,7 +99,7 @@ fn correlate(join: &mut Join) {
         JoinKind::Right => (JoinKind::Left, Side::Left),
         _ => return,
     };
-    if !stoa_plan::is_repeatable(join.side(inner)) {
+    if stoa_plan::internal::has_volatile_calls(join.side(inner)) {
         return;
     }
     if inner == Side::Left {

@@ -1,4 +1,6 @@
-//! Queries of WITH. Each use is a copy of the query, unless it must give the same rows everywhere.
+//! Queries of WITH. Each use is a copy of the query, unless it is volatile or MATERIALIZED.
+//!
+//! `evaluate_copies_once` later merges the parts of these copies that could disagree.
 
 use std::collections::HashMap;
 use std::ops::ControlFlow;
@@ -8,7 +10,8 @@ use sqlparser::ast::{
     Cte, Expr as Ast, Ident, ObjectName, ObjectNamePart, Query, SetExpr, Spanned, TableAlias, TableFactor, Visit, Visitor, With,
 };
 use stoa_plan::functions::{Function, Volatility};
-use stoa_plan::{ColumnId, Expr, Field, FrameUnits, Node, Plan, SubplanScan, WindowCall, WindowFunction};
+use stoa_plan::internal::has_volatile_calls;
+use stoa_plan::{ColumnId, Field, Node, Plan, SubplanScan};
 
 use super::recursion::reads_itself;
 use super::scope::matches;
@@ -87,9 +90,8 @@ impl Queries<'_, '_> {
         // A single reference in a subquery or a recursive step may still run many times.
         let repeated = named.reused || self.scopes.depth() > named.depth || self.scopes.rounds.len() > named.rounds;
         let plans = || self.subplans.plans.iter().skip(subplans).map(|subplan| &subplan.plan).chain([&relation.plan]);
-        let volatile = repeated && plans().any(is_volatile);
-        let copies_differ = volatile || named.reused && depends_on_tie_order(&relation.plan);
-        if !copies_differ && !is_marked(&named.query.query) {
+        let volatile = repeated && plans().any(has_volatile_calls);
+        if !volatile && !is_marked(&named.query.query) {
             return Ok(relation);
         }
         if named.rounds > 0 || !stoa_plan::unnest::free_columns(&relation.plan).is_empty() {
@@ -205,33 +207,6 @@ pub(super) fn volatile(part: &impl Visit) -> Option<String> {
     // Visits never break off.
     let _ = walk::visit(part, &mut calls);
     calls.0
-}
-
-/// Whether a plan calls a volatile function, which includes those of its views, CTEs, macros and samples.
-pub(super) fn is_volatile(plan: &Plan) -> bool {
-    let mut found = false;
-    let mut check = |expr: &Expr| {
-        found |= matches!(expr, Expr::Function { function, .. } if function.signature().volatility == Volatility::Volatile);
-    };
-    plan.walk(&mut |node| node.expressions().into_iter().for_each(|expr| expr.walk_with_bodies(&mut check)));
-    found
-}
-
-/// Whether a plan has a window without PARTITION BY whose values depend on the order of ties, which differs between runs.
-/// No filter moves below such a window, so a copy of it would not read fewer rows.
-fn depends_on_tie_order(plan: &Plan) -> bool {
-    let separates_peers = |call: &WindowCall| match call.function {
-        WindowFunction::Rank | WindowFunction::DenseRank | WindowFunction::PercentRank | WindowFunction::CumeDist => false,
-        WindowFunction::Aggregate(_) => call.frame.units == FrameUnits::Rows,
-        _ => true,
-    };
-    let mut found = false;
-    plan.walk(&mut |node| {
-        if let Node::Window(window) = &node.node {
-            found |= window.partition_by.is_empty() && window.calls.iter().any(|(_, call)| separates_peers(call));
-        }
-    });
-    found
 }
 
 /// Counts the references to each unqualified table, by its name in lower case.

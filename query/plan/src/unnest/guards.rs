@@ -1,0 +1,265 @@
+//! Subqueries in a branch of CASE, COALESCE or OR raise no error for rows that do not reach the branch.
+//!
+//! A subquery is joined before the expression that reads it is evaluated. If it can fail, the outer rows get a *guard* column that is true
+//! where its value is needed, and each fallible expression `e` in it becomes `CASE WHEN guard THEN e END`.
+
+use hashbrown::{HashMap, HashSet};
+
+use super::{column, free_columns, join_of, row_checks};
+use crate::construct::{case, extend, is_not_null, literal, unary};
+use crate::functions::Function;
+use crate::optimizer::fallible::{can_fail, operator_may_fail};
+use crate::optimizer::predicates::{binary, is_volatile};
+use crate::optimizer::two_steps::new_field;
+use crate::repeatability::has_volatile_calls;
+use crate::{
+    BinaryOp, ColumnId, DataType, Expr, Field, JoinKind, Node, ParameterId, Plan, Query, Subplan, SubplanKind, UnaryOp, Value,
+    stack,
+};
+
+/// Guards the subqueries of a bound query.
+pub fn guard_subqueries(query: &mut Query) {
+    let (mut uses, mut has_subqueries) = (HashMap::new(), !query.subplans.is_empty());
+    query.root.walk(&mut |node| has_subqueries |= matches!(&node.node, Node::Join(join) if keeps_rows(&join.kind, &join.right)));
+    if !has_subqueries {
+        return;
+    }
+    query.plans().into_iter().for_each(|plan| plan.walk(&mut |node| count_parameters(node, &mut uses)));
+    let first = query.next_column();
+    let mut guards = Guards { first, next: first, uses, earlier: vec![], read: HashSet::new() };
+    for mut subplan in std::mem::take(&mut query.subplans) {
+        guards.root(&mut subplan.plan);
+        guards.earlier.push(subplan);
+    }
+    guards.root(&mut query.root);
+    query.subplans = guards.earlier;
+    row_checks::defer(query, &mut guards.next);
+}
+
+/// Whether a join returns each left row once.
+fn keeps_rows(kind: &JoinKind, right: &Plan) -> bool {
+    matches!(kind, JoinKind::LeftMark(_)) || *kind == JoinKind::Left && right.has_at_most_one_row(&|_| false)
+}
+
+fn count_parameters(node: &Plan, uses: &mut HashMap<ParameterId, usize>) {
+    for expr in node.expressions() {
+        expr.walk(&mut |part| {
+            if let Expr::Parameter(id, _) = part {
+                *uses.entry(*id).or_default() += 1;
+            }
+        });
+    }
+}
+
+struct Guards {
+    /// The first id of the columns that this pass adds.
+    first: ColumnId,
+    next: ColumnId,
+    /// How often the query reads each parameter.
+    uses: HashMap<ParameterId, usize>,
+    /// The subplans that run before the current plan.
+    earlier: Vec<Subplan>,
+    /// The columns that the operators after the current one read.
+    read: HashSet<ColumnId>,
+}
+
+impl Guards {
+    fn root(&mut self, plan: &mut Plan) {
+        self.read = plan.fields().iter().map(|field| field.id).collect();
+        self.visit(plan);
+    }
+
+    fn visit(&mut self, plan: &mut Plan) {
+        let evaluates_all = match &plan.node {
+            Node::Project { .. } | Node::Filter { .. } => true,
+            Node::Aggregate(aggregate) => aggregate.calls.iter().all(|(_, call)| call.filter.is_none()),
+            // The domain of a guard may need a shared subplan, which an iteration cannot have.
+            Node::Recursive(_) => return,
+            _ => false,
+        };
+        if evaluates_all {
+            self.join_parameters(plan);
+            let mut input = plan.inputs_mut().remove(0).take();
+            self.guard_joins(&mut input, &plan.expressions());
+            *plan.inputs_mut().remove(0) = input;
+        }
+        self.read.extend(plan.expressions().into_iter().flat_map(Expr::columns));
+        if let Node::Union { inputs, .. } = &plan.node {
+            self.read.extend(inputs.iter().flat_map(|(_, ids)| ids));
+        }
+        // The right side of a join may read the left one.
+        plan.inputs_mut().into_iter().rev().for_each(|input| stack::recurse(|| self.visit(input)));
+    }
+
+    /// Turns the fallible scalar subplans that only branches of this operator read into guarded joins.
+    fn join_parameters(&mut self, plan: &mut Plan) {
+        let mut own = HashMap::new();
+        count_parameters(plan, &mut own);
+        let mut ids: Vec<ParameterId> = own.keys().copied().collect();
+        ids.sort_unstable();
+        for id in ids {
+            let Some(at) = self.earlier.iter().position(|subplan| subplan.kind == SubplanKind::Scalar(id)) else { continue };
+            let subquery = &mut self.earlier[at].plan;
+            if self.uses.get(&id) != own.get(&id) || !is_fallible(subquery) || has_volatile_calls(subquery) {
+                continue;
+            }
+            let is_value = |expr: &Expr| matches!(expr, Expr::Parameter(own, _) if *own == id);
+
+            let Some(condition) = (Reach { is_value: &is_value, hidden: &[] }).of_all(&plan.expressions()) else { continue };
+            let subquery = self.earlier.remove(at).plan;
+            let (mut right, value) = row_checks::single_row(subquery, &mut self.next);
+            let mut replace = |expr: &mut Expr| {
+                if is_value(expr) {
+                    *expr = value.clone();
+                }
+            };
+            plan.expressions_mut().into_iter().for_each(|expr| expr.walk_mut(&mut replace));
+            self.read.extend(value.columns());
+            let input = plan.inputs_mut().remove(0);
+            self.guard(input, &mut right, condition);
+            *input = Plan::new(Node::Join(Box::new(join_of(JoinKind::Left, input.take(), right, vec![], false))));
+        }
+    }
+
+    /// Guards the joined subqueries at the top of `plan` that only `readers` read.
+    fn guard_joins(&mut self, mut plan: &mut Plan, readers: &[&Expr]) {
+        let mut hidden = vec![];
+        while let Node::Join(join) = &mut plan.node
+            && keeps_rows(&join.kind, &join.right)
+        {
+            let fields = if let JoinKind::LeftMark(mark) = &join.kind { vec![mark.clone()] } else { join.right.fields() };
+            let own: Vec<ColumnId> = fields.iter().map(|field| field.id).collect();
+            hidden.extend(&own);
+            let outer = free_columns(&join.right);
+            let is_value = |expr: &Expr| expr.as_column().is_some_and(|id| own.contains(&id));
+            // A guard would make an uncorrelated IN correlated, which has other NULL rules.
+            if !outer.is_empty()
+                && !own.iter().any(|id| self.read.contains(id))
+                && is_fallible(&mut join.right)
+                && let Some(condition) = (Reach { is_value: &is_value, hidden: &hidden }).of_all(readers)
+            {
+                self.guard(&mut join.left, &mut join.right, condition);
+            }
+            self.read.extend(outer);
+            self.read.extend(join.on.iter().map(|(left, _)| left).chain(&join.residual).flat_map(Expr::columns));
+            plan = &mut join.left;
+            // A guard reads the subqueries below it only where `readers` do.
+            if matches!(&plan.node, Node::Project { exprs, .. } if exprs.last().is_some_and(|(last, _)| last.id >= self.first)) {
+                plan = plan.inputs_mut().remove(0);
+            }
+        }
+    }
+
+    fn guard(&mut self, rows: &mut Plan, subquery: &mut Plan, condition: Expr) {
+        fn wrap(expr: &mut Expr, guard: &Field) {
+            if fails(expr) {
+                let ty = expr.data_type();
+                let value = std::mem::replace(expr, literal(ty, Value::Null));
+                *expr = Expr::Case { branches: vec![(column(guard), value)], otherwise: None, ty };
+            } else {
+                expr.children_mut().into_iter().for_each(|child| wrap(child, guard));
+            }
+        }
+        let guard = Field { nullable: false, ..new_field(&mut self.next, "guard", DataType::Bool) };
+        visit_operators(subquery, &mut |node| {
+            node.expressions_mut().into_iter().for_each(|expr| wrap(expr, &guard));
+            node.defines_mut().into_iter().for_each(|field| field.nullable = true);
+        });
+        *rows = extend(rows.take(), guard, condition);
+        count_parameters(rows, &mut self.uses);
+    }
+}
+
+/// Overflow does not count: nearly every sum would need a guard.
+fn fails(expr: &Expr) -> bool {
+    operator_may_fail(expr) && can_fail(expr)
+}
+
+fn is_fallible(subquery: &mut Plan) -> bool {
+    let mut found = false;
+    visit_operators(subquery, &mut |node| node.expressions().iter().for_each(|expr| expr.walk(&mut |part| found |= fails(part))));
+    found
+}
+
+/// Visits the operators that can read a guard. In a correlated subquery, the others would then run for each outer row.
+fn visit_operators(subquery: &mut Plan, visit: &mut dyn FnMut(&mut Plan)) {
+    fn below(plan: &mut Plan, is_correlated: bool, visit: &mut dyn FnMut(&mut Plan)) {
+        let is_own = !is_correlated || !free_columns(plan).is_empty();
+        match &plan.node {
+            Node::Project { .. } | Node::Filter { .. } | Node::Aggregate(_) | Node::Sort { .. } if is_own => visit(plan),
+            Node::Limit { .. } if is_own => {}
+            _ => return,
+        }
+        plan.inputs_mut().into_iter().for_each(|input| stack::recurse(|| below(input, is_correlated, visit)));
+    }
+    below(subquery, !free_columns(subquery).is_empty(), visit);
+}
+
+fn boolean(value: bool) -> Expr {
+    literal(DataType::Bool, Value::Bool(value))
+}
+
+/// Finds a condition that is true wherever evaluation reaches a value. It evaluates nothing that the expressions would skip.
+struct Reach<'a> {
+    is_value: &'a dyn Fn(&Expr) -> bool,
+    /// The columns that the condition cannot read.
+    hidden: &'a [ColumnId],
+}
+
+impl Reach<'_> {
+    /// `None` if the value is always or never reached.
+    fn of_all(&self, exprs: &[&Expr]) -> Option<Expr> {
+        Some(self.any(exprs)).filter(|condition| !matches!(condition, Expr::Literal(_)))
+    }
+
+    fn any(&self, exprs: &[&Expr]) -> Expr {
+        let parts: Vec<Expr> = exprs.iter().map(|expr| self.of(expr)).filter(|part| *part != boolean(false)).collect();
+        if parts.contains(&boolean(true)) {
+            return boolean(true);
+        }
+        parts.into_iter().reduce(|a, b| binary(BinaryOp::Or, a, b)).unwrap_or_else(|| boolean(false))
+    }
+
+    fn reads(&self, expr: &Expr) -> bool {
+        (self.is_value)(expr) || expr.children().into_iter().any(|child| self.reads(child))
+    }
+
+    fn of(&self, expr: &Expr) -> Expr {
+        match expr {
+            _ if (self.is_value)(expr) => boolean(true),
+            _ if !self.reads(expr) => boolean(false),
+            Expr::Case { branches, otherwise, .. } => {
+                self.first(branches.iter().map(|(when, then)| (when.clone(), Some(then))), otherwise.as_deref())
+            }
+            Expr::Function { function: Function::COALESCE, args, .. } => {
+                self.first(args.iter().map(|arg| (is_not_null(arg.clone()), None)), None)
+            }
+            Expr::Binary { op: BinaryOp::Or, left, right, .. } => self.first([(Expr::clone(left), None)], Some(right)),
+            // AND alone needs no guard, as its other conditions move below the join.
+            Expr::Binary { op: BinaryOp::And, left, right, .. } if self.reads(right) => match self.of(right) {
+                Expr::Literal(_) => boolean(true),
+                _ if !self.is_known(left) => boolean(true),
+                reached => case(unary(UnaryOp::IsNotFalse, Expr::clone(left)), reached, boolean(false)),
+            },
+            _ => self.any(&expr.children()),
+        }
+    }
+
+    fn is_known(&self, condition: &Expr) -> bool {
+        !self.reads(condition) && !is_volatile(condition) && !condition.columns().iter().any(|id| self.hidden.contains(id))
+    }
+
+    /// For the branches of a CASE.
+    fn first<'e>(&self, cases: impl IntoIterator<Item = (Expr, Option<&'e Expr>)>, otherwise: Option<&Expr>) -> Expr {
+        let (mut branches, mut rest) = (vec![], None);
+        for (when, then) in cases {
+            if !self.is_known(&when) {
+                rest = Some(boolean(true));
+                break;
+            }
+            branches.push((when, self.any(then.as_slice())));
+        }
+        let rest = rest.unwrap_or_else(|| self.any(otherwise.as_slice()));
+        if branches.is_empty() { rest } else { Expr::Case { branches, otherwise: Some(Box::new(rest)), ty: DataType::Bool } }
+    }
+}
