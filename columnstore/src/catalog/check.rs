@@ -202,10 +202,13 @@ fn look_at_shard(table: &Table, (ordinal, partitions): (u32, u32), stored: &Stor
 
 fn look_at_unique(table: &Arc<Table>, partition: usize, stored: &Stored) -> Result<()> {
     for (number, key) in table.def.unique_keys.iter().enumerate() {
-        let sought = crate::table::keys::SoughtKeys::of_key(&table.def, &key.columns, stored.segment.whole(&key.columns)?);
+        let values = stored.segment.whole(&key.columns)?;
+        let sought = crate::table::keys::SoughtKeys::of_key(&table.def, &key.columns, values.clone());
+        // A table from an earlier release may hold both 0.0 and -0.0, which is no damage.
+        let has_zero = |row| values.iter().any(|column| crate::values::normal::is_float_zero(column, row));
         let mut seen = std::collections::HashMap::new();
         for (row, place) in sought.find(&table.def, number, &table.partitions[partition])? {
-            if !stored.is_deleted(row as u32) && seen.insert(row, place).is_some_and(|other| other != place) {
+            if !stored.is_deleted(row as u32) && seen.insert(row, place).is_some_and(|other| other != place) && !has_zero(row) {
                 return Err(Error::Invalid(format!("row {row}: another row has the same {} {}", key.name, sought.text(row))));
             }
         }

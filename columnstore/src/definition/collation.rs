@@ -8,7 +8,7 @@ use stoa_types::{Collation, KeyColumn};
 
 use super::{ColumnDef, TableDef};
 use crate::Datum;
-use crate::values::normal::normalized;
+use crate::values::normal::{normalized, with_one_nan, with_one_zero};
 use crate::values::sharding::{rows_by_key, value_hash};
 
 /// The array that is hashed and compared in place of the values of a key column.
@@ -23,7 +23,7 @@ pub fn comparison_key(column: KeyColumn, values: &ArrayRef) -> ArrayRef {
     {
         return normal;
     }
-    let Some(collation) = column.collation else { return Arc::clone(values) };
+    let Some(collation) = column.collation else { return with_one_zero(values).unwrap_or_else(|| Arc::clone(values)) };
     if let Some(dictionary) = values.as_any_dictionary_opt() {
         return dictionary.with_values(comparison_key(column, dictionary.values()));
     }
@@ -79,6 +79,19 @@ impl TableDef {
     pub(crate) fn comparison_keys(&self, key: &[u32], mut values: Vec<ArrayRef>) -> Vec<ArrayRef> {
         self.key_columns(key).zip(&mut values).for_each(|(column, values)| *values = comparison_key(column, values));
         values
+    }
+
+    /// Gives all NaNs in the unique keys of new rows the same bits. Partitions and indexes place a NaN by its bits, so this precedes
+    /// routing, and is not applied to rows that keep their keys.
+    #[doc(hidden)]
+    pub fn unify_key_nans(&self, columns: &mut [ArrayRef]) {
+        for ordinal in self.unique_keys.iter().flat_map(|key| &key.columns) {
+            if let Some(values) = columns.get_mut(*ordinal as usize)
+                && let Some(unified) = with_one_nan(values)
+            {
+                *values = unified;
+            }
+        }
     }
 
     /// The rows of a batch that belong to each partition. The table must have a shard key.

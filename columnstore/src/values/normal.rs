@@ -1,4 +1,4 @@
-//! The normal form of nested values in keys. Shard hashes and indexes are computed from it, so it never changes.
+//! The normal form of floats and nested values in keys. Shard hashes and indexes are computed from it, so it never changes.
 
 use std::sync::Arc;
 
@@ -13,13 +13,10 @@ use crate::Result;
 /// An array of the same type in which equal values are identical: map entries are in key order, floats have one zero and one NaN,
 /// and intervals use their largest units. JSON keeps its text, as it does in a key column of its own.
 pub(crate) fn normalized(array: &ArrayRef) -> Result<ArrayRef> {
+    if let Some(floats) = with_one_zero(array).as_ref().and_then(with_one_nan) {
+        return Ok(floats);
+    }
     Ok(match array.data_type() {
-        DataType::Float32 => {
-            Arc::new(array.as_primitive::<Float32Type>().unary::<_, Float32Type>(|x| if x.is_nan() { f32::NAN } else { x + 0.0 }))
-        }
-        DataType::Float64 => {
-            Arc::new(array.as_primitive::<Float64Type>().unary::<_, Float64Type>(|x| if x.is_nan() { f64::NAN } else { x + 0.0 }))
-        }
         DataType::Interval(_) => {
             Arc::new(array.as_primitive::<IntervalMonthDayNanoType>().unary::<_, IntervalMonthDayNanoType>(in_largest_units))
         }
@@ -34,6 +31,31 @@ pub(crate) fn normalized(array: &ArrayRef) -> Result<ArrayRef> {
         }
         _ => Arc::clone(array),
     })
+}
+
+/// Maps the values of a float column; `None` for other types.
+fn map_floats(array: &ArrayRef, single: impl Fn(f32) -> f32, double: impl Fn(f64) -> f64) -> Option<ArrayRef> {
+    match array.data_type() {
+        DataType::Float32 => Some(Arc::new(array.as_primitive::<Float32Type>().unary::<_, Float32Type>(single))),
+        DataType::Float64 => Some(Arc::new(array.as_primitive::<Float64Type>().unary::<_, Float64Type>(double))),
+        _ => None,
+    }
+}
+
+/// A float column with 0.0 for -0.0, which has the same hash. NaNs keep their bits, on which their hashes depend.
+pub(crate) fn with_one_zero(array: &ArrayRef) -> Option<ArrayRef> {
+    map_floats(array, |x| if x == 0.0 { 0.0 } else { x }, |x| if x == 0.0 { 0.0 } else { x })
+}
+
+/// A float column with the same bits for all NaNs.
+pub(crate) fn with_one_nan(array: &ArrayRef) -> Option<ArrayRef> {
+    map_floats(array, |x| if x.is_nan() { f32::NAN } else { x }, |x| if x.is_nan() { f64::NAN } else { x })
+}
+
+/// Whether a row holds a float that is 0.0 or -0.0.
+pub(crate) fn is_float_zero(array: &ArrayRef, row: usize) -> bool {
+    array.as_primitive_opt::<Float64Type>().is_some_and(|values| values.value(row) == 0.0)
+        || array.as_primitive_opt::<Float32Type>().is_some_and(|values| values.value(row) == 0.0)
 }
 
 /// The first map that has a key twice.

@@ -178,6 +178,9 @@ impl WriteProgram {
         if let Some(rules) = &step.rules {
             rows = through(&rows, |rows| rules.apply(&self.def, rows, host))?;
         }
+        if !matches!(step.kind, WriteKind::Update { keeps_keys: true, .. }) {
+            self.def.unify_key_nans(&mut rows.columns[step.prefix()..]);
+        }
         passed.iter().try_for_each(|ordinal| host.pass_ids(*ordinal, &rows.columns[1 + ordinal]))?;
         Ok(rows)
     }
@@ -212,7 +215,11 @@ impl WriteProgram {
         let Some(step @ &Step { kind: WriteKind::Upsert(on_conflict), .. }) = self.steps.get(step) else {
             return Err(malformed("no upsert step").into());
         };
-        let assign = |columns: Vec<ArrayRef>| -> Result<RecordBatch, E> { Ok(unnamed(self.assign(step, &columns, host)?)?) };
+        let assign = |columns: Vec<ArrayRef>| -> Result<RecordBatch, E> {
+            let mut columns = self.assign(step, &columns, host)?;
+            self.def.unify_key_nans(&mut columns[1..]);
+            Ok(unnamed(columns)?)
+        };
         let (allocated, collided) = (|| host.allocated_ids(), |ordinal: usize, id: i64| host.id_collision(ordinal, id));
         let mut target = CheckedTarget::new(target, &allocated, &collided);
         Upsert { on_conflict, assign: &assign, ctx: host.context() }.run(&mut target, &self.def, input, written)

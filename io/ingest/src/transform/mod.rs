@@ -124,7 +124,9 @@ impl Transform {
         let rows = if frame.records.is_empty() {
             RecordBatch::new_empty(self.def.schema())
         } else {
-            RecordBatch::try_new(self.def.schema(), self.row_columns(&frame).into_iter().map(compact).collect())?
+            let mut columns = Vec::from_iter(self.row_columns(&frame).into_iter().map(compact));
+            self.def.unify_key_nans(&mut columns);
+            RecordBatch::try_new(self.def.schema(), columns)?
         };
         frame.bad.sort_by_key(|bad| bad.record);
         Ok(Transformed { rows, records: frame.records, bad: frame.bad })
