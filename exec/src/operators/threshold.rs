@@ -14,9 +14,9 @@ use arrow::compute::kernels::cmp::{gt, gt_eq, lt, lt_eq};
 use arrow::datatypes::{DataType as Arrow, UInt32Type};
 use arrow::row::{RowConverter, SortField};
 use parking_lot::Mutex;
-use stoa_columnstore::{BLOCK_ROWS, Column, Encoding, FilterCounters, Predicate, PreparedFilter, Verdict};
+use stoa_columnstore::{BLOCK_ROWS, Column, Datum, Encoding, FilterCounters, Predicate, PreparedFilter, Verdict};
 use stoa_functions::by_length;
-use stoa_functions::floats::with_one_nan;
+use stoa_functions::floats::normalized;
 use stoa_functions::masks::{flags_of, passing, rows_of};
 use stoa_plan::DataType;
 
@@ -100,7 +100,7 @@ impl Threshold {
 
     /// Takes the first key of the last of `wanted` rows, an array of one element.
     pub fn lower(&self, last: &ArrayRef) -> Result<()> {
-        let last = by_length(with_one_nan(&canonical(last, self.ty)?));
+        let last = by_length(normalized(&canonical(last, self.ty)?));
         let key = self.order_keys(&last)?.row(0).as_ref().into();
         let mut bound = self.bound.lock();
         if bound.as_ref().is_none_or(|known| key < known.key)
@@ -123,7 +123,9 @@ impl Threshold {
             return Ok(Some(Bound { key, last, values: Some(Predicate::IsNotNull), nulls }));
         }
         let Some(value) = datum(&last, self.ty)? else { return Ok(None) };
-        let value = Some((value, true));
+        // Storage orders -0.0 before 0.0, and both are peers of the bound.
+        let is_lower_zero = self.options.descending && value == Datum::Float(0.0);
+        let value = Some((if is_lower_zero { Datum::Float(-0.0) } else { value }, true));
         let (low, high) = if self.options.descending { (value, None) } else { (None, value) };
         Ok(Some(Bound { key, last, values: Some(Predicate::Range { low, high }), nulls }))
     }
@@ -158,7 +160,7 @@ impl Threshold {
         };
         let (passes, nulls) = match self.compared_as_integers(keys, &bound.last, peers) {
             Some(passes) => (passes, keys.nulls().cloned()),
-            None => compare(&by_length(with_one_nan(&canonical(keys, self.ty)?)), &Scalar::new(bound.last.clone()))?.into_parts(),
+            None => compare(&by_length(normalized(&canonical(keys, self.ty)?)), &Scalar::new(bound.last.clone()))?.into_parts(),
         };
         Ok(Some(match nulls {
             Some(nulls) if bound.nulls => &passes | &!nulls.inner(),

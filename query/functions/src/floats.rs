@@ -1,7 +1,7 @@
 //! The SQL order of floats: all NaNs are equal, and greater than any other value.
 //!
 //! Arrow and `total_cmp` use the IEEE 754 total order, which places a NaN by its sign and payload. The two orders agree on the values
-//! that these functions return. Comparisons also treat both zeros as equal, whereas sorts put -0.0 first.
+//! that these functions return. Comparisons, sorts and groups also treat both zeros as equal.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ pub fn normal(value: f64) -> f64 {
     one_nan(value + 0.0)
 }
 
-/// An integer that sorts as the value does.
+/// As [`comparison_key`], but -0.0 precedes 0.0, as it does in storage.
 #[inline]
 #[must_use]
 pub fn sort_key(value: f64) -> i64 {

@@ -8,7 +8,7 @@ use arrow::array::{Array, ArrayRef, UInt32Array};
 use arrow::compute::{SortOptions, take};
 use arrow::datatypes::DataType as Arrow;
 use arrow::row::{RowConverter, SortField};
-use stoa_functions::floats::sort_key;
+use stoa_functions::floats::comparison_key;
 use stoa_plan::{AggregateFunction as F, DataType};
 
 use super::calls::CallPlan;
@@ -73,7 +73,7 @@ fn by_number(call: &CallPlan, keys: &[ArrayRef], ids: &[u32], groups: usize) -> 
         _ if key.null_count() > 0 => return None,
         Arrow::Int32 | Arrow::Date32 => least(data.buffer::<i32>(0).iter().copied(), how),
         Arrow::Int64 | Arrow::Decimal64(..) | Arrow::Timestamp(..) => least(data.buffer::<i64>(0).iter().copied(), how),
-        Arrow::Float64 => least(data.buffer::<f64>(0).iter().copied().map(sort_key), how),
+        Arrow::Float64 => least(data.buffer::<f64>(0).iter().copied().map(comparison_key), how),
         Arrow::Decimal128(..) => least(data.buffer::<i128>(0).iter().copied(), how),
         _ => return None,
     })

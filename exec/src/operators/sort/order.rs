@@ -7,7 +7,7 @@ use arrow::compute::SortOptions;
 use arrow::row::{Row, RowConverter, Rows};
 use rayon::iter::{IndexedParallelIterator, IntoParallelRefIterator, ParallelIterator};
 use rayon::slice::{ParallelSlice, ParallelSliceMut};
-use stoa_functions::floats::with_one_nan;
+use stoa_functions::floats::normalized;
 
 use super::packed::{Words, pack, per_piece};
 use super::radix;
@@ -38,7 +38,7 @@ impl OrderKeys {
     /// The keys of `rows` rows in the row format.
     pub fn new(converter: &RowConverter, columns: &[ArrayRef], rows: usize, cancel: &CancelToken) -> Result<OrderKeys> {
         let pieces = per_piece(rows, cancel, &|start, rows| {
-            let part = |column: &ArrayRef| stoa_functions::by_length(with_one_nan(&column.slice(start, rows)));
+            let part = |column: &ArrayRef| stoa_functions::by_length(normalized(&column.slice(start, rows)));
             Ok(converter.convert_columns(&columns.iter().map(part).collect::<Vec<_>>())?)
         })?;
         let (word, second) = Word::new(&pieces);

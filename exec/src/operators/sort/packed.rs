@@ -11,7 +11,7 @@ use arrow::buffer::BooleanBuffer;
 use arrow::compute::SortOptions;
 use arrow::datatypes::{ArrowNativeType, DataType as Arrow, IntervalMonthDayNano, IntervalUnit, UInt32Type};
 use rayon::iter::{IntoParallelIterator, ParallelIterator};
-use stoa_functions::floats::sort_key;
+use stoa_functions::floats::comparison_key;
 use stoa_functions::masks::{extremes, fill_nulls, flags_of};
 use stoa_kernels::elementwise;
 
@@ -180,9 +180,9 @@ pub(crate) fn ordinals(data: &ArrayData) -> Option<Cow<'_, [i64]>> {
         Arrow::UInt16 => elementwise::map(values::<u16>(data), i64::from),
         Arrow::UInt8 => widen_bytes(values(data)),
         Arrow::Boolean => widen_bytes(&flags_of(&BooleanBuffer::new(data.buffers()[0].clone(), data.offset(), data.len()))),
-        Arrow::Float64 => elementwise::map(values::<f64>(data), sort_key),
+        Arrow::Float64 => elementwise::map(values::<f64>(data), comparison_key),
         // Widening appends 29 zero bits to the mantissa.
-        Arrow::Float32 => elementwise::map(values::<f32>(data), |value| sort_key(value.into()) >> 29),
+        Arrow::Float32 => elementwise::map(values::<f32>(data), |value| comparison_key(value.into()) >> 29),
         Arrow::Decimal128(..) if values::<i128>(data).iter().all(|value| i64::try_from(*value).is_ok()) => {
             elementwise::map(values::<i128>(data), |value| value as i64)
         }

@@ -9,7 +9,7 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, UInt32Arr
 use arrow::buffer::NullBuffer;
 use arrow::compute::SortOptions;
 use arrow::datatypes::{Float64Type, Int64Type};
-use stoa_functions::floats::sort_key;
+use stoa_functions::floats::{comparison_key, sort_key};
 use stoa_plan::{AggregateFunction as F, ColumnId, DataType, Field, NodeId, Value, WindowFunction as W};
 
 use super::frames::Frames;
@@ -187,8 +187,10 @@ fn sort_input(call: &Call, chunk: &Batch, first: usize) -> Result<Batch> {
         let (at, ty) = call.key()?;
         let mut keys = stoa_functions::by_length(canonical(&chunk.columns[at], ty)?);
         if matches!(ty, DataType::Float32 | DataType::Float64) {
-            // As in memory, -0.0 comes first. The sort would treat both zeros as equal.
-            keys = boxed(as_type(keys, DataType::Float64)?.as_primitive::<Float64Type>().unary::<_, Int64Type>(sort_key));
+            // As in memory: the zeros are peers where a row is picked, and otherwise -0.0 comes first.
+            let picks = matches!(call.function, W::Aggregate(F::Mode | F::PercentileDisc));
+            let key = if picks { comparison_key } else { sort_key };
+            keys = boxed(as_type(keys, DataType::Float64)?.as_primitive::<Float64Type>().unary::<_, Int64Type>(key));
         }
         (keys, aggregates::taken_rows(call, chunk)?)
     };

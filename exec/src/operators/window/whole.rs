@@ -62,7 +62,7 @@ pub(super) fn column(
         })?;
         return as_type(boxed(results.into_iter().collect::<Float64Array>()), call.ty);
     }
-    let keys = stoa_functions::by_length(stoa_functions::floats::with_one_nan(&sorted.rows.columns[call.key()?.0]));
+    let keys = stoa_functions::by_length(stoa_functions::floats::normalized(&sorted.rows.columns[call.key()?.0]));
     let compare = make_comparator(&keys, &keys, SortOptions::default())?;
     let places = each(sorted, frames, valid, |rows| {
         rows.sort_by(|a, b| compare(*a as usize, *b as usize));

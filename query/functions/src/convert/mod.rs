@@ -243,7 +243,7 @@ impl Conversion<'_> {
 
     /// Assembles maps from converted keys and values. A cast can make keys NULL or equal.
     fn maps(self, mut keys: Flattened, mut values: ArrayRef, to: MapType) -> Converted {
-        let compared = crate::floats::with_one_nan(&keys.elements);
+        let compared = crate::keys::comparable(&keys.elements)?;
         let compare = make_comparator(&compared, &compared, SortOptions::default())?;
         let null_keys = keys.elements.logical_nulls();
         let (mut valid, mut sorted) = (vec![true; keys.rows()], vec![]);
