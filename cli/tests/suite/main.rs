@@ -19,6 +19,7 @@ mod cluster;
 mod cluster_locks;
 mod cluster_processes;
 mod command_line;
+mod comparisons;
 mod compatibility;
 mod compound_filters;
 mod coordinators;

@@ -14,7 +14,7 @@ impl Shape {
 
     /// An expression over the keys of a state. The error is a column that the keys do not determine.
     pub(super) fn derive(&self, expr: &Expr) -> Result<Expr, Expr> {
-        if let Some(key) = self.stored_key(expr).filter(|key| equal_means_identical(key.data_type())) {
+        if let Some(key) = self.stored_key(expr).filter(|key| !crate::keys::has_variants(key.data_type())) {
             return Ok(key);
         }
         if let Some(derived) = through_local_time(expr).and_then(|local| self.derive(&local).ok()) {
@@ -83,10 +83,4 @@ impl Shape {
             (fits && accepts(grid)).then(|| self.key_column(at).cast(ty))
         })
     }
-}
-
-/// Grouping merges `0.0` with `-0.0`, and `1 day` with `24 hours`, which functions can tell apart.
-fn equal_means_identical(ty: DataType) -> bool {
-    crate::keys::is_invertible(ty)
-        && !ty.contains(&|part| matches!(part, DataType::Float32 | DataType::Float64 | DataType::Vector(_)))
 }

@@ -8,6 +8,7 @@ use super::predicates::{
 };
 use super::{outer_join_simplification, region};
 use crate::barrier::may_fail_by_row;
+use crate::keys::{represents, tells_variants_apart};
 use crate::{Aggregate, BinaryOp, ColumnId, DataType, Expr, Field, Generate, JoinKind, Node, Plan, Window};
 
 /// Rewrites plans of one query.
@@ -164,7 +165,11 @@ impl Rewriter<'_> {
     /// Predicates over the PARTITION BY columns go below: whole partitions pass or do not.
     fn window(&self, mut window: Box<Window>, predicates: Vec<Expr>) -> (Box<Window>, Vec<Expr>) {
         let by: Vec<ColumnId> = window.partition_by.iter().filter_map(Expr::as_column).collect();
-        let whole = |p: &Expr| p.columns().iter().all(|id| by.contains(id)) && !p.columns().is_empty() && !is_volatile(p);
+        let whole = |p: &Expr| {
+            p.columns().iter().all(|id| by.contains(id) && !tells_variants_apart(p, *id))
+                && !p.columns().is_empty()
+                && !is_volatile(p)
+        };
         let (below, above) = predicates.into_iter().partition(whole);
         window.input = self.rewrite(window.input.take(), below, &[]);
         (window, above)
@@ -172,8 +177,13 @@ impl Rewriter<'_> {
 
     fn aggregate(&self, mut aggregate: Aggregate, predicates: Vec<Expr>) -> (Aggregate, Vec<Expr>) {
         let simple = aggregate.grouping_sets.is_empty();
-        let map: HashMap<ColumnId, Expr> = aggregate.keys.iter().map(|(field, e)| (field.id, e.clone())).collect();
-        let (below, above) = push_through(predicates, &map, &|p| simple && p.columns().iter().all(|id| map.contains_key(id)));
+        let mut map: HashMap<ColumnId, Expr> = HashMap::new();
+        for (field, key) in &aggregate.keys {
+            let representatives = aggregate.calls.iter().filter(|(_, call)| represents(call, key)).map(|(field, _)| field);
+            map.extend(representatives.chain([field]).map(|field| (field.id, key.clone())));
+        }
+        let keeps_groups = |p: &Expr| p.columns().iter().all(|id| map.contains_key(id) && !tells_variants_apart(p, *id));
+        let (below, above) = push_through(predicates, &map, &|p| simple && keeps_groups(p));
         let input = aggregate.input.take();
         let groups = if simple { columns(aggregate.keys.iter().map(|(_, e)| e)) } else { vec![] };
         aggregate.input = self.rewrite(input, below, &groups);

@@ -7,23 +7,34 @@ use crate::functions::{Function, HashFunction};
 use crate::optimizer::predicates::substitute;
 use crate::{DataType, Expr, Field, Join, Node, Plan, keys};
 
-/// Whether equal values can give different results: 30 days equal a month, but give another date when added to one.
-pub(super) fn has_variants(ty: DataType) -> bool {
-    !ty.is_json() && !keys::is_invertible(ty)
+/// Whether a subquery may give different results for equal values of an outer column.
+pub(super) fn needs_exact_value(subquery: &Plan, field: &Field) -> bool {
+    let mut found = !keys::is_invertible(field.ty);
+    if keys::has_variants(field.ty) {
+        subquery
+            .walk(&mut |node| found = found || node.expressions().iter().any(|expr| keys::tells_variants_apart(expr, field.id)));
+    }
+    found
 }
 
 impl Unnester<'_> {
-    /// Correlates a join on an exact form of each column that [`has_variants`].
-    pub(super) fn distinguish_variants(&mut self, join: &mut Join, outer: &mut [Field]) {
-        let (mut texts, mut restored) = (vec![], HashMap::new());
-        for field in outer.iter_mut().filter(|field| has_variants(field.ty)) {
+    /// Correlates a join on an exact form of each column that [`needs_exact_value`].
+    pub(super) fn distinguish_variants(&mut self, join: &mut Join, outer: &mut Vec<Field>) {
+        let (mut texts, mut further, mut restored) = (vec![], vec![], HashMap::new());
+        for field in outer.iter_mut().filter(|field| needs_exact_value(&join.right, field)) {
             let (value, ty) = (column(field), field.ty);
-            let exact = if ty.is_nested() { keys::to_bytes(value) } else { value.cast(DataType::Utf8) };
+            let exact = if ty.is_nested() || ty.is_numeric() { keys::to_bytes(value) } else { value.cast(DataType::Utf8) };
             let text = self.field(&field.name, exact.data_type(), field.nullable);
             texts.push((text.clone(), exact));
+            if keys::is_invertible(ty) {
+                // Floats and vectors stay beside their bytes, so that they are not decoded for every inner row.
+                further.push(text);
+                continue;
+            }
             restored.insert(field.id, if ty.is_nested() { keys::from_bytes(column(&text), ty) } else { column(&text).cast(ty) });
             *field = text;
         }
+        outer.append(&mut further);
         if !texts.is_empty() {
             extend(&mut join.left, texts);
             join.right.walk_mut(&mut |node| node.expressions_mut().into_iter().for_each(|expr| substitute(expr, &restored)));

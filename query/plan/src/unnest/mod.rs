@@ -175,7 +175,7 @@ impl Unnester<'_> {
         if let Some(condition) = conjunction(pulled) {
             join.right = Plan::new(Node::Filter { input: Box::new(join.right.take()), predicate: condition });
         }
-        let has_variants = outer.iter().any(|field| identity::has_variants(field.ty));
+        let has_variants = outer.iter().any(|field| identity::needs_exact_value(&join.right, field));
         if !free_columns(&join.left).is_empty() && (is_volatile || has_variants || domain::is_shared(&join, &ids)) {
             // It can only be shared once it has no columns of the joins around it.
             return Ok(Plan::new(Node::Join(Box::new(join))));

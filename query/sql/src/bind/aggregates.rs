@@ -4,11 +4,10 @@ use sqlparser::ast::{
     DuplicateTreatment, Expr as Ast, Function as Call, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments,
     NullTreatment, OrderByExpr,
 };
-use stoa_plan::functions::{Function, JsonFunction};
 use stoa_plan::{AggregateCall, AggregateFunction as F, BinaryOp, DataType, Expr, Literal, SortKey, UnaryOp, Value};
 
 use super::expression::as_condition;
-use super::keys::has_key;
+use super::keys::{has_key, row_key};
 use super::literals::cast;
 use super::operators::balanced;
 use super::scope::Clause;
@@ -130,8 +129,7 @@ impl Expressions<'_, '_> {
                     // A row counts also where one of its values is NULL.
                     FunctionArg::Unnamed(FunctionArgExpr::Expr(Ast::Tuple(row))) if name == "count" && parts.distinct => {
                         let values = row.iter().map(|value| self.expr(value)).collect::<Result<Vec<_>, _>>()?;
-                        let row = self.functions().call(Function::Json(JsonFunction::Array), values)?;
-                        parts.args.push(cast(row, DataType::Utf8)?);
+                        parts.args.push(row_key(values));
                     }
                     FunctionArg::Unnamed(FunctionArgExpr::Expr(arg)) => parts.args.push(self.expr(arg)?),
                     FunctionArg::Unnamed(FunctionArgExpr::Wildcard) if name == "count" && !parts.distinct => {}

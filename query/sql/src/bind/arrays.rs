@@ -134,10 +134,9 @@ impl Functions<'_, '_> {
         if self.settings.native_types && matches!(array.data_type(), DataType::Map(_)) {
             return self.call(Scalar::Nested(NestedFunction::MapContains), vec![array, value]);
         }
-        let Some(element) = array.data_type().element() else {
+        if array.data_type().element().is_none() {
             return self.call(Scalar::Operator(OperatorFunction::HasElement), vec![array, json::as_json(value)?, integer(1)]);
-        };
-        let value = if element == DataType::Utf8 { self.conversions().text(value)? } else { value };
+        }
         self.call(Scalar::Nested(NestedFunction::EqualsAny), vec![array, value])
     }
 

@@ -159,6 +159,9 @@ impl Functions<'_, '_> {
         if let Some(value) = self.record_call(function, &mut args)? {
             return Ok(value);
         }
+        if let Some(value) = super::comparison::choice(self, function, &args)? {
+            return Ok(value);
+        }
         match function {
             Function::COALESCE => args = self.conversions().times_chosen(args)?,
             Function::Condition(_) => args = self.conversions().times_compared(args)?,
@@ -172,7 +175,9 @@ impl Functions<'_, '_> {
             return Ok(value);
         }
         self.conversions().coerce_arguments(function, &mut args);
-        if args.iter().any(|arg| matches!(arg.data_type(), DataType::Collated(_))) {
+        if args.iter().any(|arg| matches!(arg.data_type(), DataType::Collated(_)))
+            && !super::comparison::is_search(function, &args)
+        {
             return self.collated_call(function, &args);
         }
         self.bytewise_call(function, args)
@@ -194,11 +199,8 @@ impl Functions<'_, '_> {
             return Ok(value);
         }
         match function {
-            Function::Condition(choice) => {
+            Function::Condition(_) => {
                 args = self.conversions().truths_beside(args, false)?;
-                if choice == ConditionFunction::NullIf && are_compared_by_key(&args) {
-                    return self.null_if(&args[0], &args[1]);
-                }
                 args = chosen_arguments(function, args)?;
             }
             Function::Json(JsonFunction::ToJson) if args.len() == 1 && super::nested_operators::is_container(&args[0]) => {
@@ -355,13 +357,6 @@ fn whole(arg: Expr) -> Expr {
 
 fn constant(expr: &Expr) -> Option<Value> {
     if let Expr::Literal(literal) = expr { Some(literal.value.clone()) } else { None }
-}
-
-/// Whether these are an integer and a text that is not constant, which [`common_type::comparable`] replaces with binary keys.
-fn are_compared_by_key(args: &[Expr]) -> bool {
-    args.len() == 2
-        && args.iter().any(|arg| arg.data_type().is_integer())
-        && args.iter().any(|arg| is_text(arg.data_type()) && constant_text(arg).is_none())
 }
 
 /// Arguments of which one is the result. A text that is no number makes texts of all.

@@ -112,7 +112,6 @@ impl Functions<'_, '_> {
         let (required, derived) = (common(args.iter().map(Expr::data_type)), derived(args));
         let mut plain: Vec<Expr> = args.iter().cloned().map(plain_text).collect();
         match (function, args) {
-            (Function::Condition(C::NullIf), [value, other]) if are_strings => return self.null_if(value, other),
             (Function::Condition(extreme @ (C::Greatest | C::Least)), _) if are_strings => {
                 // The type of a list keeps the collation of its elements in the plan.
                 let ty = required?.map_or(DataType::Utf8, |collation| DataType::Collated(collation.implicit()));

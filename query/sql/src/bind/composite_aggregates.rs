@@ -1,15 +1,18 @@
 //! Aggregates that are computed from other aggregates, over groups and over windows alike.
 
 use stoa_plan::functions::{Function, NestedFunction, TextFunction};
+use stoa_plan::keys::from_bytes;
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{AggregateFunction as F, BinaryOp, DataType, Expr, Literal, SortKey, UnaryOp, Value};
 
 use super::aggregates::{Parts, typed};
 use super::cases::chosen;
 use super::json::text;
+use super::keys::{exact_bytes, has_key};
 use super::literals::cast;
 use super::operators::balanced;
 use super::windows::Over;
+use super::zones::retyped;
 use super::{Aggregates, collations, integer, intervals, numbers};
 use crate::SqlError;
 
@@ -89,24 +92,33 @@ impl Aggregates<'_, '_> {
     /// DISTINCT in an aggregate that returns its values, if these have a comparison key: the first value of each key remains.
     fn distinct_by_key(&mut self, name: &str, function: F, parts: &Parts, over: Option<&Over>) -> Result<Option<Expr>, SqlError> {
         let Some((value, rest)) = parts.args.split_first().filter(|_| parts.distinct) else { return Ok(None) };
-        let separator = match (function, value.data_type(), rest) {
-            (F::ArrayAgg, ty, []) if ty.is_nested() || matches!(ty, DataType::Collated(_) | DataType::Interval) => None,
-            (F::StringAgg, DataType::Collated(_), []) => Some(text(if name == "listagg" { "" } else { "," })),
-            (F::StringAgg, DataType::Collated(_), [separator @ Expr::Literal(_)]) => Some(separator.clone()),
+        let ty = value.data_type();
+        let separator = match (function, rest) {
+            (F::ArrayAgg, []) if ty.is_nested() => None,
+            _ if !value.has_variants() => return Ok(None),
+            (F::ArrayAgg, []) => None,
+            (F::StringAgg, []) => Some(text(if name == "listagg" { "" } else { "," })),
+            (F::StringAgg, [separator @ Expr::Literal(_)]) => Some(separator.clone()),
             _ => return Ok(None),
         };
-        let mut parts = Parts { args: vec![value.clone()], ..parts.clone() };
-        // Identical values are removed early, except intervals, which would be normalized.
-        parts.distinct = value.data_type() != DataType::Interval;
+        // Identical values are removed early. The executor would replace floats and intervals with their keys, so they pass as bytes.
+        let collected = if has_key(ty) { value.clone() } else { exact_bytes(value.clone()) };
+        let mut parts = Parts { args: vec![collected], ..parts.clone() };
         if separator.is_some() {
             let present = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(value.clone()) };
             parts.filter = balanced(BinaryOp::And, parts.filter.into_iter().chain([present]).collect());
         }
-        let all = self.primitive(name, F::ArrayAgg, parts, over)?;
+        let mut all = self.primitive(name, F::ArrayAgg, parts, over)?;
+        if !has_key(ty) {
+            all = self.functions().transform_list(all, |_, bytes| Ok(from_bytes(bytes, ty)))?;
+        }
         let distinct = self.functions().call(Function::Nested(NestedFunction::ListDistinct), vec![all, super::boolean(true)])?;
         match separator {
             Some(separator) => {
-                self.functions().call(Function::Nested(NestedFunction::ListToString), vec![distinct, separator]).map(Some)
+                let texts = self
+                    .functions()
+                    .transform_list(distinct, |binder, element| binder.conversions().text(retyped(element, ty)))?;
+                self.functions().call(Function::Nested(NestedFunction::ListToString), vec![texts, separator]).map(Some)
             }
             None => Ok(Some(distinct)),
         }
@@ -135,7 +147,7 @@ impl Aggregates<'_, '_> {
         let seconds = self.primitive(name, function, parts, over)?;
         let start = Expr::Literal(Literal { ty: DataType::Timestamp, value: Value::Int(0) });
         let span = intervals::spans("1 second", &seconds)?;
-        if is_span { Ok(span) } else { Ok(super::zones::retyped(numbers::arithmetic(BinaryOp::Add, start, span)?, ty)) }
+        if is_span { Ok(span) } else { Ok(retyped(numbers::arithmetic(BinaryOp::Add, start, span)?, ty)) }
     }
 
     /// The sum or the average of INTERVALs: that of their months, days and seconds.

@@ -4,9 +4,7 @@ use sqlparser::ast::{Expr as Ast, Function as Call, GroupByExpr, GroupByWithModi
 use sqlparser::tokenizer::Location;
 use stoa_error::Cause;
 use stoa_plan::optimizer::is_volatile;
-use stoa_plan::{
-    Aggregate, AggregateCall, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase, Plan, UnaryOp, Value,
-};
+use stoa_plan::{Aggregate, AggregateCall, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase, Plan, Value};
 
 use super::aggregates::one_of;
 use super::literals::cast_later;
@@ -256,13 +254,7 @@ impl Expressions<'_, '_> {
 }
 
 impl Plans<'_, '_> {
-    fn grouped_by(
-        &mut self,
-        input: Plan,
-        exprs: Vec<Expr>,
-        sets: Vec<Vec<u32>>,
-        mut calls: Vec<(Field, AggregateCall)>,
-    ) -> Groups {
+    fn grouped_by(&mut self, input: Plan, exprs: Vec<Expr>, sets: Vec<Vec<u32>>, calls: Vec<(Field, AggregateCall)>) -> Groups {
         let rolled = !sets.is_empty();
         let mut keys = vec![];
         let mut shown = vec![];
@@ -273,16 +265,7 @@ impl Plans<'_, '_> {
             let nullable = rolled || self.columns.is_nullable(&key);
             let field = self.columns.field(name, key.data_type(), nullable);
             self.columns.note_value(&field, &key, self.settings.dialect);
-            // The key of equal INTERVALs is their length; what is shown is one of them.
-            if key.data_type() == DataType::Interval {
-                let one = self.columns.field(name, DataType::Interval, nullable);
-                calls.push((one.clone(), one_of(&key)));
-                let is_grouped = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(column(&field)) };
-                let in_set = Expr::Case { branches: vec![(is_grouped, column(&one))], otherwise: None, ty: one.ty };
-                shown.push((key.clone(), if rolled { in_set } else { column(&one) }));
-            } else {
-                shown.push((key.clone(), column(&field)));
-            }
+            shown.push((key.clone(), column(&field)));
             keys.push((field, key));
         }
         let grouping_id = rolled.then(|| self.columns.field("grouping id", DataType::UInt32, false));

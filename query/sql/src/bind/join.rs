@@ -8,7 +8,7 @@ use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Node,
 use super::from::Source;
 use super::operators::balanced;
 use super::scope::{Clause, Scope, Visible, Waiting, matches};
-use super::{Plans, Queries, asof, common_type};
+use super::{Conversions, Plans, Queries, asof, common_type};
 use crate::SqlError;
 use crate::error::did_you_mean;
 use crate::token::folded;
@@ -95,7 +95,7 @@ impl Queries<'_, '_> {
                 (Some(condition), vec![], waiting)
             }
             _ => {
-                let (condition, common) = equated(&names, &left.columns, &right.columns, &how.kind)?;
+                let (condition, common) = equated(&self.conversions(), &names, &left.columns, &right.columns, how)?;
                 (condition, common, vec![])
             }
         };
@@ -136,8 +136,6 @@ impl Queries<'_, '_> {
                 return Err(SqlError::unsupported("a subquery in the condition of an ASOF JOIN"));
             }
             conjuncts(further, &mut parts);
-        } else if let (Some(Expr::Binary { op, .. }), false) = (parts.last_mut(), names.is_empty()) {
-            *op = BinaryOp::GtEq;
         }
         let columns = visible_after(&how.kind, left.columns, right.columns, names, common);
         let (left, right) = (left.plan, right.plan);
@@ -301,16 +299,19 @@ fn common<'v>(name: &Ident, side: &'v [Visible]) -> Result<&'v Visible, SqlError
 
 /// The condition that the common columns are equal, and what they are afterwards.
 fn equated(
+    rules: &Conversions<'_>,
     names: &[Ident],
     left: &[Visible],
     right: &[Visible],
-    kind: &JoinKind,
+    how: &Joined<'_>,
 ) -> Result<(Option<Expr>, Vec<Visible>), SqlError> {
     let (mut condition, mut columns) = (vec![], vec![]);
-    for name in names {
+    for (at, name) in names.iter().enumerate() {
         let (ours, theirs) = (common(name, left)?, common(name, right)?);
-        condition.push(common_type::comparison(BinaryOp::Eq, ours.value.clone(), theirs.value.clone())?);
-        let value = match kind {
+        // The last column of an ASOF JOIN is its order, unless a MATCH_CONDITION gives that.
+        let op = if how.nearest == Some(None) && at + 1 == names.len() { BinaryOp::GtEq } else { BinaryOp::Eq };
+        condition.push(rules.compared(op, ours.value.clone(), theirs.value.clone())?);
+        let value = match how.kind {
             JoinKind::Right | JoinKind::RightSemi | JoinKind::RightAnti => theirs.value.clone(),
             JoinKind::Full => either(ours.value.clone(), theirs.value.clone())?,
             _ => ours.value.clone(),

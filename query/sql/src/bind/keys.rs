@@ -3,7 +3,7 @@
 //!
 //! Where the value itself is part of the result, it is decoded from the key or, if equal values can differ, taken from one of the rows.
 
-use stoa_plan::functions::{Function, JsonFunction, NestedFunction};
+use stoa_plan::functions::{Function, JsonFunction, NestedFunction, OperatorFunction};
 use stoa_plan::keys::{from_bytes, is_invertible, sort_key};
 use stoa_plan::{
     Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Node, Plan, Query, Recursive,
@@ -49,6 +49,25 @@ pub(super) fn comparison_key(value: Expr, purpose: Purpose) -> Expr {
     }
 }
 
+/// The equality key of any type as bytes, which are never empty.
+pub(super) fn key_bytes(value: Expr) -> Expr {
+    match value.data_type() {
+        DataType::Null => super::null(DataType::Binary),
+        _ => folded(sort_key(comparison_key(value, Purpose::Equality))),
+    }
+}
+
+/// One equality key for a row of values. NULLs in it are equal.
+pub(super) fn row_key(values: Vec<Expr>) -> Expr {
+    let (args, ty) = (values.into_iter().map(key_bytes).collect(), DataType::list(DataType::Binary));
+    sort_key(Expr::Function { function: Function::Nested(NestedFunction::ListValue), args, ty })
+}
+
+/// Bytes that are equal only for identical values. [`from_bytes`] restores the value.
+pub(super) fn exact_bytes(value: Expr) -> Expr {
+    Expr::Function { function: Function::Operator(OperatorFunction::ToBytes), args: vec![value], ty: DataType::Binary }
+}
+
 fn json_key(value: Expr, purpose: Purpose) -> Expr {
     // A string that was just quoted is in normal form already.
     if let (Purpose::Equality, Expr::Function { function: Function::Json(JsonFunction::Part), args, .. }) = (purpose, &value)
@@ -71,10 +90,11 @@ fn replace(value: &mut Expr, purpose: Purpose) {
 
 /// Replaces all compared values of a query with their keys. Plans from the binder have them already.
 pub fn lower_keys(query: &mut Query) {
-    let mut next = query.next_column();
+    let first_new = query.next_column();
+    let mut next = first_new;
     for plan in query.plans_mut() {
         plan.walk_mut(&mut |node| {
-            lower_node(node, &mut next);
+            lower_node(node, first_new, &mut next);
             node.expressions_mut().into_iter().for_each(|expr| expr.walk_mut(&mut lower_comparison));
         });
     }
@@ -92,18 +112,18 @@ fn lower_comparison(expr: &mut Expr) {
     }
 }
 
-fn lower_node(plan: &mut Plan, next: &mut ColumnId) {
+/// Group keys with an id from `first_new` on have been lowered.
+fn lower_node(plan: &mut Plan, first_new: ColumnId, next: &mut ColumnId) {
     match &mut plan.node {
-        Node::Aggregate(aggregate) if aggregate.keys.iter().any(|(_, key)| needs_restoring(key.data_type())) => {
+        Node::Aggregate(aggregate) if aggregate.keys.iter().any(|(field, key)| field.id < first_new && needs_restoring(key)) => {
             // The walk reaches the aggregation again, below the projection.
             let exprs = Grouping { aggregate, next }.lower();
             *plan = Plan::new(Node::Project { input: Box::new(plan.take()), exprs });
         }
         Node::Aggregate(aggregate) => {
-            aggregate.keys.iter_mut().for_each(|(_, key)| replace(key, Purpose::Equality));
             aggregate.calls.iter_mut().for_each(|(_, call)| lower_call(call));
         }
-        Node::Recursive(recursive) if recursive.distinct && recursive.fields.iter().any(is_collated) => {
+        Node::Recursive(recursive) if recursive.distinct && recursive.fields.iter().any(is_keyed_text) => {
             let exprs = lower_recursion(recursive, next);
             *plan = Plan::new(Node::Project { input: Box::new(plan.take()), exprs });
         }
@@ -120,9 +140,9 @@ fn lower_node(plan: &mut Plan, next: &mut ColumnId) {
     }
 }
 
-/// The equality key of JSON is itself JSON, and stands for the value in results.
-fn needs_restoring(ty: DataType) -> bool {
-    has_key(ty) && !ty.is_json()
+/// Whether a group key differs from the value. The executor itself makes the keys of floats and intervals.
+fn needs_restoring(value: &Expr) -> bool {
+    has_key(value.data_type()) || value.has_variants()
 }
 
 fn lower_order(keys: &mut Vec<SortKey>) {
@@ -147,8 +167,7 @@ fn lower_order(keys: &mut Vec<SortKey>) {
 fn split_struct(value: &Expr) -> Option<(Option<Expr>, Vec<Expr>)> {
     const MAX_FIELDS: usize = 8;
     let DataType::Struct(ty) = value.data_type() else { return None };
-    // Sorts tell -0.0 from 0.0 in a scalar, and groups normalize intervals and JSON.
-    let is_plain = |ty: DataType| is_invertible(ty) && !matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Null);
+    let is_plain = |ty: DataType| is_invertible(ty) && ty != DataType::Null;
     if ty.fields().len() > MAX_FIELDS || !ty.fields().iter().all(|(_, ty)| is_plain(*ty)) {
         return None;
     }
@@ -171,11 +190,10 @@ fn lower_call(call: &mut AggregateCall) {
     match (call.function, &call.args[..]) {
         (F::Min | F::Max, [arg]) if has_key(arg.data_type()) => *call = normalized(call.clone()),
         // The executor counts the rows of each order key.
-        (F::Mode, [arg]) if needs_restoring(arg.data_type()) => {
+        (F::Mode, [arg]) if has_key(arg.data_type()) => {
             call.order_by =
                 vec![SortKey { expr: comparison_key(arg.clone(), Purpose::Order), descending: false, nulls_first: false }];
         }
-        (F::Mode, _) => call.args.iter_mut().for_each(|arg| replace(arg, Purpose::Equality)),
         _ => lower_counted(call.function, call.distinct, &mut call.args),
     }
     lower_order(&mut call.order_by);
@@ -206,7 +224,7 @@ impl Grouping<'_> {
     fn lower(mut self) -> Vec<(Field, Expr)> {
         let mut outputs: Vec<_> = self.aggregate.fields().into_iter().map(|field| (field.clone(), column(&field))).collect();
         for ((field, value), (_, output)) in std::mem::take(&mut self.aggregate.keys).into_iter().zip(&mut outputs) {
-            if needs_restoring(value.data_type()) {
+            if needs_restoring(&value) {
                 *output = self.group_by(&field.name, value);
             } else {
                 self.aggregate.keys.push((field, value));
@@ -227,14 +245,14 @@ impl Grouping<'_> {
         let field = new_field(self.next, name, key.data_type());
         let grouped = column(&field);
         self.aggregate.keys.push((field, key));
-        if is_invertible(ty) {
+        if !value.has_variants() {
             return if ty.is_nested() { from_bytes(grouped, ty) } else { grouped };
         }
-        // The smallest spelling of a text is the same in every run.
-        let call = if ty.is_nested() {
-            one_of(&value)
-        } else {
-            AggregateCall { function: F::Min, ..one_of(&value.cast(DataType::Utf8)) }
+        // The smallest spelling of a text is the same in every run, and so is the greater of two zeros.
+        let call = match ty.stored() {
+            DataType::Utf8 => AggregateCall { function: F::Min, ..one_of(&value.cast(DataType::Utf8)) },
+            DataType::Float32 | DataType::Float64 => AggregateCall { function: F::Max, ..one_of(&value) },
+            _ => one_of(&value),
         };
         let field = new_field(self.next, name, call.ty);
         let representative = column(&field);
@@ -243,17 +261,17 @@ impl Grouping<'_> {
     }
 }
 
-fn is_collated(field: &Field) -> bool {
-    matches!(field.ty, DataType::Collated(_))
+fn is_keyed_text(field: &Field) -> bool {
+    has_key(field.ty) && !field.ty.is_nested()
 }
 
-/// A recursive UNION compares whole rows, and has no key expressions. Collated text therefore passes through it in a list of one
-/// element, whose type keeps the collation. Returns the projection that unwraps the result.
+/// A recursive UNION compares whole rows, and has no key expressions. Collated text and JSON therefore pass through it in a
+/// list of one element, which keeps their type. Returns the projection that unwraps the result.
 fn lower_recursion(recursive: &mut Recursive, next: &mut ColumnId) -> Vec<(Field, Expr)> {
     let Recursive { seed, step, number, fields, .. } = recursive;
     for (plan, ids) in [seed, &mut *step] {
         let mut lists = vec![];
-        for (id, field) in ids.iter_mut().zip(&*fields).filter(|(_, field)| is_collated(field)) {
+        for (id, field) in ids.iter_mut().zip(&*fields).filter(|(_, field)| is_keyed_text(field)) {
             let (ty, args) = (DataType::list(field.ty), vec![Expr::Column(*id, field.ty)]);
             let list = new_field(next, &field.name, ty);
             *id = list.id;
@@ -266,7 +284,7 @@ fn lower_recursion(recursive: &mut Recursive, next: &mut ColumnId) -> Vec<(Field
     step.0.walk_mut(&mut |node| {
         if let Node::SubplanScan(scan) = &mut node.node
             && scan.subplan == *number
-            && scan.columns.iter().any(|(_, field)| is_collated(field))
+            && scan.columns.iter().any(|(_, field)| is_keyed_text(field))
         {
             scan.columns.iter_mut().for_each(|(id, _)| *id = renamed(*id));
             let exprs = scan.columns.iter_mut().map(|(_, field)| unwrapped(field, next)).collect();
@@ -276,10 +294,10 @@ fn lower_recursion(recursive: &mut Recursive, next: &mut ColumnId) -> Vec<(Field
     outputs
 }
 
-/// Replaces a collated column with a list column. Returns the original column and its value.
+/// Replaces such a column with a list column. Returns the original column and its value.
 fn unwrapped(field: &mut Field, next: &mut ColumnId) -> (Field, Expr) {
     let (original, ty) = (field.clone(), field.ty);
-    if !is_collated(field) {
+    if !is_keyed_text(field) {
         return (original, column(field));
     }
     *field = new_field(next, &field.name, DataType::list(ty));

@@ -27,6 +27,7 @@ mod coercibility;
 mod collations;
 mod columns;
 mod common_type;
+mod comparison;
 mod composite_aggregates;
 mod conditional_subqueries;
 mod constructors;

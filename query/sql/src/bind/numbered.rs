@@ -2,7 +2,7 @@
 
 use stoa_functions::internal::labels::of_bytes;
 pub(super) use stoa_functions::internal::labels::{as_number, converts, has_number, is_bit};
-use stoa_plan::functions::{ConditionFunction, Function, MySqlFunction, OperatorFunction as O, Takes, TextFunction};
+use stoa_plan::functions::{Function, MySqlFunction, OperatorFunction as O, Takes, TextFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::literals::{cast_later, folded, is_text, plain_text, string};
@@ -70,14 +70,6 @@ pub(super) fn compared(values: Vec<Expr>) -> Vec<Expr> {
 
 /// Converts the arguments of a call to the numbers, bytes or strings that the function takes.
 pub(super) fn pass(function: Function, args: &mut [Expr], is_mysql: bool) {
-    if let (Function::Condition(ConditionFunction::NullIf), [value, other]) = (function, &*args)
-        && is_mysql
-        && value.data_type().has_numbered_labels()
-        && other.data_type().is_numeric()
-    {
-        // The position is compared, but the label is returned.
-        return;
-    }
     let reads_bytes =
         is_mysql && matches!(function, Function::Text(_) | Function::MySql(MySqlFunction::Ord | MySqlFunction::Ascii));
     let parameters = function.signature().parameters;

@@ -3,8 +3,8 @@
 use sqlparser::ast::{BinaryOperator, Expr as Ast, ValueWithSpan};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
 
+use super::comparison::membership;
 use super::expression::{comparison_operator, constant_text};
-use super::keys::{Purpose, comparison_key};
 use super::lifting::is_constant;
 use super::literals::{cast, folded, is_text};
 use super::nested_operators::is_container;
@@ -90,28 +90,9 @@ impl Expressions<'_, '_> {
             let any = balanced(BinaryOp::Or, parts).ok_or_else(|| SqlError::new("an empty list"))?;
             return Ok(if negated { not(any) } else { any });
         }
-        let mut all = vec![self.expr(value)?];
-        for item in list {
-            all.push(self.expr(item)?);
-        }
-        // JSON is compared with documents by value, and with other strings by its text.
-        // In MySQL, a string is compared with numbers as a number, and with other strings as a string.
-        let ty = all[0].data_type();
-        let by_value = |item: &Expr| {
-            ty.is_json() && json::is_document(item)
-                || self.settings.dialect.is_mysql() && is_text(ty) && item.data_type().is_numeric()
-        };
-        if all[1..].iter().any(by_value) && !all[1..].iter().all(by_value) {
-            let (values, others): (Vec<Expr>, Vec<Expr>) = all.split_off(1).into_iter().partition(by_value);
-            let copy = vec![self.functions().copied(&all[0])?];
-            let (left, right) = (
-                self.conversions().is_among([copy, values].concat(), false)?,
-                self.conversions().is_among([all, others].concat(), false)?,
-            );
-            let any = folded(Expr::Binary { op: BinaryOp::Or, left: Box::new(left), right: Box::new(right), ty: DataType::Bool });
-            return Ok(if negated { not(any) } else { any });
-        }
-        let test = self.conversions().is_among(all, negated)?;
+        let value = self.expr(value)?;
+        let items = list.iter().map(|item| self.expr(item)).collect::<Result<_, _>>()?;
+        let test = membership(&mut self.functions(), value, items, negated)?;
         Ok(self.lifter().lifted_list(test, list))
     }
 
@@ -233,36 +214,6 @@ impl Conversions<'_> {
     fn regex_match(&self, op: BinaryOp, operands: [Expr; 2]) -> Result<Expr, SqlError> {
         let [value, pattern] = self.coerced(operands);
         regular(op, value, pattern)
-    }
-
-    /// The same of bound values.
-    pub(super) fn compared(&self, op: BinaryOp, left: Expr, right: Expr) -> Result<Expr, SqlError> {
-        let order = matches!(op, BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq);
-        let mut both =
-            self.numerals_beside(self.truths_beside(self.coerced(self.times_compared(vec![left, right])?), order)?)?.into_iter();
-        let (Some(left), Some(right)) = (both.next(), both.next()) else {
-            return Err(SqlError::new("a comparison requires two operands"));
-        };
-        common_type::comparison(op, left, right)
-    }
-
-    /// Whether the first value equals one of the others.
-    fn is_among(&self, all: Vec<Expr>, negated: bool) -> Result<Expr, SqlError> {
-        let all = self.times_compared(all)?;
-        let mut all = common_type::comparable(self.numerals_beside(self.truths_beside(self.coerced(all), false)?)?)?
-            .into_iter()
-            .map(|value| comparison_key(value, Purpose::Equality));
-        let Some(input) = all.next() else { return Err(SqlError::new("IN without an operand")) };
-        let list: Vec<Expr> = all.collect();
-        if let ([only], false) = (&list[..], negated) {
-            return Ok(folded(Expr::Binary {
-                op: BinaryOp::Eq,
-                left: Box::new(input),
-                right: Box::new(only.clone()),
-                ty: DataType::Bool,
-            }));
-        }
-        Ok(folded(Expr::InList { input: Box::new(input), list, negated }))
     }
 }
 

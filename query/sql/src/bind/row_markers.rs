@@ -1,10 +1,9 @@
 //! `count(t.*)`: counts the rows of `t`, including those whose columns are all NULL, but not the NULL padding of an outer join.
 
 use sqlparser::ast::{ObjectName, SelectItemQualifiedWildcardKind};
-use stoa_plan::functions::{Function, JsonFunction};
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Node, Plan, UnaryOp};
 
-use super::literals::cast;
+use super::keys::row_key;
 use super::operators::balanced;
 use super::{Expressions, Plans, Queries, boolean, column, extended};
 use crate::SqlError;
@@ -48,8 +47,7 @@ impl Expressions<'_, '_> {
         if !distinct {
             return Ok(marker);
         }
-        let row = cast(self.functions().call(Function::Json(JsonFunction::Array), values)?, DataType::Utf8)?;
-        Ok(Expr::Case { branches: vec![(marker, row)], otherwise: None, ty: DataType::Utf8 })
+        Ok(Expr::Case { branches: vec![(marker, row_key(values))], otherwise: None, ty: DataType::Binary })
     }
 }
 

@@ -158,14 +158,8 @@ impl Plans<'_, '_> {
                 (self.field_of(&own.name, &value), value)
             })
             .collect();
-        // Equal INTERVALs may differ in their parts.
-        let mut columns: Vec<Field> = keys.iter().map(|(field, _)| field.clone()).collect();
-        let mut calls = vec![];
-        for (shown, (_, key)) in columns.iter_mut().zip(&keys).filter(|(field, _)| field.ty == DataType::Interval) {
-            *shown = self.columns.field(&shown.name, shown.ty, shown.nullable);
-            calls.push((shown.clone(), super::aggregates::one_of(key)));
-        }
-        Relation { plan: grouped(relation.plan, keys, calls), columns }
+        let columns = keys.iter().map(|(field, _)| field.clone()).collect();
+        Relation { plan: grouped(relation.plan, keys, vec![]), columns }
     }
 
     fn counted(&mut self, op: SetOperator, left: Relation, right: Relation) -> Relation {

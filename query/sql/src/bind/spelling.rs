@@ -2,9 +2,9 @@
 
 use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
-    BinaryOperator, CaseWhen, CastKind, DataType, DateTimeField, Expr, Function, FunctionArg, FunctionArgExpr,
-    FunctionArgumentClause, FunctionArgumentList, FunctionArguments, Ident, Interval, ObjectName, ObjectNamePart, OrderByExpr,
-    OrderByOptions, Value,
+    BinaryOperator, CaseWhen, CastKind, DataType, DateTimeField, DuplicateTreatment, Expr, Function, FunctionArg,
+    FunctionArgExpr, FunctionArgumentClause, FunctionArgumentList, FunctionArguments, Ident, Interval, ObjectName,
+    ObjectNamePart, OrderByExpr, OrderByOptions, Value,
 };
 
 pub(super) use crate::syntax::{call, number, plain_args, unnamed};
@@ -273,9 +273,23 @@ fn all_args<const N: usize>(function: &Function) -> Option<[Expr; N]> {
 /// `json_agg(x ORDER BY ...)`.
 fn json_array(function: &Function) -> Option<Expr> {
     let [value] = all_args(function)?;
-    let expr = Box::new(json_of_texts(function, vec![json_text(value)], ("[", "]"))?);
+    let is_distinct =
+        matches!(&function.args, FunctionArguments::List(list) if list.duplicate_treatment == Some(DuplicateTreatment::Distinct));
+    let expr = Box::new(if is_distinct {
+        distinct_json_array(function)
+    } else {
+        json_of_texts(function, vec![json_text(value)], ("[", "]"))?
+    });
     let data_type = DataType::Array(sqlparser::ast::ArrayElemTypeDef::SquareBracket(Box::new(DataType::JSON), None));
     Some(Expr::Cast { kind: CastKind::Cast, expr, data_type, array: false, format: None })
+}
+
+/// DISTINCT compares the values, so they become JSON afterwards.
+fn distinct_json_array(function: &Function) -> Expr {
+    let values = Expr::Function(Function { name: Ident::new("array_agg").into(), ..function.clone() });
+    let value = Expr::Identifier(Ident::new("distinct value"));
+    let (left, right) = (Box::new(value.clone()), Box::new(call("to_json", vec![value])));
+    call("to_json", vec![call("list_transform", vec![values, Expr::BinaryOp { left, op: BinaryOperator::Arrow, right }])])
 }
 
 /// `json_object_agg(key, value)`.

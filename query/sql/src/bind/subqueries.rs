@@ -11,8 +11,10 @@ use stoa_plan::{
 };
 
 use super::aggregates::normalized;
+use super::comparison::operand_pair;
 use super::expression::comparison_operator;
 use super::join::conjuncts;
+use super::keys::{Purpose, comparison_key};
 use super::literals::folded;
 use super::operators::{balanced, not};
 use super::rows::row;
@@ -156,12 +158,9 @@ impl Expressions<'_, '_> {
                 format!("cannot compare rows of {a} and {b} values")
             }));
         }
-        let mut on = vec![];
+        let mut on: Vec<(Expr, Expr)> = vec![];
         for (value, own) in values.into_iter().zip(&columns) {
-            let both = self.conversions().nested_beside(self.conversions().elements_beside(vec![value, column(own)])?)?;
-            let mut both =
-                common_type::comparable(self.conversions().numerals_beside(self.conversions().coerced(both))?)?.into_iter();
-            on.extend(both.next().zip(both.next()));
+            on.push(operand_pair(&self.conversions(), [value, column(own)], Purpose::Equality)?.into());
         }
         let nullable = on.iter().any(|(a, b)| self.columns.is_nullable(a) || self.columns.is_nullable(b));
         let apart = self.scopes.is_apart(&plan);
@@ -197,12 +196,14 @@ impl Expressions<'_, '_> {
     fn may_be_in(&mut self, query: &Query, on: &[(Expr, Expr)], of_query: bool) -> Result<Expr, SqlError> {
         let again = self.query(query)?;
         let (mut possible, mut nulls) = (vec![], vec![]);
-        for ((value, own), other) in on.iter().zip(&again.columns) {
+        for ((value, own), field) in on.iter().zip(&again.columns) {
             // The columns of this copy in the place of those of the first.
-            let other = match own {
-                Expr::Cast { ty, .. } => super::literals::cast_later(column(other), *ty),
-                _ => column(other),
-            };
+            let mut other = own.clone();
+            other.walk_mut(&mut |part| {
+                if let Expr::Column(id, _) = part {
+                    *id = field.id;
+                }
+            });
             nulls.push(folded(Expr::Unary {
                 op: UnaryOp::IsNull,
                 input: Box::new(if of_query { &other } else { value }.clone()),
@@ -239,12 +240,15 @@ impl Expressions<'_, '_> {
         let value = self.expr(value)?;
         let Relation { plan, columns } = self.query(query)?;
         let [own] = &columns[..] else { return Err(SqlError::new("an ANY or ALL subquery must return one column")) };
-        let least = self.plans().aggregated("least", F::Min, vec![column(own)], own.ty);
-        let greatest = self.plans().aggregated("greatest", F::Max, vec![column(own)], own.ty);
-        let (rows, known) = (self.plans().counted_rows("rows", vec![]), self.plans().counted_rows("known", vec![column(own)]));
+        // The extremes are those of the comparison's order, which need not be the column's.
+        let both = operand_pair(&self.conversions(), [value, column(own)], Purpose::Order)?;
+        let [value, key] = both.map(|operand| comparison_key(operand, Purpose::Order));
+        let least = self.plans().aggregated("least", F::Min, vec![key.clone()], key.data_type());
+        let greatest = self.plans().aggregated("greatest", F::Max, vec![key.clone()], key.data_type());
+        let (rows, known) = (self.plans().counted_rows("rows", vec![]), self.plans().counted_rows("known", vec![key]));
         let [low, high, count, present] = [&least, &greatest, &rows, &known].map(|(field, _)| column(field));
         self.scopes.wait(JoinKind::Left, grouped(plan, vec![], vec![least, greatest, rows, known]), vec![])?;
-        let compare = |op, other: Expr| self.conversions().compared(op, value.clone(), other);
+        let compare = |op, other: Expr| common_type::comparison(op, value.clone(), other);
         let holds = match op {
             BinaryOp::Lt | BinaryOp::LtEq => compare(op, high)?,
             BinaryOp::Gt | BinaryOp::GtEq => compare(op, low)?,

@@ -7,6 +7,7 @@ use super::star::{Star, Step};
 use super::{Constants, Result, refuse, wide_sums};
 use crate::barrier::may_fail_by_row;
 use crate::functions::{Function, OperatorFunction, TimeFunction};
+use crate::keys::represents;
 use crate::materialized::Shape;
 use crate::optimizer::predicates::binary;
 use crate::optimizer::two_steps::{call, column, is_exact, new_field};
@@ -60,7 +61,14 @@ impl Split {
         let aggregate = grouping(input, vec![], vec![]);
         let mut lower = Lower { aggregate, view, fields, keeps_rows, needs_rows: !upper.keys.is_empty(), next };
         for (_, key) in &mut upper.keys {
+            let value = key.clone();
             lower.read_keys(key, Usage { always: true, compared: true })?;
+            // A view from an earlier release stores a float only as a key, and stays in use.
+            for (_, call) in upper.calls.iter_mut().filter(|(_, call)| call.ty.is_numeric() && represents(call, &value)) {
+                if lower.is_own(&value) && lower.state(call).is_err() {
+                    call.args = vec![key.clone()];
+                }
+            }
         }
         steps.iter_mut().try_for_each(|step| lower.step(step))?;
         let outputs = wide_sums::split(&mut upper, &mut lower, view.is_none())?;

@@ -31,6 +31,14 @@ impl Aggregates<'_, '_> {
             let keys = parts.args.iter().filter(|arg| !matches!(arg, Expr::Literal(_)));
             parts.order_by = keys.map(|key| self.conversions().sort_key(key.clone(), &Default::default())).collect();
         }
+        // Equal documents or intervals can differ in their text.
+        if parts.distinct
+            && matches!(&parts.args[..], [value] if value.data_type().is_json() || value.data_type() == DataType::Interval)
+        {
+            parts.args.push(separator);
+            let joined = self.aggregate_value("string_agg", F::StringAgg, parts, over)?;
+            return Ok(self.within_max_length(joined));
+        }
         let collation = collations::derived(&parts.args);
         let pieces =
             parts.args.drain(..).map(|arg| self.conversions().text(arg).map(plain_text)).collect::<Result<Vec<_>, _>>()?;

@@ -4,8 +4,8 @@ mod coercion;
 mod json_overloads;
 mod names;
 
-use stoa_plan::functions::{ConditionFunction, Function, NestedFunction, Nulls, TextFunction};
-use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
+use stoa_plan::functions::{Function, NestedFunction, Nulls, TextFunction};
+use stoa_plan::{DataType, Expr, Literal, UnaryOp, Value};
 
 use crate::SqlError;
 use crate::bind::cases::chosen;
@@ -16,7 +16,8 @@ use crate::bind::{Functions, boolean, json, null};
 impl Functions<'_, '_> {
     /// A call with bound arguments.
     pub(super) fn nested_call(&mut self, function: NestedFunction, args: Vec<Expr>) -> Result<Expr, SqlError> {
-        let args = self.conversions().coerced_for_nested(function, args.into_iter().map(unmarked).collect())?;
+        let args = crate::bind::comparison::search_arguments(self, function, args.into_iter().map(unmarked).collect())?;
+        let args = self.conversions().coerced_for_nested(function, args)?;
         if self.conversions().needs_json(function, &args) {
             self.json_overload(function, args)
         } else if self.settings.native_types {
@@ -103,14 +104,6 @@ impl Functions<'_, '_> {
                 let copies = self.transform_list(indexes, |binder, _| binder.copied(list))?;
                 let present = folded(Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(list.clone()) });
                 chosen(vec![present], vec![self.nested_call(NestedFunction::Flatten, vec![copies])?]).map(Some)
-            }
-            // Equal documents can differ in their text.
-            (Function::Condition(ConditionFunction::NullIf), [value, other])
-                if value.data_type().is_json() && (other.data_type().is_json() || json::is_document(other)) =>
-            {
-                let copy = self.copied(value)?;
-                let equal = self.conversions().compared(BinaryOp::Eq, copy, other.clone())?;
-                chosen(vec![equal], vec![null(other.data_type()), value.clone()]).map(Some)
             }
             _ => Ok(None),
         }
