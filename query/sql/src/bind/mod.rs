@@ -27,6 +27,7 @@ mod coercibility;
 mod collations;
 mod columns;
 mod common_type;
+mod comparison;
 mod composite_aggregates;
 mod constructors;
 mod conversion;
