@@ -1,24 +1,58 @@
 //! Parsing of dates and times by a pattern: `to_date('05 Mar 2024', 'DD Mon YYYY')`.
 
-use chrono::format::{Parsed, StrftimeItems};
+use chrono::format::{Fixed, Item as Specifier, Numeric, Parsed, StrftimeItems, parse_and_remainder};
 
+use crate::Zone;
 use crate::calendar::{DAY, days_of};
 use crate::pattern::{Field, Item, exists, names};
 
 /// A pattern with `%`, taken apart once for all texts; `None` if it is none.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct StrftimeReader(Option<Vec<chrono::format::Item<'static>>>);
+pub(crate) struct StrftimeReader(Option<Vec<Specifier<'static>>>);
 
 impl StrftimeReader {
     pub(crate) fn new(format: &str) -> StrftimeReader {
         // A fraction has as many digits as there are.
-        StrftimeReader(StrftimeItems::new(&format.replace(".%6f", "%.f")).parse_to_owned().ok())
+        let mut items = StrftimeItems::new(&format.replace(".%6f", "%.f")).parse_to_owned().ok();
+        for item in items.iter_mut().flatten() {
+            if let Specifier::Fixed(
+                Fixed::TimezoneOffset
+                | Fixed::TimezoneOffsetColon
+                | Fixed::TimezoneOffsetDoubleColon
+                | Fixed::TimezoneOffsetTripleColon,
+            ) = item
+            {
+                *item = any_offset();
+            }
+        }
+        StrftimeReader(items)
     }
 
-    /// The timestamp of a text. What the pattern lacks is that of 1900-01-01 00:00:00, as in C and Python.
-    pub(crate) fn read(&self, text: &str) -> Option<i64> {
-        let mut parts = Parsed::new();
-        chrono::format::parse(&mut parts, text, self.0.as_ref()?.iter()).ok()?;
+    /// Whether the pattern has an offset, a zone or the seconds since the epoch.
+    pub(crate) fn names_instant(&self) -> bool {
+        self.0.iter().flatten().any(|item| {
+            matches!(item, Specifier::Fixed(Fixed::TimezoneName | Fixed::RFC3339) | Specifier::Numeric(Numeric::Timestamp, _))
+                || *item == any_offset()
+        })
+    }
+
+    /// The local time of a text and its zone. What the pattern lacks is that of 1900-01-01 00:00:00 UTC, as in C and Python.
+    pub(crate) fn read(&self, mut text: &str) -> Option<(i64, Zone)> {
+        let (mut parts, mut name) = (Parsed::new(), None);
+        // The library would skip the name of a zone.
+        for (at, items) in self.0.as_ref()?.split(|item| matches!(item, Specifier::Fixed(Fixed::TimezoneName))).enumerate() {
+            if at > 0 {
+                let (word, rest) = text.split_at(text.find(char::is_whitespace).unwrap_or(text.len()));
+                (name, text) = (Some(word), rest);
+            }
+            text = parse_and_remainder(&mut parts, text, items.iter()).ok()?;
+        }
+        let zone = match (parts.offset(), name) {
+            _ if !text.is_empty() => return None,
+            (Some(seconds), _) => Zone::Offset(seconds),
+            (None, Some(name)) if parts.timestamp().is_none() => Zone::parse(name).ok()?,
+            _ => Zone::UTC,
+        };
         if parts.timestamp().is_none() {
             let has_weeks = parts.isoweek().or(parts.week_from_mon()).or(parts.week_from_sun()).is_some();
             if parts.ordinal().is_none() && !has_weeks {
@@ -30,8 +64,13 @@ impl StrftimeReader {
             }
             let _ = (parts.set_ampm(false), parts.set_hour12(12), parts.set_minute(0), parts.set_second(0));
         }
-        Some(parts.to_naive_datetime_with_offset(0).ok()?.and_utc().timestamp_micros())
+        Some((parts.to_naive_datetime_with_offset(parts.offset().unwrap_or(0)).ok()?.and_utc().timestamp_micros(), zone))
     }
+}
+
+/// Reads `Z`, `+02`, `+0200` or `+02:00`.
+fn any_offset() -> Specifier<'static> {
+    StrftimeItems::new("%#z").next().unwrap_or(Specifier::Error)
 }
 
 /// The fields that were parsed so far.

@@ -5,7 +5,7 @@ use chrono::DateTime;
 
 use crate::calendar::{DAY, civil, days_of, iso_week, month_days, weekday};
 use crate::parse::StrftimeReader;
-use crate::time::zoned::ZoneField;
+use crate::time::zoned::{self, ZoneField};
 use crate::timestamp::padded;
 use crate::{Result, Zone, budget, refused};
 
@@ -374,13 +374,12 @@ impl Pattern {
             Pattern::Items(items) => items,
             Pattern::Strftime(_, Some(items), _) if (0..10_000).contains(&time.year) => items,
             Pattern::Strftime(format, ..) => {
-                use std::fmt::Write;
-                let written = DateTime::from_timestamp_micros(micros)
-                    .map(|timestamp| write!(out, "{}", timestamp.naive_utc().format(format)));
-                return match written {
-                    Some(Ok(())) => Ok(()),
-                    _ => refused(format!("invalid pattern '{format}'")),
+                let written = match zoned {
+                    Some((zone, instant)) => zoned::strftime(format, zone, instant, out),
+                    None => DateTime::from_timestamp_micros(micros)
+                        .and_then(|time| time.naive_utc().format(format).write_to(out).ok()),
                 };
+                return written.map_or_else(|| refused(format!("invalid pattern '{format}'")), Ok);
             }
         };
         for item in items {
@@ -429,10 +428,10 @@ impl Pattern {
         Pattern::Strftime(format, strftime(text), reader)
     }
 
-    /// Parses a text of this form; `None` if it does not match.
-    pub(crate) fn read(&self, text: &str) -> Option<i64> {
+    /// The local time of a text of this form, and its zone or else UTC; `None` if it does not match.
+    pub(crate) fn read(&self, text: &str) -> Option<(i64, Zone)> {
         match self {
-            Pattern::Items(items) => crate::parse::read(items, text),
+            Pattern::Items(items) => Some((crate::parse::read(items, text)?, Zone::UTC)),
             Pattern::Strftime(_, _, reader) => reader.read(text),
         }
     }
@@ -505,7 +504,7 @@ mod tests {
     fn strftime_has_microseconds() {
         assert_eq!(written("%H:%M:%S.%f|%%f", Dialect::Strftime), "14:07:09.123456|%f");
         for (text, micros) in [("2024-03-05 14:07:09.123456", 123_456), ("2024-03-05 14:07:09.5", 500_000)] {
-            let read = Pattern::new("%Y-%m-%d %H:%M:%S.%f", Dialect::Strftime).unwrap().read(text).unwrap();
+            let read = Pattern::new("%Y-%m-%d %H:%M:%S.%f", Dialect::Strftime).unwrap().read(text).unwrap().0;
             assert_eq!(read % 1_000_000, micros, "{text}");
         }
     }
@@ -590,7 +589,7 @@ mod tests {
         ];
         for (text, pattern, expected) in cases {
             let mut out = String::new();
-            crate::timestamp::write(Pattern::new(pattern, Dialect::Postgres).unwrap().read(text).unwrap(), &mut out);
+            crate::timestamp::write(Pattern::new(pattern, Dialect::Postgres).unwrap().read(text).unwrap().0, &mut out);
             assert_eq!(out, expected, "{text}");
         }
         for (text, pattern) in [("2024-13-05", "YYYY-MM-DD"), ("x", "YYYY"), ("12:30", "HH24:MI"), ("2024-02-30", "YYYY-MM-DD")] {

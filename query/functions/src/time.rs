@@ -26,7 +26,7 @@ use crate::masks::nulls_of;
 use crate::pattern::{Dialect, Pattern};
 use crate::unit::{Unit, first_of, month_number};
 use crate::{CLOCK, TIME};
-use crate::{Result, cast, overflow, refused, refused_for};
+use crate::{Result, Zone, cast, overflow, refused, refused_for};
 
 pub(crate) fn evaluate(function: TimeFunction, arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let args = &arguments.expanded()?;
@@ -113,7 +113,7 @@ impl Patterns {
     fn get(&mut self, text: &str) -> Result<&Pattern> {
         let last = match self.last.take() {
             Some(last) if last.0 == text => last,
-            _ if self.dialect == Dialect::Postgres && zoned::has_zone_field(text) => {
+            _ if self.dialect == Dialect::Postgres && !text.contains('%') && zoned::has_zone_field(text) => {
                 return refused(format!("the time zone fields of the pattern '{text}' are only supported in to_char"));
             }
             _ => (text.to_owned(), Pattern::new(text, self.dialect)?),
@@ -148,8 +148,13 @@ fn written(arguments: &Arguments<'_>, dialect: Dialect) -> Result<ArrayRef> {
     })
 }
 
-/// The times that texts have by patterns, the first that one fits. With `safe`, a text that fits none has none.
+/// The times that texts have by patterns, the first that one fits. With `safe`, a text that fits none has none. A time with a zone is
+/// converted to UTC.
 fn read(args: &[ArrayRef], dialect: Dialect, safe: bool) -> Result<ArrayRef> {
+    read_with(args, dialect, safe, Zone::instant)
+}
+
+fn read_with(args: &[ArrayRef], dialect: Dialect, safe: bool, convert: fn(Zone, i64) -> i64) -> Result<ArrayRef> {
     let mut of_place: Vec<Patterns> = args[1..].iter().map(|_| Patterns::new(dialect)).collect();
     let texts = args[0].as_string_view();
     let (mut out, nulls) = (Vec::with_capacity(texts.len()), nulls_of(args));
@@ -171,7 +176,7 @@ fn read(args: &[ArrayRef], dialect: Dialect, safe: bool) -> Result<ArrayRef> {
                 format!("'{text}' does not match date format '{}'", args[1].as_string_view().value(row)),
             );
         }
-        out.push(timestamp);
+        out.push(timestamp.map(|(time, zone)| convert(zone, time)));
     }
     Ok(Arc::new(TimestampMicrosecondArray::from(out)))
 }
@@ -233,7 +238,10 @@ fn to_date(args: &[ArrayRef]) -> Result<ArrayRef> {
     if args.len() == 1 {
         return cast(&args[0], &DataType::Date32, false);
     }
-    let timestamps = to_timestamp(args, SECOND)?;
+    let timestamps = match args[0].data_type() {
+        DataType::Utf8View => read_with(args, Dialect::Postgres, false, |_, written| written)?,
+        _ => to_timestamp(args, SECOND)?,
+    };
     cast(&timestamps, &DataType::Date32, false)
 }
 

@@ -4,13 +4,14 @@ use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
 use arrow::array::{Array, ArrayRef, AsArray, TimestampMicrosecondArray};
-use arrow::datatypes::TimestampMicrosecondType;
+use arrow::datatypes::{IntervalMonthDayNano, TimestampMicrosecondType};
 use chrono::{DateTime, Duration, LocalResult, NaiveDateTime, Offset, TimeZone};
 use chrono_tz::{TZ_VARIANTS, Tz};
 use stoa_error::Cause;
 use stoa_kernels::calendar::ZERO_TIMESTAMP;
 
 use crate::arguments::{Arguments, Last};
+use crate::calendar::{DAY, civil, days_of, moved, weekday};
 use crate::{Result, refused, refused_for, timestamp};
 
 const SECOND: i64 = 1_000_000;
@@ -128,9 +129,32 @@ impl Zone {
         };
         clock.saturating_sub(i64::from(offset) * SECOND)
     }
+
+    /// An instant plus a multiple of an interval, as in PostgreSQL: months, then days, each in local time, and then the elapsed time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn moved(self, mut instant: i64, span: IntervalMonthDayNano, times: i64) -> Option<i64> {
+        if self == Zone::UTC {
+            return moved(instant, span, times);
+        }
+        for step in [IntervalMonthDayNano::new(span.months, 0, 0), IntervalMonthDayNano::new(0, span.days, 0)] {
+            if step != IntervalMonthDayNano::ZERO {
+                instant = self.instant(moved(self.clock(instant), step, times)?);
+            }
+        }
+        moved(instant, IntervalMonthDayNano::new(0, 0, span.nanoseconds), times)
+    }
 }
 
-fn date_time(micros: i64) -> Option<NaiveDateTime> {
+/// The time at which to look up an offset. The tables end with 2099, so a later year uses one whose days from March on fall on the
+/// same weekdays.
+fn date_time(mut micros: i64) -> Option<NaiveDateTime> {
+    const YEAR_2100: i64 = 47_482 * DAY;
+    if micros >= YEAR_2100 {
+        let march = days_of(civil(micros / DAY).0, 3, 1);
+        let alike = (2088..2100).rev().map(|year| days_of(year, 3, 1)).find(|day| weekday(*day) == weekday(march))?;
+        micros -= (march - alike) * DAY;
+    }
     DateTime::from_timestamp_micros(micros).map(|time| time.naive_utc())
 }
 
@@ -181,7 +205,7 @@ pub(crate) fn converted(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 pub(crate) fn read(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let expanded = arguments.expanded()?;
     let (texts, zones) = (expanded[0].as_string_view(), arguments.texts(1));
-    let mut out = Vec::with_capacity(texts.len());
+    let (mut out, mut last) = (Vec::with_capacity(texts.len()), Last::default());
     for (row, text) in texts.iter().enumerate() {
         let Some(text) = text.filter(|_| arguments.is_valid(row)) else {
             out.push(None);
@@ -190,7 +214,7 @@ pub(crate) fn read(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         let Some((clock, zone)) = timestamp::read_zoned(text) else {
             return refused_for(Cause::WrongValue, format!("cannot cast string '{text}' to TIMESTAMPTZ"));
         };
-        let zone = Zone::parse(if zone.is_empty() { zones.at(row) } else { zone })?;
+        let zone = *last.get(if zone.is_empty() { zones.at(row) } else { zone }, Zone::parse)?;
         out.push(Some(zone.instant(clock)));
     }
     Ok(Arc::new(TimestampMicrosecondArray::from(out)))

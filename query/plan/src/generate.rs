@@ -22,7 +22,8 @@ pub struct Generate {
 /// The set-returning functions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum TableFunction {
-    /// From the first argument to the second by steps of the third: BIGINTs, or two TIMESTAMPs and an INTERVAL.
+    /// From the first argument to the second by steps of the third: BIGINTs, or two TIMESTAMPs and an INTERVAL. A fourth
+    /// argument names a time zone: the TIMESTAMPs are then in UTC, and months and days follow the calendar of that zone.
     Series,
     /// As [`TableFunction::Series`], without the second argument itself.
     Range,

@@ -1,7 +1,7 @@
 //! Window functions: what a call computes, and over which rows around the current one.
 
 use crate::codec::ALL_AGGREGATES;
-use crate::{AggregateFunction, DataType, Expr, Field, Literal, Plan, SortKey};
+use crate::{AggregateFunction, DataType, Expr, Field, Literal, Plan, SortKey, Value};
 
 /// Computes window functions that share a partitioning and an order. Output columns: those of the input, then one a call. The order of the
 /// rows is not defined.
@@ -91,6 +91,7 @@ pub enum FrameUnits {
 }
 
 /// Where a [`Frame`] begins or ends. Offsets are not negative: a `UInt64` for rows and groups, for ranges what can be added to the key.
+/// An INTERVAL whose months and days follow the calendar of a time zone is a struct of the interval and the name of that zone.
 #[derive(Clone, Debug, PartialEq)]
 pub enum FrameBound {
     /// The first row of the partition.
@@ -116,6 +117,18 @@ pub enum FrameExclusion {
     Group,
     /// The peers of the current row, but not itself.
     Ties,
+}
+
+impl FrameBound {
+    /// The distance of an offset, and its time zone if it has one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn distance(offset: &Literal) -> (&Value, Option<&str>) {
+        match &offset.value {
+            Value::Struct(fields) if let [span @ Value::Interval { .. }, Value::Str(zone)] = &fields[..] => (span, Some(zone)),
+            value => (value, None),
+        }
+    }
 }
 
 impl Frame {

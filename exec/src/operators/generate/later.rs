@@ -33,11 +33,11 @@ impl LaterSeries {
             return Ok(None);
         }
         let args = generator.args.iter().map(|arg| arg.evaluate(row)).collect::<Result<Vec<_>>>()?;
-        let Args::Series { start, stop, step, whole } = Args::new(generator.function, &args, generator.ty)? else {
+        let Args::Series { start, stop, step, zone, whole } = Args::new(generator.function, &args, generator.ty)? else {
             return Ok(None);
         };
         let ty = start.data_type().clone();
-        let Series::Even { next: start, step, left: values } = Series::of_row(&start, &stop, &step, 0, whole)? else {
+        let Series::Even { next: start, step, left: values } = Series::of_row(&start, &stop, &step, zone, 0, whole)? else {
             return Ok(None);
         };
         Ok(Some(LaterSeries { start, step, values, ty, columns: generator.columns, node }))

@@ -11,6 +11,7 @@ mod values;
 
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, UInt32Array};
 use arrow::datatypes::Int64Type;
+use stoa_functions::Zone;
 use stoa_plan::{DataType, TableFunction};
 
 use crate::batch::columns::gather_batch;
@@ -68,7 +69,7 @@ struct Piece {
 
 /// The arguments of the rows of a batch.
 enum Args {
-    Series { start: ArrayRef, stop: ArrayRef, step: ArrayRef, whole: bool },
+    Series { start: ArrayRef, stop: ArrayRef, step: ArrayRef, zone: Zone, whole: bool },
     Elements(Vec<ArrayRef>, DataType),
     Texts { texts: ArrayRef, by: text::By },
     Json { documents: ArrayRef, entries: bool },
@@ -84,7 +85,13 @@ impl Args {
             TableFunction::Series | TableFunction::Range => {
                 let step = if ty == DataType::Timestamp { DataType::Interval } else { ty };
                 let whole = function == TableFunction::Series;
-                Args::Series { start: canonical(0, ty)?, stop: canonical(1, ty)?, step: canonical(2, step)?, whole }
+                let zone = match args.get(3).filter(|names| !names.is_empty()) {
+                    Some(names) => {
+                        Zone::parse(crate::batch::canonical(&names.slice(0, 1), DataType::Utf8)?.as_string_view().value(0))?
+                    }
+                    None => Zone::UTC,
+                };
+                Args::Series { start: canonical(0, ty)?, stop: canonical(1, ty)?, step: canonical(2, step)?, zone, whole }
             }
             TableFunction::Unnest => return Err(crate::Error::Internal("unnest is not evaluated by row".to_owned())),
             TableFunction::Elements => Args::Elements((0..args.len()).map(|at| canonical(at, ty)).collect::<Result<_>>()?, ty),
@@ -110,7 +117,9 @@ impl Args {
     /// The values of a row, none of which has been given out.
     fn cursor(&self, row: usize) -> Result<Cursor> {
         Ok(match self {
-            Args::Series { start, stop, step, whole } => Cursor::Series(Series::of_row(start, stop, step, row, *whole)?),
+            Args::Series { start, stop, step, zone, whole } => {
+                Cursor::Series(Series::of_row(start, stop, step, *zone, row, *whole)?)
+            }
             Args::Elements(..) => Cursor::Element(0),
             Args::Texts { texts, by } => Cursor::Pieces(by.pieces(texts.as_string_view(), row)?),
             Args::Json { documents, entries } => {

@@ -2,23 +2,27 @@
 
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{DataType as Arrow, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType, TimestampMicrosecondType};
-use stoa_functions::calendar::{DAY, moved};
+use stoa_functions::Zone;
+use stoa_functions::calendar::DAY;
 
 use crate::{Error, Result};
+
+/// The most steps that are taken at once to get past a change of the clocks.
+const MAX_STEPS: i64 = 100;
 
 /// What is left of a series of integers or of times in microseconds.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Series {
     /// As many values from `next` on, `step` apart.
     Even { next: i64, step: i64, left: u128 },
-    /// Times by steps with months, which are of different lengths. The day of a month moves once a month is too short for it, as
+    /// Times by months, or by the days of a zone, which vary in length. The day of a month moves once a month is too short for it, as
     /// PostgreSQL has it: the 31st of January, the 29th of February, the 29th of March.
-    Months { next: Option<i64>, step: IntervalMonthDayNano, last: i64, whole: bool },
+    Calendar { next: Option<i64>, step: IntervalMonthDayNano, zone: Zone, ascends: bool, last: i64, whole: bool },
 }
 
 impl Series {
     /// That of a row; without values if an argument is NULL.
-    pub fn of_row(start: &ArrayRef, stop: &ArrayRef, step: &ArrayRef, row: usize, whole: bool) -> Result<Series> {
+    pub fn of_row(start: &ArrayRef, stop: &ArrayRef, step: &ArrayRef, zone: Zone, row: usize, whole: bool) -> Result<Series> {
         if [start, stop, step].iter().any(|array| array.is_null(row)) {
             return Ok(Series::Even { next: 0, step: 1, left: 0 });
         }
@@ -27,7 +31,7 @@ impl Series {
             return Series::even(value(start), value(stop), value(step), whole);
         }
         let value = |array: &ArrayRef| array.as_primitive::<TimestampMicrosecondType>().value(row);
-        Series::of_times(value(start), value(stop), step.as_primitive::<IntervalMonthDayNanoType>().value(row), whole)
+        Series::of_times(value(start), value(stop), step.as_primitive::<IntervalMonthDayNanoType>().value(row), zone, whole)
     }
 
     fn even(start: i64, stop: i64, step: i64, whole: bool) -> Result<Series> {
@@ -42,16 +46,16 @@ impl Series {
         Ok(Series::Even { next: start, step, left })
     }
 
-    fn of_times(start: i64, stop: i64, step: IntervalMonthDayNano, whole: bool) -> Result<Series> {
+    fn of_times(start: i64, stop: i64, step: IntervalMonthDayNano, zone: Zone, whole: bool) -> Result<Series> {
         let micros = i128::from(step.days) * i128::from(DAY) + i128::from(step.nanoseconds / 1000);
-        if step.months == 0 {
+        if step.months == 0 && (step.days == 0 || micros == 0 || matches!(zone, Zone::Offset(_))) {
             let micros = i64::try_from(micros).map_err(|_| Error::User("the step of a series is too large".into()))?;
             return Series::even(start, stop, micros, whole);
         }
-        if micros != 0 && (micros > 0) != (step.months > 0) {
+        if micros.signum() * i128::from(step.months) < 0 {
             return Err(Error::User("the step of a series cannot mix positive and negative months and days".into()));
         }
-        Ok(Series::Months { next: Some(start), step, last: stop, whole })
+        Ok(Series::Calendar { next: Some(start), step, zone, ascends: step.months > 0 || micros > 0, last: stop, whole })
     }
 
     /// Appends the next values, at most `most`; returns how many.
@@ -64,19 +68,20 @@ impl Series {
                 *left -= count as u128;
                 count
             }
-            Series::Months { next, step, last, whole } => {
+            Series::Calendar { next, step, zone, ascends, last, whole } => {
                 let before = out.len();
                 while out.len() - before < most
                     && let Some(value) = *next
                 {
-                    let over = if step.months > 0 { value > *last } else { value < *last };
+                    let over = if *ascends { value > *last } else { value < *last };
                     if over || (value == *last && !*whole) {
                         *next = None;
                         break;
                     }
                     out.push(value);
-                    // Beyond the last time that there is, nothing is left.
-                    *next = moved(value, *step, 1);
+                    // Beyond the last time that there is, nothing is left. A step onto a day that the zone skipped may not advance.
+                    let advances = |next: &i64| if *ascends { *next > value } else { *next < value };
+                    *next = (1..=MAX_STEPS).map_while(|times| zone.moved(value, *step, times)).find(advances);
                 }
                 out.len() - before
             }

@@ -6,8 +6,8 @@ use std::ops::Range;
 use arrow::array::{Array, AsArray};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::{Float64Type, IntervalMonthDayNano, IntervalMonthDayNanoType};
-use stoa_functions::calendar::moved;
-use stoa_plan::{DataType, Literal, Value};
+use stoa_functions::Zone;
+use stoa_plan::{DataType, FrameBound, Literal, Value};
 
 use super::compiled::Compiled;
 use super::{Sorted, number};
@@ -57,7 +57,8 @@ impl Offsets {
     pub fn bound(&self, offset: &Literal, following: bool, sorted: &Sorted<'_>, end: bool) -> Result<Vec<u32>> {
         let add = following != self.descending;
         let wrong = || Error::Internal(format!("a frame has the offset {:?}", offset.value));
-        Ok(match (&self.keys, &offset.value) {
+        let (distance, zone) = FrameBound::distance(offset);
+        Ok(match (&self.keys, distance) {
             (Keys::Ints(keys), value) => {
                 let by = crate::expression::integer(value).ok_or_else(wrong)?;
                 let target = |key: i128| if add { key.saturating_add(by) } else { key.saturating_sub(by) };
@@ -70,7 +71,8 @@ impl Offsets {
             (Keys::Times(keys), Value::Interval { months, days, nanos }) => {
                 let by: IntervalMonthDayNano = IntervalMonthDayNanoType::make_value(*months, *days, *nanos);
                 let (sign, limit) = if add { (1, i64::MAX) } else { (-1, i64::MIN) };
-                let target = |key: i64| moved(key, by, sign).unwrap_or(limit);
+                let zone = zone.map_or(Ok(Zone::UTC), Zone::parse)?;
+                let target = |key: i64| zone.moved(key, by, sign).unwrap_or(limit);
                 self.search(keys, target, i64::cmp, sorted, end)
             }
             _ => return Err(wrong()),

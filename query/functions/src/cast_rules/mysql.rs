@@ -100,7 +100,9 @@ impl CastRules {
             return Ok(apply(F::ToTime, vec![value, integer(flags)], ty));
         }
         let (flags, result) = if ty == DataType::Instant { (flags | rules::INSTANT, ty) } else { (flags, DataType::Timestamp) };
-        self.cast(apply(F::ToDateTime, vec![value, integer(flags), string(&self.zone.name())], result), ty, false)
+        // A plan names the zone only if it depends on it.
+        let zone = if flags & (rules::INSTANT | rules::OFFSETS) == 0 { crate::Zone::UTC } else { self.zone };
+        self.cast(apply(F::ToDateTime, vec![value, integer(flags), string(&zone.name())], result), ty, false)
     }
 
     /// An instant in the session's zone. Other values are unchanged.

@@ -60,7 +60,8 @@ impl CastRules {
     /// A nested value as TEXT. Unlike its JSON, that keeps NaN and infinities.
     #[must_use]
     pub fn nested_text(self, value: Expr) -> Expr {
-        self.nested_in_zone(value, DataType::Utf8, false, true)
+        let zone = if value.data_type().contains(&|ty| ty == DataType::Instant) { self.zone } else { Zone::UTC };
+        CastRules { zone, ..self }.nested_in_zone(value, DataType::Utf8, false, true)
     }
 
     fn nested_in_zone(self, value: Expr, ty: DataType, safe: bool, to_text: bool) -> Expr {
@@ -76,6 +77,9 @@ impl CastRules {
             (Instant, Timestamp) | (Timestamp, Instant) if self.zone == Zone::UTC => Ok(retyped(expr, ty)),
             (Instant, Timestamp) => Ok(in_zone(OperatorFunction::ClockOf, expr, ty)),
             (Timestamp, Instant) => Ok(in_zone(OperatorFunction::InstantOf, expr, ty)),
+            // A number counts microseconds since the epoch in every zone.
+            (Instant, _) if ty.is_numeric() => self.cast(retyped(expr, Timestamp), ty, safe),
+            (from, _) if from.is_numeric() => Ok(retyped(self.cast(expr, Timestamp, safe)?, ty)),
             (DataType::Utf8, _) => {
                 // An invalid time is reported before an invalid zone.
                 let time = self.cast(expr.clone(), Timestamp, safe)?;

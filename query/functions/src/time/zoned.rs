@@ -1,11 +1,13 @@
 //! Functions of an instant in a time zone: its UTC offset, addition, `date_trunc` and `to_char`.
 
 use arrow::array::ArrayRef;
-use arrow::datatypes::{Int32Type, IntervalMonthDayNano, IntervalMonthDayNanoType, TimestampMicrosecondType};
+use arrow::datatypes::{Int32Type, IntervalMonthDayNanoType, TimestampMicrosecondType};
+use chrono::format::{Fixed, Item as Specifier, StrftimeItems};
+use chrono::{DateTime, FixedOffset};
 
 use super::OUT_OF_RANGE;
 use crate::arguments::{Arguments, Last};
-use crate::calendar::{DAY, moved};
+use crate::calendar::DAY;
 use crate::pattern::{Dialect, Item, Pattern};
 use crate::timestamp::padded;
 use crate::unit::Unit;
@@ -52,8 +54,26 @@ impl ZoneField {
 /// Whether a `to_char` pattern has a time zone field.
 #[must_use]
 pub fn has_zone_field(pattern: &str) -> bool {
-    let Ok(Pattern::Items(items)) = Pattern::new(pattern, Dialect::Postgres) else { return false };
-    items.iter().any(|item| matches!(item, Item::Zone(_)))
+    match Pattern::new(pattern, Dialect::Postgres) {
+        Ok(Pattern::Items(items)) => items.iter().any(|item| matches!(item, Item::Zone(_))),
+        Ok(Pattern::Strftime(_, _, reader)) => reader.names_instant(),
+        Err(_) => false,
+    }
+}
+
+/// Formats an instant with a strftime pattern. `%z` and `%Z` are those of DuckDB.
+pub(crate) fn strftime(format: &str, zone: Zone, instant: i64, out: &mut String) -> Option<()> {
+    let offset = FixedOffset::east_opt(offset_seconds(zone, instant) as i32)?;
+    let items = StrftimeItems::new(format).map(|item| match item {
+        Specifier::Fixed(Fixed::TimezoneName) => Specifier::OwnedLiteral(zone.name().into()),
+        Specifier::Fixed(Fixed::TimezoneOffset) => {
+            let mut text = String::new();
+            ZoneField::Offset.write(Some((zone, instant)), &mut text);
+            Specifier::OwnedLiteral(text.into())
+        }
+        item => item,
+    });
+    DateTime::from_timestamp_micros(instant)?.with_timezone(&offset).format_with_items(items).write_to(out).ok()
 }
 
 fn offset_seconds(zone: Zone, instant: i64) -> i64 {
@@ -70,18 +90,8 @@ pub(crate) fn add(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let (zones, mut last) = (arguments.texts(2), Last::default());
     arguments.try_compute::<TimestampMicrosecondType>(|row| {
         let zone = *last.get(zones.at(row), Zone::parse)?;
-        add_in_zone(instants.at(row), spans.at(row), zone).map_or_else(|| overflow(OUT_OF_RANGE), Ok)
+        zone.moved(instants.at(row), spans.at(row), 1).map_or_else(|| overflow(OUT_OF_RANGE), Ok)
     })
-}
-
-/// As in PostgreSQL: months, then days, each in local time, and then the elapsed time.
-fn add_in_zone(mut instant: i64, span: IntervalMonthDayNano, zone: Zone) -> Option<i64> {
-    for step in [IntervalMonthDayNano::new(span.months, 0, 0), IntervalMonthDayNano::new(0, span.days, 0)] {
-        if step != IntervalMonthDayNano::ZERO {
-            instant = zone.instant(moved(zone.clock(instant), step, 1)?);
-        }
-    }
-    moved(instant, IntervalMonthDayNano::new(0, 0, span.nanoseconds), 1)
 }
 
 pub(crate) fn truncate(arguments: &Arguments<'_>) -> Result<ArrayRef> {

@@ -126,7 +126,10 @@ fn arguments(generate: &Generate, scope: Scope<'_>) -> Check {
     let fits = match generate.function {
         TableFunction::Series | TableFunction::Range => match types[..] {
             [DataType::Int64, DataType::Int64, DataType::Int64] => generate.field.ty == DataType::Int64,
-            [DataType::Timestamp, DataType::Timestamp, DataType::Interval] => generate.field.ty == DataType::Timestamp,
+            [DataType::Timestamp, DataType::Timestamp, DataType::Interval]
+            | [DataType::Timestamp, DataType::Timestamp, DataType::Interval, DataType::Utf8] => {
+                generate.field.ty == DataType::Timestamp
+            }
             _ => false,
         },
         TableFunction::Unnest => match (&types[..], generate.field.ty) {

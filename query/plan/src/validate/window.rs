@@ -65,7 +65,7 @@ fn call(window: &Window, field: &Field, call: &WindowCall, scope: Scope<'_>) -> 
 fn frame(window: &Window, call: &WindowCall) -> Check {
     for bound in [&call.frame.start, &call.frame.end] {
         let (FrameBound::Preceding(offset) | FrameBound::Following(offset)) = bound else { continue };
-        let negative = match &offset.value {
+        let negative = match FrameBound::distance(offset).0 {
             Value::Int(offset) => *offset < 0,
             Value::Decimal(offset) => *offset < 0,
             Value::Float(offset) => *offset < 0.0 || offset.is_nan(),
@@ -89,7 +89,7 @@ fn fits(window: &Window, units: FrameUnits, offset: &Literal) -> bool {
         return offset.ty == DataType::UInt64;
     }
     match window.order_type() {
-        Some(DataType::Date | DataType::Timestamp) => offset.ty == DataType::Interval,
+        Some(DataType::Date | DataType::Timestamp) => matches!(FrameBound::distance(offset).0, Value::Interval { .. }),
         Some(key) => key.is_numeric() && offset.ty == key,
         None => false,
     }

@@ -214,9 +214,6 @@ impl Functions<'_, '_> {
             Function::Time(TimeFunction::DatePart) | Function::Operator(OperatorFunction::SecondsPart) => {
                 args = of_clock(args)?;
             }
-            Function::Time(TimeFunction::UnixTimestamp | TimeFunction::ToUnixtime) if args.len() == 1 => {
-                args = vec![zones::retyped(cast(args.swap_remove(0), DataType::Instant)?, DataType::Timestamp)];
-            }
             Function::Time(TimeFunction::FromUnixtime) if args.len() == 1 && args[0].data_type().is_numeric() => {
                 let instant = self.call(Function::Time(TimeFunction::ToTimestamp), args)?;
                 return cast(instant, DataType::Timestamp);
@@ -333,12 +330,6 @@ fn of_clock(mut args: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
             return Err(SqlError::new(format!("field {field} is not supported for TIME")));
         }
         *time = cast(time.clone(), DataType::Timestamp)?;
-    }
-    if let [field, time] = &mut args[..]
-        && time.data_type() == DataType::Instant
-        && constant_text(field).is_some_and(|field| field.eq_ignore_ascii_case("epoch"))
-    {
-        *time = zones::retyped(time.clone(), DataType::Timestamp);
     }
     Ok(args)
 }

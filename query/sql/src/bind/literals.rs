@@ -167,13 +167,14 @@ impl Conversions<'_> {
 /// The library would take a number for days or microseconds, and a TIME for one of the first day of 1970.
 fn refuse_times_of_others(from: DataType, to: DataType) -> Result<(), SqlError> {
     let way = match to {
-        DataType::Date | DataType::Timestamp if from == DataType::Time => {
+        DataType::Date | DataType::Timestamp | DataType::Instant if from == DataType::Time => {
             return Err(SqlError::new("cannot cast TIME to a date: use current_date + x"));
         }
         DataType::Time => "cannot cast a number to TIME: use sec_to_time(x) for seconds since midnight",
         DataType::Timestamp => {
             "cannot cast a number to TIMESTAMP: use to_timestamp(x) for epoch seconds, or to_timestamp_millis(x)"
         }
+        DataType::Instant => "cannot cast a number to TIMESTAMPTZ: use to_timestamp(x) for epoch seconds",
         DataType::Date => {
             "cannot cast a number to DATE: use DATE '1970-01-01' + x for epoch days, or to_date(x::TEXT, 'YYYYMMDD')"
         }

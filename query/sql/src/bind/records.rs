@@ -131,6 +131,7 @@ impl Conversions<'_> {
         };
         let is_time = |ty: &DataType| matches!(ty, DataType::Timestamp | DataType::Instant | DataType::Interval);
         let ty = match op {
+            BinaryOp::Sub if types.contains(&DataType::Instant) => DataType::Instant,
             BinaryOp::Add | BinaryOp::Sub if types.iter().any(is_time) => DataType::Timestamp,
             BinaryOp::Sub if types[1] == DataType::Date => DataType::Date,
             BinaryOp::Add | BinaryOp::Sub if types.contains(&DataType::Date) => DataType::Int64,

@@ -6,7 +6,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::expression::constant_text;
 use super::literals::{cast, plain_text, string};
-use super::{Calls, Expressions, Functions, intervals, mysql, shorthand, spelling};
+use super::{Calls, Expressions, Functions, intervals, mysql, shorthand, spelling, zones};
 use crate::SqlError;
 use crate::dialect::element_targets::SET_ELEMENT;
 
@@ -60,7 +60,7 @@ impl Expressions<'_, '_> {
                 }
             }
             ("timediff", [end, start]) => {
-                let (end, start) = (self.expr(end)?, self.expr(start)?);
+                let (end, start) = zones::paired(self.expr(end)?, self.expr(start)?)?;
                 let of_day = |text: &Expr| constant_text(text).is_none_or(|text| !text.contains('-'));
                 let ty = if of_day(&end) && of_day(&start) { DataType::Time } else { DataType::Timestamp };
                 let instant = |expr: Expr| if expr.data_type() == DataType::Utf8 { cast(expr, ty) } else { Ok(expr) };
@@ -78,7 +78,7 @@ impl Expressions<'_, '_> {
             ("date_add" | "adddate" | "date_sub" | "subdate", [time, span]) => {
                 let op = if name.ends_with("sub") || name.starts_with("sub") { BinaryOp::Sub } else { BinaryOp::Add };
                 let (time, mut span) = (mysql::as_time(self.expr(time)?)?, self.expr(span)?);
-                if span.data_type().is_integer() && time.data_type() == DataType::Timestamp {
+                if span.data_type().is_integer() && matches!(time.data_type(), DataType::Timestamp | DataType::Instant) {
                     span = intervals::days(&span)?;
                 }
                 self.conversions().moved(op, time, span).map(Some)
@@ -96,7 +96,8 @@ impl Expressions<'_, '_> {
             }
             // MySQL counts the days from the second to the first.
             ("datediff" | "date_diff", [end, start]) => {
-                let (end, start) = (cast(self.expr(end)?, DataType::Date)?, cast(self.expr(start)?, DataType::Date)?);
+                let (end, start) = zones::paired(self.expr(end)?, self.expr(start)?)?;
+                let (end, start) = (cast(end, DataType::Date)?, cast(start, DataType::Date)?);
                 super::numbers::arithmetic(BinaryOp::Sub, end, start).map(Some)
             }
             ("datediff" | "date_diff", [unit, start, end]) => {
@@ -157,7 +158,7 @@ impl Functions<'_, '_> {
         }
         if field == "julian" {
             // The day in the middle of which 1970 began is the 2440588th.
-            let seconds = cast(self.time_part("epoch", time)?, DataType::Float64)?;
+            let seconds = cast(self.time_part("epoch", zones::local(time)?)?, DataType::Float64)?;
             let float = |value| Expr::Literal(Literal { ty: DataType::Float64, value: Value::Float(value) });
             let days = super::numbers::arithmetic(BinaryOp::Div, seconds, float(86_400.0))?;
             return super::numbers::arithmetic(BinaryOp::Add, days, float(2_440_588.0));

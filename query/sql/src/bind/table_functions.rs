@@ -206,7 +206,6 @@ impl Functions<'_, '_> {
         } else if function == TableFunction::Unnest && matches!(&args[..], [array] if array.data_type().is_json()) {
             function = TableFunction::JsonElements;
         }
-        let is_zoned = is_zoned_series(function, &args);
         let (args, ty) = typed(function, &call.name, args)?;
         let field = self.columns.field(&call.name, ty, matches!(function, TableFunction::Elements | TableFunction::Unnest));
         let values = match function {
@@ -214,7 +213,6 @@ impl Functions<'_, '_> {
             TableFunction::Unnest => {
                 unnest::fields_of(&column(&field)).into_iter().map(|value| self.conversions().element(value)).collect()
             }
-            _ if is_zoned => vec![cast(column(&field), DataType::Instant)?],
             _ => parts(function, &call.name, &field),
         };
         Ok((Generate { input: Plan::empty(), function, args, field, ordinality: None, outer: false }, values))
@@ -314,12 +312,6 @@ pub(super) fn typed(function: TableFunction, name: &str, args: Vec<Expr>) -> Res
     }
 }
 
-/// Whether a function returns a series of TIMESTAMPTZ values.
-fn is_zoned_series(function: TableFunction, args: &[Expr]) -> bool {
-    matches!(function, TableFunction::Series | TableFunction::Range)
-        && args.iter().any(|arg| arg.data_type() == DataType::Instant)
-}
-
 /// The first value, the last one and the step: whole numbers, or times and an INTERVAL.
 fn series(name: &str, mut args: Vec<Expr>) -> Result<(Vec<Expr>, DataType), SqlError> {
     let types: Vec<DataType> = args.iter().map(Expr::data_type).collect();
@@ -341,11 +333,7 @@ fn series(name: &str, mut args: Vec<Expr>) -> Result<(Vec<Expr>, DataType), SqlE
         && (*step == DataType::Interval || text(step))
     {
         let step = cast(args.remove(2), DataType::Interval)?;
-        // As in addition, hours are elapsed time, while days and months follow the session's calendar.
-        let is_elapsed = matches!(step, Expr::Literal(Literal { value: Value::Interval { months: 0, days: 0, .. }, .. }));
-        let ty = if is_elapsed && types.contains(&DataType::Instant) { DataType::Instant } else { DataType::Timestamp };
-        let bounds = args.into_iter().map(|bound| cast(bound, ty));
-        return Ok((bounds.chain([Ok(step)]).collect::<Result<_, _>>()?, ty));
+        return super::zones::series(args, step);
     }
     Err(SqlError::new(format!(
         "{name}() requires start, stop and step as integers, or as two dates or timestamps and an INTERVAL"

@@ -16,7 +16,7 @@ use super::keys::{Purpose, comparison_key, has_key};
 use super::literals::cast;
 use super::scope::Clause;
 use super::volatile::are_alike;
-use super::{Aggregates, EXCLUDE, Expressions, Plans, aggregates, column, common_type, extended};
+use super::{Aggregates, EXCLUDE, Expressions, Plans, aggregates, column, common_type, extended, zones};
 use crate::SqlError;
 use crate::error::did_you_mean;
 use crate::token::folded;
@@ -414,6 +414,7 @@ fn offset_of_range(literal: Literal, key: DataType, written: &Ast, offset: &Ast)
         Value::Interval { months, days, nanos } if *months < 0 || *days < 0 || *nanos < 0 => {
             Err(SqlError::new("a frame offset cannot be a negative INTERVAL"))
         }
+        Value::Interval { .. } if key == DataType::Instant => zones::frame_offset(literal),
         Value::Interval { .. } => Ok(literal),
         _ => match cast(Expr::Literal(literal), key)? {
             Expr::Literal(literal) => Ok(literal),

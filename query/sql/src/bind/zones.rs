@@ -11,7 +11,7 @@ use stoa_plan::functions::{Function, OperatorFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::expression::constant_text;
-use super::literals::{cast, folded};
+use super::literals::{cast, folded, is_text, string};
 use super::numbers;
 use crate::SqlError;
 
@@ -22,6 +22,73 @@ thread_local! {
 /// Begins a statement of a session with this zone.
 pub(super) fn begin(zone: Zone) {
     ZONE.set(zone);
+}
+
+/// The zone of the session, or of the stored expression that is being bound.
+pub(super) fn current() -> Zone {
+    ZONE.get()
+}
+
+/// Binds a stored expression in its own zone, if it has one.
+pub(super) fn within<T>(zone: Option<Zone>, bind: impl FnOnce() -> T) -> T {
+    let outside = ZONE.replace(zone.unwrap_or_else(current));
+    let bound = bind();
+    ZONE.set(outside);
+    bound
+}
+
+/// The zone as an argument of a kernel.
+pub(super) fn argument() -> Expr {
+    string(&current().name())
+}
+
+/// Whether adding an interval to an instant needs the calendar of the zone. Hours pass in all zones alike.
+pub(super) fn needs_calendar(span: &Expr) -> bool {
+    current() != Zone::UTC && !matches!(span, Expr::Literal(Literal { value: Value::Interval { months: 0, days: 0, .. }, .. }))
+}
+
+/// The offset of a RANGE frame over instants, as [`stoa_plan::FrameBound`] describes it.
+pub(super) fn frame_offset(span: Literal) -> Result<Literal, SqlError> {
+    if !needs_calendar(&Expr::Literal(span.clone())) {
+        return Ok(span);
+    }
+    let ty = DataType::structure(vec![("span".to_owned(), span.ty), ("zone".to_owned(), DataType::Utf8)])?;
+    Ok(Literal { ty, value: Value::Struct(vec![span.value, Value::Str(current().name())]) })
+}
+
+/// The arguments of a series of times, and the type of its values.
+pub(super) fn series(bounds: Vec<Expr>, step: Expr) -> Result<(Vec<Expr>, DataType), SqlError> {
+    let ty = if bounds.iter().any(is_instant) { DataType::Instant } else { DataType::Timestamp };
+    let zone = (ty == DataType::Instant && needs_calendar(&step)).then(argument);
+    let bounds = bounds.into_iter().map(|bound| cast(bound, ty));
+    Ok((bounds.chain([Ok(step)]).chain(zone.map(Ok)).collect::<Result<_, _>>()?, ty))
+}
+
+pub(super) fn is_instant(expr: &Expr) -> bool {
+    expr.data_type() == DataType::Instant
+}
+
+/// The local time of an instant. Other values are unchanged.
+pub(super) fn local(value: Expr) -> Result<Expr, SqlError> {
+    if is_instant(&value) { cast(value, DataType::Timestamp) } else { Ok(value) }
+}
+
+/// A string constant as the instant that it names, if it has an offset or a zone. Other values are unchanged.
+pub(super) fn with_own_zone(value: Expr) -> Expr {
+    let read =
+        |zone| constant_text(&value).and_then(|_| CastRules::in_zone(zone).cast(value.clone(), DataType::Instant, false).ok());
+    read(Zone::UTC).filter(|instant| read(Zone::Offset(3600)).as_ref() == Some(instant)).unwrap_or(value)
+}
+
+/// Two times. A string beside an instant is an instant too, so that its offset counts.
+pub(super) fn paired(a: Expr, b: Expr) -> Result<(Expr, Expr), SqlError> {
+    let has_instant = is_instant(&a) || is_instant(&b);
+    let read = |time: Expr| if has_instant && is_string(&time) { cast(time, DataType::Instant) } else { Ok(time) };
+    Ok((read(a)?, read(b)?))
+}
+
+pub(super) fn is_string(value: &Expr) -> bool {
+    is_text(value.data_type()) || value.data_type() == DataType::JsonMember
 }
 
 /// Whether all days of the session have 24 hours.
@@ -39,10 +106,6 @@ pub(super) fn casts() -> CastRules {
     CastRules::in_zone(ZONE.get())
 }
 
-fn text(value: String) -> Expr {
-    Expr::Literal(Literal { ty: DataType::Utf8, value: Value::Str(value) })
-}
-
 fn turned(function: OperatorFunction, value: Expr, zone: Expr, ty: DataType) -> Expr {
     folded(Expr::Function { function: Function::Operator(function), args: vec![value, zone], ty })
 }
@@ -57,7 +120,7 @@ pub(super) fn at_zone(time: Expr, zone: Expr) -> Result<Expr, SqlError> {
     if let Some(name) = constant_text(&zone) {
         Zone::parse(name).map_err(|error| crate::error::of_arrow(&error))?;
     }
-    let zone = cast(zone, DataType::Utf8)?;
+    let (time, zone) = (with_own_zone(time), cast(zone, DataType::Utf8)?);
     if time.data_type() == DataType::Instant {
         return Ok(turned(OperatorFunction::ClockOf, retyped(time, DataType::Timestamp), zone, DataType::Timestamp));
     }
@@ -69,41 +132,49 @@ pub(super) fn at_zone(time: Expr, zone: Expr) -> Result<Expr, SqlError> {
 
 /// Values of which some are points in time and others are not, in one type.
 pub(super) fn beside_others(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
-    let is_instant = |expr: &Expr| expr.data_type() == DataType::Instant;
     let converts = |expr: &Expr| {
-        matches!(expr, Expr::Literal(_)) || matches!(expr.data_type(), DataType::Timestamp | DataType::Date | DataType::Null)
+        matches!(expr, Expr::Literal(_))
+            || is_string(expr)
+            || matches!(expr.data_type(), DataType::Instant | DataType::Timestamp | DataType::Date | DataType::Null)
     };
-    if exprs.iter().all(|expr| is_instant(expr) || converts(expr)) {
-        return exprs.into_iter().map(|expr| cast(expr, DataType::Instant)).collect();
+    if let Some(other) = exprs.iter().find(|expr| !converts(expr)) {
+        return Err(SqlError::new(format!(
+            "TIMESTAMPTZ and {} cannot be compared: add an explicit cast",
+            other.data_type().name()
+        )));
     }
-    exprs.into_iter().map(|expr| if is_instant(&expr) { cast(expr, DataType::Timestamp) } else { Ok(expr) }).collect()
+    exprs.into_iter().map(|expr| cast(expr, DataType::Instant)).collect()
 }
 
 /// `left op right` where one of them is a point in time.
 pub(super) fn arithmetic(op: BinaryOp, left: &Expr, right: &Expr) -> Result<Expr, SqlError> {
-    use DataType::{Instant, Interval, Timestamp};
+    use DataType::{Date, Instant, Interval, Time, Timestamp};
     let as_clock = |value: Expr| retyped(value, Timestamp);
     match (left.data_type(), op, right.data_type()) {
-        (Interval, BinaryOp::Add, Instant) => arithmetic(op, right, left),
+        (Interval | Time, BinaryOp::Add, Instant) => arithmetic(op, right, left),
+        (Instant, BinaryOp::Add | BinaryOp::Sub, Time) => {
+            let midnight = Expr::Literal(Literal { ty: Time, value: Value::Int(0) });
+            arithmetic(op, left, &numbers::arithmetic(BinaryOp::Sub, right.clone(), midnight)?)
+        }
         (Instant, BinaryOp::Add | BinaryOp::Sub, Interval) => {
-            // Hours go by in all zones alike; days and months are those of the session's calendar.
-            let is_short = matches!(right, Expr::Literal(Literal { value: Value::Interval { months: 0, days: 0, .. }, .. }));
-            if is_short || ZONE.get() == Zone::UTC {
+            if !needs_calendar(right) {
                 return Ok(retyped(numbers::arithmetic(op, as_clock(left.clone()), right.clone())?, Instant));
             }
             let negated = || folded(Expr::Unary { op: stoa_plan::UnaryOp::Negate, input: Box::new(right.clone()) });
             let span = if op == BinaryOp::Sub { negated() } else { right.clone() };
-            let args = vec![as_clock(left.clone()), span, text(ZONE.get().name())];
+            let args = vec![as_clock(left.clone()), span, argument()];
             Ok(folded(Expr::Function { function: Function::Operator(OperatorFunction::AddInZone), args, ty: Instant }))
         }
-        (_, BinaryOp::Sub, _) => {
+        (_, BinaryOp::Sub, _)
+            if [left, right].iter().all(|time| is_string(time) || matches!(time.data_type(), Instant | Timestamp | Date)) =>
+        {
             let instant = |value: &Expr| cast(value.clone(), Instant).map(as_clock);
             numbers::arithmetic(op, instant(left)?, instant(right)?)
         }
-        _ => {
-            let clock =
-                |value: &Expr| if value.data_type() == Instant { cast(value.clone(), Timestamp) } else { Ok(value.clone()) };
-            numbers::arithmetic(op, clock(left)?, clock(right)?)
-        }
+        (a, _, b) => Err(SqlError::of_type(format!(
+            "arithmetic on {} and {} is not supported: add or subtract an INTERVAL",
+            a.name(),
+            b.name()
+        ))),
     }
 }

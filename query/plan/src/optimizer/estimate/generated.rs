@@ -35,7 +35,7 @@ fn steps(args: &[Expr]) -> Option<f64> {
         },
         _ => None,
     };
-    let [start, stop, step] = args else { return None };
+    let [start, stop, step, ..] = args else { return None };
     let steps = (number(stop)? - number(start)?) / number(step)?;
     steps.is_finite().then(|| (steps + 1.0).max(0.0))
 }

@@ -120,7 +120,8 @@ fn reach(frame: &Frame) -> Option<[f64; 2]> {
         };
         reach[side] = reach[side].max(distance(offset)?);
         // Adding months maps up to four days to the end of a month. Bounds never move back, so they depend on the rows of those days.
-        if matches!(offset.value, Value::Interval { months: 1.., .. }) {
+        // The same holds for an hour that a time zone repeats or skips.
+        if matches!(FrameBound::distance(offset), (Value::Interval { months: 1.., .. }, _) | (_, Some(_))) {
             reach[0] = reach[0].max(4.0 * SECONDS_PER_DAY);
         }
     }
@@ -129,13 +130,16 @@ fn reach(frame: &Frame) -> Option<[f64; 2]> {
 
 /// The longest distance that an offset can span. Time is in seconds.
 fn distance(offset: &Literal) -> Option<f64> {
-    match (&offset.value, offset.ty) {
+    let (value, zone) = FrameBound::distance(offset);
+    // No time zone has moved its clocks by more than a day and an hour.
+    let shift = if zone.is_some() { 1.05 } else { 0.0 };
+    match (value, offset.ty) {
         (Value::Int(by), _) => Some(*by as f64),
         (Value::UInt(by), _) => Some(*by as f64),
         (Value::Float(by), _) => (*by < MAX_DISTANCE).then_some(*by),
         (Value::Decimal(by), DataType::Decimal { scale, .. }) => Some(*by as f64 / 10f64.powi(scale.into())),
         (Value::Interval { months, days, nanos }, _) => {
-            Some((f64::from(*months) * 31.0 + f64::from(*days)) * SECONDS_PER_DAY + *nanos as f64 / 1e9)
+            Some((f64::from(*months) * 31.0 + f64::from(*days) + shift) * SECONDS_PER_DAY + *nanos as f64 / 1e9)
         }
         _ => None,
     }
