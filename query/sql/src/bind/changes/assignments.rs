@@ -157,7 +157,7 @@ impl Queries<'_, '_> {
             let (mut stored, mut normalized) = (vec![], vec![]);
             for (at, mut field) in unread.extract_if(.., |(_, field)| read.contains(&field.id)) {
                 let given = self.plans().copy_of(&field, true);
-                let seen = as_declared(&self.conversions(), column(&given), &declared[at])?;
+                let seen = as_declared(&mut self.functions(), column(&given), &declared[at])?;
                 if seen != column(&given) {
                     normalized.push((std::mem::replace(&mut field, given), seen));
                 }
@@ -230,7 +230,7 @@ impl Functions<'_, '_> {
     ) -> Result<Expr, SqlError> {
         let differences = values.map(|(old, new, declared)| {
             let stored = self.conversions().stored_by_set(new.clone(), old.data_type());
-            let stored = as_declared(&self.conversions(), stored, declared)?;
+            let stored = as_declared(self, stored, declared)?;
             // A change of case counts, whatever the collation.
             let exact = |value: Expr| {
                 if matches!(value.data_type(), DataType::Collated(_)) {

@@ -3,25 +3,27 @@
 //! These expressions never fail and are never stored: storage still checks and normalizes the assigned value. They consist of functions
 //! that leaves of every release have. `cli/tests/suite/assignment/declared.rs` compares them with storage.
 
-use stoa_plan::functions::{Function, MySqlFunction, NumberFunction, OperatorFunction, TextFunction};
-use stoa_plan::types::internal::ColumnType;
-use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
+use stoa_plan::functions::{Function, MySqlFunction, NestedFunction, NumberFunction, OperatorFunction, TextFunction};
+use stoa_plan::types::internal::{ColumnType, sql_type};
+use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
 
 use crate::SqlError;
 use crate::bind::literals::{plain_text, string};
+use crate::bind::table_functions::unnest::fields_of;
 use crate::bind::zones::retyped;
-use crate::bind::{Conversions, integer};
+use crate::bind::{Functions, integer, null};
 
 /// In microseconds.
 const DAY: i64 = 86_400_000_000;
 const YEAR_10000: i64 = 2_932_897 * DAY;
 
 /// `value` has the type of the column. It may be evaluated several times.
-pub(super) fn as_declared(conversions: &Conversions<'_>, value: Expr, sql_type: &str) -> Result<Expr, SqlError> {
+pub(super) fn as_declared(functions: &mut Functions<'_, '_>, value: Expr, sql_type: &str) -> Result<Expr, SqlError> {
     use DataType as T;
     let ty = value.data_type();
     let declared = ColumnType::decode(ty, sql_type).form;
     Ok(match (ty, declared.length, declared.scale) {
+        (T::List(_) | T::Struct(_) | T::Map(_), ..) => with_declared_parts(functions, value, sql_type)?,
         (T::Timestamp | T::Instant, Some(digits @ ..6), _) => {
             retyped(cast(rounded(cast(retyped(value, T::Timestamp), T::Int64), digits, YEAR_10000), T::Timestamp), ty)
         }
@@ -35,7 +37,7 @@ pub(super) fn as_declared(conversions: &Conversions<'_>, value: Expr, sql_type: 
         (T::Utf8 | T::Collated(_), ..) if declared.is("CHAR") => {
             retyped(call(Function::Text(TextFunction::TrimEnd), vec![plain_text(value), string(" ")], T::Utf8), ty)
         }
-        (T::Binary, Some(length), _) => conversions.zero_padded(value, length)?,
+        (T::Binary, Some(length), _) => functions.conversions().zero_padded(value, length)?,
         (T::Int16, ..) => {
             let year = cast(value, T::Int64);
             let century = |low, high, first| (between(&year, low, high), binary(BinaryOp::Add, year.clone(), integer(first)));
@@ -44,6 +46,37 @@ pub(super) fn as_declared(conversions: &Conversions<'_>, value: Expr, sql_type: 
         (T::Float32 | T::Float64, _, Some(scale)) => cast(with_scale(cast(value, T::Float64), scale), ty),
         _ => value,
     })
+}
+
+/// A nested value whose times are rounded. Storage changes no other elements.
+fn with_declared_parts(functions: &mut Functions<'_, '_>, value: Expr, declared: &str) -> Result<Expr, SqlError> {
+    let ty = value.data_type();
+    let parts = |fields: &[_]| sql_type::children(&ty.to_arrow(), declared, fields).collect::<Vec<_>>();
+    let mut is_changed = false;
+    let mut part = |functions: &mut Functions<'_, '_>, given: Expr, declared: &str| {
+        if !given.data_type().contains(&|leaf| matches!(leaf, DataType::Time | DataType::Timestamp | DataType::Instant)) {
+            return Ok(given);
+        }
+        let copy = functions.copied(&given)?;
+        as_declared(functions, copy, declared).inspect(|stored| is_changed |= *stored != given)
+    };
+    let stored = match ty {
+        DataType::List(list) => functions
+            .transform_list(value.clone(), |functions, element| part(functions, element, &parts(&[list.arrow_field()])[0]))?,
+        DataType::Map(_) => {
+            let entries = functions.call(Function::Nested(NestedFunction::MapEntries), vec![value.clone()])?;
+            let entries = functions.transform_list(entries, |functions, entry| part(functions, entry, declared))?;
+            call(Function::Nested(NestedFunction::MapFromEntries), vec![entries], ty)
+        }
+        DataType::Struct(row) => {
+            let fields = fields_of(&value).into_iter().zip(parts(&row.arrow_fields()));
+            let fields = fields.map(|(field, declared)| part(functions, field, &declared)).collect::<Result<_, _>>()?;
+            let is_null = Expr::Unary { op: UnaryOp::IsNull, input: Box::new(value.clone()) };
+            case(vec![(is_null, null(ty))], call(Function::Nested(NestedFunction::StructPack), fields, ty))
+        }
+        _ => return Ok(value),
+    };
+    Ok(if is_changed { stored } else { value })
 }
 
 /// Microseconds, rounded to digits of a second. A time before `end` stays before it.
