@@ -60,7 +60,10 @@ impl CompiledRules {
         let mut input =
             Piece { columns: vec![Arc::new(UInt64Array::from_iter_values(0..rows.rows() as u64))], names: rows.names };
         for (ordinal, values) in given.iter().enumerate() {
-            let is_written = matches!(def.computed(ordinal), Some(Computed::Generated(_))) && values.null_count() < values.len();
+            // An updated row begins with its address, and has the old values of the generated columns that it keeps.
+            let is_written = prefix.is_empty()
+                && matches!(def.computed(ordinal), Some(Computed::Generated(_)))
+                && values.null_count() < values.len();
             if is_written && !host.ignores_generated(ordinal) {
                 return Err(Error::User(generated_column_message(def, &def.columns[ordinal].name)).into());
             }

@@ -30,7 +30,7 @@ pub fn in_backquotes(text: &str, mysql: bool) -> String {
         end = lines.offset(token.span.end);
     }
     written.push_str(text.get(end..).unwrap_or_default());
-    written
+    if mysql { StoredSql::decode(&written).encode_for(true) } else { written }
 }
 
 #[cfg(test)]

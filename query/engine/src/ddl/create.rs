@@ -185,6 +185,8 @@ fn publish(
     def = ttl::created(writes, def, create)?;
     Ddl { writes }.check_primary_key(&def)?;
     expressions::check(writes.queries(), &def)?;
+    def = super::zones::recorded(writes.queries(), &def, |_, _| false)?;
+    notices.extend(ttl::zone_warning(&def).map(|warning| indexes::warned(writes.queries(), warning)));
     kinds::sequences_of(&def).filter(|name| !name.is_empty()).try_for_each(|name| kinds::check_exists(store, name))?;
     let replaced = store.table(&create.name).filter(|_| create.or_replace);
     if let Some(replaced) = &replaced {

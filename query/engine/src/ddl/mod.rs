@@ -26,6 +26,7 @@ pub(crate) mod temporary;
 mod ttl;
 pub(crate) mod variables;
 pub(crate) mod views;
+mod zones;
 
 use crate::writes::Writes;
 

@@ -7,10 +7,12 @@ use arrow::datatypes::Int64Type;
 use stoa_columnstore::{TableDef, Ttl};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
+use stoa_sql::internal::StoredSql;
 use stoa_sql::{AlterTtl, Catalog, CreateTable, TtlClause, Zone};
 
 use super::Ddl;
 use crate::recycle_bin::wall_clock;
+use crate::statements::expressions::zones::Expression;
 use crate::writes::Writes;
 use crate::writes::compile::compile_delete;
 use crate::writes::run::run_checked;
@@ -56,6 +58,20 @@ pub(super) fn permitted(writes: &Writes, def: TableDef) -> Result<TableDef> {
         writes.store().deployment().check_ttl(&def.name)?;
     }
     Ok(def)
+}
+
+/// The warning for a TTL whose column is filled with the local time of each writer, or of another zone.
+pub(super) fn zone_warning(def: &TableDef) -> Option<String> {
+    let ttl = def.ttl()?;
+    let (column, filler) = (&def.columns[ttl.column as usize], Expression::of_column(def, ttl.column as usize)?);
+    let zone = if ttl.zone.is_empty() { "UTC" } else { &ttl.zone };
+    let StoredSql { on_update, zone: own, .. } = StoredSql::decode(filler.text);
+    (!column.is_instant() && (on_update || own.is_some_and(|own| own.name() != zone) || filler.follows_session())).then(|| {
+        format!(
+            "TTL column '{}' has no time zone: local times from outside {zone} expire early or late; use TIMESTAMPTZ",
+            column.name
+        )
+    })
 }
 
 /// The end of the message of an ALTER TABLE that sets or resumes a TTL. It has no count if the rows cannot be read.

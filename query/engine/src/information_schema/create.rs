@@ -112,7 +112,8 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
         Some(Computed::Default(_)) if let Some(expression) = defaults::expression(def, at) => {
             let now = defaults::current_timestamp(expression)
                 .filter(|_| mysql && matches!(ty, DataType::Timestamp | DataType::Instant));
-            line.push_str(&format!(" DEFAULT {}", now.unwrap_or_else(|| computed(&in_backquotes(&expression.encode(), mysql)))));
+            let text = || computed(&in_backquotes(&StoredSql { zone: None, ..expression }.encode(), mysql));
+            line.push_str(&format!(" DEFAULT {}{}", now.unwrap_or_else(text), expression.zone_comment(mysql)));
         }
         Some(Computed::Default(_)) | None => match default_literal(def, at, ty, mysql)? {
             Some(value) => line.push_str(&format!(" DEFAULT {value}")),

@@ -1,6 +1,8 @@
 //! The stored expressions of a table: defaults, generated columns and CHECK constraints. Validates them, and keeps their column references
 //! intact across renames.
 
+pub(crate) mod zones;
+
 use std::sync::Arc;
 
 use arrow::array::ArrayRef;

@@ -4,6 +4,7 @@ mod full_type_registry;
 mod limits;
 mod quoting;
 mod stored_session_functions;
+mod stored_zones;
 
 use std::sync::Arc;
 

@@ -9,8 +9,9 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
 use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, SortKey, UnaryOp};
 
+use super::literals::{cast, string};
 use super::scope::{Clause, Scope, Visible};
-use super::{Binder, Queries, Relation, column, extended, filter, project, template};
+use super::{Binder, Queries, Relation, column, extended, filter, project, template, zones};
 use crate::dialect::StoredSql;
 use crate::over::OneTable;
 use crate::token::{self, Lines};
@@ -179,10 +180,11 @@ impl RowQuery {
             // Values share a projection until one reads another.
             let mut layer: Vec<(Field, Expr)> = vec![];
             for (value, tokens) in self.values.iter().zip(&tokens) {
-                binder.settings.native_types = value.text().is_some_and(|text| StoredSql::decode(text).native_types);
+                let stored = value.text().map(StoredSql::decode).unwrap_or_default();
+                binder.settings.native_types = stored.native_types;
                 let declared = self.precisions.iter().filter_map(|(at, digits)| Some((slots.get(*at)?, *digits)));
                 binder.columns.declare_precisions(declared, value.dialect());
-                let expr = binder.queries().row_value(value, tokens, &slots)?;
+                let expr = zones::within(stored.zone, || binder.queries().row_value(value, tokens, &slots))?;
                 if expr.columns().iter().any(|id| layer.iter().any(|(field, _)| field.id == *id)) {
                     plan = extended(plan, std::mem::take(&mut layer));
                 }
@@ -246,6 +248,27 @@ pub fn column_references(
     references.sort_by_key(|reference| reference.range.start);
     references.dedup();
     Ok(references)
+}
+
+impl StoredSql<'_> {
+    /// The encoded expression with the offset of UTC in each date or timestamp literal that has none. It serves to find out whether
+    /// anything but these literals depends on the time zone, and is never run.
+    #[must_use]
+    pub fn with_utc_literals(self) -> String {
+        let stored = self.encode();
+        let (lines, mut result) = (Lines::new(&stored), stored.clone());
+        for token in template::definition_tokens(&stored).unwrap_or_default().iter().rev() {
+            let Token::SingleQuotedString(text) = &token.token else { continue };
+            let suffix = if text.contains(':') { "+00:00" } else { " 00:00:00+00:00" };
+            if let Some(before) = stored[..lines.offset(token.span.end)].strip_suffix('\'')
+                && result.starts_with(before)
+                && cast(string(&format!("{text}{suffix}")), DataType::Instant).is_ok()
+            {
+                result.insert_str(before.len(), suffix);
+            }
+        }
+        result
+    }
 }
 
 /// Runs `bind` on a scan of a table, with enough stack for `tokens`.

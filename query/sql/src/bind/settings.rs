@@ -59,7 +59,7 @@ impl<'a> Settings<'a> {
 
     /// The database and the time zone, which are part of the key of a cached plan. The user is an [`Input`].
     pub(super) fn session(&self) -> SessionNames {
-        SessionNames { user: None, ..self.catalog.session() }
+        SessionNames { user: None, zone: zones::current(), ..self.catalog.session() }
     }
 
     /// The current value of an input.

@@ -187,6 +187,8 @@ impl Dialect {
                 Token::RParen => {
                     while calls.last().is_some_and(|(_, open)| *open == depth) {
                         calls.pop();
+                        // The text of the expression must not include the parenthesis after it.
+                        let span = read.last().map_or(span, |last| last.span);
                         read.push(TokenWithSpan { token: Token::RParen, span });
                     }
                     depth = depth.saturating_sub(1);

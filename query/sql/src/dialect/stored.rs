@@ -1,8 +1,9 @@
 //! SQL with the settings that give it its meaning, and the codec of the one string that holds both.
 //!
 //! Catalogs store views, defaults, generated columns and CHECK constraints as such a string, and coordinators forward statements as one.
-//! Only this module knows the comments that record the settings; `docs/development/format.md` specifies them. No time zone is stored.
+//! Only this module knows the comments that record the settings; `docs/development/format.md` specifies them.
 
+use stoa_functions::Zone;
 use stoa_plan::Collation;
 
 use super::{Dialect, SqlMode};
@@ -15,6 +16,10 @@ const COLLATE: &str = " collate ";
 const CALL: &str = "$dialect: mysql";
 /// Follows the query of a view with `SQL SECURITY INVOKER`.
 const INVOKER_MARK: &str = " /* stoa:invoker */";
+/// Precede the name of the time zone. MySQL's clients strip comments unless they have a version, and no server has this one.
+const ZONE_MARKS: [&str; 2] = [" /* stoa:time_zone '", " /*!99998 stoa:time_zone '"];
+/// Follows that name.
+const ZONE_END: &str = "' */";
 
 /// The end of a definition that is bound with `native_types`.
 pub const NATIVE_TYPES_MARK: &str = " /* stoa:native_types */";
@@ -29,6 +34,8 @@ pub struct StoredSql<'a> {
     pub text: &'a str,
     /// Its dialect.
     pub dialect: Dialect,
+    /// The time zone in which it is bound, unless that is the zone of the session.
+    pub zone: Option<Zone>,
     /// It is the query of a view that reads with the privileges of its invoker.
     pub as_invoker: bool,
     /// It is bound with `native_types`.
@@ -38,11 +45,13 @@ pub struct StoredSql<'a> {
 }
 
 impl<'a> StoredSql<'a> {
-    /// A text that a user wrote. It can set only `native_types`, by ending as the output of SHOW CREATE does.
+    /// A text that a user wrote. It can set only the time zone and `native_types`, by ending as the output of SHOW CREATE does.
     #[must_use]
     pub fn new(written: &'a str, dialect: Dialect) -> Self {
         let text = written.trim_end_matches(NATIVE_TYPES_MARK);
-        StoredSql { text, dialect, native_types: text.len() < written.len(), ..StoredSql::default() }
+        let native_types = text.len() < written.len();
+        let (text, zone) = split_zone(text);
+        StoredSql { text, dialect, zone, native_types, ..StoredSql::default() }
     }
 
     /// The inverse of [`StoredSql::encode`].
@@ -58,12 +67,26 @@ impl<'a> StoredSql<'a> {
     /// The string that is stored or sent.
     #[must_use]
     pub fn encode(self) -> String {
+        self.encode_for(false)
+    }
+
+    /// The comment that records the time zone, for a MySQL client or for any other reader.
+    #[must_use]
+    pub fn zone_comment(self, mysql: bool) -> String {
+        self.zone.map(|zone| format!("{}{}{ZONE_END}", ZONE_MARKS[usize::from(mysql)], zone.name())).unwrap_or_default()
+    }
+
+    /// As [`StoredSql::encode`], optionally for a MySQL client.
+    pub(crate) fn encode_for(self, mysql: bool) -> String {
         let mut stored = self.dialect.mark() + self.text;
         // The space keeps a comment of the user from being read as a setting.
-        if [INVOKER_MARK, NATIVE_TYPES_MARK, ON_UPDATE].iter().any(|mark| self.text.ends_with(mark)) {
+        if [INVOKER_MARK, NATIVE_TYPES_MARK, ON_UPDATE].iter().any(|mark| self.text.ends_with(mark))
+            || split_zone(self.text).1.is_some()
+        {
             stored.push(' ');
         }
         stored.extend(self.as_invoker.then_some(INVOKER_MARK));
+        stored.push_str(&self.zone_comment(mysql));
         stored.extend(self.native_types.then_some(NATIVE_TYPES_MARK));
         if self.on_update {
             stored.extend([" ", ON_UPDATE]);
@@ -73,8 +96,27 @@ impl<'a> StoredSql<'a> {
 
     /// The length of the settings that a user wrote at the start of `rest`, which follows a definition.
     pub(crate) fn settings_length(rest: &str) -> usize {
-        if rest.starts_with(NATIVE_TYPES_MARK) { NATIVE_TYPES_MARK.len() } else { 0 }
+        let after_zone = ZONE_MARKS.iter().find_map(|mark| rest.strip_prefix(mark)?.split_once(ZONE_END));
+        let after = after_zone.filter(|(name, _)| Zone::parse(name).is_ok()).map_or(rest, |(_, after)| after);
+        rest.len() - after.strip_prefix(NATIVE_TYPES_MARK).unwrap_or(after).len()
     }
+
+    /// Those settings in the statement of a MySQL client, whose other comments are dropped.
+    pub(crate) fn leading_settings(rest: &[u8]) -> Option<String> {
+        /// More than all comments need.
+        const LONGEST: usize = 128;
+        let rest = rest.starts_with(b" /*").then(|| String::from_utf8_lossy(&rest[..rest.len().min(LONGEST)]))?;
+        Some(StoredSql::new(&rest[..StoredSql::settings_length(&rest)], Dialect::Stoa).encode())
+    }
+}
+
+/// A text without its final comment, if that names a time zone.
+fn split_zone(text: &str) -> (&str, Option<Zone>) {
+    let split = |mark: &&str| {
+        let (text, name) = text.strip_suffix(ZONE_END)?.rsplit_once(mark)?;
+        Some((text, Some(Zone::parse(name).ok()?)))
+    };
+    ZONE_MARKS.iter().find_map(split).unwrap_or((text, None))
 }
 
 impl Dialect {
@@ -153,12 +195,14 @@ mod tests {
 
     #[test]
     fn a_text_that_spells_a_mark_keeps_its_settings() {
-        let spelled = [INVOKER_MARK, NATIVE_TYPES_MARK, ON_UPDATE].map(|mark| [format!("a{mark}"), format!("'{mark}'")]);
+        let spelled = [INVOKER_MARK, NATIVE_TYPES_MARK, ON_UPDATE, " /* stoa:time_zone 'UTC' */"]
+            .map(|mark| [format!("a{mark}"), format!("'{mark}'")]);
         for text in spelled.as_flattened() {
-            for bits in 0..16 {
+            for bits in 0..32 {
                 let [is_mysql, as_invoker, native_types, on_update] = [1, 2, 4, 8].map(|bit| bits & bit != 0);
                 let dialect = if is_mysql { Dialect::mysql("ANSI") } else { Dialect::Stoa };
-                let sql = StoredSql { text, dialect, as_invoker, native_types, on_update };
+                let zone = (bits >= 16).then_some(Zone::Offset(3600));
+                let sql = StoredSql { text, dialect, zone, as_invoker, native_types, on_update };
                 let stored = sql.encode();
                 let decoded = StoredSql::decode(&stored);
                 assert_eq!(StoredSql { text: decoded.text.trim_end(), ..decoded }, sql);

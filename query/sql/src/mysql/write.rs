@@ -6,6 +6,7 @@ use std::ops::Range;
 use stoa_admin::backquote_identifier;
 
 use super::{MySqlPart, MySqlStatement, MySqlToken};
+use crate::dialect::StoredSql;
 
 impl MySqlStatement<'_> {
     /// Its text, as the client wrote it.
@@ -44,7 +45,8 @@ impl MySqlStatement<'_> {
             }
             Ok::<_, std::convert::Infallible>(out)
         });
-        sql
+        let creates = self.parts.first().is_some_and(|part| part.token.is("CREATE") || part.token.is("ALTER"));
+        sql + &creates.then(|| StoredSql::leading_settings(&self.text[self.end()..])).flatten().unwrap_or_default()
     }
 
     /// Writes some of its parts in Stoa's dialect; `value` writes variables and functions of the session.
@@ -100,10 +102,13 @@ impl MySqlStatement<'_> {
         ends.is_some() && before.is_none() && ends == symbol(at + 1, b'>').map(|part| part.place.start)
     }
 
-    /// What was between two parts, as white space: comments are left out, lines are kept. Parts that would be read as one are parted.
+    /// What was between two parts, as white space: lines and the settings of definitions are kept, other comments are left out.
+    /// Parts that would be read as one are parted.
     fn put_gap(&self, out: &mut String, last: usize, part: &MySqlPart<'_>) {
         let gap = &self.text[last..part.place.start];
-        out.extend(gap.iter().map(|byte| if *byte == b'\n' { '\n' } else { ' ' }));
+        let settings = StoredSql::leading_settings(gap).unwrap_or_default();
+        out.push_str(&settings);
+        out.extend(gap.iter().skip(settings.len()).map(|byte| if *byte == b'\n' { '\n' } else { ' ' }));
         let quoted = matches!(part.token, MySqlToken::Text(_) | MySqlToken::Bytes(_) | MySqlToken::Name(_));
         let glued = match (out.as_bytes().last(), &part.token) {
             (Some(b'-'), MySqlToken::Symbol(b'-')) => true,

@@ -19,11 +19,12 @@ use self::draft::Draft;
 use self::scan::Scan;
 use super::foreign_keys::Renames;
 use super::schema::SchemaTransaction;
-use super::{declarations, indexes, pipeline_guards, ttl};
+use super::{declarations, indexes, pipeline_guards, ttl, zones};
 use crate::ddl::Ddl;
 use crate::names::kinds::{self, Operation};
 use crate::names::same_name;
 use crate::statements::expressions;
+use crate::statements::expressions::zones::Expression;
 use crate::writes::Writes;
 use crate::{Error, Result};
 
@@ -42,6 +43,7 @@ pub(crate) fn alter_table(writes: &Writes, alter: &Alter, cancel: &CancelToken) 
     }
     let table = Operation::Alter.target(writes.store(), &alter.table)?;
     let mut draft = Draft::of(writes, &table, &clauses)?;
+    draft.def = with_zones(writes, &table, &draft)?;
     let mut messages = declarations::finish(writes.queries(), &mut draft.def, draft.notices.clone())?;
     if let Some(name) = renamed {
         check_database(writes, &table.name, name)?;
@@ -58,6 +60,8 @@ pub(crate) fn alter_table(writes: &Writes, alter: &Alter, cancel: &CancelToken) 
     renames.apply_to_children(&mut transaction)?;
     messages.extend(indexes::remove_unavailable(writes.queries(), &mut draft.def));
     let sets_ttl = clauses.iter().any(|clause| matches!(clause, AlterTable::Ttl(AlterTtl::Modify(_) | AlterTtl::Resume)));
+    let warning = ttl::zone_warning(&draft.def).filter(|_| sets_ttl || ttl::zone_warning(&table).is_none());
+    messages.extend(warning.map(|warning| indexes::warned(writes.queries(), warning)));
     let expiring = sets_ttl.then(|| draft.def.clone());
     let forecast = || expiring.as_ref().map(|def| ttl::forecast(writes, def, cancel)).unwrap_or_default();
     // Rows are counted before they can expire, unless other clauses may change the table.
@@ -85,6 +89,20 @@ pub(crate) fn alter_table(writes: &Writes, alter: &Alter, cancel: &CancelToken) 
     }
     messages.insert(0, format!("table {} altered{}", alter.table, counted.unwrap_or_else(forecast)));
     Ok(messages.join("; "))
+}
+
+/// Records the time zone in new expressions, and in those that a new column type makes depend on it.
+fn with_zones(writes: &Writes, old: &TableDef, draft: &Draft<'_>) -> Result<TableDef> {
+    zones::recorded(writes.queries(), &draft.def, |new, name| {
+        let before = match new.column.map(|ordinal| &draft.columns[ordinal]) {
+            Some(source) if source.computed || source.slot >= old.columns.len() => None,
+            Some(source) => Expression::of_column(old, source.slot)
+                .filter(|before| before.text == new.text || new.column.is_some_and(|at| expressions::is_generated(new.def, at))),
+            None if draft.new_checks.iter().any(|added| added == name) => None,
+            None => old.checks.iter().position(|check| check.name == name).map(|at| Expression::of_check(old, at)),
+        };
+        before.is_some_and(Expression::follows_session)
+    })
 }
 
 /// Validates or rewrites the rows, and adds the changes to the transaction.

@@ -123,7 +123,8 @@ impl Scan<'_> {
 /// The staged definition with only the rules that existing rows do not satisfy yet.
 fn pending_rules(writes: &Writes, draft: &Draft<'_>, staged: &TableDef) -> Result<TableDef> {
     let converts = draft.columns.iter().any(Source::is_converted);
-    let mut pending = staged.clone();
+    let changes = |ordinal: usize| draft.columns[ordinal].is_converted() || draft.columns[ordinal].computed;
+    let mut pending = expressions::zones::affected_rules(staged, changes, |name| draft.new_checks.iter().any(|new| new == name));
     pending.checks.retain(|check| converts || draft.regenerates || draft.new_checks.contains(&check.name));
     for check in pending.checks.iter_mut().filter(|check| !draft.new_checks.contains(&check.name)) {
         check.condition = condition_to_recheck(writes, draft, &check.condition)?;

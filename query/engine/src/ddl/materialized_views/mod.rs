@@ -9,6 +9,7 @@ use stoa_columnstore::{MaterializedView, SchemaChange, TableDef, TableState};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::names::TableName;
+use stoa_sql::internal::StoredSql;
 use stoa_sql::{MaterializedViewStatement, Optimize, QueryText, SqlError, Statement};
 
 use self::definition::Sources;
@@ -16,6 +17,7 @@ use super::schema::SchemaTransaction;
 use super::{alter, indexes, views};
 use crate::names::kinds::fact_table;
 use crate::names::same_name;
+use crate::statements::expressions::zones::differs_by_zone;
 use crate::writes::Writes;
 use crate::{Error, Result, Store, existing};
 
@@ -66,8 +68,12 @@ fn create(writes: &Writes, name: &str, query: &QueryText, or_replace: bool, canc
     let refused = |error: Error| Error::Known(error.cause(), format!("cannot create materialized view '{name}': {error}"));
     // This checks the SELECT privileges.
     let sql = stoa_sql::view_text(query, &writes.queries().view(), database.is_some())?;
-    let sources = Sources { store, database, zone: writes.cx().variables.zone(), changes: &[], fact_table: None };
+    let zone = StoredSql::decode(&sql).zone.unwrap_or_else(|| writes.cx().variables.zone());
+    let sources = Sources { store, database, zone, changes: &[], fact_table: None };
     let sql = stoa_sql::relocatable_view_text(&sql, &sources).map_err(|error| refused(error.into()))?;
+    // SHOW CREATE then reproduces the zone of the states.
+    let is_zoned = differs_by_zone(|zone| stoa_sql::bind_stored_view(&sql, &Sources { zone, ..sources }).ok());
+    let sql = StoredSql { zone: is_zoned.then_some(zone), ..StoredSql::decode(&sql) }.encode();
     let mut names = sources.tables_of(&sql).map_err(refused)?;
     names.extend(fact_table(store, name));
     let transaction = lock(store, &[name.to_owned()], &names, cancel)?;

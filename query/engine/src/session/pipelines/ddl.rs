@@ -99,10 +99,11 @@ fn shares_offsets(kind: SourceKind, old: &str, new: &str) -> bool {
 fn entry(writes: &Writes, definition: &PipelineDefinition, target: &TableDef) -> Result<PipelineDef> {
     let mut definition = definition.clone();
     definition.location = writes.names().source_access()?.resolve_location(definition.source, &definition.location)?;
+    let zone = definition.zone_mut().take().unwrap_or_else(|| writes.cx().variables.zone());
     Ok(PipelineDef {
         id: unique_number(),
         sql: definition.stored_sql(),
-        zone: writes.cx().variables.zone().name(),
+        zone: zone.name(),
         secrets: definition.credentials.0.clone(),
         target: target.name.clone(),
         columns: if definition.has_field_list() { vec![] } else { Pipeline::implicit_columns(target) },

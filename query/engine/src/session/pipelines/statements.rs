@@ -3,7 +3,7 @@
 use stoa_columnstore::PipelineState;
 use stoa_exec::CancelToken;
 use stoa_plan::names::TableName;
-use stoa_sql::{Dialect, PipelineStatement};
+use stoa_sql::{Dialect, PipelineStatement, Zone};
 
 use super::{control, ddl, run, test};
 use crate::outcome::text_table;
@@ -97,7 +97,10 @@ fn execute(
         PipelineStatement::ShowCreate { .. } => {
             let pipeline = visible(writes, name)?;
             let target = crate::existing(store, &pipeline.stored().target)?;
-            let text = pipeline.definition_to_show(&target).show_create(&pipeline.name, dialect);
+            let mut definition = pipeline.definition_to_show(&target);
+            let is_implied = |zone: &Zone| *zone == Zone::UTC && writes.cx().variables.zone() == Zone::UTC;
+            *definition.zone_mut() = Zone::parse(&pipeline.stored().zone).ok().filter(|zone| !is_implied(zone));
+            let text = definition.show_create(&pipeline.name, dialect);
             return text_table(&["Pipeline", "Create Pipeline"], &[[pipeline.name, text]]);
         }
     };

@@ -19,7 +19,19 @@ use crate::write_plan::{LeafPlan, Placement, Returning, Verb};
 
 /// Whether leaves can write to a table, and run the rules and SET lists of these steps.
 pub(crate) fn has_leaf_operator(store: &dyn Store, def: &TableDef, steps: &[WriteStep]) -> bool {
-    let is_supported = |WriteStep { rules, assignments, .. }: &WriteStep| {
+    let is_supported = |WriteStep { kind, rules, assignments, .. }: &WriteStep| {
+        // Older leaves refuse the old value of a generated column.
+        let keeps_generated = |rules: &stoa_plan::write::RowRules| {
+            (0..def.columns.len()).any(|at| is_generated(def, at) && !rules.omitted.contains(&(at as u32)))
+        };
+        let of_update = if matches!(kind, WriteKind::Update { .. }) {
+            rules.as_ref()
+        } else {
+            assignments.as_ref().and_then(|(_, rules)| rules.as_ref())
+        };
+        if of_update.is_some_and(keeps_generated) && !store.deployment().leaves_run_whole_plans() {
+            return false;
+        }
         let mut rules = rules.iter().chain(assignments.iter().flat_map(|(_, rules)| rules));
         // Older leaves have no stages, and do not name the row of an invalid INTERVAL.
         rules.all(|rules| {

@@ -11,6 +11,7 @@ use stoa_sql::internal::StoredSql;
 
 use super::{Compiler, Draft};
 use crate::statements::expressions::is_generated;
+use crate::statements::expressions::zones::affected_rules;
 use crate::writes::{numbers, rules};
 use crate::{Error, Result};
 
@@ -31,6 +32,8 @@ impl Clause<'_> {
 #[derive(Clone)]
 pub(crate) struct SetList {
     pub query: Query,
+    /// The columns that it may change.
+    assigned: Vec<String>,
     /// It may change the shard key.
     moves_rows: bool,
     /// The auto-increment columns to which it may assign new values.
@@ -48,6 +51,7 @@ impl SetList {
         SetList {
             moves_rows: may_change(def, &computed, &def.shard_key),
             assigned_ids: numbers::assigned_ids(def, &computed),
+            assigned: assigned.to_vec(),
             query,
         }
     }
@@ -121,10 +125,13 @@ impl Compiler<'_> {
     pub(super) fn steps(&self, draft: &Draft<'_>) -> Result<Vec<WriteStep>> {
         let def = self.def.clone();
         let step = |clause: &Clause<'_>| -> Result<WriteStep> {
-            let rules =
-                if clause.kind == WriteKind::Delete { None } else { self.rules(clause.inserts().then_some(clause.columns))? };
+            let rules = match clause.kind {
+                WriteKind::Delete => None,
+                WriteKind::Update { .. } => self.update_rules(clause.columns)?,
+                WriteKind::Insert | WriteKind::Upsert(_) => self.rules(&def, Some(clause.columns))?,
+            };
             let assignments = match &draft.set_list {
-                Some(set_list) => Some((set_list.query.clone(), self.rules(None)?)),
+                Some(set_list) => Some((set_list.query.clone(), self.update_rules(&set_list.assigned)?)),
                 None => None,
             };
             let rule = |at: usize| {
@@ -136,21 +143,28 @@ impl Compiler<'_> {
         draft.clauses.iter().map(step).collect()
     }
 
+    fn update_rules(&self, assigned: &[String]) -> Result<Option<RowRules>> {
+        let def = &*self.def;
+        if def.checks.is_empty() && !(0..def.columns.len()).any(|ordinal| is_generated(def, ordinal)) {
+            return self.rules(def, None);
+        }
+        let changes = |ordinal| !is_generated(def, ordinal) && may_change(def, assigned, &[ordinal as u32]);
+        self.rules(&affected_rules(def, changes, |_| false), None)
+    }
+
     /// `named` has the columns of an INSERT. `None` if there is nothing to compute or check.
-    fn rules(&self, named: Option<&[String]>) -> Result<Option<RowRules>> {
-        let def = self.def.clone();
+    fn rules(&self, def: &TableDef, named: Option<&[String]>) -> Result<Option<RowRules>> {
         let is_omitted = |ordinal: &usize| match def.computed(*ordinal) {
             Some(Computed::Generated(_)) => named.is_none_or(|named| !is_named(named, &def.columns[*ordinal])),
             Some(Computed::Default(_)) => named.is_some_and(|named| !is_named(named, &def.columns[*ordinal])),
             Some(Computed::Numbered { .. }) | None => false,
         };
         let omitted = Vec::from_iter((0..def.columns.len()).filter(is_omitted).map(|ordinal| ordinal as u32));
-        let has_work =
-            def.columns.iter().enumerate().any(|(ordinal, column)| is_generated(&def, ordinal) || column.is_interval());
+        let has_work = def.columns.iter().enumerate().any(|(ordinal, column)| is_generated(def, ordinal) || column.is_interval());
         if !has_work && omitted.is_empty() && def.checks.is_empty() {
             return Ok(None);
         }
-        let program = rules::program(self.queries, &def, &omitted)?;
+        let program = rules::program(self.queries, def, &omitted)?;
         let conditions = def.checks.iter().map(|check| condition(check).to_owned()).collect();
         Ok(Some(RowRules { omitted, program, conditions }))
     }

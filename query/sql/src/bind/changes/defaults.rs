@@ -5,7 +5,7 @@ use sqlparser::tokenizer::TokenWithSpan;
 use stoa_error::Cause;
 use stoa_plan::DataType;
 
-use crate::bind::{Calls, Expressions, null, template};
+use crate::bind::{Calls, Expressions, null, template, zones};
 use crate::dialect::StoredSql;
 use crate::literal_tokens;
 use crate::parse::change::set_targets;
@@ -71,21 +71,23 @@ pub(super) fn in_assignments(assignments: &mut [Assignment], table: &Ident, info
 }
 
 impl Calls<'_, '_> {
-    /// A call of [`COMPUTED_DEFAULT`]. As for an omitted column, the default is evaluated and assigned in its own dialect.
+    /// A call of [`COMPUTED_DEFAULT`]. As for an omitted column, the default is evaluated and assigned in its own dialect and zone.
     pub(in crate::bind) fn computed_default(&mut self, args: &[&Expr]) -> Result<stoa_plan::Expr, SqlError> {
         let text = |at: usize| if let Expr::Value(text) = args.get(at)? { text.value.clone().into_string() } else { None };
         let (Some(value), Some(definition), Some(ty)) = (args.first(), text(1), text(2)) else {
             return Err(SqlError::new("expected a default"));
         };
-        let dialect = StoredSql::decode(&definition).dialect;
-        if dialect == self.dialect() {
+        let StoredSql { dialect, zone, .. } = StoredSql::decode(&definition);
+        if dialect == self.dialect() && zone.is_none() {
             return self.expr(value);
         }
         // Labels are assigned alike in all dialects, and only the column knows their numbers.
         let ty = crate::parse_type(&ty).ok().filter(|parsed| parsed.name() == ty && !matches!(parsed, DataType::Enum(_)));
         let outside = std::mem::replace(&mut self.functions().settings.dialect, dialect);
-        let value = self.expr(value).map(|value| self.conversions().as_shown(value));
-        let value = value.map(|value| if let Some(ty) = ty { self.conversions().stored_later(value, ty) } else { value });
+        let value = zones::within(zone, || {
+            let value = self.expr(value).map(|value| self.conversions().as_shown(value));
+            value.map(|value| if let Some(ty) = ty { self.conversions().stored_later(value, ty) } else { value })
+        });
         self.functions().settings.dialect = outside;
         value
     }

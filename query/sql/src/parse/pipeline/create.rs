@@ -16,7 +16,7 @@ use crate::{OnDuplicate, PipelineDefinition, PipelineSkip, PipelineStatement, Sq
 
 /// The statement after CREATE.
 pub(super) fn create(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<PipelineStatement, SqlError> {
-    let native_types = StoredSql::new(lines.slice(cursor.rest()), lines.dialect).native_types;
+    let StoredSql { native_types, zone, .. } = StoredSql::new(lines.slice(cursor.rest()), lines.dialect);
     let or_replace = cursor.take_two("OR", "REPLACE");
     let aggregator = cursor.take("AGGREGATOR");
     if cursor.take("INFERRED") {
@@ -30,7 +30,7 @@ pub(super) fn create(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Pipel
     ["AS", "LOAD", "DATA"].into_iter().try_for_each(|word| cursor.expect(word))?;
     let (source, location) = source(cursor)?;
     let mut definition =
-        PipelineDefinition { aggregator, native_types, ..PipelineDefinition::new(source, location, lines.dialect) };
+        PipelineDefinition { aggregator, native_types, zone, ..PipelineDefinition::new(source, location, lines.dialect) };
     let (mut settings, mut format) = (vec![], FormatClauses::default());
     while cursor.peek().is_some() {
         let is_known = settings::setting(cursor, &mut settings)?

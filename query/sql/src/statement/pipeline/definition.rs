@@ -7,7 +7,7 @@ use stoa_plan::pipeline::{RecordFormat, SourceKind};
 use super::properties::is_secret;
 use super::{AlterPipeline, PipelineProperties, PipelineStatement};
 use crate::token::NO_CONSTANTS;
-use crate::{Dialect, OnDuplicate, Source, SqlError, Statement, parse};
+use crate::{Dialect, OnDuplicate, Source, SqlError, Statement, Zone, parse};
 
 /// SingleStore's default.
 const DEFAULT_BATCH_INTERVAL: Duration = Duration::from_millis(2500);
@@ -47,6 +47,8 @@ pub struct PipelineDefinition {
     pub dialect: Dialect,
     /// The `native_types` setting of the expressions.
     pub(crate) native_types: bool,
+    /// The time zone that the statement names.
+    pub(crate) zone: Option<Zone>,
     /// Empty without a field list.
     pub(crate) fields: Vec<FieldMapping>,
     /// The text after SET.
@@ -93,6 +95,12 @@ pub(crate) enum FieldTarget {
 }
 
 impl PipelineDefinition {
+    /// The time zone in the text of the statement. The catalog stores that of a pipeline separately.
+    #[doc(hidden)]
+    pub fn zone_mut(&mut self) -> &mut Option<Zone> {
+        &mut self.zone
+    }
+
     /// Replaces the field list with these columns, which CSV fields match by position.
     pub fn set_columns(&mut self, columns: &[String]) {
         let field = |name: &String| FieldMapping { target: FieldTarget::Column(name.clone()), path: None, default: None };
@@ -118,6 +126,7 @@ impl PipelineDefinition {
             format: RecordFormat::Csv(vec![]),
             dialect,
             native_types: false,
+            zone: None,
             fields: vec![],
             assignments: None,
             condition: None,

@@ -13,7 +13,7 @@ impl PipelineDefinition {
     /// The text that the catalog stores. It has no secrets, and does not depend on the names of the pipeline and its database.
     #[must_use]
     pub fn stored_sql(&self) -> String {
-        self.with_settings(&Printer { definition: self, escapes: false }.statement("pipeline", false), self.dialect)
+        self.with_settings(&Printer { definition: self, escapes: false }.statement("pipeline", false), self.dialect).encode()
     }
 
     /// The result of SHOW CREATE PIPELINE for a session in the dialect `reader`.
@@ -21,11 +21,11 @@ impl PipelineDefinition {
     pub fn show_create(&self, name: &str, reader: Dialect) -> String {
         let escapes = reader.is_mysql() && !reader.has(SqlMode::NO_BACKSLASH_ESCAPES);
         let text = Printer { definition: self, escapes }.statement(names::parted(name).1, !self.credentials.0.is_empty());
-        self.with_settings(&text, if reader.is_mysql() { Dialect::Stoa } else { self.dialect })
+        self.with_settings(&text, if reader.is_mysql() { Dialect::Stoa } else { self.dialect }).encode_for(reader.is_mysql())
     }
 
-    fn with_settings(&self, text: &str, dialect: Dialect) -> String {
-        StoredSql { text, dialect, native_types: self.native_types, ..StoredSql::default() }.encode()
+    fn with_settings<'a>(&self, text: &'a str, dialect: Dialect) -> StoredSql<'a> {
+        StoredSql { text, dialect, zone: self.zone, native_types: self.native_types, ..StoredSql::default() }
     }
 }
 

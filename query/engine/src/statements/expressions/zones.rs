@@ -1,0 +1,90 @@
+//! Which stored expressions depend on the time zone of the session.
+//!
+//! An expression does if it binds to different plans in two zones. DDL records the zone of such an expression. Older releases did not,
+//! so their expressions are evaluated only when an input changes.
+
+use stoa_columnstore::TableDef;
+use stoa_sql::internal::StoredSql;
+use stoa_sql::{RowSelection, RowValue, SessionNames, Zone};
+
+use super::{assigned, is_generated, row_query, scope, violation};
+use crate::names::view::table_info;
+
+/// Whether a result differs between zones. The two that are tried never have the same date, and one has daylight saving time.
+pub(crate) fn differs_by_zone<T: PartialEq>(result: impl Fn(Zone) -> T) -> bool {
+    result(Zone::parse("Pacific/Chatham").unwrap_or_default()) != result(Zone::Offset(-12 * 3600 - 60))
+}
+
+/// The default or generation expression of a column, or else a CHECK constraint.
+#[derive(Clone, Copy)]
+pub(crate) struct Expression<'a> {
+    pub def: &'a TableDef,
+    pub column: Option<usize>,
+    pub text: &'a str,
+}
+
+impl<'a> Expression<'a> {
+    pub fn of_column(def: &'a TableDef, ordinal: usize) -> Option<Self> {
+        Some(Expression { def, column: Some(ordinal), text: def.computed(ordinal)?.expression()? })
+    }
+
+    pub fn of_check(def: &'a TableDef, at: usize) -> Self {
+        Expression { def, column: None, text: &def.checks[at].condition }
+    }
+
+    fn value(self) -> RowValue {
+        let scope = scope(self.def, Some);
+        self.column
+            .map_or_else(|| violation(self.text, &scope), |at| assigned(self.text, &scope, self.def.columns[at].logical_type()))
+    }
+
+    /// Whether its value depends on the zone of the session that evaluates it.
+    pub fn follows_session(self) -> bool {
+        /// In 1970 and 2191: a constant that is compared with the current time is folded away at only one of them.
+        const TIMES: [i64; 2] = [0, 7_000_000_000_000_000];
+        if StoredSql::decode(self.text).zone.is_some() {
+            return false;
+        }
+        let (mut query, table) = (row_query(self.def), table_info(self.def));
+        let slot = query.push(self.value());
+        differs_by_zone(|zone| {
+            let names = SessionNames { zone, ..SessionNames::default() };
+            let bind = |now| query.clone().at(Some(now)).bind(&table, &names, RowSelection::All, &[slot]).ok();
+            bind(TIMES[0]).map(|(plan, is_immutable)| (plan, (!is_immutable).then(|| bind(TIMES[1]))))
+        })
+    }
+
+    /// Whether it reads neither the clock nor a session function.
+    pub fn is_immutable(self) -> bool {
+        super::bind(self.def, &SessionNames::default(), self.value()).is_ok_and(|(_, is_immutable)| is_immutable)
+    }
+
+    /// Whether it may read a column that passes a test.
+    pub fn reads(self, test: impl Fn(usize) -> bool) -> bool {
+        let read =
+            stoa_sql::column_references(self.text, &scope(self.def, Some), &table_info(self.def), &SessionNames::default());
+        read.map_or(true, |read| read.iter().any(|column| test(column.ordinal)))
+    }
+}
+
+/// The rules for existing rows of which some columns change. They lack the generated columns and the constraints that follow the zone of
+/// the session and read none of these columns. `is_new` tells the constraints that the rows have yet to pass.
+pub(crate) fn affected_rules(def: &TableDef, changes: impl Fn(usize) -> bool, is_new: impl Fn(&str) -> bool) -> TableDef {
+    let (mut rules, mut affected) = (def.clone(), vec![]);
+    for ordinal in (0..def.columns.len()).filter(|ordinal| !changes(*ordinal)) {
+        let Some(own) = Expression::of_column(def, ordinal).filter(|_| is_generated(def, ordinal)) else { continue };
+        if own.reads(&changes) {
+            affected.push(ordinal);
+        } else if own.follows_session() {
+            rules = rules.with_computed(ordinal, None);
+        }
+    }
+    for (at, check) in rules.checks.iter_mut().enumerate().filter(|(_, check)| !is_new(&check.name)) {
+        let own = Expression::of_check(def, at);
+        // A constraint on the time or the user of a write applies to each one.
+        if own.follows_session() && own.is_immutable() && !own.reads(|ordinal| changes(ordinal) || affected.contains(&ordinal)) {
+            "TRUE".clone_into(&mut check.condition);
+        }
+    }
+    rules
+}
