@@ -169,6 +169,8 @@ fn rows_of_a_file_keep_their_order_and_need_not_fit_memory() {
     assert!(fs::read_to_string(place.folder.path().join("out.csv")).unwrap() == text);
     for file in ["in.csv", "x.parquet"] {
         assert_eq!(place.csv(&format!("SELECT id FROM '{file}' LIMIT 2 OFFSET 300000")), "id\n300000\n300001\n", "{file}");
+        let numbered = format!("SELECT id, row_number() OVER () AS n FROM '{file}'");
+        assert_eq!(place.csv(&format!("SELECT count(*) AS n FROM ({numbered}) WHERE n <> id + 1")), "n\n0\n", "{file}");
     }
 }
 

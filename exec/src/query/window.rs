@@ -22,6 +22,7 @@ pub(crate) fn open(exec: &Executor<'_>, plan: &Plan, window: &Window, scope: &Sc
     let feed = |input: &Plan, scope: &Scope, skips_gather: bool| -> Result<()> {
         let mut pipeline = exec.open(input, scope)?;
         let compiled = Arc::new(compile(exec, plan, window, &mut pipeline)?);
+        pipeline.ordered |= follows_input_order(window, &pipeline);
         if skips_gather && let Some(projection) = pipeline.stages.last_mut() {
             // The profile still shows the rows of the exchange.
             (projection.node, projection.counted) = (window.input.id, true);
@@ -44,6 +45,15 @@ pub(crate) fn open(exec: &Executor<'_>, plan: &Plan, window: &Window, scope: &Sc
     let layout = compiled.output.clone();
     let later = LaterWindow { compiled, parts, node: plan.id };
     Ok(Pipeline { source: Source::Later(Box::new(Later::Window(Box::new(later)))), stages: vec![], layout, ordered: false })
+}
+
+/// Whether a window such as `row_number() OVER ()` reads rows that are already collected, as those of a file are. One worker keeps their order.
+fn follows_input_order(window: &Window, input: &Pipeline) -> bool {
+    window.partition_by.is_empty()
+        && window.order_by.is_empty()
+        && window.calls.iter().any(|(_, call)| call.depends_on_tie_order())
+        && matches!(input.source, Source::Batches(_))
+        && input.stages.iter().all(|stage| matches!(stage.operator, Operator::Project(_) | Operator::Filter { .. }))
 }
 
 /// The columns of the rows that are gathered, while they are collected.
