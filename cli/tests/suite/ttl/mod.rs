@@ -73,6 +73,18 @@ fn the_ttl_follows_ddl_and_reads_back() {
 }
 
 #[test]
+fn the_zero_date_never_expires() {
+    embedded_and_on_leaves(|session| {
+        for ty in ["DATE", "DATETIME"] {
+            ok(session, &format!("CREATE OR REPLACE TABLE t (ts {ty}) TTL ts"));
+            ok(session, "/* dialect: mysql */ INSERT INTO t VALUES ('0000-00-00'), ('0001-01-01')");
+            expire(session);
+            assert_eq!(ok(session, COUNT), ["1"]);
+        }
+    });
+}
+
+#[test]
 fn alter_reports_the_rows_that_will_expire() {
     embedded_and_on_leaves(|session| {
         ok(session, &format!("CREATE DATABASE other; USE other; CREATE {TABLE}; {}; USE stoa", fill(10)));

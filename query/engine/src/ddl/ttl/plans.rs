@@ -13,6 +13,9 @@ use super::parse_zone;
 use crate::Result;
 use crate::names::view::table_info;
 
+/// The earliest time that expires. MySQL's zero date stands for a missing one, and is stored as the day before.
+const YEAR_0: i64 = -719_528 * 86_400_000_000;
+
 const TIME: ColumnId = ColumnId(0);
 
 const ADDRESS: ColumnId = ColumnId(1);
@@ -36,8 +39,7 @@ fn addresses(def: &TableDef, ordinal: u32, range: &RangeInclusive<i64>) -> Resul
     let address = Field { id: ADDRESS, name: "$row".to_owned(), ty: DataType::UInt64, nullable: false };
     let columns = vec![ScanColumn { ordinal, field: time }, ScanColumn { ordinal: ROW_ADDRESS, field: address.clone() }];
     let mut plan = Plan::new(Node::Scan(table_info(def).scan(columns)));
-    let start = (*range.start() > i64::MIN).then_some((BinaryOp::GtEq, *range.start()));
-    for (op, micros) in start.into_iter().chain([(BinaryOp::LtEq, *range.end())]) {
+    for (op, micros) in [(BinaryOp::GtEq, YEAR_0.max(*range.start())), (BinaryOp::LtEq, *range.end())] {
         let value = cast_value(Value::Int(micros), DataType::Timestamp, ty, false).map_err(stoa_exec::Error::from)?;
         let (left, right) = (Box::new(Expr::Column(TIME, ty)), Box::new(Expr::Literal(Literal { ty, value })));
         let predicate = Expr::Binary { op, left, right, ty: DataType::Bool };
