@@ -189,6 +189,12 @@ impl<'a> Arguments<'a> {
         matches!(self.arguments[at], Argument::Column(_))
     }
 
+    /// An optional boolean argument of each row. It is false if it is missing or NULL.
+    pub(crate) fn flags(&self, at: usize) -> impl Fn(usize) -> bool {
+        let flags = (at < self.len()).then(|| (self.array(at).as_boolean(), usize::from(self.is_column(at))));
+        move |row| flags.is_some_and(|(flags, step)| flags.is_valid(row * step) && flags.value(row * step))
+    }
+
     pub(crate) fn texts(&self, at: usize) -> Texts<'a> {
         Texts { array: self.array(at).as_string_view(), step: usize::from(self.is_column(at)) }
     }

@@ -297,7 +297,8 @@ fn floats(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arrow
     if let Some(row) = (0..wide.len()).find(|row| beyond(*row))
         && !safe
     {
-        return overflow(format!("'{}' is out of range for DOUBLE", texts.value(row)));
+        let name = if *to == DataType::Float32 { "FLOAT" } else { "DOUBLE" };
+        return overflow(format!("'{}' is out of range for {name}", texts.value(row)));
     }
     arrow::compute::nullif(&floats, &(0..wide.len()).map(|row| Some(beyond(row))).collect::<BooleanArray>())
 }

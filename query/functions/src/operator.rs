@@ -131,7 +131,11 @@ fn uuid_of(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 
 fn cut_text(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let limits = arguments.values::<Int64Type>(1);
-    arguments.cut_texts(|row, text| Ok((0, text.floor_char_boundary(usize::try_from(limits.at(row)).unwrap_or(0)))))
+    let is_strict = arguments.flags(2);
+    arguments.cut_texts(|row, text| match text.floor_char_boundary(usize::try_from(limits.at(row)).unwrap_or(0)) {
+        end if end < text.len() && is_strict(row) => crate::refused("the result of GROUP_CONCAT exceeds group_concat_max_len"),
+        end => Ok((0, end)),
+    })
 }
 
 fn left_bytes(arguments: &Arguments<'_>) -> Result<ArrayRef> {

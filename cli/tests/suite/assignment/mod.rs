@@ -23,7 +23,8 @@ use crate::ddl::{open, options};
 use crate::leaves::Leaves;
 
 /// Cases on which routes once disagreed, with the value that they store.
-const KNOWN: [(&str, &str, Dialect, &str, &str); 11] = [
+const KNOWN: [(&str, &str, Dialect, &str, &str); 12] = [
+    ("CAST('1.5' AS JSON)", "INT", Dialect::Preset, "UTC", "2"),
     ("'69-01-02'", "DATE", Dialect::MySql, "UTC", "2069-01-02"),
     (
         "CAST('a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11' AS UUID)",
@@ -44,7 +45,8 @@ const KNOWN: [(&str, &str, Dialect, &str, &str); 11] = [
 ];
 
 /// Cases that INSERT ... SELECT refuses, and on which routes once disagreed.
-const REFUSED: [(&str, &str, Dialect); 17] = [
+const REFUSED: [(&str, &str, Dialect); 18] = [
+    ("1e300", "FLOAT", Dialect::Preset),
     ("x'ff00'", "TINYINT", Dialect::MySql),
     ("'69-01-02'", "DATE", Dialect::Stoa),
     ("CAST('[1,2]' AS JSON)", "BIT(16)", Dialect::Stoa),

@@ -2,13 +2,13 @@
 //!
 //! Where it can, it fails in its outermost [`Expr::Cast`]. A write operator evaluates that one itself, and names the column and the row.
 
-use stoa_plan::functions::{Function, MySqlFunction};
-use stoa_plan::{DataType, Expr, Literal, Value};
+use stoa_plan::functions::{Function, JsonFunction, MySqlFunction, NumberFunction};
+use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::json::extract_text;
 use super::labels::is_bit;
 use super::mysql::is_float;
-use super::nodes::{call, folded, is_temporal, plain_text};
+use super::nodes::{call, folded, is_temporal, plain_text, string};
 use super::{CastDialect, CastRules};
 use crate::{Result, drops_fields};
 
@@ -26,13 +26,16 @@ impl CastRules {
             _ if from == ty => value,
             DataType::Utf8 | DataType::Collated(_) if is_mysql && ty.is_integer() => self.rounded_numeral(plain_text(value))?,
             _ if from.is_json() && ty.is_integer() => {
-                let whole = self.cast_in_dialect(value.clone(), digits, ty, true)?;
+                let whole = self.json_as_integer(value.clone(), ty)?;
                 self.numeral_or(whole, folded(extract_text(vec![value])))?
             }
             _ if from.is_json() && is_bit(ty) => self.assign(value, digits, DataType::UInt64)?,
             _ if is_float(from) && ty.is_integer() && self.dialect.has(CastDialect::CONVERSIONS) => {
                 let wide = self.cast(value, DataType::Float64, false)?;
                 call(Function::MySql(MySqlFunction::RoundEven), vec![wide], DataType::Float64)
+            }
+            DataType::Float64 if ty == DataType::Float32 && self.dialect.has(CastDialect::CONVERSIONS) => {
+                self.within_float(value)?
             }
             // The kernel would take a number for days or microseconds, and a TIME for one on 1970-01-01.
             _ if is_temporal(ty) && (from == DataType::Time || from.is_numeric() && !is_mysql) => {
@@ -69,6 +72,37 @@ impl CastRules {
         self.assign(opaque, digits, ty).unwrap_or_else(|_| self.cast_later(value, ty))
     }
 
+    /// JSON as an integer, or NULL. With `mysql_conversions`, a JSON number is rounded as a DOUBLE is.
+    ///
+    /// # Errors
+    /// As [`CastRules::cast`].
+    pub fn json_as_integer(self, value: Expr, ty: DataType) -> Result<Expr> {
+        let truncated = self.cast(value.clone(), ty, true)?;
+        if !self.dialect.has(CastDialect::CONVERSIONS) {
+            return Ok(truncated);
+        }
+        let read = |function, ty| call(Function::Json(function), vec![value.clone()], ty);
+        let number = read(JsonFunction::ExtractDouble, DataType::Float64);
+        let rounded = call(Function::MySql(MySqlFunction::RoundEven), vec![number], DataType::Float64);
+        Ok(if_equal(read(JsonFunction::Type, DataType::Utf8), string("DOUBLE"), self.cast(rounded, ty, true)?, truncated))
+    }
+
+    /// Sends a DOUBLE beyond the range of FLOAT through its text, whose cast fails instead of giving infinity.
+    fn within_float(self, value: Expr) -> Result<Expr> {
+        let narrow = self.cast(value.clone(), DataType::Float32, false)?;
+        let size = call(
+            Function::Number(NumberFunction::Abs),
+            vec![self.cast(narrow.clone(), DataType::Float64, false)?],
+            DataType::Float64,
+        );
+        let infinity = Expr::Literal(Literal { ty: DataType::Float64, value: Value::Float(f64::INFINITY) });
+        if matches!(size, Expr::Literal(_)) && size != infinity {
+            return Ok(narrow);
+        }
+        let checked = self.cast(self.cast(value, DataType::Utf8, false)?, DataType::Float32, false)?;
+        Ok(if_equal(size, infinity, checked, narrow))
+    }
+
     /// Rounds a string such as `'1.5'` away from zero. It stays a string, so that an invalid one fails in the cast to the column's type.
     fn rounded_numeral(self, text: Expr) -> Result<Expr> {
         self.numeral_or(self.cast(text.clone(), WHOLE, true)?, text)
@@ -83,4 +117,10 @@ impl CastRules {
             _ => Expr::Function { function: Function::COALESCE, args: vec![whole, text], ty: DataType::Utf8 },
         })
     }
+}
+
+/// `CASE WHEN left = right THEN then ELSE otherwise END`.
+fn if_equal(left: Expr, right: Expr, then: Expr, otherwise: Expr) -> Expr {
+    let condition = folded(Expr::Binary { op: BinaryOp::Eq, left: Box::new(left), right: Box::new(right), ty: DataType::Bool });
+    folded(Expr::Case { ty: then.data_type(), branches: vec![(condition, then)], otherwise: Some(Box::new(otherwise)) })
 }

@@ -42,6 +42,12 @@ pub(super) fn put(document: &str, path: &Path, value: &str, how: Put) -> Option<
 /// The document without a place; `None`: it has none.
 pub(super) fn remove(document: &str, path: &Path) -> Option<String> {
     let whole = Value::of(document);
+    // As in PostgreSQL, the strings of an array count as its keys.
+    if let (Kind::Array, Some(key)) = (whole.kind(), path.as_word()) {
+        let is_kept = |value: &Value<'_>| value.string().is_none_or(|text| text != key);
+        let kept: Vec<&str> = whole.elements().filter(is_kept).map(Value::text).collect();
+        return (kept.len() < whole.count_elements()).then(|| format!("[{}]", kept.join(",")));
+    }
     let found = path.find(whole).filter(|_| !path.is_root())?;
     let (parent, last) = path.parent(whole)?;
     let (range, gone) = (parent.range(), found.range());

@@ -15,6 +15,8 @@ mod search;
 pub(crate) mod table;
 mod unparsed;
 
+use std::ops::Range;
+
 use arrow::array::{Array, ArrayRef, BooleanArray};
 use arrow::datatypes::{DataType, Float64Type, Int64Type};
 use serde::de::IgnoredAny;
@@ -173,7 +175,7 @@ fn to_json(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 /// The places that the arguments from one on name.
 struct Places<'a, 'b> {
     arguments: &'a Arguments<'b>,
-    from: usize,
+    positions: Range<usize>,
     /// They are the same in all rows.
     constant: bool,
     paths: Vec<Path>,
@@ -181,8 +183,12 @@ struct Places<'a, 'b> {
 
 impl<'a, 'b> Places<'a, 'b> {
     fn new(arguments: &'a Arguments<'b>, from: usize) -> Result<Self> {
-        let constant = (from..arguments.len()).all(|at| !arguments.is_column(at));
-        let mut places = Places { arguments, from, constant, paths: vec![] };
+        Places::of(arguments, from..arguments.len())
+    }
+
+    fn of(arguments: &'a Arguments<'b>, positions: Range<usize>) -> Result<Self> {
+        let constant = positions.clone().all(|at| !arguments.is_column(at));
+        let mut places = Places { arguments, positions, constant, paths: vec![] };
         if constant {
             places.paths = places.read(0)?;
         }
@@ -190,7 +196,7 @@ impl<'a, 'b> Places<'a, 'b> {
     }
 
     fn read(&self, row: usize) -> Result<Vec<Path>> {
-        Path::parse_all((self.from..self.arguments.len()).map(|at| self.arguments.texts(at).at(row)))
+        Path::parse_all(self.positions.clone().map(|at| self.arguments.texts(at).at(row)))
     }
 
     fn at(&mut self, row: usize) -> Result<&[Path]> {
@@ -312,10 +318,11 @@ fn exists(arguments: &Arguments<'_>, with_mode: bool) -> Result<ArrayRef> {
 }
 
 fn contains(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    let (mut places, texts, parts) = (Places::new(arguments, 2)?, arguments.texts(0), arguments.texts(1));
+    let (mut places, texts, parts) = (Places::of(arguments, 2..arguments.len().min(3))?, arguments.texts(0), arguments.texts(1));
+    let same_depth = arguments.flags(3);
     let test = |row: usize| {
         let own = if arguments.is_valid(row) { places.value(row, texts.at(row))? } else { None };
-        Ok(own.map(|own| order::contains(own, Value::of(parts.at(row)))))
+        Ok(own.map(|own| order::contains(own, Value::of(parts.at(row)), same_depth(row))))
     };
     let found = (0..arguments.rows).map(test).collect::<Result<BooleanArray>>()?;
     // The search gives up when the query is cancelled.

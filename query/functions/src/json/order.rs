@@ -86,16 +86,25 @@ pub(super) fn key(value: Value<'_>, number: &mut Number, out: &mut Vec<u8>) {
 }
 
 /// Whether a document has all that `part` has: keys with their values, elements of arrays in any order.
-pub(super) fn contains(value: Value<'_>, part: Value<'_>) -> bool {
+///
+/// With `same_depth`, as in PostgreSQL, only the outermost array contains a value that is not an array, and only a scalar.
+pub(super) fn contains(value: Value<'_>, part: Value<'_>, same_depth: bool) -> bool {
+    if same_depth && value.kind() == Kind::Array && !matches!(part.kind(), Kind::Array | Kind::Object) {
+        return value.elements().any(equals(part));
+    }
+    holds(value, part, same_depth)
+}
+
+fn holds(value: Value<'_>, part: Value<'_>, same_depth: bool) -> bool {
     match (value.kind(), part.kind()) {
         (Kind::Object, Kind::Object) => part.members().all(|(key, part)| {
             let own = key.string().and_then(|key| member_of(value, &key));
-            own.is_some_and(|own| contains(own, part))
+            own.is_some_and(|own| holds(own, part, same_depth))
         }),
         (Kind::Array, Kind::Array) => part
             .elements()
-            .all(|part| !budget::is_interrupted(value.range().len()) && value.elements().any(|own| contains(own, part))),
-        (Kind::Array, _) => value.elements().any(|own| contains(own, part)),
+            .all(|part| !budget::is_interrupted(value.range().len()) && value.elements().any(|own| holds(own, part, same_depth))),
+        (Kind::Array, _) if !same_depth => value.elements().any(|own| holds(own, part, same_depth)),
         _ => equals(part)(value),
     }
 }
@@ -202,7 +211,7 @@ mod tests {
             ("1", "[1]", false),
         ];
         for (document, part, expected) in cases {
-            assert_eq!(contains(Value::of(document), Value::of(part)), expected, "{document} @> {part}");
+            assert_eq!(contains(Value::of(document), Value::of(part), false), expected, "{document} @> {part}");
         }
     }
 
@@ -243,7 +252,7 @@ mod tests {
             prop_assert_eq!(key_of(&a), key_of(&b));
             prop_assert_eq!(normal_of(&normal_of(&a)), normal_of(&a));
             prop_assert_eq!(normal_of(&a) == normal_of(&c), key_of(&a) == key_of(&c));
-            prop_assert!(contains(Value::of(&a), Value::of(&b)));
+            prop_assert!(contains(Value::of(&a), Value::of(&b), true));
         }
     }
 }

@@ -138,6 +138,14 @@ impl Path {
         Some((parent, last))
     }
 
+    /// Its only step, if that is a bare key that cannot be an index.
+    pub(super) fn as_word(&self) -> Option<&str> {
+        match &self.steps[..] {
+            [Step::Either(key)] if key.parse::<i64>().is_err() => Some(key),
+            _ => None,
+        }
+    }
+
     /// Whether it is the whole document.
     pub(super) fn is_root(&self) -> bool {
         self.steps.is_empty()
@@ -165,7 +173,7 @@ fn element(value: Value<'_>, index: i64) -> Option<Value<'_>> {
         return None;
     }
     // As in MySQL, any other value is an array of itself.
-    if index == 0 && value.kind() != Kind::Array {
+    if matches!(index, 0 | -1) && value.kind() != Kind::Array {
         return Some(value);
     }
     let index = if index < 0 { value.elements().count() as i64 + index } else { index };

@@ -16,7 +16,7 @@ const ESCAPE: usize = 3;
 
 pub(super) fn search(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     let mut compiled: Option<(String, Regex)> = None;
-    let mut places = Places { arguments, from: ESCAPE + 1, constant: false, paths: vec![] };
+    let mut places = Places { arguments, positions: ESCAPE + 1..arguments.len(), constant: false, paths: vec![] };
     arguments.write_some_texts(|row, out| {
         if (0..arguments.len()).any(|at| at != ESCAPE && !arguments.is_present(at, row)) {
             return Ok(false);

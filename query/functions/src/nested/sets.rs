@@ -1,6 +1,6 @@
 //! Lists as sets. NULL elements are ignored unless the argument `keep_nulls` is true, in which case they equal each other.
 
-use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::array::ArrayRef;
 use arrow::datatypes::Int64Type;
 use stoa_plan::DataType;
 
@@ -10,17 +10,11 @@ use super::lists::Lists;
 use crate::Result;
 use crate::arguments::Arguments;
 
-/// The optional argument `keep_nulls` of each row.
-fn keeps_nulls(call: &Arguments<'_>, at: usize) -> impl Fn(usize) -> bool {
-    let flags = (at < call.len()).then(|| (call.array(at).as_boolean(), usize::from(call.is_column(at))));
-    move |row| flags.is_some_and(|(flags, step)| flags.is_valid(row * step) && flags.value(row * step))
-}
-
 /// Whether the first list has any or `all` elements of the second.
 pub(super) fn has(call: &Arguments<'_>, all: bool) -> Result<ArrayRef> {
     // A constant is the better side to search in.
     let searched = usize::from(!all && !call.is_column(1));
-    let (lists, others, keeps_nulls) = (Lists::of(call, searched)?, Lists::of(call, 1 - searched)?, keeps_nulls(call, 2));
+    let (lists, others, keeps_nulls) = (Lists::of(call, searched)?, Lists::of(call, 1 - searched)?, call.flags(2));
     with_keys!(lists.keys_with(&others.values)?, |[keys, other_keys]| {
         let (mut finder, other) = (Finder::new(&lists, keys), Finder::new(&others, other_keys));
         call.test(|row| {
@@ -33,7 +27,7 @@ pub(super) fn has(call: &Arguments<'_>, all: bool) -> Result<ArrayRef> {
 
 /// The distinct elements of the first list that are `shared` with the second, or those that are not.
 pub(super) fn intersect(call: &Arguments<'_>, shared: bool, ty: DataType) -> Result<ArrayRef> {
-    let (lists, others, keeps_nulls) = (Lists::of(call, 0)?, Lists::of(call, 1)?, keeps_nulls(call, 2));
+    let (lists, others, keeps_nulls) = (Lists::of(call, 0)?, Lists::of(call, 1)?, call.flags(2));
     let gather = with_keys!(lists.keys_with(&others.values)?, |[keys, other_keys]| {
         let (mut own, mut other) = (Finder::new(&lists, keys), Finder::new(&others, other_keys));
         Gather::rows(call, call.nulls.clone().or_else(|| lists.nulls(call.rows)), |row, out| {
@@ -52,7 +46,7 @@ pub(super) fn intersect(call: &Arguments<'_>, shared: bool, ty: DataType) -> Res
 }
 
 pub(super) fn distinct(call: &Arguments<'_>, ty: DataType) -> Result<ArrayRef> {
-    let (lists, keeps_nulls) = (Lists::of(call, 0)?, keeps_nulls(call, 1));
+    let (lists, keeps_nulls) = (Lists::of(call, 0)?, call.flags(1));
     let gather = with_keys!(lists.keys()?, |[keys]| {
         let mut finder = Finder::new(&lists, keys);
         Gather::rows(call, call.nulls.clone(), |row, out| {

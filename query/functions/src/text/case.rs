@@ -31,15 +31,32 @@ fn letters<I: ExactSizeIterator<Item = char>>(other: fn(char) -> I) -> Letters {
 }
 
 pub(super) fn upper(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    case(arguments, b'a', &CAPITALS, str::to_uppercase)
+    case(arguments, b'a', &CAPITALS, str::to_uppercase, simple_upper)
 }
 
 pub(super) fn lower(arguments: &Arguments<'_>) -> Result<ArrayRef> {
-    case(arguments, b'A', &SMALL, str::to_lowercase)
+    case(arguments, b'A', &SMALL, str::to_lowercase, |letter| letter.to_lowercase().next().unwrap_or(letter))
 }
 
-/// `first` is the first ASCII letter that changes. `all` is for texts with other characters than ASCII's and the `letters`.
-fn case(arguments: &Arguments<'_>, first: u8, letters: &[Option<char>], all: fn(&str) -> String) -> Result<ArrayRef> {
+/// Unicode's simple mapping. Of the letters whose full mapping is longer, only the Greek ones with a subscript iota have one.
+fn simple_upper(letter: char) -> char {
+    let mut full = letter.to_uppercase();
+    let simple = match u32::from(letter) {
+        code @ 0x1f80..=0x1faf => char::from_u32(code | 8),
+        code @ (0x1fb3 | 0x1fc3 | 0x1ff3) => char::from_u32(code + 9),
+        _ => full.next().filter(|_| full.len() == 0),
+    };
+    simple.unwrap_or(letter)
+}
+
+/// `first` is the first ASCII letter that changes. `all` or `simple` is for texts with other characters than ASCII's and the `letters`.
+fn case(
+    arguments: &Arguments<'_>,
+    first: u8,
+    letters: &[Option<char>],
+    all: fn(&str) -> String,
+    simple: fn(char) -> char,
+) -> Result<ArrayRef> {
     let texts = arguments.texts(0);
     if arguments.is_column(0) && texts.are_ascii() {
         return ascii_case(arguments, first);
@@ -51,6 +68,7 @@ fn case(arguments: &Arguments<'_>, first: u8, letters: &[Option<char>], all: fn(
             return Ok(text_array(views, buffers, arguments.nulls.clone()));
         }
     }
+    let is_simple = arguments.flags(1);
     let ascii: fn(&mut str) = if first == b'a' { str::make_ascii_uppercase } else { str::make_ascii_lowercase };
     arguments.write_texts(|row, out| {
         let (text, start) = (texts.at(row), out.len());
@@ -59,7 +77,11 @@ fn case(arguments: &Arguments<'_>, first: u8, letters: &[Option<char>], all: fn(
             ascii(&mut out[start..]);
         } else if by_letters(text, letters, out).is_none() {
             out.truncate(start);
-            out.push_str(&all(text));
+            if is_simple(row) {
+                out.extend(text.chars().map(simple));
+            } else {
+                out.push_str(&all(text));
+            }
         }
         Ok(())
     })

@@ -32,8 +32,8 @@ family! {
         ContainsPath "json_contains_path" (document: Json, how: Text, path: Text) -> Gives::BOOLEAN, [repeats, fallible],
             "True if any path exists (`how` is `'one'`) or all paths exist (`'all'`).",
             "json_contains_path('{\"a\": 1}', 'one', '$.a', '$.b')" => "true";
-        Contains "json_contains" / "jsonb_contains" (document: Json, part: Json; path: Text) -> Gives::BOOLEAN, [],
-            "True if the document, or its value at `path`, contains `part`, like `@>`.",
+        Contains "json_contains" / "jsonb_contains" (document: Json, part: Json; path: Text, same_depth: Boolean) -> Gives::BOOLEAN, [],
+            "True if the document, or its value at `path`, contains `part`. `@>` and `jsonb_contains` require `same_depth`.",
             "json_contains('{\"a\": 1, \"b\": 2}', '{\"a\": 1}')" => "true", "json_contains('[1, 2]', '2')" => "true";
         Type "json_type" (document: Json; path: Text) -> Gives::TEXT, [],
             "MySQL-style type name: OBJECT, ARRAY, STRING, INTEGER, DOUBLE, BOOLEAN or NULL.", "json_type('[1]')" => "ARRAY";

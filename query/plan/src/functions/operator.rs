@@ -36,8 +36,8 @@ family! {
             "The element of `json_split` at a place, from 0 or from -1 at the end, without the array.";
         JsonTable "json table" (document: Json, definition: Text) -> Gives::JSON, [repeats, fallible],
             "The rows of JSON_TABLE as an array of arrays.";
-        CutText "cut text" (text: Text, bytes: Integer) -> Gives::TEXT, [],
-            "The longest prefix of whole characters that fits in a number of bytes.";
+        CutText "cut text" (text: Text, bytes: Integer; strict: Boolean) -> Gives::TEXT, [fallible],
+            "The longest prefix of whole characters that fits in a number of bytes. With `strict`, a longer text is an error.";
         HasElement "has element" (array: Json, value: Json, unknown: Integer) -> Gives::BOOLEAN, [],
             "Whether an element equals a value. With `unknown`, NULL where none does and one is null, as for IN.";
         ExtremeElement "extreme element" (array: Json, largest: Integer) -> Gives::JSON, [fallible],

@@ -5,10 +5,10 @@ use super::{Gives, family};
 family! {
     /// Functions of texts.
     TextFunction {
-        Upper "upper" / "ucase" (text: Text) -> Gives::TEXT, [],
-            "Converts to uppercase.", "upper('Größe')" => "GRÖSSE";
-        Lower "lower" / "lcase" (text: Text) -> Gives::TEXT, [],
-            "Converts to lowercase.", "lower('ÀB')" => "àb";
+        Upper "upper" / "ucase" (text: Text; simple: Boolean) -> Gives::TEXT, [],
+            "Converts to uppercase. With `simple`, each character maps to one character.", "upper('Größe')" => "GRÖSSE";
+        Lower "lower" / "lcase" (text: Text; simple: Boolean) -> Gives::TEXT, [],
+            "Converts to lowercase. With `simple`, each character maps to one character.", "lower('ÀB')" => "àb";
         Initcap "initcap" (text: Text) -> Gives::TEXT, [],
             "Capitalizes each word and lowercases its remaining letters.", "initcap('hello wORLD')" => "Hello World";
         Length "character_length" / "char_length" / "length" / "len" (text: Text) -> Gives::INT, [],

@@ -75,7 +75,7 @@ impl Conversions<'_> {
         if numbered::converts(from, ty) {
             return Ok(value);
         }
-        let value = if is_mysql { numbered::assigned(value, ty) } else { value };
+        let value = if is_mysql { numbered::assigned(super::mysql::checked_for_table(self, value), ty) } else { value };
         match ty {
             DataType::Binary if from.is_numeric() => Ok(self.as_shown(value)),
             _ if ty.is_json() && from != ty => self.as_member(json::with_array_literal(value, ty)),

@@ -164,6 +164,9 @@ impl Functions<'_, '_> {
             Function::Condition(_) => args = self.conversions().times_compared(args)?,
             _ => {}
         }
+        if let Some(value) = super::namesakes::call(self, function, &mut args)? {
+            return Ok(value);
+        }
         if let Some(position) = self.find_label(function, &args)? {
             return Ok(position);
         }

@@ -35,6 +35,10 @@ pub(super) struct Columns {
     pub(super) precisions: HashMap<ColumnId, u8>,
     /// Columns of files and DataFrames whose type may lose information, with the type that does not.
     pub(super) exact_types: HashMap<ColumnId, DataType>,
+    /// The scanned columns of MySQL's type YEAR.
+    pub(super) years: Vec<ColumnId>,
+    /// Whether they are read by generated columns and CHECK constraints. Stored rows and keys depend on the values of those.
+    pub(super) of_stored_expressions: bool,
     /// The record that an expression of a pipeline reads.
     pub(super) record: Option<Box<Record>>,
 }

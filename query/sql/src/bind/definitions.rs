@@ -42,10 +42,26 @@ pub const DEFINED: &[Defined] = &[
     of(
         "quote_ident",
         &["name"],
-        "CASE WHEN regexp_like(name, '^[a-z_][a-z0-9_]*$') THEN name ELSE '\"' || replace(name, '\"', '\"\"') || '\"' END",
+        "CASE WHEN regexp_like(name, '^[a-z_][a-z0-9_]*$') AND NOT \"is keyword\"(name)
+         THEN name ELSE '\"' || replace(name, '\"', '\"\"') || '\"' END",
         ("quote_ident('My column')", "\"My column\""),
     )
-    .meaning("Quotes an identifier unless it is a plain lowercase name. Keywords are not quoted."),
+    .meaning("Quotes an identifier unless it is a plain lowercase name that PostgreSQL does not reserve."),
+    same(
+        "is keyword",
+        &["name"],
+        "contains(' all analyse analyze and any array as asc asymmetric authorization between bigint binary bit boolean both \
+         case cast char character check coalesce collate collation column concurrently constraint create cross \
+         current_catalog current_date current_role current_schema current_time current_timestamp current_user dec \
+         decimal default deferrable desc distinct do else end except exists extract false fetch float for foreign \
+         freeze from full grant greatest group grouping having ilike in initially inner inout int integer intersect \
+         interval into is isnull join lateral leading least left like limit localtime localtimestamp national natural \
+         nchar none normalize not notnull null nullif numeric offset on only or order out outer overlaps overlay \
+         placing position precision primary real references returning right row select session_user setof similar \
+         smallint some substring symmetric table tablesample then time timestamp to trailing treat trim true union \
+         unique user using values varchar variadic verbose when where window with xmlattributes xmlconcat xmlelement \
+         xmlexists xmlforest xmlnamespaces xmlparse xmlpi xmlroot xmlserialize xmltable ', ' ' || name || ' ')",
+    ),
     of("quote_nullable", &["value"], "coalesce(quote_literal(value), 'NULL')", ("quote_nullable(NULL)", "NULL")),
     same("quote", &["value"], "coalesce(quote_literal(value), 'NULL')"),
     of("regexp_full_match", &["text", "pattern"], "regexp_like(text, '^(?:' || pattern || ')$')", ("regexp_full_match('abc', 'a.')", "false"))
@@ -66,33 +82,37 @@ pub const DEFINED: &[Defined] = &[
     of(
         "justify_hours",
         &["span"],
-        "(extract(year FROM span) * 12 + extract(month FROM span)) * INTERVAL '1 month'
-         + (extract(day FROM span) + extract(hour FROM span) DIV 24) * INTERVAL '1 day'
-         + (extract(hour FROM span) % 24 * 3600 + extract(minute FROM span) * 60 + extract(second FROM span)) * INTERVAL '1 second'",
+        "\"all months\"(span) * INTERVAL '1 month' + \"days and time\"(extract(day FROM span) * 86400000000 + \"time micros\"(span))",
         ("justify_hours(INTERVAL '27 hours')", "1 days 3 hours"),
     )
     .meaning("Converts each 24 hours of an interval to one day."),
     of(
         "justify_days",
         &["span"],
-        "(extract(year FROM span) * 12 + extract(month FROM span) + extract(day FROM span) DIV 30) * INTERVAL '1 month'
-         + extract(day FROM span) % 30 * INTERVAL '1 day'
-         + (extract(hour FROM span) * 3600 + extract(minute FROM span) * 60 + extract(second FROM span)) * INTERVAL '1 second'",
+        "\"months and days\"(\"all days\"(span)) + \"time micros\"(span) * INTERVAL '0.000001 seconds'",
         ("justify_days(INTERVAL '35 days')", "1 mons 5 days"),
     )
     .meaning("Converts each 30 days of an interval to one month."),
-    of("justify_interval", &["span"], "justify_days(justify_hours(span))", ("justify_interval(INTERVAL '29 days 27 hours')", "1 mons 3 hours")),
+    of("justify_interval", &["span"], "\"balanced interval\"(\"all days\"(span) * 86400000000 + \"time micros\"(span))", ("justify_interval(INTERVAL '29 days 27 hours')", "1 mons 3 hours"))
+        .meaning("Converts hours to days and days to months, so that all fields have one sign."),
+    same("all months", &["span"], "extract(year FROM span) * 12 + extract(month FROM span)"),
+    same("all days", &["span"], "\"all months\"(span) * 30 + extract(day FROM span)"),
+    same("time micros", &["span"], "(extract(hour FROM span) * 60 + extract(minute FROM span)) * 60000000 + date_part('microsecond', span)"),
+    same("months and days", &["n"], "n DIV 30 * INTERVAL '1 month' + n % 30 * INTERVAL '1 day'"),
+    same("days and time", &["n"], "n DIV 86400000000 * INTERVAL '1 day' + n % 86400000000 * INTERVAL '0.000001 seconds'"),
+    same("balanced interval", &["n"], "\"months and days\"(n DIV 86400000000) + n % 86400000000 * INTERVAL '0.000001 seconds'"),
+    same("period months", &["n"], "(n DIV 100 + CASE WHEN n < 7000 THEN 2000 WHEN n < 10000 THEN 1900 ELSE 0 END) * 12 + n % 100 - 1"),
     of(
         "period_add",
         &["period", "months"],
-        "(period DIV 100 * 12 + period % 100 - 1 + months) DIV 12 * 100 + (period DIV 100 * 12 + period % 100 - 1 + months) % 12 + 1",
+        "(\"period months\"(period) + months) DIV 12 * 100 + (\"period months\"(period) + months) % 12 + 1",
         ("period_add(202411, 2)", "202501"),
     )
     .meaning("Adds months to a period in YYYYMM format."),
     of(
         "period_diff",
         &["period", "other"],
-        "(period DIV 100 - other DIV 100) * 12 + period % 100 - other % 100",
+        "\"period months\"(period) - \"period months\"(other)",
         ("period_diff(202501, 202411)", "2"),
     )
     .meaning("Months from `other` to `period`, both in YYYYMM format."),
@@ -196,7 +216,14 @@ pub const DEFINED: &[Defined] = &[
     of("quantile_disc", &["x", "share"], "percentile_disc(share) WITHIN GROUP (ORDER BY x)", ("quantile_disc(2, 0.5)", "2")),
     same("quantile", &["x", "share"], "percentile_disc(share) WITHIN GROUP (ORDER BY x)"),
     of("jsonb_path_exists", &["document", "path"], "json_exists(document, path)", ("jsonb_path_exists('{\"a\": 1}', '$.a')", "true")),
-    of("jsonb_path_query_first", &["document", "path"], "json_extract(document, path)", ("jsonb_path_query_first('{\"a\": 1}', '$.a')", "1")),
+    of(
+        "jsonb_path_query_first",
+        &["document", "path"],
+        "CASE WHEN regexp_like(regexp_replace(path, '\"[^\"]*\"', '', 'g'), '[*]| to ')
+              THEN json_extract(json_parse(CAST(json_extract(document, path) AS TEXT)), '$[0]') ELSE json_extract(document, path) END",
+        ("jsonb_path_query_first('{\"a\": 1}', '$.a')", "1"),
+    )
+    .meaning("The first value that matches `path`."),
     same("is json", &["text", "kind"], "CASE WHEN NOT json_valid(text) THEN FALSE WHEN kind = 'value' THEN TRUE
          WHEN kind = 'scalar' THEN json_typeof(json_parse(text)) NOT IN ('object', 'array') ELSE json_typeof(json_parse(text)) = kind END"),
     of("array_upper", &["array", "dimension"], "nullif(list_length(array), 0)", ("array_upper(ARRAY[5, 6], 1)", "2"))
@@ -228,7 +255,7 @@ pub const DEFINED: &[Defined] = &[
     same("explode", &["list"], "unnest(list)"),
     same("list_first", &["list"], "list_extract(list, 1)"),
     same("list_last", &["list"], "list_extract(list, -1)"),
-    same("base64", &["value"], "to_base64(value)"),
+    same("base64", &["value"], "encode(value, 'base64')"),
     of("fdiv", &["a", "b"], "CAST(a AS DOUBLE) / b", ("fdiv(7, 2)", "3.5")),
     of(
         "pg_size_pretty",
@@ -254,7 +281,7 @@ pub const DEFINED: &[Defined] = &[
     .meaning("Formats a size in bytes, KiB, MiB, GiB or TiB."),
     of("parse_filename", &["path"], "regexp_replace(path, '^.*[/\\\\]', '')", ("parse_filename('a/b/c.csv')", "c.csv"))
         .meaning("Last component of a file path."),
-    same("set_config", &["name", "value", "is_local"], "value").meaning("Returns `value` without changing any setting."),
+    same("set_config", &["name", "value", "is_local"], "value").meaning("Returns `value`. Changing a setting is an error: use SET."),
     same("isnull", &["value"], "value IS NULL"),
     same("isnull", &["value", "other"], "coalesce(value, other)"),
     same("strlen", &["text"], "octet_length(text)"),

@@ -19,6 +19,7 @@ impl Plans<'_, '_> {
     pub(super) fn with_exact_quotients(&mut self, mut relation: Relation) -> Relation {
         let Node::Project { exprs, .. } = &mut relation.plan.node else { return relation };
         for (field, value) in exprs {
+            *value = super::mysql::checked_for_table(&self.conversions(), std::mem::replace(value, column(field)));
             if let Expr::Cast { input, .. } = value
                 && self.columns.rounded_quotients.contains(&field.id)
             {

@@ -242,6 +242,7 @@ impl Queries<'_, '_> {
             self.columns.stored.push(first.id.0..last.id.0 + 1);
         }
         self.note_declared_precisions(&info.name, &fields);
+        super::mysql::note_years(self, &info.name, &fields);
         let mut intervals = vec![];
         for (_, field) in info.columns.iter().zip(&mut fields).filter(|(column, _)| column.interval) {
             let read = Expr::Cast { input: Box::new(column(field)), ty: DataType::Interval, safe: false };

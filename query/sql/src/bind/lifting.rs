@@ -286,7 +286,8 @@ impl Lifter<'_> {
     fn lift_compared(&mut self, left: &Expr, op: BinaryOp, value: &mut Expr, written: &Ast) {
         let column = left.as_collation_key().map_or(left, |(text, _)| text);
         let Some(id) = column.as_column().filter(|_| self.lifting.is_some()) else { return };
-        let is_stored = self.filters_table(id);
+        // A conversion knows only the type of the column, which does not tell a YEAR.
+        let is_stored = self.filters_table(id) && !self.columns.years.contains(&id);
         let usage = Usage::Compared(column.data_type(), op);
         if !(is_stored && self.lift_literal(value, written, usage, None)) && (is_stored || is_temporal(column.data_type())) {
             self.lift_session(value, written, usage);

@@ -54,6 +54,7 @@ mod listing;
 mod literals;
 mod locking;
 mod mysql;
+mod namesakes;
 mod namespace;
 mod nested_operators;
 mod nodes;
@@ -346,7 +347,7 @@ impl<'a> Binder<'a> {
         self.budget.charge(0, &self.columns)?;
         let mut plans = self.plans();
         plans.cast_native_columns(&mut relation.plan);
-        plans.evaluate_calls_once(&mut relation.plan);
+        plans.evaluate_calls_once(&mut relation.plan)?;
         plans.defer_row_checks(&mut relation.plan);
         let mut query = Query { subplans: self.subplans.plans, root: relation.plan, output: relation.columns };
         stoa_plan::barrier::remove_unneeded(&mut query);

@@ -167,8 +167,8 @@ impl Functions<'_, '_> {
         match op {
             O::Arrow | O::HashArrow => json::at(self.conversions().as_member(left)?, right, false),
             O::LongArrow | O::HashLongArrow => self.conversions().unquoted_at(self.conversions().as_member(left)?, right),
-            O::AtArrow => self.contains(left, right),
-            O::ArrowAt => self.contains(right, left),
+            O::AtArrow => super::namesakes::containment(self, left, right),
+            O::ArrowAt => super::namesakes::containment(self, right, left),
             O::PGOverlap => self.overlaps(left, right),
             O::HashMinus => json::without(self.conversions().as_member(left)?, right),
             O::Minus
@@ -232,6 +232,7 @@ impl Conversions<'_> {
 
     fn regex_match(&self, op: BinaryOp, operands: [Expr; 2]) -> Result<Expr, SqlError> {
         let [value, pattern] = self.coerced(operands);
+        let pattern = super::mysql::regex_operand(self, pattern)?;
         regular(op, value, pattern)
     }
 

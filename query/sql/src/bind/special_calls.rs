@@ -11,7 +11,7 @@ use crate::SqlError;
 use crate::dialect::element_targets::SET_ELEMENT;
 
 /// Functions that take their meaning from how they are called.
-const BY_ARGUMENTS: [&str; 22] = [
+const BY_ARGUMENTS: [&str; 24] = [
     SET_ELEMENT,
     "default",
     "row",
@@ -34,6 +34,8 @@ const BY_ARGUMENTS: [&str; 22] = [
     "typeof",
     "pg_typeof",
     "epoch_ms",
+    "jsonb_contains",
+    "set_config",
 ];
 
 impl Expressions<'_, '_> {
@@ -115,6 +117,11 @@ impl Expressions<'_, '_> {
                 Ok(Some(string(&self.conversions().reported_type(&value).name())))
             }
             (SET_ELEMENT, [list, index, value]) => self.calls().with_element_at(list, index, value).map(Some),
+            ("jsonb_contains" | "set_config", _) => {
+                let args = args.iter().map(|arg| self.expr(arg)).collect::<Result<Vec<_>, _>>()?;
+                let bind = if name == "set_config" { super::namesakes::set_config } else { super::namesakes::jsonb_contains };
+                bind(&mut self.functions(), &args).map(Some)
+            }
             ("default", [column]) => self.default_of(column).map(Some),
             ("row", [_, ..]) => self.calls().row_constructor(args).map(Some),
             ("enum_code" | "enum_range", [value]) => {

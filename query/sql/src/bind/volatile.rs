@@ -12,6 +12,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Field, Join, JoinKind, Literal, Node, 
 
 use super::operators::balanced;
 use super::{Columns, Plans, Scopes, column, extended, filter, project, single_row};
+use crate::SqlError;
 
 type CallId = u64;
 
@@ -115,27 +116,28 @@ fn correlate(join: &mut Join) {
 
 impl Plans<'_, '_> {
     /// Makes all copies of a call read one value, in a plan and all subplans.
-    pub(super) fn evaluate_calls_once(&mut self, root: &mut Plan) {
+    pub(super) fn evaluate_calls_once(&mut self, root: &mut Plan) -> Result<(), SqlError> {
         if self.settings.is_immutable() {
-            return;
+            return Ok(());
         }
         for mut subplan in std::mem::take(&mut self.subplans.plans) {
-            self.hoist_calls(&mut subplan.plan);
+            self.hoist_calls(&mut subplan.plan)?;
             self.subplans.plans.push(subplan);
         }
-        self.hoist_calls(root);
+        self.hoist_calls(root)
     }
 
-    fn hoist_calls(&mut self, plan: &mut Plan) {
+    fn hoist_calls(&mut self, plan: &mut Plan) -> Result<(), SqlError> {
         let counts = count_calls(plan);
         if counts.is_empty() {
-            return;
+            return Ok(());
         }
         let fields = plan.fields();
-        Hoister { plans: self, counts, columns: HashMap::new() }.visit(plan);
+        Hoister { plans: self, counts, columns: HashMap::new() }.visit(plan)?;
         if plan.fields().len() > fields.len() {
             *plan = project(plan.take(), fields.iter().map(|field| (field.clone(), column(field))).collect());
         }
+        Ok(())
     }
 }
 
@@ -177,19 +179,20 @@ struct Hoister<'p, 'b, 'a> {
 }
 
 impl Hoister<'_, '_, '_> {
-    fn visit(&mut self, plan: &mut Plan) {
+    fn visit(&mut self, plan: &mut Plan) -> Result<(), SqlError> {
         if let Node::Join(join) = &mut plan.node
             && calls_in(&join.residual).iter().any(|(id, _)| self.counts[id].0 > 1)
         {
             if join.kind != JoinKind::Inner {
                 correlate(join);
+                self.refuse_calls_per_pair(join)?;
             } else if let Some(residual) = join.residual.take() {
                 *plan = filter(plan.take(), residual);
             }
         }
         match &mut plan.node {
-            Node::Join(join) => self.visit_sides(join),
-            _ => plan.inputs_mut().into_iter().for_each(|input| self.visit(input)),
+            Node::Join(join) => self.visit_sides(join)?,
+            _ => plan.inputs_mut().into_iter().try_for_each(|input| self.visit(input))?,
         }
         // These operators merge equal expressions.
         let always = matches!(plan.node, Node::Aggregate(_) | Node::Window(_));
@@ -201,11 +204,23 @@ impl Hoister<'_, '_, '_> {
         }
         replace_calls(plan, &values);
         plan.expressions_mut().into_iter().for_each(remove_ids);
+        Ok(())
+    }
+
+    /// No projection can compute a call that only the condition of an outer join repeats. That of one side would share a value between pairs.
+    fn refuse_calls_per_pair(&self, join: &Join) -> Result<(), SqlError> {
+        let calls = calls_in(&join.residual);
+        let is_own = |id: &CallId| calls.iter().filter(|(own, _)| own == id).count() == self.counts[id].0.max(2);
+        if matches!(join.kind, JoinKind::Full | JoinKind::Left | JoinKind::Right) && calls.iter().any(|(id, _)| is_own(id)) {
+            let what = "a volatile operand of BETWEEN, IN or CASE in the ON clause of this outer join (compute it in a subquery)";
+            return Err(SqlError::unsupported(what));
+        }
+        Ok(())
     }
 
     /// A call with copies both inside and outside a subquery belongs to the outer row.
-    fn visit_sides(&mut self, join: &mut Join) {
-        self.visit(&mut join.left);
+    fn visit_sides(&mut self, join: &mut Join) -> Result<(), SqlError> {
+        self.visit(&mut join.left)?;
         let mut values = HashMap::new();
         for (id, (count, call)) in count_calls(&join.right) {
             if count < self.counts[&id].0 {
@@ -213,7 +228,7 @@ impl Hoister<'_, '_, '_> {
             }
         }
         join.right.walk_mut(&mut |node| replace_calls(node, &values));
-        self.visit(&mut join.right);
+        self.visit(&mut join.right)
     }
 
     /// The expression by which a node reads the value of a call.

@@ -70,7 +70,9 @@ impl Aggregates<'_, '_> {
     fn within_max_length(&mut self, text: Expr) -> Expr {
         match self.settings.variable(&Variable::System("group_concat_max_len".to_owned())) {
             Ok(Literal { value: Value::Int(bytes), .. }) => {
-                let args = vec![text, integer(bytes.max(4))];
+                // As in strict mode, a statement that modifies rows must not store a cut result.
+                let strict = self.settings.changes.then(|| crate::bind::boolean(true));
+                let args = [text, integer(bytes.max(4))].into_iter().chain(strict).collect();
                 Expr::Function { function: Function::Operator(OperatorFunction::CutText), args, ty: DataType::Utf8 }
             }
             _ => text,

@@ -1,4 +1,4 @@
-//! JSON where MySQL's rules differ: the text of computed documents, `->>` and CASE.
+//! JSON where MySQL's rules differ: the text of computed documents, `->>`, CASE and some functions.
 
 use sqlparser::ast::Function as Call;
 use stoa_plan::functions::{Function, JsonFunction as J};
@@ -8,6 +8,7 @@ use crate::SqlError;
 use crate::bind::calls::plain_arguments;
 use crate::bind::expression::constant_text;
 use crate::bind::literals::{cast, is_text, plain_text};
+use crate::bind::operators::concatenation;
 use crate::bind::{Conversions, json};
 use crate::dialect::SqlMode;
 
@@ -36,6 +37,21 @@ impl Conversions<'_> {
             && is_text(when.data_type())
             && (self.settings.dialect.has(SqlMode::CONVERSIONS) || constant_text(&plain_text(when.clone())) == Some("null"));
         if as_text { cast(operand, DataType::Utf8) } else { Ok(operand) }
+    }
+}
+
+/// A call of a JSON function under `mysql_conversions`; `None` if it is that of the default dialect.
+pub(in crate::bind) fn json_call(rules: &Conversions<'_>, function: J, args: &[Expr]) -> Result<Option<Expr>, SqlError> {
+    match (function, args) {
+        (J::Quote, [text]) => cast(json::call(J::Quote, vec![plain_text(rules.text(text.clone())?)]), DataType::Utf8).map(Some),
+        // The suffix makes the text of any number invalid, and keeps NULL.
+        (J::Valid, [value]) if value.data_type().is_numeric() => {
+            Ok(Some(json::call(J::Valid, vec![concatenation(rules.text(value.clone())?, json::text("?"))?])))
+        }
+        (J::Remove, [_, paths @ ..]) if paths.iter().any(|path| constant_text(path) == Some("$")) => {
+            Err(SqlError::new("json_remove cannot remove the whole document: the path '$' is not allowed"))
+        }
+        _ => Ok(None),
     }
 }
 

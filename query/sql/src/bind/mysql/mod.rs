@@ -7,9 +7,11 @@ mod aggregates;
 mod documents;
 mod functions;
 mod names;
+mod overflow;
 mod quotients;
 mod scalar;
 mod temporal;
+mod years;
 
 use stoa_plan::functions::{Function, NumberFunction, OperatorFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
@@ -20,11 +22,20 @@ use super::{Conversions, boolean, common_type, integer, numbered, numbers};
 use crate::SqlError;
 use crate::dialect::SqlMode;
 
+pub(super) use documents::json_call;
 pub(super) use functions::rewritten;
 pub(super) use names::of_value;
+pub(super) use overflow::checked_for_table;
+pub(super) use scalar::regex_operand;
+pub(super) use years::note_years;
 
 /// Longest text of a day without a time.
 const DAY: usize = 10;
+
+/// Whether all rules of `mysql_conversions` apply. Generated columns and CHECK constraints lack some, so that they reproduce stored values.
+pub(super) fn has_all_conversions(rules: &Conversions<'_>) -> bool {
+    rules.settings.dialect.has(SqlMode::CONVERSIONS) && !rules.columns.of_stored_expressions
+}
 
 impl Conversions<'_> {
     /// A value as a condition. In MySQL a number is true unless it is 0.
@@ -120,11 +131,12 @@ impl Conversions<'_> {
             return self.moved(op, as_time(left)?, as_time(right)?);
         }
         let (left, right) = self.widened_operands(op, self.number(left)?, self.number(right)?)?;
-        match op {
+        let result = match op {
             BinaryOp::Div => self.quotient(left, right),
             BinaryOp::Mod => numbers::arithmetic(op, left, self.divisor(right)?),
             _ => numbers::arithmetic(op, left, right),
-        }
+        };
+        result.map(|result| overflow::checked_constant(self, result))
     }
 
     /// A time and an INTERVAL. In MySQL a DATE and a number of days or months are a DATE.

@@ -2,7 +2,7 @@
 //! more, so that `1 / 3 * 100` is 33.3333 and not 33.3300.
 
 use stoa_plan::functions::{ConditionFunction, Function, MySqlFunction, NumberFunction};
-use stoa_plan::{BinaryOp, DataType, Expr};
+use stoa_plan::{BinaryOp, DataType, Expr, Value};
 
 use crate::SqlError;
 use crate::bind::literals::{cast, folded};
@@ -82,6 +82,41 @@ impl Conversions<'_> {
             None => value,
         }
     }
+}
+
+/// The operands of a comparison. MySQL compares exact numbers by the digits that it shows.
+///
+/// Without `mysql_conversions` a quotient stays exact, except beside a column or subquery that may hold the same quotient rounded.
+pub(super) fn compared(rules: &Conversions<'_>, mut values: Vec<Expr>) -> Vec<Expr> {
+    let is_approximate = |value: &Expr| matches!(value.data_type(), DataType::Float32 | DataType::Float64);
+    if rules.columns.of_stored_expressions || values.iter().any(is_approximate) {
+        return values;
+    }
+    let scale = |value: &Expr| if let DataType::Decimal { scale, .. } = value.data_type() { Some(scale) } else { None };
+    let scales: Vec<i8> = values.iter().filter(|value| !matches!(value, Expr::Literal(_))).filter_map(scale).collect();
+    for value in &mut values {
+        if rules.columns.shown_scale(value).is_some_and(|shown| super::has_all_conversions(rules) || scales.contains(&shown)) {
+            *value = rounded_to(value.clone(), rules.columns.scale(value));
+        }
+    }
+    values
+}
+
+/// The input of an explicit cast. A DECIMAL with a larger scale shows the hidden digits.
+pub(super) fn cast_input(rules: &Conversions<'_>, value: Expr, ty: DataType) -> Expr {
+    match (ty, rules.columns.shown_scale(&value)) {
+        (DataType::Decimal { scale, .. }, Some(shown)) if shown < scale && !rules.columns.of_stored_expressions => {
+            rounded_to(value, scale)
+        }
+        _ => value,
+    }
+}
+
+/// `round(value, digits)`, which hides no digits.
+fn rounded_to(value: Expr, digits: i8) -> Expr {
+    let function = Function::Number(NumberFunction::Round);
+    let ty = function.signature().result(&[value.data_type(), DataType::Int64], &[None, Some(Value::Int(digits.into()))]);
+    folded(Expr::Function { function, args: vec![folded(value), integer(digits.into())], ty })
 }
 
 impl Columns {

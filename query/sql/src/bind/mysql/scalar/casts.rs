@@ -6,7 +6,9 @@ use stoa_plan::{DataType, Expr};
 use super::{convert, is_binary, is_float};
 use crate::SqlError;
 use crate::bind::literals::{cast, cast_as, is_text, string};
+use crate::bind::mysql::{has_all_conversions, quotients};
 use crate::bind::{Conversions, integer, json};
+use crate::error::of_arrow;
 
 impl Conversions<'_> {
     /// Prepares the input of an explicit cast, so that the ordinary cast gives MySQL's result.
@@ -17,7 +19,12 @@ impl Conversions<'_> {
         if !ty.is_numeric() {
             return if ty == DataType::Binary { self.string_operand(value) } else { Ok(value) };
         }
-        let value = self.number_or_string(self.json_as_number(value, ty)?)?;
+        let is_strict = ty == DataType::Float32 && is_float(value.data_type())
+            || self.settings.changes && ty.is_integer() && value.data_type().is_json();
+        if is_strict && has_all_conversions(self) {
+            return self.assigned(value, ty);
+        }
+        let value = self.number_or_string(self.json_as_number(quotients::cast_input(self, value, ty), ty)?)?;
         let from = value.data_type();
         let wraps =
             self.has_mysql_conversions() && (from.is_integer() || !self.settings.changes && (from.is_numeric() || is_text(from)));
@@ -35,9 +42,21 @@ impl Conversions<'_> {
         if !value.data_type().is_json() || !self.has_mysql_conversions() || self.settings.changes {
             return Ok(value);
         }
-        let prefix = self.cast_input(json::call(JsonFunction::ExtractText, vec![value.clone()]), ty)?;
+        let mut text = json::call(JsonFunction::ExtractText, vec![value.clone()]);
+        if has_all_conversions(self) {
+            // JSON null has no text. The name of its type is read as 0.
+            let args = vec![text, json::call(JsonFunction::Type, vec![value.clone()])];
+            text = Expr::Function { function: Function::COALESCE, args, ty: DataType::Utf8 };
+        }
+        let prefix = self.cast_input(text, ty)?;
         // Only the DOUBLE reads `true` as 1, but it may lose digits.
-        let exact = (ty != DataType::Float64).then(|| cast_as(value.clone(), ty, true)).transpose()?;
+        let exact = match ty {
+            DataType::Float64 => None,
+            _ if ty.is_integer() && has_all_conversions(self) => {
+                Some(self.casts().json_as_integer(value.clone(), ty).map_err(|error| of_arrow(&error))?)
+            }
+            _ => Some(cast_as(value.clone(), ty, true)?),
+        };
         let args = exact.into_iter().chain([cast_as(json::as_number(value), ty, true)?, cast(prefix, ty)?]).collect();
         Ok(Expr::Function { function: Function::COALESCE, args, ty })
     }

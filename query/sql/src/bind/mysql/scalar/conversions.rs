@@ -7,6 +7,7 @@ use super::{convert, is_binary, is_float};
 use crate::SqlError;
 use crate::bind::expression::constant_text;
 use crate::bind::literals::{cast, cast_later, is_text, is_text_literal, plain_text};
+use crate::bind::mysql::{quotients, years};
 use crate::bind::{Conversions, integer, json, numbers};
 use crate::dialect::SqlMode;
 
@@ -95,7 +96,7 @@ impl Conversions<'_> {
         self.casts().float_as_text(value)
     }
 
-    /// The operands of a comparison. Beside a number, strings are read as numbers.
+    /// The operands of a comparison. Beside a number, strings are read as numbers. Years and quotients have rules of their own.
     pub(in crate::bind) fn numerals_beside(&self, values: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         let any = |is: fn(DataType) -> bool| values.iter().any(|value| is(value.data_type()));
         let is_other = |ty: DataType| !ty.is_numeric() && !is_text(ty) && !matches!(ty, DataType::Binary | DataType::Null);
@@ -112,7 +113,7 @@ impl Conversions<'_> {
             let is_exact = !has_float && constant_text(&value).and_then(stoa_functions::exact).is_some();
             if is_exact { numbers::as_operand(value, DataType::Int64) } else { Ok(value) }
         };
-        values.into_iter().map(read).collect()
+        quotients::compared(self, years::compared(self, values)?).into_iter().map(read).collect()
     }
 
     /// The alternative results of an expression. Beside a string, numbers are written as strings.

@@ -15,6 +15,8 @@ use stoa_plan::{DataType, Expr};
 use crate::SqlError;
 use crate::bind::literals::{cast, folded, plain_text};
 
+pub(in crate::bind) use patterns::regex_operand;
+
 /// A typed call, without the conversions and collations of the session.
 fn apply(function: Function, args: Vec<Expr>) -> Result<Expr, SqlError> {
     let (signature, args) = (function.signature(), args.into_iter().map(plain_text).collect::<Vec<_>>());

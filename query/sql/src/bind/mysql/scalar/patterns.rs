@@ -1,13 +1,15 @@
 //! The arguments and match types of MySQL's `REGEXP_*` functions.
 
 use stoa_plan::functions::{Function, MySqlFunction as M, PatternFunction as P};
-use stoa_plan::{Collation, Expr};
+use stoa_plan::{Collation, DataType, Expr};
 
 use super::apply;
 use crate::SqlError;
 use crate::bind::expression::constant_text;
-use crate::bind::literals::{is_text, string};
-use crate::bind::{Conversions, collations, integer};
+use crate::bind::literals::{is_text, plain_text, string};
+use crate::bind::mysql::has_all_conversions;
+use crate::bind::operators::concatenation;
+use crate::bind::{Conversions, collations, integer, zones};
 
 /// A match type as the flags of the kernels, which are PostgreSQL's.
 fn flags(match_type: &Expr) -> Result<String, SqlError> {
@@ -22,6 +24,16 @@ fn flags(match_type: &Expr) -> Result<String, SqlError> {
         (true, true) => 'w',
     };
     Ok(letters.chars().filter(|letter| "ci".contains(*letter)).chain([newlines]).collect())
+}
+
+/// The pattern of the operator REGEXP, in which `.` matches no newline.
+pub(in crate::bind) fn regex_operand(rules: &Conversions<'_>, pattern: Expr) -> Result<Expr, SqlError> {
+    let (ty, text) = (pattern.data_type(), plain_text(pattern.clone()));
+    if !has_all_conversions(rules) || !is_text(ty) || constant_text(&text).is_some_and(|text| !text.contains('.')) {
+        return Ok(pattern);
+    }
+    let pattern = concatenation(string("(?-s)"), text)?;
+    Ok(if matches!(ty, DataType::Collated(_)) { zones::retyped(pattern, ty) } else { pattern })
 }
 
 impl Conversions<'_> {
@@ -47,7 +59,8 @@ impl Conversions<'_> {
         }
         let collation = collations::common(self.coerced(&mut args[..2]).iter().map(Expr::data_type))?;
         let case = if collation.is_some_and(Collation::ignores_case) { "i" } else { "" };
-        let written = args.get(before_flags).map(flags).transpose()?.unwrap_or_default();
+        let default = has_all_conversions(self).then(|| string(""));
+        let written = args.get(before_flags).or(default.as_ref()).map(flags).transpose()?.unwrap_or_default();
         args.truncate(before_flags);
         let missing = &defaults[args.len() - required..];
         args.extend(missing.iter().copied().map(integer).chain([string(&format!("{case}{written}"))]));

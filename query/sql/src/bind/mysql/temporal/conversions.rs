@@ -7,6 +7,7 @@ use stoa_plan::{DataType, Expr};
 
 use super::{apply, is_temporal};
 use crate::bind::literals::{cast, cast_as, string};
+use crate::bind::mysql::{has_all_conversions, years};
 use crate::bind::{Conversions, Functions, zones};
 use crate::dialect::SqlMode;
 use crate::error::of_arrow;
@@ -25,12 +26,14 @@ pub(super) fn with_scale(number: Expr, digits: u8) -> Result<Expr, SqlError> {
 impl Functions<'_, '_> {
     /// The part of a temporal value that a cast to a date or to YEAR reads. A TIME is on the current date.
     pub(in crate::bind) fn time_cast_input(&mut self, input: Expr, written: &SqlType) -> Result<Expr, SqlError> {
+        let is_year = matches!(written, SqlType::Custom(name, _) if name.to_string().eq_ignore_ascii_case("year"));
         match written {
+            _ if is_year && is_readable(input.data_type()) && has_all_conversions(&self.conversions()) => {
+                years::cast_input(self, input)
+            }
             _ if !self.conversions().is_mysql_time(&input) => Ok(input),
             SqlType::Date | SqlType::Datetime(_) if input.data_type() == DataType::Time => self.date_of(input),
-            SqlType::Custom(name, _) if name.to_string().eq_ignore_ascii_case("year") => {
-                Ok(apply(F::Extract, vec![string("year"), self.date_of(input)?], DataType::Int32))
-            }
+            _ if is_year => Ok(apply(F::Extract, vec![string("year"), self.date_of(input)?], DataType::Int32)),
             _ => Ok(input),
         }
     }

@@ -1,0 +1,51 @@
+//! Two-digit years in casts to YEAR and in comparisons with a YEAR column.
+
+use stoa_plan::types::internal::ColumnType;
+use stoa_plan::{BinaryOp, DataType, Expr, Field};
+
+use crate::SqlError;
+use crate::bind::cases::chosen;
+use crate::bind::common_type::comparison;
+use crate::bind::expression::constant_text;
+use crate::bind::literals::{is_text, plain_text, string};
+use crate::bind::{Conversions, Functions, Queries, integer, numbers};
+
+/// Records which of a table's columns are a YEAR with MySQL's semantics.
+pub(in crate::bind) fn note_years(binder: &mut Queries<'_, '_>, table: &str, fields: &[Field]) {
+    if binder.settings.dialect.is_mysql() && fields.iter().any(|field| field.ty == DataType::Int16) {
+        for (field, declared) in fields.iter().zip(binder.namespace.catalog.declared_types(table)) {
+            if field.ty == DataType::Int16 && ColumnType::decode(field.ty, &declared).form.strict {
+                binder.columns.years.push(field.id);
+            }
+        }
+    }
+}
+
+/// A number or string with its century. The zero year is the number 0 or `'0000'`; other strings of zeros mean 2000.
+fn with_century(rules: &Conversions<'_>, value: Expr) -> Result<Expr, SqlError> {
+    let year = rules.explicit_cast(value.clone(), DataType::Int64, false)?;
+    let below = |end| comparison(BinaryOp::Lt, year.clone(), integer(end));
+    let is_zero =
+        if is_text(value.data_type()) { comparison(BinaryOp::Eq, plain_text(value), string("0000"))? } else { below(1)? };
+    let century = chosen(vec![is_zero, below(0)?, below(70)?, below(100)?], [0, 0, 2000, 1900, 0].map(integer).into())?;
+    numbers::arithmetic(BinaryOp::Add, year, century)
+}
+
+/// The input of `CAST(value AS YEAR)`.
+pub(super) fn cast_input(binder: &mut Functions<'_, '_>, value: Expr) -> Result<Expr, SqlError> {
+    // `with_century` repeats the value.
+    (0..4).try_for_each(|_| binder.copied(&value).map(drop))?;
+    with_century(&binder.conversions(), value)
+}
+
+/// The operands of a comparison. Beside a YEAR column, an integer constant is read as a year.
+pub(super) fn compared(rules: &Conversions<'_>, values: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
+    if !values.iter().filter_map(Expr::as_column).any(|id| rules.columns.years.contains(&id)) {
+        return Ok(values);
+    }
+    let is_year = |value: &Expr| {
+        matches!(value, Expr::Literal(literal) if literal.ty == DataType::Int64)
+            || constant_text(value).is_some_and(|text| text.parse::<u8>().is_ok())
+    };
+    values.into_iter().map(|value| if is_year(&value) { with_century(rules, value) } else { Ok(value) }).collect()
+}
