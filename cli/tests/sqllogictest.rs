@@ -15,6 +15,7 @@ use stoa_exec::{CancelToken, Progress, Settings};
 use stoa_plan::optimizer::PASSES;
 
 mod leaves;
+mod stored_values;
 
 /// A shape of the engine.
 struct Shape {
@@ -400,6 +401,7 @@ fn main() -> ExitCode {
         Trial::test("every_pass_fires", every_pass_fires),
         Trial::test("materialized_rewrite_plans", materialized_rewrite_plans),
     ];
+    trials.extend(files("tests/slt").into_iter().map(stored_values::trial));
     for shape in SHAPES {
         let large = FOR_LARGE.contains(&shape.name).then(|| files("tests/slt/large"));
         let has_json = |file: &PathBuf| std::fs::read_to_string(file).is_ok_and(|text| text.contains(" JSON"));

@@ -1,4 +1,4 @@
-//! Parameters that have a SQL type only under `native_types`: lists, dicts, UUIDs and aware datetimes.
+//! Parameters that have a SQL type only under `native_types`: lists, dicts and UUIDs. Aware datetimes have one under either setting.
 //!
 //! They are converted a column at a time, so that the elements of all rows get one type.
 
@@ -43,9 +43,13 @@ fn kind(object: &Object<'_>) -> Kind {
     }
 }
 
-/// Whether the conversion of an object depends on the setting.
-pub fn is_native(object: &Object<'_>) -> bool {
-    kind(object) != Kind::Plain
+/// Whether this module converts an object. `setting` returns the session's `native_types`.
+pub fn is_native(object: &Object<'_>, setting: impl FnOnce() -> PyResult<bool>) -> PyResult<bool> {
+    match kind(object) {
+        Kind::Plain => Ok(false),
+        Kind::Instant => Ok(true),
+        Kind::List | Kind::Dict | Kind::Uuid => setting(),
+    }
 }
 
 fn invalid(py: Python<'_>, error: impl std::fmt::Display) -> PyErr {

@@ -101,7 +101,7 @@ impl Session {
         watch: Option<&Bound<'_, PyAny>>,
     ) -> PyResult<Rows> {
         let (text, values) = bind(py, sql, values, &|object| {
-            let is_native = native::is_native(object) && self.is_native(py)?;
+            let is_native = native::is_native(object, || self.is_native(py))?;
             if is_native { Ok(Value::Native(Box::new(native::literal(object)?))) } else { value(object) }
         })?;
         let tables = tables.iter().map(|(name, object)| frames::table(&name.extract::<String>()?, &object));
@@ -139,7 +139,9 @@ impl Session {
             }
         }
         let columns = names.iter().zip(&columns).map(|(name, objects)| {
-            if objects.iter().find(|object| !object.is_none()).is_some_and(native::is_native) && self.is_native(py)? {
+            if let Some(first) = objects.iter().find(|object| !object.is_none())
+                && native::is_native(first, || self.is_native(py))?
+            {
                 return native::column(py, name, objects, 0);
             }
             let values = objects.iter().map(value).collect::<PyResult<Vec<_>>>()?;
@@ -247,8 +249,8 @@ impl Session {
         // A server gets a copy of each table, in the types of the setting.
         for table in statement.tables.iter_mut().filter(|_| matches!(place, Place::There(_))) {
             for ((_, ty), native) in table.columns.iter_mut().zip(table.rows.native_types().unwrap_or_default()) {
-                if *ty != native && self.is_native(py)? {
-                    *ty = native;
+                if *ty != native {
+                    *ty = stoa_sql::internal::external_type(*ty, native, self.is_native(py)?);
                 }
             }
         }

@@ -61,6 +61,14 @@ def test_intervals(con: stoa.Connection) -> None:
     assert got == (datetime(2024, 2, 1, 0, 0, 5),)
 
 
+def test_instants_are_kept_outside_utc(con: stoa.Connection) -> None:
+    instant = datetime(2024, 11, 3, 5, 30, tzinfo=timezone.utc)
+    con.execute("SET time_zone = 'America/New_York'; CREATE TABLE t (a TIMESTAMPTZ)")
+    con.execute("INSERT INTO t VALUES (?)", [instant])
+    con.executemany("INSERT INTO t VALUES (?)", [[instant], [instant]])
+    assert con.execute("SELECT epoch(a) FROM t").fetchall() == [(instant.timestamp(),)] * 3
+
+
 def test_instants_become_utc(con: stoa.Connection) -> None:
     noon = datetime(2024, 1, 1, 12, tzinfo=timezone(timedelta(hours=2)))
     con.execute("CREATE TABLE t (a TIMESTAMP)")

@@ -46,17 +46,20 @@ fn load(connection: &Connection, args: &LoadArgs, shown: &mut Shown) -> Result<(
     // With --create the first file is open before its table is there.
     let mut first = None;
     let mut writer = if args.create {
-        let columns = if args.files.len() > 1 || options.all_rows {
+        let (mut columns, native) = if args.files.len() > 1 || options.all_rows {
             let files = Files::open(args.files.clone(), &options)?;
             options = files.forms().clone();
-            if args.native_types { files.native_columns() } else { files.columns().to_vec() }
+            (files.columns().to_vec(), files.native_columns())
         } else {
             let source = open(&args.files[0], &options, None, &bar)?;
             shown.explain(&args.files[0], &source, true, &bar);
-            let columns = if args.native_types { source.native_columns() } else { source.columns() }?;
+            let columns = (source.columns()?, source.native_columns()?);
             first = Some(source);
             columns
         };
+        for ((_, ty), (_, native)) in columns.iter_mut().zip(native) {
+            *ty = stoa_sql::internal::external_type(*ty, native, args.native_types);
+        }
         connection.create_table_rows(table(&args.table, &columns)?)?
     } else {
         writer(connection, &args.table)?

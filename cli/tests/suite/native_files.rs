@@ -105,6 +105,24 @@ fn every_format_keeps_instants_outside_utc() {
 }
 
 #[test]
+fn files_keep_values_for_readers_in_other_zones() {
+    let place = Place::new();
+    place.csv(
+        "CREATE TABLE t (z TIMESTAMPTZ, a TIMESTAMPTZ[], f DOUBLE[]); CREATE TABLE c LIKE t; \
+        INSERT INTO t VALUES ('2024-11-03 05:30:00', ['2024-11-03 05:30:00', NULL], '{NaN,-inf,NULL}')",
+    );
+    let expected = native(&place, "FROM t");
+    for zone in ["UTC", "America/New_York"] {
+        for file in ["t.csv", "t.tsv", "t.json", "t.jsonl", "t.parquet", "t.arrow"] {
+            let read = format!("SET time_zone = 'Asia/Tokyo'; TRUNCATE c; COPY c FROM '{file}'; INSERT INTO c FROM '{file}'");
+            place.csv(&format!("SET time_zone = '{zone}'; COPY t TO '{file}'; {read}"));
+            assert_eq!(native(&place, "SELECT DISTINCT * FROM c"), expected, "{zone} {file}");
+        }
+    }
+    assert_eq!(place.csv("SELECT hour(z AT TIME ZONE 'Asia/Tokyo') AS h FROM 't.parquet'"), "h\n14\n");
+}
+
+#[test]
 fn insert_bypasses_the_inferred_types_of_json_files() {
     let place = Place::new();
     place.file("t.jsonl", r#"[{"m": {"a": 1}, "j": {"x": 1}, "d": [0.12345678901234567891]}, {"m": {"b": 2}, "j": {"y": 2}}]"#);

@@ -6,7 +6,7 @@ use stoa_functions::internal::CastRules;
 
 use crate::Column;
 use crate::decode::reason;
-pub use crate::interchange::assign;
+pub use crate::interchange::{assign, export_instants};
 use crate::values::{Forms, Texts};
 
 /// As [`crate::decode::parse_values`], with the casts of a session.

@@ -101,7 +101,7 @@ impl Source {
     pub(crate) fn found_native(&self) -> Vec<Found> {
         let stored = match &self.content {
             Content::Json(file) => return file.found_native(),
-            Content::Delimited(file) => return file.found(),
+            Content::Delimited(file) => return file.found_native(),
             Content::Parquet(file) => &file.stored,
             Content::Arrow(file) => &file.stored,
         };

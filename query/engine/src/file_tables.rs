@@ -253,8 +253,10 @@ impl FileTables {
     /// Columns and types of the first table, and what else was understood, for people.
     pub(crate) fn describe(&self, native_types: bool) -> Vec<[String; 2]> {
         let Some(Opened { files, .. }) = self.tables.first() else { return vec![] };
-        let columns = if native_types { &files.native_columns() } else { files.columns() };
-        let mut rows: Vec<[String; 2]> = columns.iter().map(|(name, ty)| [name.clone(), sql_type_name(*ty)]).collect();
+        let mut rows = vec![];
+        for ((name, plain), (_, native)) in files.columns().iter().zip(files.native_columns()) {
+            rows.push([name.clone(), sql_type_name(stoa_sql::internal::external_type(*plain, native, native_types))]);
+        }
         rows.extend(files.understood().map(|options| ["(read with)".to_owned(), options.to_owned()]));
         rows.extend(files.notes().iter().map(|note| ["(note)".to_owned(), note.to_string()]));
         rows

@@ -129,6 +129,11 @@ impl File {
         self.names.iter().cloned().zip(types).collect()
     }
 
+    /// The same with the types of `native_types`.
+    pub fn found_native(&self) -> Vec<Found> {
+        self.types.with_instants(self.found())
+    }
+
     /// The options with the form of its numbers and dates.
     pub fn forms(&self, options: &Options) -> Options {
         let forms = self.dialect.forms;

@@ -38,11 +38,23 @@ pub(crate) struct Types {
     pub columns: Vec<DataType>,
     /// Whether no row has a value of the column.
     pub empty: Vec<bool>,
+    /// The TIMESTAMP columns whose values all name their zone, which is UTC.
+    pub instants: Vec<usize>,
     pub forms: Forms,
     /// Words for NULL beside the usual ones.
     pub nulls: Vec<String>,
     /// What people should know.
     pub notes: Vec<Note>,
+}
+
+impl Types {
+    /// The columns with TIMESTAMPTZ as the type of the instants.
+    pub fn with_instants(&self, mut columns: Vec<(String, Option<DataType>)>) -> Vec<(String, Option<DataType>)> {
+        for (_, (_, ty)) in columns.iter_mut().enumerate().filter(|(at, _)| self.instants.contains(at)) {
+            *ty = ty.map(|ty| if ty == DataType::Timestamp { DataType::Instant } else { ty });
+        }
+        columns
+    }
 }
 
 /// What people should know of a file.
@@ -116,6 +128,10 @@ impl<'a> Sample<'a> {
             let ty = self.type_of(at, column, found.forms);
             if ty == DataType::Utf8 && !self.texts[at] {
                 found.notes.extend(self.note(at, column).or_else(|| self.unit_note(at)).map(Note::Text));
+            }
+            let has_zone = |text: &[u8]| values::timestamp(text, found.forms.dates).is_some_and(|clock| clock.offset.is_some());
+            if ty == DataType::Timestamp && self.values(at).all(has_zone) {
+                found.instants.push(at);
             }
             found.columns.push(ty);
             found.empty.push(column.fields == 0);

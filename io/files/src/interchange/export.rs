@@ -50,7 +50,7 @@ pub fn export(batch: &RecordBatch, zone: Zone) -> Result<RecordBatch> {
     })
 }
 
-fn scalar(field: &Field, array: &ArrayRef, zone: Zone) -> Result<(Field, ArrayRef)> {
+pub(super) fn scalar(field: &Field, array: &ArrayRef, zone: Zone) -> Result<(Field, ArrayRef)> {
     let entry = |key: &str, value: &str| (key.to_owned(), value.to_owned());
     let (metadata, array): (HashMap<_, _>, ArrayRef) = match DataType::from_field(field) {
         Some(DataType::Instant) => {

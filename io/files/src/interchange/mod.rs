@@ -15,7 +15,7 @@ pub(crate) use import::{PARQUET_INTERVAL, checked_type, import, is_uuid};
 pub use import::{native_type, read_as, read_in_zone};
 pub(crate) use json::to_json;
 pub use leaves::map_leaves;
-pub use text::{export_for_mysql, printable};
+pub use text::{export_for_mysql, export_instants, printable};
 pub(crate) use text::{interval_texts, is_native_interval};
 
 type Result<T> = std::result::Result<T, arrow::error::ArrowError>;

@@ -60,6 +60,21 @@ pub fn export_for_mysql(batch: &RecordBatch, zone: Zone) -> Result<RecordBatch> 
     })
 }
 
+/// As [`export`](super::export), for a file without `native_types`: nested values are JSON, in which a TIMESTAMPTZ has an offset.
+///
+/// # Errors
+/// If a value has no text.
+pub fn export_instants(batch: &RecordBatch, zone: Zone) -> Result<RecordBatch> {
+    map_columns(batch, &|field, array| match DataType::from_field(field) {
+        Some(DataType::Instant) => super::export::scalar(field, array, zone),
+        Some(ty) if ty.is_nested() => {
+            let json = Conversion { lossless: true, ..Conversion::default() }.apply(array, ty, DataType::Json)?;
+            Ok((field.clone().with_metadata(json_metadata()), json))
+        }
+        _ => Ok((field.clone(), array.clone())),
+    })
+}
+
 fn json(array: &ArrayRef, ty: DataType) -> Result<ArrayRef> {
     let (field, array) = map_array(&ty.to_field(""), array, &|field, leaf| {
         Ok((field.clone(), if matches!(leaf.data_type(), Arrow::Interval(_)) { interval_texts(leaf)? } else { leaf.clone() }))

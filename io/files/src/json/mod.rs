@@ -116,7 +116,7 @@ impl File {
     /// As [`File::found`], with lists and structs for JSON values of a regular structure.
     pub fn found_native(&self) -> Vec<Found> {
         let nested = self.shapes.iter().map(|shape| shape.as_ref().map(JsonShape::data_type).filter(|ty| ty.is_nested()));
-        self.found().into_iter().zip(nested).map(|((name, ty), nested)| (name, nested.or(ty))).collect()
+        self.types.with_instants(self.found()).into_iter().zip(nested).map(|((name, ty), nested)| (name, nested.or(ty))).collect()
     }
 
     /// Names and types of the columns, no type where no row has a value.

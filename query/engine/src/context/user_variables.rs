@@ -15,6 +15,17 @@ impl Context {
             Value::UInt(value) => variables::unsigned(value),
             Value::Bool(value) if self.client.mysql => integer(value.into()),
             Value::Str(value) if self.client.mysql => string(value),
+            // Only a column has a collation or labels to impose on a comparison.
+            Value::Str(value) if !ty.is_json() && !self.variables.native_types() => string(value),
+            Value::Int(instant) if self.client.mysql && ty == DataType::Instant => {
+                let zone = self.variables.zone();
+                let clock = zone.clock(instant);
+                // In the hour that is repeated, the string would be read as the other instant.
+                if zone.instant(clock) != instant {
+                    return Ok(Literal { ty, value });
+                }
+                self.user_value(Literal { ty: DataType::Timestamp, value: Value::Int(clock) })?
+            }
             Value::Int(count) if self.client.mysql => {
                 let time = stoa_sql::array_of(&Literal { ty, value: Value::Int(count) }).map_err(stoa_exec::Error::from)?;
                 if let Some(text) = stoa_files::mysql_time_text(&time) {

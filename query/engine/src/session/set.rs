@@ -161,7 +161,14 @@ impl Dispatcher {
 
     /// The values of the expressions of a SET or EXECUTE.
     pub(super) fn evaluate(&self, query: &QueryText, cancel: &CancelToken) -> Result<Vec<Literal>> {
-        Dispatcher::first_values(&self.single_row(query, cancel)?)
+        Dispatcher::first_values(&self.keeping_types().single_row(query, cancel)?)
+    }
+
+    /// A session whose results are not converted for the client.
+    fn keeping_types(&self) -> Dispatcher {
+        let mut session = self.scoped(|_| ());
+        session.writes.queries.keeps_result_types = true;
+        session
     }
 
     fn first_values(row: &RecordBatch) -> Result<Vec<Literal>> {
@@ -222,7 +229,7 @@ impl Dispatcher {
         };
         self.transactions().limits().limit(Workload::reading(query.table_references()), cancel, |cancel| {
             propagate_consumer_error::<Error>(&mut each, None, |out| {
-                self.dispatch(&Statement::Query(query.clone()), query.sql(), cancel, &self.cx().progress(), out)
+                self.keeping_types().dispatch(&Statement::Query(query.clone()), query.sql(), cancel, &self.cx().progress(), out)
             })
         })?;
         self.cx().diagnostics.set_changed_rows(row.is_some().into());

@@ -1,4 +1,4 @@
-//! The result edge under `native_types`. Without the setting, the binder has already converted results.
+//! The result edge under `native_types`. Without the setting, the binder has already converted results, except the instants of a file.
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
@@ -13,6 +13,7 @@ pub(crate) enum Export {
     Unchanged,
     Arrow(Zone),
     MySql(Zone),
+    Instants(Zone),
 }
 
 impl Export {
@@ -21,6 +22,7 @@ impl Export {
             Export::Unchanged => Ok(batch),
             Export::Arrow(zone) => stoa_files::export(&batch, zone),
             Export::MySql(zone) => stoa_files::export_for_mysql(&batch, zone),
+            Export::Instants(zone) => stoa_files::internal::export_instants(&batch, zone),
         };
         Ok(exported.map_err(stoa_exec::Error::from)?)
     }
@@ -37,15 +39,20 @@ impl Export {
 impl Context {
     /// The conversion of a result for a file.
     pub(crate) fn file_export(&self, schema: &Schema) -> Export {
-        let is_needed = schema.fields().iter().any(|field| stoa_files::needs_export(field)) && self.variables.native_types();
-        if is_needed { Export::Arrow(self.variables.zone()) } else { Export::Unchanged }
+        match self.client_export(schema) {
+            _ if !self.variables.native_types() => Export::Instants(self.variables.zone()),
+            Export::MySql(zone) => Export::Arrow(zone),
+            export => export,
+        }
     }
 
     /// The conversion of a result for the session's client.
     pub(crate) fn client_export(&self, schema: &Schema) -> Export {
-        match self.file_export(schema) {
-            Export::Arrow(zone) if self.client.connection.is_some() => Export::MySql(zone),
-            export => export,
+        let is_needed = schema.fields().iter().any(|field| stoa_files::needs_export(field)) && self.variables.native_types();
+        match self.client.connection {
+            _ if !is_needed => Export::Unchanged,
+            Some(_) => Export::MySql(self.variables.zone()),
+            None => Export::Arrow(self.variables.zone()),
         }
     }
 

@@ -37,7 +37,7 @@ pub(crate) fn copy(writes: &Writes, copy: &Copy, dialect: Dialect, cancel: &Canc
 /// The rows of a query into a file or a folder, which is there when all of them are.
 fn write(writes: &Writes, query: &QueryText, path: &Path, options: &FileOptions, cancel: &CancelToken) -> Result<String> {
     let options = file_options(options)?;
-    let plan = writes.queries().plan(query)?;
+    let plan = writes.queries().physical(stoa_sql::internal::bind_export(query, &writes.queries().view())?)?;
     let (mut out, mut failed) = (CopyWriter::new(path, &options)?, None);
     let mut write = |schema: &SchemaRef, batches| -> Result<()> {
         let export = writes.cx().file_export(schema);

@@ -134,6 +134,8 @@ impl Functions<'_, '_> {
     /// `value[index]`.
     pub(super) fn subscript(&mut self, value: Expr, index: Expr) -> Result<Expr, SqlError> {
         let index = unmarked(index);
+        let position = value.data_type().element().and_then(|_| super::string_constants::read_as(&index, DataType::Int64));
+        let index = position.unwrap_or(index);
         let is_position = index.data_type().is_integer() || index.data_type() == DataType::Null;
         match (value.data_type(), &index) {
             (DataType::Null, _) => Ok(value),
@@ -214,11 +216,29 @@ pub(super) fn extracted(function: NestedFunction, container: Expr, position: Exp
     folded(Expr::Function { function: Function::Nested(function), args: vec![container, position], ty })
 }
 
-/// An element of `string_to_array`, without building the list.
+/// An element of `string_to_array` or `string_split`, without building the list.
 fn split_element(list: &Expr, index: &Expr) -> Option<Expr> {
-    let Expr::Function { function: Function::Nested(NestedFunction::StringToArray), args, .. } = list else { return None };
-    let args = args.iter().cloned().chain([json_position(index.clone())]).collect();
-    Some(Expr::Function { function: Function::Operator(OperatorFunction::SplitElement), args, ty: DataType::Utf8 })
+    let Expr::Function { function: Function::Nested(function), args, .. } = list else { return None };
+    let call = |function, args| Expr::Function { function, args, ty: DataType::Utf8 };
+    let element = || {
+        call(
+            Function::Operator(OperatorFunction::SplitElement),
+            args.iter().cloned().chain([json_position(index.clone())]).collect(),
+        )
+    };
+    match (function, &args[..], index) {
+        (NestedFunction::StringToArray, ..) => Some(element()),
+        // With a separator, the two differ only in that an empty string has one part.
+        (NestedFunction::StringSplit, [text, separator], Expr::Literal(Literal { value: Value::Int(at), .. }))
+            if constant_text(separator).is_some_and(|separator| !separator.is_empty()) =>
+        {
+            match at {
+                1 | -1 => text.as_column().map(|_| call(Function::COALESCE, vec![element(), text.clone()])),
+                _ => Some(element()),
+            }
+        }
+        _ => None,
+    }
 }
 
 /// Converts a 1-based index to a 0-based one. Negative indexes count from the end in both, and there is no element 0.

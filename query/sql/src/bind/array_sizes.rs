@@ -1,4 +1,4 @@
-//! The sizes in a cast to `T[n]`. They are not part of the type, so the result of the cast is checked.
+//! The parts of a nested cast that its kernel lacks: PostgreSQL's text of intervals, and the sizes of `T[n]`, which are not part of the type.
 //!
 //! With `native_types`, `T[n][m]` is `m` lists of `n` elements, as in DuckDB. Without it, sizes are ignored, as in PostgreSQL.
 
@@ -30,36 +30,68 @@ fn has_inner_sizes(ty: &SqlType) -> bool {
 impl Functions<'_, '_> {
     /// A cast that checks the sizes at all levels of the type.
     pub(super) fn sized_cast(&mut self, input: Expr, written: &SqlType, safe: bool) -> Result<Expr, SqlError> {
+        let input = match types::from_sql(written) {
+            Ok(to) if self.settings.native_types && input.data_type().is_nested() => self.with_interval_texts(input, to)?,
+            _ => input,
+        };
         let value = self.conversions().cast(input, written, safe)?;
         if self.settings.native_types { self.with_sizes(value, written, safe) } else { Ok(value) }
     }
 
+    /// Writes the intervals that a cast turns into text as `CAST(interval AS TEXT)` does.
+    fn with_interval_texts(&mut self, value: Expr, to: DataType) -> Result<Expr, SqlError> {
+        let from = value.data_type();
+        if (from, to) == (DataType::Interval, DataType::Utf8) {
+            return self.conversions().cast(value, &SqlType::Text, false);
+        }
+        if !from.contains(&|leaf| leaf == DataType::Interval) || !to.contains(&|leaf| leaf == DataType::Utf8) {
+            return Ok(value);
+        }
+        self.map_children(value, &|binder, child, at| {
+            let at = match (from, to) {
+                (DataType::Struct(from), DataType::Struct(to)) => to.position(&from.fields()[at].0).unwrap_or(at),
+                _ => at,
+            };
+            binder.with_interval_texts(child, to.children().get(at).copied().unwrap_or(to))
+        })
+    }
+
     fn with_sizes(&mut self, value: Expr, written: &SqlType, safe: bool) -> Result<Expr, SqlError> {
-        let (ty, value) = (value.data_type(), self.conversions().with_outer_size(value, written, safe));
-        let each = |binder: &mut Self, list, child| {
-            binder.transform_list(list, |binder, element| binder.with_sizes(element, child, safe))
-        };
-        match (ty, &children(written)[..]) {
-            _ if !has_inner_sizes(written) => Ok(value),
-            (DataType::List(_), [element]) => each(self, value, element),
-            (DataType::Map(_), parts) => {
+        let (value, parts) = (self.conversions().with_outer_size(value, written, safe), children(written));
+        if !has_inner_sizes(written) || parts.len() != value.data_type().children().len() {
+            return Ok(value);
+        }
+        self.map_children(value, &|binder, child, at| binder.with_sizes(child, parts[at], safe))
+    }
+
+    /// Rebuilds a list, map or struct. `map` gets each child with its position among those of the type.
+    fn map_children(
+        &mut self,
+        value: Expr,
+        map: &impl Fn(&mut Self, Expr, usize) -> Result<Expr, SqlError>,
+    ) -> Result<Expr, SqlError> {
+        let each = |binder: &mut Self, list, at| binder.transform_list(list, |binder, element| map(binder, element, at));
+        match value.data_type() {
+            DataType::List(_) => each(self, value, 0),
+            DataType::Map(_) => {
                 let mut args = vec![];
-                for (function, part) in [NestedFunction::MapKeys, NestedFunction::MapValues].into_iter().zip(parts) {
-                    let map = self.copied(&value)?;
-                    let list = self.call(Function::Nested(function), vec![map])?;
-                    args.push(each(self, list, part)?);
+                for (at, function) in [NestedFunction::MapKeys, NestedFunction::MapValues].into_iter().enumerate() {
+                    let whole = self.copied(&value)?;
+                    let list = self.call(Function::Nested(function), vec![whole])?;
+                    args.push(each(self, list, at)?);
                 }
                 self.call(Function::Nested(NestedFunction::MapFromLists), args)
             }
-            (DataType::Struct(row), fields) => {
-                let mut args = vec![];
-                for (at, field) in fields.iter().enumerate() {
+            DataType::Struct(row) => {
+                let mut fields = vec![];
+                for (at, (name, _)) in row.fields().iter().enumerate() {
                     let whole = self.copied(&value)?;
-                    args.push(self.with_sizes(self.conversions().struct_field(whole, row, at), field, safe)?);
+                    let field = self.conversions().struct_field(whole, row, at);
+                    fields.push((name.clone(), map(self, field, at)?));
                 }
-                let present = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(value) };
-                let checked = Expr::Function { function: Function::Nested(NestedFunction::StructPack), args, ty };
-                Ok(Expr::Case { branches: vec![(present, checked)], otherwise: None, ty })
+                let (present, rebuilt) =
+                    (Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(value) }, self.structure(fields)?);
+                Ok(Expr::Case { ty: rebuilt.data_type(), branches: vec![(present, rebuilt)], otherwise: None })
             }
             _ => Ok(value),
         }

@@ -12,7 +12,8 @@ use stoa_plan::functions::{
 use stoa_plan::{DataType, Expr, Literal, Value, WindowFunction};
 
 use super::expression::constant_text;
-use super::literals::{cast, cast_later, folded, is_text, plain_text};
+use super::literals::{cast, cast_later, folded, is_text, is_text_literal, plain_text};
+use super::string_constants::resolved;
 use super::{
     Calls, Expressions, Functions, aggregates, common_type, defined, elements, json, mysql, null, placed, rows, spelling, zones,
 };
@@ -126,7 +127,10 @@ impl Expressions<'_, '_> {
             return Ok(self.scopes.identified(value, call.name.span().start, self.columns));
         }
         let args = self.calls().arguments(name, call)?;
-        let value = self.functions().call(function, args)?;
+        let value = match function {
+            Function::Condition(choice) => self.functions().written_choice(choice, args, plain_arguments(name, call)?)?,
+            _ => self.functions().call(function, args)?,
+        };
         let value = self.scopes.identified(value, call.name.span().start, self.columns);
         let is_uuid = matches!(function, Function::Hash(HashFunction::Uuid | HashFunction::TimeUuid));
         Ok(if is_uuid && self.settings.native_types && !self.settings.dialect.is_mysql() {
@@ -176,6 +180,17 @@ impl Functions<'_, '_> {
             return self.collated_call(function, &args);
         }
         self.bytewise_call(function, args)
+    }
+
+    /// A call of `coalesce`, `greatest`, `least` or `nullif` whose arguments may be string literals.
+    fn written_choice(&mut self, choice: ConditionFunction, args: Vec<Expr>, written: Vec<&Ast>) -> Result<Expr, SqlError> {
+        let args = match (choice, &args[..]) {
+            _ if self.settings.dialect.is_mysql() && !args.iter().any(|arg| arg.data_type().is_nested()) => args,
+            // JSON is compared with a string by its text.
+            (ConditionFunction::NullIf, [value, other]) if value.data_type().is_json() && is_text_literal(other) => args,
+            _ => resolved(self.settings, args, written),
+        };
+        self.call(Function::Condition(choice), args)
     }
 
     /// As [`Functions::call`], once collations have been applied.
@@ -265,7 +280,7 @@ impl Functions<'_, '_> {
                 Takes::Text if value.data_type() == DataType::Bool && self.columns.is_element(&value) => {
                     self.conversions().text(value)?
                 }
-                Takes::Bytes if value.data_type() == DataType::Uuid => self.conversions().text(value)?,
+                Takes::Bytes if has_bytes_of_text(&value) => self.conversions().text(value)?,
                 Takes::Bytes | Takes::Time | Takes::Clock | Takes::DateOrTime | Takes::TimeOrInterval if is_member => {
                     self.conversions().text(value)?
                 }
@@ -341,6 +356,14 @@ fn of_clock(mut args: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         *time = zones::retyped(time.clone(), DataType::Timestamp);
     }
     Ok(args)
+}
+
+/// Whether a function of bytes takes the text of a value. Programs hash `CASE ... ELSE '0' END` as a string.
+fn has_bytes_of_text(value: &Expr) -> bool {
+    match value.data_type() {
+        ty if ty == DataType::Uuid || ty.is_json() || ty.is_nested() => true,
+        ty => (ty.is_numeric() || ty == DataType::Bool) && matches!(value, Expr::Case { .. }),
+    }
 }
 
 /// A whole DOUBLE is an integer: some clients send all numbers as DOUBLEs.

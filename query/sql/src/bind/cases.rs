@@ -4,6 +4,7 @@ use sqlparser::ast::{CaseWhen, Expr as Ast};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::literals::cast_later;
+use super::string_constants::resolved;
 use super::{Calls, Functions, common_type, null, placed};
 use crate::SqlError;
 
@@ -29,6 +30,7 @@ impl Calls<'_, '_> {
         results.extend(otherwise.map(|otherwise| self.expr(otherwise)).transpose()?);
         super::coercibility::yield_to_binary(&mut results);
         let results = self.conversions().times_chosen(results)?;
+        let results = resolved(self.conversions().settings, results, cases.iter().map(|case| &case.result).chain(otherwise));
         chosen(conditions, self.conversions().strings_beside(self.conversions().truths_beside(results, false)?)?)
     }
 }

@@ -283,19 +283,11 @@ fn as_date(op: BinaryOp, left: Expr, right: Expr) -> (BinaryOp, Expr, Expr) {
     (op, left, day)
 }
 
-/// Results of one expression, or of the inputs of a set operation, in one type. A text that is written out takes the type of the others if it
-/// can be read as that; otherwise all are texts.
+/// The type of the results of one expression. A string literal that is still TEXT makes texts of all, but has no say in the collation.
 pub(super) fn result_type(exprs: &[Expr]) -> Result<DataType, SqlError> {
     let types: Vec<DataType> = exprs.iter().filter(|expr| !is_text_literal(expr)).map(Expr::data_type).collect();
     let ty = of_types(&types)?;
-    let literals = || exprs.iter().filter(|expr| is_text_literal(expr));
-    Ok(match family(ty) {
-        _ if literals().next().is_none() => ty,
-        Family::Text if matches!(ty, DataType::Collated(_)) => ty,
-        // As has always been: a number beside a text makes texts of both.
-        Family::Time | Family::Interval if literals().all(|text| cast(text.clone(), ty).is_ok()) => ty,
-        _ => DataType::Utf8,
-    })
+    Ok(if types.len() == exprs.len() || matches!(ty, DataType::Collated(_)) { ty } else { DataType::Utf8 })
 }
 
 /// The type of values of these types.

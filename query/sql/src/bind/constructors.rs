@@ -5,9 +5,10 @@ use stoa_plan::functions::{Function, JsonFunction, NestedFunction, common_type};
 use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::elements::unmarked;
-use super::literals::{cast, cast_as, folded, is_text_literal, plain_text, string};
+use super::literals::{cast, cast_as, folded, plain_text, string};
+use super::results::{exact_json, has_instant};
 use super::scope::matches;
-use super::string_constants::{is_rounded, parsed_beside};
+use super::string_constants::{parsed_beside, resolved_elements};
 use super::{Calls, Conversions, Expressions, Functions, arrays, json};
 use crate::{SqlError, types};
 
@@ -63,9 +64,8 @@ impl Calls<'_, '_> {
             keys.push(child(self.expr(&entry.key)?)?);
             values.push(child(self.expr(&entry.value)?)?);
         }
-        if self.conversions().settings.native_types {
-            (keys, values) = (parsed_beside(keys), parsed_beside(values));
-        }
+        let keys = resolved_elements(self.conversions().settings, keys, entries.iter().map(|entry| &*entry.key));
+        let values = resolved_elements(self.conversions().settings, values, entries.iter().map(|entry| &*entry.value));
         let (Some(key), Some(value)) = (self.conversions().element_type(&keys), self.conversions().element_type(&values)) else {
             return self.functions().object(keys, values);
         };
@@ -75,7 +75,8 @@ impl Calls<'_, '_> {
             Ok::<_, SqlError>(folded(Expr::Function { function, args, ty }))
         };
         // An object may repeat a key, which a map rejects.
-        if !self.conversions().settings.native_types && keys.len() > 1 && !matches!(build(keys.clone(), key)?, Expr::Literal(_)) {
+        let may_be_object = !self.conversions().settings.native_types && !has_instant(key) && !has_instant(value);
+        if may_be_object && keys.len() > 1 && !matches!(build(keys.clone(), key)?, Expr::Literal(_)) {
             return self.functions().object(keys, values);
         }
         build(values, value)
@@ -86,10 +87,9 @@ impl Functions<'_, '_> {
     /// `[a, b]`.
     pub(super) fn list(&mut self, values: Vec<Expr>) -> Result<Expr, SqlError> {
         let values = values.into_iter().map(child).collect::<Result<Vec<_>, _>>()?;
-        let values = if self.settings.native_types { parsed_beside(values) } else { values };
         match self.conversions().element_type(&values) {
             Some(element) => typed_list(values, element),
-            None => self.call(Function::Json(JsonFunction::Array), values),
+            None => self.call(Function::Json(JsonFunction::Array), values.into_iter().map(exact_json).collect::<Result<_, _>>()?),
         }
     }
 
@@ -98,9 +98,9 @@ impl Functions<'_, '_> {
         let (names, values): (Vec<String>, Vec<Expr>) = fields.into_iter().unzip();
         let values = values.into_iter().map(child).collect::<Result<Vec<_>, _>>()?;
         match DataType::structure(names.iter().cloned().zip(values.iter().map(Expr::data_type)).collect()) {
-            Ok(ty) if self.conversions().can_build(ty) => Ok(constructed(NestedFunction::StructPack, values, ty)),
+            Ok(ty) => Ok(constructed(NestedFunction::StructPack, values, ty)),
             Err(error) if self.settings.native_types && !names.is_empty() => Err(error.into()),
-            _ => self.object(names.iter().map(|name| string(name)).collect(), values),
+            Err(_) => self.object(names.iter().map(|name| string(name)).collect(), values),
         }
     }
 
@@ -128,7 +128,7 @@ impl Conversions<'_> {
             };
         }
         let types: Vec<DataType> = nested().map(Expr::data_type).collect();
-        let Some(common) = common_type(&types).filter(|ty| ty.is_nested()) else { return Ok(values) };
+        let Some(common) = common_type(&types).filter(|ty| ty.is_nested() && !has_instant(*ty)) else { return Ok(values) };
         if types.iter().all(|ty| prints_alike(*ty, common)) || nested().any(|value| !matches!(value, Expr::Literal(_))) {
             return Ok(values);
         }
@@ -142,17 +142,10 @@ impl Conversions<'_> {
         let common = common_type(&types)?;
         let fits = |value: &Expr| match value.data_type() {
             ty if prints_alike(ty, common) => true,
-            _ if !self.settings.native_types => false,
-            DataType::Utf8 => is_text_literal(value) && cast(value.clone(), common).is_ok() && !is_rounded(value, common),
-            _ => common.stored() != DataType::Utf8,
+            _ if !self.settings.native_types && !has_instant(common) => false,
+            ty => ty != DataType::Utf8 && common.stored() != DataType::Utf8,
         };
-        let is_valid = self.can_build(common) && DataType::list(common).check_limits().is_ok();
-        (is_valid && values.iter().all(fits)).then_some(common)
-    }
-
-    /// Whether a literal may hold a type. JSON text shows a TIMESTAMPTZ in the session time zone.
-    fn can_build(&self, ty: DataType) -> bool {
-        self.settings.native_types || !ty.contains(&|leaf| leaf == DataType::Instant)
+        (DataType::list(common).check_limits().is_ok() && values.iter().all(fits)).then_some(common)
     }
 }
 

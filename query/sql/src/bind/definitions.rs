@@ -199,10 +199,10 @@ pub const DEFINED: &[Defined] = &[
     of("jsonb_path_query_first", &["document", "path"], "json_extract(document, path)", ("jsonb_path_query_first('{\"a\": 1}', '$.a')", "1")),
     same("is json", &["text", "kind"], "CASE WHEN NOT json_valid(text) THEN FALSE WHEN kind = 'value' THEN TRUE
          WHEN kind = 'scalar' THEN json_typeof(json_parse(text)) NOT IN ('object', 'array') ELSE json_typeof(json_parse(text)) = kind END"),
-    of("array_upper", &["array", "dimension"], "nullif(list_length(array), 0)", ("array_upper(ARRAY[5, 6], 1)", "2"))
-        .meaning("Index of the last element; NULL for an empty array. `dimension` is ignored."),
-    of("array_lower", &["array", "dimension"], "CASE WHEN list_length(array) > 0 THEN 1 END", ("array_lower(ARRAY[5, 6], 1)", "1"))
-        .meaning("Returns 1, or NULL for an empty array. `dimension` is ignored."),
+    of("array_upper", &["array", "dimension"], "array_length(array, dimension)", ("array_upper(ARRAY[5, 6], 1)", "2"))
+        .meaning("Index of the last element; NULL for an empty array."),
+    of("array_lower", &["array", "dimension"], "CASE WHEN array_length(array, dimension) > 0 THEN 1 END", ("array_lower(ARRAY[5, 6], 1)", "1"))
+        .meaning("Returns 1, or NULL for an empty array."),
     same("regexp_matches", &["text", "pattern"], "regexp_like(text, pattern)"),
     same("regexp_matches", &["text", "pattern", "flags"], "regexp_like(text, pattern, flags)"),
     of("list_reverse_sort", &["list"], "list_sort(list, 'DESC')", ("list_reverse_sort(ARRAY[1, NULL, 2])", "[2,1,null]"))
@@ -216,13 +216,14 @@ pub const DEFINED: &[Defined] = &[
     of("array_pop_front", &["list"], "array_slice(list, 2)", ("array_pop_front(ARRAY[1, 2])", "[2]"))
         .meaning("Removes the first element."),
     same("array_push_front", &["list", "value"], "array_prepend(value, list)"),
-    of("array_union", &["list", "other"], "array_distinct(array_cat(list, other))", ("array_union(ARRAY[1, 2], ARRAY[2, 3])", "[1,2,3]"))
+    of("array_union", &["list", "other"], "CASE WHEN list IS NOT NULL AND other IS NOT NULL THEN list_distinct(list_concat(list, other), TRUE) END",
+        ("array_union(ARRAY[1, 2], ARRAY[2, 3])", "[1,2,3]"))
         .meaning("Distinct elements that occur in either array."),
     same("array_to_json", &["list"], "to_json(list)"),
     same("row_to_json", &["value"], "to_json(value)"),
-    same("trim_array", &["list", "n"], "list_resize(list, len(list) - n)"),
+    same("trim_array", &["list", "n"], "CASE WHEN n IS NOT NULL THEN list_resize(list, len(list) - n) END"),
     same("list_any_value", &["list"], "list_extract(list_distinct(list, FALSE), 1)"),
-    same("map_contains_entry", &["entries", "k", "v"], "list_contains(map_extract(entries, k), v)"),
+    same("map_contains_entry", &["entries", "k", "v"], "len(array_positions(map_extract(entries, k), v)) > 0"),
     same("enum_first", &["value"], "list_first(enum_range(value))"),
     same("enum_last", &["value"], "list_last(enum_range(value))"),
     same("explode", &["list"], "unnest(list)"),

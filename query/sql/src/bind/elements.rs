@@ -9,6 +9,7 @@ use stoa_plan::functions::{Function, JsonFunction, OperatorFunction, common_type
 use stoa_plan::{BinaryOp, DataType, Expr, Field, UnaryOp};
 
 use super::literals::{cast, cast_later, plain_text};
+use super::results::exact_json;
 use super::{Columns, Conversions, Plans, Relation, column, json, project, zones};
 use crate::SqlError;
 
@@ -69,9 +70,15 @@ pub(super) fn through_key(value: &Expr, key: &Expr, column: &Expr) -> Option<Exp
 }
 
 impl Plans<'_, '_> {
-    /// Elements and JSON members are unquoted strings in a result.
-    pub(super) fn without_quotes(&mut self, relation: Relation) -> Relation {
-        let values: Vec<Expr> = relation.columns.iter().map(|own| self.result_value(column(own))).collect();
+    /// Elements and JSON members are unquoted strings in a result, unless their types are `kept`.
+    pub(super) fn without_quotes(&mut self, relation: Relation, kept: fn(DataType) -> bool) -> Result<Relation, SqlError> {
+        let value = |own: &Field| if kept(own.ty) { Ok(column(own)) } else { self.result_value(column(own)) };
+        let values = relation.columns.iter().map(value).collect::<Result<_, _>>()?;
+        Ok(self.with_column_values(relation, values))
+    }
+
+    /// Replaces each column with a value that is computed from it.
+    pub(super) fn with_column_values(&mut self, relation: Relation, values: Vec<Expr>) -> Relation {
         if values.iter().all(|value| value.as_column().is_some()) {
             return relation;
         }
@@ -81,9 +88,9 @@ impl Plans<'_, '_> {
         Relation { plan: project(relation.plan, exprs), columns }
     }
 
-    fn result_value(&self, value: Expr) -> Expr {
+    fn result_value(&self, value: Expr) -> Result<Expr, SqlError> {
         let is_element = !self.settings.native_types && self.columns.is_element(&value);
-        match value.data_type() {
+        Ok(match value.data_type() {
             DataType::JsonMember => cast_later(value, DataType::Utf8),
             DataType::JsonArray if !is_element => zones::retyped(value, DataType::Json),
             _ if !is_element => value,
@@ -93,8 +100,8 @@ impl Plans<'_, '_> {
             ty if ty.is_integer() || ty.is_nested() || ty.stored() == DataType::Utf8 => {
                 cast_later(plain_text(value), DataType::Utf8)
             }
-            _ => cast_later(cast_later(value, DataType::JsonMember), DataType::Utf8),
-        }
+            _ => cast_later(cast_later(exact_json(value)?, DataType::JsonMember), DataType::Utf8),
+        })
     }
 }
 

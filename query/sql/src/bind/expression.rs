@@ -164,6 +164,7 @@ impl Expressions<'_, '_> {
             Ast::CompoundFieldAccess { root, access_chain } => self.subscripts(root, access_chain),
             Ast::Array(array) => {
                 let elements = array.elem.iter().map(|element| self.expr(element)).collect::<Result<Vec<_>, _>>()?;
+                let elements = super::string_constants::resolved_elements(self.settings, elements, &array.elem);
                 self.functions().list(elements)
             }
             Ast::Dictionary(fields) => {

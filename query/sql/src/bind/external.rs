@@ -4,7 +4,7 @@
 //! every value. A cast from such a column to a nested type therefore reads the column again in its native type. For JSON files it is the
 //! other way round: the text is exact, so INSERT reads that instead of the inferred type.
 
-use stoa_functions::{Zone, can_convert, drops_fields};
+use stoa_functions::{can_convert, drops_fields};
 use stoa_plan::functions::{Function, NestedFunction, OperatorFunction};
 use stoa_plan::{
     Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, Expr, Field, Node, Plan, ScanColumn, SubplanKind,
@@ -16,18 +16,20 @@ use super::literals::cast;
 use super::{Plans, Queries, Relation, column, extended};
 use crate::{NativeColumns, TableInfo};
 
+/// The type of a column of a file or DataFrame, given its `plain` and its `native` one. An instant is one under either setting.
+#[must_use]
+pub fn external_type(plain: DataType, native: DataType, native_types: bool) -> DataType {
+    if native_types || native == DataType::Instant { native } else { plain }
+}
+
 impl Queries<'_, '_> {
     /// Scans a table of the catalog.
     pub(super) fn scan_named(&mut self, mut info: TableInfo) -> Relation {
         let Some(NativeColumns { types, inferred }) = self.namespace.catalog.native_columns(&info.name) else {
             return self.scan(&info, false);
         };
-        // A TIMESTAMP in UTC means the same instant only to a session in UTC.
-        let needs_zone = self.settings.session().zone != Zone::UTC;
         for (column, ty) in info.columns.iter_mut().zip(&types) {
-            if self.settings.native_types || needs_zone && *ty == DataType::Instant {
-                column.ty = *ty;
-            }
+            column.ty = external_type(column.ty, *ty, self.settings.native_types);
         }
         let relation = self.scan(&info, false);
         let printed = relation.columns.iter().zip(types).filter(|(field, ty)| !inferred && field.ty.is_json() && ty.is_nested());

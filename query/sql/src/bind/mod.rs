@@ -130,7 +130,9 @@ pub(crate) use lineage::client_result;
 pub use lineage::{Lineage, ResultColumn, bind_result};
 pub use listing::Listing;
 
+pub use external::external_type;
 pub use locking::{LockWait, LockingQuery, bind_locking};
+pub use results::bind_export;
 pub use row_query::{ColumnReference, RowQuery, RowScope, RowSelection, RowValue, column_references};
 pub use sharing::{Sharing, literal_bytes};
 
@@ -202,7 +204,7 @@ pub(crate) enum Instants {
     Shown,
     /// The same for DESCRIBE, which tells UUID from TEXT.
     Described,
-    /// So are those that are computed; columns of tables stay as they are.
+    /// They stay as they are, in the columns of CREATE TABLE AS.
     OfColumns,
     /// All stay as they are.
     Kept,

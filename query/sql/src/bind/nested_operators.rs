@@ -1,13 +1,13 @@
-//! Operators on lists and documents. Operands without a native overload are cast to JSON.
+//! Operators on lists and documents, which treat NULL as PostgreSQL does. Operands without a native overload are cast to JSON.
 
 use stoa_plan::functions::{Function, JsonFunction, NestedFunction, OperatorFunction};
-use stoa_plan::{BinaryOp, DataType, Expr};
+use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::elements::unmarked;
-use super::expression::constant_text;
-use super::literals::{cast, folded, is_text, is_text_literal};
+use super::literals::{folded, is_text, is_text_literal};
 use super::operators::concatenation;
-use super::{Functions, json, null};
+use super::string_constants::read_as_array;
+use super::{Functions, boolean, json, null};
 use crate::SqlError;
 
 /// Whether a value is JSON or converts to it implicitly.
@@ -19,17 +19,13 @@ fn is_list(value: &Expr) -> bool {
     value.data_type().element().is_some()
 }
 
+fn may_have_null(list: &Expr) -> bool {
+    !matches!(list, Expr::Literal(Literal { value: Value::List(elements), .. }) if !elements.contains(&Value::Null))
+}
+
 /// Reads PostgreSQL's `'{a,b}'` as an array like the other operand.
 fn array_literal(value: Expr, other: DataType) -> Expr {
-    let text = constant_text(&value).filter(|_| is_text_literal(&value)).map_or("", str::trim);
-    let ty = match other.element() {
-        _ if !text.starts_with('{') || text != "{}" && json::is_document(&value) => return value,
-        Some(DataType::Null) => DataType::list(DataType::Utf8),
-        Some(element) => DataType::list(element),
-        None if other == DataType::JsonArray => other,
-        None => return value,
-    };
-    cast(value.clone(), ty).unwrap_or(value)
+    read_as_array(&value, other).unwrap_or(value)
 }
 
 fn with_array_literals(left: Expr, right: Expr) -> (Expr, Expr) {
@@ -40,17 +36,20 @@ fn with_array_literals(left: Expr, right: Expr) -> (Expr, Expr) {
 impl Functions<'_, '_> {
     /// `left || right`: arrays are concatenated or get another element, objects are merged, and anything else is joined as text.
     pub(super) fn concatenate(&mut self, left: Expr, right: Expr) -> Result<Expr, SqlError> {
-        let is_column = |side: &Expr| side.as_column().is_some();
         let (left, right) = match left.data_type().is_json() || right.data_type().is_json() {
             true if !is_list(&left) && !is_list(&right) && !is_text_literal(&left) && !is_text_literal(&right) => {
                 (self.conversions().as_member(left)?, self.conversions().as_member(right)?)
             }
-            // Programs append arbitrary strings to a column, and those may be in braces.
-            _ if !self.settings.native_types && (is_column(&left) || is_column(&right)) => (left, right),
-            _ => with_array_literals(left, right),
+            _ => (left, right),
         };
-        if is_list(&left) && is_list(&right) {
-            return self.call(Function::Nested(NestedFunction::ConcatOperator), vec![unmarked(left), unmarked(right)]);
+        let is_array = |side: &Expr| is_list(side) || matches!(side.data_type(), DataType::JsonArray | DataType::Null);
+        // Other JSON arrays are documents, whose concatenation with NULL is NULL.
+        let is_declared = |side: &Expr| is_list(side) || matches!(side, Expr::Column(_, DataType::JsonArray));
+        if is_array(&left) && is_array(&right) && (is_declared(&left) || is_declared(&right)) {
+            let lists = vec![unmarked(left), unmarked(right)];
+            // This is also MySQL's CONCAT, which is NULL if an argument is.
+            let strict = Function::Nested(NestedFunction::ConcatOperator);
+            return if self.settings.dialect.is_mysql() { self.call(strict, lists) } else { self.array_cat(lists) };
         }
         let is_json = |side: &Expr| side.data_type().is_json() || !self.settings.native_types && json::is_document(side);
         let is_whole = |side: &Expr| is_container(side) || json::is_document(side);
@@ -62,10 +61,10 @@ impl Functions<'_, '_> {
             is_list(array) && !is_json(other) && !is_label(array, other) || json::is_array(array) && !is_whole(other)
         };
         if takes(&left, &right) {
-            return self.with_element(NestedFunction::ListAppend, [left, right], 1);
+            return self.call(Function::Nested(NestedFunction::ListAppend), vec![left, right]);
         }
         if takes(&right, &left) {
-            return self.with_element(NestedFunction::ListPrepend, [left, right], 0);
+            return self.call(Function::Nested(NestedFunction::ListPrepend), vec![left, right]);
         }
         if !is_whole(&left) || !is_whole(&right) {
             return concatenation(self.conversions().text(left)?, self.conversions().text(right)?);
@@ -75,20 +74,6 @@ impl Functions<'_, '_> {
         }
         let function = Function::Operator(OperatorFunction::ConcatMembers);
         Ok(folded(Expr::Function { function, args: vec![left, right], ty: DataType::JsonMember }))
-    }
-
-    /// An array and a single value, which is operand `at`.
-    fn with_element(&mut self, function: NestedFunction, operands: [Expr; 2], at: usize) -> Result<Expr, SqlError> {
-        let mut operands = operands.map(unmarked);
-        if self.settings.native_types && is_list(&operands[1 - at]) {
-            return match operands[at].data_type() {
-                DataType::Null => Ok(null(operands[1 - at].data_type())),
-                _ => self.call(Function::Nested(function), operands.into()),
-            };
-        }
-        operands[at] = self.list(vec![std::mem::replace(&mut operands[at], null(DataType::Null))])?;
-        let [left, right] = operands;
-        self.concatenate(left, right)
     }
 
     /// `left <=> right`: the cosine distance of vectors and lists of numbers, and otherwise null-safe equality.
@@ -125,7 +110,12 @@ impl Functions<'_, '_> {
         let function = if is_native(&left) && is_native(&right) { Function::Nested(native) } else { Function::Json(json) };
         let operand =
             |side: Expr| if is_list(&side) { Ok(unmarked(side)) } else { json::document(self.conversions().as_member(side)?) };
-        let args = vec![operand(left)?, operand(right)?];
+        let mut args = vec![operand(left)?, operand(right)?];
+        // No list contains NULL, whereas `list_has_all` ignores it.
+        if function == Function::Nested(NestedFunction::ListHasAll) && may_have_null(&args[1]) {
+            args[0] = self.call(Function::Nested(NestedFunction::ListRemove), vec![args[0].clone(), null(DataType::Null)])?;
+            args.push(boolean(true));
+        }
         self.call(function, args)
     }
 

@@ -43,6 +43,7 @@ impl Expressions<'_, '_> {
         if self.lifting.is_some() && matches!(op, O::Plus | O::Minus | O::Multiply) {
             (left, right) = self.lifter().lifted_operands((left, right), written, *op != O::Multiply);
         }
+        let (left, right) = super::string_constants::resolved_operands(self.settings, op, (left, right), written);
         self.functions().operation(left, op, right)
     }
 

@@ -63,13 +63,8 @@ impl Queries<'_, '_> {
                         "more than {MAX_SET_OPERATIONS} set operations in a row; use VALUES or a table"
                     )));
                 }
-                let mut relation = self.body(first)?;
-                for (op, quantifier, right) in rights.into_iter().rev() {
-                    let other = self.body(right)?;
-                    relation =
-                        self.plans().set_operation(op, quantifier, relation, other).map_err(|error| placed(error, right))?;
-                }
-                Ok(relation)
+                rights.reverse();
+                self.set_operations(first, &rights)
             }
             SetExpr::Table(table) => {
                 let name = table.schema_name.iter().chain(&table.table_name).map(Ident::new).collect();
@@ -104,6 +99,9 @@ impl Queries<'_, '_> {
                 Some(ty) => *ty,
                 None => {
                     let column: Vec<Expr> = rows.iter().map(|row| row[at].clone()).collect();
+                    let cells = written.rows.iter().map(|row| &row.content[at]);
+                    let column = super::string_constants::resolved(self.settings, column, cells);
+                    rows.iter_mut().zip(&column).for_each(|(row, value)| row[at].clone_from(value));
                     common_type::result_type(
                         &self
                             .conversions()

@@ -3,26 +3,121 @@
 //! With ALL, rows of both sides are counted by value, `l` times on the left and `r` times on the right, and come out `least(l, r)` times or
 //! `l - r` times.
 
-use sqlparser::ast::{SetOperator, SetQuantifier};
+use std::collections::BTreeMap;
+
+use sqlparser::ast::{Expr as Ast, SelectItem, SetExpr, SetOperator, SetQuantifier};
 use stoa_plan::{
     Aggregate, AggregateCall, AggregateFunction, BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Node, Phase, Plan,
     Side, barrier,
 };
 
 use super::elements::Origin;
-use super::literals::{cast_later, is_text};
-use super::{Plans, Relation, column, common_type, integer, project};
+use super::literals::{cast_later, is_text, is_text_literal, literal};
+use super::string_constants::resolve;
+use super::{Plans, Queries, Relation, column, common_type, extended, integer, placed, project};
 use crate::SqlError;
 
+fn is_by_name(quantifier: SetQuantifier) -> bool {
+    matches!(quantifier, SetQuantifier::ByName | SetQuantifier::AllByName | SetQuantifier::DistinctByName)
+}
+
+/// The string literals that are whole items of a select list.
+fn selected_strings(body: &SetExpr) -> Vec<Expr> {
+    fn string(written: &Ast) -> Option<Expr> {
+        match written {
+            Ast::Nested(inner) => string(inner),
+            Ast::Value(value) => literal(value).ok().filter(is_text_literal),
+            _ => None,
+        }
+    }
+    let of_item = |item: &SelectItem| match item {
+        SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => string(expr),
+        _ => None,
+    };
+    match body {
+        SetExpr::Query(query) => selected_strings(&query.body),
+        SetExpr::Select(select) => select.projection.iter().filter_map(of_item).collect(),
+        _ => vec![],
+    }
+}
+
+/// The constant that a select list gives a column, below its ORDER BY and LIMIT.
+pub(super) fn selected_constant(mut plan: &Plan, mut id: ColumnId) -> Option<Expr> {
+    loop {
+        let exprs = match &plan.node {
+            Node::Project { exprs, .. } => &exprs[..],
+            Node::Aggregate(groups) if groups.grouping_sets.is_empty() => &groups.keys[..],
+            _ => &[],
+        };
+        match exprs.iter().find(|(field, _)| field.id == id) {
+            Some((_, Expr::Column(source, _))) => id = *source,
+            Some((_, value)) => return super::conversion::constant(value).cloned().map(Expr::Literal),
+            None => {}
+        }
+        let [input] = plan.inputs()[..] else { return None };
+        plan = input;
+    }
+}
+
+impl Queries<'_, '_> {
+    /// A chain of operations, each with its right operand.
+    pub(super) fn set_operations(
+        &mut self,
+        first: &SetExpr,
+        rest: &[(SetOperator, SetQuantifier, &SetExpr)],
+    ) -> Result<Relation, SqlError> {
+        let written = std::iter::once(first).chain(rest.iter().map(|(.., right)| *right));
+        let mut operands =
+            written.map(|body| Ok((self.body(body)?, selected_strings(body)))).collect::<Result<Vec<_>, SqlError>>()?;
+        if !self.settings.dialect.is_mysql() && operands.iter().any(|(_, strings)| !strings.is_empty()) {
+            let by_name = rest.first().is_some_and(|(_, quantifier, _)| is_by_name(*quantifier));
+            let alike = rest.iter().take_while(|(_, quantifier, _)| is_by_name(*quantifier) == by_name).count();
+            self.plans().resolve_literals(&mut operands[..=alike], by_name);
+        }
+        let (mut relation, _) = operands.remove(0);
+        for ((other, _), (op, quantifier, right)) in operands.into_iter().zip(rest) {
+            relation = self.plans().set_operation(*op, *quantifier, relation, other).map_err(|error| placed(error, *right))?;
+        }
+        Ok(relation)
+    }
+}
+
 impl Plans<'_, '_> {
-    pub(super) fn set_operation(
+    /// Gives the string literals that each operand selects the types of the other operands' columns.
+    fn resolve_literals(&mut self, operands: &mut [(Relation, Vec<Expr>)], by_name: bool) {
+        let mut columns: BTreeMap<_, (Vec<_>, Vec<_>)> = BTreeMap::new();
+        for (operand, (relation, strings)) in operands.iter().enumerate() {
+            for (at, field) in relation.columns.iter().enumerate() {
+                let key = if by_name { (0, field.name.to_ascii_lowercase()) } else { (at, String::new()) };
+                let (places, values) = columns.entry(key).or_default();
+                let string = selected_constant(&relation.plan, field.id).filter(|value| strings.contains(value));
+                places.push((operand, at));
+                values.push(string.unwrap_or_else(|| column(field)));
+            }
+        }
+        let mut added = vec![vec![]; operands.len()];
+        for (places, values) in columns.into_values() {
+            for ((operand, at), value) in places.into_iter().zip(resolve(self.settings, values, std::iter::repeat(true))) {
+                let field = &mut operands[operand].0.columns[at];
+                if value.data_type() != field.ty {
+                    *field = self.field_of(&field.name, &value);
+                    added[operand].push((field.clone(), value));
+                }
+            }
+        }
+        for ((relation, _), added) in operands.iter_mut().zip(added).filter(|(_, added)| !added.is_empty()) {
+            relation.plan = extended(relation.plan.take(), added);
+        }
+    }
+
+    fn set_operation(
         &mut self,
         op: SetOperator,
         quantifier: SetQuantifier,
         mut left: Relation,
         mut right: Relation,
     ) -> Result<Relation, SqlError> {
-        if matches!(quantifier, SetQuantifier::ByName | SetQuantifier::AllByName | SetQuantifier::DistinctByName) {
+        if is_by_name(quantifier) {
             if op != SetOperator::Union {
                 return Err(SqlError::unsupported(format!("{op} BY NAME")));
             }

@@ -202,6 +202,7 @@ impl Functions<'_, '_> {
         if call.name == "generate_subscripts" {
             args = self.subscript_bounds(&args)?;
         } else if function == TableFunction::Elements {
+            args = super::string_constants::resolved_elements(self.settings, args, call.args.iter().copied());
             (function, args) = self.literal_elements(args)?;
         } else if function == TableFunction::Unnest && matches!(&args[..], [array] if array.data_type().is_json()) {
             function = TableFunction::JsonElements;

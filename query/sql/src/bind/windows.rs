@@ -238,6 +238,8 @@ impl Expressions<'_, '_> {
         if let Some(value) = args.get_mut(..1).filter(|_| picks) {
             self.conversions().coerced(value);
         }
+        let plain = super::calls::plain_arguments(name, written).unwrap_or_default();
+        super::string_constants::resolve_default(self.settings, &mut args, &plain);
         let (args, ty, nullable) = arguments(name, function, args)?;
         let call = WindowCall { function, args, distinct: false, filter: None, ignore_nulls, frame: over.frame.clone() };
         self.aggregates().window_column(name, Typed { call, order: parts.order_by, ty, nullable }, over)

@@ -103,6 +103,7 @@ impl Expressions<'_, '_> {
     fn lambda_argument(&mut self, written: &Ast) -> Result<Expr, SqlError> {
         let (Ast::Array(array), false) = (written, self.settings.native_types) else { return self.list_argument(written) };
         let values = array.elem.iter().map(|value| self.expr(value)).collect::<Result<Vec<_>, _>>()?;
+        let values = super::string_constants::resolved_elements(self.settings, values, &array.elem);
         let are_scalars = !values.iter().any(|value| value.data_type().is_nested() || self.columns.is_element(value));
         match super::table_functions::typed(TableFunction::Elements, "unnest", values.clone()) {
             Ok((values, ty)) if are_scalars => super::constructors::typed_list(values, ty),

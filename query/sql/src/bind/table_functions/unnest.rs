@@ -61,8 +61,7 @@ impl Functions<'_, '_> {
     pub(super) fn literal_elements(&mut self, values: Vec<Expr>) -> Result<(TableFunction, Vec<Expr>), SqlError> {
         let has = |test: fn(DataType) -> bool| values.iter().any(|value| test(value.data_type()));
         let has_nested = has(DataType::is_nested);
-        let parses = self.settings.native_types && has(is_text) && has(|ty| !is_text(ty) && ty != DataType::Null);
-        if !has_nested && !parses && (has(is_text) || !has(|ty| ty == DataType::Interval)) {
+        if !has_nested && (has(is_text) || !has(|ty| ty == DataType::Interval)) {
             return Ok((TableFunction::Elements, values));
         }
         let list = self.list(values.clone())?;

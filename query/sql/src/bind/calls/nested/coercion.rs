@@ -7,8 +7,9 @@ use crate::SqlError;
 use crate::bind::Conversions;
 use crate::bind::common_type::converted;
 use crate::bind::constructors::prints_alike;
-use crate::bind::literals::{cast, is_text, plain_text};
-use crate::bind::string_constants::parsed_like;
+use crate::bind::literals::{cast, is_text, is_text_literal, plain_text};
+use crate::bind::results::has_instant;
+use crate::bind::string_constants::{parsed_like, read_as, read_as_array};
 
 /// The class of each argument.
 pub(super) fn classes(function: NestedFunction) -> impl Iterator<Item = Takes> {
@@ -37,6 +38,21 @@ fn mixes_values(function: NestedFunction) -> bool {
     matches!(function, F::ListConcat | F::ConcatOperator | F::ListAppend | F::ListPrepend | F::ListReplace | F::ListResize)
 }
 
+/// Reads PostgreSQL's `'{a,b}'` in the place of a list. The other arguments give the element type.
+pub(super) fn with_array_literals(function: NestedFunction, args: Vec<Expr>) -> Vec<Expr> {
+    if !args.iter().any(is_text_literal) {
+        return args;
+    }
+    let has_json = args.iter().any(|arg| arg.data_type().is_json());
+    let element = classes(function).zip(&args).find_map(shared_type).unwrap_or(DataType::Utf8);
+    let read = |(takes, arg): (Takes, Expr)| match takes {
+        Takes::CommonList if has_json => read_as_array(&arg, DataType::JsonArray).unwrap_or(arg),
+        Takes::CommonList | Takes::Texts | Takes::Collection => read_as_array(&arg, DataType::list(element)).unwrap_or(arg),
+        _ => arg,
+    };
+    classes(function).zip(args).map(read).collect()
+}
+
 impl Conversions<'_> {
     /// Gives constants the element type of a column where that is exact, so that the column needs no cast.
     pub(super) fn coerced_for_nested(&self, function: NestedFunction, args: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
@@ -58,16 +74,21 @@ impl Conversions<'_> {
                     cast(arg, if element == DataType::Float32 { target } else { DataType::list(DataType::Float64) })
                 }
                 (Takes::Vector | Takes::Map, _) | (_, None) => Ok(arg),
-                (Takes::Element, _) if element.is_json() => cast(crate::bind::json::as_json(arg)?, element),
+                (Takes::Element, _) if element.is_json() => {
+                    cast(read_as(&arg, DataType::JsonMember).map_or_else(|| crate::bind::json::as_json(arg), Ok)?, element)
+                }
                 (_, Some(own)) if becomes_text && !own.is_nested() && !own.is_json() => {
                     cast(arg, if takes == Takes::Element { DataType::Utf8 } else { DataType::list(DataType::Utf8) })
                 }
-                (_, Some(own)) if own.is_nested() && self.settings.native_types => Ok(parsed_like(arg, target)),
+                (_, Some(own)) if own.is_nested() && (self.settings.native_types || has_instant(element)) => {
+                    Ok(parsed_like(arg, target))
+                }
                 // A string need not be a label.
                 (Takes::CommonList, Some(DataType::Enum(_))) if has_text && mixes_values(function) => {
                     cast(arg, DataType::list(DataType::Utf8))
                 }
                 (_, Some(own)) if is_text(own) && is_text(element) => Ok(plain_text(arg)),
+                (Takes::Element, _) if is_text_literal(&arg) => Ok(read_as(&arg, element).unwrap_or(arg)),
                 (_, Some(own)) if adapts && own != element && !element.is_json() => Ok(match &arg {
                     Expr::Literal(_) if own == DataType::Utf8 && parses => cast(arg.clone(), target).unwrap_or(arg),
                     Expr::Literal(literal) if own.is_numeric() && element.is_numeric() => {
@@ -103,8 +124,8 @@ impl Conversions<'_> {
         let types: Vec<DataType> = args.iter().map(Expr::data_type).collect();
         let is_rejected = types.iter().any(|ty| ty.is_nested()) && function.signature().pass(&types).is_err();
         let shown = if mixes_values(function) { shared.len() } else { usize::from(returns_elements(function)) };
-        let prints_otherwise =
-            common_type(&shared).is_none_or(|common| shared.iter().take(shown).any(|ty| !prints_alike(*ty, common)));
+        let prints_otherwise = common_type(&shared)
+            .is_none_or(|common| !has_instant(common) && shared.iter().take(shown).any(|ty| !prints_alike(*ty, common)));
         // JSON containment is recursive.
         let recurses = function == NestedFunction::ListHasAll && shared.iter().any(|ty| ty.is_nested() || ty.is_json());
         function == NestedFunction::ListZip

@@ -5,7 +5,9 @@ use stoa_plan::{DataType, Expr};
 
 use super::coercion::{classes, is_container};
 use crate::SqlError;
-use crate::bind::literals::{cast, string};
+use crate::bind::cases::chosen;
+use crate::bind::literals::{cast, folded, string};
+use crate::bind::results::exact_json;
 use crate::bind::{Functions, integer, json};
 
 /// The JSON function that takes the same arguments.
@@ -27,24 +29,67 @@ fn counterpart(function: NestedFunction, arguments: usize) -> Option<JsonFunctio
 }
 
 impl Functions<'_, '_> {
+    /// A document, or the JSON text `default` if it is NULL.
+    fn document_or(&self, document: Expr, default: &str) -> Result<Expr, SqlError> {
+        if !self.columns.is_nullable(&document) {
+            return Ok(document);
+        }
+        let ty = document.data_type();
+        Ok(folded(Expr::Function { function: Function::COALESCE, args: vec![document, cast(string(default), ty)?], ty }))
+    }
+
+    /// Makes a JSON function treat NULL as the list function does.
+    fn adapt_nulls(&mut self, function: JsonFunction, args: &mut [Expr]) -> Result<(), SqlError> {
+        use JsonFunction as J;
+        match (function, args) {
+            (J::Position | J::Without | J::Exchange, [_, values @ ..]) => {
+                for value in values {
+                    *value = self.document_or(json::as_json(value.clone())?, "null")?;
+                }
+            }
+            (J::Distinct | J::Overlaps | J::Contains, [.., list]) => {
+                let given = json::document(list.clone())?;
+                *list = json::call(J::Without, vec![given.clone(), json::document(string("null"))?]);
+                // A document that is not an array is searched for as it is.
+                if function != J::Distinct && !json::is_array(&given) {
+                    let found = json::call(J::Position, vec![self.copied(&given)?, json::document(string("null"))?]);
+                    *list = chosen(vec![self.is_present(&found)?], vec![list.clone(), given])?;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Concatenates arrays, of which those that are NULL count as empty.
+    fn joined_arrays(&self, arrays: impl IntoIterator<Item = Expr>) -> Result<Expr, SqlError> {
+        let mut arrays = arrays.into_iter().map(|array| self.document_or(json::document(exact_json(array)?)?, "[]"));
+        let first = arrays.next().unwrap_or_else(|| Ok(string("[]")))?;
+        cast(arrays.try_fold(first, |all, array| json::joined(all, array?))?, DataType::JsonArray)
+    }
+
     pub(super) fn json_overload(&mut self, function: NestedFunction, args: Vec<Expr>) -> Result<Expr, SqlError> {
         use NestedFunction as F;
         let document = |(takes, arg): (Takes, Expr)| {
-            if is_container(takes) && arg.data_type().is_nested() { json::document(arg) } else { Ok(arg) }
+            if is_container(takes) && arg.data_type().is_nested() { json::document(exact_json(arg)?) } else { Ok(arg) }
         };
         let documents = |args: Vec<Expr>| classes(function).zip(args).map(document).collect::<Result<Vec<_>, _>>();
         if let Some(own) = counterpart(function, args.len()) {
-            let result = self.call(Function::Json(own), documents(args)?)?;
+            let mut args = documents(args)?;
+            self.adapt_nulls(own, &mut args)?;
+            let result = self.call(Function::Json(own), args)?;
             // The inner arrays are indexed from 1 too.
             return if own == JsonFunction::Zip { cast(result, DataType::list(DataType::JsonArray)) } else { Ok(result) };
         }
-        let array_of = |value: &Expr| Ok::<_, SqlError>(json::call(JsonFunction::Array, vec![json::as_json(value.clone())?]));
+        let array_of =
+            |value: &Expr| Ok::<_, SqlError>(json::call(JsonFunction::Array, vec![json::as_json(exact_json(value.clone())?)?]));
         match (function, &args[..]) {
-            (F::ListConcat | F::ConcatOperator, [first, rest @ ..]) => {
+            (F::ListConcat, _) => self.joined_arrays(args),
+            (F::ConcatOperator, [first, rest @ ..]) => {
                 cast(rest.iter().cloned().try_fold(json::document(first.clone())?, json::joined)?, DataType::JsonArray)
             }
-            (F::ListAppend, [list, value]) => json::joined(list.clone(), array_of(value)?),
-            (F::ListPrepend, [value, list]) => json::joined(array_of(value)?, list.clone()),
+            (F::ListAppend, [list, value]) => self.joined_arrays([list.clone(), array_of(value)?]),
+            (F::ListPrepend, [value, list]) => self.joined_arrays([array_of(value)?, list.clone()]),
             (F::ListContains | F::EqualsAny, [list, value]) => {
                 let args = vec![
                     json::document(list.clone())?,
@@ -63,7 +108,7 @@ impl Functions<'_, '_> {
             (F::MapValues, [object]) => {
                 let values =
                     json::call(JsonFunction::Extract, vec![json::document(object.clone())?, string("$.*"), string("$[*]")]);
-                cast(self.call(Function::COALESCE, vec![values, json::call(JsonFunction::Array, vec![])])?, DataType::JsonArray)
+                chosen(vec![self.is_present(object)?], vec![cast(self.document_or(values, "[]")?, DataType::JsonArray)?])
             }
             _ => self.through_casts(function, args),
         }

@@ -3,20 +3,23 @@
 mod coercion;
 mod json_overloads;
 mod names;
+mod nulls;
 
 use stoa_plan::functions::{ConditionFunction, Function, NestedFunction, Nulls, TextFunction};
-use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
+use stoa_plan::{BinaryOp, DataType, Expr, UnaryOp, Value};
 
 use crate::SqlError;
 use crate::bind::cases::chosen;
 use crate::bind::elements::unmarked;
 use crate::bind::literals::{cast, folded};
-use crate::bind::{Functions, boolean, json, null};
+use crate::bind::results::has_instant;
+use crate::bind::{Functions, json, null};
 
 impl Functions<'_, '_> {
     /// A call with bound arguments.
     pub(super) fn nested_call(&mut self, function: NestedFunction, args: Vec<Expr>) -> Result<Expr, SqlError> {
-        let args = self.conversions().coerced_for_nested(function, args.into_iter().map(unmarked).collect())?;
+        let args = coercion::with_array_literals(function, args.into_iter().map(unmarked).collect());
+        let args = self.conversions().coerced_for_nested(function, args)?;
         if self.conversions().needs_json(function, &args) {
             self.json_overload(function, args)
         } else if self.settings.native_types {
@@ -47,47 +50,11 @@ impl Functions<'_, '_> {
         Ok(folded(Expr::Function { function: Function::Nested(function), args, ty }))
     }
 
-    /// A native call with the results of the JSON overload, for sessions without `native_types`.
-    fn compatible_call(&mut self, function: NestedFunction, mut args: Vec<Expr>) -> Result<Expr, SqlError> {
-        use NestedFunction as F;
-        match (function, args.len()) {
-            (F::ListDistinct, 1) | (F::ListHasAny | F::ListHasAll | F::ListIntersect | F::ListExcept, 2) => {
-                args.push(boolean(true));
-                self.native_call(function, args)
-            }
-            (F::ListConcat, _) => self.native_call(F::ConcatOperator, args),
-            (F::ListAppend | F::ListPrepend, 2) => {
-                let at = usize::from(function == F::ListAppend);
-                let value = args.remove(at);
-                args.insert(at, self.native_call(F::ListValue, vec![value])?);
-                self.native_call(F::ConcatOperator, args)
-            }
-            (F::ListPosition | F::ListRemove | F::ListReplace, 2..) => {
-                let values = args[1..].iter().filter(|value| self.columns.is_nullable(value)).cloned().collect::<Vec<_>>();
-                let mut result = self.native_call(function, args)?;
-                for value in &values {
-                    let present = folded(Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(self.copied(value)?) });
-                    result = folded(Expr::Case { ty: result.data_type(), branches: vec![(present, result)], otherwise: None });
-                }
-                Ok(result)
-            }
-            (F::ListCount | F::Flatten | F::RegexpSplit | F::Range | F::Series | F::MapFromLists | F::MapValues, _)
-                if args.iter().any(|arg| self.columns.is_nullable(arg)) =>
-            {
-                let result = self.native_call(function, args)?;
-                let (ty, value) =
-                    (result.data_type(), if function == F::ListCount { Value::Int(0) } else { Value::List(vec![]) });
-                Ok(folded(Expr::Function {
-                    function: Function::COALESCE,
-                    args: vec![result, Expr::Literal(Literal { ty, value })],
-                    ty,
-                }))
-            }
-            (F::MapKeys, _) => cast(self.native_call(function, args)?, DataType::list(DataType::Utf8)),
-            (F::StringSplit, _) => self.native_call(F::StringToArray, args),
-            (F::ListSum, _) => self.native_call_as(function, args, Some(DataType::Float64)),
-            _ => self.native_call(function, args),
-        }
+    /// A native call with the result type of the JSON overload, for sessions without `native_types`.
+    fn compatible_call(&mut self, function: NestedFunction, args: Vec<Expr>) -> Result<Expr, SqlError> {
+        let result = self.native_call_as(function, args, (function == NestedFunction::ListSum).then_some(DataType::Float64))?;
+        let has_text_keys = function == NestedFunction::MapKeys && !has_instant(result.data_type());
+        if has_text_keys { cast(result, DataType::list(DataType::Utf8)) } else { Ok(result) }
     }
 
     /// Binds a call that has another meaning for lists, maps or documents. `None` leaves the arguments unchanged.

@@ -2,14 +2,16 @@
 
 use sqlparser::ast::{Expr as Ast, Function as Call, FunctionArg, FunctionArgExpr, FunctionArguments};
 use stoa_plan::functions::{Function, JsonFunction, NestedFunction, TextFunction};
-use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
+use stoa_plan::{BinaryOp, DataType, Expr};
 
 use super::coercion::{classes, is_container};
 use crate::SqlError;
 use crate::bind::calls::{plain_arguments, refuse_clauses};
 use crate::bind::elements::unmarked;
 use crate::bind::literals::{cast, string};
-use crate::bind::{Calls, Expressions, Functions, arrays, integer, json, numbers, shorthand};
+use crate::bind::results::has_instant;
+use crate::bind::string_constants::resolved_elements;
+use crate::bind::{Calls, Expressions, Functions, arrays, integer, json, shorthand};
 
 /// The list function that computes an aggregate, with its default argument.
 fn of_aggregate(name: &str) -> Option<(NestedFunction, Option<Expr>)> {
@@ -76,7 +78,10 @@ impl Expressions<'_, '_> {
             args.push(if is_container(takes) { self.list_argument(arg)? } else { self.expr(arg)? });
         }
         Ok(Some(match (function, &args[..]) {
-            (F::ListValue, _) => self.functions().list(args)?,
+            (F::ListValue, _) => {
+                let values = resolved_elements(self.settings, args, written);
+                self.functions().list(values)?
+            }
             (F::ListSum | F::ListAverage | F::ListMedian, [list]) if has_times(list) => {
                 self.aggregate_subquery(written[0], function.signature().name.trim_start_matches("list_"), &[])?
             }
@@ -96,7 +101,7 @@ impl Expressions<'_, '_> {
                 let value = self.functions().nested_call(function, args)?;
                 self.conversions().element(value)
             }
-            _ => self.functions().nested_call(function, args)?,
+            _ => self.functions().named_call(name, function, args)?,
         }))
     }
 
@@ -200,27 +205,16 @@ impl Calls<'_, '_> {
 }
 
 impl Functions<'_, '_> {
-    /// `array_length(list, dimension)`. Further dimensions are those of the first element.
-    fn dimension_length(&mut self, list: Expr, dimension: Expr) -> Result<Expr, SqlError> {
-        let levels = std::iter::successors(list.data_type().element(), |ty| ty.element()).count();
-        if let Expr::Literal(Literal { value: Value::Int(dimension @ 1..), .. }) = dimension
-            && dimension as usize <= levels
-        {
-            let inner =
-                (1..dimension).try_fold(list, |list, _| self.nested_call(NestedFunction::ListExtract, vec![list, integer(1)]))?;
-            return self.nested_call(NestedFunction::ListLength, vec![inner]);
-        }
-        let depth = numbers::arithmetic(BinaryOp::Sub, cast(dimension, DataType::Int64)?, integer(1))?;
-        let steps = self.call(Function::Text(TextFunction::Repeat), vec![string("[0]"), depth])?;
-        let path = self.call(Function::Text(TextFunction::Concat), vec![string("$"), steps])?;
-        Ok(json::call(JsonFunction::Length, vec![json::document(list)?, path]))
-    }
-
     /// `struct_extract` and `element_at`: a subscript, or `->` for JSON and for sessions without `native_types`.
     fn keyed(&mut self, value: Expr, key: Expr) -> Result<Expr, SqlError> {
         match (value.data_type(), self.settings.native_types) {
             (DataType::Struct(_) | DataType::Map(_), false) => {
-                cast(json::as_json(unmarked(self.subscript(value, key)?))?, DataType::Json)
+                let found = unmarked(self.subscript(value, key)?);
+                if has_instant(found.data_type()) {
+                    Ok(self.conversions().entry(found))
+                } else {
+                    cast(json::as_json(found)?, DataType::Json)
+                }
             }
             (ty, true) if ty.is_nested() => self.subscript(value, key),
             _ => json::at(value, key, false),
