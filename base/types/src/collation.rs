@@ -2,9 +2,19 @@
 //!
 //! Hashes of keys place rows in partitions and indexes, so the keys of a collation never change. Other rules need another ID and name.
 
+mod fold;
+mod padding;
+mod simple;
+mod table;
+mod uca;
 mod unicode;
+mod versions;
 
 use std::fmt;
+
+use fold::Fold;
+use simple::Simple;
+use uca::{Level, Version};
 
 /// The rules by which strings are compared. In the type of an expression it also records where it comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -22,40 +32,40 @@ enum Strength {
     Explicit,
 }
 
-/// The differences between characters that a collation ignores.
+/// How the key of a string is computed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Fold {
-    Nothing,
-    Case,
-    Accents,
-    Both,
-    /// Both, and `ß` is `s`.
-    General,
-    /// Both, and ligatures are their letters, as in version 4.0 of the Unicode Collation Algorithm.
-    Uca4,
-    /// As in version 5.2, where a stroke is an accent too.
-    Uca5,
-    /// As in version 9.0, where more Cyrillic letters count as accented.
-    Uca9,
-    /// Both, except that `å`, `ä` and `ö` follow `z`, and `ü` is `y`.
-    Swedish,
+enum Rules {
+    Fold(Fold),
+    Simple(Simple),
+    Uca(Version, Level),
 }
 
-/// The name, the fold, and whether trailing spaces are ignored. Only append to this list.
-const COLLATIONS: [(&str, Fold, bool); 13] = [
-    ("utf8mb4_0900_bin", Fold::Nothing, false),
-    ("utf8mb4_bin", Fold::Nothing, true),
-    ("utf8mb4_general_ci", Fold::General, true),
-    ("utf8mb4_unicode_ci", Fold::Uca4, true),
-    ("utf8mb4_unicode_520_ci", Fold::Uca5, true),
-    ("utf8mb4_0900_ai_ci", Fold::Uca9, false),
-    ("utf8mb4_0900_as_ci", Fold::Case, false),
-    ("nocase", Fold::Case, false),
-    ("noaccent", Fold::Accents, false),
-    ("nocase.noaccent", Fold::Both, false),
-    ("utf8mb4_general_nopad_ci", Fold::General, false),
-    ("utf8mb4_uca1400_ai_ci", Fold::Uca9, true),
-    ("latin1_swedish_ci", Fold::Swedish, true),
+/// The name, the rules, and whether trailing spaces are ignored. Only append to this list.
+const COLLATIONS: [(&str, Rules, bool); 24] = [
+    ("utf8mb4_0900_bin", Rules::Fold(Fold::Nothing), false),
+    ("utf8mb4_bin", Rules::Fold(Fold::Nothing), true),
+    ("utf8mb4_general_ci", Rules::Fold(Fold::General), true),
+    ("utf8mb4_unicode_ci", Rules::Fold(Fold::Uca4), true),
+    ("utf8mb4_unicode_520_ci", Rules::Fold(Fold::Uca5), true),
+    ("utf8mb4_0900_ai_ci", Rules::Fold(Fold::Uca9), false),
+    ("utf8mb4_0900_as_ci", Rules::Fold(Fold::Case), false),
+    ("nocase", Rules::Fold(Fold::Case), false),
+    ("noaccent", Rules::Fold(Fold::Accents), false),
+    ("nocase.noaccent", Rules::Fold(Fold::Both), false),
+    ("utf8mb4_general_nopad_ci", Rules::Fold(Fold::General), false),
+    ("utf8mb4_uca1400_ai_ci", Rules::Fold(Fold::Uca9), true),
+    ("latin1_swedish_ci", Rules::Fold(Fold::Swedish), true),
+    ("utf8mb4_bin_v2", Rules::Simple(Simple::CodePoint), true),
+    ("utf8mb4_general_ci_v2", Rules::Simple(Simple::General), true),
+    ("utf8mb4_unicode_ci_v2", Rules::Uca(Version::V4, Level::Primary), true),
+    ("utf8mb4_unicode_520_ci_v2", Rules::Uca(Version::V5, Level::Primary), true),
+    ("utf8mb4_0900_ai_ci_v2", Rules::Uca(Version::V9, Level::Primary), false),
+    ("utf8mb4_0900_as_ci_v2", Rules::Uca(Version::V9, Level::Secondary), false),
+    ("utf8mb4_general_nopad_ci_v2", Rules::Simple(Simple::General), false),
+    ("utf8mb4_uca1400_ai_ci_v2", Rules::Uca(Version::V14, Level::Primary), true),
+    ("latin1_swedish_ci_v2", Rules::Simple(Simple::Latin1Swedish), true),
+    ("latin1_general_ci_v2", Rules::Simple(Simple::Latin1General), true),
+    ("latin1_bin_v2", Rules::Simple(Simple::Latin1Byte), true),
 ];
 
 const CLAUSE: &str = " COLLATE ";
@@ -85,13 +95,13 @@ impl Collation {
         Collation::all().find(|collation| collation.id() == id)
     }
 
-    /// Its canonical name.
+    /// Its name in catalogs and plans. That of a collation of version 2 ends in `_v2`.
     #[must_use]
     pub fn name(self) -> &'static str {
         COLLATIONS[usize::from(self.id) - 1].0
     }
 
-    /// The collation with a name or an alias. All strings are UTF-8, so the character set in a MySQL name does not matter.
+    /// The collation with a stored name or an alias. A MySQL name without `_v2` means version 1, whatever its character set.
     #[must_use]
     pub fn named(name: &str) -> Option<Collation> {
         let canonical = |name: &str| Collation::all().find(|collation| collation.name() == name);
@@ -149,30 +159,33 @@ impl Collation {
     /// The character set that MySQL requires with its name.
     #[must_use]
     pub fn character_set(self) -> &'static str {
-        if self.id == Collation::LATIN1.id { "latin1" } else { "utf8mb4" }
+        if self.name().starts_with("latin1") { "latin1" } else { "utf8mb4" }
     }
 
     /// The collation of an operation on two strings; `None` if theirs conflict. As in MySQL, a `_bin` column beats other columns,
-    /// and Unicode beats `latin1`.
+    /// and Unicode beats `latin1`. Version 2 beats version 1.
     #[must_use]
     pub fn combine(self, other: Collation) -> Option<Collation> {
         let rank = |of: Collation| match (of.strength, of.rules().0) {
             (Strength::Coercible, _) => (of.strength, of.id),
-            (Strength::Implicit, Fold::Swedish) => (of.strength, 0),
-            (Strength::Implicit, Fold::Nothing) => (of.strength, 2),
-            _ => (of.strength, 1),
+            (Strength::Implicit, Rules::Fold(Fold::Swedish) | Rules::Simple(Simple::Latin1Swedish)) => (of.strength, 0),
+            (Strength::Implicit, Rules::Simple(Simple::Latin1General)) => (of.strength, 1),
+            (Strength::Implicit, Rules::Simple(Simple::Latin1Byte)) => (of.strength, 2),
+            (Strength::Implicit, Rules::Fold(Fold::Nothing) | Rules::Simple(Simple::CodePoint)) => (of.strength, 4),
+            _ => (of.strength, 3),
         };
         match rank(self).cmp(&rank(other)) {
             std::cmp::Ordering::Greater => Some(self),
             std::cmp::Ordering::Less => Some(other),
-            std::cmp::Ordering::Equal => (self.rules() == other.rules()).then_some(self),
+            std::cmp::Ordering::Equal if self.rules() == other.rules() => Some(self),
+            std::cmp::Ordering::Equal => (self.in_version_1().rules() == other.in_version_1().rules()).then_some(self.max(other)),
         }
     }
 
     #[inline]
-    fn rules(self) -> (Fold, bool) {
-        let (_, fold, pads) = COLLATIONS[usize::from(self.id) - 1];
-        (fold, pads)
+    fn rules(self) -> (Rules, bool) {
+        let (_, rules, pads) = COLLATIONS[usize::from(self.id) - 1];
+        (rules, pads)
     }
 
     /// Whether every string is its own key.
@@ -192,46 +205,46 @@ impl Collation {
     #[must_use]
     #[inline]
     pub fn ignores_case(self) -> bool {
-        !matches!(self.rules().0, Fold::Nothing | Fold::Accents)
+        match self.rules().0 {
+            Rules::Fold(fold) => fold.ignores_case(),
+            Rules::Simple(simple) => simple.ignores_case(),
+            Rules::Uca(..) => true,
+        }
     }
 
     /// Whether it is accent-insensitive.
     #[must_use]
     pub fn ignores_accents(self) -> bool {
-        !matches!(self.rules().0, Fold::Nothing | Fold::Case)
+        match self.rules().0 {
+            Rules::Fold(fold) => !matches!(fold, Fold::Nothing | Fold::Case),
+            Rules::Simple(simple) => matches!(simple, Simple::General | Simple::Latin1Swedish),
+            Rules::Uca(_, level) => level == Level::Primary,
+        }
     }
 
-    /// Appends the key of a string.
+    /// Appends the key of a string. Keys can be compared only with other keys.
     #[inline]
     pub fn write_key(self, text: &str, out: &mut String) {
         let start = out.len();
-        self.write(text, true, out);
-        if self.pads() {
-            out.truncate(start + out[start..].trim_end_matches(' ').len());
+        match self.rules().0 {
+            Rules::Fold(fold) => fold.write(text, true, out),
+            Rules::Simple(simple) => simple.write_key(text, out),
+            Rules::Uca(version, level) => version.load().write_key(text, level, out),
+        }
+        match self.rules() {
+            (_, false) => {}
+            (Rules::Fold(_), true) => out.truncate(start + out[start..].trim_end_matches(' ').len()),
+            (_, true) => padding::pad(out, start),
         }
     }
 
     /// Appends the form of a string for LIKE and searches, which match character by character and see trailing spaces.
     #[inline]
     pub fn write_folded(self, text: &str, out: &mut String) {
-        self.write(text, false, out);
-    }
-
-    #[inline]
-    fn write(self, text: &str, expands: bool, out: &mut String) {
-        let (fold, start) = (self.rules().0, out.len());
-        if fold == Fold::Nothing || text.is_ascii() {
-            out.push_str(text);
-            if self.ignores_case() {
-                out[start..].make_ascii_lowercase();
-            }
-            return;
-        }
-        for character in text.chars().filter_map(|character| fold.character(character)) {
-            match fold.expansion(character).filter(|_| expands) {
-                Some(letters) => out.push_str(letters),
-                None => out.push(character),
-            }
+        match self.rules().0 {
+            Rules::Fold(fold) => fold.write(text, false, out),
+            Rules::Simple(simple) => simple.write_folded(text, out),
+            Rules::Uca(version, level) => version.load().write_folded(text, level, out),
         }
     }
 }
@@ -239,50 +252,6 @@ impl Collation {
 impl fmt::Display for Collation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
-    }
-}
-
-impl Fold {
-    /// The representative of a character; `None` if it is ignored.
-    #[inline]
-    fn character(self, character: char) -> Option<char> {
-        Some(match (self, character) {
-            (Fold::Nothing, _) => character,
-            (Fold::Case, _) => unicode::lowercase(character),
-            (Fold::Accents, _) => unicode::base_letter(character)?,
-            (Fold::Swedish, _) => match unicode::lowercase(character) {
-                'ä' => 'æ',
-                'ü' => 'y',
-                'ð' => 'd',
-                letter @ ('å' | 'ö' | 'ÿ' | 'š' | 'ž') => letter,
-                letter => unicode::base_letter(letter)?,
-            },
-            // Letters of their own, although Unicode decomposes them.
-            (Fold::Uca4 | Fold::Uca5, 'ѓ' | 'Ѓ' | 'ї' | 'Ї' | 'ќ' | 'Ќ' | 'ў' | 'Ў') => unicode::lowercase(character),
-            (Fold::General | Fold::Uca4 | Fold::Uca5 | Fold::Uca9, 'й' | 'Й') => 'й',
-            _ => match (self, unicode::lowercase(unicode::base_letter(character)?)) {
-                (Fold::Both, letter) => letter,
-                (Fold::General, 'ß') | (_, 'ſ') => 's',
-                (_, 'µ') => 'μ',
-                (Fold::General, 'ı') => 'i',
-                (Fold::Uca5 | Fold::Uca9, 'đ' | 'ð') => 'd',
-                (Fold::Uca5 | Fold::Uca9, 'ħ') => 'h',
-                (Fold::Uca5 | Fold::Uca9, 'ł' | 'ŀ') => 'l',
-                (Fold::Uca5 | Fold::Uca9, 'ø') => 'o',
-                (_, letter) => letter,
-            },
-        })
-    }
-
-    #[inline]
-    fn expansion(self, character: char) -> Option<&'static str> {
-        match (self, character) {
-            (Fold::Uca4 | Fold::Uca5 | Fold::Uca9, 'ß') => Some("ss"),
-            (Fold::Uca4 | Fold::Uca5 | Fold::Uca9, 'œ') => Some("oe"),
-            (Fold::Uca4 | Fold::Uca5 | Fold::Uca9, 'ĳ') => Some("ij"),
-            (Fold::Uca5 | Fold::Uca9, 'æ') => Some("ae"),
-            _ => None,
-        }
     }
 }
 
@@ -345,6 +314,33 @@ mod tests {
                 0xf7a3_7656,
                 0x4a80_426e,
                 0x8e77_f53a
+            ]
+        );
+    }
+
+    #[test]
+    fn keys_of_version_2_never_change() {
+        let text: String = ('\0'..'\u{32000}').chain("\u{e0001}l·и\u{306}เก  \t ".chars()).collect();
+        let checksum = |collation: Collation| {
+            let mut key = collation.name().to_owned();
+            collation.write_key(&text, &mut key);
+            collation.write_key(&text[..128], &mut key);
+            key.bytes().fold(0u32, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()))
+        };
+        assert_eq!(
+            Collation::all().skip(13).map(checksum).collect::<Vec<_>>(),
+            [
+                0x2fcf_b3fa,
+                0x3bd7_628c,
+                0x0c19_379a,
+                0xc261_86a6,
+                0x4f2d_e94b,
+                0x8b40_4365,
+                0x5057_c0a8,
+                0xa233_8b44,
+                0xd01b_74b0,
+                0x1c03_a535,
+                0x9a3c_5f5b
             ]
         );
     }

@@ -126,7 +126,8 @@ impl EnumType {
     #[must_use]
     pub fn position(self, label: &str) -> Option<usize> {
         let key = |text: &str| {
-            let mut key = String::new();
+            // Keys share the map with labels, which could spell the key of another.
+            let mut key = String::from(char::MAX);
             self.collation()?.write_key(text, &mut key);
             Some(key)
         };

@@ -17,6 +17,11 @@ impl Command {
     pub fn level(&self) -> FeatureLevel {
         match self {
             Command::Batch(commands) => commands.iter().map(Command::level).max().unwrap_or_default(),
+            Command::CreateTable { definition, .. } | Command::AlterTable { definition, .. }
+                if definition.table().needs_version_5() =>
+            {
+                FeatureLevel::V2
+            }
             Command::SetTtlClock(_)
             | Command::SetCollation { .. }
             | Command::SetRedundancy { .. }

@@ -13,10 +13,12 @@ use crate::error::{corrupt, io_error};
 use crate::log::Change;
 use crate::{Error, Result, log};
 
-/// The newest format version of a data directory, which adds native types and child columns. A directory gets it when it first uses them.
-pub const FORMAT_VERSION: u32 = 4;
+/// The newest format version of a data directory, which adds the collations of version 2. A directory gets a version when it first needs it.
+pub const FORMAT_VERSION: u32 = 5;
+/// The version that adds native types and child columns.
+pub(crate) const NATIVE_VERSION: u32 = 4;
 /// The version of other directories. Version 1 had no log and version 2 stored its rows as Arrow IPC; opening upgrades both.
-const BASE_VERSION: u32 = 3;
+pub(crate) const BASE_VERSION: u32 = 3;
 const OLDEST_VERSION: u32 = 1;
 
 pub(crate) const VERSION_FILE: &str = "stoa.version";
@@ -52,30 +54,41 @@ pub(crate) fn prepare(files: &Arc<Files>, fsync: bool) -> Result<()> {
     if known.is_none() && !disk.list(root).map_err(io_error(root))?.iter().any(|(name, _)| name == MANIFEST) {
         Catalog::new(Arc::clone(files)).store(1, fsync)?;
     }
-    *files.native.lock() = known == Some(FORMAT_VERSION);
+    *files.version.lock() = known.unwrap_or_default().max(BASE_VERSION);
     if known < Some(BASE_VERSION) { files.store_version(fsync) } else { Ok(()) }
 }
 
 impl Files {
     /// Writes the version file.
     pub(crate) fn store_version(&self, fsync: bool) -> Result<()> {
-        let native = self.native.lock();
-        write_version(&*self.disk, &self.root, if *native { FORMAT_VERSION } else { BASE_VERSION }, fsync)
+        let version = self.version.lock();
+        write_version(&*self.disk, &self.root, *version, fsync)
     }
 
-    /// Raises the directory to [`FORMAT_VERSION`]. This precedes the first commit that older releases cannot read.
+    /// Raises the directory to [`NATIVE_VERSION`].
     pub(crate) fn upgrade(&self, fsync: bool) -> Result<()> {
-        let mut native = self.native.lock();
-        if !*native {
-            write_version(&*self.disk, &self.root, FORMAT_VERSION, fsync)?;
-            *native = true;
+        self.upgrade_to(NATIVE_VERSION, fsync)
+    }
+
+    /// Raises the directory to a version. This precedes the first commit that older releases cannot read.
+    pub(crate) fn upgrade_to(&self, needed: u32, fsync: bool) -> Result<()> {
+        let mut version = self.version.lock();
+        if *version < needed {
+            write_version(&*self.disk, &self.root, needed, fsync)?;
+            *version = needed;
         }
         Ok(())
     }
 
-    /// As [`Files::upgrade`], if these changes define a table with native types.
+    /// Raises the directory to the version that the definitions in these changes need.
     pub(crate) fn upgrade_for(&self, changes: &[Change], fsync: bool) -> Result<()> {
         changes.iter().try_for_each(|change| match change {
+            Change::CreateTable { def, .. } | Change::AlterTable { def, .. } if def.needs_version_5() => {
+                self.upgrade_to(FORMAT_VERSION, fsync)
+            }
+            Change::CreateView { sql, .. } if stoa_types::Collation::is_version_2_in(sql) => {
+                self.upgrade_to(FORMAT_VERSION, fsync)
+            }
             Change::CreateTable { def, .. } | Change::AlterTable { def, .. } if def.uses_native_types() => self.upgrade(fsync),
             Change::Prepare { changes, .. } => self.upgrade_for(changes, fsync),
             _ => Ok(()),

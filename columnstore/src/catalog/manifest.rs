@@ -85,7 +85,7 @@ impl Catalog {
         for (i, table) in self.tables.values().enumerate() {
             write_table(table, tables.reborrow().get(i as u32), run_bytes)?;
             // A backup has no version file, so its tables tell older releases to refuse it.
-            if *self.files.native.lock() && table.def.may_use_native_encodings() {
+            if *self.files.version.lock() >= super::directory::NATIVE_VERSION && table.def.may_use_native_encodings() {
                 let required = tables.reborrow().get(i as u32).get_required();
                 tables.reborrow().get(i as u32).set_required(required | REQUIRES_NATIVE);
             }

@@ -35,15 +35,15 @@ pub(crate) struct Files {
     /// `None`: index files are neither read nor written.
     pub(crate) indexer: Option<WakeIndexer>,
     pub(crate) states: Arc<StateFolder>,
-    /// Whether the directory has format version 4. Locked while the version file is written.
-    pub(crate) native: parking_lot::Mutex<bool>,
+    /// The format version of the directory. Locked while the version file is written.
+    pub(crate) version: parking_lot::Mutex<u32>,
 }
 
 impl Files {
     /// Files whose damage is neither reported nor repaired.
     pub(crate) fn new(disk: Arc<dyn Disk>, root: PathBuf) -> Files {
         let states = Arc::new(StateFolder::of(&root));
-        Files { disk, root, integrity: Integrity::default(), indexer: None, states, native: false.into() }
+        Files { disk, root, integrity: Integrity::default(), indexer: None, states, version: directory::BASE_VERSION.into() }
     }
 
     pub(crate) fn segment_disk(&self) -> SegmentDisk {

@@ -210,6 +210,9 @@ impl CopyReceiver {
             native = native || segment.is_native()?;
         }
         catalog.store(1, self.fsync)?;
+        if catalog.tables.values().any(|table| table.def.needs_version_5()) {
+            self.files.upgrade_to(crate::FORMAT_VERSION, self.fsync)?;
+        }
         if native { self.files.upgrade(self.fsync) } else { self.files.store_version(self.fsync) }?;
         if self.fsync { sync_above(&**disk, root) } else { Ok(()) }
     }

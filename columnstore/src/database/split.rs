@@ -117,7 +117,7 @@ impl Splitter {
     pub fn build(&mut self, end: Position, deadline: Instant) -> Result<()> {
         let state = self.state_when(deadline, |state| position(state) == end && state.prepared.is_empty())?;
         self.link_all(&state, &|| false)?;
-        let (fsync, native) = (self.parent.options.fsync, *state.files.native.lock());
+        let (fsync, version) = (self.parent.options.fsync, *state.files.version.lock());
         for (files, is_second) in self.children.iter().zip([false, true]) {
             let mut child = Catalog { files: Arc::clone(files), term: 1, ..Catalog::clone(&state) };
             for table in state.tables.values() {
@@ -125,7 +125,7 @@ impl Splitter {
                 child.tables.insert(Arc::new(Table::new(table.id, Arc::clone(&table.def), parts)));
             }
             files.disk.create_folder(&files.tables()).map_err(io_error(&files.root))?;
-            *files.native.lock() = native;
+            *files.version.lock() = version;
             // A master continues the log of a replica only from a record that both have.
             let log = LogWriter::create(&*files.disk, &files.root, 1, fsync)?;
             log.append(child.sequence + 1, child.term, child.sequence, &encode_changes(&[], usize::MAX)?)?;

@@ -25,6 +25,8 @@ const REQUIRES_PREFIXES: u64 = 64;
 const REQUIRES_PIPELINE: u64 = 128;
 /// The bit for materialized views.
 const REQUIRES_VIEWS: u64 = 256;
+/// The bit for the definitions of format version 5.
+const REQUIRES_VERSION_5: u64 = 1024;
 /// The bit for the types and encodings of format version 4.
 pub(crate) const REQUIRES_NATIVE: u64 = 4;
 
@@ -70,7 +72,8 @@ pub fn decode_proposed(bytes: &[u8]) -> Result<TableDef> {
 
 pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     to.set_name(&def.name);
-    to.set_required(if def.uses_native_types() { REQUIRES_NATIVE } else { 0 });
+    let native = if def.uses_native_types() { REQUIRES_NATIVE } else { 0 };
+    to.set_required(native | if def.needs_version_5() { REQUIRES_VERSION_5 } else { 0 });
     to.set_reference(def.reference);
     to.set_next_column(def.layout.next);
     to.set_version(def.layout.version);
@@ -234,7 +237,7 @@ fn read_index(from: column::Reader<'_>) -> capnp::Result<BitmapIndex> {
 /// The outer error is the message's, the inner one the content's.
 pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp::Result<std::result::Result<TableDef, String>> {
     let known = REQUIRES_TTL | REQUIRES_PREFIXES | REQUIRES_INDEXES | REQUIRES_NATIVE | REQUIRES_PIPELINE | REQUIRES_VIEWS;
-    if from.get_required() & !known != 0 {
+    if from.get_required() & !(known | REQUIRES_VERSION_5) != 0 {
         return Ok(Err(format!("table '{}' needs a later version of Stoa", from.get_name()?.to_string()?)));
     }
     let mut columns = Vec::new();

@@ -131,6 +131,17 @@ impl TableDef {
                 .any(|column| Shape::of(&column.ty).is_some() || column.collation().is_some() || column.domain().is_some())
     }
 
+    /// Whether the definition requires format version 5, and feature level 2 on a cluster: it has a collation of version 2.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needs_version_5(&self) -> bool {
+        let declared = self.columns.iter().map(|column| column.sql_type.as_str());
+        let computed = (0..self.columns.len()).filter_map(|ordinal| self.computed(ordinal)?.expression());
+        let checks = self.checks.iter().map(|check| check.condition.as_str());
+        self.collation().is_some_and(|collation| collation.version() == 2)
+            || declared.chain(computed).chain(checks).any(stoa_types::Collation::is_version_2_in)
+    }
+
     /// Whether its segments may use the encodings of format version 4 although the definition does not require them.
     pub(crate) fn may_use_native_encodings(&self) -> bool {
         self.columns.iter().any(|column| column.is_json() || column.is_uuid())

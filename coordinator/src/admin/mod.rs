@@ -234,7 +234,8 @@ impl ClusterAdmin {
         let redundancy = if redundancy == 0 { usual_redundancy(&self.catalog()) } else { redundancy };
         let placement = usual_placement(&self.catalog());
         let mut command = Command::CreateDatabase { name: stored.clone(), partitions, redundancy, placement, asynchronous };
-        let collate = collation.map(|name| Command::SetCollation { database: stored.clone(), collation: name.to_owned() });
+        let collate = collation
+            .map(|name| Command::SetCollation { database: stored.clone(), collation: stored_collation(&self.catalog(), name) });
         let is_ignored = collate.as_ref().is_some_and(|collate| collate.level() > self.catalog().feature_level);
         let rename = (stored != name).then(|| Command::RenameDatabase { from: stored.clone(), to: name.to_owned() });
         let more: Vec<Command> = collate.filter(|_| !is_ignored).into_iter().chain(rename).collect();
@@ -262,7 +263,10 @@ impl ClusterAdmin {
     }
 
     fn set_collation(&self, name: &str, collation: &str) -> Result<String> {
-        self.change(&Command::SetCollation { database: self.resolve(name)?.name.clone(), collation: collation.to_owned() })?;
+        self.change(&Command::SetCollation {
+            database: self.resolve(name)?.name.clone(),
+            collation: stored_collation(&self.catalog(), collation),
+        })?;
         Ok(format!("database {name} altered"))
     }
 
@@ -372,6 +376,12 @@ pub(crate) fn invalid(error: impl Into<CatalogError>) -> Error {
 /// Older coordinators would replace the calls with the values of one session.
 pub(crate) fn require_session_functions(catalog: &Catalog) -> Result<()> {
     catalog.require(FeatureLevel::V2, "a session function in a definition").map_err(invalid)
+}
+
+/// The name in the catalog of the collation that a statement names.
+fn stored_collation(catalog: &Catalog, name: &str) -> String {
+    let Some(collation) = stoa_plan::Collation::written(name) else { return name.to_owned() };
+    if catalog.feature_level >= FeatureLevel::V2 { collation } else { collation.in_version_1() }.to_string()
 }
 
 fn view_of(catalog: &Catalog, name: &str) -> Result<cluster::Database> {

@@ -57,6 +57,10 @@ impl ClusterStore for Cluster {
         self.shared.admin.catalog().feature_level >= FeatureLevel::V2
     }
 
+    fn lacks_collation_weights(&self) -> bool {
+        self.shared.admin.catalog().feature_level < FeatureLevel::V2
+    }
+
     fn supports_indexes(&self) -> bool {
         self.shared.admin.catalog().feature_level >= stoa_catalog::FeatureLevel::V1
     }

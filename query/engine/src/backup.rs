@@ -100,15 +100,15 @@ pub struct Definitions {
     pub bytes: Option<u64>,
 }
 
-/// The version of [`Definitions`] that is written, and the newest that is read.
-const VERSION: u32 = 1;
+/// The newest version of [`Definitions`]. It is written only for definitions that releases with version 1 would misread.
+const VERSION: u32 = 2;
 
 impl Definitions {
     /// Those of a database that is to be backed up.
     #[must_use]
     pub fn of(database: &stoa_catalog::Database) -> Definitions {
-        Definitions {
-            version: VERSION,
+        let definitions = Definitions {
+            version: 1,
             database: database.sql_name().to_owned(),
             partitions: database.partitions.len() as u32,
             redundancy: database.redundancy,
@@ -117,7 +117,17 @@ impl Definitions {
             asynchronous: database.asynchronous,
             collation: database.collation.clone(),
             bytes: None,
-        }
+        };
+        if definitions.needs_version_5() { Definitions { version: VERSION, ..definitions } } else { definitions }
+    }
+
+    /// Whether a table, a view or the default collation needs version 5 of the data directory, and feature level 2.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needs_version_5(&self) -> bool {
+        let mut texts = self.views.iter().map(|(_, sql)| sql).chain(&self.collation);
+        self.tables.iter().any(|table| table.table().needs_version_5())
+            || texts.any(|text| stoa_plan::Collation::is_version_2_in(text))
     }
 
     /// The files of the backup that have the manifests of partitions.

@@ -75,6 +75,12 @@ pub trait ClusterStore {
         false
     }
 
+    /// Whether a node may lack the collations of version 2.
+    #[doc(hidden)]
+    fn lacks_collation_weights(&self) -> bool {
+        false
+    }
+
     /// Whether all nodes can store secondary indexes.
     fn supports_indexes(&self) -> bool {
         false

@@ -172,7 +172,7 @@ fn entry_key(name: &str) -> String {
 
 fn write_entry(database: &Arc<Database>, name: &str, collation: Option<&str>) -> Result<()> {
     const TEXT: &str = "SELECT 1";
-    let known = |name| Collation::named(name).ok_or_else(|| Error::Invalid(format!("collation '{name}' does not exist")));
+    let known = |name| Collation::written(name).ok_or_else(|| Error::Invalid(format!("collation '{name}' does not exist")));
     let text = collation.map(known).transpose()?.map(|collation| collation.declare(TEXT));
     Ok(database.create_view(&entry_key(name), text.as_deref().unwrap_or(TEXT), true)?)
 }

@@ -1,5 +1,6 @@
 //! Hashes, encodings of bytes and numbers, and identifiers.
 
+mod charset;
 mod digest;
 mod encoding;
 mod keys;

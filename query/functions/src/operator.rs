@@ -4,7 +4,6 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
 use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type};
 use stoa_error::Cause;
-use stoa_plan::Collation;
 use stoa_plan::functions::OperatorFunction;
 use stoa_plan::types::decimal_average;
 
@@ -31,8 +30,8 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         OperatorFunction::ScientificField => text::printf::float_field(arguments, false),
         OperatorFunction::GeneralField => text::printf::float_field(arguments, true),
         OperatorFunction::PadField => text::printf::pad_field(arguments),
-        OperatorFunction::CollationKey => text::collation::map(arguments, Collation::write_key),
-        OperatorFunction::CollationFold => text::collation::map(arguments, Collation::write_folded),
+        OperatorFunction::CollationKey => text::collation::key(arguments),
+        OperatorFunction::CollationFold => text::collation::fold(arguments),
         O::NextValue | O::SetValue | O::CurrentValue | O::LastValue | O::SetInsertId | O::ReadVariable | O::AssignVariable => {
             no_session()
         }

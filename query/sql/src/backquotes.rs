@@ -1,10 +1,12 @@
 //! Rewrites the names of a stored text for clients that read double quotes as strings.
 
+use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 use stoa_admin::backquote_identifier;
+use stoa_plan::Collation;
 
 use crate::dialect::StoredSql;
-use crate::token::Lines;
+use crate::token::{Lines, keyword};
 use crate::{Dialect, rewrite};
 
 /// An expression or query with its names in backquotes, which every dialect reads so; `mysql`: with the escapes of MySQL's strings, and
@@ -15,10 +17,13 @@ pub fn in_backquotes(text: &str, mysql: bool) -> String {
     let text = bare.as_deref().unwrap_or(text);
     let Ok(tokens) = rewrite::tokenize(text) else { return text.to_owned() };
     let (lines, mut written, mut end) = (Lines::new(text), String::new(), 0);
-    for token in &tokens {
+    for (at, token) in tokens.iter().enumerate() {
         let other = match &token.token {
             Token::Word(word) if word.quote_style == Some('"') && Dialect::of_call(&word.value).is_none() => {
                 backquote_identifier(&word.value)
+            }
+            Token::Word(word) if at > 0 && keyword(tokens.get(at - 1)) == Keyword::COLLATE && word.quote_style.is_none() => {
+                Collation::reported_type(&word.value)
             }
             Token::SingleQuotedString(value) if mysql && value.contains('\\') => {
                 format!("'{}'", value.replace('\'', "''").replace('\\', "\\\\"))

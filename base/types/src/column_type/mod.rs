@@ -77,7 +77,7 @@ impl fmt::Display for ColumnType<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let declared = self.spelling.strip_suffix(Declaration::STRICT).map_or(self.spelling, str::trim_end);
         match self.collation.filter(|_| f.alternate()) {
-            Some(collation) => f.write_str(&collation.declare(declared)),
+            Some(collation) => f.write_str(&Collation::reported_type(&collation.declare(declared))),
             None => f.write_str(declared),
         }
     }

@@ -28,10 +28,22 @@ impl Fixture {
     fn check_features(&self, target: Target<'_>) {
         self.check(target, &["csv"]);
         self.check_rules(target);
+        self.check_collations(target);
         self.check_pipelines(target);
         self.check_ttl(target);
         self.output(target, "csv", "REFRESH MATERIALIZED VIEW totals");
         self.check_states(target, "totals", "SELECT * FROM totals", "DELETE FROM encoded WHERE id = 9");
+    }
+
+    /// Columns keep version 1 of their collations until they are converted, and join columns of version 2.
+    fn check_collations(&self, target: Target<'_>) {
+        let report = "SELECT collation_version(max(name)) AS v, count(*) AS n FROM towns WHERE name IN (SELECT name FROM cities)";
+        let copy = "CREATE TABLE towns LIKE cities; INSERT INTO towns (name) VALUES ('ZURICH'), ('Oslo');
+            ALTER TABLE towns MODIFY name VARCHAR(30) COLLATE utf8mb4_general_ci NOT NULL";
+        self.expect(target, &format!("{copy}; {report}"), "v,n\n1,1\n");
+        // A cluster has version 2 once its feature level has risen.
+        self.wait_for(target, &format!("ALTER TABLE towns CONVERT TO COLLATE utf8mb4_general_ci; {report}"), "v,n\n2,1\n");
+        self.output(target, "csv", "DROP TABLE towns");
     }
 
     fn check_rules(&self, target: Target<'_>) {

@@ -27,7 +27,7 @@ fn the_preset_ignores_case_and_trailing_spaces() {
         SELECT s FROM l JOIN t ON s = name => OSLO
         CREATE VIEW v AS SELECT 'a' = 'A' AS e; SET NAMES utf8mb4 COLLATE utf8mb4_bin; SELECT e, 'a' = 'A', 'a' = 'a ' FROM v => 1 0 1
         SET NAMES utf8mb4; SELECT @@collation_connection, @@collation_database => utf8mb4_general_ci utf8mb4_general_ci
-        CREATE TABLE b (s VARCHAR(9)) DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_bin; INSERT INTO b VALUES ('a')
+        CREATE TABLE b (s VARCHAR(9)) DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_bin /*!99999 COLLATE=utf8mb4_0900_bin */; INSERT INTO b VALUES ('a')
         SELECT s = 'A', lower(s) = 'A', s LIKE 'A', s = x, s IN (SELECT 'A'), concat(s, x) = 'aa' FROM b, (SELECT 'A' AS x) d => 0 0 0 0 0 0
         ALTER TABLE b CONVERT TO CHARACTER SET utf8mb4; SELECT s = 'A' FROM b => 1
         SELECT left(version(), 4), 1 /*!80016 + 2 */ /*!90000 + 4 */ /*M! + 8 */ => 8.0. 3

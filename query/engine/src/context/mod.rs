@@ -46,7 +46,12 @@ impl Context {
     /// `collation_server`, if it is in effect; `None`: binary.
     pub(crate) fn server_collation(&self) -> Option<Collation> {
         let collation = self.variables.effective().server_collation;
-        collation.filter(|_| !self.has_level_0_nodes())
+        collation.filter(|_| !self.has_level_0_nodes()).map(|collation| self.supported_version(collation))
+    }
+
+    /// The latest version of a collation that all nodes have.
+    pub(crate) fn supported_version(&self, collation: Collation) -> Collation {
+        if self.store.deployment().lacks_collation_weights() { collation.in_version_1() } else { collation }
     }
 
     /// The collation of new tables in the database of a store; `None`: binary.
@@ -105,6 +110,7 @@ impl Context {
     /// The MySQL dialect with the session's `sql_mode`.
     pub(crate) fn mysql_dialect(&self) -> Dialect {
         let dialect = self.variables.effective().dialect;
+        let dialect = dialect.with_collation(dialect.collation().map(|collation| self.supported_version(collation)));
         if dialect != dialect.at_level_0() && self.has_level_0_nodes() { dialect.at_level_0() } else { dialect }
     }
 }

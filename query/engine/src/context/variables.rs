@@ -281,9 +281,9 @@ impl Variables {
         let get = |name| self.get(name).unwrap_or_default();
         let has = |mode: &str| get("sql_mode").split(',').any(|one| one.trim().eq_ignore_ascii_case(mode));
         // Byte order is reported as `utf8mb4_bin`. Dumps save and restore that name, which must then mean byte order again.
-        let is_own = |collation: &Collation| !collation.is_binary() && collation.name() != COLLATION;
-        let server_collation = Collation::named(get("collation_server")).filter(is_own);
-        let collation = Collation::named(get("collation_connection"))
+        let is_own = |collation: &Collation| !collation.is_binary() && collation.in_version_1().name() != COLLATION;
+        let server_collation = Collation::written(get("collation_server")).filter(is_own);
+        let collation = Collation::written(get("collation_connection"))
             .filter(|own| is_own(own) || self.default_of("collation_connection").is_some());
         let client_charset = Charset::named(get("character_set_client")).unwrap_or_default();
         self.effective = Effective {

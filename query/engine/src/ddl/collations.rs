@@ -2,6 +2,7 @@
 
 use stoa_columnstore::ColumnDef;
 use stoa_plan::names::TableName;
+use stoa_plan::types::internal::ColumnType;
 use stoa_plan::{Collation, DataType};
 
 use crate::Result;
@@ -21,6 +22,15 @@ pub(crate) fn resolved(cx: &Context, column: ColumnDef, default: Option<Collatio
     ColumnDef { sql_type, ..column }
 }
 
+/// The declared type of a column after MODIFY or CHANGE. These repeat the whole declaration, which does not upgrade its collation.
+pub(super) fn redeclared(old: &ColumnDef, new: &stoa_sql::ColumnDef, default: Option<Collation>) -> String {
+    let (declared, current) =
+        (ColumnType::decode(new.ty, &new.sql_type), old.column_type().collation.filter(|own| own.is_superseded()));
+    let name = |collation: Option<Collation>| collation.map(Collation::reported_name);
+    let is_repeated = name(declared.collation.or(default)) == name(current);
+    if is_repeated { declared.with_collation(current).encode() } else { new.sql_type.clone() }
+}
+
 /// The default collation of a table. That of a character set applies only if `collation_server` ignores case, as it does in MySQL.
 pub(crate) fn of_table(cx: &Context, table: &str, declared: Option<Collation>) -> Result<Option<Collation>> {
     let elsewhere = TableName::decode(table).database.map(|name| cx.store.in_database(name)).transpose()?;
@@ -35,8 +45,13 @@ pub(crate) fn of_table(cx: &Context, table: &str, declared: Option<Collation>) -
 fn available(cx: &Context, collation: Option<Collation>) -> Option<Collation> {
     let collation = collation.filter(|collation| !collation.is_binary())?;
     if cx.has_level_0_nodes() {
+        let collation = collation.reported_name();
         cx.diagnostics.warn(format!("strings use binary collation until all nodes are upgraded: {collation} is ignored"));
         return None;
     }
-    Some(collation)
+    let supported = cx.supported_version(collation);
+    if supported != collation {
+        cx.diagnostics.warn(format!("strings use {} because not all nodes are upgraded", supported.written_name()));
+    }
+    Some(supported)
 }

@@ -47,10 +47,10 @@ pub(crate) fn create_table(
     let is_common = |column: &u32| others.iter().all(|key| key.columns.contains(column));
     let needed = !others.is_empty() && !first.is_some_and(|key| key.columns.iter().any(is_common));
     // Without ENGINE the parser takes this name for the binary collation.
-    let engine = if def.collation().is_some_and(|collation| collation.name() == COLLATION) { "ENGINE=columnstore " } else { "" };
+    let engine =
+        if def.collation().is_some_and(|collation| collation.reported_name() == COLLATION) { "ENGINE=columnstore " } else { "" };
     let counter = next_id.filter(|next| *next > 1).map(|next| format!("AUTO_INCREMENT={next} ")).unwrap_or_default();
-    let characters = def.collation().map_or(CHARACTERS, Collation::character_set);
-    let options = format!("{engine}{counter}DEFAULT CHARSET={characters} COLLATE={}", collation_name(def.collation()));
+    let options = format!("{engine}{counter}{}", table_collation(def.collation(), mysql));
     let options = options + &create_keys::options(def, mysql);
     let ttl = super::ttl::clause(def, zone);
     if mysql {
@@ -63,6 +63,15 @@ pub(crate) fn create_table(
     let kind = if def.reference { "REFERENCE TABLE" } else { "TABLE" };
     let ttl = ttl.map(|clause| format!(" {clause}")).unwrap_or_default();
     Ok(format!("CREATE {kind} {} (\n  {}\n) {options}{ttl}", backquote_identifier(name), lines.join(",\n  ")))
+}
+
+/// The options for the default collation. Where the name that clients know would declare another one, dumps get a second option.
+fn table_collation(collation: Option<Collation>, mysql: bool) -> String {
+    let (reported, exact) = (collation_name(collation), collation.unwrap_or(Collation::BINARY).written_name());
+    // Other dialects reject `CHARSET=latin1`. The text of an existing table does not change.
+    let characters = collation.filter(|own| mysql || own.version() == 1).map_or(CHARACTERS, Collation::character_set);
+    let exact = if mysql && reported != exact { ours(&format!("COLLATE={exact}")) } else { String::new() };
+    format!("DEFAULT CHARSET={characters} COLLATE={reported}{exact}")
 }
 
 /// What other servers do not know, as a comment that they leave out.
@@ -89,11 +98,10 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
     let declared = MySqlType::of(column.column_type()).declared;
     let declared = if mysql && matches!(ty, DataType::Enum(_)) { declared.replace('\\', "\\\\") } else { declared };
     let mut line = format!("{} {declared}", backquote_identifier(&column.name));
-    if (matches!(ty, DataType::Utf8 | DataType::Collated(_)) || ty.has_numbered_labels())
-        && ty.text_collation() != def.collation()
-    {
-        line.push_str(&format!(" COLLATE {}", ty.text_collation().unwrap_or(Collation::BINARY)));
-    }
+    let is_string = matches!(ty, DataType::Utf8 | DataType::Collated(_)) || ty.has_numbered_labels();
+    let collation =
+        (is_string && ty.text_collation() != def.collation()).then(|| ty.text_collation().unwrap_or(Collation::BINARY));
+    line.extend(collation.map(|own| format!(" COLLATE {}", own.reported_name())));
     if let Some(Computed::Generated(expression)) = def.computed(at) {
         line.push_str(&format!(" GENERATED ALWAYS AS ({}) STORED", in_backquotes(expression, mysql)));
     }
@@ -124,6 +132,7 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
     line.push_str(&create_keys::comment("COMMENT ", def.declarations().column_comment(&column.name), mysql));
     line.extend((def.series_timestamp() == Some(at)).then(|| own("SERIES TIMESTAMP".to_owned())));
     line.extend(super::types::type_option(column.column_type(), mysql).map(own));
+    line.extend(collation.filter(|own| mysql && own.is_superseded()).map(|own| ours(&format!("COLLATE {}", own.written_name()))));
     line.push_str(&match column.bitmap_index {
         BitmapIndex::Auto => String::new(),
         BitmapIndex::Declared => own("WITH (BITMAP INDEX)".to_owned()),

@@ -26,13 +26,14 @@ pub(super) const TRIGGERS: &str = "TRIGGER_CATALOG TRIGGER_SCHEMA TRIGGER_NAME E
     DEFINER CHARACTER_SET_CLIENT COLLATION_CONNECTION DATABASE_COLLATION";
 
 /// Name, character set, protocol number, and whether it is that set's default. Stoa's own are in MySQL's range for user-defined collations.
-const COLLATIONS: [(&str, &str, u64, bool); 20] = [
+const COLLATIONS: [(&str, &str, u64, bool); 21] = [
     ("latin1_swedish_ci", "latin1", 8, true),
     ("ascii_general_ci", "ascii", 11, true),
     ("utf8_general_ci", "utf8", 33, true),
     ("utf8mb4_general_ci", CHARACTERS, 45, true),
     ("utf8mb4_bin", CHARACTERS, 46, false),
     ("latin1_bin", "latin1", 47, false),
+    ("latin1_general_ci", "latin1", 48, false),
     ("binary", "binary", 63, true),
     ("ascii_bin", "ascii", 65, false),
     ("utf8_bin", "utf8", 83, false),

@@ -194,8 +194,9 @@ pub(crate) fn table(view: &View<'_>, (database, name): (&str, &str), wanted: &Wa
 
 /// Whether a value can equal one of the wanted names under some collation. An empty list wants all.
 fn may_match(names: &[String], value: &str) -> bool {
-    let may_equal = |name: &String| !name.is_ascii() || name.trim_end().eq_ignore_ascii_case(value.trim_end());
-    names.is_empty() || !value.is_ascii() || names.iter().any(may_equal)
+    let is_plain = |name: &str| name.bytes().all(|byte| matches!(byte, b' '..=b'~'));
+    let may_equal = |name: &String| !is_plain(name) || name.trim_end().eq_ignore_ascii_case(value.trim_end());
+    names.is_empty() || !is_plain(value) || names.iter().any(may_equal)
 }
 
 /// The names and types of columns.
@@ -213,7 +214,7 @@ fn typed(columns: &'static str) -> impl Iterator<Item = (&'static str, DataType)
 
 /// The name under which a collation is reported.
 fn collation_name(collation: Option<Collation>) -> &'static str {
-    collation.map_or(COLLATION, Collation::name)
+    collation.map_or(COLLATION, Collation::reported_name)
 }
 
 fn nothing(_: &Source<'_>) -> Rows {

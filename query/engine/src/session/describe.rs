@@ -1,5 +1,6 @@
 //! DESCRIBE, SHOW TABLES and SHOW MERGE STATUS, in Stoa's own format.
 
+use stoa_plan::Collation;
 use stoa_plan::names::TableName;
 use stoa_sql::{FileTable, QueryText};
 
@@ -42,7 +43,7 @@ pub(crate) fn describe(queries: &Queries, name: &str) -> Result<Outcome> {
         let store = elsewhere.as_deref().unwrap_or(queries.store());
         let own = queries.view();
         for field in view::view_columns(&view, &WithFiles { view: own.view.on(store), ..own })? {
-            rows.push([field.name, sql_type_name(field.ty), yes_no(field.nullable), String::new()]);
+            rows.push([field.name, Collation::reported_type(&sql_type_name(field.ty)), yes_no(field.nullable), String::new()]);
         }
         return text_table(&["Field", "Type", "Null", "Key"], &rows);
     }
@@ -53,7 +54,7 @@ pub(crate) fn describe(queries: &Queries, name: &str) -> Result<Outcome> {
             table.unique_keys.iter().map(|key| in_key(&key.columns, if key.name == "PRIMARY" { "PRIMARY" } else { "UNIQUE" }));
         let keys = [in_key(&table.shard_key, "SHARD"), in_key(&table.sort_key, "SORT")].into_iter().chain(unique);
         let keys: Vec<&str> = keys.flatten().collect();
-        rows.push([column.name.clone(), column.sql_type.clone(), yes_no(column.nullable), keys.join(", ")]);
+        rows.push([column.name.clone(), Collation::reported_type(&column.sql_type), yes_no(column.nullable), keys.join(", ")]);
     }
     text_table(&["Field", "Type", "Null", "Key"], &rows)
 }
@@ -61,8 +62,9 @@ pub(crate) fn describe(queries: &Queries, name: &str) -> Result<Outcome> {
 /// The columns that a query gives.
 pub(super) fn describe_query(queries: &Queries, query: &QueryText) -> Result<Outcome> {
     let columns = stoa_sql::describe_query(query, &queries.view())?.output.into_iter();
-    let rows: Vec<_> =
-        columns.map(|field| [field.name, sql_type_name(field.ty), yes_no(field.nullable), String::new()]).collect();
+    let rows: Vec<_> = columns
+        .map(|field| [field.name, Collation::reported_type(&sql_type_name(field.ty)), yes_no(field.nullable), String::new()])
+        .collect();
     text_table(&["Field", "Type", "Null", "Key"], &rows)
 }
 

@@ -235,8 +235,10 @@ fn create_database(queries: &Queries, show: &Show) -> Result<Outcome> {
         return Err(Error::Known(Cause::NoDatabase, format!("database '{name}' does not exist")));
     }
     let collation = queries.cx().default_collation(&*queries.store().in_database(name)?);
-    let options =
-        collation.map_or_else(|| CHARACTERS.to_owned(), |collation| format!("{} COLLATE {collation}", collation.character_set()));
+    let options = collation.map_or_else(
+        || CHARACTERS.to_owned(),
+        |collation| format!("{} COLLATE {}", collation.character_set(), collation.reported_name()),
+    );
     let if_missing = if show.full { "/*!32312 IF NOT EXISTS*/ " } else { "" };
     let text = format!("CREATE DATABASE {if_missing}{} /*!40100 DEFAULT CHARACTER SET {options} */", backquote_identifier(name));
     text_table(&["Database", "Create Database"], &[[name.to_owned(), text]])

@@ -31,9 +31,12 @@ impl VariableValues<'_> {
     pub(crate) fn setting(&self, name: &str) -> Result<String> {
         Ok(match name {
             "autocommit" => if self.transactions.autocommit() { "ON" } else { "OFF" }.to_owned(),
-            "collation_database" => {
-                self.transactions.cx().default_collation(self.transactions.store()).map_or(COLLATION, Collation::name).to_owned()
-            }
+            "collation_database" => self
+                .transactions
+                .cx()
+                .default_collation(self.transactions.store())
+                .map_or(COLLATION, Collation::reported_name)
+                .to_owned(),
             "collation_connection" if !self.transactions.cx().client.mysql || self.transactions.cx().has_level_0_nodes() => {
                 COLLATION.to_owned()
             }

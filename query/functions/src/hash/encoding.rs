@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 
+use super::charset::Charset;
 use crate::arguments::{Argument, Arguments};
 use crate::{Result, cast, refused};
 
@@ -18,16 +19,19 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 const LINE: usize = 76;
 
 /// How bytes are written.
-enum Encoding {
+enum Encoding<'a> {
     Hex,
     Base64,
+    /// `charset NAME`: the bytes are text in that character set.
+    Text(Charset<'a>),
 }
 
-impl Encoding {
-    fn named(name: &str) -> Result<Encoding> {
+impl<'a> Encoding<'a> {
+    fn named(name: &'a str) -> Result<Self> {
         match name.to_ascii_lowercase().as_str() {
             "hex" => Ok(Encoding::Hex),
             "base64" | "base64pad" => Ok(Encoding::Base64),
+            _ if let Some(charset) = name.strip_prefix("charset ") => Charset::named(charset).map(Encoding::Text),
             _ => refused(format!("unknown encoding '{name}': use hex or base64")),
         }
     }
@@ -63,6 +67,7 @@ pub(super) fn encode(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         match Encoding::named(names.at(row))? {
             Encoding::Hex => push_hex(values.at(row), false, out),
             Encoding::Base64 => BASE64.encode_string(values.at(row), out),
+            Encoding::Text(charset) => charset.decode(values.at(row), out)?,
         }
         Ok(())
     })
@@ -75,6 +80,7 @@ pub(super) fn decode(arguments: &Arguments<'_>) -> Result<ArrayRef> {
         let read = match Encoding::named(name)? {
             Encoding::Hex => read_hex(text, out),
             Encoding::Base64 => BASE64.decode_vec(text, out).is_ok(),
+            Encoding::Text(charset) => charset.encode(text, out).map(|()| true)?,
         };
         if read { Ok(true) } else { refused(format!("decode: '{}' is not {name}", String::from_utf8_lossy(text))) }
     })

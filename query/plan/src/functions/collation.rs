@@ -7,14 +7,28 @@ impl Expr {
     /// The key of a string, whose byte order is the order of the collation.
     #[must_use]
     pub fn collation_key(self, collation: Collation) -> Expr {
-        if collation.is_binary() { self } else { call(OperatorFunction::CollationKey, self, collation) }
+        if collation.is_binary() { self } else { call(OperatorFunction::CollationKey, self, collation, None) }
     }
 
     /// A string in the form in which LIKE and searches match it.
     #[must_use]
     pub fn collation_fold(self, collation: Collation) -> Expr {
         let folds = collation.ignores_case() || collation.ignores_accents();
-        if folds { call(OperatorFunction::CollationFold, self, collation) } else { self }
+        if folds { call(OperatorFunction::CollationFold, self, collation, None) } else { self }
+    }
+
+    /// A LIKE pattern for the result of [`Expr::collation_fold`]. Its escape character becomes the backslash.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn collation_pattern(self, collation: Collation, escape: char) -> Expr {
+        call(OperatorFunction::CollationFold, self, collation, Some(escape))
+    }
+
+    /// A comma-separated list with a key in place of each item.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn collation_items(self, collation: Collation) -> Expr {
+        call(OperatorFunction::CollationKey, self, collation, Some(','))
     }
 
     /// The inverse of [`Expr::collation_key`].
@@ -26,7 +40,8 @@ impl Expr {
     }
 }
 
-fn call(function: OperatorFunction, text: Expr, collation: Collation) -> Expr {
-    let name = Expr::Literal(Literal { ty: DataType::Utf8, value: Value::Str(collation.name().to_owned()) });
-    Expr::Function { function: Function::Operator(function), args: vec![text, name], ty: DataType::Utf8 }
+fn call(function: OperatorFunction, text: Expr, collation: Collation, special: Option<char>) -> Expr {
+    let string = |value| Expr::Literal(Literal { ty: DataType::Utf8, value: Value::Str(value) });
+    let args = [text, string(collation.name().to_owned())].into_iter().chain(special.map(String::from).map(string)).collect();
+    Expr::Function { function: Function::Operator(function), args, ty: DataType::Utf8 }
 }

@@ -94,10 +94,10 @@ family! {
             "`||` of JSON members: two strings are joined, and other values are treated as by `jsonb_concat`.";
         JsonMinus "json minus" (document: Json, operand: Integer) -> Gives::JSON, [],
             "A JSON number minus an integer, or any other document without that index or key.";
-        CollationKey "collation key" (text: Text, collation: Text) -> Gives::TEXT, [],
-            "A string whose byte order is the order of a collation.";
-        CollationFold "collation fold" (text: Text, collation: Text) -> Gives::TEXT, [],
-            "A string without the differences between characters that a collation ignores.";
+        CollationKey "collation key" (text: Text, collation: Text; separator: Text) -> Gives::TEXT, [],
+            "A string whose byte order is the order of a collation. With a separator, a list of the keys of the items.";
+        CollationFold "collation fold" (text: Text, collation: Text; escape: Text) -> Gives::TEXT, [],
+            "A string without the differences between characters that a collation ignores. With an escape, a LIKE pattern.";
         SizedList "sized list" (list: Value, size: Integer, safe: Integer) -> Gives::First, [fallible, own_nulls],
             "The size check of a cast to `T[size]`. A list of another length is an error, or NULL with `safe`.";
         ElementOrigin "element origin" (value: Value) -> Gives::First, [own_nulls],

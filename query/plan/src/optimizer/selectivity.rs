@@ -103,7 +103,7 @@ fn values_kept(conjunct: &Expr, estimate: &Estimate, share: f64) -> Option<(Colu
 
 /// Takes `column op literal` into the column's interval; false if the conjunct is no such thing.
 fn narrow(conjunct: &Expr, estimate: &Estimate, intervals: &mut HashMap<ColumnId, Interval>) -> bool {
-    let Some((op, id, literal)) = comparison(conjunct) else { return false };
+    let Some((op, id, literal)) = value_comparison(conjunct) else { return false };
     let Some(column) = estimate.columns.get(&id) else { return false };
     let (Some(min), Some(max), Some(value)) = (column.min, column.max, column.number(&literal.value, literal.ty)) else {
         return false;
@@ -140,6 +140,16 @@ fn comparison(expr: &Expr) -> Option<(BinaryOp, ColumnId, &Literal)> {
         (Expr::Literal(literal), Expr::Column(id, _)) => Some((op.mirrored()?, *id, literal)),
         _ => None,
     }
+}
+
+/// The same if the literal is a value. A collation key cannot be compared with the bounds of the column.
+fn value_comparison(expr: &Expr) -> Option<(BinaryOp, ColumnId, &Literal)> {
+    comparison(expr).filter(|_| collation_of(expr).is_none())
+}
+
+fn collation_of(comparison: &Expr) -> Option<crate::Collation> {
+    let Expr::Binary { left, right, .. } = comparison else { return None };
+    Some(left.as_collation_key().or_else(|| right.as_collation_key())?.1)
 }
 
 /// Without casts.
@@ -195,12 +205,12 @@ fn compare(op: BinaryOp, left: &Expr, right: &Expr, whole: &Expr, estimate: &Est
         empty_share(whole, estimate).unwrap_or(1.0 / widest.max(1.0))
     };
     match op {
-        BinaryOp::Eq | BinaryOp::IsNotDistinctFrom => match comparison(whole) {
+        BinaryOp::Eq | BinaryOp::IsNotDistinctFrom => match value_comparison(whole) {
             Some((_, id, literal)) => outside(id, literal, estimate).unwrap_or_else(equal),
             None => equal(),
         },
         BinaryOp::NotEq | BinaryOp::IsDistinctFrom => 1.0 - equal(),
-        BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq => match comparison(whole) {
+        BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq => match value_comparison(whole) {
             Some((op, id, literal)) => range(op, id, literal, estimate),
             None if columns.0 && columns.1 => COMPARE_COLUMNS,
             None => RANGE,
@@ -214,7 +224,11 @@ fn compare(op: BinaryOp, left: &Expr, right: &Expr, whole: &Expr, estimate: &Est
 /// The share of rows that equal the empty string, if that is what a column is compared with, and many do.
 fn empty_share(compared: &Expr, estimate: &Estimate) -> Option<f64> {
     let (_, id, literal) = comparison(compared)?;
-    estimate.columns.get(&id)?.empty.filter(|_| matches!(&literal.value, Value::Str(text) if text.is_empty()))
+    let (share, mut empty) = (estimate.columns.get(&id)?.empty?, String::new());
+    if let Some(collation) = collation_of(compared) {
+        collation.write_key("", &mut empty);
+    }
+    matches!(&literal.value, Value::Str(text) if *text == empty).then_some(share)
 }
 
 /// Almost nothing equals a value outside the column's range.

@@ -112,7 +112,7 @@ impl Expressions<'_, '_> {
         }
         match defined::expanded(&name, call) {
             Some(other) => self.expr(&other),
-            None if matches!(name.as_str(), "charset" | "coercibility" | "collation") => {
+            None if matches!(name.as_str(), "charset" | "coercibility" | "collation" | "collation_version") => {
                 self.calls().arguments(&name, call).and_then(|args| self.conversions().collation_property(&name, args))
             }
             None => self.functions().pipeline_function(&name, call).unwrap_or_else(|| Err(no_function(&name))),

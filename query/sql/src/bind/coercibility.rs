@@ -36,6 +36,13 @@ pub(super) fn in_set_operation(columns: &[Expr]) -> Vec<DataType> {
         .collect()
 }
 
+/// The type of a column of VALUES, given the common type of its values.
+pub(super) fn in_values<'e>(conversions: &Conversions<'_>, ty: DataType, mut values: impl Iterator<Item = &'e Expr>) -> DataType {
+    let is_coercible =
+        ty == DataType::Utf8 && !values.any(|value| derives_from_bytes(value) || conversions.columns.is_element(value));
+    if is_coercible { conversions.connection_text() } else { ty }
+}
+
 /// Removes coercible collations beside a binary column.
 pub(super) fn yield_to_binary(operands: &mut [Expr]) {
     if operands.iter().any(|value| has_coercible_collation(value.data_type()))
@@ -70,7 +77,7 @@ impl Conversions<'_> {
         operands
     }
 
-    /// `COLLATION(x)`, `CHARSET(x)` or `COERCIBILITY(x)`, which depend only on the type and origin of the value.
+    /// `COLLATION(x)`, `COLLATION_VERSION(x)`, `CHARSET(x)` or `COERCIBILITY(x)`, which depend only on the type and origin of the value.
     pub(super) fn collation_property(&self, name: &str, args: Vec<Expr>) -> Result<Expr, SqlError> {
         let Ok([value]) = <[Expr; 1]>::try_from(args) else { return Err(SqlError::new(format!("{name} requires one argument"))) };
         let value = self.coerced_value(value);
@@ -84,9 +91,10 @@ impl Conversions<'_> {
                 _ if has_coercible_collation(ty) || matches!(value, Expr::Literal(_)) => 4,
                 _ => 2,
             }),
+            "collation_version" => integer(collation.map_or(1, Collation::version).into()),
             _ if !is_string => string("binary"),
             "charset" => string(collation.unwrap_or(Collation::BINARY).character_set()),
-            _ => string(collation.map_or("utf8mb4_bin", Collation::name)),
+            _ => string(collation.map_or("utf8mb4_bin", Collation::reported_name)),
         })
     }
 

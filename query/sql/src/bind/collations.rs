@@ -5,8 +5,7 @@ use stoa_error::Cause;
 use stoa_plan::functions::{ConditionFunction, Function, NestedFunction, TextFunction};
 use stoa_plan::{BinaryOp, Collation, DataType, Expr};
 
-use super::expression::constant_text;
-use super::literals::{cast, folded, is_text, plain_text, string};
+use super::literals::{cast, folded, is_text, plain_text};
 use super::{Conversions, Expressions, Functions, common_type, constructors, zones};
 use crate::SqlError;
 
@@ -20,7 +19,10 @@ pub(super) fn common(types: impl IntoIterator<Item = DataType>) -> Result<Option
     // A third collation may settle the conflict of two others.
     let Some(winner) = all.iter().copied().reduce(|a, b| a.combine(b).unwrap_or(a)) else { return Ok(None) };
     match all.iter().find(|other| winner.combine(**other).is_none()) {
-        Some(other) => Err(SqlError::new(format!("illegal mix of collations {winner} and {other}: choose one with COLLATE"))),
+        Some(other) => {
+            let (winner, other) = (winner.reported_name(), other.reported_name());
+            Err(SqlError::new(format!("illegal mix of collations {winner} and {other}: choose one with COLLATE")))
+        }
         None => Ok(Some(winner)),
     }
 }
@@ -28,6 +30,12 @@ pub(super) fn common(types: impl IntoIterator<Item = DataType>) -> Result<Option
 /// The collation of a string that is computed from these operands. As in MySQL, it is binary if theirs conflict.
 pub(super) fn derived<'a>(operands: impl IntoIterator<Item = &'a Expr>) -> Option<Collation> {
     common(operands.into_iter().map(Expr::data_type)).ok().flatten()
+}
+
+/// The type of a mix of strings with other values, which become strings. JSON compares bytes.
+pub(super) fn of_mixed(types: &[DataType]) -> DataType {
+    let has_json = types.iter().any(|ty| ty.is_json() || ty.is_nested());
+    common(types.iter().copied()).ok().flatten().filter(|_| !has_json).map_or(DataType::Utf8, DataType::Collated)
 }
 
 /// Gives a collation to a value, if that is a plain string.
@@ -50,33 +58,18 @@ pub(super) fn grouped_operand(key: &Expr, value: &Expr) -> Option<(Expr, Expr)> 
 }
 
 /// The input, pattern and escape character with which a bytewise LIKE matches under the collation of its operands.
-pub(super) fn like_operands(
-    input: Expr,
-    pattern: Expr,
-    mut escape: Option<char>,
-) -> Result<(Expr, Expr, Option<char>), SqlError> {
+pub(super) fn like_operands(input: Expr, pattern: Expr, escape: Option<char>) -> Result<(Expr, Expr, Option<char>), SqlError> {
     let collation = common([input.data_type(), pattern.data_type()])?;
-    let (input, mut pattern) = (cast(input, DataType::Utf8)?, cast(pattern, DataType::Utf8)?);
+    let (input, pattern) = (cast(input, DataType::Utf8)?, cast(pattern, DataType::Utf8)?);
     let Some(collation) = collation.filter(|collation| collation.ignores_case() || collation.ignores_accents()) else {
         return Ok((input, pattern, escape));
     };
-    // Folding would confuse such an escape character with other letters.
-    if let Some(letter) = escape.take_if(|escape| escape.is_alphabetic()) {
-        let varies = || SqlError::new(format!("ESCAPE '{letter}' requires a constant pattern under collation {collation}"));
-        pattern = string(&with_backslashes(constant_text(&pattern).ok_or_else(varies)?, letter));
+    let input = folded(input.collation_fold(collation));
+    // Version 1 folds only letters, and leaves of all releases can do that.
+    if collation.version() == 1 && !escape.is_some_and(char::is_alphabetic) {
+        return Ok((input, folded(pattern.collation_fold(collation)), escape));
     }
-    Ok((folded(input.collation_fold(collation)), folded(pattern.collation_fold(collation)), escape))
-}
-
-fn with_backslashes(pattern: &str, escape: char) -> String {
-    let (mut out, mut characters) = (String::new(), pattern.chars());
-    while let Some(character) = characters.next() {
-        if character == escape || character == '\\' {
-            out.push('\\');
-        }
-        out.extend(if character == escape { characters.next() } else { Some(character) });
-    }
-    out
+    Ok((input, folded(pattern.collation_pattern(collation, escape.unwrap_or('\\'))), None))
 }
 
 /// A regular expression operator under the collation of its operands.
@@ -127,8 +120,12 @@ impl Functions<'_, '_> {
                 ),
                 _,
             ) => {
-                let form = if search == T::Compare { Expr::collation_key } else { Expr::collation_fold };
                 let collation = required?.unwrap_or(Collation::BINARY);
+                let form = match search {
+                    T::Compare => Expr::collation_key,
+                    T::FindInSet if collation.version() == 2 && collation.ignores_case() => Expr::collation_items,
+                    _ => Expr::collation_fold,
+                };
                 for arg in plain.iter_mut().take(2) {
                     *arg = folded(form(self.conversions().text(arg.clone())?, collation));
                 }
@@ -143,7 +140,9 @@ impl Functions<'_, '_> {
 impl Conversions<'_> {
     /// `value COLLATE name`.
     pub(super) fn collate(&self, value: Expr, name: &ObjectName) -> Result<Expr, SqlError> {
-        let collation = Collation::named(&name.to_string()).ok_or_else(|| {
+        let name = name.to_string();
+        let stored = Collation::named(&name).filter(|_| self.settings.stored_collations);
+        let collation = stored.or_else(|| Collation::written(&name)).ok_or_else(|| {
             let message = format!("COLLATE {name} is not supported: use NOCASE or NOACCENT to ignore case or accents");
             SqlError::new(message).because(Cause::NotSupported)
         })?;

@@ -306,7 +306,7 @@ pub(super) fn of_types(types: &[DataType]) -> Result<DataType, SqlError> {
         return Err(SqlError::new("a DATE or TIMESTAMP and a number have no common type: add an explicit cast"));
     }
     if has(Family::Text) && !types.iter().all(|ty| matches!(family(*ty), Family::Text | Family::Null)) {
-        return Ok(if has(Family::Binary) { DataType::Binary } else { DataType::Utf8 });
+        return Ok(if has(Family::Binary) { DataType::Binary } else { collations::of_mixed(types) });
     }
     if let Some(collation) = collations::common(types.iter().copied())? {
         return Ok(DataType::Collated(collation));

@@ -52,10 +52,20 @@ pub const DEFINED: &[Defined] = &[
         .meaning("True if the pattern matches the entire string."),
     same("prefix", &["text", "part"], "starts_with(text, part)"),
     same("suffix", &["text", "part"], "ends_with(text, part)"),
-    of("convert_from", &["bytes", "encoding"], "CAST(bytes AS TEXT)", ("convert_from(x'616263', 'UTF8')", "abc"))
-        .meaning("Decodes bytes as UTF-8. `encoding` is ignored."),
-    of("convert_to", &["text", "encoding"], "CAST(text AS BLOB)", ("hex(convert_to('abc', 'UTF8'))", "616263"))
-        .meaning("Encodes a string as UTF-8. `encoding` is ignored."),
+    of(
+        "convert_from",
+        &["bytes", "encoding"],
+        "encode(CAST(bytes AS BLOB), 'charset ' || encoding)",
+        ("convert_from(x'616263', 'UTF8')", "abc"),
+    )
+    .meaning("Decodes bytes from `UTF8`, `LATIN1` or `WIN1252`. Other encodings are supported only for ASCII."),
+    of(
+        "convert_to",
+        &["text", "encoding"],
+        "decode(CAST(text AS TEXT), 'charset ' || encoding)",
+        ("hex(convert_to('abc', 'UTF8'))", "616263"),
+    )
+    .meaning("Encodes a string; the inverse of `convert_from`. A character that the encoding lacks is an error."),
     of("xor", &["a", "b"], "a ^ b", ("xor(5, 3)", "6")).meaning("Bitwise exclusive OR."),
     of("isinf", &["x"], "abs(x) = CAST('inf' AS DOUBLE)", ("isinf(1e0)", "false"))
         .meaning("True if `x` is positive or negative infinity."),

@@ -52,9 +52,11 @@ impl Queries<'_, '_> {
             return Err(SqlError::at(format!("more than {MAX_TABLES} tables in one FROM"), tables[0].span().start));
         }
         let mut source: Option<Source> = None;
+        let in_from = std::mem::replace(&mut self.scopes.in_from, true);
         for table in tables {
             source = Some(self.joined(table, source).map_err(|error| super::placed(error, &table.relation))?);
         }
+        self.scopes.in_from = in_from;
         Ok(source.unwrap_or_else(Source::nothing))
     }
 

@@ -61,7 +61,7 @@ impl Listing<'_> {
         if let Some(ShowFilter::Where(_)) = self.filter
             && let Ok(setting) = catalog.variable(&crate::Variable::System("collation_connection".to_owned()))
             && let stoa_plan::Value::Str(name) = &setting.value
-            && let Some(collation) = stoa_plan::Collation::named(name).filter(|collation| collation.ignores_case())
+            && let Some(collation) = stoa_plan::Collation::written(name).filter(|collation| collation.ignores_case())
         {
             return Dialect::mysql("").with_collation(Some(collation));
         }

@@ -104,11 +104,12 @@ impl Queries<'_, '_> {
                 Some(ty) => *ty,
                 None => {
                     let column: Vec<Expr> = rows.iter().map(|row| row[at].clone()).collect();
-                    common_type::result_type(
+                    let ty = common_type::result_type(
                         &self
                             .conversions()
                             .nested_beside(self.conversions().elements_beside(self.conversions().coerced(column))?)?,
-                    )?
+                    )?;
+                    super::coercibility::in_values(&self.conversions(), ty, rows.iter().map(|row| &row[at]))
                 }
             };
             for (row, written) in rows.iter_mut().zip(&written.rows) {

@@ -269,6 +269,8 @@ impl Expressions<'_, '_> {
 pub(super) struct Scopes {
     /// The queries around that part, the innermost last.
     pub(super) stack: Vec<Scope>,
+    /// Whether that part is inside a FROM clause.
+    pub(super) in_from: bool,
     /// Queries of WITH.
     pub(super) named: Vec<Named>,
     /// Recursive queries around that part.

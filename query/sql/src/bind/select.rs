@@ -340,11 +340,12 @@ impl Expressions<'_, '_> {
         }
         let value = self.lifter().lifted_item(value, written);
         // An assigned constant is never compared, and is converted as a literal.
-        let value = if self.settings.changes && self.scopes.depth() == 1 && matches!(value, Expr::Literal(_)) {
-            value
-        } else {
-            self.conversions().coerced_value(value)
-        };
+        let value =
+            if self.settings.changes && self.scopes.depth() == 1 && !self.scopes.in_from && matches!(value, Expr::Literal(_)) {
+                value
+            } else {
+                self.conversions().coerced_value(value)
+            };
         match written {
             Ast::Function(call)
                 if value.data_type() == DataType::Time

@@ -112,7 +112,7 @@ impl Expressions<'_, '_> {
         match (name, args) {
             ("typeof" | "pg_typeof", [value]) => {
                 let value = self.expr(value)?;
-                Ok(Some(string(&self.conversions().reported_type(&value).name())))
+                Ok(Some(string(&stoa_plan::Collation::reported_type(&self.conversions().reported_type(&value).name()))))
             }
             (SET_ELEMENT, [list, index, value]) => self.calls().with_element_at(list, index, value).map(Some),
             ("default", [column]) => self.default_of(column).map(Some),

@@ -39,7 +39,7 @@ pub(super) fn create_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlEr
     }
     cursor.expect_end()?;
     Ok(Statement::Admin(
-        match options.collation.filter(|collation| !collation.is_coercible()).map(|collation| collation.to_string()) {
+        match options.collation.filter(|collation| !collation.is_coercible()).map(stoa_plan::Collation::written_name) {
             Some(collation) => {
                 AdminCommand::CreateCollatedDatabase { name, if_not_exists, partitions, redundancy, asynchronous, collation }
             }

@@ -1,12 +1,14 @@
 //! CHARACTER SET and COLLATE in DDL. Strings are always UTF-8. The collation of a column becomes part of its declared type.
 
-use sqlparser::tokenizer::Token;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_admin::AdminCommand;
 use stoa_error::Cause;
 use stoa_plan::{Collation, DataType};
 
 use super::cursor::{Cursor, is_word};
-use super::ignored::note;
+use super::ignored::{note, notice};
+use crate::dialect::StoredSql;
+use crate::token::Lines;
 use crate::{AlterTable, ColumnDef, CreateTable, SqlError, Statement};
 
 /// Takes `[DEFAULT] {CHARACTER SET | COLLATE} [=] name`, if it is next, and records it in `table`. An unknown name is noted as ignored.
@@ -21,7 +23,10 @@ pub(super) fn option(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result
     cursor.take_token(&Token::Eq);
     let (place, name) = (cursor.place(), name(cursor)?);
     if collates {
-        table.collation = Collation::named(&name).or_else(|| {
+        if let Some(used) = Collation::written(&name).filter(|_| Collation::is_approximated(&name)) {
+            notice(cursor, table, format!("collation {name} is not supported: strings use {}", used.written_name()));
+        }
+        table.collation = Collation::written(&name).or_else(|| {
             let error = SqlError::at(format!("collation '{name}' is not supported: see SHOW COLLATION"), place);
             let (used, collation) =
                 if name.ends_with("_ci") { ("the default", None) } else { ("binary", Some(Collation::BINARY)) };
@@ -31,7 +36,9 @@ pub(super) fn option(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result
     } else if name == "binary" {
         table.collation = Some(Collation::BINARY);
     } else if !name.starts_with("utf8") && !name.starts_with("ascii") {
-        table.collation = table.collation.or((name == "latin1").then(|| Collation::LATIN1.coercible()));
+        table.collation = table
+            .collation
+            .or(Collation::written(Collation::LATIN1.name()).filter(|_| name == "latin1").map(Collation::coercible));
         let error = SqlError::at(format!("character set '{name}' is not supported: strings use UTF-8"), place);
         note(
             table,
@@ -51,7 +58,23 @@ fn name(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
     Ok(parts.join(".").to_lowercase())
 }
 
-/// The same for a column. Only strings have a collation, although dumps declare one for ENUM and JSON too.
+/// The text that a table stores for an expression. It names collations as catalogs do, so that they keep their versions.
+pub(super) fn stored_expression(lines: &Lines<'_>, tokens: &[TokenWithSpan]) -> String {
+    let (written, mut text, mut copied) = (lines.slice(tokens), String::new(), 0);
+    for pair in tokens.windows(2).filter(|pair| is_word(Some(&pair[0].token), "COLLATE")) {
+        let offset = |place| lines.offset(place).saturating_sub(lines.offset(tokens[0].span.start));
+        if let Some(collation) = Collation::written(&pair[1].token.to_string()).filter(|collation| collation.version() == 2)
+            && let Some(before) = written.get(copied..offset(pair[1].span.start))
+        {
+            text.extend([before, if before.ends_with(char::is_whitespace) { "" } else { " " }, collation.name()]);
+            copied = offset(pair[1].span.end);
+        }
+    }
+    text.extend(written.get(copied..));
+    StoredSql::new(&text, lines.dialect).encode()
+}
+
+/// As [`option`], for a column. Only strings have a collation, although dumps declare one for ENUM and JSON too.
 pub(super) fn column_option(cursor: &mut Cursor<'_>, column: &mut ColumnDef, table: &mut CreateTable) -> Result<bool, SqlError> {
     let (place, default) = (cursor.place(), table.collation.take());
     let taken = option(cursor, table)?;
@@ -61,16 +84,19 @@ pub(super) fn column_option(cursor: &mut Cursor<'_>, column: &mut ColumnDef, tab
         }
         Some(collation) if collation.ignores_case() || collation.ignores_accents() => {
             let what = format!("column '{}' of type {} cannot have a collation", column.name, column.column_type());
-            note(table, format!("{what}: {collation} is ignored"), SqlError::at(what, place), true);
+            note(table, format!("{what}: {} is ignored", collation.reported_name()), SqlError::at(what, place), true);
         }
         _ => {}
     }
     Ok(taken)
 }
 
-/// Takes the options that SHOW CREATE TABLE prints for a binary table, which must be binary again when a dump is loaded.
-/// MySQL's `utf8mb4_bin` ignores trailing spaces, but its dumps name the ENGINE first.
-pub(super) fn binary_table_options(cursor: &mut Cursor<'_>, table: &mut CreateTable) {
+/// Takes the options of a binary table in the output of SHOW CREATE TABLE, which names `utf8mb4_bin` for byte order. Its rows may
+/// differ only in trailing spaces. That output is known by the exact layout of its `body`, and unlike MySQL's, it has no ENGINE.
+pub(super) fn binary_table_options(cursor: &mut Cursor<'_>, body: &str, table: &mut CreateTable) {
+    if !body.strip_prefix("(\n  ").is_some_and(|rest| rest.starts_with(['`', '"']) && rest.ends_with("\n)")) {
+        return;
+    }
     let mut ahead = cursor.clone();
     let takes = |word| if word == "=" { ahead.take_token(&Token::Eq) } else { ahead.take(word) };
     if ["DEFAULT", "CHARSET", "=", "UTF8MB4", "COLLATE", "=", "UTF8MB4_BIN"].into_iter().all(takes) {
@@ -82,8 +108,12 @@ pub(super) fn binary_table_options(cursor: &mut Cursor<'_>, table: &mut CreateTa
 pub(super) fn clause(cursor: &mut Cursor<'_>) -> Result<Option<Collation>, SqlError> {
     let mut options = CreateTable::default();
     while option(cursor, &mut options)? {}
-    let is_latin1 = options.collation.map(Collation::implicit) == Some(Collation::LATIN1);
-    options.ignored.pop().filter(|_| !is_latin1).map_or(Ok(options.collation), |ignored| Err(ignored.error))
+    let is_latin1 = options.collation.is_some_and(|collation| collation.character_set() == "latin1");
+    options
+        .ignored
+        .into_iter()
+        .rfind(|ignored| ignored.matters && !is_latin1)
+        .map_or(Ok(options.collation), |ignored| Err(ignored.error))
 }
 
 /// The collation is coercible if only a character set is named.
@@ -110,6 +140,6 @@ pub(super) fn alter_database(mut cursor: Cursor<'_>, database: String) -> Result
         let warning = "CHARACTER SET without COLLATE has no effect: strings use UTF-8, and the database keeps its collation";
         return Ok(Statement::Session(crate::OfSession::Ignored(Some(warning))));
     }
-    let collation = collation.name().to_owned();
+    let collation = collation.written_name();
     Ok(Statement::Admin(AdminCommand::SetCollation { database, collation }))
 }

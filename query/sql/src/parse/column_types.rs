@@ -248,7 +248,7 @@ pub(super) fn option(cursor: &mut Cursor<'_>, column: &mut ColumnDef) -> Result<
         column.sql_type = sql_type::with_srid(&column.sql_type, srid);
     } else if matches!(column.ty, DataType::Utf8 | DataType::Enum(_)) && cursor.take("BINARY") {
         if column.ty == DataType::Utf8 || column.ty.has_numbered_labels() {
-            column.sql_type = column.column_type().with_collation(Collation::named("utf8mb4_bin")).encode();
+            column.sql_type = column.column_type().with_collation(Collation::written("utf8mb4_bin")).encode();
         }
     } else {
         return Ok(cursor.take_two("MYSQL", "SEMANTICS") || cursor.take_two("STOA", "SEMANTICS"));

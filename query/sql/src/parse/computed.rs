@@ -115,14 +115,14 @@ pub(super) fn check(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Option
 pub(super) fn any_text(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<String, SqlError> {
     let tokens = cursor.rest();
     cursor.expression()?;
-    Ok(lines.marked(&tokens[..tokens.len() - cursor.rest().len()]))
+    Ok(super::collations::stored_expression(lines, &tokens[..tokens.len() - cursor.rest().len()]))
 }
 
 /// What follows SET DEFAULT, as text.
 pub(super) fn default_text(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<String, SqlError> {
     let tokens = cursor.rest();
     cursor.operand()?;
-    Ok(lines.marked(&tokens[..tokens.len() - cursor.rest().len()]))
+    Ok(super::collations::stored_expression(lines, &tokens[..tokens.len() - cursor.rest().len()]))
 }
 
 /// What follows DEFAULT: a constant is computed at once.
@@ -137,7 +137,7 @@ fn default(cursor: &mut Cursor<'_>, column: &mut ColumnDef, lines: &Lines<'_>) -
         return Ok(());
     }
     let value = cursor.operand()?;
-    let text = lines.marked(&tokens[..tokens.len() - cursor.rest().len()]);
+    let text = super::collations::stored_expression(lines, &tokens[..tokens.len() - cursor.rest().len()]);
     column.default = lines.constant(&value, column.ty).map_err(|error| error.placed(place))?;
     // A TIMESTAMPTZ was read in UTC. It keeps its text, which the session reads again in its own zone.
     let is_zoned = column.ty.contains(&|ty| ty == DataType::Instant) && column.default != Some(stoa_plan::Value::Null);

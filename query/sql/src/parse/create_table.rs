@@ -33,9 +33,11 @@ pub(super) fn create_table(
     }
     let has_body = cursor.peek() == Some(&Token::LParen) && !starts_query(cursor.peek_at(1));
     if has_body {
+        let start = cursor.rest();
         body(&mut cursor, &mut table, lines)?;
+        let body = lines.slice(&start[..start.len() - cursor.rest().len()]);
         table_options::auto_increment(&mut cursor, &mut table)?;
-        collations::binary_table_options(&mut cursor, &mut table);
+        collations::binary_table_options(&mut cursor, body, &mut table);
         table_options::parse(&mut cursor, &mut table)?;
         own_options(&mut cursor, &mut table)?;
     } else {

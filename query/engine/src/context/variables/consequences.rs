@@ -9,7 +9,7 @@ use super::sql_mode;
 pub(super) fn of_refusal(name: &str, value: &str) -> Option<String> {
     let consequence = match (name, value) {
         ("collation_database", _) => "new tables take the collation of their database, which ALTER DATABASE changes",
-        ("collation_connection" | "collation_server", _) if Collation::named(value).is_none() => {
+        ("collation_connection" | "collation_server", _) if Collation::written(value).is_none() => {
             "the collation is not supported, so strings compare as before"
         }
         ("character_set_database" | "character_set_server", _) if Charset::named(value) != Some(Charset::Utf8) => {
@@ -29,6 +29,9 @@ pub(crate) fn of(name: &str, value: &str) -> Option<String> {
     let consequence = match (name, value) {
         ("sql_mode", _) => return sql_mode::warning(value),
         ("check_constraint_checks", "OFF") => "CHECK constraints are always enforced",
+        ("collation_connection" | "collation_server", _) if Collation::is_approximated(value) => {
+            "strings compare by version 1 of the utf8mb4 collation"
+        }
         ("default_collation_for_utf8mb4", _) => "new tables take the collation of their database, or collation_server",
         ("explicit_defaults_for_timestamp", "OFF") => "TIMESTAMP columns get no implicit NOT NULL, DEFAULT or ON UPDATE",
         ("foreign_key_checks", _) => "foreign keys are not enforced, and their actions do not run",

@@ -21,7 +21,8 @@ impl Draft<'_> {
             self.edit(|def| def.with_series_timestamp(None));
         }
         self.set_nullable(ordinal, to.nullable && !self.is_in_primary_key(ordinal))?;
-        self.set_type(ordinal, to.ty, &to.sql_type, None)?;
+        let declared = crate::ddl::collations::redeclared(&self.def.columns[ordinal], to, self.def.collation());
+        self.set_type(ordinal, to.ty, &declared, None)?;
         let is_numbered = matches!(self.def.computed(ordinal), Some(Computed::Numbered { .. }));
         match &to.computed {
             Some(stoa_sql::Computed::Generated(text)) => self.generate(ordinal, text)?,
