@@ -102,11 +102,12 @@ impl Queries<'_, '_> {
                     let cells = written.rows.iter().map(|row| &row.content[at]);
                     let column = super::string_constants::resolved(self.settings, column, cells);
                     rows.iter_mut().zip(&column).for_each(|(row, value)| row[at].clone_from(value));
-                    common_type::result_type(
+                    let ty = common_type::result_type(
                         &self
                             .conversions()
                             .nested_beside(self.conversions().elements_beside(self.conversions().coerced(column))?)?,
-                    )?
+                    )?;
+                    super::coercibility::in_values(&self.conversions(), ty, rows.iter().map(|row| &row[at]))
                 }
             };
             for (row, written) in rows.iter_mut().zip(&written.rows) {
