@@ -1,5 +1,7 @@
 //! Pruning never changes a result. Each WHERE clause is compared with an aggregate FILTER, for which every row is read.
 
+mod type_pairs;
+
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, StringArray};
@@ -149,7 +151,26 @@ fn constants_of_other_types_still_prune() {
         ("x::DECIMAL(9,2) = 1.01", 100),
         ("TRY_CAST(x AS INT) = 2", 100),
         ("x::INT IS NULL", 0),
+        ("x <> 300", 700),
+        ("x::DOUBLE > 3", 100),
+        ("x < -2 OR (x > 2 AND x < 3)", 200),
     ] {
         fixture.assert_plan(&format!("SELECT count(*) FROM $f WHERE {condition}"), &format!("rows read={rows}"));
+    }
+}
+
+#[test]
+fn the_predicates_of_tables_prune_files() {
+    let fixture = Fixture::new();
+    for (ty, condition) in [
+        (DataType::Date32, "year(x) = 2024"),
+        (DataType::Utf8, "x LIKE '2024%'"),
+        (DataType::Utf8, "x > '2024-06-01'"),
+        (DataType::Timestamp(TimeUnit::Nanosecond, None), "x::DATE = '2024-06-01'"),
+        (DataType::Timestamp(TimeUnit::Microsecond, Some("+00:00".into())), "x < '2024-01-01'"),
+    ] {
+        write(&fixture, &["2023-12-31", "2024-06-01", "2025-01-01"], &ty);
+        assert_exact(&fixture, "$f", &[condition.to_owned()]);
+        fixture.assert_plan(&format!("SELECT count(*) FROM $f WHERE {condition}"), "rows read=100");
     }
 }

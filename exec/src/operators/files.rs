@@ -11,7 +11,9 @@ use stoa_files::{Column, ColumnRequest, Files, Filters, Stream, Table};
 use stoa_plan::Scan;
 
 use super::external::{ExternalRows, ExternalTable};
-use crate::{Error, Result};
+use super::parquet::pruning_filters;
+use crate::expression::Parameters;
+use crate::{Error, Result, Settings};
 
 /// The table whose rows are those of files.
 #[must_use]
@@ -37,9 +39,9 @@ impl ExternalTable for FileTable {
     }
 
     fn open_as(&self, columns: Vec<ColumnRequest>, scan: Option<&Scan>) -> Result<Box<dyn ExternalRows>> {
-        let names: Vec<String> = self.0.columns().iter().map(|(name, _)| name.clone()).collect();
+        let filters = scan.map(|scan| pruning_filters(scan, &self.0, &Parameters::new(), &Settings::default()));
         let ordinals: Vec<u32> = columns.iter().map(|column| column.ordinal).collect();
-        Ok(self.read(&ordinals, scan.map(|scan| Filters::of(scan, &names)).unwrap_or_default().with_requests(columns)))
+        Ok(self.read(&ordinals, filters.unwrap_or_default().with_requests(columns)))
     }
 }
 

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use stoa_files::{ColumnRequest, Files, Filters};
+use stoa_files::ColumnRequest;
 use stoa_plan::functions::{Function, NestedFunction};
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Node, Phase, Plan, Scan, ScanColumn, Value};
 
 use crate::expression::may_fail;
 use crate::operators::external::{ExternalSource, ExternalTable, Reader};
-use crate::operators::parquet::{ParquetScan, add_claims};
+use crate::operators::parquet::{ParquetScan, add_claims, pruning_filters};
 use crate::pipeline::{Operator, Pipeline, Source, Stage};
 use crate::query::executor::{Executor, Scope};
 use crate::{Layout, Result};
@@ -49,9 +49,12 @@ impl Executor<'_> {
             ColumnRequest { ordinal: column.ordinal, ty: column.field.ty, paths }
         };
         let requests = all.iter().enumerate().map(request).collect();
+        let budget = self.ctx.budget();
+        let _budget = budget.enter();
         let reader = match parquet {
             Some(files) => {
-                let mut reader = ParquetScan::new(Arc::clone(files), requests, self.pruning_filters(scan, files), layout.clone());
+                let filters = pruning_filters(scan, files, &self.parameters, &self.ctx.settings);
+                let mut reader = ParquetScan::new(Arc::clone(files), requests, filters, layout.clone());
                 self.push_filters(&mut reader, scan, &pushed, &all, scope)?;
                 Reader::Parquet(Box::new(reader))
             }
@@ -84,21 +87,6 @@ impl Executor<'_> {
             }
         }
         conjuncts
-    }
-
-    /// The filters for statistics, in which the results of scalar subqueries are constants.
-    fn pruning_filters(&self, scan: &Scan, files: &Files) -> Filters {
-        let mut scan = scan.clone();
-        for filter in &mut scan.filters {
-            filter.walk_mut(&mut |part| {
-                if let Expr::Parameter(id, ty) = &*part
-                    && let Some(value) = self.parameters.get(id).filter(|value| value.ty == *ty)
-                {
-                    *part = Expr::Literal(value.clone());
-                }
-            });
-        }
-        Filters::of(&scan, &files.columns().iter().map(|(name, _)| name.clone()).collect::<Vec<_>>())
     }
 
     /// Hands the conditions and the published runtime filters to the reader of some columns.

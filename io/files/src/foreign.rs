@@ -8,8 +8,8 @@ use arrow::datatypes::{DataType as Arrow, Field, Schema, TimeUnit, TimestampMicr
 use arrow::error::ArrowError;
 use stoa_plan::{DataType, JSON_EXTENSION};
 
-use crate::ColumnRequest;
 use crate::interchange::{read_as, to_json};
+use crate::{ColumnRequest, fitted};
 
 /// The type that a column has without `native_types`. Lists, structures and maps are JSON; numbers and others that have no type are texts.
 #[must_use]
@@ -35,8 +35,8 @@ pub fn sql_type(field: &Field) -> DataType {
 /// If nested values have no form in JSON.
 pub fn taken(array: &ArrayRef) -> Result<ArrayRef, ArrowError> {
     match array.data_type() {
-        Arrow::Timestamp(_, Some(zone)) => {
-            let micros = cast(array, &Arrow::Timestamp(TimeUnit::Microsecond, Some(zone.clone())))?;
+        Arrow::Timestamp(unit, zone) if zone.is_some() || *unit == TimeUnit::Nanosecond => {
+            let micros = fitted(array, &Arrow::Timestamp(TimeUnit::Microsecond, zone.clone()))?;
             Ok(Arc::new(micros.as_primitive::<TimestampMicrosecondType>().clone().with_timezone_opt::<Arc<str>>(None)))
         }
         Arrow::Float16 => cast(array, &Arrow::Float32),

@@ -7,6 +7,7 @@ use stoa_functions::internal::CastRules;
 use crate::Column;
 use crate::decode::reason;
 pub use crate::interchange::assign;
+pub use crate::pushdown::{Pruning, keeps_order};
 use crate::values::{Forms, Texts};
 
 /// As [`crate::decode::parse_values`], with the casts of a session.

@@ -36,7 +36,6 @@ mod table;
 mod values;
 mod workbook;
 mod write;
-mod zone_map;
 
 pub use cancel::Cancel;
 pub use delimited::Note;

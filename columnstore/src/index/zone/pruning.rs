@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use super::key::{Key, KeySpace};
-use super::{KeySpan, Verdict};
+use super::{KeySpan, Verdict, Zone};
 use crate::predicate::KeyMembers;
 use crate::values::native::float_order;
+use crate::values::types::Domain;
 use crate::{Datum, KeySet, Predicate};
 
 /// A prepared predicate.
@@ -92,6 +93,29 @@ impl ZoneTest {
     }
 }
 
+impl Predicate {
+    /// The verdicts of zone maps that are not those of a segment, such as the statistics of a file.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn verdicts(&self, zones: &[Zone]) -> Vec<Verdict> {
+        let mut prepared: Option<(ZoneTest, KeySpace)> = None;
+        let verdict = |zone: &Zone| {
+            let space = match zone.min.as_ref().or(zone.max.as_ref()) {
+                Some(Datum::Bytes(only)) if zone.min == zone.max => KeySpace::Bytes { prefix: only.clone(), exact: true },
+                Some(Datum::Bytes(_)) => KeySpace::of_zone(Domain::Bytes, zone),
+                Some(Datum::Float(_)) => KeySpace::Float,
+                Some(Datum::Int(_)) | None => KeySpace::Integer,
+            };
+            let span = space.span(zone);
+            prepared.take_if(|(_, known)| *known != space);
+            let (test, _) = prepared.get_or_insert_with(|| (ZoneTest::new(self, &space), space));
+            // Reversed bounds come from a writer with another order.
+            if span.min > span.max { Verdict::Some } else { test.verdict(&span) }
+        };
+        zones.iter().map(verdict).collect()
+    }
+}
+
 type Bound<'a> = Option<&'a (Datum, bool)>;
 
 /// `None` if a bound is of another domain.
@@ -145,16 +169,16 @@ fn in_set(set: &KeySet, span: &KeySpan) -> Verdict {
         KeyMembers::All | KeyMembers::Bloom(_) => Verdict::Some,
         KeyMembers::Bits(bits) => {
             let bit = |key: i128| (key - i128::from(set.min)) as u64;
-            if any_bit(bits, bit(low), bit(high)) { Verdict::Some } else { Verdict::None }
+            if any_bit(bits, bit(low), bit(high), span.rows) { Verdict::Some } else { Verdict::None }
         }
     }
 }
 
-/// Whether a bit of `first..=last` is set. Looks at no more than [`MAX_WORDS`] words, and returns `true` if there are more.
-fn any_bit(bits: &[u64], first: u64, last: u64) -> bool {
-    const MAX_WORDS: u64 = 256;
+/// Whether a bit of `first..=last` is set. Returns `true` if the search could cost more than skipping `rows` rows saves.
+fn any_bit(bits: &[u64], first: u64, last: u64, rows: usize) -> bool {
+    const FEW_WORDS: u64 = 256;
     let (first_word, last_word) = (first >> 6, last >> 6);
-    if last_word - first_word > MAX_WORDS {
+    if last_word - first_word > FEW_WORDS.max(rows as u64 / 64) {
         return true;
     }
     // Testing many words at once avoids a mispredicted branch for the first key.

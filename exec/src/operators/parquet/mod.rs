@@ -3,6 +3,7 @@
 
 mod claims;
 mod conditions;
+mod pruning;
 mod runtime_filters;
 
 use std::sync::{Arc, OnceLock};
@@ -13,6 +14,7 @@ use stoa_plan::{DataType, Expr, Field, NodeId};
 
 pub(crate) use self::claims::add_claims;
 use self::conditions::{Condition, Errors};
+pub(crate) use self::pruning::pruning_filters;
 use self::runtime_filters::{JoinKeys, TopFilter};
 use crate::context::profile::Recorder;
 use crate::expression::Expression;

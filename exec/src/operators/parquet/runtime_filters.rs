@@ -5,23 +5,22 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, UInt64Array};
 use arrow::buffer::BooleanBuffer;
-use arrow::datatypes::{Int32Type, ToByteSlice};
-use arrow::util::bit_iterator::BitIndexIterator;
+use arrow::datatypes::Int32Type;
 use hashbrown::HashSet;
 use stoa_columnstore::predicate::KeyMembers;
-use stoa_columnstore::{Datum, KeySet, Predicate};
+use stoa_columnstore::{KeySet, Predicate};
 use stoa_files::{BoundsFilter, RowFilter};
 use stoa_functions::masks::{bits_of, passing};
 use stoa_kernels::mask;
 use stoa_kernels::probe::{Key, bitset_probe};
 use stoa_plan::{DataType, Literal};
 
+use super::pruning::ZoneFilter;
 use crate::Bounds;
 use crate::batch::canonical;
 use crate::operators::join::keys::integers;
 use crate::operators::join::runtime_filter::FilterKeys;
 use crate::operators::scan::are_selective_keys;
-use crate::operators::scan::statistics::value;
 use crate::operators::threshold::Threshold;
 
 /// The most keys that are looked up in Bloom filters.
@@ -33,6 +32,7 @@ pub(super) struct JoinKeys {
     ty: DataType,
     keys: FilterKeys,
     strings: HashSet<String>,
+    zones: ZoneFilter,
 }
 
 impl JoinKeys {
@@ -44,7 +44,11 @@ impl JoinKeys {
             FilterKeys::Strings(strings) if ty == DataType::Utf8 => strings.iter().cloned().collect(),
             _ => return None,
         };
-        Some(JoinKeys { column: [at], ty, keys, strings })
+        let predicate = match &keys {
+            FilterKeys::Integers(set, _) => keys.list().unwrap_or_else(|| Predicate::KeySet(set.clone())),
+            FilterKeys::Strings(_) => keys.list()?,
+        };
+        Some(JoinKeys { column: [at], ty, keys, strings, zones: ZoneFilter::new(predicate, ty) })
     }
 
     pub fn count(&self) -> usize {
@@ -56,10 +60,7 @@ impl JoinKeys {
 
     /// All keys, if they are few.
     pub fn literals(&self) -> Option<Vec<Literal>> {
-        let keys = Some(&self.keys).filter(|_| self.count() <= MOST_LITERALS)?;
-        let Predicate::In(keys) = keys.list()? else { return None };
-        let literal = |key: &Datum| Some(Literal { ty: self.ty, value: value(key.clone(), &self.ty.to_arrow())? });
-        keys.iter().map(literal).collect()
+        (self.count() <= MOST_LITERALS).then(|| self.zones.keys())?
     }
 
     fn members(&self, values: &ArrayRef) -> Option<BooleanBuffer> {
@@ -93,21 +94,6 @@ fn members<K: Key + Into<i64>>(set: &KeySet, values: &[K]) -> BooleanBuffer {
     }
 }
 
-/// Whether a key may be between two bounds, both included.
-fn overlaps(set: &KeySet, listed: Option<&[i64]>, min: i64, max: i64) -> bool {
-    let (low, high) = (min.max(set.min), max.min(set.max));
-    match &set.members {
-        // Unsigned bounds have wrapped around, or the statistics are wrong.
-        _ if min > max => true,
-        _ if low > high => false,
-        KeyMembers::Bits(bits) => {
-            let (first, count) = (low.abs_diff(set.min) as usize, high.abs_diff(low) as usize + 1);
-            BitIndexIterator::new(bits.to_byte_slice(), first, count).next().is_some()
-        }
-        KeyMembers::All | KeyMembers::Bloom(_) => listed.is_none_or(|keys| keys.iter().any(|key| (low..=high).contains(key))),
-    }
-}
-
 impl RowFilter for JoinKeys {
     fn columns(&self) -> &[usize] {
         &self.column
@@ -123,21 +109,14 @@ impl RowFilter for JoinKeys {
 }
 
 impl BoundsFilter for JoinKeys {
-    fn may_pass(&self, min: &ArrayRef, max: &ArrayRef, _: Option<&UInt64Array>) -> Option<Vec<bool>> {
-        let each = |overlaps: &dyn Fn(usize) -> bool| {
-            Some((0..min.len()).map(|at| min.is_null(at) || max.is_null(at) || overlaps(at)).collect())
-        };
-        match &self.keys {
-            FilterKeys::Integers(set, listed) => {
-                let (min, max) = (integers(min, false)?, integers(max, false)?);
-                each(&|at| overlaps(set, listed.as_deref(), min.values[at], max.values[at]))
-            }
-            FilterKeys::Strings(sorted) => {
-                let (min, max) = (min.as_string_view_opt()?, max.as_string_view_opt()?);
-                let first = |at: usize| sorted.get(sorted.partition_point(|key| key.as_str() < min.value(at)));
-                each(&|at| first(at).is_some_and(|key| key.as_str() <= max.value(at)))
-            }
+    fn may_pass(&self, min: &ArrayRef, max: &ArrayRef, nulls: Option<&UInt64Array>) -> Option<Vec<bool>> {
+        // Integer keys have 64 bits and a sign, so larger values have wrapped around.
+        if let FilterKeys::Integers(set, _) = &self.keys
+            && ((self.ty == DataType::UInt64 && set.min < 0) || integers(min, false).and(integers(max, false)).is_none())
+        {
+            return None;
         }
+        self.zones.may_pass(min, max, nulls)
     }
 }
 

@@ -3,6 +3,7 @@
 mod lake;
 mod listing;
 mod load;
+mod narrowing;
 mod paths;
 mod reading;
 mod row_groups;
@@ -28,6 +29,7 @@ use crate::{
 };
 
 pub use self::listing::{expand, expand_cancellable};
+pub(crate) use self::narrowing::may_narrow;
 pub(crate) use self::paths::{NULL_FOLDER, is_plain_in_folder};
 pub(crate) use self::reading::in_types_of;
 pub(crate) use self::schema::Found;

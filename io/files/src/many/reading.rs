@@ -8,7 +8,8 @@ use arrow::datatypes::DataType;
 use parking_lot::Mutex;
 
 use super::Files;
-use crate::filter::{Bounds, Filters, fitted};
+use super::narrowing::without_loss;
+use crate::filter::{Bounds, Filters};
 use crate::{BadRow, Column, Error, Place, Result, Sink, Source, Table};
 
 /// Batches of a file that wait to be taken.
@@ -83,7 +84,7 @@ pub(crate) fn in_types_of(table: &Table, rows: &RecordBatch, path: &Path, first:
         let what = |error| Error::content(path, format!("column '{}', starting at row {first}: {error}", column.name));
         Ok((
             column.name.clone(),
-            if fits((array, column)) { array.clone() } else { fitted(array, &column.ty).map_err(what)? },
+            if fits((array, column)) { array.clone() } else { without_loss(array, &column.ty).map_err(what)? },
             true,
         ))
     };

@@ -58,7 +58,7 @@ fn unite_with(columns: &mut Vec<Found>, others: Vec<Found>, wider: fn(DataType, 
 }
 
 /// A type that has the values of both.
-fn wider(one: DataType, other: DataType) -> DataType {
+pub(super) fn wider(one: DataType, other: DataType) -> DataType {
     const EXACT: u8 = 38;
     if one == other {
         return one;

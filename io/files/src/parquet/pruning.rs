@@ -1,17 +1,17 @@
 //! What the statistics of row groups and pages say of the values in them.
 
 use arrow::array::{ArrayRef, UInt64Array};
-use arrow::compute::cast;
 use arrow::datatypes::{DataType as ArrowType, TimeUnit};
 use parquet::arrow::arrow_reader::statistics::StatisticsConverter;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, RowSelection, RowSelector};
+use parquet::basic::SortOrder;
 use parquet::file::metadata::RowGroupMetaData;
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
 use parquet::file::statistics::Statistics;
 
 use super::Part;
 use crate::arrays::{Meaning, Stored};
-use crate::filter::{Bounds, Filters};
+use crate::filter::{Bounds, Filters, fitted};
 
 /// The column of a name, and its statistics, if these are of the values that queries see.
 pub(super) fn converter<'a>(metadata: &'a ArrowReaderMetadata, stored: &[Stored], name: &str) -> Option<StatisticsConverter<'a>> {
@@ -22,13 +22,14 @@ pub(super) fn converter<'a>(metadata: &'a ArrowReaderMetadata, stored: &[Stored]
         ArrowType::Timestamp(_, Some(zone)) => matches!(&**zone, "UTC" | "+00:00" | "Z"),
         ty => !ty.is_nested(),
     };
-    let found = StatisticsConverter::try_new(column.field.name(), metadata.schema(), metadata.parquet_schema()).ok();
-    found.filter(|_| is_ordered).map(|found| found.with_missing_null_counts_as_zero(false))
+    let found = StatisticsConverter::try_new(column.field.name(), metadata.schema(), metadata.parquet_schema()).ok()?;
+    let order = metadata.parquet_schema().column(found.parquet_column_index()?).sort_order();
+    (is_ordered && order != SortOrder::UNDEFINED).then(|| found.with_missing_null_counts_as_zero(false))
 }
 
 fn bounds(min: ArrayRef, max: ArrayRef, nulls: Option<UInt64Array>) -> Option<Bounds> {
     let plain = |array: ArrayRef| match array.data_type() {
-        ArrowType::Timestamp(_, Some(_)) => cast(&array, &ArrowType::Timestamp(TimeUnit::Microsecond, None)).ok(),
+        ArrowType::Timestamp(_, Some(_)) => fitted(&array, &ArrowType::Timestamp(TimeUnit::Microsecond, None)).ok(),
         _ => Some(array),
     };
     Some(Bounds { min: plain(min)?, max: plain(max)?, nulls })
@@ -69,7 +70,7 @@ pub(super) fn select_pages(
         let index = columns.get(part.group)?.get(leaf).filter(|index| !matches!(index, ColumnIndexMetaData::NONE))?;
         let pages = offsets.get(part.group)?.get(leaf)?.page_locations();
         let edges: Vec<u64> = pages.iter().map(|page| page.first_row_index as u64).chain([part.rows]).collect();
-        (index.num_pages() == pages.len() as u64 && edges[0] == 0 && edges.is_sorted()).then_some(edges)
+        (index.num_pages() == pages.len() as u64 && edges[0] == 0 && edges.is_sorted_by(|a, b| a < b)).then_some(edges)
     };
     let indexed: Vec<_> = parts.iter_mut().filter_map(|part| Some((edges(&*part)?, part))).collect();
     let groups: Vec<usize> = indexed.iter().map(|(_, part)| part.group).collect();

@@ -17,6 +17,7 @@ use super::validity::{Validity, decode_levels};
 use super::vectors::{gather, largest, select, spread, take_into};
 use crate::arrays::Meaning;
 use crate::fitted;
+use crate::many::may_narrow;
 use crate::parquet::Projected;
 
 /// Codes are unpacked one by one if at most one row in so many is selected.
@@ -119,6 +120,7 @@ impl ColumnReader {
         };
         let is_supported = of.file.stored[root].meaning == Meaning::Plain
             && (format.ty == column.ty || (format.ty.is_primitive() && column.ty.is_primitive()))
+            && !may_narrow(&format.ty, &column.ty)
             && of.file.casts.is_none()
             && !chunk.encodings().any(is_rare);
         let index = metadata.metadata().offset_index().and_then(|index| index.get(group)?.get(leaf));

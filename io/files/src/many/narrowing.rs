@@ -1,0 +1,49 @@
+//! A file that was not inspected can have wider types than its table. Its values are read only if the conversion preserves them.
+
+use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::datatypes::{DataType as ArrowType, Float64Type};
+use stoa_plan::DataType;
+
+use super::schema::wider;
+use crate::fitted;
+
+/// The SQL type of numbers, booleans, dates and times.
+fn scalar_type(ty: &ArrowType) -> Option<DataType> {
+    match ty {
+        ArrowType::Dictionary(_, values) => scalar_type(values),
+        ArrowType::Timestamp(..) => Some(DataType::Timestamp),
+        ArrowType::Duration(_) => Some(DataType::Interval),
+        ArrowType::Float16 => Some(DataType::Float32),
+        _ if ty.is_primitive() || *ty == ArrowType::Boolean => DataType::from_arrow(ty),
+        _ => None,
+    }
+}
+
+/// The types of a file's column and of the table's, if the cast between them can change a value without an error.
+fn narrowing(own: &ArrowType, ty: &ArrowType) -> Option<(DataType, DataType)> {
+    scalar_type(own).zip(scalar_type(ty)).filter(|(own, ty)| !(own.is_integer() && ty.is_integer()) && wider(*own, *ty) != *ty)
+}
+
+pub(crate) fn may_narrow(own: &ArrowType, ty: &ArrowType) -> bool {
+    narrowing(own, ty).is_some()
+}
+
+/// A column of a file in the type of the table's column.
+pub(super) fn without_loss(array: &ArrayRef, ty: &ArrowType) -> Result<ArrayRef, String> {
+    let cast = |array: &ArrayRef, ty: &ArrowType| fitted(array, ty).map_err(|error| error.to_string());
+    let converted = cast(array, ty)?;
+    let Some((from, to)) = narrowing(array.data_type(), ty) else { return Ok(converted) };
+    let own = from.to_arrow();
+    let is_preserved = if own.is_temporal() != ty.is_temporal() {
+        converted.null_count() == converted.len()
+    } else if own.is_floating() {
+        let (before, after) = (cast(array, &ArrowType::Float64)?, cast(&cast(&converted, &own)?, &ArrowType::Float64)?);
+        let mut pairs = before.as_primitive::<Float64Type>().iter().zip(after.as_primitive::<Float64Type>());
+        pairs.all(|(before, after)| before == after || after.is_some_and(f64::is_nan))
+    } else {
+        cast(&converted, &own)?.to_data() == cast(array, &own)?.to_data()
+    };
+    is_preserved.then_some(converted).ok_or_else(|| {
+        format!("its {} values do not fit the {} of the other files: use union_by_name = true", from.name(), to.name())
+    })
+}
