@@ -4,15 +4,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use arrow::array::{RecordBatch, RecordBatchReader};
-use arrow::datatypes::{DataType as ArrowType, Field, Schema};
+use arrow::datatypes::{DataType as ArrowType, Field, Fields};
 use arrow::error::ArrowError;
-use parquet::arrow::ProjectionMask;
-use parquet::arrow::arrow_reader::{
-    ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
-};
+use parquet::arrow::arrow_reader::ParquetRecordBatchReader;
+use parquet::arrow::{ProjectionMask, parquet_to_arrow_field_levels};
 
+use super::chunks::Chunks;
 use super::codes::{Entries, coded, has_few_entries};
-use super::validate::Pages;
 use super::{File, Part};
 use crate::arrays::Arranged;
 use crate::many::in_types_of;
@@ -57,8 +55,8 @@ pub(super) struct Decoder {
 }
 
 impl Projected {
-    /// The metadata with which the strings of a row group that repeat are decoded as codes.
-    fn with_codes(&self, group: usize) -> Option<ArrowReaderMetadata> {
+    /// The fields with which the strings of a row group that repeat are decoded as codes.
+    fn with_codes(&self, group: usize) -> Fields {
         let metadata = &self.file.metadata;
         let mut fields = metadata.schema().fields().to_vec();
         let is_text = |at| {
@@ -70,9 +68,7 @@ impl Projected {
                 fields[at] = Arc::new(Field::clone(&fields[at]).with_data_type(coded()));
             }
         }
-        let schema = (fields != metadata.schema().fields()[..]).then(|| Schema::new(fields))?;
-        ArrowReaderMetadata::try_new(metadata.metadata().clone(), ArrowReaderOptions::default().with_schema(Arc::new(schema)))
-            .ok()
+        fields.into()
     }
 
     fn batches(&self, part: &Part, roots: &[usize], purpose: Purpose) -> Result<ParquetRecordBatchReader> {
@@ -88,21 +84,15 @@ impl Projected {
             sizes.clone().map(|(_, column)| usize::try_from(column.column_descr().type_length()).unwrap_or(0)).sum();
         let bytes: u64 = sizes.map(|(_, column)| column.uncompressed_size().unsigned_abs()).sum();
         let row = usize::try_from(bytes / about.num_rows().unsigned_abs().max(1)).unwrap_or(usize::MAX);
-        let (most, metadata) = match purpose {
-            Purpose::HandedOn => (32 * 1024, None),
+        let (most, fields) = match purpose {
+            Purpose::HandedOn => (32 * 1024, file.metadata.schema().fields().clone()),
             Purpose::Operators => (OPERATOR_ROWS, self.with_codes(part.group)),
         };
-        let bytes = file.bytes.clone();
-        let pages = Pages::new(bytes, file.metadata.metadata(), part.group);
-        let mut reader =
-            ParquetRecordBatchReaderBuilder::new_with_metadata(pages, metadata.unwrap_or_else(|| file.metadata.clone()))
-                .with_projection(ProjectionMask::leaves(schema, leaves.iter().copied()))
-                .with_row_groups(vec![part.group])
-                .with_batch_size((BATCH_BYTES / row.max(fixed).max(1)).clamp(1, most));
-        if let Some(selection) = &part.selection {
-            reader = reader.with_row_selection(selection.clone());
-        }
-        reader.build().map_err(|e| file.error(&e.to_string()))
+        let (chunks, rows) =
+            (Chunks::new(file, part.group), (BATCH_BYTES / row.max(fixed).max(1)).min(part.rows as usize).clamp(1, most));
+        parquet_to_arrow_field_levels(schema, ProjectionMask::leaves(schema, leaves.iter().copied()), Some(&fields))
+            .and_then(|levels| ParquetRecordBatchReader::try_new_with_row_groups(&levels, &chunks, rows, part.selection.clone()))
+            .map_err(|e| file.error(&e.to_string()))
     }
 
     fn damaged(&self, row: u64) -> Error {

@@ -10,7 +10,7 @@ use parquet::DecodeResult;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::errors::{ParquetError, Result};
 use parquet::file::metadata::{
-    ColumnChunkMetaData, FileMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataOptions, ParquetMetaDataPushDecoder,
+    ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataOptions, ParquetMetaDataPushDecoder,
     ParquetMetaDataReader, RowGroupMetaData,
 };
 use parquet::file::reader::{ChunkReader, Length};
@@ -76,14 +76,15 @@ impl Footer {
         if logical_types::has_interval(declared.root_schema()) {
             metadata = decode(&encoded, Some(Arc::new(logical_types::intervals_as_bytes(&declared)?)))?;
         }
-        let fields = metadata.schema().fields().iter().zip(metadata.parquet_schema().root_schema().get_fields());
+        let fields = logical_types::without_fixed_size_dictionaries(&metadata);
+        let fields = fields.iter().zip(metadata.parquet_schema().root_schema().get_fields());
         let fields: Vec<Field> = fields.map(|(field, stored)| decoded(field, stored)).collect();
         let schema = Schema::new_with_metadata(fields, metadata.schema().metadata().clone());
         let meanings =
             declared.root_schema().get_fields().iter().zip(schema.fields()).map(|(stored, field)| meaning(field, stored));
         let stored = Stored::all(&logical_types::to_arrow(&schema, &declared), meanings);
         let options = ArrowReaderOptions::default().with_schema(Arc::new(schema));
-        let metadata = ArrowReaderMetadata::try_new(with_row_count(metadata.metadata()), options)?;
+        let metadata = ArrowReaderMetadata::try_new(metadata.metadata().clone(), options)?;
         Ok(Footer { encoded, metadata, stored, summary: OnceLock::new(), page_index: Mutex::default() })
     }
 
@@ -127,18 +128,6 @@ fn decode(encoded: &[u8], schema: Option<SchemaDescPtr>) -> Result<ArrowReaderMe
     let without_private_fields = || decode(&thrift::hide_lists(encoded, BLOOM_FILTER_LENGTH)?).ok();
     let metadata = decode(encoded).or_else(|error| without_private_fields().ok_or(error))?;
     ArrowReaderMetadata::try_new(Arc::new(without_zero_offsets(metadata)?), ArrowReaderOptions::default())
-}
-
-/// Some writers leave the row count of the file at zero, and the library would then decode nothing.
-fn with_row_count(metadata: &Arc<ParquetMetaData>) -> Arc<ParquetMetaData> {
-    let (file, groups) = (metadata.file_metadata(), metadata.row_groups());
-    if file.num_rows() != 0 {
-        return metadata.clone();
-    }
-    let rows = groups.iter().fold(0i64, |rows, group| rows.saturating_add(group.num_rows()));
-    let (properties, orders) = (file.key_value_metadata().cloned(), file.column_orders().cloned());
-    let file = FileMetaData::new(file.version(), rows, None, properties, file.schema_descr_ptr(), orders);
-    Arc::new(ParquetMetaData::new(file, groups.to_vec()))
 }
 
 /// A dictionary offset of 0 means that the chunk starts at its data offset.

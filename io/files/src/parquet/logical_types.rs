@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType as Arrow, Field, FieldRef, Schema};
 use parquet::arrow::ArrowSchemaConverter;
-use parquet::basic::{ConvertedType, LogicalType};
+use parquet::arrow::arrow_reader::ArrowReaderMetadata;
+use parquet::basic::{ConvertedType, LogicalType, Type as Physical};
 use parquet::errors::Result;
 use parquet::schema::types::{SchemaDescriptor, Type, TypePtr};
 use stoa_plan::json_metadata;
@@ -24,6 +25,30 @@ pub(super) fn intervals_as_bytes(schema: &SchemaDescriptor) -> Result<SchemaDesc
         if has_interval(leaf) { annotate(leaf, None, ConvertedType::NONE) } else { Ok(leaf.clone()) }
     });
     root.map(SchemaDescriptor::new)
+}
+
+/// The fields of a file, with plain values where the writer had a dictionary of anything but strings. The library cannot restore all of
+/// those dictionaries.
+pub(super) fn without_fixed_size_dictionaries(metadata: &ArrowReaderMetadata) -> Vec<FieldRef> {
+    let about = metadata.metadata();
+    // The library's own writer stores a length before each value of such a binary dictionary, and only its dictionary reader expects one.
+    let has_lengths = |leaf: usize| {
+        let mut chunks = about.row_groups().iter().filter_map(|group| group.columns().get(leaf));
+        let writer = about.file_metadata().created_by().unwrap_or_default();
+        ["parquet-rs", "datafusion"].iter().any(|name| writer.starts_with(name))
+            || chunks.any(|chunk| chunk.unencoded_byte_array_data_bytes().is_some_and(|bytes| bytes > 0))
+    };
+    let mut columns = metadata.parquet_schema().columns().iter().enumerate();
+    let mut plain = |field: &Field| match (columns.next(), field.data_type()) {
+        (Some((leaf, column)), Arrow::Dictionary(_, values))
+            if column.physical_type() != Physical::BYTE_ARRAY
+                && !(matches!(**values, Arrow::FixedSizeBinary(_)) && has_lengths(leaf)) =>
+        {
+            field.clone().with_data_type(Arrow::clone(values))
+        }
+        _ => field.clone(),
+    };
+    metadata.schema().fields().iter().map(|field| map_fields(field, &mut plain)).collect()
 }
 
 /// The Arrow schema of a file, with its logical types as field metadata.

@@ -4,8 +4,10 @@
 
 mod bloom;
 mod cache;
+mod chunks;
 mod codes;
 mod decoder;
+mod deltas;
 mod footer;
 pub(crate) mod logical_types;
 mod parts;
@@ -146,6 +148,7 @@ impl File {
         let path = self.path.clone();
         let leaves = self.leaves(&columns);
         let parts = catch_panic(&path, || {
+            selective::check_row_counts(&self)?;
             let parts = self.parts(&leaves);
             if let Bytes::Remote(blocks) = &self.bytes {
                 let chunks = parts.iter().flat_map(|part| leaves.iter().map(move |leaf| (part, *leaf)));

@@ -172,10 +172,10 @@ impl Projected {
     fn can_split(&self, part: &Part) -> bool {
         let is_small = |bytes: i64| bytes <= MAX_SPLIT_PAGE_BYTES;
         let is_seekable = |chunk: &ColumnChunkMetaData| {
-            // The library fails to skip 32-bit deltas that wrap around.
-            let may_wrap =
+            // Pages of 32-bit deltas are expanded whole, and a small one can have all rows.
+            let is_expanded =
                 chunk.column_type() == Type::INT32 && chunk.encodings().any(|used| used == Encoding::DELTA_BINARY_PACKED);
-            !may_wrap && (is_small(chunk.uncompressed_size()) || page_size(&self.file.bytes, chunk).is_some_and(is_small))
+            !is_expanded && (is_small(chunk.uncompressed_size()) || page_size(&self.file.bytes, chunk).is_some_and(is_small))
         };
         // Given a selection, the library does not notice rows beyond the declared count. A column reader does.
         Scanner::has_column_reader(self, part.group)

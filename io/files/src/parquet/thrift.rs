@@ -25,6 +25,24 @@ pub(super) fn hide_lists(bytes: &[u8], list_path: &[i64]) -> Option<Vec<u8>> {
     Some(copy)
 }
 
+/// Consumes an unsigned LEB128 integer.
+pub(super) fn varint(bytes: &mut &[u8]) -> Option<u64> {
+    let mut value = 0;
+    for shift in (0..64).step_by(7) {
+        let byte = *bytes.split_off_first()?;
+        value |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some(value);
+        }
+    }
+    None
+}
+
+/// Consumes a signed integer.
+pub(super) fn zigzag(bytes: &mut &[u8]) -> Option<i64> {
+    varint(bytes).map(|value| (value >> 1) as i64 ^ -((value & 1) as i64))
+}
+
 struct Walker<'a, F> {
     bytes: &'a [u8],
     path: Vec<i64>,
@@ -45,19 +63,11 @@ impl<F: FnMut(&[i64], Option<i64>)> Walker<'_, F> {
     }
 
     fn varint(&mut self) -> Option<u64> {
-        let mut value = 0;
-        for shift in (0..64).step_by(7) {
-            let byte = self.byte()?;
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Some(value);
-            }
-        }
-        None
+        varint(&mut self.bytes)
     }
 
     fn zigzag(&mut self) -> Option<i64> {
-        self.varint().map(|value| (value >> 1) as i64 ^ -((value & 1) as i64))
+        zigzag(&mut self.bytes)
     }
 
     fn fields(&mut self, depth: usize) -> Option<()> {

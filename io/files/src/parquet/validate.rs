@@ -27,7 +27,7 @@ const NUM_CHILDREN: &[i64] = &[2, 5];
 pub(super) const UNCOMPRESSED_SIZE: &[i64] = &[2];
 pub(super) const DICTIONARY_VALUES: &[i64] = &[7, 1];
 
-fn damaged(what: &str) -> ParquetError {
+pub(super) fn damaged(what: &str) -> ParquetError {
     ParquetError::General(format!("the file is damaged: {what}"))
 }
 

@@ -23,6 +23,7 @@ use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use arrow::error::ArrowError;
 use parquet::arrow::arrow_reader::RowSelection;
+use parquet::file::metadata::{ColumnChunkMetaData, RowGroupMetaData};
 
 use self::Stop::Declined;
 use self::column::{ColumnReader, Vector};
@@ -31,13 +32,14 @@ use self::rows::Rows;
 use self::step::Step;
 use self::vectors::compact;
 use super::decoder::{BATCH_BYTES, OPERATOR_ROWS};
-use super::{Decoder, Part, Projected};
+use super::{Decoder, File, Part, Projected};
 use crate::{Error, Result};
 
 /// Selective filters get batches up to so many times larger, which spreads the fixed cost of later operators.
 const MAX_GROWTH: usize = 4;
 /// Strings are copied out of their pages if at most one row in so many passes.
 const COPY_RATIO: usize = 8;
+const EXTRA_ROWS: &str = "the file is damaged: a row group has more rows than it declares";
 
 /// Why a batch was not decoded.
 #[derive(Debug)]
@@ -140,11 +142,12 @@ impl Scanner {
             Ok(batch) => Ok(Some(batch)),
             Err(Stop::Failed(error)) => Err(error),
             Err(Stop::Io(error)) => Err(Error::file(&self.of.file.path)(error)),
-            Err(Stop::ExtraRows) => Err(self.of.file.error("the file is damaged: a row group has more rows than it declares")),
+            Err(Stop::ExtraRows) => Err(self.of.file.error(EXTRA_ROWS)),
             Err(Declined) if self.readers.iter().all(Option::is_none) => {
                 Err(self.of.file.error("the file is damaged and cannot be decoded"))
             }
             Err(Declined) => {
+                check_row_count(&self.of.file, self.of.file.metadata.metadata().row_group(self.group))?;
                 self.readers.fill_with(|| None);
                 let end = self.ranges.back().map_or(0, |range| range.end);
                 let selection = RowSelection::from_consecutive_ranges(self.ranges.iter().cloned(), end);
@@ -238,6 +241,31 @@ impl Scanner {
             self.schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
         }
         RecordBatch::try_new_with_options(self.schema.clone(), columns, &RecordBatchOptions::new().with_row_count(Some(rows)))
+    }
+}
+
+/// A chunk with one value for each row.
+fn flat_chunk(group: &RowGroupMetaData) -> Option<&ColumnChunkMetaData> {
+    group.columns().iter().find(|chunk| chunk.column_descr().max_rep_level() == 0)
+}
+
+/// Checks the row groups about which the footer contradicts itself. A scan such as `count(*)` would otherwise read no page.
+pub(super) fn check_row_counts(file: &File) -> Result<()> {
+    let about = file.metadata.metadata();
+    let is_doubtful = |group: &&RowGroupMetaData| flat_chunk(group).is_some_and(|chunk| chunk.num_values() != group.num_rows());
+    about.row_groups().iter().filter(is_doubtful).try_for_each(|group| check_row_count(file, group))
+}
+
+/// Compares the declared rows of a row group with its page headers.
+fn check_row_count(file: &File, group: &RowGroupMetaData) -> Result<()> {
+    let Some(chunk) = flat_chunk(group) else { return Ok(()) };
+    let (start, length) = chunk.byte_range();
+    match Input::new(file.bytes.clone()).count_values(start..start + length).map_err(Error::file(&file.path))? as i64 {
+        rows if rows > group.num_rows() => Err(file.error(EXTRA_ROWS)),
+        rows if rows == chunk.num_values() && (1..group.num_rows()).contains(&rows) => {
+            Err(file.error("the file is damaged: a row group has fewer rows than it declares"))
+        }
+        _ => Ok(()),
     }
 }
 

@@ -1,9 +1,12 @@
 //! Finds, reads and decompresses the pages of a column chunk. Of a page that is skipped, at most the header is read.
+//!
+//! A page with a wrong checksum is declined, and the library then reports it.
 
 use std::io::Read;
 use std::ops::Range;
 
 use arrow::buffer::Buffer;
+use crc_fast::{CrcAlgorithm, Digest};
 use parquet::basic::{Compression, Type};
 use parquet::file::metadata::ColumnChunkMetaData;
 use parquet::file::page_index::offset_index::PageLocation;
@@ -18,6 +21,8 @@ const HEADER_READS: [usize; 2] = [256, 64 << 10];
 /// Larger pages are left to the library.
 const MAX_PAGE_BYTES: usize = 256 << 20;
 const MAX_PAGE_ROWS: usize = 16 << 20;
+/// The CRC-32 of gzip.
+const CHECKSUM: CrcAlgorithm = CrcAlgorithm::Crc32IsoHdlc;
 
 // PageType and Encoding in parquet.thrift.
 const DATA_PAGE: usize = 0;
@@ -49,6 +54,52 @@ impl Input {
         Ok(&self.buffer[..length])
     }
 
+    /// The header at an offset, if a valid one is within `limit` bytes.
+    fn header(&mut self, offset: u64, limit: usize) -> Result<Header, Stop> {
+        for length in HEADER_READS {
+            if let Some(header) = Header::parse(self.read(offset, length.min(limit))?, offset) {
+                return Ok(header);
+            }
+        }
+        Err(Declined)
+    }
+
+    /// The values of the data pages in a range of the file, up to the first bytes that are not a page.
+    pub fn count_values(&mut self, mut bytes: Range<u64>) -> std::io::Result<usize> {
+        let mut values = 0;
+        while !bytes.is_empty() {
+            match self.header(bytes.start, (bytes.end - bytes.start) as usize) {
+                Ok(header) if header.stored_size > 0 && header.end() <= bytes.end => {
+                    values += if matches!(header.kind, DATA_PAGE | DATA_PAGE_V2) { header.values } else { 0 };
+                    bytes.start = header.end();
+                }
+                Err(Stop::Io(error)) => return Err(error),
+                _ => break,
+            }
+        }
+        Ok(values)
+    }
+
+    /// Reads and verifies the stored bytes of a page, and returns the `ahead` bytes that follow them.
+    fn read_page(&mut self, header: &Header, ahead: usize) -> Result<&[u8], Stop> {
+        let (page, after) = self.read(header.body, header.stored_size + ahead)?.split_at(header.stored_size);
+        header
+            .checksum
+            .is_none_or(|expected| crc_fast::checksum(CHECKSUM, page) == u64::from(expected))
+            .then_some(after)
+            .ok_or(Declined)
+    }
+
+    /// Verifies a page without holding all of it, before any of its values are used.
+    fn verify_in_windows(&mut self, header: &Header) -> Result<(), Stop> {
+        let Some(expected) = header.checksum else { return Ok(()) };
+        let mut digest = Digest::new(CHECKSUM);
+        for start in (0..header.stored_size).step_by(WINDOW) {
+            digest.update(self.read(header.body + start as u64, WINDOW.min(header.stored_size - start))?);
+        }
+        if digest.finalize() == u64::from(expected) { Ok(()) } else { Err(Declined) }
+    }
+
     /// Decompresses a range of the buffer.
     fn decompress(&mut self, codec: Compression, range: Range<usize>, size: usize) -> Option<Buffer> {
         let input = self.buffer.get(range)?;
@@ -76,6 +127,7 @@ struct Header {
     kind: usize,
     size: usize,
     stored_size: usize,
+    checksum: Option<u32>,
     values: usize,
     encoding: usize,
     level_encoding: usize,
@@ -89,11 +141,13 @@ impl Header {
     fn parse(bytes: &[u8], offset: u64) -> Option<Header> {
         let mut header = Header::default();
         let length = thrift::length(bytes, |path, value| {
-            let Some(value) = value.map(|value| usize::try_from(value).unwrap_or(usize::MAX)) else { return };
+            let Some(signed) = value else { return };
+            let value = usize::try_from(signed).unwrap_or(usize::MAX);
             match path {
                 [1] => header.kind = value,
                 [2] => header.size = value,
                 [3] => header.stored_size = value,
+                [4] => header.checksum = Some(signed as u32),
                 [5 | 7 | 8, 1] => header.values = value,
                 [5 | 7, 2] | [8, 4] => header.encoding = value,
                 [5, 3] => header.level_encoding = value,
@@ -168,7 +222,7 @@ impl Pages {
         if !is_plain || header.end() > self.bytes.end || header.values > header.size {
             return Err(Declined);
         }
-        input.read(header.body, header.stored_size)?;
+        input.read_page(&header, 0)?;
         Ok((input.decompress(self.codec, 0..header.stored_size, header.size).ok_or(Declined)?, header.values))
     }
 
@@ -186,7 +240,7 @@ impl Pages {
                 _ => return Err(Declined),
             };
             (self.offset, self.row) = (header.end(), rows.end);
-            if self.row > self.rows {
+            if self.row > self.rows || (self.row == self.rows && input.count_values(self.offset..self.bytes.end)? > 0) {
                 return Err(Stop::ExtraRows);
             }
             if self.offset > self.bytes.end {
@@ -206,12 +260,7 @@ impl Pages {
         // Reading into a skipped page could cost a remote file another request.
         let next = self.index.get(self.index.partition_point(|page| page.offset.cast_unsigned() <= offset));
         let page_size = next.map_or(usize::MAX, |page| page.offset.cast_unsigned().saturating_sub(offset) as usize);
-        for length in HEADER_READS {
-            if let Some(header) = Header::parse(input.read(offset, self.available(offset, length.min(page_size)))?, offset) {
-                return Ok(header);
-            }
-        }
-        Err(Declined)
+        input.header(offset, self.available(offset, page_size))
     }
 
     /// Decompresses a page, or the first window of it. Levels of version 2 are left at the start of the input's buffer.
@@ -221,12 +270,13 @@ impl Pages {
         let is_large = self.has_strings && header.encoding == PLAIN && size > 2 * WINDOW;
         // The block cache of a remote file could evict a page between two windows.
         if is_large && codec == Compression::SNAPPY && matches!(input.file, Bytes::Local(_)) {
+            input.verify_in_windows(header)?;
             input.read(header.body, prefix)?;
             let mut windows = Windows::new(input.file.clone(), header.body + prefix as u64..header.end(), size);
             return Ok((windows.next(&[])?, Some(windows)));
         }
         let ahead = if self.index.is_empty() { self.available(self.offset, HEADER_READS[0]) } else { 0 };
-        self.header = Header::parse(&input.read(header.body, header.stored_size + ahead)?[header.stored_size..], self.offset);
+        self.header = Header::parse(input.read_page(header, ahead)?, self.offset);
         Ok((input.decompress(codec, prefix..header.stored_size, size).ok_or(Declined)?, None))
     }
 

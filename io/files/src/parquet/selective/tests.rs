@@ -15,7 +15,6 @@ use parquet::file::properties::{WriterProperties, WriterVersion};
 use stoa_kernels::hash::{hash_bytes, shard_hash};
 
 use super::*;
-use crate::parquet::File;
 use crate::{Cancel, Column, Filters, RowFilter, Table};
 
 /// The library decodes only the first.
