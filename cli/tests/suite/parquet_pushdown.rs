@@ -4,7 +4,8 @@ use std::fs::{self, File};
 use std::sync::Arc;
 
 use arrow::array::{
-    ArrayRef, FixedSizeBinaryArray, Float64Array, Int32Array, Int64Array, RecordBatch, StringArray, TimestampMillisecondArray,
+    ArrayRef, DictionaryArray, FixedSizeBinaryArray, Float64Array, Int32Array, Int64Array, RecordBatch, StringArray,
+    TimestampMillisecondArray,
 };
 use parquet::arrow::ArrowWriter;
 use parquet::file::metadata::{ParquetMetaDataReader, ParquetMetaDataWriter};
@@ -173,4 +174,24 @@ fn fixed_size_binary_and_zoned_timestamps_widen_to_text() {
     let other = fixture.path.replace("f.parquet", "g.parquet");
     fixture.run(&format!("COPY (SELECT 'x' AS b, 'y' AS t) TO '{other}'"));
     assert_eq!(fixture.run(&format!("SELECT * FROM read_parquet([$f, '{other}'])")), "ab 1970-01-01T00:01:00Z x y");
+}
+
+#[test]
+fn binary_dictionaries_of_the_rust_writer_are_read() {
+    let (fixture, values) = (Fixture::new(), FixedSizeBinaryArray::try_from_iter([b"ab", b"cd"].into_iter()).unwrap());
+    fixture.write(vec![("b", Arc::new(DictionaryArray::new(Int32Array::from(vec![1, 0, 1]), Arc::new(values))))]);
+    assert_eq!(fixture.run("SELECT b FROM $f"), "6364 6162 6364");
+}
+
+#[test]
+fn partition_values_survive_a_round_trip() {
+    for (ty, values) in [("BLOB", "(unhex('6162'))"), ("BLOB", "(unhex('ff00')), (unhex('')), (NULL)"), ("TEXT", "('-0'), ('1')")]
+    {
+        let fixture = Fixture::new();
+        fixture
+            .run(&format!("CREATE TABLE a (n INT, k {ty}); CREATE TABLE b (n INT, k {ty}); INSERT INTO a (k) VALUES {values}"));
+        fixture.run("COPY a TO $f (FORMAT parquet, PARTITION_BY (k)); COPY b FROM $f");
+        let rows = |table: &str| fixture.run(&format!("SELECT k, k IS NULL FROM {table} ORDER BY k"));
+        assert_eq!(rows("b"), rows("a"));
+    }
 }

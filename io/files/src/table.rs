@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
-use arrow::array::{ArrayRef, UInt32Array, new_null_array};
-use arrow::compute::take;
+use arrow::array::{ArrayRef, AsArray, UInt32Array, new_null_array};
+use arrow::compute::{cast, take};
 use arrow::datatypes::{DataType, Field};
 use arrow::error::ArrowError;
 use stoa_functions::internal::CastRules;
 use stoa_plan::types::internal::{ColumnType, sql_type};
 
+use crate::internal::assign_texts;
 use crate::{Error, Result};
 
 /// A column of a table.
@@ -53,6 +54,14 @@ impl Column {
     }
 }
 
+/// The binary value of a folder's name, even if that looks like a number. COPY TO writes hexadecimal digits, and Spark the bytes themselves.
+fn folder_bytes(value: &ArrayRef, column: &Column, casts: CastRules) -> std::result::Result<ArrayRef, ArrowError> {
+    let text = cast(value, &DataType::Utf8)?;
+    let digits = text.as_string::<i32>().iter().flatten().find(|digits| !digits.is_empty());
+    let decoded = digits.and_then(|digits| assign_texts(&[Some(digits.as_bytes())], column, casts, None).ok());
+    decoded.map_or_else(|| cast(&text, &DataType::Binary), Ok)
+}
+
 /// A table.
 #[derive(Clone, Debug, Default)]
 pub struct Table {
@@ -86,6 +95,7 @@ impl Table {
         let mut table = self.clone();
         for (name, value) in values {
             if let Some(column) = table.columns.iter_mut().find(|column| column.name.eq_ignore_ascii_case(&name)) {
+                let value = if column.ty == DataType::Binary { folder_bytes(&value, column, casts)? } else { value };
                 let (field, shown) =
                     (Field::new(name, value.data_type().clone(), true), (&*column.name, &*column.column_type().to_string()));
                 let value = crate::interchange::assign(&field, &value, column.assigned_type(), shown, casts);

@@ -84,9 +84,7 @@ fn typed(values: &[Option<String>]) -> (DataType, ArrayRef) {
     let all = |read: &dyn Fn(&[u8]) -> bool| {
         values.iter().any(Option::is_some) && values.iter().flatten().all(|text| read(text.as_bytes()))
     };
-    let number = |text: &[u8]| {
-        integer::<i64>(text).filter(|_| !is_code(text) && text.iter().all(|byte| matches!(byte, b'-' | b'0'..=b'9')))
-    };
+    let number = |text: &[u8]| integer::<i64>(text).filter(|number| !is_code(text) && number.to_string().as_bytes() == text);
     let day = |text: &[u8]| date(text, None).filter(|_| text.len() == 10);
     if all(&|text| number(text).is_some()) {
         let numbers = values.iter().map(|text| number(text.as_ref()?.as_bytes()));
