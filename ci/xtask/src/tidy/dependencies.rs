@@ -32,7 +32,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     ("protocols/mysql", &["kernels", "types"]),
     ("protocols/mysql/fuzz", &["mysql"]),
-    ("io/files/fuzz", &["files"]),
+    ("io/files/fuzz", &["columnstore", "files", "ingest", "kernels", "plan"]),
     ("query/sql/fuzz", &["plan", "sql"]),
     ("cluster/rpc", &["schema", "error", "admin", "replication", "mysql", "nested", "packing", "scheduler"]),
     ("protocols/server", &["error", "columnstore", "mysql", "plan", "sql", "exec", "engine", "rpc"]),
@@ -63,6 +63,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("benches", ALL),
     ("benches/kernels", &["kernels"]),
     ("python", &["client", "columnstore", "engine", "error", "exec", "features", "files", "plan", "rpc", "server", "sql"]),
+    ("ci/fuzzing", &[]),
     ("ci/testing", &[]),
     ("ci/xtask", &[]),
 ];
