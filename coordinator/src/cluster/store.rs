@@ -15,7 +15,7 @@ use stoa_exec::{
     Admission, Answer, CancelToken, Profile, Progress, QueryContext, QueryResult, ResultSink, Tables, TemporarySpace,
     stream_query_on,
 };
-use stoa_plan::distribute::{self, Net};
+use stoa_plan::distribute::Net;
 use stoa_plan::{Query, TableStatistics};
 use stoa_rpc::internal::DdlStep;
 use stoa_sql::Optimize;
@@ -257,10 +257,8 @@ impl Store for Cluster {
     }
 
     fn distribute(&self, query: Query) -> Query {
-        if self.shared.admin.catalog().feature_level < stoa_catalog::FeatureLevel::V1 {
-            return distribute::distribute_over_old_leaves(query, self.net());
-        }
-        distribute::distribute_with_statistics(query, self.net(), &Statistics(self))
+        let level = self.shared.admin.catalog().feature_level.0;
+        stoa_plan::internal::distribute_at_level(query, self.net(), &Statistics(self), level)
     }
 
     fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {

@@ -20,7 +20,7 @@ mod hash_key;
 mod join_keys;
 pub(crate) mod joins;
 mod limits;
-mod old_leaves;
+pub(crate) mod old_leaves;
 mod relays;
 pub mod shared;
 mod skew;

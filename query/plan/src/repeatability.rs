@@ -5,7 +5,7 @@ use crate::{AggregateFunction, DataType, Expr, FrameBound, FrameUnits, Node, Pla
 
 /// How the results of two runs can differ, from the strongest guarantee. The order of the rows is not part of the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Repeatability {
+pub(crate) enum Repeatability {
     /// They are the same.
     Repeatable,
     /// They depend on the order in which rows arrive. One run may stand for several, but not several for one.
@@ -16,8 +16,7 @@ pub enum Repeatability {
 
 impl Repeatability {
     /// Of a whole plan. Parameters and shared subplans are computed once, and so count as data.
-    #[must_use]
-    pub fn of(plan: &Plan) -> Repeatability {
+    pub(crate) fn of(plan: &Plan) -> Repeatability {
         let mut weakest = Repeatability::Repeatable;
         plan.walk(&mut |node| weakest = weakest.max(Repeatability::of_operator(node)));
         weakest

@@ -1,16 +1,66 @@
-//! The forms that plan version 2 added. Nodes below feature level 1 cannot run them.
+//! The forms of plans that the leaves of earlier releases reject, or evaluate differently. Plan version 2 needs feature level 1.
 
-use crate::functions::{Function, OperatorFunction};
-use crate::{AggregateCall, AggregateFunction, DataType, ExchangeKind, Expr, Literal, Node, Phase, Plan, Query, Value};
+use crate::functions::{Function, HashFunction, JsonFunction, OperatorFunction, TextFunction, TimeFunction};
+use crate::{
+    AggregateCall, AggregateFunction, Collation, DataType, ExchangeKind, Expr, FrameBound, Literal, Node, Phase, Plan, Query,
+    TableFunction, Value,
+};
 
 impl Expr {
-    pub(crate) fn needs_version_2(&self) -> bool {
+    /// The lowest feature level at which all leaves evaluate it correctly.
+    pub(crate) fn level(&self) -> u16 {
+        let mut found = false;
+        self.walk_with_bodies(&mut |part| {
+            found |= has_new_collation(part.data_type());
+            found |= matches!(part, Expr::Function { function, args, .. } if call_needs_level_2(*function, args));
+        });
+        if found { 2 } else { self.needs_version_2().into() }
+    }
+
+    fn needs_version_2(&self) -> bool {
         let mut found = false;
         self.walk(&mut |part| {
             found |= part.data_type().is_nested() || matches!(part, Expr::Function { function, .. } if is_new(*function));
             found |= matches!(part, Expr::Literal(Literal { ty: DataType::Time, value: Value::Int(..0 | 86_400_000_000..) }));
         });
         found
+    }
+}
+
+fn has_new_collation(ty: DataType) -> bool {
+    ty.contains(&|part| part.text_collation().is_some_and(|collation| collation.version() == 2))
+}
+
+fn call_needs_level_2(function: Function, args: &[Expr]) -> bool {
+    use {OperatorFunction as O, TimeFunction as T};
+    // Whether a later string argument passes a test, or is not constant.
+    let may_have = |test: fn(&str) -> bool| {
+        args.iter().skip(1).any(|arg| match arg {
+            Expr::Literal(literal) => matches!(&literal.value, Value::Str(text) if test(text)),
+            other => other.data_type() == DataType::Utf8,
+        })
+    };
+    match function {
+        Function::Operator(O::CollationKey | O::CollationFold) => args.len() > 2 || may_have(Collation::is_version_2_in),
+        Function::Operator(O::LabelNumber | O::NumberLabel) => may_have(Collation::is_version_2_in),
+        Function::Operator(O::CutText) => args.len() > 2,
+        Function::Text(TextFunction::Upper | TextFunction::Lower) => args.len() > 1,
+        Function::Hash(HashFunction::Encode | HashFunction::Decode) => may_have(|format| !matches!(format, "hex" | "base64")),
+        Function::Time(
+            T::Strptime
+            | T::TryStrptime
+            | T::ToDate
+            | T::ToTimestamp
+            | T::ToTimestampMillis
+            | T::ToTimestampMicros
+            | T::ToTimestampNanos,
+        )
+        | Function::Operator(O::InstantToChar) => may_have(|pattern| {
+            pattern.split('%').skip(1).any(|field| field.trim_start_matches([':', '#']).starts_with(['z', 'Z', '+', 's']))
+        }),
+        Function::Json(JsonFunction::Contains) if args.len() > 3 => true,
+        Function::Json(JsonFunction::Remove) => may_have(|path| !path.starts_with('$')),
+        _ => false,
     }
 }
 
@@ -36,6 +86,27 @@ impl AggregateCall {
 }
 
 impl Plan {
+    /// As [`Expr::level`], for this node and those below it.
+    pub(crate) fn level(&self) -> u16 {
+        let has_zone = |bound: &FrameBound| matches!(bound, FrameBound::Preceding(offset) | FrameBound::Following(offset) if FrameBound::distance(offset).1.is_some());
+        let mut found = false;
+        self.walk(&mut |node| {
+            found = found
+                || node.defines().iter().any(|field| has_new_collation(field.ty))
+                || node.expressions().into_iter().any(|expr| expr.level() == 2)
+                || match &node.node {
+                    Node::Generate(rows) => {
+                        matches!(rows.function, TableFunction::Series | TableFunction::Range) && rows.args.len() > 3
+                    }
+                    Node::Window(window) => {
+                        window.calls.iter().any(|(_, call)| has_zone(&call.frame.start) || has_zone(&call.frame.end))
+                    }
+                    _ => false,
+                };
+        });
+        if found { 2 } else { self.needs_version_2().into() }
+    }
+
     /// Whether this node or any node below it has a form of version 2.
     pub(crate) fn needs_version_2(&self) -> bool {
         let mut found = false;

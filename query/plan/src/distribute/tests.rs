@@ -457,3 +457,25 @@ fn a_window_is_shuffled_by_the_fewer_keys_of_the_next_one() {
     window.partition_by.push(column(0));
     assert_eq!(exchanges(ranked(finer, Some(1), None), 3), ["gather", "shuffle"]);
 }
+
+#[test]
+fn leaves_of_level_1_get_no_new_collations() {
+    struct Unknown;
+    impl crate::StatisticsSource for Unknown {
+        fn table(&self, _: &str) -> Option<crate::TableStatistics> {
+            None
+        }
+    }
+    let key = column(1).cast(DataType::Utf8).collation_key(crate::Collation::written("utf8mb4_general_ci").unwrap());
+    let mut root = scan(1e6);
+    if let Node::Scan(scan) = &mut root.node {
+        scan.filters.push(crate::construct::is_not_null(key));
+    }
+    for (level, sent) in [(1, 0), (2, 2)] {
+        let query = Query { subplans: vec![], output: root.fields(), root: root.clone() };
+        let query = crate::internal::distribute_at_level(query, Net { leaves: 3, always_shuffle: false }, &Unknown, level);
+        let mut fragments = vec![];
+        query.root.walk(&mut |node| fragments.extend(matches!(node.node, Node::Exchange { .. }).then(|| node.level())));
+        assert_eq!(fragments, [sent]);
+    }
+}
