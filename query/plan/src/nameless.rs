@@ -2,7 +2,7 @@
 
 use hashbrown::HashMap;
 
-use crate::{ColumnId, ExchangeKind, Expr, FilterId, Literal, Node, NodeId, Plan, Value};
+use crate::{ColumnId, ExchangeKind, Expr, FilterId, Node, NodeId, Plan};
 
 /// Numbers by where something appears first.
 struct Numbers<T>(HashMap<T, u32>);
@@ -28,16 +28,10 @@ pub fn nameless(plan: &Plan) -> Plan {
             field.name.clear();
         }
         let mut within = |expr: &mut Expr| {
-            expr.walk_mut(&mut |part| match part {
-                Expr::Column(id, _) => number(id),
-                // NaN is not equal to itself, and -0 is equal to 0.
-                Expr::Literal(Literal { value, .. })
-                    if let Value::Float(float) = *value
-                        && (float.is_nan() || float == 0.0 && float.is_sign_negative()) =>
-                {
-                    *value = Value::UInt(float.to_bits());
+            expr.walk_mut(&mut |part| {
+                if let Expr::Column(id, _) = part {
+                    number(id);
                 }
-                _ => {}
             });
         };
         node.expressions_mut().into_iter().for_each(&mut within);

@@ -152,8 +152,7 @@ fn run_traced(pass: &Pass, query: &mut Query, context: &mut Context<'_>) -> Pass
     (pass.run)(query, context);
     let time = Some(start.elapsed());
     query.number();
-    // A plan with a NaN literal is not equal to itself.
-    let fired = before != *query && format!("{before:?}") != format!("{query:?}");
+    let fired = before != *query;
     PassReport { name: pass.name, fired, time }
 }
 

@@ -120,7 +120,7 @@ impl Conversion {
     /// The inputs that it reads, if it yields what the binder has made of the operand.
     pub(super) fn reproduces(&self, bound: &Literal, literals: &[Literal], moment: Moment<'_>) -> Option<Vec<Read>> {
         let check = |conversion: &Conversion| {
-            conversion.rebind(literals, moment).filter(|(value, _)| is_identical(&value.value, &bound.value))
+            conversion.rebind(literals, moment).filter(|(value, _)| value.value.is_identical(&bound.value))
         };
         // Only a value that the column can equal leaves the operator as it was written: `n >= 1.5` is bound as `n > 1`.
         if let Usage::Compared(column, op) = self.usage
@@ -255,13 +255,5 @@ fn is_bound_unchanged(literal: &Literal) -> bool {
         (DataType::Date, Value::Int(days)) => DAYS.contains(days),
         (DataType::Timestamp, Value::Int(micros)) => DAYS.contains(&micros.div_euclid(stoa_functions::calendar::DAY)),
         _ => false,
-    }
-}
-
-/// Equality that distinguishes the two zeros of floating-point numbers.
-pub(super) fn is_identical(a: &Value, b: &Value) -> bool {
-    match (a, b) {
-        (Value::Float(a), Value::Float(b)) => a.to_bits() == b.to_bits(),
-        _ => a == b,
     }
 }

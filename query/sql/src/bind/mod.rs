@@ -232,7 +232,7 @@ pub(crate) fn constant(expr: &Written, ty: DataType, dialect: Dialect) -> Result
     // At any instant, one of these has another date than UTC.
     let elsewhere = [-12, 12].map(|hours| in_zone(crate::Zone::Offset(hours * 3600 + 60)).ok().flatten());
     let is_zoned = ty.contains(&|ty| ty == DataType::Instant);
-    let is_everywhere = |value: &Value| elsewhere.iter().flatten().all(|other| conversion::is_identical(value, other));
+    let is_everywhere = |value: &Value| elsewhere.iter().flatten().all(|other| value.is_identical(other));
     Ok(in_zone(crate::Zone::UTC)?.filter(|value| is_zoned || is_everywhere(value)))
 }
 

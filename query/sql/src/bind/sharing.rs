@@ -2,7 +2,7 @@
 
 use stoa_plan::{Expr, Field, Literal, Node, ParameterId, Plan, Query, Subplan, SubplanKind, Values};
 
-use super::conversion::{Moment, is_identical};
+use super::conversion::Moment;
 use super::settings;
 use crate::parameters::{Conversion, FIRST, Input, Lifted, Operand, Parameters, Read, Record};
 use crate::{Catalog, Shape};
@@ -68,11 +68,10 @@ impl Sharing {
     #[doc(hidden)]
     #[must_use]
     pub fn values_in(&self, literals: &[Literal], session: &dyn Catalog) -> Option<Vec<(ParameterId, Literal)>> {
-        let is_same = |a: &Literal, b: &Literal| a.ty == b.ty && is_identical(&a.value, &b.value);
-        let holds = |(input, value): &Read| settings::read(session, input, 0).is_ok_and(|own| is_same(&own, value));
+        let holds = |(input, value): &Read| settings::read(session, input, 0).is_ok_and(|own| Literal::eq(&own, value));
         let literals = self.split(literals).1;
         if literals.len() != self.literals
-            || !self.fixed.iter().all(|(at, fixed)| is_same(&literals[*at], fixed))
+            || !self.fixed.iter().all(|(at, fixed)| Literal::eq(&literals[*at], fixed))
             || !self.guards.iter().all(holds)
         {
             return None;
