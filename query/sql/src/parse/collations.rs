@@ -1,5 +1,6 @@
 //! CHARACTER SET and COLLATE in DDL. Strings are always UTF-8. The collation of a column becomes part of its declared type.
 
+use sqlparser::ast::Expr;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_admin::AdminCommand;
 use stoa_error::Cause;
@@ -72,6 +73,22 @@ pub(super) fn stored_expression(lines: &Lines<'_>, tokens: &[TokenWithSpan]) -> 
     }
     text.extend(written.get(copied..));
     StoredSql::new(&text, lines.dialect).encode()
+}
+
+/// Takes the DEFAULT of a column. As in MySQL and PostgreSQL, a COLLATE at its end belongs to the column.
+pub(super) fn default_value(cursor: &mut Cursor<'_>, column: &ColumnDef) -> Result<Expr, SqlError> {
+    let (start, value) = (cursor.clone(), cursor.operand()?);
+    let is_string = column.ty == DataType::Utf8 || column.ty.has_numbered_labels();
+    match &start.rest()[..start.rest().len() - cursor.rest().len()] {
+        [operand @ .., keyword, _] if is_string && is_word(Some(&keyword.token), "COLLATE") => {
+            *cursor = start;
+            for _ in operand {
+                cursor.next();
+            }
+            Cursor::new(operand).operand()
+        }
+        _ => Ok(value),
+    }
 }
 
 /// As [`option`], for a column. Only strings have a collation, although dumps declare one for ENUM and JSON too.

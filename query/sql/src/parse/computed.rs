@@ -136,7 +136,7 @@ fn default(cursor: &mut Cursor<'_>, column: &mut ColumnDef, lines: &Lines<'_>) -
         column.computed = Some(Computed::Numbered { sequence, zero: false });
         return Ok(());
     }
-    let value = cursor.operand()?;
+    let value = super::collations::default_value(cursor, column)?;
     let text = super::collations::stored_expression(lines, &tokens[..tokens.len() - cursor.rest().len()]);
     column.default = lines.constant(&value, column.ty).map_err(|error| error.placed(place))?;
     // A TIMESTAMPTZ was read in UTC. It keeps its text, which the session reads again in its own zone.

@@ -79,7 +79,9 @@ pub fn bind_merge_steps(merge: &Merge, only: Option<usize>, catalog: &dyn Catalo
             binder.scopes.define(with, &whole);
         }
         let clauses = Clauses { ast: &ast, change: &change, acting };
+        binder.scopes.in_from = true;
         let (plan, sides) = clauses.join(&mut binder.queries(), target, TableName::decode(&merge.table).database)?;
+        binder.scopes.in_from = false;
         let relation = binder.queries().bounded_plan(
             |relation: &Relation| &relation.plan,
             |binder| match clauses.acting[..] {
