@@ -17,19 +17,6 @@ pub(super) fn is_overlap(parser: &Parser<'_>) -> bool {
 
 /// `left && right` with the precedence of AND. Between two operands that may be arrays, the binder decides by their types.
 pub(super) fn conjunction_or_overlap(left: Expr, right: Expr) -> Expr {
-    let may_be_array = |operand: &Expr| {
-        use Expr::{Array, Cast, CompoundFieldAccess, CompoundIdentifier, Function, Identifier, Subquery};
-        matches!(
-            operand,
-            Identifier(_)
-                | CompoundIdentifier(_)
-                | CompoundFieldAccess { .. }
-                | Array(_)
-                | Cast { .. }
-                | Function(_)
-                | Subquery(_)
-        )
-    };
     let binary = |left, op, right| Expr::BinaryOp { left: Box::new(left), op, right: Box::new(right) };
     match left {
         Expr::BinaryOp { left, op: BinaryOperator::And, right: last } if may_be_array(&last) && may_be_array(&right) => {
@@ -37,5 +24,21 @@ pub(super) fn conjunction_or_overlap(left: Expr, right: Expr) -> Expr {
         }
         _ if may_be_array(&left) && may_be_array(&right) => binary(left, BinaryOperator::PGOverlap, right),
         _ => binary(left, BinaryOperator::And, right),
+    }
+}
+
+fn may_be_array(operand: &Expr) -> bool {
+    match operand {
+        Expr::Nested(inner) => may_be_array(inner),
+        Expr::Identifier(_)
+        | Expr::CompoundIdentifier(_)
+        | Expr::CompoundFieldAccess { .. }
+        | Expr::Array(_)
+        | Expr::Cast { .. }
+        | Expr::Case { .. }
+        | Expr::BinaryOp { op: BinaryOperator::StringConcat, .. }
+        | Expr::Function(_)
+        | Expr::Subquery(_) => true,
+        _ => false,
     }
 }
