@@ -73,7 +73,7 @@ impl MySqlStatement<'_> {
                 MySqlToken::Symbol(b'(') => depth += 1,
                 MySqlToken::Symbol(b')') => depth -= 1,
                 word @ MySqlToken::Word(_) if in_list => {
-                    in_list = !["FROM", "ORDER", "GROUP", "LIMIT"].iter().any(|end| word.is(end));
+                    in_list = !["FROM", "INTO", "ORDER", "GROUP", "LIMIT"].iter().any(|end| word.is(end));
                 }
                 _ => {}
             }
