@@ -356,10 +356,8 @@ fn of_clock(mut args: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
 
 /// Whether a function of bytes takes the text of a value. Programs hash `CASE ... ELSE '0' END` as a string.
 fn has_bytes_of_text(value: &Expr) -> bool {
-    match value.data_type() {
-        ty if ty == DataType::Uuid || ty.is_json() || ty.is_nested() => true,
-        ty => (ty.is_numeric() || ty == DataType::Bool) && matches!(value, Expr::Case { .. }),
-    }
+    let ty = value.data_type();
+    matches!(ty, DataType::Uuid | DataType::Bool | DataType::Time) || ty.is_numeric() || ty.is_json() || ty.is_nested()
 }
 
 /// A whole DOUBLE is an integer: some clients send all numbers as DOUBLEs.
