@@ -273,9 +273,7 @@ fn all_args<const N: usize>(function: &Function) -> Option<[Expr; N]> {
 /// `json_agg(x ORDER BY ...)`.
 fn json_array(function: &Function) -> Option<Expr> {
     let [value] = all_args(function)?;
-    let is_distinct =
-        matches!(&function.args, FunctionArguments::List(list) if list.duplicate_treatment == Some(DuplicateTreatment::Distinct));
-    let expr = Box::new(if is_distinct {
+    let expr = Box::new(if is_distinct(function) {
         distinct_json_array(function)
     } else {
         json_of_texts(function, vec![json_text(value)], ("[", "]"))?
@@ -295,10 +293,27 @@ fn distinct_json_array(function: &Function) -> Expr {
 /// `json_object_agg(key, value)`.
 fn json_object(function: &Function) -> Option<Expr> {
     let [key, value] = all_args(function)?;
-    let colon = Box::new(Expr::value(Value::SingleQuotedString(":".to_owned())));
-    let named = binary(Box::new(as_text(call("json_quote", vec![key]))), BinaryOperator::StringConcat, colon);
-    let member = binary(Box::new(named), BinaryOperator::StringConcat, Box::new(json_text(value)));
-    json_of_texts(function, vec![member], ("{", "}"))
+    let text = |value: &str| Expr::value(Value::SingleQuotedString(value.to_owned()));
+    let concat = |left: Expr, right: Expr| binary(Box::new(left), BinaryOperator::StringConcat, Box::new(right));
+    let member = |key: Expr, value: Expr| concat(concat(as_text(call("json_quote", vec![key])), text(":")), json_text(value));
+    if !is_distinct(function) {
+        return json_of_texts(function, vec![member(key, value)], ("{", "}"));
+    }
+    // DISTINCT compares the pairs, not their text.
+    let FunctionArguments::List(list) = &function.args else { return None };
+    let args = vec![FunctionArg::Unnamed(FunctionArgExpr::Expr(call("row", vec![key, value])))];
+    let args = FunctionArguments::List(FunctionArgumentList { args, ..list.clone() });
+    let pairs = Expr::Function(Function { name: Ident::new("array_agg").into(), args, ..function.clone() });
+    let pair = Ident::new("distinct pair");
+    let field = |name: &str| Expr::CompoundIdentifier(vec![pair.clone(), Ident::new(name)]);
+    let right = Box::new(member(as_text(field("f1")), field("f2")));
+    let lambda = Expr::BinaryOp { left: Box::new(Expr::Identifier(pair)), op: BinaryOperator::Arrow, right };
+    let members = call("array_to_string", vec![call("list_transform", vec![pairs, lambda]), text(",")]);
+    Some(call("known json", vec![concat(concat(text("{"), call("nullif", vec![members, text("")])), text("}"))]))
+}
+
+fn is_distinct(function: &Function) -> bool {
+    matches!(&function.args, FunctionArguments::List(list) if list.duplicate_treatment == Some(DuplicateTreatment::Distinct))
 }
 
 /// PostgreSQL's `jsonb_set(document, path, new[, create])`, whose value is a document itself.

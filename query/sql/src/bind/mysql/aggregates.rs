@@ -31,9 +31,13 @@ impl Aggregates<'_, '_> {
             let keys = parts.args.iter().filter(|arg| !matches!(arg, Expr::Literal(_)));
             parts.order_by = keys.map(|key| self.conversions().sort_key(key.clone(), &Default::default())).collect();
         }
-        // Equal documents or intervals can differ in their text.
+        // Equal values of these types can differ in their text. A quotient counts with the digits that are shown.
         if parts.distinct
-            && matches!(&parts.args[..], [value] if value.data_type().is_json() || value.data_type() == DataType::Interval)
+            && let [value] = &parts.args[..]
+            && match value.data_type() {
+                DataType::Float32 | DataType::Float64 => self.conversions().as_shown(value.clone()) == *value,
+                ty => ty.is_json() || ty == DataType::Interval,
+            }
         {
             parts.args.push(separator);
             let joined = self.aggregate_value("string_agg", F::StringAgg, parts, over)?;
