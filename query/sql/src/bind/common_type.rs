@@ -126,7 +126,8 @@ fn with_nested(exprs: Vec<Expr>) -> Result<Vec<Expr>, SqlError> {
         })
     };
     if let Some(common) = common_type(&types).filter(|ty| ty.is_nested()) {
-        for ty in own.filter(suits).into_iter().chain([common]) {
+        let is_collated = common.contains(&|leaf| matches!(leaf, DataType::Collated(_)));
+        for ty in own.filter(|ty| !is_collated && suits(ty)).into_iter().chain([common]) {
             if let Ok(all) = exprs.iter().map(|expr| cast(expr.clone(), ty)).collect() {
                 return Ok(all);
             }

@@ -76,8 +76,9 @@ impl Aggregates<'_, '_> {
             (_, [key, value]) => {
                 let present = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(self.functions().copied(key)?) };
                 parts.filter = balanced(BinaryOp::And, parts.filter.into_iter().chain([present]).collect());
+                let key = super::constructors::uncollated(key.clone());
                 parts.args =
-                    vec![self.functions().structure(vec![("key".to_owned(), key.clone()), ("value".to_owned(), value.clone())])?];
+                    vec![self.functions().structure(vec![("key".to_owned(), key), ("value".to_owned(), value.clone())])?];
                 NestedFunction::MapFromEntries
             }
             (_, args) => return Err(SqlError::new(format!("{name} takes 2 arguments, not {}", args.len()))),

@@ -5,7 +5,7 @@ use stoa_plan::functions::{Function, JsonFunction, NestedFunction, common_type};
 use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::elements::unmarked;
-use super::literals::{cast, cast_as, folded, plain_text, string};
+use super::literals::{cast, cast_as, folded, is_text, plain_text, string};
 use super::results::{exact_json, has_instant};
 use super::scope::matches;
 use super::string_constants::{parsed_beside, resolved_elements};
@@ -61,9 +61,10 @@ impl Calls<'_, '_> {
     pub(super) fn map_literal(&mut self, entries: &[MapEntry]) -> Result<Expr, SqlError> {
         let (mut keys, mut values) = (vec![], vec![]);
         for entry in entries {
-            keys.push(child(self.expr(&entry.key)?)?);
+            keys.push(uncollated(child(self.expr(&entry.key)?)?));
             values.push(child(self.expr(&entry.value)?)?);
         }
+        let values = with_common_collation(values);
         let keys = resolved_elements(self.conversions().settings, keys, entries.iter().map(|entry| &*entry.key));
         let values = resolved_elements(self.conversions().settings, values, entries.iter().map(|entry| &*entry.value));
         let (Some(key), Some(value)) = (self.conversions().element_type(&keys), self.conversions().element_type(&values)) else {
@@ -86,7 +87,7 @@ impl Calls<'_, '_> {
 impl Functions<'_, '_> {
     /// `[a, b]`.
     pub(super) fn list(&mut self, values: Vec<Expr>) -> Result<Expr, SqlError> {
-        let values = values.into_iter().map(child).collect::<Result<Vec<_>, _>>()?;
+        let values = with_common_collation(values.into_iter().map(child).collect::<Result<Vec<_>, _>>()?);
         match self.conversions().element_type(&values) {
             Some(element) => typed_list(values, element),
             None => self.call(Function::Json(JsonFunction::Array), values.into_iter().map(exact_json).collect::<Result<_, _>>()?),
@@ -153,9 +154,21 @@ impl Conversions<'_> {
 fn child(value: Expr) -> Result<Expr, SqlError> {
     match value.data_type() {
         DataType::JsonMember => cast(value, DataType::Json),
-        DataType::Collated(_) => Ok(plain_text(value)),
+        DataType::Collated(collation) if collation.is_coercible() => Ok(plain_text(value)),
         _ => Ok(unmarked(value)),
     }
+}
+
+/// A value without its collation, as the key of a map is.
+pub(super) fn uncollated(value: Expr) -> Expr {
+    if matches!(value.data_type(), DataType::Collated(_)) { plain_text(value) } else { value }
+}
+
+/// Elements lose their collations if these conflict, or if not all are strings.
+fn with_common_collation(values: Vec<Expr>) -> Vec<Expr> {
+    let types: Vec<DataType> = values.iter().map(Expr::data_type).collect();
+    let keeps = types.iter().all(|ty| is_text(*ty) || *ty == DataType::Null) && common_type(&types).is_some();
+    if keeps { values } else { values.into_iter().map(uncollated).collect() }
 }
 
 /// A list of values that are cast to `element`.
@@ -178,6 +191,7 @@ fn constructed(function: NestedFunction, args: Vec<Expr>, ty: DataType) -> Expr 
 pub(super) fn prints_alike(from: DataType, to: DataType) -> bool {
     match (from, to) {
         _ if from == to => true,
+        (DataType::Collated(_), other) | (other, DataType::Collated(_)) if is_text(other) => true,
         (DataType::Null, _) | (DataType::Enum(_) | DataType::Uuid, DataType::Utf8) | (DataType::List(_), DataType::JsonArray) => {
             true
         }
