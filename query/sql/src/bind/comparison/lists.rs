@@ -26,7 +26,9 @@ fn search_kind(function: F) -> Option<(bool, bool)> {
 
 /// Whether the arguments of a call must keep their collations for [`search_arguments`].
 pub(in crate::bind) fn is_search(function: Function, args: &[Expr]) -> bool {
+    let of_map = args.first().is_some_and(|map| matches!(map.data_type(), DataType::Map(_)));
     match function {
+        Function::Nested(F::MapExtract | F::MapLookUp | F::MapContains) => of_map,
         Function::Nested(function) => search_kind(function).is_some(),
         Function::Text(TextFunction::Contains) => args.first().is_some_and(|list| list.data_type().element().is_some()),
         _ => false,

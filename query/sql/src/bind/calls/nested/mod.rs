@@ -4,6 +4,7 @@ mod coercion;
 mod json_overloads;
 mod names;
 mod nulls;
+mod searches;
 
 use stoa_plan::functions::{Function, NestedFunction, Nulls, TextFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, UnaryOp, Value};
@@ -19,6 +20,9 @@ impl Functions<'_, '_> {
     /// A call with bound arguments.
     pub(super) fn nested_call(&mut self, function: NestedFunction, args: Vec<Expr>) -> Result<Expr, SqlError> {
         let args = coercion::with_array_literals(function, args.into_iter().map(unmarked).collect());
+        if let Some(value) = searches::by_position(self, function, &args)? {
+            return Ok(value);
+        }
         let args = crate::bind::comparison::search_arguments(self, function, args)?;
         let args = self.conversions().coerced_for_nested(function, args)?;
         if self.conversions().needs_json(function, &args) {
