@@ -15,8 +15,20 @@ use crate::SqlError;
 
 /// The conversions that depend on the dialect and the session.
 fn prepared(rules: &Conversions<'_>, values: Vec<Expr>, purpose: Purpose) -> Result<Vec<Expr>, SqlError> {
-    let values = rules.coerced(rules.times_compared(values)?);
+    let values = with_typed_elements(rules, rules.coerced(rules.times_compared(values)?));
     rules.numerals_beside(rules.truths_beside(values, purpose == Purpose::Order)?)
+}
+
+/// Elements keep their type beside a column of strings. As JSON members they would be compared as text.
+fn with_typed_elements(rules: &Conversions<'_>, values: Vec<Expr>) -> Vec<Expr> {
+    let is_typed = |value: &Expr| !is_text(value.data_type()) && rules.columns.is_element(value);
+    let is_string = |value: &Expr| is_text(value.data_type()) && !matches!(value, Expr::Literal(_));
+    let is_scalar = |value: &Expr| !value.data_type().is_json() && !value.data_type().is_nested();
+    if values.iter().any(is_string) && values.iter().any(is_typed) && values.iter().all(is_scalar) {
+        values.into_iter().map(|value| rules.columns.without_origin(value)).collect()
+    } else {
+        values
+    }
 }
 
 /// Values in the type in which they are compared. The results are not for output: they may have lost their spelling.
