@@ -8,6 +8,7 @@ use stoa_functions::internal::CastRules;
 use stoa_plan::{DataType, Expr};
 
 use super::literals::{cast_as, is_text};
+use super::results::has_float;
 use super::{Conversions, json, numbered, zones};
 use crate::SqlError;
 use crate::error::of_arrow;
@@ -25,7 +26,8 @@ impl Conversions<'_> {
 
     /// The assignment cast. A constant that does not fit is an error.
     pub(super) fn assigned(&self, value: Expr, ty: DataType) -> Result<Expr, SqlError> {
-        self.with_source(self.as_sent(value, ty), ty, false, |value, digits| self.casts().assign(value, digits, ty))
+        let value = with_exact_text(self.as_sent(value, ty), ty);
+        self.with_source(value, ty, false, |value, digits| self.casts().assign(value, digits, ty))
     }
 
     /// The assignment cast. A value that does not fit is left to the executor, which knows the row.
@@ -39,7 +41,7 @@ impl Conversions<'_> {
     }
 
     fn stored_by(&self, assign: fn(CastRules, Expr, u8, DataType) -> Expr, value: Expr, ty: DataType) -> Expr {
-        let value = self.as_sent(value, ty);
+        let value = with_exact_text(self.as_sent(value, ty), ty);
         let value = self.source(value.clone(), ty, false).unwrap_or(value);
         let digits = self.columns.second_digits(&value, self.settings.dialect);
         assign(self.casts(), value, digits, ty)
@@ -87,4 +89,10 @@ impl Conversions<'_> {
             _ => self.assigned_bits(value, ty),
         }
     }
+}
+
+/// A nested value keeps NaN and infinities in a column of strings, whatever `native_types` is.
+fn with_exact_text(value: Expr, ty: DataType) -> Expr {
+    let from = value.data_type();
+    if is_text(ty) && from.is_nested() && has_float(from) { zones::nested_text(value) } else { value }
 }

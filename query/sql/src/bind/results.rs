@@ -37,10 +37,15 @@ pub(super) fn has_instant(ty: DataType) -> bool {
     ty.contains(&|leaf| leaf == DataType::Instant)
 }
 
+/// Whether a type can hold NaN and infinities, which JSON lacks.
+pub(super) fn has_float(ty: DataType) -> bool {
+    ty.contains(&|leaf| matches!(leaf, DataType::Float32 | DataType::Float64 | DataType::Vector(_)))
+}
+
 /// A value with floating-point numbers as JSON that keeps NaN and infinities, as strings. Other values are unchanged.
 pub(super) fn exact_json(value: Expr) -> Result<Expr, SqlError> {
     let ty = value.data_type();
-    if !ty.contains(&|leaf| matches!(leaf, DataType::Float32 | DataType::Float64 | DataType::Vector(_))) {
+    if !has_float(ty) {
         return Ok(value);
     }
     if ty.is_nested() {

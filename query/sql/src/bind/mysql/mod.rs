@@ -105,8 +105,7 @@ impl Conversions<'_> {
 
     /// Without `native_types`, the text of a nested value is its JSON, which has no NaN or infinities.
     pub(super) fn text_differs_from_json(&self, ty: DataType) -> bool {
-        let is_float = |ty| matches!(ty, DataType::Float32 | DataType::Float64 | DataType::Vector(_));
-        self.settings.native_types && ty.is_nested() && ty.contains(&is_float)
+        self.settings.native_types && ty.is_nested() && super::results::has_float(ty)
     }
 
     /// The digits behind the point that a function leaves, where MySQL does not show zeros in their place.
