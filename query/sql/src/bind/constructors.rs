@@ -14,20 +14,20 @@ use crate::{SqlError, types};
 
 impl Expressions<'_, '_> {
     /// The name of a table as a value: a struct of its columns, or else a JSON object. `None` if a column has the name.
-    pub(super) fn whole_row(&mut self, table: &Ident, as_struct: bool) -> Result<Option<Expr>, SqlError> {
+    pub(super) fn whole_row(&mut self, table: &Ident, as_struct: fn(DataType) -> bool) -> Result<Option<Expr>, SqlError> {
         let is_column = self.scopes.current()?.columns().iter().any(|column| matches(table, &column.name));
         if is_column { Ok(None) } else { self.row_of_table(table, as_struct) }
     }
 
-    /// `table.*` as a struct or a JSON object; `None` if there is no such table.
-    pub(super) fn row_of_table(&mut self, table: &Ident, as_struct: bool) -> Result<Option<Expr>, SqlError> {
+    /// `table.*` as a struct if `as_struct` holds for a column, or else a JSON object; `None` if there is no such table.
+    pub(super) fn row_of_table(&mut self, table: &Ident, as_struct: fn(DataType) -> bool) -> Result<Option<Expr>, SqlError> {
         let columns = self.scopes.current()?.columns().iter().filter(|column| !self.namespace.is_address(column));
         let own = columns.filter(|column| column.is_of(table, None, false));
         let fields: Vec<(String, Expr)> = own.map(|column| (column.name.clone(), column.value.clone())).collect();
         if fields.is_empty() {
             return Ok(None);
         }
-        if as_struct {
+        if fields.iter().any(|(_, value)| as_struct(value.data_type())) {
             return self.functions().structure(fields).map(Some);
         }
         let (keys, values) = fields.into_iter().map(|(name, value)| (string(&name), value)).unzip();

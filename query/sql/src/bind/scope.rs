@@ -239,7 +239,9 @@ impl Expressions<'_, '_> {
             // The name of a table is its whole row.
             return match parts {
                 [table] if !self.scopes.stack.is_empty() => {
-                    self.whole_row(table, self.settings.native_types)?.ok_or_else(|| self.scopes.missing(parts))
+                    let as_struct: fn(stoa_plan::DataType) -> bool =
+                        if self.settings.native_types { |_| true } else { super::results::has_instant };
+                    self.whole_row(table, as_struct)?.ok_or_else(|| self.scopes.missing(parts))
                 }
                 _ => Err(self.scopes.missing(parts)),
             };

@@ -49,7 +49,7 @@ impl Expressions<'_, '_> {
             && let [FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(table))] = &list.args[..]
             && let Some(table) = table.0.last().and_then(|part| part.as_ident())
         {
-            return self.row_of_table(table, false);
+            return self.row_of_table(table, |_| false);
         }
         let Some(args) = spelling::plain_args(call) else { return Ok(None) };
         match (name.as_str(), &args[..]) {
@@ -76,7 +76,7 @@ impl Expressions<'_, '_> {
                 }
                 None => Ok(None),
             },
-            ("row_to_json" | "to_json" | "to_jsonb", [Ast::Identifier(table)]) => self.whole_row(table, false),
+            ("row_to_json" | "to_json" | "to_jsonb", [Ast::Identifier(table)]) => self.whole_row(table, |_| false),
             ("date_add" | "adddate" | "date_sub" | "subdate", [time, span]) => {
                 let op = if name.ends_with("sub") || name.starts_with("sub") { BinaryOp::Sub } else { BinaryOp::Add };
                 let (time, mut span) = (mysql::as_time(self.expr(time)?)?, self.expr(span)?);
