@@ -60,6 +60,7 @@ pub(super) fn exact_json(value: Expr) -> Result<Expr, SqlError> {
 impl Plans<'_, '_> {
     /// The columns as they leave the statement.
     pub(super) fn shown(&mut self, relation: Relation, instants: Instants) -> Result<Relation, SqlError> {
+        let relation = if instants == Instants::OfColumns { self.without_nested_collations(relation)? } else { relation };
         match instants {
             Instants::OfColumns if !self.settings.native_types => self.with_untyped_columns(relation),
             Instants::Kept | Instants::OfColumns => Ok(relation),
@@ -68,6 +69,18 @@ impl Plans<'_, '_> {
             }
             _ => self.in_client_types(relation, instants, |_| false),
         }
+    }
+
+    /// A table cannot declare a collation inside a nested type.
+    fn without_nested_collations(&mut self, relation: Relation) -> Result<Relation, SqlError> {
+        let is_collated = |ty: DataType| matches!(ty, DataType::Collated(_));
+        let plain = |leaf: DataType| if is_collated(leaf) { DataType::Utf8 } else { leaf };
+        let value = |field: &Field| match field.ty {
+            ty if ty.is_nested() && ty.contains(&is_collated) => cast(column(field), ty.map_leaves(&plain).unwrap_or(ty)),
+            _ => Ok(column(field)),
+        };
+        let values = relation.columns.iter().map(value).collect::<Result<_, _>>()?;
+        Ok(self.with_column_values(relation, values))
     }
 
     /// The columns as a file gets them.
