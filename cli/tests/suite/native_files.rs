@@ -117,6 +117,8 @@ fn files_keep_values_for_readers_in_other_zones() {
             let read = format!("SET time_zone = 'Asia/Tokyo'; TRUNCATE c; COPY c FROM '{file}'; INSERT INTO c FROM '{file}'");
             place.csv(&format!("SET time_zone = '{zone}'; COPY t TO '{file}'; {read}"));
             assert_eq!(native(&place, "SELECT DISTINCT * FROM c"), expected, "{zone} {file}");
+            let later = format!("SET time_zone = 'America/New_York'; SELECT hour(z + INTERVAL 2 HOUR) AS h FROM '{file}'");
+            assert_eq!(place.csv(&later), "h\n2\n", "{zone} {file}");
         }
     }
     assert_eq!(place.csv("SELECT hour(z AT TIME ZONE 'Asia/Tokyo') AS h FROM 't.parquet'"), "h\n14\n");

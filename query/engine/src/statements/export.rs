@@ -13,7 +13,8 @@ pub(crate) enum Export {
     Unchanged,
     Arrow(Zone),
     MySql(Zone),
-    Instants(Zone),
+    /// In UTC, since other offsets make a column of a text file TEXT.
+    Instants,
 }
 
 impl Export {
@@ -22,7 +23,7 @@ impl Export {
             Export::Unchanged => Ok(batch),
             Export::Arrow(zone) => stoa_files::export(&batch, zone),
             Export::MySql(zone) => stoa_files::export_for_mysql(&batch, zone),
-            Export::Instants(zone) => stoa_files::internal::export_instants(&batch, zone),
+            Export::Instants => stoa_files::internal::export_instants(&batch, Zone::UTC),
         };
         Ok(exported.map_err(stoa_exec::Error::from)?)
     }
@@ -40,7 +41,7 @@ impl Context {
     /// The conversion of a result for a file.
     pub(crate) fn file_export(&self, schema: &Schema) -> Export {
         match self.client_export(schema) {
-            _ if !self.variables.native_types() => Export::Instants(self.variables.zone()),
+            _ if !self.variables.native_types() => Export::Instants,
             Export::MySql(zone) => Export::Arrow(zone),
             export => export,
         }
