@@ -159,7 +159,10 @@ impl Expressions<'_, '_> {
                 self.calls().call_of(name, &args)
             }
             Ast::Collate { expr, collation } => self.expr(expr).and_then(|value| self.conversions().collate(value, collation)),
-            Ast::AtTimeZone { timestamp, time_zone } => zones::at_zone(self.expr(timestamp)?, self.expr(time_zone)?),
+            Ast::AtTimeZone { timestamp, time_zone } => {
+                let (time, zone) = (self.expr(timestamp)?, self.expr(time_zone)?);
+                zones::at_zone(&mut self.functions(), time, zone)
+            }
             Ast::Lambda(_) => Err(SqlError::unsupported("a lambda")),
             Ast::CompoundFieldAccess { root, access_chain } => self.subscripts(root, access_chain),
             Ast::Array(array) => {

@@ -11,7 +11,7 @@ use self::rules::Rule;
 use super::cases::chosen;
 use super::common_type::comparison;
 use super::expression::constant_text;
-use super::literals::{cast, folded};
+use super::literals::{cast, folded, is_text};
 use super::zones::{is_instant, is_string};
 use super::{Functions, integer, numbers, zones};
 use crate::{SqlError, Zone};
@@ -41,6 +41,11 @@ impl Functions<'_, '_> {
             }
             (Rule::Parse, [text, patterns @ ..]) if is_string(text) && patterns.iter().any(may_have_zone) => {
                 self.parse_instant(function, args)
+            }
+            (Rule::Parse, [text])
+                if is_text(text.data_type()) && is_to_timestamp(function) && !self.columns.of_stored_expressions =>
+            {
+                zones::parsed(self, text.clone())
             }
             (Rule::Epoch, [time]) => unix_time(function, time.clone()),
             (Rule::Epoch, [_, _, ..]) if function.signature().repeats => {
@@ -188,6 +193,10 @@ impl Functions<'_, '_> {
 /// A call whose arguments have the types of its kernel.
 fn kernel(function: Function, args: Vec<Expr>, ty: DataType) -> Expr {
     folded(Expr::Function { function, args, ty })
+}
+
+fn is_to_timestamp(function: Function) -> bool {
+    rules::of(function) == Rule::Parse && !matches!(function, Function::Time(TimeFunction::Strptime | TimeFunction::TryStrptime))
 }
 
 fn unix_time(function: Function, time: Expr) -> Result<Expr, SqlError> {

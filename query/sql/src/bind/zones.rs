@@ -10,9 +10,11 @@ pub(super) use stoa_functions::internal::nodes::retyped;
 use stoa_plan::functions::{Function, OperatorFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
+use super::cases::chosen;
+use super::common_type::comparison;
 use super::expression::constant_text;
-use super::literals::{cast, folded, is_text, string};
-use super::numbers;
+use super::literals::{cast, cast_as, folded, is_text, string};
+use super::{Functions, numbers};
 use crate::SqlError;
 
 thread_local! {
@@ -80,6 +82,27 @@ pub(super) fn with_own_zone(value: Expr) -> Expr {
     read(Zone::UTC).filter(|instant| read(Zone::Offset(3600)).as_ref() == Some(instant)).unwrap_or(value)
 }
 
+/// Whether a string has an offset or a zone, and the instant that it then names.
+fn own_instant(binder: &mut Functions<'_, '_>, text: &Expr) -> Result<(Expr, Expr), SqlError> {
+    let mut read =
+        |zone: Zone| binder.copied(text).and_then(|text| within(Some(zone), || cast_as(text, DataType::Instant, true)));
+    Ok((comparison(BinaryOp::Eq, read(Zone::UTC)?, read(Zone::Offset(3600))?)?, read(Zone::UTC)?))
+}
+
+/// `to_timestamp` of a string without a pattern. Only a constant can choose the type, so other strings give the local time.
+pub(super) fn parsed(binder: &mut Functions<'_, '_>, text: Expr) -> Result<Expr, SqlError> {
+    let text = with_own_zone(text);
+    if is_instant(&text) {
+        return Ok(text);
+    }
+    if matches!(text, Expr::Literal(_)) {
+        return cast(text, DataType::Timestamp);
+    }
+    // A local time that the zone skips would not survive the round trip.
+    let (has_zone, instant) = own_instant(binder, &text)?;
+    chosen(vec![has_zone], vec![local(instant)?, cast(text, DataType::Timestamp)?])
+}
+
 /// Two times. A string beside an instant is an instant too, so that its offset counts.
 pub(super) fn paired(a: Expr, b: Expr) -> Result<(Expr, Expr), SqlError> {
     let has_instant = is_instant(&a) || is_instant(&b);
@@ -116,7 +139,7 @@ pub(super) fn nested_text(value: Expr) -> Expr {
 }
 
 /// `time AT TIME ZONE zone`: what its clocks show at a point in time, or the point in time at which they show something.
-pub(super) fn at_zone(time: Expr, zone: Expr) -> Result<Expr, SqlError> {
+pub(super) fn at_zone(binder: &mut Functions<'_, '_>, time: Expr, zone: Expr) -> Result<Expr, SqlError> {
     if let Some(name) = constant_text(&zone) {
         Zone::parse(name).map_err(|error| crate::error::of_arrow(&error))?;
     }
@@ -127,7 +150,12 @@ pub(super) fn at_zone(time: Expr, zone: Expr) -> Result<Expr, SqlError> {
     if time.data_type() == DataType::Time {
         return Err(SqlError::new("AT TIME ZONE requires a TIMESTAMP, not a TIME"));
     }
-    Ok(turned(OperatorFunction::InstantOf, cast(time, DataType::Timestamp)?, zone, DataType::Instant))
+    let in_zone = turned(OperatorFunction::InstantOf, cast(time.clone(), DataType::Timestamp)?, zone, DataType::Instant);
+    if !is_string(&time) || matches!(time, Expr::Literal(_)) || binder.columns.of_stored_expressions {
+        return Ok(in_zone);
+    }
+    let (has_zone, instant) = own_instant(binder, &time)?;
+    chosen(vec![has_zone], vec![instant, in_zone])
 }
 
 /// Values of which some are points in time and others are not, in one type.
