@@ -1,17 +1,17 @@
 //! Calls whose meaning depends on how their arguments are written: mostly date and time functions that take a unit.
 
 use sqlparser::ast::{Expr as Ast, Function as Call, FunctionArg, FunctionArgExpr, FunctionArguments};
-use stoa_plan::functions::{Function, NestedFunction, OperatorFunction, TimeFunction};
+use stoa_plan::functions::{Function, NestedFunction, NumberFunction, OperatorFunction, TimeFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::expression::constant_text;
 use super::literals::{cast, plain_text, string};
 use super::{Calls, Expressions, Functions, intervals, mysql, shorthand, spelling, zones};
-use crate::SqlError;
 use crate::dialect::element_targets::SET_ELEMENT;
+use crate::{SqlError, Zone};
 
 /// Functions that take their meaning from how they are called.
-const BY_ARGUMENTS: [&str; 24] = [
+const BY_ARGUMENTS: [&str; 25] = [
     SET_ELEMENT,
     "default",
     "row",
@@ -34,6 +34,7 @@ const BY_ARGUMENTS: [&str; 24] = [
     "typeof",
     "pg_typeof",
     "epoch_ms",
+    "epoch_us",
     "jsonb_contains",
     "set_config",
 ];
@@ -90,7 +91,8 @@ impl Expressions<'_, '_> {
                 let value = self.expr(value)?;
                 if value.data_type().is_numeric() {
                     let instant = self.functions().call(Function::Time(TimeFunction::ToTimestampMillis), vec![value])?;
-                    return cast(instant, DataType::Timestamp).map(Some);
+                    let zone = (!self.columns.of_stored_expressions).then_some(Zone::UTC);
+                    return zones::within(zone, || cast(instant, DataType::Timestamp)).map(Some);
                 }
                 let seconds = cast(self.functions().time_part("epoch", value)?, DataType::Decimal { precision: 20, scale: 6 })?;
                 let all = super::numbers::arithmetic(BinaryOp::Mul, seconds, super::integer(1000))?;
@@ -123,6 +125,10 @@ impl Expressions<'_, '_> {
                 let bind = if name == "set_config" { super::namesakes::set_config } else { super::namesakes::jsonb_contains };
                 bind(&mut self.functions(), &args).map(Some)
             }
+            ("epoch_us", [time]) if !self.columns.of_stored_expressions => {
+                let time = self.expr(time)?;
+                epoch_micros(&mut self.functions(), time).map(Some)
+            }
             ("default", [column]) => self.default_of(column).map(Some),
             ("row", [_, ..]) => self.calls().row_constructor(args).map(Some),
             ("enum_code" | "enum_range", [value]) => {
@@ -141,6 +147,17 @@ impl Expressions<'_, '_> {
             _ => Ok(None),
         }
     }
+}
+
+/// `epoch_us`. The DOUBLE of `epoch` has too few digits for distant timestamps.
+fn epoch_micros(binder: &mut Functions<'_, '_>, time: Expr) -> Result<Expr, SqlError> {
+    if zones::is_string(&time) || matches!(time.data_type(), DataType::Date | DataType::Timestamp | DataType::Instant) {
+        let time = zones::within(Some(Zone::UTC), || cast(time, DataType::Instant).and_then(zones::local))?;
+        let epoch = Expr::Literal(Literal { ty: DataType::Timestamp, value: Value::Int(0) });
+        return binder.bytewise_call(Function::Time(TimeFunction::DateDiff), vec![string("microsecond"), epoch, time]);
+    }
+    let micros = super::numbers::arithmetic(BinaryOp::Mul, binder.time_part("epoch", time)?, super::integer(1_000_000))?;
+    cast(binder.call(Function::Number(NumberFunction::Round), vec![micros])?, DataType::Int64)
 }
 
 impl Calls<'_, '_> {
