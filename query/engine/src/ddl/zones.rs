@@ -27,7 +27,7 @@ pub(super) fn recorded(queries: &Queries, def: &TableDef, is_exempt: impl Fn(Exp
         } else if only_literals_depend(own) {
             Computed::Default(with_zone(own.text))
         } else {
-            continue;
+            Computed::Default(own.with_fixed_literals(queries.cx().variables.zone()))
         };
         new = new.with_computed(ordinal, Some(computed));
     }

@@ -255,16 +255,25 @@ impl StoredSql<'_> {
     /// anything but these literals depends on the time zone, and is never run.
     #[must_use]
     pub fn with_utc_literals(self) -> String {
+        self.with_zoned_literals("+00:00", |_, _| true)
+    }
+
+    /// The encoded expression with `zone` appended to date and timestamp literals. `accepts` sees it before and after each edit.
+    #[must_use]
+    pub fn with_zoned_literals(self, zone: &str, accepts: impl Fn(&str, &str) -> bool) -> String {
         let stored = self.encode();
         let (lines, mut result) = (Lines::new(&stored), stored.clone());
         for token in template::definition_tokens(&stored).unwrap_or_default().iter().rev() {
             let Token::SingleQuotedString(text) = &token.token else { continue };
-            let suffix = if text.contains(':') { "+00:00" } else { " 00:00:00+00:00" };
+            let suffix = if text.contains(':') { zone.to_owned() } else { format!(" 00:00:00{zone}") };
             if let Some(before) = stored[..lines.offset(token.span.end)].strip_suffix('\'')
                 && result.starts_with(before)
                 && cast(string(&format!("{text}{suffix}")), DataType::Instant).is_ok()
             {
-                result.insert_str(before.len(), suffix);
+                let edited = format!("{before}{suffix}{}", &result[before.len()..]);
+                if accepts(&result, &edited) {
+                    result = edited;
+                }
             }
         }
         result

@@ -10,9 +10,15 @@ use stoa_sql::{RowSelection, RowValue, SessionNames, Zone};
 use super::{assigned, is_generated, row_query, scope, violation};
 use crate::names::view::table_info;
 
-/// Whether a result differs between zones. The two that are tried never have the same date, and one has daylight saving time.
+/// Two zones that never have the same date. One has daylight saving time.
+fn probes() -> [Zone; 2] {
+    [Zone::parse("Pacific/Chatham").unwrap_or_default(), Zone::Offset(-12 * 3600 - 60)]
+}
+
+/// Whether a result differs between zones.
 pub(crate) fn differs_by_zone<T: PartialEq>(result: impl Fn(Zone) -> T) -> bool {
-    result(Zone::parse("Pacific/Chatham").unwrap_or_default()) != result(Zone::Offset(-12 * 3600 - 60))
+    let [east, west] = probes();
+    result(east) != result(west)
 }
 
 /// The default or generation expression of a column, or else a CHECK constraint.
@@ -40,18 +46,30 @@ impl<'a> Expression<'a> {
 
     /// Whether its value depends on the zone of the session that evaluates it.
     pub fn follows_session(self) -> bool {
+        StoredSql::decode(self.text).zone.is_none() && differs_by_zone(|zone| self.plans(zone))
+    }
+
+    /// Its text with `zone` in the literals that are read as instants. Only for these does the edit matter in other zones but not in `zone`.
+    pub fn with_fixed_literals(self, zone: Zone) -> String {
+        StoredSql::decode(self.text).with_zoned_literals(&format!(" {}", zone.name()), |before, after| {
+            let (before, after) = (
+                Expression { def: self.def, column: self.column, text: before },
+                Expression { def: self.def, column: self.column, text: after },
+            );
+            let changes = |zone: Zone| before.plans(zone) != after.plans(zone);
+            !changes(zone) && probes().into_iter().any(changes)
+        })
+    }
+
+    /// What it binds to in a zone.
+    fn plans(self, zone: Zone) -> impl PartialEq + use<> {
         /// In 1970 and 2191: a constant that is compared with the current time is folded away at only one of them.
         const TIMES: [i64; 2] = [0, 7_000_000_000_000_000];
-        if StoredSql::decode(self.text).zone.is_some() {
-            return false;
-        }
         let (mut query, table) = (row_query(self.def), table_info(self.def));
         let slot = query.push(self.value());
-        differs_by_zone(|zone| {
-            let names = SessionNames { zone, ..SessionNames::default() };
-            let bind = |now| query.clone().at(Some(now)).bind(&table, &names, RowSelection::All, &[slot]).ok();
-            bind(TIMES[0]).map(|(plan, is_immutable)| (plan, (!is_immutable).then(|| bind(TIMES[1]))))
-        })
+        let names = SessionNames { zone, ..SessionNames::default() };
+        let bind = |now| query.clone().at(Some(now)).bind(&table, &names, RowSelection::All, &[slot]).ok();
+        bind(TIMES[0]).map(|(plan, is_immutable)| (plan, (!is_immutable).then(|| bind(TIMES[1]))))
     }
 
     /// Whether it reads neither the clock nor a session function.
