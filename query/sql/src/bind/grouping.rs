@@ -4,7 +4,10 @@ use sqlparser::ast::{Expr as Ast, Function as Call, GroupByExpr, GroupByWithModi
 use sqlparser::tokenizer::Location;
 use stoa_error::Cause;
 use stoa_plan::optimizer::is_volatile;
-use stoa_plan::{Aggregate, AggregateCall, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase, Plan, Value};
+use stoa_plan::{
+    Aggregate, AggregateCall, AggregateFunction, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase, Plan, UnaryOp,
+    Value,
+};
 
 use super::aggregates::one_of;
 use super::literals::cast_later;
@@ -254,18 +257,36 @@ impl Expressions<'_, '_> {
 }
 
 impl Plans<'_, '_> {
-    fn grouped_by(&mut self, input: Plan, exprs: Vec<Expr>, sets: Vec<Vec<u32>>, calls: Vec<(Field, AggregateCall)>) -> Groups {
+    fn grouped_by(
+        &mut self,
+        input: Plan,
+        exprs: Vec<Expr>,
+        sets: Vec<Vec<u32>>,
+        mut calls: Vec<(Field, AggregateCall)>,
+    ) -> Groups {
         let rolled = !sets.is_empty();
         let mut keys = vec![];
         let mut shown = vec![];
         let fields = input.fields();
-        for key in exprs {
+        for exact in exprs {
+            // MySQL groups quotients by the digits that it shows.
+            let key = self.conversions().as_shown(exact.clone());
             let own = key.as_column().and_then(|id| fields.iter().find(|field| field.id == id));
             let name = own.map_or("key", |field| &field.name);
             let nullable = rolled || self.columns.is_nullable(&key);
             let field = self.columns.field(name, key.data_type(), nullable);
             self.columns.note_value(&field, &key, self.settings.dialect);
-            shown.push((key.clone(), column(&field)));
+            let mut value = column(&field);
+            if key.data_type() != exact.data_type() {
+                // Expressions above the groups still compute with the hidden digits.
+                let least = self.columns.field(name, exact.data_type(), true);
+                self.columns.note_value(&least, &exact, self.settings.dialect);
+                // The key is NULL in a grouping set without it.
+                let has_key = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(value) };
+                value = Expr::Case { branches: vec![(has_key, column(&least))], otherwise: None, ty: least.ty };
+                calls.push((least, AggregateCall { function: AggregateFunction::Min, ..one_of(&exact) }));
+            }
+            shown.push((exact, value));
             keys.push((field, key));
         }
         let grouping_id = rolled.then(|| self.columns.field("grouping id", DataType::UInt32, false));
