@@ -111,7 +111,12 @@ impl Expressions<'_, '_> {
             self.lifter().share_no_literals();
             return Ok(value);
         }
-        let Relation { plan, columns } = self.query(query)?;
+        let relation = self.query(query)?;
+        // Only `mysql_conversions` rounds the hidden digits away in every comparison.
+        let is_exact = super::mysql::has_all_conversions(&self.conversions())
+            && !self.settings.changes
+            && has_one_row_at_most(&relation.plan);
+        let Relation { plan, columns } = if is_exact { self.plans().with_exact_quotients(relation) } else { relation };
         let [value] = &columns[..] else {
             return Err(SqlError::new("a scalar subquery must return one column"));
         };

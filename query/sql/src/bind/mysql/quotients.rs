@@ -132,6 +132,7 @@ impl Columns {
         let most = |parts: &mut dyn Iterator<Item = &Expr>| parts.map(|part| self.scale(part)).max();
         let shown = match value {
             Expr::Column(id, _) => *self.quotients.get(id)?,
+            Expr::Parameter(id, _) => *self.quotients.get(&self.parameters.get(id.0 as usize)?.0)?,
             Expr::Binary { op: BinaryOp::Div, left, .. } => (self.scale(left) + SHOWN).min(MAX_SHOWN),
             Expr::Binary { op: BinaryOp::Mul, left, right, .. } => self.scale(left) + self.scale(right),
             Expr::Binary { left, right, .. } => self.scale(left).max(self.scale(right)),
