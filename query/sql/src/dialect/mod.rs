@@ -183,6 +183,10 @@ impl Dialect {
                     let word = Word { value: "||".to_owned(), quote_style: None, keyword: Keyword::OR };
                     token.token = Token::Word(word);
                 }
+                Token::SemiColon => {
+                    let span = read.last().map_or(span, |last| last.span);
+                    read.extend(calls.drain(..).map(|_| TokenWithSpan { token: Token::RParen, span }));
+                }
                 Token::LParen => depth += 1,
                 Token::RParen => {
                     while calls.last().is_some_and(|(_, open)| *open == depth) {
