@@ -55,8 +55,7 @@ impl Expressions<'_, '_> {
         let Some(args) = spelling::plain_args(call) else { return Ok(None) };
         match (name.as_str(), &args[..]) {
             ("date_part" | "datepart", [field, time]) => {
-                let field = self.calls().unit(field)?;
-                let time = self.expr(time)?;
+                let (field, time) = (self.calls().unit(field)?, self.expr(time)?);
                 match constant_text(&field) {
                     Some(field) => self.functions().time_part(field, time).map(Some),
                     None => Ok(None),
