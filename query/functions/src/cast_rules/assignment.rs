@@ -77,10 +77,10 @@ impl CastRules {
     /// # Errors
     /// As [`CastRules::cast`].
     pub fn json_as_integer(self, value: Expr, ty: DataType) -> Result<Expr> {
-        let truncated = self.cast(value.clone(), ty, true)?;
         if !self.dialect.has(CastDialect::CONVERSIONS) {
-            return Ok(truncated);
+            return self.cast(value, ty, true);
         }
+        let truncated = self.cast(value.clone(), ty, true)?;
         let read = |function, ty| call(Function::Json(function), vec![value.clone()], ty);
         let number = read(JsonFunction::ExtractDouble, DataType::Float64);
         let rounded = call(Function::MySql(MySqlFunction::RoundEven), vec![number], DataType::Float64);

@@ -2,15 +2,14 @@
 
 use stoa_functions::Zone;
 use stoa_functions::calendar::DAY;
-use stoa_plan::functions::{Function, HashFunction, JsonFunction as J, OperatorFunction, TextFunction, TimeFunction};
+use stoa_plan::functions::{Function, JsonFunction as J, OperatorFunction, TextFunction, TimeFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::cases::chosen;
 use super::common_type::comparison;
 use super::expression::constant_text;
 use super::literals::{cast, folded, is_text, plain_text, string};
-use super::results::has_instant;
-use super::{Functions, boolean, integer, json, mysql, numbers, zones};
+use super::{Functions, boolean, integer, json, mysql, numbers};
 use crate::{SqlError, Variable};
 
 /// The value of a call; `None` if the kernel is right for the arguments as this leaves them.
@@ -25,13 +24,6 @@ pub(super) fn call(binder: &mut Functions<'_, '_>, function: Function, args: &mu
         }
         (Function::Json(J::Merge), [document, patches @ ..]) if is_mysql && !patches.is_empty() => {
             patches.iter().try_fold(document.clone(), |document, patch| patched(binder, document, patch)).map(Some)
-        }
-        (Function::Hash(HashFunction::Hash), values)
-            if zones::current() != Zone::UTC
-                && !binder.columns.of_stored_expressions
-                && values.iter().any(|value| has_instant(value.data_type())) =>
-        {
-            zones::within(Some(Zone::UTC), || binder.call(function, values.to_vec())).map(Some)
         }
         (Function::Json(function), _) if is_mysql => mysql::json_call(&binder.conversions(), function, args),
         (Function::Time(TimeFunction::DatePart) | Function::Operator(OperatorFunction::SecondsPart), [field, time])

@@ -68,10 +68,10 @@ impl Sharing {
     #[doc(hidden)]
     #[must_use]
     pub fn values_in(&self, literals: &[Literal], session: &dyn Catalog) -> Option<Vec<(ParameterId, Literal)>> {
-        let holds = |(input, value): &Read| settings::read(session, input, 0).is_ok_and(|own| Literal::eq(&own, value));
+        let holds = |(input, value): &Read| settings::read(session, input, 0).is_ok_and(|own| own == *value);
         let literals = self.split(literals).1;
         if literals.len() != self.literals
-            || !self.fixed.iter().all(|(at, fixed)| Literal::eq(&literals[*at], fixed))
+            || !self.fixed.iter().all(|(at, fixed)| literals[*at] == *fixed)
             || !self.guards.iter().all(holds)
         {
             return None;

@@ -90,8 +90,7 @@ impl Expressions<'_, '_> {
                 let value = self.expr(value)?;
                 if value.data_type().is_numeric() {
                     let instant = self.functions().call(Function::Time(TimeFunction::ToTimestampMillis), vec![value])?;
-                    let zone = (!self.columns.of_stored_expressions).then_some(Zone::UTC);
-                    return zones::within(zone, || cast(instant, DataType::Timestamp)).map(Some);
+                    return cast(instant, DataType::Timestamp).map(Some);
                 }
                 let seconds = cast(self.functions().time_part("epoch", value)?, DataType::Decimal { precision: 20, scale: 6 })?;
                 let all = super::numbers::arithmetic(BinaryOp::Mul, seconds, super::integer(1000))?;

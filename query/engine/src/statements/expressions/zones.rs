@@ -62,7 +62,7 @@ impl<'a> Expression<'a> {
     }
 
     /// What it binds to in a zone.
-    fn plans(self, zone: Zone) -> impl PartialEq + use<> {
+    fn plans(self, zone: Zone) -> impl PartialEq {
         /// In 1970 and 2191: a constant that is compared with the current time is folded away at only one of them.
         const TIMES: [i64; 2] = [0, 7_000_000_000_000_000];
         let (mut query, table) = (row_query(self.def), table_info(self.def));

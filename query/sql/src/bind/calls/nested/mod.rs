@@ -7,7 +7,7 @@ mod nulls;
 mod searches;
 
 use stoa_plan::functions::{Function, NestedFunction, Nulls, TextFunction};
-use stoa_plan::{BinaryOp, DataType, Expr, UnaryOp, Value};
+use stoa_plan::{DataType, Expr, UnaryOp, Value};
 
 use crate::SqlError;
 use crate::bind::cases::chosen;
