@@ -129,6 +129,13 @@ install_differential() {
     have mariadb-install-db mariadb-server-core && have mariadb-dump mariadb-client && pip_install "$tools/migration" PyMySQL==1.2.4
 }
 
+install_oracles() {
+    install_differential && have mariadb-tzinfo-to-sql mariadb-client && { [ -d /usr/share/zoneinfo ] || install tzdata; } &&
+        { command -v initdb >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || install postgresql; } &&
+        { [ -x "$tools/mysql/bin/mysqld" ] || conda_install "$tools/mysql" mysql-server=9.6.0; } &&
+        pip_install "$tools/oracles" pytest==9.2.0 'psycopg[binary]==3.3.11' duckdb==2.0.1 pytz "${drivers[@]}"
+}
+
 install_migration() {
     install_differential && have mydumper mydumper && have isql unixodbc &&
         { odbcinst -q -d 2>/dev/null | grep -q MariaDB || install odbc-mariadb; } &&

@@ -131,6 +131,11 @@ step_views() {
     STOA="$stoa" PYTHONDONTWRITEBYTECODE=1 "$tools/views/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/views" ci/views/tests
 }
 
+step_oracles() {
+    STOA="$stoa" MYSQLD="$tools/mysql/bin/mysqld" PYTHONDONTWRITEBYTECODE=1 \
+        "$tools/oracles/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/oracles" ci/oracles/tests
+}
+
 step_python() {
     pip_install "$tools/user" --force-reinstall "$tools"/wheels/*.whl
     "$tools/user/bin/pytest" --quiet -p no:cacheprovider python/tests
