@@ -34,6 +34,8 @@ struct Trial {
     fixture: Fixture,
     seed: u64,
     draws: u64,
+    /// One constant in so many is tried.
+    step: usize,
     /// The copies of the table `v`, and how many times each has a row.
     sources: Vec<(String, usize)>,
 }
@@ -42,7 +44,7 @@ impl Trial {
     fn new() -> Trial {
         let (fixture, seed) = (Fixture::new(), std::env::var("PROPTEST_RNG_SEED").map_or(1, |seed| seed.parse().unwrap()));
         fixture.run("SET native_types = ON; SET TIME ZONE 'America/New_York'");
-        Trial { fixture, seed, draws: 0, sources: vec![] }
+        Trial { fixture, seed, draws: 0, step: 1, sources: vec![] }
     }
 
     fn below(&mut self, end: usize) -> usize {
@@ -80,7 +82,7 @@ impl Trial {
 
     fn compare(&mut self, ty: &str, constants: impl Iterator<Item = String>) {
         let constants: Vec<String> = constants.map(|constant| format!("TRY_CAST({constant} AS {ty})")).collect();
-        for constant in &constants {
+        for constant in constants.iter().skip(self.below(self.step)).step_by(self.step) {
             let (form, other) = (FORMS[self.below(FORMS.len())], &constants[self.below(constants.len())]);
             let (condition, fixture) = (form.replace("$c", constant).replace("$d", other).replace("$t", ty), &self.fixture);
             let passing = fixture.run(&format!("SELECT CASE WHEN {condition} THEN w ELSE 0 END FROM v"));
@@ -95,7 +97,17 @@ impl Trial {
 }
 
 #[test]
-fn numbers() {
+fn numbers_near_some_bounds() {
+    numbers(Trial { step: 7, ..Trial::new() });
+}
+
+#[test]
+#[ignore = "full tier"]
+fn numbers_near_all_bounds() {
+    numbers(Trial::new());
+}
+
+fn numbers(mut trial: Trial) {
     let candidates = "-9223372036854775808 -2147483648 -128 -1.005 -1 -0.0 0 0.095 0.1 1 1.005 2.5 127 255 32767 16777217 4294967295 \
                       9007199254740993 9223372036854775807 18446744073709551615 inf NaN";
     // With the distance between neighbouring values.
@@ -112,7 +124,6 @@ fn numbers() {
         (DataType::Decimal128(18, 3), "DECIMAL(18,3)", "0.001"),
         (DataType::Decimal128(38, 12), "DECIMAL(38,12)", "0.000000000001"),
     ];
-    let mut trial = Trial::new();
     for stored in exact.iter().map(|(ty, ..)| ty).chain(&[DataType::Float32, DataType::Float64]) {
         trial.store(stored, &candidates.split(' ').collect::<Vec<_>>());
         let bounds = trial.bounds("x");
