@@ -21,7 +21,13 @@ fn all(args: Args, batch: usize, outer: bool, limit: usize) -> Vec<(u32, Option<
 fn series(stops: &[Option<i64>]) -> Args {
     let column = |values: Vec<Option<i64>>| Arc::new(Int64Array::from(values)) as ArrayRef;
     let ones = vec![Some(1); stops.len()];
-    Args::Series { start: column(ones.clone()), stop: column(stops.to_vec()), step: column(ones), whole: true }
+    Args::Series {
+        start: column(ones.clone()),
+        stop: column(stops.to_vec()),
+        step: column(ones),
+        whole: true,
+        zone: stoa_functions::Zone::UTC,
+    }
 }
 
 #[test]
