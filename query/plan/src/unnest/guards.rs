@@ -5,6 +5,7 @@
 
 use hashbrown::{HashMap, HashSet};
 
+use super::pull::reads_below;
 use super::{column, free_columns, join_of, row_checks};
 use crate::construct::{case, extend, is_not_null, literal, unary};
 use crate::functions::Function;
@@ -151,18 +152,13 @@ impl Guards {
     }
 
     fn guard(&mut self, rows: &mut Plan, subquery: &mut Plan, condition: Expr) {
-        fn wrap(expr: &mut Expr, guard: &Field) {
-            if fails(expr) {
+        let guard = Field { nullable: false, ..new_field(&mut self.next, "guard", DataType::Bool) };
+        visit_operators(subquery, &mut |node, outer| {
+            visit_fallible(node, outer, &mut |expr| {
                 let ty = expr.data_type();
                 let value = std::mem::replace(expr, literal(ty, Value::Null));
-                *expr = Expr::Case { branches: vec![(column(guard), value)], otherwise: None, ty };
-            } else {
-                expr.children_mut().into_iter().for_each(|child| wrap(child, guard));
-            }
-        }
-        let guard = Field { nullable: false, ..new_field(&mut self.next, "guard", DataType::Bool) };
-        visit_operators(subquery, &mut |node| {
-            node.expressions_mut().into_iter().for_each(|expr| wrap(expr, &guard));
+                *expr = Expr::Case { branches: vec![(column(&guard), value)], otherwise: None, ty };
+            });
             node.defines_mut().into_iter().for_each(|field| field.nullable = true);
         });
         *rows = extend(rows.take(), guard, condition);
@@ -177,22 +173,62 @@ fn fails(expr: &Expr) -> bool {
 
 fn is_fallible(subquery: &mut Plan) -> bool {
     let mut found = false;
-    visit_operators(subquery, &mut |node| node.expressions().iter().for_each(|expr| expr.walk(&mut |part| found |= fails(part))));
+    visit_operators(subquery, &mut |node, outer| visit_fallible(node, outer, &mut |_| found = true));
     found
 }
 
+fn reads_any(expr: &Expr, ids: &[ColumnId]) -> bool {
+    expr.columns().iter().any(|id| ids.contains(id))
+}
+
+/// Visits the largest fallible parts of an expression.
+fn visit_parts(expr: &mut Expr, visit: &mut dyn FnMut(&mut Expr)) {
+    if fails(expr) {
+        visit(expr);
+    } else {
+        expr.children_mut().into_iter().for_each(|child| visit_parts(child, visit));
+    }
+}
+
+/// The same for a condition, except for the inner keys of joins. A key that read the guard would make its join quadratic.
+fn visit_condition(expr: &mut Expr, outer: &[ColumnId], visit: &mut dyn FnMut(&mut Expr)) {
+    let compares_columns = matches!(expr, Expr::Binary { op: BinaryOp::Eq | BinaryOp::IsNotDistinctFrom, .. })
+        && expr.children().iter().all(|side| !side.columns().is_empty());
+    if compares_columns {
+        expr.children_mut().into_iter().filter(|side| reads_any(side, outer)).for_each(|side| visit_parts(side, visit));
+    } else if matches!(expr, Expr::Binary { op: BinaryOp::And, .. }) {
+        expr.children_mut().into_iter().for_each(|child| visit_condition(child, outer, visit));
+    } else {
+        visit_parts(expr, visit);
+    }
+}
+
+/// Visits the expressions of an operator that need the guard.
+fn visit_fallible(plan: &mut Plan, outer: &[ColumnId], visit: &mut dyn FnMut(&mut Expr)) {
+    if matches!(plan.node, Node::Filter { .. }) {
+        plan.expressions_mut().into_iter().for_each(|expr| visit_condition(expr, outer, visit));
+    } else {
+        plan.expressions_mut().into_iter().for_each(|expr| visit_parts(expr, visit));
+    }
+}
+
+/// Takes an operator of a subquery and the outer columns of that subquery.
+type OperatorVisitor<'a> = dyn FnMut(&mut Plan, &[ColumnId]) + 'a;
+
 /// Visits the operators that can read a guard. In a correlated subquery, the others would then run for each outer row.
-fn visit_operators(subquery: &mut Plan, visit: &mut dyn FnMut(&mut Plan)) {
-    fn below(plan: &mut Plan, is_correlated: bool, visit: &mut dyn FnMut(&mut Plan)) {
-        let is_own = !is_correlated || !free_columns(plan).is_empty();
+fn visit_operators(subquery: &mut Plan, visit: &mut OperatorVisitor<'_>) {
+    fn below(plan: &mut Plan, outer: &[ColumnId], visit: &mut OperatorVisitor<'_>) {
+        let is_correlated = reads_below(plan, outer);
+        let is_own = is_correlated || outer.is_empty();
         match &plan.node {
-            Node::Project { .. } | Node::Filter { .. } | Node::Aggregate(_) | Node::Sort { .. } if is_own => visit(plan),
+            Node::Project { .. } | Node::Filter { .. } | Node::Aggregate(_) | Node::Sort { .. } if is_own => visit(plan, outer),
             Node::Limit { .. } if is_own => {}
             _ => return,
         }
-        plan.inputs_mut().into_iter().for_each(|input| stack::recurse(|| below(input, is_correlated, visit)));
+        plan.inputs_mut().into_iter().for_each(|input| stack::recurse(|| below(input, outer, visit)));
     }
-    below(subquery, !free_columns(subquery).is_empty(), visit);
+    let outer = free_columns(subquery);
+    below(subquery, &outer, visit);
 }
 
 fn boolean(value: bool) -> Expr {
