@@ -159,7 +159,10 @@ impl Guards {
                 let value = std::mem::replace(expr, literal(ty, Value::Null));
                 *expr = Expr::Case { branches: vec![(column(&guard), value)], otherwise: None, ty };
             });
-            node.defines_mut().into_iter().for_each(|field| field.nullable = true);
+            // A nullable mark would follow the NULL rules of IN.
+            if !matches!(node.node, Node::Join(_)) {
+                node.defines_mut().into_iter().for_each(|field| field.nullable = true);
+            }
         });
         *rows = extend(rows.take(), guard, condition);
         count_parameters(rows, &mut self.uses);
@@ -205,8 +208,14 @@ fn visit_condition(expr: &mut Expr, outer: &[ColumnId], visit: &mut dyn FnMut(&m
 
 /// Visits the expressions of an operator that need the guard.
 fn visit_fallible(plan: &mut Plan, outer: &[ColumnId], visit: &mut dyn FnMut(&mut Expr)) {
-    if matches!(plan.node, Node::Filter { .. }) {
-        plan.expressions_mut().into_iter().for_each(|expr| visit_condition(expr, outer, visit));
+    use crate::TableFunction::{JsonElements, JsonEntries};
+    if matches!(&plan.node, Node::Generate(generate) if matches!(generate.function, JsonElements | JsonEntries)) {
+        // These fail for a document of another kind.
+        plan.expressions_mut().into_iter().for_each(visit);
+    } else if matches!(plan.node, Node::Filter { .. } | Node::Join(_)) {
+        let is_filter = matches!(plan.node, Node::Filter { .. });
+        let conditions = plan.expressions_mut().into_iter().filter(|expr| is_filter || reads_any(expr, outer));
+        conditions.for_each(|expr| visit_condition(expr, outer, visit));
     } else {
         plan.expressions_mut().into_iter().for_each(|expr| visit_parts(expr, visit));
     }
@@ -222,6 +231,7 @@ fn visit_operators(subquery: &mut Plan, visit: &mut OperatorVisitor<'_>) {
         let is_own = is_correlated || outer.is_empty();
         match &plan.node {
             Node::Project { .. } | Node::Filter { .. } | Node::Aggregate(_) | Node::Sort { .. } if is_own => visit(plan, outer),
+            Node::Generate(_) | Node::Join(_) | Node::Union { .. } | Node::Window(_) if is_correlated => visit(plan, outer),
             Node::Limit { .. } if is_own => {}
             _ => return,
         }
