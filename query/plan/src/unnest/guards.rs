@@ -5,7 +5,7 @@
 
 use hashbrown::{HashMap, HashSet};
 
-use super::pull::reads_below;
+use super::pull::{has, reads_below};
 use super::{column, free_columns, join_of, row_checks};
 use crate::construct::{case, extend, is_not_null, literal, unary};
 use crate::functions::Function;
@@ -14,8 +14,8 @@ use crate::optimizer::predicates::{binary, is_volatile};
 use crate::optimizer::two_steps::new_field;
 use crate::repeatability::has_volatile_calls;
 use crate::{
-    BinaryOp, ColumnId, DataType, Expr, Field, JoinKind, Node, ParameterId, Plan, Query, Subplan, SubplanKind, UnaryOp, Value,
-    stack,
+    BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Node, ParameterId, Plan, Query, Subplan, SubplanKind, UnaryOp,
+    Value, stack,
 };
 
 /// Guards the subqueries of a bound query.
@@ -27,12 +27,17 @@ pub fn guard_subqueries(query: &mut Query) {
     }
     query.plans().into_iter().for_each(|plan| plan.walk(&mut |node| count_parameters(node, &mut uses)));
     let first = query.next_column();
-    let mut guards = Guards { first, next: first, uses, earlier: vec![], read: HashSet::new() };
+    let mut guards = Guards { first, next: first, uses, earlier: vec![], read: HashSet::new(), readers: vec![] };
     for mut subplan in std::mem::take(&mut query.subplans) {
-        guards.root(&mut subplan.plan);
+        let fields = subplan.plan.fields();
+        guards.root(&mut subplan.plan, &fields);
+        if subplan.plan.fields().len() > fields.len() {
+            let exprs = fields.iter().map(|field| (field.clone(), column(field))).collect();
+            subplan.plan = Plan::new(Node::Project { input: Box::new(subplan.plan.take()), exprs });
+        }
         guards.earlier.push(subplan);
     }
-    guards.root(&mut query.root);
+    guards.root(&mut query.root, &query.output);
     query.subplans = guards.earlier;
     row_checks::defer(query, &mut guards.next);
 }
@@ -60,13 +65,16 @@ struct Guards {
     uses: HashMap<ParameterId, usize>,
     /// The subplans that run before the current plan.
     earlier: Vec<Subplan>,
-    /// The columns that the operators after the current one read.
+    /// The columns that the operators after the current one read in expressions without branches.
     read: HashSet<ColumnId>,
+    /// Their other expressions.
+    readers: Vec<Expr>,
 }
 
 impl Guards {
-    fn root(&mut self, plan: &mut Plan) {
-        self.read = plan.fields().iter().map(|field| field.id).collect();
+    fn root(&mut self, plan: &mut Plan, output: &[Field]) {
+        self.read = output.iter().map(|field| field.id).collect();
+        self.readers.clear();
         self.visit(plan);
     }
 
@@ -75,21 +83,38 @@ impl Guards {
             Node::Project { .. } | Node::Filter { .. } => true,
             Node::Aggregate(aggregate) => aggregate.calls.iter().all(|(_, call)| call.filter.is_none()),
             // The domain of a guard may need a shared subplan, which an iteration cannot have.
-            Node::Recursive(_) => return,
+            Node::Recursive(_) => return self.read.extend(free_columns(plan)),
             _ => false,
         };
         if evaluates_all {
             self.join_parameters(plan);
-            let mut input = plan.inputs_mut().remove(0).take();
-            self.guard_joins(&mut input, &plan.expressions());
-            *plan.inputs_mut().remove(0) = input;
         }
-        self.read.extend(plan.expressions().into_iter().flat_map(Expr::columns));
-        if let Node::Union { inputs, .. } = &plan.node {
-            self.read.extend(inputs.iter().flat_map(|(_, ids)| ids));
+        self.note_readers(plan);
+        if let Node::Join(join) = &mut plan.node {
+            self.guard_join(join);
         }
         // The right side of a join may read the left one.
         plan.inputs_mut().into_iter().rev().for_each(|input| stack::recurse(|| self.visit(input)));
+    }
+
+    fn note_readers(&mut self, plan: &Plan) {
+        let exprs: Vec<&Expr> = match &plan.node {
+            // Passing a column on is no use of it, and a guard reads subqueries only where the known readers do.
+            Node::Project { exprs, .. } => exprs
+                .iter()
+                .filter(|(field, expr)| field.id < self.first && expr.as_column() != Some(field.id))
+                .map(|(_, expr)| expr)
+                .collect(),
+            Node::Union { inputs, .. } => return self.read.extend(inputs.iter().flat_map(|(_, ids)| ids)),
+            _ => plan.expressions(),
+        };
+        for expr in exprs {
+            if has_part(expr, row_checks::short_circuits) {
+                self.readers.push(expr.clone());
+            } else {
+                self.read.extend(expr.columns());
+            }
+        }
     }
 
     /// Turns the fallible scalar subplans that only branches of this operator read into guarded joins.
@@ -105,8 +130,7 @@ impl Guards {
                 continue;
             }
             let is_value = |expr: &Expr| matches!(expr, Expr::Parameter(own, _) if *own == id);
-
-            let Some(condition) = (Reach { is_value: &is_value, hidden: &[] }).of_all(&plan.expressions()) else { continue };
+            let Some(condition) = Reach::guard(&is_value, plan.inputs()[0], &plan.expressions()) else { continue };
             let subquery = self.earlier.remove(at).plan;
             let (mut right, value) = row_checks::single_row(subquery, &mut self.next);
             let mut replace = |expr: &mut Expr| {
@@ -122,32 +146,20 @@ impl Guards {
         }
     }
 
-    /// Guards the joined subqueries at the top of `plan` that only `readers` read.
-    fn guard_joins(&mut self, mut plan: &mut Plan, readers: &[&Expr]) {
-        let mut hidden = vec![];
-        while let Node::Join(join) = &mut plan.node
-            && keeps_rows(&join.kind, &join.right)
-        {
-            let fields = if let JoinKind::LeftMark(mark) = &join.kind { vec![mark.clone()] } else { join.right.fields() };
-            let own: Vec<ColumnId> = fields.iter().map(|field| field.id).collect();
-            hidden.extend(&own);
-            let outer = free_columns(&join.right);
-            let is_value = |expr: &Expr| expr.as_column().is_some_and(|id| own.contains(&id));
-            // A guard would make an uncorrelated IN correlated, which has other NULL rules.
-            if !outer.is_empty()
-                && !own.iter().any(|id| self.read.contains(id))
-                && is_fallible(&mut join.right)
-                && let Some(condition) = (Reach { is_value: &is_value, hidden: &hidden }).of_all(readers)
-            {
-                self.guard(&mut join.left, &mut join.right, condition);
-            }
-            self.read.extend(outer);
-            self.read.extend(join.on.iter().map(|(left, _)| left).chain(&join.residual).flat_map(Expr::columns));
-            plan = &mut join.left;
-            // A guard reads the subqueries below it only where `readers` do.
-            if matches!(&plan.node, Node::Project { exprs, .. } if exprs.last().is_some_and(|(last, _)| last.id >= self.first)) {
-                plan = plan.inputs_mut().remove(0);
-            }
+    /// Guards a joined subquery that only branches read.
+    fn guard_join(&mut self, join: &mut Join) {
+        // A guard would make an uncorrelated IN correlated, which has other NULL rules.
+        if self.readers.is_empty() || !keeps_rows(&join.kind, &join.right) || free_columns(&join.right).is_empty() {
+            return;
+        }
+        let own = if let JoinKind::LeftMark(mark) = &join.kind { vec![mark.clone()] } else { join.right.fields() };
+        if own.iter().any(|field| self.read.contains(&field.id)) || !is_fallible(&mut join.right) {
+            return;
+        }
+        let is_value = |expr: &Expr| own.iter().any(|field| expr.as_column() == Some(field.id));
+        let readers: Vec<&Expr> = self.readers.iter().collect();
+        if let Some(condition) = Reach::guard(&is_value, &join.left, &readers) {
+            self.guard(&mut join.left, &mut join.right, condition);
         }
     }
 
@@ -172,6 +184,21 @@ impl Guards {
 /// Overflow does not count: nearly every sum would need a guard.
 fn fails(expr: &Expr) -> bool {
     operator_may_fail(expr) && can_fail(expr)
+}
+
+fn has_part(expr: &Expr, test: fn(&Expr) -> bool) -> bool {
+    let mut found = false;
+    expr.walk(&mut |part| found |= test(part));
+    found
+}
+
+/// Whether a plan is a comma join that has yet to get its conditions. The domain of a guard might be computed without them.
+fn is_product(plan: &Plan) -> bool {
+    match &plan.node {
+        Node::Join(join) if join.kind == JoinKind::Inner && join.on.is_empty() && join.residual.is_none() => true,
+        Node::Join(join) => stack::recurse(|| is_product(&join.left)),
+        _ => false,
+    }
 }
 
 fn is_fallible(subquery: &mut Plan) -> bool {
@@ -245,17 +272,18 @@ fn boolean(value: bool) -> Expr {
     literal(DataType::Bool, Value::Bool(value))
 }
 
-/// Finds a condition that is true wherever evaluation reaches a value. It evaluates nothing that the expressions would skip.
+/// Finds a condition that is true wherever evaluation reaches a value. It must not fail, as it also sees rows that are removed later.
 struct Reach<'a> {
     is_value: &'a dyn Fn(&Expr) -> bool,
-    /// The columns that the condition cannot read.
-    hidden: &'a [ColumnId],
+    /// The columns that the condition can read.
+    visible: Vec<Field>,
 }
 
 impl Reach<'_> {
-    /// `None` if the value is always or never reached.
-    fn of_all(&self, exprs: &[&Expr]) -> Option<Expr> {
-        Some(self.any(exprs)).filter(|condition| !matches!(condition, Expr::Literal(_)))
+    /// The condition over `rows`. `None` if the value is always or never reached.
+    fn guard(is_value: &dyn Fn(&Expr) -> bool, rows: &Plan, readers: &[&Expr]) -> Option<Expr> {
+        let condition = Reach { is_value, visible: rows.fields() }.any(readers);
+        (!matches!(condition, Expr::Literal(_)) && !is_product(rows)).then_some(condition)
     }
 
     fn any(&self, exprs: &[&Expr]) -> Expr {
@@ -284,7 +312,8 @@ impl Reach<'_> {
             // AND alone needs no guard, as its other conditions move below the join.
             Expr::Binary { op: BinaryOp::And, left, right, .. } if self.reads(right) => match self.of(right) {
                 Expr::Literal(_) => boolean(true),
-                _ if !self.is_known(left) => boolean(true),
+                _ if self.reads(left) => boolean(true),
+                reached if !self.is_known(left) => reached,
                 reached => case(unary(UnaryOp::IsNotFalse, Expr::clone(left)), reached, boolean(false)),
             },
             _ => self.any(&expr.children()),
@@ -292,7 +321,7 @@ impl Reach<'_> {
     }
 
     fn is_known(&self, condition: &Expr) -> bool {
-        !self.reads(condition) && !is_volatile(condition) && !condition.columns().iter().any(|id| self.hidden.contains(id))
+        !self.reads(condition) && !is_volatile(condition) && !has_part(condition, fails) && has(&self.visible, condition)
     }
 
     /// For the branches of a CASE.

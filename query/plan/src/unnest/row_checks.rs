@@ -57,17 +57,21 @@ pub(super) fn single_row(plan: Plan, next: &mut ColumnId) -> (Plan, Expr) {
     (aggregate(plan, vec![], calls, 0.0), Expr::Function { function, args, ty: value.ty })
 }
 
+/// Whether an operator may skip its operands after the first.
+pub(super) fn short_circuits(expr: &Expr) -> bool {
+    matches!(
+        expr,
+        Expr::Case { .. } | Expr::Function { function: Function::COALESCE, .. } | Expr::Binary { op: BinaryOp::Or, .. }
+    )
+}
+
 /// Collects the parameters that the evaluation of an expression may skip.
 fn find_conditional(expr: &Expr, is_conditional: bool, found: &mut HashSet<ParameterId>) {
     if let (Expr::Parameter(id, _), true) = (expr, is_conditional) {
         found.insert(*id);
     }
-    let short_circuits = matches!(
-        expr,
-        Expr::Case { .. } | Expr::Function { function: Function::COALESCE, .. } | Expr::Binary { op: BinaryOp::Or, .. }
-    );
     for (at, child) in expr.children().into_iter().enumerate() {
-        find_conditional(child, is_conditional || short_circuits && at > 0, found);
+        find_conditional(child, is_conditional || short_circuits(expr) && at > 0, found);
     }
 }
 
