@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use hashbrown::HashMap;
 
 use crate::construct::ascending;
-use crate::repeatability::{Repeatability, depends_on_order, has_volatile_calls, is_repeatable};
+use crate::repeatability::{Repeatability, aggregate_depends_on_order, depends_on_order, has_volatile_calls, is_repeatable};
 use crate::unnest::free_columns;
 use crate::{ColumnId, DataType, Expr, Node, Plan, Query, Subplan, SubplanKind, SubplanScan, WindowFunction, nameless, stack};
 
@@ -101,8 +101,25 @@ pub(crate) fn reads_round(plan: &Plan, subplans: &[Subplan]) -> bool {
     !read.iter().all(|number| own.contains(number) || subplans.iter().any(|subplan| subplan.kind == SubplanKind::Shared(*number)))
 }
 
+/// Whether runs of a plan differ at most in their choice among rows that sort or compare as equal.
+pub(crate) fn has_only_ties(plan: &Plan) -> bool {
+    use crate::AggregateFunction::{Max, Min};
+    let mut only_ties = true;
+    plan.walk(&mut |node| {
+        only_ties &= match &node.node {
+            Node::Limit { .. } => !depends_on_order(&node.node),
+            Node::Aggregate(aggregate) => aggregate.calls.iter().all(|(_, call)| {
+                let picks_equal = matches!(call.function, Min | Max);
+                picks_equal || !call.order_by.is_empty() || !aggregate_depends_on_order(call.function, &call.args)
+            }),
+            _ => true,
+        };
+    });
+    only_ties
+}
+
 /// No subplan runs between the iterations of a recursive query, so copies that read one get a total order instead.
-fn break_ties(plan: &mut Plan) {
+pub(crate) fn break_ties(plan: &mut Plan) {
     use WindowFunction::{Lag, Lead, Ntile, RowNumber};
     let (input, keys) = match &mut plan.node {
         Node::Sort { input, keys, .. } => (&**input, keys),

@@ -74,7 +74,7 @@ fn has_spellings(ty: DataType) -> bool {
     !keys::is_invertible(ty)
 }
 
-fn aggregate_depends_on_order(function: AggregateFunction, args: &[Expr]) -> bool {
+pub(crate) fn aggregate_depends_on_order(function: AggregateFunction, args: &[Expr]) -> bool {
     use AggregateFunction as F;
     let ty = args.first().map_or(DataType::Null, Expr::data_type);
     match function {

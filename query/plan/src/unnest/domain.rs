@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Result, Unnester, free_columns, outer_columns};
 use crate::barrier::may_fail_by_row;
-use crate::copies::{self, copied, renumbered};
+use crate::copies::{self, renumbered};
 use crate::optimizer::fallible::can_fail;
 use crate::optimizer::predicates::{conjunction, is_volatile, split_conjuncts};
 use crate::repeatability::{has_volatile_calls, is_repeatable};
@@ -31,8 +31,11 @@ impl Unnester<'_> {
     pub(super) fn outside(&mut self, join: &mut Join, columns: Vec<Field>) -> Result<Outside> {
         let ids: Vec<ColumnId> = columns.iter().map(|field| field.id).collect();
         let round = self.reads_round(&join.left);
-        if round && (has_volatile_calls(&join.left) || !is_repeatable(source(join, &ids))) {
-            return super::refused("with a volatile outer query");
+        if round {
+            if has_volatile_calls(&join.left) || !copies::has_only_ties(source(join, &ids)) {
+                return super::refused("with a volatile outer query");
+            }
+            join.left.walk_mut(&mut copies::break_ties);
         }
         if !round && is_shared(join, &ids) {
             let (number, shared) = self.share(join.left.clone(), &join.left.fields());
@@ -80,7 +83,7 @@ impl Unnester<'_> {
 
     /// The distinct values of the outer columns, in columns of their own.
     pub(super) fn domain(&mut self, outside: &Outside) -> (Plan, BTreeMap<ColumnId, Field>) {
-        let (input, copied) = copied(&outside.source, self.next);
+        let (input, copied) = renumbered(outside.source.clone(), self.next);
         let mut carried = BTreeMap::new();
         let keys = outside.columns.iter().map(|outer| {
             let own = self.field(&outer.name, outer.ty, outer.nullable);
