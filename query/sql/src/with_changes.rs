@@ -207,8 +207,8 @@ fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<
             let before = plain.len();
             plain.extend((before > 0).then(|| TokenWithSpan::new(Token::Comma, tokens[at].span)));
             plain.extend_from_slice(&tokens[at..=close]);
-            // No query is repeatable while the parts change its tables.
-            if readers(&name.value, &tokens[close + 1..]) > 1 {
+            // No query is repeatable while the parts change its tables. But a part would hide a table of its name from earlier CTEs.
+            if readers(&name.value, &tokens[close + 1..]) > 1 && readers(&name.value, &plain[..before]) == 0 {
                 let statement = behind(&plain, &all_of(tokens[at].clone()))?;
                 found.push(Changing { name: fold(&name.value, name.quote_style), columns: vec![], statement });
                 plain.truncate(before);
