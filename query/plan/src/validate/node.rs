@@ -179,7 +179,7 @@ fn scan(scan: &Scan, context: &Context) -> Check<Columns> {
     let produced = columns(scan.columns.iter().map(|c| &c.field))?;
     let mut read = produced.clone();
     scan.filter_columns.iter().try_for_each(|column| add(&mut read, &column.field))?;
-    if read.values().any(|ty| *ty == DataType::Null) {
+    if !scan.is_external() && read.values().any(|ty| *ty == DataType::Null) {
         return Err("a table column cannot have type Null".into());
     }
     let scope = Scope { context, inputs: &[&read] };
