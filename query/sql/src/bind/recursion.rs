@@ -57,6 +57,9 @@ fn widened(current: DataType, value: &Expr) -> Option<DataType> {
         let has_time = |operand: &Expr| matches!(operand, Expr::Literal(Literal { value: Value::Interval { nanos, .. }, .. }) if *nanos != 0);
         return value.children().into_iter().any(has_time).then_some(DataType::Timestamp);
     }
+    if current.is_nested() && super::string_constants::read_as(value, current).is_some() {
+        return None;
+    }
     if current.is_nested() || matches!(current, DataType::Enum(_)) && super::literals::is_text(value.data_type()) {
         return common_type(&[current, value.data_type()]).filter(|wider| *wider != current);
     }
