@@ -12,7 +12,7 @@ use crate::functions::Function;
 use crate::optimizer::fallible::{can_fail, operator_may_fail};
 use crate::optimizer::predicates::{binary, is_volatile};
 use crate::optimizer::two_steps::new_field;
-use crate::repeatability::has_volatile_calls;
+use crate::repeatability::{depends_on_order, has_volatile_calls};
 use crate::{
     BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Node, ParameterId, Plan, Query, Subplan, SubplanKind, UnaryOp,
     Value, stack,
@@ -123,6 +123,8 @@ impl Guards {
         count_parameters(plan, &mut own);
         let mut ids: Vec<ParameterId> = own.keys().copied().collect();
         ids.sort_unstable();
+        // The joins go below ORDER BY.
+        let depth = if matches!(plan.inputs()[0].node, Node::Sort { .. }) { 2 } else { 1 };
         for id in ids {
             let Some(at) = self.earlier.iter().position(|subplan| subplan.kind == SubplanKind::Scalar(id)) else { continue };
             let subquery = &mut self.earlier[at].plan;
@@ -130,7 +132,10 @@ impl Guards {
                 continue;
             }
             let is_value = |expr: &Expr| matches!(expr, Expr::Parameter(own, _) if *own == id);
-            let Some(condition) = Reach::guard(&is_value, plan.inputs()[0], &plan.expressions()) else { continue };
+            let rows = (0..depth).fold(&*plan, |above, _| above.inputs()[0]);
+            let Some(condition) = Reach::guard(&is_value, rows, &plan.expressions()).filter(|_| !is_sorted(rows)) else {
+                continue;
+            };
             let subquery = self.earlier.remove(at).plan;
             let (mut right, value) = row_checks::single_row(subquery, &mut self.next);
             let mut replace = |expr: &mut Expr| {
@@ -140,7 +145,7 @@ impl Guards {
             };
             plan.expressions_mut().into_iter().for_each(|expr| expr.walk_mut(&mut replace));
             self.read.extend(value.columns());
-            let input = plan.inputs_mut().remove(0);
+            let input = (0..depth).fold(&mut *plan, |above, _| above.inputs_mut().remove(0));
             self.guard(input, &mut right, condition);
             *input = Plan::new(Node::Join(Box::new(join_of(JoinKind::Left, input.take(), right, vec![], false))));
         }
@@ -201,6 +206,17 @@ fn is_product(plan: &Plan) -> bool {
     }
 }
 
+/// Whether the rows of a plan have an order, which a join would lose.
+fn is_sorted(plan: &Plan) -> bool {
+    match &plan.node {
+        Node::Sort { .. } => true,
+        Node::Project { input, .. } | Node::Filter { input, .. } | Node::Limit { input, .. } => {
+            stack::recurse(|| is_sorted(input))
+        }
+        _ => false,
+    }
+}
+
 fn is_fallible(subquery: &mut Plan) -> bool {
     let mut found = false;
     visit_operators(subquery, &mut |node, outer| visit_fallible(node, outer, &mut |_| found = true));
@@ -257,6 +273,7 @@ fn visit_operators(subquery: &mut Plan, visit: &mut OperatorVisitor<'_>) {
         let is_correlated = reads_below(plan, outer);
         let is_own = is_correlated || outer.is_empty();
         match &plan.node {
+            Node::Limit { .. } | Node::Aggregate(_) if depends_on_order(&plan.node) && is_sorted(plan.inputs()[0]) => return,
             Node::Project { .. } | Node::Filter { .. } | Node::Aggregate(_) | Node::Sort { .. } if is_own => visit(plan, outer),
             Node::Generate(_) | Node::Join(_) | Node::Union { .. } | Node::Window(_) if is_correlated => visit(plan, outer),
             Node::Limit { .. } if is_own => {}
