@@ -2,6 +2,7 @@
 
 use super::expression::{Scope, boolean, check as check_expression};
 use super::{Check, Columns, Context, ValidateError, add, columns, find, same_type};
+use crate::names::LocalName;
 use crate::optimizer::two_steps::as_it_is;
 use crate::{
     Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, ExchangeKind, Expr, Field, Join, JoinKind, Node, Phase,
@@ -179,7 +180,8 @@ fn scan(scan: &Scan, context: &Context) -> Check<Columns> {
     let produced = columns(scan.columns.iter().map(|c| &c.field))?;
     let mut read = produced.clone();
     scan.filter_columns.iter().try_for_each(|column| add(&mut read, &column.field))?;
-    if !scan.is_external() && read.values().any(|ty| *ty == DataType::Null) {
+    let is_given = matches!(LocalName::decode(&scan.table), LocalName::Given(_));
+    if !is_given && read.values().any(|ty| *ty == DataType::Null) {
         return Err("a table column cannot have type Null".into());
     }
     let scope = Scope { context, inputs: &[&read] };
