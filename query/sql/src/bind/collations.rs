@@ -140,7 +140,7 @@ impl Conversions<'_> {
     /// `value COLLATE name`.
     pub(super) fn collate(&self, value: Expr, name: &ObjectName) -> Result<Expr, SqlError> {
         let name = name.to_string();
-        let stored = Collation::named(&name).filter(|_| self.settings.stored_collations);
+        let stored = Collation::named(&name).filter(|_| self.columns.of_stored_expressions);
         let collation = stored.or_else(|| Collation::written(&name)).ok_or_else(|| {
             let message = format!("COLLATE {name} is not supported: use NOCASE or NOACCENT to ignore case or accents");
             SqlError::new(message).because(Cause::NotSupported)

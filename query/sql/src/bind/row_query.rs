@@ -290,7 +290,6 @@ fn over_table<T: Send>(
     token::on_deep_stack(tokens, || {
         let mut binder = Binder::new(catalog, Dialect::Stoa);
         binder.columns.of_stored_expressions = true;
-        binder.settings.stored_collations = true;
         let one_row = || Relation { plan: super::single_row(), columns: vec![] };
         let rows = if table.columns.is_empty() { one_row() } else { binder.queries().scan(table, false) };
         bind(binder, rows)

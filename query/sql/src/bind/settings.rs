@@ -16,8 +16,6 @@ pub(super) struct Settings<'a> {
     pub(super) native_types: bool,
     /// Whether the statement changes rows.
     pub(super) changes: bool,
-    /// Whether COLLATE has the names of a catalog, as in the expressions of a table.
-    pub(super) stored_collations: bool,
     catalog: &'a dyn Catalog,
     now: i64,
     reads: Vec<Read>,
@@ -46,16 +44,7 @@ impl<'a> Settings<'a> {
     pub(super) fn new(catalog: &'a dyn Catalog, dialect: Dialect) -> Self {
         zones::begin(catalog.session().zone);
         let native_types = catalog.native_types();
-        Settings {
-            dialect,
-            native_types,
-            changes: false,
-            stored_collations: false,
-            catalog,
-            now: now(catalog),
-            reads: vec![],
-            varies: false,
-        }
+        Settings { dialect, native_types, changes: false, catalog, now: now(catalog), reads: vec![], varies: false }
     }
 
     /// When the statement began, in microseconds since 1970.
