@@ -186,6 +186,9 @@ fn a_swap_before_the_cluster_has_ids_can_be_undone() {
     cluster.fails(per_user, "requires feature level 2");
     cluster.fails("/* dialect: mysql */ ALTER TABLE t ADD writer INT DEFAULT (connection_id())", "requires feature level 2");
     cluster.ok("/* dialect: mysql */ CREATE TABLE evaluated AS SELECT user() AS name");
+    cluster.ok("CREATE TABLE cased (s TEXT CHECK (s COLLATE utf8mb4_general_ci <> 'a'))");
+    cluster.ok("ALTER TABLE cased ADD is_b BOOL AS (s COLLATE utf8mb4_general_ci = 'b')");
+    cluster.fails("INSERT INTO cased (s) VALUES ('A')", "CHECK");
     drop((first, second));
     let swapped = [start("a", &b), start("b", &a)];
     wait_for(&cluster, "SHOW LEAVES", "has the partitions of another leaf");

@@ -1,6 +1,6 @@
 //! Default collations in DDL. A column takes its collation when it is declared, so later changes of a default do not affect it.
 
-use stoa_columnstore::ColumnDef;
+use stoa_columnstore::{ColumnDef, Computed, TableDef};
 use stoa_plan::names::TableName;
 use stoa_plan::types::internal::ColumnType;
 use stoa_plan::{Collation, DataType};
@@ -39,6 +39,27 @@ pub(crate) fn of_table(cx: &Context, table: &str, declared: Option<Collation>) -
         declared.filter(|own| !own.is_coercible() || (!own.is_binary() && server.is_some_and(Collation::ignores_case)));
     let inherited = || elsewhere.as_ref().unwrap_or(&cx.store).collation().or(server);
     Ok(available(cx, declared.map(Collation::implicit).or_else(inherited)))
+}
+
+/// A table whose expressions name only the versions of collations that all nodes have.
+pub(super) fn supported_in_expressions(cx: &Context, mut def: TableDef) -> TableDef {
+    if !cx.store.deployment().lacks_collation_weights() || !def.needs_version_5() {
+        return def;
+    }
+    cx.diagnostics.warn("COLLATE uses version 1 of its collation because not all nodes are upgraded".to_owned());
+    // In a catalog, the reported name means version 1.
+    for check in &mut def.checks {
+        check.condition = Collation::reported_type(&check.condition);
+    }
+    for ordinal in 0..def.columns.len() {
+        let computed = match def.computed(ordinal) {
+            Some(Computed::Default(text)) => Computed::Default(Collation::reported_type(text)),
+            Some(Computed::Generated(text)) => Computed::Generated(Collation::reported_type(text)),
+            Some(Computed::Numbered { .. }) | None => continue,
+        };
+        def = def.with_computed(ordinal, Some(computed));
+    }
+    def
 }
 
 /// Earlier releases accept and ignore collations, and so does a cluster that still has such nodes.

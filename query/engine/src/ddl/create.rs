@@ -183,6 +183,7 @@ fn publish(
     let series = create.series_timestamp.as_ref().and_then(|name| def.ordinal(name));
     def = series::designated(writes.cx(), def, series)?;
     def = ttl::created(writes, def, create)?;
+    def = collations::supported_in_expressions(writes.cx(), def);
     Ddl { writes }.check_primary_key(&def)?;
     expressions::check(writes.queries(), &def)?;
     def = super::zones::recorded(writes.queries(), &def, |_, _| false)?;

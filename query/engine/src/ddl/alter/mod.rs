@@ -43,7 +43,7 @@ pub(crate) fn alter_table(writes: &Writes, alter: &Alter, cancel: &CancelToken) 
     }
     let table = Operation::Alter.target(writes.store(), &alter.table)?;
     let mut draft = Draft::of(writes, &table, &clauses)?;
-    draft.def = with_zones(writes, &table, &draft)?;
+    draft.def = super::collations::supported_in_expressions(writes.cx(), with_zones(writes, &table, &draft)?);
     let mut messages = declarations::finish(writes.queries(), &mut draft.def, draft.notices.clone())?;
     if let Some(name) = renamed {
         check_database(writes, &table.name, name)?;
