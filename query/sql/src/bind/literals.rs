@@ -108,7 +108,10 @@ impl Conversions<'_> {
     pub(super) fn explicit_cast(&self, input: Expr, ty: DataType, safe: bool) -> Result<Expr, SqlError> {
         let input = if ty.is_numeric() { numbered::as_number(input) } else { input };
         let input = if safe { input } else { self.cast_input(input, ty)? };
-        refuse_times_of_others(input.data_type(), ty)?;
+        // Tables of earlier releases may have such a cast to TIMESTAMPTZ, and must stay writable.
+        if ty != DataType::Instant || !self.columns.of_stored_expressions {
+            refuse_times_of_others(input.data_type(), ty)?;
+        }
         // A BLOB is the only value that may have no text.
         let tries_text = safe && is_text(ty) && input.data_type() == DataType::Binary;
         let input = if tries_text { cast_as(input, DataType::Utf8, safe)? } else { input };
