@@ -20,6 +20,8 @@ fn an_expression_without_a_zone_is_evaluated_only_for_new_inputs() {
         ("ALTER TABLE g ALTER COLUMN n TYPE BIGINT USING n + 1, RENAME COLUMN at TO ts", ["15", "6"]),
         ("UPDATE g SET n = 6", ["15", "7"]),
         ("UPDATE g SET ts = '2024-06-01 03:00'", ["3", "7"]),
+        ("INSERT INTO g (id, ts) VALUES (1, '2024-06-01 04:00') ON CONFLICT (id) DO UPDATE SET ts = excluded.ts", ["4", "7"]),
+        ("INSERT INTO g (id, ts) VALUES (1, '2024-06-01 05:00') ON CONFLICT (id) DO UPDATE SET h = excluded.h", ["4", "7"]),
     ] {
         database.ok(statement);
         assert_eq!(database.ok("SELECT h, m FROM g").values, expected, "{statement}");

@@ -33,7 +33,7 @@ impl Clause<'_> {
 pub(crate) struct SetList {
     pub query: Query,
     /// The columns that it may change.
-    assigned: Vec<String>,
+    changed: Vec<usize>,
     /// It may change the shard key.
     moves_rows: bool,
     /// The auto-increment columns to which it may assign new values.
@@ -42,16 +42,16 @@ pub(crate) struct SetList {
 
 impl SetList {
     pub fn new(def: &TableDef, query: Query, assigned: &[String]) -> SetList {
+        let source = |ordinal: usize| query.output.get(1 + ordinal).and_then(|field| copied_column(&query.root, field.id));
+        // `assigned` lacks the columns in `c = excluded.c`.
+        let changed = Vec::from_iter((0..def.columns.len()).filter(|ordinal| source(*ordinal) != Some(1 + *ordinal)));
         // `k = k` and `k = excluded.k` cannot change a shard key, which conflicting rows share.
-        let is_kept = |ordinal: usize| {
-            let source = query.output.get(1 + ordinal).and_then(|field| copied_column(&query.root, field.id));
-            source == Some(1 + ordinal) || source == Some(1 + def.columns.len() + ordinal)
-        };
+        let is_kept = |ordinal: usize| [Some(1 + ordinal), Some(1 + def.columns.len() + ordinal)].contains(&source(ordinal));
         let computed = Vec::from_iter(assigned.iter().filter(|name| !def.ordinal(name).is_some_and(is_kept)).cloned());
         SetList {
             moves_rows: may_change(def, &computed, &def.shard_key),
             assigned_ids: numbers::assigned_ids(def, &computed),
-            assigned: assigned.to_vec(),
+            changed,
             query,
         }
     }
@@ -127,11 +127,13 @@ impl Compiler<'_> {
         let step = |clause: &Clause<'_>| -> Result<WriteStep> {
             let rules = match clause.kind {
                 WriteKind::Delete => None,
-                WriteKind::Update { .. } => self.update_rules(clause.columns)?,
+                WriteKind::Update { .. } => {
+                    self.update_rules(|at| !is_generated(&def, at) && may_change(&def, clause.columns, &[at as u32]))?
+                }
                 WriteKind::Insert | WriteKind::Upsert(_) => self.rules(&def, Some(clause.columns))?,
             };
             let assignments = match &draft.set_list {
-                Some(set_list) => Some((set_list.query.clone(), self.update_rules(&set_list.assigned)?)),
+                Some(set_list) => Some((set_list.query.clone(), self.update_rules(|at| set_list.changed.contains(&at))?)),
                 None => None,
             };
             let rule = |at: usize| {
@@ -143,12 +145,11 @@ impl Compiler<'_> {
         draft.clauses.iter().map(step).collect()
     }
 
-    fn update_rules(&self, assigned: &[String]) -> Result<Option<RowRules>> {
+    fn update_rules(&self, changes: impl Fn(usize) -> bool) -> Result<Option<RowRules>> {
         let def = &*self.def;
         if def.checks.is_empty() && !(0..def.columns.len()).any(|ordinal| is_generated(def, ordinal)) {
             return self.rules(def, None);
         }
-        let changes = |ordinal| !is_generated(def, ordinal) && may_change(def, assigned, &[ordinal as u32]);
         self.rules(&affected_rules(def, changes, |_| false), None)
     }
 
