@@ -92,13 +92,15 @@ pub struct RowQuery {
     timestamp: Option<i64>,
     /// Slots with their declared fractional seconds precisions. A later entry replaces an earlier one.
     precisions: Vec<(usize, Option<u8>)>,
+    /// Whether its expressions are part of a table's definition.
+    is_stored: bool,
 }
 
 impl RowQuery {
     /// A query over a table with `width` columns.
     #[must_use]
     pub fn new(width: usize) -> RowQuery {
-        RowQuery { width, values: vec![], timestamp: None, precisions: vec![] }
+        RowQuery { width, values: vec![], timestamp: None, precisions: vec![], is_stored: true }
     }
 
     /// The same at the time of [`crate::Catalog::timestamp`].
@@ -111,6 +113,13 @@ impl RowQuery {
     #[doc(hidden)]
     pub fn declare_precision(&mut self, slot: usize, digits: Option<u8>) {
         self.precisions.push((slot, digits));
+    }
+
+    /// Binds its expressions by the rules of queries, because they need not reproduce stored values.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn evaluated_once(self) -> RowQuery {
+        RowQuery { is_stored: false, ..self }
     }
 
     /// Adds a value and returns its slot.
@@ -174,6 +183,7 @@ impl RowQuery {
         let tokens = tokens.collect::<Result<Vec<_>, _>>()?;
         let deepest = tokens.iter().find(|tokens| !token::is_shallow(tokens));
         over_table(table, catalog, deepest.map_or(&[], Vec::as_slice), |mut binder, Relation { mut plan, columns: mut slots }| {
+            binder.columns.of_stored_expressions = self.is_stored;
             if let Some(now) = now {
                 binder.settings.set_now(now);
             }

@@ -64,7 +64,7 @@ impl Scan<'_> {
     pub(crate) fn copy(&self, draft: &Draft<'_>, staged: &str) -> Result<()> {
         let Scan { writes, cancel, .. } = *self;
         let mut pending = pending_rules(writes, draft, &*existing(writes.store(), staged)?)?;
-        let (mut query, mut output) = (draft.query.clone(), vec![]);
+        let (mut query, mut output) = (draft.query.clone().evaluated_once(), vec![]);
         for (ordinal, (source, column)) in draft.columns.iter().zip(&pending.columns).enumerate() {
             let null = || RowValue::Literal(Literal { ty: column.logical_type(), value: Value::Null });
             let value = if pending.computed(ordinal).is_some() { null() } else { source.value.clone() };
