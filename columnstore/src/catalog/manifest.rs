@@ -14,7 +14,7 @@ use stoa_schema::manifest_capnp::{manifest, partition, table};
 use super::{Catalog, Files};
 use crate::checksum::checksum;
 use crate::definition::TableDef;
-use crate::definition::codec::{REQUIRES_NATIVE, read_definition, write_definition};
+use crate::definition::codec::{REQUIRES_NATIVE, REQUIRES_VERSION_5, read_definition, write_definition};
 use crate::encoding::write_rows;
 use crate::error::{corrupt, io_error};
 use crate::log::{self, InsertedRows, MAX_LIST_BYTES, SegmentEntry, read_entry, treemap_bytes, write_entry};
@@ -81,6 +81,7 @@ impl Catalog {
         root.set_first_log(first_log);
         root.set_term(self.term);
         root.set_checksum(self.checksum);
+        let has_new_views = self.views.values().any(|(_, sql)| stoa_types::Collation::is_version_2_in(sql));
         let mut tables = root.reborrow().init_tables(self.tables.len() as u32);
         for (i, table) in self.tables.values().enumerate() {
             write_table(table, tables.reborrow().get(i as u32), run_bytes)?;
@@ -88,6 +89,10 @@ impl Catalog {
             if *self.files.version.lock() >= super::directory::NATIVE_VERSION && table.def.may_use_native_encodings() {
                 let required = tables.reborrow().get(i as u32).get_required();
                 tables.reborrow().get(i as u32).set_required(required | REQUIRES_NATIVE);
+            }
+            if has_new_views {
+                let required = tables.reborrow().get(i as u32).get_required();
+                tables.reborrow().get(i as u32).set_required(required | REQUIRES_VERSION_5);
             }
         }
         let pending = self.pending()?;
@@ -242,6 +247,20 @@ mod tests {
     use crate::definition::{BitmapIndex, ColumnDef};
     use crate::disk::LocalDisk;
     use crate::log::Change;
+
+    #[test]
+    fn tables_require_the_version_of_the_views() {
+        let mut catalog = Catalog::new(Arc::new(Files::new(Arc::new(LocalDisk), "nowhere".into())));
+        let (name, ty, sql_type) = ("c".into(), DataType::Utf8View, "TEXT".into());
+        let columns = vec![ColumnDef { name, ty, nullable: true, bitmap_index: BitmapIndex::Auto, sql_type }];
+        let def = Arc::new(TableDef { name: "t".into(), columns, partitions: 1, ..TableDef::default() });
+        catalog.apply(&Change::CreateTable { id: 0, def }).unwrap();
+        catalog.apply(&Change::CreateView { name: "v".into(), sql: "SELECT 'a' COLLATE utf8mb4_bin_v2".into() }).unwrap();
+        let bytes = catalog.encode(1).unwrap();
+        let message = capnp::serialize::read_message(&bytes[HEADER..], ReaderOptions::new()).unwrap();
+        let tables = message.get_root::<manifest::Reader<'_>>().unwrap().get_tables().unwrap();
+        assert_eq!(tables.get(0).get_required(), REQUIRES_VERSION_5);
+    }
 
     #[test]
     fn runs_that_are_too_large_for_a_list_are_written_in_pieces() {

@@ -26,7 +26,7 @@ const REQUIRES_PIPELINE: u64 = 128;
 /// The bit for materialized views.
 const REQUIRES_VIEWS: u64 = 256;
 /// The bit for the definitions of format version 5.
-const REQUIRES_VERSION_5: u64 = 1024;
+pub(crate) const REQUIRES_VERSION_5: u64 = 1024;
 /// The bit for the types and encodings of format version 4.
 pub(crate) const REQUIRES_NATIVE: u64 = 4;
 
