@@ -62,3 +62,11 @@ fn a_ttl_on_the_local_time_of_writers_gives_a_warning() {
         assert_eq!(database.session.warning_count(), warnings, "{statement}");
     }
 }
+
+#[test]
+fn an_update_recomputes_the_columns_that_read_its_targets() {
+    let database = Database::new();
+    database.ok("CREATE TABLE g (a INT, b INT, x INT AS (a + 1), y INT AS (b + 1), whole TEXT AS (to_json(g) ->> 'b'))");
+    database.ok("INSERT INTO g (a, b) VALUES (1, 2); UPDATE g SET b = 5");
+    assert_eq!(database.ok("SELECT x, y, whole FROM g").values, ["2", "6", "5"]);
+}

@@ -77,6 +77,15 @@ impl<'a> Expression<'a> {
         super::bind(self.def, &SessionNames::default(), self.value()).is_ok_and(|(_, is_immutable)| is_immutable)
     }
 
+    /// Whether it binds alike without these columns. Unlike [`Expression::reads`], this notices a reference to the whole row.
+    fn is_independent_of(self, columns: &dyn Fn(usize) -> bool) -> bool {
+        let plan = |hides: bool| {
+            let visible = scope(self.def, |ordinal| (!hides || !columns(ordinal)).then_some(ordinal));
+            super::bind(self.def, &SessionNames::default(), RowValue::Expression(self.text.to_owned(), visible)).ok()
+        };
+        plan(true).is_some_and(|without| Some(without) == plan(false))
+    }
+
     /// Whether it may read a column that passes a test.
     pub fn reads(self, test: impl Fn(usize) -> bool) -> bool {
         let read =
@@ -85,22 +94,23 @@ impl<'a> Expression<'a> {
     }
 }
 
-/// The rules for existing rows of which some columns change. They lack the generated columns and the constraints that follow the zone of
-/// the session and read none of these columns. `is_new` tells the constraints that the rows have yet to pass.
+/// The rules for existing rows of which some columns change. A generated column that reads none of these keeps its value, which
+/// another zone or release may have computed. Such a constraint is left out if it follows the zone of the session.
+/// `is_new` tells the constraints that the rows have yet to pass.
 pub(crate) fn affected_rules(def: &TableDef, changes: impl Fn(usize) -> bool, is_new: impl Fn(&str) -> bool) -> TableDef {
     let (mut rules, mut affected) = (def.clone(), vec![]);
     for ordinal in (0..def.columns.len()).filter(|ordinal| !changes(*ordinal)) {
         let Some(own) = Expression::of_column(def, ordinal).filter(|_| is_generated(def, ordinal)) else { continue };
-        if own.reads(&changes) {
-            affected.push(ordinal);
-        } else if own.follows_session() {
+        if own.is_independent_of(&changes) {
             rules = rules.with_computed(ordinal, None);
+        } else {
+            affected.push(ordinal);
         }
     }
     for (at, check) in rules.checks.iter_mut().enumerate().filter(|(_, check)| !is_new(&check.name)) {
         let own = Expression::of_check(def, at);
         // A constraint on the time or the user of a write applies to each one.
-        if own.follows_session() && own.is_immutable() && !own.reads(|ordinal| changes(ordinal) || affected.contains(&ordinal)) {
+        if own.follows_session() && own.is_immutable() && own.is_independent_of(&|at| changes(at) || affected.contains(&at)) {
             "TRUE".clone_into(&mut check.condition);
         }
     }
