@@ -190,6 +190,10 @@ impl Conversion {
             }
         };
         if let Usage::Stored(ty) = self.usage {
+            // The type does not tell a YEAR from a SMALLINT.
+            if ty == DataType::Int16 && super::expression::constant_text(&value).is_some_and(super::is_short_zero) {
+                return None;
+            }
             value = binder.conversions().stored_later(value, ty);
         }
         if let Usage::Pattern { column, escape, has_prefix } = self.usage {

@@ -74,8 +74,8 @@ impl Queries<'_, '_> {
         }
     }
 
-    /// Literal rows. `types`: those of the columns that they are for.
-    pub(super) fn values(&mut self, written: &Written, types: Option<&[DataType]>) -> Result<Relation, SqlError> {
+    /// Literal rows. `types`: those of the columns that they are for, and whether each is a YEAR.
+    pub(super) fn values(&mut self, written: &Written, types: Option<&[(DataType, bool)]>) -> Result<Relation, SqlError> {
         let width = written.rows.first().map_or(0, |row| row.content.len());
         self.scopes.push(Scope::new(vec![], Clause::Rows("VALUES")));
         let rows = written.rows.iter().map(|row| {
@@ -96,7 +96,7 @@ impl Queries<'_, '_> {
         let mut fields: Vec<Field> = Vec::with_capacity(width);
         for at in 0..width {
             let ty = match types.and_then(|types| types.get(at)) {
-                Some(ty) => *ty,
+                Some((ty, _)) => *ty,
                 None => {
                     let column: Vec<Expr> = rows.iter().map(|row| row[at].clone()).collect();
                     let cells = written.rows.iter().map(|row| &row.content[at]);
@@ -112,7 +112,8 @@ impl Queries<'_, '_> {
             };
             for (row, written) in rows.iter_mut().zip(&written.rows) {
                 let value = std::mem::replace(&mut row[at], super::null(ty));
-                row[at] = if types.is_some() {
+                row[at] = if let Some(types) = types {
+                    let value = if matches!(types.get(at), Some((_, true))) { super::mysql::assigned_year(value) } else { value };
                     let value = self.conversions().stored_later(value, ty);
                     self.expressions().lifter().lifted_cell(value, &written.content[at], ty)
                 } else if ty.is_json() {

@@ -139,6 +139,12 @@ fn default(cursor: &mut Cursor<'_>, column: &mut ColumnDef, lines: &Lines<'_>) -
     let value = super::collations::default_value(cursor, column)?;
     let text = super::collations::stored_expression(lines, &tokens[..tokens.len() - cursor.rest().len()]);
     column.default = lines.constant(&value, column.ty).map_err(|error| error.placed(place))?;
+    if crate::bind::is_year_type(column.ty, &column.sql_type)
+        && let sqlparser::ast::Expr::Value(written) = &value
+        && matches!(&written.value, sqlparser::ast::Value::SingleQuotedString(digits) if crate::bind::is_short_zero(digits))
+    {
+        column.default = Some(stoa_plan::Value::Int(2000));
+    }
     // A TIMESTAMPTZ was read in UTC. It keeps its text, which the session reads again in its own zone.
     let is_zoned = column.ty.contains(&|ty| ty == DataType::Instant) && column.default != Some(stoa_plan::Value::Null);
     column.computed = (column.default.is_none() || is_zoned).then_some(Computed::Default(text));

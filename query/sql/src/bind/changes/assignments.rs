@@ -13,6 +13,7 @@ use super::guard::Guard;
 use super::{ADDRESS, Change, ROW_COLUMN, quoted};
 use crate::bind::access::missing_field;
 use crate::bind::cases::chosen;
+use crate::bind::mysql::{assigned_year, is_year_type};
 use crate::bind::operators::balanced;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::select::Item;
@@ -133,11 +134,15 @@ impl Queries<'_, '_> {
         let mut dependent = 0;
         // Values with user variables are computed in the order of SET.
         let mut ordered = vec![];
+        let is_year = Vec::from_iter(row.iter().zip(declared).map(|(old, own)| is_year_type(old.data_type(), own)));
         for &Assigned { column: at, ref fields, value: written } in assigned {
             let mut value = self.expressions().assigning(Some(row[at].data_type()), |own| own.item(written))?;
             if self.settings.dialect.is_mysql() {
                 value = crate::bind::numbered::assigned(value, row[at].data_type());
                 value = self.conversions().assigned_bits(value, row[at].data_type())?;
+            }
+            if is_year[at] {
+                value = assigned_year(value);
             }
             if !fields.is_empty() {
                 let current =

@@ -6,6 +6,7 @@ use stoa_error::Cause;
 use stoa_plan::{ColumnId, DataType, Expr, Field, Literal, Node, Plan, Query};
 
 use super::{changed_table, defaults, missing_column, statement};
+use crate::bind::mysql::{assigned_year, year_targets};
 use crate::bind::{Binder, Queries, Relation, column, null, numbered, placed, project};
 use crate::rewrite::dml::BY_NAME;
 use crate::{Catalog, Insert, QueryText, SqlError, TableColumn, TableInfo};
@@ -86,7 +87,10 @@ impl Queries<'_, '_> {
         let is_plain =
             source.order_by.is_none() && source.limit_clause.is_none() && source.fetch.is_none() && source.with.is_none();
         let relation = match &*source.body {
-            SetExpr::Values(values) if is_plain => self.values(values, Some(&types))?,
+            SetExpr::Values(values) if is_plain => {
+                let columns = Vec::from_iter(types.iter().copied().zip(year_targets(self.namespace.catalog, info, &targets)));
+                self.values(values, Some(&columns))?
+            }
             _ => self.query(source)?,
         };
         if relation.columns.len() != targets.len() {
@@ -107,14 +111,16 @@ impl Queries<'_, '_> {
                 relation.columns.into_iter().zip(&info.columns).map(|(column, own)| Field { name: own.name.clone(), ..column });
             return Ok(Relation { plan: relation.plan, columns: named.collect() });
         }
+        let years = year_targets(self.namespace.catalog, info, targets);
         let mut exprs: Vec<(Field, Expr)> = Vec::with_capacity(info.columns.len());
         for (at, own) in info.columns.iter().enumerate() {
-            let given = targets.iter().position(|target| *target == at).map(|from| &relation.columns[from]);
+            let given = targets.iter().position(|target| *target == at).map(|from| (&relation.columns[from], years[from]));
             let value = match given {
-                Some(given) => {
+                Some((given, is_year)) => {
                     let needs_value = self.settings.dialect.is_mysql() && numbered::depends_on_value(given.ty, own.ty);
                     let constant = needs_value.then(|| selected_constant(&relation.plan, given.id)).flatten();
-                    self.conversions().stored_later(constant.unwrap_or_else(|| column(given)), own.ty)
+                    let value = constant.unwrap_or_else(|| column(given));
+                    self.conversions().stored_later(if is_year { assigned_year(value) } else { value }, own.ty)
                 }
                 None => default(own)?,
             };

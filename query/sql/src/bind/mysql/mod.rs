@@ -27,7 +27,8 @@ pub(super) use functions::rewritten;
 pub(super) use names::of_value;
 pub(super) use overflow::checked_for_table;
 pub(super) use scalar::regex_operand;
-pub(super) use years::note_years;
+pub(super) use years::{assigned_year, note_years, year_targets};
+pub(crate) use years::{is_short_zero, is_year_type};
 
 /// Longest text of a day without a time.
 const DAY: usize = 10;

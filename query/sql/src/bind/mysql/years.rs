@@ -1,22 +1,56 @@
-//! Two-digit years in casts to YEAR and in comparisons with a YEAR column.
+//! Two-digit years in casts and assignments to YEAR, and in comparisons with a YEAR column.
 
+use stoa_plan::functions::{Function, PatternFunction};
 use stoa_plan::types::internal::ColumnType;
 use stoa_plan::{BinaryOp, DataType, Expr, Field};
 
-use crate::SqlError;
 use crate::bind::cases::chosen;
 use crate::bind::common_type::comparison;
 use crate::bind::expression::constant_text;
 use crate::bind::literals::{is_text, plain_text, string};
 use crate::bind::{Conversions, Functions, Queries, integer, numbers};
+use crate::{Catalog, SqlError, TableInfo};
 
 /// Records which of a table's columns are a YEAR with MySQL's semantics.
 pub(in crate::bind) fn note_years(binder: &mut Queries<'_, '_>, table: &str, fields: &[Field]) {
     if binder.settings.dialect.is_mysql() && fields.iter().any(|field| field.ty == DataType::Int16) {
         for (field, declared) in fields.iter().zip(binder.namespace.catalog.declared_types(table)) {
-            if field.ty == DataType::Int16 && ColumnType::decode(field.ty, &declared).form.strict {
+            if is_year_type(field.ty, &declared) {
                 binder.columns.years.push(field.id);
             }
+        }
+    }
+}
+
+/// Whether a declaration is a YEAR with MySQL's semantics.
+pub(crate) fn is_year_type(ty: DataType, declared: &str) -> bool {
+    ty == DataType::Int16 && ColumnType::decode(ty, declared).form.strict
+}
+
+/// Whether the column at each ordinal is a YEAR.
+pub(in crate::bind) fn year_targets(catalog: &dyn Catalog, table: &TableInfo, targets: &[usize]) -> Vec<bool> {
+    if targets.iter().all(|at| table.columns[*at].ty != DataType::Int16) {
+        return vec![false; targets.len()];
+    }
+    let declared = catalog.declared_types(&table.name);
+    let is_year = |at: usize| declared.get(at).is_some_and(|own| is_year_type(table.columns[at].ty, own));
+    targets.iter().copied().map(is_year).collect()
+}
+
+/// Whether a string means the year 2000 although its number is 0.
+pub(crate) fn is_short_zero(text: &str) -> bool {
+    matches!(text, "0" | "00" | "000")
+}
+
+/// A value for a YEAR column. Storage adds the century, but cannot tell `'0'` from 0.
+pub(in crate::bind) fn assigned_year(value: Expr) -> Expr {
+    match value {
+        _ if !is_text(value.data_type()) => value,
+        _ if constant_text(&value).is_some_and(is_short_zero) => string("2000"),
+        Expr::Literal(_) => value,
+        _ => {
+            let args = vec![plain_text(value), string("^0{1,3}$"), string("2000")];
+            Expr::Function { function: Function::Pattern(PatternFunction::Replace), args, ty: DataType::Utf8 }
         }
     }
 }

@@ -8,6 +8,7 @@ use crate::SqlError;
 use crate::bind::changes::guard::Guard;
 use crate::bind::changes::insert::{default, targets};
 use crate::bind::changes::{Change, defaults};
+use crate::bind::mysql::{assigned_year, year_targets};
 use crate::bind::scope::Clause;
 use crate::bind::{Conversions, Plans, Queries, Relation, column, extended, project};
 
@@ -71,7 +72,11 @@ impl Queries<'_, '_> {
         defaults::in_row(&mut row, &insert.columns, change.info)?;
         self.scopes.current()?.clause = Clause::Items;
         let assigns = self.begin_assignments(row.iter())?;
-        let values = row.iter().map(|value| self.expressions().item(value)).collect::<Result<_, _>>()?;
+        let mut values = Vec::with_capacity(row.len());
+        for (written, is_year) in row.iter().zip(year_targets(change.catalog, change.info, &targets)) {
+            let value = self.expressions().item(written)?;
+            values.push(if is_year { assigned_year(value) } else { value });
+        }
         let plan = self.with_value_inputs(plan, guard).map_err(|error| error.placed(place))?;
         let types: Vec<DataType> = targets.iter().map(|at| change.info.columns[*at].ty).collect();
         let given = self.plans().guarded_columns(plan, values, guard);
