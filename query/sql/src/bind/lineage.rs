@@ -112,7 +112,8 @@ impl Queries<'_, '_> {
     pub(super) fn client_result(&mut self, query: &Ast) -> Result<(Relation, Vec<ResultColumn>), SqlError> {
         self.columns.lineages = Lineages(self.settings.dialect.is_mysql().then(HashMap::new));
         self.lifting.iter_mut().for_each(|lifting| lifting.begin_result(query));
-        let relation = self.query(query)?;
+        let mut relation = self.query(query)?;
+        super::mysql::check_result(&self.conversions(), &mut relation.plan);
         self.lifting.iter_mut().for_each(|lifting| lifting.end_result(query));
         let known = self.columns.lineages.0.take();
         let traced = |field: &Field| {

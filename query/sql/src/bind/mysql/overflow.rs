@@ -1,10 +1,11 @@
 //! Overflow of DOUBLE arithmetic, which is an error in MySQL.
 //!
-//! Only constants and the values that a statement stores are checked. A check of every operator would keep filters from being pushed down, and
-//! would hide the forms that band joins, fused aggregation and materialized views match.
+//! Only constants, result columns and the values that a statement stores are checked. A check of every operator would keep filters from being
+//! pushed down, and would hide the forms that band joins, fused aggregation and materialized views match.
 
 use stoa_plan::functions::{Function, MySqlFunction, NumberFunction};
-use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
+use stoa_plan::optimizer::is_volatile;
+use stoa_plan::{BinaryOp, DataType, Expr, Literal, Node, Plan, Value};
 
 use super::has_all_conversions;
 use crate::bind::Conversions;
@@ -36,21 +37,47 @@ pub(in crate::bind) fn checked_for_table(rules: &Conversions<'_>, value: Expr) -
     if !is_arithmetic || !rules.settings.changes || !has_all_conversions(rules) {
         return value;
     }
-    let (mut tests, mut is_plain) = (vec![size_is(BinaryOp::Eq, &value)], true);
-    value.walk(&mut |part| match part {
-        Expr::Column(_, DataType::Float32 | DataType::Float64) => {
-            tests.push(size_is(BinaryOp::Lt, &cast_later(part.clone(), DataType::Float64)));
+    // Only operators are cheap and safe to evaluate twice.
+    let mut is_plain = true;
+    value.walk(&mut |part| is_plain &= !matches!(part, Expr::Function { .. } | Expr::Case { .. } | Expr::Lambda(_)));
+    if is_plain { checked(value) } else { call(FINITE, value) }
+}
+
+/// Checks the arithmetic in the select lists that give the result of a query.
+pub(in crate::bind) fn check_result(rules: &Conversions<'_>, plan: &mut Plan) {
+    if !has_all_conversions(rules) {
+        return;
+    }
+    let mut pending: Vec<&mut Plan> = vec![plan];
+    while let Some(plan) = pending.pop() {
+        match &mut plan.node {
+            Node::Project { exprs, .. } => {
+                for (_, value) in exprs {
+                    if matches!(value, Expr::Binary { ty: DataType::Float64, .. }) && !is_volatile(value) {
+                        *value = checked(value.clone());
+                    }
+                }
+            }
+            Node::Sort { input, .. } | Node::Limit { input, .. } => pending.push(input),
+            Node::Aggregate(distinct) if distinct.calls.is_empty() => pending.push(&mut distinct.input),
+            Node::Union { inputs, .. } => pending.extend(inputs.iter_mut().map(|(input, _)| input)),
+            _ => {}
         }
-        Expr::Function { .. } | Expr::Case { .. } | Expr::Lambda(_) => is_plain = false,
-        _ => {}
+    }
+}
+
+/// Fails where finite columns give infinity. The value is evaluated twice.
+fn checked(value: Expr) -> Expr {
+    let mut tests = vec![size_is(BinaryOp::Eq, &value)];
+    value.walk(&mut |part| {
+        if let Expr::Column(_, DataType::Float32 | DataType::Float64) = part {
+            tests.push(size_is(BinaryOp::IsDistinctFrom, &cast_later(part.clone(), DataType::Float64)));
+        }
     });
-    match balanced(BinaryOp::And, tests) {
-        // Only operators are cheap and safe to evaluate twice.
-        Some(overflows) if is_plain => Expr::Case {
-            branches: vec![(overflows, call(FINITE, value.clone()))],
-            otherwise: Some(Box::new(value)),
-            ty: DataType::Float64,
-        },
-        _ => call(FINITE, value),
+    let Some(overflows) = balanced(BinaryOp::And, tests) else { return value };
+    Expr::Case {
+        branches: vec![(overflows, call(FINITE, value.clone()))],
+        otherwise: Some(Box::new(value)),
+        ty: DataType::Float64,
     }
 }
