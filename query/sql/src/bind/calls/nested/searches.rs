@@ -5,10 +5,10 @@ use stoa_plan::functions::NestedFunction as F;
 use stoa_plan::{DataType, Expr, UnaryOp};
 
 use crate::SqlError;
-use crate::bind::Functions;
 use crate::bind::cases::chosen;
 use crate::bind::constructors::typed_list;
 use crate::bind::literals::is_text;
+use crate::bind::{Functions, integer};
 
 /// The value of a call, or `None` if its kernel is right for these arguments.
 pub(super) fn by_position(binder: &mut Functions<'_, '_>, function: F, args: &[Expr]) -> Result<Option<Expr>, SqlError> {
@@ -28,6 +28,9 @@ pub(super) fn by_position(binder: &mut Functions<'_, '_>, function: F, args: &[E
         }
         (F::ListRemove, _, Some(own)) if rest.is_empty() && converts(own, ty) => {
             filtered(binder, container, typed_list(vec![sought.clone()], ty)?, UnaryOp::IsNull).map(Some)
+        }
+        (F::ListReplace, _, Some(own)) if rest.len() == 1 && converts(own, ty) => {
+            replaced(binder, container, sought, &rest[0]).map(Some)
         }
         (F::ListIntersect | F::ListExcept, _, Some(own)) if ty.element().is_some_and(|other| converts(own, other)) => {
             let shared = filtered(binder, container, sought.clone(), UnaryOp::IsNotNull)?;
@@ -49,6 +52,18 @@ fn look_up(binder: &mut Functions<'_, '_>, function: F, map: &Expr, key: &Expr) 
     let map = binder.copied(map)?;
     let args = vec![binder.native_call(F::MapValues, vec![map])?, binder.nested_call(search, args)?];
     binder.native_call(select, args)
+}
+
+/// `array_replace`, in the type that `list_append` gives the list and the new value.
+fn replaced(binder: &mut Functions<'_, '_>, list: &Expr, old: &Expr, new: &Expr) -> Result<Expr, SqlError> {
+    let sought = typed_list(vec![old.clone()], old.data_type())?;
+    binder.transform_list(list.clone(), |binder, element| {
+        let position = binder.nested_call(F::ListPosition, vec![sought, element.clone()])?;
+        let differs = Expr::Unary { op: UnaryOp::IsNull, input: Box::new(position) };
+        let (index, ty) = (chosen(vec![differs], vec![integer(1), integer(2)])?, element.data_type());
+        let pair = binder.nested_call(F::ListAppend, vec![typed_list(vec![element], ty)?, new.clone()])?;
+        binder.nested_call(F::ListExtract, vec![pair, index])
+    })
 }
 
 /// The elements of a list whose position in another passes a NULL test.
