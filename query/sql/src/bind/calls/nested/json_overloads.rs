@@ -1,14 +1,14 @@
 //! List and map functions of JSON arguments. A function without a JSON counterpart casts them to lists or maps of JSON, and back.
 
-use stoa_plan::functions::{Function, JsonFunction, NestedFunction, OperatorFunction, Takes};
-use stoa_plan::{DataType, Expr};
+use stoa_plan::functions::{Function, JsonFunction, NestedFunction, OperatorFunction, Takes, TimeFunction};
+use stoa_plan::{BinaryOp, DataType, Expr};
 
 use super::coercion::{classes, is_container};
 use crate::SqlError;
 use crate::bind::cases::chosen;
 use crate::bind::literals::{cast, folded, string};
 use crate::bind::results::exact_json;
-use crate::bind::{Functions, integer, json};
+use crate::bind::{Functions, integer, json, zones};
 
 /// The JSON function that takes the same arguments.
 fn counterpart(function: NestedFunction, arguments: usize) -> Option<JsonFunction> {
@@ -25,6 +25,20 @@ fn counterpart(function: NestedFunction, arguments: usize) -> Option<JsonFunctio
             Function::Json(own) if own.signature().repeats || arguments <= own.signature().parameters.len() => own,
             _ => return None,
         },
+    })
+}
+
+/// A list of instants as JSON values. A local time that would be read as another instant gets its UTC offset.
+fn with_offsets(binder: &mut Functions<'_, '_>, list: Expr) -> Result<Expr, SqlError> {
+    if list.data_type().element() != Some(DataType::Instant) || zones::is_even() {
+        return Ok(list);
+    }
+    binder.transform_list(list, |binder, instant| {
+        let read_back = cast(cast(instant.clone(), DataType::Timestamp)?, DataType::Instant)?;
+        let is_ambiguous = binder.conversions().compared(BinaryOp::NotEq, read_back, instant.clone())?;
+        let exact =
+            binder.call(Function::Time(TimeFunction::Strftime), vec![instant.clone(), string("%Y-%m-%d %H:%M:%S%.f%:z")])?;
+        cast(chosen(vec![is_ambiguous], vec![json::as_json(exact)?, json::as_json(instant)?])?, DataType::Json)
     })
 }
 
@@ -70,6 +84,10 @@ impl Functions<'_, '_> {
 
     pub(super) fn json_overload(&mut self, function: NestedFunction, args: Vec<Expr>) -> Result<Expr, SqlError> {
         use NestedFunction as F;
+        let args: Vec<Expr> = match function {
+            F::ListZip => args.into_iter().map(|list| with_offsets(self, list)).collect::<Result<_, _>>()?,
+            _ => args,
+        };
         let document = |(takes, arg): (Takes, Expr)| {
             if is_container(takes) && arg.data_type().is_nested() { json::document(exact_json(arg)?) } else { Ok(arg) }
         };
