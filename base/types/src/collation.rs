@@ -77,6 +77,9 @@ impl Collation {
     pub const NOCASE: Collation = Collation { id: 8, strength: Strength::Implicit };
     /// The default of MySQL's `latin1`.
     pub const LATIN1: Collation = Collation { id: 13, strength: Strength::Implicit };
+    /// Marks a [`KeyColumn`] whose JSON storage compares by value. No name or ID resolves to it, so plans never rely on such a key.
+    #[doc(hidden)]
+    pub const JSON_KEY: Collation = Collation { id: u8::MAX, strength: Strength::Implicit };
 
     /// All collations.
     pub fn all() -> impl Iterator<Item = Collation> {
@@ -98,7 +101,7 @@ impl Collation {
     /// Its name in catalogs and plans. That of a collation of version 2 ends in `_v2`.
     #[must_use]
     pub fn name(self) -> &'static str {
-        COLLATIONS[usize::from(self.id) - 1].0
+        self.entry().0
     }
 
     /// The collation with a stored name or an alias. A MySQL name without `_v2` means version 1, whatever its character set.
@@ -183,8 +186,13 @@ impl Collation {
     }
 
     #[inline]
+    fn entry(self) -> (&'static str, Rules, bool) {
+        COLLATIONS.get(usize::from(self.id) - 1).copied().unwrap_or(("json", Rules::Fold(Fold::Nothing), false))
+    }
+
+    #[inline]
     fn rules(self) -> (Rules, bool) {
-        let (_, rules, pads) = COLLATIONS[usize::from(self.id) - 1];
+        let (_, rules, pads) = self.entry();
         (rules, pads)
     }
 

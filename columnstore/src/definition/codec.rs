@@ -27,6 +27,8 @@ const REQUIRES_PIPELINE: u64 = 128;
 const REQUIRES_VIEWS: u64 = 256;
 /// The bit for the definitions of format version 5.
 pub(crate) const REQUIRES_VERSION_5: u64 = 1024;
+/// The bit for keys that compare JSON by value.
+const REQUIRES_JSON_KEYS: u64 = 2048;
 /// The bit for the types and encodings of format version 4.
 pub(crate) const REQUIRES_NATIVE: u64 = 4;
 
@@ -73,7 +75,8 @@ pub fn decode_proposed(bytes: &[u8]) -> Result<TableDef> {
 pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     to.set_name(&def.name);
     let native = if def.uses_native_types() { REQUIRES_NATIVE } else { 0 };
-    to.set_required(native | if def.needs_version_5() { REQUIRES_VERSION_5 } else { 0 });
+    let json_keys = if def.layout.json_by_value { REQUIRES_JSON_KEYS } else { 0 };
+    to.set_required(native | json_keys | if def.needs_version_5() { REQUIRES_VERSION_5 } else { 0 });
     to.set_reference(def.reference);
     to.set_next_column(def.layout.next);
     to.set_version(def.layout.version);
@@ -237,7 +240,7 @@ fn read_index(from: column::Reader<'_>) -> capnp::Result<BitmapIndex> {
 /// The outer error is the message's, the inner one the content's.
 pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp::Result<std::result::Result<TableDef, String>> {
     let known = REQUIRES_TTL | REQUIRES_PREFIXES | REQUIRES_INDEXES | REQUIRES_NATIVE | REQUIRES_PIPELINE | REQUIRES_VIEWS;
-    if from.get_required() & !(known | REQUIRES_VERSION_5) != 0 {
+    if from.get_required() & !(known | REQUIRES_VERSION_5 | REQUIRES_JSON_KEYS) != 0 {
         return Ok(Err(format!("table '{}' needs a later version of Stoa", from.get_name()?.to_string()?)));
     }
     let mut columns = Vec::new();
@@ -248,6 +251,7 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
         Layout { next: from.get_next_column(), version: from.get_version(), former_names, state, identity, ..Layout::default() };
     read_indexes(from, &mut layout)?;
     layout.collation = Collation::named(from.get_collation()?.to_str()?);
+    layout.json_by_value = from.get_required() & REQUIRES_JSON_KEYS != 0;
     if from.has_ttl() {
         layout.ttl = Some(Box::new(Ttl::read(from.get_ttl()?)?));
     }

@@ -2,18 +2,23 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, StringViewBuilder};
+use arrow::array::{Array, ArrayRef};
 use stoa_types::internal::sql_type;
-use stoa_types::{Collation, KeyColumn};
+use stoa_types::{Collation, DataType, KeyColumn};
 
 use super::{ColumnDef, TableDef};
 use crate::Datum;
-use crate::values::normal::{normalized, with_one_nan, with_one_zero};
+use crate::values::normal::{map_strings, normalized, with_normal_json, with_one_nan, with_one_zero};
 use crate::values::sharding::{rows_by_key, value_hash};
 
 /// The array that is hashed and compared in place of the values of a key column.
 #[must_use]
 pub fn comparison_key(column: KeyColumn, values: &ArrayRef) -> ArrayRef {
+    if column.collation == Some(Collation::JSON_KEY)
+        && let Ok(normal) = with_normal_json(values)
+    {
+        return comparison_key(KeyColumn { collation: None, ..column }, &normal);
+    }
     if let Some(length) = column.prefix {
         return comparison_key(KeyColumn { prefix: None, ..column }, &super::declarations::prefixes(values, length as usize));
     }
@@ -24,17 +29,7 @@ pub fn comparison_key(column: KeyColumn, values: &ArrayRef) -> ArrayRef {
         return normal;
     }
     let Some(collation) = column.collation else { return with_one_zero(values).unwrap_or_else(|| Arc::clone(values)) };
-    if let Some(dictionary) = values.as_any_dictionary_opt() {
-        return dictionary.with_values(comparison_key(column, dictionary.values()));
-    }
-    let Some(strings) = values.as_string_view_opt() else { return Arc::clone(values) };
-    let (mut keys, mut key) = (StringViewBuilder::with_capacity(strings.len()), String::new());
-    for text in strings {
-        key.clear();
-        collation.write_key(text.unwrap_or_default(), &mut key);
-        keys.append_option(text.map(|_| &key));
-    }
-    Arc::new(keys.finish())
+    map_strings(values, |text, key| collation.write_key(text, key))
 }
 
 impl ColumnDef {
@@ -42,6 +37,13 @@ impl ColumnDef {
     #[must_use]
     pub fn collation(&self) -> Option<Collation> {
         sql_type::key_collation(&self.ty, &self.sql_type)
+    }
+
+    /// Whether its type has JSON at any depth.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn contains_json(&self) -> bool {
+        self.logical_type().contains(&DataType::is_json)
     }
 }
 
@@ -59,12 +61,25 @@ impl TableDef {
         self
     }
 
+    /// Makes all keys and indexes compare JSON by value instead of by text. This changes their hashes, so it is only for new tables.
+    #[doc(hidden)]
+    pub fn key_json_by_value(&mut self) {
+        self.layout.json_by_value = true;
+    }
+
+    /// The collation that a column has in the keys and indexes of this table.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn key_collation(&self, column: &ColumnDef) -> Option<Collation> {
+        if self.layout.json_by_value && column.contains_json() { Some(Collation::JSON_KEY) } else { column.collation() }
+    }
+
     /// The columns of a key, with their collations and prefix lengths.
     pub fn key_columns<'a>(&'a self, key: &'a [u32]) -> impl Iterator<Item = KeyColumn> + Clone + 'a {
         let declared = self.prefix_key(key);
         key.iter().enumerate().map(move |(at, &ordinal)| KeyColumn {
             ordinal,
-            collation: self.columns[ordinal as usize].collation(),
+            collation: self.key_collation(&self.columns[ordinal as usize]),
             prefix: declared.and_then(|key| key.parts[at].prefix),
         })
     }
@@ -101,12 +116,17 @@ impl TableDef {
         rows_by_key(&Vec::from_iter(keys), partitions)
     }
 
-    /// The hash that a value of a column has in keys.
-    pub(crate) fn key_hash(&self, ordinal: usize, value: &Datum) -> u64 {
+    /// The hash that a value of a column has in keys; `None` for JSON that is compared by value.
+    pub(crate) fn key_hash(&self, ordinal: usize, value: &Datum) -> Option<u64> {
         let column = &self.columns[ordinal];
-        let (Some(collation), Datum::Bytes(text)) = (column.collation(), value) else { return value_hash(&column.ty, value) };
-        let mut key = String::new();
-        collation.write_key(&String::from_utf8_lossy(text), &mut key);
-        value_hash(&column.ty, &Datum::Bytes(key.into_bytes()))
+        match (self.key_collation(column), value) {
+            (Some(Collation::JSON_KEY), _) => None,
+            (Some(collation), Datum::Bytes(text)) => {
+                let mut key = String::new();
+                collation.write_key(&String::from_utf8_lossy(text), &mut key);
+                Some(value_hash(&column.ty, &Datum::Bytes(key.into_bytes())))
+            }
+            _ => Some(value_hash(&column.ty, value)),
+        }
     }
 }

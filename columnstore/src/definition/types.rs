@@ -131,14 +131,16 @@ impl TableDef {
                 .any(|column| Shape::of(&column.ty).is_some() || column.collation().is_some() || column.domain().is_some())
     }
 
-    /// Whether the definition requires format version 5, and feature level 2 on a cluster: it has a collation of version 2.
+    /// Whether the definition requires format version 5, and feature level 2 on a cluster: it has a collation of version 2,
+    /// or keys that compare JSON by value.
     #[doc(hidden)]
     #[must_use]
     pub fn needs_version_5(&self) -> bool {
         let declared = self.columns.iter().map(|column| column.sql_type.as_str());
         let computed = (0..self.columns.len()).filter_map(|ordinal| self.computed(ordinal)?.expression());
         let checks = self.checks.iter().map(|check| check.condition.as_str());
-        self.collation().is_some_and(|collation| collation.version() == 2)
+        self.layout.json_by_value
+            || self.collation().is_some_and(|collation| collation.version() == 2)
             || declared.chain(computed).chain(checks).any(stoa_types::Collation::is_version_2_in)
     }
 

@@ -103,7 +103,7 @@ impl Table {
                 Predicate::Range { low: Some((low, true)), high: Some((high, true)) }
                     if *at == column as usize && low == high =>
                 {
-                    Some(self.def.key_hash(*at, low))
+                    self.def.key_hash(*at, low)
                 }
                 _ => None,
             })

@@ -1,17 +1,20 @@
-//! The normal form of floats and nested values in keys. Shard hashes and indexes are computed from it, so it never changes.
+//! The normal form of floats, JSON and nested values in keys. Shard hashes and indexes are computed from it, so it never changes.
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, UInt32Array, make_comparator};
+use arrow::array::{Array, ArrayRef, AsArray, StringViewBuilder, UInt32Array, make_comparator};
 use arrow::buffer::OffsetBuffer;
 use arrow::compute::{SortOptions, take};
-use arrow::datatypes::{DataType, Float32Type, Float64Type, IntervalMonthDayNano, IntervalMonthDayNanoType};
+use arrow::datatypes::{DataType, FieldRef, Float32Type, Float64Type, IntervalMonthDayNano, IntervalMonthDayNanoType};
+use serde::de::IgnoredAny;
+use stoa_json::internal::{Number, is_too_deep, normal};
+use stoa_types::internal::stored;
 
-use super::nested::Parts;
+use super::nested::{Parts, child_fields};
 use crate::Result;
 
 /// An array of the same type in which equal values are identical: map entries are in key order, floats have one zero and one NaN,
-/// and intervals use their largest units. JSON keeps its text, as it does in a key column of its own.
+/// and intervals use their largest units. JSON keeps its text: see [`with_normal_json`].
 pub(crate) fn normalized(array: &ArrayRef) -> Result<ArrayRef> {
     if let Some(floats) = with_one_zero(array).as_ref().and_then(with_one_nan) {
         return Ok(floats);
@@ -31,6 +34,50 @@ pub(crate) fn normalized(array: &ArrayRef) -> Result<ArrayRef> {
         }
         _ => Arc::clone(array),
     })
+}
+
+/// A JSON column, or a nested column that contains JSON, with each document in normal form.
+pub(crate) fn with_normal_json(array: &ArrayRef) -> Result<ArrayRef> {
+    let ty = array.data_type();
+    if !ty.is_nested() {
+        let mut number = Number::default();
+        return Ok(map_strings(array, |text, out| {
+            // Rows may not have been validated yet. `=` refuses documents that are too deep.
+            if stoa_json::is_valid(text) || !is_too_deep(text) && serde_json::from_str::<IgnoredAny>(text).is_ok() {
+                normal(stoa_json::Value::of(text), &mut number, out);
+            } else {
+                out.push_str(text);
+            }
+        }));
+    }
+    let is_json =
+        |field: &FieldRef| stored(|| stoa_types::DataType::from_field(field)).is_some_and(stoa_types::DataType::is_json);
+    let Parts { offsets, mut children } = Parts::of(array)?;
+    for (child, field) in children.iter_mut().zip(child_fields(ty)) {
+        if field.data_type().is_nested() || is_json(field) {
+            *child = with_normal_json(child)?;
+        }
+    }
+    Parts { offsets, children }.assemble(ty, array.nulls().cloned())
+}
+
+/// Replaces each string with what `write` appends for it. Other types stay as they are.
+pub(crate) fn map_strings(array: &ArrayRef, mut write: impl FnMut(&str, &mut String)) -> ArrayRef {
+    if let Some(dictionary) = array.as_any_dictionary_opt() {
+        return dictionary.with_values(map_strings(dictionary.values(), write));
+    }
+    let Some(strings) = array.as_string_view_opt() else { return Arc::clone(array) };
+    let (mut keys, mut key) = (StringViewBuilder::with_capacity(strings.len()), String::new());
+    for text in strings {
+        let Some(text) = text else {
+            keys.append_null();
+            continue;
+        };
+        key.clear();
+        write(text, &mut key);
+        keys.append_value(&key);
+    }
+    Arc::new(keys.finish())
 }
 
 /// Maps the values of a float column; `None` for other types.

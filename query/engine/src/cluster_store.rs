@@ -75,7 +75,7 @@ pub trait ClusterStore {
         false
     }
 
-    /// Whether a node may lack the collations of version 2.
+    /// Whether a node may lack the collations of version 2, and keys that compare JSON by value.
     #[doc(hidden)]
     fn lacks_collation_weights(&self) -> bool {
         false

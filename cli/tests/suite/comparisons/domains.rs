@@ -30,6 +30,14 @@ pub const TYPES: [Values; 9] = [
     DATES,
 ];
 
+/// More types for unique keys.
+pub const NESTED_KEYS: [Values; 4] = [
+    ("JSON[]", "['1'::JSON] = ['1.0'::JSON] < ['2'::JSON]"),
+    ("STRUCT(j JSON, s TEXT)", "ROW('1'::JSON, '1') = ROW('1.0'::JSON, '1') < ROW('1'::JSON, '1.0')"),
+    ("MAP(TEXT, JSON)", "MAP {'a': '1'::JSON, 'b': '2'::JSON} = MAP {'b': '2.0'::JSON, 'a': '1'::JSON} < MAP {'c': '1'::JSON}"),
+    ("INTERVAL[]", "[INTERVAL '1 day'] = [INTERVAL '24 hours'] < [INTERVAL '1 month'] = [INTERVAL '30 days']"),
+];
+
 /// The types of the two operands.
 pub fn pairs() -> Vec<[Values; 2]> {
     let mut mixed = vec![

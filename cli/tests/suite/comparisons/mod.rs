@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use stoa_engine::Session;
 
-use self::domains::{NUMERALS, TYPES, Values, pairs, ranked};
+use self::domains::{NESTED_KEYS, NUMERALS, TYPES, Values, pairs, ranked};
 use crate::ddl::{embedded_and_on_leaves, ok, run};
 
 const MODES: [&str; 3] = ["SET native_types = OFF;", "SET native_types = ON;", "/* dialect: mysql */ SET native_types = OFF;"];
@@ -154,7 +154,7 @@ fn keys_never_replace_values() {
 #[test]
 fn unique_keys_hold_one_row_of_each_rank() {
     embedded_and_on_leaves(|session| {
-        for (ty, literals) in TYPES.into_iter().filter(|(ty, _)| !["INTERVAL", "JSON"].contains(ty)) {
+        for (ty, literals) in TYPES.into_iter().chain(NESTED_KEYS).filter(|(ty, _)| *ty != "INTERVAL") {
             ok(session, &format!("SET native_types = ON; CREATE OR REPLACE TABLE k (v {ty} PRIMARY KEY, r INT)"));
             let mut ranks = vec![];
             for (rank, literal) in ranked(literals) {

@@ -1,6 +1,6 @@
 //! Default collations in DDL. A column takes its collation when it is declared, so later changes of a default do not affect it.
 
-use stoa_columnstore::{ColumnDef, Computed, TableDef};
+use stoa_columnstore::{ColumnDef, Computed, TableDef, UniqueKey};
 use stoa_plan::names::TableName;
 use stoa_plan::types::internal::ColumnType;
 use stoa_plan::{Collation, DataType};
@@ -60,6 +60,19 @@ pub(super) fn supported_in_expressions(cx: &Context, mut def: TableDef) -> Table
         def = def.with_computed(ordinal, Some(computed));
     }
     def
+}
+
+/// Makes a table that is being created or rebuilt compare JSON by value, if a unique key that `is_new` contains any.
+pub(super) fn resolve_json_keys(cx: &Context, def: &mut TableDef, is_new: impl Fn(&UniqueKey) -> bool) {
+    let has_json = |key: &UniqueKey| key.columns.iter().any(|ordinal| def.columns[*ordinal as usize].contains_json());
+    if !def.unique_keys.iter().any(|key| is_new(key) && has_json(key)) {
+        return;
+    }
+    if cx.store.deployment().lacks_collation_weights() {
+        cx.diagnostics.warn("unique keys compare JSON by its text because not all nodes are upgraded".to_owned());
+    } else {
+        def.key_json_by_value();
+    }
 }
 
 /// Earlier releases accept and ignore collations, and so does a cluster that still has such nodes.

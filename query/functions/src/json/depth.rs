@@ -1,13 +1,11 @@
 //! The nesting limit of the JSON functions that recurse into documents.
 
 use arrow::array::AsArray;
+use stoa_json::internal::{MAX_DEPTH, is_too_deep};
 use stoa_plan::functions::{Function, JsonFunction as J, OperatorFunction as O};
 
 use crate::footprint::longest;
 use crate::{Argument, Result, refused};
-
-/// This many levels fit the stack of any thread.
-const MAX_DEPTH: usize = 1000;
 
 /// Rejects documents that are nested too deeply for the function.
 pub(crate) fn check_depth(function: Function, arguments: &[Argument]) -> Result<()> {
@@ -28,22 +26,4 @@ pub(crate) fn check_depth(function: Function, arguments: &[Argument]) -> Result<
         return refused(format!("a JSON document is nested more than {MAX_DEPTH} levels deep"));
     }
     Ok(())
-}
-
-fn is_too_deep(document: &str) -> bool {
-    if memchr::memchr2_iter(b'[', b'{', document.as_bytes()).nth(MAX_DEPTH).is_none() {
-        return false;
-    }
-    let (mut depth, mut quoted, mut escaped) = (0usize, false, false);
-    document.bytes().any(|byte| {
-        match byte {
-            _ if escaped => escaped = false,
-            b'\\' => escaped = true,
-            b'"' => quoted = !quoted,
-            b'[' | b'{' if !quoted => depth += 1,
-            b']' | b'}' if !quoted => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        depth > MAX_DEPTH
-    })
 }

@@ -103,7 +103,7 @@ pub(crate) fn evaluate(function: JsonFunction, arguments: &Arguments<'_>) -> Res
         JsonFunction::Pretty => arguments.write_texts(|row, out| edit::pretty(Value::of(arguments.texts(0).at(row)), 0, out)),
         JsonFunction::Normal => {
             let mut number = Number::default();
-            rewritten(arguments, |value, out| order::normal(value, &mut number, out))
+            rewritten(arguments, |value, out| stoa_json::internal::normal(value, &mut number, out))
         }
         JsonFunction::Key => sort_keys(arguments),
     }

@@ -1,46 +1,10 @@
 //! Equality, order and containment of documents: by value, whatever blanks, the order of keys and the form of numbers are.
 
-use super::scan::{Kind, Value, member_of, quote};
+use stoa_json::internal::{normal, sorted};
+
+use super::scan::{Kind, Value, member_of};
 use crate::budget;
 use crate::digits::Number;
-
-/// The members of an object in the order of their keys; of several with one key the last.
-fn sorted(object: Value<'_>) -> Vec<(std::borrow::Cow<'_, str>, Value<'_>)> {
-    let members = object.members().map(|(key, value)| (key.string().unwrap_or_default(), value));
-    let mut members: Vec<_> = members.collect();
-    members.reverse();
-    members.sort_by(|(a, _), (b, _)| a.cmp(b));
-    members.dedup_by(|(a, _), (b, _)| a == b);
-    members
-}
-
-/// Writes the one text that all equal documents have.
-pub(super) fn normal(value: Value<'_>, number: &mut Number, out: &mut String) {
-    let comma = |at: usize| if at > 0 { "," } else { "" };
-    match value.kind() {
-        Kind::Object => {
-            out.push('{');
-            for (at, (key, value)) in sorted(value).into_iter().enumerate() {
-                out.push_str(comma(at));
-                quote(&key, out);
-                out.push(':');
-                normal(value, number, out);
-            }
-            out.push('}');
-        }
-        Kind::Array => {
-            out.push('[');
-            for (at, value) in value.elements().enumerate() {
-                out.push_str(comma(at));
-                normal(value, number, out);
-            }
-            out.push(']');
-        }
-        Kind::String => quote(&value.string().unwrap_or_default(), out),
-        Kind::Number if number.read(value.text()) => number.write(out),
-        _ => out.push_str(value.text()),
-    }
-}
 
 /// Appends bytes, so that what follows them does not count in a comparison.
 fn ended(bytes: &[u8], out: &mut Vec<u8>) {

@@ -199,10 +199,7 @@ impl<'s> Draft<'s> {
             AlterTable::RenameColumn { from, to } => self.rename_column(self.ordinal(from)?, to),
             // The other clauses use the old name.
             AlterTable::RenameTable(_) | AlterTable::ExpectOnline => Ok(()),
-            AlterTable::AddKeys(new) => {
-                (self.def, self.rebuilds) = (keys::with_keys(&self.def, new)?, true);
-                Ok(())
-            }
+            AlterTable::AddKeys(new) => self.add_keys(new),
             AlterTable::AddIndex(index) => indexes::add(&mut self.def, index).map(|notice| self.notices.extend(notice)),
             AlterTable::DropIndex(name) => self.drop_index(name),
             AlterTable::Declare(clause) => self.declare(clause),
@@ -409,7 +406,7 @@ impl<'s> Draft<'s> {
             self.change(&Change::AddColumn { column, default: None, computed: self.def.computed(ordinal).cloned() })?;
             self.change(&Change::ReplaceColumn(new.name.clone()))?;
         }
-        self.def.columns[ordinal] = new;
+        self.redeclare(ordinal, new);
         Ok(())
     }
 

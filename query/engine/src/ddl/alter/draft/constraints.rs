@@ -6,10 +6,26 @@ use stoa_sql::{Declare, NewKey};
 
 use super::Draft;
 use crate::ddl::alter::keys;
-use crate::ddl::{declarations, foreign_keys, indexes};
+use crate::ddl::{collations, declarations, foreign_keys, indexes};
 use crate::{Error, Result};
 
 impl Draft<'_> {
+    pub(super) fn add_keys(&mut self, new: &[NewKey]) -> Result<()> {
+        let mut keyed = keys::with_keys(&self.def, new)?;
+        collations::resolve_json_keys(self.writes.cx(), &mut keyed, |key| !self.def.unique_keys.contains(key));
+        (self.def, self.rebuilds) = (keyed, true);
+        Ok(())
+    }
+
+    /// Replaces the declaration of a column. If it becomes or stops being JSON, the same texts can have other hashes.
+    pub(super) fn redeclare(&mut self, ordinal: usize, new: stoa_columnstore::ColumnDef) {
+        let old = std::mem::replace(&mut self.def.columns[ordinal], new);
+        if !old.contains_json() && self.def.columns[ordinal].contains_json() {
+            collations::resolve_json_keys(self.writes.cx(), &mut self.def, |key| key.columns.contains(&(ordinal as u32)));
+        }
+        self.rebuilds |= self.def.key_collation(&old) != self.def.key_collation(&self.def.columns[ordinal]);
+    }
+
     pub(crate) fn declare(&mut self, clause: &Declare) -> Result<()> {
         match clause {
             Declare::UniqueKey { key, mysql } => {
@@ -20,10 +36,10 @@ impl Draft<'_> {
                     })
                 };
                 let name = columns.first().filter(|_| *mysql && key.name.is_empty()).map_or_else(|| key.name.clone(), default);
-                self.def = keys::with_keys(&self.def, &[NewKey { name, columns }])?;
+                self.add_keys(&[NewKey { name, columns }])?;
                 declarations::apply(&mut self.def, clause)?;
                 // A prefix may take a column out of the shard key.
-                (self.def, self.rebuilds) = (keys::with_keys(&self.def, &[])?, true);
+                self.def = keys::with_keys(&self.def, &[])?;
             }
             Declare::ColumnComment(column, text) if let Ok(ordinal) = self.final_ordinal(column) => {
                 self.set_comment(ordinal, text);
