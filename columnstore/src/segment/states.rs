@@ -19,7 +19,8 @@ use crate::definition::materialized::MaterializedView;
 use crate::error::io_error;
 
 /// The version of the file layout and of the aggregate states. It includes the release, since another one may evaluate an expression differently.
-const STATE_VERSION: &str = concat!("1 ", env!("CARGO_PKG_VERSION"));
+/// Releases can share a package version, so raise the number whenever the result of a kernel changes.
+const STATE_VERSION: &str = concat!("2 ", env!("CARGO_PKG_VERSION"));
 
 /// The folder with the state files of a data directory.
 pub(crate) struct StateFolder {
