@@ -26,6 +26,8 @@ TYPES = {
     "DATE[]": ["{2024-9-1}", "{2024-10-1}"],
     "TIMESTAMPTZ[]": ['{"2024-11-03 14:30+09"}', '{"2024-11-03 06:10Z"}'],
 }
+# Without native_types, a list of one of these and a string is a mixed JSON array.
+JSON_SCALARS = {"SMALLINT", "BIGINT", "DECIMAL(6,2)", "REAL", "DOUBLE PRECISION", "BOOLEAN"}
 # `?` is the literal.
 VALUES = [
     *["CASE WHEN id = 1 THEN v ELSE ? END", "CASE id WHEN 1 THEN (?) WHEN 2 THEN NULL ELSE v END", "coalesce(v, ?)", "coalesce(NULL, ?, v)"],
@@ -69,6 +71,8 @@ def test_literals_take_the_type_beside_them(stoa, postgres, name):
         if name == "TIME" and (" - " in template or " * " in template):
             continue
         for setting, string in zip(chooser.sample(["OFF", "ON"], 2), strings):
+            if setting == "OFF" and name in JSON_SCALARS and ("[v, ?]" in template or "[?, v]" in template):
+                continue
             stoa.rows(f"SET native_types = {setting}")
             for observed in (ranked, identified):
                 query = observed(template.replace("?", f"'{string}'"))

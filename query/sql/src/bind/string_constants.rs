@@ -86,13 +86,19 @@ pub(super) fn resolved<'w>(settings: &Settings<'_>, values: Vec<Expr>, written: 
     resolve(settings, values, written.into_iter().map(|written| is_literal(written) && !settings.dialect.is_mysql()))
 }
 
-/// The same for the elements of a list, for which MySQL has no rule.
+/// The same for the elements of a list, for which MySQL has no rule. Strings beside numbers or booleans make a mixed array, unless
+/// `native_types` is on and they fit the type exactly.
 pub(super) fn resolved_elements<'w>(
     settings: &Settings<'_>,
     values: Vec<Expr>,
     written: impl IntoIterator<Item = &'w Ast>,
 ) -> Vec<Expr> {
-    resolve(settings, values, written.into_iter().map(is_literal))
+    let known: Vec<DataType> = values.iter().filter(|value| !is_text_literal(value)).map(Expr::data_type).collect();
+    let is_mixed = of_types(&known).is_ok_and(|ty| {
+        let fits = |string: &Expr| settings.native_types && cast(string.clone(), ty).is_ok() && !is_rounded(string, ty);
+        (ty.is_numeric() || ty == DataType::Bool) && !values.iter().filter(|value| is_text_literal(value)).all(fits)
+    });
+    if is_mixed { values } else { resolve(settings, values, written.into_iter().map(is_literal)) }
 }
 
 /// Resolves the value and the default of `lag` or `lead`.
