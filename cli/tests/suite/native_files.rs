@@ -156,3 +156,21 @@ fn insert_keeps_the_text_of_json_files_through_queries() {
         assert_eq!(found, "n,a\n2,0.12345678901234567891\n", "{query}");
     }
 }
+
+#[test]
+fn all_writes_store_the_time_that_a_text_file_spells() {
+    let place = Place::new();
+    place.file("z.csv", "i,z\n1,2024-01-01T20:00:00Z\n");
+    place.csv("CREATE TABLE t (i INT, z TIMESTAMP)");
+    for write in [
+        "COPY t FROM 'z.csv'",
+        "INSERT INTO t FROM 'z.csv'",
+        "INSERT INTO t SELECT i, max(z) FROM 'z.csv' GROUP BY i",
+        "INSERT INTO t WITH f AS (FROM 'z.csv') SELECT * FROM f UNION SELECT * FROM f",
+        "INSERT INTO t VALUES (1, NULL); UPDATE t SET z = f.z FROM 'z.csv' f WHERE f.i = t.i",
+        "MERGE INTO t USING (FROM 'z.csv') f ON f.i = t.i WHEN NOT MATCHED THEN INSERT VALUES (f.i, f.z)",
+    ] {
+        place.csv(&format!("SET time_zone = 'Asia/Tokyo'; TRUNCATE t; {write}"));
+        assert_eq!(place.csv("SELECT hour(z) AS h FROM t"), "h\n20\n", "{write}");
+    }
+}

@@ -41,6 +41,9 @@ impl Conversions<'_> {
     }
 
     fn stored_by(&self, assign: fn(CastRules, Expr, u8, DataType) -> Expr, value: Expr, ty: DataType) -> Expr {
+        // As in COPY, a column without a zone gets the time that the file spells.
+        let is_spelled = matches!(ty, DataType::Timestamp | DataType::Date | DataType::Time) && self.columns.is_utc_text(&value);
+        let value = if is_spelled { zones::retyped(value, DataType::Timestamp) } else { value };
         let value = with_exact_text(self.as_sent(value, ty), ty);
         let value = self.source(value.clone(), ty, false).unwrap_or(value);
         let digits = self.columns.second_digits(&value, self.settings.dialect);

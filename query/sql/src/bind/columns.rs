@@ -1,6 +1,6 @@
 //! The columns and parameters of a statement, by id: their types, their nullability, and where their values come from.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 use stoa_plan::{ColumnId, DataType, Field, ParameterId};
@@ -35,6 +35,8 @@ pub(super) struct Columns {
     pub(super) precisions: HashMap<ColumnId, u8>,
     /// Columns of files and DataFrames whose type may lose information, with the type that does not.
     pub(super) exact_types: HashMap<ColumnId, DataType>,
+    /// TIMESTAMPTZ columns that are texts in UTC in a CSV or JSON file.
+    pub(super) utc_texts: HashSet<ColumnId>,
     /// The scanned columns of MySQL's type YEAR.
     pub(super) years: Vec<ColumnId>,
     /// Whether they are read by generated columns and CHECK constraints. Stored rows and keys depend on the values of those.

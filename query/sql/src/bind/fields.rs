@@ -40,9 +40,24 @@ impl Plans<'_, '_> {
 }
 
 impl Columns {
+    /// Whether a value is one of [`Columns::utc_texts`].
+    pub(super) fn is_utc_text(&self, value: &Expr) -> bool {
+        matches!(value, Expr::Column(id, stoa_plan::DataType::Instant) if self.utc_texts.contains(id))
+    }
+
+    /// Records whether a column is one of [`Columns::utc_texts`].
+    pub(super) fn note_utc_text(&mut self, field: &Field, is_utc_text: bool) {
+        if is_utc_text {
+            self.utc_texts.insert(field.id);
+        } else {
+            self.utc_texts.remove(&field.id);
+        }
+    }
+
     /// Records that a column has the values of an expression, or some of them.
     pub(super) fn note_value(&mut self, field: &Field, value: &Expr, dialect: Dialect) {
         self.note_precision(field, value, dialect);
+        self.note_utc_text(field, self.is_utc_text(value));
         self.lineages.note_value(field, value);
         self.origins.extend(self.origin(value).map(|origin| (field.id, origin)));
         if let Some(shown) = dialect.is_mysql().then(|| self.shown_scale(value)).flatten() {
@@ -55,6 +70,7 @@ impl Columns {
         use AggregateFunction as F;
         if matches!(function, F::Min | F::Max | F::FirstValue | F::LastValue | F::AnyValue) {
             self.note_precision(field, argument, dialect);
+            self.note_utc_text(field, self.is_utc_text(argument));
         }
         if matches!(function, F::Sum | F::Min | F::Max) {
             self.lineages.note_aggregate(field, argument);

@@ -195,6 +195,8 @@ impl Plans<'_, '_> {
                 self.columns.origins.extend(origin.map(|origin| (field.id, origin)));
                 // The others have digits of their own.
                 self.columns.quotients.remove(&field.id);
+                let is_utc_text = relations.iter().all(|relation| self.columns.is_utc_text(&column(&relation.columns[at])));
+                self.columns.note_utc_text(&field, is_utc_text);
                 for relation in &relations {
                     self.columns.note_precision(&field, &column(&relation.columns[at]), self.settings.dialect);
                 }
