@@ -282,6 +282,9 @@ impl Functions<'_, '_> {
                 Takes::Text if value.data_type() == DataType::Bool && self.columns.is_element(&value) => {
                     self.conversions().text(value)?
                 }
+                Takes::Text if value.data_type() == DataType::Binary && self.columns.may_be_label(&value) => {
+                    cast(value, DataType::Utf8)?
+                }
                 Takes::Bytes if has_bytes_of_text(&value) => self.conversions().text(value)?,
                 Takes::Bytes | Takes::Time | Takes::Clock | Takes::DateOrTime | Takes::TimeOrInterval if is_member => {
                     self.conversions().text(value)?

@@ -37,6 +37,8 @@ pub(super) struct Columns {
     pub(super) exact_types: HashMap<ColumnId, DataType>,
     /// TIMESTAMPTZ columns that are texts in UTC in a CSV or JSON file.
     pub(super) utc_texts: HashSet<ColumnId>,
+    /// The columns for which [`Columns::may_be_label`] holds.
+    pub(super) labels: HashSet<ColumnId>,
     /// The scanned columns of MySQL's type YEAR.
     pub(super) years: Vec<ColumnId>,
     /// Whether they are read by generated columns and CHECK constraints. Stored rows and keys depend on the values of those.

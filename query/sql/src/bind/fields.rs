@@ -40,6 +40,20 @@ impl Plans<'_, '_> {
 }
 
 impl Columns {
+    /// Whether a value is that of a CASE with a constant result. If that was written as a string, programs use the whole as one.
+    pub(super) fn may_be_label(&self, value: &Expr) -> bool {
+        match value {
+            Expr::Column(id, _) => self.labels.contains(id),
+            Expr::Case { branches, otherwise, .. } => {
+                branches.iter().map(|(_, result)| result).chain(otherwise.as_deref()).any(|result| match result {
+                    Expr::Literal(literal) => literal.value != stoa_plan::Value::Null,
+                    other => self.may_be_label(other),
+                })
+            }
+            _ => false,
+        }
+    }
+
     /// Whether a value is one of [`Columns::utc_texts`].
     pub(super) fn is_utc_text(&self, value: &Expr) -> bool {
         matches!(value, Expr::Column(id, stoa_plan::DataType::Instant) if self.utc_texts.contains(id))
@@ -58,6 +72,9 @@ impl Columns {
     pub(super) fn note_value(&mut self, field: &Field, value: &Expr, dialect: Dialect) {
         self.note_precision(field, value, dialect);
         self.note_utc_text(field, self.is_utc_text(value));
+        if self.may_be_label(value) {
+            self.labels.insert(field.id);
+        }
         self.lineages.note_value(field, value);
         self.origins.extend(self.origin(value).map(|origin| (field.id, origin)));
         if let Some(shown) = dialect.is_mysql().then(|| self.shown_scale(value)).flatten() {

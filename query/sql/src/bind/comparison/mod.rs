@@ -8,15 +8,37 @@ use stoa_plan::{BinaryOp, DataType, Expr};
 pub(super) use self::choices::choice;
 pub(super) use self::lists::{is_search, search_arguments};
 use super::keys::{Purpose, comparison_key};
-use super::literals::{folded, is_text};
+use super::literals::{cast_later, folded, is_text, is_text_literal};
 use super::operators::{balanced, not};
+use super::string_constants::read_as;
 use super::{Conversions, Functions, common_type, json};
 use crate::SqlError;
 
 /// The conversions that depend on the dialect and the session.
 fn prepared(rules: &Conversions<'_>, values: Vec<Expr>, purpose: Purpose) -> Result<Vec<Expr>, SqlError> {
+    let values = if purpose == Purpose::Order { values } else { with_labels_as_text(rules, values) };
     let values = with_typed_elements(rules, rules.coerced(rules.times_compared(values)?));
     rules.numerals_beside(rules.truths_beside(values, purpose == Purpose::Order)?)
+}
+
+/// Whether `value` is a CASE that is compared with a string as text, since the string is no value of its type.
+fn is_other_label(rules: &Conversions<'_>, value: &Expr, string: &Expr) -> bool {
+    let ty = value.data_type();
+    (ty.is_numeric() || matches!(ty, DataType::Bool | DataType::Time | DataType::Uuid))
+        && !rules.settings.dialect.is_mysql()
+        && is_text_literal(string)
+        && rules.columns.may_be_label(value)
+        && read_as(string, ty).is_none()
+}
+
+/// Makes `CASE ... ELSE '0' END = 'n/a'` false instead of an error.
+fn with_labels_as_text(rules: &Conversions<'_>, mut values: Vec<Expr>) -> Vec<Expr> {
+    if let Some(at) = values.iter().position(|value| !is_text_literal(value))
+        && values.iter().any(|string| is_other_label(rules, &values[at], string))
+    {
+        values[at] = cast_later(values[at].clone(), DataType::Utf8);
+    }
+    values
 }
 
 /// Elements keep their type beside a column of strings. As JSON members they would be compared as text.
@@ -61,7 +83,8 @@ fn is_float(ty: DataType) -> bool {
 pub(super) fn membership(binder: &mut Functions<'_, '_>, value: Expr, items: Vec<Expr>, negated: bool) -> Result<Expr, SqlError> {
     let mut lists: Vec<(Option<DataType>, Vec<Expr>)> = vec![];
     for item in items {
-        let class = item_class(value.data_type(), &item);
+        let is_label = is_other_label(&binder.conversions(), &value, &item);
+        let class = if is_label { Some(DataType::Utf8) } else { item_class(value.data_type(), &item) };
         match lists.iter_mut().find(|(known, _)| *known == class) {
             Some((_, list)) => list.push(item),
             None => lists.push((class, vec![item])),
