@@ -26,7 +26,8 @@ pub(crate) fn resolved(cx: &Context, column: ColumnDef, default: Option<Collatio
 pub(super) fn redeclared(old: &ColumnDef, new: &stoa_sql::ColumnDef, default: Option<Collation>) -> String {
     let (declared, current) =
         (ColumnType::decode(new.ty, &new.sql_type), old.column_type().collation.filter(|own| own.is_superseded()));
-    let name = |collation: Option<Collation>| collation.map(Collation::reported_name);
+    // Version 1 recorded `latin1_general_ci` and `latin1_bin` under the names of `utf8mb4`.
+    let name = |collation: Option<Collation>| collation.map(|own| own.in_version_1().name());
     let is_repeated = name(declared.collation.or(default)) == name(current);
     if is_repeated { declared.with_collation(current).encode() } else { new.sql_type.clone() }
 }
