@@ -174,3 +174,18 @@ fn all_writes_store_the_time_that_a_text_file_spells() {
         assert_eq!(place.csv("SELECT hour(z) AS h FROM t"), "h\n20\n", "{write}");
     }
 }
+
+#[test]
+fn nested_values_of_uninspected_files_are_not_rounded() {
+    let place = Place::new();
+    let query = "SELECT count(DISTINCT v) AS n FROM read_parquet('*.parquet', union_by_name = false)";
+    for shape in ["[#]", "{'a': [#]}", "MAP {'k': #}"] {
+        let write =
+            |file: &str, number: &str| native(&place, &format!("COPY (SELECT {} AS v) TO '{file}'", shape.replace('#', number)));
+        write("a.parquet", "1");
+        write("b.parquet", "2e0");
+        assert_eq!(native(&place, query), "n\n2\n");
+        write("b.parquet", "1.7e0");
+        fails(&place.run(&format!("SET native_types = ON; {query}")), "do not fit");
+    }
+}

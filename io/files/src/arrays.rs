@@ -12,6 +12,7 @@ use stoa_functions::internal::CastRules;
 use stoa_plan::DataType;
 
 use crate::interchange::{assign, checked_type, import, native_type, read_as, to_json};
+use crate::many::check_leaves;
 use crate::names::unique;
 use crate::projection::project;
 use crate::values::{Forms, Texts, TypeMismatch};
@@ -98,6 +99,19 @@ impl Stored {
         }
     }
 
+    /// Checks that a nested type that was inferred from other files keeps the values.
+    fn check_nested(&self, array: &ArrayRef, column: &Column) -> Result<(), TypeMismatch> {
+        if !column.ty.is_nested() || !array.data_type().is_nested() || *array.data_type() == column.ty {
+            return Ok(());
+        }
+        let own = self.native_type();
+        if own.to_arrow() == column.ty {
+            return Ok(());
+        }
+        let values = convert_rows(array, |rows| import(rows, own))?;
+        check_leaves(&values, &column.ty).map_err(|what| TypeMismatch { row: 0, what, cause: Cause::WrongValue })
+    }
+
     /// The values for a query that reads them as a column's type, to which Arrow can cast them; or the first row that does not fit.
     pub fn converted(&self, array: &ArrayRef, column: &Column) -> Result<ArrayRef, TypeMismatch> {
         let is_text = column.ty == ArrowType::Utf8View;
@@ -180,9 +194,13 @@ impl Arranged<'_> {
             let array = match (at, place) {
                 (Some(at), Some(place)) => {
                     let (stored, values) = (&self.stored[*at], batch.column(place));
-                    let values = self
-                        .casts
-                        .map_or_else(|| stored.converted(values, column), |casts| stored.assigned(values, column, casts));
+                    let values = match self.casts {
+                        Some(casts) => stored.assigned(values, column, casts),
+                        None if self.table.inferred => {
+                            stored.check_nested(values, column).and_then(|()| stored.converted(values, column))
+                        }
+                        None => stored.converted(values, column),
+                    };
                     values.map_err(|TypeMismatch { row, what, cause }| {
                         let row = first + row as u64;
                         (

@@ -29,7 +29,7 @@ use crate::{
 };
 
 pub use self::listing::{expand, expand_cancellable};
-pub(crate) use self::narrowing::may_narrow;
+pub(crate) use self::narrowing::{check_leaves, may_narrow};
 pub(crate) use self::paths::{NULL_FOLDER, is_plain_in_folder};
 pub(crate) use self::reading::in_types_of;
 pub(crate) use self::schema::Found;

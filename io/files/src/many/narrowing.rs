@@ -1,6 +1,6 @@
 //! A file that was not inspected can have wider types than its table. Its values are read only if the conversion preserves them.
 
-use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::array::{Array, ArrayRef, AsArray, make_array};
 use arrow::datatypes::{DataType as ArrowType, Float64Type};
 use stoa_plan::DataType;
 
@@ -46,4 +46,20 @@ pub(super) fn without_loss(array: &ArrayRef, ty: &ArrowType) -> Result<ArrayRef,
     is_preserved.then_some(converted).ok_or_else(|| {
         format!("its {} values do not fit the {} of the other files: use union_by_name = true", from.name(), to.name())
     })
+}
+
+/// The same check for the leaves of a nested column, which is in the representation of its own native type.
+pub(crate) fn check_leaves(array: &ArrayRef, ty: &ArrowType) -> Result<(), String> {
+    use ArrowType::{FixedSizeList, List, Map, Struct};
+    match (array.data_type(), ty) {
+        (Struct(own), Struct(wanted)) => own.iter().zip(array.as_struct().columns()).try_for_each(|(field, values)| {
+            let same = wanted.iter().find(|other| other.name().eq_ignore_ascii_case(field.name()));
+            same.map_or(Ok(()), |same| check_leaves(values, same.data_type()))
+        }),
+        (List(_), List(item) | FixedSizeList(item, _)) => check_leaves(array.as_list::<i32>().values(), item.data_type()),
+        (FixedSizeList(..), List(item)) => check_leaves(array.as_fixed_size_list().values(), item.data_type()),
+        (Map(..), Map(entry, _)) => check_leaves(&make_array(array.as_map().entries().to_data()), entry.data_type()),
+        (own, _) if may_narrow(own, ty) => without_loss(array, ty).map(drop),
+        _ => Ok(()),
+    }
 }
