@@ -55,7 +55,10 @@ impl Unnester<'_> {
             Node::Sort { input, fetch: None, skip: 0, .. } => self.push(*input, outside, equal),
             Node::Sort { input, keys, fetch, skip } => self.push_first(*input, keys, fetch, skip, outside),
             Node::Limit { input, fetch: None, skip: 0 } => self.push_barrier(*input, outside, equal),
-            Node::Limit { input, fetch, skip } => self.push_first(*input, vec![], fetch, skip, outside),
+            Node::Limit { mut input, fetch, skip } => {
+                let keys = exposed_order(&mut input);
+                self.push_first(*input, keys, fetch, skip, outside)
+            }
             Node::Window(mut window) => {
                 let (input, stand_ins) = self.push(window.input.take(), outside, &[])?;
                 window.input = input;
@@ -315,6 +318,26 @@ impl Unnester<'_> {
         }
         Ok((Plan::new(Node::Union { inputs, fields }), StandIns { columns, equal: plain }))
     }
+}
+
+/// The keys by which the rows of a plan are sorted, if any. The columns that they read are added to its output.
+fn exposed_order(plan: &mut Plan) -> Vec<SortKey> {
+    crate::stack::recurse(|| match &mut plan.node {
+        Node::Sort { keys, .. } => keys.clone(),
+        Node::Filter { input, .. } | Node::Limit { input, .. } => exposed_order(input),
+        Node::Project { input, exprs } => {
+            let keys = exposed_order(input);
+            let read: Vec<ColumnId> = keys.iter().flat_map(|key| key.expr.columns()).collect();
+            for field in input.fields() {
+                if read.contains(&field.id) && !exprs.iter().any(|(own, _)| own.id == field.id) {
+                    let value = column(&field);
+                    exprs.push((field, value));
+                }
+            }
+            keys
+        }
+        _ => vec![],
+    })
 }
 
 /// Whether a plan reads an outer column, or rows that carry it from the round before, or computes volatile values for each outer row.
