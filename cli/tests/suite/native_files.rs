@@ -189,3 +189,16 @@ fn nested_values_of_uninspected_files_are_not_rounded() {
         fails(&place.run(&format!("SET native_types = ON; {query}")), "do not fit");
     }
 }
+
+#[test]
+fn loads_tell_the_year_2000_from_the_zero_year() {
+    let place = Place::new();
+    place.file("y.csv", "i,y\n1,\"0\"\n2,00\n3,0000\n4,0\n");
+    place.file("y.jsonl", r#"{"i":1,"y":"0"} {"i":2,"y":"00"} {"i":3,"y":"0000"} {"i":4,"y":0}"#);
+    place.csv("COPY (FROM (VALUES (1, '0'), (2, '00'), (3, '0000'), (4, '0000')) v(i, y)) TO 'y.parquet'");
+    place.csv("/* dialect: mysql mysql_column_types */ CREATE TABLE t (i INT, y YEAR)");
+    for file in ["y.csv", "y.jsonl", "y.parquet", "exported.csv"] {
+        place.csv(&format!("TRUNCATE t; COPY t FROM '{file}'; COPY t TO 'exported.csv'"));
+        assert_eq!(place.csv("SELECT y FROM t ORDER BY i"), "y\n2000\n2000\n0\n0\n", "{file}");
+    }
+}

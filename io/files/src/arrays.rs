@@ -15,7 +15,7 @@ use crate::interchange::{assign, checked_type, import, native_type, read_as, to_
 use crate::many::check_leaves;
 use crate::names::unique;
 use crate::projection::project;
-use crate::values::{Forms, Texts, TypeMismatch};
+use crate::values::{Forms, Texts, TypeMismatch, is_year, year_values};
 use crate::{Column, Table};
 
 /// What an array means beyond its type.
@@ -73,7 +73,8 @@ impl Stored {
     /// The values as a column of a table stores them, or the first row that does not fit.
     pub fn assigned(&self, array: &ArrayRef, column: &Column, casts: CastRules) -> Result<ArrayRef, TypeMismatch> {
         let broken = |error: ArrowError| TypeMismatch { row: 0, what: error.to_string(), cause: Cause::Other };
-        let array = &project(array, &column.ty).map_err(broken)?;
+        let years = is_year(&column.ty, &column.sql_type).then(|| year_values(&self.field, array));
+        let array = &project(years.as_ref().unwrap_or(array), &column.ty).map_err(broken)?;
         let (field, to) = (self.field.as_ref().clone().with_data_type(array.data_type().clone()), column.assigned_type());
         let is_read_as_text =
             |ty: &ArrowType| ty.is_nested() || matches!(ty, ArrowType::Duration(_)) || self.meaning == Meaning::UtcTime;

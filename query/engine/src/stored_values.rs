@@ -7,6 +7,7 @@ use arrow::datatypes::{DataType as Arrow, Field};
 use stoa_columnstore::{ColumnDef, RowNames, TableDef};
 use stoa_error::internal::{Place, Problem};
 pub(crate) use stoa_exec::write::value_text;
+use stoa_files::internal::{is_year, year_values};
 use stoa_plan::DataType;
 use stoa_sql::internal::{CastRules, Misfit};
 
@@ -65,6 +66,8 @@ pub(crate) fn assigned(
 ) -> Result<ArrayRef> {
     // The rules of a table validate the intervals that it stores as text.
     let to = if column.is_interval() { DataType::Utf8 } else { column.logical_type() };
+    let years = is_year(&column.ty, &column.sql_type).then(|| year_values(field, values));
+    let values = years.as_ref().unwrap_or(values);
     stoa_files::internal::assign(field, values, to, (&column.name, &column.column_type().to_string()), casts).map_err(
         |Misfit { row, cause, what }| {
             let (unit, number) = (names.unit, names.first.saturating_add(row as u64));

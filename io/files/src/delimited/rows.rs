@@ -110,6 +110,10 @@ impl<'a> Column<'a> for Fields<'a> {
         let (text, kind) = self.records.field(row * self.width + self.at);
         (kind != Kind::Null).then_some(text)
     }
+
+    fn is_quoted(self, row: usize) -> bool {
+        self.records.field(row * self.width + self.at).1 == Kind::Quoted
+    }
 }
 
 impl Layout {

@@ -8,6 +8,7 @@ mod declined;
 mod forms;
 mod numbers;
 mod temporal;
+mod years;
 
 use std::sync::Arc;
 
@@ -31,6 +32,7 @@ pub(crate) use self::dates::orders;
 pub(crate) use self::forms::{Forms, is_null_word, unsigned, without_currency};
 pub(crate) use self::numbers::{float, integer, is_code, keeps_digits};
 pub(crate) use self::temporal::{date, timestamp};
+pub use self::years::{is_year, year_text, year_values};
 use crate::Column as Target;
 use crate::arrays::convert_rows;
 use crate::json::JsonShape;
@@ -50,6 +52,11 @@ pub(crate) trait Column<'a>: Copy {
 
     /// The text of a row; `None`: NULL.
     fn get(self, row: usize) -> Option<&'a [u8]>;
+
+    /// Whether the text of a row was in quotes.
+    fn is_quoted(self, _row: usize) -> bool {
+        false
+    }
 }
 
 impl<'a> Column<'a> for &[Option<&'a [u8]>] {
@@ -100,6 +107,7 @@ impl<'a, C: Column<'a>> Texts<C> {
             {
                 self.bits().map_err(|row| TypeMismatch { cause: Cause::OutOfRange, ..self.mismatch(row, column) })?
             }
+            None if is_year(&column.ty, &column.sql_type) => self.years(column)?,
             None => self.array(&column.ty, column.is_instant()).or_else(|row| self.with_cast(row, column))?,
         };
         if !column.nullable && array.null_count() > 0 {
@@ -113,6 +121,15 @@ impl<'a, C: Column<'a>> Texts<C> {
             return Err(TypeMismatch { row, what, cause: Cause::TooLong });
         }
         Ok(array)
+    }
+
+    /// The values of a YEAR column. In MySQL's format, which has raw bytes, every field is a string.
+    fn years(self, column: &Target) -> Result<ArrayRef, TypeMismatch> {
+        let Texts { column: fields, empty_is_null, inferred, forms } = self;
+        let year = |row: usize| fields.get(row).map(|text| year_text(text, forms.raw_bytes.is_some() || fields.is_quoted(row)));
+        let years: Vec<Option<&[u8]>> = (0..fields.rows()).map(year).collect();
+        let texts = Texts { column: years.as_slice(), empty_is_null, inferred, forms };
+        texts.array(&column.ty, false).or_else(|row| texts.with_cast(row, column))
     }
 
     /// Parses JSON as lists, structs or maps.

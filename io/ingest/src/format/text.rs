@@ -2,6 +2,7 @@
 
 use arrow::array::RecordBatch;
 use stoa_files::decode::{Encoding, Kind, Records, UTF_8};
+use stoa_files::internal::{is_year, year_text};
 
 use super::fields::{BatchBuilder, Fields, Target};
 use super::sink::deliver;
@@ -106,13 +107,19 @@ impl Chunk {
     pub fn convert(&self, format: &impl TextFormat, fields: &Fields) -> Result<(RecordBatch, Vec<Misfit>)> {
         let rows = self.records.rows();
         let width = self.records.fields() / rows.max(1);
-        let (mut batch, mut texts) = (BatchBuilder::new(fields, rows), Vec::with_capacity(rows));
+        let (mut batch, mut texts) = (BatchBuilder::new(fields, rows), Vec::<Option<&[u8]>>::with_capacity(rows));
         for (field, target) in fields.targets.iter().enumerate() {
             let all_rows: Vec<usize>;
             texts.clear();
             let absent = if let Some(cell) = format.cell(field) {
                 let cells = (0..rows).map(|row| self.records.field(row * width + cell));
                 texts.extend(cells.map(|(text, kind)| (kind != Kind::Null && !format.is_null(target, text)).then_some(text)));
+                if is_year(&target.column.ty, &target.column.sql_type) {
+                    for (row, text) in texts.iter_mut().enumerate() {
+                        let is_quoted = self.records.field(row * width + cell).1 == Kind::Quoted;
+                        *text = text.map(|text| year_text(text, is_quoted));
+                    }
+                }
                 self.absent.get(field).map(Vec::as_slice).unwrap_or_default()
             } else {
                 all_rows = (0..rows).collect();

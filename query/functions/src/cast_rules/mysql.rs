@@ -168,3 +168,9 @@ impl CastRules {
         }
     }
 }
+
+/// Whether a string means the year 2000 although its number is 0.
+#[must_use]
+pub fn is_short_zero(text: &str) -> bool {
+    matches!(text, "0" | "00" | "000")
+}

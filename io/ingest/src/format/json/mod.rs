@@ -173,7 +173,7 @@ fn next_line(text: &str, at: usize) -> Option<(&str, usize)> {
 /// Adds a value of the record that will be appended to `out.raw` next.
 fn push_cell(target: &Target, value: Value<'_>, has_escapes: bool, implicit: bool, out: &mut Records) -> Result<(), String> {
     let (text, mut range, start) = (value.text(), value.range(), out.unescaped.len());
-    let mut kind = Kind::Plain;
+    let mut kind = if value.kind() == JsonKind::String { Kind::Quoted } else { Kind::Plain };
     match value.kind() {
         JsonKind::Null => kind = Kind::Null,
         JsonKind::Boolean if target.is_variable || target.column.ty.is_numeric() => {

@@ -11,6 +11,7 @@ use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, ScanColumn, n
 
 use super::own_table::RECORDS;
 use super::{broken, defaults, missing_column, on_conflict, position, quoted};
+use crate::bind::mysql::{assigned_year, is_year_type};
 use crate::bind::records::Record;
 use crate::bind::scope::{Clause, Scope, Visible};
 use crate::bind::{Binder, Relation, aggregates, column, project, template};
@@ -197,7 +198,9 @@ impl PipelineBinder<'_> {
         let (mut scanned, columns) = self.open_scope(&mut binder, ty);
         let value = match ty {
             Some(ty) => {
-                binder.queries().expressions().value(written).and_then(|value| binder.queries().functions().loaded(value, ty))?
+                let is_year = target.and_then(|at| catalog.declared_types.get(at)).is_some_and(|own| is_year_type(ty, own));
+                let value = binder.queries().expressions().value(written)?;
+                binder.queries().functions().loaded(if is_year { assigned_year(value) } else { value }, ty)?
             }
             None => binder.queries().expressions().condition(written)?,
         };

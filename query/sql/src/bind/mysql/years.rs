@@ -1,5 +1,6 @@
 //! Two-digit years in casts and assignments to YEAR, and in comparisons with a YEAR column.
 
+pub(crate) use stoa_functions::internal::mysql::is_short_zero;
 use stoa_plan::functions::{Function, PatternFunction};
 use stoa_plan::types::internal::ColumnType;
 use stoa_plan::{BinaryOp, DataType, Expr, Field};
@@ -35,11 +36,6 @@ pub(in crate::bind) fn year_targets(catalog: &dyn Catalog, table: &TableInfo, ta
     let declared = catalog.declared_types(&table.name);
     let is_year = |at: usize| declared.get(at).is_some_and(|own| is_year_type(table.columns[at].ty, own));
     targets.iter().copied().map(is_year).collect()
-}
-
-/// Whether a string means the year 2000 although its number is 0.
-pub(crate) fn is_short_zero(text: &str) -> bool {
-    matches!(text, "0" | "00" | "000")
 }
 
 /// A value for a YEAR column. Storage adds the century, but cannot tell `'0'` from 0.

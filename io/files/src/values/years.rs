@@ -1,0 +1,36 @@
+//! Strings for a YEAR column. Storage adds the century, but cannot tell `'0'`, which is 2000, from the zero year.
+
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, AsArray, StringViewArray};
+use arrow::datatypes::{DataType, Field};
+use stoa_functions::internal::mysql::is_short_zero;
+use stoa_plan::types::internal::sql_type;
+
+use crate::fitted;
+use crate::interchange::native_type;
+
+/// Whether a column is a YEAR with MySQL's semantics.
+#[must_use]
+pub fn is_year(ty: &DataType, declared: &str) -> bool {
+    *ty == DataType::Int16 && sql_type::form(declared).strict
+}
+
+/// A field of a text file for such a column. Unless it is known to be a string, `0` is the number, as COPY TO writes the zero year.
+#[must_use]
+pub fn year_text(text: &[u8], is_string: bool) -> &[u8] {
+    if (is_string || text.len() > 1) && std::str::from_utf8(text).is_ok_and(is_short_zero) { b"2000".as_slice() } else { text }
+}
+
+/// Values for such a column. Only strings change.
+#[must_use]
+pub fn year_values(field: &Field, values: &ArrayRef) -> ArrayRef {
+    if !values.data_type().is_null()
+        && native_type(field) == stoa_plan::DataType::Utf8
+        && let Ok(texts) = fitted(values, &DataType::Utf8View)
+    {
+        let years = texts.as_string_view().iter().map(|text| if text.is_some_and(is_short_zero) { Some("2000") } else { text });
+        return Arc::new(years.collect::<StringViewArray>());
+    }
+    values.clone()
+}
