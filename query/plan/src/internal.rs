@@ -4,3 +4,4 @@ pub use crate::copies::evaluate_copies_once;
 pub use crate::distribute::old_leaves::distribute_at_level;
 pub use crate::repeatability::has_volatile_calls;
 pub use crate::unnest::guards::guard_subqueries;
+pub use crate::unnest::push::exposed_order;

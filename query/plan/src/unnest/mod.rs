@@ -15,7 +15,7 @@ mod domain;
 pub(crate) mod guards;
 mod identity;
 mod pull;
-mod push;
+pub(crate) mod push;
 mod row_checks;
 
 use std::collections::BTreeMap;

@@ -321,7 +321,7 @@ impl Unnester<'_> {
 }
 
 /// The keys by which the rows of a plan are sorted, if any. The columns that they read are added to its output.
-fn exposed_order(plan: &mut Plan) -> Vec<SortKey> {
+pub fn exposed_order(plan: &mut Plan) -> Vec<SortKey> {
     crate::stack::recurse(|| match &mut plan.node {
         Node::Sort { keys, .. } => keys.clone(),
         Node::Filter { input, .. } | Node::Limit { input, .. } => exposed_order(input),

@@ -2,6 +2,7 @@
 
 use sqlparser::ast::{Expr as Ast, Function as Call, FunctionArguments, Query};
 use stoa_plan::functions::Function;
+use stoa_plan::internal::exposed_order;
 use stoa_plan::{AggregateFunction as F, Expr, Node, Plan, SortKey};
 
 use super::aggregates::{self, Parts};
@@ -14,27 +15,6 @@ use crate::SqlError;
 pub(super) fn query_of(call: &Call) -> Option<&Query> {
     let FunctionArguments::Subquery(query) = &call.args else { return None };
     call.name.to_string().eq_ignore_ascii_case("array").then_some(query)
-}
-
-/// The sort keys of a query's result. Their columns are added to its output.
-fn exposed_order(plan: &mut Plan) -> Vec<SortKey> {
-    match &mut plan.node {
-        Node::Sort { keys, .. } => keys.clone(),
-        Node::Limit { input, .. } => stoa_plan::stack::recurse(|| exposed_order(input)),
-        Node::Project { input, exprs } => {
-            let keys = stoa_plan::stack::recurse(|| exposed_order(input));
-            for field in input.fields() {
-                if keys.iter().any(|key| key.expr.as_column() == Some(field.id))
-                    && exprs.iter().all(|(own, _)| own.id != field.id)
-                {
-                    let value = column(&field);
-                    exprs.push((field, value));
-                }
-            }
-            keys
-        }
-        _ => vec![],
-    }
 }
 
 fn parts(args: Vec<Expr>, order_by: Vec<SortKey>) -> Parts {
