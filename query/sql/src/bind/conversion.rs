@@ -6,6 +6,7 @@
 use sqlparser::ast::{Expr as Ast, UnaryOperator};
 use sqlparser::tokenizer::{Location, TokenWithSpan};
 use stoa_functions::Zone;
+use stoa_functions::internal::mysql::is_short_zero;
 use stoa_plan::functions::{Function, MySqlTimeFunction};
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Value};
 
@@ -191,7 +192,7 @@ impl Conversion {
         };
         if let Usage::Stored(ty) = self.usage {
             // The type does not tell a YEAR from a SMALLINT.
-            if ty == DataType::Int16 && super::expression::constant_text(&value).is_some_and(super::is_short_zero) {
+            if ty == DataType::Int16 && super::expression::constant_text(&value).is_some_and(is_short_zero) {
                 return None;
             }
             value = binder.conversions().stored_later(value, ty);

@@ -130,7 +130,6 @@ pub use definitions::{DEFINED, Defined};
 pub(crate) use lineage::client_result;
 pub use lineage::{Lineage, ResultColumn, bind_result};
 pub use listing::Listing;
-pub(crate) use mysql::{is_short_zero, is_year_type};
 
 pub use external::external_type;
 pub use locking::{LockWait, LockingQuery, bind_locking};

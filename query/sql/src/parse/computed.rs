@@ -1,6 +1,7 @@
 //! Clauses with expressions: defaults, numbers, generated columns, CHECK.
 
 use sqlparser::tokenizer::{Location, Token};
+use stoa_functions::internal::mysql::is_short_zero;
 use stoa_plan::{DataType, Literal};
 
 use super::cursor::is_word;
@@ -139,9 +140,9 @@ fn default(cursor: &mut Cursor<'_>, column: &mut ColumnDef, lines: &Lines<'_>) -
     let value = super::collations::default_value(cursor, column)?;
     let text = super::collations::stored_expression(lines, &tokens[..tokens.len() - cursor.rest().len()]);
     column.default = lines.constant(&value, column.ty).map_err(|error| error.placed(place))?;
-    if crate::bind::is_year_type(column.ty, &column.sql_type)
+    if crate::types::is_year_type(column.ty, &column.sql_type)
         && let sqlparser::ast::Expr::Value(written) = &value
-        && matches!(&written.value, sqlparser::ast::Value::SingleQuotedString(digits) if crate::bind::is_short_zero(digits))
+        && matches!(&written.value, sqlparser::ast::Value::SingleQuotedString(digits) if is_short_zero(digits))
     {
         column.default = Some(stoa_plan::Value::Int(2000));
     }

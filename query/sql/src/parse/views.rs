@@ -6,7 +6,7 @@ use stoa_admin::quote_identifier;
 use super::cursor::{Cursor, is_word};
 use crate::rewrite;
 use crate::token::Lines;
-use crate::{Dialect, ProgramKind, QueryText, SqlError, Statement, ViewSecurity};
+use crate::{Dialect, ProgramKind, QueryText, Source, SqlError, Statement, ViewSecurity};
 
 /// The words that can follow CREATE or ALTER for a view.
 const CLAUSES: [&str; 5] = ["ALGORITHM", "DEFINER", "SQL", "MATERIALIZED", "VIEW"];
@@ -118,7 +118,8 @@ pub(super) fn definition(
     lines: &Lines<'_>,
 ) -> Result<QueryText, SqlError> {
     // SHOW CREATE names the dialect of a view before its query.
-    if let (dialect @ Dialect::MySql(_), text) = Dialect::of(lines.slice(tokens)) {
+    let source = Source::of(lines.slice(tokens));
+    if let (dialect @ Dialect::MySql(_), text) = (source.dialect(), source.text()) {
         return definition(&rewrite::tokenize_as(text, dialect)?, columns, security, &Lines::new(text).of(dialect));
     }
     let mut query = super::query(tokens, lines)?;

@@ -13,13 +13,14 @@ use super::guard::Guard;
 use super::{ADDRESS, Change, ROW_COLUMN, quoted};
 use crate::bind::access::missing_field;
 use crate::bind::cases::chosen;
-use crate::bind::mysql::{assigned_year, is_year_type};
+use crate::bind::mysql::assigned_year;
 use crate::bind::operators::balanced;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::select::Item;
 use crate::bind::table_functions::unnest::fields_of;
 use crate::bind::{Expressions, Functions, Queries, Relation, boolean, column, extended, order, placed};
 use crate::dialect::StoredSql;
+use crate::types::is_year_type;
 use crate::{Dialect, SqlError};
 
 /// The most assignments that read an earlier one. Each adds a level to the plan.

@@ -11,12 +11,13 @@ use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, ScanColumn, n
 
 use super::own_table::RECORDS;
 use super::{broken, defaults, missing_column, on_conflict, position, quoted};
-use crate::bind::mysql::{assigned_year, is_year_type};
+use crate::bind::mysql::assigned_year;
 use crate::bind::records::Record;
 use crate::bind::scope::{Clause, Scope, Visible};
 use crate::bind::{Binder, Relation, aggregates, column, project, template};
 use crate::parse::change::set_targets;
 use crate::statement::pipeline::{FieldMapping, FieldTarget};
+use crate::types::is_year_type;
 use crate::variables::{has_system_references, session_functions};
 use crate::{Catalog, PipelineDefinition, SessionNames, SqlError, TableColumn, TableInfo, Variable, token, walk};
 

@@ -28,7 +28,6 @@ pub(super) use names::of_value;
 pub(super) use overflow::{check_result, checked_for_table};
 pub(super) use scalar::regex_operand;
 pub(super) use years::{assigned_year, note_years, year_targets};
-pub(crate) use years::{is_short_zero, is_year_type};
 
 /// Longest text of a day without a time.
 const DAY: usize = 10;

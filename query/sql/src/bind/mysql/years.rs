@@ -1,8 +1,7 @@
 //! Two-digit years in casts and assignments to YEAR, and in comparisons with a YEAR column.
 
-pub(crate) use stoa_functions::internal::mysql::is_short_zero;
+use stoa_functions::internal::mysql::is_short_zero;
 use stoa_plan::functions::{Function, PatternFunction};
-use stoa_plan::types::internal::ColumnType;
 use stoa_plan::{BinaryOp, DataType, Expr, Field};
 
 use crate::bind::cases::chosen;
@@ -10,6 +9,7 @@ use crate::bind::common_type::comparison;
 use crate::bind::expression::constant_text;
 use crate::bind::literals::{is_text, plain_text, string};
 use crate::bind::{Conversions, Functions, Queries, integer, numbers};
+use crate::types::is_year_type;
 use crate::{Catalog, SqlError, TableInfo};
 
 /// Records which of a table's columns are a YEAR with MySQL's semantics.
@@ -21,11 +21,6 @@ pub(in crate::bind) fn note_years(binder: &mut Queries<'_, '_>, table: &str, fie
             }
         }
     }
-}
-
-/// Whether a declaration is a YEAR with MySQL's semantics.
-pub(crate) fn is_year_type(ty: DataType, declared: &str) -> bool {
-    ty == DataType::Int16 && ColumnType::decode(ty, declared).form.strict
 }
 
 /// Whether the column at each ordinal is a YEAR.
