@@ -70,7 +70,7 @@ def test_literals_take_the_type_beside_them(stoa, postgres, name):
         # In Stoa, a TIME cannot be multiplied, and a string that is subtracted from one is an interval.
         if name == "TIME" and (" - " in template or " * " in template):
             continue
-        for setting, string in zip(chooser.sample(["OFF", "ON"], 2), strings):
+        for setting, string in zip(chooser.sample(["OFF", "ON"], 2), strings, strict=False):
             if setting == "OFF" and name in JSON_SCALARS and ("[v, ?]" in template or "[?, v]" in template):
                 continue
             stoa.rows(f"SET native_types = {setting}")

@@ -93,7 +93,7 @@ def answers(oracle, expression):
     """Each combination of arguments that the oracle accepts, and its result."""
     names = sorted(set(ARGUMENT.findall(expression)))
     for values in itertools.product(*(ARGUMENTS[name][1] for name in names)):
-        row = {name: f"CAST({value} AS {ARGUMENTS[name][0]})" for name, value in zip(names, values)}
+        row = {name: f"CAST({value} AS {ARGUMENTS[name][0]})" for name, value in zip(names, values, strict=True)}
         found = oracle.attempt(f"SELECT {as_json(with_values(EQUIVALENTS.get(expression, expression), row))}")
         if not isinstance(found, str):
             yield row, parsed(found[0][0])
@@ -117,7 +117,7 @@ def queries(expression, rows):
 
 
 def differences(stoa, oracle, expression):
-    rows, expected = zip(*answers(oracle, expression))
+    rows, expected = zip(*answers(oracle, expression), strict=True)
     for setting in ("OFF", "ON"):
         stoa.rows(f"SET native_types = {setting}")
         for form, query in queries(expression, rows):
