@@ -27,7 +27,7 @@ pub(super) fn call(binder: &mut Functions<'_, '_>, function: Function, args: &mu
         }
         (Function::Json(function), _) if is_mysql => mysql::json_call(&binder.conversions(), function, args),
         (Function::Time(TimeFunction::DatePart) | Function::Operator(OperatorFunction::SecondsPart), [field, time])
-            if time.data_type() == DataType::Time && !binder.columns.of_stored_expressions =>
+            if time.data_type() == DataType::Time =>
         {
             time_field(binder, function, field, time)
         }
@@ -69,7 +69,7 @@ pub(super) fn containment(binder: &mut Functions<'_, '_>, whole: Expr, part: Exp
     let is_list = |side: &Expr| constant_text(side).is_some_and(|text| text.starts_with('{')) && !json::is_document(side);
     let suits = |side: &Expr| is_document(side) || is_text(side.data_type()) && !is_list(side);
     let are_documents = (is_document(&whole) || is_document(&part)) && suits(&whole) && suits(&part);
-    if !are_documents || binder.columns.of_stored_expressions {
+    if !are_documents {
         return binder.contains(whole, part);
     }
     let document = |side| json::document(plain_text(binder.conversions().as_member(side)?));
@@ -80,7 +80,7 @@ pub(super) fn containment(binder: &mut Functions<'_, '_>, whole: Expr, part: Exp
 /// `jsonb_contains(whole, part)`.
 pub(super) fn jsonb_contains(binder: &mut Functions<'_, '_>, args: &[Expr]) -> Result<Expr, SqlError> {
     let mut args = args.to_vec();
-    if args.len() == 2 && !binder.columns.of_stored_expressions {
+    if args.len() == 2 {
         args.extend([string("$"), boolean(true)]);
     }
     binder.call(Function::Json(J::Contains), args)

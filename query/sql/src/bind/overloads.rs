@@ -42,11 +42,7 @@ impl Functions<'_, '_> {
             (Rule::Parse, [text, patterns @ ..]) if is_string(text) && patterns.iter().any(may_have_zone) => {
                 self.parse_instant(function, args)
             }
-            (Rule::Parse, [text])
-                if is_text(text.data_type()) && is_to_timestamp(function) && !self.columns.of_stored_expressions =>
-            {
-                zones::parsed(self, text.clone())
-            }
+            (Rule::Parse, [text]) if is_text(text.data_type()) && is_to_timestamp(function) => zones::parsed(self, text.clone()),
             (Rule::Epoch, [time]) => unix_time(function, time.clone()),
             (Rule::Epoch, [_, _, ..]) if function.signature().repeats => {
                 unix_time(function, self.call(Function::Time(TimeFunction::ToTimestamp), args.to_vec())?)

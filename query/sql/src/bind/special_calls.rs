@@ -123,7 +123,7 @@ impl Expressions<'_, '_> {
                 let bind = if name == "set_config" { super::namesakes::set_config } else { super::namesakes::jsonb_contains };
                 bind(&mut self.functions(), &args).map(Some)
             }
-            ("epoch_us", [time]) if !self.columns.of_stored_expressions => {
+            ("epoch_us", [time]) => {
                 let time = self.expr(time)?;
                 epoch_micros(&mut self.functions(), time).map(Some)
             }

@@ -151,7 +151,7 @@ pub(super) fn at_zone(binder: &mut Functions<'_, '_>, time: Expr, zone: Expr) ->
         return Err(SqlError::new("AT TIME ZONE requires a TIMESTAMP, not a TIME"));
     }
     let in_zone = turned(OperatorFunction::InstantOf, cast(time.clone(), DataType::Timestamp)?, zone, DataType::Instant);
-    if !is_string(&time) || matches!(time, Expr::Literal(_)) || binder.columns.of_stored_expressions {
+    if !is_string(&time) || matches!(time, Expr::Literal(_)) {
         return Ok(in_zone);
     }
     let (has_zone, instant) = own_instant(binder, &time)?;
