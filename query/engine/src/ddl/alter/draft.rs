@@ -381,7 +381,7 @@ impl<'s> Draft<'s> {
 
     /// If the values are converted, the column loses its constant default.
     fn set_type(&mut self, ordinal: usize, ty: DataType, declared: &str, using: Option<&str>) -> Result<()> {
-        let old = &self.def.columns[ordinal];
+        let old = &self.def.columns[ordinal].clone();
         if is_generated(&self.def, ordinal) {
             let way_out = "DROP it and ADD it with the new type";
             return Err(Error::Invalid(format!("generated column '{}' cannot change its type: {way_out}", old.name)));
@@ -406,7 +406,7 @@ impl<'s> Draft<'s> {
             self.change(&Change::AddColumn { column, default: None, computed: self.def.computed(ordinal).cloned() })?;
             self.change(&Change::ReplaceColumn(new.name.clone()))?;
         }
-        self.redeclare(ordinal, new);
+        self.redeclare(ordinal, old, new);
         Ok(())
     }
 

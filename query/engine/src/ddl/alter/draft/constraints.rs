@@ -18,12 +18,12 @@ impl Draft<'_> {
     }
 
     /// Replaces the declaration of a column. If it becomes or stops being JSON, the same texts can have other hashes.
-    pub(super) fn redeclare(&mut self, ordinal: usize, new: stoa_columnstore::ColumnDef) {
-        let old = std::mem::replace(&mut self.def.columns[ordinal], new);
+    pub(super) fn redeclare(&mut self, ordinal: usize, old: &stoa_columnstore::ColumnDef, new: stoa_columnstore::ColumnDef) {
+        self.def.columns[ordinal] = new;
         if !old.contains_json() && self.def.columns[ordinal].contains_json() {
             collations::resolve_json_keys(self.writes.cx(), &mut self.def, |key| key.columns.contains(&(ordinal as u32)));
         }
-        self.rebuilds |= self.def.key_collation(&old) != self.def.key_collation(&self.def.columns[ordinal]);
+        self.rebuilds |= self.def.key_collation(old) != self.def.key_collation(&self.def.columns[ordinal]);
     }
 
     pub(crate) fn declare(&mut self, clause: &Declare) -> Result<()> {
