@@ -161,7 +161,7 @@ impl Dispatcher {
 
     /// The values of the expressions of a SET or EXECUTE.
     pub(super) fn evaluate(&self, query: &QueryText, cancel: &CancelToken) -> Result<Vec<Literal>> {
-        Dispatcher::first_values(&self.keeping_types().single_row(query, cancel)?)
+        self.first_values(&self.keeping_types().single_row(query, cancel)?)
     }
 
     /// A session whose results are not converted for the client.
@@ -171,12 +171,15 @@ impl Dispatcher {
         session
     }
 
-    fn first_values(row: &RecordBatch) -> Result<Vec<Literal>> {
+    fn first_values(&self, row: &RecordBatch) -> Result<Vec<Literal>> {
         let values = row.columns().iter().zip(row.schema_ref().fields()).map(|(column, field)| {
             let ty = DataType::from_field(field).unwrap_or(DataType::Utf8);
             let column = arrow::compute::cast(column, &ty.to_arrow());
             let value = column.and_then(|column| stoa_sql::value_at(&column, 0)).map_err(stoa_exec::Error::from)?;
-            Ok(Literal { ty, value })
+            // A string takes the collation of the connection when it is read.
+            let is_plain = matches!(ty, DataType::Collated(_))
+                || matches!(ty, DataType::Enum(_) | DataType::Uuid | DataType::Bit(_)) && !self.cx().variables.native_types();
+            Ok(Literal { ty: if is_plain { ty.stored() } else { ty }, value })
         });
         values.collect()
     }
@@ -233,7 +236,7 @@ impl Dispatcher {
             })
         })?;
         self.cx().diagnostics.set_changed_rows(row.is_some().into());
-        let values = row.as_ref().map(Dispatcher::first_values).transpose()?.unwrap_or_default();
+        let values = row.as_ref().map(|row| self.first_values(row)).transpose()?.unwrap_or_default();
         if values.len() < names.len() {
             self.cx().diagnostics.warn("No data - zero rows fetched, selected, or processed".to_owned());
         }

@@ -286,7 +286,7 @@ mod tests {
         assert_eq!(sql("SELECT DATABASE(), @x + 1 FROM t"), "SELECT 7 AS `DATABASE()`, 7 + 1 FROM t");
         assert_eq!(sql("SELECT concat(@@x, user())"), "SELECT concat(7, 7)");
         assert_eq!(sql("CREATE USER 'ada'@'%'"), "CREATE USER 'ada'@'%'");
-        assert_eq!(sql("SELECT a,b,c INTO @a,@b,@c FROM t"), "SELECT a,b,c INTO @a,@b,@c FROM t");
+        assert_eq!(sql("SELECT a,b,c INTO @a,@b,@c FROM t"), "SELECT a,b,c INTO 7,7,7 FROM t");
         assert_eq!(sql("SELECT @@x AS y, t.user()"), "SELECT 7 AS y, t.user()");
     }
 
