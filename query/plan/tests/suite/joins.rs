@@ -183,8 +183,8 @@ fn joins_below_a_limit_run_twice_if_that_saves_wide_rows() {
         (format!("{all} ORDER BY o_revenue LIMIT 9"), true),
         (format!("{all} ORDER BY o_revenue - a_key LIMIT 9 OFFSET 90"), true),
         (grouped("sum(o_revenue)", "HAVING x > 5"), true),
-        (grouped("sum(o_revenue * 1e0)", ""), true),
         // Another run may have other rows.
+        (grouped("sum(o_revenue * 1e0)", ""), false),
         (grouped("sum(o_revenue * 1e0)", "HAVING x > 5"), false),
         (grouped("any_value(o_revenue)", ""), false),
         (format!("{all} ORDER BY random() LIMIT 9"), false),
