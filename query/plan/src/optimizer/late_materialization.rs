@@ -10,13 +10,13 @@ use super::estimate::Estimator;
 use super::filter_pushdown::Rewriter;
 use super::predicates::{can_inline, is_volatile, substitute};
 use super::runtime_filters::filterable;
-use super::two_steps::{as_it_is, is_exact};
+use super::two_steps::as_it_is;
 use super::window_to_join::rows_read;
 use crate::barrier::may_fail_by_row;
 use crate::copies::{copied, rename};
 use crate::distribute::joins::row_bytes;
 use crate::repeatability::is_repeatable;
-use crate::{AggregateCall, AggregateFunction, ColumnId, Expr, Join, JoinKind, Node, Plan, Query, Side, SortKey};
+use crate::{AggregateFunction, ColumnId, Expr, Join, JoinKind, Node, Plan, Query, Side, SortKey};
 
 /// Runs the rule on all plans of the query, whose joins have their order.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
@@ -60,7 +60,7 @@ fn worthwhile_key(joined: &Plan, order: &[SortKey], wanted: u64, estimator: &Est
     let (fields, mut keys) = (joined.fields(), vec![]);
     inner_keys(joined, &mut keys);
     keys.retain(|key| key.reads_only(&fields));
-    let read = keys.first().and_then(|_| rows_read_again(joined, false, estimator))?;
+    let read = keys.first().and_then(|_| rows_read_again(joined, estimator))?;
     let rows = estimator.plan(joined);
     let key = keys.into_iter().max_by(|a, b| rows.distinct(a).total_cmp(&rows.distinct(b)))?;
     let mut payload = Payload {
@@ -73,24 +73,20 @@ fn worthwhile_key(joined: &Plan, order: &[SortKey], wanted: u64, estimator: &Est
     (pays && rows.distinct(key) >= estimator.costs.min_limit_reduction * wanted as f64).then(|| key.clone())
 }
 
-/// The rows of the tables that a plan reads; `None` unless a second run has the same rows. `is_tested`: a condition reads its values, so that
-/// sums must not be rounded in another way.
-fn rows_read_again(plan: &Plan, is_tested: bool, estimator: &Estimator<'_>) -> Option<f64> {
+/// The rows of the tables that a plan reads, if it costs little more than that to run it again.
+fn rows_read_again(plan: &Plan, estimator: &Estimator<'_>) -> Option<f64> {
     use AggregateFunction::{Avg, Count, Max, Min, Sum};
-    let is_tested = match &plan.node {
-        Node::Project { .. } => is_tested,
-        Node::Filter { .. } => true,
-        Node::Join(join) => is_tested || join.residual.is_some() || !join.on.iter().all(|(key, _)| is_exact(key.data_type())),
-        Node::Aggregate(aggregate) => {
-            let is_stable = |call: &AggregateCall| match call.function {
-                Sum | Avg => !is_tested || call.args.iter().all(|arg| is_exact(arg.data_type())),
-                function => matches!(function, Count | Min | Max),
-            };
-            return rows_read(&aggregate.input, estimator).filter(|_| aggregate.calls.iter().all(|(_, call)| is_stable(call)));
+    match &plan.node {
+        Node::Project { .. } | Node::Filter { .. } | Node::Join(_) => {
+            plan.inputs().into_iter().map(|input| rows_read_again(input, estimator)).sum()
         }
-        _ => return rows_read(plan, estimator),
-    };
-    plan.inputs().into_iter().map(|input| rows_read_again(input, is_tested, estimator)).sum()
+        Node::Aggregate(groups)
+            if groups.calls.iter().all(|(_, call)| matches!(call.function, Avg | Count | Max | Min | Sum)) =>
+        {
+            rows_read(&groups.input, estimator)
+        }
+        _ => rows_read(plan, estimator),
+    }
 }
 
 /// Collects the columns of equalities that hold in all rows of a plan, so that they are never NULL, and that can filter a scan.
