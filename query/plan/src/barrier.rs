@@ -35,13 +35,18 @@ pub(crate) fn may_fail_by_row(expr: &Expr) -> bool {
     !fallible_columns(expr).is_empty()
 }
 
+/// Whether an operator may skip its operands after the first.
+pub(crate) fn short_circuits(expr: &Expr) -> bool {
+    matches!(
+        expr,
+        Expr::Case { .. } | Expr::Function { function: Function::COALESCE, .. } | Expr::Binary { op: BinaryOp::Or, .. }
+    )
+}
+
 /// The columns whose values can make an expression fail.
 fn fallible_columns(expr: &Expr) -> Vec<ColumnId> {
     // A branch fails depending on the conditions that select it, even if it is constant.
-    let is_conditional = matches!(
-        expr,
-        Expr::Case { .. } | Expr::Function { function: Function::COALESCE, .. } | Expr::Binary { op: BinaryOp::Or, .. }
-    );
+    let is_conditional = short_circuits(expr);
     let mut fails = operator_may_fail(expr);
     if is_conditional {
         expr.walk(&mut |part| fails |= operator_may_fail(part));

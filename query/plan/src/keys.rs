@@ -15,7 +15,7 @@ pub(crate) fn has_variants(ty: DataType) -> bool {
     !is_invertible(ty) || ty.contains(&|part| is_float(part) || matches!(part, DataType::Vector(_)))
 }
 
-fn is_float(ty: DataType) -> bool {
+pub(crate) fn is_float(ty: DataType) -> bool {
     matches!(ty, DataType::Float32 | DataType::Float64)
 }
 

@@ -80,7 +80,7 @@ pub(crate) fn aggregate_depends_on_order(function: AggregateFunction, args: &[Ex
     match function {
         F::Count | F::RegrCount | F::ApproxDistinct | F::BoolAnd | F::BoolOr | F::BitAnd | F::BitOr | F::BitXor => false,
         F::Min | F::Max | F::Median | F::PercentileCont | F::PercentileDisc => has_spellings(ty),
-        F::Sum | F::Avg => ty.contains(&|part| matches!(part, DataType::Float32 | DataType::Float64)),
+        F::Sum | F::Avg => ty.contains(&keys::is_float),
         // The others round at each step, pick a row or collect rows. Their ORDER BY may have ties.
         _ => true,
     }

@@ -220,7 +220,7 @@ pub fn constant(expr: &Expr) -> Option<bool> {
     }
 }
 
-fn boolean(value: bool) -> Expr {
+pub(crate) fn boolean(value: bool) -> Expr {
     Expr::Literal(Literal { ty: DataType::Bool, value: Value::Bool(value) })
 }
 

@@ -7,10 +7,11 @@ use hashbrown::{HashMap, HashSet};
 
 use super::pull::{has, reads_below};
 use super::{column, free_columns, join_of, row_checks};
+use crate::barrier::short_circuits;
 use crate::construct::{case, extend, is_not_null, literal, unary};
 use crate::functions::Function;
 use crate::optimizer::fallible::{can_fail, operator_may_fail};
-use crate::optimizer::predicates::{binary, is_volatile};
+use crate::optimizer::predicates::{binary, boolean, is_volatile};
 use crate::optimizer::two_steps::new_field;
 use crate::repeatability::{depends_on_order, has_volatile_calls};
 use crate::{
@@ -109,7 +110,7 @@ impl Guards {
             _ => plan.expressions(),
         };
         for expr in exprs {
-            if has_part(expr, row_checks::short_circuits) {
+            if has_part(expr, short_circuits) {
                 self.readers.push(expr.clone());
             } else {
                 self.read.extend(expr.columns());
@@ -283,10 +284,6 @@ fn visit_operators(subquery: &mut Plan, visit: &mut OperatorVisitor<'_>) {
     }
     let outer = free_columns(subquery);
     below(subquery, &outer, visit);
-}
-
-fn boolean(value: bool) -> Expr {
-    literal(DataType::Bool, Value::Bool(value))
 }
 
 /// Finds a condition that is true wherever evaluation reaches a value. It must not fail, as it also sees rows that are removed later.

@@ -4,12 +4,11 @@
 use hashbrown::{HashMap, HashSet};
 
 use super::column;
+use crate::barrier::short_circuits;
 use crate::construct::{aggregate, count};
 use crate::functions::{Function, OperatorFunction};
 use crate::optimizer::two_steps::{call, new_field};
-use crate::{
-    AggregateFunction, BinaryOp, ColumnId, DataType, Expr, Node, ParameterId, Plan, Query, Subplan, SubplanKind, SubplanScan,
-};
+use crate::{AggregateFunction, ColumnId, DataType, Expr, Node, ParameterId, Plan, Query, Subplan, SubplanKind, SubplanScan};
 
 /// Moves the check for a single row from such subqueries to the expressions that use them.
 pub(super) fn defer(query: &mut Query, next: &mut ColumnId) {
@@ -55,14 +54,6 @@ pub(super) fn single_row(plan: Plan, next: &mut ColumnId) -> (Plan, Expr) {
     let (function, args) = (Function::Operator(OperatorFunction::SingleRow), vec![column(&any), column(&rows)]);
     let calls = vec![(any, call(AggregateFunction::AnyValue, vec![column(&value)], value.ty)), (rows, count())];
     (aggregate(plan, vec![], calls, 0.0), Expr::Function { function, args, ty: value.ty })
-}
-
-/// Whether an operator may skip its operands after the first.
-pub(super) fn short_circuits(expr: &Expr) -> bool {
-    matches!(
-        expr,
-        Expr::Case { .. } | Expr::Function { function: Function::COALESCE, .. } | Expr::Binary { op: BinaryOp::Or, .. }
-    )
 }
 
 /// Collects the parameters that the evaluation of an expression may skip.
