@@ -75,7 +75,7 @@ impl Conversions<'_> {
     }
 }
 
-fn is_float(ty: DataType) -> bool {
+pub(super) fn is_float(ty: DataType) -> bool {
     matches!(ty, DataType::Float32 | DataType::Float64)
 }
 

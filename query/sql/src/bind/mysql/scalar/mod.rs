@@ -13,6 +13,7 @@ use stoa_plan::functions::{Function, MySqlFunction, Volatility};
 use stoa_plan::{DataType, Expr};
 
 use crate::SqlError;
+use crate::bind::comparison::is_float;
 use crate::bind::literals::{cast, folded, plain_text};
 
 pub(in crate::bind) use patterns::regex_operand;
@@ -29,10 +30,6 @@ fn apply(function: Function, args: Vec<Expr>) -> Result<Expr, SqlError> {
 
 fn convert(function: MySqlFunction, value: Expr) -> Result<Expr, SqlError> {
     apply(Function::MySql(function), vec![value])
-}
-
-fn is_float(ty: DataType) -> bool {
-    matches!(ty, DataType::Float32 | DataType::Float64)
 }
 
 fn is_binary(value: &Expr) -> bool {
