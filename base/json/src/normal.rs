@@ -40,7 +40,7 @@ pub fn normal(value: Value<'_>, number: &mut Number, out: &mut String) {
             out.push(']');
         }
         Kind::String => quote(&value.string().unwrap_or_default(), out),
-        Kind::Number if number.read(value.text()) => number.write(out),
+        Kind::Number if number.read_wide(value.text()) => number.write(out),
         _ => out.push_str(value.text()),
     }
 }

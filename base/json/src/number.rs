@@ -14,6 +14,15 @@ pub struct Number {
 impl Number {
     /// Reads `-12.5`, `1e3`, ` .5 `; false for what is no number.
     pub fn read(&mut self, text: &str) -> bool {
+        self.read_with(text, |exponent| exponent.parse::<i32>().ok().map(i64::from))
+    }
+
+    /// As [`Number::read`], for comparing the numbers of documents, whose exponents may have up to 18 digits.
+    pub fn read_wide(&mut self, text: &str) -> bool {
+        self.read_with(text, |exponent| exponent.parse::<i64>().ok().filter(|exponent| exponent.unsigned_abs() < 10u64.pow(18)))
+    }
+
+    fn read_with(&mut self, text: &str, parse_exponent: impl Fn(&str) -> Option<i64>) -> bool {
         let text = text.trim();
         let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
         let (mantissa, exponent) =
@@ -23,12 +32,12 @@ impl Number {
         if mantissa.len() < 1 + usize::from(mantissa.contains('.')) || !all_digits(whole) || !all_digits(fraction) {
             return false;
         }
-        let Ok(exponent) = exponent.parse::<i32>() else { return false };
+        let Some(exponent) = parse_exponent(exponent) else { return false };
         self.negative = text.starts_with('-');
         self.digits.clear();
         self.digits.extend(whole.bytes().chain(fraction.bytes()).skip_while(|digit| *digit == b'0'));
         let leading = whole.len() + fraction.len() - self.digits.len();
-        self.exponent = i64::from(exponent) + whole.len() as i64 - leading as i64;
+        self.exponent = exponent + whole.len() as i64 - leading as i64;
         while self.digits.last() == Some(&b'0') {
             self.digits.pop();
         }
@@ -99,6 +108,9 @@ impl Number {
         let exponent = (self.exponent.clamp(i64::from(i32::MIN), i64::from(i32::MAX)) - i64::from(i32::MIN)) as u32;
         out.push(2);
         out.extend_from_slice(&exponent.to_be_bytes());
+        if matches!(exponent, 0 | u32::MAX) {
+            out.extend_from_slice(&self.exponent.to_be_bytes());
+        }
         out.extend_from_slice(&self.digits);
         if self.negative {
             out.iter_mut().for_each(|byte| *byte = !*byte);

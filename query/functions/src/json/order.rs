@@ -38,8 +38,9 @@ pub(super) fn key(value: Value<'_>, number: &mut Number, out: &mut Vec<u8>) {
             out.push(0);
         }
         Kind::String => ended(value.string().unwrap_or_default().as_bytes(), out),
+        // As in the normal form, a number that cannot be read equals only its own text. It follows all others.
+        Kind::Number if !number.read_wide(value.text()) => ended(value.text().as_bytes(), out),
         Kind::Number => {
-            number.read(value.text());
             let mut bytes = Vec::with_capacity(16);
             number.key(&mut bytes);
             ended(&bytes, out);
@@ -61,9 +62,10 @@ pub(super) fn contains(value: Value<'_>, part: Value<'_>, same_depth: bool) -> b
 
 fn holds(value: Value<'_>, part: Value<'_>, same_depth: bool) -> bool {
     match (value.kind(), part.kind()) {
-        (Kind::Object, Kind::Object) => part.members().all(|(key, part)| {
-            let own = key.string().and_then(|key| member_of(value, &key));
-            own.is_some_and(|own| holds(own, part, same_depth))
+        (Kind::Object, Kind::Object) => part.members().all(|(key, wanted)| {
+            let Some(key) = key.string() else { return false };
+            let is_replaced = || member_of(part, &key).is_some_and(|last| last.range() != wanted.range());
+            member_of(value, &key).is_some_and(|own| holds(own, wanted, same_depth) || is_replaced())
         }),
         (Kind::Array, Kind::Array) => part
             .elements()
