@@ -246,6 +246,23 @@ impl Collation {
         }
     }
 
+    /// Whether a character can have several weights or none, so that equal strings can differ in length.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn expands(self) -> bool {
+        matches!(self.rules().0, Rules::Uca(..))
+    }
+
+    /// For each character of `text`, whether `part` is found there. Empty unless the collation [expands](Collation::expands).
+    #[doc(hidden)]
+    pub fn match_starts(self, text: &str, part: &str) -> impl Iterator<Item = bool> {
+        let starts = match self.rules().0 {
+            Rules::Uca(version, level) => Some(version.load().match_starts(text, part, level)),
+            Rules::Fold(_) | Rules::Simple(_) => None,
+        };
+        starts.into_iter().flatten()
+    }
+
     /// Appends the form of a string for LIKE and searches, which match character by character and see trailing spaces.
     #[inline]
     pub fn write_folded(self, text: &str, out: &mut String) {

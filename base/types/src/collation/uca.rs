@@ -158,6 +158,23 @@ impl Uca {
         }
     }
 
+    /// For each character of `text`, whether the weights from there on begin with those of `part`. Contractions do not apply.
+    pub(super) fn match_starts(&self, text: &str, part: &str, level: Level) -> impl Iterator<Item = bool> + use<> {
+        let weigh = |text: &str| {
+            let (mut weights, mut starts) = (Vec::<u32>::with_capacity(text.len()), Vec::with_capacity(text.len()));
+            for character in text.chars() {
+                starts.push(weights.len());
+                self.for_each_element(character.encode_utf8(&mut [0; 4]), |Element { primary, secondary }| {
+                    let weight = (u32::from(primary) << 16) | if level == Level::Secondary { u32::from(secondary) } else { 0 };
+                    weights.extend((weight != 0).then_some(weight));
+                });
+            }
+            (weights, starts)
+        };
+        let ((weights, starts), (wanted, _)) = (weigh(text), weigh(part));
+        starts.into_iter().map(move |start| weights[start..].starts_with(&wanted))
+    }
+
     /// Replaces each character with the first listed one of the same weights. An unlisted character matches only itself.
     pub(super) fn write_folded(&self, text: &str, level: Level, out: &mut String) {
         if text.bytes().fold(true, |is_printable, byte| is_printable & matches!(byte, b' '..=b'~')) {

@@ -4,7 +4,7 @@ use arrow::array::ArrayRef;
 use stoa_plan::Collation;
 
 use crate::arguments::Arguments;
-use crate::{Result, refused};
+use crate::{Result, budget, refused};
 
 /// The key of each string, or of each of its items if a separator is given.
 pub(crate) fn key(arguments: &Arguments<'_>) -> Result<ArrayRef> {
@@ -15,10 +15,15 @@ pub(crate) fn key(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     map(arguments, |collation, list, row, out| write_items(collation, list, separators.at(row), out))
 }
 
-/// The folded form of each string, which is a LIKE pattern if an escape character is given.
+/// The folded form of each string, which is a LIKE pattern if an escape character is given. With a part, where that is found.
 pub(crate) fn fold(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     if arguments.len() == 2 {
         return map(arguments, |collation, text, _, out| collation.write_folded(text, out));
+    }
+    if arguments.len() == 4 {
+        let parts = arguments.texts(3);
+        let marks = map(arguments, |collation, text, row, out| write_matches(collation, text, parts.at(row), out))?;
+        return budget::spend(0).map(|()| marks);
     }
     let escapes = arguments.texts(2);
     map(arguments, |collation, pattern, row, out| write_pattern(collation, pattern, escapes.at(row).chars().next(), out))
@@ -35,6 +40,19 @@ fn map(arguments: &Arguments<'_>, write: impl Fn(Collation, &str, usize, &mut St
         write(collation, texts.at(row), row, out);
         Ok(())
     })
+}
+
+/// Writes `1` for each position at which `part` is found, and `0` for the others. Only an empty part is found at the end.
+fn write_matches(collation: Collation, text: &str, part: &str, out: &mut String) {
+    let is_printable = |text: &str| text.bytes().all(|byte| matches!(byte, b' '..=b'~'));
+    let mark = |is_found: bool| (!budget::is_interrupted(part.len())).then_some(if is_found { '1' } else { '0' });
+    if part.is_empty() {
+        out.extend(std::iter::repeat_n('1', text.chars().count() + 1));
+    } else if is_printable(text) && is_printable(part) {
+        out.extend(text.as_bytes().windows(part.len()).map_while(|window| mark(window.eq_ignore_ascii_case(part.as_bytes()))));
+    } else {
+        out.extend(collation.match_starts(text, part).map_while(mark));
+    }
 }
 
 /// Trailing spaces count, and an empty item stays empty.

@@ -24,6 +24,17 @@ impl Expr {
         call(OperatorFunction::CollationFold, self, collation, Some(escape))
     }
 
+    /// A string that has `1` at the positions where `part` is found. The collation must [expand](Collation::expands).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn collation_matches(self, collation: Collation, part: Expr) -> Expr {
+        let mut marks = self.collation_pattern(collation, '\\');
+        if let Expr::Function { args, .. } = &mut marks {
+            args.push(part);
+        }
+        marks
+    }
+
     /// A comma-separated list with a key in place of each item.
     #[doc(hidden)]
     #[must_use]

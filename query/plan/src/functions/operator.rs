@@ -96,8 +96,9 @@ family! {
             "A JSON number minus an integer, or any other document without that index or key.";
         CollationKey "collation key" (text: Text, collation: Text; separator: Text) -> Gives::TEXT, [],
             "A string whose byte order is the order of a collation. With a separator, a list of the keys of the items.";
-        CollationFold "collation fold" (text: Text, collation: Text; escape: Text) -> Gives::TEXT, [],
-            "A string without the differences between characters that a collation ignores. With an escape, a LIKE pattern.";
+        CollationFold "collation fold" (text: Text, collation: Text; escape: Text, part: Text) -> Gives::TEXT, [],
+            "A string without the differences between characters that a collation ignores. With an escape, a LIKE pattern. \
+             With a part, a 1 for each position at which it is found and a 0 for the others.";
         SizedList "sized list" (list: Value, size: Integer, safe: Integer) -> Gives::First, [fallible, own_nulls],
             "The size check of a cast to `T[size]`. A list of another length is an error, or NULL with `safe`.";
         ElementOrigin "element origin" (value: Value) -> Gives::First, [own_nulls],

@@ -5,7 +5,7 @@ use stoa_error::Cause;
 use stoa_plan::functions::{ConditionFunction, Function, NestedFunction, TextFunction};
 use stoa_plan::{BinaryOp, Collation, DataType, Expr};
 
-use super::literals::{cast, folded, is_text, plain_text};
+use super::literals::{cast, folded, is_text, plain_text, string};
 use super::{Conversions, Expressions, Functions, common_type, constructors, zones};
 use crate::SqlError;
 
@@ -112,6 +112,13 @@ impl Functions<'_, '_> {
                 let function =
                     Function::Nested(if extreme == C::Least { NestedFunction::ListMin } else { NestedFunction::ListMax });
                 return cast(folded(Expr::Function { function, args: vec![list], ty }), common_type::result_type(args)?);
+            }
+            (Function::Text(search @ (T::Position | T::Locate | T::Contains)), [_, _, ..])
+                if let Some(collation) = derived.filter(|collation| collation.expands()) =>
+            {
+                let (text, part) = if search == T::Locate { (1, 0) } else { (0, 1) };
+                let wanted = self.conversions().text(std::mem::replace(&mut plain[part], string("1")))?;
+                plain[text] = folded(self.conversions().text(plain[text].clone())?.collation_matches(collation, wanted));
             }
             (
                 Function::Text(
