@@ -24,20 +24,25 @@ impl Collation {
             return Collation::named(name);
         }
         let named = Collation::named(name)?;
-        let is_unicode = name.split_once('_').is_some_and(|(set, _)| UNICODE_SETS.contains(&set));
-        Some(Collation::of_version_2(if is_unicode { named.name() } else { name }).unwrap_or(named))
+        Some(Collation::of_version_2(name).or_else(|| Collation::of_version_2(named.name())).unwrap_or(named))
     }
 
     /// The inverse of [`Collation::written`].
     #[must_use]
     pub fn written_name(self) -> String {
+        if self.id == Collation::DECLARED_BINARY.id {
+            return self.name().to_owned();
+        }
         [self.reported_name(), if self.is_superseded() { V1 } else { "" }].concat()
     }
 
-    /// Whether a name is accepted although its weights are not available, such as `cp1251_general_ci`.
+    /// The warning for a name that is accepted although its weights are not available, such as `cp1251_general_ci`.
     #[must_use]
-    pub fn is_approximated(name: &str) -> bool {
-        !name.ends_with(V1) && Collation::written(name).is_some_and(Collation::is_superseded)
+    pub fn substitution_warning(name: &str) -> Option<String> {
+        let (used, name) = (Collation::written(name)?, name.to_ascii_lowercase());
+        let (set, _) = name.trim_start_matches("pg_catalog.").split_once('_')?;
+        let is_exact = UNICODE_SETS.contains(&set) || set == "ucs" || set == used.character_set();
+        (!is_exact).then(|| format!("collation {name} is not supported: strings use {}", used.reported_name()))
     }
 
     /// The name that clients know, which is the same in both versions.
@@ -80,8 +85,10 @@ impl Collation {
         Collation::all().filter(|collation| collation.version() == 2)
     }
 
+    /// [`Collation::DECLARED_BINARY`] supersedes nothing: outside of DDL, its name means plain byte order.
     fn of_version_2(name: &str) -> Option<Collation> {
-        Collation::all_of_version_2().find(|collation| collation.name().strip_suffix(V2) == Some(name))
+        Collation::all_of_version_2()
+            .find(|collation| *collation != Collation::DECLARED_BINARY && collation.name().strip_suffix(V2) == Some(name))
     }
 }
 
@@ -94,13 +101,23 @@ mod tests {
         for (name, stored, written) in [
             ("`UTF8_general_ci`", "utf8mb4_general_ci", "utf8mb4_general_ci_v2"),
             ("latin1_general_ci", "utf8mb4_general_ci", "latin1_general_ci_v2"),
-            ("cp1251_general_ci", "utf8mb4_general_ci", "utf8mb4_general_ci"),
+            ("cp1251_general_ci", "utf8mb4_general_ci", "utf8mb4_general_ci_v2"),
             ("utf8mb4_nopad_bin", "utf8mb4_0900_bin", "utf8mb4_0900_bin"),
         ] {
             assert_eq!([Collation::named(name), Collation::written(name)].map(|found| found.unwrap().name()), [stored, written]);
         }
         for collation in Collation::all() {
             assert_eq!(Collation::written(&collation.written_name()), Some(collation));
+        }
+    }
+
+    #[test]
+    fn only_substitutes_warn() {
+        for name in ["cp1251_general_ci", "gbk_bin", "latin1_nopad_bin"] {
+            assert!(Collation::substitution_warning(name).is_some(), "{name}");
+        }
+        for name in ["ascii_general_ci", "UTF8_bin", "latin1_bin", "latin1_swedish_ci_v1", "ucs_basic", "pg_catalog.c"] {
+            assert_eq!(Collation::substitution_warning(name), None);
         }
     }
 

@@ -85,6 +85,10 @@ fn available(cx: &Context, collation: Option<Collation>) -> Option<Collation> {
         return None;
     }
     let supported = cx.supported_version(collation);
+    if supported.is_binary() {
+        cx.diagnostics.warn(format!("{supported} yields to other collations because not all nodes are upgraded"));
+        return None;
+    }
     if supported != collation {
         cx.diagnostics.warn(format!("strings use {} because not all nodes are upgraded", supported.written_name()));
     }

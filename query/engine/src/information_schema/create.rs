@@ -134,6 +134,7 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
     line.extend((def.series_timestamp() == Some(at)).then(|| own("SERIES TIMESTAMP".to_owned())));
     line.extend(super::types::type_option(column.column_type(), mysql).map(own));
     line.extend(collation.filter(|own| mysql && own.is_superseded()).map(|own| ours(&format!("COLLATE {}", own.written_name()))));
+    line.extend(collation.filter(|own| mysql && own.is_binary()).map(|_| ours("COLLATE `binary`")));
     line.push_str(&match column.bitmap_index {
         BitmapIndex::Auto => String::new(),
         BitmapIndex::Declared => own("WITH (BITMAP INDEX)".to_owned()),

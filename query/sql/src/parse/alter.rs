@@ -177,6 +177,7 @@ fn alter_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable
         return Err(cursor.error("cannot change the type of a column to SERIAL"));
     };
     let declared = ColumnType::decode(ty, &sql_type);
+    let notice = collations::substituted(cursor).map(|(_, warning)| AlterTable::Notice(warning));
     let sql_type = match collations::clause(cursor)? {
         Some(collation) if ty == stoa_plan::DataType::Utf8 => declared.with_collation(Some(collation)).encode(),
         Some(_) => return Err(SqlError::new(format!("column '{column}' of type {declared} cannot have a collation"))),
@@ -184,7 +185,7 @@ fn alter_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable
     };
     let using = if cursor.take("USING") { Some(computed::any_text(cursor, lines)?) } else { None };
     let assigns = lines.dialect.is_mysql().then(|| AlterTable::AssignValues(column.clone(), lines.dialect));
-    Ok(alter_columns::compound(AlterTable::SetType { column, ty, sql_type, using }, assigns.into_iter().collect()))
+    Ok(alter_columns::compound(AlterTable::SetType { column, ty, sql_type, using }, assigns.into_iter().chain(notice).collect()))
 }
 
 /// What follows DROP.

@@ -17,7 +17,9 @@ pub(super) fn create_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlEr
     let name = cursor.name()?;
     let (mut partitions, mut redundancy, mut asynchronous) = (0, 0, false);
     let mut options = CreateTable::default();
+    let mut substituted = None;
     loop {
+        substituted = collations::substituted(&cursor).or(substituted);
         if cursor.take("DURABILITY") {
             cursor.take_token(&Token::Eq);
             asynchronous = is_async(&mut cursor)?;
@@ -39,7 +41,11 @@ pub(super) fn create_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlEr
     }
     cursor.expect_end()?;
     Ok(Statement::Admin(
-        match options.collation.filter(|collation| !collation.is_coercible()).map(stoa_plan::Collation::written_name) {
+        match options
+            .collation
+            .filter(|collation| !collation.is_coercible())
+            .map(|own| collations::command_name(own, substituted))
+        {
             Some(collation) => {
                 AdminCommand::CreateCollatedDatabase { name, if_not_exists, partitions, redundancy, asynchronous, collation }
             }

@@ -24,8 +24,13 @@ pub(super) fn option(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result
     cursor.take_token(&Token::Eq);
     let (place, name) = (cursor.place(), name(cursor)?);
     if collates {
-        if let Some(used) = Collation::written(&name).filter(|_| Collation::is_approximated(&name)) {
-            notice(cursor, table, format!("collation {name} is not supported: strings use {}", used.written_name()));
+        if let Some(warning) = Collation::substitution_warning(&name) {
+            notice(cursor, table, warning);
+        }
+        // In a dump, this name follows another COLLATE and stands for no declaration.
+        if (name == Collation::BINARY.name() || name.ends_with("_nopad_bin")) && table.collation.is_none() {
+            table.collation = Some(Collation::DECLARED_BINARY);
+            return Ok(true);
         }
         table.collation = Collation::written(&name).or_else(|| {
             let error = SqlError::at(format!("collation '{name}' is not supported: see SHOW COLLATION"), place);
@@ -133,6 +138,32 @@ pub(super) fn clause(cursor: &mut Cursor<'_>) -> Result<Option<Collation>, SqlEr
         .map_or(Ok(options.collation), |ignored| Err(ignored.error))
 }
 
+/// The name and the warning of a collation that has a substitute, if the options at the cursor declare one.
+pub(super) fn substituted(cursor: &Cursor<'_>) -> Option<(String, String)> {
+    let (mut ahead, mut found) = (cursor.clone(), None);
+    loop {
+        let mut start = ahead.clone();
+        if !option(&mut ahead, &mut CreateTable::default()).ok()? {
+            return found;
+        }
+        start.take("DEFAULT");
+        if start.take("COLLATE") {
+            start.take_token(&Token::Eq);
+            let name = name(&mut start).ok()?;
+            found = Collation::substitution_warning(&name).map(|warning| (name, warning));
+        }
+    }
+}
+
+/// The name of a collation in a command, which may be parsed again. A substituted name stays, so that the session can warn.
+pub(super) fn command_name(collation: Collation, substituted: Option<(String, String)>) -> String {
+    match substituted {
+        Some((name, _)) if name.bytes().all(|byte| byte == b'_' || byte.is_ascii_alphanumeric()) => name,
+        _ if collation.is_binary() => "binary".to_owned(),
+        _ => collation.written_name(),
+    }
+}
+
 /// The collation is coercible if only a character set is named.
 fn required_clause(cursor: &mut Cursor<'_>) -> Result<Collation, SqlError> {
     let before = cursor.rest().len();
@@ -146,17 +177,19 @@ pub(super) fn alter_table(cursor: &mut Cursor<'_>) -> Result<Option<AlterTable>,
     if !convert && !["DEFAULT", "CHARACTER", "CHARSET", "COLLATE"].iter().any(|word| is_word(cursor.peek(), word)) {
         return Ok(None);
     }
-    Ok(Some(AlterTable::SetCollation { collation: required_clause(cursor)?, convert }))
+    let notices = Vec::from_iter(substituted(cursor).map(|(_, warning)| AlterTable::Notice(warning)));
+    let change = AlterTable::SetCollation { collation: required_clause(cursor)?, convert };
+    Ok(Some(super::alter_columns::compound(change, notices)))
 }
 
 /// `[CHARACTER SET x] COLLATE y`, after `ALTER DATABASE database`.
 pub(super) fn alter_database(mut cursor: Cursor<'_>, database: String) -> Result<Statement, SqlError> {
-    let collation = required_clause(&mut cursor)?;
+    let (substituted, collation) = (substituted(&cursor), required_clause(&mut cursor)?);
     cursor.expect_end()?;
     if collation.is_coercible() {
         let warning = "CHARACTER SET without COLLATE has no effect: strings use UTF-8, and the database keeps its collation";
         return Ok(Statement::Session(crate::OfSession::Ignored(Some(warning))));
     }
-    let collation = collation.written_name();
+    let collation = command_name(collation, substituted);
     Ok(Statement::Admin(AdminCommand::SetCollation { database, collation }))
 }

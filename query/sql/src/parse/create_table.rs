@@ -41,6 +41,9 @@ pub(super) fn create_table(
         table_options::parse(&mut cursor, &mut table)?;
         own_options(&mut cursor, &mut table)?;
     } else {
+        if let Some((_, warning)) = collations::substituted(&cursor) {
+            super::ignored::notice(&cursor, &mut table, warning);
+        }
         table.collation = collations::clause(&mut cursor)?;
         table_options::parse(&mut cursor, &mut table)?;
     }

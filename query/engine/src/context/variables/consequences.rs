@@ -29,9 +29,7 @@ pub(crate) fn of(name: &str, value: &str) -> Option<String> {
     let consequence = match (name, value) {
         ("sql_mode", _) => return sql_mode::warning(value),
         ("check_constraint_checks", "OFF") => "CHECK constraints are always enforced",
-        ("collation_connection" | "collation_server", _) if Collation::is_approximated(value) => {
-            "strings compare by version 1 of the utf8mb4 collation"
-        }
+        ("collation_connection" | "collation_server", _) => return Collation::substitution_warning(value),
         ("default_collation_for_utf8mb4", _) => "new tables take the collation of their database, or collation_server",
         ("explicit_defaults_for_timestamp", "OFF") => "TIMESTAMP columns get no implicit NOT NULL, DEFAULT or ON UPDATE",
         ("foreign_key_checks", _) => "foreign keys are not enforced, and their actions do not run",
