@@ -31,6 +31,8 @@ fn the_preset_ignores_case_and_trailing_spaces() {
         SELECT s = 'A', lower(s) = 'A', s LIKE 'A', s = x, s IN (SELECT 'A'), concat(s, x) = 'aa' FROM b, (SELECT 'A' AS x) d => 0 0 0 0 0 0
         ALTER TABLE b CONVERT TO CHARACTER SET utf8mb4; SELECT s = 'A' FROM b => 1
         SELECT left(version(), 4), 1 /*!80016 + 2 */ /*!90000 + 4 */ /*M! + 8 */ => 8.0. 3
+        ALTER TABLE b COLLATE cp1251_general_ci; SELECT @@warning_count => 1
+        CREATE DATABASE cyrillic COLLATE cp1251_bin; SELECT @@warning_count => 1
         CREATE DATABASE d /*!80016 DEFAULT ENCRYPTION='N' */";
     run(&serve_compatible(), lines);
 }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use stoa_admin::AdminCommand;
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_files::Cancel;
@@ -21,6 +22,16 @@ use crate::writes::{copy, run};
 use crate::{Error, Outcome, Result};
 
 impl Dispatcher {
+    /// Warns if a database gets another collation than the one that the statement names.
+    fn warn_of_substitute(&self, statement: &Statement) {
+        if let Statement::Admin(command) = statement
+            && let AdminCommand::CreateCollatedDatabase { collation, .. } | AdminCommand::SetCollation { collation, .. } = command
+            && let Some(warning) = stoa_plan::Collation::substitution_warning(collation)
+        {
+            self.cx().diagnostics.warn(warning);
+        }
+    }
+
     /// Runs a statement with the names that temporary tables of the session have in the store.
     pub(super) fn dispatch(
         &self,
@@ -73,6 +84,7 @@ impl Dispatcher {
         }
         let _intent = self.transactions().statement_intent(statement, cancel)?;
         self.transactions().admit(statement, cancel)?;
+        self.warn_of_substitute(statement);
         if let Statement::Truncate { table } = statement
             && !self.transactions().ddl_commits()
             && self.transactions().open.lock().is_some()
