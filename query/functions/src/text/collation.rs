@@ -37,6 +37,10 @@ fn map(arguments: &Arguments<'_>, write: impl Fn(Collation, &str, usize, &mut St
         let Some(collation) = constant.or_else(|| Collation::named(names.at(row))) else {
             return refused(format!("collation '{}' does not exist", names.at(row)));
         };
+        if arguments.len() == 4 {
+            // A search holds a weight and a position for each character.
+            budget::check_available(12 * (texts.at(row).len() + arguments.texts(3).at(row).len()))?;
+        }
         write(collation, texts.at(row), row, out);
         Ok(())
     })
