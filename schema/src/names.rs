@@ -192,6 +192,13 @@ pub enum LocalName<'a> {
 }
 
 impl<'a> LocalName<'a> {
+    /// The name of rows that exist only during a statement. It differs from the names of all tables and CTEs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_statement(name: &'a str) -> LocalName<'a> {
+        LocalName::Temporary { name, tag: "0" }
+    }
+
     /// The name that a key without a database stands for.
     #[must_use]
     pub fn decode(key: &'a str) -> LocalName<'a> {

@@ -59,7 +59,7 @@ impl ClientSession {
         let comment = start.starts_with(b"/*").then(|| start.windows(2).position(|pair| pair == b"*/")).flatten();
         let start = comment.map_or(start, |end| start[end + 2..].trim_ascii_start());
         let is_select = start.get(..6).is_some_and(|word| word.eq_ignore_ascii_case(b"SELECT"));
-        // FOR UPDATE may wait, and would be tokenized twice.
+        // The engine declines every locking query. This only saves tokenizing the most common form twice.
         let locks = text.trim_ascii_end().last_chunk::<7>().is_some_and(|word| word.eq_ignore_ascii_case(b" UPDATE"));
         if !is_select || locks || self.inner.session().store().cluster().is_some() {
             return None;

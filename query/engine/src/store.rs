@@ -479,7 +479,7 @@ pub trait Store: Send + Sync {
 
 /// The name of rows in memory that the binder calls `name`, such as [`stoa_sql::CHANGED`]. No statement can write it.
 pub(crate) fn rows_name(name: &str) -> String {
-    LocalName::Temporary { name, tag: "0" }.encode()
+    LocalName::of_statement(name).encode()
 }
 
 /// A table that must be there.

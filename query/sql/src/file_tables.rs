@@ -75,7 +75,7 @@ fn unused_name(file: &FileTable, tokens: &[TokenWithSpan], catalog: &dyn Catalog
     let name = file.name.as_str();
     let is_taken = tokens.iter().any(|token| matches!(&token.token, Token::Word(word) if word.value.eq_ignore_ascii_case(name)))
         || SearchPath::Session.resolve(catalog, None, None, name).entry.is_some();
-    if is_taken { LocalName::Temporary { name, tag: "0" }.encode() } else { name.to_owned() }
+    if is_taken { LocalName::of_statement(name).encode() } else { name.to_owned() }
 }
 
 /// The tokens of a view with names in the place of its files. A name depends on its files and options alone, so that all views of a

@@ -84,8 +84,7 @@ fn without_locking_subqueries(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Re
     let parse = |part: &[TokenWithSpan]| on_deep_stack(part, || statement(part, lines));
     let (with, mut tokens, mut parts) = (&tokens[..behind_with(tokens)], tokens.to_vec(), vec![]);
     while let Some(subquery) = locking_subquery(&tokens) {
-        // The tag keeps it apart from the user's tables and CTEs.
-        let name = LocalName::Temporary { name: &format!("$locked {}", parts.len()), tag: "0" }.encode();
+        let name = LocalName::of_statement(&format!("$locked {}", parts.len())).encode();
         let span = tokens[subquery.start].span;
         let read = all_of(TokenWithSpan::new(Token::make_word(&name, Some('"')), span));
         parts.push(Changing { name, columns: vec![], statement: parse(&[with, &tokens[subquery.clone()]].concat())? });
