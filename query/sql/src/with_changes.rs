@@ -93,7 +93,7 @@ fn without_locking_subqueries(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Re
     Ok((parts, parse(&tokens)?))
 }
 
-/// Whether a plain CTE runs in its place among the changes even if only one part reads it.
+/// Whether a plain CTE runs in its place among the changes even if FOR UPDATE reads it.
 fn is_computed_once(query: &[TokenWithSpan]) -> bool {
     let is_volatile =
         |name: &str| Function::named(name).is_some_and(|function| function.signature().volatility == Volatility::Volatile);
@@ -105,25 +105,64 @@ fn is_computed_once(query: &[TokenWithSpan]) -> bool {
     })
 }
 
-/// The number of CTEs and main statements that may read a table. `rest` follows a CTE.
-fn readers(name: &str, mut rest: &[TokenWithSpan]) -> usize {
-    let reads = |part: &[TokenWithSpan]| {
-        (1..part.len()).any(|at| {
-            let begins_table =
-                matches!(keyword(part.get(at - 1)), Keyword::FROM | Keyword::JOIN | Keyword::USING | Keyword::TABLE)
-                    || matches!(part[at - 1].token, Token::Comma | Token::LParen);
-            begins_table && matches!(&part[at].token, Token::Word(word) if word.value.eq_ignore_ascii_case(name))
-        })
-    };
-    let mut count = 0;
+/// Whether a part of a statement may read a table.
+fn reads(name: &str, part: &[TokenWithSpan]) -> bool {
+    use Keyword as K;
+    (1..part.len()).any(|at| {
+        let begins_table = matches!(
+            keyword(part.get(at - 1)),
+            K::FROM | K::JOIN | K::STRAIGHT_JOIN | K::USING | K::TABLE | K::ONLY | K::IN | K::PIVOT | K::UNPIVOT
+        ) || matches!(part[at - 1].token, Token::Comma | Token::LParen);
+        begins_table && matches!(&part[at].token, Token::Word(word) if word.value.eq_ignore_ascii_case(name))
+    })
+}
+
+/// Whether a part may lock the rows behind a CTE. FOR UPDATE does not cover the subqueries of conditions.
+fn locks_through(name: &str, part: &[TokenWithSpan]) -> bool {
+    let (mut covered, mut at) = (vec![], 0);
+    while let Some(token) = part.get(at) {
+        covered.push(token.clone());
+        at += 1;
+        if (token.token == Token::Eq || matches!(keyword(Some(token)), Keyword::IN | Keyword::EXISTS | Keyword::ANY))
+            && let Some(close) = closing(part, at).filter(|close| !locks(&part[at..*close]))
+        {
+            at = close;
+        }
+    }
+    locks(part) && reads(name, &covered)
+}
+
+/// The bodies of the CTEs after a CTE, and then the main statement.
+fn later_parts(mut rest: &[TokenWithSpan]) -> Vec<&[TokenWithSpan]> {
+    let mut parts = vec![];
     while rest.first().is_some_and(|first| first.token == Token::Comma)
         && let Some(open) = (0..rest.len()).find(|at| keyword(rest.get(*at)) == Keyword::AS).map(|at| at + 1)
         && let Some(close) = closing(rest, open)
     {
-        count += usize::from(reads(&rest[open..close]));
+        parts.extend(rest.get(open + 1..close));
         rest = &rest[close + 1..];
     }
-    count + usize::from(reads(rest))
+    parts.push(rest);
+    parts
+}
+
+/// Whether a plain CTE is a part of its own. No plan is repeatable while other parts change its tables, so this depends on its readers.
+/// Within a single reader, the binder decides.
+fn runs_in_place(name: &str, body: &[TokenWithSpan], rest: &[TokenWithSpan]) -> bool {
+    let later = later_parts(rest);
+    let Some(last) = later.iter().rposition(|part| reads(name, part)) else { return false };
+    // The result of a part has no rows to lock.
+    if later.iter().any(|part| locks_through(name, part)) {
+        return is_computed_once(body);
+    }
+    later[..last].iter().any(|part| changes(part.first()) || reads(name, part))
+}
+
+/// `name AS (SELECT * FROM table)`.
+fn alias_of(name: &TokenWithSpan, table: &str) -> Vec<TokenWithSpan> {
+    let placed = |token| TokenWithSpan::new(token, name.span);
+    let start = [name.clone(), placed(Token::make_keyword("AS")), placed(Token::LParen)];
+    start.into_iter().chain(all_of(placed(Token::make_word(table, Some('"'))))).chain([placed(Token::RParen)]).collect()
 }
 
 /// `SELECT * FROM table`.
@@ -194,24 +233,29 @@ fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<
         let open = behind_names + usize::from(keyword(tokens.get(behind_names)) == Keyword::AS);
         let close = closing(tokens, open).ok_or_else(end)?;
         let body = tokens.get(open + 1..close).ok_or_else(end)?;
-        if changes(body.first()) || locks(body) || !recursive && is_computed_once(body) {
+        let (parts, comma) = (found.len(), (!plain.is_empty()).then(|| TokenWithSpan::new(Token::Comma, tokens[at].span)));
+        if changes(body.first()) || locks(body) {
             let names = tokens[at + 1..behind_names].iter().filter_map(|token| match &token.token {
                 Token::Word(word) => Some(fold(&word.value, word.quote_style)),
                 _ => None,
             });
             let statement = behind(&plain, if changes(body.first()) { body } else { &tokens[open..=close] })?;
             found.push(Changing { name: fold(&name.value, name.quote_style), columns: names.collect(), statement });
-            has_changes |= changes(body.first()) || locks(body);
+            has_changes = true;
         } else {
             let before = plain.len();
-            plain.extend((before > 0).then(|| TokenWithSpan::new(Token::Comma, tokens[at].span)));
+            plain.extend(comma.clone());
             plain.extend_from_slice(&tokens[at..=close]);
-            // No query is repeatable while the parts change its tables. But a part would hide a table of its name from earlier CTEs.
-            if readers(&name.value, &tokens[close + 1..]) > 1 && readers(&name.value, &plain[..before]) == 0 {
+            if runs_in_place(&name.value, body, &tokens[close + 1..]) {
                 let statement = behind(&plain, &all_of(tokens[at].clone()))?;
                 found.push(Changing { name: fold(&name.value, name.quote_style), columns: vec![], statement });
                 plain.truncate(before);
             }
+        }
+        // Under its own name, the part would hide a table from earlier CTEs.
+        if let Some(part) = found.get_mut(parts).filter(|_| reads(&name.value, &plain)) {
+            part.name = LocalName::of_statement(&format!("$part {parts}")).encode();
+            plain.extend(comma.into_iter().chain(alias_of(&tokens[at], &part.name)));
         }
         at = close + 1;
         if tokens.get(at).is_none_or(|token| token.token != Token::Comma) {
@@ -239,5 +283,13 @@ mod tests {
         assert_eq!((name.as_str(), &columns[..], delete.table.as_str()), ("b", &["y".to_owned()][..], "t"));
         assert!(matches!(last, Statement::Insert(insert) if insert.table == "u"));
         assert_eq!(with_changes(&parse("WITH a AS (SELECT 1) SELECT * FROM a").unwrap()[0]).unwrap(), None);
+    }
+
+    #[test]
+    fn a_cte_stays_in_the_query_that_locks_its_rows() {
+        for (from, parts) in [("c", 1), ("(SELECT * FROM c) d", 1), ("t WHERE x IN (SELECT x FROM c)", 2)] {
+            let sql = format!("WITH c AS (SELECT x FROM t), l AS (SELECT x FROM {from} FOR UPDATE) SELECT * FROM c, l");
+            assert_eq!(with_changes(&parse(&sql).unwrap()[0]).unwrap().unwrap().0.len(), parts, "{sql}");
+        }
     }
 }
