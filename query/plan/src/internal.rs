@@ -5,3 +5,4 @@ pub use crate::distribute::old_leaves::distribute_at_level;
 pub use crate::repeatability::has_volatile_calls;
 pub use crate::unnest::guards::guard_subqueries;
 pub use crate::unnest::push::exposed_order;
+pub use crate::version::needs_level_2;

@@ -130,6 +130,12 @@ impl Plan {
     }
 }
 
+/// Whether only the leaves of a cluster at feature level 2 can run all of a query.
+#[must_use]
+pub fn needs_level_2(query: &Query) -> bool {
+    query.plans().into_iter().any(|plan| plan.level() == 2)
+}
+
 impl Query {
     /// The oldest plan version that can express the query.
     #[must_use]

@@ -19,6 +19,7 @@ use stoa_sql::internal::CastDialect;
 use super::assignment::{Assignment, Division};
 use super::plan::Bound;
 use crate::writes::Writes;
+use crate::writes::compile::leaves_run;
 use crate::writes::leaf_write::LeafWrite;
 use crate::{LeafBatch, LeafShare, Result, Transaction};
 
@@ -50,6 +51,9 @@ impl OnLeaves {
         let (leaves, began) = (transaction.master_leaves(), Instant::now());
         let is_paused = self.paused_until.lock().is_some_and(|until| began < until);
         if leaves == 0 || task.slices.is_empty() || is_paused || !writes.store().loads_on_leaves(bound.dialect) {
+            return Ok(None);
+        }
+        if !task.transform.values.iter().all(|value| leaves_run(writes.store(), &value.query)) {
             return Ok(None);
         }
         let division = self.assignment.lock().divide(&task.slices, leaves);

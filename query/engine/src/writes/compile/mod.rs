@@ -31,6 +31,7 @@ use crate::statements::Queries;
 use crate::write_plan::{Placement, Returning, Source, Verb, WritePlan};
 use crate::{Error, Result};
 
+pub(crate) use placement::leaves_run;
 pub(crate) use steps::{SetList, check_assigned, condition, is_named, may_change};
 pub(crate) use stream::{compile_batches, compile_stream};
 

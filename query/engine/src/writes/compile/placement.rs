@@ -17,6 +17,11 @@ use crate::statements::expressions::is_generated;
 use crate::stored_values::needs_cast;
 use crate::write_plan::{LeafPlan, Placement, Returning, Verb};
 
+/// Whether all leaves can run a row program. Unlike a query, it cannot leave its new forms to the coordinator.
+pub(crate) fn leaves_run(store: &dyn Store, program: &Query) -> bool {
+    RowProgram::supports(program) && (store.deployment().leaves_run_whole_plans() || !stoa_plan::internal::needs_level_2(program))
+}
+
 /// Whether leaves can write to a table, and run the rules and SET lists of these steps.
 pub(crate) fn has_leaf_operator(store: &dyn Store, def: &TableDef, steps: &[WriteStep]) -> bool {
     let is_supported = |WriteStep { kind, rules, assignments, .. }: &WriteStep| {
@@ -35,10 +40,10 @@ pub(crate) fn has_leaf_operator(store: &dyn Store, def: &TableDef, steps: &[Writ
         let mut rules = rules.iter().chain(assignments.iter().flat_map(|(_, rules)| rules));
         // Older leaves have no stages, and do not name the row of an invalid INTERVAL.
         rules.all(|rules| {
-            RowProgram::supports(&rules.program)
+            leaves_run(store, &rules.program)
                 && (store.deployment().leaves_run_whole_plans() || !runs_in_stages(def, &rules.program))
                 && !def.columns.iter().any(ColumnDef::is_interval)
-        }) && assignments.iter().all(|(set_list, _)| RowProgram::supports(set_list))
+        }) && assignments.iter().all(|(set_list, _)| leaves_run(store, set_list))
     };
     store.has_leaf_writes() && !def.reference && def.kind() == TableKind::Table && steps.iter().all(is_supported)
 }
