@@ -84,6 +84,14 @@ fn check(session: &Session, seed: u64) {
     for sql in RELATIONS.iter().flat_map(|relation| statements(relation, &mut random)) {
         assert_eq!(value(session, &sql), "0", "{sql}");
     }
+    for call in ["sum(v)", "avg(v)", "stddev(v)", "sum(DISTINCT v) FILTER (WHERE v > 1)"] {
+        let sql = format!(
+            "WITH RECURSIVE r (n, v) AS (SELECT 0, x FROM t UNION ALL (WITH c AS (SELECT n, {call} AS s FROM r GROUP BY n) \
+             SELECT a.n + 1, a.s FROM c a JOIN c b USING (s) WHERE a.n = 0)) \
+             SELECT count(*) FROM r WHERE n = 1 AND abs(v - (SELECT {call} FROM (SELECT x AS v FROM t) q)) < 1e-4"
+        );
+        assert_eq!(value(session, &sql), "1", "{sql}");
+    }
 }
 
 fn setup() -> Setup {

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use hashbrown::HashMap;
 
-use crate::construct::ascending;
+use crate::construct::{ascending, columns, project};
+use crate::functions::{Function, NestedFunction};
 use crate::repeatability::{Repeatability, aggregate_depends_on_order, depends_on_order, has_volatile_calls, is_repeatable};
 use crate::unnest::free_columns;
 use crate::{ColumnId, DataType, Expr, Node, Plan, Query, Subplan, SubplanKind, SubplanScan, WindowFunction, nameless, stack};
@@ -63,10 +64,12 @@ pub fn evaluate_copies_once(query: &mut Query) {
     for size in repeated_sizes(&query.plans()) {
         for part in repeated_parts(&query.plans(), size).into_iter().filter(|part| part.outer.is_empty()) {
             if reads_round(&part.plan, &query.subplans) {
-                query
-                    .plans_mut()
-                    .into_iter()
-                    .for_each(|plan| part.visit_copies(plan, &mut |copy| copy.walk_mut(&mut break_ties)));
+                for plan in query.plans_mut() {
+                    part.visit_copies(plan, &mut |copy| {
+                        copy.walk_mut(&mut break_ties);
+                        copy.walk_mut(&mut |node| sort_summands(node, &mut next));
+                    });
+                }
                 continue;
             }
             let (plan, mut first_reader) = (renumbered(part.plan.clone(), &mut next).0, None);
@@ -130,6 +133,38 @@ pub(crate) fn break_ties(plan: &mut Plan) {
     };
     let columns = input.fields().into_iter().filter(|field| field.ty != DataType::Null);
     keys.extend(columns.map(|field| ascending(Expr::Column(field.id, field.ty))));
+}
+
+/// As [`break_ties`], for aggregates that round at each step: they are computed from a sorted list.
+fn sort_summands(plan: &mut Plan, next: &mut ColumnId) {
+    use {crate::AggregateFunction as F, NestedFunction as N};
+    let (mut exprs, first) = (columns(plan), *next);
+    let Node::Aggregate(aggregate) = &mut plan.node else { return };
+    for (field, call) in &mut aggregate.calls {
+        let function = match call.function {
+            F::Sum => N::ListSum,
+            F::Avg => N::ListAverage,
+            F::Product => N::ListProduct,
+            F::VarPop => N::ListVarPop,
+            F::VarSamp => N::ListVarSamp,
+            F::StddevPop => N::ListStddevPop,
+            F::StddevSamp => N::ListStddevSamp,
+            _ => continue,
+        };
+        let ty = DataType::Float64;
+        if call.ty != ty || !aggregate_depends_on_order(call.function, &call.args) {
+            continue;
+        }
+        let Some((_, result)) = exprs.iter_mut().find(|(own, _)| own.id == field.id) else { continue };
+        let (value, list) = (call.args[0].clone().cast(ty), DataType::list(ty));
+        (call.function, call.ty, call.order_by, call.args) = (F::ArrayAgg, list, vec![ascending(value.clone())], vec![value]);
+        (field.id, field.ty) = (*next, list);
+        next.0 += 1;
+        *result = Expr::Function { function: Function::Nested(function), args: vec![Expr::Column(field.id, list)], ty };
+    }
+    if *next != first {
+        *plan = project(plan.take(), exprs);
+    }
 }
 
 /// An order-dependent part of a query that would be evaluated more than once.
