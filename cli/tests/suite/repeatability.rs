@@ -84,6 +84,13 @@ fn check(session: &Session, seed: u64) {
     for sql in RELATIONS.iter().flat_map(|relation| statements(relation, &mut random)) {
         assert_eq!(value(session, &sql), "0", "{sql}");
     }
+    for relation in &RELATIONS[..2] {
+        let relation = relation.replace("$t", "t").replace("$n", "300");
+        for (test, expected) in [("IN", "1"), ("NOT IN", "")] {
+            let sql = format!("WITH r AS ({relation}) SELECT 1 FROM r WHERE id {test} (SELECT id FROM r) FOR UPDATE");
+            assert_eq!(value(session, &sql), expected, "{sql}");
+        }
+    }
     for call in ["sum(v)", "avg(v)", "stddev(v)", "sum(DISTINCT v) FILTER (WHERE v > 1)"] {
         let sql = format!(
             "WITH RECURSIVE r (n, v) AS (SELECT 0, x FROM t UNION ALL (WITH c AS (SELECT n, {call} AS s FROM r GROUP BY n) \

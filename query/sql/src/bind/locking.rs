@@ -144,9 +144,13 @@ impl Plans<'_, '_> {
                 SqlError::new(format!("'{name}' in FOR UPDATE OF is not a table of the FROM clause")).because(Cause::NoTable)
             );
         }
-        let mut locked = vec![];
-        for table in tables {
-            let Some(wait) = locks.iter().filter(|lock| covers(lock, &table)).map(wait_of).max() else { continue };
+        let with_wait = |table: FromTable| {
+            let wait = locks.iter().filter(|lock| covers(lock, &table)).map(wait_of).max()?;
+            Some((table, wait))
+        };
+        let (tables, mut locked): (Vec<_>, _) = (tables.into_iter().filter_map(with_wait).collect(), vec![]);
+        self.add_unused_addresses(&mut relation.plan, &tables);
+        for (table, wait) in tables {
             let address = self.columns.field(ROW_COLUMN, DataType::UInt64, true);
             if !add_address(&mut relation.plan, table.first_column, &address)? {
                 return Err(SqlError::unsupported("FOR UPDATE of a materialized CTE"));
@@ -156,6 +160,41 @@ impl Plans<'_, '_> {
         }
         Ok(locked)
     }
+
+    /// Gives addresses to the other scans of the locked tables too. Copies of a view or CTE with a LIMIT are evaluated once only if
+    /// they are equal.
+    fn add_unused_addresses(&mut self, root: &mut Plan, locked: &[(FromTable, LockWait)]) {
+        for plan in self.subplans.plans.iter_mut().map(|subplan| &mut subplan.plan).chain([root]) {
+            let mut scans = vec![];
+            plan.walk(&mut |node| {
+                if let Node::Scan(scan) = &node.node
+                    && locked.iter().any(|(table, _)| table.table == scan.table)
+                    && !locked.iter().any(|(table, _)| scan.columns.iter().any(|own| own.field.id == table.first_column))
+                {
+                    scans.extend(scan.columns.first().map(|first| first.field.id));
+                }
+            });
+            scans.sort_unstable_by_key(|id| id.0);
+            for scanned in scans {
+                add_address_below_limit(plan, scanned, &self.columns.field(ROW_COLUMN, DataType::UInt64, true));
+            }
+        }
+    }
+}
+
+/// As [`add_address`], but only up to the highest LIMIT that the address can reach. Returns whether there is one.
+fn add_address_below_limit(plan: &mut Plan, scanned: ColumnId, address: &Field) -> bool {
+    if matches!(plan.node, Node::Sort { fetch, skip, .. } | Node::Limit { fetch, skip, .. } if fetch.is_some() || skip > 0) {
+        let mut wider = plan.clone();
+        if let Ok(found) = add_address(&mut wider, scanned, address) {
+            if found {
+                let exprs = plan.fields().iter().map(|field| (field.clone(), column(field))).collect();
+                *plan = Plan::new(Node::Project { input: Box::new(wider), exprs });
+            }
+            return found;
+        }
+    }
+    plan.inputs_mut().into_iter().any(|input| stoa_plan::stack::recurse(|| add_address_below_limit(input, scanned, address)))
 }
 
 /// Makes a plan return the row address of the scan that defines `scanned`. Returns whether the plan contains that scan.
