@@ -145,6 +145,16 @@ fn all_files_are_intact() {
 }
 
 #[test]
+fn released_view_states_are_rebuilt() {
+    let (fixture, target) = (Fixture::unpack("e199dac3"), ["--data", "flushed"]);
+    let states = fs::read_dir(fixture.folder.path().join("flushed/states")).unwrap();
+    let released = Vec::from_iter(states.map(|entry| entry.unwrap().path()));
+    fixture.output(target, "csv", "SELECT 1");
+    assert!(!released.is_empty() && !released.iter().any(|path| path.exists()), "{released:?}");
+    fixture.check_states(target, "totals", "SELECT * FROM totals", "REFRESH MATERIALIZED VIEW totals");
+}
+
+#[test]
 fn directories_and_backups_open() {
     for fixture in RELEASES.map(Fixture::unpack) {
         fixture.check(["--data", "flushed"], &["table", "csv", "json", "tsv"]);

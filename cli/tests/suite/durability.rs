@@ -312,3 +312,28 @@ fn a_killed_process_loses_nothing() {
     println!("{all} commits in {rounds} rounds");
     assert!(all > rounds, "the writers hardly wrote: {all} commits in {rounds} rounds");
 }
+
+#[test]
+fn stored_zones_and_collated_keys_survive_a_rollback_a_conflict_and_a_crash() {
+    let folder = tempfile::tempdir().unwrap();
+    let (live, crashed) = (folder.path().join("live"), folder.path().join("crashed"));
+    // With these options nothing is flushed, so a copy of the open directory is what a crash leaves.
+    let store = Arc::new(Embedded::open(&live, Options::default(), Settings::default(), 2, 1 << 30).unwrap());
+    let (tokyo, utc) = (Session::new(store.clone()), Session::new(store));
+    let insert = |key: &str, hour: u8| format!("INSERT INTO g (k, at) VALUES ('{key}', '2024-06-01 {hour:02}:00:00+00')");
+    let table = "CREATE TABLE g (k VARCHAR(9) COLLATE utf8mb4_unicode_ci PRIMARY KEY, at TIMESTAMPTZ, h BIGINT AS (hour(at)))";
+    run(&tokyo, &format!("SET TIME ZONE 'Asia/Tokyo'; {table}; {}", insert("ß", 1))).unwrap();
+    run(&utc, &format!("BEGIN; UPDATE g SET at = at + INTERVAL 5 HOUR; {}; ROLLBACK", insert("é", 7))).unwrap();
+    run(&tokyo, &format!("BEGIN; {}", insert("é", 8))).unwrap();
+    run(&utc, &insert("E", 2)).unwrap();
+    run(&tokyo, "COMMIT").unwrap_err();
+    run(&utc, &format!("BEGIN; {}", insert("o", 9))).unwrap();
+    assert!(Command::new("cp").arg("-r").args([&live, &crashed]).status().unwrap().success());
+
+    let (_store, session) = open(&crashed);
+    for key in ["SS", "è"] {
+        assert!(run(&session, &insert(key, 0)).unwrap_err().to_string().contains("uplicate"), "{key}");
+    }
+    run(&session, &insert("Ö", 3)).unwrap();
+    assert_eq!(numbers(&session, "SELECT h FROM g ORDER BY k"), [[11], [12], [10]]);
+}

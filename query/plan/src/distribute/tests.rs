@@ -473,6 +473,7 @@ fn leaves_of_level_1_get_no_new_collations() {
     }
     for (level, sent) in [(1, 0), (2, 2)] {
         let query = Query { subplans: vec![], output: root.fields(), root: root.clone() };
+        assert!(crate::internal::needs_level_2(&query));
         let query = crate::internal::distribute_at_level(query, Net { leaves: 3, always_shuffle: false }, &Unknown, level);
         let mut fragments = vec![];
         query.root.walk(&mut |node| fragments.extend(matches!(node.node, Node::Exchange { .. }).then(|| node.level())));
