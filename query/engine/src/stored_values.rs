@@ -66,14 +66,18 @@ pub(crate) fn assigned(
 ) -> Result<ArrayRef> {
     // The rules of a table validate the intervals that it stores as text.
     let to = if column.is_interval() { DataType::Utf8 } else { column.logical_type() };
-    let years = is_year(&column.ty, &column.sql_type).then(|| year_values(field, values));
-    let values = years.as_ref().unwrap_or(values);
+    let values = &with_years(column, field, values);
     stoa_files::internal::assign(field, values, to, (&column.name, &column.column_type().to_string()), casts).map_err(
         |Misfit { row, cause, what }| {
             let (unit, number) = (names.unit, names.first.saturating_add(row as u64));
             Error::Known(cause, Place::table(table).column(&column.name).row(unit, number).message(Problem::Other(&what)))
         },
     )
+}
+
+/// Applies [`year_values`] if the column is a YEAR.
+pub(crate) fn with_years(column: &ColumnDef, field: &Field, values: &ArrayRef) -> ArrayRef {
+    if is_year(&column.ty, &column.sql_type) { year_values(field, values) } else { values.clone() }
 }
 
 pub(crate) fn needs_cast(column: &ColumnDef, from: &Arrow) -> bool {

@@ -162,7 +162,7 @@ fn publish(
     notices: &mut Vec<String>,
 ) -> Result<u64> {
     let store = writes.store();
-    let columns = create.columns.iter().map(|column| expressions::with_zoned_default(writes.queries(), column));
+    let columns = create.columns.iter().map(|column| expressions::with_resolved_default(writes.queries(), column));
     let create = &CreateTable { columns: columns.collect::<Result<_>>()?, ..create.clone() };
     let mut of_clauses: Vec<String> = vec![];
     let mut def = match &create.like {

@@ -8,7 +8,7 @@ use super::definition::literal_text;
 use crate::Result;
 use crate::statements::Queries;
 use crate::statements::expressions::zones::Expression;
-use crate::statements::expressions::{is_generated, zoned_constant};
+use crate::statements::expressions::{is_generated, resolved_constant};
 
 /// `is_exempt` tells the expressions that followed the session before this statement, whose zone is unknown.
 pub(super) fn recorded(queries: &Queries, def: &TableDef, is_exempt: impl Fn(Expression<'_>, &str) -> bool) -> Result<TableDef> {
@@ -21,7 +21,7 @@ pub(super) fn recorded(queries: &Queries, def: &TableDef, is_exempt: impl Fn(Exp
         };
         let computed = if is_generated(def, ordinal) {
             Computed::Generated(with_zone(own.text))
-        } else if let Some(value) = zoned_constant(queries, column.logical_type(), own.text)? {
+        } else if let Some(value) = resolved_constant(queries, column.logical_type(), &column.sql_type, own.text)? {
             let (text, on_update) = (&literal_text(column.logical_type(), &value)?, StoredSql::decode(own.text).on_update);
             Computed::Default(StoredSql { text, on_update, ..StoredSql::default() }.encode())
         } else if only_literals_depend(own) {

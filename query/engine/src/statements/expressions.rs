@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use arrow::array::ArrayRef;
 use stoa_columnstore::{AlterTable, Computed, TableDef};
+use stoa_files::internal::is_year;
 use stoa_plan::internal::has_volatile_calls;
 use stoa_plan::names::{TableName, without_tags};
 use stoa_plan::types::declarations::KeyValue;
@@ -30,8 +31,13 @@ pub(crate) fn scope(def: &TableDef, slot: impl Fn(usize) -> Option<usize>) -> Ar
 
 /// Has the expressions of a query read slots as queries read the columns of a table. `slots` are pairs of an ordinal and a slot.
 pub(crate) fn declare_columns(query: &mut RowQuery, def: &TableDef, slots: impl Iterator<Item = (usize, usize)>) {
-    for (ordinal, slot) in slots.filter(|(ordinal, _)| def.columns[*ordinal].ty.is_temporal()) {
-        query.declare_precision(slot, def.columns[ordinal].declared_second_digits());
+    for (ordinal, slot) in slots {
+        let column = &def.columns[ordinal];
+        if column.ty.is_temporal() {
+            query.declare_precision(slot, column.declared_second_digits());
+        } else if is_year(&column.ty, &column.sql_type) {
+            query.declare_year(slot);
+        }
     }
 }
 
@@ -98,9 +104,12 @@ pub(crate) fn check(queries: &Queries, def: &TableDef) -> Result<()> {
 }
 
 /// The value of a new column's default in the existing rows; `None` if the expression is volatile.
-pub(crate) fn initial_value(queries: &Queries, ty: DataType, text: &str) -> Result<Option<ArrayRef>> {
+pub(crate) fn initial_value(queries: &Queries, ty: DataType, declared: &str, text: &str) -> Result<Option<ArrayRef>> {
     let mut query = RowQuery::new(0);
     let slot = query.push(default(text, ty));
+    if is_year(&ty.to_arrow(), declared) {
+        query.declare_year(slot);
+    }
     let (query, _) = query.bind_in(&table_info(&TableDef::default()), &queries.view(), RowSelection::All, &[slot])?;
     if query.plans().into_iter().any(has_volatile_calls) {
         return Ok(None);
@@ -111,23 +120,25 @@ pub(crate) fn initial_value(queries: &Queries, ty: DataType, text: &str) -> Resu
     Ok(Some(value))
 }
 
-/// The value of a constant TIMESTAMPTZ default. As in PostgreSQL, it is read in the time zone of the session that declares it.
-pub(crate) fn zoned_constant(queries: &Queries, ty: DataType, text: &str) -> Result<Option<stoa_plan::Value>> {
+/// The value of a constant default that its logical type does not determine: a YEAR, or a TIMESTAMPTZ. As in PostgreSQL, the latter is
+/// read in the time zone of the session that declares it.
+pub(crate) fn resolved_constant(queries: &Queries, ty: DataType, declared: &str, text: &str) -> Result<Option<stoa_plan::Value>> {
     let is_constant =
         || bind(&TableDef::default(), &SessionNames::default(), default(text, ty)).is_ok_and(|(_, immutable)| immutable);
-    if !ty.contains(&|ty| ty == DataType::Instant) || !is_constant() {
+    let needs_context = ty.contains(&|ty| ty == DataType::Instant) || is_year(&ty.to_arrow(), declared);
+    if !needs_context || !is_constant() {
         return Ok(None);
     }
-    let value = initial_value(queries, ty, text)?.map(|value| stoa_exec::value_at(&value, 0));
+    let value = initial_value(queries, ty, declared, text)?.map(|value| stoa_exec::value_at(&value, 0));
     Ok(value.transpose().map_err(stoa_exec::Error::from)?)
 }
 
-/// A declared column with its [`zoned_constant`], for which the parser gives both a value in UTC and the text.
-pub(crate) fn with_zoned_default(queries: &Queries, column: &stoa_sql::ColumnDef) -> Result<stoa_sql::ColumnDef> {
-    let (Some(in_utc), Some(stoa_sql::Computed::Default(text))) = (&column.default, &column.computed) else {
+/// A declared column with its [`resolved_constant`], for which the parser gives both a provisional value and the text.
+pub(crate) fn with_resolved_default(queries: &Queries, column: &stoa_sql::ColumnDef) -> Result<stoa_sql::ColumnDef> {
+    let (Some(provisional), Some(stoa_sql::Computed::Default(text))) = (&column.default, &column.computed) else {
         return Ok(column.clone());
     };
-    let default = zoned_constant(queries, column.ty, text)?.or_else(|| Some(in_utc.clone()));
+    let default = resolved_constant(queries, column.ty, &column.sql_type, text)?.or_else(|| Some(provisional.clone()));
     Ok(stoa_sql::ColumnDef { default, computed: None, ..column.clone() })
 }
 

@@ -172,5 +172,8 @@ impl CastRules {
 /// Whether a string means the year 2000 although its number is 0.
 #[must_use]
 pub fn is_short_zero(text: &str) -> bool {
-    matches!(text, "0" | "00" | "000")
+    SHORT_ZEROS.contains(&text)
 }
+
+/// The strings for which [`is_short_zero`] holds.
+pub const SHORT_ZEROS: [&str; 3] = ["0", "00", "000"];

@@ -11,7 +11,7 @@ use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, SortKey, Unar
 
 use super::literals::{cast, string};
 use super::scope::{Clause, Scope, Visible};
-use super::{Binder, Queries, Relation, column, extended, filter, project, template, zones};
+use super::{Binder, Queries, Relation, column, extended, filter, mysql, project, template, zones};
 use crate::dialect::StoredSql;
 use crate::over::OneTable;
 use crate::token::{self, Lines};
@@ -92,6 +92,8 @@ pub struct RowQuery {
     timestamp: Option<i64>,
     /// Slots with their declared fractional seconds precisions. A later entry replaces an earlier one.
     precisions: Vec<(usize, Option<u8>)>,
+    /// The slots of YEAR columns.
+    years: Vec<usize>,
     /// Whether its expressions are part of a table's definition.
     is_stored: bool,
 }
@@ -100,7 +102,7 @@ impl RowQuery {
     /// A query over a table with `width` columns.
     #[must_use]
     pub fn new(width: usize) -> RowQuery {
-        RowQuery { width, values: vec![], timestamp: None, precisions: vec![], is_stored: true }
+        RowQuery { width, values: vec![], timestamp: None, precisions: vec![], years: vec![], is_stored: true }
     }
 
     /// The same at the time of [`crate::Catalog::timestamp`].
@@ -113,6 +115,12 @@ impl RowQuery {
     #[doc(hidden)]
     pub fn declare_precision(&mut self, slot: usize, digits: Option<u8>) {
         self.precisions.push((slot, digits));
+    }
+
+    /// Makes a slot a YEAR column, both for the assignment that computes it and for the expressions that read it.
+    #[doc(hidden)]
+    pub fn declare_year(&mut self, slot: usize) {
+        self.years.push(slot);
     }
 
     /// Binds its expressions by the rules of queries, because they need not reproduce stored values.
@@ -194,7 +202,8 @@ impl RowQuery {
                 binder.settings.native_types = stored.native_types;
                 let declared = self.precisions.iter().filter_map(|(at, digits)| Some((slots.get(*at)?, *digits)));
                 binder.columns.declare_precisions(declared, value.dialect());
-                let expr = zones::within(stored.zone, || binder.queries().row_value(value, tokens, &slots))?;
+                let is_year = self.years.contains(&slots.len());
+                let expr = zones::within(stored.zone, || binder.queries().row_value(value, tokens, &slots, is_year))?;
                 if expr.columns().iter().any(|id| layer.iter().any(|(field, _)| field.id == *id)) {
                     plan = extended(plan, std::mem::take(&mut layer));
                 }
@@ -324,14 +333,21 @@ fn select(plan: Plan, selection: RowSelection, slots: &[Field]) -> Result<Plan, 
 }
 
 impl Queries<'_, '_> {
-    /// `tokens` are those of the expression in the value.
-    fn row_value(&mut self, value: &RowValue, tokens: &[TokenWithSpan], slots: &[Field]) -> Result<Expr, SqlError> {
+    /// `tokens` are those of the expression in the value. `is_year`: the value is for a YEAR column.
+    fn row_value(
+        &mut self,
+        value: &RowValue,
+        tokens: &[TokenWithSpan],
+        slots: &[Field],
+        is_year: bool,
+    ) -> Result<Expr, SqlError> {
         match value {
             RowValue::Slot(at) => slot(slots, *at),
             RowValue::Literal(literal) => Ok(Expr::Literal(literal.clone())),
             RowValue::Expression(_, scope) => Ok(self.row_expression(tokens, scope, slots)?.0),
             RowValue::Assigned(input, ty, dialect) => {
                 let input = self.cast_operand(input, *ty, tokens, slots)?;
+                let input = if is_year { mysql::assigned_year(input) } else { input };
                 let outside = (
                     std::mem::replace(&mut self.settings.dialect, *dialect),
                     std::mem::replace(&mut self.settings.changes, true),
@@ -345,11 +361,11 @@ impl Queries<'_, '_> {
                 self.conversions().explicit_cast(input, if *ty == DataType::Null { DataType::Utf8 } else { *ty }, false)
             }
             RowValue::IsFalse(input) => {
-                let input = self.row_value(input, tokens, slots)?;
+                let input = self.row_value(input, tokens, slots, false)?;
                 Ok(Expr::Unary { op: UnaryOp::IsFalse, input: Box::new(self.conversions().truth(input)?) })
             }
             RowValue::IsNull(input) => {
-                Ok(Expr::Unary { op: UnaryOp::IsNull, input: Box::new(self.row_value(input, tokens, slots)?) })
+                Ok(Expr::Unary { op: UnaryOp::IsNull, input: Box::new(self.row_value(input, tokens, slots, false)?) })
             }
         }
     }
@@ -362,7 +378,7 @@ impl Queries<'_, '_> {
         tokens: &[TokenWithSpan],
         slots: &[Field],
     ) -> Result<Expr, SqlError> {
-        let input = self.row_value(value, tokens, slots)?;
+        let input = self.row_value(value, tokens, slots, false)?;
         let becomes_text = value.text().is_none() && input.data_type().is_nested() && super::literals::is_text(ty);
         Ok(if becomes_text { super::zones::nested_text(input) } else { input })
     }

@@ -4,6 +4,7 @@ mod columns;
 mod constraints;
 
 use arrow::array::ArrayRef;
+use arrow::datatypes::Field;
 use stoa_columnstore::{AlterTable as Change, ColumnDef, Computed, TableDef};
 use stoa_error::Cause;
 use stoa_error::internal::Part;
@@ -251,11 +252,12 @@ impl<'s> Draft<'s> {
     }
 
     fn add_column(&mut self, column: &stoa_sql::ColumnDef) -> Result<()> {
-        let column = &expressions::with_zoned_default(self.writes.queries(), column)?;
+        let column = &expressions::with_resolved_default(self.writes.queries(), column)?;
         let constant = RowValue::Literal(Literal { ty: column.ty, value: column.default.clone().unwrap_or(Value::Null) });
         let (value, initial) = match &column.computed {
             Some(stoa_sql::Computed::Default(text)) => {
-                (expressions::default(text, column.ty), expressions::initial_value(self.writes.queries(), column.ty, text)?)
+                let initial = expressions::initial_value(self.writes.queries(), column.ty, &column.sql_type, text)?;
+                (expressions::default(text, column.ty), initial)
             }
             _ => (constant, definition::default_value(column)?),
         };
@@ -314,16 +316,17 @@ impl<'s> Draft<'s> {
 
     /// A constant default is also the value of rows that predate the column, so it stays and an expression overrides it.
     fn set_default(&mut self, ordinal: usize, default: Option<String>) -> Result<()> {
-        let ty = self.def.columns[ordinal].logical_type();
+        let (ty, declared) = (self.def.columns[ordinal].logical_type(), &self.def.columns[ordinal].sql_type);
         let constant = default.as_deref().filter(|text| !StoredSql::decode(text).on_update);
         if let Some(text) = constant.filter(|_| ty.has_numbered_labels() || matches!(ty, DataType::Bit(_)))
-            && let Some(value) = expressions::initial_value(self.writes.queries(), ty, text)?
+            && let Some(value) = expressions::initial_value(self.writes.queries(), ty, declared, text)?
         {
             // Otherwise an invalid default would fail only the first INSERT that uses it.
             definition::with_default(self.def.clone(), ordinal, &value)?;
         }
-        let zoned = constant.map(|text| expressions::zoned_constant(self.writes.queries(), ty, text)).transpose()?.flatten();
-        let default = zoned.map(|value| definition::literal_text(ty, &value)).transpose()?.or(default);
+        let resolved =
+            constant.map(|text| expressions::resolved_constant(self.writes.queries(), ty, declared, text)).transpose()?.flatten();
+        let default = resolved.map(|value| definition::literal_text(ty, &value)).transpose()?.or(default);
         let has_default = self.def.computed(ordinal).is_some() || self.def.default_value(ordinal)?.is_some();
         self.set_computed(ordinal, default.or_else(|| has_default.then(|| "NULL".to_owned())).map(Computed::Default))
     }
@@ -430,6 +433,7 @@ impl<'s> Draft<'s> {
         let (column, cx) = (&self.def.columns[ordinal], self.writes.cx());
         let (from, to) = (old.logical_type(), column.logical_type());
         let value = stoa_exec::cast(value, &from.to_arrow(), false).map_err(stoa_exec::Error::from)?;
+        let value = crate::stored_values::with_years(column, &Field::new("", from.to_arrow(), true), &value);
         let value = if from.is_nested() && to.is_nested() {
             let conversion = Conversion { zone: cx.variables.zone(), ..Conversion::default() };
             conversion.apply(&value, from, to).map_err(|error| (Cause::WrongValue, error.to_string()))

@@ -72,6 +72,8 @@ impl Scan<'_> {
             let is_text = column.is_interval() || column.logical_type() == DataType::Utf8;
             output.push(query.push(if is_text { value.cast(DataType::Utf8) } else { value }));
         }
+        let converted = output.iter().copied().enumerate().filter(|(_, slot)| *slot >= self.table.columns.len());
+        expressions::declare_columns(&mut query, &draft.def, converted);
         let not_null: Vec<usize> = draft.new_not_null().filter(|ordinal| pending.computed(*ordinal).is_none()).collect();
         // These get an error of their own.
         not_null.iter().for_each(|ordinal| pending.columns[*ordinal].nullable = true);

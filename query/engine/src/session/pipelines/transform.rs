@@ -77,8 +77,9 @@ impl<'a> TransformPlanner<'a> {
     fn bind_over(&mut self, slots: &TableInfo, column: Option<usize>, value: RowValue) -> Result<usize> {
         let is_text_interval = column.is_some_and(|ordinal| self.columns[ordinal].interval);
         let mut query = RowQuery::new(slots.columns.len()).at(Some(self.now));
-        declare_columns(&mut query, self.def, self.column_slots.iter().copied());
+        declare_columns(&mut query, self.def, self.column_slots.iter().copied().filter(|(_, slot)| *slot < slots.columns.len()));
         let output = query.push(if is_text_interval { value.cast(DataType::Utf8) } else { value });
+        declare_columns(&mut query, self.def, column.into_iter().zip([output]));
         let (bound, cacheable) = query.bind_in(slots, &self.writes.queries().view(), RowSelection::All, &[output])?;
         self.cacheable &= cacheable;
         self.push(column, bound)

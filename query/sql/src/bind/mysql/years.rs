@@ -1,6 +1,6 @@
 //! Two-digit years in casts and assignments to YEAR, and in comparisons with a YEAR column.
 
-use stoa_functions::internal::mysql::is_short_zero;
+use stoa_functions::internal::mysql::{SHORT_ZEROS, is_short_zero};
 use stoa_plan::functions::{Function, PatternFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Field};
 
@@ -40,7 +40,7 @@ pub(in crate::bind) fn assigned_year(value: Expr) -> Expr {
         _ if constant_text(&value).is_some_and(is_short_zero) => string("2000"),
         Expr::Literal(_) => value,
         _ => {
-            let args = vec![plain_text(value), string("^0{1,3}$"), string("2000")];
+            let args = vec![plain_text(value), string(&format!("^(?:{})$", SHORT_ZEROS.join("|"))), string("2000")];
             Expr::Function { function: Function::Pattern(PatternFunction::Replace), args, ty: DataType::Utf8 }
         }
     }
