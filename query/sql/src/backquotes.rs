@@ -5,7 +5,7 @@ use sqlparser::tokenizer::Token;
 use stoa_admin::backquote_identifier;
 use stoa_plan::Collation;
 
-use crate::dialect::StoredSql;
+use crate::dialect::stored::{StoredRules, StoredSql};
 use crate::token::{Lines, keyword};
 use crate::{Dialect, rewrite};
 
@@ -13,7 +13,10 @@ use crate::{Dialect, rewrite};
 /// without the comment that names its dialect, which MySQL's clients have anyway.
 #[must_use]
 pub fn in_backquotes(text: &str, mysql: bool) -> String {
-    let bare = mysql.then(|| StoredSql { dialect: Dialect::Stoa, ..StoredSql::decode(text) }.encode());
+    let sql = StoredSql::decode(text);
+    // The rules are not shown, because every new definition gets those of queries.
+    let shown = StoredSql { dialect: if mysql { Dialect::Stoa } else { sql.dialect }, rules: StoredRules::default(), ..sql };
+    let bare = (mysql || shown != sql).then(|| shown.encode());
     let text = bare.as_deref().unwrap_or(text);
     let Ok(tokens) = rewrite::tokenize(text) else { return text.to_owned() };
     let (lines, mut written, mut end) = (Lines::new(text), String::new(), 0);

@@ -3,7 +3,7 @@
 pub use stoa_functions::internal::{CastDialect, CastRules, Misfit};
 
 pub use crate::bind::{BoundMerge, StepKind, bind_export, bind_merge_steps, bind_table_rows, external_type, literal_bytes};
-pub use crate::dialect::stored::StoredSql;
+pub use crate::dialect::stored::{StoredRules, StoredSql};
 pub use crate::literals::LiteralRows;
 pub use crate::parameters::Parameters;
 pub use crate::variables::{

@@ -175,7 +175,8 @@ fn publish(
             let (forms, collation) =
                 (StoredForms::of(writes), collations::of_table(writes.cx(), &create.name, create.collation)?);
             let stored = |column| collations::resolved(writes.cx(), forms.column(column), collation);
-            definition::table_def(create, stored, notify)?.with_collation(collation)
+            let def = definition::table_def(create, stored, notify)?.with_collation(collation);
+            expressions::with_query_rules(writes.queries(), def, |_| true, |_| true)
         }
     };
     notices.extend(declarations::finish(writes.queries(), &mut def, of_clauses)?);

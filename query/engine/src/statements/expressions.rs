@@ -12,6 +12,7 @@ use stoa_plan::internal::has_volatile_calls;
 use stoa_plan::names::{TableName, without_tags};
 use stoa_plan::types::declarations::KeyValue;
 use stoa_plan::{DataType, Query};
+use stoa_sql::internal::StoredSql;
 use stoa_sql::{Catalog, ColumnReference, RowQuery, RowScope, RowSelection, RowValue, SessionNames, quote_identifier};
 
 use super::Queries;
@@ -52,9 +53,9 @@ pub(crate) fn is_generated(def: &TableDef, ordinal: usize) -> bool {
     matches!(def.computed(ordinal), Some(Computed::Generated(_)))
 }
 
-/// A default expression, which reads no columns.
+/// A default expression, which reads no columns. It has the rules of queries, as where a statement says DEFAULT.
 pub(crate) fn default(text: &str, ty: DataType) -> RowValue {
-    assigned(text, &Arc::default(), ty)
+    assigned(&StoredSql::with_query_rules(text), &Arc::default(), ty)
 }
 
 /// The value that an expression gives a column of a type, by the assignment cast of the expression's dialect.
@@ -72,6 +73,28 @@ pub(crate) fn bind(def: &TableDef, names: &SessionNames, value: RowValue) -> Res
     let mut query = row_query(def);
     let slot = query.push(value);
     Ok(query.bind(&table_info(def), names, RowSelection::All, &[slot])?)
+}
+
+/// Gives new generated columns and CHECK constraints the rules of queries, unless an older node would evaluate them by its own.
+pub(crate) fn with_query_rules(
+    queries: &Queries,
+    mut def: TableDef,
+    is_new_column: impl Fn(usize) -> bool,
+    is_new_check: impl Fn(&str) -> bool,
+) -> TableDef {
+    // Both arrive with feature level 2.
+    if queries.store().deployment().lacks_collation_weights() {
+        return def;
+    }
+    for check in def.checks.iter_mut().filter(|check| is_new_check(&check.name)) {
+        check.condition = StoredSql::with_query_rules(&check.condition);
+    }
+    for ordinal in (0..def.columns.len()).filter(|ordinal| is_new_column(*ordinal)) {
+        let Some(Computed::Generated(text)) = def.computed(ordinal) else { continue };
+        let computed = Computed::Generated(StoredSql::with_query_rules(text));
+        def = def.with_computed(ordinal, Some(computed));
+    }
+    def
 }
 
 /// Checks that all expressions of a definition are valid.
@@ -170,6 +193,7 @@ fn rewrite(queries: &Queries, old: &TableDef, mut new: TableDef, wanted: impl Fn
         // The new name may capture a word that meant something else, such as `user`.
         let resolved = stoa_sql::column_references(&result, &after.0, &after.1, &names)?;
         if !resolved.iter().map(|reference| reference.ordinal).eq(references.iter().map(|reference| reference.ordinal)) {
+            let text = StoredSql::decode(text).text;
             return Err(Error::Invalid(format!("table '{}': the new name would change the meaning of {text}", old.name)));
         }
         Ok(result)
@@ -191,4 +215,21 @@ fn rewrite(queries: &Queries, old: &TableDef, mut new: TableDef, wanted: impl Fn
         }
     }
     Ok(new)
+}
+
+#[cfg(test)]
+mod tests {
+    use stoa_sql::Dialect;
+
+    use super::*;
+
+    #[test]
+    fn expressions_of_older_releases_keep_their_rules() {
+        let mysql = |text: &str| StoredSql::new(text, Dialect::mysql("mysql_conversions")).encode();
+        let plan = |text: String| {
+            bind(&TableDef::default(), &SessionNames::default(), RowValue::Expression(text, Arc::default())).unwrap()
+        };
+        assert_eq!(plan(mysql("upper('ß')")), plan(mysql("upper('ss')")));
+        assert_ne!(plan(StoredSql::with_query_rules(&mysql("upper('ß')"))), plan(mysql("upper('ß')")));
+    }
 }

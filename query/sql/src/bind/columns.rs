@@ -43,6 +43,8 @@ pub(super) struct Columns {
     pub(super) years: Vec<ColumnId>,
     /// Whether they are read by generated columns and CHECK constraints. Stored rows and keys depend on the values of those.
     pub(super) of_stored_expressions: bool,
+    /// Whether the expression that is being bound is one of those, and has [`crate::internal::StoredRules::Legacy`].
+    pub(super) has_legacy_rules: bool,
     /// The record that an expression of a pipeline reads.
     pub(super) record: Option<Box<Record>>,
 }

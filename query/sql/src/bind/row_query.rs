@@ -12,7 +12,7 @@ use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, SortKey, Unar
 use super::literals::{cast, string};
 use super::scope::{Clause, Scope, Visible};
 use super::{Binder, Queries, Relation, column, extended, filter, mysql, project, template, zones};
-use crate::dialect::StoredSql;
+use crate::dialect::stored::{StoredRules, StoredSql};
 use crate::over::OneTable;
 use crate::token::{self, Lines};
 use crate::variables::session_functions;
@@ -200,6 +200,10 @@ impl RowQuery {
             for (value, tokens) in self.values.iter().zip(&tokens) {
                 let stored = value.text().map(StoredSql::decode).unwrap_or_default();
                 binder.settings.native_types = stored.native_types;
+                let is_legacy = self.is_stored && stored.rules == StoredRules::Legacy;
+                binder.columns.has_legacy_rules = is_legacy;
+                binder.columns.years =
+                    self.years.iter().filter(|_| !is_legacy).filter_map(|at| Some(slots.get(*at)?.id)).collect();
                 let declared = self.precisions.iter().filter_map(|(at, digits)| Some((slots.get(*at)?, *digits)));
                 binder.columns.declare_precisions(declared, value.dialect());
                 let is_year = self.years.contains(&slots.len());
@@ -247,7 +251,9 @@ pub fn column_references(
     let tokens = template::definition_tokens(expression)?;
     let names =
         over_table(table, &OneTable { table: None, session, values: &[], parameters: None }, &tokens, |mut binder, rows| {
-            binder.settings.native_types = StoredSql::decode(expression).native_types;
+            let stored = StoredSql::decode(expression);
+            binder.settings.native_types = stored.native_types;
+            binder.columns.has_legacy_rules = stored.rules == StoredRules::Legacy;
             Ok(binder.queries().row_expression(&tokens, scope, &rows.columns)?.1)
         })?;
     let (lines, mut references) = (Lines::new(expression), vec![]);

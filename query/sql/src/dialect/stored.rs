@@ -16,6 +16,8 @@ const COLLATE: &str = " collate ";
 const CALL: &str = "$dialect: mysql";
 /// Follows the query of a view with `SQL SECURITY INVOKER`.
 const INVOKER_MARK: &str = " /* stoa:invoker */";
+/// Follows a generated column or CHECK constraint that is bound as in a query.
+const QUERY_RULES_MARK: &str = " /* stoa:query_rules */";
 /// Precede the name of the time zone. MySQL's clients strip comments unless they have a version, and no server has this one.
 const ZONE_MARKS: [&str; 2] = [" /* stoa:time_zone '", " /*!99998 stoa:time_zone '"];
 /// Follows that name.
@@ -27,6 +29,16 @@ pub const NATIVE_TYPES_MARK: &str = " /* stoa:native_types */";
 /// Follows the DEFAULT of a column that every change of its row sets to the current time.
 pub const ON_UPDATE: &str = "/* ON UPDATE CURRENT_TIMESTAMP */";
 
+/// The rules of the MySQL dialect that apply to an expression of a table.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum StoredRules {
+    /// Those of the releases before feature level 2, on which stored rows and keys may depend.
+    #[default]
+    Legacy,
+    /// Those of queries.
+    Query,
+}
+
 /// An expression, query or statement with its settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StoredSql<'a> {
@@ -34,6 +46,8 @@ pub struct StoredSql<'a> {
     pub text: &'a str,
     /// Its dialect.
     pub dialect: Dialect,
+    /// The rules of that dialect, if it is an expression of a table.
+    pub rules: StoredRules,
     /// The time zone in which it is bound, unless that is the zone of the session.
     pub zone: Option<Zone>,
     /// It is the query of a view that reads with the privileges of its invoker.
@@ -61,7 +75,19 @@ impl<'a> StoredSql<'a> {
         let default = text.strip_suffix(ON_UPDATE).map(|default| default.strip_suffix(' ').unwrap_or(default));
         let sql = StoredSql::new(default.unwrap_or(text), dialect);
         let query = sql.text.strip_suffix(INVOKER_MARK);
-        StoredSql { text: query.unwrap_or(sql.text), as_invoker: query.is_some(), on_update: default.is_some(), ..sql }
+        let text = query.unwrap_or(sql.text);
+        let (text, rules) =
+            text.strip_suffix(QUERY_RULES_MARK).map_or((text, StoredRules::Legacy), |text| (text, StoredRules::Query));
+        StoredSql { text, rules, as_invoker: query.is_some(), on_update: default.is_some(), ..sql }
+    }
+
+    /// An encoded expression with [`StoredRules::Query`]. It is unchanged if no part of it is in the MySQL dialect.
+    #[must_use]
+    pub fn with_query_rules(stored: &str) -> String {
+        if !stored.contains(DIALECT_MARK) {
+            return stored.to_owned();
+        }
+        StoredSql { rules: StoredRules::Query, ..StoredSql::decode(stored) }.encode()
     }
 
     /// The string that is stored or sent.
@@ -80,11 +106,12 @@ impl<'a> StoredSql<'a> {
     pub(crate) fn encode_for(self, mysql: bool) -> String {
         let mut stored = self.dialect.mark() + self.text;
         // The space keeps a comment of the user from being read as a setting.
-        if [INVOKER_MARK, NATIVE_TYPES_MARK, ON_UPDATE].iter().any(|mark| self.text.ends_with(mark))
+        if [QUERY_RULES_MARK, INVOKER_MARK, NATIVE_TYPES_MARK, ON_UPDATE].iter().any(|mark| self.text.ends_with(mark))
             || split_zone(self.text).1.is_some()
         {
             stored.push(' ');
         }
+        stored.extend((self.rules == StoredRules::Query).then_some(QUERY_RULES_MARK));
         stored.extend(self.as_invoker.then_some(INVOKER_MARK));
         stored.push_str(&self.zone_comment(mysql));
         stored.extend(self.native_types.then_some(NATIVE_TYPES_MARK));
@@ -195,14 +222,15 @@ mod tests {
 
     #[test]
     fn a_text_that_spells_a_mark_keeps_its_settings() {
-        let spelled = [INVOKER_MARK, NATIVE_TYPES_MARK, ON_UPDATE, " /* stoa:time_zone 'UTC' */"]
+        let spelled = [QUERY_RULES_MARK, INVOKER_MARK, NATIVE_TYPES_MARK, ON_UPDATE, " /* stoa:time_zone 'UTC' */"]
             .map(|mark| [format!("a{mark}"), format!("'{mark}'")]);
         for text in spelled.as_flattened() {
-            for bits in 0..32 {
+            for bits in 0..64 {
                 let [is_mysql, as_invoker, native_types, on_update] = [1, 2, 4, 8].map(|bit| bits & bit != 0);
                 let dialect = if is_mysql { Dialect::mysql("ANSI") } else { Dialect::Stoa };
-                let zone = (bits >= 16).then_some(Zone::Offset(3600));
-                let sql = StoredSql { text, dialect, zone, as_invoker, native_types, on_update };
+                let zone = (bits & 16 != 0).then_some(Zone::Offset(3600));
+                let rules = if bits >= 32 { StoredRules::Query } else { StoredRules::Legacy };
+                let sql = StoredSql { text, dialect, rules, zone, as_invoker, native_types, on_update };
                 let stored = sql.encode();
                 let decoded = StoredSql::decode(&stored);
                 assert_eq!(StoredSql { text: decoded.text.trim_end(), ..decoded }, sql);

@@ -113,6 +113,9 @@ impl<'s> Draft<'s> {
         draft.give_awaited_names(|def, name| def.ordinal(name).is_none())?;
         deferred.into_iter().try_for_each(|clause| draft.apply(clause))?;
         draft.give_awaited_names(|_, _| true)?;
+        let is_new_check = |name: &str| draft.new_checks.iter().any(|new| new == name);
+        draft.def =
+            expressions::with_query_rules(writes.queries(), draft.def.clone(), |at| draft.columns[at].computed, is_new_check);
         if let Some(next) = draft.next_id {
             draft.restart_auto_increment(next);
         }

@@ -32,9 +32,9 @@ pub(super) use years::{assigned_year, note_years, year_targets};
 /// Longest text of a day without a time.
 const DAY: usize = 10;
 
-/// Whether all rules of `mysql_conversions` apply. Generated columns and CHECK constraints lack some, so that they reproduce stored values.
+/// Whether all rules of `mysql_conversions` apply. Expressions that older releases stored lack some, so that they reproduce stored values.
 pub(super) fn has_all_conversions(rules: &Conversions<'_>) -> bool {
-    rules.settings.dialect.has(SqlMode::CONVERSIONS) && !rules.columns.of_stored_expressions
+    rules.settings.dialect.has(SqlMode::CONVERSIONS) && !rules.columns.has_legacy_rules
 }
 
 impl Conversions<'_> {

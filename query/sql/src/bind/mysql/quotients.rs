@@ -89,7 +89,7 @@ impl Conversions<'_> {
 /// Without `mysql_conversions` a quotient stays exact, except beside a column or subquery that may hold the same quotient rounded.
 pub(super) fn compared(rules: &Conversions<'_>, mut values: Vec<Expr>) -> Vec<Expr> {
     let is_approximate = |value: &Expr| matches!(value.data_type(), DataType::Float32 | DataType::Float64);
-    if rules.columns.of_stored_expressions || values.iter().any(is_approximate) {
+    if rules.columns.has_legacy_rules || values.iter().any(is_approximate) {
         return values;
     }
     let scale = |value: &Expr| if let DataType::Decimal { scale, .. } = value.data_type() { Some(scale) } else { None };
@@ -105,7 +105,7 @@ pub(super) fn compared(rules: &Conversions<'_>, mut values: Vec<Expr>) -> Vec<Ex
 /// The input of an explicit cast. A DECIMAL with a larger scale shows the hidden digits.
 pub(super) fn cast_input(rules: &Conversions<'_>, value: Expr, ty: DataType) -> Expr {
     match (ty, rules.columns.shown_scale(&value)) {
-        (DataType::Decimal { scale, .. }, Some(shown)) if shown < scale && !rules.columns.of_stored_expressions => {
+        (DataType::Decimal { scale, .. }, Some(shown)) if shown < scale && !rules.columns.has_legacy_rules => {
             rounded_to(value, scale)
         }
         _ => value,
