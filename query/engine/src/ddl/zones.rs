@@ -37,7 +37,7 @@ pub(super) fn recorded(queries: &Queries, def: &TableDef, is_exempt: impl Fn(Exp
         // `local <= now()` has to accept the `now()` that any session stores.
         if own.follows_session()
             && !is_exempt(own, &check.name)
-            && (own.is_immutable() || !own.reads(is_local) || only_literals_depend(own))
+            && (own.is_immutable() || own.is_independent_of(&is_local) || only_literals_depend(own))
         {
             check.condition = with_zone(own.text);
         }

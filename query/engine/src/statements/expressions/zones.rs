@@ -77,20 +77,13 @@ impl<'a> Expression<'a> {
         super::bind(self.def, &SessionNames::default(), self.value()).is_ok_and(|(_, is_immutable)| is_immutable)
     }
 
-    /// Whether it binds alike without these columns. Unlike [`Expression::reads`], this notices a reference to the whole row.
-    fn is_independent_of(self, columns: &dyn Fn(usize) -> bool) -> bool {
+    /// Whether it binds alike without these columns. This also notices a reference to the whole row.
+    pub fn is_independent_of(self, columns: &dyn Fn(usize) -> bool) -> bool {
         let plan = |hides: bool| {
             let visible = scope(self.def, |ordinal| (!hides || !columns(ordinal)).then_some(ordinal));
             super::bind(self.def, &SessionNames::default(), RowValue::Expression(self.text.to_owned(), visible)).ok()
         };
         plan(true).is_some_and(|without| Some(without) == plan(false))
-    }
-
-    /// Whether it may read a column that passes a test.
-    pub fn reads(self, test: impl Fn(usize) -> bool) -> bool {
-        let read =
-            stoa_sql::column_references(self.text, &scope(self.def, Some), &table_info(self.def), &SessionNames::default());
-        read.map_or(true, |read| read.iter().any(|column| test(column.ordinal)))
     }
 }
 
