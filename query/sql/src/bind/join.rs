@@ -153,7 +153,7 @@ impl Queries<'_, '_> {
     fn on(&mut self, left: &[Visible], right: &[Visible], on: &Ast) -> Result<(Expr, Vec<Waiting>), SqlError> {
         let columns = left.iter().chain(right).cloned().collect();
         self.scopes.push(Scope::new(columns, Clause::Rows("ON")));
-        let condition = self.expressions().condition(on);
+        let condition = self.expressions().condition(on).map(|on| super::mysql::checked_filter(self, on));
         let waiting = self.scopes.pop().map(|scope| scope.waiting).unwrap_or_default();
         Ok((condition?, waiting))
     }

@@ -368,6 +368,9 @@ impl Queries<'_, '_> {
             }
             RowValue::IsFalse(input) => {
                 let input = self.row_value(input, tokens, slots, false)?;
+                let outside = std::mem::replace(&mut self.settings.dialect, value.dialect());
+                let input = mysql::checked_condition(&self.conversions(), input, &[]);
+                self.settings.dialect = outside;
                 Ok(Expr::Unary { op: UnaryOp::IsFalse, input: Box::new(self.conversions().truth(input)?) })
             }
             RowValue::IsNull(input) => {

@@ -149,7 +149,7 @@ impl Queries<'_, '_> {
         self.add_row_markers(&mut plan)?;
         plan = self.groups(select, barrier::above(plan), &mut bound)?;
         let waiting = std::mem::take(&mut bound.waiting);
-        let having = bound.having.take();
+        let having = bound.having.take().map(|having| super::mysql::checked_condition(&self.conversions(), having, &[]));
         let read: Vec<ColumnId> = bound.expressions_mut().flat_map(|expr| expr.columns()).collect();
         let (shared, own) = super::subqueries::split_needed(waiting, read, |_| false);
         plan = self.plans().with_waiting(plan, shared);
@@ -159,7 +159,7 @@ impl Queries<'_, '_> {
         };
         plan = self.plans().with_windows(barrier::above(plan), std::mem::take(&mut bound.windows));
         if let Some(qualify) = bound.qualify.take() {
-            plan = filter(plan, qualify);
+            plan = filter(plan, super::mysql::checked_condition(&self.conversions(), qualify, &[]));
         }
         plan = barrier::above(self.plans().with_generated(plan, std::mem::take(&mut bound.generated))?);
         match &select.distinct {

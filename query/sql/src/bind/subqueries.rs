@@ -40,6 +40,7 @@ impl Queries<'_, '_> {
         }
         let waiting = std::mem::take(&mut self.scopes.current()?.waiting);
         let condition = balanced(BinaryOp::And, all).unwrap_or_else(|| super::boolean(true));
+        let condition = super::mysql::checked_filter(self, condition);
         Ok(self.plans().kept(plan, condition, waiting))
     }
 }

@@ -25,7 +25,7 @@ use crate::dialect::SqlMode;
 pub(super) use documents::json_call;
 pub(super) use functions::rewritten;
 pub(super) use names::of_value;
-pub(super) use overflow::{check_result, checked_for_table};
+pub(super) use overflow::{check_result, checked_condition, checked_filter, checked_for_table};
 pub(super) use scalar::regex_operand;
 pub(super) use years::{assigned_year, note_years, year_targets};
 

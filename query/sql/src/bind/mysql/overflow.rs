@@ -1,16 +1,17 @@
 //! Overflow of DOUBLE arithmetic, which is an error in MySQL.
 //!
-//! Only constants, result columns and the values that a statement stores are checked. A check of every operator would keep filters from being
-//! pushed down, and would hide the forms that band joins, fused aggregation and materialized views match.
+//! Only constants, conditions, result columns and the values that a statement stores are checked. A check of every operator would hide the
+//! forms that band joins, fused aggregation and materialized views match.
 
 use stoa_plan::functions::{Function, MySqlFunction, NumberFunction};
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Node, Plan, Value};
 
 use super::has_all_conversions;
-use crate::bind::Conversions;
 use crate::bind::literals::cast_later;
 use crate::bind::operators::balanced;
+use crate::bind::scope::{Scope, Visible};
+use crate::bind::{Conversions, Queries};
 
 const FINITE: Function = Function::MySql(MySqlFunction::FiniteOrError);
 
@@ -63,6 +64,51 @@ pub(in crate::bind) fn check_result(rules: &Conversions<'_>, plan: &mut Plan) {
             Node::Union { inputs, .. } => pending.extend(inputs.iter_mut().map(|(input, _)| input)),
             _ => {}
         }
+    }
+}
+
+/// [`checked_condition`] for a condition on the rows of the current scope.
+pub(in crate::bind) fn checked_filter(binder: &Queries<'_, '_>, condition: Expr) -> Expr {
+    checked_condition(&binder.conversions(), condition, binder.scopes.last().map_or(&[][..], Scope::columns))
+}
+
+/// Checks the arithmetic in a condition, except in inequalities between different tables of `joined`, which band joins match.
+pub(in crate::bind) fn checked_condition(rules: &Conversions<'_>, mut condition: Expr, joined: &[Visible]) -> Expr {
+    if !has_all_conversions(rules) {
+        return condition;
+    }
+    let joins_tables = |part: &Expr| {
+        let table = |id| joined.iter().find(|column| column.value.as_column() == Some(id)).map(|column| &column.table);
+        part.columns().windows(2).any(|pair| table(pair[0]) != table(pair[1]))
+    };
+    let mut pending: Vec<&mut Expr> = vec![&mut condition];
+    while let Some(part) = pending.pop() {
+        let is_inequality =
+            matches!(part, Expr::Binary { op: BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq, .. });
+        if matches!(part, Expr::Binary { ty: DataType::Float64, .. }) && !largest(part).is_finite() && !is_volatile(part) {
+            *part = checked(part.clone());
+        } else if !is_inequality || !joins_tables(part) {
+            pending.extend(part.children_mut());
+        }
+    }
+    condition
+}
+
+/// An upper bound for the absolute value of a number whose inputs are finite.
+fn largest(value: &Expr) -> f64 {
+    match value {
+        // No other type has a larger range than FLOAT.
+        _ if value.data_type() != DataType::Float64 => f64::from(f32::MAX),
+        Expr::Literal(Literal { value: Value::Float(x), .. }) => x.abs(),
+        Expr::Cast { input, .. } if input.data_type().is_numeric() => largest(input),
+        Expr::Binary { op, left, right, .. } => match (op, &**right) {
+            (BinaryOp::Add | BinaryOp::Sub, _) => largest(left) + largest(right),
+            (BinaryOp::Mul, _) => largest(left) * largest(right),
+            (BinaryOp::Div, Expr::Literal(Literal { value: Value::Float(x), .. })) => largest(left) / x.abs(),
+            (BinaryOp::Mod, _) => largest(left),
+            _ => f64::INFINITY,
+        },
+        _ => f64::MAX,
     }
 }
 
