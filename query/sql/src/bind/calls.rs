@@ -146,7 +146,8 @@ impl Calls<'_, '_> {
     fn in_dialect(&mut self, dialect: Dialect, call: &Call) -> Result<Expr, SqlError> {
         let [value] = plain_arguments("the dialect", call)?[..] else { return Err(SqlError::new("expected one expression")) };
         let outside = std::mem::replace(&mut self.functions().settings.dialect, dialect);
-        let value = self.expr(value).map(|value| self.conversions().as_shown(value));
+        let is_exact = !outside.is_mysql() && self.conversions().columns.assigns_hidden_digits;
+        let value = self.expr(value).map(|value| if is_exact { value } else { self.conversions().as_shown(value) });
         self.functions().settings.dialect = outside;
         value
     }

@@ -45,6 +45,8 @@ pub(super) struct Columns {
     pub(super) of_stored_expressions: bool,
     /// Whether the expression that is being bound is one of those, and has [`crate::internal::StoredRules::Legacy`].
     pub(super) has_legacy_rules: bool,
+    /// Whether that expression passes the hidden digits of a quotient to its column, as the value of an INSERT does.
+    pub(super) assigns_hidden_digits: bool,
     /// The record that an expression of a pipeline reads.
     pub(super) record: Option<Box<Record>>,
 }

@@ -62,6 +62,12 @@ impl RowValue {
         }
     }
 
+    /// Whether it assigns a MySQL expression over a row to a DECIMAL. A default sees no row.
+    fn generates_decimal(&self) -> bool {
+        let RowValue::Assigned(input, DataType::Decimal { .. }, Dialect::MySql(_)) = self else { return false };
+        matches!(&**input, RowValue::Expression(_, scope) if !scope.columns.is_empty())
+    }
+
     fn text(&self) -> Option<&str> {
         match self {
             RowValue::Slot(_) | RowValue::Literal(_) => None,
@@ -202,6 +208,7 @@ impl RowQuery {
                 binder.settings.native_types = stored.native_types;
                 let is_legacy = self.is_stored && stored.rules == StoredRules::Legacy;
                 binder.columns.has_legacy_rules = is_legacy;
+                binder.columns.assigns_hidden_digits = stored.rules == StoredRules::Query && value.generates_decimal();
                 binder.columns.years =
                     self.years.iter().filter(|_| !is_legacy).filter_map(|at| Some(slots.get(*at)?.id)).collect();
                 let declared = self.precisions.iter().filter_map(|(at, digits)| Some((slots.get(*at)?, *digits)));
@@ -358,7 +365,8 @@ impl Queries<'_, '_> {
                     std::mem::replace(&mut self.settings.dialect, *dialect),
                     std::mem::replace(&mut self.settings.changes, true),
                 );
-                let value = self.conversions().assigned(self.conversions().as_shown(input), *ty);
+                let input = if self.columns.assigns_hidden_digits { input } else { self.conversions().as_shown(input) };
+                let value = self.conversions().assigned(input, *ty);
                 (self.settings.dialect, self.settings.changes) = outside;
                 value
             }
