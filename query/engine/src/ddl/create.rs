@@ -162,7 +162,7 @@ fn publish(
     notices: &mut Vec<String>,
 ) -> Result<u64> {
     let store = writes.store();
-    let columns = create.columns.iter().map(|column| expressions::with_zoned_default(writes.queries(), column));
+    let columns = create.columns.iter().map(|column| expressions::with_resolved_default(writes.queries(), column));
     let create = &CreateTable { columns: columns.collect::<Result<_>>()?, ..create.clone() };
     let mut of_clauses: Vec<String> = vec![];
     let mut def = match &create.like {
@@ -175,7 +175,8 @@ fn publish(
             let (forms, collation) =
                 (StoredForms::of(writes), collations::of_table(writes.cx(), &create.name, create.collation)?);
             let stored = |column| collations::resolved(writes.cx(), forms.column(column), collation);
-            definition::table_def(create, stored, notify)?.with_collation(collation)
+            let def = definition::table_def(create, stored, notify)?.with_collation(collation);
+            expressions::with_query_rules(writes.queries(), def, |_| true, |_| true)
         }
     };
     notices.extend(declarations::finish(writes.queries(), &mut def, of_clauses)?);

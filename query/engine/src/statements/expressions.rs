@@ -7,10 +7,12 @@ use std::sync::Arc;
 
 use arrow::array::ArrayRef;
 use stoa_columnstore::{AlterTable, Computed, TableDef};
+use stoa_files::internal::is_year;
 use stoa_plan::internal::has_volatile_calls;
 use stoa_plan::names::{TableName, without_tags};
 use stoa_plan::types::declarations::KeyValue;
 use stoa_plan::{DataType, Query};
+use stoa_sql::internal::StoredSql;
 use stoa_sql::{Catalog, ColumnReference, RowQuery, RowScope, RowSelection, RowValue, SessionNames, quote_identifier};
 
 use super::Queries;
@@ -30,8 +32,13 @@ pub(crate) fn scope(def: &TableDef, slot: impl Fn(usize) -> Option<usize>) -> Ar
 
 /// Has the expressions of a query read slots as queries read the columns of a table. `slots` are pairs of an ordinal and a slot.
 pub(crate) fn declare_columns(query: &mut RowQuery, def: &TableDef, slots: impl Iterator<Item = (usize, usize)>) {
-    for (ordinal, slot) in slots.filter(|(ordinal, _)| def.columns[*ordinal].ty.is_temporal()) {
-        query.declare_precision(slot, def.columns[ordinal].declared_second_digits());
+    for (ordinal, slot) in slots {
+        let column = &def.columns[ordinal];
+        if column.ty.is_temporal() {
+            query.declare_precision(slot, column.declared_second_digits());
+        } else if is_year(&column.ty, &column.sql_type) {
+            query.declare_year(slot);
+        }
     }
 }
 
@@ -46,9 +53,9 @@ pub(crate) fn is_generated(def: &TableDef, ordinal: usize) -> bool {
     matches!(def.computed(ordinal), Some(Computed::Generated(_)))
 }
 
-/// A default expression, which reads no columns.
+/// A default expression, which reads no columns. It has the rules of queries, as where a statement says DEFAULT.
 pub(crate) fn default(text: &str, ty: DataType) -> RowValue {
-    assigned(text, &Arc::default(), ty)
+    assigned(&StoredSql::with_query_rules(text), &Arc::default(), ty)
 }
 
 /// The value that an expression gives a column of a type, by the assignment cast of the expression's dialect.
@@ -66,6 +73,28 @@ pub(crate) fn bind(def: &TableDef, names: &SessionNames, value: RowValue) -> Res
     let mut query = row_query(def);
     let slot = query.push(value);
     Ok(query.bind(&table_info(def), names, RowSelection::All, &[slot])?)
+}
+
+/// Gives new generated columns and CHECK constraints the rules of queries, unless an older node would evaluate them by its own.
+pub(crate) fn with_query_rules(
+    queries: &Queries,
+    mut def: TableDef,
+    is_new_column: impl Fn(usize) -> bool,
+    is_new_check: impl Fn(&str) -> bool,
+) -> TableDef {
+    // Both arrive with feature level 2.
+    if queries.store().deployment().lacks_collation_weights() {
+        return def;
+    }
+    for check in def.checks.iter_mut().filter(|check| is_new_check(&check.name)) {
+        check.condition = StoredSql::with_query_rules(&check.condition);
+    }
+    for ordinal in (0..def.columns.len()).filter(|ordinal| is_new_column(*ordinal)) {
+        let Some(Computed::Generated(text)) = def.computed(ordinal) else { continue };
+        let computed = Computed::Generated(StoredSql::with_query_rules(text));
+        def = def.with_computed(ordinal, Some(computed));
+    }
+    def
 }
 
 /// Checks that all expressions of a definition are valid.
@@ -98,9 +127,12 @@ pub(crate) fn check(queries: &Queries, def: &TableDef) -> Result<()> {
 }
 
 /// The value of a new column's default in the existing rows; `None` if the expression is volatile.
-pub(crate) fn initial_value(queries: &Queries, ty: DataType, text: &str) -> Result<Option<ArrayRef>> {
+pub(crate) fn initial_value(queries: &Queries, ty: DataType, declared: &str, text: &str) -> Result<Option<ArrayRef>> {
     let mut query = RowQuery::new(0);
     let slot = query.push(default(text, ty));
+    if is_year(&ty.to_arrow(), declared) {
+        query.declare_year(slot);
+    }
     let (query, _) = query.bind_in(&table_info(&TableDef::default()), &queries.view(), RowSelection::All, &[slot])?;
     if query.plans().into_iter().any(has_volatile_calls) {
         return Ok(None);
@@ -111,23 +143,25 @@ pub(crate) fn initial_value(queries: &Queries, ty: DataType, text: &str) -> Resu
     Ok(Some(value))
 }
 
-/// The value of a constant TIMESTAMPTZ default. As in PostgreSQL, it is read in the time zone of the session that declares it.
-pub(crate) fn zoned_constant(queries: &Queries, ty: DataType, text: &str) -> Result<Option<stoa_plan::Value>> {
+/// The value of a constant default that its logical type does not determine: a YEAR, or a TIMESTAMPTZ. As in PostgreSQL, the latter is
+/// read in the time zone of the session that declares it.
+pub(crate) fn resolved_constant(queries: &Queries, ty: DataType, declared: &str, text: &str) -> Result<Option<stoa_plan::Value>> {
     let is_constant =
         || bind(&TableDef::default(), &SessionNames::default(), default(text, ty)).is_ok_and(|(_, immutable)| immutable);
-    if !ty.contains(&|ty| ty == DataType::Instant) || !is_constant() {
+    let needs_context = ty.contains(&|ty| ty == DataType::Instant) || is_year(&ty.to_arrow(), declared);
+    if !needs_context || !is_constant() {
         return Ok(None);
     }
-    let value = initial_value(queries, ty, text)?.map(|value| stoa_exec::value_at(&value, 0));
+    let value = initial_value(queries, ty, declared, text)?.map(|value| stoa_exec::value_at(&value, 0));
     Ok(value.transpose().map_err(stoa_exec::Error::from)?)
 }
 
-/// A declared column with its [`zoned_constant`], for which the parser gives both a value in UTC and the text.
-pub(crate) fn with_zoned_default(queries: &Queries, column: &stoa_sql::ColumnDef) -> Result<stoa_sql::ColumnDef> {
-    let (Some(in_utc), Some(stoa_sql::Computed::Default(text))) = (&column.default, &column.computed) else {
+/// A declared column with its [`resolved_constant`], for which the parser gives both a provisional value and the text.
+pub(crate) fn with_resolved_default(queries: &Queries, column: &stoa_sql::ColumnDef) -> Result<stoa_sql::ColumnDef> {
+    let (Some(provisional), Some(stoa_sql::Computed::Default(text))) = (&column.default, &column.computed) else {
         return Ok(column.clone());
     };
-    let default = zoned_constant(queries, column.ty, text)?.or_else(|| Some(in_utc.clone()));
+    let default = resolved_constant(queries, column.ty, &column.sql_type, text)?.or_else(|| Some(provisional.clone()));
     Ok(stoa_sql::ColumnDef { default, computed: None, ..column.clone() })
 }
 
@@ -159,6 +193,7 @@ fn rewrite(queries: &Queries, old: &TableDef, mut new: TableDef, wanted: impl Fn
         // The new name may capture a word that meant something else, such as `user`.
         let resolved = stoa_sql::column_references(&result, &after.0, &after.1, &names)?;
         if !resolved.iter().map(|reference| reference.ordinal).eq(references.iter().map(|reference| reference.ordinal)) {
+            let text = StoredSql::decode(text).text;
             return Err(Error::Invalid(format!("table '{}': the new name would change the meaning of {text}", old.name)));
         }
         Ok(result)
@@ -180,4 +215,21 @@ fn rewrite(queries: &Queries, old: &TableDef, mut new: TableDef, wanted: impl Fn
         }
     }
     Ok(new)
+}
+
+#[cfg(test)]
+mod tests {
+    use stoa_sql::Dialect;
+
+    use super::*;
+
+    #[test]
+    fn expressions_of_older_releases_keep_their_rules() {
+        let mysql = |text: &str| StoredSql::new(text, Dialect::mysql("mysql_conversions")).encode();
+        let plan = |text: String| {
+            bind(&TableDef::default(), &SessionNames::default(), RowValue::Expression(text, Arc::default())).unwrap()
+        };
+        assert_eq!(plan(mysql("upper('ß')")), plan(mysql("upper('ss')")));
+        assert_ne!(plan(StoredSql::with_query_rules(&mysql("upper('ß')"))), plan(mysql("upper('ß')")));
+    }
 }

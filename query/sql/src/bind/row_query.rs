@@ -11,8 +11,8 @@ use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, SortKey, Unar
 
 use super::literals::{cast, string};
 use super::scope::{Clause, Scope, Visible};
-use super::{Binder, Queries, Relation, column, extended, filter, project, template, zones};
-use crate::dialect::StoredSql;
+use super::{Binder, Queries, Relation, column, extended, filter, mysql, project, template, zones};
+use crate::dialect::stored::{StoredRules, StoredSql};
 use crate::over::OneTable;
 use crate::token::{self, Lines};
 use crate::variables::session_functions;
@@ -62,6 +62,12 @@ impl RowValue {
         }
     }
 
+    /// Whether it assigns a MySQL expression over a row to a DECIMAL. A default sees no row.
+    fn generates_decimal(&self) -> bool {
+        let RowValue::Assigned(input, DataType::Decimal { .. }, Dialect::MySql(_)) = self else { return false };
+        matches!(&**input, RowValue::Expression(_, scope) if !scope.columns.is_empty())
+    }
+
     fn text(&self) -> Option<&str> {
         match self {
             RowValue::Slot(_) | RowValue::Literal(_) => None,
@@ -92,6 +98,8 @@ pub struct RowQuery {
     timestamp: Option<i64>,
     /// Slots with their declared fractional seconds precisions. A later entry replaces an earlier one.
     precisions: Vec<(usize, Option<u8>)>,
+    /// The slots of YEAR columns.
+    years: Vec<usize>,
     /// Whether its expressions are part of a table's definition.
     is_stored: bool,
 }
@@ -100,7 +108,7 @@ impl RowQuery {
     /// A query over a table with `width` columns.
     #[must_use]
     pub fn new(width: usize) -> RowQuery {
-        RowQuery { width, values: vec![], timestamp: None, precisions: vec![], is_stored: true }
+        RowQuery { width, values: vec![], timestamp: None, precisions: vec![], years: vec![], is_stored: true }
     }
 
     /// The same at the time of [`crate::Catalog::timestamp`].
@@ -113,6 +121,12 @@ impl RowQuery {
     #[doc(hidden)]
     pub fn declare_precision(&mut self, slot: usize, digits: Option<u8>) {
         self.precisions.push((slot, digits));
+    }
+
+    /// Makes a slot a YEAR column, both for the assignment that computes it and for the expressions that read it.
+    #[doc(hidden)]
+    pub fn declare_year(&mut self, slot: usize) {
+        self.years.push(slot);
     }
 
     /// Binds its expressions by the rules of queries, because they need not reproduce stored values.
@@ -192,9 +206,15 @@ impl RowQuery {
             for (value, tokens) in self.values.iter().zip(&tokens) {
                 let stored = value.text().map(StoredSql::decode).unwrap_or_default();
                 binder.settings.native_types = stored.native_types;
+                let is_legacy = self.is_stored && stored.rules == StoredRules::Legacy;
+                binder.columns.has_legacy_rules = is_legacy;
+                binder.columns.assigns_hidden_digits = stored.rules == StoredRules::Query && value.generates_decimal();
+                binder.columns.years =
+                    self.years.iter().filter(|_| !is_legacy).filter_map(|at| Some(slots.get(*at)?.id)).collect();
                 let declared = self.precisions.iter().filter_map(|(at, digits)| Some((slots.get(*at)?, *digits)));
                 binder.columns.declare_precisions(declared, value.dialect());
-                let expr = zones::within(stored.zone, || binder.queries().row_value(value, tokens, &slots))?;
+                let is_year = self.years.contains(&slots.len());
+                let expr = zones::within(stored.zone, || binder.queries().row_value(value, tokens, &slots, is_year))?;
                 if expr.columns().iter().any(|id| layer.iter().any(|(field, _)| field.id == *id)) {
                     plan = extended(plan, std::mem::take(&mut layer));
                 }
@@ -238,7 +258,9 @@ pub fn column_references(
     let tokens = template::definition_tokens(expression)?;
     let names =
         over_table(table, &OneTable { table: None, session, values: &[], parameters: None }, &tokens, |mut binder, rows| {
-            binder.settings.native_types = StoredSql::decode(expression).native_types;
+            let stored = StoredSql::decode(expression);
+            binder.settings.native_types = stored.native_types;
+            binder.columns.has_legacy_rules = stored.rules == StoredRules::Legacy;
             Ok(binder.queries().row_expression(&tokens, scope, &rows.columns)?.1)
         })?;
     let (lines, mut references) = (Lines::new(expression), vec![]);
@@ -324,19 +346,27 @@ fn select(plan: Plan, selection: RowSelection, slots: &[Field]) -> Result<Plan, 
 }
 
 impl Queries<'_, '_> {
-    /// `tokens` are those of the expression in the value.
-    fn row_value(&mut self, value: &RowValue, tokens: &[TokenWithSpan], slots: &[Field]) -> Result<Expr, SqlError> {
+    /// `tokens` are those of the expression in the value. `is_year`: the value is for a YEAR column.
+    fn row_value(
+        &mut self,
+        value: &RowValue,
+        tokens: &[TokenWithSpan],
+        slots: &[Field],
+        is_year: bool,
+    ) -> Result<Expr, SqlError> {
         match value {
             RowValue::Slot(at) => slot(slots, *at),
             RowValue::Literal(literal) => Ok(Expr::Literal(literal.clone())),
             RowValue::Expression(_, scope) => Ok(self.row_expression(tokens, scope, slots)?.0),
             RowValue::Assigned(input, ty, dialect) => {
                 let input = self.cast_operand(input, *ty, tokens, slots)?;
+                let input = if is_year { mysql::assigned_year(input) } else { input };
                 let outside = (
                     std::mem::replace(&mut self.settings.dialect, *dialect),
                     std::mem::replace(&mut self.settings.changes, true),
                 );
-                let value = self.conversions().assigned(self.conversions().as_shown(input), *ty);
+                let input = if self.columns.assigns_hidden_digits { input } else { self.conversions().as_shown(input) };
+                let value = self.conversions().assigned(input, *ty);
                 (self.settings.dialect, self.settings.changes) = outside;
                 value
             }
@@ -345,11 +375,14 @@ impl Queries<'_, '_> {
                 self.conversions().explicit_cast(input, if *ty == DataType::Null { DataType::Utf8 } else { *ty }, false)
             }
             RowValue::IsFalse(input) => {
-                let input = self.row_value(input, tokens, slots)?;
+                let input = self.row_value(input, tokens, slots, false)?;
+                let outside = std::mem::replace(&mut self.settings.dialect, value.dialect());
+                let input = mysql::checked_condition(&self.conversions(), input, &[]);
+                self.settings.dialect = outside;
                 Ok(Expr::Unary { op: UnaryOp::IsFalse, input: Box::new(self.conversions().truth(input)?) })
             }
             RowValue::IsNull(input) => {
-                Ok(Expr::Unary { op: UnaryOp::IsNull, input: Box::new(self.row_value(input, tokens, slots)?) })
+                Ok(Expr::Unary { op: UnaryOp::IsNull, input: Box::new(self.row_value(input, tokens, slots, false)?) })
             }
         }
     }
@@ -362,7 +395,7 @@ impl Queries<'_, '_> {
         tokens: &[TokenWithSpan],
         slots: &[Field],
     ) -> Result<Expr, SqlError> {
-        let input = self.row_value(value, tokens, slots)?;
+        let input = self.row_value(value, tokens, slots, false)?;
         let becomes_text = value.text().is_none() && input.data_type().is_nested() && super::literals::is_text(ty);
         Ok(if becomes_text { super::zones::nested_text(input) } else { input })
     }
