@@ -5,7 +5,6 @@
 
 #![forbid(unsafe_code)]
 
-mod arrays;
 pub mod codec;
 mod error;
 pub mod format;

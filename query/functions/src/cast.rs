@@ -4,8 +4,8 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, NullBufferBuilder, StringViewArray, StringViewBuilder,
-    Time64MicrosecondArray, TimestampMicrosecondArray, new_null_array,
+    Array, ArrayRef, AsArray, BinaryArray, BooleanArray, Date32Array, Decimal128Array, LargeBinaryArray, NullBufferBuilder,
+    StringViewArray, StringViewBuilder, Time64MicrosecondArray, TimestampMicrosecondArray, new_null_array,
 };
 use arrow::compute::{CastOptions, can_cast_types, cast_with_options};
 use arrow::datatypes::{
@@ -223,15 +223,23 @@ fn by_arrow(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
         }
         from => match cast_with_options(array, to, &options) {
             Err(ArrowError::InvalidArgumentError(_)) if *from == DataType::Binary && is_text(to) => {
-                // Arrow validates the whole buffer, including the bytes outside of a slice and under NULLs.
-                let own: arrow::array::BinaryArray = array.as_binary::<i32>().iter().collect();
-                cast_with_options(&own, to, &options)
+                cast_with_options(&detached(array), to, &options)
                     .map_err(|_| ArrowError::CastError("a string is not valid UTF-8: check its character set".to_owned()))
             }
             // The optimizer relies on TRY_CAST never failing.
             Err(_) if safe && !can_cast_types(from, to) => Ok(new_null_array(to, array.len())),
             result => result,
         },
+    }
+}
+
+/// Binary values without the bytes outside of their slice and under NULLs. Arrow's cast to text validates the whole buffer.
+#[must_use]
+pub fn detached(values: &ArrayRef) -> ArrayRef {
+    match values.data_type() {
+        DataType::Binary => Arc::new(values.as_binary::<i32>().iter().collect::<BinaryArray>()),
+        DataType::LargeBinary => Arc::new(values.as_binary::<i64>().iter().collect::<LargeBinaryArray>()),
+        _ => values.clone(),
     }
 }
 

@@ -8,14 +8,13 @@ use arrow::datatypes::{DataType as Arrow, Field};
 use arrow::error::ArrowError;
 use stoa_files::decode::TypedColumn;
 use stoa_files::{fitted, taken};
-use stoa_functions::internal::CastRules;
+use stoa_functions::internal::{CastRules, detached};
 use stoa_plan::DataType;
 
 use super::avro::unions;
 use super::fields::{BatchBuilder, Converted, Fields, Target, failed, reason, retain};
 use super::sink::deliver;
 use super::{Locate, NO_MATCHING_FIELD, RecordSink};
-use crate::arrays::detached;
 use crate::{RejectKind, Rejected, Result};
 
 /// A row as a JSON object, or nothing if a value has no JSON form.

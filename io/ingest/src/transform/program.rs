@@ -7,12 +7,12 @@ use arrow::array::{Array, ArrayRef, NullArray};
 use stoa_exec::batch::canonical;
 use stoa_exec::write::RowProgram;
 use stoa_exec::{QueryContext, Result, Settings};
+use stoa_functions::internal::detached;
 use stoa_plan::DataType;
 
 use super::frame::Frame;
 use super::malformed;
 use crate::ComputedValue;
-use crate::arrays::detached;
 
 pub(super) struct Program {
     pub slot: usize,

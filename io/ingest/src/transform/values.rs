@@ -8,8 +8,7 @@ use arrow::compute::concat;
 use stoa_columnstore::{ColumnDef, conform_column};
 use stoa_exec::batch::canonical;
 use stoa_exec::{CancelToken, Result};
-
-use crate::arrays::detached;
+use stoa_functions::internal::detached;
 
 /// The values as the column would store them: rounded, trimmed or padded. Those that do not fit are unchanged, so WHERE can exclude them.
 pub(super) fn normalized(column: &ColumnDef, values: &ArrayRef, cancel: &CancelToken) -> Result<ArrayRef> {
