@@ -114,3 +114,16 @@ def test_nanoseconds_before_1970_are_truncated(zone):
     run("CREATE TABLE t (x TIMESTAMP); COPY t FROM 'f.parquet'")
     for source in ["t", "'f.parquet'"]:
         assert run(f"SELECT x::TIMESTAMP FROM {source} WHERE x < '1970-01-01'") == ["1969-12-31 23:59:59.999999"]
+
+
+@pytest.mark.parametrize("value", [1, [1]])
+@pytest.mark.parametrize("count", [b"\x16\x90\x03", b"\x16\xa0\x06"], ids=["200", "400"])
+@pytest.mark.parametrize("wrong", ["file", "chunk", "group", "file chunk", "chunk group"])
+def test_contradictory_row_counts(value, count, wrong):
+    pq.write_table(pa.table({"x": [value] * 300}), FILE)
+    data, *parts = FILE.read_bytes().split(right := b"\x16\xd8\x04")
+    for place, part in zip(["file", "chunk", "group"], parts, strict=True):
+        data += (count if place in wrong else right) + part
+    FILE.write_bytes(data)
+    result = run("SELECT count(*) FROM 'f.parquet'")
+    assert "rows than it declares" in result if "group" in wrong else result == ["300"]

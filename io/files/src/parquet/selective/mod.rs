@@ -22,7 +22,8 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use arrow::error::ArrowError;
-use parquet::arrow::arrow_reader::RowSelection;
+use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, RowSelection};
+use parquet::arrow::{ProjectionMask, parquet_to_arrow_field_levels};
 use parquet::file::metadata::{ColumnChunkMetaData, RowGroupMetaData};
 
 use self::Stop::Declined;
@@ -31,6 +32,7 @@ use self::pages::Input;
 use self::rows::Rows;
 use self::step::Step;
 use self::vectors::compact;
+use super::chunks::Chunks;
 use super::decoder::{BATCH_BYTES, OPERATOR_ROWS};
 use super::{Decoder, File, Part, Projected};
 use crate::{Error, Result};
@@ -40,6 +42,7 @@ const MAX_GROWTH: usize = 4;
 /// Strings are copied out of their pages if at most one row in so many passes.
 const COPY_RATIO: usize = 8;
 const EXTRA_ROWS: &str = "the file is damaged: a row group has more rows than it declares";
+const MISSING_ROWS: &str = "the file is damaged: a row group has fewer rows than it declares";
 
 /// Why a batch was not decoded.
 #[derive(Debug)]
@@ -252,8 +255,38 @@ fn flat_chunk(group: &RowGroupMetaData) -> Option<&ColumnChunkMetaData> {
 /// Checks the row groups about which the footer contradicts itself. A scan such as `count(*)` would otherwise read no page.
 pub(super) fn check_row_counts(file: &File) -> Result<()> {
     let about = file.metadata.metadata();
-    let is_doubtful = |group: &&RowGroupMetaData| flat_chunk(group).is_some_and(|chunk| chunk.num_values() != group.num_rows());
-    about.row_groups().iter().filter(is_doubtful).try_for_each(|group| check_row_count(file, group))
+    let total = about.row_groups().iter().map(RowGroupMetaData::num_rows).fold(0, i64::saturating_add);
+    for (at, group) in about.row_groups().iter().enumerate() {
+        let disagrees = |chunk: &ColumnChunkMetaData| match chunk.column_descr().max_rep_level() {
+            0 => chunk.num_values() != group.num_rows(),
+            _ => chunk.num_values() < group.num_rows(),
+        };
+        // Some writers get only the redundant counts wrong, so the pages decide.
+        if total != about.file_metadata().num_rows() || group.columns().iter().any(disagrees) {
+            match count_rows(file, at).map_err(|error| file.error(&error.to_string()))? {
+                Some(rows) if rows > group.num_rows() => return Err(file.error(EXTRA_ROWS)),
+                Some(rows) if rows < group.num_rows() => return Err(file.error(MISSING_ROWS)),
+                _ => {}
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Counts the rows of a row group by decoding its smallest column, if it has one. Page headers do not have the row counts of lists.
+fn count_rows(file: &File, group: usize) -> parquet::errors::Result<Option<i64>> {
+    let (schema, chunks) = (file.metadata.parquet_schema(), file.metadata.metadata().row_group(group).columns());
+    let smallest = chunks.iter().enumerate().min_by_key(|(_, chunk)| chunk.compressed_size());
+    let Some((leaf, _)) = smallest else { return Ok(None) };
+    let mask = ProjectionMask::roots(schema, [schema.get_column_root_idx(leaf)]);
+    let levels = parquet_to_arrow_field_levels(schema, mask, Some(file.metadata.schema().fields()))?;
+    // A NULL of a fixed-length type has its full length once decoded.
+    let fixed: usize = chunks.iter().map(|chunk| usize::try_from(chunk.column_descr().type_length()).unwrap_or(0)).sum();
+    let (batch_rows, mut rows) = ((BATCH_BYTES / fixed.max(1)).clamp(1, OPERATOR_ROWS), 0);
+    for batch in ParquetRecordBatchReader::try_new_with_row_groups(&levels, &Chunks::new(file, group), batch_rows, None)? {
+        rows += batch?.num_rows() as i64;
+    }
+    Ok(Some(rows))
 }
 
 /// Compares the declared rows of a row group with its page headers.
@@ -262,9 +295,7 @@ fn check_row_count(file: &File, group: &RowGroupMetaData) -> Result<()> {
     let (start, length) = chunk.byte_range();
     match Input::new(file.bytes.clone()).count_values(start..start + length).map_err(Error::file(&file.path))? as i64 {
         rows if rows > group.num_rows() => Err(file.error(EXTRA_ROWS)),
-        rows if rows == chunk.num_values() && (1..group.num_rows()).contains(&rows) => {
-            Err(file.error("the file is damaged: a row group has fewer rows than it declares"))
-        }
+        rows if rows == chunk.num_values() && (1..group.num_rows()).contains(&rows) => Err(file.error(MISSING_ROWS)),
         _ => Ok(()),
     }
 }
