@@ -202,3 +202,19 @@ fn loads_tell_the_year_2000_from_the_zero_year() {
         assert_eq!(place.csv("SELECT y FROM t ORDER BY i"), "y\n2000\n2000\n0\n0\n", "{file}");
     }
 }
+
+#[test]
+fn fields_of_uninspected_files_are_not_dropped() {
+    for shape in ["#", "[#]", "MAP {'k': #}"] {
+        let place = Place::new();
+        let copy = |file: usize| {
+            let value = shape.replace('#', if file == 2 { "{'a': 1, 'b': 2}" } else { "{'a': 1}" });
+            format!("COPY (SELECT {value} AS v) TO '{file:03}.parquet'")
+        };
+        native(&place, &(0..101).map(copy).collect::<Vec<_>>().join("; "));
+        let query = |options: &str| format!("SELECT count(DISTINCT v) AS n FROM read_parquet('*.parquet'{options})");
+        fails(&place.run(&format!("SET native_types = ON; {}", query(""))), "no field 'b'");
+        assert_eq!(native(&place, &query(", union_by_name = true")), "n\n2\n");
+        assert_eq!(native(&place, &query(", union_by_name = false")), "n\n1\n");
+    }
+}

@@ -110,7 +110,12 @@ impl Stored {
             return Ok(());
         }
         let values = convert_rows(array, |rows| import(rows, own))?;
-        check_leaves(&values, &column.ty).map_err(|what| TypeMismatch { row: 0, what, cause: Cause::WrongValue })
+        // Columns have no default under `union_by_name = false`, which asks for the schema of the first file.
+        check_leaves(&values, &column.ty, column.default.is_some()).map_err(|what| TypeMismatch {
+            row: 0,
+            what,
+            cause: Cause::WrongValue,
+        })
     }
 
     /// The values for a query that reads them as a column's type, to which Arrow can cast them; or the first row that does not fit.

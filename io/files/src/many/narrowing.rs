@@ -49,16 +49,24 @@ pub(super) fn without_loss(array: &ArrayRef, ty: &ArrowType) -> Result<ArrayRef,
 }
 
 /// The same check for the leaves of a nested column, which is in the representation of its own native type.
-pub(crate) fn check_leaves(array: &ArrayRef, ty: &ArrowType) -> Result<(), String> {
+/// With `all_fields`, a value in a struct field that `ty` lacks is an error too.
+pub(crate) fn check_leaves(array: &ArrayRef, ty: &ArrowType, all_fields: bool) -> Result<(), String> {
     use ArrowType::{FixedSizeList, List, Map, Struct};
+    let check = |array: &ArrayRef, ty: &ArrowType| check_leaves(array, ty, all_fields);
     match (array.data_type(), ty) {
         (Struct(own), Struct(wanted)) => own.iter().zip(array.as_struct().columns()).try_for_each(|(field, values)| {
-            let same = wanted.iter().find(|other| other.name().eq_ignore_ascii_case(field.name()));
-            same.map_or(Ok(()), |same| check_leaves(values, same.data_type()))
+            let name = field.name();
+            match wanted.iter().find(|other| other.name().eq_ignore_ascii_case(name)) {
+                Some(same) => check(values, same.data_type()),
+                None if all_fields && values.logical_null_count() < values.len() => {
+                    Err(format!("the other files have no field '{name}': use union_by_name = true to combine their fields"))
+                }
+                None => Ok(()),
+            }
         }),
-        (List(_), List(item) | FixedSizeList(item, _)) => check_leaves(array.as_list::<i32>().values(), item.data_type()),
-        (FixedSizeList(..), List(item)) => check_leaves(array.as_fixed_size_list().values(), item.data_type()),
-        (Map(..), Map(entry, _)) => check_leaves(&make_array(array.as_map().entries().to_data()), entry.data_type()),
+        (List(_), List(item) | FixedSizeList(item, _)) => check(array.as_list::<i32>().values(), item.data_type()),
+        (FixedSizeList(..), List(item)) => check(array.as_fixed_size_list().values(), item.data_type()),
+        (Map(..), Map(entry, _)) => check(&make_array(array.as_map().entries().to_data()), entry.data_type()),
         (own, _) if may_narrow(own, ty) => without_loss(array, ty).map(drop),
         _ => Ok(()),
     }
