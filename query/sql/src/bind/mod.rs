@@ -171,6 +171,7 @@ pub fn bind_table_query(query: &QueryText, catalog: &dyn Catalog) -> Result<(Que
     query.bound(|| {
         let tree = query.tree()?;
         let mut binder = Binder::of(query, catalog);
+        binder.settings.stores_result = true;
         let relation = binder.queries().query(&tree)?;
         let relation = binder.plans().shown(relation, Instants::OfColumns)?;
         let arrays = relation.columns.iter().map(|column| column.ty == DataType::JsonArray).collect();

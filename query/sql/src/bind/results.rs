@@ -26,6 +26,7 @@ use crate::{Catalog, QueryText, SqlError};
 pub fn bind_export(query: &QueryText, catalog: &dyn Catalog) -> Result<Query, SqlError> {
     query.bound(|| {
         let mut binder = Binder::of(query, catalog);
+        binder.settings.stores_result = true;
         let relation = binder.queries().query(&*query.tree()?)?;
         let relation = binder.plans().exported(relation)?;
         Ok(binder.finish(relation)?.0)

@@ -9,6 +9,7 @@ use crate::parameters::{Input, Read};
 use crate::{Catalog, Dialect, SessionNames, SqlError, Variable};
 
 /// The settings that a part of a statement is bound with, and the values of the session that it has read.
+#[allow(clippy::struct_excessive_bools)]
 pub(super) struct Settings<'a> {
     /// The dialect of the statement, or of the view or expression in it that is being bound.
     pub(super) dialect: Dialect,
@@ -16,6 +17,8 @@ pub(super) struct Settings<'a> {
     pub(super) native_types: bool,
     /// Whether the statement changes rows.
     pub(super) changes: bool,
+    /// Whether the result becomes a new table or a file.
+    pub(super) stores_result: bool,
     catalog: &'a dyn Catalog,
     now: i64,
     reads: Vec<Read>,
@@ -44,7 +47,16 @@ impl<'a> Settings<'a> {
     pub(super) fn new(catalog: &'a dyn Catalog, dialect: Dialect) -> Self {
         zones::begin(catalog.session().zone);
         let native_types = catalog.native_types();
-        Settings { dialect, native_types, changes: false, catalog, now: now(catalog), reads: vec![], varies: false }
+        Settings {
+            dialect,
+            native_types,
+            changes: false,
+            stores_result: false,
+            catalog,
+            now: now(catalog),
+            reads: vec![],
+            varies: false,
+        }
     }
 
     /// When the statement began, in microseconds since 1970.

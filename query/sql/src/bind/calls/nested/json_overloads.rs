@@ -1,13 +1,13 @@
 //! List and map functions of JSON arguments. A function without a JSON counterpart casts them to lists or maps of JSON, and back.
 
 use stoa_plan::functions::{Function, JsonFunction, NestedFunction, OperatorFunction, Takes, TimeFunction};
-use stoa_plan::{BinaryOp, DataType, Expr};
+use stoa_plan::{BinaryOp, DataType, Expr, UnaryOp};
 
 use super::coercion::{classes, is_container};
 use crate::SqlError;
 use crate::bind::cases::chosen;
 use crate::bind::literals::{cast, folded, string};
-use crate::bind::results::exact_json;
+use crate::bind::results::{exact_json, has_instant};
 use crate::bind::{Functions, integer, json, zones};
 
 /// The JSON function that takes the same arguments.
@@ -28,18 +28,39 @@ fn counterpart(function: NestedFunction, arguments: usize) -> Option<JsonFunctio
     })
 }
 
-/// A list of instants as JSON values. A local time that would be read as another instant gets its UTC offset.
-fn with_offsets(binder: &mut Functions<'_, '_>, list: Expr) -> Result<Expr, SqlError> {
-    if list.data_type().element() != Some(DataType::Instant) || zones::is_even() {
-        return Ok(list);
+/// Replaces the instants in lists and structs with JSON strings. A local time gets its UTC offset if it could be read as another instant:
+/// in a repeated hour, or once it is stored, by a session in another zone.
+fn with_offsets(binder: &mut Functions<'_, '_>, value: Expr) -> Result<Expr, SqlError> {
+    let is_stored = binder.settings.changes || binder.settings.stores_result || binder.settings.keeps_result_types();
+    match value.data_type() {
+        ty if !has_instant(ty) || !is_stored && zones::is_even() => Ok(value),
+        DataType::List(_) => binder.transform_list(value, with_offsets),
+        DataType::Struct(own) => {
+            let (mut fields, mut args) = (vec![], vec![]);
+            for (at, (name, ty)) in (0..).zip(own.fields()) {
+                let function = Function::Nested(NestedFunction::StructExtract);
+                let field = with_offsets(binder, Expr::Function { function, args: vec![value.clone(), integer(at)], ty: *ty })?;
+                fields.push((name.clone(), field.data_type()));
+                args.push(field);
+            }
+            let ty = DataType::structure(fields)?;
+            let packed = Expr::Function { function: Function::Nested(NestedFunction::StructPack), args, ty };
+            let is_present = Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(value) };
+            Ok(Expr::Case { branches: vec![(is_present, packed)], otherwise: None, ty })
+        }
+        DataType::Instant => {
+            let exact =
+                binder.call(Function::Time(TimeFunction::Strftime), vec![value.clone(), string("%Y-%m-%d %H:%M:%S%.f%:z")])?;
+            if is_stored {
+                return cast(json::as_json(exact)?, DataType::Json);
+            }
+            let read_back = cast(cast(value.clone(), DataType::Timestamp)?, DataType::Instant)?;
+            let is_ambiguous = binder.conversions().compared(BinaryOp::NotEq, read_back, value.clone())?;
+            cast(chosen(vec![is_ambiguous], vec![json::as_json(exact)?, json::as_json(value)?])?, DataType::Json)
+        }
+        _ if is_stored => Err(SqlError::new("storing list_zip of maps with TIMESTAMPTZ values requires native_types")),
+        _ => Ok(value),
     }
-    binder.transform_list(list, |binder, instant| {
-        let read_back = cast(cast(instant.clone(), DataType::Timestamp)?, DataType::Instant)?;
-        let is_ambiguous = binder.conversions().compared(BinaryOp::NotEq, read_back, instant.clone())?;
-        let exact =
-            binder.call(Function::Time(TimeFunction::Strftime), vec![instant.clone(), string("%Y-%m-%d %H:%M:%S%.f%:z")])?;
-        cast(chosen(vec![is_ambiguous], vec![json::as_json(exact)?, json::as_json(instant)?])?, DataType::Json)
-    })
 }
 
 impl Functions<'_, '_> {
