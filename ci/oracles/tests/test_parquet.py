@@ -127,3 +127,21 @@ def test_contradictory_row_counts(value, count, wrong):
     FILE.write_bytes(data)
     result = run("SELECT count(*) FROM 'f.parquet'")
     assert "rows than it declares" in result if "group" in wrong else result == ["300"]
+
+
+@pytest.mark.parametrize("setting", ["ON", "OFF"])
+def test_wide_decimals_compare_as_numbers(setting):
+    draw = random.Random(1)
+    numbers = [9, 10, 10**60, 10**60 + 1, *(draw.randrange(-(10**digits), 10**digits) for digits in range(3, 70))]
+    texts = [f"{number}.50" for number in numbers]
+    pq.write_table(pa.table({"x": pa.array([None, *map(Decimal, texts)], pa.decimal256(76, 2))}), FILE, row_group_size=10)
+    texts.sort(key=Decimal)
+    for query, expected in [
+        ("SELECT DISTINCT x FROM f WHERE x IS NOT NULL ORDER BY x", texts),
+        ("SELECT min(x), max(x) FROM (FROM f UNION ALL FROM f)", [f"{texts[0]},{texts[-1]}"]),
+        ("FROM f WHERE x BETWEEN '9' AND '11' ORDER BY 1", ["9.50", "10.50"]),
+        ("SELECT greatest(x, '10') FROM f WHERE x IN ('9.5', '10.5') ORDER BY 1", ["10", "10.50"]),
+        ("SELECT b.x FROM f a JOIN f b ON a.x <= b.x GROUP BY b.x ORDER BY count(*)", texts),
+        ("SELECT max(x) OVER (ORDER BY x) FROM f WHERE x IS NOT NULL ORDER BY 1", texts),
+    ]:
+        assert run(f"SET native_types = {setting}; WITH f AS (FROM 'f.parquet') {query}") == expected, query

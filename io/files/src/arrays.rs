@@ -57,6 +57,14 @@ impl Stored {
         if self.meaning == Meaning::UtcTime { DataType::Utf8 } else { native_type(&self.field) }
     }
 
+    /// Whether it has 256-bit decimals, for which SQL has no type.
+    pub fn is_wide_decimal(&self) -> bool {
+        match self.field.data_type() {
+            ArrowType::Dictionary(_, values) => matches!(**values, ArrowType::Decimal256(..)),
+            ty => matches!(ty, ArrowType::Decimal256(..)),
+        }
+    }
+
     /// Its type without `native_types`. Lists, structures and maps are JSON, and what has no type is a text.
     pub fn sql_type(&self) -> DataType {
         match self.field.data_type() {

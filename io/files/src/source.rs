@@ -97,6 +97,17 @@ impl Source {
         Ok(columns.map(|((name, ty), (_, native))| (name, native.unwrap_or(ty))).collect())
     }
 
+    /// As [`Source::found`], with a numeric type for the 256-bit decimals that are read as TEXT.
+    pub(crate) fn found_numbers(&self) -> Vec<Found> {
+        let stored = match &self.content {
+            Content::Json(_) | Content::Delimited(_) => return self.found(),
+            Content::Parquet(file) => &file.stored,
+            Content::Arrow(file) => &file.stored,
+        };
+        let types = stored.iter().map(|column| if column.is_wide_decimal() { DataType::Float64 } else { column.sql_type() });
+        stored.iter().zip(types).map(|(column, ty)| (column.field.name().clone(), Some(ty))).collect()
+    }
+
     /// As [`Source::found`], with the types of `native_types`.
     pub(crate) fn found_native(&self) -> Vec<Found> {
         let stored = match &self.content {

@@ -119,6 +119,12 @@ pub trait Catalog: Send + Sync {
         let _ = table;
         None
     }
+    /// The positions of the TEXT columns of a file that hold decimals too wide for DECIMAL.
+    #[doc(hidden)]
+    fn wide_decimals(&self, table: &str) -> Vec<usize> {
+        let _ = table;
+        vec![]
+    }
     /// The declared fractional seconds precision of each column of a table, by its [`TableInfo::name`].
     fn second_digits(&self, table: &str) -> Vec<Option<u8>> {
         let _ = table;

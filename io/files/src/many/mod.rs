@@ -63,6 +63,8 @@ pub struct Files {
     constants: Vec<ArrayRef>,
     /// The columns of the files under `native_types`. A share has none, since scans name their types.
     native: Vec<Found>,
+    /// The same from [`Source::found_numbers`].
+    numbers: Vec<Found>,
     has_schema: bool,
     /// How many rows had not fitted the types of others before.
     known: usize,
@@ -83,6 +85,7 @@ pub struct Files {
 struct Inspected {
     found: Vec<Found>,
     native: Vec<Found>,
+    numbers: Vec<Found>,
     forms: Options,
     summary: Option<Arc<Summary>>,
 }
@@ -127,10 +130,11 @@ impl Files {
             let forms = shown.filter(|forms| forms != options).find_map(|forms| open(path, &forms, None).ok());
             forms.ok_or(error)
         })?;
-        let (mut columns, mut forms) = (first.found(), first.forms(options));
+        let (mut columns, mut numbers, mut forms) = (first.found(), first.found_numbers(), first.forms(options));
         let (mut native, mut summaries) = (inferring(path, || first.found_native())?, Vec::from_iter(first.summary()));
         let mut unite = |inspected: Inspected| {
             schema::unite(&mut columns, inspected.found);
+            schema::unite(&mut numbers, inspected.numbers);
             summaries.extend(inspected.summary.filter(|_| (1..=LOOKED_AT).contains(&summaries.len())));
             inferring(path, || schema::unite_native(&mut native, inspected.native))
         };
@@ -158,6 +162,7 @@ impl Files {
             named: are_named(&columns),
             columns,
             native,
+            numbers,
             has_schema: first.has_schema(),
             summaries,
             count: paths.len(),
@@ -207,6 +212,14 @@ impl Files {
     pub fn native_columns(&self) -> Vec<(String, DataType)> {
         let native = |at: usize| self.native.get(at).and_then(|(_, ty)| *ty);
         self.columns.iter().enumerate().map(|(at, (name, ty))| (name.clone(), native(at).unwrap_or(*ty))).collect()
+    }
+
+    /// The positions of the TEXT columns that hold decimals too wide for DECIMAL.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn wide_decimals(&self) -> Vec<usize> {
+        let types = self.columns.iter().zip(&self.numbers).map(|(column, number)| (column.1, number.1));
+        types.enumerate().filter(|(_, types)| *types == (DataType::Utf8, Some(DataType::Float64))).map(|(at, _)| at).collect()
     }
 
     /// Whether the types are declared by the files rather than inferred from rows.
@@ -345,6 +358,7 @@ fn inspect(path: &Path, options: &Options) -> Result<Inspected> {
     let source = open(path, options, None)?;
     Ok(Inspected {
         found: source.found(),
+        numbers: source.found_numbers(),
         native: inferring(path, || source.found_native())?,
         forms: source.forms(options),
         summary: source.summary(),

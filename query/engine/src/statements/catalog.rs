@@ -164,6 +164,10 @@ impl Catalog for WithFiles<'_> {
         self.view.declared_types(table)
     }
 
+    fn wide_decimals(&self, table: &str) -> Vec<usize> {
+        self.files.opened(table).map(|opened| opened.files.wide_decimals()).unwrap_or_default()
+    }
+
     fn native_columns(&self, table: &str) -> Option<NativeColumns> {
         if let Some(given) = self.files.scanned(table) {
             return Some(NativeColumns { types: given.rows.native_types()?, inferred: false });

@@ -37,6 +37,8 @@ pub(super) struct Columns {
     pub(super) exact_types: HashMap<ColumnId, DataType>,
     /// TIMESTAMPTZ columns that are texts in UTC in a CSV or JSON file.
     pub(super) utc_texts: HashSet<ColumnId>,
+    /// TEXT columns that are decimals too wide for DECIMAL in a file.
+    pub(super) wide_decimals: HashSet<ColumnId>,
     /// The columns for which [`Columns::may_be_label`] holds.
     pub(super) labels: HashSet<ColumnId>,
     /// The scanned columns of MySQL's type YEAR.

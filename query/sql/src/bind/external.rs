@@ -36,6 +36,8 @@ impl Queries<'_, '_> {
         self.columns.exact_types.extend(printed.map(|(field, ty)| (field.id, ty)));
         let parsed = relation.columns.iter().filter(|field| inferred && field.ty.is_nested());
         self.columns.exact_types.extend(parsed.map(|field| (field.id, DataType::Json)));
+        let decimals = self.namespace.catalog.wide_decimals(&info.name);
+        self.columns.wide_decimals.extend(decimals.into_iter().filter_map(|at| relation.columns.get(at)).map(|field| field.id));
         let instants = relation.columns.iter().filter(|field| inferred && field.ty == DataType::Instant);
         self.columns.utc_texts.extend(instants.map(|field| field.id));
         relation
