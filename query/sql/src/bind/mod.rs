@@ -353,7 +353,7 @@ impl<'a> Binder<'a> {
         plans.cast_native_columns(&mut relation.plan);
         plans.evaluate_calls_once(&mut relation.plan)?;
         let mut query = Query { subplans: self.subplans.plans, root: relation.plan, output: relation.columns };
-        wide_decimals::compare_as_numbers(&mut query, &self.columns.wide_decimals);
+        wide_decimals::compare_as_numbers(&mut query, &self.columns);
         stoa_plan::internal::evaluate_copies_once(&mut query);
         stoa_plan::internal::guard_subqueries(&mut query);
         stoa_plan::barrier::remove_unneeded(&mut query);

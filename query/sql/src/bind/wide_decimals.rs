@@ -8,22 +8,23 @@ use stoa_plan::{
     WindowFunction as W,
 };
 
+use super::columns::Columns;
 use super::expression::constant_text;
 use super::keys::Purpose;
 use super::literals::folded;
 
-/// Compares and sorts the `scanned` columns, and those that pass their values on, by number keys.
-pub(super) fn compare_as_numbers(query: &mut Query, scanned: &HashSet<ColumnId>) {
-    if scanned.is_empty() {
+/// Compares and sorts [`Columns::wide_decimals`], and the columns that pass their values on, by number keys.
+pub(super) fn compare_as_numbers(query: &mut Query, columns: &Columns) {
+    if columns.wide_decimals.is_empty() {
         return;
     }
-    let (mut decimals, mut known) = (Decimals(scanned.clone()), 0);
-    while known < decimals.0.len() {
-        known = decimals.0.len();
+    let (mut decimals, mut known) = (Decimals { ids: columns.wide_decimals.clone(), columns }, 0);
+    while known < decimals.ids.len() {
+        known = decimals.ids.len();
         for plan in query.plans() {
             plan.walk(&mut |node| {
                 let derived = decimals.derived(node);
-                decimals.0.extend(derived);
+                decimals.ids.extend(derived);
             });
         }
     }
@@ -50,13 +51,17 @@ fn returns_argument(function: F) -> bool {
 }
 
 /// The columns that hold such decimals.
-struct Decimals(HashSet<ColumnId>);
+struct Decimals<'c> {
+    ids: HashSet<ColumnId>,
+    columns: &'c Columns,
+}
 
-impl Decimals {
+impl Decimals<'_> {
     fn has(&self, value: &Expr) -> bool {
         match value {
             _ if value.data_type() != DataType::Utf8 => false,
-            Expr::Column(id, _) => self.0.contains(id),
+            Expr::Column(id, _) => self.ids.contains(id),
+            Expr::Parameter(id, _) => self.columns.parameters.get(id.0 as usize).is_some_and(|(id, _)| self.ids.contains(id)),
             Expr::Case { branches, otherwise, .. } => {
                 self.has_all(branches.iter().map(|(_, result)| result).chain(otherwise.as_deref()))
             }
@@ -93,10 +98,10 @@ impl Decimals {
                 calls.map(|(field, _)| field.id).collect()
             }
             Node::SubplanScan(scan) => {
-                scan.columns.iter().filter(|(id, _)| self.0.contains(id)).map(|(_, field)| field.id).collect()
+                scan.columns.iter().filter(|(id, _)| self.ids.contains(id)).map(|(_, field)| field.id).collect()
             }
             Node::Union { inputs, fields } => {
-                let is_decimal = |at: &usize| inputs.iter().all(|(_, ids)| self.0.contains(&ids[*at]));
+                let is_decimal = |at: &usize| inputs.iter().all(|(_, ids)| self.ids.contains(&ids[*at]));
                 (0..fields.len()).filter(is_decimal).map(|at| fields[at].id).collect()
             }
             _ => vec![],
