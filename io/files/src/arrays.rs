@@ -109,7 +109,7 @@ impl Stored {
     }
 
     /// Checks that a nested type that was inferred from other files keeps the values.
-    fn check_nested(&self, array: &ArrayRef, column: &Column) -> Result<(), TypeMismatch> {
+    fn check_nested(&self, array: &ArrayRef, column: &Column, all_fields: bool) -> Result<(), TypeMismatch> {
         if !column.ty.is_nested() || !array.data_type().is_nested() || *array.data_type() == column.ty {
             return Ok(());
         }
@@ -118,12 +118,7 @@ impl Stored {
             return Ok(());
         }
         let values = convert_rows(array, |rows| import(rows, own))?;
-        // Columns have no default under `union_by_name = false`, which asks for the schema of the first file.
-        check_leaves(&values, &column.ty, column.default.is_some()).map_err(|what| TypeMismatch {
-            row: 0,
-            what,
-            cause: Cause::WrongValue,
-        })
+        check_leaves(&values, &column.ty, all_fields).map_err(|what| TypeMismatch { row: 0, what, cause: Cause::WrongValue })
     }
 
     /// The values for a query that reads them as a column's type, to which Arrow can cast them; or the first row that does not fit.
@@ -209,10 +204,14 @@ impl Arranged<'_> {
                 (Some(at), Some(place)) => {
                     let (stored, values) = (&self.stored[*at], batch.column(place));
                     let values = match self.casts {
-                        Some(casts) => stored.assigned(values, column, casts),
-                        None if self.table.inferred => {
-                            stored.check_nested(values, column).and_then(|()| stored.converted(values, column))
+                        Some(casts) if self.table.inferred => {
+                            stored.check_nested(values, column, true).and_then(|()| stored.assigned(values, column, casts))
                         }
+                        Some(casts) => stored.assigned(values, column, casts),
+                        // Columns have no default under `union_by_name = false`, which asks for the schema of the first file.
+                        None if self.table.inferred => stored
+                            .check_nested(values, column, column.default.is_some())
+                            .and_then(|()| stored.converted(values, column)),
                         None => stored.converted(values, column),
                     };
                     values.map_err(|TypeMismatch { row, what, cause }| {
