@@ -15,6 +15,7 @@ mod export;
 mod flow;
 mod frames;
 mod native;
+mod nested_blobs;
 mod numpy;
 mod objects;
 mod place;

@@ -2,11 +2,12 @@
 
 use stoa_client::{Client, Part};
 use stoa_engine::{Error, GivenTable, Outcome, sql_type_name};
-use stoa_error::Failure;
+use stoa_error::{Failure, FailureKind};
 use stoa_files::ColumnRequest;
 use stoa_sql::quote_identifier;
 
 use crate::flow::Flow;
+use crate::nested_blobs;
 use crate::place::Place;
 use crate::values::Value;
 
@@ -62,7 +63,7 @@ impl Statement {
         let mut copies = Copies { client, names: vec![] };
         for table in &self.tables {
             flow.cancel.check().map_err(|_| Failure::cancelled())?;
-            copies.add(table)?;
+            copies.add(table, &self.sql)?;
         }
         let cancelled = flow.cancel.flag();
         if self.values.is_empty() {
@@ -98,17 +99,25 @@ struct Copies<'a> {
 }
 
 impl Copies<'_> {
-    fn add(&mut self, table: &GivenTable) -> Result<(), Failure> {
+    fn add(&mut self, table: &GivenTable, sql: &str) -> Result<(), Failure> {
         let name = quote_identifier(&table.name);
         let columns = table.columns.iter().map(|(column, ty)| format!("{} {}", quote_identifier(column), sql_type_name(*ty)));
         let columns = columns.collect::<Vec<_>>().join(", ");
         run(self.client, &format!("CREATE TEMPORARY TABLE {name} ({columns})"))?;
         self.names.push(name);
-        let all = table.columns.iter().zip(0..).map(|((_, ty), ordinal)| ColumnRequest::whole(ordinal, *ty)).collect();
+        let mut all: Vec<_> =
+            table.columns.iter().zip(0..).map(|((_, ty), ordinal)| ColumnRequest::whole(ordinal, *ty)).collect();
+        let mut has_blobs = false;
+        for (request, native) in all.iter_mut().zip(table.rows.native_types().unwrap_or_default()) {
+            if request.ty.is_json() && nested_blobs::are_in(native) && nested_blobs::are_written(self.client, sql) {
+                (request.ty, has_blobs) = (native, true);
+            }
+        }
         let rows = table.rows.open_as(all, None).map_err(|error| Error::from(error).into_failure())?;
         let mut loader = self.client.load(&table.name)?;
         while let Some(batch) = rows.next().map_err(|error| Error::from(error).into_failure())? {
-            loader.push(&batch)?;
+            let batch = if has_blobs { nested_blobs::as_json(&batch) } else { Ok(batch) };
+            loader.push(&batch.map_err(|error| Failure::new(FailureKind::User, error.to_string()))?)?;
         }
         loader.finish().map(drop)
     }

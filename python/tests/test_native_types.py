@@ -101,3 +101,14 @@ def test_inserts_bypass_json_without_the_setting(con: stoa.Connection) -> None:
     assert types(con, "FROM frame") == ["JSON"]
     con.execute("CREATE TABLE t (a STRUCT(b BLOB, f DOUBLE)[]); INSERT INTO t SELECT * FROM frame; SET native_types = ON")
     assert con.execute("FROM t").fetchall() == [(rows,)]
+
+
+def test_remote_inserts_keep_nested_blobs(served: stoa.Connection) -> None:
+    kind = pyarrow.list_(pyarrow.struct({"b": pyarrow.binary(), "z": pyarrow.timestamp("us", "UTC")}))
+    values = pyarrow.array([[{"b": b"\0\xff", "z": 0}, {"b": None, "z": None}]], kind)
+    served.register("frame", pyarrow.table({"a": values}))
+    served.execute("SET TIME ZONE 'Asia/Tokyo'; CREATE TABLE t (a STRUCT(b BLOB, z TIMESTAMPTZ)[])")
+    served.execute("INSERT INTO t SELECT * FROM frame")
+    assert served.execute("SELECT a ->> '$[0].b' FROM frame").fetchall() == [("00ff",)]
+    served.execute("SET native_types = ON")
+    assert served.execute("FROM t").fetchall() == [(values[0].as_py(),)]
