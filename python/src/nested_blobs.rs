@@ -33,7 +33,8 @@ pub fn are_written(client: &Client, sql: &str) -> bool {
 
 /// The CREATE TABLE statement of a table. [`Client::describe`] shows nested columns as JSON.
 fn definition(client: &Client, table: &str) -> Option<String> {
-    let name = table.split('.').map(quote_identifier).collect::<Vec<_>>().join(".");
+    let (database, table) = stoa_plan::names::parted(table);
+    let name = database.into_iter().chain([table]).map(quote_identifier).collect::<Vec<_>>().join(".");
     let rows = client.query(&format!("SHOW CREATE TABLE {name}")).ok()?;
     array_value_to_string(rows.batches.iter().find(|batch| batch.num_rows() > 0)?.columns().get(1)?, 0).ok()
 }
