@@ -114,3 +114,34 @@ def test_nanoseconds_before_1970_are_truncated(zone):
     run("CREATE TABLE t (x TIMESTAMP); COPY t FROM 'f.parquet'")
     for source in ["t", "'f.parquet'"]:
         assert run(f"SELECT x::TIMESTAMP FROM {source} WHERE x < '1970-01-01'") == ["1969-12-31 23:59:59.999999"]
+
+
+@pytest.mark.parametrize("value", [1, [1]])
+@pytest.mark.parametrize("count", [b"\x16\x90\x03", b"\x16\xa0\x06"], ids=["200", "400"])
+@pytest.mark.parametrize("wrong", ["file", "chunk", "group", "file chunk", "chunk group"])
+def test_contradictory_row_counts(value, count, wrong):
+    pq.write_table(pa.table({"x": [value] * 300}), FILE)
+    data, *parts = FILE.read_bytes().split(right := b"\x16\xd8\x04")
+    for place, part in zip(["file", "chunk", "group"], parts, strict=True):
+        data += (count if place in wrong else right) + part
+    FILE.write_bytes(data)
+    result = run("SELECT count(*) FROM 'f.parquet'")
+    assert "rows than it declares" in result if "group" in wrong else result == ["300"]
+
+
+@pytest.mark.parametrize("setting", ["ON", "OFF"])
+def test_wide_decimals_compare_as_numbers(setting):
+    draw = random.Random(1)
+    numbers = [9, 10, 10**60, 10**60 + 1, *(draw.randrange(-(10**digits), 10**digits) for digits in range(3, 70))]
+    texts = [f"{number}.50" for number in numbers]
+    pq.write_table(pa.table({"x": pa.array([None, *map(Decimal, texts)], pa.decimal256(76, 2))}), FILE, row_group_size=10)
+    texts.sort(key=Decimal)
+    for query, expected in [
+        ("SELECT DISTINCT x FROM f WHERE x IS NOT NULL ORDER BY x", texts),
+        ("SELECT min(x), max(x) FROM (FROM f UNION ALL FROM f)", [f"{texts[0]},{texts[-1]}"]),
+        ("FROM f WHERE x BETWEEN '9' AND '11' ORDER BY 1", ["9.50", "10.50"]),
+        ("SELECT greatest(x, '10') FROM f WHERE x IN ('9.5', '10.5') ORDER BY 1", ["10", "10.50"]),
+        ("SELECT b.x FROM f a JOIN f b ON a.x <= b.x GROUP BY b.x ORDER BY count(*)", texts),
+        ("SELECT max(x) OVER (ORDER BY x) FROM f WHERE x IS NOT NULL ORDER BY 1", texts),
+    ]:
+        assert run(f"SET native_types = {setting}; WITH f AS (FROM 'f.parquet') {query}") == expected, query
