@@ -88,6 +88,8 @@ pub struct Layout {
     pub(crate) collation: Option<stoa_types::Collation>,
     /// See [`TableDef::key_json_by_value`].
     pub(crate) json_by_value: bool,
+    /// See [`TableDef::key_nans_by_value`].
+    pub(crate) nans_by_value: bool,
     /// See [`TableDef::series_timestamp`].
     pub(crate) series: Option<u32>,
     pub(crate) kind: TableKind,

@@ -32,6 +32,9 @@ const REQUIRES_JSON_KEYS: u64 = 2048;
 /// The bit for the types and encodings of format version 4.
 pub(crate) const REQUIRES_NATIVE: u64 = 4;
 
+/// Marks a table whose keys have one NaN, in `nestedType` of its first column. Earlier releases ignore and drop that field.
+const ONE_NAN: &str = "one NaN";
+
 /// The message of a table's definition, which [`decode_definition`] reads.
 #[must_use]
 pub fn encode_definition(def: &TableDef) -> Vec<u8> {
@@ -107,6 +110,7 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
         out.set_nullable(column.nullable);
         out.set_series_timestamp(def.series_timestamp() == Some(i));
         out.set_sql_type(kind_marker(def.kind()).filter(|_| i == 0).unwrap_or(&column.sql_type));
+        mark_one_nan(i == 0 && def.layout.nans_by_value, out.reborrow());
         let index = match column.bitmap_index {
             BitmapIndex::Auto => manifest_capnp::BitmapIndex::Auto,
             BitmapIndex::Declared => manifest_capnp::BitmapIndex::Declared,
@@ -137,6 +141,12 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     write_indexes(def, to.reborrow());
     let mut keys = to.init_unique_keys(def.unique_keys.len() as u32);
     (0..).zip(&def.unique_keys).for_each(|(i, key)| write_key(&key.name, &key.columns, keys.reborrow().get(i)));
+}
+
+fn mark_one_nan(is_marked: bool, mut to: column::Builder<'_>) {
+    if is_marked {
+        to.set_nested_type(ONE_NAN);
+    }
 }
 
 fn write_key(name: &str, ordinals: &[u32], mut to: unique_key::Builder<'_>) {
@@ -260,6 +270,7 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
             Ok(ty) => ty,
             Err(what) => return Ok(Err(what)),
         };
+        layout.nans_by_value |= column.get_nested_type()?.to_str()? == ONE_NAN;
         if column.get_series_timestamp() {
             layout.series = Some(columns.len() as u32);
         }
@@ -297,9 +308,30 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
 
 #[cfg(test)]
 mod tests {
-    use arrow::datatypes::DataType;
+    use std::sync::Arc;
+
+    use arrow::array::{ArrayRef, AsArray, Float64Array};
+    use arrow::datatypes::{DataType, Float64Type};
 
     use super::*;
+
+    #[test]
+    fn released_keys_keep_the_bits_of_nans() {
+        let (name, sql_type) = ("x".to_owned(), "DOUBLE".to_owned());
+        let column = ColumnDef { name, ty: DataType::Float64, nullable: false, bitmap_index: BitmapIndex::None, sql_type };
+        let unique_keys = vec![UniqueKey { name: "x".into(), columns: vec![0] }];
+        let mut def =
+            TableDef { name: "t".into(), columns: vec![column], shard_key: vec![0], unique_keys, ..TableDef::default() };
+        let stored_bits = |def: &TableDef| {
+            let mut columns: [ArrayRef; 1] = [Arc::new(Float64Array::from(vec![-f64::NAN]))];
+            decode_definition(&encode_definition(def)).unwrap().unify_key_nans(&mut columns);
+            columns[0].as_primitive::<Float64Type>().value(0).to_bits()
+        };
+        assert_eq!(stored_bits(&def), (-f64::NAN).to_bits());
+        def.key_nans_by_value();
+        assert_eq!(stored_bits(&def), f64::NAN.to_bits());
+        assert!(!def.needs_version_5());
+    }
 
     #[test]
     fn sequences_keep_their_released_encoding() {

@@ -67,6 +67,12 @@ impl TableDef {
         self.layout.json_by_value = true;
     }
 
+    /// Makes all NaNs equal in unique keys. Stored rows may have NaNs with any bits, so it is only for new tables.
+    #[doc(hidden)]
+    pub fn key_nans_by_value(&mut self) {
+        self.layout.nans_by_value = true;
+    }
+
     /// The collation that a column has in the keys and indexes of this table.
     #[doc(hidden)]
     #[must_use]
@@ -97,9 +103,12 @@ impl TableDef {
     }
 
     /// Gives all NaNs in the unique keys of new rows the same bits. Partitions and indexes place a NaN by its bits, so this precedes
-    /// routing, and is not applied to rows that keep their keys.
+    /// routing, and is not applied to rows that keep their keys. Does nothing without [`TableDef::key_nans_by_value`].
     #[doc(hidden)]
     pub fn unify_key_nans(&self, columns: &mut [ArrayRef]) {
+        if !self.layout.nans_by_value {
+            return;
+        }
         for ordinal in self.unique_keys.iter().flat_map(|key| &key.columns) {
             if let Some(values) = columns.get_mut(*ordinal as usize)
                 && let Some(unified) = with_one_nan(values)

@@ -76,6 +76,19 @@ pub(super) fn resolve_json_keys(cx: &Context, def: &mut TableDef, is_new: impl F
     }
 }
 
+/// Makes all NaNs equal in the keys of a table that is being created or rebuilt, if a unique key that `is_new` has a float column.
+pub(super) fn resolve_float_keys(cx: &Context, def: &mut TableDef, is_new: impl Fn(&UniqueKey) -> bool) {
+    let has_float = |key: &UniqueKey| key.columns.iter().any(|ordinal| def.columns[*ordinal as usize].ty.is_floating());
+    if !def.unique_keys.iter().any(|key| is_new(key) && has_float(key)) {
+        return;
+    }
+    if cx.store.deployment().lacks_collation_weights() {
+        cx.diagnostics.warn("unique keys compare NaNs by their bits because not all nodes are upgraded".to_owned());
+    } else {
+        def.key_nans_by_value();
+    }
+}
+
 /// Earlier releases accept and ignore collations, and so does a cluster that still has such nodes.
 fn available(cx: &Context, collation: Option<Collation>) -> Option<Collation> {
     let collation = collation.filter(|collation| !collation.is_binary())?;

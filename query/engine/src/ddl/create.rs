@@ -185,6 +185,7 @@ fn publish(
     def = ttl::created(writes, def, create)?;
     def = collations::supported_in_expressions(writes.cx(), def);
     collations::resolve_json_keys(writes.cx(), &mut def, |_| true);
+    collations::resolve_float_keys(writes.cx(), &mut def, |_| true);
     Ddl { writes }.check_primary_key(&def)?;
     expressions::check(writes.queries(), &def)?;
     def = super::zones::recorded(writes.queries(), &def, |_, _| false)?;

@@ -13,6 +13,7 @@ impl Draft<'_> {
     pub(super) fn add_keys(&mut self, new: &[NewKey]) -> Result<()> {
         let mut keyed = keys::with_keys(&self.def, new)?;
         collations::resolve_json_keys(self.writes.cx(), &mut keyed, |key| !self.def.unique_keys.contains(key));
+        collations::resolve_float_keys(self.writes.cx(), &mut keyed, |key| !self.def.unique_keys.contains(key));
         (self.def, self.rebuilds) = (keyed, true);
         Ok(())
     }
@@ -22,6 +23,9 @@ impl Draft<'_> {
         self.def.columns[ordinal] = new;
         if !old.contains_json() && self.def.columns[ordinal].contains_json() {
             collations::resolve_json_keys(self.writes.cx(), &mut self.def, |key| key.columns.contains(&(ordinal as u32)));
+        }
+        if self.rebuilds && !old.ty.is_floating() && self.def.columns[ordinal].ty.is_floating() {
+            collations::resolve_float_keys(self.writes.cx(), &mut self.def, |key| key.columns.contains(&(ordinal as u32)));
         }
         self.rebuilds |= self.def.key_collation(old) != self.def.key_collation(&self.def.columns[ordinal]);
     }
