@@ -69,6 +69,7 @@ struct Table {
   collation @18 :Text;       # the default for new text columns; empty: none
   declarations @19 :Declarations; # `required` has the bit of value 64 if a unique key has a prefix
   pipeline @20 :Pipeline;    # the pipeline whose offsets the rows are; `required` then has the bit of value 128
+  oneNan @21 :Bool;          # writers give all NaNs in unique keys the same bits
 }
 
 # A continuous load into another table of the database.

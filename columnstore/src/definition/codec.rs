@@ -32,9 +32,6 @@ const REQUIRES_JSON_KEYS: u64 = 2048;
 /// The bit for the types and encodings of format version 4.
 pub(crate) const REQUIRES_NATIVE: u64 = 4;
 
-/// Marks a table whose keys have one NaN, in `nestedType` of its first column. Earlier releases ignore and drop that field.
-const ONE_NAN: &str = "one NaN";
-
 /// The message of a table's definition, which [`decode_definition`] reads.
 #[must_use]
 pub fn encode_definition(def: &TableDef) -> Vec<u8> {
@@ -81,6 +78,7 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     let json_keys = if def.layout.json_by_value { REQUIRES_JSON_KEYS } else { 0 };
     to.set_required(native | json_keys | if def.needs_version_5() { REQUIRES_VERSION_5 } else { 0 });
     to.set_reference(def.reference);
+    to.set_one_nan(def.layout.nans_by_value);
     to.set_next_column(def.layout.next);
     to.set_version(def.layout.version);
     to.set_identity(def.layout.identity);
@@ -110,7 +108,6 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
         out.set_nullable(column.nullable);
         out.set_series_timestamp(def.series_timestamp() == Some(i));
         out.set_sql_type(kind_marker(def.kind()).filter(|_| i == 0).unwrap_or(&column.sql_type));
-        mark_one_nan(i == 0 && def.layout.nans_by_value, out.reborrow());
         let index = match column.bitmap_index {
             BitmapIndex::Auto => manifest_capnp::BitmapIndex::Auto,
             BitmapIndex::Declared => manifest_capnp::BitmapIndex::Declared,
@@ -141,12 +138,6 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     write_indexes(def, to.reborrow());
     let mut keys = to.init_unique_keys(def.unique_keys.len() as u32);
     (0..).zip(&def.unique_keys).for_each(|(i, key)| write_key(&key.name, &key.columns, keys.reborrow().get(i)));
-}
-
-fn mark_one_nan(is_marked: bool, mut to: column::Builder<'_>) {
-    if is_marked {
-        to.set_nested_type(ONE_NAN);
-    }
 }
 
 fn write_key(name: &str, ordinals: &[u32], mut to: unique_key::Builder<'_>) {
@@ -262,6 +253,7 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
     read_indexes(from, &mut layout)?;
     layout.collation = Collation::named(from.get_collation()?.to_str()?);
     layout.json_by_value = from.get_required() & REQUIRES_JSON_KEYS != 0;
+    layout.nans_by_value = from.get_one_nan();
     if from.has_ttl() {
         layout.ttl = Some(Box::new(Ttl::read(from.get_ttl()?)?));
     }
@@ -270,7 +262,6 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
             Ok(ty) => ty,
             Err(what) => return Ok(Err(what)),
         };
-        layout.nans_by_value |= column.get_nested_type()?.to_str()? == ONE_NAN;
         if column.get_series_timestamp() {
             layout.series = Some(columns.len() as u32);
         }
