@@ -351,7 +351,7 @@ impl<'a> Binder<'a> {
         plans.cast_native_columns(&mut relation.plan);
         plans.evaluate_calls_once(&mut relation.plan)?;
         let mut query = Query { subplans: self.subplans.plans, root: relation.plan, output: relation.columns };
-        stoa_plan::internal::evaluate_copies_once(&mut query);
+        stoa_plan::internal::evaluate_copies_once(&mut query).map_err(SqlError::unsupported)?;
         stoa_plan::internal::guard_subqueries(&mut query);
         stoa_plan::barrier::remove_unneeded(&mut query);
         let place = self.scopes.outer_column.unwrap_or_else(Location::empty);

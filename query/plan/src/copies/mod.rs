@@ -3,15 +3,17 @@
 //! The binder inlines a view or CTE at each reference. Until the optimizer runs, these copies differ only in their ids, so equal parts that
 //! are [order dependent](Repeatability::OrderDependent) become one shared subplan then. `unnest` does the same for correlated parts.
 
+mod total_order;
+
 use std::collections::BTreeMap;
 
 use hashbrown::HashMap;
 
-use crate::construct::{ascending, columns, project};
-use crate::functions::{Function, NestedFunction};
-use crate::repeatability::{Repeatability, aggregate_depends_on_order, depends_on_order, has_volatile_calls, is_repeatable};
+use self::total_order::TotalOrder;
+pub(crate) use self::total_order::{break_ties, has_only_ties};
+use crate::repeatability::{Repeatability, depends_on_order, has_volatile_calls, is_repeatable};
 use crate::unnest::free_columns;
-use crate::{ColumnId, DataType, Expr, Node, Plan, Query, Subplan, SubplanKind, SubplanScan, WindowFunction, nameless, stack};
+use crate::{ColumnId, Expr, Node, Plan, Query, Subplan, SubplanKind, SubplanScan, nameless, stack};
 
 /// A second instance of a repeatable plan, as by [`renumbered`].
 pub(crate) fn copied(plan: &Plan, next: &mut ColumnId) -> (Plan, HashMap<ColumnId, ColumnId>) {
@@ -55,21 +57,30 @@ pub(crate) fn rename(expr: &mut Expr, ids: &HashMap<ColumnId, ColumnId>) {
 }
 
 /// Makes all copies of an uncorrelated, order-dependent part of a bound query read one result.
-pub fn evaluate_copies_once(query: &mut Query) {
+///
+/// # Errors
+/// Names a function whose copies read the iterations of a recursive query and cannot be made to agree.
+pub fn evaluate_copies_once(query: &mut Query) -> Result<(), String> {
     if repeated_sizes(&query.plans()).is_empty() {
-        return;
+        return Ok(());
     }
     merge_equal_subplans(query);
     let (mut next, mut number) = (query.next_column(), query.next_shared());
+    let mut lists = vec![];
     for size in repeated_sizes(&query.plans()) {
-        for part in repeated_parts(&query.plans(), size).into_iter().filter(|part| part.outer.is_empty()) {
+        for part in repeated_parts(&query.plans(), size) {
             if reads_round(&part.plan, &query.subplans) {
+                let subplans = query.subplans.clone();
+                let mut order = TotalOrder { subplans: &subplans, next: &mut next, lists: &mut lists, refused: None };
                 for plan in query.plans_mut() {
-                    part.visit_copies(plan, &mut |copy| {
-                        copy.walk_mut(&mut break_ties);
-                        copy.walk_mut(&mut |node| sort_summands(node, &mut next));
-                    });
+                    part.visit_copies(plan, &mut |copy| order.apply(copy));
                 }
+                if let Some(what) = order.refused {
+                    return Err(format!("reading the result of {what} more than once in a recursive term"));
+                }
+                continue;
+            }
+            if !part.outer.is_empty() {
                 continue;
             }
             let (plan, mut first_reader) = (renumbered(part.plan.clone(), &mut next).0, None);
@@ -86,6 +97,7 @@ pub fn evaluate_copies_once(query: &mut Query) {
             }
         }
     }
+    Ok(())
 }
 
 /// Replaces a plan with a scan of the same columns of a shared subplan.
@@ -102,69 +114,6 @@ pub(crate) fn reads_round(plan: &Plan, subplans: &[Subplan]) -> bool {
         _ => {}
     });
     !read.iter().all(|number| own.contains(number) || subplans.iter().any(|subplan| subplan.kind == SubplanKind::Shared(*number)))
-}
-
-/// Whether runs of a plan differ at most in their choice among rows that sort or compare as equal.
-pub(crate) fn has_only_ties(plan: &Plan) -> bool {
-    use crate::AggregateFunction::{Max, Min};
-    let mut only_ties = true;
-    plan.walk(&mut |node| {
-        only_ties &= match &node.node {
-            Node::Limit { .. } => !depends_on_order(&node.node),
-            Node::Aggregate(aggregate) => aggregate.calls.iter().all(|(_, call)| {
-                let picks_equal = matches!(call.function, Min | Max);
-                picks_equal || !call.order_by.is_empty() || !aggregate_depends_on_order(call.function, &call.args)
-            }),
-            _ => true,
-        };
-    });
-    only_ties
-}
-
-/// No subplan runs between the iterations of a recursive query, so copies that read one get a total order instead.
-pub(crate) fn break_ties(plan: &mut Plan) {
-    use WindowFunction::{Lag, Lead, Ntile, RowNumber};
-    let (input, keys) = match &mut plan.node {
-        Node::Sort { input, keys, .. } => (&**input, keys),
-        Node::Window(window) if window.calls.iter().all(|(_, call)| matches!(call.function, RowNumber | Ntile | Lag | Lead)) => {
-            (&window.input, &mut window.order_by)
-        }
-        _ => return,
-    };
-    let columns = input.fields().into_iter().filter(|field| field.ty != DataType::Null);
-    keys.extend(columns.map(|field| ascending(Expr::Column(field.id, field.ty))));
-}
-
-/// As [`break_ties`], for aggregates that round at each step: they are computed from a sorted list.
-fn sort_summands(plan: &mut Plan, next: &mut ColumnId) {
-    use {crate::AggregateFunction as F, NestedFunction as N};
-    let (mut exprs, first) = (columns(plan), *next);
-    let Node::Aggregate(aggregate) = &mut plan.node else { return };
-    for (field, call) in &mut aggregate.calls {
-        let function = match call.function {
-            F::Sum => N::ListSum,
-            F::Avg => N::ListAverage,
-            F::Product => N::ListProduct,
-            F::VarPop => N::ListVarPop,
-            F::VarSamp => N::ListVarSamp,
-            F::StddevPop => N::ListStddevPop,
-            F::StddevSamp => N::ListStddevSamp,
-            _ => continue,
-        };
-        let ty = DataType::Float64;
-        if call.ty != ty || !aggregate_depends_on_order(call.function, &call.args) {
-            continue;
-        }
-        let Some((_, result)) = exprs.iter_mut().find(|(own, _)| own.id == field.id) else { continue };
-        let (value, list) = (call.args[0].clone().cast(ty), DataType::list(ty));
-        (call.function, call.ty, call.order_by, call.args) = (F::ArrayAgg, list, vec![ascending(value.clone())], vec![value]);
-        (field.id, field.ty) = (*next, list);
-        next.0 += 1;
-        *result = Expr::Function { function: Function::Nested(function), args: vec![Expr::Column(field.id, list)], ty };
-    }
-    if *next != first {
-        *plan = project(plan.take(), exprs);
-    }
 }
 
 /// An order-dependent part of a query that would be evaluated more than once.
