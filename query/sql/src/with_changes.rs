@@ -132,30 +132,50 @@ fn locks_through(name: &str, part: &[TokenWithSpan]) -> bool {
     locks(part) && reads(name, &covered)
 }
 
-/// The bodies of the CTEs after a CTE, and then the main statement.
-fn later_parts(mut rest: &[TokenWithSpan]) -> Vec<&[TokenWithSpan]> {
+/// The CTEs after a CTE and then the main statement, each as its name and body.
+fn later_parts(mut rest: &[TokenWithSpan]) -> Vec<(Option<&str>, &[TokenWithSpan])> {
     let mut parts = vec![];
     while rest.first().is_some_and(|first| first.token == Token::Comma)
         && let Some(open) = (0..rest.len()).find(|at| keyword(rest.get(*at)) == Keyword::AS).map(|at| at + 1)
         && let Some(close) = closing(rest, open)
     {
-        parts.extend(rest.get(open + 1..close));
+        let name = if let Token::Word(word) = &rest[1].token { Some(word.value.as_str()) } else { None };
+        parts.extend(rest.get(open + 1..close).map(|body| (name, body)));
         rest = &rest[close + 1..];
     }
-    parts.push(rest);
+    parts.push((None, rest));
     parts
 }
 
 /// Whether a plain CTE is a part of its own. No plan is repeatable while other parts change its tables, so this depends on its readers.
 /// Within a single reader, the binder decides.
 fn runs_in_place(name: &str, body: &[TokenWithSpan], rest: &[TokenWithSpan]) -> bool {
-    let later = later_parts(rest);
+    let later: Vec<_> = later_parts(rest).into_iter().map(|(_, part)| part).collect();
     let Some(last) = later.iter().rposition(|part| reads(name, part)) else { return false };
     // The result of a part has no rows to lock.
     if later.iter().any(|part| locks_through(name, part)) {
         return is_computed_once(body);
     }
     later[..last].iter().any(|part| changes(part.first()) || reads(name, part))
+}
+
+/// Whether a plain CTE is a part of its own because locking subqueries would split its readers among several statements.
+fn spans_locking_subqueries(name: &str, body: &[TokenWithSpan], rest: &[TokenWithSpan]) -> bool {
+    let (mut later, mut names) = (later_parts(rest), vec![name]);
+    let mut main = later.pop().map_or(vec![], |(_, main)| main.to_vec());
+    for (reader, part) in later {
+        if names.iter().any(|name| reads(name, part)) {
+            names.extend(reader);
+        }
+    }
+    let mut readers: Vec<Vec<TokenWithSpan>> = vec![];
+    while let Some(subquery) = locking_subquery(&main) {
+        readers.push(main.drain(subquery.start + 1..subquery.end - 1).collect());
+    }
+    readers.push(main);
+    readers.retain(|part| names.iter().any(|name| reads(name, part)));
+    let is_locked = readers.iter().any(|part| names.iter().any(|name| locks_through(name, part)));
+    readers.len() > 1 && (!is_locked || is_computed_once(body))
 }
 
 /// `name AS (SELECT * FROM table)`.
@@ -206,7 +226,7 @@ pub fn with_changes(whole: &Statement) -> Result<Option<(Vec<Changing>, Statemen
     let lines = start.line.saturating_sub(1).min(1 << 20) as usize;
     let padded = "\n".repeat(lines) + &" ".repeat(start.column.saturating_sub(1).min(1 << 20) as usize) + text.sql();
     let lines = Lines::new(&padded).of(text.dialect());
-    if !has_changing_cte(tokens) {
+    if !has_changing_cte(tokens) && behind_with(tokens) == 0 {
         return without_locking_subqueries(tokens, &lines).map(Some);
     }
     without_changing_ctes(tokens, &lines).map(Some)
@@ -222,7 +242,7 @@ fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<
         on_deep_stack(&part, || statement(&part, lines))
     };
     let (mut found, mut plain, mut at): (Vec<Changing>, Vec<TokenWithSpan>, usize) = (vec![], vec![], first);
-    let mut has_changes = false;
+    let (mut has_changes, only_subqueries) = (false, !has_changing_cte(tokens));
     loop {
         let end = || SqlError::at("expected a CTE", tokens[at.min(tokens.len() - 1)].span.start);
         let Some(Token::Word(name)) = tokens.get(at).map(|token| &token.token) else { return Err(end()) };
@@ -246,7 +266,8 @@ fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<
             let before = plain.len();
             plain.extend(comma.clone());
             plain.extend_from_slice(&tokens[at..=close]);
-            if runs_in_place(&name.value, body, &tokens[close + 1..]) {
+            let is_part = if only_subqueries { spans_locking_subqueries } else { runs_in_place };
+            if is_part(&name.value, body, &tokens[close + 1..]) {
                 let statement = behind(&plain, &all_of(tokens[at].clone()))?;
                 found.push(Changing { name: fold(&name.value, name.quote_style), columns: vec![], statement });
                 plain.truncate(before);
@@ -262,6 +283,12 @@ fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<
             break;
         }
         at += 1;
+    }
+    if only_subqueries {
+        let with = if plain.is_empty() { &[][..] } else { &tokens[..first] };
+        let (locked, last) = without_locking_subqueries(&[with, &plain[..], &tokens[at..]].concat(), lines)?;
+        found.extend(locked);
+        return Ok((found, last));
     }
     if !has_changes {
         return Err(SqlError::unsupported("a data-modifying CTE below the top level").placed(tokens[0].span.start));
