@@ -354,7 +354,7 @@ impl<'a> Binder<'a> {
         plans.evaluate_calls_once(&mut relation.plan)?;
         let mut query = Query { subplans: self.subplans.plans, root: relation.plan, output: relation.columns };
         wide_decimals::compare_as_numbers(&mut query, &self.columns);
-        stoa_plan::internal::evaluate_copies_once(&mut query);
+        stoa_plan::internal::evaluate_copies_once(&mut query).map_err(SqlError::unsupported)?;
         stoa_plan::internal::guard_subqueries(&mut query);
         stoa_plan::barrier::remove_unneeded(&mut query);
         let place = self.scopes.outer_column.unwrap_or_else(Location::empty);
