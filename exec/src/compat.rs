@@ -52,6 +52,6 @@ impl SmallQuery {
         settings: &Settings,
         ask: impl FnOnce(&Query) -> Option<FoundResult>,
     ) -> Option<FoundResult> {
-        self.0.attempt_elsewhere(values, settings, ask)
+        self.0.attempt_elsewhere(settings, || self.0.result_of(&ask(&self.0.with_values(values))?.1))
     }
 }

@@ -63,7 +63,8 @@ interface Leaf {
   mergeStatus @11 (database :Text) -> (result :MergeStatus);
 
   # Transactions that are prepared here and whose outcome the leaf does not know. Heartbeats call this too.
-  inDoubt @12 () -> (transactions :List(InDoubt));
+  # `abandoned` omits those that their coordinators still renew.
+  inDoubt @12 (abandoned :Bool) -> (transactions :List(InDoubt));
 
   # The coordinator that leads says what it wants of the leaf's copies, and the leaf how they stand. Called again and again.
   heartbeat @13 (orders :Orders) -> (result :Heartbeat);
@@ -157,6 +158,14 @@ interface Leaf {
 
   # As `forget`, but not before a delay: clients of a coordinator that is stopping may still ask. Needs feature level 1.
   forgetLater @39 (database :Text, ordinal :UInt32, transactions :List(UInt64), delayMillis :UInt32) -> (result :Done);
+
+  # The methods below need feature level 2.
+  # A call that has one message each way, such as those of statement.capnp.
+  direct @40 (method :UInt16, message :Data) -> (result :Common.Listing);
+  # The transaction of a Context of statement.capnp. If the context fails, so do the calls on the result.
+  joinTransaction @41 (context :Data) -> (transaction :Transaction);
+  # Of this connection's transactions with handles below `next`, renews those in `open` and ends the others.
+  renewTransactions @42 (next :UInt64, open :List(UInt64)) -> ();
 }
 
 # All rows that a fragment on one leaf has for another leaf.

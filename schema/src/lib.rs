@@ -62,5 +62,11 @@ pub mod ingest_capnp;
 #[allow(missing_docs, clippy::all, clippy::pedantic, clippy::unimplemented, rust_2018_idioms)]
 pub mod log_capnp;
 
+#[rustfmt::skip]
+#[doc(hidden)]
+#[path = "generated/statement_capnp.rs"]
+#[allow(missing_docs, clippy::all, clippy::pedantic, clippy::unimplemented, rust_2018_idioms)]
+pub mod statement_capnp;
+
 pub mod limits;
 pub mod names;

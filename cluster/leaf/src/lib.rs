@@ -39,6 +39,7 @@ mod load;
 mod orphans;
 mod outbox;
 mod partition;
+mod plans;
 mod query;
 mod read_clock;
 mod received;
@@ -66,6 +67,7 @@ use stoa_exec::{Admission, AdmissionLimits, Settings};
 use stoa_plan::codec::encode_statistics;
 use stoa_rpc::backup::{BackupPlace, BackupSetup, LeafBackup};
 use stoa_rpc::identity::NodeDirectory;
+use stoa_rpc::internal::{Output, PlanCall};
 use stoa_rpc::leaf::{
     CatalogReply, CatalogUpdate, Change, DatabaseStatus, Delivery, HoldRequest, InDoubt, LeafQuery, LeafService, LeafTransaction,
     Load, LockWait, MergeStatus, OptimizeHow, QuerySetup, Resolution, ResolveRequest, SegmentFindings, SegmentRequest,
@@ -244,17 +246,16 @@ impl LeafService for Leaf {
     }
 
     fn begin(&self, mut setup: QuerySetup) -> Result<Arc<dyn LeafQuery>> {
-        setup.timestamp =
-            self.read_timestamp(&setup.database, &setup.ordinals, &setup.tables, setup.freshness, setup.timestamp)?;
-        let tables = self.databases.tables(&setup.database, &setup.ordinals, &setup.tables, setup.timestamp)?;
+        let tables = self.snapshot(&mut setup)?;
         self.runner.begin(setup, tables)
     }
 
     fn look_up(&self, mut setup: QuerySetup, plan: Vec<u8>) -> Option<Vec<u8>> {
-        setup.timestamp =
-            self.read_timestamp(&setup.database, &setup.ordinals, &setup.tables, setup.freshness, setup.timestamp).ok()?;
-        let tables = self.databases.tables(&setup.database, &setup.ordinals, &setup.tables, setup.timestamp).ok()?;
-        self.runner.look_up(&plan, &tables)
+        self.runner.look_up(&plan, &self.snapshot(&mut setup).ok()?)
+    }
+
+    fn query_small(&self, mut setup: QuerySetup, plan: PlanCall) -> Result<Output> {
+        self.runner.query_small(&plan, &self.snapshot(&mut setup)?, |_| Ok(()))
     }
 
     fn exchange_clocks(&self, timestamp: u64) -> Box<dyn FnOnce() -> Result<u64>> {

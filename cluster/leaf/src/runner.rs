@@ -6,17 +6,21 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use stoa_exec::internal::PreparedQuery;
 use stoa_exec::scheduler::Workers;
-use stoa_exec::{Admission, CancelToken, MemoryBudget, PoolLimits, QueryContext, StateBuilder, TemporarySpace};
+use stoa_exec::write::internal::SmallProgram;
+use stoa_exec::{Admission, Answer, CancelToken, MemoryBudget, PoolLimits, QueryContext, StateBuilder, TemporarySpace};
 use stoa_ingest::source::{AllowedSource, SourceAccess};
-use stoa_plan::codec::decode;
+use stoa_plan::codec::{decode, decode_with};
+use stoa_rpc::internal::{Output, PlanCall};
 use stoa_rpc::ipc::small_chunk;
 use stoa_rpc::leaf::{Delivery, LeafQuery, QueryLimits, QuerySetup, WriteSetup};
 use stoa_rpc::{Cause, Failure, FailureKind, LeafPool, Result};
 
 use crate::Setup;
+use crate::plans::Plans;
 use crate::query::{Handle, Query};
 use crate::received::Incoming;
 use crate::tables::Tables;
@@ -32,6 +36,8 @@ pub(crate) struct Runner {
     pub admission: Arc<Admission>,
     queries: Mutex<HashMap<u64, Weak<Query>>>,
     writes: Arc<Writes>,
+    small_queries: Plans<PreparedQuery<'static>>,
+    pub small_writes: Plans<SmallProgram>,
     /// Since when transactions are open, by numbers of their own.
     transactions: Mutex<BTreeMap<u64, Instant>>,
     /// REFERENCE tables were to be changed here since the last report.
@@ -60,6 +66,8 @@ impl Runner {
             admission,
             queries,
             writes: Arc::default(),
+            small_queries: Plans::default(),
+            small_writes: Plans::default(),
             transactions,
             changes_reference,
             blocked_calls: AtomicUsize::new(0),
@@ -99,7 +107,32 @@ impl Runner {
         Ok(Arc::new(Handle(query)))
     }
 
-    /// The rows of a small query as one chunk. It takes neither a worker nor admission: it reads a few blocks or declines.
+    /// The rows of a small query as one chunk, after `inspect`. It takes neither a worker nor admission: it reads a few blocks or declines.
+    pub fn query_small(
+        &self,
+        call: &PlanCall,
+        tables: &Tables,
+        inspect: impl FnOnce(&mut [RecordBatch]) -> Result<()>,
+    ) -> Result<Output> {
+        let compile = |values: &_| Some(PreparedQuery::shared(Arc::new(decode_with(&call.plan, values).ok()?)));
+        let (query, values) = match self.small_queries.get(call, compile) {
+            Ok(found) => found,
+            Err(output) => return Ok(*output),
+        };
+        let found = query.attempt_for_peer(tables, &values, &self.setup.settings).and_then(Answer::into_batches);
+        let Some((schema, mut batches)) = found else { return Ok(Output::Declined) };
+        inspect(&mut batches)?;
+        let Some(rows) = small_chunk(&schema, &batches) else { return Ok(Output::Declined) };
+        metrics::counter!("stoa_lookups_total").increment(1);
+        Ok(Output::Rows(rows))
+    }
+
+    /// The context of a small write.
+    pub fn small_context(&self) -> QueryContext {
+        QueryContext { settings: self.setup.settings.clone(), cancel: CancelToken::default(), memory: self.memory() }
+    }
+
+    /// As [`Runner::query_small`], for coordinators below feature level 2.
     pub fn look_up(&self, plan: &[u8], tables: &Tables) -> Option<Vec<u8>> {
         let plan = decode(plan).ok()?;
         let (schema, batches) =

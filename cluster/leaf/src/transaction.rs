@@ -4,6 +4,7 @@
 //! an address carries the ordinal of its partition; those of REFERENCE tables stay as they are.
 
 mod locks;
+mod small;
 mod write;
 
 use std::collections::BTreeMap;
@@ -18,7 +19,7 @@ use stoa_columnstore::{
 };
 use stoa_exec::Reservation;
 use stoa_exec::scheduler::Workers;
-use stoa_rpc::internal::PendingLocks;
+use stoa_rpc::internal::{Output, PendingLocks, PlanCall, ResultLocks, WriteRequest};
 use stoa_rpc::ipc::{one_chunk, read_chunk};
 use stoa_rpc::leaf::{
     Freshness, LeafQuery, LeafTransaction, LeafWrite, Load, LockReply, LockRequest, NumberedRows, QueryLimits, QuerySetup,
@@ -284,6 +285,14 @@ impl LeafTransaction for Transaction {
 
     fn look_up(&self, ordinals: Vec<u32>, plan: Vec<u8>) -> Option<Vec<u8>> {
         self.runner.look_up(&plan, &Tables::seen_by(&self.reference, &self.partitions, &ordinals).ok()?)
+    }
+
+    fn query_small(&self, plan: PlanCall, locks: Option<ResultLocks>) -> Result<Output> {
+        small::query(self, &plan, locks)
+    }
+
+    fn write_small(&self, request: WriteRequest) -> Result<Output> {
+        small::write(self, request)
     }
 
     fn insert(&self, table: &str, ordinal: u32, rows: NumberedRows) -> Result<()> {

@@ -19,6 +19,7 @@ mod call_queue;
 mod call_threads;
 mod certificate_expiry;
 mod connection;
+mod direct;
 #[cfg(feature = "flight")]
 mod flight;
 mod fragments;
@@ -40,6 +41,7 @@ mod reply_stream;
 mod row_stream;
 mod security;
 pub mod session;
+mod statement;
 mod transaction;
 mod transport;
 mod web;
@@ -47,7 +49,12 @@ mod web;
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::leaf::client::LOOKUP_TIME;
     pub use crate::peer::ddl::{DdlChange, DdlOutcome, DdlReply, DdlRequest, DdlStep, LeaseGrant};
+    pub use crate::statement::context::{Context, Mark, ReadPoint};
+    pub use crate::statement::participant::Participant;
+    pub use crate::statement::step::{Output, PlanCall, ResultLocks, Step, WriteReply, WriteRequest};
+    pub use crate::statement::{Reply, Request};
     pub use crate::transaction::locks::PendingLocks;
 }
 
@@ -57,7 +64,7 @@ pub use fragments::{CHECK_INTERVAL, Gather, RemoteProgress, Running};
 pub use http::{Page, Pages, serve_pages};
 pub use io::Io;
 pub use leaf::client::pool::LeafPool;
-pub use leaf::server::serve_leaf;
+pub use leaf::gate::serve_leaf;
 pub use listen::{Limits, Listener};
 pub use messages::RowOrigin;
 pub use mysql::{ClientFile, MySqlClient, MySqlError, MySqlReply, MySqlService, MySqlSession, serve_mysql};

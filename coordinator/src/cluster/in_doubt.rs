@@ -1,8 +1,8 @@
 //! Resolution of transactions in doubt, the last step of two-phase commit when a coordinator or a leaf failed.
 //!
-//! The leader asks the leaves for their transactions in doubt, asks the deciding partitions for the outcomes, and resolves them. A
-//! transaction whose coordinator may still commit it is left alone for a while; if that coordinator is slow, asking for the outcome makes
-//! the transaction fail as a whole. Every coordinator also has the deciding partitions forget outcomes that no participant needs.
+//! The leader asks the leaves for their transactions in doubt, asks the deciding partitions for the outcomes, and resolves them. Asking aborts an
+//! undecided transaction, so the leader leaves alone those that their coordinators renew, and waits a while for the others.
+//! Every coordinator also has the deciding partitions forget outcomes that no participant needs.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -191,7 +191,7 @@ fn resolve(shared: &Shared, since: &mut HashMap<(String, InDoubt), Instant>) {
         .filter(|(id, _)| !shared.admin.supervision().has_none_prepared(**id, Periods::current().transaction_round()));
     let addresses: Vec<String> = leaves.map(|(_, leaf)| leaf.address.clone()).collect();
     // A leaf that does not answer is asked again the next time.
-    let asked = in_parallel(&addresses, |address| Ok(shared.leaves.leaf(address).and_then(|leaf| leaf.in_doubt()).ok()));
+    let asked = in_parallel(&addresses, |address| Ok(shared.leaves.leaf(address).and_then(|leaf| leaf.abandoned()).ok()));
     let Ok(asked) = asked else { return };
     let doubts: Doubts = addresses.into_iter().zip(asked).filter_map(|(address, asked)| Some((address, asked?))).collect();
     let mut known = HashMap::new();

@@ -1,55 +1,63 @@
 //! Small queries whose rows are all on one leaf: the whole plan runs there, in one call and without workers on either node.
 
-use std::sync::Arc;
-
+use stoa_catalog::FeatureLevel;
 use stoa_exec::FoundResult;
-use stoa_plan::Query;
+use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_plan::codec::encode;
-use stoa_rpc::ipc::read_chunk;
+use stoa_plan::internal::{EncodedPlan, encode_arguments};
+use stoa_rpc::internal::{Output, PlanCall};
+use stoa_rpc::ipc::read_rows;
 use stoa_rpc::leaf::{Freshness, QuerySetup};
 
-use super::transaction::Participants;
-use super::{Cluster, Database, Shared, routing};
+use super::{Cluster, routing};
 
-/// The leaf that has all rows of a query, and the partitions that it reads.
-fn only_reader(narrowed: &Database, query: &Query) -> Option<(String, Vec<u32>)> {
-    let mut readers = narrowed.readers().ok()?;
-    readers.pop_first().filter(|_| readers.is_empty() && !query.reads_elsewhere() && !query.scans().is_empty())
+/// A call of a cached plan, without its partitions.
+pub(super) fn plan_call(plan: &EncodedPlan, values: &ParameterValues) -> Option<PlanCall> {
+    Some(PlanCall { id: plan.id, plan: plan.bytes.clone(), arguments: encode_arguments(values).ok()?, ordinals: vec![] })
 }
 
-impl Shared {
-    /// As [`Cluster::look_up`], inside a transaction.
-    pub(super) fn look_up(&self, database: Arc<Database>, within: &Participants, query: &Query) -> Option<FoundResult> {
-        let database = routing::narrowed(database, query);
-        let (address, ordinals) = only_reader(&database, query).filter(|_| within.is_on(&database.name))?;
-        if routing::reads_reference(query) {
-            self.admin.confirm_reference(None).ok()?;
-        }
-        within.will_read([&address]).ok()?;
-        read_chunk(within.leaf(&address).ok()?.look_up(ordinals, encode(query).ok()?)?).ok()
+/// The same for a query. Leaves that cache no plans get it with its values.
+pub(super) fn query_call(query: &PreparedQuery<'_>, values: &ParameterValues, is_cached: bool) -> Option<PlanCall> {
+    if is_cached {
+        return plan_call(query.encoded()?, values);
     }
+    Some(PlanCall { plan: encode(&query.with_values(values)).ok()?.into(), ..PlanCall::default() })
+}
+
+/// The rows of all leaves; `None` if one has declined.
+pub(super) fn result_of(query: &PreparedQuery<'_>, outputs: impl IntoIterator<Item = Output>) -> Option<FoundResult> {
+    let mut batches = vec![];
+    for output in outputs {
+        let Output::Rows(chunk) = output else { return None };
+        batches.extend(read_rows(chunk).ok()?);
+    }
+    query.result_of(&batches)
 }
 
 impl Cluster {
     /// The rows of a query; `None` if it has to run in fragments, which also find out why a leaf failed.
-    pub(super) fn look_up(&self, query: &Query) -> Option<FoundResult> {
-        let database = routing::narrowed(self.readable().ok()?, query);
-        let (address, ordinals) = only_reader(&database, query)?;
-        if routing::reads_reference(query) {
-            self.shared.admin.confirm_reference(Some(&database)).ok()?;
+    pub(super) fn look_up(&self, query: &PreparedQuery<'_>, values: &ParameterValues) -> Option<FoundResult> {
+        let (database, plan, shared) = (self.readable().ok()?, query.plan(), &self.shared);
+        let mut readers = routing::readers(&database, plan, values).ok()?;
+        let (address, ordinals) =
+            readers.pop_first().filter(|_| readers.is_empty() && !plan.reads_elsewhere() && !plan.scans().is_empty())?;
+        if routing::reads_reference(plan) {
+            shared.admin.confirm_reference(Some(&database)).ok()?;
         }
-        let (leaf, shared) = (self.shared.leaves.leaf(&address).ok()?, &self.shared);
-        let (number, timestamp) = (shared.numbers.next(shared.admin.node()), shared.clock.tick());
+        let (leaf, is_cached) = (shared.leaves.leaf(&address).ok()?, shared.admin.catalog().feature_level >= FeatureLevel::V2);
         let setup = QuerySetup {
-            query: number,
+            query: shared.numbers.next(shared.admin.node()),
             database: database.name.clone(),
             address,
             ordinals,
-            timestamp,
+            timestamp: shared.clock.tick(),
             freshness: Freshness::Latest,
             limits: Default::default(),
-            tables: routing::tables_read(query),
+            tables: routing::tables_read(plan),
         };
-        read_chunk(leaf.look_up(setup, encode(query).ok()?)?).ok()
+        let call = query_call(query, values, is_cached)?;
+        let output =
+            if is_cached { leaf.query_small(setup, call).ok()? } else { Output::Rows(leaf.look_up(setup, call.plan.to_vec())?) };
+        result_of(query, [output])
     }
 }

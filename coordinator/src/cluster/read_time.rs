@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use stoa_columnstore::Clock;
+use stoa_rpc::internal::ReadPoint;
 use stoa_rpc::leaf::{Freshness, LeafService};
 use stoa_rpc::{LeafPool, Result};
 
@@ -81,6 +82,10 @@ impl ReadTime {
             lags().filter(|(leaf, _)| !advanced.contains_key(*leaf)).map(|(_, lag)| lag).max().unwrap_or_default(),
         );
         advanced.into_values().try_for_each(|reply| reply.map(drop))
+    }
+
+    pub fn point(&self, leaf: &str) -> Result<ReadPoint> {
+        Ok(ReadPoint { timestamp: self.timestamp, freshness: self.freshness(leaf)? })
     }
 
     pub fn freshness(&self, leaf: &str) -> Result<Freshness> {

@@ -1,9 +1,10 @@
 //! Which partitions a query reads at all: equality on every column of a shard key leaves one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stoa_columnstore::partition_of;
+use stoa_exec::internal::ParameterValues;
 use stoa_exec::scan_shard_hashes;
 use stoa_plan::{Node, Plan, Query, Scan};
 
@@ -17,6 +18,15 @@ pub(super) fn narrowed(database: Arc<Database>, query: &Query) -> Arc<Database> 
         Some(read) => Arc::new(database.only(&read)),
         None => database,
     }
+}
+
+/// The leaves of a query with parameters, and the partitions that it reads there.
+pub(super) fn readers(
+    database: &Arc<Database>,
+    query: &Query,
+    values: &ParameterValues,
+) -> stoa_engine::Result<BTreeMap<String, Vec<u32>>> {
+    narrowed(database.clone(), &query.with_values(values)).readers()
 }
 
 /// The partitions, of so many, that hold every row that a query can read; `None`: all of them.

@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use stoa_rpc::leaf::{Freshness, LeafTransaction, TransactionSetup};
+use stoa_rpc::internal::{Context, Participant, ReadPoint, Request};
+use stoa_rpc::leaf::TransactionSetup;
 use stoa_rpc::parallel::Jobs;
 use stoa_rpc::{LeafPool, Result};
 
@@ -21,18 +22,20 @@ pub(super) struct Standby {
     database: Arc<Database>,
     transaction: u64,
     time: Arc<ReadTime>,
-    open: Mutex<BTreeMap<String, Arc<dyn LeafTransaction>>>,
+    open: Mutex<BTreeMap<String, Arc<Participant>>>,
+    has_direct_calls: bool,
     is_writer: AtomicBool,
 }
 
 impl Standby {
-    pub fn get(&self, address: &str) -> Option<Arc<dyn LeafTransaction>> {
-        self.open.lock().get(address).cloned()
+    /// The transaction on a leaf, which may not have begun. All threads get the same.
+    pub fn participant(&self, pool: &LeafPool, address: &str) -> Result<Arc<Participant>> {
+        let known = self.open.lock().get(address).cloned();
+        known.map_or_else(|| Ok(self.keep(address, pool.participant(address, self.has_direct_calls)?)), Ok)
     }
 
-    /// Records the transaction on a leaf. If several threads began one, all get the first.
-    pub fn keep(&self, address: &str, begun: Arc<dyn LeafTransaction>) -> Arc<dyn LeafTransaction> {
-        self.open.lock().entry(address.to_owned()).or_insert(begun).clone()
+    fn keep(&self, address: &str, participant: Participant) -> Arc<Participant> {
+        self.open.lock().entry(address.to_owned()).or_insert(Arc::new(participant)).clone()
     }
 
     /// Exempts the transaction from [`Standbys::open_due`].
@@ -42,20 +45,27 @@ impl Standby {
 
     /// Opens the transaction on the masters that lack it.
     pub fn open_all(self: Arc<Self>, pool: &LeafPool) -> Result<()> {
-        let missing = self.database.serving().into_iter().filter(|address| self.get(address).is_none());
+        let missing = self
+            .database
+            .serving()
+            .into_iter()
+            .filter(|address| !self.open.lock().get(*address).is_some_and(|leaf| leaf.has_begun()));
         let mut setups = vec![];
         for address in missing {
-            setups.push(setup_on(&self.database, address, self.transaction, self.time.timestamp, self.time.freshness(address)?));
+            setups.push(setup_on(&self.database, address, self.transaction, self.time.point(address)?));
         }
         // A hung leaf must not keep an ended transaction open on the others.
-        let standby = Arc::downgrade(&self);
+        let (standby, has_direct_calls) = (Arc::downgrade(&self), self.has_direct_calls);
         drop(self);
         let opened = in_parallel(&setups, |setup| {
-            let begun = pool.leaf(&setup.address)?.begin_transaction(setup.clone()).map_err(|e| at(&setup.address, e))?;
-            if let Some(standby) = standby.upgrade() {
-                standby.keep(&setup.address, begun);
-            }
-            Ok(())
+            let new = pool.participant(&setup.address, has_direct_calls)?;
+            let Some(participant) = standby.upgrade().map(|standby| standby.keep(&setup.address, new)) else { return Ok(()) };
+            let request =
+                Request { context: Context { setup: Some(setup.clone()), ..Context::default() }, steps: &[], ends: false };
+            Participant::execute_all(&[(participant, request)], None)
+                .remove(0)
+                .failure
+                .map_or(Ok(()), |e| Err(at(&setup.address, e)))
         });
         opened.map(drop)
     }
@@ -66,8 +76,7 @@ pub(super) fn setup_on(
     database: &Database,
     address: &str,
     transaction: u64,
-    timestamp: u64,
-    freshness: Freshness,
+    ReadPoint { timestamp, freshness }: ReadPoint,
 ) -> TransactionSetup {
     let masters = (0u32..).zip(&database.masters);
     let ordinals = masters.filter(|(_, master)| master.as_deref() == Some(address)).map(|(ordinal, _)| ordinal).collect();
@@ -80,9 +89,21 @@ pub(super) fn setup_on(
 pub(super) struct Standbys(Mutex<[Vec<Weak<Standby>>; 2]>);
 
 impl Standbys {
-    pub fn register(&self, database: Arc<Database>, transaction: u64, time: Arc<ReadTime>) -> Arc<Standby> {
-        let standby =
-            Arc::new(Standby { database, transaction, time, open: Mutex::default(), is_writer: AtomicBool::new(false) });
+    pub fn register(
+        &self,
+        database: Arc<Database>,
+        transaction: u64,
+        time: Arc<ReadTime>,
+        has_direct_calls: bool,
+    ) -> Arc<Standby> {
+        let standby = Arc::new(Standby {
+            database,
+            transaction,
+            time,
+            has_direct_calls,
+            open: Mutex::default(),
+            is_writer: AtomicBool::new(false),
+        });
         self.0.lock()[0].push(Arc::downgrade(&standby));
         standby
     }

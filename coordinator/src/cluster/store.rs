@@ -246,9 +246,7 @@ impl Store for Cluster {
     }
 
     fn attempt<'q>(&self, query: &'q PreparedQuery<'_>, values: &ParameterValues, may_wait: bool) -> Option<Answer<'q>> {
-        may_wait
-            .then(|| query.attempt_elsewhere(values, &self.shared.settings, |query| self.look_up(query)))?
-            .map(Answer::Batches)
+        may_wait.then(|| query.attempt_elsewhere(&self.shared.settings, || self.look_up(query, values)))?.map(Answer::Batches)
     }
 
     fn net(&self) -> Net {

@@ -16,6 +16,7 @@ mod other_databases;
 mod participants;
 mod places;
 mod reads;
+mod small;
 mod snapshot;
 mod two_phase_commit;
 mod writes;
@@ -30,23 +31,27 @@ use arrow::compute::take_record_batch;
 use parking_lot::Mutex;
 use stoa_catalog::FeatureLevel;
 use stoa_columnstore::{RowSet, TableDef};
+use stoa_engine::internal::{SmallOutcome, SmallRun};
 use stoa_engine::{Error, FileTables, LeafBatch, Result, Transaction, WriteSession, is_temporary};
 use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::write::WriteCounts;
-use stoa_exec::{Answer, CancelToken, Profile, Progress, ResultSink};
+use stoa_exec::{Answer, CancelToken, FoundResult, Profile, Progress, ResultSink};
 use stoa_plan::Query;
 use stoa_plan::names::TableName;
 use stoa_plan::write::DistributedWrite;
+use stoa_rpc::internal::{Mark, ResultLocks, Step};
 use stoa_rpc::ipc::one_chunk;
-use stoa_rpc::leaf::{LeafTransaction, Load, LockRequest, NumberedRows};
+use stoa_rpc::leaf::{Load, LockRequest, NumberedRows};
 use stoa_rpc::{Failure, FailureKind};
 
 use super::elsewhere::one_database;
-use super::fragments::{at, in_parallel};
+use super::fragments::at;
 use super::{ClientTransactions, Database, Shared};
 use locks::ReadSet;
 pub(super) use participants::Participants;
+use participants::{Calls, Purpose, on_each};
 use snapshot::Snapshot;
+use two_phase_commit::Ending;
 
 /// Rows that one call carries.
 const ROWS_AT_ONCE: usize = 1 << 13;
@@ -76,6 +81,9 @@ pub(super) struct ClusterTransaction {
     /// By database, the tables to validate at the commit; `None` unless it is SERIALIZABLE.
     reads: Option<Mutex<BTreeMap<String, ReadSet>>>,
     may_hold_locks: bool,
+    has_table_locks: bool,
+    is_autocommit: bool,
+    ending: Ending,
     /// It has locked rows that it may not write, so the prepare would not notice the loss of those locks.
     has_locking_reads: bool,
     /// Its snapshot is to outlast splits and master moves.
@@ -115,6 +123,9 @@ impl ClusterTransaction {
             files: FileTables::default(),
             reads: None,
             may_hold_locks: false,
+            has_table_locks: false,
+            is_autocommit: false,
+            ending: Ending::Open,
             has_locking_reads: false,
             retains_snapshot: AtomicBool::new(false),
             readers: BTreeMap::new(),
@@ -128,6 +139,7 @@ impl ClusterTransaction {
 
     /// The same for a single statement that changes a table and is retried after a conflict.
     pub fn autocommit(mut self, table: &str) -> ClusterTransaction {
+        self.is_autocommit = true;
         let is_retry = self.client_transactions.pin_next.swap(false, Ordering::Relaxed);
         // All copies of a REFERENCE table must be changed from the same state.
         if !is_retry && self.def(table).is_ok_and(|def| !def.reference) {
@@ -148,10 +160,11 @@ impl ClusterTransaction {
 
     /// Removes all rows of a table.
     pub fn truncate(&mut self, def: &TableDef) -> Result<()> {
-        let homes = self.homes(def)?;
-        in_parallel(&homes, |(address, ordinal)| {
-            self.participants.leaf(address)?.truncate(&def.name, *ordinal).map_err(|e| at(address, e))
-        })?;
+        let (homes, mut calls) = (self.homes(def)?, Calls::new());
+        for (address, ordinal) in homes.clone() {
+            calls.entry(address).or_default().push(Step::Truncate { table: def.name.clone(), ordinal });
+        }
+        self.participants.run(&calls, Purpose::Statement)?;
         self.touch(homes);
         Ok(())
     }
@@ -181,19 +194,16 @@ impl ClusterTransaction {
     fn usable(&self) -> Result<()> {
         self.broken.clone().map_or(Ok(()), |failure| Err(Error::Node(failure)))
     }
-
-    /// Does the same on every leaf that takes part.
-    fn everywhere(&mut self, each: impl Fn(&dyn LeafTransaction) -> std::result::Result<(), Failure> + Sync) {
-        let done = in_parallel(&self.participants.all(), |(address, leaf)| each(&**leaf).map_err(|e| at(address, e)));
-        if let Err(failure) = done {
-            self.broken.get_or_insert(failure);
-        }
-    }
 }
 
+/// The rows at some ascending positions, counted from `first`.
 fn numbered(batch: &RecordBatch, rows: &[u32], first: usize) -> std::result::Result<NumberedRows, Failure> {
     let broken = |e: arrow::error::ArrowError| Failure::new(FailureKind::Fatal, e.to_string());
-    let part = take_record_batch(batch, &UInt32Array::from(rows.to_vec())).map_err(broken)?;
+    let part = if rows.len() == batch.num_rows() {
+        batch.clone()
+    } else {
+        take_record_batch(batch, &UInt32Array::from(rows.to_vec())).map_err(broken)?
+    };
     Ok(NumberedRows { chunk: one_chunk(&part)?, numbers: rows.iter().map(|row| row + first as u32).collect() })
 }
 
@@ -233,11 +243,10 @@ impl Transaction for ClusterTransaction {
         progress: &Progress,
         sink: &mut ResultSink<'_>,
     ) -> Result<Profile> {
-        // The addresses of a REFERENCE table must come from the leaf that fragments would read.
         if query.is_write_source(sink)
             && query.seems_small()
-            && !super::routing::reads_reference(query.plan())
-            && let Some(Answer::Batches((schema, batches))) = self.attempt(query, values, true)
+            && small::has_valid_addresses(query)
+            && let Some((schema, batches)) = small::query(self, (query, values), None)?
         {
             cancel.check()?;
             (sink.take)(&schema, batches)?;
@@ -251,9 +260,28 @@ impl Transaction for ClusterTransaction {
 
     fn attempt<'q>(&self, query: &'q PreparedQuery<'_>, values: &ParameterValues, may_wait: bool) -> Option<Answer<'q>> {
         may_wait.then_some(())?;
-        self.usable().and_then(|()| self.note_reads(query.plan())).ok()?;
-        let look_up = |query: &Query| self.shared.look_up(self.home.clone(), &self.participants, query);
-        query.attempt_elsewhere(values, &self.shared.settings, look_up).map(Answer::Batches)
+        // A statement that goes on in fragments takes a new snapshot.
+        self.participants.begin_restartable();
+        small::query(self, (query, values), None).ok()?.map(Answer::Batches)
+    }
+
+    fn lock_small(
+        &mut self,
+        query: &PreparedQuery<'_>,
+        values: &ParameterValues,
+        table: &str,
+        limit: u64,
+    ) -> Result<Option<FoundResult>> {
+        let def = self.def(table)?;
+        if !self.participants.has_direct_calls() || (def.reference && !small::has_valid_addresses(query)) {
+            return Ok(None);
+        }
+        (self.may_hold_locks, self.has_locking_reads) = (true, true);
+        small::query(self, (query, values), Some(&ResultLocks { table: def.name.clone(), limit }))
+    }
+
+    fn write_small(&mut self, run: &SmallRun<'_>) -> Result<Option<SmallOutcome>> {
+        small::write(self, run)
     }
 
     fn look(&self) -> Result<()> {
@@ -276,15 +304,15 @@ impl Transaction for ClusterTransaction {
     }
 
     fn insert_numbered(&mut self, table: &str, batch: &RecordBatch, numbers: &[u32]) -> Result<u64> {
-        let added = self.add(table, batch, numbers, false);
-        if added.as_ref().is_err_and(|error| error.kind() == FailureKind::DuplicateKey) {
-            self.note_read(&self.participants.database, &self.def(table)?.name)?;
-        }
-        added
+        self.add(table, (batch, numbers), false, None)
+    }
+
+    fn insert_last(&mut self, table: &str, batch: &RecordBatch, numbers: &[u32], cancel: &CancelToken) -> Result<u64> {
+        self.add(table, (batch, numbers), false, Some(cancel))
     }
 
     fn reinsert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
-        self.add(table, batch, &[], true)
+        self.add(table, (batch, &[]), true, None)
     }
 
     fn duplicates(&self, table: &str, batch: &RecordBatch) -> Result<Vec<(usize, u64)>> {
@@ -328,10 +356,8 @@ impl Transaction for ClusterTransaction {
 
     fn lock_writes(&mut self) -> Result<()> {
         self.require_locks("row locking")?;
-        if !std::mem::replace(&mut self.participants.locks_writes, true) {
-            self.everywhere(|leaf| leaf.lock(LockRequest::Writes).map(drop));
-        }
-        self.usable()
+        self.participants.locks_writes = true;
+        Ok(())
     }
 
     fn lock_rows(&mut self, table: &str, addresses: &[u64], skip_locked: bool) -> Result<Vec<u64>> {
@@ -343,7 +369,7 @@ impl Transaction for ClusterTransaction {
 
     fn lock_table(&mut self, table: &str, timeout: Duration, cancel: &CancelToken) -> Result<()> {
         self.require_locks("table locking")?;
-        self.may_hold_locks = true;
+        (self.may_hold_locks, self.has_table_locks) = (true, true);
         self.request_table_lock(&*self.def(table)?)?;
         self.wait_for_lock(timeout, cancel)
     }
@@ -354,9 +380,13 @@ impl Transaction for ClusterTransaction {
     }
 
     fn release_unused_locks(&mut self) {
-        if self.may_hold_locks {
-            self.everywhere(|leaf| leaf.lock(LockRequest::ReleaseUnused).map(drop));
+        let own = &self.participants;
+        if self.may_hold_locks
+            && let Err(failure) = own.run(&on_each(own.all(), &[Step::Lock(LockRequest::ReleaseUnused)]), Purpose::Control)
+        {
+            self.broken.get_or_insert(failure);
         }
+        self.has_table_locks = false;
     }
 
     fn refresh(&mut self) -> Result<()> {
@@ -367,11 +397,8 @@ impl Transaction for ClusterTransaction {
     fn validate_reads(&mut self) -> Result<()> {
         self.require_locks("SERIALIZABLE")?;
         self.reads.get_or_insert_default();
-        let is_supported = self.shared.admin.catalog().feature_level >= FeatureLevel::V2;
-        if is_supported && !std::mem::replace(&mut self.participants.records_reads, true) {
-            self.everywhere(|leaf| leaf.record_reads());
-        }
-        self.usable()
+        self.participants.records_reads = self.participants.level >= FeatureLevel::V2;
+        Ok(())
     }
 
     fn check_read_view(&self) -> Result<()> {
@@ -394,29 +421,27 @@ impl Transaction for ClusterTransaction {
         }
         self.may_hold_locks |= self.participants.locks_writes;
         self.participants.begin_restartable();
-        self.on_current_leaves(|leaf| leaf.savepoint());
+        self.participants.begin_statement();
     }
 
     fn undo(&mut self) {
-        self.on_current_leaves(|leaf| leaf.undo());
+        self.participants.mark(Mark::Undo);
     }
 
     fn set_savepoint(&mut self, number: u32) {
-        self.everywhere(|leaf| leaf.set_savepoint(number));
+        self.participants.mark(Mark::SetSavepoint(number));
     }
 
     fn undo_to(&mut self, number: u32) {
-        self.everywhere(|leaf| leaf.undo_to(number));
+        self.participants.mark(Mark::UndoTo(number));
     }
 
-    fn rollback(self: Box<Self>) {
+    fn rollback(mut self: Box<Self>) {
+        self.abort_prepared();
         self.release_locks(0);
     }
 
     fn commit(mut self: Box<Self>, cancel: &CancelToken) -> Result<()> {
-        if self.reads.is_none() {
-            self.participants.outdated.clear();
-        }
         let committed = self.commit_in_two_phases(cancel);
         self.release_locks(self.participants.clock.tick());
         for (table, rows) in self.growth.iter().filter(|_| committed.is_ok()) {

@@ -12,6 +12,7 @@ use std::time::Instant;
 use arrow::array::{Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use stoa_columnstore::{Datum, Reads};
+use stoa_plan::internal::EncodedPlan;
 use stoa_plan::{Literal, Node, ParameterId, Query, ROW_ADDRESS, stack};
 use stoa_scheduler::Workers;
 
@@ -79,6 +80,7 @@ pub struct PreparedQuery<'p> {
     reads_addresses: OnceLock<bool>,
     setup: OnceLock<Setup>,
     templates: OnceLock<Templates>,
+    encoded: OnceLock<Option<EncodedPlan>>,
     /// Failed attempts in a row, of callers that must not wait and of the others.
     failures: [AtomicU32; 2],
 }
@@ -109,6 +111,7 @@ impl<'p> PreparedQuery<'p> {
             reads_addresses: OnceLock::new(),
             setup: OnceLock::new(),
             templates: OnceLock::new(),
+            encoded: OnceLock::new(),
             failures: Default::default(),
         }
     }
@@ -126,6 +129,12 @@ impl<'p> PreparedQuery<'p> {
     #[must_use]
     pub fn with_values(&self, values: &ParameterValues) -> Cow<'_, Query> {
         if values.is_empty() { Cow::Borrowed(self.plan()) } else { Cow::Owned(self.plan().with_values(values)) }
+    }
+
+    /// Its plan with parameters, as leaves cache it. `None` if it is too large.
+    #[must_use]
+    pub fn encoded(&self) -> Option<&EncodedPlan> {
+        self.encoded.get_or_init(|| stoa_plan::codec::encode(self.plan()).ok().map(EncodedPlan::from)).as_ref()
     }
 
     /// Whether an attempt can succeed at all.
@@ -209,34 +218,35 @@ impl<'p> PreparedQuery<'p> {
         may_wait: bool,
     ) -> Option<Answer<'_>> {
         let mode = if may_wait { Mode::Lookup } else { Mode::NoWait };
-        self.unless_failing(mode, settings, || {
-            let ctx =
-                QueryContext { settings: settings.clone(), cancel: CancelToken::default(), memory: MemoryBudget::new(MEMORY) };
-            self.run_inline(tables, values, &ctx, mode, |exec| {
-                exec.recorder = Recorder::off();
-                self.answer(exec)
-            })
+        self.unless_failing(mode, settings, || self.attempt_as(mode, tables, values, settings))
+    }
+
+    /// The same for another process, which counts the failures.
+    #[must_use]
+    pub fn attempt_for_peer(&self, tables: &dyn Storage, values: &ParameterValues, settings: &Settings) -> Option<Answer<'_>> {
+        (!settings.no_fast_paths && self.may_be_small()).then(|| self.attempt_as(Mode::Lookup, tables, values, settings))?
+    }
+
+    fn attempt_as(&self, mode: Mode, tables: &dyn Storage, values: &ParameterValues, settings: &Settings) -> Option<Answer<'_>> {
+        let ctx = QueryContext { settings: settings.clone(), cancel: CancelToken::default(), memory: MemoryBudget::new(MEMORY) };
+        self.run_inline(tables, values, &ctx, mode, |exec| {
+            exec.recorder = Recorder::off();
+            self.answer(exec)
         })
     }
 
-    /// The same where the tables are in another process: `ask` sends the plan there, with its values.
-    pub fn attempt_elsewhere(
-        &self,
-        values: &ParameterValues,
-        settings: &Settings,
-        ask: impl FnOnce(&Query) -> Option<FoundResult>,
-    ) -> Option<FoundResult> {
-        let output = &self.plan().output;
-        let is_planned = |(schema, _): &FoundResult| {
-            output.iter().map(|field| field.ty.to_arrow()).eq(schema.fields().iter().map(|field| field.data_type().clone()))
-        };
-        let (sent, batches) =
-            self.unless_failing(Mode::Lookup, settings, || ask(&self.with_values(values)).filter(is_planned))?;
-        // The other process does not know the logical types.
-        let schema = output_schema(output, |at| sent.field(at).is_nullable());
-        let batches = batches.iter().map(|batch| Batch { columns: batch.columns().to_vec(), rows: batch.num_rows() });
-        let batches = with_schema(&schema, batches.collect()).ok()?;
-        Some((schema, batches))
+    /// Has another process make an attempt, unless the latest ones failed.
+    pub fn attempt_elsewhere<T>(&self, settings: &Settings, ask: impl FnOnce() -> Option<T>) -> Option<T> {
+        self.unless_failing(Mode::Lookup, settings, ask)
+    }
+
+    /// The result of the rows that other processes have sent, which do not know the logical types. `None` if they have other columns.
+    #[must_use]
+    pub fn result_of(&self, sent: &[RecordBatch]) -> Option<FoundResult> {
+        let types = || self.setup().schema.fields().iter().map(|field| field.data_type());
+        sent.iter().all(|rows| rows.columns().iter().map(Array::data_type).eq(types())).then_some(())?;
+        let batches = sent.iter().map(|batch| Batch { columns: batch.columns().to_vec(), rows: batch.num_rows() });
+        self.batches(batches.collect()).ok()?.into_batches()
     }
 
     /// Makes an attempt unless the latest ones failed. One failure is enough for a plan that is estimated to be large.

@@ -7,3 +7,4 @@ pub use super::host::{RowMap, WriteError, WriteHost};
 pub use super::operator::{Operator, Reports, Returns};
 pub use super::program::{ProgramOptions, WriteProgram};
 pub use super::rules::stages::runs_in_stages;
+pub use super::small::{SmallExecution, SmallProgram};

@@ -19,6 +19,7 @@ mod program;
 mod repeats;
 mod row_program;
 mod rules;
+mod small;
 mod spool;
 mod staged;
 mod upsert;

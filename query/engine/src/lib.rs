@@ -66,6 +66,7 @@ pub mod internal {
     pub use crate::lock_wait::lock_timeout;
     pub use crate::names::temporary::is_running;
     pub use crate::plan_cache::PlanTarget;
+    pub use crate::store::small_write::{SmallOutcome, SmallPlan, SmallRun, SmallSource};
 }
 
 pub use activity::{Activity, percent};

@@ -2,6 +2,7 @@
 
 mod reports;
 mod rows;
+pub(crate) mod small_write;
 mod transaction;
 
 use std::sync::{Arc, LazyLock};

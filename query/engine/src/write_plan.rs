@@ -17,6 +17,8 @@ use stoa_plan::write::DistributedWrite;
 use stoa_sql::OnDuplicate;
 use stoa_sql::internal::LiteralRows;
 
+use crate::store::small_write::SmallPlan;
+
 /// See the module.
 pub(crate) struct WritePlan {
     pub verb: Verb,
@@ -28,6 +30,8 @@ pub(crate) struct WritePlan {
     pub valid_json: Vec<usize>,
     pub returning: Option<Returning>,
     pub placement: Placement,
+    /// Tried before the placement, if leaves can run the plan in one call.
+    pub small: Option<SmallPlan>,
 }
 
 /// The statement, which decides how its counts are reported.

@@ -10,6 +10,7 @@
 
 mod aggregate_function;
 mod budget;
+pub(crate) mod cached;
 mod decode_expression;
 mod decode_node;
 mod encode_expression;
@@ -32,7 +33,7 @@ use stoa_schema::limits::{self, MAX_COLUMNS, MAX_MESSAGE_SEGMENTS, MAX_PLAN_BYTE
 use stoa_schema::plan_capnp as wire;
 
 use crate::validate::{ValidateError, validate};
-use crate::{FilterId, ParameterId, Query, Subplan, SubplanKind};
+use crate::{FilterId, Literal, ParameterId, Query, Subplan, SubplanKind};
 pub(crate) use aggregate_function::ALL_AGGREGATES;
 use budget::Budget;
 pub use statistics::{TableSummary, decode_statistics, encode_statistics};
@@ -116,6 +117,15 @@ pub fn encode(query: &Query) -> Result<Vec<u8>, CodecError> {
 /// # Errors
 /// Whatever is wrong with the message, see [`CodecError`].
 pub fn decode(bytes: &[u8]) -> Result<Query, CodecError> {
+    decode_with(bytes, &[])
+}
+
+/// As [`decode`], for a query that keeps its parameters. It is validated with these values.
+///
+/// # Errors
+/// As [`decode`].
+#[doc(hidden)]
+pub fn decode_with(bytes: &[u8], values: &[(ParameterId, Literal)]) -> Result<Query, CodecError> {
     budget::length("bytes", bytes.len(), MAX_PLAN_BYTES)?;
     let segments = bytes.first_chunk::<4>().map_or(0, |b| u32::from_le_bytes(*b) as usize);
     budget::length("message segments", segments.saturating_add(1), MAX_MESSAGE_SEGMENTS)?;
@@ -125,7 +135,7 @@ pub fn decode(bytes: &[u8]) -> Result<Query, CodecError> {
         return Err(CodecError::Malformed(format!("{} bytes follow the message", rest.len())));
     }
     let query = decode_query(message.get_root::<wire::query::Reader<'_>>()?)?;
-    validate(&query)?;
+    if values.is_empty() { validate(&query) } else { validate(&query.with_values(values)) }?;
     Ok(query)
 }
 

@@ -15,6 +15,7 @@ mod window;
 
 use hashbrown::{HashMap, HashSet};
 
+pub(crate) use self::expression::fits;
 use crate::{ColumnId, DataType, Field, FilterId, NodeId, ParameterId, Plan, Query, SubplanKind};
 
 /// Why a plan cannot be run.

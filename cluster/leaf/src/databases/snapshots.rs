@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use stoa_columnstore::Database;
-use stoa_rpc::leaf::{Freshness, REFERENCE, TransactionSetup};
+use stoa_rpc::leaf::{Freshness, QuerySetup, REFERENCE, TransactionSetup};
 use stoa_rpc::{Failure, Result};
 
 use super::{CATCH_UP, Databases};
@@ -41,18 +41,13 @@ impl Databases {
 }
 
 impl Leaf {
-    /// The timestamp at which to read some partitions and the REFERENCE tables.
-    pub(crate) fn read_timestamp(
-        &self,
-        database: &str,
-        ordinals: &[u32],
-        tables: &[String],
-        freshness: Freshness,
-        timestamp: u64,
-    ) -> Result<u64> {
-        self.clock.admit(freshness, timestamp, |through| {
+    /// The tables that a query reads. Sets its timestamp to theirs.
+    pub(crate) fn snapshot(&self, setup: &mut QuerySetup) -> Result<Tables> {
+        let QuerySetup { database, ordinals, tables, freshness, timestamp, .. } = setup;
+        *timestamp = self.clock.admit(*freshness, *timestamp, |through| {
             self.latest(database, ordinals, |copy| Ok(copy.settled_timestamp(tables, through, CATCH_UP)?))
-        })
+        })?;
+        self.databases.tables(database, ordinals, tables, *timestamp)
     }
 
     /// The timestamp at which a transaction begins.

@@ -1,6 +1,6 @@
 //! Applies the rows that a write operator has staged to the partitions of a transaction.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch};
@@ -14,7 +14,7 @@ use stoa_rpc::ipc::{CHUNK_BYTES, write_chunks};
 use stoa_rpc::leaf::{IdCount, IdSlice, LeafService, LeafWrite, WriteCall, WriteSetup, Written};
 use stoa_rpc::{Failure, Result};
 
-use super::{Part, Transaction, refused};
+use super::{Part, State, Transaction, refused};
 use crate::load::WriterMemory;
 use crate::write::{BulkSink, Node, Staging, WriteSink, ingest};
 
@@ -77,13 +77,13 @@ impl OpenWrite {
     }
 
     fn target(&self, ordinal: u32) -> Result<Target<'_>> {
-        let (write, part) = (&self.staging.write, self.transaction.changed(ordinal)?);
-        let def = write.def();
-        // Addresses do not depend on the columns.
-        if !write.operator().only_deletes() || !write.operator().returned.is_empty() {
-            part.table(&def.name)?.map_or(Ok(()), |seen| seen.def.check_revision(def.revision()))?;
-        }
-        Ok(Target { transaction: &self.transaction, part, def })
+        let write = &self.staging.write;
+        Target::open(
+            &self.transaction,
+            write.def(),
+            ordinal,
+            !write.operator().only_deletes() || !write.operator().returned.is_empty(),
+        )
     }
 
     fn apply_staged(&self) -> Result<Written> {
@@ -95,8 +95,7 @@ impl OpenWrite {
             changed.insert(ordinal);
             counts += WriteCounts { proposed: rows, inserted: rows, ..WriteCounts::default() };
         }
-        let WriteCounts { proposed, inserted, updated, removed, unchanged } = counts;
-        Ok(Written { ordinals: changed.into_iter().collect(), proposed, inserted, updated, removed, unchanged, insert_id })
+        Ok(written(counts, changed, insert_id))
     }
 
     fn next_chunks(&self) -> Result<Vec<Vec<u8>>> {
@@ -164,14 +163,31 @@ impl LeafWrite for OpenWrite {
     }
 }
 
+pub(super) fn written(counts: WriteCounts, changed: BTreeSet<u32>, insert_id: Option<i64>) -> Written {
+    let WriteCounts { proposed, inserted, updated, removed, unchanged } = counts;
+    Written { ordinals: changed.into_iter().collect(), proposed, inserted, updated, removed, unchanged, insert_id }
+}
+
 /// The table in one partition.
-struct Target<'a> {
+pub(super) struct Target<'a> {
     transaction: &'a Transaction,
     part: &'a Part,
     def: &'a TableDef,
 }
 
-impl Target<'_> {
+impl<'a> Target<'a> {
+    /// A statement that uses only addresses does not depend on the definition.
+    pub fn open(transaction: &'a Transaction, def: &'a TableDef, ordinal: u32, uses_columns: bool) -> Result<Target<'a>> {
+        let part = transaction.changed(ordinal)?;
+        if uses_columns {
+            part.with(|State { transaction, .. }| {
+                transaction.settle(&def.name)?;
+                Ok(transaction.table(&def.name).map_or(Ok(()), |seen| seen.def.check_revision(def.revision()))?)
+            })?;
+        }
+        Ok(Target { transaction, part, def })
+    }
+
     fn compute<T: Send>(
         &self,
         rows: usize,

@@ -37,6 +37,9 @@ use crate::replication::{
     CopyHistory, FedCopy, Holdings, LeaseRequest, Orders, Position, ReferenceState, Report, SplitReply, SplitRequest, history,
     split,
 };
+use crate::statement::handles::Handles;
+use crate::statement::lookup;
+use crate::statement::step::{Output, PlanCall};
 use crate::transaction::client::RemoteTransaction;
 use crate::transaction::decisions;
 use crate::transaction::holds::HoldRequest;
@@ -59,17 +62,20 @@ const CHAINS: u16 = 7;
 /// The minor version from which on leaves check the freshness of reads.
 const FRESHNESS: u16 = 9;
 /// How long a lookup is waited for. Unlike a fragment it cannot be cancelled, and nothing checks its leaf meanwhile.
-pub(crate) const LOOKUP_TIME: Duration = Duration::from_millis(250);
+pub const LOOKUP_TIME: Duration = Duration::from_millis(250);
 
 /// A leaf, and for how long it may not answer.
-struct RemoteLeaf {
-    open: Arc<OpenLeaf>,
-    silence: Duration,
+pub(crate) struct RemoteLeaf {
+    pub open: Arc<OpenLeaf>,
+    pub silence: Duration,
+    /// The cluster has feature level 2.
+    pub has_direct_calls: bool,
 }
 
-struct OpenLeaf {
-    remote: Remote<leaf::Client>,
-    link: Arc<LinkState>,
+pub(crate) struct OpenLeaf {
+    pub remote: Remote<leaf::Client>,
+    pub link: Arc<LinkState>,
+    pub handles: Arc<Handles>,
     /// Its minor version.
     minor: u16,
     node: NodeInfo,
@@ -92,7 +98,7 @@ impl Connection for OpenLeaf {
                 entered.map_err(|failure| Failure { message: format!("leaf {to}: {}", failure.message), ..failure })?;
             let remote = Remote::new(own, leaf).over(link.clone());
             let node = read_node_info(response.get()?.get_result()?.get_node()?)?;
-            Ok(OpenLeaf { remote, node, link, minor })
+            Ok(OpenLeaf { remote, node, link, minor, handles: Arc::default() })
         })
     }
 
@@ -107,7 +113,7 @@ impl Connection for OpenLeaf {
 
 impl RemoteLeaf {
     /// Makes the check for calls that may take long; on the I/O thread, as it has the leaf's object.
-    fn liveness(&self) -> impl FnOnce(leaf::Client) -> Liveness + Send + 'static {
+    pub fn liveness(&self) -> impl FnOnce(leaf::Client) -> Liveness + Send + 'static {
         let (link, silence) = (self.open.link.clone(), self.silence);
         move |leaf| Liveness::new(leaf, link, silence)
     }
@@ -190,6 +196,10 @@ impl LeafService for RemoteLeaf {
             Ok(request.send().promise.await?.get()?.get_rows()?.to_vec())
         });
         within(LOOKUP_TIME, |cx| Pin::new(&mut rows).poll(cx))?.ok()?.ok().filter(|rows| !rows.is_empty())
+    }
+
+    fn query_small(&self, setup: QuerySetup, plan: PlanCall) -> Result<Output> {
+        lookup::call(self, &setup, &plan)
     }
 
     fn progress(&self, query: u64) -> Result<(u64, u64)> {
@@ -324,15 +334,11 @@ impl LeafService for RemoteLeaf {
     }
 
     fn in_doubt(&self) -> Result<Vec<InDoubt>> {
-        self.open.remote.call(self.silence, |leaf| async move {
-            let response = leaf.in_doubt_request().send().promise.await?;
-            Ok(response
-                .get()?
-                .get_transactions()?
-                .iter()
-                .map(transaction_messages::read_in_doubt)
-                .collect::<capnp::Result<_>>()?)
-        })
+        self.open.remote.call(self.silence, |leaf| decisions::in_doubt(leaf, false))
+    }
+
+    fn abandoned(&self) -> Result<Vec<InDoubt>> {
+        self.open.remote.call(self.silence, |leaf| decisions::in_doubt(leaf, true))
     }
 
     fn optimize(&self, database: &str, table: &str, how: OptimizeHow) -> Result<()> {

@@ -2,6 +2,7 @@
 
 pub(crate) mod client;
 mod delivery;
+pub(crate) mod gate;
 pub(crate) mod load;
 pub(crate) mod messages;
 mod metadata;
@@ -22,6 +23,7 @@ pub use crate::query::{
 use crate::replication::{
     CopyHistory, FedCopy, Holdings, LeaseRequest, NodeInfo, Orders, Position, ReferenceState, Report, SplitReply, SplitRequest,
 };
+use crate::statement::step::{Output, PlanCall};
 pub use crate::transaction::holds::HoldRequest;
 pub use crate::transaction::locks::{LockReply, LockRequest, LockWait};
 pub use crate::transaction::resolution::{Resolution, ResolveRequest};
@@ -208,6 +210,18 @@ pub trait LeafService: Send + Sync {
     /// # Errors
     /// If it is not there.
     fn in_doubt(&self) -> Result<Vec<InDoubt>>;
+
+    /// Those of them that no coordinator renews.
+    #[doc(hidden)]
+    fn abandoned(&self) -> Result<Vec<InDoubt>> {
+        self.in_doubt()
+    }
+
+    /// As [`LeafService::look_up`], for a cached plan. Requires feature level 2.
+    #[doc(hidden)]
+    fn query_small(&self, _setup: QuerySetup, _plan: PlanCall) -> Result<Output> {
+        Ok(Output::Declined)
+    }
 
     /// Flushes or merges the partitions of a table that are here.
     ///

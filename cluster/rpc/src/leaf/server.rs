@@ -4,22 +4,21 @@ use std::sync::Arc;
 
 use capnp::capability::Rc;
 use capnp_rpc::new_client;
-use stoa_schema::leaf_capnp::{gate, leaf};
+use stoa_schema::leaf_capnp::leaf;
 
+use super::gate::Caller;
 use super::messages::{
-    read_change, read_resolution, read_storage_request, write_decision, write_entered, write_loading, write_merge_status,
-    write_received, write_statistics, write_status,
+    read_change, read_resolution, read_storage_request, write_decision, write_loading, write_merge_status, write_received,
+    write_statistics, write_status,
 };
 use super::receivers::{DeliveryServer, LoadServer};
 use super::repair::{SegmentRequest, write_findings, write_part};
 use super::{Freshness, LeafService, ResolveRequest};
-use crate::admission::{Handshake, Role};
 use crate::backup::messages as backup_messages;
 use crate::backup::server::BackupServer;
-use crate::identity::{check_caller, read_node_info, write_node_info};
+use crate::direct::Method;
 use crate::io::{blocking, urgent};
-use crate::listen::{Limits, Listener, listen};
-use crate::messages::{read_hello, read_texts, write_done, write_listing};
+use crate::messages::{read_texts, write_done, write_listing};
 use crate::query::messages::{read_outputs, read_setup, write_begun, write_ran};
 use crate::query::server::{self as query_server, QueryOfCall, QueryServer};
 use crate::replication::history;
@@ -31,48 +30,10 @@ use crate::transaction::holds::HoldRequest;
 use crate::transaction::locks::write_waits;
 use crate::transaction::messages as transaction_messages;
 use crate::transaction::server::TransactionServer;
-use crate::{Io, Result, Security};
 
-/// Serves a leaf on a port.
-///
-/// # Errors
-/// If the address cannot be listened on, or would be open to others without a secret and TLS.
-pub fn serve_leaf(
-    io: &Io,
-    address: &str,
-    security: &Security,
-    limits: Limits,
-    service: Arc<dyn LeafService>,
-) -> Result<Listener> {
-    listen(io, address, security, limits, move |handshake| {
-        let gate: gate::Client = new_client(GateServer { service: service.clone(), handshake });
-        gate.client
-    })
-}
-
-struct GateServer {
-    service: Arc<dyn LeafService>,
-    handshake: Handshake,
-}
-
-impl gate::Server for GateServer {
-    async fn enter(self: Rc<Self>, params: gate::EnterParams, mut results: gate::EnterResults) -> capnp::Result<()> {
-        let hello = read_hello(params.get()?.get_hello()?)?;
-        let (local, caller) = (self.service.node_info(), read_node_info(params.get()?.get_caller()?)?);
-        let checked = self.handshake.check(&hello).and_then(|()| check_caller(&local, &caller));
-        let entered = checked.and_then(|()| self.handshake.admit(Role::Node));
-        let leaf = entered.map(|()| new_client(LeafServer { service: self.service.clone() }));
-        let mut result = results.get().init_result();
-        if leaf.is_ok() {
-            write_node_info(local, result.reborrow().init_node());
-        }
-        write_entered(leaf, result);
-        Ok(())
-    }
-}
-
-struct LeafServer {
-    service: Arc<dyn LeafService>,
+pub(super) struct LeafServer {
+    pub service: Arc<dyn LeafService>,
+    pub caller: Caller,
 }
 
 impl leaf::Server for LeafServer {
@@ -204,8 +165,35 @@ impl leaf::Server for LeafServer {
         let setup = transaction_messages::read_setup(params.get()?.get_setup()?, params.get()?.get_blind())?;
         let service = self.service.clone();
         let transaction = blocking(move || service.begin_transaction(setup)).await;
-        let begun = transaction.map(|transaction| new_client(TransactionServer::new(transaction)));
+        let begun = transaction.map(|transaction| new_client(TransactionServer::new(Ok(transaction))));
         transaction_messages::write_begun(begun, results.get().init_result());
+        Ok(())
+    }
+
+    async fn direct(self: Rc<Self>, params: leaf::DirectParams, mut results: leaf::DirectResults) -> capnp::Result<()> {
+        let (method, message) = (Method(params.get()?.get_method()), params.get()?.get_message()?.to_vec());
+        let endpoint = self.caller.endpoint.clone();
+        write_listing(blocking(move || endpoint.answer(method, &message)).await, results.get().init_result());
+        Ok(())
+    }
+
+    async fn join_transaction(
+        self: Rc<Self>,
+        params: leaf::JoinTransactionParams,
+        mut results: leaf::JoinTransactionResults,
+    ) -> capnp::Result<()> {
+        let (endpoint, context) = (self.caller.endpoint.clone(), params.get()?.get_context()?.to_vec());
+        let joined = blocking(move || endpoint.transactions.join(&*endpoint.service, &context)).await;
+        results.get().set_transaction(new_client(TransactionServer::new(joined)));
+        Ok(())
+    }
+
+    async fn renew_transactions(
+        self: Rc<Self>,
+        params: leaf::RenewTransactionsParams,
+        _: leaf::RenewTransactionsResults,
+    ) -> capnp::Result<()> {
+        self.caller.endpoint.transactions.renew(params.get()?.get_next(), params.get()?.get_open()?.iter().collect());
         Ok(())
     }
 
@@ -426,9 +414,13 @@ impl leaf::Server for LeafServer {
         Ok(())
     }
 
-    async fn in_doubt(self: Rc<Self>, _: leaf::InDoubtParams, mut results: leaf::InDoubtResults) -> capnp::Result<()> {
+    async fn in_doubt(self: Rc<Self>, params: leaf::InDoubtParams, mut results: leaf::InDoubtResults) -> capnp::Result<()> {
         let service = self.service.clone();
-        let all = urgent(move || service.in_doubt()).await?;
+        let mut all = urgent(move || service.in_doubt()).await?;
+        if params.get()?.get_abandoned() {
+            let renewed = self.caller.renewed_anywhere();
+            all.retain(|one| !renewed.contains(&one.transaction));
+        }
         let mut list = results.get().init_transactions(all.len() as u32);
         for (i, one) in (0u32..).zip(&all) {
             transaction_messages::write_in_doubt(one, list.reborrow().get(i));

@@ -10,7 +10,7 @@ use stoa_schema::leaf_capnp::transaction;
 
 use super::lease::keep_renewing;
 use super::locks::{self, LockReply, LockRequest, PendingLocks, Request};
-use super::messages::{read_chunk, read_committed, read_duplicates, read_prepared, write_rows};
+use super::messages::{read_chunk, read_committed, read_duplicates, read_prepared, write_partitions, write_rows};
 use super::write::{LeafWrite, RemoteWrite, WriteSetup};
 use super::{LeafTransaction, NumberedRows};
 use crate::connection::{LONG, Remote};
@@ -126,12 +126,7 @@ impl LeafTransaction for RemoteTransaction {
             let mut request = transaction.insert_all_request();
             request.get().set_table(&table);
             request.get().set_keeps_keys(keeps_keys);
-            let mut list = request.get().init_partitions(partitions.len() as u32);
-            for (index, (ordinal, rows)) in (0u32..).zip(partitions) {
-                let mut to = list.reborrow().get(index);
-                to.set_ordinal(ordinal);
-                write_rows(&rows, to.init_rows())?;
-            }
+            write_partitions(&partitions, request.get().init_partitions(partitions.len() as u32))?;
             read_done(request.send().promise.await?.get()?.get_result()?)
         })
     }

@@ -1,14 +1,22 @@
-//! Both ends of the calls that drop commit decisions.
+//! Both ends of the calls that find undecided transactions and drop commit decisions.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use stoa_schema::leaf_capnp::leaf;
 
+use super::InDoubt;
+use super::messages::read_in_doubt;
 use crate::Result;
 use crate::io::blocking;
 use crate::leaf::LeafService;
 use crate::messages::read_done;
+
+pub(crate) async fn in_doubt(leaf: leaf::Client, abandoned: bool) -> Result<Vec<InDoubt>> {
+    let mut request = leaf.in_doubt_request();
+    request.get().set_abandoned(abandoned);
+    Ok(request.send().promise.await?.get()?.get_transactions()?.iter().map(read_in_doubt).collect::<capnp::Result<_>>()?)
+}
 
 pub(crate) async fn forget(leaf: leaf::Client, database: String, ordinal: u32, transactions: Vec<u64>) -> Result<()> {
     let mut request = leaf.forget_request();

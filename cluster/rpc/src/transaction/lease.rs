@@ -1,4 +1,4 @@
-//! The lease on a transaction's locks. A coordinator that hangs keeps its connections open, and must not block other writers.
+//! The lease on the locks of a transaction's RPC object. A coordinator that hangs keeps its connections open, and must not block other writers.
 //!
 //! The lease begins with the first `lock` call that may take a lock. A `lock` call without a request renews it. Both sides run on their I/O threads, so
 //! busy workers cannot make it expire.
@@ -22,6 +22,10 @@ const MAX_SILENT_INTERVALS: u32 = 5;
 
 fn interval() -> Duration {
     Periods::current().lock_lease / MAX_SILENT_INTERVALS
+}
+
+pub(crate) fn expired() -> Failure {
+    Failure::new(FailureKind::Retryable, "the transaction lost its locks because its coordinator did not respond")
 }
 
 /// Renews a lease until the future is dropped or the connection fails.
@@ -57,10 +61,7 @@ impl Lease {
     /// Fails once the lease has expired.
     pub fn renew(&self) -> Result<()> {
         if self.silent_intervals.get() >= MAX_SILENT_INTERVALS {
-            return Err(Failure::new(
-                FailureKind::Retryable,
-                "the transaction lost its locks because its coordinator did not respond",
-            ));
+            return Err(expired());
         }
         self.silent_intervals.set(0);
         Ok(())

@@ -104,7 +104,7 @@ pub(crate) fn write_request(from: &Request, mut to: lock_request::Builder<'_>) -
     Ok(())
 }
 
-fn write_lock_request(from: &LockRequest, mut to: lock_request::Builder<'_>) -> capnp::Result<()> {
+pub(crate) fn write_lock_request(from: &LockRequest, mut to: lock_request::Builder<'_>) -> capnp::Result<()> {
     match from {
         LockRequest::Writes => to.set_writes(()),
         LockRequest::Rows { table, ordinal, addresses, skip_locked } => {

@@ -1,7 +1,8 @@
 //! Messages about the parts of transactions on leaves.
 
+use capnp::struct_list;
 use stoa_schema::leaf_capnp::{
-    duplicates, in_doubt, numbered_rows, rows_read, transaction, transaction_begun, transaction_setup,
+    duplicates, in_doubt, numbered_rows, partition_rows, rows_read, transaction, transaction_begun, transaction_setup,
 };
 
 use super::{InDoubt, NumberedRows, TransactionSetup};
@@ -45,17 +46,32 @@ pub(crate) fn read_begun(from: transaction_begun::Reader<'_>) -> Result<transact
     }
 }
 
-pub(super) fn write_rows(from: &NumberedRows, mut to: numbered_rows::Builder<'_>) -> capnp::Result<()> {
+pub(crate) fn write_rows(from: &NumberedRows, mut to: numbered_rows::Builder<'_>) -> capnp::Result<()> {
     to.set_chunk(&from.chunk);
     to.set_numbers(&from.numbers[..])
 }
 
-pub(super) fn read_rows(from: numbered_rows::Reader<'_>) -> capnp::Result<NumberedRows> {
+pub(crate) fn read_rows(from: numbered_rows::Reader<'_>) -> capnp::Result<NumberedRows> {
     Ok(NumberedRows { chunk: from.get_chunk()?.to_vec(), numbers: from.get_numbers()?.iter().collect() })
 }
 
+pub(crate) fn write_partitions(
+    from: &[(u32, NumberedRows)],
+    mut list: struct_list::Builder<'_, partition_rows::Owned>,
+) -> capnp::Result<()> {
+    (0..).zip(from).try_for_each(|(at, (ordinal, rows))| {
+        let mut to = list.reborrow().get(at);
+        to.set_ordinal(*ordinal);
+        write_rows(rows, to.init_rows())
+    })
+}
+
+pub(crate) fn read_partitions(from: struct_list::Reader<'_, partition_rows::Owned>) -> capnp::Result<Vec<(u32, NumberedRows)>> {
+    from.iter().map(|from| Ok((from.get_ordinal(), read_rows(from.get_rows()?)?))).collect()
+}
+
 /// Writes places of rows with the addresses of those that have their unique keys.
-pub(super) fn write_duplicates(found: Result<Vec<(u32, u64)>>, to: duplicates::Builder<'_>) -> capnp::Result<()> {
+pub(crate) fn write_duplicates(found: Result<Vec<(u32, u64)>>, to: duplicates::Builder<'_>) -> capnp::Result<()> {
     match found {
         Ok(found) => {
             let (rows, addresses): (Vec<u32>, Vec<u64>) = found.into_iter().unzip();
@@ -70,7 +86,7 @@ pub(super) fn write_duplicates(found: Result<Vec<(u32, u64)>>, to: duplicates::B
     }
 }
 
-pub(super) fn read_duplicates(from: duplicates::Reader<'_>) -> Result<Vec<(u32, u64)>> {
+pub(crate) fn read_duplicates(from: duplicates::Reader<'_>) -> Result<Vec<(u32, u64)>> {
     match from.which().map_err(capnp::Error::from)? {
         duplicates::Found(found) => Ok(found.get_rows()?.iter().zip(found.get_addresses()?.iter()).collect()),
         duplicates::Failure(failure) => Err(Failure::read(failure?)?),

@@ -3,7 +3,7 @@
 pub(crate) mod client;
 pub(crate) mod decisions;
 pub(crate) mod holds;
-mod lease;
+pub(crate) mod lease;
 pub(crate) mod locks;
 pub(crate) mod messages;
 pub(crate) mod resolution;
@@ -17,6 +17,7 @@ use std::time::Duration;
 use crate::Result;
 use crate::leaf::{LeafQuery, Load};
 use crate::query::{Freshness, QueryLimits};
+use crate::statement::step::{Output, PlanCall, ResultLocks, WriteRequest};
 use locks::{LockReply, LockRequest, PendingLocks};
 use write::{LeafWrite, WriteSetup};
 
@@ -40,6 +41,19 @@ pub trait LeafTransaction: Send + Sync {
     fn look_up(&self, ordinals: Vec<u32>, plan: Vec<u8>) -> Option<Vec<u8>> {
         let _ = (ordinals, plan);
         None
+    }
+
+    /// As [`LeafTransaction::look_up`], for a cached plan. Parameters and locks require feature level 2.
+    #[doc(hidden)]
+    fn query_small(&self, plan: PlanCall, locks: Option<ResultLocks>) -> Result<Output> {
+        let rows = (locks.is_none() && plan.arguments.is_empty()).then(|| self.look_up(plan.ordinals, plan.plan.to_vec()));
+        Ok(rows.flatten().map_or(Output::Declined, Output::Rows))
+    }
+
+    /// Runs a cached write plan. After an error the statement must be undone. Requires feature level 2.
+    #[doc(hidden)]
+    fn write_small(&self, _request: WriteRequest) -> Result<Output> {
+        Ok(Output::Declined)
     }
 
     /// Adds rows.

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use super::LeafTransaction;
 use super::lease::Lease;
 use super::locks::{LockReply, Request, read_request, write_reply};
-use super::messages::{read_rows, write_chunk, write_committed, write_duplicates, write_prepared};
+use super::messages::{read_partitions, read_rows, write_chunk, write_committed, write_duplicates, write_prepared};
 use super::write::{WriteServer, WriteSetup};
 use crate::Result;
 use crate::io::blocking;
@@ -25,7 +25,8 @@ use crate::query::messages::{read_limits, write_begun};
 use crate::query::server::QueryServer;
 
 pub(crate) struct TransactionServer {
-    transaction: Arc<dyn LeafTransaction>,
+    /// Calls may be pipelined, so each reports the failure to open it.
+    transaction: Result<Arc<dyn LeafTransaction>>,
     lease: OnceCell<Lease>,
     /// Shared by its lock waits, because a dropped one may still register its waker after the next one has.
     lock_events: Arc<LockEvents>,
@@ -41,18 +42,19 @@ impl Wake for LockEvents {
 }
 
 impl TransactionServer {
-    pub fn new(transaction: Arc<dyn LeafTransaction>) -> TransactionServer {
+    pub fn new(transaction: Result<Arc<dyn LeafTransaction>>) -> TransactionServer {
         TransactionServer { transaction, lease: OnceCell::new(), lock_events: Arc::default() }
     }
 
-    fn lease(&self) -> &Lease {
-        self.lease.get_or_init(|| Lease::start(&self.transaction))
+    fn renew_lease(&self) -> Result<()> {
+        let transaction = self.transaction.clone()?;
+        self.lease.get_or_init(|| Lease::start(&transaction)).renew()
     }
 
     /// Returns whether the locks are granted. Between two events it takes no thread, and counts toward no limit on calls.
     async fn acquire_locks(&self, timeout: Duration, preempt: Option<u64>) -> Result<bool> {
-        self.lease().renew()?;
-        let mut pending = self.transaction.clone().acquire_locks(timeout, preempt);
+        self.renew_lease()?;
+        let mut pending = self.transaction.clone()?.acquire_locks(timeout, preempt);
         let deadline = Instant::now() + timeout;
         loop {
             let (event, waker) = (self.lock_events.0.notified(), Waker::from(self.lock_events.clone()));
@@ -68,7 +70,7 @@ impl TransactionServer {
     /// Runs a call of the transaction beside the I/O thread.
     async fn call<T: Send + 'static>(&self, call: impl FnOnce(&dyn LeafTransaction) -> Result<T> + Send + 'static) -> Result<T> {
         self.lease.get().map_or(Ok(()), Lease::renew)?;
-        let transaction = self.transaction.clone();
+        let transaction = self.transaction.clone()?;
         blocking(move || call(&*transaction)).await
     }
 }
@@ -121,8 +123,7 @@ impl transaction::Server for TransactionServer {
     ) -> capnp::Result<()> {
         let params = params.get()?;
         let (table, keeps_keys) = (params.get_table()?.to_string()?, params.get_keeps_keys());
-        let partitions = params.get_partitions()?.iter().map(|from| Ok((from.get_ordinal(), read_rows(from.get_rows()?)?)));
-        let partitions = partitions.collect::<capnp::Result<_>>()?;
+        let partitions = read_partitions(params.get_partitions()?)?;
         let inserted = self.call(move |transaction| transaction.insert_all(&table, partitions, keeps_keys)).await;
         write_done(inserted, results.get().init_result());
         Ok(())
@@ -177,13 +178,14 @@ impl transaction::Server for TransactionServer {
 
     async fn lock(self: Rc<Self>, params: transaction::LockParams, mut results: transaction::LockResults) -> capnp::Result<()> {
         if !params.get()?.has_request() {
-            write_done(self.lease().renew(), results.get().init_result());
+            write_done(self.renew_lease(), results.get().init_result());
             return Ok(());
         }
         let done = |()| LockReply::default();
         let reply = match read_request(params.get()?.get_request()?)? {
             Request::Lock(request) => {
-                self.lease();
+                // The call reports an expired lease.
+                let _ = self.renew_lease();
                 self.call(move |transaction| transaction.lock(request)).await
             }
             Request::Rewind { timestamp, freshness } => {
@@ -280,7 +282,7 @@ impl transaction::Server for TransactionServer {
         mut results: transaction::WriteResults,
     ) -> capnp::Result<()> {
         let (setup, transaction) = (WriteSetup::decode(params.get()?.get_setup()?)?, self.transaction.clone());
-        let write = self.call(move |_| transaction.write(setup)).await;
+        let write = self.call(move |_| transaction?.write(setup)).await;
         let opened = write.map(|write| results.get().set_write(new_client(WriteServer(write))));
         write_done(opened, results.get().init_result());
         Ok(())

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use capnp::capability::Rc;
-use stoa_schema::leaf_capnp::{write, write_setup};
+use stoa_schema::leaf_capnp::{write, write_setup, written};
 use tokio::sync::oneshot;
 
 use crate::connection::Remote;
@@ -140,6 +140,30 @@ pub struct Written {
     pub insert_id: Option<i64>,
 }
 
+impl Written {
+    pub(crate) fn encode(&self, mut to: written::Builder<'_>) -> capnp::Result<()> {
+        to.set_ordinals(&self.ordinals[..])?;
+        to.set_proposed(self.proposed);
+        to.set_inserted(self.inserted);
+        to.set_updated(self.updated);
+        to.set_removed(self.removed);
+        to.set_unchanged(self.unchanged);
+        to.set_ids(self.insert_id.as_slice())
+    }
+
+    pub(crate) fn decode(from: written::Reader<'_>) -> capnp::Result<Written> {
+        Ok(Written {
+            ordinals: from.get_ordinals()?.iter().collect(),
+            proposed: from.get_proposed(),
+            inserted: from.get_inserted(),
+            updated: from.get_updated(),
+            removed: from.get_removed(),
+            unchanged: from.get_unchanged(),
+            insert_id: from.get_ids()?.iter().next(),
+        })
+    }
+}
+
 impl WriteSetup {
     pub(super) fn encode(&self, mut to: write_setup::Builder<'_>) -> capnp::Result<()> {
         to.set_write(self.write);
@@ -221,16 +245,7 @@ impl LeafWrite for RemoteWrite {
         self.start(|write| async move {
             let response = write.apply_request().send().promise.await?;
             read_done(response.get()?.get_result()?)?;
-            let from = response.get()?.get_written()?;
-            Ok(Written {
-                ordinals: from.get_ordinals()?.iter().collect(),
-                proposed: from.get_proposed(),
-                inserted: from.get_inserted(),
-                updated: from.get_updated(),
-                removed: from.get_removed(),
-                unchanged: from.get_unchanged(),
-                insert_id: from.get_ids()?.iter().next(),
-            })
+            Ok(Written::decode(response.get()?.get_written()?)?)
         })
     }
 
@@ -319,14 +334,7 @@ impl write::Server for WriteServer {
     async fn apply(self: Rc<Self>, _: write::ApplyParams, mut results: write::ApplyResults) -> capnp::Result<()> {
         let applied = self.call(|write| write.apply()).await;
         if let Ok(written) = &applied {
-            let mut to = results.get().init_written();
-            to.set_ordinals(&written.ordinals[..])?;
-            to.set_proposed(written.proposed);
-            to.set_inserted(written.inserted);
-            to.set_updated(written.updated);
-            to.set_removed(written.removed);
-            to.set_unchanged(written.unchanged);
-            to.set_ids(written.insert_id.as_slice())?;
+            written.encode(results.get().init_written())?;
         }
         write_done(applied.map(drop), results.get().init_result());
         Ok(())

@@ -11,11 +11,12 @@ use stoa_exec::{CancelToken, Progress};
 use stoa_plan::Query;
 use stoa_plan::codec::encode_write;
 use stoa_plan::write::{DistributedWrite, WriteKind};
+use stoa_rpc::FailureKind;
 use stoa_rpc::ipc::read_rows;
 use stoa_rpc::leaf::{IdCount, IdSlice, LeafWrite, WriteCall, WriteSetup, Written};
-use stoa_rpc::{Failure, FailureKind};
 
-use super::{ClusterTransaction, ROWS_AT_ONCE};
+use super::ClusterTransaction;
+use super::participants::is_in_doubt;
 use crate::cluster::fragments::{all_or_worst, at, in_parallel, limits};
 use crate::cluster::queries::Feeds;
 use crate::cluster::routing;
@@ -72,7 +73,8 @@ impl ClusterTransaction {
         if write.operator.needs_ids() {
             assign_ids(id_columns(def).count() + write.operator.nextval.len(), &open, session, cancel)?;
         }
-        let written = self.apply(&open, cancel);
+        let written =
+            own.all_or_first(open.iter().map(|(address, _)| address).zip(call_all(&open, cancel, |_, write| write.apply())));
         match &written {
             Err(failure) if failure.kind == FailureKind::DuplicateKey => self.note_read(&own.database, &def.name)?,
             // A leaf that did not reply may still be applying rows, after the statement is undone.
@@ -81,10 +83,9 @@ impl ClusterTransaction {
         }
         let (mut counts, mut ids) = (WriteCounts::default(), vec![]);
         for ((address, _), written) in open.iter().zip(written?) {
-            let Written { ordinals, proposed, inserted, updated, removed, unchanged, insert_id } = written;
-            ids.extend(insert_id);
-            self.touch(ordinals.into_iter().map(|ordinal| (address.clone(), ordinal)));
-            counts += WriteCounts { proposed, inserted, updated, removed, unchanged };
+            ids.extend(written.insert_id);
+            counts += counts_of(&written);
+            self.touch(written.ordinals.into_iter().map(|ordinal| (address.clone(), ordinal)));
         }
         self.note_growth(def, counts.inserted, counts.removed.saturating_sub(counts.updated));
         session.note_upserted_ids(ids);
@@ -139,27 +140,10 @@ impl ClusterTransaction {
             spreads: false,
         })
     }
-
-    /// A statement that takes locks visits the leaves in turn until it proves to be large, so that concurrent ones meet at the first.
-    fn apply(&self, open: &[Open], cancel: &CancelToken) -> stoa_rpc::Result<Vec<Written>> {
-        let apply = |leaves: &[Open]| call_all(leaves, cancel, |_, write| write.apply());
-        let (mut all, mut rows) = (vec![], 0);
-        while self.participants.locks_writes && rows < ROWS_AT_ONCE as u64 && all.len() < open.len() {
-            let written = apply(&open[all.len()..=all.len()]).remove(0)?;
-            rows += written.proposed + written.removed;
-            all.push(written);
-        }
-        let mut rest = apply(&open[all.len()..]);
-        // A lost leaf takes precedence over the errors of the statement, after which the transaction would go on.
-        if let Some(lost) = rest.iter().position(|written| written.as_ref().is_err_and(is_in_doubt)) {
-            rest.swap(0, lost);
-        }
-        all.into_iter().map(Ok).chain(rest).collect()
-    }
 }
 
-fn is_in_doubt(failure: &Failure) -> bool {
-    matches!(failure.kind, FailureKind::Retryable | FailureKind::Fatal)
+pub(super) fn counts_of(&Written { proposed, inserted, updated, removed, unchanged, .. }: &Written) -> WriteCounts {
+    WriteCounts { proposed, inserted, updated, removed, unchanged }
 }
 
 /// Starts a call on each leaf, by its position, and waits for all of them. Passes a cancellation on to the leaves meanwhile.

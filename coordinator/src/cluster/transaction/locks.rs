@@ -8,12 +8,13 @@ use stoa_columnstore::TableDef;
 use stoa_engine::{Error, Result};
 use stoa_plan::Query;
 use stoa_rpc::Cause;
-use stoa_rpc::leaf::{LockReply, LockRequest};
+use stoa_rpc::internal::{Output, Step};
+use stoa_rpc::leaf::LockRequest;
 use stoa_rpc::replication::FeatureLevel;
 
+use super::participants::{Calls, Purpose, on_each};
 use super::{ClusterTransaction, Participants, ROWS_AT_ONCE};
 use crate::cluster::Database;
-use crate::cluster::fragments::{at, in_parallel};
 
 /// The tables that a SERIALIZABLE transaction has read in one database.
 pub(super) struct ReadSet {
@@ -25,21 +26,25 @@ pub(super) struct ReadSet {
 }
 
 impl Participants {
-    pub(super) fn request(&self, address: &str, request: LockRequest) -> stoa_rpc::Result<LockReply> {
-        self.leaf(address)?.lock(request).map_err(|e| at(address, e))
-    }
-
     /// Begins on all masters.
     pub(super) fn begin_everywhere(&self) -> Result<()> {
         let mut leaves: Vec<String> = self.database.placement()?.into_keys().collect();
         let current = self.current();
         leaves.retain(|address| !current.contains(address));
-        Ok(in_parallel(&leaves, |address| self.leaf(address).map(drop)).map(drop)?)
+        Ok(self.run(&on_each(leaves, &[]), Purpose::Statement).map(drop)?)
     }
 
     /// A leaf that does not answer releases the locks when the transaction is dropped or the connection ends.
     fn release(&self, timestamp: u64) {
-        let _ = in_parallel(&self.all(), |(_, leaf)| leaf.lock(LockRequest::Release(timestamp)));
+        let _ = self.exchange(&on_each(self.all(), &[Step::Lock(LockRequest::Release(timestamp))]), Purpose::Control, true);
+    }
+
+    /// Validates on the first leaf before the others, so that transactions that conflict there do not both fail.
+    fn validate(&self, mut leaves: Vec<String>, tables: Vec<String>) -> Result<()> {
+        let (others, steps) = (leaves.split_off(leaves.len().min(1)), [Step::Lock(LockRequest::Validate(tables))]);
+        Ok([leaves, others]
+            .into_iter()
+            .try_for_each(|leaves| self.run(&on_each(leaves, &steps), Purpose::Statement).map(drop))?)
     }
 }
 
@@ -55,34 +60,23 @@ impl ClusterTransaction {
         required.map_err(|error| Error::Known(Cause::NotSupported, error.to_string()))
     }
 
-    /// Calls partitions in parallel, or in turn if the calls take locks: concurrent statements then meet at the first partition.
-    pub(super) fn in_lock_order<T: Sync, R: Send>(
-        &self,
-        items: &[T],
-        call: impl Fn(&T) -> stoa_rpc::Result<R> + Sync,
-    ) -> stoa_rpc::Result<Vec<R>> {
-        if self.participants.locks_writes { items.iter().map(call).collect() } else { in_parallel(items, call) }
-    }
-
-    /// Locks rows in the order of their partitions. Returns the skipped rows.
+    /// Locks rows. Returns the skipped rows.
     pub(super) fn lock_addresses(&self, def: &TableDef, addresses: &[u64], skip_locked: bool) -> Result<BTreeSet<u64>> {
-        let mut skipped = BTreeSet::new();
-        let mut places = Vec::from_iter(self.by_place(def, addresses)?);
-        places.sort_by_key(|((_, ordinal), _)| *ordinal);
-        for ((leaf, ordinal), rows) in places {
-            for rows in rows.chunks(ROWS_AT_ONCE) {
+        let mut calls = Calls::new();
+        for ((leaf, ordinal), rows) in self.by_place(def, addresses)? {
+            calls.entry(leaf).or_default().extend(rows.chunks(ROWS_AT_ONCE).map(|rows| {
                 let addresses = rows.iter().map(|(_, address)| *address).collect();
-                let request = LockRequest::Rows { table: def.name.clone(), ordinal, addresses, skip_locked };
-                skipped.extend(self.participants.request(&leaf, request)?.skipped);
-            }
+                Step::Lock(LockRequest::Rows { table: def.name.clone(), ordinal, addresses, skip_locked })
+            }));
         }
-        Ok(skipped)
+        let skipped = |output| if let Output::Locked(reply) = output { reply.skipped } else { vec![] };
+        Ok(self.participants.run(&calls, Purpose::Statement)?.into_iter().flat_map(skipped).collect())
     }
 
     pub(super) fn request_table_lock(&self, def: &TableDef) -> Result<()> {
         let leaves = if def.reference { vec![self.home()?.0] } else { self.database().placement()?.into_keys().collect() };
         let request = LockRequest::Table { table: def.name.clone(), blocks_inserts: self.reads.is_some() };
-        in_parallel(&leaves, |leaf| self.participants.request(leaf, request.clone()))?;
+        self.participants.run(&on_each(leaves, &[Step::Lock(request)]), Purpose::Statement)?;
         Ok(())
     }
 
@@ -113,26 +107,22 @@ impl ClusterTransaction {
         Ok(())
     }
 
-    /// Checks that what was read is unchanged and that no lock was lost. Leaves are visited in a fixed order, so that one of two
-    /// conflicting transactions succeeds.
-    pub(super) fn validate(&self) -> Result<()> {
+    /// Checks that what was read is unchanged and that no lock was lost. Returns the checks that can travel with the prepare.
+    pub(super) fn validate(&self) -> Result<Calls> {
         let own = &self.participants;
         let reads = self.reads.as_ref().map(Mutex::lock);
         for (database, set) in reads.iter().flat_map(|reads| reads.iter()).filter(|(_, set)| !set.unrecorded.is_empty()) {
             // USE may have made it the transaction's database after the read.
             let participants = set.elsewhere.as_ref().filter(|_| !own.is_on(database)).unwrap_or(own);
-            participants.begin_everywhere()?;
-            for address in participants.database.placement()?.keys() {
-                participants.request(address, LockRequest::Validate(set.unrecorded.iter().cloned().collect()))?;
-            }
+            participants
+                .validate(participants.database.placement()?.into_keys().collect(), set.unrecorded.iter().cloned().collect())?;
         }
-        let validate = |(address, _): &(String, _)| own.request(address, LockRequest::Validate(vec![])).map(drop);
-        if own.records_reads {
-            own.all().iter().try_for_each(validate)?;
-        } else if self.has_locking_reads {
-            in_parallel(&own.all(), validate)?;
+        let leaves = if own.records_reads || self.has_locking_reads { own.all() } else { vec![] };
+        // Reads are claimed everywhere before any partition prepares.
+        if own.records_reads && leaves.len() > 1 {
+            return own.validate(leaves, vec![]).map(|()| Calls::new());
         }
-        Ok(())
+        Ok(on_each(leaves, &[Step::Lock(LockRequest::Validate(vec![]))]))
     }
 
     /// Releases all locks. `timestamp` is that of the commit, or 0.

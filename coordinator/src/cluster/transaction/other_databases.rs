@@ -3,7 +3,6 @@
 //! Dump tools take their snapshot before USE. The leaves hold it for all databases, but only an open leaf transaction keeps it through
 //! a split or a master move. A transaction that retains its snapshot therefore opens one in each database that it uses.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -24,12 +23,13 @@ impl Participants {
             clock: self.clock.clone(),
             session: self.session.clone(),
             snapshot: Mutex::new(Snapshot::Pinned(time)),
-            instead_of_latest: OnceLock::new(),
+            latest: Default::default(),
+            admin: self.admin.clone(),
             open: Mutex::default(),
             holds: self.holds.clone(),
             keeps_snapshot: true.into(),
             standby: OnceLock::new(),
-            outdated: BTreeMap::new(),
+            conflict: Mutex::default(),
             read_view: None,
             records_reads: false,
             ..*self

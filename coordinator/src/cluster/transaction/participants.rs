@@ -1,4 +1,4 @@
-//! The leaves of a transaction. It begins on each one when it first needs it.
+//! The leaves of a transaction. Each hears of it, of its snapshot and of its savepoints with the next call that it needs anyway.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -7,37 +7,60 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use stoa_catalog::FeatureLevel;
 use stoa_columnstore::Clock;
-use stoa_rpc::leaf::{Freshness, LeafTransaction, LockRequest, TransactionSetup};
-use stoa_rpc::{Failure, LeafPool};
+use stoa_rpc::internal::{Context, LOOKUP_TIME, Mark, Output, Participant, Reply, Request, Step};
+use stoa_rpc::leaf::{LeafTransaction, TransactionSetup};
+use stoa_rpc::{Cause, Failure, FailureKind, LeafPool, Result};
 
 use super::snapshot::{ReadView, Snapshot};
+use crate::ClusterAdmin;
 use crate::cluster::fragments::at;
 use crate::cluster::open_snapshots::OpenSnapshots;
 use crate::cluster::read_time::ReadTime;
 use crate::cluster::standby::{Standby, setup_on};
 use crate::cluster::{ClientTransactions, Database, Shared};
 
+/// The steps for each leaf, by its address. That is also the order in which statements wait for locks.
+pub(super) type Calls = BTreeMap<String, Vec<Step>>;
+
+/// What calls need besides their steps.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// The current snapshot.
+    Statement,
+    /// The same, and a slow leaf is not waited for, because nothing can cancel the wait.
+    Lookup,
+    /// Any snapshot that the leaf has.
+    Control,
+}
+
 /// The leaves that take part in a transaction.
 pub(in crate::cluster) struct Participants {
     pub(super) database: Arc<Database>,
     pub(super) pool: Arc<LeafPool>,
+    pub(super) admin: Arc<ClusterAdmin>,
+    /// That of the cluster when the transaction began.
+    pub(super) level: FeatureLevel,
     pub(super) number: u64,
     pub(super) clock: Arc<Clock>,
     pub(super) snapshot: Mutex<Snapshot>,
-    /// The timestamp for the leaves that refuse [`Snapshot::Latest`].
-    pub(super) instead_of_latest: OnceLock<ReadTime>,
+    /// Counts its snapshots.
+    pub(super) epoch: u32,
+    /// The timestamp of [`Snapshot::Latest`], and that for the leaves that refuse it.
+    pub(super) latest: [OnceLock<ReadTime>; 2],
     pub(super) session: Arc<ClientTransactions>,
     /// What they see matters only when they prepare or commit.
     pub(super) blind: bool,
-    pub(super) open: Mutex<BTreeMap<String, Arc<dyn LeafTransaction>>>,
+    pub(super) open: Mutex<BTreeMap<String, OnLeaf>>,
     /// `None` while the cluster may have leaves that cannot hold snapshots.
     pub(super) holds: Option<Arc<OpenSnapshots>>,
     /// It has a snapshot of `database` that outlasts the statement.
     pub(super) keeps_snapshot: AtomicBool,
     /// Set if the leaves hold that snapshot.
     pub(super) standby: OnceLock<Arc<Standby>>,
-    /// The leaves that were open at the last refresh. Each moves to the new snapshot when it is next used.
-    pub(super) outdated: BTreeMap<String, OnceLock<stoa_rpc::Result<()>>>,
+    /// Counts the statements that can be undone.
+    pub(super) statement: u32,
+    /// The first leaf on which the statement has met a lock or a changed row.
+    pub(super) conflict: Mutex<Option<String>>,
     pub(super) is_refreshed: bool,
     pub(super) read_view: Option<ReadView>,
     pub(super) locks_writes: bool,
@@ -45,30 +68,46 @@ pub(in crate::cluster) struct Participants {
     pub(super) records_reads: bool,
 }
 
+/// A leaf, and the snapshot and statement of its last call.
+pub(super) struct OnLeaf {
+    participant: Arc<Participant>,
+    epoch: u32,
+    statement: u32,
+    /// The snapshot for which it has refused [`Snapshot::Latest`].
+    refused_epoch: Option<u32>,
+}
+
+/// Whether a failed call may still be running, or its leaf has lost the transaction.
+pub(super) fn is_in_doubt(failure: &Failure) -> bool {
+    matches!(failure.kind, FailureKind::Retryable | FailureKind::Fatal)
+}
+
+/// The same steps for several leaves.
+pub(super) fn on_each(leaves: impl IntoIterator<Item = String>, steps: &[Step]) -> Calls {
+    leaves.into_iter().map(|address| (address, steps.to_vec())).collect()
+}
+
 impl Participants {
-    pub(super) fn new(
-        database: Arc<Database>,
-        shared: &Shared,
-        client_transactions: &Arc<ClientTransactions>,
-        blind: bool,
-    ) -> Participants {
-        let number = client_transactions.number().unwrap_or_else(|| shared.numbers.next(shared.admin.node()));
-        let (pool, clock, session) = (shared.leaves.clone(), shared.clock.clone(), client_transactions.clone());
-        let snapshot = Mutex::new(if blind { Snapshot::Latest(None) } else { Snapshot::Unused });
+    pub(super) fn new(database: Arc<Database>, shared: &Shared, session: &Arc<ClientTransactions>, blind: bool) -> Participants {
+        let level = shared.admin.catalog().feature_level;
         Participants {
             database,
-            pool,
-            number,
-            clock,
-            snapshot,
-            instead_of_latest: OnceLock::new(),
-            session,
+            pool: shared.leaves.clone(),
+            admin: shared.admin.clone(),
+            level,
+            number: session.number().unwrap_or_else(|| shared.numbers.next(shared.admin.node())),
+            clock: shared.clock.clone(),
+            snapshot: Mutex::new(if blind { Snapshot::Latest(None) } else { Snapshot::Unused }),
+            epoch: 0,
+            latest: Default::default(),
+            session: session.clone(),
             blind,
             open: Mutex::default(),
-            holds: (shared.admin.catalog().feature_level >= FeatureLevel::V1).then(|| shared.transactions.snapshots.clone()),
+            holds: (level >= FeatureLevel::V1).then(|| shared.transactions.snapshots.clone()),
             keeps_snapshot: AtomicBool::new(false),
             standby: OnceLock::new(),
-            outdated: BTreeMap::new(),
+            statement: 0,
+            conflict: Mutex::default(),
             is_refreshed: false,
             read_view: None,
             locks_writes: false,
@@ -76,46 +115,119 @@ impl Participants {
         }
     }
 
-    /// The transaction on a leaf; begins there if it has not.
-    pub fn leaf(&self, address: &str) -> Result<Arc<dyn LeafTransaction>, Failure> {
-        let open = self.open.lock().get(address).cloned();
-        if let Some(open) = open {
-            return self.catch_up(address, &*open).map(|()| open);
-        }
-        let begin_at = |timestamp, freshness| self.begin_on(address, timestamp, freshness);
-        // A leaf only moves forward, so it begins at the read view.
-        let begin = || match &self.read_view {
-            Some(view) => self.at_time(address, &view.time, begin_at),
-            None => self.at_snapshot(address, begin_at),
-        };
-        let begun = match self.standby.get() {
-            Some(standby) => standby.keep(address, standby.get(address).map_or_else(begin, Ok)?),
-            None => begin()?,
-        };
-        if self.locks_writes {
-            begun.lock(LockRequest::Writes).map_err(|e| at(address, e))?;
-        }
-        if self.records_reads {
-            begun.record_reads().map_err(|e| at(address, e))?;
-        }
-        if self.read_view.as_ref().is_some_and(|view| !view.is_active) {
-            self.move_to_snapshot(address, &*begun)?;
-        }
-        // Another thread may have begun too: the first one counts, and nothing was done on the other.
-        Ok(self.open.lock().entry(address.to_owned()).or_insert(begun).clone())
+    /// Whether a request is one call, and may have cached plans.
+    pub fn has_direct_calls(&self) -> bool {
+        self.level >= FeatureLevel::V2
     }
 
-    pub(super) fn begin_on(
-        &self,
-        address: &str,
-        timestamp: u64,
-        freshness: Freshness,
-    ) -> stoa_rpc::Result<Arc<dyn LeafTransaction>> {
-        // A blind transaction only advances the clock with it, so that it commits after the earlier ones of its session.
-        let timestamp = if self.blind && self.holds.is_none() { 0 } else { timestamp };
-        let setup =
-            TransactionSetup { blind: self.blind, ..setup_on(&self.database, address, self.number, timestamp, freshness) };
-        self.pool.leaf(address)?.begin_transaction(setup).map_err(|e| at(address, e))
+    /// Makes calls in parallel, and returns the outputs of all their steps in order.
+    pub(super) fn run(&self, calls: &Calls, purpose: Purpose) -> Result<Vec<Output>> {
+        let replies = self.exchange(calls, purpose, false)?.into_iter().map(Reply::into_result);
+        Ok(self.all_or_first(calls.keys().zip(replies))?.into_iter().flatten().collect())
+    }
+
+    /// Makes calls in parallel. After an error none was sent. `ends`: as [`Request::ends`].
+    pub(super) fn exchange(&self, calls: &Calls, purpose: Purpose, ends: bool) -> Result<Vec<Reply>> {
+        let send = |calls: Vec<(&String, &Vec<Step>)>| -> Result<Vec<Reply>> {
+            let mut requests = Vec::with_capacity(calls.len());
+            for (address, steps) in calls {
+                let (participant, context) = self.enter(address, purpose)?;
+                requests.push((participant, Request { context, steps, ends }));
+            }
+            Ok(Participant::execute_all(&requests, (purpose == Purpose::Lookup).then_some(LOOKUP_TIME)))
+        };
+        let mut replies = send(calls.iter().collect())?;
+        let refused = calls.iter().zip(&mut replies).filter(|((address, _), reply)| self.note_refusal(address, reply));
+        let (again, slots): (Vec<_>, Vec<_>) = refused.unzip();
+        let second = send(again).unwrap_or_else(|failure| vec![failure.into(); slots.len()]);
+        slots.into_iter().zip(second).for_each(|(slot, reply)| *slot = reply);
+        for (address, reply) in calls.keys().zip(&mut replies) {
+            reply.failure = reply.failure.take().inspect(|e| self.clock.observe(e.oldest())).map(|e| at(address, e));
+        }
+        Ok(replies)
+    }
+
+    /// A leaf with a commit in doubt cannot tell its latest state. Returns whether it is to be called again, at a pinned timestamp.
+    fn note_refusal(&self, address: &str, reply: &Reply) -> bool {
+        let oldest = reply.failure.as_ref().filter(|_| !reply.is_current && !reply.is_lost).map_or(0, Failure::oldest);
+        if oldest == 0 || !self.reads_latest() {
+            return false;
+        }
+        self.clock.observe(oldest);
+        self.open.lock().get_mut(address).is_some_and(|leaf| leaf.refused_epoch.replace(self.epoch) != Some(self.epoch))
+    }
+
+    /// All results, or the failure of the first leaf. A lost leaf takes precedence over the errors after which a transaction goes on.
+    pub(super) fn all_or_first<'a, T>(&self, results: impl Iterator<Item = (&'a String, Result<T>)>) -> Result<Vec<T>> {
+        let mut failures = vec![];
+        let all = results.filter_map(|(address, result)| result.map_err(|e| failures.push((address, e))).ok()).collect();
+        let first = failures.into_iter().min_by_key(|(address, failure)| (!is_in_doubt(failure), *address));
+        first.map_or(Ok(all), |(address, failure)| Err(self.note_conflict(address, failure)))
+    }
+
+    /// Remembers where to wait after a failure, and returns it.
+    pub(super) fn note_conflict(&self, address: &str, failure: Failure) -> Failure {
+        if matches!(failure.cause, Cause::RowLocked | Cause::RowChanged) {
+            *self.conflict.lock() = Some(address.to_owned());
+        }
+        failure
+    }
+
+    /// The transaction on a leaf at the current snapshot, for calls that stream rows.
+    pub fn leaf(&self, address: &str) -> Result<Arc<dyn LeafTransaction>> {
+        // Only a request is repeated after a refusal.
+        if !self.blind && self.reads_latest() && !self.current().iter().any(|leaf| leaf == address) {
+            self.run(&on_each([address.to_owned()], &[]), Purpose::Statement)?;
+        }
+        self.join(address, Purpose::Statement)
+    }
+
+    pub(super) fn join(&self, address: &str, purpose: Purpose) -> Result<Arc<dyn LeafTransaction>> {
+        let (participant, context) = self.enter(address, purpose)?;
+        participant.join(&context).inspect_err(|e| self.clock.observe(e.oldest())).map_err(|e| at(address, e))
+    }
+
+    /// A leaf and the context of its next call.
+    fn enter(&self, address: &str, purpose: Purpose) -> Result<(Arc<Participant>, Context)> {
+        let known = self.open.lock().get(address).map(|leaf| (leaf.participant.clone(), leaf.refused_epoch == Some(self.epoch)));
+        let mut context = Context { locks_writes: self.locks_writes, records_reads: self.records_reads, ..Context::default() };
+        let (participant, has_refused) = match (known, self.standby.get()) {
+            (Some((participant, _)), _) if purpose == Purpose::Control => return Ok((participant, context)),
+            (Some(known), _) => known,
+            (None, Some(standby)) => (standby.participant(&self.pool, address)?, false),
+            (None, None) => (Arc::new(self.pool.participant(address, self.has_direct_calls())?), false),
+        };
+        let (current, view) = self.read_points(address, has_refused)?;
+        if !participant.has_begun() {
+            // A leaf only moves forward, so it begins at the read view.
+            let setup = setup_on(&self.database, address, self.number, view.unwrap_or(current));
+            // A blind transaction only advances the clock with it, so that it commits after the earlier ones of its session.
+            let timestamp = if self.blind && self.holds.is_none() { 0 } else { setup.timestamp };
+            context.setup = Some(TransactionSetup { blind: self.blind, timestamp, ..setup });
+        }
+        let has_own_snapshot = !self.blind && self.read_view.as_ref().is_none_or(|view| !view.is_active);
+        (context.epoch, context.view, context.current) = (self.epoch, view, has_own_snapshot.then_some(current));
+        // Another thread may have entered too: the first one counts.
+        let (mut open, epoch, statement) = (self.open.lock(), self.epoch, self.statement);
+        let leaf = open.entry(address.to_owned()).or_insert(OnLeaf { participant, epoch, statement, refused_epoch: None });
+        if leaf.statement != statement {
+            leaf.participant.mark(Mark::Savepoint);
+        }
+        (leaf.epoch, leaf.statement) = (epoch, statement);
+        Ok((leaf.participant.clone(), context))
+    }
+
+    /// Begins a statement that can be undone.
+    pub(super) fn begin_statement(&mut self) {
+        self.statement += 1;
+        *self.conflict.get_mut() = None;
+    }
+
+    /// Queues a mark. [`Mark::Undo`] is only for the leaves that the statement has reached.
+    pub(super) fn mark(&self, mark: Mark) {
+        for leaf in self.open.lock().values().filter(|leaf| mark != Mark::Undo || leaf.statement == self.statement) {
+            leaf.participant.mark(mark);
+        }
     }
 
     /// Whether it changes this database.
@@ -123,8 +235,17 @@ impl Participants {
         self.database.name == database
     }
 
-    /// Where the transaction is open.
-    pub(super) fn all(&self) -> Vec<(String, Arc<dyn LeafTransaction>)> {
-        self.open.lock().iter().map(|(address, leaf)| (address.clone(), leaf.clone())).collect()
+    /// Where the transaction is open, in order.
+    pub(super) fn all(&self) -> Vec<String> {
+        self.leaves_that(|leaf| !leaf.participant.has_ended())
+    }
+
+    /// Those of them that have the current snapshot.
+    pub(super) fn current(&self) -> Vec<String> {
+        self.leaves_that(|leaf| leaf.epoch == self.epoch)
+    }
+
+    fn leaves_that(&self, test: impl Fn(&OnLeaf) -> bool) -> Vec<String> {
+        self.open.lock().iter().filter(|(_, leaf)| test(leaf)).map(|(address, _)| address.clone()).collect()
     }
 }

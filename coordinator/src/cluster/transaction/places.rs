@@ -55,6 +55,11 @@ impl ClusterTransaction {
         parts.into_iter().map(|(ordinal, rows)| Ok((self.master(ordinal as u32)?, rows))).collect()
     }
 
+    /// As [`ClusterTransaction::split`], with one copy of a REFERENCE table.
+    pub(super) fn split_for_reading(&self, def: &TableDef, batch: &RecordBatch) -> Result<Vec<(Place, Vec<u32>)>> {
+        if def.reference { Ok(vec![(self.home()?, (0..batch.num_rows() as u32).collect())]) } else { self.split(def, batch) }
+    }
+
     /// Addresses by the place that they are of, each with its number among all.
     pub(super) fn by_place(&self, def: &TableDef, addresses: &[u64]) -> Result<BTreeMap<Place, Vec<(usize, u64)>>> {
         let mut places: BTreeMap<u32, Vec<(usize, u64)>> = BTreeMap::new();

@@ -2,22 +2,22 @@
 //!
 //! A transaction reaches its leaves one by one and cannot change its timestamp, so it pins one first ([`ReadTime`]). An autocommit
 //! statement that reads at most one leaf saves that round trip: each leaf uses its latest state. If the statement then reads a second leaf, it
-//! is retried with a pinned timestamp. Under READ COMMITTED each statement has a snapshot of its own, and writes use the same shortcut.
+//! is retried with a pinned timestamp. Under READ COMMITTED each statement has a snapshot of its own, and uses the same shortcut.
 //! With `innodb_snapshot_isolation = OFF` writes do so too, and queries go back to one pinned timestamp, the *read view*.
 //!
 //! The leaves hold a pinned snapshot without being participants ([`crate::cluster::open_snapshots`]).
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, OnceLock};
 
-use parking_lot::Mutex;
-use stoa_rpc::leaf::{Freshness, LeafTransaction, LockRequest};
+use stoa_rpc::internal::ReadPoint;
+use stoa_rpc::leaf::Freshness;
 use stoa_rpc::{Cause, Failure, FailureKind, Result};
 
+use super::participants::{Purpose, on_each};
 use super::{ClusterTransaction, Participants};
 use crate::cluster::Database;
-use crate::cluster::fragments::{at, in_parallel};
 use crate::cluster::read_time::ReadTime;
 use crate::cluster::standby::Standbys;
 
@@ -33,19 +33,9 @@ pub(super) struct ReadView {
     pub time: Arc<ReadTime>,
     /// It is the current snapshot.
     pub is_active: bool,
-    /// The open leaves that keep it.
-    kept_by: Mutex<BTreeSet<String>>,
 }
 
 impl ClusterTransaction {
-    /// Begins or undoes a statement on the leaves that have its snapshot. The others begin it when they catch up.
-    pub(super) fn on_current_leaves(&mut self, call: impl Fn(&dyn LeafTransaction) -> Result<()> + Sync) {
-        let own = &self.participants;
-        if let Err(failure) = in_parallel(&own.current(), |address| call(&*own.leaf(address)?).map_err(|e| at(address, e))) {
-            self.broken.get_or_insert(failure);
-        }
-    }
-
     /// Discards the snapshot and adopts the newest table definitions. Once it has reached a leaf, a transaction keeps its masters.
     pub(super) fn refresh_snapshot(&mut self) -> stoa_engine::Result<()> {
         let own = &mut self.participants;
@@ -74,15 +64,15 @@ impl ClusterTransaction {
 
 impl Participants {
     fn replace_snapshot(&mut self, snapshot: Snapshot) {
-        self.instead_of_latest.take();
-        self.outdated = self.open.get_mut().keys().map(|address| (address.clone(), OnceLock::new())).collect();
+        self.latest = Default::default();
+        self.epoch += 1;
         *self.snapshot.get_mut() = snapshot;
     }
 
     /// As [`stoa_engine::Transaction::rewind`]. A transaction that only reads makes no call for it.
     pub(super) fn rewind(&mut self) -> Result<()> {
         match &mut self.read_view {
-            None => self.read_view = Some(ReadView { time: self.pin()?, is_active: true, kept_by: Mutex::default() }),
+            None => self.read_view = Some(ReadView { time: self.pin()?, is_active: true }),
             Some(view) if view.is_active => {}
             Some(view) => {
                 view.is_active = true;
@@ -94,10 +84,11 @@ impl Participants {
     }
 
     /// Begins a statement that is restarted if it needs a pinned timestamp.
-    pub(super) fn begin_restartable(&mut self) {
+    pub(super) fn begin_restartable(&self) {
         let may_restart = self.is_refreshed && self.locks_writes && !self.session.pin_next.load(Ordering::Relaxed);
-        if may_restart && matches!(self.snapshot.get_mut(), Snapshot::Unused) {
-            *self.snapshot.get_mut() = Snapshot::Latest(None);
+        let mut snapshot = self.snapshot.lock();
+        if may_restart && matches!(*snapshot, Snapshot::Unused) {
+            *snapshot = Snapshot::Latest(None);
         }
     }
 
@@ -106,67 +97,49 @@ impl Participants {
         let (time, masters) = (self.pin()?, Vec::from_iter(self.database.serving()));
         self.keeps_snapshot.store(true, Ordering::Relaxed);
         if !time.is_held() {
-            return in_parallel(&masters, |address| self.leaf(address)).map(drop);
+            return self.run(&on_each(masters.into_iter().cloned(), &[]), Purpose::Statement).map(drop);
         }
         masters.iter().try_for_each(|address| time.freshness(address).map(drop))?;
-        let standby = self.standby.get_or_init(|| standbys.register(self.database.clone(), self.number, time.clone()));
+        let standby = self
+            .standby
+            .get_or_init(|| standbys.register(self.database.clone(), self.number, time.clone(), self.has_direct_calls()));
         if self.locks_writes {
             standby.note_write();
         }
         time.exclude_later_commits(&self.clock, &self.pool)
     }
 
-    /// Moves an open leaf to the current snapshot.
-    pub(super) fn catch_up(&self, address: &str, leaf: &dyn LeafTransaction) -> Result<()> {
-        let refresh = || self.move_to_snapshot(address, leaf);
-        self.outdated.get(address).map_or(Ok(()), |once| once.get_or_init(refresh).clone())
+    pub(super) fn reads_latest(&self) -> bool {
+        matches!(*self.snapshot.lock(), Snapshot::Latest(_))
     }
 
-    /// A leaf learns of the read view before it moves past it.
-    pub(super) fn move_to_snapshot(&self, address: &str, leaf: &dyn LeafTransaction) -> Result<()> {
-        if let Some(view) = &self.read_view {
-            let is_open = self.open.lock().contains_key(address);
-            if view.is_active || !is_open || !view.kept_by.lock().contains(address) {
-                self.at_time(address, &view.time, |timestamp, freshness| {
-                    leaf.rewind(timestamp, freshness).map_err(|e| at(address, e))
-                })?;
-                view.kept_by.lock().insert(address.to_owned());
-            }
-            if view.is_active {
-                return Ok(());
-            }
-        }
-        let request = |timestamp, freshness| leaf.lock(LockRequest::Refresh { timestamp, freshness }).map_err(|e| at(address, e));
-        self.at_snapshot(address, request).map(drop)
+    /// The current snapshot and the read view on a leaf. `has_refused`: it cannot tell its latest state.
+    pub(super) fn read_points(&self, address: &str, has_refused: bool) -> Result<(ReadPoint, Option<ReadPoint>)> {
+        // A leaf that is no master serves only REFERENCE tables, whose commits the clocks of the masters have passed.
+        let pinned = |time: &ReadTime| match time.point(address)? {
+            point if self.database.masters.iter().flatten().any(|master| master == address) => Ok(point),
+            point => Ok(ReadPoint { freshness: Freshness::Pinned, ..point }),
+        };
+        let [optimistic, instead] = &self.latest;
+        let current = match self.reads_latest() {
+            // All refusals arrive after the statement began, so one reading of the clocks serves them all.
+            true if has_refused => pinned(instead.get_or_init(|| self.read_clocks())),
+            true => optimistic.get_or_init(|| ReadTime::optimistic(&self.clock, 1)).point(address),
+            false => pinned(&*self.pin()?),
+        };
+        Ok((current?, self.read_view.as_ref().map(|view| pinned(&view.time)).transpose()?))
     }
 
-    /// The leaves that have the current snapshot, in a fixed order.
-    pub(super) fn current(&self) -> Vec<String> {
-        let is_current = |address: &&String| self.outdated.get(*address).is_none_or(|once| once.get().is_some());
-        self.open.lock().keys().filter(is_current).cloned().collect()
-    }
-
-    /// Calls `begin` with the timestamp for a leaf. A leaf with a commit in doubt cannot tell its latest state, and gets a pinned one.
-    pub(super) fn at_snapshot<T>(&self, address: &str, begin: impl Fn(u64, Freshness) -> Result<T>) -> Result<T> {
-        let begin_at = |time: &ReadTime| self.at_time(address, time, &begin);
-        if !matches!(*self.snapshot.lock(), Snapshot::Latest(_)) {
-            return begin_at(&*self.pin()?);
-        }
-        match begin_at(&ReadTime::optimistic(&self.clock, 1)) {
-            Err(refusal) if refusal.oldest() > 0 => {
-                // All refusals arrive after the statement began, so one reading of the clocks serves them all.
-                begin_at(self.instead_of_latest.get_or_init(|| self.read_clocks()))
-            }
-            begun => begun,
-        }
-    }
-
-    pub(super) fn at_time<T>(&self, address: &str, time: &ReadTime, begin: impl Fn(u64, Freshness) -> Result<T>) -> Result<T> {
-        begin(time.timestamp, time.freshness(address)?).inspect_err(|e| self.clock.observe(e.oldest()))
-    }
-
+    /// Asks the masters of all databases, any of which a later statement may read.
     fn read_clocks(&self) -> ReadTime {
-        let leaves = self.database.leaves.iter().chain(self.database.serving());
+        let (catalog, serving) = (self.admin.catalog(), self.database.serving());
+        let masters =
+            || catalog.databases.values().flat_map(|database| &database.partitions).filter_map(|part| part.copies.master);
+        let is_master =
+            |address: &String| masters().any(|id| catalog.leaves.get(&id).is_some_and(|leaf| leaf.address == *address));
+        let others =
+            self.database.leaves.iter().filter(|leaf| serving.is_empty() || (!serving.contains(leaf) && is_master(leaf)));
+        let leaves = others.chain(serving.iter().copied());
         match &self.holds {
             Some(holds) => ReadTime::held(&self.clock, &self.pool, leaves, holds.begin(&self.clock)),
             None => ReadTime::pinned(&self.clock, &self.pool, leaves),

@@ -4,10 +4,14 @@ use arrow::array::RecordBatch;
 use stoa_catalog::FeatureLevel;
 use stoa_columnstore::{RowNames, RowSet, TableDef};
 use stoa_engine::Result;
+use stoa_exec::CancelToken;
+use stoa_rpc::internal::Step;
 use stoa_rpc::ipc::one_chunk;
+use stoa_rpc::leaf::{NumberedRows, REFERENCE};
 
+use super::participants::{Calls, Purpose, on_each};
+use super::reads::rows_read;
 use super::{ClusterTransaction, Place, ROWS_AT_ONCE, numbered};
-use crate::cluster::fragments::{at, in_parallel};
 
 /// Addresses that one call carries as a list.
 const LIST_ROWS: usize = 1 << 17;
@@ -15,9 +19,6 @@ const LIST_ROWS: usize = 1 << 17;
 const BITMAP_ROWS: u64 = 1 << 22;
 /// Bytes up to which the rows of several partitions share a call.
 const INSERT_BYTES: usize = 16 << 20;
-
-/// The positions in a batch of the rows for one partition.
-type RoutedRows = (Place, Vec<u32>);
 
 impl ClusterTransaction {
     /// Leaves of feature level 0 assume that every TIME is a time of day.
@@ -30,11 +31,17 @@ impl ClusterTransaction {
     }
 
     /// Errors name rows by `numbers`, or by position if that is empty.
-    pub(super) fn add(&mut self, table: &str, batch: &RecordBatch, numbers: &[u32], keeps_keys: bool) -> Result<u64> {
+    /// `commits`: as in [`ClusterTransaction::change`].
+    pub(super) fn add(
+        &mut self,
+        table: &str,
+        (batch, numbers): (&RecordBatch, &[u32]),
+        keeps_keys: bool,
+        commits: Option<&CancelToken>,
+    ) -> Result<u64> {
         self.usable()?;
         let def = self.def(table)?;
-        // An upsert has locked its new keys in one copy only. In the others, another writer could still prepare them.
-        let keeps_keys = keeps_keys && !(def.reference && self.participants.locks_writes);
+        let keeps_keys = keeps_keys && !(def.reference && self.checks_all_copies());
         let all = def.marked(&stoa_engine::conform(&def, batch, RowNames::default())?)?;
         self.check_times(&all)?;
         for first in (0..all.num_rows()).step_by(ROWS_AT_ONCE) {
@@ -44,85 +51,92 @@ impl ClusterTransaction {
             } else {
                 self.split(&def, &batch)?
             };
-            self.touched.extend(parts.iter().map(|(place, _)| place.clone()));
-            in_parallel(&self.by_leaf(&parts), |(address, parts)| {
-                let leaf = self.participants.leaf(address)?;
-                let send = |message| leaf.insert_all(&def.name, message, keeps_keys).map_err(|e| at(address, e));
-                let (mut message, mut bytes) = (Vec::new(), 0);
-                for ((_, ordinal), rows) in parts {
-                    let mut rows = numbered(&batch, rows, first + 1)?;
-                    for number in &mut rows.numbers {
-                        *number = numbers.get(*number as usize - 1).copied().unwrap_or(*number);
-                    }
-                    if bytes + rows.chunk.len() > INSERT_BYTES {
-                        send(std::mem::take(&mut message))?;
-                        bytes = 0;
-                    }
-                    bytes += rows.chunk.len();
-                    message.push((*ordinal, rows));
+            let mut calls = Calls::new();
+            for ((address, ordinal), rows) in &parts {
+                let (mut rows, steps) = (numbered(&batch, rows, first + 1)?, calls.entry(address.clone()).or_default());
+                for number in &mut rows.numbers {
+                    *number = numbers.get(*number as usize - 1).copied().unwrap_or(*number);
                 }
-                send(message)
-            })?;
+                match steps.last_mut() {
+                    Some(Step::Insert { partitions, .. }) if self.may_share_call(partitions, &rows) => {
+                        partitions.push((*ordinal, rows));
+                    }
+                    _ => steps.push(Step::Insert { table: def.name.clone(), partitions: vec![(*ordinal, rows)], keeps_keys }),
+                }
+            }
+            self.touch(parts.into_iter().map(|(place, _)| place));
+            let added = self.change(calls, vec![], commits.filter(|_| first + ROWS_AT_ONCE >= all.num_rows()));
+            if added.as_ref().is_err_and(|error| error.kind() == stoa_rpc::FailureKind::DuplicateKey) {
+                self.note_read(&self.participants.database, &def.name)?;
+            }
+            added?;
             self.inserted += batch.num_rows() as u64;
         }
         self.note_growth(&def, all.num_rows() as u64, 0);
         Ok(all.num_rows() as u64)
     }
 
-    /// Groups the partitions that can share a call.
-    fn by_leaf<'a>(&self, parts: &'a [RoutedRows]) -> Vec<(&'a String, Vec<&'a RoutedRows>)> {
-        let batches = self.shared.admin.catalog().feature_level >= FeatureLevel::V1;
-        let mut leaves: Vec<(&String, Vec<&RoutedRows>)> = Vec::new();
-        for part @ ((address, _), _) in parts {
-            match leaves.iter_mut().find(|(leaf, _)| batches && *leaf == address) {
-                Some((_, parts)) => parts.push(part),
-                None => leaves.push((address, vec![part])),
-            }
-        }
-        leaves
+    /// An upsert has locked its new keys in one copy of a REFERENCE table only. In the others, another writer could still prepare them.
+    fn checks_all_copies(&self) -> bool {
+        self.participants.locks_writes
+    }
+
+    fn may_share_call(&self, partitions: &[(u32, NumberedRows)], more: &NumberedRows) -> bool {
+        let bytes: usize = partitions.iter().map(|(_, rows)| rows.chunk.len()).sum();
+        self.participants.level >= FeatureLevel::V1 && bytes + more.chunk.len() <= INSERT_BYTES
     }
 
     pub(super) fn remove(&mut self, table: &str, rows: &RowSet) -> Result<u64> {
         self.usable()?;
-        let def = self.def(table)?;
-        if rows.is_empty() {
-            return Ok(0);
-        }
-        let placed = |(ordinal, rows)| Ok((if def.reference { self.home() } else { self.master(ordinal) }?, rows));
-        let places: Vec<(Place, RowSet)> = rows.by_partition().into_iter().map(placed).collect::<Result<_>>()?;
-        if def.reference {
-            self.touched.extend(self.copies()?);
-            self.delete_copies(&def, &self.home()?, rows)?;
-        }
-        self.touched.extend(places.iter().map(|(place, _)| place.clone()));
-        let bitmaps = self.shared.admin.catalog().feature_level >= FeatureLevel::V1;
-        self.in_lock_order(&places, |((address, ordinal), rows)| {
-            let leaf = self.participants.leaf(address)?;
-            let deleted = if bitmaps {
-                rows.pieces(BITMAP_ROWS).try_for_each(|rows| leaf.delete_set(&def.name, *ordinal, rows.to_bytes()))
+        let (def, mut calls) = (self.def(table)?, Calls::new());
+        for (ordinal, rows) in rows.by_partition() {
+            if def.reference {
+                rows.chunks(ROWS_AT_ONCE).try_for_each(|addresses| self.remove_from_copies(&def, addresses))?;
+                continue;
+            }
+            let (place, table) = (self.master(ordinal)?, || def.name.clone());
+            let steps = calls.entry(place.0.clone()).or_default();
+            if self.participants.level >= FeatureLevel::V1 {
+                steps.extend(rows.pieces(BITMAP_ROWS).map(|rows| Step::DeleteSet {
+                    table: table(),
+                    ordinal,
+                    rows: rows.to_bytes(),
+                }));
             } else {
-                rows.chunks(LIST_ROWS).try_for_each(|addresses| leaf.delete(&def.name, *ordinal, &addresses))
-            };
-            deleted.map_err(|e| at(address, e))
-        })?;
+                steps.extend(rows.chunks(LIST_ROWS).map(|addresses| Step::Delete { table: table(), ordinal, addresses }));
+            }
+            self.touch([place]);
+        }
+        self.participants.run(&calls, Purpose::Statement)?;
         self.note_growth(&def, 0, rows.len());
         Ok(rows.len())
     }
 
-    /// Deletes rows of a REFERENCE table: in the copies whose addresses these are not by their values.
-    fn delete_copies(&self, def: &TableDef, home: &Place, rows: &RowSet) -> Result<()> {
-        let others: Vec<Place> = self.copies()?.into_iter().filter(|copy| copy != home).collect();
-        for addresses in rows.chunks(ROWS_AT_ONCE).take_while(|_| !others.is_empty()) {
-            if self.participants.locks_writes {
-                // The other copies can find the rows only if they are current.
-                self.lock_addresses(def, &addresses, false)?;
-            }
-            let chunk = one_chunk(&def.marked(&self.read_from(def, home, &addresses)?)?)?;
-            in_parallel(&others, |(address, ordinal)| {
-                let leaf = self.participants.leaf(address)?;
-                leaf.delete_rows(&def.name, *ordinal, chunk.clone()).map_err(|e| at(address, e))
-            })?;
+    /// Deletes rows of a REFERENCE table by their addresses in one copy, which locks them, and then by their values in the others.
+    fn remove_from_copies(&mut self, def: &TableDef, addresses: Vec<u64>) -> Result<()> {
+        let (table, ordinal, count) = (|| def.name.clone(), REFERENCE, addresses.len());
+        let steps = vec![
+            Step::Read { table: table(), ordinal, addresses: addresses.clone() },
+            Step::Delete { table: table(), ordinal, addresses },
+        ];
+        let outputs = self.participants.run(&Calls::from([(self.home()?.0, steps)]), Purpose::Statement)?;
+        let chunk = one_chunk(&def.marked(&rows_read(def, outputs, count)?)?)?;
+        self.change_other_copies(vec![Step::DeleteRows { table: table(), ordinal, chunk }])
+    }
+
+    /// Repeats a change to the copy of a REFERENCE table that queries read.
+    pub(super) fn change_other_copies(&mut self, mut steps: Vec<Step>) -> Result<()> {
+        if steps.is_empty() {
+            return Ok(());
         }
-        Ok(())
+        for step in &mut steps {
+            if let Step::Insert { keeps_keys, .. } = step {
+                *keeps_keys &= !self.checks_all_copies();
+            }
+        }
+        let (home, copies) = (self.home()?, self.copies()?);
+        let calls = on_each(copies.iter().filter(|copy| **copy != home).map(|(address, _)| address.clone()), &steps);
+        self.touch(copies.into_iter().chain([home]));
+        Ok(self.participants.run(&calls, Purpose::Statement).map(drop)?)
     }
 }

@@ -184,6 +184,19 @@ impl Operator {
         })
     }
 
+    /// The staged rows of a single step, unless they exceed one batch of `limit` rows.
+    ///
+    /// # Errors
+    /// If a temporary file cannot be read, or the statement has ended.
+    pub fn only_batch(&self, limit: u64) -> crate::Result<Option<RecordBatch>> {
+        self.with_staged(|staged| {
+            let Some(spool) = staged.rows.get(&(0, 0)).filter(|spool| (1..=limit).contains(&spool.count())) else {
+                return Ok(None);
+            };
+            Ok(spool.batches(&self.ctx).next().transpose()?.filter(|rows| rows.num_rows() as u64 == spool.count()))
+        })
+    }
+
     pub(super) fn stage_deleted(&self, rows: &RowSet) -> crate::Result<()> {
         self.with_staged(|staged| self.union(&mut staged.deleted, rows))
     }

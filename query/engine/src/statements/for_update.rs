@@ -117,6 +117,13 @@ fn locked_rows(
     cancel: &CancelToken,
 ) -> Result<RecordBatch> {
     let (wanted, mut window, mut wider) = (wanted_rows(bound), first_window(bound), None);
+    if let ([(table, wait)], 0) = (&bound.tables[..], bound.offset)
+        && *wait != LockWait::Skip
+        && let Some((schema, batches)) =
+            transaction.lock_small(first, values, table, wanted).map_err(|error| refusal(error, table, *wait))?
+    {
+        return Ok(concat_batches(&schema, &batches).map_err(stoa_exec::Error::from)?);
+    }
     // Whether rows may have been locked that are not returned.
     let mut has_surplus = bound.offset > 0;
     loop {
@@ -165,16 +172,19 @@ fn lock(
         let address = |row: &u64| column.is_valid(*row as usize).then(|| column.value(*row as usize));
         let mut seen = HashSet::new();
         let addresses: Vec<u64> = positions.iter().filter_map(address).filter(|address| seen.insert(*address)).collect();
-        let locked: HashSet<u64> = match transaction.lock_rows(table, &addresses, *wait == LockWait::Skip) {
-            Err(error) if error.cause() == Cause::RowLocked && *wait == LockWait::Fail => {
-                let message = format!("could not lock a row of table '{table}' immediately, and NOWAIT is set");
-                return Err(Error::Known(Cause::LockNotAvailable, message));
-            }
-            locked => locked?.into_iter().collect(),
-        };
+        let locked = transaction.lock_rows(table, &addresses, *wait == LockWait::Skip);
+        let locked = HashSet::<u64>::from_iter(locked.map_err(|error| refusal(error, table, *wait))?);
         positions.retain(|row| address(row).is_none_or(|address| locked.contains(&address)));
     }
     Ok(positions)
+}
+
+/// With NOWAIT, a locked row fails the statement instead of restarting it.
+fn refusal(error: Error, table: &str, wait: LockWait) -> Error {
+    if error.cause() != Cause::RowLocked || wait != LockWait::Fail {
+        return error;
+    }
+    Error::Known(Cause::LockNotAvailable, format!("could not lock a row of table '{table}' immediately, and NOWAIT is set"))
 }
 
 /// Adds a LIMIT, as part of the final sort if there is one.

@@ -11,6 +11,7 @@ use stoa_exec::{Answer, CancelToken, FoundResult, Profile, Progress, QueryContex
 use stoa_plan::write::DistributedWrite;
 use stoa_plan::{Literal, ParameterId, Query};
 
+use super::small_write::{SmallOutcome, SmallRun};
 use crate::{Error, FileTables, Result};
 
 /// The session's part in [`Transaction::write_on_leaves`].
@@ -216,6 +217,31 @@ pub trait Transaction: Send {
         _progress: &Progress,
     ) -> Result<Option<WriteCounts>> {
         Ok(None)
+    }
+
+    /// Runs a write plan in one call per leaf. `None` if it cannot run so, and nothing has changed.
+    #[doc(hidden)]
+    fn write_small(&mut self, _run: &SmallRun<'_>) -> Result<Option<SmallOutcome>> {
+        Ok(None)
+    }
+
+    /// The same for a query whose last column has row addresses of a table. Returns up to `limit` rows, and locks them as
+    /// [`Transaction::lock_rows`] does. After `None`, some of them may be locked.
+    #[doc(hidden)]
+    fn lock_small(
+        &mut self,
+        _query: &PreparedQuery<'_>,
+        _values: &ParameterValues,
+        _table: &str,
+        _limit: u64,
+    ) -> Result<Option<FoundResult>> {
+        Ok(None)
+    }
+
+    /// As [`Transaction::insert_numbered`], when nothing can fail the statement afterwards. An autocommit transaction may commit at once.
+    #[doc(hidden)]
+    fn insert_last(&mut self, table: &str, batch: &RecordBatch, numbers: &[u32], _cancel: &CancelToken) -> Result<u64> {
+        self.insert_numbered(table, batch, numbers)
     }
 
     /// The number of leaves that store its database; 0 outside a cluster, or if a partition is offline.

@@ -6,7 +6,7 @@ use stoa_exec::write::WriteTarget;
 use stoa_exec::write::internal::Piece;
 
 use super::Writes;
-use super::target::{Target, check_same, table_batch};
+use super::target::{Target, check_same, row_numbers, table_batch};
 use crate::transaction::lock_waits::within;
 use crate::write_plan::WritePlan;
 use crate::{Error, Result, Rows};
@@ -47,7 +47,9 @@ impl DirectSink {
         within(writes.transactions(), &def.name, cancel, &|transaction| {
             check_same(transaction, def)?;
             let (mut target, mut numbers) = (Target { transaction, def }, 1..);
-            held.iter().try_for_each(|rows| target.insert(rows, &mut numbers))
+            let Some((last, earlier)) = held.split_last() else { return Ok(0) };
+            earlier.iter().try_for_each(|rows| target.insert(rows, &mut numbers))?;
+            target.transaction.insert_last(&def.name, last, &row_numbers(last, &mut numbers), cancel)
         })?;
         Ok(rows)
     }

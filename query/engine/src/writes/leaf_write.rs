@@ -92,7 +92,7 @@ impl LeafWrite {
     ) -> Result<Option<WriteCounts>> {
         let session = SessionHost { writes, def, values: &[], ctx: &writes.store().write_context(cancel) };
         let mut host = Host::new(self, &session, None);
-        transaction.ingest_on_leaves(batch, &mut host, cancel).inspect_err(|error| host.prepare_restart(error))
+        transaction.ingest_on_leaves(batch, &mut host, cancel).inspect_err(|error| numbers::prepare_restart(writes, def, error))
     }
 
     /// The same INSERT as the last statement of its transaction, which lets it write segments directly.
@@ -133,7 +133,7 @@ impl LeafWrite {
         let progress = writes.names().authorizer().visible_progress(&self.plan.inputs, &writes.cx().progress());
         let written = transaction.write_on_leaves(&self.plan, &mut host, cancel, &progress);
         transaction.see_files(&writes.names().files);
-        match written.inspect_err(|error| host.prepare_restart(error)) {
+        match written.inspect_err(|error| numbers::prepare_restart(writes, session.def, error)) {
             Ok(None) => return Ok(None),
             // A join gave a row several shard keys. No partition has seen both versions, so the session finds and reports them.
             Ok(Some(counts)) if self.moves_joined_rows() && counts.updated != counts.removed => {}
@@ -174,16 +174,6 @@ impl<'a> Host<'a> {
     fn must_stream(&self, error: &Error) -> bool {
         let operator = &self.write.plan.operator;
         error.kind() == FailureKind::Memory && operator.bulk && operator.needs_ids() && !self.has_allocated
-    }
-
-    /// The conflict may be a generated id that is in use.
-    fn prepare_restart(&self, error: &Error) {
-        if error.cause() == Cause::RowChanged {
-            let allocated = self.writes.cx().diagnostics.current().allocated.clone();
-            for (ordinal, _) in allocated {
-                numbers::discard(self.writes, self.def, ordinal);
-            }
-        }
     }
 
     /// Sets the insert id. Values that an upsert generated but did not write do not count.

@@ -65,6 +65,16 @@ pub(crate) fn discard(writes: &Writes, def: &TableDef, ordinal: usize) {
     }
 }
 
+/// Prepares the next attempt after the error of a leaf, whose conflict may be a generated id that is in use.
+pub(super) fn prepare_restart(writes: &Writes, def: &TableDef, error: &Error) {
+    if error.cause() == Cause::RowChanged {
+        let allocated = writes.cx().diagnostics.current().allocated.clone();
+        for (ordinal, _) in allocated {
+            discard(writes, def, ordinal);
+        }
+    }
+}
+
 /// Prepares the next attempt of an upsert whose generated id is in use, and returns the error that causes it.
 pub(super) fn restart(writes: &Writes, def: &TableDef, ordinal: usize, id: i64) -> Error {
     discard(writes, def, ordinal);

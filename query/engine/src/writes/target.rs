@@ -21,6 +21,11 @@ pub(super) fn table_batch(def: &TableDef, columns: Vec<ArrayRef>) -> Result<Reco
     Ok(RecordBatch::try_from_iter_with_nullable(columns).map_err(stoa_exec::Error::from)?)
 }
 
+/// Takes a number for each row.
+pub(super) fn row_numbers(rows: &RecordBatch, numbers: &mut dyn Iterator<Item = u64>) -> Vec<u32> {
+    numbers.take(rows.num_rows()).map(|number| number.try_into().unwrap_or(u32::MAX)).collect()
+}
+
 /// A table in a transaction of the store.
 pub(crate) struct Target<'a> {
     pub transaction: &'a mut dyn Transaction,
@@ -47,8 +52,7 @@ impl WriteTarget for Target<'_> {
     }
 
     fn insert(&mut self, rows: &RecordBatch, numbers: &mut dyn Iterator<Item = u64>) -> Result<()> {
-        let numbers: Vec<u32> = numbers.take(rows.num_rows()).map(|number| number.try_into().unwrap_or(u32::MAX)).collect();
-        self.transaction.insert_numbered(&self.def.name, rows, &numbers).map(drop)
+        self.transaction.insert_numbered(&self.def.name, rows, &row_numbers(rows, numbers)).map(drop)
     }
 
     fn reinsert(&mut self, rows: &RecordBatch) -> Result<()> {

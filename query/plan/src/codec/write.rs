@@ -4,8 +4,9 @@ use capnp::serialize;
 use stoa_schema::limits::{self, MAX_PLAN_BYTES};
 use stoa_schema::plan_capnp::{ConflictAction as Sent, IdRule as SentRule, row_rules, write_operator, write_step};
 
-use super::{CodecError, budget, decode, encode, newer};
+use super::{CodecError, budget, decode_with, encode, newer};
 use crate::write::{ConflictAction, IdRule, LeafOperator, OnConflict, RowRules, WriteKind, WriteStep};
+use crate::{Literal, ParameterId};
 
 /// The message of a write operator.
 ///
@@ -74,15 +75,19 @@ fn encode_rules(rules: &RowRules, mut to: row_rules::Builder<'_>) -> Result<(), 
 /// The write operator of a message.
 ///
 /// # Errors
-/// As [`decode`].
+/// As [`super::decode`].
 pub fn decode_write(bytes: &[u8]) -> Result<LeafOperator, CodecError> {
+    decode_write_with(bytes, &[])
+}
+
+pub(super) fn decode_write_with(bytes: &[u8], values: &[(ParameterId, Literal)]) -> Result<LeafOperator, CodecError> {
     budget::length("bytes", bytes.len(), MAX_PLAN_BYTES)?;
     let message = serialize::read_message(bytes, limits::plan_reader_options(bytes.len()))?;
     let from = message.get_root::<write_operator::Reader<'_>>()?;
     let steps = from.get_steps()?;
     budget::list("write steps", steps.len() as usize)?;
     Ok(LeafOperator {
-        steps: steps.iter().map(decode_step).collect::<Result<_, _>>()?,
+        steps: steps.iter().map(|step| decode_step(step, values)).collect::<Result<_, _>>()?,
         affects_once: from.get_affects_once(),
         counts_unchanged: from.get_counts_unchanged(),
         bulk: from.get_bulk(),
@@ -91,7 +96,7 @@ pub fn decode_write(bytes: &[u8]) -> Result<LeafOperator, CodecError> {
     })
 }
 
-fn decode_step(from: write_step::Reader<'_>) -> Result<WriteStep, CodecError> {
+fn decode_step(from: write_step::Reader<'_>, values: &[(ParameterId, Literal)]) -> Result<WriteStep, CodecError> {
     let kind = match from.which().map_err(|e| newer("write kind", e))? {
         write_step::Insert(()) => WriteKind::Insert,
         write_step::Delete(()) => WriteKind::Delete,
@@ -106,9 +111,9 @@ fn decode_step(from: write_step::Reader<'_>) -> Result<WriteStep, CodecError> {
             WriteKind::Upsert(OnConflict { action, key: (from.get_key() as usize).checked_sub(1) })
         }
     };
-    let rules = from.has_rules().then(|| decode_rules(from.get_rules()?)).transpose()?;
-    let assignment_rules = from.has_assignment_rules().then(|| decode_rules(from.get_assignment_rules()?)).transpose()?;
-    let assignments = from.has_assignments().then(|| decode(from.get_assignments()?)).transpose()?;
+    let rules = from.has_rules().then(|| decode_rules(from.get_rules()?, values)).transpose()?;
+    let assignment_rules = from.has_assignment_rules().then(|| decode_rules(from.get_assignment_rules()?, values)).transpose()?;
+    let assignments = from.has_assignments().then(|| decode_with(from.get_assignments()?, values)).transpose()?;
     let ids = from.get_ids()?.iter().map(|rule| match rule {
         Ok(SentRule::Always) => Ok(IdRule::Always),
         Ok(SentRule::IfNull) => Ok(IdRule::IfNull),
@@ -119,10 +124,10 @@ fn decode_step(from: write_step::Reader<'_>) -> Result<WriteStep, CodecError> {
     Ok(WriteStep { kind, rules, ids, assignments: assignments.map(|query| (query, assignment_rules)) })
 }
 
-fn decode_rules(from: row_rules::Reader<'_>) -> Result<RowRules, CodecError> {
+fn decode_rules(from: row_rules::Reader<'_>, values: &[(ParameterId, Literal)]) -> Result<RowRules, CodecError> {
     Ok(RowRules {
         omitted: from.get_omitted()?.iter().collect(),
-        program: decode(from.get_program()?)?,
+        program: decode_with(from.get_program()?, values)?,
         conditions: from.get_conditions()?.iter().map(|text| Ok(text?.to_string()?)).collect::<Result<_, CodecError>>()?,
     })
 }

@@ -146,7 +146,7 @@ fn case(branches: &[(Expr, Expr)], otherwise: Option<&Expr>, ty: DataType) -> Ch
 }
 
 /// Whether the value of a literal is one of its type.
-fn fits(value: &Value, ty: DataType) -> bool {
+pub(crate) fn fits(value: &Value, ty: DataType) -> bool {
     let int = |min: i64, max: i64, value: i64| (min..=max).contains(&value);
     match (value, ty) {
         (Value::Null, _)

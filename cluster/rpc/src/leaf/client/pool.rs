@@ -9,6 +9,7 @@ use super::{OpenLeaf, RemoteLeaf};
 use crate::connection::{Connections, SHORT};
 use crate::identity::NodeDirectory;
 use crate::leaf::LeafService;
+use crate::statement::participant::Participant;
 use crate::{Io, Result, Security};
 
 /// The shortest silence after which a leaf counts as hung.
@@ -45,7 +46,7 @@ impl LeafPool {
     /// # Errors
     /// If it cannot be reached, has another secret, or does not support the cluster's feature level.
     pub fn inspect<R>(&self, address: &str, task: impl FnOnce(&dyn LeafService) -> R) -> Result<R> {
-        self.connections.inspect(address, |open| task(&RemoteLeaf { open, silence: self.silence }))
+        self.connections.inspect(address, |open| task(&self.remote(open)))
     }
 
     /// The cluster's feature level, as far as this node knows.
@@ -64,6 +65,19 @@ impl LeafPool {
     /// # Errors
     /// If it cannot be reached, speaks another version, or has another secret.
     pub fn leaf(&self, address: &str) -> Result<Arc<dyn LeafService>> {
-        Ok(Arc::new(RemoteLeaf { open: self.connections.get(address)?, silence: self.silence }))
+        Ok(Arc::new(self.remote(self.connections.get(address)?)))
+    }
+
+    /// A transaction on the leaf at an address. `has_direct_calls`: the cluster had feature level 2 when the transaction began.
+    ///
+    /// # Errors
+    /// As [`LeafPool::leaf`].
+    #[doc(hidden)]
+    pub fn participant(&self, address: &str, has_direct_calls: bool) -> Result<Participant> {
+        Ok(Participant::new(RemoteLeaf { open: self.connections.get(address)?, silence: self.silence, has_direct_calls }))
+    }
+
+    fn remote(&self, open: Arc<OpenLeaf>) -> RemoteLeaf {
+        RemoteLeaf { open, silence: self.silence, has_direct_calls: self.feature_level() >= FeatureLevel::V2 }
     }
 }

@@ -1,12 +1,14 @@
 //! Decides whether the operator of a plan runs on the leaves.
 //!
-//! It stays in the session for point writes, reference tables and most sequence functions, and if the coordinator computes its input.
+//! Small writes that move no rows run there in one call, and large ones at the end of their fragments. The operator stays in the session for
+//! other point writes, large writes to reference tables and most sequence functions, and if the coordinator computes its input.
 
 use arrow::datatypes::DataType;
-use stoa_columnstore::{ColumnDef, Computed, TableDef, TableKind};
+use stoa_columnstore::{ColumnDef, Computed, TableDef, TableKind, encode_definition};
 use stoa_exec::write::internal::runs_in_stages;
-use stoa_exec::write::{RowProgram, id_columns};
+use stoa_exec::write::{RowProgram, WriteCounts, id_columns};
 use stoa_plan::Query;
+use stoa_plan::internal::SmallWrite;
 use stoa_plan::write::{DistributedWrite, LeafOperator, WriteKind, WriteStep, defer_nextval, is_point_write, leaf_input};
 
 use super::steps::{Clause, SetList};
@@ -14,8 +16,9 @@ use super::{Draft, is_named, may_change};
 use crate::Store;
 use crate::statements::Queries;
 use crate::statements::expressions::is_generated;
+use crate::store::small_write::SmallPlan;
 use crate::stored_values::needs_cast;
-use crate::write_plan::{LeafPlan, Placement, Returning, Verb};
+use crate::write_plan::{LeafPlan, Placement, Returning, Source, Verb};
 
 /// Whether all leaves can run a row program. Unlike a query, it cannot leave its new forms to the coordinator.
 pub(crate) fn leaves_run(store: &dyn Store, program: &Query) -> bool {
@@ -24,6 +27,10 @@ pub(crate) fn leaves_run(store: &dyn Store, program: &Query) -> bool {
 
 /// Whether leaves can write to a table, and run the rules and SET lists of these steps.
 pub(crate) fn has_leaf_operator(store: &dyn Store, def: &TableDef, steps: &[WriteStep]) -> bool {
+    !def.reference && leaves_run_steps(store, def, steps)
+}
+
+fn leaves_run_steps(store: &dyn Store, def: &TableDef, steps: &[WriteStep]) -> bool {
     let is_supported = |WriteStep { kind, rules, assignments, .. }: &WriteStep| {
         // Older leaves refuse the old value of a generated column.
         let keeps_generated = |rules: &stoa_plan::write::RowRules| {
@@ -45,7 +52,51 @@ pub(crate) fn has_leaf_operator(store: &dyn Store, def: &TableDef, steps: &[Writ
                 && !def.columns.iter().any(ColumnDef::is_interval)
         }) && assignments.iter().all(|(set_list, _)| leaves_run(store, set_list))
     };
-    store.has_leaf_writes() && !def.reference && def.kind() == TableKind::Table && steps.iter().all(is_supported)
+    store.has_leaf_writes() && def.kind() == TableKind::Table && steps.iter().all(is_supported)
+}
+
+/// The plan for one call per leaf. A plain INSERT needs none, because the session completes its rows to route them.
+pub(super) fn small_plan(
+    store: &dyn Store,
+    def: &TableDef,
+    draft: &Draft<'_>,
+    steps: &[WriteStep],
+    source: &Source,
+) -> Option<SmallPlan> {
+    let ([clause], none) = (&draft.clauses[..], WriteCounts::default()) else { return None };
+    let is_supported = leaves_run_steps(store, def, steps) && store.deployment().leaves_run_whole_plans();
+    (is_supported && draft.verb != Verb::Merge && !needs_session(draft)).then_some(())?;
+    let (source, counts) = match (&clause.kind, source) {
+        (WriteKind::Upsert(_), Source::Literals(_) | Source::Query(_)) if def.reference || !def.shard_key.is_empty() => {
+            (None, WriteCounts { proposed: 1, inserted: 1, ..none })
+        }
+        (kind, Source::Query(query)) if is_in_place(def, clause) && query.seems_small() => {
+            (Some(query.plan().clone()), WriteCounts { removed: 1, updated: (*kind != WriteKind::Delete).into(), ..none })
+        }
+        _ => return None,
+    };
+    let write = SmallWrite {
+        definition: encode_definition(def),
+        operator: LeafOperator { steps: steps.to_vec(), ..LeafOperator::default() },
+        casts: draft.options.casts.clone().filter(|_| source.is_some()),
+        old_columns: draft.options.old_columns.clone(),
+        source,
+    };
+    Some(SmallPlan { encoded: write.encode().ok()?, last_counts: counts.into() })
+}
+
+/// Leaves do not report the ids that an update assigns.
+fn needs_session(draft: &Draft<'_>) -> bool {
+    !draft.options.assigned_ids.is_empty() || draft.set_list.as_ref().is_some_and(SetList::needs_session)
+}
+
+/// Whether a clause changes only the partitions that it reads.
+fn is_in_place(def: &TableDef, clause: &Clause<'_>) -> bool {
+    match clause.kind {
+        WriteKind::Delete => true,
+        WriteKind::Update { .. } => !may_change(def, clause.columns, &def.shard_key),
+        WriteKind::Insert | WriteKind::Upsert(_) => false,
+    }
 }
 
 pub(super) fn choose(queries: &Queries, def: &TableDef, draft: &Draft<'_>, steps: &[WriteStep], source: &Query) -> Placement {
@@ -55,8 +106,7 @@ pub(super) fn choose(queries: &Queries, def: &TableDef, draft: &Draft<'_>, steps
 
 fn on_leaves(queries: &Queries, def: &TableDef, draft: &Draft<'_>, steps: &[WriteStep], source: &Query) -> Option<LeafPlan> {
     let (clauses, returns) = (&draft.clauses, draft.returning.is_some());
-    // Leaves do not report the ids that an update assigns.
-    if !draft.options.assigned_ids.is_empty() || draft.set_list.as_ref().is_some_and(SetList::needs_session) {
+    if needs_session(draft) {
         return None;
     }
     let deferred = matches!(draft.verb, Verb::Insert(_)).then(|| defer_nextval(source)).flatten();
@@ -78,11 +128,7 @@ fn on_leaves(queries: &Queries, def: &TableDef, draft: &Draft<'_>, steps: &[Writ
         return None;
     }
     let inputs = vec![leaf_input(source, clauses.iter().all(|clause| ignores_order(def, clause, returns)))?];
-    let in_place = clauses.iter().all(|clause| match clause.kind {
-        WriteKind::Delete => true,
-        WriteKind::Update { .. } => !may_change(def, clause.columns, &def.shard_key),
-        WriteKind::Insert | WriteKind::Upsert(_) => false,
-    });
+    let in_place = clauses.iter().all(|clause| is_in_place(def, clause));
     let writes_generated = clauses.iter().filter(|clause| clause.inserts()).any(|clause| {
         def.columns.iter().enumerate().any(|(ordinal, column)| is_generated(def, ordinal) && is_named(clause.columns, column))
     });

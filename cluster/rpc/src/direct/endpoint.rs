@@ -1,0 +1,25 @@
+//! The leaf's side of direct calls.
+
+use std::sync::Arc;
+
+use super::Method;
+use crate::leaf::LeafService;
+use crate::statement::lookup;
+use crate::statement::open::OpenTransactions;
+use crate::{Failure, FailureKind, Result};
+
+/// Serves the direct calls of one connection, on any thread that may block.
+pub(crate) struct Endpoint {
+    pub service: Arc<dyn LeafService>,
+    pub transactions: Arc<OpenTransactions>,
+}
+
+impl Endpoint {
+    pub fn answer(&self, method: Method, message: &[u8]) -> Result<Vec<u8>> {
+        match method {
+            Method::EXECUTE => self.transactions.execute(&*self.service, message),
+            Method::LOOK_UP => lookup::serve(&*self.service, message),
+            Method(other) => Err(Failure::new(FailureKind::Fatal, format!("this leaf does not support direct call {other}"))),
+        }
+    }
+}
