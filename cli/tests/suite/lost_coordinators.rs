@@ -1,8 +1,8 @@
 //! Coordinators that die or hang while clients write through them: autocommitted statements succeed, transactions succeed or fail as
 //! a whole, and every change is made once.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
@@ -10,7 +10,8 @@ use arrow::datatypes::Int64Type;
 use stoa_client::{Cancelled, Client, Failure, FailureKind, Parameter};
 use stoa_testing::{let_time_pass, satisfies, wait_until};
 
-use crate::garbled_answers::Proxy;
+use crate::faults::Link;
+use crate::links::Proxy;
 use crate::load::StopOnDrop;
 use crate::nodes::{Cluster, kill_rounds, text};
 
@@ -159,15 +160,14 @@ fn what_was_run_again_elsewhere_is_not_done_by_a_coordinator_that_comes_back() {
     let cluster = Cluster::with(3, 2);
     cluster.wait_for_replicas(2);
     cluster.ok(TABLES);
-    let goal = Arc::new(Mutex::new(cluster.address(0)));
-    let proxy = Proxy::start(goal.clone());
-    let addresses = vec![proxy.to.clone(), cluster.address(1), cluster.address(2)];
+    let proxy = Proxy::start(&cluster.address(0));
+    let addresses = vec![proxy.address.clone(), cluster.address(1), cluster.address(2)];
     let mut all = vec![0; WRITES.len()];
     for round in 0..kill_rounds(8) as u64 {
         let (ended, commits) = (AtomicBool::new(false), [0; 4].map(AtomicI64::new));
         // A client that goes on elsewhere stays there.
         let clients: Vec<Client> = (0..4).map(|_| cluster.client_at(addresses.clone())).collect();
-        assert!(clients.iter().all(|client| client.address() == proxy.to));
+        assert!(clients.iter().all(|client| client.address() == proxy.address));
         let done = std::thread::scope(|scope| {
             let writers = clients.iter().enumerate().map(|(which, client)| {
                 let (ended, before, commits) = (&ended, all[which], &commits[which]);
@@ -196,15 +196,14 @@ fn what_was_run_again_elsewhere_is_not_done_by_a_coordinator_that_comes_back() {
             let_time_pass("varies the moment of the hang", Duration::from_millis(200 + round * 13));
             cluster.signal(0, "STOP");
             // It is unreachable from now on.
-            *goal.lock().unwrap() = "127.0.0.1:1".into();
-            proxy.hang_up();
+            proxy.set(Link::Reset);
             let_time_pass("the duration of the hang", Duration::from_millis(400));
             cluster.signal(0, "CONT");
             wait_for_commits();
             ended.store(true, Ordering::Relaxed);
             writers.into_iter().map(|writer| writer.join().unwrap()).collect::<Vec<i64>>()
         });
-        *goal.lock().unwrap() = cluster.address(0);
+        proxy.set(Link::Up);
         all[..done.len()].copy_from_slice(&done);
         check(&cluster.client_at(addresses.clone()), &all);
     }

@@ -57,6 +57,7 @@ mod json_paths;
 mod large_changes;
 #[path = "../leaves/mod.rs"]
 mod leaves;
+mod links;
 mod load;
 mod lock_table;
 mod lookups;

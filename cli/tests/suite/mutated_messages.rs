@@ -1,9 +1,10 @@
 //! Damaged messages of clients with the secret, at every interface of every kind of node: the conversations of a cluster at work
 //! are recorded, and sent again with bytes flipped, cut, repeated and exchanged. No node crashes, hangs or panics, and it serves others.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -12,7 +13,9 @@ use stoa_plan::codec::encode;
 use stoa_plan::{ColumnId, DataType, Field, Node as PlanNode, Plan, Query, Scan, ScanColumn};
 use stoa_testing::{satisfies, wait_until};
 
+use crate::links::{Direction, Proxy};
 use crate::nodes::{Cluster, Node, succeeded};
+use crate::ports::Reserved;
 
 /// Cases for each node, unless `STOA_FUZZ_CASES` is set.
 const CASES: u64 = 400;
@@ -20,40 +23,17 @@ const CASES: u64 = 400;
 const MOST_BYTES: usize = 64 << 10;
 
 /// The bytes of clients, a list for each connection.
-type Recorded = Arc<Mutex<Vec<Vec<u8>>>>;
+type Recorded = Arc<Mutex<BTreeMap<usize, Vec<u8>>>>;
 
-/// Passes connections on to another port and keeps what the clients send. It ends with the process.
-fn recorder(to: impl Fn() -> String + Send + 'static) -> (String, Recorded) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (address, recorded) = (listener.local_addr().unwrap().to_string(), Recorded::default());
+fn record_requests(proxy: &Proxy) -> Recorded {
+    let recorded = Recorded::default();
     let all = recorded.clone();
-    std::thread::spawn(move || {
-        for client in listener.incoming().flatten() {
-            let Ok(server) = TcpStream::connect(to()) else { continue };
-            let number = {
-                let mut all = all.lock().unwrap();
-                all.push(Vec::new());
-                all.len() - 1
-            };
-            let (mut from, mut back) = (client.try_clone().unwrap(), server.try_clone().unwrap());
-            let (all, mut server, mut client) = (all.clone(), server, client);
-            std::thread::spawn(move || {
-                let mut buffer = [0; 16 << 10];
-                while let Ok(n @ 1..) = from.read(&mut buffer) {
-                    all.lock().unwrap()[number].extend_from_slice(&buffer[..n]);
-                    if server.write_all(&buffer[..n]).is_err() {
-                        break;
-                    }
-                }
-                let _ = server.shutdown(Shutdown::Both);
-            });
-            std::thread::spawn(move || {
-                let _ = std::io::copy(&mut back, &mut client);
-                let _ = client.shutdown(Shutdown::Both);
-            });
+    proxy.set_filter(move |connection, direction, bytes| {
+        if direction == Direction::Request {
+            all.lock().unwrap().entry(connection).or_default().extend_from_slice(bytes);
         }
     });
-    (address, recorded)
+    recorded
 }
 
 /// Reproducible numbers (splitmix64).
@@ -101,7 +81,7 @@ fn mutated(recorded: &[Vec<u8>], random: &mut Random) -> Vec<u8> {
 
 /// Sends damaged conversations to a node, several at a time.
 fn bombard(address: &str, recorded: &Recorded, seed: u64) {
-    let recorded: Vec<Vec<u8>> = recorded.lock().unwrap().iter().filter(|bytes| bytes.len() > 400).cloned().collect();
+    let recorded: Vec<Vec<u8>> = recorded.lock().unwrap().values().filter(|bytes| bytes.len() > 400).cloned().collect();
     assert!(!recorded.is_empty(), "nothing was reply to {address}");
     let cases = std::env::var("STOA_FUZZ_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(CASES);
     std::thread::scope(|scope| {
@@ -129,21 +109,22 @@ struct Watched {
     /// Where the others reach it.
     to: String,
     reply: Recorded,
+    _proxy: Proxy,
 }
 
 fn watched(cluster: &Cluster, name: &'static str, more: &[&str]) -> Watched {
-    let place = Arc::new(Mutex::new(String::new()));
-    let goal = place.clone();
-    let (to, reply) = recorder(move || goal.lock().unwrap().clone());
+    let port = Reserved::any();
+    let address = port.address().to_string();
+    let proxy = Proxy::start(&address);
+    let (to, reply) = (proxy.address.clone(), record_requests(&proxy));
     let kind = if name.starts_with("leaf") { "leaf" } else { "coordinator" };
     let data = cluster.path().join(name);
-    let mut args = vec![kind, "--data", data.to_str().unwrap(), "--listen", "127.0.0.1:0"];
+    let mut args = vec![kind, "--data", data.to_str().unwrap(), "--listen", &address];
     if kind == "coordinator" {
         args.extend(["--advertise", &to]);
     }
     let node = Node::start(cluster, &[&args, more].concat(), &cluster.path().join(format!("{name}.err")));
-    node.address.clone_into(&mut place.lock().unwrap());
-    Watched { name, node, to, reply }
+    Watched { name, node, to, reply, _proxy: proxy }
 }
 
 /// The result of a statement, tried again for a while: a node that got damaged messages may have to find its peers again.

@@ -171,9 +171,9 @@ impl Running {
     pub fn start(command: &mut Command, log: &Path) -> Running {
         let errors = File::options().create(true).append(true).open(log).unwrap();
         let mut running = Running(command.stdout(Stdio::piped()).stderr(errors).spawn().unwrap());
-        let mut line = String::new();
-        BufReader::new(running.0.stdout.take().unwrap()).read_line(&mut line).unwrap();
-        assert!(line.contains(" listening on "), "{line}{}", fs::read_to_string(log).unwrap_or_default());
+        let mut lines = BufReader::new(running.0.stdout.take().unwrap()).lines();
+        let listens = lines.any(|line| line.unwrap().contains(" listening on "));
+        assert!(listens, "{}", fs::read_to_string(log).unwrap_or_default());
         running
     }
 
