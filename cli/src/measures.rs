@@ -2,7 +2,7 @@
 
 use metrics::{describe_counter, describe_gauge, describe_histogram};
 
-pub(crate) const COUNTERS: [(&str, &str); 18] = [
+pub(crate) const COUNTERS: &[(&str, &str)] = &[
     ("stoa_statements_total", "Client statements finished on this coordinator, by outcome."),
     ("stoa_read_restarts_total", "Queries that restarted with a later snapshot because a leaf had a newer commit."),
     ("stoa_lookups_total", "Point queries that this leaf answered directly, without query fragments."),
@@ -12,6 +12,7 @@ pub(crate) const COUNTERS: [(&str, &str); 18] = [
     ("stoa_file_errors_total", "Files that were found to be damaged or unreadable."),
     ("stoa_repaired_files_total", "Files that were repaired."),
     ("stoa_scrubbed_bytes_total", "Bytes verified by the scrubber."),
+    ("stoa_staged_bytes_total", "Bytes of segment files sent to replicas ahead of their commits."),
     ("stoa_ttl_expired_rows_total", "Rows deleted by TTL expiry."),
     ("stoa_ttl_failures_total", "Failed attempts to expire the rows of a table."),
     ("stoa_pipeline_batches_total", "Batches that a pipeline has committed."),

@@ -45,8 +45,11 @@ mod values;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::database::deadlock::{Deadlock, Resolution, deadlock_error};
+    pub use crate::database::is_aborted;
+    pub use crate::database::staging::{discard_received, uses_file};
     pub use crate::definition::codec::{decode_proposed, encode_proposed};
     pub use crate::definition::conform::ColumnRules;
+    pub use crate::segment::NewFile;
     pub use crate::table::bounds::ColumnBounds;
 }
 

@@ -915,6 +915,19 @@ struct Statistics {
   }
 }
 
+# Direct call 20, whose reply is empty: a piece of a file from a master to a replica.
+struct FileRequest {
+  database @0 :Text;
+  ordinal @1 :UInt32;
+  term @2 :UInt64;
+  name @3 :Text;
+  discard @4 :Bool;          # deletes the file instead, unless a record has named it
+  offset @5 :UInt64;
+  data @6 :Data;
+  last @7 :Bool;
+  fullCopy @8 :Bool;         # the file belongs to the full copy that is in progress
+}
+
 struct Resolution {
   transaction @0 :UInt64;
   commit @1 :Bool;

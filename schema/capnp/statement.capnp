@@ -63,6 +63,7 @@ struct Step {
     write @13 :Write;
     prepare @14 :List(UInt32);      # `ordinal` decides
     commit @15 :UInt64;             # the largest vote of the other leaves
+    stage @16 :Void;                # declines until the replicas have the rows
   }
 }
 

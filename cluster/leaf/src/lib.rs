@@ -388,6 +388,10 @@ impl LeafService for Leaf {
         Ok(requests.iter().map(|request| copy(request).is_some_and(|copy| copy.answer_lease(request))).collect())
     }
 
+    fn receive_file(&self, request: stoa_rpc::internal::FileRequest<'_>) -> Result<()> {
+        self.databases.copy(request.database, request.ordinal)?.receive_file(request)
+    }
+
     fn copy_history(&self, database: &str, ordinal: u32) -> Result<CopyHistory> {
         Ok(self.databases.find(database, ordinal).map(|copy| copy.history()).unwrap_or_default())
     }

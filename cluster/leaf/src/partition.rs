@@ -1,6 +1,7 @@
 //! A copy of a partition: its data directory, and what it is to the other copies.
 
 mod catch_up;
+mod incoming;
 mod promotion;
 
 use std::fs;
@@ -15,6 +16,7 @@ use stoa_rpc::{Failure, FailureKind, Result};
 
 use crate::orphans::Orphans;
 use crate::replication::{Election, Lineage, Promises, ReplicaSender, Shipping, report_behind, sent, uptime};
+use incoming::Incoming;
 use promotion::Grants;
 pub(crate) use promotion::read_lineage;
 
@@ -49,6 +51,7 @@ pub(crate) struct Partition {
     current: RwLock<Arc<Database>>,
     state: Mutex<State>,
     grants: Mutex<Grants>,
+    incoming: Incoming,
     /// Held while a candidate fetches records from another copy.
     catching_up: Mutex<()>,
 }
@@ -152,6 +155,7 @@ impl Partition {
             current: RwLock::new(database),
             state: Mutex::new(state),
             grants,
+            incoming: Incoming::default(),
             catching_up: Mutex::default(),
         }))
     }
@@ -231,6 +235,9 @@ impl Partition {
         let database = self.database();
         database.set_durability(if order.asynchronous { Durability::Async } else { Durability::Sync });
         let repeated = std::mem::replace(&mut state.term, term) == term;
+        if !repeated {
+            self.incoming.close();
+        }
         self.grants.lock().promises.fence(term);
         self.note_in_sync(&mut state, version);
         match (&order.role, &state.role) {
@@ -257,6 +264,7 @@ impl Partition {
         self.become_replica(&mut state, "this copy is no longer in the catalog");
         state.role = Role::None { given_up: true };
         state.abandoned = true;
+        self.incoming.close();
     }
 
     /// Ends being the master.
@@ -334,6 +342,7 @@ impl Partition {
         let database = self.database();
         database.become_replica()?;
         database.sync_replica()?;
+        self.incoming.reset(term, database.clone(), None);
         Ok((state.feeder, sent(database.position())))
     }
 
@@ -354,16 +363,20 @@ impl Partition {
         Err(Failure::new(FailureKind::Retryable, format!("{} has another master", self.name())))
     }
 
-    /// A folder for the copy that is to take the place of this one.
-    pub fn begin_copy(&self, feeder: u64) -> Result<CopyReceiver> {
+    /// Begins the copy that is to take the place of this one.
+    pub fn begin_copy(&self, feeder: u64) -> Result<()> {
         let state = self.state.lock();
         self.check_feeder(&state, feeder)?;
         let folder = unfinished(&self.home, self.ordinal, state.generation + 1);
-        CopyReceiver::begin(&folder, self.home.options.fsync).map_err(Failure::from)
+        self.incoming.close();
+        self.incoming.reset(state.term, self.database(), Some(CopyReceiver::begin(&folder, self.home.options.fsync)?));
+        Ok(())
     }
 
     /// Puts the copy that was begun in the place of this one.
     pub fn finish_copy(&self, feeder: u64) -> Result<Position> {
+        let (copy, manifest) = self.fed(feeder, |_| self.incoming.take_full_copy())?;
+        copy.finish(&manifest)?;
         let mut state = self.state.lock();
         self.check_feeder(&state, feeder)?;
         let (old, next) = (folder(&self.home, self.ordinal, state.generation), state.generation + 1);
@@ -388,6 +401,7 @@ impl Partition {
     pub fn set_aside(&self, feeder: u64) -> Result<()> {
         let mut state = self.state.lock();
         self.check_feeder(&state, feeder)?;
+        self.incoming.close();
         self.home.orphans.adopt(self.database().root(), &self.home.database, self.ordinal, DIVERGED)?;
         self.open_next_generation(&mut state)
     }
@@ -397,6 +411,7 @@ impl Partition {
         database.become_replica()?;
         state.generation += 1;
         state.lineage = Lineage::default();
+        self.incoming.reset(state.term, database.clone(), None);
         *self.current.write() = database;
         Ok(())
     }
@@ -413,6 +428,7 @@ impl Partition {
     /// The database goes: nothing waits for the copies elsewhere any more.
     pub fn end(&self) {
         let mut state = self.state.lock();
+        self.incoming.close();
         match &state.role {
             Role::Master(shipping) => shipping.end("the database was dropped or split"),
             Role::Candidate(_) => state.role = Role::None { given_up: true },

@@ -5,6 +5,7 @@
 
 mod locks;
 mod small;
+mod staging;
 mod write;
 
 use std::collections::BTreeMap;
@@ -142,6 +143,11 @@ fn over() -> Failure {
     Failure::new(FailureKind::Fatal, "this transaction has ended")
 }
 
+fn abandoned(number: u64) -> Failure {
+    let what = format!("transaction {number} was rolled back because contact with its coordinator was lost during the commit");
+    Failure::new(FailureKind::Conflict, format!("{what}: nothing was changed, run the transaction again"))
+}
+
 /// A transaction.
 pub(crate) struct Transaction {
     copies: Parts,
@@ -156,6 +162,8 @@ pub(crate) struct Transaction {
     workers: Workers,
     /// Of the rows that it added.
     memory: Mutex<Reservation>,
+    /// It may have segments, or many rows in memory.
+    is_large: AtomicBool,
     has_read_view: AtomicBool,
     records_reads: AtomicBool,
     entered: Entered,
@@ -180,6 +188,7 @@ impl Transaction {
             runner: runner.clone(),
             workers: runner.workers(),
             memory,
+            is_large: AtomicBool::new(false),
             has_read_view: AtomicBool::new(false),
             records_reads: AtomicBool::new(false),
             entered: runner.enter_transaction()?,
@@ -234,11 +243,13 @@ impl Transaction {
     fn spill(&self) -> Result<()> {
         let mut memory = self.memory.lock();
         loop {
-            let bytes = self.parts().map(|part| part.buffered_bytes()).sum();
+            let bytes = self.buffered_bytes();
+            self.is_large.fetch_or(bytes > staging::LARGE_BYTES, Ordering::Relaxed);
             if stoa_exec::write::reserve_buffer(&mut memory, bytes, self.runner.spill_threshold(), self.runner.admission.memory())
             {
                 return Ok(());
             }
+            self.is_large.store(true, Ordering::Relaxed);
             let largest = self.parts().max_by_key(|part| part.buffered_bytes()).unwrap_or(&self.reference);
             largest.with(|state| self.workers.install(|| state.transaction.spill()).map_err(refused))?;
         }
@@ -340,6 +351,7 @@ impl LeafTransaction for Transaction {
 
     fn load(&self, table: &str, ordinal: u32) -> Result<Box<dyn Load>> {
         let part = self.changed(ordinal)?;
+        self.is_large.store(true, Ordering::Relaxed);
         // An acknowledged delete may have freed keys that the load adds.
         if part.database.table(table).is_some_and(|table| !table.def.unique_keys.is_empty()) {
             self.settle(part, table)?;
@@ -446,10 +458,15 @@ impl LeafTransaction for Transaction {
         self.parts().try_for_each(|part| part.with(undo))
     }
 
+    fn stage(&self) -> Result<bool> {
+        self.try_stage()
+    }
+
     fn prepare(&self, ordinals: &[u32], decider: u32) -> Result<u64> {
         if decider >= MAX_PARTITIONS {
             return Err(Failure::new(FailureKind::Fatal, format!("partition {decider} cannot decide the transaction")));
         }
+        self.stage_fully()?;
         let parts: Vec<_> = ordinals.iter().map(|ordinal| self.part(*ordinal)?.take()).collect::<Result<_>>()?;
         let prepare = |part: State| part.commit(&self.workers, |part| part.prepare(self.setup.transaction, decider));
         let bounds = parallel::map(parts, PARALLEL_PARTITIONS, prepare).into_iter().collect::<Result<Vec<u64>>>()?;
@@ -458,11 +475,14 @@ impl LeafTransaction for Transaction {
     }
 
     fn commit(&self, ordinal: u32, deciding: bool, prepared: u64) -> Result<u64> {
-        let part = self.part(ordinal)?.take()?;
-        let number = self.setup.transaction;
-        part.commit(
-            &self.workers,
-            |part| if deciding { part.commit_deciding(number, prepared) } else { part.commit().map(|()| 0) },
-        )
+        self.stage_fully()?;
+        let (part, number) = (self.part(ordinal)?, self.setup.transaction);
+        let committed = part.take()?.commit(&self.workers, |open| {
+            if deciding { open.commit_deciding(number, prepared) } else { open.commit().map(|()| 0) }
+        });
+        committed.map_err(|failure| match failure.kind {
+            FailureKind::Conflict if stoa_columnstore::internal::is_aborted(&part.database, number) => abandoned(number),
+            _ => failure,
+        })
     }
 }

@@ -10,7 +10,7 @@ use crate::catalog::directory::sync_above;
 use crate::catalog::{Catalog, Files};
 use crate::disk::{Disk, DiskFile, LocalDisk};
 use crate::error::{corrupt, io_error};
-use crate::segment::{Segment, VerifiedFile, check_fingerprint};
+use crate::segment::{Segment, VerifiedFile, check_fingerprint, relative_name};
 use crate::{Error, Result};
 
 /// A segment's file, kept while this exists.
@@ -35,9 +35,7 @@ impl SegmentFile {
 
     fn of(segment: &Arc<Segment>) -> SegmentFile {
         let path = segment.path().to_path_buf();
-        // tables/<table>/<partition>/<segment>.segment
-        let parts: Vec<_> = path.iter().rev().take(4).map(|part| part.to_string_lossy()).collect();
-        let name = parts.iter().rev().map(|part| &**part).collect::<Vec<_>>().join("/");
+        let name = relative_name(&path);
         SegmentFile { name, path, length: segment.fingerprint().length, segment: Arc::clone(segment) }
     }
 }
@@ -90,6 +88,7 @@ impl Database {
         if let Some((_, _, segment)) = parse(name) {
             // This copy may become the master before the record arrives, and must not reuse the file's name then.
             self.next_segment_id.fetch_max(segment.saturating_add(1), Ordering::Relaxed);
+            self.head.lock().received.insert(self.files.root.join(name));
         }
         Ok(FileReceiver {
             directory: Some(Arc::clone(&self.files)),

@@ -1,14 +1,17 @@
 //! The state that the commit lock protects: the newest catalog, its log, and the role of this copy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::forward::Forward;
 use super::lazy_resolutions::lazily_resolved;
 use super::write_history::WriteHistory;
 use crate::catalog::Catalog;
+use crate::catalog::segment_changes::added_paths;
 use crate::log::{Change, LogWriter};
+use crate::segment::NewFile;
 
 /// The newest state, which may not be durable yet, and the log that it is written to.
 pub(crate) struct Head {
@@ -25,6 +28,8 @@ pub(crate) struct Head {
     pub(crate) forwards: Vec<(u64, Arc<Forward>)>,
     pub(super) pauses: CommitPauses,
     pub(super) writes: WriteHistory,
+    /// The files from a master that no record has named yet.
+    pub(super) received: BTreeSet<PathBuf>,
 }
 
 impl Head {
@@ -40,12 +45,18 @@ impl Head {
             forwards: Vec::new(),
             pauses: CommitPauses::default(),
             writes: WriteHistory::default(),
+            received: BTreeSet::new(),
         }
     }
 
     /// Moves to the state after a commit. Records what it wrote, and whether it has to be on disk to be acknowledged.
     pub(super) fn advance(&mut self, next: Catalog, changes: &[Change]) {
         let before = std::mem::replace(&mut self.catalog, Arc::new(next));
+        if !self.received.is_empty() {
+            for (path, _) in added_paths(&before.files, changes) {
+                self.received.remove(&path);
+            }
+        }
         if lazily_resolved(changes).is_some() {
             return;
         }
@@ -87,6 +98,22 @@ pub trait Replication: Send + Sync {
 
     /// All attached replicas have the records up to this one. Those records, and segments that only they name, can be dropped.
     fn acknowledged(&self) -> u64;
+
+    /// The number of replicas that commits wait for.
+    #[doc(hidden)]
+    fn required_replicas(&self) -> usize {
+        0
+    }
+
+    /// Starts to send a file that a later record may name. Must not block.
+    #[doc(hidden)]
+    fn stage(&self, _file: NewFile) {}
+
+    /// Whether the required replicas have these files within `timeout`. Fails as [`Replication::wait`].
+    #[doc(hidden)]
+    fn wait_staged(&self, _files: &[NewFile], _timeout: Duration) -> std::result::Result<bool, String> {
+        Ok(true)
+    }
 }
 
 /// The pauses of a data directory, by number, with their deadlines.

@@ -43,6 +43,7 @@ mod schema;
 mod scrubber;
 mod snapshots;
 mod split;
+pub(crate) mod staging;
 mod tasks;
 mod time_windows;
 mod transaction;
@@ -94,7 +95,7 @@ pub use merge_status::{MergeState, MergeStatus};
 pub use repair::CheckedSegments;
 pub use scrubber::{Scrubbed, Scrubber};
 pub use split::Splitter;
-pub use transaction::{Savepoint, Transaction};
+pub use transaction::{Savepoint, Transaction, is_aborted};
 pub use view_builds::{BuiltState, ViewBuilder};
 pub use writer::{Origin, TableWriter};
 

@@ -20,6 +20,7 @@ use super::forward::{Forward, LiveRows, SourceSegment, Sources};
 use super::head::Head;
 use super::merge_policy::peak_bytes;
 use super::prepared_deletes::MovedRows;
+use super::staging;
 use super::time_windows::TimeWindows;
 use crate::definition::TableDef;
 use crate::disk::DiskFile;
@@ -53,6 +54,7 @@ impl Database {
         let (written, forward) = self.write_sources(table, partition, ids, through)?;
         verify_sources();
         reads.check()?;
+        staging::wait(self, written.iter())?;
         let (forward, began, _waits) = (Arc::new(forward), Instant::now(), stoa_scheduler::blocking());
         loop {
             match self.commit_rewrite(table, &written, &forward) {
@@ -211,6 +213,7 @@ impl Database {
         if built.native {
             self.files.upgrade(self.options.fsync)?;
         }
+        staging::announce(self, &segment);
         segment.write_indexes(columns);
         Ok((segment, built.file))
     }

@@ -250,7 +250,7 @@ impl Rows for ClusterRows {
         let mut transaction = Arc::into_inner(transaction).ok_or_else(lasts)?;
         // Unlike `loads`, these include the copies that received no rows.
         let copies = if def.reference { transaction.homes(&def)? } else { vec![] };
-        transaction.touch(loads.iter().map(|(place, _)| place.clone()));
+        loads.iter().for_each(|(place, _)| transaction.note_load(place.clone()));
         Box::new(transaction).commit(&CancelToken::default()).map_err(|error| match error {
             Error::Node(failure) => given_up(failure).into(),
             other => other,

@@ -18,6 +18,7 @@ mod places;
 mod reads;
 mod small;
 mod snapshot;
+mod staging;
 mod two_phase_commit;
 mod writes;
 
@@ -70,6 +71,7 @@ pub(super) struct ClusterTransaction {
     touched: BTreeSet<Place>,
     /// The number of inserted rows.
     inserted: u64,
+    volume: staging::WriteVolume,
     /// Inserted less deleted rows by table, for statistics. Undone statements stay counted.
     growth: BTreeMap<String, i64>,
     /// The copies of the REFERENCE tables, once it changes them.
@@ -117,6 +119,7 @@ impl ClusterTransaction {
             client_transactions,
             touched: BTreeSet::new(),
             inserted: 0,
+            volume: staging::WriteVolume::default(),
             growth: BTreeMap::new(),
             copies: OnceLock::new(),
             broken: None,

@@ -39,6 +39,7 @@ impl Partition {
             if state.election(term).is_none() {
                 return Ok(());
             }
+            self.incoming.reset(term, self.database(), None);
             Receiving::new(self.clone(), state.feeder)
         };
         while let Some(part) = source.read_tail(sent(self.database().position()))? {

@@ -179,6 +179,7 @@ impl Partition {
             return false;
         }
         let Verdict::Lead { forks } = election.verdict(now) else { return true };
+        self.incoming.close();
         let lineage = state.lineage.begin(term, end, forks);
         let target = Target { database: self.home.database.clone(), ordinal: self.ordinal, term, sender: sender.clone() };
         let shipping = Shipping::new(target, end.lsn, lineage);

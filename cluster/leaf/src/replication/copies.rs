@@ -130,6 +130,11 @@ impl FedCopies {
         self.copies.get(address).is_some_and(|copy| copy.must)
     }
 
+    /// The copies that count.
+    pub(super) fn required(&self) -> impl Iterator<Item = &String> {
+        self.copies.iter().filter(|(_, copy)| copy.must).map(|(address, _)| address)
+    }
+
     /// Whether a copy that counts has come back with fewer records than it had. It must not be fed before the catalog knows.
     #[must_use]
     pub fn has_lost(&self, address: &str, lsn: u64) -> bool {

@@ -4,6 +4,7 @@
 //! partition for a term sends the records of its log to the leaves that have the other copies ([`shipping`]), which write them to logs
 //! of their own ([`receiving`]). Invariants:
 //! - A commit is acknowledged, and shown, once it is durable here and on every copy that is in sync.
+//! - A record is logged once those copies have the files that it names ([`staging`]).
 //! - A new master answers once every copy in sync has what it had: before that another one may be chosen.
 //! - A copy that counts as in sync stops counting only once the catalog has it as such.
 //! - A copy takes records only from the master of the latest term that it has seen.
@@ -12,11 +13,13 @@
 
 mod copies;
 mod election;
+mod files;
 mod lease;
 mod pace;
 mod receiving;
 mod renewal;
 mod shipping;
+mod staging;
 mod tail;
 
 pub use copies::{FedCopies, is_lost, report_lost};

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use stoa_columnstore::{CopyReceiver, FileReceiver, LogRecord, MAX_RECORD_BYTES};
-use stoa_rpc::replication::{FedCopy, MANIFEST, Position, Record, TailPart};
+use stoa_columnstore::{LogRecord, MAX_RECORD_BYTES};
+use stoa_rpc::internal::FilePiece;
+use stoa_rpc::replication::{FedCopy, Position, Record, TailPart};
 use stoa_rpc::{Failure, FailureKind, Result};
 
 use super::tail::TailReader;
@@ -21,10 +22,9 @@ pub(crate) struct Receiving {
 
 #[derive(Default)]
 struct State {
-    /// The file that comes.
-    file: Option<(String, FileReceiver)>,
-    /// The full copy that is being made, and its manifest as far as it has come.
-    replacement: Option<(CopyReceiver, Vec<u8>)>,
+    /// The received bytes of the current file.
+    offset: u64,
+    is_full_copy: bool,
     /// The record of which more is to come.
     partial: Vec<u8>,
     tail: TailReader,
@@ -43,7 +43,7 @@ fn refused(what: &str) -> Failure {
 impl FedCopy for Receiving {
     fn write(&self, records: Vec<Record>) -> Result<Position> {
         let mut state = self.state.lock();
-        if state.replacement.is_some() {
+        if state.is_full_copy {
             return Err(refused("log records arrived before the initial copy was complete"));
         }
         if records.is_empty() {
@@ -74,28 +74,9 @@ impl FedCopy for Receiving {
 
     fn file(&self, name: &str, data: Vec<u8>, last: bool) -> Result<()> {
         let mut state = self.state.lock();
-        let State { file, replacement, .. } = &mut *state;
-        if name == MANIFEST {
-            let (_, manifest) = replacement.as_mut().ok_or_else(|| refused("a manifest arrived without an initial copy"))?;
-            // It has the rows that the master has in memory, and this copy will have there too, however many they are.
-            manifest.extend_from_slice(&data);
-            return Ok(());
-        }
-        self.partition.fed(self.feeder, |database| {
-            if file.as_ref().is_none_or(|(known, _)| known != name) {
-                let begun = match replacement {
-                    Some((copy, _)) => copy.file(name),
-                    None => database.receive_file(name),
-                };
-                *file = Some((name.to_owned(), begun?));
-            }
-            let Some((_, receiver)) = file else { return Ok(()) };
-            receiver.write(&data)?;
-            if last && let Some((_, receiver)) = file.take() {
-                receiver.finish()?;
-            }
-            Ok(())
-        })
+        let piece = FilePiece { offset: state.offset, data: &data, is_last: last, is_full_copy: state.is_full_copy };
+        state.offset = if last { 0 } else { piece.offset + data.len() as u64 };
+        self.partition.receive_fed_file(self.feeder, name, piece)
     }
 
     fn read_tail(&self, after: Position) -> Result<Option<TailPart>> {
@@ -108,17 +89,12 @@ impl FedCopy for Receiving {
     }
 
     fn begin_copy(&self) -> Result<()> {
-        let mut state = self.state.lock();
-        *state = State::default();
-        state.replacement = Some((self.partition.begin_copy(self.feeder)?, Vec::new()));
-        Ok(())
+        *self.state.lock() = State { is_full_copy: true, ..State::default() };
+        self.partition.begin_copy(self.feeder)
     }
 
     fn finish_copy(&self) -> Result<Position> {
-        let mut state = self.state.lock();
-        let (copy, manifest) =
-            std::mem::take(&mut *state).replacement.ok_or_else(|| refused("no initial copy is in progress"))?;
-        copy.finish(&manifest)?;
+        *self.state.lock() = State::default();
         self.partition.finish_copy(self.feeder)
     }
 }

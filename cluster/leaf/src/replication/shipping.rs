@@ -6,11 +6,14 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
+use stoa_columnstore::internal::NewFile;
 use stoa_columnstore::{Database, LogRecord, Replication, SegmentFile};
 use stoa_rpc::replication::{CopyHistory, FedCopy, FedReport, LeaseRequest, MANIFEST, Position, Record};
 use stoa_rpc::{Failure, FailureKind, LeafPool, Result};
 
 use super::copies::FedCopies;
+use super::files::FileRoute;
+use super::staging::{StagedFiles, Staging};
 use super::{CHUNK, Divergence, Lineage, Pace, Renewals, received, uptime};
 use crate::databases::CATCH_UP;
 
@@ -46,6 +49,7 @@ pub(crate) struct Shipping {
     changed: Condvar,
     /// See [`LeaseRequest::holder`].
     holder: u64,
+    staging: Arc<Staging>,
 }
 
 struct State {
@@ -82,7 +86,13 @@ impl Shipping {
             failure: None,
         };
         let holder = RandomState::new().hash_one(head).max(1);
-        Arc::new(Shipping { target, state: Mutex::new(state), changed: Condvar::new(), holder })
+        Arc::new(Shipping {
+            staging: Staging::new(target.clone()),
+            target,
+            state: Mutex::new(state),
+            changed: Condvar::new(),
+            holder,
+        })
     }
 
     /// The data directory is there to be read.
@@ -231,8 +241,9 @@ impl Shipping {
                 self.pause();
                 continue;
             };
-            let mut session = Session { shipping: &self, log, address, thread, fed: false, paced: 0 };
+            let mut session = Session { shipping: &self, log, address, thread, fed: false, paced: 0, staged: None };
             let result = session.run();
+            session.staged = None;
             failures = if session.fed { 1 } else { failures + 1 };
             if let Err(failure) = result {
                 tracing::debug!(address, partition = self.target.ordinal, %failure, "replication to a copy failed");
@@ -304,6 +315,21 @@ impl Replication for Shipping {
     fn acknowledged(&self) -> u64 {
         self.state.lock().copies.acknowledged()
     }
+
+    fn required_replicas(&self) -> usize {
+        self.state.lock().copies.required().count()
+    }
+
+    fn stage(&self, file: NewFile) {
+        self.staging.add(file);
+    }
+
+    fn wait_staged(&self, files: &[NewFile], timeout: Duration) -> std::result::Result<bool, String> {
+        self.staging.wait(files, timeout, || {
+            let state = self.state.lock();
+            state.over.clone().map_or_else(|| Ok(state.copies.required().cloned().collect()), Err)
+        })
+    }
 }
 
 /// Treats damaged log records as truncated ones: a full copy is made from memory and segments, and does not need them.
@@ -328,6 +354,8 @@ struct Session<'a> {
     /// Records up to this one keep to the pace: those that there were when the copy began with nothing. Those that are written meanwhile
     /// do not, or it would never catch up.
     paced: u64,
+    /// `None` until the copy follows the log.
+    staged: Option<StagedFiles>,
 }
 
 impl Session<'_> {
@@ -352,6 +380,7 @@ impl Session<'_> {
         let mut at = if known { position.lsn } else { self.replace_copy(copy)? };
         let mut probed = None;
         while self.shipping.wants(self.address, self.thread) {
+            self.staged.get_or_insert_with(|| self.shipping.staging.open(self.address));
             match unless_damaged(self.log.records_after(at, BATCH))? {
                 None => (at, probed) = (self.replace_copy(copy)?, None),
                 Some(records) if records.is_empty() => {
@@ -431,7 +460,7 @@ impl Session<'_> {
 
     /// As [`Session::copy_fully`]; the records that are left then have no rate limit.
     fn replace_copy(&mut self, copy: &dyn FedCopy) -> Result<u64> {
-        self.paced = 0;
+        (self.paced, self.staged) = (0, None);
         self.copy_fully(copy)
     }
 
@@ -455,11 +484,7 @@ impl Session<'_> {
                 self.pace(bytes)
             })?;
         }
-        let manifest = source.manifest()?;
-        for part in manifest.chunks(CHUNK) {
-            copy.file(MANIFEST, part.to_vec(), false)?;
-        }
-        copy.file(MANIFEST, vec![], true)?;
+        self.route(copy, CHUNK).send(MANIFEST, &source.manifest()?, &mut |_| Ok(()))?;
         // The time of a smaller copy is that of its calls, not of its bytes.
         if total >= CHUNK as u64 {
             pace.done(total, began.elapsed());
@@ -467,7 +492,7 @@ impl Session<'_> {
         Ok(copy.finish_copy()?.lsn)
     }
 
-    /// Verifies a file and sends it in pieces. `sent` is called after each, and its error ends the copy.
+    /// Verifies a file and sends it in pieces, unless it is staged. `sent` is called after each, and its error ends the copy.
     fn send_file(
         &self,
         copy: &dyn FedCopy,
@@ -475,12 +500,20 @@ impl Session<'_> {
         piece: usize,
         sent: &mut dyn FnMut(u64) -> Result<()>,
     ) -> Result<()> {
-        let verified = file.open().inspect_err(|error| self.shipping.cannot_send(self.address, error))?;
-        let mut parts = verified.bytes().chunks(piece).peekable();
-        while let Some(part) = parts.next() {
-            copy.file(&file.name, part.to_vec(), parts.peek().is_none())?;
-            sent(part.len() as u64)?;
+        if self.staged.as_ref().is_some_and(|staged| staged.claim(&file.name)) {
+            return Ok(());
         }
-        Ok(())
+        let verified = file.open().inspect_err(|error| self.shipping.cannot_send(self.address, error))?;
+        self.route(copy, piece).send(&file.name, verified.bytes(), sent)
+    }
+
+    fn route<'a>(&'a self, copy: &'a dyn FedCopy, piece: usize) -> FileRoute<'a> {
+        FileRoute {
+            target: &self.shipping.target,
+            address: self.address,
+            feed: Some(copy),
+            is_full_copy: self.staged.is_none(),
+            piece,
+        }
     }
 }

@@ -89,8 +89,9 @@ impl OpenWrite {
     fn apply_staged(&self) -> Result<Written> {
         let Staging { write, workers, failure, .. } = &*self.staging;
         failure.get().cloned().map_or(Ok(()), Err)?;
-        let attached = self.attach_segments()?;
+        let (buffered, attached) = (self.transaction.buffered_bytes(), self.attach_segments()?);
         let Applied { mut counts, mut changed, insert_id } = workers.run_small(|| write.apply(|ordinal| self.target(ordinal)))?;
+        self.transaction.stage_statement(buffered, !attached.is_empty(), self.cancel_token())?;
         for (ordinal, rows) in attached {
             changed.insert(ordinal);
             counts += WriteCounts { proposed: rows, inserted: rows, ..WriteCounts::default() };

@@ -19,6 +19,7 @@ impl Endpoint {
         match method {
             Method::EXECUTE => self.transactions.execute(&*self.service, message),
             Method::LOOK_UP => lookup::serve(&*self.service, message),
+            Method::FILE => crate::replication::files::serve(&*self.service, message),
             Method(other) => Err(Failure::new(FailureKind::Fatal, format!("this leaf does not support direct call {other}"))),
         }
     }

@@ -24,6 +24,8 @@ impl Method {
     pub const EXECUTE: Method = Method(0);
     /// `LookUp` and `Output` of `statement.capnp`.
     pub const LOOK_UP: Method = Method(1);
+    /// `FileRequest` of `leaf.capnp`.
+    pub const FILE: Method = Method(20);
 }
 
 /// The bytes of a message.

@@ -34,8 +34,8 @@ use crate::query::client::{RemoteQuery, start};
 use crate::query::messages::{read_begun, read_ran, write_fragment, write_outputs, write_setup};
 use crate::replication::client as replication_client;
 use crate::replication::{
-    CopyHistory, FedCopy, Holdings, LeaseRequest, Orders, Position, ReferenceState, Report, SplitReply, SplitRequest, history,
-    split,
+    CopyHistory, FedCopy, Holdings, LeaseRequest, Orders, Position, ReferenceState, Report, SplitReply, SplitRequest, files,
+    history, split,
 };
 use crate::statement::handles::Handles;
 use crate::statement::lookup;
@@ -441,6 +441,10 @@ impl LeafService for RemoteLeaf {
 
     fn renew_leases(&self, requests: Vec<LeaseRequest>) -> Result<Vec<bool>> {
         self.open.remote.call(self.silence, move |leaf| history::renew_leases(leaf, requests))
+    }
+
+    fn receive_file(&self, request: files::FileRequest<'_>) -> Result<()> {
+        files::call(self, request)
     }
 
     fn copy_history(&self, database: &str, ordinal: u32) -> Result<CopyHistory> {

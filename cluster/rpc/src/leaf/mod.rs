@@ -223,6 +223,12 @@ pub trait LeafService: Send + Sync {
         Ok(Output::Declined)
     }
 
+    /// Writes or deletes a file of a replica. Requires feature level 2.
+    #[doc(hidden)]
+    fn receive_file(&self, _request: crate::internal::FileRequest<'_>) -> Result<()> {
+        Err(crate::Failure::new(crate::FailureKind::Fatal, "this leaf does not accept files"))
+    }
+
     /// Flushes or merges the partitions of a table that are here.
     ///
     /// # Errors

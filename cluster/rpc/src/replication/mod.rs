@@ -1,6 +1,7 @@
 //! Replication: orders from the leader, reports to it, and records of logs from masters to replicas.
 
 pub(crate) mod client;
+pub(crate) mod files;
 pub(crate) mod history;
 pub(crate) mod messages;
 mod repeat;

@@ -86,7 +86,7 @@ fn placed<'a>(table: &str, ordinal: u32, mut to: step::Builder<'a>) -> step::Bui
     to
 }
 
-fn write_step(from: &Step, sends: SendsPlan<'_>, to: step::Builder<'_>) -> Result<()> {
+fn write_step(from: &Step, sends: SendsPlan<'_>, mut to: step::Builder<'_>) -> Result<()> {
     match from {
         Step::Lock(request) => write_lock_request(request, to.init_lock())?,
         Step::Insert { table, partitions, keeps_keys } => {
@@ -99,6 +99,7 @@ fn write_step(from: &Step, sends: SendsPlan<'_>, to: step::Builder<'_>) -> Resul
         Step::DeleteRows { table, ordinal, chunk } => placed(table, *ordinal, to).set_delete_rows(chunk),
         Step::Duplicates { table, ordinal, rows } => write_rows(rows, placed(table, *ordinal, to).init_duplicates())?,
         Step::Read { table, ordinal, addresses } => placed(table, *ordinal, to).set_read(&addresses[..])?,
+        Step::Stage => to.set_stage(()),
         Step::Truncate { table, ordinal } => placed(table, *ordinal, to).set_truncate(()),
         Step::Query { plan, locks: None } => write_plan(plan, sends, to.init_query().init_plan())?,
         Step::Query { plan, locks: Some(ResultLocks { table, limit }) } => {
@@ -132,6 +133,7 @@ fn read_step(from: step::Reader<'_>) -> Result<Step> {
         step::DeleteRows(chunk) => Step::DeleteRows { table, ordinal, chunk: chunk?.to_vec() },
         step::Duplicates(rows) => Step::Duplicates { table, ordinal, rows: read_rows(rows?)? },
         step::Read(addresses) => Step::Read { table, ordinal, addresses: addresses?.iter().collect() },
+        step::Stage(()) => Step::Stage,
         step::Truncate(()) => Step::Truncate { table, ordinal },
         step::Query(query) => {
             let locks = from.has_table().then(|| ResultLocks { table, limit: query.get_locked_rows() });

@@ -19,6 +19,7 @@ pub enum Step {
     Truncate { table: String, ordinal: u32 },
     Query { plan: PlanCall, locks: Option<ResultLocks> },
     Write(Box<WriteRequest>),
+    Stage,
     Prepare { ordinals: Vec<u32>, decider: u32 },
     Commit { ordinal: u32, prepared: u64 },
 }
@@ -91,6 +92,7 @@ pub enum Output {
     /// A vote or a commit timestamp.
     Timestamp(u64),
     /// The plan has changed nothing, and must run in fragments. These also report the errors of its query.
+    /// Of [`Step::Stage`]: the step must be repeated.
     Declined,
     /// The leaf has not cached the plan.
     UnknownPlan,
@@ -119,6 +121,7 @@ impl Step {
             Step::Truncate { table, ordinal } => on.truncate(&table, ordinal).map(nothing),
             Step::Query { plan, locks } => on.query_small(plan, locks),
             Step::Write(request) => on.write_small(*request),
+            Step::Stage => on.stage().map(|is_staged| if is_staged { Output::Nothing } else { Output::Declined }),
             Step::Prepare { ordinals, decider } => on.prepare(&ordinals, decider).map(Output::Timestamp),
             Step::Commit { ordinal, prepared } => on.commit(ordinal, true, prepared.max(vote)).map(Output::Timestamp),
         }

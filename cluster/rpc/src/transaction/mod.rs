@@ -56,6 +56,12 @@ pub trait LeafTransaction: Send + Sync {
         Ok(Output::Declined)
     }
 
+    /// Sends the rows of a large transaction to the replicas ahead of its commit. Waits briefly, and returns whether they have arrived.
+    #[doc(hidden)]
+    fn stage(&self) -> Result<bool> {
+        Ok(true)
+    }
+
     /// Adds rows.
     ///
     /// # Errors

@@ -6,11 +6,13 @@ use std::time::{Duration, Instant};
 
 use stoa_error::Cause;
 
-use super::{IN_DOUBT_TIMEOUT, Transaction};
+use super::Transaction;
+use super::two_phase_commit::is_aborted;
 use crate::catalog::Catalog;
-use crate::catalog::segment_changes::removed_segments;
+use crate::catalog::segment_changes::{added_segments, removed_segments};
 use crate::database::head::Head;
 use crate::database::snapshots::CommitId;
+use crate::database::staging;
 use crate::database::writer::{Load, TableWriter};
 use crate::log::Change;
 use crate::segment::Segment;
@@ -22,6 +24,8 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(10);
 const TRUNCATE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a commit waits for a SERIALIZABLE transaction that has validated its tables. That one may in turn wait for this commit.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a commit waits for the prepared transactions before it. Their other partitions may be slow, and a timeout loses its work.
+const TURN_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -97,10 +101,12 @@ impl Transaction {
 
     /// Ends the transaction. Returns its commit timestamp, or for a prepare the lower bound of that, or 0 if it changed nothing.
     pub(super) fn commit_as(mut self, mode: &CommitMode) -> Result<u64> {
+        let inserted = self.inserted()?;
+        staging::wait(&self.database, added_segments(&inserted).chain(self.loads.iter().flat_map(Load::segments)))?;
         if matches!(mode, CommitMode::Prepare { .. }) {
             self.database.ddl_barrier.wait(&self.changed_tables());
         }
-        let (inserted, began) = (self.inserted()?, Instant::now());
+        let began = Instant::now();
         self.validate_early()?;
         self.commit_with_retries(mode, &inserted, |timeout| {
             let has_time = began.elapsed() < timeout;
@@ -120,7 +126,8 @@ impl Transaction {
                 Err(Error::Known(Cause::RowChanged, _)) => wait(timeout.max(CLAIM_TIMEOUT)),
                 Err(Error::Conflict(_)) if !timeout.is_zero() => {
                     self.check_committed_conflicts()?;
-                    wait(timeout)
+                    !matches!(mode, CommitMode::Decide { transaction, .. } if is_aborted(&self.database, *transaction))
+                        && wait(timeout)
                 }
                 _ => false,
             };
@@ -193,7 +200,7 @@ impl Transaction {
                 decided = Some(transaction);
             }
         };
-        let turn = snapshots.wait_to_log(id, IN_DOUBT_TIMEOUT);
+        let turn = snapshots.wait_to_log(id, TURN_TIMEOUT);
         let committed = turn.and_then(|()| self.database.commit_then(|head| self.plan(head, mode, rows), logged));
         // Also after a success, which may have had nothing to log.
         snapshots.abort(id);

@@ -42,6 +42,8 @@ use read_validation::TableRead;
 use read_view::ReadView;
 use write_set::{HiddenRows, TableChanges};
 
+pub use two_phase_commit::is_aborted;
+
 /// How long a transaction waits for commits that may come before it: longer than the recovery of one that was left in doubt takes.
 const IN_DOUBT_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -47,6 +47,12 @@ impl Transaction {
     }
 }
 
+/// Whether [`Database::outcome`] has aborted a transaction before it could commit.
+#[must_use]
+pub fn is_aborted(database: &Database, transaction: u64) -> bool {
+    database.head.lock().catalog.decided.get(&transaction) == Some(&false)
+}
+
 impl Database {
     /// Commits a prepared transaction at a timestamp, or aborts it (`None`). Idempotent: if it is not prepared here, this only
     /// makes an earlier lazy resolution durable.

@@ -9,16 +9,19 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use arrow::array::{Array, ArrayRef};
 use roaring::{RoaringBitmap, RoaringTreemap};
 
 use super::Transaction;
 use crate::catalog::Catalog;
-use crate::database::Database;
 use crate::database::forward::{Forward, forwarded};
 use crate::database::insert::RecordBudget;
+use crate::database::writer::Load;
+use crate::database::{Database, staging};
 use crate::log::{Change, SegmentEntry};
+use crate::segment::NewFile;
 use crate::segment::sort::sorted;
 use crate::table::address::RowLocation;
 use crate::table::footprint::Footprint;
@@ -252,6 +255,27 @@ impl Transaction {
     #[must_use]
     pub fn buffered_bytes(&self) -> usize {
         self.changed.lock().values().flat_map(|changed| &changed.buffered).sum()
+    }
+
+    /// The approximate size of the rows that its log record would carry to all replicas together.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn replicated_bytes(&self) -> usize {
+        self.buffered_bytes() * staging::replicas(&self.database)
+    }
+
+    /// Whether the required replicas have its loaded and spilled segments within `timeout`.
+    ///
+    /// # Errors
+    /// [`Error::NotMaster`].
+    #[doc(hidden)]
+    pub fn wait_staged(&self, timeout: Duration) -> Result<bool> {
+        let mut files = Vec::from_iter(self.loads.iter().flat_map(Load::segments).map(|segment| NewFile::of(segment)));
+        for changed in self.pending() {
+            let spilled = (0..changed.buffered.len()).flat_map(|partition| changed.spilled(partition));
+            files.extend(spilled.map(|stored| NewFile::of(&stored.segment)));
+        }
+        staging::wait_for(&self.database, &files, timeout)
     }
 
     /// Moves the inserted rows of the partition that buffers the most from memory to uncommitted segments. They get new addresses.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::TableWriter;
 use super::unique::{self, Checked};
 use crate::catalog::Catalog;
-use crate::database::Database;
 use crate::database::locks::NO_OWNER;
+use crate::database::{Database, staging};
 use crate::log::{Change, SegmentEntry};
 use crate::segment::Segment;
 use crate::table::Table;
@@ -49,6 +49,11 @@ impl Load {
         self.table.id
     }
 
+    /// Its uncommitted segments.
+    pub fn segments(&self) -> impl Iterator<Item = &Arc<Segment>> {
+        self.segments.iter().map(|(_, segment)| segment)
+    }
+
     /// Checks the keys against the rows that have arrived since the last check, before the commit lock is taken.
     pub fn catch_up(&self) -> Result<()> {
         for _ in 0..CATCH_UP_ROUNDS {
@@ -61,6 +66,7 @@ impl Load {
 
     /// Publishes the rows; returns their number.
     pub fn commit(self) -> Result<u64> {
+        staging::wait(&self.database, self.segments())?;
         self.catch_up()?;
         self.database.commit(|head| {
             let changes = self.changes(&head.catalog)?;

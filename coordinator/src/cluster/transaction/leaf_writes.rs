@@ -87,6 +87,7 @@ impl ClusterTransaction {
             counts += counts_of(&written);
             self.touch(written.ordinals.into_iter().map(|ordinal| (address.clone(), ordinal)));
         }
+        self.volume.rows += counts.inserted + counts.updated;
         self.note_growth(def, counts.inserted, counts.removed.saturating_sub(counts.updated));
         session.note_upserted_ids(ids);
         if !write.operator.returned.is_empty() {

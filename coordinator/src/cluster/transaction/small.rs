@@ -165,6 +165,7 @@ fn send(
     if commits.is_some() && inserted + updated + removed > 0 {
         *run.plan.last_counts.lock() = outcome.counts;
     }
+    transaction.volume.rows += inserted + updated;
     transaction.note_growth(def, inserted, removed.saturating_sub(updated));
     Ok(Some(outcome))
 }

@@ -61,6 +61,7 @@ impl ClusterTransaction {
                 Ending::Over(outcome) => return outcome,
                 _ if self.touched.is_empty() => return self.usable(),
                 Ending::Open => {
+                    self.stage(cancel)?;
                     self.begin_commit(self.usable().and_then(|()| self.validate())?, &self.touched, purpose, cancel)?
                 }
                 Ending::Prepared(commit) => self.decide(commit, (vec![], 0), Purpose::Control, cancel)?,
@@ -75,7 +76,7 @@ impl ClusterTransaction {
         // A statement that meets a lock runs again in the same transaction, so no other leaf may have prepared.
         let is_final = !own.locks_writes
             || (calls.len() == 1 && self.touched.iter().all(|(leaf, ordinal)| calls.contains_key(leaf) && *ordinal != REFERENCE));
-        let needs_no_checks = self.reads.is_none() && !self.has_locking_reads;
+        let needs_no_checks = self.reads.is_none() && !self.has_locking_reads && !self.needs_staging();
         let Some(cancel) = commits.filter(|_| self.is_autocommit && own.has_direct_calls() && is_final && needs_no_checks) else {
             return Ok(own.run(&calls, Purpose::Statement)?);
         };

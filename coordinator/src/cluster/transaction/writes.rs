@@ -57,6 +57,7 @@ impl ClusterTransaction {
                 for number in &mut rows.numbers {
                     *number = numbers.get(*number as usize - 1).copied().unwrap_or(*number);
                 }
+                self.volume.bytes += rows.chunk.len();
                 match steps.last_mut() {
                     Some(Step::Insert { partitions, .. }) if self.may_share_call(partitions, &rows) => {
                         partitions.push((*ordinal, rows));
