@@ -8,19 +8,28 @@ use stoa_rpc::{Failure, Result};
 
 use super::{Databases, Parts};
 
+/// The most data directories that one statement changes at a time.
+const WIDTH: usize = 64;
+
+/// Changes data directories in parallel, because each commit waits for its replicas.
+fn change_all(homes: &[Arc<Database>], change: impl Fn(&Arc<Database>) -> stoa_columnstore::Result<()> + Sync) -> Result<()> {
+    stoa_rpc::parallel::map(homes, homes.len().min(WIDTH), |database| change(database).map_err(Failure::from))
+        .into_iter()
+        .collect()
+}
+
 impl Databases {
     /// Makes a table wherever it belongs. Done again with the same definition, it finishes what an earlier try left.
     pub fn create_table(&self, name: &str, definition: &[u8]) -> Result<()> {
         let def = decode_definition(definition)?;
         let parts = self.parts(name)?;
-        for database in parts.homes(def.reference)? {
+        change_all(&parts.homes(def.reference)?, |database| {
             let own = TableDef { partitions: 1, ..def.clone() };
             match database.table(&def.name) {
-                Some(table) if *table.def == own => {}
-                _ => drop(database.create_table(own)?),
+                Some(table) if *table.def == own => Ok(()),
+                _ => database.create_table(own).map(drop),
             }
-        }
-        Ok(())
+        })
     }
 
     pub fn drop_table(&self, name: &str, table: &str) -> Result<()> {
@@ -30,21 +39,19 @@ impl Databases {
         match parts.homes(false) {
             // A REFERENCE table does not wait for masters that are not ready.
             Err(_) if reference => Ok(()),
-            homes => homes?.iter().try_for_each(drop).map_err(Failure::from),
+            homes => change_all(&homes?, drop),
         }
     }
 
     pub fn truncate_table(&self, name: &str, table: &str) -> Result<()> {
-        let truncate = |database: &Arc<Database>| database.truncate_table(table).map_err(Failure::from);
-        self.homes(name, table)?.iter().try_for_each(truncate)
+        change_all(&self.homes(name, table)?, |database| database.truncate_table(table))
     }
 
     /// Gives a table a later version of its definition wherever it belongs.
     pub fn alter_table(&self, name: &str, definition: &[u8]) -> Result<()> {
         let def = decode_definition(definition)?;
-        let alter = |database: &Arc<Database>| database.redefine_table(&def).map_err(Failure::from);
         let parts = self.parts(name)?;
-        parts.homes(def.reference)?.iter().try_for_each(alter)?;
+        change_all(&parts.homes(def.reference)?, |database| database.redefine_table(&def))?;
         // A REFERENCE table may have taken the name of a sharded one, or the reverse.
         let others = parts.homes(!def.reference).unwrap_or_default();
         let mut stale = others.iter().filter(|other| other.table(&def.name).is_some());
