@@ -108,9 +108,9 @@ impl Store {
         self.try_value(COMMITTED).map(Option::flatten)
     }
 
-    /// It need not be durable: what was committed is learnt again from the others, this only makes it sooner.
+    /// Durable, because a coordinator that restarts without a majority serves only if its catalog is as new as that of the leaves.
     pub fn set_committed(&self, committed: Option<LogId>) -> Result<()> {
-        self.write(Durability::None, |_, values| put(values, COMMITTED, &committed))
+        self.write(Durability::Immediate, |_, values| put(values, COMMITTED, &committed))
     }
 
     pub fn purged(&self) -> Result<Option<LogId>> {
