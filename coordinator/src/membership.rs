@@ -3,9 +3,12 @@
 //! A coordinator that is new has none: it is made the first of a cluster ([`Membership::bootstrap`]), or the leader of one adopts it
 //! ([`Membership::adopt`]). Its number is on disk before its consensus starts, and never changes while it has a part.
 
+mod claims;
+
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -42,6 +45,7 @@ pub struct Membership {
     directory: Arc<CatalogDirectory>,
     options: Options,
     consensus: RwLock<Option<Arc<Consensus>>>,
+    claims: claims::Claims,
     _lock: File,
 }
 
@@ -72,7 +76,7 @@ impl Membership {
         let (folder, address, consensus) = (folder.to_path_buf(), OnceLock::new(), RwLock::default());
         let directory = Arc::new(CatalogDirectory::default());
         peers.set_directory(directory.clone());
-        Ok(Membership { folder, directory, address, peers, options, consensus, _lock: lock })
+        Ok(Membership { folder, directory, address, peers, options, consensus, claims: claims::Claims::default(), _lock: lock })
     }
 
     /// Takes up the part that the coordinator has, if it has one; others reach it at `address` from now on.
@@ -107,6 +111,13 @@ impl Membership {
     /// # Errors
     /// If that cannot be stored.
     pub fn bootstrap(&self) -> Result<()> {
+        self.claims.is_founding.store(self.consensus().is_err(), Ordering::SeqCst);
+        let founded = self.found();
+        self.claims.is_founding.store(false, Ordering::SeqCst);
+        founded
+    }
+
+    fn found(&self) -> Result<()> {
         const FIRST: u64 = 1;
         let known = self.consensus.read().clone();
         let consensus = match known {
@@ -135,17 +146,17 @@ impl Membership {
             if own == number {
                 return Ok(());
             }
-            if consensus.is_member().map_err(consensus_error)? {
+            if self.check_unclaimed().is_ok() && consensus.is_member().map_err(consensus_error)? {
                 let what = format!(
                     "{} is already coordinator {own} of a cluster: a new coordinator must have an empty data directory",
                     self.address()
                 );
                 return Err(Error::Invalid(what));
             }
-            // It was promised a part under that number and never got it.
+            // It was promised a part under that number and never got it, or its empty cluster was a mistake.
             consensus.stop();
         }
-        self.take(number).map(drop)
+        self.take(number).map(|_| self.claims.clear())
     }
 
     /// Has the leader of a cluster add this coordinator, which listens already; `through` is any coordinator of that cluster. Nothing
@@ -286,6 +297,7 @@ impl Membership {
     /// Its number, if it has a part in a cluster.
     #[must_use]
     pub fn number(&self) -> Option<NodeId> {
+        self.check_unclaimed().ok()?;
         let consensus = self.consensus.read();
         consensus.as_ref().filter(|consensus| consensus.is_member().unwrap_or(false)).map(|consensus| consensus.id())
     }

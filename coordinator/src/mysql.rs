@@ -95,7 +95,7 @@ impl Backend for MySqlBackend {
     }
 
     fn enter(&self, client: &MySqlClient) -> std::result::Result<Box<dyn BackendSession>, MySqlError> {
-        self.coordinator.ready().map_err(|failure| error_of(&failure))?;
+        self.coordinator.admit_login().map_err(|failure| error_of(&failure))?;
         let known = self.coordinator.catalog().version;
         match self.let_in(client) {
             // The user, or the database, may have been made shortly before through another coordinator.

@@ -21,7 +21,9 @@ use stoa_rpc::{Failure, FailureKind, Result};
 use stoa_server::calls::{self, ClientLoad};
 
 use crate::access::{self, AuthContext};
+use crate::admin::freshness;
 use crate::admin::listings::visible_history;
+use crate::admin::probes::Majority;
 use crate::cluster::{Cluster, Shared};
 use crate::prepared::ClientStatement;
 use crate::principal::Principal;
@@ -69,7 +71,26 @@ impl Coordinator {
         if self.statements.closed() {
             return Err("this coordinator is shutting down".to_owned());
         }
-        self.ready().map_err(|failure| failure.message)
+        self.ready().map_err(|failure| failure.message)?;
+        freshness::fault(&self.shared.admin).or_else(|| self.unreachable_master()).map_or(Ok(()), Err)
+    }
+
+    /// A leader with a majority fails such a leaf over instead, so a dead leaf never makes all coordinators unready.
+    fn unreachable_master(&self) -> Option<String> {
+        let (admin, catalog) = (&self.shared.admin, self.catalog());
+        if admin.leads() && admin.majority() == Majority::There {
+            return None;
+        }
+        let partitions = || catalog.live_databases().flat_map(|(_, database)| &database.partitions);
+        let mut unreachable = admin.monitor().unreachable(&catalog).into_iter();
+        let (_, address) = unreachable.find(|(id, _)| partitions().any(|partition| partition.copies.master == Some(*id)))?;
+        Some(format!("this coordinator cannot reach leaf {address}, which has master partitions"))
+    }
+
+    /// Waits until the catalog may decide a login.
+    pub(crate) fn admit_login(&self) -> Result<()> {
+        self.ready()?;
+        freshness::admit_login(&self.shared.admin)
     }
 
     /// The catalog as this coordinator knows it.
@@ -88,7 +109,7 @@ impl Coordinator {
     }
 
     /// A coordinator without a cluster, or without its catalog yet, serves no clients.
-    pub(crate) fn ready(&self) -> Result<()> {
+    fn ready(&self) -> Result<()> {
         let consensus = self.membership.consensus().map_err(Error::into_failure)?;
         if consensus.catalog().coordinators.contains_key(&consensus.id()) {
             return self.shared.admin.monitor().check();
@@ -100,7 +121,7 @@ impl Coordinator {
 
 impl CoordinatorService for Coordinator {
     fn enter(&self, login: &Login, knows_secret: bool) -> Result<Arc<dyn SessionService>> {
-        self.ready()?;
+        self.admit_login()?;
         let catalog = self.membership.catalog();
         match self.let_in(login, knows_secret) {
             // Before there are users, clients without the secret cost no other node anything.
@@ -147,15 +168,21 @@ impl Coordinator {
 
 impl PeerService for Coordinator {
     fn node_info(&self) -> NodeInfo {
-        self.membership.directory().local()
+        // With the node ID from its bootstrap, a wiped coordinator would not pass the handshake of its former cluster.
+        self.membership.check_unclaimed().map_or(NodeInfo::ANONYMOUS, |()| self.membership.directory().local())
+    }
+
+    fn check_caller(&self, caller: &NodeInfo) -> Result<()> {
+        self.membership.check_caller(caller.identity)
     }
 
     fn announce(&self, address: &str) -> Result<()> {
+        self.membership.note_announcement(address);
         self.shared.admin.recognize_leaf(address, false).map_err(Error::into_failure)
     }
 
     fn consensus(&self, message: Vec<u8>, _: Duration) -> Result<Vec<u8>> {
-        Ok(self.membership.consensus().map_err(Error::into_failure)?.handle(message))
+        self.membership.handle(message)
     }
 
     fn decide(&self, statement: &ForLeader, cancelled: &Cancelled) -> Result<Decided> {
@@ -249,6 +276,11 @@ impl ClientSession {
         if now == self.database || TableName::decode(name).database.is_some() { name.to_owned() } else { qualified(&now, name) }
     }
 
+    /// Waits until a call that is not a statement may use the catalog.
+    fn admit(&self) -> Result<()> {
+        freshness::admit_statement(&self.statements.admin, &Cancelled::default())
+    }
+
     pub fn auth(&self) -> AuthContext<'_> {
         self.cluster.auth()
     }
@@ -276,6 +308,7 @@ impl SessionService for ClientSession {
     }
 
     fn load(&self, table: &str, statement: u64) -> Result<Box<dyn TableLoad>> {
+        self.admit()?;
         self.statements.admin.wait_for_clock()?;
         if self.session.writes_in_transaction() {
             let rows = self.session.limit_load(|| self.session.load(table)).map_err(Error::into_failure)?;
@@ -323,12 +356,14 @@ impl SessionService for ClientSession {
     }
 
     fn closing(&self) -> bool {
-        // Clients leave a fenced coordinator in the same way, and run their statement on another one.
+        // Clients leave a fenced or outdated coordinator in the same way, and run their statement on another one.
         let admin = &self.statements.admin;
-        self.statements.closed() || !admin.clock_is_trusted() && !self.session.in_transaction() && admin.wait_for_clock().is_err()
+        let refuses = || freshness::admit_login(admin).and_then(|()| admin.wait_for_clock()).is_err();
+        self.statements.closed() || !self.session.in_transaction() && refuses()
     }
 
     fn describe(&self, table: &str) -> Result<Vec<u8>> {
+        self.admit()?;
         let table = &self.table(table);
         let find = || {
             self.auth().requirements().check_described(table)?;
@@ -339,6 +374,7 @@ impl SessionService for ClientSession {
     }
 
     fn names(&self) -> Result<Vec<String>> {
+        self.admit()?;
         Ok(self.session.names())
     }
 

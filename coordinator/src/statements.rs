@@ -8,6 +8,7 @@ use stoa_engine::{Error, Session, error_without_password, without_password};
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, Result};
 
+use crate::admin::freshness;
 use crate::processes::cut;
 use crate::{ClusterAdmin, Processes};
 
@@ -51,7 +52,8 @@ impl Statements {
             return Err(Failure::new(FailureKind::Retryable, "this coordinator is shutting down"));
         }
         // A client that is refused must still be able to end its transaction.
-        if !self.admin.clock_is_trusted() && !ends_transaction(sql) {
+        if !ends_transaction(sql) {
+            freshness::admit_statement(&self.admin, cancelled)?;
             self.admin.wait_for_clock()?;
         }
         let (node, database) = (self.admin.node(), session.database());

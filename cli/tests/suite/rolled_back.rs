@@ -179,6 +179,10 @@ fn a_leaf_and_a_coordinator_that_are_cut_off_serve_nothing_stale() {
     for (table, why) in [("t", "has no lease"), ("r", "cannot confirm")] {
         wait_until("a write succeeds", || run(0, &format!("USE d; INSERT INTO {table} VALUES (1)")).status.success());
         let read = run(2, &format!("USE d; SELECT * FROM {table}"));
-        assert!(!read.status.success() && text(&read).contains(why), "{}", text(&read));
+        assert!(
+            !read.status.success() && [why, "outdated catalog"].iter().any(|why| text(&read).contains(why)),
+            "{}",
+            text(&read)
+        );
     }
 }

@@ -3,10 +3,11 @@
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
+use stoa_replication::internal::Periods;
 use stoa_rpc::identity::{NodeDirectory, refusal};
 use stoa_rpc::leaf::REFERENCE;
 use stoa_rpc::replication::{CopyOrder, FeatureLevel, HeldCopy, Mismatch, NodeInfo, Roster};
@@ -25,6 +26,8 @@ pub(crate) struct LeafIdentity {
     current: RwLock<IdentityFile>,
     /// Node IDs by address; empty until the first orders.
     leaves: RwLock<HashMap<String, u64>>,
+    /// When it last accepted current orders.
+    ordered: Mutex<Option<Instant>>,
     /// Locked while a roster is applied, so that handshakes do not wait for the disk.
     stored: Mutex<Stored>,
 }
@@ -51,6 +54,7 @@ impl LeafIdentity {
             listen: OnceLock::new(),
             current: RwLock::new(current),
             leaves: RwLock::default(),
+            ordered: Mutex::default(),
             stored: Mutex::new(Stored { file, failing: false }),
         }))
     }
@@ -84,6 +88,7 @@ impl LeafIdentity {
         } else if outdated {
             return Ok(());
         }
+        *self.ordered.lock() = Some(Instant::now());
         let registered = roster.leaves.iter().find(|(node, _)| *node == identity.node);
         let file = IdentityFile {
             identity,
@@ -105,17 +110,29 @@ impl LeafIdentity {
         Ok(())
     }
 
+    /// Whether the leader's heartbeats have stopped.
+    pub fn misses_leader(&self) -> bool {
+        self.ordered.lock().is_some_and(|at| at.elapsed() >= Periods::current().health_check())
+    }
+
     /// Records the listening address. A thread announces the leaf until the first orders arrive, even at its old address, which the
     /// catalog may have dropped meanwhile.
     pub fn announce(self: &Arc<Self>, listen: SocketAddr, pool: PeerPool) -> Result<()> {
         let file = self.current.read().clone();
-        if self.listen.set(listen).is_err() || file.identity.cluster == 0 {
+        if self.listen.set(listen).is_err() {
             return Ok(());
         }
         // The pool stays anonymous because RECOVER changes the cluster ID. The leader connects back to check the identity.
         let identity = self.clone();
         let address = if may_have_moved(&file, listen) { listen.to_string() } else { file.registered };
-        let run = move || identity.keep_announcing(&address, &pool, &file.coordinators);
+        let run = move || {
+            if file.identity.cluster != 0 {
+                identity.keep_announcing(&address, &pool, &file.coordinators);
+            }
+            let watched = Arc::downgrade(&identity);
+            drop(identity);
+            claim_coordinators(&watched, &pool);
+        };
         let spawned = std::thread::Builder::new().name("stoa-announce".into()).spawn(run);
         spawned.map(drop).map_err(|error| Failure::new(FailureKind::Fatal, format!("cannot start a thread: {error}")))
     }
@@ -143,6 +160,19 @@ impl LeafIdentity {
                 tracing::info!(coordinator, %failure, "cannot announce the address of this leaf yet");
             }
         }
+    }
+}
+
+/// While there is no leader, announces the leaf to each of its coordinators that has no cluster ID. Such a coordinator has lost its data
+/// directory, and nothing else would tell it.
+fn claim_coordinators(identity: &Weak<LeafIdentity>, pool: &PeerPool) {
+    while let Some(identity) = identity.upgrade() {
+        let file = identity.current.read().clone();
+        for coordinator in file.coordinators.iter().filter(|_| file.identity.cluster != 0 && identity.misses_leader()) {
+            let _ = pool
+                .inspect(coordinator, |peer| (peer.node_info().identity.cluster == 0).then(|| peer.announce(&file.registered)));
+        }
+        std::thread::sleep(Periods::current().health_check());
     }
 }
 

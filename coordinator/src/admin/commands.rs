@@ -93,6 +93,9 @@ impl ClusterAdmin {
             AdminCommand::ClusterNodes => return self.show_cluster_nodes(),
             AdminCommand::ProcessList => return self.show_processlist(auth),
         };
+        if self.leads() {
+            super::freshness::publish(self);
+        }
         Ok(Outcome::Done(done))
     }
 }

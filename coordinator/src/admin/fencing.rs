@@ -17,6 +17,7 @@ use stoa_rpc::replication::{Orders, Report};
 use stoa_rpc::{Failure, FailureKind, LeafPool, Result};
 
 use super::ClusterAdmin;
+use super::freshness::Freshness;
 use super::probes::now as wall_clock;
 use crate::cluster::Shared;
 
@@ -32,6 +33,7 @@ const MISSES: u64 = 5;
 /// The observations of one coordinator.
 pub(crate) struct Monitor {
     epoch: Instant,
+    pub freshness: Freshness,
     fencing: Mutex<Fencing>,
     own: RwLock<OwnClock>,
     /// Since when and how often the heartbeats of a leaf have failed.
@@ -52,7 +54,13 @@ struct OwnClock {
 
 impl Default for Monitor {
     fn default() -> Monitor {
-        Monitor { epoch: Instant::now(), fencing: Mutex::default(), own: RwLock::default(), misses: Mutex::default() }
+        Monitor {
+            epoch: Instant::now(),
+            freshness: Freshness::default(),
+            fencing: Mutex::default(),
+            own: RwLock::default(),
+            misses: Mutex::default(),
+        }
     }
 }
 
@@ -60,6 +68,7 @@ impl Monitor {
     pub fn configure(&self, max_offset: Duration, timeouts: LeafTimeouts) {
         *self.fencing.lock() = Fencing::new(max_offset, timeouts);
         self.own.write().max_offset = Some(max_offset);
+        self.freshness.enable();
     }
 
     /// The verdicts on all observations so far.
@@ -80,6 +89,7 @@ impl Monitor {
             let sent = self.epoch.elapsed();
             let report = leaf.heartbeat(&Arc::new(Orders { timestamp: clock.tick(), ..orders }))?;
             clock.observe(report.timestamp);
+            self.freshness.note_leaf(id, &report, self.epoch + sent);
             self.fencing.lock().heard(id, &report, sent, self.epoch.elapsed());
             Ok(report)
         });
@@ -138,8 +148,9 @@ impl ClusterAdmin {
             let admin = self.clone();
             self.ask_peers([other.address.clone()], Duration::ZERO, move |peer| {
                 let monitor = admin.monitor();
-                let (sent, wall) = (monitor.epoch.elapsed(), peer.status()?.time);
-                monitor.fencing.lock().sample(id, wall, sent, monitor.epoch.elapsed());
+                let (sent, status) = (monitor.epoch.elapsed(), peer.status()?);
+                monitor.freshness.note_coordinator(id, &status, monitor.epoch + sent);
+                monitor.fencing.lock().sample(id, status.time, sent, monitor.epoch.elapsed());
                 Ok(())
             });
         }

@@ -155,19 +155,6 @@ impl ClusterAdmin {
         self.catalog().version > known
     }
 
-    /// Waits briefly until the other coordinators have this one's catalog. Leaves refuse a plan on an outdated table, but know no views.
-    pub(crate) fn wait_for_followers(&self) {
-        let (catalog, began) = (self.catalog(), Instant::now());
-        let others = catalog.coordinators.iter().filter(|(id, _)| id.0 != self.node());
-        let version = catalog.version;
-        self.ask_peers(others.map(|(_, other)| other.address.clone()), CATCH_UP, move |peer| {
-            while peer.status()?.version < version && began.elapsed() < CATCH_UP {
-                std::thread::sleep(Duration::from_millis(5));
-            }
-            Ok(())
-        });
-    }
-
     /// Whether every coordinator is known to apply batches of commands. Those that are not known to are asked.
     pub(crate) fn all_apply_batches(&self) -> bool {
         let (catalog, own) = (self.catalog(), self.node());

@@ -7,6 +7,7 @@ mod commands;
 mod coordinators;
 mod feature_level;
 pub(crate) mod fencing;
+pub(crate) mod freshness;
 mod identity;
 mod joining;
 pub(crate) mod leader;
@@ -36,7 +37,7 @@ use parking_lot::{Mutex, MutexGuard};
 use stoa_catalog::decisions::Watermarks;
 use stoa_catalog::placement::PlacementKind;
 use stoa_catalog::{Catalog, CatalogError, Command, Database as CatalogDatabase, FeatureLevel, LeafState, NodeId, Partition};
-use stoa_engine::{Error, Result, SessionDefaults, TableLocks, count};
+use stoa_engine::{Error, Result, SessionDefaults, TableLocks, count, is_temporary};
 use stoa_rpc::LeafPool;
 use stoa_rpc::leaf::Change;
 
@@ -301,7 +302,7 @@ impl ClusterAdmin {
         let _changing = self.changing.lock();
         let name = &self.catalog().resolve_any(name).map_err(invalid)?.name.clone();
         let leaves = view_of(&self.catalog(), name)?.leaves;
-        self.membership.change(&Command::DropDatabase(name.to_owned()))?;
+        self.change(&Command::DropDatabase(name.to_owned()))?;
         for address in leaves {
             // A leaf that cannot do it now keeps files that are not in the catalog: CREATE DATABASE removes them.
             let _ = self.leaves.leaf(&address).and_then(|leaf| leaf.change(Change::DropDatabase(name.to_lowercase())));
@@ -338,9 +339,18 @@ impl ClusterAdmin {
         self.database(stored).or_else(|_| self.database(&self.catalog().current_name(stored)))
     }
 
-    /// Changes the catalog alone; what leaves have to do for it is the caller's.
+    /// Changes the catalog, and waits until the followers have the change. The caller tells the leaves.
     pub(crate) fn change(&self, command: &Command) -> Result<()> {
-        self.membership.change(command).map(drop)
+        self.membership.change(command)?;
+        let is_private = match command {
+            Command::CreateTable { definition, .. } => is_temporary(&definition.table().name),
+            Command::DropTable { table, .. } => is_temporary(table),
+            _ => false,
+        };
+        if !is_private {
+            freshness::publish(self);
+        }
+        Ok(())
     }
 }
 

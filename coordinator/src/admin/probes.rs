@@ -36,8 +36,17 @@ pub(crate) enum Majority {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Standing {
     pub coordinators: BTreeMap<NodeId, Option<Probe<PeerStatus>>>,
+    /// The coordinators that reply but make no progress in Raft, and why. They count as not replying.
+    pub stalled: BTreeMap<NodeId, String>,
     /// Those that take part.
     pub leaves: BTreeMap<NodeId, Option<Probe<Report>>>,
+}
+
+impl Standing {
+    /// Why a coordinator has no probe, as a predicate.
+    pub fn absence(&self, id: NodeId) -> &str {
+        self.stalled.get(&id).map_or("is not responding", String::as_str)
+    }
 }
 
 /// Microseconds since 1970 by this machine's clock.
@@ -63,17 +72,21 @@ fn timed<T>(ask: impl FnOnce() -> stoa_rpc::Result<T>, time: impl FnOnce(&T) -> 
 
 impl ClusterAdmin {
     /// Asks the coordinators, all at once; this one answers as well.
-    pub(super) fn ask_coordinators(&self) -> BTreeMap<NodeId, Option<Probe<PeerStatus>>> {
-        let (catalog, own) = (self.catalog(), self.membership.number());
+    pub(super) fn ask_coordinators(&self) -> Standing {
+        let (catalog, own) = (self.catalog(), NodeId(self.node()));
         let addresses: Vec<String> =
-            catalog.coordinators.iter().filter(|(id, _)| Some(**id) != own).map(|(_, node)| node.address.clone()).collect();
+            catalog.coordinators.iter().filter(|(id, _)| **id != own).map(|(_, node)| node.address.clone()).collect();
         let asked = self.ask_peers(addresses, PROBE_LIMIT, |peer| timed(|| peer.status(), |status| status.time));
         let asked: BTreeMap<String, Option<Probe<PeerStatus>>> = asked.into_iter().collect();
         let here = || Probe { answer: self.own_status(), took: Duration::ZERO, ahead: None };
-        let reply = |id: NodeId, address: &str| {
-            if Some(id) == own { Some(here()) } else { asked.get(address).cloned().flatten() }
-        };
-        catalog.coordinators.iter().map(|(id, node)| (*id, reply(*id, &node.address))).collect()
+        let mut standing = Standing::default();
+        for (&id, node) in &catalog.coordinators {
+            let reply = asked.get(&node.address).cloned().flatten();
+            let fault = reply.as_ref().and_then(|reply| self.monitor().freshness.fault_of(id, &reply.answer, catalog.version));
+            standing.coordinators.insert(id, if id == own { Some(here()) } else { reply.filter(|_| fault.is_none()) });
+            standing.stalled.extend(fault.map(|fault| (id, fault)));
+        }
+        standing
     }
 
     /// The status of this coordinator.
@@ -116,7 +129,7 @@ impl ClusterAdmin {
     pub(crate) fn ask_around(&self) -> Standing {
         let leaves = self.ask_standing(|leaf| leaf.state == LeafState::Online);
         let leaves = leaves.into_iter().map(|(id, _, reply)| (id, reply.ok())).collect();
-        Standing { coordinators: self.ask_coordinators(), leaves }
+        Standing { leaves, ..self.ask_coordinators() }
     }
 }
 

@@ -96,6 +96,7 @@ impl ClusterAdmin {
         let (consensus, catalog) = (self.membership.consensus()?, self.catalog());
         let (majority, own) = (self.majority(), consensus.id());
         let leader = consensus.leader().filter(|_| majority == Majority::There).map(|member| member.id);
+        let standing = self.ask_coordinators();
         let row = |(id, reply): (NodeId, Option<Probe<PeerStatus>>)| {
             let address = catalog.coordinators.get(&id).map_or("", |node| &node.address);
             let (host, port) = parts(address);
@@ -104,14 +105,14 @@ impl ClusterAdmin {
             let (master, role) = if leader == Some(id) { ("1", "leader") } else { ("0", "follower") };
             let (master, role, node) = (master.to_owned(), role.to_owned(), id.0.to_string());
             let details = match &reply {
-                None => Some("it is not responding".to_owned()),
+                None => Some(format!("it {}", standing.absence(id))),
                 Some(_) if id == own && majority == Majority::Lost => Some(NO_MAJORITY.to_owned()),
                 Some(_) if id == own && majority == Majority::Failed => Some(FAILED_DISK.to_owned()),
                 Some(reply) => reply.ahead.and_then(|ahead| clock("this coordinator", ahead)),
             };
             [host, port, state.to_owned(), connections, latency, master, role, node, runtime, details.unwrap_or_default()]
         };
-        let rows: Vec<[String; 10]> = self.ask_coordinators().into_iter().map(row).collect();
+        let rows: Vec<[String; 10]> = standing.coordinators.clone().into_iter().map(row).collect();
         let columns = [
             "Host",
             "Port",

@@ -151,7 +151,9 @@ impl ClusterAdmin {
         witnesses.retain(|witness| others.contains(witness));
         for asked in [std::mem::take(witnesses), others] {
             let answers = self.ask_peers(asked, ANSWER, |peer| peer.status()).into_iter();
-            let versions: Vec<(String, u64)> = answers.filter_map(|(address, status)| Some((address, status?.version))).collect();
+            let versions: Vec<(String, u64)> = answers
+                .filter_map(|(address, status)| Some((address, status.filter(|status| status.node != 0)?.version)))
+                .collect();
             if versions.len() >= needed {
                 let newest = versions.iter().map(|(_, version)| *version).max().unwrap_or(0);
                 *witnesses = versions.into_iter().take(needed).map(|(address, _)| address).collect();

@@ -14,7 +14,6 @@ impl ClusterAdmin {
     pub(super) fn manage_pools(&self, command: &PoolCommand) -> Result<String> {
         let message = self.catalog().resource_pools.clone().apply(command).map_err(Error::Invalid)?;
         self.change(&Command::ResourcePool(command.clone()))?;
-        self.wait_for_followers();
         Ok(message)
     }
 

@@ -67,9 +67,6 @@ impl Cluster {
             changes.iter().try_for_each(|(home, change)| home.place(change).map(drop))?;
         }
         proposed?;
-        if changes.iter().any(|(_, change)| matches!(change, SchemaChange::DropView(_))) {
-            self.shared.admin.wait_for_followers();
-        }
         changes.iter().try_for_each(|(home, change)| home.deliver(change))
     }
 

@@ -168,11 +168,7 @@ impl Store for Cluster {
         if let Some(lease) = &self.lease {
             return lease.run(&self.database, DdlStep::CreateView { name, sql, or_replace }, true);
         }
-        self.shared.admin.change(&Command::CreateView { database: self.storage_name()?, name, sql, or_replace })?;
-        if or_replace {
-            self.shared.admin.wait_for_followers();
-        }
-        Ok(())
+        self.shared.admin.change(&Command::CreateView { database: self.storage_name()?, name, sql, or_replace })
     }
 
     fn drop_view(&self, name: &str, if_exists: bool) -> Result<()> {

@@ -14,8 +14,8 @@ use parking_lot::Mutex;
 use stoa_engine::Result;
 use stoa_replication::internal::Periods;
 
-use crate::admin::ClusterAdmin;
 use crate::admin::probes::Standing;
+use crate::admin::{ClusterAdmin, freshness};
 use crate::cluster::Shared;
 use crate::supervision::thread;
 
@@ -61,6 +61,7 @@ impl Observer {
         }
         let standing = self.standing.lock().clone();
         let mut all = troubles(&catalog, &standing, self.admin.majority());
+        all.extend(freshness::fault(&self.admin).map(|text| Trouble { subject: Subject::Catalog, text }));
         all.extend(crate::ttl::warnings(&self.admin).into_iter().map(troubles::of_expiry));
         all.extend(troubles::of_fencing(&catalog, &self.admin.monitor().verdicts(&catalog)));
         all.extend(self.admin.monitor().unreachable(&catalog).into_iter().map(troubles::of_unreachable));

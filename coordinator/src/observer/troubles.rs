@@ -20,7 +20,9 @@ pub(crate) const FAILED_DISK: &str = "this coordinator cannot accept catalog cha
 pub(super) enum Subject {
     /// The coordinators can change nothing.
     Majority,
-    /// A coordinator does not answer.
+    /// This coordinator has an outdated catalog, or that of a second cluster.
+    Catalog,
+    /// A coordinator does not answer, or makes no progress.
     Coordinator(NodeId),
     /// A leaf takes no part.
     Leaf(NodeId),
@@ -49,12 +51,15 @@ pub(super) enum Subject {
 impl Subject {
     /// Whether every coordinator sees it for itself; the others are for the one that leads.
     pub fn is_of_coordinators(&self) -> bool {
-        matches!(self, Subject::Majority | Subject::Coordinator(_) | Subject::Clock(_) | Subject::Unreachable(_))
+        matches!(
+            self,
+            Subject::Majority | Subject::Catalog | Subject::Coordinator(_) | Subject::Clock(_) | Subject::Unreachable(_)
+        )
     }
 
     /// Whether statements fail until an operator acts, if it does not end soon.
     pub fn needs_operator(&self) -> bool {
-        matches!(self, Subject::Majority | Subject::Offline(_) | Subject::Copies(..))
+        matches!(self, Subject::Majority | Subject::Catalog | Subject::Offline(_) | Subject::Copies(..))
     }
 }
 
@@ -95,7 +100,7 @@ fn of_coordinators(catalog: &Catalog, standing: &Standing, majority: Majority, a
     for (id, reply) in &standing.coordinators {
         let Some(node) = catalog.coordinators.get(id) else { continue };
         match reply {
-            None => add(Subject::Coordinator(*id), format!("coordinator {} is not responding", node.address)),
+            None => add(Subject::Coordinator(*id), format!("coordinator {} {}", node.address, standing.absence(*id))),
             Some(reply) => of_clock(*id, &format!("coordinator {}", node.address), reply.ahead, add),
         }
     }
@@ -226,7 +231,7 @@ mod tests {
         let coordinators = catalog.coordinators.keys().map(|id| (*id, answered(PeerStatus::default(), 0.0))).collect();
         let report = Report { free: Some(LITTLE_ROOM), ..Report::default() };
         let leaves = catalog.leaves.keys().map(|id| (*id, answered(report.clone(), 0.1))).collect();
-        (catalog, Standing { coordinators, leaves })
+        (catalog, Standing { coordinators, leaves, ..Standing::default() })
     }
 
     fn texts(catalog: &Catalog, standing: &Standing, majority: Majority) -> Vec<String> {

@@ -22,6 +22,15 @@ pub trait PeerService: Send + Sync {
         NodeInfo::ANONYMOUS
     }
 
+    /// Checks the caller of each call, beyond the identities of the handshake. Must not block.
+    ///
+    /// # Errors
+    /// If the caller belongs to another cluster.
+    #[doc(hidden)]
+    fn check_caller(&self, _caller: &NodeInfo) -> Result<()> {
+        Ok(())
+    }
+
     /// Tells the leader that a leaf of its cluster listens at an address.
     ///
     /// # Errors

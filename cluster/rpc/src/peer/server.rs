@@ -26,7 +26,8 @@ pub(crate) struct PeerServer {
 impl PeerServer {
     /// Checks the caller again, because a coordinator accepts connections before it has read its catalog.
     fn service(&self) -> Result<Arc<dyn PeerService>> {
-        check_caller(&self.service.node_info(), &self.caller).map(|()| self.service.clone())
+        check_caller(&self.service.node_info(), &self.caller)?;
+        self.service.check_caller(&self.caller).map(|()| self.service.clone())
     }
 }
 
@@ -103,7 +104,10 @@ impl peer::Server for PeerServer {
     }
 
     async fn status(self: Rc<Self>, _: peer::StatusParams, mut results: peer::StatusResults) -> capnp::Result<()> {
-        let service = self.service()?;
+        check_caller(&self.service.node_info(), &self.caller)?;
+        // The status tells a refused caller that this node is not the member that it expects.
+        let _ = self.service.check_caller(&self.caller);
+        let service = self.service.clone();
         let status = urgent(move || service.status()).await?;
         write_status(&status, results.get().init_status());
         Ok(())

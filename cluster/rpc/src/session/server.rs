@@ -98,6 +98,8 @@ impl gate::Server for GateServer {
         let peer = self.handshake.check(&hello).and_then(|()| {
             let service = self.service.peer();
             check_caller(&service.node_info(), &caller)?;
+            // A refused caller may still ask for the status.
+            let _ = service.check_caller(&caller);
             self.handshake.admit(Role::Peer)?;
             write_node_info(service.node_info(), result.reborrow().init_node());
             Ok(new_client(PeerServer { service, caller, caller_ip: self.handshake.caller_ip() }))
