@@ -20,6 +20,8 @@ pub mod node;
 #[cfg(feature = "cluster")]
 mod port;
 #[cfg(feature = "cluster")]
+mod readiness;
+#[cfg(feature = "cluster")]
 pub mod serve;
 pub mod sql;
 pub mod tpch;

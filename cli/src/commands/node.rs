@@ -17,6 +17,7 @@ use stoa_rpc::leaf::LeafService as _;
 use stoa_rpc::{Io, LeafPool, Limits, Listener, PeerPool, Security, Tls, TlsFiles, serve_coordinator, serve_leaf, serve_mysql};
 use stoa_server::Server;
 
+use super::readiness::LeafReadiness;
 use super::{console, flight};
 use crate::args::{CoordinatorArgs, LeafArgs, NodeArgs};
 use crate::engine::Setup as EngineSetup;
@@ -53,12 +54,32 @@ impl Watched for Leaf {
     }
 }
 
+/// A leaf that is healthy only while it is ready.
+struct ReadyLeaf(Arc<Leaf>, LeafReadiness);
+
+impl Watched for ReadyLeaf {
+    fn health(&self) -> std::result::Result<Vec<String>, String> {
+        with_warnings(self.1.check(&self.0), self.0.health()?)
+    }
+
+    fn record(&self) {
+        self.0.record();
+    }
+}
+
+/// The warnings of a node that is not ready often name the cause, so they follow the reason.
+fn with_warnings(ready: std::result::Result<(), String>, warnings: Vec<String>) -> std::result::Result<Vec<String>, String> {
+    let Err(reason) = ready else { return Ok(warnings) };
+    let others = warnings.iter().filter(|warning| **warning != reason);
+    Err(others.fold(reason.clone(), |text, warning| format!("{text}\nwarning: {warning}")))
+}
+
 /// A coordinator, and what it sees of its cluster.
 struct Watching(Coordinator, Arc<Observer>);
 
 impl Watched for Watching {
     fn health(&self) -> std::result::Result<Vec<String>, String> {
-        self.0.serves().map(|()| self.1.troubles())
+        with_warnings(self.0.serves(), self.1.troubles())
     }
 
     fn record(&self) {
@@ -144,7 +165,8 @@ pub fn leaf(args: &LeafArgs) -> Result<()> {
     let listener = serve_leaf(&io, &args.node.listen, &security, args.node.limits(), leaf.clone())?;
     leaf.announce(listener.address(), PeerPool::new(io.clone(), security.clone()))?;
     let machine = Machine::watch(&args.node.data)?;
-    let pages = Pages { handle, admission: admission.clone(), machine: machine.clone(), node: leaf.clone() };
+    let node = Arc::new(ReadyLeaf(leaf.clone(), LeafReadiness::new(&args.node.data)));
+    let pages = Pages { handle, admission: admission.clone(), machine: machine.clone(), node };
     let _watched = pages.serve(&io, &args.node)?;
     announce("leaf", &listener)?;
     // A signal came, or its handler is gone.

@@ -90,6 +90,7 @@ mod process_list;
 mod profile;
 mod progress;
 mod python_client;
+mod readiness;
 mod rebalance;
 mod recover;
 mod redundancy;

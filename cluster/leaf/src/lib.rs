@@ -42,6 +42,7 @@ mod partition;
 mod plans;
 mod query;
 mod read_clock;
+mod readiness;
 mod received;
 mod reference;
 mod repair;
