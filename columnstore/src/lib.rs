@@ -46,6 +46,8 @@ mod values;
 pub mod internal {
     pub use crate::database::deadlock::{Deadlock, Resolution, deadlock_error};
     pub use crate::database::is_aborted;
+    pub use crate::database::pending_commit::PendingCommit;
+    pub use crate::database::replication::small_records;
     pub use crate::database::staging::{discard_received, uses_file};
     pub use crate::definition::codec::{decode_proposed, encode_proposed};
     pub use crate::definition::conform::ColumnRules;

@@ -12,10 +12,12 @@ use parking_lot::MutexGuard;
 use super::Database;
 use super::commit_queue::CommitFailure;
 use super::fence::Fence;
+use super::group_commit::{LogEnd, Uncommitted};
 use super::head::{Head, Role};
 use super::headroom;
 use super::lazy_resolutions::lazily_resolved;
 use super::log_tail::{LogRecord, position};
+use super::pending_commit::Logged;
 use crate::catalog::Catalog;
 use crate::catalog::directory::remove_logs;
 use crate::catalog::segment_changes::{added_segments, drop_empty_segments, removed_segments};
@@ -40,59 +42,59 @@ impl Database {
         plan: impl FnOnce(&Head) -> Result<(Vec<Change>, T)>,
         then: impl FnOnce(&mut Head),
     ) -> Result<T> {
-        let (waits, syncs);
+        let (logged, value) = self.log_changes(plan, then)?;
+        logged.finish(self).map(|()| value)
+    }
+
+    /// The part of [`Database::commit_then`] that waits for neither disks nor replicas.
+    pub(super) fn log_changes<T>(
+        &self,
+        plan: impl FnOnce(&Head) -> Result<(Vec<Change>, T)>,
+        then: impl FnOnce(&mut Head),
+    ) -> Result<(Logged, T)> {
         let mut emptied = Vec::new();
-        let (lsn, failures, value) = {
-            let mut head = self.head.lock();
-            self.wait_for_pauses(&mut head);
-            self.check_master(&head)?;
-            self.recover_log(&mut head)?;
-            let (mut changes, value) = plan(&head)?;
-            if changes.is_empty() {
-                return Ok(value);
-            }
-            head.catalog.check_prepared(&changes)?;
-            self.fence.check_prepares(&head.catalog, &changes)?;
-            let mut next = Catalog::clone(&head.catalog);
-            changes.iter().try_for_each(|change| next.apply(change))?;
-            for removal in drop_empty_segments(&head.catalog, &changes, &next) {
-                emptied.extend(removed_segments(&next, &removal));
-                next.apply(&removal)?;
-                changes.push(removal);
-            }
-            next.sequence += 1;
-            let (on_disk, failures) = {
-                let group_commit = self.group_commit.lock();
-                (group_commit.on_disk, group_commit.recovered.len())
-            };
-            let body = encode_changes(&changes, self.options.record_bytes)?;
-            headroom::admit(&head.log, &next, &changes, body.len())?;
-            self.files.upgrade_for(&changes, self.options.fsync)?;
-            // From here on the log may name these files: a record whose write failed may still be found after a crash.
-            added_segments(&changes).for_each(|segment| segment.set_delete_on_drop(false));
-            next.checksum = self.write_record(&mut head, &next, on_disk, &body)?;
-            head.advance(next, &changes);
-            syncs = self.must_sync(&head, head.catalog.sequence - 1);
-            if let Some(transaction) = lazily_resolved(&changes) {
-                self.lazy_resolutions.lock().push(head.catalog.sequence, transaction);
-            }
-            then(&mut head);
-            self.ship(&head, body, added_segments(&changes));
-            waits = self.must_sync(&head, on_disk) || matches!(head.role, Role::Master(_));
-            if !waits {
-                self.publish(&head.catalog);
-            }
-            (head.catalog.sequence, failures, value)
-        };
-        if waits {
-            self.wait_committed(lsn, failures)?;
-            if syncs || !self.options.fsync {
-                self.lazy_resolutions.lock().synced(lsn);
-            }
+        let mut head = self.head.lock();
+        self.wait_for_pauses(&mut head);
+        self.check_master(&head)?;
+        self.recover_log(&mut head)?;
+        let (mut changes, value) = plan(&head)?;
+        if changes.is_empty() {
+            return Ok((Logged::default(), value));
         }
-        emptied.iter().for_each(|segment| segment.set_delete_on_drop(true));
-        self.wake_maintenance();
-        Ok(value)
+        head.catalog.check_prepared(&changes)?;
+        self.fence.check_prepares(&head.catalog, &changes)?;
+        let mut next = Catalog::clone(&head.catalog);
+        changes.iter().try_for_each(|change| next.apply(change))?;
+        for removal in drop_empty_segments(&head.catalog, &changes, &next) {
+            emptied.extend(removed_segments(&next, &removal));
+            next.apply(&removal)?;
+            changes.push(removal);
+        }
+        next.sequence += 1;
+        let (on_disk, failures) = {
+            let group_commit = self.group_commit.lock();
+            (group_commit.on_disk, group_commit.recovered.len())
+        };
+        let body = encode_changes(&changes, self.options.record_bytes)?;
+        headroom::admit(&head.log, &next, &changes, body.len())?;
+        self.files.upgrade_for(&changes, self.options.fsync)?;
+        // From here on the log may name these files: a record whose write failed may still be found after a crash.
+        added_segments(&changes).for_each(|segment| segment.set_delete_on_drop(false));
+        next.checksum = self.write_record(&mut head, &next, on_disk, &body)?;
+        head.advance(next, &changes);
+        let is_eager = !self.options.fsync || self.must_sync(&head, head.catalog.sequence - 1);
+        if let Some(transaction) = lazily_resolved(&changes) {
+            self.lazy_resolutions.lock().push(head.catalog.sequence, transaction);
+        }
+        then(&mut head);
+        self.ship(&head, body, added_segments(&changes));
+        let to_disk = self.must_sync(&head, on_disk);
+        let waits = to_disk || matches!(head.role, Role::Master(_));
+        if !waits {
+            self.publish(&head.catalog);
+        }
+        let record = waits.then(|| Uncommitted { end: LogEnd::of(&head), failures, to_disk, is_flushed: false });
+        Ok((Logged { record, has_changes: true, is_eager, removed: emptied }, value))
     }
 
     /// Appends a record to the log. If the commit syncs the log anyway, the record is only queued, and written by the group's

@@ -14,21 +14,57 @@ use super::Database;
 use super::commit_queue::{CommitFailure, GroupCommit};
 use super::head::{Head, Replication, Role};
 use crate::catalog::Catalog;
-use crate::log::LogWriter;
+use crate::log::{LogWriter, SyncPoint};
 use crate::options::Durability;
 use crate::{Error, Result};
 
 /// The part of the log that a sync covers: all that is written when this is taken.
-struct LogEnd {
+#[derive(Clone)]
+pub(super) struct LogEnd {
     log: Arc<LogWriter>,
+    pub point: SyncPoint,
     role: Role,
-    catalog: Arc<Catalog>,
+    pub catalog: Arc<Catalog>,
 }
 
 impl LogEnd {
-    fn of(head: &Head) -> LogEnd {
-        LogEnd { log: Arc::clone(&head.log), role: head.role.clone(), catalog: Arc::clone(&head.catalog) }
+    pub fn of(head: &Head) -> LogEnd {
+        LogEnd {
+            log: Arc::clone(&head.log),
+            point: head.log.sync_point(),
+            role: head.role.clone(),
+            catalog: Arc::clone(&head.catalog),
+        }
     }
+
+    /// Writes the queued records, and syncs them if `to_disk`.
+    pub fn store(&self, to_disk: bool) -> Result<()> {
+        self.log.write()?;
+        if to_disk { self.log.sync(&self.point) } else { Ok(()) }
+    }
+
+    /// Stores the records, and waits for the replicas that must have them.
+    fn store_and_replicate(&self, database: &Database, to_disk: bool) -> std::result::Result<(), CommitFailure> {
+        let store = || self.store(to_disk && database.options.fsync).map_err(|error| CommitFailure::NotSynced(error.to_string()));
+        let Role::Master(replication) = &self.role else { return store() };
+        let mut stored = None;
+        replication.send_during(self.catalog.sequence, &mut || stored = Some(store()));
+        stored.unwrap_or_else(store)?;
+        replication.wait(self.catalog.sequence).map_err(CommitFailure::NotMaster)?;
+        database.trim_tail(&**replication);
+        Ok(())
+    }
+}
+
+/// A record that is in the log, and not committed yet.
+pub(super) struct Uncommitted {
+    pub end: LogEnd,
+    /// It was written after this many failures.
+    pub failures: usize,
+    /// It or an earlier record has to be synced.
+    pub to_disk: bool,
+    /// Its writer has already synced and sent it, together with records of other directories.
+    pub is_flushed: bool,
 }
 
 impl Database {
@@ -41,8 +77,9 @@ impl Database {
         self.wake_view_builder(&before, catalog);
     }
 
-    /// Waits until a record is committed that was written after this many failures, or syncs it as the leader of its group.
-    pub(super) fn wait_committed(&self, lsn: u64, failures: usize) -> Result<()> {
+    /// Waits until a record is committed, or syncs it as the leader of its group.
+    pub(super) fn wait_committed(&self, record: &Uncommitted) -> Result<()> {
+        let (lsn, failures) = (record.end.catalog.sequence, record.failures);
         let (mut arrived, mut waited) = (false, None);
         loop {
             let wait = {
@@ -69,8 +106,14 @@ impl Database {
                     continue;
                 }
                 group_commit.next.count -= usize::from(group_commit.next.has(waited.as_ref()));
-                group_commit.begin(head.catalog.sequence);
-                (LogEnd::of(&head), self.must_sync(&head, group_commit.on_disk))
+                // Later records would cost another sync and round trip, and nobody waits for them yet.
+                let (end, to_disk) = if record.is_flushed && group_commit.next.count == 0 {
+                    (record.end.clone(), record.to_disk)
+                } else {
+                    (LogEnd::of(&head), self.must_sync(&head, group_commit.on_disk))
+                };
+                group_commit.begin(end.catalog.sequence);
+                (end, to_disk)
             };
             self.sync_group(end, to_disk);
         }
@@ -80,7 +123,7 @@ impl Database {
     fn sync_group(&self, end: LogEnd, to_disk: bool) {
         let began = Instant::now();
         let to_disk = to_disk || !self.options.fsync;
-        let result = self.sync_and_replicate(&end, to_disk);
+        let result = end.store_and_replicate(self, to_disk);
         if result.is_ok() {
             self.publish(&end.catalog);
         }
@@ -98,27 +141,6 @@ impl Database {
     pub(super) fn wake_committers(&self, mut group_commit: MutexGuard<'_, GroupCommit>) {
         group_commit.wake_all();
         self.sync_ended.notify_all();
-    }
-
-    /// Writes the queued records, syncs them if `to_disk`, and waits for the replicas that must have them.
-    fn sync_and_replicate(
-        &self,
-        LogEnd { log, role, catalog }: &LogEnd,
-        to_disk: bool,
-    ) -> std::result::Result<(), CommitFailure> {
-        let not_synced = |e: Error| CommitFailure::NotSynced(e.to_string());
-        log.write().map_err(not_synced)?;
-        if to_disk && self.options.fsync {
-            log.sync().map_err(not_synced)?;
-        }
-        match role {
-            Role::Master(replication) => {
-                replication.wait(catalog.sequence).map_err(CommitFailure::NotMaster)?;
-                self.trim_tail(&**replication);
-                Ok(())
-            }
-            Role::Alone | Role::Replica => Ok(()),
-        }
     }
 
     /// Whether the records after `on_disk` have to be on disk to be committed.
@@ -192,14 +214,7 @@ impl Database {
         }
         group_commit.begin(head.catalog.sequence);
         drop(group_commit);
-        self.sync_group(LogEnd::of(head), true);
-    }
-
-    /// Publishes the newest state without a sync.
-    pub(super) fn publish_unsynced(&self, head: &Head) {
-        self.publish(&head.catalog);
-        let mut group_commit = self.group_commit.lock();
-        group_commit.committed = group_commit.committed.max(head.catalog.sequence);
+        self.sync_group(LogEnd { point: SyncPoint::WHOLE_FILE, ..LogEnd::of(head) }, true);
     }
 
     /// Drops the records from memory that all replicas have.

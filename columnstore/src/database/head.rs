@@ -90,6 +90,12 @@ pub trait Replication: Send + Sync {
     /// Records up to this one are in the log. Called in order; must not block.
     fn written(&self, lsn: u64);
 
+    /// Sends the records up to this one while `sync` runs, once. It precedes [`Replication::wait`], possibly under the commit lock.
+    #[doc(hidden)]
+    fn send_during(&self, _lsn: u64, sync: &mut dyn FnMut()) {
+        sync();
+    }
+
     /// Waits until the required replicas have all records up to this one, on disk if the records require that.
     ///
     /// # Errors

@@ -4,14 +4,55 @@ use std::sync::Arc;
 
 use super::Database;
 use super::fence::Fence;
+use super::group_commit::{LogEnd, Uncommitted};
 use super::head::{Head, Role};
 use super::log_tail::{LogRecord, Position};
+use super::pending_commit::{Logged, PendingCommit};
 use crate::catalog::Catalog;
 use crate::catalog::segment_changes::{added_paths, removed_segments};
 use crate::error::corrupt;
 use crate::log::decode_changes;
 use crate::segment::{Segment, check_fingerprint};
 use crate::{Error, Result};
+
+impl PendingCommit<Position> {
+    /// Begins [`Database::replicate`].
+    ///
+    /// # Errors
+    /// As that does.
+    pub fn replicate(database: &Arc<Database>, records: &[LogRecord]) -> Result<PendingCommit<Position>> {
+        let mut head = database.head.lock();
+        database.fence.check(Fence::Closed)?;
+        if !matches!(head.role, Role::Replica) {
+            return Err(Error::NotMaster("it is not a replica".into()));
+        }
+        database.replace_failed_log(&mut head)?;
+        let mut removed = Vec::new();
+        if let Err(error) = records.iter().try_for_each(|record| database.apply_record(&mut head, record, &mut removed)) {
+            // Some of the records may be in the log: replace it.
+            database.group_commit.lock().failed = Some(error.to_string());
+            database.replace_failed_log(&mut head)?;
+            return Err(error);
+        }
+        let (on_disk, failures) = {
+            let group_commit = database.group_commit.lock();
+            (group_commit.on_disk, group_commit.recovered.len())
+        };
+        let (to_disk, position) = (database.must_sync(&head, on_disk), database.position());
+        let record = Uncommitted { end: LogEnd::of(&head), failures, to_disk, is_flushed: false };
+        let logged = Logged { record: Some(record), has_changes: !records.is_empty(), is_eager: false, removed };
+        Ok(PendingCommit::new(Arc::clone(database), logged, move |database, outcome| {
+            if outcome.is_err() {
+                let mut head = database.head.lock();
+                // It may have been promoted since.
+                if matches!(head.role, Role::Replica) {
+                    database.replace_failed_log(&mut head)?;
+                }
+            }
+            outcome.map(|()| position)
+        }))
+    }
+}
 
 impl Database {
     /// Appends and applies records of the master, whose segment files have been received. They are published when this returns,
@@ -22,34 +63,7 @@ impl Database {
     /// earlier term; [`Error::Corrupt`] if it cannot be applied or a segment is missing; [`Error::Io`]. None of the records is
     /// applied then.
     pub fn replicate(self: &Arc<Self>, records: &[LogRecord]) -> Result<Position> {
-        let mut head = self.head.lock();
-        self.fence.check(Fence::Closed)?;
-        if !matches!(head.role, Role::Replica) {
-            return Err(Error::NotMaster("it is not a replica".into()));
-        }
-        self.replace_failed_log(&mut head)?;
-        let mut removed = Vec::new();
-        let taken = records.iter().try_for_each(|record| self.apply_record(&mut head, record, &mut removed));
-        if let Err(error) = taken {
-            // Some of the records may be in the log: replace it.
-            self.group_commit.lock().failed = Some(error.to_string());
-            self.replace_failed_log(&mut head)?;
-            return Err(error);
-        }
-        let on_disk = self.group_commit.lock().on_disk;
-        if self.must_sync(&head, on_disk) {
-            self.sync_head(&mut head);
-        } else {
-            self.publish_unsynced(&head);
-        }
-        if let Some(why) = self.log_failure() {
-            self.replace_failed_log(&mut head)?;
-            return Err(Error::Io { path: self.files.root.clone(), source: std::io::Error::other(why) });
-        }
-        drop(head);
-        removed.iter().for_each(|segment| segment.set_delete_on_drop(true));
-        self.wake_maintenance();
-        Ok(self.position())
+        PendingCommit::replicate(self, records)?.finish()
     }
 
     /// Makes a replica's log durable. Call it when a master connects, which cannot know what its predecessor left unsynced.

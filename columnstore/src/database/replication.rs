@@ -22,6 +22,20 @@ use crate::{Error, Result};
 /// Bytes of records that one call reads from the log's files, since each call reads whole files.
 const FROM_FILES: usize = 64 << 20;
 
+/// The records after one LSN and through another, if they are in memory, add no segment, and have at most `most` bytes. It does not take
+/// the commit lock.
+#[must_use]
+pub fn small_records(database: &Database, after: u64, through: u64, most: usize) -> Option<Vec<LogRecord>> {
+    let tail = database.log_tail.lock();
+    let (first, mut bytes) = (tail.records.front()?.lsn, 0);
+    let record = |lsn: u64| {
+        let record = tail.records.get(usize::try_from(lsn.checked_sub(first)?).ok()?)?;
+        bytes += record.body.len();
+        (bytes <= most && record.segments.is_empty()).then(|| record.clone())
+    };
+    (after + 1..=through).map(record).collect()
+}
+
 impl Database {
     /// The newest record.
     #[must_use]

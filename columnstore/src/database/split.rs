@@ -130,7 +130,7 @@ impl Splitter {
             let log = LogWriter::create(&*files.disk, &files.root, 1, fsync)?;
             log.append(child.sequence + 1, child.term, child.sequence, &encode_changes(&[], usize::MAX)?)?;
             if fsync {
-                log.sync()?;
+                log.sync(&log.sync_point())?;
             }
             child.store(1, fsync)?;
             files.store_version(fsync)?;

@@ -12,6 +12,7 @@
 //! incomplete record at the end of the last file (a torn write) was never acknowledged, and is truncated. Elsewhere it is damage,
 //! which a later record proves that states the broken one as synced.
 
+mod durable;
 pub(crate) mod last_write;
 mod record;
 pub(crate) mod verify;
@@ -27,6 +28,7 @@ use crate::checksum::checksum;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{corrupt, io_error};
 use crate::{Error, MAX_RECORD_BYTES, Result};
+use durable::DurablePrefix;
 
 pub(crate) use record::{
     Change, InsertedRows, MAX_LIST_BYTES, SegmentEntry, decode_changes, encode_changes, read_entry, treemap_bytes, write_entry,
@@ -51,12 +53,24 @@ pub(crate) struct LogWriter {
     /// Encoded records that are not written yet.
     queued: Mutex<Vec<u8>>,
     end: Mutex<WriteState>,
-    /// Bytes of the records in the file.
-    length: AtomicU64,
+    /// Bytes of the records that are written or queued.
+    accepted: AtomicU64,
+    durable: Arc<DurablePrefix>,
     /// The error of a write that blocks further ones: it lost queued records, or left bytes that could not be truncated.
     failure: OnceLock<(io::ErrorKind, String)>,
     /// That write lost queued records, whose commits have to fail.
     lost_records: AtomicBool,
+}
+
+/// A place in a log, up to which it is to be made durable.
+#[derive(Clone)]
+pub(crate) struct SyncPoint {
+    length: u64,
+}
+
+impl SyncPoint {
+    /// Beyond any record: the file itself is synced, including any truncation.
+    pub(crate) const WHOLE_FILE: SyncPoint = SyncPoint { length: u64::MAX };
 }
 
 /// The end of the file.
@@ -88,8 +102,9 @@ impl LogWriter {
 
     fn of_empty_file(path: PathBuf, file: Arc<dyn DiskFile>, preallocates: bool) -> LogWriter {
         let end = Mutex::new(WriteState { buffer: Vec::new(), preallocated: 0, allocated: 0, preallocates });
-        let (length, failure, lost_records) = (AtomicU64::new(0), OnceLock::new(), AtomicBool::default());
-        LogWriter { path, file, queued: Mutex::default(), end, length, failure, lost_records }
+        let durable = Arc::new(DurablePrefix::new(path.clone(), &file));
+        let (accepted, failure, lost_records) = (AtomicU64::new(0), OnceLock::new(), AtomicBool::default());
+        LogWriter { path, file, queued: Mutex::default(), end, accepted, durable, failure, lost_records }
     }
 
     /// Writes a record, and truncates it after an error. Returns the checksum of its body.
@@ -99,12 +114,15 @@ impl LogWriter {
         let mut record = Vec::with_capacity(HEADER + body.len());
         let checksum = self.frame(&mut record, [lsn, term, synced], body)?;
         self.write_bytes(&mut end, &record).map_err(io_error(&self.path))?;
+        self.accepted.fetch_add(record.len() as u64, Ordering::Relaxed);
         Ok(checksum)
     }
 
     /// Queues a record for the next [`LogWriter::write`]. Returns the checksum of its body.
     pub(crate) fn queue(&self, lsn: u64, term: u64, synced: u64, body: &[u8]) -> Result<u64> {
-        self.frame(&mut self.queued.lock(), [lsn, term, synced], body)
+        let checksum = self.frame(&mut self.queued.lock(), [lsn, term, synced], body)?;
+        self.accepted.fetch_add((HEADER + body.len()) as u64, Ordering::Relaxed);
+        Ok(checksum)
     }
 
     /// Encodes a record. Returns the checksum of its body.
@@ -163,7 +181,7 @@ impl LogWriter {
             }
             return Err(error);
         }
-        self.length.store(length + bytes.len() as u64, Ordering::Relaxed);
+        self.durable.written.store(length + bytes.len() as u64, Ordering::Release);
         Ok(())
     }
 
@@ -188,14 +206,19 @@ impl LogWriter {
         }
     }
 
-    /// Makes everything written so far durable (fsync).
-    pub(crate) fn sync(&self) -> Result<()> {
-        self.file.sync().map_err(io_error(&self.path))
+    /// The end of the records so far. The caller keeps further ones out.
+    pub(crate) fn sync_point(&self) -> SyncPoint {
+        SyncPoint { length: self.accepted.load(Ordering::Relaxed) }
+    }
+
+    /// Makes the written records up to a point durable, unless they are.
+    pub(crate) fn sync(&self, point: &SyncPoint) -> Result<()> {
+        self.durable.extend_to(point.length)
     }
 
     /// Bytes of the records in the file.
     pub(crate) fn length(&self) -> u64 {
-        self.length.load(Ordering::Relaxed)
+        self.durable.written.load(Ordering::Relaxed)
     }
 
     /// Blocks further writes.
@@ -352,109 +375,4 @@ fn later_record(bytes: &[u8], lsn: u64) -> Option<u64> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::disk::LocalDisk;
-
-    fn write(records: &[(u64, u64, &[u8])]) -> (tempfile::TempDir, Vec<u8>) {
-        let folder = tempfile::tempdir().expect("folder");
-        let log = LogWriter::create(&LocalDisk, folder.path(), 1, false).expect("created");
-        for (lsn, synced, body) in records {
-            log.append(*lsn, 1, *synced, body).expect("appended");
-        }
-        let bytes = std::fs::read(file_path(folder.path(), 1)).expect("read");
-        assert_eq!(bytes.len() as u64, log.length());
-        (folder, bytes)
-    }
-
-    fn read(bytes: &[u8]) -> Result<(Vec<u64>, ReadResult)> {
-        let mut lsns = Vec::new();
-        let read = read_file(Path::new("x.log"), bytes, 5, &mut |record| {
-            lsns.push(record.lsn);
-            Ok(())
-        })?;
-        Ok((lsns, read))
-    }
-
-    #[test]
-    fn a_torn_tail_is_cut_and_damage_before_it_is_an_error() {
-        let (_folder, bytes) = write(&[(5, 4, b"one"), (6, 4, b"two"), (7, 6, b"three")]);
-        let (lsns, whole) = read(&bytes).expect("whole");
-        assert_eq!((lsns, whole.whole, whole.torn.is_none()), (vec![5, 6, 7], bytes.len() as u64, true));
-        for end in 0..bytes.len() {
-            let (lsns, cut) = read(&bytes[..end]).expect("a torn tail");
-            assert!(lsns.len() < 3 && cut.whole <= end as u64 && cut.torn.is_some() == (cut.whole < end as u64));
-        }
-        for at in 0..bytes.len() {
-            let mut damaged = bytes.clone();
-            damaged[at] ^= 4;
-            let first_two = at < 2 * HEADER + 6;
-            match read(&damaged) {
-                Err(Error::Corrupt { .. }) => assert!(first_two, "byte {at} is of what was not synced"),
-                Ok((lsns, _)) => assert!(!first_two && lsns == [5, 6], "byte {at} is of what was synced"),
-                Err(other) => panic!("{other}"),
-            }
-        }
-    }
-
-    #[test]
-    fn streaming_verification_finds_any_damage() {
-        let verify = |bytes: &[u8]| verify::verify(Path::new("x.log"), bytes, 5).ok();
-        let (_folder, bytes) = write(&[(5, 4, b"one"), (6, 4, &vec![7; 200_000])]);
-        let padded = [bytes.clone(), vec![0; 100_000]].concat();
-        assert_eq!([verify(&[]), verify(&bytes), verify(&padded)], [Some(5), Some(7), Some(7)]);
-        for wrong in [&bytes[..9], &bytes[..bytes.len() - 1], &bytes[HEADER + 3..]] {
-            assert_eq!(verify(wrong), None);
-        }
-        for at in (0..3 * HEADER).chain([bytes.len() - 1, bytes.len(), padded.len() - 1]) {
-            let mut damaged = padded.clone();
-            damaged[at] ^= 4;
-            assert_eq!(verify(&damaged), None, "byte {at}");
-        }
-    }
-
-    /// A file on a full disk.
-    struct Full {
-        truncates: bool,
-    }
-
-    impl DiskFile for Full {
-        fn append(&self, _: &[u8]) -> io::Result<()> {
-            Err(io::Error::new(io::ErrorKind::StorageFull, "no space"))
-        }
-
-        fn truncate(&self, _: u64) -> io::Result<()> {
-            if self.truncates { Ok(()) } else { Err(io::ErrorKind::Other.into()) }
-        }
-
-        fn sync(&self) -> io::Result<()> {
-            Ok(())
-        }
-    }
-
-    #[test]
-    fn records_behind_a_failed_write_fail_with_its_cause() {
-        let is_full = |error: Error| {
-            matches!(&error, Error::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull)
-                && error.to_string().contains("no space")
-        };
-        for (queues, truncates) in [(true, true), (true, false), (false, false), (false, true)] {
-            let log = LogWriter::of_empty_file("x.log".into(), Arc::new(Full { truncates }), false);
-            let first =
-                if queues { log.queue(5, 1, 4, b"one").and_then(|_| log.write()) } else { log.append(5, 1, 4, b"one").map(drop) };
-            assert!(first.is_err_and(is_full));
-            assert_eq!(log.is_broken(), queues || !truncates);
-            assert_eq!(log.write().is_err_and(is_full), queues);
-            assert_eq!(log.queue(6, 1, 4, b"two").is_err_and(is_full), log.is_broken());
-            assert!(log.append(6, 1, 4, b"two").is_err_and(is_full));
-        }
-    }
-
-    #[test]
-    fn unsynced_records_may_be_lost_in_any_order() {
-        let (_folder, mut bytes) = write(&[(5, 4, b"one"), (6, 4, b"two"), (7, 4, b"three")]);
-        bytes[HEADER + 3 + 10] ^= 1;
-        let (lsns, cut) = read(&bytes).expect("a torn tail");
-        assert_eq!((lsns, cut.whole), (vec![5], HEADER as u64 + 3));
-    }
-}
+mod tests;

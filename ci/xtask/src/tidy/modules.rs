@@ -36,7 +36,8 @@ const LAYERS: [(&str, &str); 5] = [
         "columnstore/src/database/mod.rs",
         "lazy_resolutions waiters commit_queue log_tail fence forward write_history head snapshots headroom time_windows tasks \
          ddl_barrier deadlock lock_table view_builds self background indexer view_states staging \
-         group_commit commit replication replica copy prepared_deletes merge_policy rewrite maintenance merge_status repair log_check scrubber \
+         group_commit pending_commit commit \
+         replication replica copy prepared_deletes merge_policy rewrite maintenance merge_status repair log_check scrubber \
          locks ddl schema insert backup commit_pause split writer transaction",
     ),
 ];

@@ -11,6 +11,7 @@ use super::two_phase_commit::is_aborted;
 use crate::catalog::Catalog;
 use crate::catalog::segment_changes::{added_segments, removed_segments};
 use crate::database::head::Head;
+use crate::database::pending_commit::{Logged, PendingCommit};
 use crate::database::snapshots::CommitId;
 use crate::database::staging;
 use crate::database::writer::{Load, TableWriter};
@@ -99,8 +100,37 @@ impl Transaction {
         Ok(())
     }
 
-    /// Ends the transaction. Returns its commit timestamp, or for a prepare the lower bound of that, or 0 if it changed nothing.
+    /// Whether its commit may compute or retry for long.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_bulk(&self) -> bool {
+        !self.timeout().is_zero() || self.changed.lock().values().any(|changed| changed.is_large())
+    }
+
+    /// Begins [`Transaction::prepare`].
+    ///
+    /// # Errors
+    /// As that does.
+    #[doc(hidden)]
+    pub fn begin_prepare(mut self, transaction: u64, decider: u32) -> Result<PendingCommit<u64>> {
+        let mode = &CommitMode::Prepare { transaction, decider };
+        let logged = self.end_with(mode, |own, rows| own.try_prepare(mode, rows, transaction))?;
+        let has_changes = logged.has_changes;
+        Ok(PendingCommit::new(Arc::clone(&self.database), logged, move |database, outcome| {
+            // Its locks last until the prepare is published.
+            let _open = self;
+            outcome.inspect_err(|_| database.snapshots.abort(CommitId::Prepared(transaction)))?;
+            Ok(if has_changes { database.snapshots.end_prepare(transaction) } else { 0 })
+        }))
+    }
+
+    /// Commits the transaction. Returns its commit timestamp.
     pub(super) fn commit_as(mut self, mode: &CommitMode) -> Result<u64> {
+        self.end_with(mode, |own, rows| own.try_commit(mode, rows))
+    }
+
+    /// Makes attempts to log the changes, given the inserted rows.
+    fn end_with<T>(&mut self, mode: &CommitMode, attempt: impl Fn(&Transaction, &[Change]) -> Result<T>) -> Result<T> {
         let inserted = self.inserted()?;
         staging::wait(&self.database, added_segments(&inserted).chain(self.loads.iter().flat_map(Load::segments)))?;
         if matches!(mode, CommitMode::Prepare { .. }) {
@@ -108,8 +138,10 @@ impl Transaction {
         }
         let began = Instant::now();
         self.validate_early()?;
-        self.commit_with_retries(mode, &inserted, |timeout| {
-            let has_time = began.elapsed() < timeout;
+        let attempt = || attempt(self, &inserted);
+        self.commit_with_retries(attempt, |timeout| {
+            let has_time = began.elapsed() < timeout
+                && !matches!(mode, CommitMode::Decide { transaction, .. } if is_aborted(&self.database, *transaction));
             if has_time {
                 std::thread::sleep(RETRY_INTERVAL);
             }
@@ -118,16 +150,15 @@ impl Transaction {
     }
 
     /// Retries on conflicts that may go away. `wait` pauses before the next attempt, or returns false once the given timeout is over.
-    fn commit_with_retries(&self, mode: &CommitMode, rows: &[Change], mut wait: impl FnMut(Duration) -> bool) -> Result<u64> {
+    fn commit_with_retries<T>(&self, attempt: impl Fn() -> Result<T>, mut wait: impl FnMut(Duration) -> bool) -> Result<T> {
         let timeout = self.timeout();
         loop {
-            let result = self.try_commit(mode, rows);
+            let result = self.loads.iter().try_for_each(Load::catch_up).and_then(|()| attempt());
             let retries = match &result {
                 Err(Error::Known(Cause::RowChanged, _)) => wait(timeout.max(CLAIM_TIMEOUT)),
                 Err(Error::Conflict(_)) if !timeout.is_zero() => {
                     self.check_committed_conflicts()?;
-                    !matches!(mode, CommitMode::Decide { transaction, .. } if is_aborted(&self.database, *transaction))
-                        && wait(timeout)
+                    wait(timeout)
                 }
                 _ => false,
             };
@@ -138,9 +169,7 @@ impl Transaction {
     }
 
     fn try_commit(&self, mode: &CommitMode, rows: &[Change]) -> Result<u64> {
-        self.loads.iter().try_for_each(Load::catch_up)?;
         match *mode {
-            CommitMode::Prepare { transaction, .. } => self.try_prepare(mode, rows, transaction),
             CommitMode::Decide { prepared: after @ 1.., .. } => self.commit_in_turn(mode, rows, after),
             _ if self.commit_now(mode, rows)? => Ok(self.database.timestamp()),
             _ => self.commit_in_turn(mode, rows, 0),
@@ -156,9 +185,9 @@ impl Transaction {
         Ok((mode.records(head, changes)?, removed))
     }
 
-    fn try_prepare(&self, mode: &CommitMode, rows: &[Change], transaction: u64) -> Result<u64> {
+    fn try_prepare(&self, mode: &CommitMode, rows: &[Change], transaction: u64) -> Result<Logged> {
         let (snapshots, mut is_pending) = (&self.database.snapshots, false);
-        let prepared = self.database.commit(|head| {
+        let plan = |head: &Head| {
             let (records, _) = self.plan(head, mode, rows)?;
             // A repeated number fails, and must not abort the transaction that has it.
             is_pending = !records.is_empty() && !head.catalog.prepared.contains_key(&transaction);
@@ -166,12 +195,12 @@ impl Transaction {
                 snapshots.begin_prepare(transaction, self.changed_tables());
             }
             Ok((records, ()))
-        });
-        if !is_pending {
-            return prepared.map(|()| 0);
+        };
+        let logged = self.database.log_changes(plan, |_| ());
+        if logged.is_err() && is_pending {
+            snapshots.abort(CommitId::Prepared(transaction));
         }
-        prepared.inspect_err(|_| snapshots.abort(CommitId::Prepared(transaction)))?;
-        Ok(snapshots.end_prepare(transaction))
+        logged.map(|(logged, ())| logged)
     }
 
     /// Commits, unless that would overtake a pending commit to the same table. Returns whether it did.
@@ -264,7 +293,8 @@ mod tests {
         end_rival(rival);
 
         let mut waits = 0;
-        let result = load.commit_with_retries(&CommitMode::Commit, &[], |_| {
+        let attempt = || load.try_commit(&CommitMode::Commit, &[]);
+        let result = load.commit_with_retries(attempt, |_| {
             waits += 1;
             waits < 3
         });

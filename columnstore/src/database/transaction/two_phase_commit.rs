@@ -19,6 +19,7 @@ use crate::Result;
 use crate::catalog::segment_changes::removed_segments;
 use crate::database::Database;
 use crate::database::head::{Head, Role};
+use crate::database::pending_commit::PendingCommit;
 use crate::database::snapshots::CommitId;
 use crate::log::Change;
 
@@ -33,7 +34,7 @@ impl Transaction {
     /// # Errors
     /// As [`Transaction::commit`].
     pub fn prepare(self, transaction: u64, decider: u32) -> Result<u64> {
-        self.commit_as(&CommitMode::Prepare { transaction, decider })
+        self.begin_prepare(transaction, decider)?.finish()
     }
 
     /// Commits together with the decision that the transaction commits in all participants. `prepared` is the largest value that
@@ -53,35 +54,21 @@ pub fn is_aborted(database: &Database, transaction: u64) -> bool {
     database.head.lock().catalog.decided.get(&transaction) == Some(&false)
 }
 
-impl Database {
-    /// Commits a prepared transaction at a timestamp, or aborts it (`None`). Idempotent: if it is not prepared here, this only
-    /// makes an earlier lazy resolution durable.
+impl PendingCommit<()> {
+    /// Begins [`Database::resolve`] or [`Database::resolve_lazily`]. Waits up to `timeout` for the transactions that come before it.
     ///
     /// # Errors
-    /// [`crate::Error::InDoubt`] if transactions that come before it are in doubt; [`crate::Error::Io`].
-    pub fn resolve(self: &Arc<Self>, transaction: u64, commit: Option<u64>) -> Result<()> {
-        self.resolve_as(transaction, commit, false)
-    }
-
-    /// As [`Database::resolve`], but a master publishes and replicates a commit without a sync. The decider must keep its decision until
-    /// [`Database::resolve`] has succeeded too, which costs nothing if a later commit has synced the log.
-    ///
-    /// # Errors
-    /// As [`Database::resolve`].
-    pub fn resolve_lazily(self: &Arc<Self>, transaction: u64, commit: Option<u64>) -> Result<()> {
-        self.resolve_as(transaction, commit, true)
-    }
-
-    /// The LSN of this master's first lazy resolution that a power failure could remove from a copy.
-    #[must_use]
-    pub fn first_lazy_lsn(&self) -> Option<u64> {
-        self.lazy_resolutions.lock().first_lsn()
-    }
-
-    fn resolve_as(self: &Arc<Self>, transaction: u64, commit: Option<u64>, lazy: bool) -> Result<()> {
+    /// As those do.
+    pub fn resolve(
+        database: &Arc<Database>,
+        transaction: u64,
+        commit: Option<u64>,
+        lazy: bool,
+        timeout: Duration,
+    ) -> Result<PendingCommit<()>> {
         if let Some(timestamp) = commit {
-            self.snapshots.set_timestamp(transaction, timestamp);
-            self.snapshots.wait_to_log(CommitId::Prepared(transaction), RESOLVE_TIMEOUT)?;
+            database.snapshots.set_timestamp(transaction, timestamp);
+            database.snapshots.wait_to_log(CommitId::Prepared(transaction), timeout)?;
         }
         let resolves = Cell::new(false);
         let plan = |head: &Head| {
@@ -94,21 +81,50 @@ impl Database {
                 return Ok((vec![change(lazy)], removed));
             }
             // Another call has just resolved it: wait until that record is durable.
-            let just_now = self.catalog().prepared.contains_key(&transaction);
-            let unsynced = !lazy && commit.is_some() && self.lazy_resolutions.lock().contains(transaction);
+            let just_now = database.catalog().prepared.contains_key(&transaction);
+            let unsynced = !lazy && commit.is_some() && database.lazy_resolutions.lock().contains(transaction);
             Ok((if just_now || unsynced { vec![Change::Forget(vec![])] } else { vec![] }, vec![]))
         };
         let ordered = |head: &mut Head| {
             if let Some(timestamp) = commit.filter(|_| resolves.get()) {
-                self.snapshots.log_commit(CommitId::Prepared(transaction), timestamp, &head.catalog);
+                database.snapshots.log_commit(CommitId::Prepared(transaction), timestamp, &head.catalog);
             }
         };
-        let removed = self.commit_then(plan, ordered)?;
-        removed.iter().for_each(|segment| segment.set_delete_on_drop(true));
-        if resolves.get() && commit.is_none() {
-            self.snapshots.abort(CommitId::Prepared(transaction));
-        }
-        Ok(())
+        let (mut logged, removed) = database.log_changes(plan, ordered)?;
+        logged.removed.extend(removed);
+        let aborts = resolves.get() && commit.is_none();
+        Ok(PendingCommit::new(Arc::clone(database), logged, move |database, outcome| {
+            if outcome.is_ok() && aborts {
+                database.snapshots.abort(CommitId::Prepared(transaction));
+            }
+            outcome
+        }))
+    }
+}
+
+impl Database {
+    /// Commits a prepared transaction at a timestamp, or aborts it (`None`). Idempotent: if it is not prepared here, this only
+    /// makes an earlier lazy resolution durable.
+    ///
+    /// # Errors
+    /// [`crate::Error::InDoubt`] if transactions that come before it are in doubt; [`crate::Error::Io`].
+    pub fn resolve(self: &Arc<Self>, transaction: u64, commit: Option<u64>) -> Result<()> {
+        PendingCommit::resolve(self, transaction, commit, false, RESOLVE_TIMEOUT)?.finish()
+    }
+
+    /// As [`Database::resolve`], but a master publishes and replicates a commit without a sync. The decider must keep its decision until
+    /// [`Database::resolve`] has succeeded too, which costs nothing if a later commit has synced the log.
+    ///
+    /// # Errors
+    /// As [`Database::resolve`].
+    pub fn resolve_lazily(self: &Arc<Self>, transaction: u64, commit: Option<u64>) -> Result<()> {
+        PendingCommit::resolve(self, transaction, commit, true, RESOLVE_TIMEOUT)?.finish()
+    }
+
+    /// The LSN of this master's first lazy resolution that a power failure could remove from a copy.
+    #[must_use]
+    pub fn first_lazy_lsn(&self) -> Option<u64> {
+        self.lazy_resolutions.lock().first_lsn()
     }
 
     /// The outcome of a transaction that this directory decides: its commit timestamp, or `None` if it aborts. An undecided one

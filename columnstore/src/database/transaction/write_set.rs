@@ -245,7 +245,7 @@ impl TableChanges {
         footprint
     }
 
-    fn is_large(&self) -> bool {
+    pub(super) fn is_large(&self) -> bool {
         !self.spilled.is_empty() || self.deleted.iter().map(RoaringTreemap::len).sum::<u64>() > MANY_ROWS
     }
 }
