@@ -455,6 +455,7 @@ struct Fed {
     open :group {
       copy @0 :FedCopy;
       position @1 :Position;       # where the copy stands; all zero: it is empty
+      feeder @3 :UInt64;           # identifies this session in Appends; 0: the leaf takes none
     }
     failure @2 :Failure;
   }
@@ -493,6 +494,22 @@ struct Record {
   term @1 :UInt64;
   body @2 :Data;
   more @3 :Bool;                   # the next record of this call, or of the next one, goes on with this body
+}
+
+# Direct call 10: whole records that add no segments, for several copies on one leaf.
+struct Appends {
+  copies @0 :List(Append);
+
+  struct Append {
+    database @0 :Text;
+    ordinal @1 :UInt32;
+    feeder @2 :UInt64;
+    records @3 :List(Record);
+  }
+}
+
+struct Appended {
+  copies @0 :List(Stands);         # in the order of the request
 }
 
 struct Stands {

@@ -413,6 +413,11 @@ impl Parts {
         self.partitions.get(&ordinal).ok_or_else(missing)?.master()
     }
 
+    /// A copy of a partition, whatever its role.
+    pub fn find(&self, ordinal: u32) -> Option<&Partition> {
+        self.partitions.get(&ordinal).map(Arc::as_ref)
+    }
+
     /// The same without the other partitions.
     pub fn only(mut self, ordinals: &[u32]) -> Parts {
         self.partitions.retain(|ordinal, _| ordinals.contains(ordinal));

@@ -22,6 +22,7 @@
 #![forbid(unsafe_code)]
 
 mod backup;
+mod batch;
 mod catalog_backup;
 mod chain;
 mod damaged;
@@ -68,7 +69,7 @@ use stoa_exec::{Admission, AdmissionLimits, Settings};
 use stoa_plan::codec::encode_statistics;
 use stoa_rpc::backup::{BackupPlace, BackupSetup, LeafBackup};
 use stoa_rpc::identity::NodeDirectory;
-use stoa_rpc::internal::{Output, PlanCall};
+use stoa_rpc::internal::{Append, Output, PlanCall};
 use stoa_rpc::leaf::{
     CatalogReply, CatalogUpdate, Change, DatabaseStatus, Delivery, HoldRequest, InDoubt, LeafQuery, LeafService, LeafTransaction,
     Load, LockWait, MergeStatus, OptimizeHow, QuerySetup, Resolution, ResolveRequest, SegmentFindings, SegmentRequest,
@@ -382,6 +383,10 @@ impl LeafService for Leaf {
         let copy = self.databases.copy(database, ordinal)?;
         let (feeder, position) = copy.feed(term)?;
         Ok((Arc::new(Receiving::new(copy, feeder)), position))
+    }
+
+    fn append(&self, copies: Vec<Append<'_>>) -> Vec<Result<Position>> {
+        replication::append(&self.databases, copies)
     }
 
     fn renew_leases(&self, requests: Vec<LeaseRequest>) -> Result<Vec<bool>> {

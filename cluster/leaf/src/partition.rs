@@ -5,6 +5,7 @@ mod incoming;
 mod promotion;
 
 use std::fs;
+use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -141,7 +142,8 @@ impl Partition {
             generation,
             term: database.position().term,
             role,
-            feeder: 0,
+            // A late call for an earlier copy or process must not match.
+            feeder: RandomState::new().hash_one(ordinal) >> 1,
             failure: String::new(),
             not_taken: String::new(),
             beside: None,
@@ -186,7 +188,8 @@ impl Partition {
         Ok(self.serving()?.map(|(_, database)| database))
     }
 
-    fn serving(&self) -> Result<Option<(Arc<Shipping>, Arc<Database>)>> {
+    /// The replication and data directory of a master, with or without a lease.
+    pub fn serving(&self) -> Result<Option<(Arc<Shipping>, Arc<Database>)>> {
         let state = self.state.lock();
         match &state.role {
             Role::Master(shipping) if state.failure.is_empty() && shipping.serves() => {

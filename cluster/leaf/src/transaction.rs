@@ -4,6 +4,7 @@
 //! an address carries the ordinal of its partition; those of REFERENCE tables stay as they are.
 
 mod locks;
+mod prepare;
 mod small;
 mod staging;
 mod write;
@@ -31,7 +32,6 @@ use stoa_rpc::{Failure, FailureKind, Result, parallel};
 use crate::databases::Parts;
 use crate::load::{PartitionLoad, WriterMemory};
 use crate::read_clock::ReadClock;
-use crate::resolution::PARALLEL_PARTITIONS;
 use crate::runner::{Entered, Runner};
 use crate::tables::Tables;
 
@@ -467,9 +467,7 @@ impl LeafTransaction for Transaction {
             return Err(Failure::new(FailureKind::Fatal, format!("partition {decider} cannot decide the transaction")));
         }
         self.stage_fully()?;
-        let parts: Vec<_> = ordinals.iter().map(|ordinal| self.part(*ordinal)?.take()).collect::<Result<_>>()?;
-        let prepare = |part: State| part.commit(&self.workers, |part| part.prepare(self.setup.transaction, decider));
-        let bounds = parallel::map(parts, PARALLEL_PARTITIONS, prepare).into_iter().collect::<Result<Vec<u64>>>()?;
+        let bounds = self.prepare_parts(ordinals, decider)?;
         // A fresh reading is a valid bound too, and tells the coordinator how far this clock is.
         Ok(if bounds.iter().any(|bound| *bound > 0) { self.clock.exchange(0) } else { 0 })
     }

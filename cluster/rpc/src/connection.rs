@@ -138,10 +138,15 @@ impl<T: Connection> Connections<T> {
         outcome.map_err(|mismatch| Failure { kind: FailureKind::User, ..refusal(&format!("the node at {address}"), mismatch) })
     }
 
-    /// The connection to the node that is registered at an address. Open connections are checked too, as registrations change.
-    pub fn get(&self, address: &str) -> Result<Arc<T>> {
+    /// The open connection to an address. It is checked again, as registrations change.
+    pub fn if_open(&self, address: &str) -> Option<Arc<T>> {
         let known = self.open.lock().get(address).filter(|connection| connection.link().stands()).cloned();
-        if let Some(connection) = known.filter(|connection| self.check(address, connection).is_ok()) {
+        known.filter(|connection| self.check(address, connection).is_ok())
+    }
+
+    /// The connection to the node that is registered at an address.
+    pub fn get(&self, address: &str) -> Result<Arc<T>> {
+        if let Some(connection) = self.if_open(address) {
             return Ok(connection);
         }
         // Outside of the lock: a node that does not answer delays no other connection.

@@ -3,7 +3,7 @@
 //! Partitions apply a commit without a sync, so a power failure can leave it in doubt again. A few seconds later it is *confirmed*: resolved
 //! once more, durably, which is free where a later commit has synced the log. Only then may the decider forget the decision.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -85,18 +85,35 @@ fn resolve(shared: &Shared, all: &mut [Decided], lazy: bool) {
             }
         }
     }
-    let batches = shared.admin.catalog().feature_level >= FeatureLevel::V1;
-    let replies = parallel::map(leaves, usize::MAX, |(address, resolutions)| {
-        let (leaf, request) = (shared.leaves.leaf(address)?, ResolveRequest { database: now.name.clone(), resolutions, lazy });
-        let resolved = if batches { leaf.resolve_all(request) } else { request.one_by_one(&*leaf) };
-        resolved
-            .map(|()| address)
-            .inspect_err(|failure| tracing::debug!(leaf = address, %failure, "could not resolve transactions"))
-    });
-    let resolved: Vec<&String> = replies.into_iter().flatten().collect();
+    let request = |(address, resolutions)| (address, ResolveRequest { database: now.name.clone(), resolutions, lazy });
+    let resolved = send(shared, leaves.into_iter().map(request));
     for decided in all {
-        decided.places.retain(|place| address_now(&now, place).is_none_or(|address| resolved.binary_search(&address).is_err()));
+        decided.places.retain(|place| address_now(&now, place).is_none_or(|address| !resolved.contains(address)));
     }
+}
+
+/// Calls all leaves at once. Returns those that succeeded.
+fn send<'a>(shared: &Shared, requests: impl Iterator<Item = (&'a String, ResolveRequest)>) -> BTreeSet<&'a String> {
+    let (mut sent, mut blocking) = (Vec::new(), Vec::new());
+    for (address, request) in requests {
+        match shared.leaves.commit_link(address) {
+            Some(link) => sent.push((address, link.resolve(&request))),
+            None => blocking.push((address, request)),
+        }
+    }
+    // These leaves have no open connection, or the cluster is below feature level 2.
+    let replies = parallel::map(blocking, usize::MAX, |(address, request)| {
+        let (leaf, batches) = (shared.leaves.leaf(address)?, shared.admin.catalog().feature_level >= FeatureLevel::V1);
+        Ok((address, if batches { leaf.resolve_all(request) } else { request.one_by_one(&*leaf) }))
+    });
+    let mut resolved = BTreeSet::new();
+    for (address, reply) in sent.into_iter().map(|(address, wait)| (address, wait())).chain(replies.into_iter().flatten()) {
+        match reply {
+            Ok(()) => drop(resolved.insert(address)),
+            Err(failure) => tracing::debug!(leaf = address, %failure, "could not resolve transactions"),
+        }
+    }
+    resolved
 }
 
 /// The commits whose resolution may not be durable everywhere, by number.

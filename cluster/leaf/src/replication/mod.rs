@@ -26,9 +26,9 @@ pub use copies::{FedCopies, is_lost, report_lost};
 pub use election::{Divergence, Election, Fork, Lineage, Verdict, report_behind};
 pub use lease::{LEASE, PROMISE, Promises};
 pub(crate) use pace::Pace;
-pub(crate) use receiving::Receiving;
+pub(crate) use receiving::{Receiving, append};
 pub(crate) use renewal::{Renewals, uptime};
-pub(crate) use shipping::{ReplicaSender, Shipping, Target};
+pub(crate) use shipping::{ReplicaSender, Shipment, Shipping, Target};
 
 use stoa_columnstore::Position as LogPosition;
 use stoa_rpc::replication::Position;

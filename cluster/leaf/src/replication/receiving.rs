@@ -3,13 +3,17 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use stoa_columnstore::internal::PendingCommit;
 use stoa_columnstore::{LogRecord, MAX_RECORD_BYTES};
+use stoa_rpc::internal::Append;
 use stoa_rpc::internal::FilePiece;
 use stoa_rpc::replication::{FedCopy, Position, Record, TailPart};
 use stoa_rpc::{Failure, FailureKind, Result};
 
 use super::tail::TailReader;
 use super::{received, sent};
+use crate::batch;
+use crate::databases::Databases;
 use crate::partition::Partition;
 
 /// A copy while a master feeds it.
@@ -40,7 +44,43 @@ fn refused(what: &str) -> Failure {
     Failure::new(FailureKind::Fatal, format!("replication protocol error: {what}"))
 }
 
+/// Records in the log of a copy. They are synced without its lock, so that a slow disk delays no heartbeat. A change of master meanwhile
+/// does no harm: it syncs the log first, so the new master knows of them.
+struct Appended {
+    partition: Arc<Partition>,
+    feeder: u64,
+    commit: PendingCommit<stoa_columnstore::Position>,
+}
+
+impl Appended {
+    fn new(partition: Arc<Partition>, feeder: u64, records: &[LogRecord]) -> Result<Appended> {
+        let commit = partition.fed(feeder, |database| Ok(PendingCommit::replicate(database, records)?))?;
+        Ok(Appended { partition, feeder, commit })
+    }
+
+    fn finish(self) -> Result<Position> {
+        let Appended { partition, feeder, commit } = self;
+        commit.finish().map(sent).or_else(|error| partition.fed(feeder, |_| Err(error.into())))
+    }
+}
+
+/// Appends records to several copies, and syncs them together.
+pub(crate) fn append(databases: &Databases, copies: Vec<Append<'_>>) -> Vec<Result<Position>> {
+    let log = |Append { database, ordinal, feeder, records }: Append<'_>| {
+        let partition = databases.find(database, ordinal).map_or_else(|| databases.copy(database, ordinal), Ok)?;
+        let records: Vec<_> = records.into_iter().map(|(lsn, term, body)| LogRecord::new(lsn, term, body)).collect();
+        Appended::new(partition, feeder, &records)
+    };
+    let mut all: Vec<Result<Appended>> = copies.into_iter().map(log).collect();
+    batch::sync(all.iter_mut().flatten().map(|appended| &mut appended.commit));
+    all.into_iter().map(|appended| appended?.finish()).collect()
+}
+
 impl FedCopy for Receiving {
+    fn feeder(&self) -> u64 {
+        self.feeder
+    }
+
     fn write(&self, records: Vec<Record>) -> Result<Position> {
         let mut state = self.state.lock();
         if state.is_full_copy {
@@ -66,10 +106,10 @@ impl FedCopy for Receiving {
                 whole.push(LogRecord::new(lsn, term, body.into()));
             }
         }
-        self.partition.fed(self.feeder, |database| {
-            let position = if whole.is_empty() { Ok(database.position()) } else { database.replicate(&whole) };
-            position.map(sent).map_err(Failure::from)
-        })
+        if whole.is_empty() {
+            return self.partition.fed(self.feeder, |database| Ok(sent(database.position())));
+        }
+        Appended::new(self.partition.clone(), self.feeder, &whole)?.finish()
     }
 
     fn file(&self, name: &str, data: Vec<u8>, last: bool) -> Result<()> {

@@ -1,4 +1,6 @@
-//! A master feeds the other copies of its partition: a thread for each.
+//! A master feeds the other copies of its partition: a thread for each. Commits send small records themselves ([`inline`]).
+
+mod inline;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -16,6 +18,8 @@ use super::files::FileRoute;
 use super::staging::{StagedFiles, Staging};
 use super::{CHUNK, Divergence, Lineage, Pace, Renewals, received, uptime};
 use crate::databases::CATCH_UP;
+use inline::Loan;
+pub(crate) use inline::Shipment;
 
 /// Records that are read from the log at once.
 const BATCH: usize = 4 << 20;
@@ -59,6 +63,9 @@ struct State {
     /// Each copy's thread, by address.
     threads: BTreeMap<String, u64>,
     last_thread: u64,
+    /// By thread.
+    loans: BTreeMap<u64, Loan>,
+    waiting_commits: usize,
     /// Counts the requests to probe idle copies early.
     probes: u64,
     /// Why this copy is not the master any more.
@@ -79,6 +86,8 @@ impl Shipping {
             copies,
             threads: BTreeMap::new(),
             last_thread: 0,
+            loans: BTreeMap::new(),
+            waiting_commits: 0,
             probes: 0,
             over: None,
             lineage,
@@ -107,6 +116,12 @@ impl Shipping {
     pub fn serves(&self) -> bool {
         let mut state = self.state.lock();
         state.over.is_none() && state.copies.serves()
+    }
+
+    /// Whether [`Shipping::wait_for_lease`] would succeed at once.
+    pub fn has_lease(&self) -> bool {
+        let state = self.state.lock();
+        state.over.is_none() && state.copies.has_lease(uptime())
     }
 
     /// Waits briefly until it is certain that this copy was the master when the call began. Any later grant proves that, however slow.
@@ -295,8 +310,17 @@ impl State {
 
 impl Replication for Shipping {
     fn written(&self, lsn: u64) {
-        self.state.lock().copies.written(lsn);
-        self.changed.notify_all();
+        let mut state = self.state.lock();
+        state.copies.written(lsn);
+        if state.has_active_threads() {
+            self.changed.notify_all();
+        }
+    }
+
+    fn send_during(&self, lsn: u64, sync: &mut dyn FnMut()) {
+        let shipment = Shipment::send([(self, lsn)]);
+        sync();
+        shipment.receive();
     }
 
     fn wait(&self, lsn: u64) -> std::result::Result<(), String> {
@@ -308,7 +332,9 @@ impl Replication for Shipping {
             if state.copies.all_have(lsn) {
                 return Ok(());
             }
+            state.waiting_commits += 1;
             self.changed.wait(&mut state);
+            state.waiting_commits -= 1;
         }
     }
 
@@ -330,6 +356,15 @@ impl Replication for Shipping {
             state.over.clone().map_or_else(|| Ok(state.copies.required().cloned().collect()), Err)
         })
     }
+}
+
+/// Checks that a copy has the records that it was sent.
+fn stands(address: &str, position: Position, expected: u64) -> Result<u64> {
+    if position.lsn == expected {
+        return Ok(expected);
+    }
+    let what = format!("{address} has records up to {} and was sent those up to {expected}", position.lsn);
+    Err(Failure::new(FailureKind::Retryable, what))
 }
 
 /// Treats damaged log records as truncated ones: a full copy is made from memory and segments, and does not need them.
@@ -384,12 +419,14 @@ impl Session<'_> {
             match unless_damaged(self.log.records_after(at, BATCH))? {
                 None => (at, probed) = (self.replace_copy(copy)?, None),
                 Some(records) if records.is_empty() => {
-                    if probed.is_some_and(|probes| !self.wait_until_probe(at, probes)) {
+                    if let Some(probes) = probed
+                        && !self.rest(copy.feeder(), &mut at, probes)?
+                    {
                         continue;
                     }
                     probed = Some(self.shipping.state.lock().probes);
                     // An empty write tells the copy that it has caught up, and finds out whether it is still there.
-                    at = self.stands(copy.write(vec![])?, at)?;
+                    at = stands(self.address, copy.write(vec![])?, at)?;
                     self.shipping.update(self.address, self.thread, |copies| copies.acknowledge(self.address, at));
                     self.fed = true;
                 }
@@ -401,23 +438,6 @@ impl Session<'_> {
             }
         }
         Ok(())
-    }
-
-    /// Waits until the next probe is due. Returns false earlier if there are records after `lsn` or the session is over.
-    fn wait_until_probe(&self, lsn: u64, probes: u64) -> bool {
-        let is_idle = |state: &State| state.wants(self.address, self.thread) && state.copies.head() <= lsn;
-        let mut state = self.shipping.state.lock();
-        // The acknowledgements of other copies also wake this thread.
-        self.shipping.changed.wait_while_for(&mut state, |state| is_idle(state) && state.probes == probes, IDLE);
-        is_idle(&state)
-    }
-
-    fn stands(&self, position: Position, expected: u64) -> Result<u64> {
-        if position.lsn == expected {
-            return Ok(expected);
-        }
-        let what = format!("{} has records up to {} and was sent those up to {expected}", self.address, position.lsn);
-        Err(Failure::new(FailureKind::Retryable, what))
     }
 
     /// Sends records and the files that they name.
@@ -448,7 +468,7 @@ impl Session<'_> {
         }
         let position = copy.write(message)?;
         pace(bytes as u64)?;
-        self.stands(position, last)
+        stands(self.address, position, last)
     }
 
     /// Waits as the rate limit of full copies demands for these bytes, unless the copy is not wanted any more. The records that a copy

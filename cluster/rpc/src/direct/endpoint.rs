@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use super::Method;
 use crate::leaf::LeafService;
+use crate::replication::append;
 use crate::statement::lookup;
 use crate::statement::open::OpenTransactions;
+use crate::transaction::resolution;
 use crate::{Failure, FailureKind, Result};
 
 /// Serves the direct calls of one connection, on any thread that may block.
@@ -20,6 +22,8 @@ impl Endpoint {
             Method::EXECUTE => self.transactions.execute(&*self.service, message),
             Method::LOOK_UP => lookup::serve(&*self.service, message),
             Method::FILE => crate::replication::files::serve(&*self.service, message),
+            Method::APPEND => append::serve(&*self.service, message),
+            Method::RESOLVE => resolution::serve(&*self.service, message),
             Method(other) => Err(Failure::new(FailureKind::Fatal, format!("this leaf does not support direct call {other}"))),
         }
     }

@@ -24,6 +24,10 @@ impl Method {
     pub const EXECUTE: Method = Method(0);
     /// `LookUp` and `Output` of `statement.capnp`.
     pub const LOOK_UP: Method = Method(1);
+    /// `Appends` and `Appended` of `leaf.capnp`.
+    pub const APPEND: Method = Method(10);
+    /// The parameters of `Leaf.resolveAll`, and an empty reply.
+    pub const RESOLVE: Method = Method(11);
     /// `FileRequest` of `leaf.capnp`.
     pub const FILE: Method = Method(20);
 }

@@ -306,6 +306,12 @@ pub trait LeafService: Send + Sync {
     /// If the copy has a master of a later term, or is none that is fed.
     fn feed(&self, database: &str, ordinal: u32, term: u64) -> Result<(Arc<dyn FedCopy>, Position)>;
 
+    /// Appends records to copies in this process, as [`FedCopy::write`] does. Returns a result for each.
+    #[doc(hidden)]
+    fn append(&self, _copies: Vec<crate::internal::Append<'_>>) -> Vec<Result<Position>> {
+        vec![]
+    }
+
     /// Renews or releases the leases of masters whose other copies are here. Returns which were granted.
     ///
     /// # Errors

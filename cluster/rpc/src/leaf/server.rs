@@ -320,7 +320,7 @@ impl leaf::Server for LeafServer {
         let (database, ordinal, term) = (params.get_database()?.to_string()?, params.get_ordinal(), params.get_term());
         let service = self.service.clone();
         let fed = urgent(move || service.feed(&database, ordinal, term)).await;
-        let fed = fed.map(|(copy, position)| (new_client(FedCopyServer::new(copy)), position));
+        let fed = fed.map(|(copy, position)| (copy.feeder(), new_client(FedCopyServer::new(copy)), position));
         replication_messages::write_fed(fed, results.get().init_result());
         Ok(())
     }

@@ -14,6 +14,7 @@ use crate::{Io, Result};
 
 /// A copy on another leaf, and that leaf.
 pub(crate) struct RemoteCopy {
+    feeder: u64,
     remote: Remote<(fed_copy::Client, Liveness)>,
 }
 
@@ -29,8 +30,8 @@ pub(crate) async fn feed(
     request.get().set_ordinal(ordinal);
     request.get().set_term(term);
     let response = request.send().promise.await?;
-    let (copy, position) = read_fed(response.get()?.get_result()?)?;
-    Ok((Arc::new(RemoteCopy { remote: Remote::new(io, (copy, liveness)) }), position))
+    let (feeder, copy, position) = read_fed(response.get()?.get_result()?)?;
+    Ok((Arc::new(RemoteCopy { feeder, remote: Remote::new(io, (copy, liveness)) }), position))
 }
 
 /// Sends orders and returns the leaf's report.
@@ -57,6 +58,10 @@ impl RemoteCopy {
 }
 
 impl FedCopy for RemoteCopy {
+    fn feeder(&self) -> u64 {
+        self.feeder
+    }
+
     fn write(&self, records: Vec<Record>) -> Result<Position> {
         self.call(move |copy| async move {
             let mut request = copy.write_request();

@@ -39,10 +39,11 @@ pub(super) fn read_stands(from: stands::Reader<'_>) -> Result<Position> {
 }
 
 /// Writes the copy that can be fed, and its position.
-pub(crate) fn write_fed(fed: Result<(fed_copy::Client, Position)>, to: fed::Builder<'_>) {
+pub(crate) fn write_fed(fed: Result<(u64, fed_copy::Client, Position)>, to: fed::Builder<'_>) {
     match fed {
-        Ok((copy, position)) => {
+        Ok((feeder, copy, position)) => {
             let mut to = to.init_open();
+            to.set_feeder(feeder);
             to.set_copy(copy);
             write_position(position, to.init_position());
         }
@@ -50,9 +51,9 @@ pub(crate) fn write_fed(fed: Result<(fed_copy::Client, Position)>, to: fed::Buil
     }
 }
 
-pub(super) fn read_fed(from: fed::Reader<'_>) -> Result<(fed_copy::Client, Position)> {
+pub(super) fn read_fed(from: fed::Reader<'_>) -> Result<(u64, fed_copy::Client, Position)> {
     match from.which().map_err(capnp::Error::from)? {
-        fed::Open(open) => Ok((open.get_copy()?, read_position(open.get_position()?))),
+        fed::Open(open) => Ok((open.get_feeder(), open.get_copy()?, read_position(open.get_position()?))),
         fed::Failure(failure) => Err(Failure::read(failure?)?),
     }
 }

@@ -1,5 +1,6 @@
 //! Replication: orders from the leader, reports to it, and records of logs from masters to replicas.
 
+pub(crate) mod append;
 pub(crate) mod client;
 pub(crate) mod files;
 pub(crate) mod history;
@@ -38,6 +39,12 @@ pub const MANIFEST: &str = "manifest";
 
 /// A copy of a partition on another leaf, which its master feeds. Calls come one after the other.
 pub trait FedCopy: Send + Sync {
+    /// The number of this session in direct calls; 0: the copy takes none.
+    #[doc(hidden)]
+    fn feeder(&self) -> u64 {
+        0
+    }
+
     /// Takes records that follow those of the copy, whose segment files are there; they are durable when this returns.
     ///
     /// # Errors

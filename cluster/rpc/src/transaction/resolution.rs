@@ -3,7 +3,11 @@
 use stoa_schema::leaf_capnp::{leaf, resolution};
 
 use crate::Result;
+use crate::direct::client::DirectCall;
+use crate::direct::{Method, decode, encode};
+use crate::leaf::LeafService;
 use crate::messages::read_done;
+use crate::replication::append::CommitLink;
 
 /// The outcome of a transaction, for the partitions of a leaf that prepared it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,9 +34,14 @@ pub struct ResolveRequest {
 impl ResolveRequest {
     pub(crate) async fn send(self, leaf: leaf::Client) -> Result<()> {
         let mut request = leaf.resolve_all_request();
-        request.get().set_database(&self.database);
-        request.get().set_lazy(self.lazy);
-        let mut list = request.get().init_resolutions(self.resolutions.len() as u32);
+        self.write(request.get())?;
+        read_done(request.send().promise.await?.get()?.get_result()?)
+    }
+
+    fn write(&self, mut to: leaf::resolve_all_params::Builder<'_>) -> capnp::Result<()> {
+        to.set_database(&self.database);
+        to.set_lazy(self.lazy);
+        let mut list = to.init_resolutions(self.resolutions.len() as u32);
         for (index, from) in (0u32..).zip(&self.resolutions) {
             let mut to = list.reborrow().get(index);
             to.set_transaction(from.transaction);
@@ -40,7 +49,7 @@ impl ResolveRequest {
             to.set_timestamp(from.commit.unwrap_or(0));
             to.set_ordinals(&from.ordinals[..])?;
         }
-        read_done(request.send().promise.await?.get()?.get_result()?)
+        Ok(())
     }
 
     pub(crate) fn read(from: leaf::resolve_all_params::Reader<'_>) -> capnp::Result<ResolveRequest> {
@@ -56,9 +65,22 @@ impl ResolveRequest {
     ///
     /// # Errors
     /// The first failure.
-    pub fn one_by_one(&self, leaf: &(impl crate::leaf::LeafService + ?Sized)) -> Result<()> {
+    pub fn one_by_one(&self, leaf: &(impl LeafService + ?Sized)) -> Result<()> {
         self.resolutions.iter().try_for_each(|Resolution { transaction, commit, ordinals }| {
             ordinals.iter().try_for_each(|ordinal| leaf.resolve(&self.database, *ordinal, *transaction, *commit))
         })
     }
+}
+
+impl CommitLink {
+    /// Sends a request for [`LeafService::resolve_all`]. The result waits for the reply.
+    pub fn resolve(&self, request: &ResolveRequest) -> impl FnOnce() -> Result<()> + use<> {
+        let message = encode::<leaf::resolve_all_params::Owned>(|to| request.write(to));
+        let (call, limit) = (message.map(|message| DirectCall::start(&self.0, Method::RESOLVE, message)), self.0.silence);
+        move || call?.wait(Some(limit)).map(drop)
+    }
+}
+
+pub(crate) fn serve(service: &dyn LeafService, message: &[u8]) -> Result<Vec<u8>> {
+    service.resolve_all(decode::<leaf::resolve_all_params::Owned, _>(message, ResolveRequest::read)?).map(|()| vec![])
 }

@@ -9,6 +9,7 @@ use super::{OpenLeaf, RemoteLeaf};
 use crate::connection::{Connections, SHORT};
 use crate::identity::NodeDirectory;
 use crate::leaf::LeafService;
+use crate::replication::append::CommitLink;
 use crate::statement::participant::Participant;
 use crate::{Io, Result, Security};
 
@@ -66,6 +67,13 @@ impl LeafPool {
     /// If it cannot be reached, speaks another version, or has another secret.
     pub fn leaf(&self, address: &str) -> Result<Arc<dyn LeafService>> {
         Ok(Arc::new(self.remote(self.connections.get(address)?)))
+    }
+
+    /// The connection to a leaf, if it is open and takes direct calls. Does not block.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn commit_link(&self, address: &str) -> Option<CommitLink> {
+        Some(self.remote(self.connections.if_open(address)?)).filter(|leaf| leaf.has_direct_calls).map(CommitLink)
     }
 
     /// A transaction on the leaf at an address. `has_direct_calls`: the cluster had feature level 2 when the transaction began.
