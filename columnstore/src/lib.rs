@@ -52,6 +52,8 @@ pub mod internal {
     pub use crate::definition::codec::{decode_proposed, encode_proposed};
     pub use crate::definition::conform::ColumnRules;
     pub use crate::segment::NewFile;
+    pub use crate::database::reserve_of;
+    pub use crate::disk::reserve::Reserve;
     pub use crate::table::bounds::ColumnBounds;
 }
 

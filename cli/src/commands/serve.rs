@@ -53,6 +53,9 @@ pub(super) fn run_then(args: &ServeArgs, further: &SessionDefaults, ready: &dyn 
     let measured = Arc::new(ServedDirectory { handle, machine, store });
     samples::take(&measured)?;
     let database = engine.store().database();
+    if let Some(reserve) = stoa_columnstore::internal::reserve_of(database) {
+        reserve.make_permanent();
+    }
     let _scrubbed = scrubbing::start(&args.scrub, Arc::new(database.clone()), &database.options().integrity)?;
     let (io, connections) = (Io::start("stoa-io")?, Arc::new(Connections::default()));
     let password = &args.engine.password;

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
+use stoa_columnstore::internal::Reserve;
 use stoa_columnstore::{Database, Options, TableDef, ViewBuilder, encode_definition};
 use stoa_rpc::leaf::{DatabaseStatus, InDoubt, MergeStatus, REFERENCE};
 use stoa_rpc::replication::{CopyOrder, CopyReport, HeldCopy, Orders, ReferenceState, RoleOrder};
@@ -34,6 +35,7 @@ pub(crate) const CATCH_UP: Duration = Duration::from_secs(2);
 /// All databases.
 pub(crate) struct Databases {
     root: PathBuf,
+    reserve: Arc<Reserve>,
     options: Options,
     view_builder: Arc<dyn ViewBuilder>,
     open: RwLock<BTreeMap<String, Parts>>,
@@ -65,6 +67,7 @@ impl Databases {
         let options = Options { default_partitions: 1, keep_snapshots: KEEP_STATES, ..options.clone() };
         let databases = Databases {
             root: root.to_path_buf(),
+            reserve: Reserve::shared(root.parent().unwrap_or(root)),
             options,
             view_builder,
             open: RwLock::default(),
@@ -270,9 +273,9 @@ impl Databases {
         all
     }
 
-    /// Free bytes of the disk; `None`: not known.
+    /// Free bytes of the disk beyond its reserve; `None`: not known.
     pub fn free(&self) -> Option<u64> {
-        fs4::available_space(&self.root).ok()
+        self.reserve.available()
     }
 
     /// A copy of a partition, whatever it is to the others.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use super::manifest::{MANIFEST, TEMPORARY};
 use super::{Catalog, Files};
 use crate::disk::Disk;
+use crate::disk::reserve::BALLAST;
 use crate::error::{corrupt, io_error};
 use crate::log::Change;
 use crate::{Error, Result, log};
@@ -144,7 +145,7 @@ pub(crate) fn version(disk: &dyn Disk, root: &Path) -> Result<Option<u32>> {
 
 /// A folder without a version may contain only what an interrupted creation left.
 fn check_empty(disk: &dyn Disk, root: &Path) -> Result<()> {
-    let known = [LOCK_FILE, MANIFEST, TEMPORARY, TABLES, VERSION_TEMPORARY];
+    let known = [LOCK_FILE, BALLAST, MANIFEST, TEMPORARY, TABLES, VERSION_TEMPORARY];
     for (name, _) in disk.list(root).map_err(io_error(root))? {
         if !known.contains(&name.as_str()) {
             let what = format!("{} is not a Stoa data directory and is not empty: it contains {name}", root.display());
@@ -169,8 +170,11 @@ pub(crate) fn take_lock(root: &Path) -> Result<File> {
         let pid = holder();
         return Err(Error::Locked { path: root.to_path_buf(), pid });
     };
-    file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id())).map_err(io_error(&path))?;
-    Ok(file)
+    match file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id())) {
+        Err(error) if error.kind() != ErrorKind::StorageFull => Err(io_error(&path)(error)),
+        // The lock holds without the process ID.
+        _ => Ok(file),
+    }
 }
 
 /// Locks a file, creating it if necessary. The lock is held while the returned file is open; `None` if another process has it.

@@ -15,9 +15,12 @@ mod tables;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use crate::definition::TableDef;
 use crate::disk::Disk;
+use crate::disk::rationed::RationedDisk;
+use crate::disk::reserve::{Purpose, Reserve};
 use crate::log::{Change, InsertedRows, SegmentEntry};
 use crate::options::integrity::Integrity;
 use crate::segment::{Segment, SegmentDisk, StateFolder, WakeIndexer};
@@ -31,6 +34,10 @@ use tables::Tables;
 pub(crate) struct Files {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) root: PathBuf,
+    /// `None` on a disk that the caller has supplied.
+    pub(crate) reserve: Option<Arc<Reserve>>,
+    /// Space is short, and a flush and a checkpoint would free some.
+    pub(crate) has_garbage: AtomicBool,
     pub(crate) integrity: Integrity,
     /// `None`: index files are neither read nor written.
     pub(crate) indexer: Option<WakeIndexer>,
@@ -43,7 +50,20 @@ impl Files {
     /// Files whose damage is neither reported nor repaired.
     pub(crate) fn new(disk: Arc<dyn Disk>, root: PathBuf) -> Files {
         let states = Arc::new(StateFolder::of(&root));
-        Files { disk, root, integrity: Integrity::default(), indexer: None, states, version: directory::BASE_VERSION.into() }
+        Files { disk, root, reserve: None, has_garbage: AtomicBool::new(false), integrity: Integrity::default(), indexer: None, states, version: directory::BASE_VERSION.into() }
+    }
+
+    /// The same on the operating system's disk, with a reserve. The folder, or its leaf, must be locked.
+    pub(crate) fn local(root: PathBuf) -> Files {
+        let reserve = Reserve::of(&root);
+        let disk = Arc::new(RationedDisk { reserve: Arc::clone(&reserve), segments: Purpose::Growth });
+        Files { reserve: Some(reserve), ..Files::new(disk, root) }
+    }
+
+    /// The disk for building segments of a purpose.
+    pub(crate) fn disk_for(&self, segments: Purpose) -> Arc<dyn Disk> {
+        let Some(reserve) = self.reserve.clone() else { return Arc::clone(&self.disk) };
+        Arc::new(RationedDisk { reserve, segments })
     }
 
     pub(crate) fn segment_disk(&self) -> SegmentDisk {

@@ -19,17 +19,17 @@ pub(crate) fn sync_found(files: &Files, first_log: u64) -> Result<()> {
     Ok(())
 }
 
-/// Recovery: replays the log on the manifest's state. Returns the number and length of the last log file with a record. A file with a torn
+/// Recovery: replays the log on the manifest's state. Returns the number of the last log file with a record. A file with a torn
 /// tail goes to `cut` with the length of its whole records, once it is certain that no record follows it, so that damaged files
 /// are left untouched.
 pub(crate) fn recover(
     catalog: &mut Catalog,
     first_log: u64,
     cut: &mut dyn FnMut(&Path, u64) -> Result<()>,
-) -> Result<(u64, u64)> {
+) -> Result<u64> {
     let files = Arc::clone(&catalog.files);
     let numbers = log::files(&*files.disk, &files.root)?;
-    let mut last = (first_log.saturating_sub(1), 0);
+    let mut last = first_log.saturating_sub(1);
     let mut torn: Option<(PathBuf, u64, String)> = None;
     for number in numbers.iter().filter(|number| **number >= first_log) {
         let path = log::file_path(&files.root, *number);
@@ -49,7 +49,7 @@ pub(crate) fn recover(
         })?;
         drop(bytes);
         if read.whole > 0 {
-            last = (*number, read.whole);
+            last = *number;
         }
         if let Some(what) = read.torn {
             torn = Some((path, read.whole, what));

@@ -1,28 +1,64 @@
-//! Log space for expiry on a full disk.
+//! Which commits may use the [`Reserve`](crate::disk::reserve::Reserve) of a full disk.
 //!
-//! A directory with a TTL keeps space preallocated after the end of its log. Commits that add rows fail rather than use it, so that
-//! deletes, and the removal of the segments that they empty, can still be logged.
+//! A record is refused before it reaches the log, so a full disk does not break the log for the deletions that follow.
 
-use crate::Result;
+use std::sync::atomic::Ordering;
+
 use crate::catalog::Catalog;
-use crate::log::{Change, LogWriter};
+use crate::disk::reserve::Purpose;
+use crate::error::io_error;
+use crate::log::Change;
+use crate::{Result, TableKind};
 
-const HEADROOM: usize = 1 << 20;
-
-/// Allocates the headroom of a log, after `bytes` for the next record.
-pub(super) fn allocate(log: &LogWriter, catalog: &Catalog, bytes: usize) -> Result<()> {
-    if catalog.tables.totals().expiring > 0 { log.allocate(bytes + HEADROOM) } else { Ok(()) }
+/// Fails if the record of these changes to a state must not be written.
+pub(super) fn admit(before: &Catalog, changes: &[Change], bytes: usize) -> Result<()> {
+    admit_for(purpose(before, changes), before, changes, bytes)
 }
 
-/// Fails if the record of these changes must not be written.
-pub(super) fn admit(log: &LogWriter, catalog: &Catalog, changes: &[Change], bytes: usize) -> Result<()> {
-    allocate(log, catalog, bytes).or_else(|error| if changes.iter().any(adds_rows) { Err(error) } else { log.allocate(bytes) })
+/// The same on a replica. It has a lower limit, so that it stays in sync when the disks of all copies fill together.
+pub(super) fn admit_replicated(before: &Catalog, changes: &[Change], bytes: usize) -> Result<()> {
+    admit_for(purpose(before, changes).max(Purpose::Accepted), before, changes, bytes)
 }
 
-fn adds_rows(change: &Change) -> bool {
-    match change {
-        Change::Insert { .. } | Change::Attach { .. } => true,
-        Change::Prepare { changes, .. } => changes.iter().any(adds_rows),
-        _ => false,
+fn admit_for(purpose: Purpose, before: &Catalog, changes: &[Change], bytes: usize) -> Result<()> {
+    let files = &before.files;
+    let Some(reserve) = &files.reserve else { return Ok(()) };
+    if before.tables.totals().expiring > 0 {
+        reserve.make_permanent();
     }
+    reserve.admit(purpose, bytes as u64).map_err(|error| io_error(&files.root)(error))?;
+    if reserve.is_short() && leaves_garbage(before, changes) {
+        files.has_garbage.store(true, Ordering::Relaxed);
+    }
+    Ok(())
+}
+
+fn purpose(before: &Catalog, changes: &[Change]) -> Purpose {
+    // A flush or merge repeats the prepared transactions whose rows it moves.
+    if let [Change::Rewrite { .. }, ..] = changes {
+        return Purpose::Deletion;
+    }
+    let is_sequence = |id: u64| before.table_of(id).is_some_and(|table| matches!(table.def.kind(), TableKind::Sequence { .. }));
+    let of_change = |change: &Change| match change {
+        // TRUNCATE restarts the sequences of its table.
+        Change::Insert { table, .. } if is_sequence(*table) => Purpose::Reclaim,
+        Change::Insert { .. } | Change::Attach { .. } => Purpose::Growth,
+        Change::CreateTable { .. } => Purpose::Reclaim,
+        Change::Prepare { changes, .. } => purpose(before, changes),
+        _ => Purpose::Deletion,
+    };
+    changes.iter().map(of_change).min().unwrap_or(Purpose::Deletion)
+}
+
+/// Whether the log or the manifest may hold rows that are no longer needed there.
+fn leaves_garbage(before: &Catalog, changes: &[Change]) -> bool {
+    changes.iter().any(|change| match change {
+        // A table enters the recycle bin by a change of its name.
+        Change::Delete { .. } | Change::TruncateTable(_) | Change::DropTable(_) | Change::AlterTable { .. } => true,
+        Change::Rewrite { removed, .. } => removed.is_empty(),
+        Change::Resolve { transaction, commit, .. } => {
+            before.prepared.get(transaction).is_some_and(|prepared| !commit || leaves_garbage(before, &prepared.changes))
+        }
+        _ => false,
+    })
 }

@@ -12,7 +12,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::Database;
-use super::merge_policy::{due_merge, forced_merge, is_reclaim_due};
+use super::merge_policy::{due_merge, fit_to_disk, forced_merge, is_reclaim_due};
 use super::tasks::{Maintenance, Task};
 use crate::catalog::Catalog;
 use crate::definition::TableDef;
@@ -35,6 +35,9 @@ const MERGE_POLL: Duration = Duration::from_millis(20);
 const BACKPRESSURE_FACTOR: usize = 8;
 /// How many tables one call of [`Database::resume_maintenance`] examines on average.
 const RESUMED_TABLES: usize = 32;
+
+/// The shortest interval between the checkpoints that free space on a nearly full disk.
+const RECLAIM_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A flush or merge of a partition: which rows to rewrite.
 struct RewriteJob {
@@ -109,7 +112,10 @@ impl Database {
 
     /// Whether a merge was due and done. For `before`, see [`forced_merge`].
     fn run_merge(self: &Arc<Self>, task: Task, before: u64) -> Result<bool> {
-        self.run_job(task, |def, part| Ok(RewriteJob::merge(forced_merge(def, part, &self.options, before)?.segments)))
+        let available = self.files.reserve.as_ref().and_then(|reserve| reserve.available()).unwrap_or(u64::MAX);
+        self.run_job(task, |def, part| {
+            Ok(RewriteJob::merge(fit_to_disk(part, forced_merge(def, part, &self.options, before)?.segments, available)))
+        })
     }
 
     /// Runs a job on the newest state of a partition. Returns whether there was one that could be done.
@@ -270,6 +276,8 @@ fn each_partition(table: &Table, mut work: impl FnMut(usize) -> Result<()>) -> R
 struct MaintenanceLoop {
     /// Since when there have been rows in memory.
     unflushed_since: Option<Instant>,
+    /// When garbage was noticed that has not been reclaimed yet.
+    garbage_since: Option<Instant>,
     /// When to run again without a commit.
     next_run: Option<Instant>,
     /// The last merged partition; the next merge begins after it (round robin).
@@ -307,6 +315,18 @@ impl MaintenanceLoop {
             self.merges.insert(part);
         }
         catalog
+    }
+
+    /// Whether to flush and checkpoint for disk space. The delay lets the deleting commit be published, and its files be removed.
+    fn must_reclaim(&mut self, database: &Database) -> bool {
+        let is_due = self.garbage_since.take_if(|since| since.elapsed() >= RECLAIM_INTERVAL).is_some();
+        if is_due {
+            database.maintenance.tasks.lock().retry_now(Instant::now());
+        }
+        if self.garbage_since.is_none() && database.files.has_garbage.swap(false, Ordering::Relaxed) {
+            self.garbage_since = Some(Instant::now());
+        }
+        is_due
     }
 
     /// Runs the tasks that are due; with `aged`, flushes all rows in memory.
@@ -384,7 +404,7 @@ impl MaintenanceLoop {
 
     /// How long the thread sleeps without a commit.
     fn pause(&self, unsynced: bool) -> Duration {
-        let pause = match (unsynced, self.unflushed_since.is_some()) {
+        let pause = match (unsynced, self.unflushed_since.or(self.garbage_since).is_some()) {
             (true, _) => ASYNC_SYNC_INTERVAL,
             (false, true) => Duration::from_secs(1),
             (false, false) => Duration::from_secs(60),
@@ -399,7 +419,7 @@ fn run(database: &Weak<Database>) {
     loop {
         let Some(database) = database.upgrade() else { return };
         let due = database.maintenance.due.swap(false, Ordering::AcqRel);
-        let aged = state.unflushed_since.is_some_and(|since| since.elapsed() >= database.options.flush_age);
+        let aged = state.must_reclaim(&database) || state.unflushed_since.is_some_and(|since| since.elapsed() >= database.options.flush_age);
         if due || aged || state.next_run.is_some_and(|next| next <= Instant::now()) {
             state.run_due(&database, aged);
         }

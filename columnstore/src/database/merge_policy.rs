@@ -85,6 +85,16 @@ pub(super) fn forced_merge(def: &TableDef, part: &Partition, options: &Options, 
     Ok(DueMerge { segments, pending: all.len(), is_urgent })
 }
 
+/// Reduces a merge that needs more than the `available` disk space to its cheapest segment with deleted rows, if it has one.
+pub(super) fn fit_to_disk(part: &Partition, merge: Vec<u64>, available: u64) -> Vec<u64> {
+    let inputs = || part.segments.iter().filter(|stored| merge.contains(&stored.segment.id()));
+    let live_bytes = |stored: &Stored| stored.segment.bytes_on_disk() * stored.rows() / stored.segment.rows().max(1) as u64;
+    // Other partitions merge at the same time.
+    let fits = inputs().map(live_bytes).sum::<u64>() <= available / 4;
+    let cheapest = inputs().filter(|stored| !fits && stored.deleted_rows() > 0).min_by_key(|stored| live_bytes(stored));
+    cheapest.map(|stored| vec![stored.segment.id()]).unwrap_or(merge)
+}
+
 /// Whether a quarter of a segment's rows are deleted, or any row of an old one. Deleted data thus leaves the disk within
 /// [`Options::reclaim_age`], across restarts, at the cost of one rewrite in that time.
 pub(super) fn is_reclaim_due(stored: &Stored, options: &Options) -> bool {

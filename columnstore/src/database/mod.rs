@@ -68,6 +68,7 @@ use crate::Error;
 use crate::Result;
 use crate::catalog::recovery::{cut_file, recover, sync_found};
 use crate::catalog::{Catalog, Files, directory};
+use crate::disk::reserve::Reserve;
 use crate::disk::{Disk, LocalDisk};
 use crate::error::io_error;
 use crate::log::LogWriter;
@@ -146,7 +147,7 @@ impl Database {
         std::fs::create_dir_all(root).map_err(io_error(root))?;
         directory::check_before_lock(&LocalDisk, root)?;
         let lock = directory::take_lock(root)?;
-        Database::open_on(Arc::new(LocalDisk), root, options, Box::new(lock))
+        open_files(Files::local(root.to_path_buf()), options, Box::new(lock))
     }
 
     /// As [`Database::open`], on any [`Disk`]; `lock` is held while the directory is open.
@@ -159,53 +160,7 @@ impl Database {
         options: Options,
         lock: Box<dyn Any + Send + Sync>,
     ) -> Result<Arc<Database>> {
-        let indexer = options.indexes.then(Arc::default);
-        let files = Arc::new(Files { integrity: options.integrity.clone(), indexer, ..Files::new(disk, root.to_path_buf()) });
-        directory::prepare(&files, options.fsync)?;
-        let (mut catalog, first_log) = Catalog::load(&files)?;
-        if options.fsync {
-            sync_found(&files, first_log)?;
-        }
-        let cut = &mut |path: &Path, length| cut_file(&*files.disk, path, length, options.fsync);
-        let (last_log, length) = recover(&mut catalog, first_log, cut)?;
-        directory::remove_logs(&files, |number| number < first_log || number > last_log)?;
-        directory::remove_leftovers(&catalog)?;
-        let log = LogWriter::create(&*files.disk, root, last_log + 1, options.fsync)?;
-        if headroom::allocate(&log, &catalog, 0).is_err() && length > 0 {
-            // After a crash the previous file still has its headroom.
-            let _ = cut(&crate::log::file_path(root, last_log), length).and_then(|()| headroom::allocate(&log, &catalog, 0));
-        }
-        let catalog = Arc::new(catalog);
-        let database = Arc::new(Database {
-            next_table_id: AtomicU64::new(catalog.next_table_id),
-            next_segment_id: AtomicU64::new(catalog.next_segment_id),
-            files,
-            group_commit: Mutex::new(GroupCommit::at(catalog.sequence)),
-            log_tail: Mutex::new(LogTail::after(&catalog)),
-            lazy_resolutions: Mutex::default(),
-            sync_ended: Condvar::new(),
-            pause_ended: Condvar::new(),
-            snapshots: SnapshotHistory::new(
-                Arc::clone(&catalog),
-                options.keep_snapshots,
-                options.clock.clone().unwrap_or_default(),
-            ),
-            head: Mutex::new(Head::new(catalog, log, last_log + 1)),
-            writers: Mutex::default(),
-            next_writer: AtomicU64::new(0),
-            forwards: AtomicBool::new(false),
-            manifest_lock: Mutex::default(),
-            maintenance: Maintenance::default(),
-            view_builds: ViewBuilds::default(),
-            ddl_barrier: DdlBarrier::default(),
-            fence: AtomicFence::default(),
-            locks: Mutex::default(),
-            async_commit: AtomicBool::new(options.durability == Durability::Async),
-            options,
-            _lock: lock,
-        });
-        database.start_indexer();
-        Ok(database)
+        open_files(Files::new(disk, root.to_path_buf()), options, lock)
     }
 
     /// The folder.
@@ -340,6 +295,60 @@ impl Database {
     fn catalog(&self) -> Arc<Catalog> {
         self.snapshots.newest()
     }
+}
+
+/// Recovers the state of a locked directory.
+    fn open_files(files: Files, options: Options, lock: Box<dyn Any + Send + Sync>) -> Result<Arc<Database>> {
+        let root = &files.root.clone();
+        let indexer = options.indexes.then(Arc::default);
+        let files = Arc::new(Files { integrity: options.integrity.clone(), indexer, ..files });
+        directory::prepare(&files, options.fsync)?;
+        let (mut catalog, first_log) = Catalog::load(&files)?;
+        if options.fsync {
+            sync_found(&files, first_log)?;
+        }
+        let cut = &mut |path: &Path, length| cut_file(&*files.disk, path, length, options.fsync);
+        let last_log = recover(&mut catalog, first_log, cut)?;
+        directory::remove_logs(&files, |number| number < first_log || number > last_log)?;
+        directory::remove_leftovers(&catalog)?;
+        let log = LogWriter::create(&*files.disk, root, last_log + 1, options.fsync)?;
+        let catalog = Arc::new(catalog);
+        let database = Arc::new(Database {
+            next_table_id: AtomicU64::new(catalog.next_table_id),
+            next_segment_id: AtomicU64::new(catalog.next_segment_id),
+            files,
+            group_commit: Mutex::new(GroupCommit::at(catalog.sequence)),
+            log_tail: Mutex::new(LogTail::after(&catalog)),
+            lazy_resolutions: Mutex::default(),
+            sync_ended: Condvar::new(),
+            pause_ended: Condvar::new(),
+            snapshots: SnapshotHistory::new(
+                Arc::clone(&catalog),
+                options.keep_snapshots,
+                options.clock.clone().unwrap_or_default(),
+            ),
+            head: Mutex::new(Head::new(catalog, log, last_log + 1)),
+            writers: Mutex::default(),
+            next_writer: AtomicU64::new(0),
+            forwards: AtomicBool::new(false),
+            manifest_lock: Mutex::default(),
+            maintenance: Maintenance::default(),
+            view_builds: ViewBuilds::default(),
+            ddl_barrier: DdlBarrier::default(),
+            fence: AtomicFence::default(),
+            locks: Mutex::default(),
+            async_commit: AtomicBool::new(options.durability == Durability::Async),
+            options,
+            _lock: lock,
+        });
+        database.start_indexer();
+        Ok(database)
+    }
+
+/// The disk reserve of a data directory, unless it was opened on another [`Disk`].
+#[must_use]
+pub fn reserve_of(database: &Database) -> Option<&Reserve> {
+    database.files.reserve.as_deref()
 }
 
 /// A snapshot of the tables of a data directory.

@@ -69,6 +69,11 @@ impl Tasks {
         is_news
     }
 
+    /// Ends the backoff of all failed tasks.
+    pub fn retry_now(&mut self, now: Instant) {
+        self.failed.values_mut().for_each(|failure| (failure.backoff, failure.retry_at) = (MIN_BACKOFF / 2, now));
+    }
+
     pub fn is_running(&self, task: Task) -> bool {
         self.running.contains(&task)
     }

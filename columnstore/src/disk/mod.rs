@@ -4,6 +4,8 @@
 //! has; a rename is atomic. Any part of what was not synced may survive a crash.
 
 pub(crate) mod mapped;
+pub(crate) mod rationed;
+pub(crate) mod reserve;
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -185,9 +187,7 @@ impl Disk for LocalDisk {
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        let mut file = File::options().write(true).open(path)?;
-        file.seek(SeekFrom::End(0))?;
-        Ok(Box::new(LocalFile(file)))
+        Ok(Box::new(LocalFile::open(path)?))
     }
 
     fn read(&self, path: &Path) -> io::Result<Buffer> {
@@ -268,6 +268,14 @@ impl Disk for LocalDisk {
 
 /// A file whose cursor is at its end.
 struct LocalFile(File);
+
+impl LocalFile {
+    fn open(path: &Path) -> io::Result<LocalFile> {
+        let mut file = File::options().write(true).open(path)?;
+        file.seek(SeekFrom::End(0))?;
+        Ok(LocalFile(file))
+    }
+}
 
 impl DiskFile for LocalFile {
     fn append(&self, bytes: &[u8]) -> io::Result<()> {

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use stoa_columnstore::internal::reserve_of;
 use stoa_plan::names::{DroppedName, TableName};
 
 use crate::recycle_bin::expiry::{CONFIRMATION, EXPIRED};
 use crate::recycle_bin::{Dropped, Expiry, RecycleBin, objects, purge_automatically, wall_clock};
-use crate::{Embedded, Error, Result, Store, databases};
+use crate::{Embedded, Error, Result, databases};
 
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Holds the wall clock time at which an earlier process found expired objects.
@@ -31,7 +32,7 @@ impl RecycleBin for Embedded {
     }
 
     fn free_space(&self) -> Option<u64> {
-        self.temporary_space()?.disk_free()
+        reserve_of(self.database())?.available()
     }
 
     fn database_bytes(&self, key: &str) -> u64 {
