@@ -76,7 +76,7 @@ impl Database {
             (group_commit.on_disk, group_commit.recovered.len())
         };
         let body = encode_changes(&changes, self.options.record_bytes)?;
-        headroom::admit(&head.log, &next, &changes, body.len())?;
+        headroom::admit(&head.catalog, &changes, body.len())?;
         self.files.upgrade_for(&changes, self.options.fsync)?;
         // From here on the log may name these files: a record whose write failed may still be found after a crash.
         added_segments(&changes).for_each(|segment| segment.set_delete_on_drop(false));
@@ -163,7 +163,6 @@ impl Database {
                 return Err(self.commit_error(failure));
             }
             let next = self.next_log(&head)?;
-            headroom::allocate(&next.1, &head.catalog, 0)?;
             (head.log_number, head.log) = next;
             (Arc::clone(&head.catalog), head.log_number, self.manifest_lock.lock())
         };

@@ -182,7 +182,7 @@ impl CopyReceiver {
         if root.exists() {
             disk.remove_folder(root).map_err(io_error(root))?;
         }
-        let files = Arc::new(Files::new(disk, root.to_path_buf()));
+        let files = Arc::new(Files::local(root.to_path_buf()));
         let tables = files.tables();
         files.disk.create_folder(&tables).map_err(io_error(&tables))?;
         Ok(CopyReceiver { files, fsync })

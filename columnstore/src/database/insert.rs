@@ -3,6 +3,7 @@
 use arrow::array::{Array, ArrayRef};
 
 use super::Database;
+use crate::disk::reserve::Purpose;
 use crate::Result;
 use crate::log::{Change, InsertedRows, SegmentEntry};
 use crate::options::Options;
@@ -36,7 +37,7 @@ impl Database {
             return Ok(Change::Insert { table: table.id, partition, rows: InsertedRows::new(columns.into())? });
         }
         let (columns, _) = sorted(columns, &table.def)?;
-        let (segments, _) = self.write_segments(table, partition, &columns)?;
+        let (segments, _) = self.write_segments(table, partition, &columns, Purpose::Growth)?;
         let segments = segments.iter().map(|segment| SegmentEntry::of(segment, Default::default())).collect();
         Ok(Change::Attach { table: table.id, partition, segments })
     }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use roaring::RoaringBitmap;
 
 use super::Database;
+use crate::disk::reserve::Purpose;
 use crate::catalog::Catalog;
 use crate::error::corrupt;
 use crate::log::{Change, SegmentEntry};
@@ -139,7 +140,7 @@ impl Database {
             segments.push(self.import_segment(&table, stored, &fetch(stored.segment.fingerprint())?)?);
         }
         if theirs.memory.rows() > 0 {
-            let (written, _) = self.write_segments(&table, 0, &theirs.memory.live(u64::MAX)?.0)?;
+            let (written, _) = self.write_segments(&table, 0, &theirs.memory.live(u64::MAX)?.0, Purpose::Reclaim)?;
             segments.extend(written.iter().map(|segment| SegmentEntry::of(segment, RoaringBitmap::new())));
         }
         self.commit(|head| {

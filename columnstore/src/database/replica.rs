@@ -93,8 +93,7 @@ impl Database {
         self.files.upgrade_for(&changes, self.options.fsync)?;
         (next.sequence, next.term) = (record.lsn, record.term);
         let on_disk = self.group_commit.lock().on_disk;
-        // The master has accepted the record, so it may use the headroom.
-        let _ = super::headroom::allocate(&head.log, &next, record.body.len());
+        super::headroom::admit_replicated(&head.catalog, &changes, record.body.len())?;
         next.checksum = head.log.append(next.sequence, next.term, on_disk, &record.body)?;
         head.advance(next, &changes);
         self.ship(head, vec![], std::iter::empty());

@@ -24,6 +24,7 @@ use super::staging;
 use super::time_windows::TimeWindows;
 use crate::definition::TableDef;
 use crate::disk::DiskFile;
+use crate::disk::reserve::Purpose;
 use crate::error::io_error;
 use crate::log::{Change, SegmentEntry, encode_changes};
 use crate::segment::sort::sorted;
@@ -71,6 +72,8 @@ impl Database {
         let inputs: Vec<&Stored> = part.segments.iter().filter(|stored| ids.contains(&stored.segment.id())).collect();
         let (sources, mut memory) = list_sources(part, &inputs, through)?;
         let (mut written, mut starts, mut destination, mut done) = (vec![], vec![], Vec::<u32>::new(), 0);
+        let frees_space = inputs.iter().all(|stored| stored.deleted_rows() > 0);
+        let purpose = if frees_space { Purpose::Reclaim } else { Purpose::Growth };
         let passes = match inputs[..] {
             [only] if only.rows() > 0 && memory.is_empty() => passes(&table.def, only, self.options.merge_memory)?,
             _ => vec![0, MAX_SEGMENT_ROWS],
@@ -86,7 +89,7 @@ impl Database {
                 None => std::iter::once(0..rows).collect(),
             };
             for run in &runs {
-                let (segments, offsets) = self.write_segments(table, partition, &slices(&columns, run))?;
+                let (segments, offsets) = self.write_segments(table, partition, &slices(&columns, run), purpose)?;
                 written.extend(segments);
                 starts.extend(offsets.iter().map(|offset| done + run.start + offset));
             }
@@ -149,12 +152,13 @@ impl Database {
         table: &Table,
         partition: usize,
         columns: &[ArrayRef],
+        purpose: Purpose,
     ) -> Result<(Vec<Arc<Segment>>, Vec<usize>)> {
         let pieces = pieces(columns, self.options.segment_rows.min(MAX_SEGMENT_ROWS), self.options.segment_bytes);
         let mut segments = Vec::with_capacity(pieces.len());
         for rows in &pieces {
             let place = self.new_segment(table.id, partition)?;
-            let built = self.build_segment(&table.def, place, &slices(columns, rows));
+            let built = self.build_segment(&table.def, place, &slices(columns, rows), purpose);
             let (segment, file) = built.map_err(|error| self.explain_write_error(error))?;
             if self.options.fsync {
                 file.sync().map_err(io_error(segment.path()))?;
@@ -196,8 +200,9 @@ impl Database {
         def: &Arc<TableDef>,
         (id, path): (u64, PathBuf),
         columns: &[ArrayRef],
+        purpose: Purpose,
     ) -> Result<(Arc<Segment>, Box<dyn DiskFile>)> {
-        let disk = &self.files.disk;
+        let disk = &self.files.disk_for(purpose);
         let format = SegmentFormat {
             native: self.allows_native_encodings(),
             always_shred: self.options.eager_maintenance,

@@ -79,8 +79,6 @@ struct WriteState {
     buffer: Vec<u8>,
     /// The length up to which space is preallocated.
     preallocated: u64,
-    /// The length that [`LogWriter::allocate`] has secured.
-    allocated: u64,
     /// Whether to preallocate.
     preallocates: bool,
 }
@@ -101,7 +99,7 @@ impl LogWriter {
     }
 
     fn of_empty_file(path: PathBuf, file: Arc<dyn DiskFile>, preallocates: bool) -> LogWriter {
-        let end = Mutex::new(WriteState { buffer: Vec::new(), preallocated: 0, allocated: 0, preallocates });
+        let end = Mutex::new(WriteState { buffer: Vec::new(), preallocated: 0, preallocates });
         let durable = Arc::new(DurablePrefix::new(path.clone(), &file));
         let (accepted, failure, lost_records) = (AtomicU64::new(0), OnceLock::new(), AtomicBool::default());
         LogWriter { path, file, queued: Mutex::default(), end, accepted, durable, failure, lost_records }
@@ -175,26 +173,13 @@ impl LogWriter {
         let length = self.length();
         self.preallocate(end, length + bytes.len() as u64);
         if let Err(error) = self.file.append(bytes) {
-            (end.preallocated, end.allocated) = (0, 0);
+            end.preallocated = 0;
             if self.file.truncate(length).is_err() {
                 self.block(&error);
             }
             return Err(error);
         }
         self.durable.written.store(length + bytes.len() as u64, Ordering::Release);
-        Ok(())
-    }
-
-    /// Secures disk space for the queued records and one with a body of this size.
-    pub(crate) fn allocate(&self, body: usize) -> Result<()> {
-        let mut end = self.end.lock();
-        let needed = self.length() + (self.queued.lock().len() + HEADER + body) as u64;
-        if needed > end.allocated {
-            let wanted = needed.next_multiple_of(MIN_PREALLOCATION);
-            end.preallocated = end.preallocated.max(wanted);
-            self.file.allocate(wanted).map_err(io_error(&self.path))?;
-            end.allocated = wanted;
-        }
         Ok(())
     }
 

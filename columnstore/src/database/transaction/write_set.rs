@@ -15,6 +15,7 @@ use arrow::array::{Array, ArrayRef};
 use roaring::{RoaringBitmap, RoaringTreemap};
 
 use super::Transaction;
+use crate::disk::reserve::Purpose;
 use crate::catalog::Catalog;
 use crate::database::forward::{Forward, forwarded};
 use crate::database::insert::RecordBudget;
@@ -132,7 +133,7 @@ impl TableChanges {
         if own.rows() > 0 {
             let (columns, _) = own.live(u64::MAX)?;
             let (columns, _) = sorted(columns, &self.table.def)?;
-            (segments, _) = database.write_segments(&self.table, partition, &columns)?;
+            (segments, _) = database.write_segments(&self.table, partition, &columns, Purpose::Growth)?;
         }
         self.spilled.extend(segments.iter().map(|segment| segment.id()));
         self.table = Arc::new(self.table.with_partition(partition, |part| {
