@@ -25,10 +25,43 @@ pub(crate) struct Taken {
     pub next: i64,
     pub left: i64,
     pub increment: i64,
+    /// The MAXVALUE of the sequence.
+    pub max: i64,
     /// How many are taken ahead.
     pub ahead: i64,
     /// Unused outside a cluster.
     pub lease: Lease,
+    pub import: Import,
+}
+
+/// A reservation covers at most so many further statements of an import.
+const MOST_STRIDES: i64 = 16;
+
+/// Consecutive statements with only explicit values, which ascend.
+#[derive(Default)]
+pub(crate) struct Import {
+    largest: Option<i64>,
+    /// The last two increases of `largest`. A single jump predicts nothing.
+    strides: [i64; 2],
+}
+
+impl Import {
+    /// Records the largest value of a statement; `None` if it generates values.
+    pub fn note(&mut self, largest: Option<i64>) {
+        match (self.largest, largest) {
+            (Some(before), Some(now)) if now <= before => {}
+            (Some(before), Some(now)) => *self = Import { largest, strides: [now.saturating_sub(before), self.strides[0]] },
+            _ => *self = Import { largest, strides: [0; 2] },
+        }
+    }
+
+    /// How far to reserve past the largest value. That may become a gap, so it is a small part of what any integer type has left.
+    pub fn lookahead(&self, max: i64) -> i64 {
+        let Some(largest) = self.largest else { return 0 };
+        let limit = [7, 8, 15, 16, 23, 24, 31, 32, 53].into_iter().map(|bits| 1i64 << bits).find(|limit| largest < *limit);
+        let left = limit.unwrap_or(max).min(max).saturating_sub(largest);
+        self.strides[0].min(self.strides[1]).saturating_mul(MOST_STRIDES).min(left / 16)
+    }
 }
 
 /// Numbers of a sequence.

@@ -88,12 +88,16 @@ impl Numbering<'_> {
         let mut taken = shared.lock();
         self.revalidate(sequence, &mut taken, cancel)?;
         taken.pass(above);
-        if taken.suffices(count, above) && self.writes.store().deployment().has_leaves() && !taken.lease.covers(arrived) {
+        let has_leaves = self.writes.store().deployment().has_leaves();
+        taken.import.note(above.filter(|_| has_leaves && count == 0));
+        // Explicit values only need to know that no other coordinator has set the sequence back.
+        let needs_lease = || has_leaves && (count > 0 || self.shares_sequence(sequence));
+        if taken.suffices(count, above) && !taken.lease.covers(arrived) && needs_lease() {
             self.renew(sequence, &mut taken, count, cancel)?;
         }
         if !taken.suffices(count, above) {
             taken.ahead = (taken.ahead * 2).clamp(1, MOST_AHEAD);
-            let wanted = count.max(taken.ahead);
+            let wanted = count.max(taken.ahead).max(taken.import.lookahead(taken.max) / taken.increment.max(1));
             match self.reserve(sequence, &mut taken, wanted, explicit, cancel) {
                 // Near the largest BIGINT there is no room to reserve ahead.
                 Err(error) if error.cause() == Cause::Overflow => self.reserve(sequence, &mut taken, count, explicit, cancel)?,
@@ -184,8 +188,10 @@ impl Numbering<'_> {
         let (requested, is_shared) = (Instant::now(), self.writes.store().deployment().has_leaves());
         let guesses = explicit.filter(|_| is_shared).map(|values| taken.lease.uncontended(values)).unwrap_or_default();
         let above = explicit.map_or(i64::MIN, |values| *values.end());
-        let (SequenceRow { last, increment, max }, previous) =
-            self.update_sequence(sequence, ADVANCE, [above, count], guesses, cancel)?;
+        let (SequenceRow { last, increment, max }, previous) = match self.advance_own(sequence, taken, above, count, cancel)? {
+            Some(advanced) => advanced,
+            None => self.update_sequence(sequence, ADVANCE, [above, count], guesses, cancel)?,
+        };
         if is_shared {
             self.record_write(taken, previous.min(last.saturating_sub(count * increment)), last);
             taken.lease.renew(requested);
@@ -197,8 +203,24 @@ impl Numbering<'_> {
         } else {
             (taken.next, taken.left) = (first, left);
         }
-        taken.increment = increment;
+        (taken.increment, taken.max) = (increment, max);
         Ok(())
+    }
+
+    /// As [`ADVANCE`], if the row is still the one that this coordinator wrote. Returns the new row and the previous `last_value`.
+    fn advance_own(
+        &self,
+        sequence: &str,
+        taken: &Taken,
+        above: i64,
+        count: i64,
+        cancel: &CancelToken,
+    ) -> Result<Option<(SequenceRow, i64)>> {
+        let Taken { increment, max, .. } = *taken;
+        let Some(own) = taken.lease.written.filter(|_| increment > 0) else { return Ok(None) };
+        let Some(last) = count.checked_mul(increment).and_then(|range| own.max(above).checked_add(range)) else { return Ok(None) };
+        let (changed, _) = self.run_update(sequence, SWAP, &[last, increment, own, max], cancel)?;
+        Ok(changed.then_some((SequenceRow { last, increment, max }, own)))
     }
 
     /// Returns the new row, and an upper bound of the previous `last_value`: the end of the first guess that contained it.
@@ -227,14 +249,26 @@ impl Numbering<'_> {
         expected: &RangeInclusive<i64>,
         cancel: &CancelToken,
     ) -> Result<Option<SequenceRow>> {
+        Ok(self.run_update(sequence, template, &[value, steps, *expected.start(), *expected.end()], cancel)?.1)
+    }
+
+    /// Returns whether the statement matched the row, and the result of its RETURNING.
+    fn run_update(
+        &self,
+        sequence: &str,
+        template: &'static str,
+        values: &[i64],
+        cancel: &CancelToken,
+    ) -> Result<(bool, Option<SequenceRow>)> {
         let def = self.writes.store().table(sequence).filter(|def| is_sequence(def)).ok_or_else(|| no_sequence(sequence))?;
-        let (beside, values) = (separate_session(&self.writes.cx().store)?, [value, steps, *expected.start(), *expected.end()]);
-        let Statement::Update(update) = &stoa_sql::internal_statement(template, &def.name, &values)? else { return Ok(None) };
+        let beside = separate_session(&self.writes.cx().store)?;
+        let Statement::Update(update) = &stoa_sql::internal_statement(template, &def.name, values)? else { return Ok((false, None)) };
         let outcome = beside.cx().with_replan(cancel, || {
             let def = writable(beside.store(), &def.name, || cancel.clone())?;
             run::run(&beside, &compile_update(beside.queries(), def, update)?, &[], None, cancel)
         })?;
-        Ok(if let Outcome::Rows { batches, .. } = outcome { SequenceRow::of(&batches) } else { None })
+        let row = if let Outcome::Rows { batches, .. } = outcome { SequenceRow::of(&batches) } else { None };
+        Ok((beside.cx().diagnostics.affected_rows() == Some(1), row))
     }
 }
 
@@ -244,6 +278,9 @@ const MOST_AHEAD: i64 = 1024;
 /// Passes a number and then takes a range.
 const ADVANCE: &str =
     "UPDATE $table SET last_value = greatest(last_value, ?) + ? * increment_by WHERE last_value BETWEEN ? AND ? RETURNING *";
+
+/// Compare-and-swap. With the shard key and without RETURNING, it is a single call to one leaf.
+const SWAP: &str = "UPDATE $table SET last_value = ? WHERE increment_by = ? AND last_value = ? AND max_value = ?";
 
 /// The row of a sequence.
 pub(crate) struct SequenceRow {

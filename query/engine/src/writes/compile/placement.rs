@@ -27,7 +27,7 @@ pub(crate) fn leaves_run(store: &dyn Store, program: &Query) -> bool {
 
 /// Whether leaves can write to a table, and run the rules and SET lists of these steps.
 pub(crate) fn has_leaf_operator(store: &dyn Store, def: &TableDef, steps: &[WriteStep]) -> bool {
-    !def.reference && leaves_run_steps(store, def, steps)
+    !def.reference && def.kind() == TableKind::Table && leaves_run_steps(store, def, steps)
 }
 
 fn leaves_run_steps(store: &dyn Store, def: &TableDef, steps: &[WriteStep]) -> bool {
@@ -52,7 +52,7 @@ fn leaves_run_steps(store: &dyn Store, def: &TableDef, steps: &[WriteStep]) -> b
                 && !def.columns.iter().any(ColumnDef::is_interval)
         }) && assignments.iter().all(|(set_list, _)| leaves_run(store, set_list))
     };
-    store.has_leaf_writes() && def.kind() == TableKind::Table && steps.iter().all(is_supported)
+    store.has_leaf_writes() && matches!(def.kind(), TableKind::Table | TableKind::Sequence { .. }) && steps.iter().all(is_supported)
 }
 
 /// The plan for one call per leaf. A plain INSERT needs none, because the session completes its rows to route them.
