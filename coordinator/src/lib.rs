@@ -17,6 +17,7 @@ mod observer;
 mod prepared;
 mod principal;
 mod processes;
+mod reconciliation;
 mod service;
 mod statements;
 mod supervision;

@@ -137,3 +137,10 @@ struct LookUp {
   setup @0 :Leaf.QuerySetup;
   plan @1 :PlanCall;
 }
+
+# Drops a table that the catalog no longer has, unless a later version has taken its name. The reply is empty.
+struct DropStale {
+  database @0 :Text;
+  table @1 :Text;
+  version @2 :UInt64;
+}

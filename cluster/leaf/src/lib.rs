@@ -278,12 +278,16 @@ impl LeafService for Leaf {
         self.runner.receive(query, number)
     }
 
+    fn drop_stale(&self, database: &str, table: &str, version: u64) -> Result<()> {
+        self.databases.drop_table(database, table, version.saturating_add(1))
+    }
+
     fn change(&self, change: Change) -> Result<()> {
         match change {
             Change::CreatePartitions { database, ordinals } => self.databases.create(&database, &ordinals),
             Change::DropDatabase(name) => self.databases.drop_database(&name),
             Change::CreateTable { database, definition } => self.databases.create_table(&database, &definition),
-            Change::DropTable { database, table } => self.databases.drop_table(&database, &table),
+            Change::DropTable { database, table } => self.databases.drop_table(&database, &table, u64::MAX),
             Change::TruncateTable { database, table } => self.databases.truncate_table(&database, &table),
             Change::AlterTable { database, definition } => self.databases.alter_table(&database, &definition),
         }

@@ -30,7 +30,7 @@ mod warnings;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -70,6 +70,8 @@ pub struct ClusterAdmin {
     /// How often jobs were cancelled here.
     cancels: AtomicU64,
     splits: split::SplitJobs,
+    /// A leaf may have missed the drop of a table.
+    pub(crate) missed_drop: AtomicBool,
     /// Held while the cluster is changed.
     changing: Mutex<()>,
     /// Held while a leaf is given the REFERENCE tables, which may take long: what else changes the cluster goes on.
@@ -106,6 +108,7 @@ impl ClusterAdmin {
             watermarks: Mutex::default(),
             catalog_lease: Mutex::default(),
             cancels: AtomicU64::new(0),
+            missed_drop: AtomicBool::new(false),
             splits: split::SplitJobs::default(),
             changing: Mutex::default(),
             giving: Mutex::default(),

@@ -58,7 +58,6 @@ pub(crate) use ddl::DdlLeases;
 pub(crate) use fragments::{at, in_parallel};
 pub use in_doubt::{Transactions, Watch};
 pub use numbers::QueryNumbers;
-pub(crate) use recycle_bin::delete_purged_tables;
 pub use statistics::Summaries;
 
 /// How often a table is altered or dropped on a leaf while transactions are about to commit.

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_catalog::{Catalog, Command, FeatureLevel, Privilege, Scope};
-use stoa_columnstore::{SchemaChange, TableDef, decode_definition};
+use stoa_catalog::{Command, FeatureLevel, Privilege, Scope};
+use stoa_columnstore::{SchemaChange, TableDef};
 use stoa_engine::internal::Account;
 use stoa_engine::{ClusterStore, Dropped, Error, RecycleBin, Result, Store};
 use stoa_rpc::internal::DdlStep;
-use stoa_rpc::leaf::{Change, REFERENCE};
+use stoa_rpc::leaf::REFERENCE;
 
-use super::{Cluster, Shared};
+use super::Cluster;
 use crate::admin::{TableClass, invalid};
 
 impl RecycleBin for Cluster {
@@ -102,29 +102,4 @@ fn check_name(name: &str) -> Result<()> {
         return Ok(());
     }
     Err(Error::Invalid(format!("invalid database name '{name}': use letters, digits and underscores, at most 64")))
-}
-
-/// Deletes the purged tables that a leaf still has because it was unreachable. Only the leader calls it.
-pub(crate) fn delete_purged_tables(shared: &Shared, address: &str) -> Result<()> {
-    let leaf = shared.leaves.leaf(address)?;
-    let held = leaf.dropped_holdings()?;
-    // A table gets its name in the recycle bin after the catalog has it, so the catalog must be read second.
-    shared.admin.confirm()?;
-    let catalog = shared.admin.catalog();
-    for copy in &held.copies {
-        let tables = copy.tables.iter().filter_map(|table| decode_definition(table).ok());
-        for def in tables.filter(|def| is_purged(&catalog, &copy.database, def)) {
-            leaf.change(Change::DropTable { database: copy.database.clone(), table: def.name })?;
-        }
-    }
-    Ok(())
-}
-
-fn is_purged(catalog: &Catalog, database: &str, held: &TableDef) -> bool {
-    let is_same = |def: &TableDef| def.name == held.name || def.was_called(&held.name) || def.continues(held);
-    held.is_dropped()
-        && catalog.database(database).is_ok_and(|database| {
-            !database.tables.contains_key(&held.name.to_lowercase())
-                && !database.tables.values().any(|known| is_same(known.table()))
-        })
 }

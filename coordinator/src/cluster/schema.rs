@@ -4,6 +4,7 @@
 //! again and retries. So a change is never seen in part, even if the leader dies before it reaches every leaf.
 
 use std::collections::HashSet;
+use std::sync::atomic::Ordering;
 
 use stoa_catalog::{Catalog, CatalogError, Command, Definition, FeatureLevel};
 use stoa_columnstore::{SchemaChange, TableDef, TableState, TableVersion};
@@ -171,6 +172,9 @@ impl Cluster {
             return send_to_all();
         }
         let sent = if self.is_rebalancing() { send_to_all() } else { send() };
+        if change.dropped().is_some() && (sent.is_err() || self.view().is_ok_and(|view| !view.away.is_empty())) {
+            self.shared.admin.missed_drop.store(true, Ordering::Relaxed);
+        }
         if let Err(error) = sent {
             tracing::warn!(table = change.name(), %error, "a leaf missed a schema change, and will receive it when the table is used");
         }

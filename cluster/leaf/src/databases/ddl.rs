@@ -32,8 +32,9 @@ impl Databases {
         })
     }
 
-    pub fn drop_table(&self, name: &str, table: &str) -> Result<()> {
-        let (parts, drop) = (self.parts(name)?, |database: &Arc<Database>| database.release_name(table, u64::MAX));
+    /// Drops a table whose version is `below` a limit.
+    pub fn drop_table(&self, name: &str, table: &str, below: u64) -> Result<()> {
+        let (parts, drop) = (self.parts(name)?, |database: &Arc<Database>| database.release_name(table, below));
         let reference = parts.reference.table(table).is_some();
         drop(&parts.reference)?;
         match parts.homes(false) {

@@ -24,6 +24,8 @@ impl Method {
     pub const EXECUTE: Method = Method(0);
     /// `LookUp` and `Output` of `statement.capnp`.
     pub const LOOK_UP: Method = Method(1);
+    /// `DropStale` of `statement.capnp`.
+    pub const DROP_STALE: Method = Method(47);
     /// `Appends` and `Appended` of `leaf.capnp`.
     pub const APPEND: Method = Method(10);
     /// The parameters of `Leaf.resolveAll`, and an empty reply.

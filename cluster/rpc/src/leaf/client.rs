@@ -242,6 +242,10 @@ impl LeafService for RemoteLeaf {
         Box::new(|| delivered.blocking_recv().unwrap_or_else(|_| Err(gone())))
     }
 
+    fn drop_stale(&self, database: &str, table: &str, version: u64) -> Result<()> {
+        super::stale::call(self, database, table, version)
+    }
+
     fn change(&self, change: Change) -> Result<()> {
         self.open.remote.call(LONG, move |leaf| async move {
             let mut request = leaf.change_request();

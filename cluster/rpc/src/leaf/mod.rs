@@ -9,6 +9,7 @@ mod metadata;
 pub(crate) mod receivers;
 mod repair;
 pub(crate) mod server;
+pub(crate) mod stale;
 mod storage;
 
 use std::sync::Arc;
@@ -126,6 +127,12 @@ pub trait LeafService: Send + Sync {
     /// # Errors
     /// If that cannot be; nothing has changed then.
     fn change(&self, change: Change) -> Result<()>;
+
+    /// Drops a table of at most this version, so that a late call spares a new table of that name. Needs feature level 2.
+    #[doc(hidden)]
+    fn drop_stale(&self, _database: &str, _table: &str, _version: u64) -> Result<()> {
+        Ok(())
+    }
 
     /// Takes rows for one partition of a table.
     ///

@@ -1,0 +1,118 @@
+//! Deletes the tables that leaves still have after a missed DROP or a failed CREATE. Only the leader does.
+//!
+//! A table is stale if no table of the catalog has its name, had it, or continues it. That is checked last while its name is claimed, and
+//! after a commit, so that no creation is running or in doubt. The drop names the version, so that it is harmless if it arrives late.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use stoa_catalog::{Catalog, Command, FeatureLevel, NodeId};
+use stoa_columnstore::{TableDef, TableState, decode_definition};
+use stoa_engine::Result;
+use stoa_rpc::leaf::{Change, REFERENCE};
+
+use crate::cluster::Shared;
+
+/// The pause between searches doubles from the first to the second. A missed drop or a returning leaf resets it.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
+
+/// Tables by the storage name of their database, their name and their version.
+type Tables = BTreeMap<(String, String, u64), TableDef>;
+
+#[derive(Default)]
+pub(crate) struct Reconciler {
+    /// When the current pause began, and its length.
+    pause: Option<(Instant, Duration)>,
+    online: BTreeSet<NodeId>,
+    /// By leaf, the catalog version and the result of its last search.
+    searched: HashMap<NodeId, (u64, Tables)>,
+}
+
+impl Reconciler {
+    /// Searches the leaves if that is due.
+    pub fn tick(&mut self, shared: &Shared) {
+        if !shared.admin.leads() {
+            *self = Reconciler::default();
+            return;
+        }
+        let catalog = shared.admin.catalog();
+        let online: BTreeSet<NodeId> = catalog.leaves.keys().copied().filter(|id| catalog.is_online(*id)).collect();
+        if shared.admin.missed_drop.swap(false, Ordering::Relaxed) || !online.is_subset(&self.online) {
+            self.pause = Some((Instant::now(), PAUSES.0));
+        }
+        self.online = online;
+        let Some((_, pause)) = self.pause.filter(|(began, pause)| began.elapsed() >= *pause) else { return };
+        for (id, leaf) in catalog.leaves.iter().filter(|(id, _)| catalog.is_online(**id)) {
+            if let Err(error) = self.reconcile(shared, &catalog, *id, &leaf.address) {
+                tracing::debug!(leaf = leaf.address, %error, "the search for stale tables will be retried");
+            }
+        }
+        self.pause = Some((Instant::now(), PAUSES.1.min(pause * 2)));
+    }
+
+    fn reconcile(&mut self, shared: &Shared, catalog: &Catalog, id: NodeId, address: &str) -> Result<()> {
+        let (version, suspects) = self.searched.entry(id).or_default();
+        if *version == catalog.version && suspects.is_empty() {
+            return Ok(());
+        }
+        let mut earlier = std::mem::replace(suspects, search(shared, catalog, id, address)?);
+        *version = catalog.version;
+        // A table that is found only once usually belongs to a running statement, which a claim would disturb.
+        earlier.retain(|key, _| suspects.contains_key(key));
+        delete(shared, catalog, address, &earlier)
+    }
+}
+
+/// The tables that seem stale in the copies that a leaf may change. Replicas follow their masters.
+fn search(shared: &Shared, catalog: &Catalog, id: NodeId, address: &str) -> Result<Tables> {
+    let leaf = shared.leaves.leaf(address)?;
+    let is_versioned = catalog.feature_level >= FeatureLevel::V2;
+    let mut found = Tables::new();
+    for copy in if is_versioned { leaf.holdings() } else { leaf.dropped_holdings() }?.copies {
+        let partition = catalog.databases.get(&copy.database).and_then(|database| database.partitions.get(copy.ordinal as usize));
+        if copy.ordinal == REFERENCE || partition.is_some_and(|partition| partition.copies.master == Some(id)) {
+            let tables = copy.tables.iter().filter_map(|table| decode_definition(table).ok());
+            // Older leaves drop by name alone, and only the names in the recycle bin are never reused.
+            let stale = tables.filter(|def| (is_versioned || def.is_dropped()) && is_stale(catalog, &copy.database, def));
+            found.extend(stale.map(|def| ((copy.database.clone(), def.name.clone(), def.version()), def)));
+        }
+    }
+    Ok(found)
+}
+
+fn delete(shared: &Shared, catalog: &Catalog, address: &str, tables: &Tables) -> Result<()> {
+    let admin = &shared.admin;
+    let mut claimed = vec![];
+    for ((database, name, _), def) in tables {
+        // Statements know a database by its SQL name, and the cluster's own work by its storage name.
+        let homes = BTreeSet::from([catalog.sql_name(database).to_lowercase(), database.clone()]);
+        let claims: Result<Vec<_>> = homes.iter().map(|home| admin.claim(home, name)).collect();
+        claimed.extend(claims.map(|claims| (database, def, claims)));
+    }
+    if claimed.is_empty() {
+        return Ok(());
+    }
+    let is_versioned = catalog.feature_level >= FeatureLevel::V2;
+    if is_versioned { admin.decide(&Command::Batch(vec![])) } else { admin.confirm() }?;
+    let (leaf, catalog) = (shared.leaves.leaf(address)?, admin.catalog());
+    for (database, def, _claims) in claimed.into_iter().filter(|(database, def, _)| is_stale(&catalog, database, def)) {
+        if is_versioned {
+            leaf.drop_stale(database, &def.name, def.version())?;
+        } else {
+            leaf.change(Change::DropTable { database: database.clone(), table: def.name.clone() })?;
+        }
+        tracing::info!(leaf = address, database, table = def.name, "deleted a table that the catalog no longer has");
+    }
+    Ok(())
+}
+
+fn is_stale(catalog: &Catalog, database: &str, held: &TableDef) -> bool {
+    let is_same = |def: &TableDef| def.name == held.name || def.was_called(&held.name) || def.continues(held);
+    // Names prove nothing during a rename, and claims nothing in a dropped database.
+    held.state() != TableState::Renaming
+        && catalog.database(database).is_ok_and(|database| {
+            (database.dropped().is_none() || held.is_dropped()) && !database.tables.contains_key(&held.name.to_lowercase())
+                && !database.tables.values().any(|known| is_same(known.table()))
+        })
+}
