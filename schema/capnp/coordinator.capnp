@@ -181,6 +181,15 @@ interface Peer {
   pipelines @10 (files :Bool) -> (statuses :Data);
   # A step of a DDL statement that runs on the caller, for the leader. From feature level 2.
   ddl @11 (request :DdlRequest) -> (result :DdlReply);
+  # A step by which a stopping leaf gives up its roles. `millis`: the time that the leaf has left. From feature level 2.
+  handOver @12 (step :HandOverStep, leaf :UInt64, incarnation :UInt64, millis :UInt32) -> (result :Done);
+}
+
+enum HandOverStep {
+  request @0;                # from the leaf to the leader, which sends the other steps to all coordinators
+  settle @1;                 # waits for the open transactions
+  pause @2;                  # holds new transactions back, and waits for the short ones
+  resume @3;
 }
 
 struct DdlRequest {

@@ -115,6 +115,11 @@ impl LeafIdentity {
         self.ordered.lock().is_some_and(|at| at.elapsed() >= Periods::current().health_check())
     }
 
+    /// The addresses of the coordinators.
+    pub fn coordinators(&self) -> Vec<String> {
+        self.current.read().coordinators.clone()
+    }
+
     /// Records the listening address. A thread announces the leaf until the first orders arrive, even at its old address, which the
     /// catalog may have dropped meanwhile.
     pub fn announce(self: &Arc<Self>, listen: SocketAddr, pool: PeerPool) -> Result<()> {

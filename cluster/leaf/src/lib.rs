@@ -29,6 +29,7 @@ mod damaged;
 mod databases;
 mod decisions;
 mod deletion;
+mod departure;
 mod destination;
 mod files;
 mod heartbeat;

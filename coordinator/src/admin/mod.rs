@@ -5,9 +5,11 @@
 
 mod commands;
 mod coordinators;
+pub(crate) mod departures;
 mod feature_level;
 pub(crate) mod fencing;
 pub(crate) mod freshness;
+pub(crate) mod hand_over;
 mod identity;
 mod joining;
 pub(crate) mod leader;
@@ -70,6 +72,7 @@ pub struct ClusterAdmin {
     /// How often jobs were cancelled here.
     cancels: AtomicU64,
     splits: split::SplitJobs,
+    pub(crate) departures: Arc<departures::Departures>,
     /// A leaf may have missed the drop of a table.
     pub(crate) missed_drop: AtomicBool,
     /// Held while the cluster is changed.
@@ -109,6 +112,7 @@ impl ClusterAdmin {
             catalog_lease: Mutex::default(),
             cancels: AtomicU64::new(0),
             missed_drop: AtomicBool::new(false),
+            departures: Arc::default(),
             splits: split::SplitJobs::default(),
             changing: Mutex::default(),
             giving: Mutex::default(),
