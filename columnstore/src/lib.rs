@@ -48,12 +48,12 @@ pub mod internal {
     pub use crate::database::is_aborted;
     pub use crate::database::pending_commit::PendingCommit;
     pub use crate::database::replication::small_records;
+    pub use crate::database::reserve_of;
     pub use crate::database::staging::{discard_received, uses_file};
     pub use crate::definition::codec::{decode_proposed, encode_proposed};
     pub use crate::definition::conform::ColumnRules;
-    pub use crate::segment::NewFile;
-    pub use crate::database::reserve_of;
     pub use crate::disk::reserve::Reserve;
+    pub use crate::segment::NewFile;
     pub use crate::table::bounds::ColumnBounds;
 }
 

@@ -112,7 +112,8 @@ fn is_stale(catalog: &Catalog, database: &str, held: &TableDef) -> bool {
     // Names prove nothing during a rename, and claims nothing in a dropped database.
     held.state() != TableState::Renaming
         && catalog.database(database).is_ok_and(|database| {
-            (database.dropped().is_none() || held.is_dropped()) && !database.tables.contains_key(&held.name.to_lowercase())
+            (database.dropped().is_none() || held.is_dropped())
+                && !database.tables.contains_key(&held.name.to_lowercase())
                 && !database.tables.values().any(|known| is_same(known.table()))
         })
 }

@@ -9,7 +9,7 @@ use stoa_engine::{Error, Outcome, ReplaySafety, Session, Store, existing};
 use stoa_exec::{CancelToken, MetricsHistory, Progress};
 use stoa_plan::names::{TableName, qualified};
 use stoa_rpc::admin::{AdminCommand, AdminReply};
-use stoa_rpc::internal::{DdlOutcome, DdlReply, DdlRequest, DdlStep};
+use stoa_rpc::internal::{DdlOutcome, DdlReply, DdlRequest, DdlStep, Departure, HandOverStep};
 use stoa_rpc::ipc::{chunk, one_chunk};
 use stoa_rpc::peer::{Decided, ForLeader, ListedProcess, PeerService, PeerStatus};
 use stoa_rpc::replication::NodeInfo;
@@ -176,6 +176,11 @@ impl PeerService for Coordinator {
         self.membership.check_caller(caller.identity)
     }
 
+    fn hand_over(&self, step: HandOverStep, departure: Departure) -> Result<()> {
+        crate::admin::hand_over::serve(&self.shared.admin, step, departure, &|| self.statements.closed())
+            .map_err(Error::into_failure)
+    }
+
     fn announce(&self, address: &str) -> Result<()> {
         self.membership.note_announcement(address);
         self.shared.admin.recognize_leaf(address, false).map_err(Error::into_failure)
@@ -190,8 +195,8 @@ impl PeerService for Coordinator {
     }
 
     fn decide_with_warnings(&self, statement: &ForLeader, cancelled: &Cancelled) -> Result<(Decided, Vec<String>)> {
-        // A leader that is fenced or has lost its disk is about to be replaced, so the caller must retry.
-        if !self.shared.admin.leads() || self.shared.admin.wait_for_clock().is_err() {
+        // A leader that is stopping, is fenced or has lost its disk is about to be replaced, so the caller must retry.
+        if self.statements.closed() || !self.shared.admin.leads() || self.shared.admin.wait_for_clock().is_err() {
             return Ok((Decided::NotLeader, vec![]));
         }
         let store = Cluster::named(&statement.database, &statement.user, &self.shared);

@@ -79,6 +79,12 @@ impl Known {
 }
 
 impl Supervision {
+    /// Makes a decision while no report is being dealt with.
+    pub(crate) fn exclusively<T>(&self, decide: impl FnOnce() -> T) -> T {
+        let _deciding = self.deciding.lock();
+        decide()
+    }
+
     /// Whether a leaf has reported within `age` that it has no prepared transactions.
     pub(crate) fn has_none_prepared(&self, leaf: NodeId, age: Duration) -> bool {
         self.known.lock().get(&leaf).is_some_and(|known| known.report.none_prepared && known.heard.elapsed() < age)
@@ -350,7 +356,7 @@ impl Watch {
             Err(error) => return tracing::debug!(leaf = address, %error, "cannot compare REFERENCE tables"),
         }
         let state = || self.shared.admin.catalog().leaves.get(&id).map(|leaf| leaf.state);
-        if state() == Some(LeafState::Offline) {
+        if state() == Some(LeafState::Offline) && !self.shared.admin.departures.is_stopping(id, report.incarnation) {
             self.let_return(id, address);
             if state() != Some(LeafState::Offline) {
                 return;

@@ -172,9 +172,11 @@ pub fn leaf(args: &LeafArgs) -> Result<()> {
     // A signal came, or its handler is gone.
     let _ = signal.recv();
     drop(signal);
+    let signalled = std::time::Instant::now();
+    leaf.hand_over(PeerPool::new(io.clone(), security.clone()), args.node.shutdown());
     admission.close();
     leaf.await_commits();
-    wind_down(&listener, args.node.shutdown(), &|| admission.load().0, &|| leaf.cancel_all());
+    wind_down(&listener, args.node.shutdown().saturating_sub(signalled.elapsed()), &|| admission.load().0, &|| leaf.cancel_all());
     ended("leaf")
 }
 

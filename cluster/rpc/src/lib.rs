@@ -51,9 +51,9 @@ mod web;
 pub mod internal {
     pub use crate::leaf::client::LOOKUP_TIME;
     pub use crate::peer::ddl::{DdlChange, DdlOutcome, DdlReply, DdlRequest, DdlStep, LeaseGrant};
+    pub use crate::peer::hand_over::{Departure, HandOverStep};
     pub use crate::replication::append::{Append, AppendCall, CommitLink};
     pub use crate::replication::files::{FilePiece, FileRequest};
-    pub use crate::peer::hand_over::{Departure, HandOverStep};
     pub use crate::statement::context::{Context, Mark, ReadPoint};
     pub use crate::statement::participant::Participant;
     pub use crate::statement::step::{Output, PlanCall, ResultLocks, Step, WriteReply, WriteRequest};

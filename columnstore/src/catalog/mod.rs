@@ -50,7 +50,16 @@ impl Files {
     /// Files whose damage is neither reported nor repaired.
     pub(crate) fn new(disk: Arc<dyn Disk>, root: PathBuf) -> Files {
         let states = Arc::new(StateFolder::of(&root));
-        Files { disk, root, reserve: None, has_garbage: AtomicBool::new(false), integrity: Integrity::default(), indexer: None, states, version: directory::BASE_VERSION.into() }
+        Files {
+            disk,
+            root,
+            reserve: None,
+            has_garbage: AtomicBool::new(false),
+            integrity: Integrity::default(),
+            indexer: None,
+            states,
+            version: directory::BASE_VERSION.into(),
+        }
     }
 
     /// The same on the operating system's disk, with a reserve. The folder, or its leaf, must be locked.

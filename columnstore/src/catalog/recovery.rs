@@ -22,11 +22,7 @@ pub(crate) fn sync_found(files: &Files, first_log: u64) -> Result<()> {
 /// Recovery: replays the log on the manifest's state. Returns the number of the last log file with a record. A file with a torn
 /// tail goes to `cut` with the length of its whole records, once it is certain that no record follows it, so that damaged files
 /// are left untouched.
-pub(crate) fn recover(
-    catalog: &mut Catalog,
-    first_log: u64,
-    cut: &mut dyn FnMut(&Path, u64) -> Result<()>,
-) -> Result<u64> {
+pub(crate) fn recover(catalog: &mut Catalog, first_log: u64, cut: &mut dyn FnMut(&Path, u64) -> Result<()>) -> Result<u64> {
     let files = Arc::clone(&catalog.files);
     let numbers = log::files(&*files.disk, &files.root)?;
     let mut last = first_log.saturating_sub(1);

@@ -3,8 +3,8 @@
 use arrow::array::{Array, ArrayRef};
 
 use super::Database;
-use crate::disk::reserve::Purpose;
 use crate::Result;
+use crate::disk::reserve::Purpose;
 use crate::log::{Change, InsertedRows, SegmentEntry};
 use crate::options::Options;
 use crate::segment::sort::sorted;

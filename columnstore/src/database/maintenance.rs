@@ -419,7 +419,8 @@ fn run(database: &Weak<Database>) {
     loop {
         let Some(database) = database.upgrade() else { return };
         let due = database.maintenance.due.swap(false, Ordering::AcqRel);
-        let aged = state.must_reclaim(&database) || state.unflushed_since.is_some_and(|since| since.elapsed() >= database.options.flush_age);
+        let aged = state.must_reclaim(&database)
+            || state.unflushed_since.is_some_and(|since| since.elapsed() >= database.options.flush_age);
         if due || aged || state.next_run.is_some_and(|next| next <= Instant::now()) {
             state.run_due(&database, aged);
         }

@@ -298,52 +298,48 @@ impl Database {
 }
 
 /// Recovers the state of a locked directory.
-    fn open_files(files: Files, options: Options, lock: Box<dyn Any + Send + Sync>) -> Result<Arc<Database>> {
-        let root = &files.root.clone();
-        let indexer = options.indexes.then(Arc::default);
-        let files = Arc::new(Files { integrity: options.integrity.clone(), indexer, ..files });
-        directory::prepare(&files, options.fsync)?;
-        let (mut catalog, first_log) = Catalog::load(&files)?;
-        if options.fsync {
-            sync_found(&files, first_log)?;
-        }
-        let cut = &mut |path: &Path, length| cut_file(&*files.disk, path, length, options.fsync);
-        let last_log = recover(&mut catalog, first_log, cut)?;
-        directory::remove_logs(&files, |number| number < first_log || number > last_log)?;
-        directory::remove_leftovers(&catalog)?;
-        let log = LogWriter::create(&*files.disk, root, last_log + 1, options.fsync)?;
-        let catalog = Arc::new(catalog);
-        let database = Arc::new(Database {
-            next_table_id: AtomicU64::new(catalog.next_table_id),
-            next_segment_id: AtomicU64::new(catalog.next_segment_id),
-            files,
-            group_commit: Mutex::new(GroupCommit::at(catalog.sequence)),
-            log_tail: Mutex::new(LogTail::after(&catalog)),
-            lazy_resolutions: Mutex::default(),
-            sync_ended: Condvar::new(),
-            pause_ended: Condvar::new(),
-            snapshots: SnapshotHistory::new(
-                Arc::clone(&catalog),
-                options.keep_snapshots,
-                options.clock.clone().unwrap_or_default(),
-            ),
-            head: Mutex::new(Head::new(catalog, log, last_log + 1)),
-            writers: Mutex::default(),
-            next_writer: AtomicU64::new(0),
-            forwards: AtomicBool::new(false),
-            manifest_lock: Mutex::default(),
-            maintenance: Maintenance::default(),
-            view_builds: ViewBuilds::default(),
-            ddl_barrier: DdlBarrier::default(),
-            fence: AtomicFence::default(),
-            locks: Mutex::default(),
-            async_commit: AtomicBool::new(options.durability == Durability::Async),
-            options,
-            _lock: lock,
-        });
-        database.start_indexer();
-        Ok(database)
+fn open_files(files: Files, options: Options, lock: Box<dyn Any + Send + Sync>) -> Result<Arc<Database>> {
+    let root = &files.root.clone();
+    let indexer = options.indexes.then(Arc::default);
+    let files = Arc::new(Files { integrity: options.integrity.clone(), indexer, ..files });
+    directory::prepare(&files, options.fsync)?;
+    let (mut catalog, first_log) = Catalog::load(&files)?;
+    if options.fsync {
+        sync_found(&files, first_log)?;
     }
+    let cut = &mut |path: &Path, length| cut_file(&*files.disk, path, length, options.fsync);
+    let last_log = recover(&mut catalog, first_log, cut)?;
+    directory::remove_logs(&files, |number| number < first_log || number > last_log)?;
+    directory::remove_leftovers(&catalog)?;
+    let log = LogWriter::create(&*files.disk, root, last_log + 1, options.fsync)?;
+    let catalog = Arc::new(catalog);
+    let database = Arc::new(Database {
+        next_table_id: AtomicU64::new(catalog.next_table_id),
+        next_segment_id: AtomicU64::new(catalog.next_segment_id),
+        files,
+        group_commit: Mutex::new(GroupCommit::at(catalog.sequence)),
+        log_tail: Mutex::new(LogTail::after(&catalog)),
+        lazy_resolutions: Mutex::default(),
+        sync_ended: Condvar::new(),
+        pause_ended: Condvar::new(),
+        snapshots: SnapshotHistory::new(Arc::clone(&catalog), options.keep_snapshots, options.clock.clone().unwrap_or_default()),
+        head: Mutex::new(Head::new(catalog, log, last_log + 1)),
+        writers: Mutex::default(),
+        next_writer: AtomicU64::new(0),
+        forwards: AtomicBool::new(false),
+        manifest_lock: Mutex::default(),
+        maintenance: Maintenance::default(),
+        view_builds: ViewBuilds::default(),
+        ddl_barrier: DdlBarrier::default(),
+        fence: AtomicFence::default(),
+        locks: Mutex::default(),
+        async_commit: AtomicBool::new(options.durability == Durability::Async),
+        options,
+        _lock: lock,
+    });
+    database.start_indexer();
+    Ok(database)
+}
 
 /// The disk reserve of a data directory, unless it was opened on another [`Disk`].
 #[must_use]

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use roaring::RoaringBitmap;
 
 use super::Database;
-use crate::disk::reserve::Purpose;
 use crate::catalog::Catalog;
+use crate::disk::reserve::Purpose;
 use crate::error::corrupt;
 use crate::log::{Change, SegmentEntry};
 use crate::segment::{FileFingerprint, Segment};

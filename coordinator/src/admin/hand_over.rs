@@ -64,7 +64,9 @@ fn lead(admin: &ClusterAdmin, departure: Departure, is_closed: &dyn Fn() -> bool
     let on_all = |step: HandOverStep| {
         let departure = Departure { limit: deadline.saturating_duration_since(Instant::now()), ..departure };
         std::thread::scope(|scope| {
-            scope.spawn(|| admin.ask_peers(others.clone(), patience(departure) + REPLY, move |peer| peer.hand_over(step, departure)));
+            scope.spawn(|| {
+                admin.ask_peers(others.clone(), patience(departure) + REPLY, move |peer| peer.hand_over(step, departure))
+            });
             serve(admin, step, departure, is_closed)
         })
     };
@@ -111,7 +113,9 @@ fn move_roles(admin: &ClusterAdmin, id: NodeId) -> Result<()> {
 fn is_replaced(admin: &ClusterAdmin, before: &Catalog, leaf: NodeId) -> bool {
     let (catalog, mut masters) = (admin.catalog(), BTreeMap::<_, Vec<u32>>::new());
     for (name, ordinal, _) in roles_of(before, leaf) {
-        let Some(now) = catalog.databases.get(name).and_then(|database| database.partitions.get(ordinal as usize)) else { continue };
+        let Some(now) = catalog.databases.get(name).and_then(|database| database.partitions.get(ordinal as usize)) else {
+            continue;
+        };
         let Some(master) = now.copies.master.filter(|id| catalog.is_online(*id)) else { continue };
         if now.copies.replicas.contains(&leaf) {
             return false;

@@ -338,7 +338,8 @@ impl QueryOnLeaves<'_> {
 /// Fails if a leaf of a query or write went offline. The other leaves would wait for its rows.
 pub(super) fn check_online(shared: &Shared, database: &str, leaves: &[String]) -> Result<(), Failure> {
     let Ok(now) = shared.admin.database(database) else { return Ok(()) };
-    match leaves.iter().find(|leaf| !now.leaves.contains(leaf) && !now.detached.contains(leaf)) {
+    let is_finishing = |leaf: &str| shared.admin.departures.is_finishing(&shared.admin.catalog(), leaf);
+    match leaves.iter().find(|leaf| !now.leaves.contains(leaf) && !now.detached.contains(leaf) && !is_finishing(leaf)) {
         Some(gone) => Err(Failure::new(FailureKind::Retryable, format!("leaf {gone} is no longer online"))),
         None => Ok(()),
     }

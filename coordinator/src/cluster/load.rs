@@ -21,6 +21,7 @@ use super::transaction::{ClusterTransaction, Place};
 use super::{Cluster, Database, Summaries};
 use crate::ClusterAdmin;
 use crate::admin::Claim;
+use crate::admin::departures::Ticket;
 
 /// Rows of a batch that go to one partition at most when there is no shard key.
 const ROWS_TOGETHER: usize = 1 << 16;
@@ -71,12 +72,13 @@ impl Cluster {
         }
         let def = self.newest(def);
         let claim = self.shared.admin.claim(&self.database, &def.name)?;
-        let begin = || ClusterRows::begin(self, self.create_on_leaves(&def)?, Arc::new(def.clone()), home);
+        let begin = || ClusterRows::begin(self, self.ticket(), self.create_on_leaves(&def)?, Arc::new(def.clone()), home);
         Ok(self.shared.retry_limit.retry(&CancelToken::default(), begin)?.creating(self.shared.admin.clone(), claim))
     }
 
     /// Begins a load into an existing table.
     pub(super) fn load_table(&self, table: &str, home: Home<'_>) -> Result<ClusterRows> {
+        let ticket = self.ticket();
         let open = || {
             writable(self, table, CancelToken::default)?;
             let mut database = self.view()?;
@@ -88,14 +90,21 @@ impl Cluster {
             Ok((database, def))
         };
         let (database, def) = self.shared.retry_limit.retry(&CancelToken::default(), open)?;
-        ClusterRows::begin(self, database, def, home)
+        ClusterRows::begin(self, ticket, database, def, home)
     }
 }
 
 impl ClusterRows {
-    fn begin(cluster: &Cluster, database: Arc<Database>, def: Arc<TableDef>, home: Home<'_>) -> Result<ClusterRows> {
+    fn begin(
+        cluster: &Cluster,
+        ticket: Option<Ticket>,
+        database: Arc<Database>,
+        def: Arc<TableDef>,
+        home: Home<'_>,
+    ) -> Result<ClusterRows> {
         let (shared, name, home) = (&cluster.shared, database.name.clone(), home.unwrap_or(&database).clone());
-        let transaction = Arc::new(ClusterTransaction::blind(database, shared, &cluster.client_transactions).seen_from(home));
+        let transaction =
+            Arc::new(ClusterTransaction::blind(database, shared, &cluster.client_transactions).holding(ticket).seen_from(home));
         let places = transaction.homes(&def)?;
         let form = if shared.admin.catalog().feature_level >= FeatureLevel::V1 { RowForm::Packed } else { RowForm::Canonical };
         let memory = shared.query_memory.min(shared.admission.memory().limit());

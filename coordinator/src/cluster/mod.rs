@@ -50,6 +50,7 @@ use stoa_rpc::{Failure, FailureKind, LeafPool};
 
 use crate::ClusterAdmin;
 use crate::access::AuthContext;
+use crate::admin::departures::Ticket;
 use crate::principal::Principal;
 pub(crate) use backup::backup;
 pub(crate) use client_transactions::ClientTransactions;
@@ -173,6 +174,11 @@ impl Cluster {
             database: &self.database,
             principal: Some(&self.principal),
         }
+    }
+
+    /// Waits while a leaf hands over its masters. The cluster's own transactions do not, because that of a client may wait for them.
+    fn ticket(&self) -> Option<Ticket> {
+        (self.user != crate::access::CLUSTER).then(|| self.shared.admin.departures.enter())
     }
 
     fn view(&self) -> Result<Arc<Database>> {

@@ -286,14 +286,15 @@ impl Store for Cluster {
     }
 
     fn begin(&self) -> Result<Box<dyn Transaction>> {
-        Ok(Box::new(ClusterTransaction::new(self.current()?, &self.shared, &self.client_transactions)))
+        let ticket = self.ticket();
+        Ok(Box::new(ClusterTransaction::new(self.current()?, &self.shared, &self.client_transactions).holding(ticket)))
     }
 
     fn begin_on(&self, table: &str) -> Result<Box<dyn Transaction>> {
-        let home = self.current()?;
+        let (ticket, home) = (self.ticket(), self.current()?);
         let database = self.elsewhere(table).map_or_else(|| Ok(home.clone()), |(other, _)| other.view())?;
         let transaction = ClusterTransaction::new(database, &self.shared, &self.client_transactions);
-        Ok(Box::new(transaction.seen_from(home).autocommit(table)))
+        Ok(Box::new(transaction.holding(ticket).seen_from(home).autocommit(table)))
     }
 
     fn execute_over(&self, query: &Query, table: Table, cancel: &CancelToken) -> Result<QueryResult> {

@@ -48,6 +48,7 @@ use stoa_rpc::{Failure, FailureKind};
 use super::elsewhere::one_database;
 use super::fragments::at;
 use super::{ClientTransactions, Database, Shared};
+use crate::admin::departures::Ticket;
 use locks::ReadSet;
 pub(super) use participants::Participants;
 use participants::{Calls, Purpose, on_each};
@@ -92,6 +93,7 @@ pub(super) struct ClusterTransaction {
     retains_snapshot: AtomicBool,
     /// By SQL name, the other databases in which it does.
     readers: BTreeMap<String, Participants>,
+    _ticket: Option<Ticket>,
 }
 
 impl ClusterTransaction {
@@ -132,7 +134,13 @@ impl ClusterTransaction {
             has_locking_reads: false,
             retains_snapshot: AtomicBool::new(false),
             readers: BTreeMap::new(),
+            _ticket: None,
         }
+    }
+
+    /// The same, and a stopping leaf waits for it.
+    pub fn holding(self, ticket: Option<Ticket>) -> ClusterTransaction {
+        ClusterTransaction { _ticket: ticket, ..self }
     }
 
     /// The same for statements of a session on another database.

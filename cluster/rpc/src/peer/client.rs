@@ -10,6 +10,7 @@ use stoa_schema::coordinator_capnp::{gate, peer};
 use tokio::sync::mpsc;
 
 use super::ddl::{self, DdlReply, DdlRequest};
+use super::hand_over::{self, Departure, HandOverStep};
 use super::messages::{read_decided, read_entered, read_process, read_status, write_for_leader};
 use super::{Decided, ForLeader, ListedProcess, PeerService, PeerStatus};
 use crate::connection::{Connection, Connections, LinkState, NodeKind, Remote, SHORT, connect, first_reply};
@@ -90,6 +91,14 @@ fn check(cancelled: &Cancelled) -> Result<()> {
 impl PeerService for RemotePeer {
     fn node_info(&self) -> NodeInfo {
         self.node
+    }
+
+    fn hand_over(&self, step: HandOverStep, departure: Departure) -> Result<()> {
+        self.remote.call(departure.limit + SHORT, move |peer| async move {
+            let mut request = peer.hand_over_request();
+            hand_over::write(step, departure, request.get());
+            read_done(request.send().promise.await.map_err(newer_call)?.get()?.get_result()?)
+        })
     }
 
     fn announce(&self, address: &str) -> Result<()> {

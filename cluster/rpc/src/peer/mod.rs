@@ -2,6 +2,7 @@
 
 pub(crate) mod client;
 pub(crate) mod ddl;
+pub(crate) mod hand_over;
 pub(crate) mod messages;
 pub(crate) mod server;
 mod table_locks;
@@ -11,6 +12,7 @@ use std::time::Duration;
 use stoa_admin::{LockStep, TableLock};
 
 use self::ddl::{DdlReply, DdlRequest};
+use self::hand_over::{Departure, HandOverStep};
 use crate::replication::NodeInfo;
 use crate::session::Cancelled;
 use crate::{Failure, FailureKind, Result};
@@ -36,6 +38,12 @@ pub trait PeerService: Send + Sync {
     /// # Errors
     /// Why the leaf was not registered there.
     fn announce(&self, _address: &str) -> Result<()> {
+        Err(Failure::new(FailureKind::Retryable, "this node is not a coordinator"))
+    }
+
+    /// Runs a step by which a stopping leaf gives up its roles.
+    #[doc(hidden)]
+    fn hand_over(&self, _step: HandOverStep, _departure: Departure) -> Result<()> {
         Err(Failure::new(FailureKind::Retryable, "this node is not a coordinator"))
     }
 

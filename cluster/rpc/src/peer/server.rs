@@ -70,6 +70,13 @@ impl peer::Server for PeerServer {
         Ok(())
     }
 
+    async fn hand_over(self: Rc<Self>, params: peer::HandOverParams, mut results: peer::HandOverResults) -> capnp::Result<()> {
+        let (service, (step, departure)) = (self.service()?, super::hand_over::read(params.get()?)?);
+        // Paused statements may occupy all other threads.
+        write_done(urgent(move || service.hand_over(step, departure)).await, results.get().init_result());
+        Ok(())
+    }
+
     async fn announce(self: Rc<Self>, params: peer::AnnounceParams, mut results: peer::AnnounceResults) -> capnp::Result<()> {
         let (service, mut address) = (self.service()?, params.get()?.get_address()?.to_string()?);
         if let Some(listen) = address.parse::<SocketAddr>().ok().filter(|listen| listen.ip().is_unspecified()) {

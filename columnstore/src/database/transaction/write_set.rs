@@ -15,12 +15,12 @@ use arrow::array::{Array, ArrayRef};
 use roaring::{RoaringBitmap, RoaringTreemap};
 
 use super::Transaction;
-use crate::disk::reserve::Purpose;
 use crate::catalog::Catalog;
 use crate::database::forward::{Forward, forwarded};
 use crate::database::insert::RecordBudget;
 use crate::database::writer::Load;
 use crate::database::{Database, staging};
+use crate::disk::reserve::Purpose;
 use crate::log::{Change, SegmentEntry};
 use crate::segment::NewFile;
 use crate::segment::sort::sorted;

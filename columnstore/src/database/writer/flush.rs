@@ -13,9 +13,9 @@ use stoa_scheduler::{Workers, step};
 
 use super::buffer::{BufferedRows, gather};
 use super::origin::Origins;
-use crate::disk::reserve::Purpose;
 use crate::database::Database;
 use crate::definition::TableDef;
+use crate::disk::reserve::Purpose;
 use crate::error::io_error;
 use crate::segment::Segment;
 use crate::segment::sort::sorted;

@@ -218,7 +218,9 @@ impl Numbering<'_> {
     ) -> Result<Option<(SequenceRow, i64)>> {
         let Taken { increment, max, .. } = *taken;
         let Some(own) = taken.lease.written.filter(|_| increment > 0) else { return Ok(None) };
-        let Some(last) = count.checked_mul(increment).and_then(|range| own.max(above).checked_add(range)) else { return Ok(None) };
+        let Some(last) = count.checked_mul(increment).and_then(|range| own.max(above).checked_add(range)) else {
+            return Ok(None);
+        };
         let (changed, _) = self.run_update(sequence, SWAP, &[last, increment, own, max], cancel)?;
         Ok(changed.then_some((SequenceRow { last, increment, max }, own)))
     }
@@ -262,7 +264,9 @@ impl Numbering<'_> {
     ) -> Result<(bool, Option<SequenceRow>)> {
         let def = self.writes.store().table(sequence).filter(|def| is_sequence(def)).ok_or_else(|| no_sequence(sequence))?;
         let beside = separate_session(&self.writes.cx().store)?;
-        let Statement::Update(update) = &stoa_sql::internal_statement(template, &def.name, values)? else { return Ok((false, None)) };
+        let Statement::Update(update) = &stoa_sql::internal_statement(template, &def.name, values)? else {
+            return Ok((false, None));
+        };
         let outcome = beside.cx().with_replan(cancel, || {
             let def = writable(beside.store(), &def.name, || cancel.clone())?;
             run::run(&beside, &compile_update(beside.queries(), def, update)?, &[], None, cancel)

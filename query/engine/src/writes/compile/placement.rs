@@ -52,7 +52,9 @@ fn leaves_run_steps(store: &dyn Store, def: &TableDef, steps: &[WriteStep]) -> b
                 && !def.columns.iter().any(ColumnDef::is_interval)
         }) && assignments.iter().all(|(set_list, _)| leaves_run(store, set_list))
     };
-    store.has_leaf_writes() && matches!(def.kind(), TableKind::Table | TableKind::Sequence { .. }) && steps.iter().all(is_supported)
+    store.has_leaf_writes()
+        && matches!(def.kind(), TableKind::Table | TableKind::Sequence { .. })
+        && steps.iter().all(is_supported)
 }
 
 /// The plan for one call per leaf. A plain INSERT needs none, because the session completes its rows to route them.
