@@ -21,6 +21,7 @@ use super::journal::Journal;
 use super::machine::{Machine, Published};
 use super::network::{self, Peers, Transport};
 use super::store::Store;
+use super::timing::Timing;
 use super::{ConsensusError, Member, Options, Raft, Result};
 
 /// How long the runtime's threads have to end.
@@ -42,6 +43,7 @@ pub struct Consensus {
     /// Held while the members change.
     pub(super) changing: Arc<tokio::sync::Mutex<()>>,
     yielding: AtomicBool,
+    timing: Arc<Timing>,
     runtime: Handle,
     thread: Mutex<Option<Running>>,
 }
@@ -63,12 +65,14 @@ impl Consensus {
         let store = Arc::new(Store::open(folder).map_err(|error| failed(&error))?);
         let machine = Machine::open(store.clone()).map_err(|error| failed(&error))?;
         let catalog = machine.published();
+        let timing = Timing::new(options.change_timeout / 2);
+        let (peers, journal) = (Peers::new(transport, timing.clone()), Journal::new(store, timing.clone()));
         let config = Arc::new(config(&options).validate().map_err(|error| ConsensusError::Membership(error.to_string()))?);
         let runtime = Builder::new_current_thread().enable_time().thread_name("raft").build().map_err(|error| failed(&error))?;
         let handle = runtime.handle().clone();
         let (started, start) = mpsc::channel();
         let (stop, stopped) = oneshot::channel::<()>();
-        let raft = async move { Raft::new(id.0, config, Peers::new(transport), Journal::new(store), machine).await };
+        let raft = async move { Raft::new(id.0, config, peers, journal, machine).await };
         let run = move || {
             let _ = started.send(runtime.block_on(raft));
             // It ends when the sender is used or dropped.
@@ -79,8 +83,9 @@ impl Consensus {
         let raft = start.recv().map_err(|_| ConsensusError::Stopped)?.map_err(|error| failed(&error))?;
         let (thread, changing) = (Mutex::new(Some(Running { stop, thread })), Arc::default());
         handle.spawn(end_joint(raft.clone(), Arc::clone(&changing), options.change_timeout));
+        handle.spawn(timing.clone().pace_elections(raft.clone()));
         let (address, yielding) = (address.to_owned(), AtomicBool::new(false));
-        Ok(Consensus { id: id.0, address, options, raft, catalog, changing, yielding, runtime: handle, thread })
+        Ok(Consensus { id: id.0, address, options, raft, catalog, changing, yielding, timing, runtime: handle, thread })
     }
 
     /// This node's number.
@@ -321,9 +326,9 @@ impl Consensus {
     /// Answers a message that another node's [`Transport`] brought. Whatever the bytes are, there is an answer.
     #[must_use]
     pub fn handle(&self, message: Vec<u8>) -> Vec<u8> {
-        let (raft, id) = (self.raft.clone(), self.id);
+        let (raft, timing, id) = (self.raft.clone(), self.timing.clone(), self.id);
         let limit = self.options.change_timeout;
-        self.run(limit, async move { network::answer(&raft, id, &message).await }).unwrap_or_default()
+        self.run(limit, async move { network::answer(&raft, &timing, id, &message).await }).unwrap_or_default()
     }
 
     /// Why this node takes no part any more, if its disk failed.

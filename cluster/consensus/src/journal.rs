@@ -8,23 +8,25 @@ use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader, StorageIOError, Vote};
 
 use super::store::{Entry, Store, StoreError};
+use super::timing::Timing;
 use super::{LogId, StorageError, Types};
 
 /// The log of one node. What writes to disk does so on a thread that may wait.
 #[derive(Clone)]
 pub(super) struct Journal {
     store: Arc<Store>,
+    timing: Arc<Timing>,
 }
 
 impl Journal {
-    pub fn new(store: Arc<Store>) -> Journal {
-        Journal { store }
+    pub fn new(store: Arc<Store>, timing: Arc<Timing>) -> Journal {
+        Journal { store, timing }
     }
 
     async fn write(&self, write: impl FnOnce(&Store) -> Result<(), StoreError> + Send + 'static) -> Result<(), StorageError> {
         let store = self.store.clone();
         let failed = |error: String| StorageError::from(StorageIOError::write_logs(openraft::AnyError::error(error)));
-        match tokio::task::spawn_blocking(move || write(&store)).await {
+        match self.timing.write(tokio::task::spawn_blocking(move || write(&store))).await {
             Ok(written) => written.map_err(|error| failed(error.to_string())),
             Err(stopped) => Err(failed(stopped.to_string())),
         }

@@ -24,7 +24,9 @@ mod joint;
 mod journal;
 mod machine;
 mod network;
+mod runtime;
 mod store;
+mod timing;
 
 #[cfg(test)]
 mod tests;
@@ -49,6 +51,7 @@ openraft::declare_raft_types!(
         NodeId = u64,
         Node = BasicNode,
         SnapshotData = Cursor<Vec<u8>>,
+        AsyncRuntime = runtime::Runtime,
 );
 
 type Raft = openraft::Raft<Types>;
@@ -77,7 +80,7 @@ pub struct Options {
     pub snapshot_every: u64,
     /// Entries that stay in the log behind a snapshot, for nodes that are a little late.
     pub keep_entries: u64,
-    /// How long a change may take.
+    /// How long a change may take. A call to another node may take half of it.
     pub change_timeout: Duration,
 }
 

@@ -1,9 +1,10 @@
 //! Messages between the nodes of a consensus.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use openraft::BasicNode;
 use openraft::error::{InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable};
@@ -13,8 +14,13 @@ use openraft::raft::{
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
 
+use super::timing::Timing;
 use super::{Raft, Types};
+
+/// Concurrent calls to one node. Each takes a thread, and a hung node must leave some for the others and for the log.
+const CALLS_PER_PEER: usize = 32;
 
 /// Carries messages to other nodes: from [`super::Consensus`] to the other's [`super::Consensus::handle`] and back.
 pub trait Transport: Send + Sync + 'static {
@@ -50,7 +56,7 @@ struct Answer<T> {
 type Outcome<T, E> = Result<T, RaftError<u64, E>>;
 
 /// Answers a message from another node.
-pub(super) async fn answer(raft: &Raft, id: u64, message: &[u8]) -> Vec<u8> {
+pub(super) async fn answer(raft: &Raft, timing: &Timing, id: u64, message: &[u8]) -> Vec<u8> {
     let envelope: Envelope = match serde_json::from_slice(message) {
         Ok(envelope) => envelope,
         Err(error) => return refuse(format!("the message cannot be read: {error}")),
@@ -59,7 +65,13 @@ pub(super) async fn answer(raft: &Raft, id: u64, message: &[u8]) -> Vec<u8> {
         return refuse(format!("the message is for node {}, but this is node {id}", envelope.to));
     }
     match envelope.message {
-        Message::Append(request) => reply(raft.append_entries(request).await),
+        Message::Append(request) => {
+            let outcome = raft.append_entries(request).await;
+            if !matches!(outcome, Ok(AppendEntriesResponse::HigherVote(_))) {
+                timing.heard_leader();
+            }
+            reply(outcome)
+        }
         Message::Vote(request) => reply(raft.vote(request).await),
         Message::Snapshot(request) => reply(raft.install_snapshot(request).await),
     }
@@ -82,11 +94,13 @@ fn to_bytes(answer: &impl Serialize) -> Vec<u8> {
 #[derive(Clone)]
 pub(super) struct Peers {
     transport: Arc<dyn Transport>,
+    timing: Arc<Timing>,
+    slots: BTreeMap<u64, Arc<Semaphore>>,
 }
 
 impl Peers {
-    pub fn new(transport: Arc<dyn Transport>) -> Peers {
-        Peers { transport }
+    pub fn new(transport: Arc<dyn Transport>, timing: Arc<Timing>) -> Peers {
+        Peers { transport, timing, slots: BTreeMap::new() }
     }
 }
 
@@ -94,13 +108,16 @@ impl RaftNetworkFactory<Types> for Peers {
     type Network = Peer;
 
     async fn new_client(&mut self, target: u64, node: &BasicNode) -> Peer {
-        Peer { transport: self.transport.clone(), target, address: node.addr.clone() }
+        let slots = self.slots.entry(target).or_insert_with(|| Arc::new(Semaphore::new(CALLS_PER_PEER))).clone();
+        Peer { transport: self.transport.clone(), timing: self.timing.clone(), slots, target, address: node.addr.clone() }
     }
 }
 
 /// Another node.
 pub(super) struct Peer {
     transport: Arc<dyn Transport>,
+    timing: Arc<Timing>,
+    slots: Arc<Semaphore>,
     target: u64,
     address: String,
 }
@@ -108,6 +125,18 @@ pub(super) struct Peer {
 type CallError<E> = RPCError<u64, BasicNode, RaftError<u64, E>>;
 
 impl Peer {
+    async fn send(&self, bytes: Vec<u8>, limit: Duration) -> Result<Vec<u8>, String> {
+        let slot = self.slots.clone().acquire_owned().await;
+        let (transport, address, began) = (self.transport.clone(), self.address.clone(), Instant::now());
+        let call = move || {
+            let _slot = slot;
+            transport.call(&address, bytes, limit)
+        };
+        let answer = tokio::task::spawn_blocking(call).await.map_err(|stopped| stopped.to_string())??;
+        self.timing.observe(began.elapsed());
+        Ok(answer)
+    }
+
     async fn call<T, E>(&self, message: Message, limit: Duration) -> Result<T, CallError<E>>
     where
         T: DeserializeOwned + Send + 'static,
@@ -115,10 +144,12 @@ impl Peer {
     {
         let envelope = Envelope { to: self.target, message };
         let bytes = serde_json::to_vec(&envelope).map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
-        let (transport, address) = (self.transport.clone(), self.address.clone());
         let unreachable = |why: String| RPCError::Unreachable(Unreachable::new(&io::Error::other(why)));
-        let sent = tokio::task::spawn_blocking(move || transport.call(&address, bytes, limit)).await;
-        let answer = sent.map_err(|stopped| unreachable(stopped.to_string()))?.map_err(unreachable)?;
+        let sent = tokio::select! {
+            sent = self.send(bytes, limit) => sent,
+            () = tokio::time::sleep(limit) => Err(format!("{}: no response within {limit:?}", self.address)),
+        };
+        let answer = sent.map_err(unreachable)?;
         let answer: Answer<Outcome<T, E>> =
             serde_json::from_slice(&answer).map_err(|error| unreachable(format!("{}: {error}", self.address)))?;
         match (answer.answer, answer.refused) {
@@ -132,9 +163,9 @@ impl RaftNetwork<Types> for Peer {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, CallError<openraft::error::Infallible>> {
-        self.call(Message::Append(request), option.hard_ttl()).await
+        self.call(Message::Append(request), self.timing.call_timeout).await
     }
 
     async fn install_snapshot(
@@ -142,15 +173,15 @@ impl RaftNetwork<Types> for Peer {
         request: InstallSnapshotRequest<Types>,
         option: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, CallError<InstallSnapshotError>> {
-        self.call(Message::Snapshot(request), option.hard_ttl()).await
+        self.call(Message::Snapshot(request), option.hard_ttl().max(self.timing.call_timeout)).await
     }
 
     async fn vote(
         &mut self,
         request: VoteRequest<u64>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<u64>, CallError<openraft::error::Infallible>> {
-        self.call(Message::Vote(request), option.hard_ttl()).await
+        self.call(Message::Vote(request), self.timing.call_timeout).await
     }
 
     fn backoff(&self) -> openraft::network::Backoff {
