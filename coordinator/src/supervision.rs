@@ -7,7 +7,9 @@
 //! is back brings its own copies up to date.
 
 mod catalog_copies;
+mod failover;
 mod jobs;
+mod latency;
 mod orders;
 
 use std::collections::{BTreeMap, HashMap};
@@ -16,7 +18,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use stoa_catalog::decisions::{self, Contact, LeafTimeouts, Line, MAX_CLOCK_OFFSET, is_gone};
+use stoa_catalog::decisions::{self, LeafTimeouts, Line, MAX_CLOCK_OFFSET};
+use stoa_catalog::internal::SLOW_LEAF_LATENCY;
 use stoa_catalog::{Catalog, Command, LeafState, NodeId, Partition};
 use stoa_engine::{Error, Result};
 use stoa_replication::internal::Periods;
@@ -52,6 +55,8 @@ type Place = (String, u32, NodeId);
 /// What is known of a leaf.
 struct Known {
     heard: Instant,
+    /// Since when its next report is awaited; `None` while the last one is being applied.
+    awaited: Option<Instant>,
     refused: Option<Instant>,
     report: Report,
     /// The incarnation and the number of the last report that was dealt with.
@@ -68,6 +73,7 @@ impl Known {
     fn new() -> Known {
         Known {
             heard: Instant::now(),
+            awaited: Some(Instant::now()),
             refused: None,
             report: Report::default(),
             processed: (0, 0),
@@ -155,14 +161,24 @@ impl Supervisor {
         timeouts: LeafTimeouts,
         offset: Duration,
     ) -> Result<Supervisor> {
+        Supervisor::with_probes(shared, leaves, shared.leaves.clone(), timeouts, offset, None)
+    }
+
+    /// The same, with a pool for latency probes, and optionally another latency below which no leaf is slow.
+    ///
+    /// # Errors
+    /// If there is no thread for it.
+    #[doc(hidden)]
+    pub fn with_probes(shared: &Shared, leaves: LeafPool, probes: Arc<LeafPool>, timeouts: LeafTimeouts, offset: Duration, slow: Option<Duration>) -> Result<Supervisor> {
         let ended = Arc::new(AtomicBool::new(false));
         shared.admin.check_identities(&leaves);
+        shared.admin.check_identities(&probes);
         let (admin, level_ended) = (shared.admin.clone(), ended.clone());
         thread("stoa-feature-level", move || admin.watch_feature_level(&level_ended))?;
-        shared.admin.monitor().configure(offset, timeouts);
+        shared.admin.monitor().configure(offset, timeouts, slow.unwrap_or(SLOW_LEAF_LATENCY));
         let (watched, clocks_ended) = (shared.clone(), ended.clone());
         thread("stoa-clocks", move || watch_clocks(&watched, &clocks_ended))?;
-        let watch = Watch { shared: shared.clone(), leaves: Arc::new(leaves), timeouts, ended: ended.clone() };
+        let watch = Watch { shared: shared.clone(), leaves: Arc::new(leaves), probes, timeouts, ended: ended.clone() };
         thread("stoa-supervisor", move || watch.run())?;
         let (shared, recovery_ended) = (shared.clone(), ended.clone());
         let (expiry_shared, expiry_ended) = (shared.clone(), recovery_ended.clone());
@@ -196,6 +212,7 @@ pub(crate) fn thread(name: &str, run: impl FnOnce() + Send + 'static) -> Result<
 struct Watch {
     shared: Shared,
     leaves: Arc<LeafPool>,
+    probes: Arc<LeafPool>,
     timeouts: LeafTimeouts,
     ended: Arc<AtomicBool>,
 }
@@ -209,7 +226,7 @@ impl Watch {
         self.shared.admin.supervision()
     }
 
-    /// Has a thread for every leaf, and takes out those that are gone.
+    /// Has two threads for every leaf, and takes out those that are gone.
     fn run(&self) {
         let mut asked: HashMap<NodeId, Arc<AtomicBool>> = HashMap::new();
         let mut led = false;
@@ -231,9 +248,14 @@ impl Watch {
             for id in catalog.leaves.keys() {
                 if !asked.contains_key(id) {
                     let ended = Arc::new(AtomicBool::new(false));
-                    let (watch, leaf, end) = (self.clone(), *id, ended.clone());
-                    if thread("stoa-heartbeat", move || watch.ask(leaf, &end)).is_ok() {
+                    let start = |name: &str, run: fn(&Watch, NodeId, &AtomicBool)| {
+                        let (watch, leaf, end) = (self.clone(), *id, ended.clone());
+                        thread(name, move || run(&watch, leaf, &end)).is_ok()
+                    };
+                    if start("stoa-latency", Watch::measure) && start("stoa-heartbeat", Watch::ask) {
                         asked.insert(*id, ended);
+                    } else {
+                        ended.store(true, Ordering::Relaxed);
                     }
                 }
             }
@@ -249,46 +271,6 @@ impl Watch {
             std::thread::sleep(Periods::current().failure_check());
         }
         asked.values().for_each(|ended| ended.store(true, Ordering::Relaxed));
-    }
-
-    /// Takes out the leaves that are gone.
-    fn look(&self, catalog: &Catalog) {
-        for (id, leaf) in catalog.leaves.iter().filter(|(_, leaf)| leaf.state == LeafState::Online) {
-            let contact = {
-                let mut known = self.supervision().known.lock();
-                let known = known.entry(*id).or_insert_with(Known::new);
-                Contact { silent: known.heard.elapsed(), refused: known.refused.map(|since| since.elapsed()) }
-            };
-            if is_gone(contact, self.timeouts) {
-                let _deciding = self.supervision().deciding.lock();
-                let gone = Command::TakeOut { address: leaf.address.clone(), state: LeafState::Offline };
-                match self.shared.admin.decide(&gone) {
-                    Ok(()) => {
-                        let silent = contact.refused.unwrap_or(contact.silent);
-                        tracing::warn!(
-                            leaf = leaf.address,
-                            ?silent,
-                            "leaf is not responding: marked offline, failing over to replicas"
-                        );
-                    }
-                    Err(error) => {
-                        tracing::warn!(leaf = leaf.address, %error, "leaf is not responding and cannot be marked offline");
-                    }
-                }
-            }
-        }
-    }
-
-    /// Takes out a leaf with a wrong clock or a broken link.
-    fn fence(&self) {
-        let Some(_deciding) = self.supervision().deciding.try_lock() else { return };
-        let (admin, catalog) = (&self.shared.admin, self.shared.admin.catalog());
-        let Some((id, fault)) = admin.monitor().verdicts(&catalog).to_take_out(&catalog) else { return };
-        let Some(leaf) = catalog.leaves.get(&id) else { return };
-        match admin.decide(&Command::TakeOut { address: leaf.address.clone(), state: LeafState::Offline }) {
-            Ok(()) => tracing::warn!(leaf = leaf.address, fault, "leaf is fenced: marked offline, failing over to replicas"),
-            Err(error) => tracing::info!(leaf = leaf.address, fault, %error, "leaf cannot be fenced"),
-        }
     }
 
     /// Asks a leaf again and again.
@@ -308,6 +290,7 @@ impl Watch {
                             monitor.verdicts(&catalog).defer_failures(&catalog, id, &mut report);
                         }
                         self.hear(id, &leaf.address, &report);
+self.supervision().known.lock().entry(id).and_modify(|known| known.awaited = Some(Instant::now()));
                     }
                     Err(failure) if is_refusal(&failure) => self.identify(id, &leaf.address, began),
                     Err(failure) => {
@@ -323,7 +306,7 @@ impl Watch {
             } else if let Some(leaf) = catalog.leaves.get(&id).filter(|_| Instant::now() >= next_sample) {
                 next_sample = Instant::now() + SAMPLE_PERIOD;
                 // The monitor records a failure.
-                let _ = monitor.heartbeat(&self.leaves, (id, &leaf.address), clock, Orders::default());
+                let _ = monitor.heartbeat(self.heartbeat_pool(id), (id, &leaf.address), clock, Orders::default());
             }
             // A leaf hears at once of a catalog that changed.
             self.shared.admin.wait_for_change(catalog.version, Periods::current().heartbeat);
@@ -347,10 +330,10 @@ impl Watch {
             let mut known = self.supervision().known.lock();
             let known = known.entry(id).or_insert_with(Known::new);
             (known.heard, known.refused) = (Instant::now(), None);
-            known.report = report.clone();
+            (known.report, known.awaited) = (report.clone(), None);
             (known.new_term.is_some_and(|at| at.elapsed() < NEW_TERM), known.whole == report.incarnation)
         };
-        match self.shared.admin.compare_reference(&self.leaves, id, &report.reference) {
+        match self.shared.admin.compare_reference(self.heartbeat_pool(id), id, &report.reference) {
             Ok(true) => {}
             Ok(false) => return,
             Err(error) => return tracing::debug!(leaf = address, %error, "cannot compare REFERENCE tables"),
@@ -384,10 +367,12 @@ impl Watch {
             return;
         }
         let (admin, catalog) = (&self.shared.admin, self.shared.admin.catalog());
-        if !admin.monitor().verdicts(&catalog).is_informed(&catalog) {
+        let verdicts = admin.monitor().verdicts(&catalog);
+        if !verdicts.is_informed(&catalog) || !verdicts.latencies().was_probed(id) {
             return;
         }
-        let fault = admin.monitor().verdicts(&catalog).keeps_out(&catalog, id);
+        let fault = verdicts.keeps_out(&catalog, id);
+        drop(verdicts);
         let rejoin = || admin.try_rejoin(&self.shared, address, Duration::ZERO).map_err(|error| error.to_string());
         let rejoined = fault.map_or_else(rejoin, Err);
         // Once, as long as it is the same one.

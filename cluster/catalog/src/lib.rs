@@ -45,6 +45,12 @@ pub use standing::{partitions_are, ranges};
 pub use stoa_replication::FeatureLevel;
 pub use users::{Grants, Privilege, Scope, User};
 
+/// Items for the other crates of the workspace. They are not part of the Rust API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::decisions::latency::{Latencies, SLOW_LEAF_LATENCY, Signal};
+}
+
 /// Names a node for as long as the cluster lives; never used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct NodeId(pub u64);

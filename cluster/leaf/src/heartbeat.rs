@@ -27,7 +27,7 @@ pub(crate) struct Heard {
     /// 1 + the version that was kept to when REFERENCE tables were last to be changed; 0: they never were.
     reference_changed: u64,
     links: Links,
-    /// What the leader finds wrong with its clock or links.
+    /// What the leader finds wrong with its clock, links or latency.
     pub fault: String,
 }
 
@@ -75,6 +75,7 @@ impl Leaf {
 
     fn next_report(&self, heard: &mut Heard) -> Report {
         heard.sequence += 1;
+        self.latency.set_links(heard.links.round_trips());
         let copies = self.with_read_failures(self.databases.report(heard.sequence));
         Report {
             incarnation: self.incarnation,

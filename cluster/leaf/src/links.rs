@@ -22,6 +22,8 @@ struct Link {
     /// The start of the first probe since the last reply.
     unanswered: Option<Instant>,
     failures: u32,
+    /// Of the last probe, unless it failed.
+    round_trip: Option<Duration>,
     /// Replication to the leaf was failing at the last report.
     replication_fails: bool,
     /// No probe has succeeded since replication began to fail.
@@ -39,6 +41,10 @@ pub(crate) struct Links {
 impl Links {
     pub fn set_peers(&mut self, peers: &[String]) {
         self.links = peers.iter().map(|peer| (peer.clone(), self.links.get(peer).cloned().unwrap_or_default())).collect();
+    }
+
+    pub fn round_trips(&self) -> BTreeMap<String, Duration> {
+        self.links.iter().filter_map(|(address, link)| Some((address.clone(), link.lock().round_trip?))).collect()
     }
 
     /// Starts the probes that are due, and returns the failing links. A new replication failure counts as one until a probe succeeds, so the
@@ -73,13 +79,16 @@ impl Links {
 /// Each probe runs on a thread of the pool, because connecting over a silent link blocks. Returns whether it started.
 fn start_probe(pool: Arc<LeafPool>, address: String, link: Arc<Mutex<Link>>) -> bool {
     let probe = move || {
-        let reply = pool.leaf(&address).and_then(|leaf| leaf.exchange_clocks(0)());
+        let reply = pool.leaf(&address).and_then(|leaf| {
+let sent = Instant::now();
+leaf.exchange_clocks(0)().map(|_| sent.elapsed())
+});
         let mut link = link.lock();
         match reply {
-            Ok(_) => *link = Link { replication_fails: link.replication_fails, ..Link::default() },
+            Ok(time) => *link = Link { round_trip: Some(time), replication_fails: link.replication_fails, ..Link::default() },
             Err(failure) => {
                 tracing::debug!(leaf = address, %failure, "link probe failed");
-                (link.probing, link.failures) = (false, link.failures.saturating_add(1));
+                (link.probing, link.round_trip, link.failures) = (false, None, link.failures.saturating_add(1));
             }
         }
     };

@@ -65,10 +65,16 @@ impl Default for Monitor {
 }
 
 impl Monitor {
-    pub fn configure(&self, max_offset: Duration, timeouts: LeafTimeouts) {
+    pub fn configure(&self, max_offset: Duration, timeouts: LeafTimeouts, slow: Duration) {
         *self.fencing.lock() = Fencing::new(max_offset, timeouts);
+        self.fencing.lock().latencies_mut().set_threshold(slow);
         self.own.write().max_offset = Some(max_offset);
         self.freshness.enable();
+    }
+
+    /// The observations, and the time on their clock.
+    pub fn observations(&self) -> (MutexGuard<'_, Fencing>, Duration) {
+        (self.fencing.lock(), self.epoch.elapsed())
     }
 
     /// The verdicts on all observations so far.

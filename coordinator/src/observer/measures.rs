@@ -42,6 +42,7 @@ impl Observer {
         let fenced = nodes().filter(|node| verdicts.is_fenced(catalog, *node));
         gauge!("stoa_nodes_fenced").set(fenced.count() as f64);
         gauge!("stoa_clocks_out_of_bounds").set(nodes().filter_map(|node| verdicts.clock_fault(node)).count() as f64);
+        gauge!("stoa_leaves_slow").set(nodes().filter_map(|node| verdicts.latencies().fault(node)).count() as f64);
         gauge!("stoa_links_broken").set(verdicts.broken_links() as f64);
     }
 

@@ -48,7 +48,7 @@ impl Watch {
         sender.send(
             Orders { supersedes, fault: monitor.fault(&catalog, id), ..header },
             |header| complete(header, &catalog, id),
-            |orders| monitor.heartbeat(&self.leaves, (id, address), &self.shared.clock, orders),
+            |orders| monitor.heartbeat(self.heartbeat_pool(id), (id, address), &self.shared.clock, orders),
         )
     }
 

@@ -1,4 +1,4 @@
-//! Decides which responsive nodes are fenced, for a wrong clock or a broken link.
+//! Decides which responsive nodes are fenced, for a wrong clock, a broken link or high latency.
 //!
 //! Fencing a leaf never takes a partition offline, and a fenced leaf returns as soon as a partition needs it. All times are readings of the
 //! caller's monotonic clock.
@@ -13,6 +13,7 @@ use stoa_replication::{FedState, Report};
 
 use super::LeafTimeouts;
 use super::clocks::Clocks;
+use super::latency::Latencies;
 use super::links::Links;
 use crate::placement::Copies;
 use crate::{Catalog, NodeId};
@@ -22,11 +23,12 @@ pub const MAX_CLOCK_OFFSET: Duration = Duration::from_millis(500);
 /// How long commits may wait for the verdict on a link. Less than the default time for which statements are retried.
 const MAX_DEFERRAL: Duration = Duration::from_secs(25);
 
-/// One coordinator's observations of clocks and links. Verdicts are those of the last [`Fencing::update`].
+/// One coordinator's observations of clocks, links and latencies. Verdicts are those of the last [`Fencing::update`].
 #[derive(Clone, Debug)]
 pub struct Fencing {
     clocks: Clocks,
     links: Links,
+    latencies: Latencies,
     timeouts: LeafTimeouts,
 }
 
@@ -48,7 +50,30 @@ impl Fencing {
     /// Starts without observations.
     #[must_use]
     pub fn new(max_offset: Duration, timeouts: LeafTimeouts) -> Fencing {
-        Fencing { clocks: Clocks::new(max_offset), links: Links::default(), timeouts }
+        Fencing { clocks: Clocks::new(max_offset), links: Links::default(), latencies: Latencies::new(timeouts.silent), timeouts }
+    }
+
+    /// The latencies of the leaves.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn latencies(&self) -> &Latencies {
+        &self.latencies
+    }
+
+    /// The same, for recording probes.
+    #[doc(hidden)]
+    pub fn latencies_mut(&mut self) -> &mut Latencies {
+        &mut self.latencies
+    }
+
+    /// Whether a leaf stays online although its last report is too old, and the leader has `waited` so long for the next one. It must answer
+    /// probes. Then either the leader was busy, or the leaf's latency explains the delay and no faster leaf can take over.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn excuses_silence(&self, catalog: &Catalog, leaf: NodeId, waited: Duration, now: Duration) -> bool {
+        let Some(delay) = self.latencies.heartbeat_delay(leaf, now) else { return false };
+        let is_replaceable = || self.latencies.outlier(catalog, leaf).is_some() && self.can_replace_slow(catalog, leaf);
+        waited < self.timeouts.silent || waited < delay && !is_replaceable()
     }
 
     /// Records that a node's wall clock showed `wall` microseconds at some time between `sent` and `received`.
@@ -60,6 +85,7 @@ impl Fencing {
     pub fn heard(&mut self, leaf: NodeId, report: &Report, sent: Duration, received: Duration) {
         self.sample(leaf, report.time, sent, received);
         self.links.heard(leaf, report, received);
+        self.latencies.heard(leaf, report.incarnation);
     }
 
     /// Records a failed heartbeat.
@@ -73,6 +99,7 @@ impl Fencing {
         let leaves = catalog.leaves.keys().filter(|leaf| !self.links.was_asked(**leaf) || self.links.responds(**leaf));
         self.clocks.update(catalog.coordinators.len() + leaves.count(), now);
         self.links.update(catalog, self.timeouts, now);
+        self.latencies.update(catalog, now);
     }
 
     /// Why a node's clock is out of bounds.
@@ -104,10 +131,10 @@ impl Fencing {
         self.links.broken().count()
     }
 
-    /// What is wrong with a leaf's clock, or with its links to online leaves.
+    /// What is wrong with a leaf's clock, its latency, or its links to online leaves.
     #[must_use]
     pub fn fault(&self, catalog: &Catalog, leaf: NodeId) -> Option<String> {
-        self.clock_fault(leaf).or_else(|| {
+        self.clock_fault(leaf).or_else(|| self.latencies.fault(leaf).cloned()).or_else(|| {
             let ends = self.links.broken().filter(|(ends, _)| ends.contains(&leaf)).flat_map(|(ends, _)| ends);
             let other = ends.filter(|end| *end != leaf && catalog.is_online(*end)).min()?;
             Some(format!("its link to leaf {} is broken", catalog.leaves.get(&other)?.address))
@@ -120,17 +147,27 @@ impl Fencing {
         let skewed = online(catalog).filter(|leaf| self.clocks.is_outvoted(*leaf) && self.clock_fault(*leaf).is_some());
         let due = self.links.broken().filter(|(ends, due)| *due && ends.iter().all(|end| catalog.is_online(*end)));
         let candidates = skewed.chain(due.flat_map(|(ends, _)| ends)).filter(|leaf| self.can_spare(catalog, *leaf));
-        let leaf = candidates.max_by_key(|leaf| {
+        let slow = online(catalog).filter(|leaf| self.latencies.is_due(*leaf) && self.can_replace_slow(catalog, *leaf));
+        let leaf = candidates.chain(slow).max_by_key(|leaf| {
             let failing = online(catalog).filter(|other| self.links.failing_for(*leaf, *other).is_some()).count();
             let masters = partitions(catalog).filter(|copies| copies.master == Some(*leaf)).count();
-            (self.clocks.is_outvoted(*leaf), failing, Reverse(masters), *leaf)
+            (self.clocks.is_outvoted(*leaf), self.latencies.fault(*leaf).is_some(), failing, Reverse(masters), *leaf)
         })?;
         Some((leaf, self.fault(catalog, leaf)?))
     }
 
     /// Whether other leaves can take over all partitions of a leaf, and the REFERENCE tables.
     fn can_spare(&self, catalog: &Catalog, leaf: NodeId) -> bool {
-        let takes_over = |other: NodeId| other != leaf && catalog.is_online(other) && self.links.responds(other);
+        self.can_replace(catalog, leaf, |_| true)
+    }
+
+    /// The same, among the leaves that are not slow themselves.
+    fn can_replace_slow(&self, catalog: &Catalog, leaf: NodeId) -> bool {
+        self.can_replace(catalog, leaf, |other| self.latencies.fault(other).is_none())
+    }
+
+    fn can_replace(&self, catalog: &Catalog, leaf: NodeId, is_fit: impl Fn(NodeId) -> bool) -> bool {
+        let takes_over = |other: NodeId| other != leaf && catalog.is_online(other) && self.links.responds(other) && is_fit(other);
         let mut held = partitions(catalog).filter(|copies| copies.roles().any(|copy| copy == leaf));
         online(catalog).any(takes_over) && held.all(|copies| copies.roles().any(takes_over))
     }
@@ -145,7 +182,7 @@ impl Fencing {
     #[must_use]
     pub fn keeps_out(&self, catalog: &Catalog, leaf: NodeId) -> Option<String> {
         let suspicion = || self.clocks.is_outvoted(leaf).then(|| "its clock disagrees with the majority".to_owned());
-        let fault = self.fault(catalog, leaf).or_else(suspicion)?;
+        let fault = self.fault(catalog, leaf).or_else(suspicion).or_else(|| self.latencies.keeps_out(catalog, leaf))?;
         let needs_it = |copies: &Copies| {
             copies.roles().any(|copy| copy == leaf) && !copies.master.is_some_and(|master| catalog.is_online(master))
         };

@@ -2,6 +2,7 @@
 
 mod clocks;
 mod fencing;
+pub(crate) mod latency;
 mod lines;
 mod links;
 mod moves;

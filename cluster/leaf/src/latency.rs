@@ -1,0 +1,70 @@
+//! The latency of this leaf's disk and links, for the coordinators' probes. Reading it never waits for the disk.
+//!
+//! The disk is measured with a test file. Unlike commits, that is the same work on every leaf, and continues while the leaf is fenced.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use stoa_replication::internal::LatencyReport;
+
+const FILE: &str = "sync_probe";
+/// The shortest time between the starts of two test syncs.
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(crate) struct Latency {
+    /// `None`: this leaf does not sync.
+    file: Option<PathBuf>,
+    sync: Mutex<TestSync>,
+    links: Mutex<BTreeMap<String, Duration>>,
+}
+
+#[derive(Default)]
+struct TestSync {
+    started: Option<Instant>,
+    is_running: bool,
+    last: Duration,
+}
+
+impl Latency {
+    pub fn new(directory: &Path, fsync: bool) -> Arc<Latency> {
+        Arc::new(Latency { file: fsync.then(|| directory.join(FILE)), sync: Mutex::default(), links: Mutex::default() })
+    }
+
+    pub fn set_links(&self, links: BTreeMap<String, Duration>) {
+        *self.links.lock() = links;
+    }
+
+    /// Returns the last measurements, and starts a test sync if one is due.
+    pub fn report(self: &Arc<Self>) -> LatencyReport {
+        let mut sync = self.sync.lock();
+        let elapsed = sync.started.map_or(SYNC_INTERVAL, |started| started.elapsed());
+        let latency = if sync.is_running { sync.last.max(elapsed) } else { sync.last };
+        if !sync.is_running && elapsed >= SYNC_INTERVAL && self.file.is_some() {
+            let shared = self.clone();
+            sync.started = Some(Instant::now());
+            sync.is_running = stoa_rpc::parallel::detach(move || shared.measure_sync());
+        }
+        LatencyReport { sync: Some(latency), links: self.links.lock().clone() }
+    }
+
+    fn measure_sync(&self) {
+        let began = Instant::now();
+        if let Some(Err(error)) = self.file.as_deref().map(write_and_sync) {
+            // The copies report a full or failing disk.
+            tracing::debug!(%error, "test sync failed");
+        }
+        let mut sync = self.sync.lock();
+        (sync.is_running, sync.last) = (false, began.elapsed());
+    }
+}
+
+fn write_and_sync(path: &Path) -> io::Result<()> {
+    let mut file = File::options().write(true).create(true).truncate(false).open(path)?;
+    file.write_all(&crate::now().to_le_bytes())?;
+    file.sync_data()
+}
