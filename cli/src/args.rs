@@ -11,6 +11,9 @@ mod compatibility;
 mod demo;
 #[cfg(feature = "cluster")]
 mod exclusive;
+pub(crate) mod further;
+#[cfg(feature = "cluster")]
+mod latency;
 mod load;
 #[cfg(feature = "cluster")]
 mod nodes;
@@ -161,7 +164,7 @@ impl Cli {
         Cli::read_with_defaults(command, arguments).map(|(cli, _)| cli)
     }
 
-    /// As [`Cli::read`], and the session defaults of a server that have no field in it.
+    /// As [`Cli::read`], and the options of a server that have no field in it.
     ///
     /// # Errors
     /// As [`Cli::read`].
@@ -169,16 +172,17 @@ impl Cli {
     pub fn read_with_defaults(
         mut command: clap::Command,
         arguments: Vec<OsString>,
-    ) -> Result<(Cli, stoa_engine::SessionDefaults), clap::Error> {
+    ) -> Result<(Cli, further::FurtherArgs), clap::Error> {
         let matches = command.try_get_matches_from_mut(arguments)?;
         let cli = Cli::from_arg_matches(&matches)?;
         #[cfg(feature = "cluster")]
         let cli = cli.chosen(&matches).map_err(|what| command.error(clap::error::ErrorKind::ArgumentConflict, what))?;
         #[cfg(feature = "cluster")]
         if let Some((_, matches)) = matches.subcommand() {
-            return Ok((cli, sessions::further_defaults(matches)));
+            let (sessions, latency) = (sessions::further_defaults(matches), latency::LatencyArgs::read(matches));
+            return Ok((cli, further::FurtherArgs { sessions, latency }));
         }
-        Ok((cli, Default::default()))
+        Ok((cli, further::FurtherArgs::default()))
     }
 }
 

@@ -3,6 +3,7 @@
 use stoa_engine::SessionDefaults;
 
 use crate::Result;
+pub use crate::args::further::FurtherArgs;
 use crate::args::{CoordinatorArgs, ServeArgs};
 use crate::commands::{node, serve};
 
@@ -14,10 +15,10 @@ pub fn serve(args: &ServeArgs, further: &SessionDefaults) -> Result<()> {
     serve::run_with_defaults(args, further)
 }
 
-/// Runs `stoa coordinator` with further session defaults.
+/// Runs `stoa coordinator` with further options.
 ///
 /// # Errors
 /// As [`node::coordinator`].
-pub fn coordinator(args: &CoordinatorArgs, further: &SessionDefaults) -> Result<()> {
+pub fn coordinator(args: &CoordinatorArgs, further: &FurtherArgs) -> Result<()> {
     node::coordinator_with_defaults(args, further)
 }

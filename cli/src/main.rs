@@ -21,7 +21,7 @@ fn main() -> ExitCode {
         }
     };
     #[cfg_attr(not(feature = "cluster"), expect(unused_variables))]
-    let (cli, defaults) = Cli::read_with_defaults(command, arguments).unwrap_or_else(|error| error.exit());
+    let (cli, further) = Cli::read_with_defaults(command, arguments).unwrap_or_else(|error| error.exit());
     #[cfg(feature = "kafka")]
     stoa_kafka::register();
     let server_limit = match &cli.command {
@@ -43,13 +43,13 @@ fn main() -> ExitCode {
         Command::Inspect(args) => commands::inspect::run(args),
         Command::Check(args) => commands::check::run(args),
         #[cfg(feature = "cluster")]
-        Command::Serve(args) => stoa::internal::serve(args, &defaults),
+        Command::Serve(args) => stoa::internal::serve(args, &further.sessions),
         #[cfg(feature = "cluster")]
         Command::Demo(args) => commands::demo::run(args),
         #[cfg(feature = "cluster")]
         Command::Leaf(args) => commands::node::leaf(args),
         #[cfg(feature = "cluster")]
-        Command::Coordinator(args) => stoa::internal::coordinator(args, &defaults),
+        Command::Coordinator(args) => stoa::internal::coordinator(args, &further),
         #[cfg(feature = "cluster")]
         Command::Admin(args) => commands::admin::run(args),
         #[cfg(feature = "cluster")]

@@ -24,12 +24,13 @@ pub(crate) const COUNTERS: &[(&str, &str)] = &[
     ("stoa_connections_refused_total", "Connections refused or closed because of a connection limit."),
 ];
 
-pub(crate) const HISTOGRAMS: [(&str, &str); 2] = [
+pub(crate) const HISTOGRAMS: [(&str, &str); 3] = [
     ("stoa_statement_seconds", "Statement duration on this coordinator."),
+    ("stoa_replica_write_seconds", "Time until a replica acknowledges a batch of log records from this leaf."),
     ("stoa_fragment_seconds", "Query fragment duration on this leaf."),
 ];
 
-pub(crate) const GAUGES: [(&str, &str); 33] = [
+pub(crate) const GAUGES: [(&str, &str); 37] = [
     ("stoa_build_info", "Always 1; the label holds the Stoa version."),
     ("stoa_queries_running", "Queries running on this node."),
     ("stoa_queries_waiting", "Queries queued on this node."),
@@ -48,9 +49,13 @@ pub(crate) const GAUGES: [(&str, &str); 33] = [
     ("stoa_partitions", "Partitions across all databases."),
     ("stoa_partitions_offline", "Partitions with no complete copy on an online leaf."),
     ("stoa_partitions_without_replica", "Online partitions with fewer copies than their REDUNDANCY."),
-    ("stoa_nodes_fenced", "Nodes that are fenced for a wrong clock or a broken link."),
+    ("stoa_nodes_fenced", "Nodes that are fenced for a wrong clock, a broken link or high latency."),
     ("stoa_clocks_out_of_bounds", "Nodes whose clock differs from the majority by more than the maximum offset."),
     ("stoa_links_broken", "Broken links between responsive leaves, counting each direction."),
+    ("stoa_leaves_slow", "Leaves that are much slower than the others, fenced or not."),
+    ("stoa_leaf_round_trip_seconds", "Recent round-trip time from this coordinator to a leaf; 0 if it does not respond."),
+    ("stoa_leaf_sync_seconds", "Recent duration of a test sync on the disk of a leaf."),
+    ("stoa_leaf_link_seconds", "Recent median round-trip time between a leaf and the other leaves."),
     ("stoa_clock_difference_seconds", "Maximum clock skew between this node and any other node."),
     ("stoa_database_bytes", "Database size on disk, excluding replicas."),
     ("stoa_replica_lag_records", "Maximum replication lag per database, in log records."),

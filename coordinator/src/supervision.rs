@@ -169,7 +169,14 @@ impl Supervisor {
     /// # Errors
     /// If there is no thread for it.
     #[doc(hidden)]
-    pub fn with_probes(shared: &Shared, leaves: LeafPool, probes: Arc<LeafPool>, timeouts: LeafTimeouts, offset: Duration, slow: Option<Duration>) -> Result<Supervisor> {
+    pub fn with_probes(
+        shared: &Shared,
+        leaves: LeafPool,
+        probes: Arc<LeafPool>,
+        timeouts: LeafTimeouts,
+        offset: Duration,
+        slow: Option<Duration>,
+    ) -> Result<Supervisor> {
         let ended = Arc::new(AtomicBool::new(false));
         shared.admin.check_identities(&leaves);
         shared.admin.check_identities(&probes);
@@ -290,7 +297,7 @@ impl Watch {
                             monitor.verdicts(&catalog).defer_failures(&catalog, id, &mut report);
                         }
                         self.hear(id, &leaf.address, &report);
-self.supervision().known.lock().entry(id).and_modify(|known| known.awaited = Some(Instant::now()));
+                        self.supervision().known.lock().entry(id).and_modify(|known| known.awaited = Some(Instant::now()));
                     }
                     Err(failure) if is_refusal(&failure) => self.identify(id, &leaf.address, began),
                     Err(failure) => {

@@ -121,6 +121,9 @@ interface Leaf {
   # Exchanges logical clocks: the result is later than `timestamp` and than every commit here. Leaves send 0 to test a link. Since version 1.9.
   clock @29 (timestamp :UInt64) -> (timestamp :UInt64);
 
+  # The duration of the leaf's last test sync, and its round-trip times to other leaves. Answered without waiting for the disk.
+  latency @43 () -> (syncMicros :UInt32, links :List(LinkLatency));
+
   # Renews or releases the leases of masters whose other copies are here. Since version 1.9.
   renewLeases @30 (requests :List(LeaseRequest)) -> (granted :List(Bool));
 
@@ -943,6 +946,11 @@ struct FileRequest {
   data @6 :Data;
   last @7 :Bool;
   fullCopy @8 :Bool;         # the file belongs to the full copy that is in progress
+}
+
+struct LinkLatency {
+  address @0 :Text;
+  micros @1 :UInt32;
 }
 
 struct Resolution {

@@ -133,6 +133,7 @@ pub enum LogFormat {
 
 /// `stoa coordinator`.
 #[derive(Debug, Args)]
+#[command(args = super::latency::arguments())]
 pub struct CoordinatorArgs {
     /// Where it is.
     #[command(flatten)]

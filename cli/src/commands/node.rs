@@ -4,7 +4,6 @@ use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_consensus::Options;
 use stoa_coordinator::cluster::{Shared, Watch};
 use stoa_coordinator::{
     ClusterAdmin, Coordinator, LeafTimeouts, Membership, MySqlBackend, Observer, Processes, Supervisor, WatermarkFile,
@@ -19,6 +18,7 @@ use stoa_server::Server;
 
 use super::readiness::LeafReadiness;
 use super::{console, flight};
+use crate::args::further::FurtherArgs;
 use crate::args::{CoordinatorArgs, LeafArgs, NodeArgs};
 use crate::engine::Setup as EngineSetup;
 use crate::hangup::renew_certificates;
@@ -185,14 +185,14 @@ pub fn leaf(args: &LeafArgs) -> Result<()> {
 /// # Errors
 /// If its directory cannot be opened, its address not be listened on, or its cluster not be made or joined.
 pub fn coordinator(args: &CoordinatorArgs) -> Result<()> {
-    coordinator_with_defaults(args, &SessionDefaults::default())
+    coordinator_with_defaults(args, &FurtherArgs::default())
 }
 
-/// As [`coordinator`], with further session defaults.
+/// As [`coordinator`], with further options.
 ///
 /// # Errors
 /// As [`coordinator`].
-pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &SessionDefaults) -> Result<()> {
+pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &FurtherArgs) -> Result<()> {
     log(&args.node)?;
     let handle = recorder()?;
     let security = args.node.security()?;
@@ -200,16 +200,13 @@ pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &Sessio
     let signal = signals()?;
     let io = Io::start("stoa-io")?;
     let peers = Arc::new(PeerPool::new(Io::start("stoa-peers")?, security.clone()));
-    let membership = Arc::new(Membership::open(&args.node.data, peers, Options::default())?);
+    let membership = Arc::new(Membership::open(&args.node.data, peers, further.latency.raft())?);
     let processes = Arc::new(Processes::default());
-    let shared = shared(args, further, &security, &membership, &processes)?;
+    let shared = shared(args, &further.sessions, &security, &membership, &processes)?;
     let admission = shared.admission.clone();
     let _transactions = Watch::start(&shared)?;
-    let heartbeats =
-        LeafPool::new(Io::start("stoa-heartbeats")?, security.clone()).with_silence(Periods::current().heartbeat_timeout);
-    let max_offset = Duration::from_secs_f64(args.max_clock_offset);
     let _watermarks = WatermarkFile::open(&shared, &args.node.data)?;
-    let _supervisor = Supervisor::with_max_clock_offset(&shared, heartbeats, args.leaf_timeouts(), max_offset)?;
+    let _supervisor = supervise(args, further, &security, &shared)?;
     let observer = Observer::start(&shared)?;
     let slow = Duration::from_secs_f64(args.node.slow_query);
     let service = Coordinator::new(shared, membership.clone(), processes.clone(), slow);
@@ -241,6 +238,13 @@ pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &Sessio
     flight.iter().for_each(flight::Flight::close);
     wind_down(&listener, args.node.shutdown(), &|| processes.running(), &|| processes.kill_all());
     ended("coordinator")
+}
+
+fn supervise(args: &CoordinatorArgs, further: &FurtherArgs, security: &Security, shared: &Shared) -> Result<Supervisor> {
+    let io = Io::start("stoa-heartbeats")?;
+    let heartbeats = LeafPool::new(io.clone(), security.clone()).with_silence(Periods::current().heartbeat_timeout);
+    let (probes, max_offset) = (Arc::new(LeafPool::new(io, security.clone())), Duration::from_secs_f64(args.max_clock_offset));
+    Ok(Supervisor::with_probes(shared, heartbeats, probes, args.leaf_timeouts(), max_offset, further.latency.slow_leaf)?)
 }
 
 fn shared(

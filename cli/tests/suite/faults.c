@@ -1,4 +1,4 @@
-/* A preload library that shifts the wall clock of one node and cuts its outgoing loopback connections. See faults.rs.
+/* A preload library that shifts the wall clock of one node, delays its syncs and cuts its outgoing loopback connections. See faults.rs.
  *
  * The test writes a control file, which the node maps: $FAULT_CONTROL, or the value of --data followed by ".faults". */
 #define _GNU_SOURCE
@@ -28,6 +28,7 @@ static volatile struct {
     uint64_t shifted_readings;
     uint64_t blocked_calls;
     uint8_t link[65536]; /* by destination port */
+    uint64_t sync_millis;
 } *control;
 
 static struct {
@@ -84,6 +85,13 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     }
     return failed;
 }
+
+static void delay_sync(void) {
+    for (uint64_t waited = 0; control && waited < control->sync_millis; waited += 20) usleep(20000);
+}
+
+int fsync(int fd) { return delay_sync(), REAL(fsync)(fd); }
+int fdatasync(int fd) { return delay_sync(), REAL(fdatasync)(fd); }
 
 static int blocked(int fd) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;

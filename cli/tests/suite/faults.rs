@@ -8,6 +8,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use crate::nodes::{Cluster, text};
 
@@ -90,6 +91,7 @@ impl Control {
     const SHIFTED_READINGS: u64 = 8;
     const BLOCKED_CALLS: u64 = 16;
     const LINKS: u64 = 24;
+    const SYNC_DELAY: u64 = Self::LINKS + 65536;
 
     pub fn of(data: &Path) -> Control {
         let file = File::options().read(true).write(true).open(data.with_extension("faults"));
@@ -105,6 +107,11 @@ impl Control {
     pub fn set_link(&self, address: &str, link: Link) {
         let port: u64 = address.rsplit_once(':').unwrap().1.parse().unwrap();
         self.0.write_all_at(&[link as u8], Self::LINKS + port).unwrap();
+    }
+
+    /// Sets the delay of each sync, including those that are waiting.
+    pub fn delay_syncs(&self, time: Duration) {
+        self.0.write_all_at(&(time.as_millis() as u64).to_ne_bytes(), Self::SYNC_DELAY).unwrap();
     }
 
     /// How often the node has read a wrong time.

@@ -105,6 +105,7 @@ mod s3;
 mod scheduling;
 mod serve;
 mod simulation;
+mod slow_nodes;
 mod small_disk;
 mod split;
 mod streaming;

@@ -9,6 +9,7 @@
 //! DIR/databases/<database>/split         the stage of a split of its partitions
 //! DIR/discarded/                         what splits have left, while it is being deleted
 //! DIR/deleting/                          a copy or database that is being deleted
+//! DIR/sync_probe                         synced every second to measure the disk
 //! DIR/orphans/                           copies that were set aside
 //! ```
 //!
@@ -35,6 +36,7 @@ mod files;
 mod heartbeat;
 mod identity;
 mod identity_file;
+mod latency;
 mod links;
 mod listing;
 mod load;
@@ -130,6 +132,7 @@ pub struct Leaf {
     incarnation: u64,
     heard: Mutex<Heard>,
     clock: Arc<ReadClock>,
+    latency: Arc<latency::Latency>,
     kept: Arc<CatalogBackup>,
     /// Locked as long as the leaf lives.
     _lock: File,
@@ -171,6 +174,7 @@ impl Leaf {
             incarnation,
             heard: Mutex::default(),
             clock,
+            latency: latency::Latency::new(directory, storage.fsync),
             kept,
             _lock: lock,
         })
@@ -264,6 +268,10 @@ impl LeafService for Leaf {
     fn exchange_clocks(&self, timestamp: u64) -> Box<dyn FnOnce() -> Result<u64>> {
         let later = self.clock.exchange(timestamp);
         Box::new(move || Ok(later))
+    }
+
+    fn latency(&self) -> stoa_replication::internal::LatencyReport {
+        self.latency.report()
     }
 
     fn hold_snapshots(&self, request: HoldRequest) -> Box<dyn FnOnce() -> Result<u64>> {

@@ -80,9 +80,9 @@ impl Links {
 fn start_probe(pool: Arc<LeafPool>, address: String, link: Arc<Mutex<Link>>) -> bool {
     let probe = move || {
         let reply = pool.leaf(&address).and_then(|leaf| {
-let sent = Instant::now();
-leaf.exchange_clocks(0)().map(|_| sent.elapsed())
-});
+            let sent = Instant::now();
+            leaf.exchange_clocks(0)().map(|_| sent.elapsed())
+        });
         let mut link = link.lock();
         match reply {
             Ok(time) => *link = Link { round_trip: Some(time), replication_fails: link.replication_fails, ..Link::default() },

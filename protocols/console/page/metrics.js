@@ -6,6 +6,8 @@ import { watch } from "/panels.js";
 
 const EVERY = 10_000;
 const NODE = "coalesce(host || ':' || port, 'this server')";
+/** The leaf that the only label of a metric names. */
+const LEAF = `split_part(labels, '"', 2)`;
 
 /** The values of a metric by node, those of all its labels together. */
 const values = (metric, extra = "") => `SELECT time, ${NODE} AS node, sum(value) AS value
@@ -17,10 +19,14 @@ FROM (${values(metric).replace(" ORDER BY time", "")}) AS counted
 WINDOW w AS (PARTITION BY node ORDER BY time) ORDER BY time`;
 
 /** The mean of a histogram between two samples, in milliseconds. */
-const means = (metric) => `SELECT time, node, 1000 * (seconds - lag(seconds) OVER w) / nullif(count - lag(count) OVER w, 0) AS value
-FROM (SELECT time, ${NODE} AS node, sum(value) FILTER (WHERE metric = '${metric}_sum') AS seconds, sum(value) FILTER (WHERE metric = '${metric}_count') AS count
-  FROM information_schema.METRICS WHERE metric IN ('${metric}_sum', '${metric}_count') GROUP BY time, host, port) AS measured
+const means = (metric, of = NODE) => `SELECT time, node, 1000 * (seconds - lag(seconds) OVER w) / nullif(count - lag(count) OVER w, 0) AS value
+FROM (SELECT time, ${of} AS node, sum(value) FILTER (WHERE metric = '${metric}_sum') AS seconds, sum(value) FILTER (WHERE metric = '${metric}_count') AS count
+  FROM information_schema.METRICS WHERE metric IN ('${metric}_sum', '${metric}_count') GROUP BY 1, 2) AS measured
 WINDOW w AS (PARTITION BY node ORDER BY time) ORDER BY time`;
+
+/** A latency that coordinators measure, by leaf, in milliseconds. */
+const latencies = (metric) => `SELECT time, ${LEAF} AS node, 1000 * value AS value
+FROM information_schema.METRICS WHERE metric = '${metric}' ORDER BY time`;
 
 /** Title, statement, how a value is written, and whether only clusters have it. */
 const CHARTS = [
@@ -31,6 +37,9 @@ const CHARTS = [
   ["Memory of the process", values("process_resident_memory_bytes"), bytes],
   ["Rows between nodes, a second", rates("stoa_sent_bytes_total"), bytes, true],
   ["Log records that replicas lack", values("stoa_replica_lag_records"), brief, true],
+  ["Round trip to each leaf", latencies("stoa_leaf_round_trip_seconds"), time, true],
+  ["Disk sync of each leaf", latencies("stoa_leaf_sync_seconds"), time, true],
+  ["Replica latency", means("stoa_replica_write_seconds", `${NODE} || ' to ' || ${LEAF}`), time, true],
   ["Free disk", values("stoa_disk_free_bytes"), bytes],
   ["Damaged files", values("stoa_damaged_files"), brief],
   ["Repaired files", values("stoa_repaired_files_total"), brief, true],

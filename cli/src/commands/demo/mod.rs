@@ -34,10 +34,10 @@ pub fn run(args: &DemoArgs) -> Result<()> {
     let mut line = Vec::from(["stoa", "serve", "--mysql-listen=127.0.0.1:0", "--flight=127.0.0.1:0"].map(OsString::from));
     line.extend(["--data".into(), root.path().join("data").into(), "--files".into(), folder.clone().into()]);
     line.extend(args.http.iter().map(|address| format!("--http={address}").into()));
-    let (cli, defaults) = Cli::read_with_defaults(Cli::command(), line).map_err(|error| Error::Invalid(error.to_string()))?;
+    let (cli, further) = Cli::read_with_defaults(Cli::command(), line).map_err(|error| Error::Invalid(error.to_string()))?;
     let Command::Serve(server) = cli.command else { unreachable!("the arguments name `serve`") };
     let _generator = Generator::start(folder.clone())?;
-    serve::run_then(&server, &defaults, &|engine, console| {
+    serve::run_then(&server, &further.sessions, &|engine, console| {
         engine.run(&setup(&folder), &CancelToken::default(), &mut |_| Ok(()))?;
         let query = QUERY.replace(' ', "%20");
         let mut out = std::io::stdout();

@@ -133,7 +133,14 @@ impl Latencies {
     }
 
     /// Records the reply to a probe, and returns the pause before the next one.
-    pub fn sample(&mut self, catalog: &Catalog, leaf: NodeId, round_trip: Duration, report: &LatencyReport, now: Duration) -> Duration {
+    pub fn sample(
+        &mut self,
+        catalog: &Catalog,
+        leaf: NodeId,
+        round_trip: Duration,
+        report: &LatencyReport,
+        now: Duration,
+    ) -> Duration {
         let links = catalog.leaves.iter().filter_map(|(id, other)| Some((*id, *report.links.get(&other.address)?)));
         self.leaves.entry(leaf).or_default().links = links.collect();
         let link = median(self.links(leaf).map(|(_, time)| time), false);

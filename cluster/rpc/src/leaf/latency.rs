@@ -21,7 +21,8 @@ pub(super) fn probe(leaf: &RemoteLeaf) -> Result<(Duration, LatencyReport)> {
 }
 
 fn read(reply: latency_results::Reader<'_>) -> capnp::Result<LatencyReport> {
-    let mut report = LatencyReport { sync: Some(Duration::from_micros(reply.get_sync_micros().into())), ..LatencyReport::default() };
+    let mut report =
+        LatencyReport { sync: Some(Duration::from_micros(reply.get_sync_micros().into())), ..LatencyReport::default() };
     for link in reply.get_links()? {
         report.links.insert(link.get_address()?.to_string()?, Duration::from_micros(link.get_micros().into()));
     }

@@ -3,6 +3,7 @@
 pub(crate) mod client;
 mod delivery;
 pub(crate) mod gate;
+mod latency;
 pub(crate) mod load;
 pub(crate) mod messages;
 mod metadata;
@@ -41,6 +42,12 @@ pub trait LeafService: Send + Sync {
     /// Its identity and feature levels; for a remote node, as of the handshake. Must not block.
     fn node_info(&self) -> NodeInfo {
         NodeInfo::ANONYMOUS
+    }
+
+    /// The latency of a local leaf's disk and links. Must not block.
+    #[doc(hidden)]
+    fn latency(&self) -> stoa_replication::internal::LatencyReport {
+        stoa_replication::internal::LatencyReport::default()
     }
 
     /// What it has.

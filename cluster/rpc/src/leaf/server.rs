@@ -78,6 +78,11 @@ impl leaf::Server for LeafServer {
         Ok(())
     }
 
+    async fn latency(self: Rc<Self>, _: leaf::LatencyParams, mut results: leaf::LatencyResults) -> capnp::Result<()> {
+        super::latency::write(&self.service.latency(), results.get());
+        Ok(())
+    }
+
     async fn hold_snapshots(
         self: Rc<Self>,
         params: leaf::HoldSnapshotsParams,

@@ -56,7 +56,8 @@ impl World {
         let others = (0..4).filter(|other| *other != index);
         let links = others.map(|other| (format!("leaf:{other}"), Duration::from_millis(self.links[index][other]))).collect();
         let (leaf, report) = (self.id(index), LatencyReport { sync: Some(Duration::from_millis(self.sync[index])), links });
-        self.next_probe[index] = self.now + self.fencing.latencies_mut().sample(&self.catalog, leaf, round_trip, &report, self.now);
+        self.next_probe[index] =
+            self.now + self.fencing.latencies_mut().sample(&self.catalog, leaf, round_trip, &report, self.now);
         self.probes[index] += 1;
         self.fencing.heard(leaf, &Report { incarnation: self.incarnation, ..Report::default() }, self.now, self.now);
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stoa_replication::FeatureLevel;
+use stoa_replication::internal::LatencyReport;
 
 use super::{OpenLeaf, RemoteLeaf};
 use crate::connection::{Connections, SHORT};
@@ -54,6 +55,15 @@ impl LeafPool {
     #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
         self.connections.local().level
+    }
+
+    /// The round-trip time to the leaf at an address, and its own measurements.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    #[doc(hidden)]
+    pub fn probe_latency(&self, address: &str) -> Result<(Duration, LatencyReport)> {
+        crate::leaf::latency::probe(&self.remote(self.connections.get(address)?))
     }
 
     /// Gives up the leaf at an address: what waits for it now fails, and may be tried again elsewhere.
