@@ -1,11 +1,11 @@
 //! Chaos test: clients read and write through every coordinator while [`nemesis`] injects faults. No read may be stale or torn, and at
-//! the end every acknowledged write must be in both copies, once.
+//! the end every acknowledged write must be in both copies, once. A second test checks a [`history`] under the same faults.
 //!
 //! The first round injects every fault briefly. `STOA_CHAOS_SECONDS` adds rounds of longer faults for that time. `STOA_CHAOS_SEED` chooses
 //! the faults; their timing relative to the clients differs from run to run.
 
 mod clients;
-mod connection;
+pub mod connection;
 mod nemesis;
 mod nodes;
 
@@ -20,8 +20,12 @@ use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 use stoa_testing::let_time_pass;
 
+use crate::history;
+use crate::history::checker::Anomaly;
+use crate::history::workload::{Level, Workload, create_lists};
 use crate::network::Network;
 use clients::Clients;
+use connection::Connection;
 use nemesis::{Fault, Nemesis};
 use nodes::Nodes;
 
@@ -60,6 +64,7 @@ fn create_tables(nodes: &Nodes<'_>) {
                   CREATE TABLE accounts (id BIGINT PRIMARY KEY, amount BIGINT NOT NULL); \
                   CREATE REFERENCE TABLE rates (id BIGINT NOT NULL); INSERT INTO rates VALUES (-1)";
     nodes.sql(&format!("{tables}; INSERT INTO accounts VALUES {}", accounts.join(", "))).unwrap();
+    nodes.sql(&create_lists()).unwrap();
     let other = |sql: &str| nodes.network.sql_on("other", &nodes.network.addresses(COORDINATORS), sql).unwrap();
     other(
         "CREATE TABLE t (a INT); INSERT INTO t VALUES (1), (2), (3); CREATE REFERENCE TABLE r (b INT); INSERT INTO r VALUES (1)",
@@ -121,15 +126,42 @@ fn run(nodes: &mut Nodes<'_>, seed: u64, seconds: u64) {
     println!("log messages: {:?}", RESPONSES.map(|response| (response, logs.matches(response).count())));
 }
 
+fn run_histories(nodes: &mut Nodes<'_>, seed: u64, seconds: u64) {
+    create_tables(nodes);
+    let (network, archive) = (nodes.network, nodes.retry(ARCHIVE_QUERY));
+    let workloads = [Level::ReadCommitted, Level::RepeatableRead, Level::Serializable].map(Workload::new);
+    let clients = history::Clients { network, coordinators: &[0, 1, 2], pause: Duration::from_millis(100), seed };
+    let mut nemesis = Nemesis { nodes, random: StdRng::seed_from_u64(seed), archive, damaged: 0 };
+    clients.run(&workloads, |failed| inject_rounds(&mut nemesis, seconds, &|| failed.load(Ordering::Relaxed)));
+    nodes.wait_until_redundant();
+    for workload in workloads {
+        // While clocks differ, the timestamps of commits on different leaves need not follow real time. Stale reads remain forbidden.
+        workload.check(&Connection::new(network, 0..COORDINATORS), &[Anomaly::RealTime]);
+    }
+}
+
 fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{variable}={text} is no number")))
+}
+
+pub fn seed_and_seconds() -> (u64, u64) {
+    (number("STOA_CHAOS_SEED").unwrap_or(SEED), number("STOA_CHAOS_SECONDS").unwrap_or(0))
 }
 
 #[test]
 #[ignore = "full tier"]
 fn nothing_is_lost_whatever_fails() {
-    let seconds = number("STOA_CHAOS_SECONDS").unwrap_or(0);
-    let seed = number("STOA_CHAOS_SEED").unwrap_or(SEED);
+    on_new_cluster(run);
+}
+
+#[test]
+#[ignore = "full tier"]
+fn isolation_levels_hold_whatever_fails() {
+    on_new_cluster(run_histories);
+}
+
+fn on_new_cluster(run: fn(&mut Nodes<'_>, u64, u64)) {
+    let (seed, seconds) = seed_and_seconds();
     let how = format!("STOA_CHAOS_SEED={seed} STOA_CHAOS_SECONDS={seconds}");
     eprintln!("{how}");
     let network = Network::on_loopback(NODES);

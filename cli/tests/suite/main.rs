@@ -48,6 +48,7 @@ mod full_master;
 mod fused_aggregates;
 mod garbled_answers;
 mod generated_ids;
+mod history;
 mod identity;
 mod index_scans;
 mod integer_key_groups;

@@ -13,6 +13,7 @@ use super::nodes::Nodes;
 use super::{ARCHIVE_QUERY, COORDINATORS, NODES};
 use crate::binary::files;
 use crate::faults::{DiskSnapshot, Link, flip_bit, truncate};
+use crate::history::workload;
 
 /// Clock offsets in milliseconds, within the bound and beyond it.
 const CLOCK_JUMPS: [i64; 6] = [200, -200, 10_000, -10_000, 3_600_000, -3_600_000];
@@ -171,6 +172,7 @@ impl Nemesis<'_, '_> {
         assert_eq!(self.nodes.retry(ARCHIVE_QUERY), self.archive, "wrong result from a damaged file");
         self.nodes.wait_until_redundant();
         let tables = ["archive", "rows", "transfers", "accounts", "rates", "probes", "reference_probe"];
+        let tables = [&tables[..], &workload::TABLES[..]].concat();
         self.nodes.wait_for(&format!("CHECK TABLE {}", tables.join(", ")), ",OK", tables.len());
     }
 
