@@ -109,6 +109,7 @@ mod simulation;
 mod slow_nodes;
 mod small_disk;
 mod split;
+mod statement_calls;
 mod streaming;
 mod system_tables;
 mod tpch;

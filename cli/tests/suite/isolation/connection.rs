@@ -74,13 +74,22 @@ impl Connection {
 
     /// The values of a result, separated by spaces, or `error CODE message`. Values must be shorter than 251 bytes.
     pub fn result(&mut self) -> String {
+        self.read_result(|_| String::new())
+    }
+
+    /// The same, but a statement without rows gives its OK packet, which has its counts and its insert id.
+    pub fn result_with_status(&mut self) -> String {
+        self.read_result(|packet| packet.escape_ascii().to_string())
+    }
+
+    fn read_result(&mut self, status: fn(&[u8]) -> String) -> String {
         let (mut values, mut sections) = (vec![], 0);
         loop {
             match &self.read()[..] {
                 [0xff, low, high, text @ ..] => {
                     return format!("error {} {}", u16::from_le_bytes([*low, *high]), String::from_utf8_lossy(&text[6..]));
                 }
-                [0, ..] if sections == 0 => return String::new(),
+                [0, packet @ ..] if sections == 0 => return status(packet),
                 [0xfe, ..] if sections == 1 => return values.join(" "),
                 [0xfe, ..] => sections += 1,
                 _ if sections == 0 => {}

@@ -64,7 +64,7 @@ fn a_stalled_load_times_out(address: &str) {
 }
 
 /// Runs a test with the address of a new server.
-fn on_server(options: &[&str], test: impl FnOnce(&str)) {
+pub fn on_server(options: &[&str], test: impl FnOnce(&str)) {
     let folder = tempfile::tempdir().unwrap();
     let mut command = stoa(&["serve", "--mysql-listen", "127.0.0.1:0", "--data"]);
     let mut server = Running(command.arg(folder.path()).args(options).stdout(Stdio::piped()).spawn().unwrap());
