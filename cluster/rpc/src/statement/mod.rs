@@ -11,6 +11,8 @@ mod messages;
 pub(crate) mod open;
 pub(crate) mod participant;
 pub(crate) mod step;
+#[cfg(test)]
+mod tests;
 
 use self::context::Context;
 use self::step::{Output, Step};
