@@ -11,10 +11,14 @@ use stoa_plan::{ExchangeKind, Expr, FilterId, Node, NodeId, Plan};
 
 use crate::Result;
 use crate::query::executor::Executor;
+use crate::query::received::Inbox;
 use crate::query::remote::{Destination, Gathered, Leaves, of_leaves};
 
 /// Rows that are gathered ahead at most, about: they are in memory until they are read.
 const FEW: f64 = 20_000.0;
+/// The calling thread merges up to so many rows and bytes of leaves. Waking a worker would take longer.
+pub(super) const INLINE_ROWS: usize = 2048;
+const INLINE_BYTES: usize = 512 << 10;
 
 /// The exchanges of a merging fragment that may run, with how many run before them.
 struct Ready<'a, 'p> {
@@ -42,6 +46,27 @@ impl Leaves<'_> {
         }
         found.sort_by_key(|(before, _)| *before);
         self.run_at_once(exec, found.into_iter().map(|(_, exchange)| exchange))
+    }
+
+    /// Gathers the input of a merging fragment that only finishes an aggregation. Returns whether it turned out to be small.
+    pub fn gather_small(&self, exec: &Executor<'_>, plan: &Plan) -> Result<bool> {
+        let exchange: &Plan = match &plan.node {
+            Node::Limit { fetch: Some(0), .. } | Node::Sort { fetch: Some(0), .. } => return Ok(false),
+            Node::Project { .. } | Node::Filter { .. } | Node::Limit { .. } | Node::Sort { .. } => {
+                return self.gather_small(exec, plan.inputs()[0]);
+            }
+            Node::Aggregate(aggregate) => &aggregate.input,
+            _ => return Ok(false),
+        };
+        let Node::Exchange { input, kind: ExchangeKind::Gather } = &exchange.node else { return Ok(false) };
+        if exchange.rows > FEW || !of_leaves(input) {
+            return Ok(false);
+        }
+        let known = self.ahead.lock().remove(&exchange.id);
+        let gathered = known.map_or_else(|| self.gather_now(exec, exchange, input), Ok)?;
+        let (rows, bytes) = gathered.leaves.iter().map(Inbox::size).fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
+        self.ahead.lock().insert(exchange.id, gathered);
+        Ok(rows <= INLINE_ROWS && bytes <= INLINE_BYTES)
     }
 
     fn run_at_once<'p>(&self, exec: &Executor<'_>, exchanges: impl Iterator<Item = &'p Plan>) -> Result<()> {

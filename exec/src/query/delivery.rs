@@ -90,6 +90,10 @@ pub(super) fn run_on_workers(
         let mut exec = Executor::new(storage, ctx, progress.clone()).reading(reads);
         exec.leaves = leaves;
         on(pool.filter(|_| !query.subplans.is_empty()), || run_subplans(query, &mut exec))?;
+        // Preparing any other fragment may compute rows here, which takes workers.
+        let merge = exec.leaves.as_ref().filter(|leaves| leaves.exchanges == 1 || !leaves.ahead.lock().is_empty());
+        let is_small = merge.map_or(Ok(false), |leaves| leaves.gather_small(&exec, &query.root))?;
+        let pool = pool.filter(|_| is_small).and_then(Pool::inline).or(pool);
         deliver(query, &exec, &Flow::new(&exec, pool), sink)?;
         Ok(exec.recorder.finish(started.elapsed(), ctx.memory.peak()))
     };

@@ -13,6 +13,7 @@ use stoa_plan::{ColumnId, ExchangeKind, Field, Node, Plan};
 
 use crate::context::held::{Held, Rows, cut, rows as count};
 use crate::pipeline::Pipeline;
+use crate::query::ahead::INLINE_ROWS;
 use crate::query::executor::Executor;
 use crate::query::merge_stream::merge_leaves;
 use crate::query::pool::Pool;
@@ -108,7 +109,8 @@ impl<'a> Flow<'a> {
         }
         let mut wanted = true;
         made(&mut |rows| {
-            let rows = self.on(|| {
+            let is_small = self.exec.leaves.is_some() && count(&rows.batches) <= INLINE_ROWS;
+            let rows = on(self.pool.filter(|_| is_small).and_then(Pool::inline).or(self.pool), || {
                 passing.put(source, rows, ordered);
                 self.exec.collect(plan, &self.exec.once, "rows that pass")
             })?;

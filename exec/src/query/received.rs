@@ -130,6 +130,11 @@ impl Inbox {
         Ok(())
     }
 
+    /// The number of its rows, and their bytes in memory and on disk.
+    pub(super) fn size(&self) -> (usize, usize) {
+        (self.rows.count(), self.memory.bytes() + self.rows.bytes_on_disk() as usize)
+    }
+
     /// The rows, and the memory that they hold.
     #[must_use]
     pub fn finish(self) -> (ReceivedRows, Reservation) {

@@ -305,7 +305,7 @@ impl<'a> Leaves<'a> {
         Ok((rows, leaves.iter().map(ReceivedRows::count).collect()))
     }
 
-    fn gather_now(&self, exec: &Executor<'_>, exchange: &Plan, input: &Plan) -> Result<Gathered> {
+    pub(super) fn gather_now(&self, exec: &Executor<'_>, exchange: &Plan, input: &Plan) -> Result<Gathered> {
         let started = Instant::now();
         let fragment = self.fragment(exec, exchange, input, Destination::Caller)?;
         let (leaves, profile) = self
