@@ -30,7 +30,8 @@ pub(crate) const HISTOGRAMS: [(&str, &str); 3] = [
     ("stoa_fragment_seconds", "Query fragment duration on this leaf."),
 ];
 
-pub(crate) const GAUGES: [(&str, &str); 37] = [
+pub(crate) const GAUGES: [(&str, &str); 38] = [
+    ("stoa_channels", "Channels that other nodes have open to this leaf. Each has a thread."),
     ("stoa_build_info", "Always 1; the label holds the Stoa version."),
     ("stoa_queries_running", "Queries running on this node."),
     ("stoa_queries_waiting", "Queries queued on this node."),

@@ -29,8 +29,8 @@ interface Leaf {
   # Prepares for the fragments of a query. The query ends, and all that it holds here is freed, when the capability is dropped.
   begin @1 (setup :QuerySetup) -> (result :Begun);
 
-  # Rows of another fragment for a query that has begun here.
-  receive @2 (query :UInt64, number :UInt32) -> (result :Received);
+  # Rows of another fragment for a query that has begun here. `waits` (feature level 2): or that is about to.
+  receive @2 (query :UInt64, number :UInt32, waits :Bool) -> (result :Received);
 
   # Creates and drops databases, partitions and tables.
   change @3 (change :Change) -> (result :Done);
@@ -169,6 +169,10 @@ interface Leaf {
   joinTransaction @41 (context :Data) -> (transaction :Transaction);
   # Of this connection's transactions with handles below `next`, renews those in `open` and ends the others.
   renewTransactions @42 (next :UInt64, open :List(UInt64)) -> ();
+  # The token that binds channels, which carry direct calls, to this connection.
+  channelToken @44 () -> (token :Data);
+  # As `direct`, for a RunFragment of statement.capnp.
+  runFragment @45 (message :Data, sink :RowSink) -> (result :Common.Listing);
 }
 
 # All rows that a fragment on one leaf has for another leaf.

@@ -132,6 +132,16 @@ struct Output {
   }
 }
 
+# Runs a fragment, and begins its query unless it has begun. The reply has the results of Leaf.Query.run.
+struct RunFragment {
+  setup @0 :Leaf.QuerySetup;        # in a transaction, only `query` and `limits`
+  context @1 :Data;                 # a Context message; empty outside a transaction
+  given @2 :List(Leaf.SmallOutput); # delivered first
+  fragment @3 :Leaf.Fragment;
+  confirms @4 :Bool;                # an empty chunk reports that the query has begun
+  ends @5 :Bool;                    # the query ends if the fragment succeeds
+}
+
 # A small query outside a transaction. The reply is an Output.
 struct LookUp {
   setup @0 :Leaf.QuerySetup;

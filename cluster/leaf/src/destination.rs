@@ -207,7 +207,7 @@ impl Way<'_> {
     fn open(&mut self) -> Result<&mut Box<dyn Delivery>> {
         match &mut self.open {
             Some(open) => Ok(open),
-            none => Ok(none.insert(self.query.peer(&self.address)?.receive(self.query.number(), self.number)?)),
+            none => Ok(none.insert(self.query.delivery(&self.address, self.number)?)),
         }
     }
 }

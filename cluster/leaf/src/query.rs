@@ -15,7 +15,7 @@ use stoa_exec::{AdmissionPermit, FragmentSink, Progress, QueryContext, ReceivedR
 use stoa_plan::codec::decode;
 use stoa_plan::{FilterId, SubplanKind};
 use stoa_rpc::leaf::{
-    Awaited, Filter, FilterMembers, FragmentRequest, LeafQuery, LeafService, NodeProfile, QuerySetup, RunProfile,
+    Awaited, Delivery, Filter, FilterMembers, FragmentRequest, LeafQuery, LeafService, NodeProfile, QuerySetup, RunProfile,
 };
 use stoa_rpc::{ChunkSink, Failure, FailureKind, LeafPool, Result};
 
@@ -215,6 +215,11 @@ impl Query {
     /// Its number on all leaves.
     pub fn number(&self) -> u64 {
         self.setup.query
+    }
+
+    /// Opens a stream of rows to this query on another leaf.
+    pub fn delivery(&self, address: &str, number: u32) -> Result<Box<dyn Delivery>> {
+        self.peers.delivery(address, self.number(), number)
     }
 
     /// Another leaf.

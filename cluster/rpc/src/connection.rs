@@ -64,6 +64,7 @@ pub(crate) struct LinkState {
     /// Why this side gave it up, if it did: a predicate about the node.
     why: OnceLock<String>,
     hang_up: tokio::sync::Notify,
+    on_end: tokio::sync::Notify,
 }
 
 impl LinkState {
@@ -74,13 +75,22 @@ impl LinkState {
     /// Takes no more calls; those that wait go on.
     pub fn end(&self) {
         self.ended.store(true, Ordering::Relaxed);
+        self.on_end.notify_waiters();
+    }
+
+    /// Returns once it takes no more calls.
+    pub async fn has_ended(&self) {
+        let ended = self.on_end.notified();
+        if self.stands() {
+            ended.await;
+        }
     }
 
     /// Ends the connection, because the node `why`: calls that wait fail with that reason.
     pub fn hang_up(&self, why: String) {
-        self.end();
         // The first reason counts.
         let _ = self.why.set(why);
+        self.end();
         self.hang_up.notify_one();
     }
 
@@ -308,7 +318,7 @@ pub(crate) async fn connect<C: capnp::capability::FromClientHook>(
 
 /// Has the system probe the other machine, so that a connection to one that vanished ends. A process that hangs is not detected: its system
 /// answers.
-fn probe(stream: &TcpStream) {
+pub(crate) fn probe(stream: &TcpStream) {
     let socket = socket2::SockRef::from(stream);
     let probes = socket2::TcpKeepalive::new().with_time(2 * PROBE).with_interval(PROBE).with_retries(PROBES);
     // Where it cannot be set, calls wait for longer.

@@ -1,15 +1,20 @@
 //! Fragments that run on leaves, gathered by one thread.
 
+use std::io::{Read, Write};
+use std::os::fd::AsRawFd;
+use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::{Poll, Wake, Waker};
+use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
 
+use crate::direct::channel::{self, Channel};
 use crate::io::gone;
 use crate::query::RunProfile;
+use crate::query::direct::OnChannel;
 use crate::row_stream::{POLL, QUEUED};
 use crate::{ChunkSink, Failure, Result};
 
@@ -19,12 +24,18 @@ pub const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// A fragment that runs on a leaf. Dropped, it is given up there.
 #[derive(Debug)]
 pub struct Running {
-    parts: mpsc::Receiver<Part>,
+    source: Source,
     /// The next part, if it was taken from the queue to look for a failure.
     peeked: Option<Part>,
     /// The leaf may refuse the timestamp of the query, until the first part arrives.
     pub(crate) may_be_refused: bool,
     progress: Arc<RemoteProgress>,
+}
+
+#[derive(Debug)]
+enum Source {
+    Queue(mpsc::Receiver<Part>),
+    Channel(OnChannel),
 }
 
 /// The progress of something on another node, as of its last message.
@@ -56,11 +67,26 @@ pub(crate) enum Part {
     Ended(Result<(RunProfile, Vec<u8>)>),
 }
 
+impl Part {
+    /// An empty chunk confirms that the query has begun.
+    pub fn of_chunk(chunk: Vec<u8>) -> Part {
+        if chunk.is_empty() { Part::Accepted } else { Part::Rows(chunk) }
+    }
+}
+
 impl Running {
     /// A fragment, and the sender of its parts.
     pub(crate) fn new() -> (mpsc::Sender<Part>, Running) {
         let (parts, receiver) = mpsc::channel(QUEUED);
-        (parts, Running { parts: receiver, peeked: None, may_be_refused: false, progress: Arc::default() })
+        (parts, Running::of(Source::Queue(receiver)))
+    }
+
+    pub(crate) fn on_channel(call: OnChannel) -> Running {
+        Running::of(Source::Channel(call))
+    }
+
+    fn of(source: Source) -> Running {
+        Running { source, peeked: None, may_be_refused: false, progress: Arc::default() }
     }
 
     /// The progress of the fragment's query on its leaf, with all fragments there.
@@ -74,32 +100,38 @@ impl Running {
     /// # Errors
     /// The first failure with the index of its fragment, or the error of `poll` without one.
     pub fn accepted(all: &mut [Running], poll: &dyn Fn() -> Result<()>) -> std::result::Result<(), (Option<usize>, Failure)> {
-        let mut check = |cx: &mut std::task::Context<'_>| {
-            let mut outcome = Poll::Ready(Ok(()));
+        loop {
+            let mut silent = vec![];
             for (index, running) in all.iter_mut().enumerate().filter(|(_, running)| running.may_be_refused) {
-                match running.peek(cx) {
-                    Some(Part::Ended(Err(failure))) => return Poll::Ready(Err((Some(index), failure.clone()))),
+                match &running.peeked {
+                    Some(Part::Ended(Err(failure))) => return Err((Some(index), failure.clone())),
                     Some(_) => {}
-                    None => outcome = Poll::Pending,
+                    None => silent.push(running),
                 }
             }
-            outcome
-        };
-        loop {
-            match within(CHECK_INTERVAL, &mut check) {
-                Some(outcome) => return outcome,
-                None => poll().map_err(|failure| (None, failure))?,
+            if silent.is_empty() {
+                return Ok(());
+            }
+            if !peek_any(&mut silent, CHECK_INTERVAL) {
+                poll().map_err(|failure| (None, failure))?;
             }
         }
     }
 
-    fn peek(&mut self, cx: &mut std::task::Context<'_>) -> Option<&Part> {
-        if self.peeked.is_none()
-            && let Poll::Ready(part) = self.parts.poll_recv(cx)
-        {
-            self.peeked = Some(part.unwrap_or_else(|| Part::Ended(Err(gone()))));
-        }
-        self.peeked.as_ref()
+    /// Whether the next part has arrived.
+    fn peek(&mut self, cx: &mut Context<'_>) -> bool {
+        self.peeked = match &mut self.source {
+            Source::Channel(call) => call.receive(&self.progress),
+            Source::Queue(parts) => match parts.poll_recv(cx) {
+                Poll::Ready(part) => Some(part.unwrap_or_else(|| Part::Ended(Err(gone())))),
+                Poll::Pending => None,
+            },
+        };
+        self.peeked.is_some()
+    }
+
+    fn channel(&mut self) -> Option<&mut Channel> {
+        if let Source::Channel(call) = &mut self.source { call.lease.channel() } else { None }
     }
 
     /// Runs a fragment on a thread of its own.
@@ -176,7 +208,7 @@ impl<'a> Gather<'a> {
             if !self.open.iter().enumerate().any(|(at, open)| open.is_some() && of.is_none_or(|of| of == at)) {
                 return None;
             }
-            match within(CHECK_INTERVAL, |cx| next(&mut self.open, of, cx)) {
+            match next(&mut self.open, of, CHECK_INTERVAL) {
                 None => {
                     if let Err(why) = (self.poll)() {
                         self.fail(None, why);
@@ -207,8 +239,8 @@ impl<'a> Gather<'a> {
         self.end(at, Err(why));
         (self.give_up)();
         let until = Instant::now() + POLL;
-        while self.open.iter().any(Option::is_some) {
-            match within(until.saturating_duration_since(Instant::now()), |cx| next(&mut self.open, None, cx)) {
+        while self.open.iter().any(Option::is_some) && Instant::now() < until {
+            match next(&mut self.open, None, until.saturating_duration_since(Instant::now())) {
                 None => break,
                 Some((_, Part::Rows(_) | Part::Accepted)) => {}
                 Some((at, Part::Ended(ended))) => self.end(at, ended.map(|(profile, _)| profile)),
@@ -225,23 +257,68 @@ impl<'a> Gather<'a> {
 }
 
 /// What comes next, of one or of any of them. A failure that is next of another one comes too: the one that is read may wait for its rows.
-fn next(open: &mut [Option<Running>], of: Option<usize>, cx: &mut std::task::Context<'_>) -> Poll<(usize, Part)> {
-    for (at, running) in open.iter_mut().enumerate() {
-        let Some(running) = running else { continue };
-        running.peek(cx);
-        if let Some(part) =
-            running.peeked.take_if(|part| of.is_none_or(|of| of == at) || matches!(part, Part::Ended(Err(_)) | Part::Accepted))
-        {
-            return Poll::Ready((at, part));
+fn next(open: &mut [Option<Running>], of: Option<usize>, limit: Duration) -> Option<(usize, Part)> {
+    loop {
+        for (at, running) in open.iter_mut().enumerate() {
+            let is_due = |part: &mut Part| of.is_none_or(|of| of == at) || matches!(part, Part::Ended(Err(_)) | Part::Accepted);
+            if let Some(part) = running.as_mut().and_then(|running| running.peeked.take_if(is_due)) {
+                return Some((at, part));
+            }
         }
+        peek_any(&mut Vec::from_iter(open.iter_mut().flatten().filter(|running| running.peeked.is_none())), limit)
+            .then_some(())?;
     }
-    Poll::Pending
+}
+
+/// Waits until one of these fragments, none of which has a peeked part, gets one. Returns false after `limit`.
+fn peek_any(all: &mut [&mut Running], limit: Duration) -> bool {
+    let peek = |all: &mut [&mut Running], cx: &mut Context<'_>| all.iter_mut().fold(false, |any, running| running.peek(cx) | any);
+    let queues = all.iter().filter(|running| matches!(running.source, Source::Queue(_))).count();
+    if queues == all.len() {
+        return within(limit, |cx| if peek(all, cx) { Poll::Ready(()) } else { Poll::Pending }).is_some();
+    }
+    // Without a free descriptor, queues are only seen after `limit`.
+    let alarm = if queues > 0 { Alarm::new().ok() } else { None };
+    let (waker, began) = (alarm.clone().map_or_else(|| Waker::noop().clone(), Waker::from), Instant::now());
+    while !peek(all, &mut Context::from_waker(&waker)) {
+        let Some(left) = limit.checked_sub(began.elapsed()) else { return false };
+        let mut channels = Vec::from_iter(all.iter_mut().filter_map(|running| running.channel()));
+        channel::wait(&mut channels, alarm.as_ref().map(|alarm| alarm.receiver.as_raw_fd()), left);
+        alarm.iter().for_each(|alarm| alarm.reset());
+    }
+    true
+}
+
+/// Wakes a thread that waits for sockets.
+struct Alarm {
+    sender: UnixStream,
+    receiver: UnixStream,
+}
+
+impl Alarm {
+    fn new() -> std::io::Result<Arc<Alarm>> {
+        let (sender, receiver) = UnixStream::pair()?;
+        sender.set_nonblocking(true)?;
+        receiver.set_nonblocking(true)?;
+        Ok(Arc::new(Alarm { sender, receiver }))
+    }
+
+    fn reset(&self) {
+        let _ = (&self.receiver).read(&mut [0; 64]);
+    }
+}
+
+impl Wake for Alarm {
+    fn wake(self: Arc<Self>) {
+        // A full socket is readable already.
+        let _ = (&self.sender).write_all(&[0]);
+    }
 }
 
 /// Polls on this thread, `limit` at most, without a timer of an event loop.
-pub(crate) fn within<T>(limit: Duration, mut poll: impl FnMut(&mut std::task::Context<'_>) -> Poll<T>) -> Option<T> {
+pub(crate) fn within<T>(limit: Duration, mut poll: impl FnMut(&mut Context<'_>) -> Poll<T>) -> Option<T> {
     let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
-    let mut cx = std::task::Context::from_waker(&waker);
+    let mut cx = Context::from_waker(&waker);
     let until = Instant::now() + limit;
     loop {
         if let Poll::Ready(value) = poll(&mut cx) {

@@ -15,7 +15,7 @@ use tokio::task::LocalSet;
 use crate::{Cause, Failure, FailureKind, Result, call_threads};
 
 /// Calls plan and run statements, so they get the stack of a main thread. Only touched pages take memory.
-const CALL_STACK_BYTES: usize = 8 << 20;
+pub(crate) const CALL_STACK_BYTES: usize = 8 << 20;
 
 type Job = Box<dyn FnOnce() + Send>;
 
@@ -135,23 +135,48 @@ pub(crate) fn gone() -> Failure {
     Failure::new(FailureKind::Retryable, "the connection was closed")
 }
 
+/// The allowances of a connection and of its node.
+#[derive(Clone)]
+pub(crate) struct CallLimits {
+    connection: Option<Arc<Allowance>>,
+    node: Option<Arc<Allowance>>,
+}
+
+impl CallLimits {
+    /// Those of the connection whose messages are handled.
+    pub fn current() -> CallLimits {
+        CallLimits { connection: ALLOWANCE.try_with(Arc::clone).ok(), node: ALL.with_borrow(Clone::clone) }
+    }
+
+    /// Counts a call until the returned one has run.
+    pub fn admit<T, F: FnOnce() -> T>(&self, call: F) -> Result<impl FnOnce() -> T + use<T, F>> {
+        let of_connection = self.connection.as_ref().map(|own| own.take("this connection")).transpose()?;
+        let of_node = self.node.as_ref().map(|all| all.take("this node")).transpose()?;
+        Ok(move || {
+            let _room = of_connection;
+            with_permit(of_node, call)
+        })
+    }
+}
+
+fn defect() -> Failure {
+    Failure::new(FailureKind::Fatal, "internal error in this call; please report it").because(Cause::Defect)
+}
+
+/// Runs a call on this thread. A panic is its failure.
+pub(crate) fn guarded<T>(call: impl FnOnce() -> Result<T>) -> Result<T> {
+    std::panic::catch_unwind(std::panic::AssertUnwindSafe(call)).unwrap_or_else(|_| Err(defect()))
+}
+
 /// Runs a blocking call of a service beside the I/O thread, unless its connection, or all of them together, have too many under way. A
 /// panic in it, a defect, is that call's failure. A call that waits for a lock stops counting toward the limit of all connections.
 pub(crate) async fn blocking<T: Send + 'static>(call: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
-    let of_connection = ALLOWANCE.try_with(|allowance| allowance.take("this connection")).ok().transpose()?;
-    let of_all = ALL.with_borrow(|all| all.as_ref().map(|all| all.take("this node")).transpose())?;
-    urgent(move || {
-        let _room = of_connection;
-        with_permit(of_all, call)
-    })
-    .await
+    urgent(CallLimits::current().admit(call)?).await
 }
 
 /// As [`blocking`], for the calls that keep a cluster going: consensus, supervision, replication. They always find a thread.
 pub(crate) async fn urgent<T: Send + 'static>(call: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
-    call_threads::run(call).await.unwrap_or_else(|| {
-        Err(Failure::new(FailureKind::Fatal, "internal error in this call; please report it").because(Cause::Defect))
-    })
+    call_threads::run(call).await.unwrap_or_else(|| Err(defect()))
 }
 
 #[cfg(test)]

@@ -52,6 +52,7 @@ pub mod internal {
     pub use crate::leaf::client::LOOKUP_TIME;
     pub use crate::peer::ddl::{DdlChange, DdlOutcome, DdlReply, DdlRequest, DdlStep, LeaseGrant};
     pub use crate::peer::hand_over::{Departure, HandOverStep};
+    pub use crate::query::direct::{DirectQuery, FragmentCall};
     pub use crate::replication::append::{Append, AppendCall, CommitLink};
     pub use crate::replication::files::{FilePiece, FileRequest};
     pub use crate::statement::context::{Context, Mark, ReadPoint};

@@ -8,12 +8,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use capnp_rpc::{RpcSystem, rpc_twoparty_capnp::Side, twoparty};
+use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_util::compat::{TokioAsyncReadCompatExt, TokioAsyncWriteCompatExt};
 
 use crate::admission::{ConnectionLimits, ConnectionSlot, Handshake, LimitedReader};
 use crate::connection::reader_options;
+use crate::direct::channel::MAGIC;
+use crate::direct::server::ChannelPort;
 use crate::io::ALLOWANCE;
 use crate::{Failure, FailureKind, Io, Result, Security, Tls, transport};
 
@@ -96,6 +99,7 @@ pub(crate) fn listen(
     address: &str,
     security: &Security,
     limits: Limits,
+    channels: Option<Arc<ChannelPort>>,
     offer: impl Fn(Handshake) -> capnp::capability::Client + Send + 'static,
 ) -> Result<Listener> {
     let lacks = security.lacks().map(|lacks| (lacks, "--insecure"));
@@ -103,7 +107,7 @@ pub(crate) fn listen(
     let of_connections = calls.clone();
     let serve = move |stream, slot: Rc<ConnectionSlot>| {
         let client = offer(Handshake::new(security.clone(), slot.clone(), of_connections.clone()));
-        serve(stream, security.tls.clone(), client, slot)
+        serve(stream, security.tls.clone(), client, slot, channels.clone())
     };
     Ok(accept_on(io, address, (limits, UNAUTHENTICATED), lacks, serve)?.with_calls(calls))
 }
@@ -181,10 +185,23 @@ async fn accept<F: Future<Output = ()> + 'static>(
     while closed.changed().await.is_ok() {}
 }
 
-async fn serve(stream: TcpStream, tls: Tls, client: capnp::capability::Client, slot: Rc<ConnectionSlot>) {
+async fn serve(
+    stream: TcpStream,
+    tls: Tls,
+    client: capnp::capability::Client,
+    slot: Rc<ConnectionSlot>,
+    channels: Option<Arc<ChannelPort>>,
+) {
     let _ = stream.set_nodelay(true);
-    let Ok(Some(stream)) = tokio::time::timeout(ENTRY, tls.to_client(stream)).await else { return };
-    let (reader, writer) = transport::split(LimitedReader::new(stream, slot.clone()));
+    let mut first = [0; MAGIC.len()];
+    let unless_channel = async {
+        let mut stream = tls.to_node(stream).await?;
+        stream.read_exact(&mut first).await.ok()?;
+        if first == MAGIC { channels?.accept(stream).await.and(None) } else { Some(stream) }
+    };
+    let Ok(Some(stream)) = tokio::time::timeout(ENTRY, unless_channel).await else { return };
+    let (reader, writer) = transport::split(LimitedReader::new(Box::pin(stream), slot.clone()));
+    let reader = std::io::Cursor::new(first).chain(reader);
     let network = twoparty::VatNetwork::new(reader.compat(), writer.compat_write(), Side::Server, reader_options());
     let mut system = std::pin::pin!(RpcSystem::new(Box::new(network), Some(client)));
     // The client sees how its connection ends; its objects are released with it.

@@ -54,6 +54,13 @@ impl Liveness {
         }
     }
 
+    /// Gives the connection up unless the leaf answers one status call.
+    pub async fn check(&self) {
+        if self.answered(self.leaf.status_request().send().promise).await.is_break() {
+            self.link.unanswered(self.silence);
+        }
+    }
+
     fn give_up(&self, does: &str) -> Failure {
         self.link.unanswered(self.silence);
         self.explain(does, gone())

@@ -37,13 +37,13 @@ impl ChunkSink for QueueSink {
 }
 
 /// Writes into a queue, but keeps the last chunk if it is small, so that it can go out with the result of the call.
-pub(crate) struct LastInReply {
-    queue: QueueSink,
+pub(crate) struct LastInReply<'a> {
+    queue: &'a mut dyn ChunkSink,
     last: Option<Vec<u8>>,
 }
 
-impl LastInReply {
-    pub fn new(queue: QueueSink) -> LastInReply {
+impl<'a> LastInReply<'a> {
+    pub fn new(queue: &'a mut dyn ChunkSink) -> LastInReply<'a> {
         LastInReply { queue, last: None }
     }
 
@@ -53,7 +53,7 @@ impl LastInReply {
     }
 }
 
-impl ChunkSink for LastInReply {
+impl ChunkSink for LastInReply<'_> {
     fn write(&mut self, chunk: Vec<u8>) -> Result<()> {
         if let Some(before) = self.last.take() {
             self.queue.write(before)?;
@@ -124,7 +124,7 @@ impl row_sink::Server for SinkServer {
         _: row_sink::WriteResults,
     ) -> capnp::Result<()> {
         let chunk = params.get()?.get_chunk()?.to_vec();
-        self.0.put(Part::Rows(chunk)).await
+        self.0.put(Part::of_chunk(chunk)).await
     }
 
     async fn done(self: capnp::capability::Rc<Self>, _: row_sink::DoneParams, _: row_sink::DoneResults) -> capnp::Result<()> {

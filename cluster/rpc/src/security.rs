@@ -14,7 +14,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+use tokio_util::either::Either;
 
 use crate::{Failure, FailureKind, Result};
 
@@ -96,6 +97,9 @@ pub struct TlsFiles {
 pub(crate) trait Bytes: AsyncRead + AsyncWrite + Send {}
 impl<T: AsyncRead + AsyncWrite + Send> Bytes for T {}
 
+/// A connection that can be taken apart again.
+pub(crate) type NodeStream<S = TcpStream> = Either<S, Box<TlsStream<S>>>;
+
 impl Tls {
     /// Reads certificates and keys: with a certificate and its key a node takes encrypted connections and no others, with authorities it
     /// makes encrypted connections and no others.
@@ -137,16 +141,21 @@ impl Tls {
     }
 
     /// The connection as a client sees it.
-    pub(crate) async fn to_server(&self, stream: TcpStream, address: &str) -> Result<Pin<Box<dyn Bytes>>> {
-        let Some(config) = self.connect() else { return Ok(Box::pin(stream)) };
+    pub(crate) async fn to_server(&self, stream: TcpStream, address: &str) -> Result<NodeStream> {
+        let Some(config) = self.connect() else { return Ok(Either::Left(stream)) };
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
         let name = ServerName::try_from(host.to_owned()).map_err(|e| user(format!("{address}: {e}")))?;
         let connected = TlsConnector::from(config).connect(name, stream).await;
-        Ok(Box::pin(connected.map_err(|error| no_tls(address, &error))?))
+        Ok(Either::Right(Box::new(connected.map_err(|error| no_tls(address, &error))?.into())))
     }
 
     /// The connection as a node sees it; `None` if the other side does not speak TLS where it must.
     pub(crate) async fn to_client(&self, stream: impl Bytes + Unpin + 'static) -> Option<Pin<Box<dyn Bytes>>> {
+        Some(Box::pin(accepted(self.accept(), stream).await?))
+    }
+
+    /// As [`Tls::to_client`], for a connection that may become a channel.
+    pub(crate) async fn to_node(&self, stream: TcpStream) -> Option<NodeStream> {
         accepted(self.accept(), stream).await
     }
 
@@ -158,7 +167,7 @@ impl Tls {
             config.alpn_protocols = vec![b"h2".to_vec()];
             Arc::new(config)
         };
-        accepted(self.accept().map(with_http2), stream).await
+        Some(Box::pin(accepted(self.accept().map(with_http2), stream).await?))
     }
 
     /// A hint for callers whose connection was closed at once.
@@ -167,10 +176,10 @@ impl Tls {
     }
 }
 
-async fn accepted(config: Option<Arc<ServerConfig>>, stream: impl Bytes + Unpin + 'static) -> Option<Pin<Box<dyn Bytes>>> {
-    let Some(config) = config else { return Some(Box::pin(stream)) };
+async fn accepted<S: Bytes + Unpin>(config: Option<Arc<ServerConfig>>, stream: S) -> Option<NodeStream<S>> {
+    let Some(config) = config else { return Some(Either::Left(stream)) };
     match TlsAcceptor::from(config).accept(stream).await {
-        Ok(stream) => Some(Box::pin(stream)),
+        Ok(stream) => Some(Either::Right(Box::new(stream.into()))),
         Err(error) => {
             tracing::warn!(%error, "connection refused: TLS handshake failed");
             None

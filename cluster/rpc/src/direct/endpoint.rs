@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use super::Method;
+use super::{Method, clocks};
 use crate::leaf::LeafService;
+use crate::query::open::OpenQueries;
 use crate::replication::append;
 use crate::statement::lookup;
 use crate::statement::open::OpenTransactions;
@@ -14,12 +15,17 @@ use crate::{Failure, FailureKind, Result};
 pub(crate) struct Endpoint {
     pub service: Arc<dyn LeafService>,
     pub transactions: Arc<OpenTransactions>,
+    pub queries: OpenQueries,
 }
 
 impl Endpoint {
     pub fn answer(&self, method: Method, message: &[u8]) -> Result<Vec<u8>> {
         match method {
             Method::EXECUTE => self.transactions.execute(&*self.service, message),
+            Method::CLOCK => clocks::serve_exchange(&*self.service, message),
+            Method::HOLD_SNAPSHOTS => clocks::serve_hold(&*self.service, message),
+            Method::END_QUERY => self.end_query(message),
+            Method::DELIVER => self.deliver(message),
             Method::LOOK_UP => lookup::serve(&*self.service, message),
             Method::FILE => crate::replication::files::serve(&*self.service, message),
             Method::APPEND => append::serve(&*self.service, message),

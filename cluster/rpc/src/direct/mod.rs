@@ -1,9 +1,14 @@
 //! Direct calls to a leaf: one message each way, without RPC objects. They need feature level 2.
 //!
 //! Calls are not ordered, and one that the caller has dropped may still run.
+//! A call uses an idle [`channel`]. Without one it goes over RPC, while another channel is opened.
 
+pub(crate) mod channel;
 pub(crate) mod client;
+pub(crate) mod clocks;
 pub(crate) mod endpoint;
+pub(crate) mod pool;
+pub(crate) mod server;
 
 use capnp::message::{Builder, HeapAllocator};
 use capnp::serialize;
@@ -26,12 +31,37 @@ impl Method {
     pub const LOOK_UP: Method = Method(1);
     /// `DropStale` of `statement.capnp`.
     pub const DROP_STALE: Method = Method(47);
+    /// The messages of `Leaf.clock`.
+    pub const CLOCK: Method = Method(2);
+    /// The messages of `Leaf.holdSnapshots`.
+    pub const HOLD_SNAPSHOTS: Method = Method(3);
+    /// `RunFragment` of `statement.capnp`. Only this method streams rows before its reply.
+    pub const RUN_FRAGMENT: Method = Method(4);
+    /// The parameters of `Leaf.progress`, and an empty reply.
+    pub const END_QUERY: Method = Method(5);
+    /// The parameters of `Leaf.deliver`, and an empty reply.
+    pub const DELIVER: Method = Method(6);
     /// `Appends` and `Appended` of `leaf.capnp`.
     pub const APPEND: Method = Method(10);
     /// The parameters of `Leaf.resolveAll`, and an empty reply.
     pub const RESOLVE: Method = Method(11);
     /// `FileRequest` of `leaf.capnp`.
     pub const FILE: Method = Method(20);
+
+    /// Whether other calls may be waiting for it, so that it counts toward no limit. 10 to 29 are for replication.
+    pub fn is_urgent(self) -> bool {
+        matches!(self, Method::CLOCK | Method::HOLD_SNAPSHOTS | Method::END_QUERY | Method(10..30))
+    }
+
+    /// What the leaf is doing, for error messages.
+    pub fn activity(self) -> &'static str {
+        match self {
+            Method::RUN_FRAGMENT => "it is running a query fragment",
+            Method::DELIVER => "another leaf is receiving rows",
+            Method(10..30) => "it is replicating",
+            _ => "it is running a statement",
+        }
+    }
 }
 
 /// The bytes of a message.

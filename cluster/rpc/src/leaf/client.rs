@@ -24,6 +24,8 @@ use super::{
 use crate::backup::client as backup_client;
 use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
 use crate::connection::{Connection, LONG, LinkState, NodeKind, Remote, SHORT, connect, first_reply};
+use crate::direct::clocks;
+use crate::direct::pool::Channels;
 use crate::fragments::within;
 use crate::identity::{read_node_info, write_node_info};
 use crate::io::gone;
@@ -31,7 +33,7 @@ use crate::ipc::RowForm;
 use crate::liveness::Liveness;
 use crate::messages::{Hello, newer_call, read_done, read_listing, write_hello};
 use crate::query::client::{RemoteQuery, start};
-use crate::query::messages::{read_begun, read_ran, write_fragment, write_outputs, write_setup};
+use crate::query::messages::{read_begun, read_ran, write_fragment, write_setup};
 use crate::replication::client as replication_client;
 use crate::replication::{
     CopyHistory, FedCopy, Holdings, LeaseRequest, Orders, Position, ReferenceState, Report, SplitReply, SplitRequest, files,
@@ -65,6 +67,7 @@ const FRESHNESS: u16 = 9;
 pub const LOOKUP_TIME: Duration = Duration::from_millis(250);
 
 /// A leaf, and for how long it may not answer.
+#[derive(Clone)]
 pub(crate) struct RemoteLeaf {
     pub open: Arc<OpenLeaf>,
     pub silence: Duration,
@@ -76,6 +79,7 @@ pub(crate) struct OpenLeaf {
     pub remote: Remote<leaf::Client>,
     pub link: Arc<LinkState>,
     pub handles: Arc<Handles>,
+    pub channels: Arc<Channels>,
     /// Its minor version.
     minor: u16,
     node: NodeInfo,
@@ -96,9 +100,10 @@ impl Connection for OpenLeaf {
             let entered = entered.inspect_err(|_| link.close());
             let (leaf, minor) =
                 entered.map_err(|failure| Failure { message: format!("leaf {to}: {}", failure.message), ..failure })?;
+            let channels = Channels::new(own.clone(), to, security, link.clone());
             let remote = Remote::new(own, leaf).over(link.clone());
             let node = read_node_info(response.get()?.get_result()?.get_node()?)?;
-            Ok(OpenLeaf { remote, node, link, minor, handles: Arc::default() })
+            Ok(OpenLeaf { remote, channels, node, link, minor, handles: Arc::default() })
         })
     }
 
@@ -112,6 +117,16 @@ impl Connection for OpenLeaf {
 }
 
 impl RemoteLeaf {
+    /// As [`LeafService::receive`]. `waits`: the query may not have begun there yet.
+    fn open_delivery(&self, query: u64, number: u32, waits: bool) -> Box<dyn Delivery> {
+        let form = match self.open.minor {
+            PACKED.. => RowForm::Packed,
+            CODES.. => RowForm::Codes,
+            _ => RowForm::Canonical,
+        };
+        Box::new(RemoteDelivery::open(self, (query, number), form, waits, self.open.minor >= QUERY))
+    }
+
     /// Makes the check for calls that may take long; on the I/O thread, as it has the leaf's object.
     pub fn liveness(&self) -> impl FnOnce(leaf::Client) -> Liveness + Send + 'static {
         let (link, silence) = (self.open.link.clone(), self.silence);
@@ -147,20 +162,11 @@ impl LeafService for RemoteLeaf {
     }
 
     fn exchange_clocks(&self, timestamp: u64) -> Box<dyn FnOnce() -> Result<u64>> {
-        let reply = self.open.remote.begin(self.silence, move |leaf| async move {
-            let mut request = leaf.clock_request();
-            request.get().set_timestamp(timestamp);
-            match request.send().promise.await {
-                Err(error) if error.kind == capnp::ErrorKind::Unimplemented => Ok(0),
-                response => Ok(response?.get()?.get_timestamp()),
-            }
-        });
-        Box::new(|| reply.blocking_recv().unwrap_or_else(|_| Err(gone())))
+        clocks::exchange(self, timestamp)
     }
 
     fn hold_snapshots(&self, request: HoldRequest) -> Box<dyn FnOnce() -> Result<u64>> {
-        let reply = self.open.remote.begin(self.silence, |leaf| request.send(leaf));
-        Box::new(|| reply.blocking_recv().unwrap_or_else(|_| Err(gone())))
+        clocks::hold(self, request)
     }
 
     fn query(&self, setup: QuerySetup, fragment: FragmentRequest) -> Result<Running> {
@@ -213,12 +219,7 @@ impl LeafService for RemoteLeaf {
     }
 
     fn receive(&self, query: u64, number: u32) -> Result<Box<dyn Delivery>> {
-        let form = match self.open.minor {
-            PACKED.. => RowForm::Packed,
-            CODES.. => RowForm::Codes,
-            _ => RowForm::Canonical,
-        };
-        Ok(Box::new(RemoteDelivery::open(&self.open.remote, (query, number), form, self.silence, self.open.minor >= QUERY)))
+        Ok(self.open_delivery(query, number, false))
     }
 
     fn has_atomic_ddl(&self) -> bool {
@@ -230,16 +231,7 @@ impl LeafService for RemoteLeaf {
     }
 
     fn deliver(&self, query: u64, outputs: Vec<SmallOutput>) -> Acknowledgement {
-        let liveness = self.liveness();
-        let delivered = self.open.remote.start(move |leaf| async move {
-            let mut request = leaf.deliver_request();
-            request.get().set_query(query);
-            write_outputs(&outputs, request.get().init_outputs(outputs.len() as u32));
-            drop(outputs);
-            let call = async { read_done(request.send().promise.await?.get()?.get_result()?) };
-            liveness(leaf).while_answering("another leaf is receiving rows", call).await
-        });
-        Box::new(|| delivered.blocking_recv().unwrap_or_else(|_| Err(gone())))
+        crate::query::direct::deliver(self, query, outputs)
     }
 
     fn drop_stale(&self, database: &str, table: &str, version: u64) -> Result<()> {

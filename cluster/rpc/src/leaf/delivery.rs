@@ -1,7 +1,6 @@
 //! Rows on their way to a leaf elsewhere.
 
 use std::pin::Pin;
-use std::time::Duration;
 
 use capnp::capability::FromClientHook;
 use futures_util::future::Either;
@@ -9,8 +8,10 @@ use stoa_schema::common_capnp::row_sink;
 use stoa_schema::leaf_capnp::leaf;
 
 use super::Delivery;
+use super::client::RemoteLeaf;
 use super::messages::read_received;
-use crate::connection::{LONG, Remote};
+use crate::connection::LONG;
+use crate::direct::Method;
 use crate::fragments::within;
 use crate::ipc::RowForm;
 use crate::{ChunkSink, Failure, FailureKind, Result, row_stream};
@@ -18,10 +19,8 @@ use crate::{ChunkSink, Failure, FailureKind, Result, row_stream};
 /// Whether a leaf takes rows.
 async fn taken(
     answer: impl Future<Output = capnp::Result<capnp::capability::Response<capnp::any_pointer::Owned>>>,
-    silence: Duration,
 ) -> Result<()> {
-    let late = |_| Failure::new(FailureKind::Retryable, format!("no response within {silence:?}"));
-    let response = tokio::time::timeout(silence, answer).await.map_err(late)??;
+    let response = answer.await?;
     let results: leaf::receive_results::Reader<'_> = response.get()?.get_as()?;
     read_received(results.get_result()?)
 }
@@ -35,23 +34,20 @@ pub(super) struct RemoteDelivery {
 
 impl RemoteDelivery {
     /// Begins to send the rows of a query under a number; `together`: the last chunk goes with the end.
-    pub fn open(
-        remote: &Remote<leaf::Client>,
-        (query, number): (u64, u32),
-        form: RowForm,
-        silence: Duration,
-        together: bool,
-    ) -> RemoteDelivery {
+    pub fn open(leaf: &RemoteLeaf, (query, number): (u64, u32), form: RowForm, waits: bool, together: bool) -> RemoteDelivery {
         let (queue, chunks) = row_stream::queue();
-        let sent = remote.start(move |leaf| async move {
+        let liveness = leaf.liveness();
+        let sent = leaf.open.remote.start(move |leaf| async move {
             let mut request = leaf.receive_request();
             request.get().set_query(query);
             request.get().set_number(number);
+            request.get().set_waits(waits);
             // The rows follow at once, to the sink that the reply will have: the first pointer of `Received`, the first of the results.
             let call = request.hook.send();
             let sink = row_sink::Client::new(call.pipeline.get_pointer_field(0).get_pointer_field(0).as_cap());
             let rows = std::pin::pin!(row_stream::deliver(chunks, &sink, together));
-            let taken = std::pin::pin!(taken(call.promise, silence));
+            let liveness = liveness(leaf);
+            let taken = std::pin::pin!(liveness.while_answering(Method::DELIVER.activity(), taken(call.promise)));
             match futures_util::future::select(taken, rows).await {
                 Either::Left((taken, rows)) => {
                     taken?;

@@ -14,9 +14,11 @@ use super::messages::write_entered;
 use super::server::LeafServer;
 use crate::admission::{Handshake, Role};
 use crate::direct::endpoint::Endpoint;
+use crate::direct::server::{ChannelPort, Registration};
 use crate::identity::{check_caller, read_node_info, write_node_info};
 use crate::listen::{Limits, Listener, listen};
 use crate::messages::read_hello;
+use crate::query::open::{OpenQueries, PortQueries};
 use crate::{Io, Result, Security};
 
 /// Serves a leaf on a port.
@@ -31,8 +33,11 @@ pub fn serve_leaf(
     service: Arc<dyn LeafService>,
 ) -> Result<Listener> {
     let endpoints = Endpoints::default();
-    listen(io, address, security, limits, move |handshake| {
-        let gate: gate::Client = new_client(GateServer { service: service.clone(), handshake, endpoints: endpoints.clone() });
+    let (channels, queries) = (ChannelPort::new(security.clone(), limits.connections), Arc::<PortQueries>::default());
+    listen(io, address, security, limits, Some(channels.clone()), move |handshake| {
+        let (channels, queries) = (channels.clone(), queries.clone());
+        let gate: gate::Client =
+            new_client(GateServer { service: service.clone(), handshake, endpoints: endpoints.clone(), channels, queries });
         gate.client
     })
 }
@@ -41,6 +46,8 @@ struct GateServer {
     service: Arc<dyn LeafService>,
     handshake: Handshake,
     endpoints: Endpoints,
+    channels: Arc<ChannelPort>,
+    queries: Arc<PortQueries>,
 }
 
 impl gate::Server for GateServer {
@@ -49,9 +56,7 @@ impl gate::Server for GateServer {
         let (local, caller) = (self.service.node_info(), read_node_info(params.get()?.get_caller()?)?);
         let checked = self.handshake.check(&hello).and_then(|()| check_caller(&local, &caller));
         let entered = checked.and_then(|()| self.handshake.admit(Role::Node));
-        let leaf = entered.map(|()| {
-            new_client(LeafServer { service: self.service.clone(), caller: Caller::new(self.service.clone(), &self.endpoints) })
-        });
+        let leaf = entered.map(|()| new_client(LeafServer { service: self.service.clone(), caller: Caller::new(&self) }));
         let mut result = results.get().init_result();
         if leaf.is_ok() {
             write_node_info(local, result.reborrow().init_node());
@@ -64,20 +69,23 @@ impl gate::Server for GateServer {
 /// Those of all connections to a port.
 type Endpoints = Arc<Mutex<Vec<Weak<Endpoint>>>>;
 
-/// An admitted connection. Its transactions end with it.
+/// An admitted connection. Its transactions, queries and channels end with it.
 pub(super) struct Caller {
     pub endpoint: Arc<Endpoint>,
+    pub channels: Registration,
     all: Endpoints,
     watch: JoinHandle<()>,
 }
 
 impl Caller {
-    fn new(service: Arc<dyn LeafService>, all: &Endpoints) -> Caller {
-        let endpoint = Arc::new(Endpoint { service, transactions: Arc::default() });
+    fn new(gate: &GateServer) -> Caller {
+        let (service, all, queries) = (gate.service.clone(), &gate.endpoints, OpenQueries::new(gate.queries.clone()));
+        let endpoint = Arc::new(Endpoint { service, queries, transactions: Arc::default() });
         let mut listed = all.lock();
         listed.retain(|other| other.strong_count() > 0);
         listed.push(Arc::downgrade(&endpoint));
-        Caller { watch: tokio::task::spawn_local(endpoint.transactions.clone().watch()), endpoint, all: all.clone() }
+        let channels = gate.channels.register(endpoint.clone());
+        Caller { channels, watch: tokio::task::spawn_local(endpoint.transactions.clone().watch()), endpoint, all: all.clone() }
     }
 
     /// The transactions that any connection renews.
@@ -89,6 +97,7 @@ impl Caller {
 impl Drop for Caller {
     fn drop(&mut self) {
         self.watch.abort();
+        self.endpoint.queries.close();
         self.endpoint.transactions.close();
     }
 }

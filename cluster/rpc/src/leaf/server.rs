@@ -111,7 +111,13 @@ impl leaf::Server for LeafServer {
 
     async fn receive(self: Rc<Self>, params: leaf::ReceiveParams, mut results: leaf::ReceiveResults) -> capnp::Result<()> {
         let (query, number) = (params.get()?.get_query(), params.get()?.get_number());
-        let sink = self.service.receive(query, number).map(|delivery| new_client(DeliveryServer(Arc::new(delivery.into()))));
+        let mut delivery = self.service.receive(query, number);
+        if delivery.is_err() && params.get()?.get_waits() {
+            let endpoint = self.caller.endpoint.clone();
+            delivery =
+                blocking(move || endpoint.queries.wait_for(query).and_then(|_| endpoint.service.receive(query, number))).await;
+        }
+        let sink = delivery.map(|delivery| new_client(DeliveryServer(Arc::new(delivery.into()))));
         write_received(sink, results.get().init_result());
         Ok(())
     }
@@ -178,7 +184,21 @@ impl leaf::Server for LeafServer {
     async fn direct(self: Rc<Self>, params: leaf::DirectParams, mut results: leaf::DirectResults) -> capnp::Result<()> {
         let (method, message) = (Method(params.get()?.get_method()), params.get()?.get_message()?.to_vec());
         let endpoint = self.caller.endpoint.clone();
-        write_listing(blocking(move || endpoint.answer(method, &message)).await, results.get().init_result());
+        let answer = move || endpoint.answer(method, &message);
+        let reply = if method.is_urgent() { urgent(answer).await } else { blocking(answer).await };
+        write_listing(reply, results.get().init_result());
+        Ok(())
+    }
+
+    async fn channel_token(self: Rc<Self>, _: leaf::ChannelTokenParams, mut to: leaf::ChannelTokenResults) -> capnp::Result<()> {
+        to.get().set_token(&self.caller.channels.token);
+        Ok(())
+    }
+
+    async fn run_fragment(self: Rc<Self>, call: leaf::RunFragmentParams, mut to: leaf::RunFragmentResults) -> capnp::Result<()> {
+        let (endpoint, message) = (self.caller.endpoint.clone(), call.get()?.get_message()?.to_vec());
+        let reply = query_server::streaming(call.get()?.get_sink()?, move |rows| endpoint.run_fragment(&message, rows)).await;
+        write_listing(reply, to.get().init_result());
         Ok(())
     }
 

@@ -1,7 +1,9 @@
 //! Queries on a leaf: what one needs to know before its fragments come, and what fragments are and do.
 
 pub(crate) mod client;
+pub(crate) mod direct;
 pub(crate) mod messages;
+pub(crate) mod open;
 mod routing;
 pub(crate) mod server;
 

@@ -14,7 +14,7 @@ use super::messages::{read_fragment, write_ran};
 use super::{LeafQuery, RunProfile};
 use crate::io::blocking;
 use crate::row_stream::{self, LastInReply};
-use crate::{Failure, FailureKind, Result};
+use crate::{ChunkSink, Failure, FailureKind, Result};
 
 /// A fragment that ends within this time needs no separate confirmation of its timestamp.
 const CONFIRM_AFTER: Duration = Duration::from_millis(5);
@@ -103,24 +103,29 @@ pub(crate) async fn run(
     begin: impl FnOnce() -> Result<Arc<dyn LeafQuery>> + Send + 'static,
 ) -> capnp::Result<(Result<RunProfile>, Vec<u8>)> {
     let (request, last_in_reply) = read_fragment(fragment)?;
-    let (mut queue, chunks) = row_stream::queue();
-    let run = blocking(move || {
+    let run = streaming(to, move |queue| {
         let query = begin()?;
         if !last_in_reply {
-            return Ok((query.run(request, &mut queue)?, vec![]));
+            return Ok((query.run(request, queue)?, vec![]));
         }
         let mut sink = LastInReply::new(queue);
         Ok((query.run(request, &mut sink)?, sink.last()))
     });
-    // The two run together: the rows go out while the fragment runs, and if they cannot, the fragment ends by it.
-    let (ran, sent) = futures_util::future::join(run, row_stream::send(chunks, &to)).await;
-    let ran = match (ran, sent) {
-        (Err(failure), Err(sent)) if failure.kind == FailureKind::Cancelled => Err(sent),
-        (Ok(_), Err(sent)) => Err(sent),
-        (ran, _) => ran,
-    };
-    Ok(match ran {
+    Ok(match run.await {
         Ok((profile, rows)) => (Ok(profile), rows),
         Err(failure) => (Err(failure), vec![]),
     })
+}
+
+/// Runs a blocking call while its rows go out. If they cannot, it fails with that error.
+pub(crate) async fn streaming<T: Send + 'static>(
+    to: row_sink::Client,
+    call: impl FnOnce(&mut dyn ChunkSink) -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let (mut queue, chunks) = row_stream::queue();
+    match futures_util::future::join(blocking(move || call(&mut queue)), row_stream::send(chunks, &to)).await {
+        (Err(failure), Err(sent)) if failure.kind == FailureKind::Cancelled => Err(sent),
+        (Ok(_), Err(sent)) => Err(sent),
+        (ran, _) => ran,
+    }
 }

@@ -42,7 +42,7 @@ pub fn serve_coordinator(
     service: Arc<dyn CoordinatorService>,
 ) -> Result<Listener> {
     let logins = [1, LOGINS].map(|most| Arc::new(Semaphore::new(most)));
-    listen(io, address, security, limits, move |handshake| {
+    listen(io, address, security, limits, None, move |handshake| {
         let prepared = Arc::new(Semaphore::new(MAX_PREPARED));
         let statements = Allowance::new(MAX_STATEMENTS);
         let gate: gate::Client =

@@ -18,12 +18,15 @@ pub struct HoldRequest {
 impl HoldRequest {
     pub(crate) async fn send(self, leaf: leaf::Client) -> Result<u64> {
         let mut request = leaf.hold_snapshots_request();
-        let mut params = request.get();
+        self.write(request.get())?;
+        Ok(request.send().promise.await?.get()?.get_timestamp())
+    }
+
+    pub(crate) fn write(&self, mut params: hold_snapshots_params::Builder<'_>) -> capnp::Result<()> {
         params.set_holder(self.holder);
         params.set_timestamp(self.timestamp);
         params.set_announces(self.open.is_none());
-        params.set_open(self.open.as_deref().unwrap_or_default())?;
-        Ok(request.send().promise.await?.get()?.get_timestamp())
+        params.set_open(self.open.as_deref().unwrap_or_default())
     }
 
     pub(crate) fn read(params: hold_snapshots_params::Reader<'_>) -> capnp::Result<HoldRequest> {

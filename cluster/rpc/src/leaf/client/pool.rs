@@ -9,7 +9,8 @@ use stoa_replication::internal::LatencyReport;
 use super::{OpenLeaf, RemoteLeaf};
 use crate::connection::{Connections, SHORT};
 use crate::identity::NodeDirectory;
-use crate::leaf::LeafService;
+use crate::leaf::{Delivery, LeafService, QuerySetup};
+use crate::query::direct::{DirectQuery, Snapshot};
 use crate::replication::append::CommitLink;
 use crate::statement::participant::Participant;
 use crate::{Io, Result, Security};
@@ -93,6 +94,25 @@ impl LeafPool {
     #[doc(hidden)]
     pub fn participant(&self, address: &str, has_direct_calls: bool) -> Result<Participant> {
         Ok(Participant::new(RemoteLeaf { open: self.connections.get(address)?, silence: self.silence, has_direct_calls }))
+    }
+
+    /// A query on the leaf that the setup names. Needs feature level 2.
+    ///
+    /// # Errors
+    /// As [`LeafPool::leaf`].
+    #[doc(hidden)]
+    pub fn query(&self, setup: QuerySetup) -> Result<DirectQuery> {
+        Ok(DirectQuery::new(self.remote(self.connections.get(&setup.address)?), setup.query, Snapshot::Committed(setup)))
+    }
+
+    /// As [`LeafService::receive`], for a query that may not have begun on that leaf yet.
+    ///
+    /// # Errors
+    /// As [`LeafPool::leaf`].
+    #[doc(hidden)]
+    pub fn delivery(&self, address: &str, query: u64, number: u32) -> Result<Box<dyn Delivery>> {
+        let leaf = self.remote(self.connections.get(address)?);
+        Ok(leaf.open_delivery(query, number, leaf.has_direct_calls))
     }
 
     fn remote(&self, open: Arc<OpenLeaf>) -> RemoteLeaf {
