@@ -17,6 +17,8 @@ use crate::direct::{Method, decode, encode};
 use crate::io::gone;
 use crate::leaf::LeafTransaction;
 use crate::leaf::client::RemoteLeaf;
+use crate::query::QueryLimits;
+use crate::query::direct::{DirectQuery, Snapshot};
 use crate::transaction::client::RemoteTransaction;
 use crate::{Result, parallel};
 
@@ -139,6 +141,16 @@ impl Participant {
         let is_complete = so_far.outputs.len() == request.steps.len();
         self.has_ended.fetch_or(request.ends && is_complete, Ordering::Relaxed);
         Ok(!is_complete && so_far.failure.is_none() && (so_far.is_paused || done == sent.steps))
+    }
+
+    /// A query whose first call carries the context.
+    ///
+    /// # Errors
+    /// Below feature level 2.
+    pub fn query(&self, context: &Context, number: u64, limits: QueryLimits) -> Result<DirectQuery> {
+        let Route::Requests(handle) = self.route else { return Err(Output::unexpected()) };
+        let message = encode::<wire::context::Owned>(|to| write_header(handle, context, &self.marks.lock(), to))?;
+        Ok(DirectQuery::new(self.leaf.clone(), number, Snapshot::Transaction(message, limits)))
     }
 
     /// The transaction in a context, for calls that stream rows or wait for locks. The context travels with the first of them.

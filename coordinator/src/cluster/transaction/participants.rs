@@ -7,8 +7,8 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use stoa_catalog::FeatureLevel;
 use stoa_columnstore::Clock;
-use stoa_rpc::internal::{Context, LOOKUP_TIME, Mark, Output, Participant, Reply, Request, Step};
-use stoa_rpc::leaf::{LeafTransaction, TransactionSetup};
+use stoa_rpc::internal::{Context, DirectQuery, LOOKUP_TIME, Mark, Output, Participant, Reply, Request, Step};
+use stoa_rpc::leaf::{LeafTransaction, QueryLimits, TransactionSetup};
 use stoa_rpc::{Cause, Failure, FailureKind, LeafPool, Result};
 
 use super::snapshot::{ReadView, Snapshot};
@@ -148,7 +148,7 @@ impl Participants {
     }
 
     /// A leaf with a commit in doubt cannot tell its latest state. Returns whether it is to be called again, at a pinned timestamp.
-    fn note_refusal(&self, address: &str, reply: &Reply) -> bool {
+    pub fn note_refusal(&self, address: &str, reply: &Reply) -> bool {
         let oldest = reply.failure.as_ref().filter(|_| !reply.is_current && !reply.is_lost).map_or(0, Failure::oldest);
         if oldest == 0 || !self.reads_latest() {
             return false;
@@ -176,10 +176,21 @@ impl Participants {
     /// The transaction on a leaf at the current snapshot, for calls that stream rows.
     pub fn leaf(&self, address: &str) -> Result<Arc<dyn LeafTransaction>> {
         // Only a request is repeated after a refusal.
-        if !self.blind && self.reads_latest() && !self.current().iter().any(|leaf| leaf == address) {
+        if self.may_refuse(address) {
             self.run(&on_each([address.to_owned()], &[]), Purpose::Statement)?;
         }
         self.join(address, Purpose::Statement)
+    }
+
+    /// Whether the next call to a leaf may have to be repeated: see [`Participants::note_refusal`].
+    pub fn may_refuse(&self, address: &str) -> bool {
+        !self.blind && self.reads_latest() && !self.current().iter().any(|leaf| leaf == address)
+    }
+
+    /// A query on a leaf at the current snapshot. Needs direct calls.
+    pub fn query(&self, address: &str, number: u64, limits: QueryLimits) -> Result<DirectQuery> {
+        let (participant, context) = self.enter(address, Purpose::Statement)?;
+        participant.query(&context, number, limits)
     }
 
     pub(super) fn join(&self, address: &str, purpose: Purpose) -> Result<Arc<dyn LeafTransaction>> {
