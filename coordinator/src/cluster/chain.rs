@@ -1,7 +1,7 @@
 //! Fragments whose rows go to leaves are deferred, and go out with the next one that the coordinator waits for: one call to each leaf, in
 //! place of a round trip for each exchange.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use arrow::array::RecordBatch;
@@ -9,7 +9,7 @@ use stoa_exec::{Destination, Fragment, row_bytes};
 use stoa_plan::SubplanKind;
 use stoa_plan::distribute::{Net, relay_limit};
 use stoa_rpc::ipc::{CHUNK_BYTES, RowForm, write_rows};
-use stoa_rpc::leaf::{Awaited, FilterMembers, FragmentRequest, MAX_CHAIN, Relay};
+use stoa_rpc::leaf::{Awaited, FilterMembers, FragmentRequest, MAX_CHAIN, Relay, SmallOutput};
 
 /// Bytes of requests from which on a chain goes out by itself.
 const MOST_BYTES: usize = 16 << 20;
@@ -21,6 +21,10 @@ pub(super) struct Chain {
     requests: Vec<Vec<FragmentRequest>>,
     /// The deliveries that make up the rows under a number, of all chains of the query.
     deliveries: HashMap<u32, Vec<Awaited>>,
+    /// The numbers of rows that some leaf receives without waiting for them.
+    unawaited: HashSet<u32>,
+    /// Rows of the coordinator that go out with the next call.
+    given: Vec<SmallOutput>,
     /// The leaf that relays the latest exchanges, and their numbers. Exchanges that do not depend on each other share its messages.
     relay: Option<(String, Vec<u32>)>,
     /// How many exchanges have been relayed.
@@ -63,8 +67,33 @@ impl Chain {
         self.requests.push(requests);
     }
 
+    /// Counts a delivery of the coordinator to all leaves. Returns whether it has kept the rows for the next call.
+    pub fn give(&mut self, number: u32, rows: Option<&SmallOutput>) -> bool {
+        let deliveries = self.deliveries.entry(number).or_default();
+        let senders = deliveries.pop().map_or(0, |earlier| earlier.senders) + 1;
+        deliveries.push(Awaited { number, senders, part_of: None });
+        let kept = rows.filter(|_| self.given.len() < MAX_CHAIN);
+        self.given.extend(kept.cloned());
+        kept.is_some()
+    }
+
+    pub fn take_given(&mut self) -> Vec<SmallOutput> {
+        std::mem::take(&mut self.given)
+    }
+
+    /// Whether a leaf that has run all its fragments receives no more rows, so that it may end the query.
+    pub fn is_all_awaited(&self) -> bool {
+        self.unawaited.is_empty()
+    }
+
+    /// Whether no leaf receives any rows.
+    pub fn is_unused(&self) -> bool {
+        self.deliveries.is_empty()
+    }
+
     /// Adds deliveries to the rows under a number.
     fn expect(&mut self, number: u32, deliveries: impl IntoIterator<Item = Awaited>) {
+        self.unawaited.insert(number);
         let part = |delivery: Awaited| Awaited { part_of: (delivery.number != number).then_some(number), ..delivery };
         self.deliveries.entry(number).or_default().extend(deliveries.into_iter().map(part));
     }
@@ -81,7 +110,7 @@ impl Chain {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.requests.is_empty()
+        self.requests.is_empty() && self.given.is_empty()
     }
 
     /// Whether it has to go out before another fragment is added.
@@ -90,12 +119,16 @@ impl Chain {
     }
 
     /// The rows of chains that a fragment reads.
-    pub fn awaited(&self, fragment: &Fragment) -> Vec<Awaited> {
-        let awaited = fragment.query.subplans.iter().filter_map(|subplan| match subplan.kind {
-            SubplanKind::Received(number) => self.deliveries.get(&number),
-            _ => None,
-        });
-        awaited.flatten().copied().collect()
+    pub fn awaited(&mut self, fragment: &Fragment) -> Vec<Awaited> {
+        let mut awaited = vec![];
+        for subplan in &fragment.query.subplans {
+            let SubplanKind::Received(number) = subplan.kind else { continue };
+            awaited.extend(self.deliveries.get(&number).into_iter().flatten().copied());
+            if !fragment.once {
+                self.unawaited.remove(&number);
+            }
+        }
+        awaited
     }
 
     /// Moves the fragments into the requests for leaves, and adds requests for those that have none: how many leaves run each fragment.

@@ -1,7 +1,9 @@
 //! A query on its leaves.
 //!
-//! A query whose only exchange is a gather takes one call per leaf, and the response carries the last rows if they are few. While
-//! it waits, the coordinator polls each leaf once per second for liveness and progress.
+//! A query with one gather takes one call per leaf, and the response carries the last rows if they are few. While it waits, the
+//! coordinator polls each leaf once per second for liveness and progress.
+
+mod calls;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
+use stoa_catalog::FeatureLevel;
 use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
 use stoa_engine::FileTables;
@@ -17,14 +20,12 @@ use stoa_exec::scheduler::blocking;
 use stoa_exec::{CancelToken, Destination, Fragment, Fragments, HowFar, Inbox, LeafBatches, QueryContext, ReadLeaves};
 use stoa_plan::codec::encode;
 use stoa_plan::distribute::Net;
-use stoa_plan::{Node, Phase, Plan};
+use stoa_plan::{Node, NodeId, Phase, Plan, Query};
 use stoa_rpc::ipc::write_rows;
-use stoa_rpc::leaf::{
-    Filter, FilterMembers, FragmentRequest, LeafQuery, LeafService, QueryLimits, QuerySetup, Routing, RowDestination,
-    SmallOutput, common_form,
-};
+use stoa_rpc::leaf::{Filter, FilterMembers, FragmentRequest, QueryLimits, Routing, RowDestination, SmallOutput, common_form};
 use stoa_rpc::{Failure, FailureKind, Gather, RemoteProgress, Running};
 
+use self::calls::{OneLeaf, Started};
 use super::chain::{Chain, small_output};
 use super::read_time::ReadTime;
 use super::reader::Reader;
@@ -38,11 +39,16 @@ pub(super) struct QueryOnLeaves<'a> {
     shared: &'a Shared,
     /// The timestamp that it shares with reads of other databases; `None`: it chooses its own.
     pub pinned: Option<Arc<ReadTime>>,
-    /// See [`QuerySetup::tables`].
+    /// See [`stoa_rpc::leaf::QuerySetup::tables`].
     pub tables: Vec<String>,
     /// The transaction that it is a part of.
     within: Option<&'a Participants>,
-    begun: Mutex<Option<Arc<Vec<OneLeaf>>>>,
+    /// See [`last_fragment`].
+    pub last: Option<NodeId>,
+    /// Its calls need feature level 2.
+    is_direct: bool,
+    placement: Result<BTreeMap<String, Vec<u32>>, Failure>,
+    begun: Mutex<Option<Vec<OneLeaf>>>,
     chain: Mutex<Chain>,
     progress: Arc<ProgressOfLeaves>,
     /// Those that it scans.
@@ -68,12 +74,6 @@ impl ProgressOfLeaves {
     }
 }
 
-struct OneLeaf {
-    address: String,
-    service: Arc<dyn LeafService>,
-    query: Arc<dyn LeafQuery>,
-}
-
 impl<'a> QueryOnLeaves<'a> {
     pub fn new(
         database: Arc<Database>,
@@ -84,6 +84,10 @@ impl<'a> QueryOnLeaves<'a> {
     ) -> QueryOnLeaves<'a> {
         let (number, begun, progress) = (AtomicU64::new(number), Mutex::default(), Arc::default());
         QueryOnLeaves {
+            last: None,
+            is_direct: within
+                .map_or_else(|| shared.admin.catalog().feature_level >= FeatureLevel::V2, Participants::has_direct_calls),
+            placement: database.readers().map_err(stoa_engine::Error::into_failure),
             number,
             database,
             shared,
@@ -109,106 +113,34 @@ impl<'a> QueryOnLeaves<'a> {
         failure.into()
     }
 
-    /// The leaves of the query; begins on them if it has not.
-    fn leaves(&self, ctx: &QueryContext) -> stoa_exec::Result<Arc<Vec<OneLeaf>>> {
-        let mut begun = self.begun.lock();
-        if let Some(leaves) = &*begun {
-            return Ok(leaves.clone());
-        }
-        let leaves = Arc::new(self.begin(ctx).map_err(|e| self.failed(e.into_failure()))?);
-        *begun = Some(leaves.clone());
-        Ok(leaves)
+    /// Its leaves, and the partitions that it reads there.
+    fn placement(&self) -> Result<&BTreeMap<String, Vec<u32>>, Failure> {
+        self.placement.as_ref().map_err(Failure::clone)
+    }
+
+    fn addresses(&self) -> Result<Vec<&String>, Failure> {
+        Ok(self.placement()?.keys().collect())
+    }
+
+    fn runs_chains(&self) -> Result<bool, Failure> {
+        let ask = |all: bool, address: &String| self.shared.leaves.leaf(address).map(|leaf| all && leaf.runs_chains());
+        Ok(self.is_direct || self.placement()?.keys().try_fold(true, ask)?)
     }
 
     pub fn number(&self) -> u64 {
         self.number.load(Ordering::Relaxed)
     }
 
-    /// Calls `begin` with a setup for each leaf. If a leaf refuses the timestamp, calls it once more with a pinned one.
-    fn with_setups<T>(
-        &self,
-        placement: &BTreeMap<String, Vec<u32>>,
-        ctx: &QueryContext,
-        begin: impl Fn(Vec<QuerySetup>) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
-        let begin_at = |time: &ReadTime| {
-            let setup = |(address, ordinals): (&String, &Vec<u32>)| {
-                Ok(QuerySetup {
-                    query: self.number(),
-                    database: self.database.name.clone(),
-                    address: address.clone(),
-                    ordinals: ordinals.clone(),
-                    // One timestamp for all leaves: a transaction over several of them is visible as a whole or not at all.
-                    timestamp: time.timestamp,
-                    freshness: time.freshness(address)?,
-                    limits: limits(&ctx.cancel),
-                    tables: self.tables.clone(),
-                })
-            };
-            begin(placement.iter().map(setup).collect::<Result<_, Failure>>()?)
-        };
-        if let Some(time) = &self.pinned {
-            return begin_at(time);
-        }
-        let Shared { clock, leaves, numbers, admin, .. } = self.shared;
-        match begin_at(&ReadTime::optimistic(clock, placement.len())) {
-            Err(refusal) if refusal.oldest() > 0 => {
-                metrics::counter!("stoa_read_restarts_total").increment(1);
-                clock.observe(refusal.oldest());
-                // The first attempt may still be running on other leaves.
-                self.number.store(numbers.next(admin.node()), Ordering::Relaxed);
-                // Any master may have decided a transaction that is still in doubt on the leaves of the query.
-                begin_at(&ReadTime::pinned(clock, leaves, placement.keys().chain(self.database.serving())))
-            }
-            begun => begun,
-        }
-    }
-
-    /// Begins on every leaf.
-    fn begin(&self, ctx: &QueryContext) -> stoa_engine::Result<Vec<OneLeaf>> {
-        let placement = self.database.readers()?;
-        let connect = |address: &String| Ok((address.clone(), self.shared.leaves.leaf(address)?));
-        let leaves = placement.keys().map(connect).collect::<Result<Vec<_>, Failure>>()?;
-        let queries = match self.within {
-            Some(transaction) => {
-                transaction.will_read(placement.keys())?;
-                in_parallel(&leaves, |(address, _)| {
-                    transaction.leaf(address)?.limited_query(self.number(), limits(&ctx.cancel)).map_err(|e| at(address, e))
-                })?
-            }
-            None => self.with_setups(&placement, ctx, |setups| {
-                let asked: Vec<_> =
-                    leaves.iter().zip(setups).map(|((address, leaf), setup)| (address, leaf.begin_soon(setup))).collect();
-                all_or_worst(asked.into_iter().map(|(address, begun)| begun().map_err(|e| at(address, e))))
-            })?,
-        };
-        let begun = leaves.into_iter().zip(queries);
-        Ok(begun.map(|((address, service), query)| OneLeaf { address, service, query }).collect())
-    }
-}
-
-/// Calls that run a fragment and its chain on leaves, each by its address.
-#[derive(Default)]
-struct Started {
-    addresses: Vec<String>,
-    running: Vec<Running>,
-    queries: Vec<Arc<dyn LeafQuery>>,
-    /// How many of the leaves run the fragment, and each one of its chain.
-    leaves: usize,
-    chain: Vec<usize>,
-}
-
-impl QueryOnLeaves<'_> {
-    /// The requests for those of these leaves that run a fragment, which are the first ones; `codes`: its rows are kept or relayed, so that
-    /// strings may come as codes.
-    fn requests(&self, fragment: &Fragment, addresses: &[&String], codes: bool) -> stoa_exec::Result<Vec<FragmentRequest>> {
+    /// The requests for the leaves that run a fragment, which are the first ones. `streams`: its rows are read as they come.
+    fn requests(&self, fragment: &Fragment, streams: bool) -> stoa_exec::Result<Vec<FragmentRequest>> {
+        let addresses = &self.addresses()?;
         let common = FragmentRequest {
             plan: encode(&fragment.query).map_err(|e| stoa_exec::Error::Internal(e.to_string()))?,
             filters: fragment.filters.iter().map(|(id, keys)| filter(id.0, keys)).collect(),
             awaited: self.chain.lock().awaited(fragment),
-            codes,
+            codes: !streams || fragment.destination == Destination::Client,
             packed: true,
-            blocking: is_blocking(&fragment.query.root),
+            blocking: !streams || matches!(fragment.destination, Destination::Write { .. }) || is_blocking(&fragment.query.root),
             routing: match fragment.destination {
                 Destination::SkewedShuffle { nulls, kept_keys, .. } => Routing::Skewed { nulls, kept_keys },
                 Destination::Addressed { .. } => Routing::Addressed,
@@ -224,51 +156,13 @@ impl QueryOnLeaves<'_> {
         std::iter::repeat_n(common, leaves).enumerate().map(request).collect()
     }
 
-    /// Starts a fragment, behind those that are deferred.
-    fn start(&self, fragment: &Fragment, codes: bool, ctx: &QueryContext) -> stoa_exec::Result<Started> {
+    /// Starts fragments, after those that are deferred.
+    fn start(&self, fragments: &[Fragment], streams: bool, ctx: &QueryContext) -> stoa_exec::Result<Vec<Started>> {
         let _waits = blocking();
-        if fragment.only && self.within.is_none() && self.begun.lock().is_none() {
-            return self.start_only(fragment, codes, ctx);
-        }
-        self.call(ctx, self.requests(fragment, &addresses(&self.leaves(ctx)?), codes)?)
-    }
-
-    /// Sends the first leaves a request each, and all leaves the deferred fragments.
-    fn call(&self, ctx: &QueryContext, mut requests: Vec<FragmentRequest>) -> stoa_exec::Result<Started> {
-        let leaves = requests.len();
-        let mut started = Started { leaves, chain: self.chain.lock().move_into(&mut requests), ..Started::default() };
-        for (leaf, request) in self.leaves(ctx)?.iter().zip(requests) {
-            let running = leaf.query.clone().start(request);
-            self.progress.add(&leaf.address, &running);
-            started.addresses.push(leaf.address.clone());
-            started.running.push(running);
-            started.queries.push(leaf.query.clone());
-        }
-        Ok(started)
-    }
-
-    /// Starts a fragment that is all that its query does on leaves: it begins and ends with it.
-    fn start_only(&self, fragment: &Fragment, codes: bool, ctx: &QueryContext) -> stoa_exec::Result<Started> {
-        let mut placement = self.database.readers().map_err(|e| self.failed(e.into_failure()))?;
-        let requests = self.requests(fragment, &placement.keys().collect::<Vec<_>>(), codes)?;
-        placement = placement.into_iter().take(requests.len()).collect();
-        let addresses: Vec<String> = placement.keys().cloned().collect();
-        let start = |setups: Vec<QuerySetup>| {
-            let mut running = Vec::new();
-            for ((address, setup), request) in addresses.iter().zip(setups).zip(&requests) {
-                running.push(self.shared.leaves.leaf(address)?.query(setup, request.clone()).map_err(|e| at(address, e))?);
-            }
-            // Before the wait, which lasts until a blocking fragment has its result.
-            addresses.iter().zip(&running).for_each(|(address, running)| self.progress.add(address, running));
-            // No row may reach the client while the query can still restart.
-            match Running::accepted(&mut running, &|| self.poll(&addresses, ctx)) {
-                Ok(()) => Ok(running),
-                Err((Some(index), failure)) => Err(at(&addresses[index], failure)),
-                Err((None, failure)) => Err(failure),
-            }
-        };
-        let running = self.with_setups(&placement, ctx, start).map_err(|e| self.failed(e))?;
-        Ok(Started { leaves: requests.len(), addresses, running, ..Started::default() })
+        let is_gathered = |fragment: &Fragment| matches!(fragment.destination, Destination::Caller | Destination::Client);
+        let is_last = matches!(fragments, [one] if is_gathered(one) && (one.only || self.last == Some(one.query.root.id)));
+        let requests = fragments.iter().map(|fragment| self.requests(fragment, streams)).collect::<stoa_exec::Result<_>>()?;
+        self.call(requests, is_last, ctx).map_err(|e| self.failed(e))
     }
 
     /// Fails if there is no point in waiting for these leaves.
@@ -299,7 +193,9 @@ impl QueryOnLeaves<'_> {
 
     /// Runs the deferred fragments, and then these requests, whose rows go to leaves too.
     fn run_to_leaves(&self, requests: Vec<FragmentRequest>, ctx: &QueryContext) -> stoa_exec::Result<Profile> {
-        let mut profiles = self.wait(vec![self.call(ctx, requests)?], ctx, &mut |rows| {
+        let _waits = blocking();
+        let started = self.call(vec![requests], false, ctx).map_err(|e| self.failed(e))?;
+        let mut profiles = self.wait(started, ctx, &mut |rows| {
             while rows.any()?.is_some() {}
             Ok(())
         })?;
@@ -309,15 +205,14 @@ impl QueryOnLeaves<'_> {
     /// Waits for fragments while `read` reads their rows: what each did.
     fn wait(&self, mut started: Vec<Started>, ctx: &QueryContext, read: &mut ReadLeaves<'_>) -> stoa_exec::Result<Vec<Profile>> {
         let _waits = blocking();
-        let (mut addresses, mut running, mut queries) = (vec![], vec![], vec![]);
+        let (mut addresses, mut running) = (vec![], vec![]);
         for fragment in &mut started {
             addresses.extend_from_slice(&fragment.addresses);
             running.append(&mut fragment.running);
-            queries.append(&mut fragment.queries);
         }
         let mut poll = || self.poll(&addresses, ctx);
         // The other fragments need not finish: their rows will not be read.
-        let mut give_up = || queries.iter().for_each(|query| query.cancel());
+        let mut give_up = || self.begun.lock().iter().flatten().for_each(OneLeaf::cancel);
         let mut gather = Gather::new(running, &mut poll, &mut give_up);
         let done = read(&mut Reader::new(&mut gather, &ctx.cancel));
         let failed = gather.has_failed();
@@ -359,18 +254,26 @@ pub(super) fn limits(cancel: &CancelToken) -> QueryLimits {
     QueryLimits { pool, memory_percentage, query_memory_percentage, cpu_percentage, timeout: cancel.time_left() }
 }
 
-fn addresses(leaves: &[OneLeaf]) -> Vec<&String> {
-    leaves.iter().map(|leaf| &leaf.address).collect()
+/// The root of the fragment that all others of a query precede, if there is one.
+pub(super) fn last_fragment(query: &Query) -> Option<NodeId> {
+    let mut plan = query.subplans.is_empty().then_some(&query.root)?;
+    loop {
+        match (&plan.node, &plan.inputs()[..]) {
+            (Node::Exchange { input, .. }, _) => return Some(input.id),
+            (_, [input]) => plan = *input,
+            _ => return None,
+        }
+    }
 }
 
 impl Fragments for QueryOnLeaves<'_> {
     fn run(&self, fragment: &Fragment, ctx: &QueryContext, read: &mut ReadLeaves<'_>) -> stoa_exec::Result<Profile> {
-        let started = self.start(fragment, fragment.destination == Destination::Client, ctx)?;
-        Ok(self.wait(vec![started], ctx, read)?.pop().unwrap_or_default())
+        let started = self.start(std::slice::from_ref(fragment), true, ctx)?;
+        Ok(self.wait(started, ctx, read)?.pop().unwrap_or_default())
     }
 
     fn run_all(&self, fragments: &[Fragment], ctx: &QueryContext) -> stoa_exec::Result<Vec<(LeafBatches, Profile)>> {
-        let started = fragments.iter().map(|fragment| self.start(fragment, true, ctx)).collect::<stoa_exec::Result<Vec<_>>>()?;
+        let started = self.start(fragments, false, ctx)?;
         let counts: Vec<usize> = started.iter().map(|fragment| fragment.addresses.len()).collect();
         let mut rows: LeafBatches = (0..counts.iter().sum()).map(|_| Inbox::new(ctx)).collect();
         let profiles = self.wait(started, ctx, &mut |leaves| {
@@ -385,16 +288,15 @@ impl Fragments for QueryOnLeaves<'_> {
 
     fn defer(&self, fragment: &Fragment, ctx: &QueryContext) -> stoa_exec::Result<Profile> {
         let _waits = blocking();
-        let leaves = self.leaves(ctx)?;
-        let requests = self.requests(fragment, &addresses(&leaves), true)?;
-        if !leaves.iter().all(|leaf| leaf.service.runs_chains()) {
+        let (leaves, requests) = (self.addresses()?, self.requests(fragment, false)?);
+        if !self.runs_chains()? {
             return self.run_to_leaves(requests, ctx);
         }
         let is_full = self.chain.lock().is_full();
         let earlier = if is_full { self.run_to_leaves(vec![], ctx)? } else { Profile::default() };
-        let can_relay = self.shared.admin.catalog().feature_level >= stoa_catalog::FeatureLevel::V1;
+        let can_relay = self.shared.admin.catalog().feature_level >= FeatureLevel::V1;
         let net = Net { leaves: leaves.len(), always_shuffle: ctx.settings.always_shuffle };
-        self.chain.lock().push(fragment, requests, &addresses(&leaves), can_relay.then_some(net));
+        self.chain.lock().push(fragment, requests, &leaves, can_relay.then_some(net));
         Ok(earlier)
     }
 
@@ -405,23 +307,29 @@ impl Fragments for QueryOnLeaves<'_> {
     fn give(&self, number: u32, batches: &[RecordBatch], ctx: &QueryContext) -> stoa_exec::Result<()> {
         let _waits = blocking();
         ctx.cancel.check()?;
-        let leaves = self.leaves(ctx)?;
+        let (leaves, pool) = (self.addresses()?, &self.shared.leaves);
+        let small = small_output(batches)?.map(|chunk| SmallOutput { number, chunk });
+        if self.is_direct && self.chain.lock().give(number, small.as_ref()) {
+            return Ok(());
+        }
         let give = || {
-            if let Some(chunk) = small_output(batches)?.filter(|_| leaves.iter().all(|leaf| leaf.service.runs_chains())) {
-                let deliver =
-                    |leaf: &OneLeaf| leaf.service.deliver(self.number(), vec![SmallOutput { number, chunk: chunk.clone() }]);
-                let sent: Vec<_> = leaves.iter().map(|leaf| (&leaf.address, deliver(leaf))).collect();
-                return all_or_worst(sent.into_iter().map(|(address, arrived)| arrived().map_err(|e| at(address, e))));
+            self.ensure_begun(ctx)?;
+            if let Some(output) = &small
+                && self.runs_chains()?
+            {
+                let deliver = |leaf: &&String| pool.leaf(leaf).map(|leaf| leaf.deliver(self.number(), vec![output.clone()]));
+                let sent = leaves.iter().map(deliver).collect::<Result<Vec<_>, _>>()?;
+                return all_or_worst(leaves.iter().zip(sent).map(|(leaf, arrived)| arrived().map_err(|e| at(leaf, e))));
             }
-            let open = |leaf: &OneLeaf| leaf.service.receive(self.number(), number);
-            let mut deliveries = leaves.iter().map(open).collect::<Result<Vec<_>, _>>()?;
+            let mut deliveries =
+                leaves.iter().map(|leaf| pool.delivery(leaf, self.number(), number)).collect::<Result<Vec<_>, _>>()?;
             write_rows(batches, common_form(&mut deliveries)?, &mut |chunk| {
                 let mut all = deliveries.iter_mut().zip(leaves.iter());
-                all.try_for_each(|(delivery, leaf)| delivery.write(chunk.clone()).map_err(|e| at(&leaf.address, e)))
+                all.try_for_each(|(delivery, leaf)| delivery.write(chunk.clone()).map_err(|e| at(leaf, e)))
             })?;
             deliveries.iter_mut().for_each(|delivery| delivery.close());
             let all = deliveries.iter_mut().zip(leaves.iter());
-            all_or_worst(all.map(|(delivery, leaf)| delivery.finish().map_err(|e| at(&leaf.address, e))))
+            all_or_worst(all.map(|(delivery, leaf)| delivery.finish().map_err(|e| at(leaf, e))))
         };
         give().map(drop).map_err(|e| self.failed(e))
     }

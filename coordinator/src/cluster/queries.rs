@@ -16,7 +16,7 @@ use stoa_plan::{Query, Scan};
 use stoa_rpc::{Cause, Failure, FailureKind};
 
 use super::elsewhere::QueryOnDatabases;
-use super::fragments::QueryOnLeaves;
+use super::fragments::{QueryOnLeaves, last_fragment};
 use super::transaction::Participants;
 use super::{Database, Shared, routing};
 
@@ -143,6 +143,7 @@ impl Shared {
         }
         let (number, began) = (self.numbers.next(self.admin.node()), Instant::now());
         let mut leaves = QueryOnLeaves::new(database, self, number, within, files);
+        leaves.last = last_fragment(query);
         leaves.tables = routing::tables_read(query);
         progress.follow(leaves.how_far());
         let result = run(&leaves).map_err(Error::from);
