@@ -1,28 +1,27 @@
 //! A master feeds the other copies of its partition: a thread for each. Commits send small records themselves ([`inline`]).
 
 mod inline;
+mod session;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use stoa_columnstore::internal::NewFile;
-use stoa_columnstore::{Database, LogRecord, Replication, SegmentFile};
-use stoa_rpc::replication::{CopyHistory, FedCopy, FedReport, LeaseRequest, MANIFEST, Position, Record};
+use stoa_columnstore::{Database, Replication};
+use stoa_rpc::replication::{CopyHistory, FedReport, LeaseRequest, Position};
 use stoa_rpc::{Failure, FailureKind, LeafPool, Result};
 
 use super::copies::FedCopies;
-use super::files::FileRoute;
-use super::staging::{StagedFiles, Staging};
-use super::{CHUNK, Divergence, Lineage, Pace, Renewals, received, uptime};
+use super::staging::Staging;
+use super::{Divergence, Lineage, Pace, Renewals, uptime};
 use crate::databases::CATCH_UP;
 use inline::Loan;
 pub(crate) use inline::Shipment;
+use session::Session;
 
-/// Records that are read from the log at once.
-const BATCH: usize = 4 << 20;
 /// A copy that has everything is asked so often whether it is still there.
 const IDLE: Duration = Duration::from_millis(500);
 /// How long a copy that could not be fed is left alone.
@@ -256,7 +255,7 @@ impl Shipping {
                 self.pause();
                 continue;
             };
-            let mut session = Session { shipping: &self, log, address, thread, fed: false, paced: 0, staged: None };
+            let mut session = Session::new(&self, log, address, thread);
             let result = session.run();
             session.staged = None;
             failures = if session.fed { 1 } else { failures + 1 };
@@ -365,175 +364,4 @@ fn stands(address: &str, position: Position, expected: u64) -> Result<u64> {
     }
     let what = format!("{address} has records up to {} and was sent those up to {expected}", position.lsn);
     Err(Failure::new(FailureKind::Retryable, what))
-}
-
-/// Treats damaged log records as truncated ones: a full copy is made from memory and segments, and does not need them.
-fn unless_damaged<T: Default>(read: stoa_columnstore::Result<T>) -> Result<T> {
-    match read {
-        Err(error @ stoa_columnstore::Error::Corrupt { .. }) => {
-            tracing::warn!(%error, "cannot read the log for a replica: sending a full copy");
-            Ok(T::default())
-        }
-        read => Ok(read?),
-    }
-}
-
-/// A copy while the connection to it stands.
-struct Session<'a> {
-    shipping: &'a Arc<Shipping>,
-    log: Arc<Database>,
-    address: &'a str,
-    thread: u64,
-    /// It took something.
-    fed: bool,
-    /// Records up to this one keep to the pace: those that there were when the copy began with nothing. Those that are written meanwhile
-    /// do not, or it would never catch up.
-    paced: u64,
-    /// `None` until the copy follows the log.
-    staged: Option<StagedFiles>,
-}
-
-impl Session<'_> {
-    fn run(&mut self) -> Result<()> {
-        let Target { database, ordinal, term, sender } = &self.shipping.target;
-        let leaf = sender.peers.leaf(self.address)?;
-        let (copy, position) = leaf.feed(database, *ordinal, *term)?;
-        let copy = &*copy;
-        if self.shipping.state.lock().copies.has_lost(self.address, position.lsn) {
-            return Err(Failure::new(FailureKind::Fatal, format!("{} has lost its data", self.address)));
-        }
-        let known = unless_damaged(self.log.has(received(position)))?;
-        if !known && position.lsn > 0 {
-            match self.shipping.judge(self.address, &leaf.copy_history(database, *ordinal)?) {
-                Divergence::Replace => {}
-                Divergence::SetAside => copy.set_aside()?,
-                Divergence::Yield => return Ok(()),
-            }
-        }
-        sender.keep_lease(self.address, self.shipping)?;
-        self.paced = if position.lsn == 0 { self.log.position().lsn } else { 0 };
-        let mut at = if known { position.lsn } else { self.replace_copy(copy)? };
-        let mut probed = None;
-        while self.shipping.wants(self.address, self.thread) {
-            self.staged.get_or_insert_with(|| self.shipping.staging.open(self.address));
-            match unless_damaged(self.log.records_after(at, BATCH))? {
-                None => (at, probed) = (self.replace_copy(copy)?, None),
-                Some(records) if records.is_empty() => {
-                    if let Some(probes) = probed
-                        && !self.rest(copy.feeder(), &mut at, probes)?
-                    {
-                        continue;
-                    }
-                    probed = Some(self.shipping.state.lock().probes);
-                    // An empty write tells the copy that it has caught up, and finds out whether it is still there.
-                    at = stands(self.address, copy.write(vec![])?, at)?;
-                    self.shipping.update(self.address, self.thread, |copies| copies.acknowledge(self.address, at));
-                    self.fed = true;
-                }
-                Some(records) => {
-                    at = self.send(copy, &records)?;
-                    self.shipping.update(self.address, self.thread, |copies| copies.acknowledge(self.address, at));
-                    self.fed = true;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Sends records and the files that they name.
-    fn send(&self, copy: &dyn FedCopy, records: &[LogRecord]) -> Result<u64> {
-        let mut message = Vec::new();
-        let mut bytes = 0;
-        let last = records.last().map_or(0, |record| record.lsn);
-        // Commits wait for one that counts.
-        let paced = last <= self.paced && !self.shipping.counts(self.address);
-        let piece = if paced { self.shipping.target.sender.pace.piece() } else { CHUNK };
-        let pace = |bytes: u64| if paced { self.pace(bytes) } else { Ok(()) };
-        for record in records {
-            for file in record.files() {
-                self.send_file(copy, &file, piece, &mut |bytes| pace(bytes))?;
-            }
-            let (lsn, term) = (record.lsn, record.term);
-            let parts = record.body.len().div_ceil(piece).max(1);
-            for part in 0..parts {
-                let body = record.body[part * piece..record.body.len().min((part + 1) * piece)].to_vec();
-                bytes += body.len();
-                message.push(Record { lsn, term, body, more: part + 1 < parts });
-                if bytes >= piece {
-                    copy.write(std::mem::take(&mut message))?;
-                    pace(bytes as u64)?;
-                    bytes = 0;
-                }
-            }
-        }
-        let position = copy.write(message)?;
-        pace(bytes as u64)?;
-        stands(self.address, position, last)
-    }
-
-    /// Waits as the rate limit of full copies demands for these bytes, unless the copy is not wanted any more. The records that a copy
-    /// has missed are not limited.
-    fn pace(&self, bytes: u64) -> Result<()> {
-        self.shipping.target.sender.pace.wait(bytes);
-        if self.shipping.wants(self.address, self.thread) { Ok(()) } else { Err(Failure::cancelled()) }
-    }
-
-    /// As [`Session::copy_fully`]; the records that are left then have no rate limit.
-    fn replace_copy(&mut self, copy: &dyn FedCopy) -> Result<u64> {
-        (self.paced, self.staged) = (0, None);
-        self.copy_fully(copy)
-    }
-
-    /// Gives the copy all that is shown; the record up to which it then has everything.
-    fn copy_fully(&self, copy: &dyn FedCopy) -> Result<u64> {
-        let source = self.log.copy_source();
-        let files = source.files();
-        let total: u64 = files.iter().map(|file| file.length).sum();
-        let progress = |done: u64| {
-            self.shipping
-                .update(self.address, self.thread, |copies| copies.copy_fully(self.address, source.lsn(), (done, total)));
-        };
-        progress(0);
-        let (began, pace) = (Instant::now(), &self.shipping.target.sender.pace);
-        copy.begin_copy()?;
-        let mut done = 0;
-        for file in &files {
-            self.send_file(copy, file, pace.piece(), &mut |bytes| {
-                done += bytes;
-                progress(done);
-                self.pace(bytes)
-            })?;
-        }
-        self.route(copy, CHUNK).send(MANIFEST, &source.manifest()?, &mut |_| Ok(()))?;
-        // The time of a smaller copy is that of its calls, not of its bytes.
-        if total >= CHUNK as u64 {
-            pace.done(total, began.elapsed());
-        }
-        Ok(copy.finish_copy()?.lsn)
-    }
-
-    /// Verifies a file and sends it in pieces, unless it is staged. `sent` is called after each, and its error ends the copy.
-    fn send_file(
-        &self,
-        copy: &dyn FedCopy,
-        file: &SegmentFile,
-        piece: usize,
-        sent: &mut dyn FnMut(u64) -> Result<()>,
-    ) -> Result<()> {
-        if self.staged.as_ref().is_some_and(|staged| staged.claim(&file.name)) {
-            return Ok(());
-        }
-        let verified = file.open().inspect_err(|error| self.shipping.cannot_send(self.address, error))?;
-        self.route(copy, piece).send(&file.name, verified.bytes(), sent)
-    }
-
-    fn route<'a>(&'a self, copy: &'a dyn FedCopy, piece: usize) -> FileRoute<'a> {
-        FileRoute {
-            target: &self.shipping.target,
-            address: self.address,
-            feed: Some(copy),
-            is_full_copy: self.staged.is_none(),
-            piece,
-        }
-    }
 }

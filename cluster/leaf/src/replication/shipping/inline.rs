@@ -37,6 +37,7 @@ struct Route {
     thread: u64,
     link: CommitLink,
     feeder: u64,
+    latency: metrics::Histogram,
 }
 
 impl Session<'_> {
@@ -50,7 +51,14 @@ impl Session<'_> {
             shipping.changed.wait_while_for(&mut state, |state| is_idle(state, *at) && state.probes == probes, IDLE);
             return Ok(is_idle(&state, *at));
         };
-        let route = Arc::new(Route { shipping: shipping.clone(), address: address.to_owned(), thread, link, feeder });
+        let route = Arc::new(Route {
+            shipping: shipping.clone(),
+            address: address.to_owned(),
+            thread,
+            link,
+            feeder,
+            latency: self.latency.clone(),
+        });
         state.loans.insert(thread, Loan { route, at: *at, sending: None, is_recalled: false, failure: None });
         let mut deadline = Instant::now() + IDLE;
         while state.wants(address, thread) {
@@ -135,6 +143,7 @@ impl Route {
 struct Call {
     request: Result<AppendCall>,
     routes: Vec<Arc<Route>>,
+    sent: Instant,
 }
 
 impl Call {
@@ -144,6 +153,7 @@ impl Call {
         match request.wait_for(limit) {
             None => return false,
             Some(Ok(replies)) if replies.len() == self.routes.len() => {
+                self.routes[0].latency.record(self.sent.elapsed());
                 self.routes.drain(..).zip(replies).for_each(|(route, reply)| route.settle(reply));
             }
             Some(Ok(_)) => {}
@@ -181,7 +191,10 @@ impl Shipment {
             appends.push(append);
         }
         Shipment(
-            leaves.into_values().map(|(routes, appends)| Call { request: routes[0].link.append(&appends), routes }).collect(),
+            leaves
+                .into_values()
+                .map(|(routes, appends)| Call { sent: Instant::now(), request: routes[0].link.append(&appends), routes })
+                .collect(),
         )
     }
 

@@ -1,0 +1,234 @@
+//! The thread of a copy: it compares logs, makes a full copy if necessary, and sends the records that commits do not.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use metrics::Histogram;
+use stoa_columnstore::{Database, LogRecord, SegmentFile};
+use stoa_rpc::internal::Append;
+use stoa_rpc::replication::{FedCopy, MANIFEST, Position, Record};
+use stoa_rpc::{Failure, FailureKind, MAX_MESSAGE_BYTES, Result};
+
+use super::{IDLE, Shipping, Target, stands};
+use crate::replication::files::FileRoute;
+use crate::replication::staging::StagedFiles;
+use crate::replication::{CHUNK, Divergence, received};
+
+/// Records that are read from the log at once.
+const BATCH: usize = 4 << 20;
+
+/// Treats damaged log records as truncated ones: a full copy is made from memory and segments, and does not need them.
+fn unless_damaged<T: Default>(read: stoa_columnstore::Result<T>) -> Result<T> {
+    match read {
+        Err(error @ stoa_columnstore::Error::Corrupt { .. }) => {
+            tracing::warn!(%error, "cannot read the log for a replica: sending a full copy");
+            Ok(T::default())
+        }
+        read => Ok(read?),
+    }
+}
+
+/// A copy while the connection to it stands.
+pub(super) struct Session<'a> {
+    pub shipping: &'a Arc<Shipping>,
+    log: Arc<Database>,
+    pub address: &'a str,
+    pub thread: u64,
+    /// From sending records to their acknowledgement.
+    pub latency: Histogram,
+    /// It took something.
+    pub fed: bool,
+    /// Records up to this one keep to the pace: those that there were when the copy began with nothing. Those that are written meanwhile
+    /// do not, or it would never catch up.
+    paced: u64,
+    /// `None` until the copy follows the log.
+    pub staged: Option<StagedFiles>,
+}
+
+impl<'s> Session<'s> {
+    pub fn new(shipping: &'s Arc<Shipping>, log: Arc<Database>, address: &'s str, thread: u64) -> Session<'s> {
+        let latency = metrics::histogram!("stoa_replica_write_seconds", "replica" => address.to_owned());
+        Session { shipping, log, address, thread, latency, fed: false, paced: 0, staged: None }
+    }
+
+    pub fn run(&mut self) -> Result<()> {
+        let Target { database, ordinal, term, sender } = &self.shipping.target;
+        let leaf = sender.peers.leaf(self.address)?;
+        let (copy, position) = leaf.feed(database, *ordinal, *term)?;
+        let copy = &*copy;
+        if self.shipping.state.lock().copies.has_lost(self.address, position.lsn) {
+            return Err(Failure::new(FailureKind::Fatal, format!("{} has lost its data", self.address)));
+        }
+        let known = unless_damaged(self.log.has(received(position)))?;
+        if !known && position.lsn > 0 {
+            match self.shipping.judge(self.address, &leaf.copy_history(database, *ordinal)?) {
+                Divergence::Replace => {}
+                Divergence::SetAside => copy.set_aside()?,
+                Divergence::Yield => return Ok(()),
+            }
+        }
+        sender.keep_lease(self.address, self.shipping)?;
+        self.paced = if position.lsn == 0 { self.log.position().lsn } else { 0 };
+        let mut at = if known { position.lsn } else { self.replace_copy(copy)? };
+        let mut probed = None;
+        while self.shipping.wants(self.address, self.thread) {
+            self.staged.get_or_insert_with(|| self.shipping.staging.open(self.address));
+            match unless_damaged(self.log.records_after(at, BATCH))? {
+                None => (at, probed) = (self.replace_copy(copy)?, None),
+                Some(records) if records.is_empty() => {
+                    if let Some(probes) = probed
+                        && !self.rest(copy.feeder(), &mut at, probes)?
+                    {
+                        continue;
+                    }
+                    probed = Some(self.shipping.state.lock().probes);
+                    // An empty write tells the copy that it has caught up, and finds out whether it is still there.
+                    at = stands(self.address, copy.write(vec![])?, at)?;
+                    self.shipping.update(self.address, self.thread, |copies| copies.acknowledge(self.address, at));
+                    self.fed = true;
+                }
+                Some(records) => {
+                    at = self.send(copy, &records)?;
+                    self.shipping.update(self.address, self.thread, |copies| copies.acknowledge(self.address, at));
+                    self.fed = true;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends records and the files that they name.
+    fn send(&self, copy: &dyn FedCopy, records: &[LogRecord]) -> Result<u64> {
+        let last = records.last().map_or(0, |record| record.lsn);
+        // Commits wait for one that counts.
+        let paced = last <= self.paced && !self.shipping.counts(self.address);
+        let piece = if paced { self.shipping.target.sender.pace.piece() } else { CHUNK };
+        let pace = |bytes: u64| if paced { self.pace(bytes) } else { Ok(()) };
+        let (mut first, mut bytes) = (0, 0);
+        for (index, record) in records.iter().enumerate() {
+            for file in record.files() {
+                self.send_file(copy, &file, piece, &mut |bytes| pace(bytes))?;
+            }
+            bytes += record.body.len();
+            if bytes >= piece || record.lsn == last {
+                let (batch, began) = (&records[first..=index], Instant::now());
+                let fits = bytes <= if paced { 2 * piece } else { MAX_MESSAGE_BYTES / 2 };
+                let position = match fits.then(|| self.append(copy, batch)).flatten() {
+                    Some(position) => position.and_then(|position| pace(bytes as u64).map(|()| position)),
+                    None => write_in_pieces(copy, batch, piece, pace),
+                };
+                stands(self.address, position?, record.lsn)?;
+                if !paced {
+                    self.latency.record(began.elapsed());
+                }
+                (first, bytes) = (index + 1, 0);
+            }
+        }
+        Ok(last)
+    }
+
+    /// Sends records by a direct call, where they delay no lease. `None` if the copy takes none.
+    fn append(&self, copy: &dyn FedCopy, records: &[LogRecord]) -> Option<Result<Position>> {
+        let (Target { database, ordinal, sender, .. }, feeder) = (&self.shipping.target, copy.feeder());
+        let link = sender.peers.commit_link(self.address).filter(|_| feeder != 0)?;
+        let records = records.iter().map(|record| (record.lsn, record.term, record.body.clone())).collect();
+        Some(link.append(&[Append { database, ordinal: *ordinal, feeder, records }]).and_then(|mut call| {
+            while self.shipping.wants(self.address, self.thread) {
+                if let Some(reply) = call.wait_for(IDLE) {
+                    return reply?.pop().unwrap_or_else(|| Ok(Position::default()));
+                }
+            }
+            Err(Failure::cancelled())
+        }))
+    }
+
+    /// Waits as the rate limit of full copies demands for these bytes, unless the copy is not wanted any more. The records that a copy
+    /// has missed are not limited.
+    fn pace(&self, bytes: u64) -> Result<()> {
+        self.shipping.target.sender.pace.wait(bytes);
+        if self.shipping.wants(self.address, self.thread) { Ok(()) } else { Err(Failure::cancelled()) }
+    }
+
+    /// As [`Session::copy_fully`]; the records that are left then have no rate limit.
+    fn replace_copy(&mut self, copy: &dyn FedCopy) -> Result<u64> {
+        (self.paced, self.staged) = (0, None);
+        self.copy_fully(copy)
+    }
+
+    /// Gives the copy all that is shown; the record up to which it then has everything.
+    fn copy_fully(&self, copy: &dyn FedCopy) -> Result<u64> {
+        let source = self.log.copy_source();
+        let files = source.files();
+        let total: u64 = files.iter().map(|file| file.length).sum();
+        let progress = |done: u64| {
+            self.shipping
+                .update(self.address, self.thread, |copies| copies.copy_fully(self.address, source.lsn(), (done, total)));
+        };
+        progress(0);
+        let (began, pace) = (Instant::now(), &self.shipping.target.sender.pace);
+        copy.begin_copy()?;
+        let mut done = 0;
+        for file in &files {
+            self.send_file(copy, file, pace.piece(), &mut |bytes| {
+                done += bytes;
+                progress(done);
+                self.pace(bytes)
+            })?;
+        }
+        self.route(copy, CHUNK).send(MANIFEST, &source.manifest()?, &mut |_| Ok(()))?;
+        // The time of a smaller copy is that of its calls, not of its bytes.
+        if total >= CHUNK as u64 {
+            pace.done(total, began.elapsed());
+        }
+        Ok(copy.finish_copy()?.lsn)
+    }
+
+    /// Verifies a file and sends it in pieces, unless it is staged. `sent` is called after each, and its error ends the copy.
+    fn send_file(
+        &self,
+        copy: &dyn FedCopy,
+        file: &SegmentFile,
+        piece: usize,
+        sent: &mut dyn FnMut(u64) -> Result<()>,
+    ) -> Result<()> {
+        if self.staged.as_ref().is_some_and(|staged| staged.claim(&file.name)) {
+            return Ok(());
+        }
+        let verified = file.open().inspect_err(|error| self.shipping.cannot_send(self.address, error))?;
+        self.route(copy, piece).send(&file.name, verified.bytes(), sent)
+    }
+
+    fn route<'a>(&'a self, copy: &'a dyn FedCopy, piece: usize) -> FileRoute<'a> {
+        FileRoute {
+            target: &self.shipping.target,
+            address: self.address,
+            feed: Some(copy),
+            is_full_copy: self.staged.is_none(),
+            piece,
+        }
+    }
+}
+
+/// Sends records of any size in calls of about `piece` bytes, which every release takes.
+fn write_in_pieces(
+    copy: &dyn FedCopy,
+    records: &[LogRecord],
+    piece: usize,
+    pace: impl Fn(u64) -> Result<()>,
+) -> Result<Position> {
+    let (mut message, mut bytes) = (Vec::new(), 0);
+    for record in records {
+        let parts = record.body.len().div_ceil(piece).max(1);
+        for part in 0..parts {
+            if bytes >= piece {
+                copy.write(std::mem::take(&mut message))?;
+                pace(std::mem::take(&mut bytes) as u64)?;
+            }
+            let body = record.body[part * piece..record.body.len().min((part + 1) * piece)].to_vec();
+            bytes += body.len();
+            message.push(Record { lsn: record.lsn, term: record.term, body, more: part + 1 < parts });
+        }
+    }
+    let position = copy.write(message)?;
+    pace(bytes as u64).map(|()| position)
+}
