@@ -53,6 +53,7 @@ pub mod internal {
     pub use crate::definition::codec::{decode_proposed, encode_proposed};
     pub use crate::definition::conform::ColumnRules;
     pub use crate::disk::reserve::Reserve;
+    pub use crate::log::journal::Journal;
     pub use crate::segment::NewFile;
     pub use crate::table::bounds::ColumnBounds;
 }

@@ -177,6 +177,7 @@ pub fn leaf(args: &LeafArgs) -> Result<()> {
     admission.close();
     leaf.await_commits();
     wind_down(&listener, args.node.shutdown().saturating_sub(signalled.elapsed()), &|| admission.load().0, &|| leaf.cancel_all());
+    leaf.close_journal();
     ended("leaf")
 }
 

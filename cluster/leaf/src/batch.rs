@@ -42,11 +42,16 @@ pub(crate) fn sync<'a, T: 'a>(commits: impl Iterator<Item = &'a mut PendingCommi
     });
 }
 
-/// Sends and syncs commits, and waits briefly for the replicas.
-pub(crate) fn flush<T>(mut members: Vec<&mut Member<T>>) {
-    let shipment = Shipment::send(members.iter().filter_map(|member| member.record()));
+/// Sends and syncs commits, and waits briefly for the replicas. `expects_records`: other leaves are about to send records here, whose
+/// sync of the journal can cover these too.
+pub(crate) fn flush<T>(mut members: Vec<&mut Member<T>>, expects_records: bool) {
+    let mut shipment = Some(Shipment::send(members.iter().filter_map(|member| member.record())));
+    let mut receive = || shipment.take().map(Shipment::receive);
+    if expects_records && !members.iter().any(|member| member.commit.needs_own_sync()) {
+        receive();
+    }
     sync(members.iter_mut().map(|member| &mut member.commit));
-    shipment.receive();
+    receive();
 }
 
 /// Finishes every item, even after a failure: on this thread, and then in parallel those that may wait.

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
-use stoa_columnstore::internal::Reserve;
+use stoa_columnstore::disk::LocalDisk;
+use stoa_columnstore::internal::{Journal, Reserve};
 use stoa_columnstore::{Database, Options, TableDef, ViewBuilder, encode_definition};
 use stoa_rpc::leaf::{DatabaseStatus, InDoubt, MergeStatus, REFERENCE};
 use stoa_rpc::replication::{CopyOrder, CopyReport, HeldCopy, Orders, ReferenceState, RoleOrder};
@@ -36,6 +37,7 @@ pub(crate) const CATCH_UP: Duration = Duration::from_secs(2);
 pub(crate) struct Databases {
     root: PathBuf,
     reserve: Arc<Reserve>,
+    pub journal: Arc<Journal>,
     options: Options,
     view_builder: Arc<dyn ViewBuilder>,
     open: RwLock<BTreeMap<String, Parts>>,
@@ -68,6 +70,7 @@ impl Databases {
         let databases = Databases {
             root: root.to_path_buf(),
             reserve: Reserve::shared(root.parent().unwrap_or(root)),
+            journal: Journal::open(Arc::new(LocalDisk), root.parent().unwrap_or(root))?,
             options,
             view_builder,
             open: RwLock::default(),
@@ -165,6 +168,7 @@ impl Databases {
             options,
             orphans,
             view_builder: self.view_builder.clone(),
+            journal: self.journal.clone(),
         }
     }
 

@@ -70,6 +70,7 @@ impl Leaf {
         self.decisions.expire(&self.databases);
         let reference = if orders.id == 0 { vec![] } else { self.databases.reference_states() };
         let report = Report { reference, ..self.next_report(&mut heard) };
+        self.maintain_journal(report.free);
         Ok(heard.receiver.shorten(orders, report))
     }
 

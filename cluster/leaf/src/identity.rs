@@ -76,6 +76,11 @@ impl LeafIdentity {
         Ok(())
     }
 
+    /// The feature level in the identity files, if they are synced.
+    pub fn durable_level(&self) -> Option<FeatureLevel> {
+        self.stored.lock().file.as_ref().filter(|_| self.fsync).map(|file| file.level)
+    }
+
     /// Checks that orders are meant for this leaf, and applies their roster unless they are outdated.
     pub fn accept(&self, roster: &Roster, outdated: bool) -> Result<()> {
         let mut stored = self.stored.lock();

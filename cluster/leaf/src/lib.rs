@@ -7,6 +7,7 @@
 //! DIR/databases/<database>/<ordinal>/    a data directory for each copy of a partition; `<ordinal>-<n>` when it was replaced
 //! DIR/databases/<database>/reference/    one for the leaf's copy of the REFERENCE tables
 //! DIR/databases/<database>/split         the stage of a split of its partitions
+//! DIR/journal/                           recent log records of all copies, which share its syncs
 //! DIR/discarded/                         what splits have left, while it is being deleted
 //! DIR/deleting/                          a copy or database that is being deleted
 //! DIR/sync_probe                         synced every second to measure the disk
@@ -36,6 +37,7 @@ mod files;
 mod heartbeat;
 mod identity;
 mod identity_file;
+mod journal;
 mod latency;
 mod links;
 mod listing;

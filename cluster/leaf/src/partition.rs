@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
+use stoa_columnstore::internal::Journal;
 use stoa_columnstore::{CopyReceiver, Database, Durability, Options, ViewBuilder};
 use stoa_rpc::replication::{CopyOrder, CopyReport, CopyRole, Position, RoleOrder};
 use stoa_rpc::{Failure, FailureKind, Result};
@@ -33,13 +34,14 @@ pub(crate) struct Home {
     pub folder: PathBuf,
     pub options: Options,
     pub orphans: Arc<Orphans>,
+    pub journal: Arc<Journal>,
     pub view_builder: Arc<dyn ViewBuilder>,
 }
 
 impl Home {
     /// Opens a data directory for use. Every copy builds its own view states, so that a promoted replica has them.
     pub fn open(&self, folder: &Path) -> stoa_columnstore::Result<Arc<Database>> {
-        let database = Database::open(folder, self.options.clone())?;
+        let database = self.journal.attach(folder, || Database::open(folder, self.options.clone()))?;
         database.set_view_builder(self.view_builder.clone());
         Ok(database)
     }

@@ -78,7 +78,7 @@ pub(crate) fn resolve(databases: &Databases, request: &ResolveRequest, confirms:
             queue.begin(partition, request.lazy, confirms);
         }
     }
-    batch::flush(queues.values_mut().filter_map(|queue| queue.logged.as_mut()).collect());
+    batch::flush(queues.values_mut().filter_map(|queue| queue.logged.as_mut()).collect(), false);
     let finish = |(ordinal, queue): (u32, Queue<'_>)| queue.finish(&parts, ordinal, request, confirms);
     batch::finish(queues.into_iter().collect(), |(_, queue)| queue.may_wait(), finish).map(drop)
 }

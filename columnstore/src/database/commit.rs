@@ -80,7 +80,7 @@ impl Database {
         self.files.upgrade_for(&changes, self.options.fsync)?;
         // From here on the log may name these files: a record whose write failed may still be found after a crash.
         added_segments(&changes).for_each(|segment| segment.set_delete_on_drop(false));
-        next.checksum = self.write_record(&mut head, &next, on_disk, &body)?;
+        next.checksum = self.write_record(&head, &next, on_disk, &changes, &body)?;
         head.advance(next, &changes);
         let is_eager = !self.options.fsync || self.must_sync(&head, head.catalog.sequence - 1);
         if let Some(transaction) = lazily_resolved(&changes) {
@@ -99,10 +99,14 @@ impl Database {
 
     /// Appends a record to the log. If the commit syncs the log anyway, the record is only queued, and written by the group's
     /// leader.
-    fn write_record(&self, head: &mut Head, next: &Catalog, on_disk: u64, body: &[u8]) -> Result<u64> {
+    fn write_record(&self, head: &Head, next: &Catalog, on_disk: u64, changes: &[Change], body: &[u8]) -> Result<u64> {
         let later = self.options.fsync && self.durability() == Durability::Sync && matches!(head.role, Role::Alone);
         let (lsn, term) = (next.sequence, next.term);
-        if later { head.log.queue(lsn, term, on_disk, body) } else { head.log.append(lsn, term, on_disk, body) }
+        if later && head.journal.is_none() {
+            head.log.queue(lsn, term, on_disk, body)
+        } else {
+            head.append(next, on_disk, changes, body)
+        }
     }
 
     /// After a failed sync or write, starts a new log. A master waits for a new term instead, because replicas may have the

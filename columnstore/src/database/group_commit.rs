@@ -22,7 +22,7 @@ use crate::{Error, Result};
 #[derive(Clone)]
 pub(super) struct LogEnd {
     log: Arc<LogWriter>,
-    pub point: SyncPoint,
+    point: SyncPoint,
     role: Role,
     pub catalog: Arc<Catalog>,
 }
@@ -35,6 +35,10 @@ impl LogEnd {
             role: head.role.clone(),
             catalog: Arc::clone(&head.catalog),
         }
+    }
+
+    pub fn relies_on_journal(&self) -> bool {
+        self.log.relies_on_journal(&self.point)
     }
 
     /// Writes the queued records, and syncs them if `to_disk`.

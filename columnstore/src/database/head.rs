@@ -10,6 +10,7 @@ use super::lazy_resolutions::lazily_resolved;
 use super::write_history::WriteHistory;
 use crate::catalog::Catalog;
 use crate::catalog::segment_changes::added_paths;
+use crate::log::journal::Member;
 use crate::log::{Change, LogWriter};
 use crate::segment::NewFile;
 
@@ -19,6 +20,7 @@ pub(crate) struct Head {
     pub(super) role: Role,
     pub(super) log: Arc<LogWriter>,
     pub(super) log_number: u64,
+    pub(super) journal: Option<Arc<Member>>,
     /// The last LSN that has to be on disk to be acknowledged, whatever the durability.
     pub(super) must_sync: u64,
     /// The last LSN that is not a lazy resolution.
@@ -40,6 +42,7 @@ impl Head {
             role: Role::Alone,
             log: Arc::new(log),
             log_number,
+            journal: None,
             must_sync,
             last_eager: must_sync,
             forwards: Vec::new(),
@@ -47,6 +50,12 @@ impl Head {
             writes: WriteHistory::default(),
             received: BTreeSet::new(),
         }
+    }
+
+    /// Writes the record that leads to a state. Returns the checksum of its body.
+    pub(super) fn append(&self, next: &Catalog, on_disk: u64, changes: &[Change], body: &[u8]) -> crate::Result<u64> {
+        let journal = self.journal.as_deref().filter(|_| changes.iter().all(needs_only_log));
+        self.log.append_with(journal, [next.sequence, next.term, on_disk], body)
     }
 
     /// Moves to the state after a commit. Records what it wrote, and whether it has to be on disk to be acknowledged.
@@ -72,6 +81,15 @@ impl Head {
 /// itself.
 fn is_of_rows(change: &Change) -> bool {
     matches!(change, Change::Insert { .. } | Change::Delete { .. })
+}
+
+/// Whether a change depends on no new file, so that a journal may replay it even into a directory that was rolled back.
+fn needs_only_log(change: &Change) -> bool {
+    match change {
+        Change::Prepare { changes, .. } => changes.iter().all(is_of_rows),
+        Change::Decide { .. } | Change::Resolve { .. } | Change::Forget(_) => true,
+        _ => is_of_rows(change),
+    }
 }
 
 /// The role of a copy.

@@ -1,10 +1,12 @@
 //! Commits in two steps, so that one thread can log records in several directories before it waits for any of them.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use super::Database;
 use super::group_commit::Uncommitted;
 use crate::Result;
+use crate::log::journal::Journal;
 use crate::segment::Segment;
 
 /// What remains of a commit once its record is in the log. The default is a commit without changes.
@@ -64,7 +66,7 @@ impl<T> PendingCommit<T> {
     /// Whether [`PendingCommit::sync`] waits for a file of this directory.
     #[must_use]
     pub fn needs_own_sync(&self) -> bool {
-        self.logged.record.as_ref().is_some_and(|record| record.to_disk)
+        self.logged.record.as_ref().is_some_and(|record| record.to_disk && !record.end.relies_on_journal())
     }
 
     /// Makes it durable here, if it has to be. [`PendingCommit::finish`] reports a failure.
@@ -80,5 +82,17 @@ impl<T> PendingCommit<T> {
     /// [`crate::Error::Io`]; [`crate::Error::NotMaster`].
     pub fn finish(self) -> Result<T> {
         (self.conclude)(&self.database, self.logged.finish(&self.database))
+    }
+}
+
+impl Journal {
+    /// Calls `open` for the data directory at `root`, which then shares its syncs through this journal.
+    ///
+    /// # Errors
+    /// Those of `open`; [`crate::Error::Io`] if its log could not be restored.
+    pub fn attach(self: &Arc<Self>, root: &Path, open: impl FnOnce() -> Result<Arc<Database>>) -> Result<Arc<Database>> {
+        let (member, database) = (self.admit(root)?, open()?);
+        database.head.lock().journal = Some(member);
+        Ok(database)
     }
 }

@@ -71,7 +71,14 @@ impl Database {
     /// # Errors
     /// [`Error::Io`].
     pub fn sync_replica(&self) -> Result<()> {
-        self.sync().or_else(|_| self.replace_failed_log(&mut self.head.lock()))
+        // Not through a journal: the master may have the directory moved away.
+        let mut head = self.head.lock();
+        if self.options.fsync && !head.log.is_synced() {
+            self.sync_head(&mut head);
+        }
+        drop(head);
+        let synced = self.sync();
+        if synced.is_ok() && self.log_failure().is_none() { Ok(()) } else { self.replace_failed_log(&mut self.head.lock()) }
     }
 
     fn apply_record(&self, head: &mut Head, record: &LogRecord, removed: &mut Vec<Arc<Segment>>) -> Result<()> {
@@ -94,7 +101,7 @@ impl Database {
         (next.sequence, next.term) = (record.lsn, record.term);
         let on_disk = self.group_commit.lock().on_disk;
         super::headroom::admit_replicated(&head.catalog, &changes, record.body.len())?;
-        next.checksum = head.log.append(next.sequence, next.term, on_disk, &record.body)?;
+        next.checksum = head.append(&next, on_disk, &changes, &record.body)?;
         head.advance(next, &changes);
         self.ship(head, vec![], std::iter::empty());
         Ok(())

@@ -1,6 +1,7 @@
 //! How much of a log file is on disk. Threads that need the same bytes share a sync.
 
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -13,7 +14,7 @@ use crate::{Error, Result};
 /// The durable prefix of a file. It does not keep the file open.
 pub(super) struct DurablePrefix {
     pub path: PathBuf,
-    file: Weak<dyn DiskFile>,
+    file: Option<Weak<dyn DiskFile>>,
     /// Bytes of the records in the file.
     pub written: AtomicU64,
     state: Mutex<State>,
@@ -31,8 +32,21 @@ struct State {
 
 impl DurablePrefix {
     pub fn new(path: PathBuf, file: &Arc<dyn DiskFile>) -> DurablePrefix {
-        let file = Arc::downgrade(file);
+        let file = Some(Arc::downgrade(file));
         DurablePrefix { path, file, written: AtomicU64::new(0), state: Mutex::default(), sync_ended: Condvar::new() }
+    }
+
+    /// For a file that is durable as a whole, unless there is a failure.
+    pub fn closed(path: PathBuf, failure: Option<io::Error>) -> DurablePrefix {
+        let written = AtomicU64::new(if failure.is_some() { u64::MAX } else { 0 });
+        let state = Mutex::new(State { failure: failure.map(|error| (error.kind(), error.to_string())), ..State::default() });
+        DurablePrefix { path, file: None, written, state, sync_ended: Condvar::new() }
+    }
+
+    /// Whether it ends in a range, and can still grow.
+    pub fn ends_in(&self, range: Range<u64>) -> bool {
+        let state = self.state.lock();
+        state.failure.is_none() && range.contains(&state.length)
     }
 
     /// Syncs the file, unless its first `length` bytes are durable.
@@ -45,7 +59,8 @@ impl DurablePrefix {
         if state.failure.is_none() {
             state.syncing = true;
             let written = self.written.load(Ordering::Acquire);
-            let sync = || self.file.upgrade().ok_or_else(|| io::Error::other("the file is closed"))?.sync();
+            let sync =
+                || self.file.as_ref().and_then(Weak::upgrade).ok_or_else(|| io::Error::other("the file is closed"))?.sync();
             match MutexGuard::unlocked(&mut state, sync) {
                 Ok(()) => state.length = written,
                 Err(error) => state.failure = Some((error.kind(), error.to_string())),

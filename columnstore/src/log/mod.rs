@@ -13,6 +13,7 @@
 //! which a later record proves that states the broken one as synced.
 
 mod durable;
+pub(crate) mod journal;
 pub(crate) mod last_write;
 mod record;
 pub(crate) mod verify;
@@ -29,6 +30,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::{corrupt, io_error};
 use crate::{Error, MAX_RECORD_BYTES, Result};
 use durable::DurablePrefix;
+use journal::{LastRecord, Member, Run};
 
 pub(crate) use record::{
     Change, InsertedRows, MAX_LIST_BYTES, SegmentEntry, decode_changes, encode_changes, read_entry, treemap_bytes, write_entry,
@@ -56,6 +58,10 @@ pub(crate) struct LogWriter {
     /// Bytes of the records that are written or queued.
     accepted: AtomicU64,
     durable: Arc<DurablePrefix>,
+    /// `None` if the next record must be synced in this file: it is the first, or follows a failed write whose bytes could return.
+    last: Mutex<Option<LastRecord>>,
+    /// It has had records in a journal.
+    is_journaled: AtomicBool,
     /// The error of a write that blocks further ones: it lost queued records, or left bytes that could not be truncated.
     failure: OnceLock<(io::ErrorKind, String)>,
     /// That write lost queued records, whose commits have to fail.
@@ -66,11 +72,13 @@ pub(crate) struct LogWriter {
 #[derive(Clone)]
 pub(crate) struct SyncPoint {
     length: u64,
+    /// The records in a journal that end here.
+    run: Option<Run>,
 }
 
 impl SyncPoint {
     /// Beyond any record: the file itself is synced, including any truncation.
-    pub(crate) const WHOLE_FILE: SyncPoint = SyncPoint { length: u64::MAX };
+    pub(crate) const WHOLE_FILE: SyncPoint = SyncPoint { length: u64::MAX, run: None };
 }
 
 /// The end of the file.
@@ -86,9 +94,12 @@ struct WriteState {
 impl LogWriter {
     /// Creates a file, whose name is durable when this returns.
     pub(crate) fn create(disk: &dyn Disk, root: &Path, number: u64, fsync: bool) -> Result<LogWriter> {
-        let folder = root.join(FOLDER);
+        LogWriter::create_in(disk, root, FOLDER, file_path(root, number), fsync)
+    }
+
+    fn create_in(disk: &dyn Disk, root: &Path, folder: &str, path: PathBuf, fsync: bool) -> Result<LogWriter> {
+        let folder = root.join(folder);
         disk.create_folder(&folder).map_err(io_error(&folder))?;
-        let path = file_path(root, number);
         let file: Arc<dyn DiskFile> = disk.create(&path).map_err(io_error(&path))?.into();
         if fsync {
             file.sync().map_err(io_error(&path))?;
@@ -102,16 +113,26 @@ impl LogWriter {
         let end = Mutex::new(WriteState { buffer: Vec::new(), preallocated: 0, preallocates });
         let durable = Arc::new(DurablePrefix::new(path.clone(), &file));
         let (accepted, failure, lost_records) = (AtomicU64::new(0), OnceLock::new(), AtomicBool::default());
-        LogWriter { path, file, queued: Mutex::default(), end, accepted, durable, failure, lost_records }
+        let (last, is_journaled) = Default::default();
+        LogWriter { path, file, queued: Mutex::default(), end, accepted, durable, last, is_journaled, failure, lost_records }
     }
 
     /// Writes a record, and truncates it after an error. Returns the checksum of its body.
     pub(crate) fn append(&self, lsn: u64, term: u64, synced: u64, body: &[u8]) -> Result<u64> {
+        self.append_with(None, [lsn, term, synced], body)
+    }
+
+    /// As [`LogWriter::append`], with a copy in a journal.
+    pub(crate) fn append_with(&self, journal: Option<&Member>, numbers: [u64; 3], body: &[u8]) -> Result<u64> {
         let mut end = self.end.lock();
         self.write_queued(&mut end)?;
         let mut record = Vec::with_capacity(HEADER + body.len());
-        let checksum = self.frame(&mut record, [lsn, term, synced], body)?;
+        let checksum = self.frame(&mut record, numbers, body)?;
+        let previous = self.last.lock().take();
         self.write_bytes(&mut end, &record).map_err(io_error(&self.path))?;
+        let last = LastRecord::new(self, &record, previous, journal);
+        self.is_journaled.fetch_or(last.as_ref().is_some_and(|last| last.run.is_some()), Ordering::Relaxed);
+        *self.last.lock() = last;
         self.accepted.fetch_add(record.len() as u64, Ordering::Relaxed);
         Ok(checksum)
     }
@@ -119,6 +140,7 @@ impl LogWriter {
     /// Queues a record for the next [`LogWriter::write`]. Returns the checksum of its body.
     pub(crate) fn queue(&self, lsn: u64, term: u64, synced: u64, body: &[u8]) -> Result<u64> {
         let checksum = self.frame(&mut self.queued.lock(), [lsn, term, synced], body)?;
+        *self.last.lock() = None;
         self.accepted.fetch_add((HEADER + body.len()) as u64, Ordering::Relaxed);
         Ok(checksum)
     }
@@ -193,17 +215,31 @@ impl LogWriter {
 
     /// The end of the records so far. The caller keeps further ones out.
     pub(crate) fn sync_point(&self) -> SyncPoint {
-        SyncPoint { length: self.accepted.load(Ordering::Relaxed) }
+        let run = self.last.lock().as_ref().and_then(|last| last.run.clone());
+        SyncPoint { length: self.accepted.load(Ordering::Relaxed), run }
+    }
+
+    /// Whether a sync of the journal is what makes the records up to a point durable.
+    pub(crate) fn relies_on_journal(&self, point: &SyncPoint) -> bool {
+        point.run.as_ref().is_some_and(|run| self.durable.ends_in(run.start..point.length))
     }
 
     /// Makes the written records up to a point durable, unless they are.
     pub(crate) fn sync(&self, point: &SyncPoint) -> Result<()> {
+        if self.relies_on_journal(point) && point.run.as_ref().is_some_and(Run::sync) {
+            return Ok(());
+        }
         self.durable.extend_to(point.length)
     }
 
     /// Bytes of the records in the file.
     pub(crate) fn length(&self) -> u64 {
         self.durable.written.load(Ordering::Relaxed)
+    }
+
+    /// Whether the file itself has all its records on disk.
+    pub(crate) fn is_synced(&self) -> bool {
+        self.durable.ends_in(self.length()..u64::MAX)
     }
 
     /// Blocks further writes.
@@ -226,6 +262,10 @@ impl Drop for LogWriter {
     /// Truncates the preallocated space. If that fails, readers find zeros there.
     fn drop(&mut self) {
         let length = self.length();
+        if *self.is_journaled.get_mut() {
+            // The journal cannot sync a closed file. It keeps the entries if this fails.
+            let _ = self.durable.extend_to(length);
+        }
         if self.end.get_mut().preallocated > length {
             let _ = self.file.truncate(length);
         }

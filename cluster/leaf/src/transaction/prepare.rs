@@ -21,7 +21,9 @@ impl Transaction {
             members.push(Member { commit: part.commit(&self.workers, |part| part.begin_prepare(number, decider))?, master });
             Ok(())
         });
-        batch::flush(members.iter_mut().collect());
+        // Rows are sharded by hash, so a transaction with several partitions here probably has some on the leaves that feed this one.
+        let is_wide = ordinals.len() + usize::from(self.partitions.contains_key(&decider)) > 1;
+        batch::flush(members.iter_mut().collect(), is_wide);
         logged.and(batch::finish(members, Member::awaits_replica, Member::finish))
     }
 }
