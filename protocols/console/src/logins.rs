@@ -82,6 +82,7 @@ impl Logins {
             from,
         };
         let first = backend.enter(&client)?;
+        first.session().activity().set_connected(false);
         client.password = None;
         let (digest, began) = (backend.digest(user), Instant::now());
         Ok(self.0.add(Login { client, digest, first, began, tabs: Mutex::default(), running: Mutex::default() }))
@@ -114,7 +115,9 @@ impl Login {
             return new();
         }
         let mut tabs = self.tabs.lock();
-        if let Some(known) = tabs.get(tab) {
+        // A tab whose session was ended gets one error, and then a new session.
+        let is_usable = |known: &&Kept| known.try_lock().is_none_or(|known| !known.session().activity().has_reported_end());
+        if let Some(known) = tabs.get(tab).filter(is_usable) {
             return Ok(known.clone());
         }
         if tabs.len() >= TABS {

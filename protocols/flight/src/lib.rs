@@ -70,7 +70,7 @@ impl FlightService for FlightServer {
     }
 
     fn left(&self) {
-        for login in self.logins.all().iter().filter(|login| !login.is_connected()) {
+        for login in self.logins.all().iter().filter(|login| !login.check_connected()) {
             login.end_transactions(&Cancelled::default());
         }
     }

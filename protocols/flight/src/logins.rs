@@ -95,9 +95,10 @@ impl Logins {
 }
 
 impl Login {
-    /// Whether the account still exists and has the password of the login.
+    /// Whether its session was not ended, and the account still exists and has the password of the login.
     pub fn is_of(&self, backend: &dyn Backend) -> bool {
-        backend.digest(&self.user) == self.digest && self.inner.session().check_login().is_ok()
+        let session = self.inner.session();
+        backend.digest(&self.user) == self.digest && session.activity().ended().is_none() && session.check_login().is_ok()
     }
 
     fn connected(&self, connection: &Weak<()>) {
@@ -105,12 +106,16 @@ impl Login {
         if !connections.iter().any(|known| known.ptr_eq(connection)) {
             connections.retain(|known| known.strong_count() > 0);
             connections.push(connection.clone());
+            self.inner.session().activity().set_connected(true);
         }
     }
 
-    /// Whether one of its connections stands.
-    pub fn is_connected(&self) -> bool {
-        self.connections.lock().iter().any(|connection| connection.strong_count() > 0)
+    /// Whether one of its connections stands. Without one, it leaves the process list.
+    pub fn check_connected(&self) -> bool {
+        let connections = self.connections.lock();
+        let is_connected = connections.iter().any(|connection| connection.strong_count() > 0);
+        self.inner.session().activity().set_connected(is_connected);
+        is_connected
     }
 
     /// Lists what runs for a ticket.

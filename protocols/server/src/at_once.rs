@@ -30,7 +30,7 @@ impl ClientSession {
             *reply.out() = Outgoing::new(number);
             return false;
         }
-        self.listed.ended();
+        self.inner.session().activity().touch();
         true
     }
 

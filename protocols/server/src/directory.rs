@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use stoa_engine::{Session, Store};
+use stoa_engine::{Error, Session, Store};
 use stoa_mysql::{Digest, ErrorCode, sha1_digest, sha2_digest};
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{MySqlClient, MySqlError, Result};
@@ -36,6 +36,10 @@ impl Directory {
 }
 
 impl Backend for Directory {
+    fn number(&self, _count: u32) -> u32 {
+        self.store.history().sessions().session_id(0)
+    }
+
     fn digest(&self, _user: &str) -> Digest {
         let password = self.password.as_bytes();
         Digest::Either { sha1: sha1_digest(password), sha2: Some(sha2_digest(password)) }
@@ -57,6 +61,7 @@ impl Backend for Directory {
             };
             session.use_database(&client.database).map_err(unknown)?;
         }
+        session.activity().connect(&*session.store(), client.connection, &client.user, client.from);
         Ok(Box::new(DirectorySession(session)))
     }
 }
@@ -76,7 +81,8 @@ impl BackendSession for DirectorySession {
         true
     }
 
-    fn run(&self, _sql: &str, _cancelled: &Cancelled, run: &mut dyn FnMut() -> Result<()>) -> Result<()> {
+    fn run(&self, sql: &str, cancelled: &Cancelled, run: &mut dyn FnMut() -> Result<()>) -> Result<()> {
+        let _listed = self.0.activity().begin(&*self.0.store(), sql, &cancelled.clone().into()).map_err(Error::into_failure)?;
         run()
     }
 }

@@ -1,5 +1,6 @@
 //! A data directory for Stoa's own clients: the programs that find it in use by a server go on through that one.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,6 +35,14 @@ impl CoordinatorService for Local {
 struct LocalSession(Session);
 
 impl SessionService for LocalSession {
+    fn connected(&self, from: IpAddr) {
+        self.0.activity().connect(&*self.0.store(), 0, "root", from);
+    }
+
+    fn closing(&self) -> bool {
+        self.0.activity().has_reported_end()
+    }
+
     fn execute(&self, sql: &str, answer: &mut dyn Answer, cancelled: &Cancelled) -> Result<()> {
         execute(&self.0, sql, answer, cancelled)
     }

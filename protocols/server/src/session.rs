@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
+use stoa_engine::internal::KillScope;
 use stoa_engine::{ClientConnection, Outcome, Prepared};
 use stoa_exec::CancelToken;
 use stoa_mysql::{
@@ -14,7 +15,6 @@ use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, MySqlClient, MySqlError, MySqlReply, MySqlSession};
 use stoa_sql::{MySqlToken, backquote_identifier};
 
-use crate::connections::Listed;
 use crate::cursor::{CURSORS, Cursor};
 use crate::parameters::literal;
 use crate::phrases::mysql_message;
@@ -35,7 +35,6 @@ pub(crate) struct ClientSession {
     /// The header of the last point query that was not prepared.
     pub text_header: LastHeader,
     pub connections: Arc<Connections>,
-    pub listed: Listed,
     /// Of the prepared statement that ran last.
     pub cursor: Option<Cursor>,
     pub prepared: BTreeMap<u32, Statement>,
@@ -65,14 +64,13 @@ impl ClientSession {
             found_rows: client.capabilities.has(Capabilities::FOUND_ROWS),
             status: Box::new(move || counted.status()),
         });
-        let of_directory = session.store().cluster().is_none();
-        *inner.session_mut() = if of_directory { session.with_clients(connections.clone()) } else { session };
-        let listed = connections.add(client.connection, &client.user, &client.from.to_string());
-        listed.follows(inner.session().activity());
+        let store = session.store();
+        connections.bind(store.history());
+        session.activity().connect(&*store, client.connection, &client.user, client.from);
+        *inner.session_mut() = session;
         ClientSession {
             inner,
             multi_statements: client.capabilities.has(Capabilities::MULTI_STATEMENTS),
-            listed,
             client,
             connections,
             cursor: None,
@@ -135,7 +133,7 @@ impl ClientSession {
             }
             Command::Ping => {}
             Command::InitDb(name) => self.inner.session().use_database(name)?,
-            Command::Kill(number) => self.kill(number, true)?,
+            Command::Kill(number) => self.kill(number.into(), KillScope::ById, cancelled)?,
             Command::ResetConnection => {
                 *self.inner.session_mut() = self.inner.session().reset();
                 self.inner.session().use_handshake_charset(self.handshake_charset);
@@ -290,12 +288,13 @@ impl MySqlSession for ClientSession {
     }
 
     fn run(&mut self, payload: &[u8], reply: &mut MySqlReply, cancelled: &Cancelled) -> stoa_rpc::Result<()> {
-        let _running = self.listed.begin(cancelled);
+        self.inner.session().activity().begin_command(cancelled.clone().into());
         reply.out().charset = self.inner.session().result_charset();
         let command = Command::read(payload);
         let silent = command.as_ref().is_ok_and(Command::is_silent);
-        let done = if self.is_over() {
-            Err(MySqlError::new(ErrorCode::Interrupted, "Connection was killed").into())
+        let done = if let Some(why) = self.inner.session().activity().ended() {
+            Err(MySqlError::new(ErrorCode::Interrupted, format!("Connection was killed: the session was ended because {why}"))
+                .into())
         } else {
             command.map_err(Stop::from).and_then(|command| self.command(&command, reply, cancelled))
         };
@@ -325,7 +324,7 @@ impl MySqlSession for ClientSession {
     }
 
     fn is_over(&self) -> bool {
-        self.listed.is_killed()
+        self.inner.session().activity().ended().is_some()
     }
 }
 

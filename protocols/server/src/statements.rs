@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use stoa_engine::internal::{KillOutcome, KillScope, Sessions};
 use stoa_engine::{Prepared, Session};
 use stoa_exec::{CancelToken, KeptRows, Progress};
 use stoa_mysql::{Capabilities, ErrorCode, Form};
@@ -57,7 +58,6 @@ impl ClientSession {
         reply: &mut MySqlReply,
         cancelled: &Cancelled,
     ) -> Result<(), Stop> {
-        self.listed.runs(self.inner.session().database(), &statement.source());
         if is_kill(statement) {
             return self.kill_statement(statement, manner, reply, cancelled);
         }
@@ -76,7 +76,7 @@ impl ClientSession {
         self.work(&Work::Load(source, file, &session), manner, reply, cancelled)
     }
 
-    /// KILL names a connection of this port, which the engine does not know.
+    /// KILL, with MySQL's error codes. It also works while the backend refuses other statements.
     fn kill_statement(
         &mut self,
         statement: &MySqlStatement<'_>,
@@ -84,28 +84,33 @@ impl ClientSession {
         reply: &mut MySqlReply,
         cancelled: &Cancelled,
     ) -> Result<(), Stop> {
-        let whole = !statement.parts.iter().any(|part| part.token.is("QUERY"));
-        let numbers = statement.parts.iter().filter_map(|part| match part.token {
-            MySqlToken::Number(number) => Some(number),
+        let has = |word| statement.parts.iter().any(|part| part.token.is(word));
+        let scope = match (has("QUERY"), has("CONNECTION")) {
+            (true, _) => KillScope::Query,
+            (false, true) => KillScope::Connection,
+            (false, false) => KillScope::ById,
+        };
+        let id = statement.parts.iter().find_map(|part| match part.token {
+            MySqlToken::Number(number) => Some(number.parse().ok()),
             _ => None,
         });
-        let numbers: Vec<Option<u32>> = numbers.map(|number| number.parse().ok()).collect();
-        match numbers.first() {
-            Some(Some(number)) if self.connections.has(*number) || self.inner.session().store().cluster().is_none() => {
-                self.kill(*number, whole).map(|()| self.done(reply, manner.more))
-            }
-            // Of another coordinator, or that of a statement.
-            Some(Some(number)) => self.work(&Work::Text(Source::of(&format!("KILL QUERY {number}"))), manner, reply, cancelled),
-            _ => Err(MySqlError::new(ErrorCode::Syntax, "expected a connection ID after KILL").into()),
-        }
+        let id = id.flatten().ok_or_else(|| MySqlError::new(ErrorCode::Syntax, "expected a connection ID after KILL"))?;
+        self.kill(id, scope, cancelled).map(|()| self.done(reply, manner.more))
     }
 
-    pub fn kill(&mut self, number: u32, whole: bool) -> Result<(), Stop> {
-        let inner = &self.inner;
-        match self.connections.kill(number, whole, |user| inner.may_kill(user)) {
-            Some(true) => Ok(()),
-            Some(false) => Err(MySqlError::new(ErrorCode::UnknownThread, format!("Unknown thread id: {number}")).into()),
-            None => Err(MySqlError::new(ErrorCode::KillDenied, format!("You are not owner of thread {number}")).into()),
+    pub fn kill(&self, id: u64, scope: KillScope, cancelled: &Cancelled) -> Result<(), Stop> {
+        let store = self.inner.session().store();
+        let outcome = match store.history().sessions().user_of(id) {
+            Some(user) if !self.inner.may_kill(&user) => KillOutcome::Denied,
+            _ => Sessions::of(&*store).kill(id, scope, &cancelled.clone().into())?,
+        };
+        match outcome {
+            // Drivers cancel with KILL QUERY, and expect no error if the statement has just ended.
+            KillOutcome::Cancelled | KillOutcome::Ended | KillOutcome::Idle => Ok(()),
+            KillOutcome::Unknown => Err(MySqlError::new(ErrorCode::UnknownThread, format!("Unknown thread id: {id}")).into()),
+            KillOutcome::Denied => {
+                Err(MySqlError::new(ErrorCode::KillDenied, format!("You are not owner of thread {id}")).into())
+            }
         }
     }
 

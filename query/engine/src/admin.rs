@@ -6,7 +6,9 @@ use stoa_admin::AdminCommand;
 use stoa_columnstore::Database;
 use stoa_exec::CancelToken;
 
-use crate::{Embedded, Error, Outcome, Result, databases, drop_database, text_table};
+use crate::sessions::Sessions;
+use crate::sessions::report::KillScope;
+use crate::{Embedded, Error, Outcome, Result, Store, databases, drop_database, text_table};
 
 const NO_CLUSTER: &str = "this statement requires a cluster, not a data directory: use --connect HOST:PORT";
 const NO_USERS: &str = "users are not supported on a data directory: connect to a cluster with --connect HOST:PORT";
@@ -35,6 +37,8 @@ pub(crate) fn administer(store: &Embedded, command: &AdminCommand, cancel: &Canc
             let names: Vec<[String; 1]> = databases::all(database).into_iter().map(|name| [name]).collect();
             text_table(&["Database"], &names)
         }
+        AdminCommand::ProcessList => Sessions::of(store).show((*store.resource_pools()).as_ref()),
+        AdminCommand::KillQuery { query } => Sessions::of(store).run_kill(*query, KillScope::Query, cancel).map(Outcome::Done),
         AdminCommand::User(_) => Err(Error::Invalid(NO_USERS.into())),
         _ => Err(Error::Invalid(NO_CLUSTER.into())),
     }

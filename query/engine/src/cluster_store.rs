@@ -14,6 +14,7 @@ use stoa_plan::names::has_reserved_character;
 use stoa_plan::{Query, ScanSource};
 use stoa_sql::{OnDuplicate, SessionNames, Statement};
 
+use crate::sessions::Coordinators;
 use crate::{Error, FileAccess, Outcome, Result, Store};
 
 /// What a statement does with a sequence.
@@ -319,6 +320,12 @@ pub trait ClusterStore {
     #[doc(hidden)]
     fn has_other_coordinators(&self) -> bool {
         true
+    }
+
+    /// Access to the sessions of other coordinators.
+    #[doc(hidden)]
+    fn coordinators(&self) -> Option<&dyn Coordinators> {
+        None
     }
 
     /// The id of this coordinator; 0 if it has none.

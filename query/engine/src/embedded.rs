@@ -442,10 +442,8 @@ impl Store for Embedded {
 
     fn administer(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
         match command {
-            AdminCommand::ProcessList => self.history().show_running(&self.pools.current()),
             AdminCommand::ResourcePool(command) => self.pools.apply(command),
             AdminCommand::ResourcePools => show_resource_pools(&self.pools.current()),
-            AdminCommand::KillQuery { query } => self.history().kill(*query),
             command => admin::administer(self, command, cancel),
         }
     }

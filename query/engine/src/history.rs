@@ -2,21 +2,20 @@
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray, TimestampMicrosecondArray};
 use arrow::util::display::array_value_to_string;
 use parking_lot::Mutex;
 use stoa_admin::{DEFAULT_POOL, ResourcePools};
-use stoa_error::Cause;
 use stoa_exec::Profile;
 use stoa_exec::context::profile::NodeProfile;
 use stoa_plan::{Node, Phase, Query};
 
-use crate::activity::{Activity, Listed};
 use crate::plan_json::profile_json;
-use crate::{Error, Outcome, Result, text_table};
+use crate::sessions::registry::Registry;
+use crate::{Outcome, Result, text_table};
 
 /// Statements that are kept.
 const KEPT: usize = 200;
@@ -108,8 +107,7 @@ pub struct StatementCounts {
 #[derive(Default)]
 pub struct History {
     ended: Mutex<VecDeque<Arc<Ended>>>,
-    sessions: Mutex<Vec<Weak<Activity>>>,
-    last: AtomicU64,
+    sessions: Arc<Registry>,
     done: AtomicU64,
     failed: AtomicU64,
     nanos: AtomicU64,
@@ -118,20 +116,10 @@ pub struct History {
 }
 
 impl History {
-    /// The activity of a new session.
-    pub(crate) fn session(&self) -> Arc<Activity> {
-        let (activity, mut sessions) = (Arc::new(Activity::default()), self.sessions.lock());
-        // Sessions that ended go whenever the list would grow.
-        if sessions.len() == sessions.capacity() {
-            sessions.retain(|session| session.strong_count() > 0);
-        }
-        sessions.push(Arc::downgrade(&activity));
-        activity
-    }
-
-    /// A number for a statement that no other list has numbered.
-    pub(crate) fn number(&self) -> u64 {
-        self.last.fetch_add(1, Ordering::Relaxed) + 1
+    /// The sessions of the process.
+    #[doc(hidden)]
+    pub fn sessions(&self) -> &Arc<Registry> {
+        &self.sessions
     }
 
     /// Adds a statement that took so long, if it is worth it.
@@ -191,34 +179,7 @@ impl History {
     /// How many statements run.
     #[must_use]
     pub fn statements_running(&self) -> usize {
-        self.running().len()
-    }
-
-    /// What runs, in the order in which it began.
-    pub(crate) fn running(&self) -> Vec<Listed> {
-        let sessions: Vec<Arc<Activity>> = self.sessions.lock().iter().filter_map(Weak::upgrade).collect();
-        let mut all: Vec<Listed> = sessions.iter().filter_map(|session| session.listed()).collect();
-        all.iter_mut().for_each(|listed| listed.text = without_password(&listed.text));
-        all.sort_by_key(|listed| listed.number);
-        all
-    }
-
-    /// SHOW PROCESSLIST of a data directory.
-    pub(crate) fn show_running(&self, pools: &ResourcePools) -> Result<Outcome> {
-        let row = |listed: Listed| {
-            let (number, time) = (listed.number.to_string(), format!("{:.3}", listed.time.as_secs_f64()));
-            ([number, "root".into(), "localhost".into(), String::new(), listed.database, time, listed.text], listed.pool)
-        };
-        process_table(self.running().into_iter().map(row).collect(), pools)
-    }
-
-    /// KILL QUERY of a data directory.
-    pub(crate) fn kill(&self, number: u64) -> Result<Outcome> {
-        let sessions: Vec<Arc<Activity>> = self.sessions.lock().iter().filter_map(Weak::upgrade).collect();
-        if sessions.iter().any(|session| session.kill(number)) {
-            return Ok(Outcome::Done(format!("query {number} is being stopped")));
-        }
-        Err(Error::Known(Cause::NoQuery, format!("query {number} is not running: see SHOW PROCESSLIST")))
+        self.sessions.running()
     }
 
     /// The statements that ended last of users that `sees` lets pass, in columns with the names that `information_schema` has for them.

@@ -7,7 +7,6 @@
 
 #![forbid(unsafe_code)]
 
-mod activity;
 mod admin;
 mod authorization;
 #[cfg(feature = "backup")]
@@ -45,6 +44,7 @@ mod resource_pools;
 mod retry;
 mod sequence_ranges;
 mod session;
+mod sessions;
 mod statements;
 mod store;
 mod stored_values;
@@ -66,10 +66,15 @@ pub mod internal {
     pub use crate::lock_wait::lock_timeout;
     pub use crate::names::temporary::is_running;
     pub use crate::plan_cache::PlanTarget;
+    pub use crate::sessions::activity::ListedStatement;
+    pub use crate::sessions::ids::{is_session_of, is_statement_of};
+    pub use crate::sessions::registry::Registry;
+    pub use crate::sessions::report::{Kill, KillOutcome, KillScope, SessionReport, StatementReport};
+    pub use crate::sessions::waits::WaitGraph;
+    pub use crate::sessions::{Coordinators, Sessions};
     pub use crate::store::small_write::{SmallOutcome, SmallPlan, SmallRun, SmallSource};
 }
 
-pub use activity::{Activity, percent};
 #[cfg(feature = "backup")]
 pub use backup::{Definitions, Origin, summary};
 #[cfg(feature = "backup")]
@@ -110,6 +115,7 @@ pub use session::Session;
 pub use session::ingest::{IfExists, Ingest};
 pub use session::prepared::Prepared;
 pub use session::replay_safety::ReplaySafety;
+pub use sessions::activity::{Activity, percent};
 pub use stoa_error::count;
 pub use stoa_files::has_long_times;
 pub use stoa_ingest::source::{AllowedSource, SourceAccess};

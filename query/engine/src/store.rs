@@ -146,7 +146,7 @@ pub trait Store: Send + Sync {
     /// # Errors
     /// If that cannot be asked.
     fn running(&self) -> Result<Vec<ClientProcess>> {
-        Ok(self.history().running().into_iter().map(reports::local_process).collect())
+        Ok(crate::sessions::Sessions::of(self).processes().into_iter().filter(|process| process.text.is_some()).collect())
     }
 
     /// The statements that ended last on each coordinator, as far as the session's user may see them.

@@ -22,6 +22,7 @@ use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_replication::internal::Periods;
 
+use crate::sessions::report::{Lock, LockKind};
 use crate::{Error, Result};
 pub(crate) use lease::Lease;
 pub(crate) use names::NameLease;
@@ -52,8 +53,6 @@ struct LockSet {
     session: Option<SessionId>,
     locks: Vec<TableLock>,
     is_granted: bool,
-    /// Some coordinator does not enforce it.
-    is_lost: bool,
     renewed: Instant,
 }
 
@@ -113,12 +112,7 @@ impl State {
         self.sets.values().filter(move |set| set.session == Some(session))
     }
 
-    fn check_not_lost(&self, session: SessionId) -> Result<()> {
-        if self.sets_of(session).any(|set| set.is_lost) { Err(lost()) } else { Ok(()) }
-    }
-
     fn can_write(&self, session: SessionId, scope: &LockScope) -> Result<bool> {
-        self.check_not_lost(session)?;
         if self.sets_of(session).flat_map(|set| set.covering(scope)).map(|lock| lock.exclusive).max() == Some(false) {
             return Err(read_locked(scope));
         }
@@ -141,16 +135,16 @@ impl TableLocks {
             self.waiters.wake_all();
         }
         let set = match (step, known) {
-            (LockStep::Release, set) => return set.is_some_and(|set| set.is_granted && !set.is_lost),
+            (LockStep::Release, set) => return set.is_some_and(|set| set.is_granted),
             (LockStep::AcquireName, _) => {
-                return locks.iter().all(|lock| self.names.grant(&lock.scope.table, id, Some(Instant::now())));
+                return locks.iter().all(|lock| self.names.grant(&lock.scope.table, id, names::Holder::Remote(Instant::now())));
             }
             (LockStep::ReleaseName, _) => return locks.iter().all(|lock| self.names.remove(&lock.scope.table, id)),
             (LockStep::Renew, None) => return false,
             (LockStep::Renew, Some(set)) => LockSet { renewed: Instant::now(), ..set },
             (LockStep::Queue | LockStep::Acquire, _) => {
                 let is_granted = step == LockStep::Acquire && locks.iter().all(|lock| state.can_grant(session, lock));
-                LockSet { session, locks: locks.to_vec(), is_granted, is_lost: false, renewed: Instant::now() }
+                LockSet { session, locks: locks.to_vec(), is_granted, renewed: Instant::now() }
             }
         };
         self.in_use.store(true, Ordering::Release);
@@ -199,17 +193,30 @@ impl TableLocks {
     }
 
     /// Whether no other session has a WRITE lock on these tables.
-    pub(crate) fn can_read(&self, session: SessionId, scopes: &[LockScope]) -> Result<bool> {
+    pub(crate) fn can_read(&self, session: SessionId, scopes: &[LockScope]) -> bool {
         let state = self.unexpired();
-        state.check_not_lost(session)?;
         let mut others = state.sets.values().filter(|set| set.is_granted && set.session != Some(session));
-        Ok(!others.any(|set| scopes.iter().any(|scope| set.covering(scope).any(|lock| lock.exclusive))))
+        !others.any(|set| scopes.iter().any(|scope| set.covering(scope).any(|lock| lock.exclusive)))
+    }
+
+    /// The locks and intents that the sessions of this process hold.
+    pub(crate) fn by_session(&self) -> BTreeMap<SessionId, Vec<Lock>> {
+        let (mut held, state) = (self.names.local(), self.state.lock());
+        for set in state.sets.values().filter(|set| set.is_granted) {
+            held.extend(set.locks.iter().filter_map(|lock| Some((set.session?, Lock::of_table(lock)))));
+        }
+        for intent in state.intents.values() {
+            held.extend(intent.scopes.iter().map(|scope| (intent.session, Lock::new(LockKind::WriteIntent, scope))));
+        }
+        let mut all = BTreeMap::<_, Vec<_>>::new();
+        held.into_iter().for_each(|(session, lock)| all.entry(session).or_default().push(lock));
+        all
     }
 }
 
 fn lost() -> Error {
     let why = "a coordinator joined, restarted or was unreachable, so other sessions may have written";
-    Error::Invalid(format!("the table locks of this session were lost: {why}; unlock the tables and start again"))
+    Error::Invalid(format!("the table locks of this session were lost: {why}"))
 }
 
 pub(crate) fn read_locked(scope: &LockScope) -> Error {

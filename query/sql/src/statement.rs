@@ -219,6 +219,13 @@ pub enum Statement {
         /// Whether the tables bypass the recycle bin.
         purge: bool,
     },
+    /// `KILL [CONNECTION] id`. `KILL QUERY` is an [`AdminCommand`].
+    Kill {
+        /// The ID of a session or a statement.
+        id: u64,
+        /// Whether the ID of a statement ends its session too.
+        connection: bool,
+    },
 }
 
 /// What is done with a savepoint of a transaction, which has a name.
@@ -308,6 +315,7 @@ impl Statement {
             | Statement::DescribeFile(_)
             | Statement::DescribeQuery(_)
             | Statement::LeaveOut { .. }
+            | Statement::Kill { .. }
             | Statement::SetTimeZone { .. }
             | Statement::Session(_)
             | Statement::Admin(_) => vec![],
@@ -357,6 +365,7 @@ impl Statement {
             | Statement::Show(_)
             | Statement::Use { .. }
             | Statement::LeaveOut { .. }
+            | Statement::Kill { .. }
             | Statement::SetTimeZone { .. }
             | Statement::Session(_)
             | Statement::Describe { .. } => false,

@@ -61,7 +61,7 @@ impl Requirements<'_> {
             | Statement::Commit
             | Statement::Rollback
             | Statement::Savepoint(_) => Ok(()),
-            Statement::LeaveOut { .. } | Statement::SetTimeZone { .. } | Statement::Session(_) => Ok(()),
+            Statement::Kill { .. } | Statement::LeaveOut { .. } | Statement::SetTimeZone { .. } | Statement::Session(_) => Ok(()),
             Statement::ShowMergeStatus { table: Some(table) } => self.check_described(table),
             Statement::ShowMergeStatus { table: None } => self.account.check(Privilege::Cluster, &Scope::Everywhere),
             Statement::Describe { name } => self.check_described(name),

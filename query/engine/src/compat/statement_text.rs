@@ -75,7 +75,7 @@ impl Ddl<'_> {
         if create.temporary && !create.or_replace {
             return Some(fill_temporary(&create.name));
         }
-        let staged = format!("{} (ingest {})", create.name, store.history().number());
+        let staged = format!("{} (ingest {})", create.name, store.history().sessions().statement_id(0));
         Some(fill_temporary(&staged).and_then(|rows| {
             let or_replace = if create.or_replace { " OR REPLACE" } else { "" };
             let temporary = if create.temporary { " TEMPORARY" } else { "" };

@@ -19,6 +19,7 @@ use self::client::Client;
 use self::diagnostics::Diagnostics;
 use self::pools::Pools;
 use self::variables::shared::SessionVariables;
+use crate::sessions::waits::Waiter;
 use crate::{Activity, Result, Store};
 
 /// See the module.
@@ -36,8 +37,13 @@ pub(crate) struct Context {
 
 impl Context {
     pub fn new(store: Arc<dyn Store>) -> Context {
-        let (variables, activity) = (SessionVariables::new(store.session_defaults()), store.history().session());
+        let (variables, activity) =
+            (SessionVariables::new(store.session_defaults()), store.history().sessions().add(store.deployment().user_name()));
         Context { store, client: Client::default(), variables, diagnostics: Diagnostics::default(), activity, hint: None }
+    }
+
+    pub fn waiter(&self) -> Waiter<'_> {
+        Waiter { store: &*self.store, activity: &self.activity }
     }
 
     pub fn pools(&self) -> Pools<'_> {

@@ -13,6 +13,7 @@ use stoa_plan::Query;
 
 use super::{Embedded, Workers, commit_error};
 use crate::databases::Names;
+use crate::sessions::waits::WaitGraph;
 use crate::{FileTables, Result, Store, Transaction};
 
 pub(super) struct EmbeddedTransaction {
@@ -173,6 +174,15 @@ impl Transaction for EmbeddedTransaction {
 
     fn wait_for_lock(&mut self, timeout: Duration, cancel: &CancelToken) -> Result<()> {
         crate::lock_wait::acquire(self.transaction.locks(), timeout, cancel)
+    }
+
+    fn lock_owner(&self) -> u64 {
+        self.transaction.locks().id()
+    }
+
+    fn wait_graph(&self) -> WaitGraph {
+        let locks = self.transaction.locks().clone();
+        Box::new(move || locks.waits())
     }
 
     fn release_unused_locks(&mut self) {

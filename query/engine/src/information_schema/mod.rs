@@ -10,6 +10,7 @@ mod create_keys;
 mod defaults;
 mod fixed;
 mod keys;
+mod locks;
 mod materialized_views;
 pub(crate) mod next_value;
 mod nodes;
@@ -65,9 +66,12 @@ const TABLES: &[Definition] = &[
     ("ENGINES", "ENGINE SUPPORT COMMENT TRANSACTIONS XA SAVEPOINTS", fixed::engines),
     ("EVENTS", fixed::EVENTS, nothing),
     ("FILES", fixed::FILES, nothing),
+    ("INNODB_LOCK_WAITS", locks::WAITS, locks::waits),
+    ("INNODB_TRX", locks::TRANSACTIONS, locks::transactions),
     ("KEY_COLUMN_USAGE", keys::USAGE, keys::usage),
     ("KEYWORDS", "WORD #RESERVED", fixed::keywords),
     ("MATERIALIZED_VIEWS", materialized_views::COLUMNS, materialized_views::rows),
+    ("METADATA_LOCK_INFO", locks::HELD, locks::held),
     ("METRICS", nodes::METRICS, nodes::metrics),
     ("PARAMETERS", fixed::PARAMETERS, nothing),
     ("PARTITIONS", tables::PARTITIONS, tables::partitions),

@@ -8,6 +8,7 @@ use stoa_plan::Value;
 use super::{CATALOG, Rows, Source, number, text, texts};
 use crate::percent;
 use crate::resource_pools::is_administrator;
+use crate::sessions::Sessions;
 
 pub(super) const OF_COLUMNS: &str = "GRANTEE TABLE_CATALOG TABLE_SCHEMA TABLE_NAME COLUMN_NAME PRIVILEGE_TYPE IS_GRANTABLE";
 pub(super) const RESOURCE_POOLS: &str = "POOL_NAME #MEMORY_PERCENTAGE #QUERY_TIMEOUT #MAX_CONCURRENCY #SOFT_CPU_LIMIT_PERCENTAGE \
@@ -94,7 +95,7 @@ pub(super) fn processes(source: &Source<'_>) -> Rows {
     let store = source.view.store;
     let all = match source.view.clients {
         Some(clients) => clients.list(),
-        None => store.running()?,
+        None => Sessions::of(store).processes(),
     };
     let row = |process: ClientProcess| {
         let state = if process.queued { "queued" } else { "executing" };

@@ -275,7 +275,7 @@ impl Session {
     /// Where the tables are.
     #[must_use]
     pub fn store(&self) -> Arc<dyn Store> {
-        self.dispatcher.here().cx().store.clone()
+        self.dispatcher.current_store()
     }
 
     /// Runs what reads the catalog, again with a newer one if something is missing or not allowed: another coordinator may have changed that

@@ -33,6 +33,7 @@ impl Dispatcher {
             return Ok(());
         }
         let store = self.current_store().in_database(name)?;
+        self.cx().activity.set_database(store.database_name());
         *self.used.lock() = Some(store);
         Ok(())
     }

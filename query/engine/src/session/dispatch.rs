@@ -16,6 +16,8 @@ use crate::ddl::drop::{Disposal, drop_cascade, drop_tables, truncate};
 use crate::ddl::indexes::{self, DropTarget, follows_mysql, warned};
 use crate::ddl::{alter, check_table, create, definition, materialized_views, optimize, recycle, sequences, temporary, views};
 use crate::names::files::or_cancelled;
+use crate::sessions::Sessions;
+use crate::sessions::report::KillScope;
 use crate::transaction::{implicit_commit, open};
 use crate::visible;
 use crate::writes::{copy, run};
@@ -239,9 +241,14 @@ impl Dispatcher {
                 self.cx().variables.set_time_zone(zone).and_then(|()| done(format!("time zone is {zone}")))
             }
             Statement::Session(of_session) => return self.run_of_session(of_session, cancel, progress, out),
+            Statement::Kill { id, connection } => done(self.kill(*id, *connection, cancel)?),
             Statement::LeaveOut { offline } => done(self.store().deployment().leave_out(*offline)?),
         };
         out.send(with_visible_names(outcome?))
+    }
+
+    fn kill(&self, id: u64, connection: bool, cancel: &CancelToken) -> Result<String> {
+        Sessions::of(self.store()).run_kill(id, if connection { KillScope::Connection } else { KillScope::ById }, cancel)
     }
 
     /// Runs a statement in which files are tables; false if there are none. Unless it has handed on rows, it runs again:

@@ -34,9 +34,9 @@ impl Dispatcher {
     ) -> Result<()> {
         self.cx().diagnostics.ran.lock().take();
         let store = self.current_store();
-        let number = self.cx().activity.expected().unwrap_or_else(|| store.history().number());
-        let began = Instant::now();
-        let running = self.cx().activity.begin(number, (store.database_name(), sql), cancel, progress);
+        let running = self.cx().activity.begin(&*store, sql, cancel)?;
+        self.cx().activity.follow(cancel, progress);
+        let (number, began) = (running.id, Instant::now());
         let ended = self.cx().type_quota().apply(run);
         drop(running);
         // A client that has enough rows ends a query in the same way.

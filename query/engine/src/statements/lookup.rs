@@ -95,7 +95,7 @@ impl Queries {
         let time = began.elapsed();
         if self.cx().activity.keeps(time) {
             store.history().add(time, None, || Ended {
-                number: store.history().number(),
+                number: store.history().sessions().statement_id(store.deployment().node()),
                 user: "root".to_owned(),
                 database: store.database_name().to_owned(),
                 text: sql.to_owned(),

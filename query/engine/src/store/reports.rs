@@ -2,9 +2,6 @@
 
 use arrow::array::RecordBatch;
 
-use crate::ClientProcess;
-use crate::activity::Listed;
-
 /// The findings of [`super::Store::check_table`].
 #[derive(Clone, Debug, Default)]
 pub struct TableCheck {
@@ -23,19 +20,4 @@ pub struct NodeRows {
     pub address: String,
     /// The rows.
     pub rows: RecordBatch,
-}
-
-/// A statement of a store without users, as the process list shows it.
-pub(super) fn local_process(listed: Listed) -> ClientProcess {
-    ClientProcess {
-        id: listed.number,
-        user: "root".to_owned(),
-        host: "localhost".to_owned(),
-        database: listed.database,
-        time: listed.time,
-        text: Some(listed.text),
-        progress: listed.progress,
-        pool: listed.pool,
-        queued: listed.queued,
-    }
 }

@@ -307,6 +307,18 @@ pub trait Transaction: Send {
         Err(unsupported("row locking"))
     }
 
+    /// Its ID in the wait-for graph.
+    #[doc(hidden)]
+    fn lock_owner(&self) -> u64 {
+        0
+    }
+
+    /// Lets other threads see whom it waits for.
+    #[doc(hidden)]
+    fn wait_graph(&self) -> crate::sessions::waits::WaitGraph {
+        Box::new(Vec::new)
+    }
+
     /// Stops waiting, and releases the locks that only undone statements needed.
     fn release_unused_locks(&mut self) {}
 

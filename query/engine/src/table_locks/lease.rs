@@ -1,20 +1,20 @@
 //! A session's set of table locks, in its own process and on all other coordinators.
 //!
-//! A coordinator that does not answer is skipped, so that one failed node does not stop dumps and restores. As soon as any coordinator
-//! answers that it does not have the locks, they are lost and the session's statements fail.
+//! A coordinator that does not answer is skipped, so that one failed node does not stop dumps and restores. The session is ended
+//! if a coordinator answers that it does not have the locks, or if the lease runs out because a majority has become unreachable.
 
 use std::hash::{BuildHasher, RandomState};
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use stoa_admin::{LockStep, TableLock};
 use stoa_exec::CancelToken;
+use stoa_replication::internal::Periods;
 
-use super::renewal::Renewal;
+use super::lost;
+use super::renewal::{Renewal, Round, Validity};
 use super::waiters::back_off;
-use super::{SessionId, lost};
-use crate::{Result, Store};
+use crate::{Activity, Result, Store};
 
 /// Holds the locks until it is dropped.
 pub(crate) struct Lease {
@@ -41,15 +41,17 @@ impl Lease {
     /// Waits for the locks. Also returns the coordinators that were skipped.
     pub fn acquire(
         store: &Arc<dyn Store>,
-        session: SessionId,
+        session: &Arc<Activity>,
         locks: &[TableLock],
         timeout: Duration,
         cancel: &CancelToken,
     ) -> Result<(Lease, Vec<String>)> {
         let (id, began) = (random(), Instant::now());
         let mut lease = Lease { store: store.clone(), id, renewal: None };
-        let local = |step| store.table_locks().apply(Some(session), id, step, locks);
+        let local = |step| store.table_locks().apply(Some(session.key()), id, step, locks);
+        let mut asked = began;
         let acquired = store.table_locks().wait(timeout, cancel, || {
+            asked = Instant::now();
             let is_free_here = local(LockStep::Acquire);
             let skipped = if is_free_here { broadcast(&**store, id, LockStep::Acquire, locks) } else { None };
             if skipped.is_none() {
@@ -65,25 +67,34 @@ impl Lease {
         });
         let skipped = acquired.inspect_err(|_| drop(broadcast(&**store, id, LockStep::Release, &[])))?;
         if store.deployment().has_leaves() {
-            lease.start_renewal()?;
+            let round = if store.deployment().has_other_coordinators() { Round::Confirmed } else { Round::Alone };
+            lease.start_renewal(Validity::new(session, Periods::current().table_lease, asked, round), skipped.clone())?;
         }
         Ok((lease, skipped))
     }
 
-    fn start_renewal(&mut self) -> Result<()> {
+    fn start_renewal(&mut self, validity: Validity, skipped: Vec<String>) -> Result<()> {
         let (store, releasing, id) = (self.store.clone(), self.store.clone(), self.id);
         let renew = move || {
-            if broadcast(&*store, id, LockStep::Renew, &[]).is_none() {
-                store.table_locks().state.lock().sets.entry(id).and_modify(|set| set.is_lost = true);
+            let all = store.deployment().request_table_locks(id, LockStep::Renew, &[]);
+            let replies: Vec<_> = all.iter().map(|(_, reply)| *reply).collect();
+            match Round::of(&replies) {
+                _ if replies.contains(&Some(false)) => Round::Refused,
+                // The session was warned that its locks do not cover these.
+                Round::Unconfirmed if all.iter().all(|(address, reply)| reply.is_some() || skipped.contains(address)) => {
+                    Round::Confirmed
+                }
+                round => round,
             }
-            ControlFlow::Continue(())
         };
-        self.renewal = Some(Renewal::start(renew, move || drop(broadcast(&*releasing, id, LockStep::Release, &[])))?);
+        self.renewal = Some(Renewal::start(validity, renew, move || drop(broadcast(&*releasing, id, LockStep::Release, &[])))?);
         Ok(())
     }
 
     /// Releases the locks, and fails if they were lost. Returns the coordinators that did not answer.
-    pub fn release(self) -> Result<Vec<String>> {
+    pub fn release(mut self) -> Result<Vec<String>> {
+        // A renewal that overlaps the release is refused.
+        self.renewal.iter_mut().for_each(Renewal::disarm);
         let was_held = self.store.table_locks().serve(self.id, LockStep::Release, &[]);
         broadcast(&*self.store, self.id, LockStep::Release, &[]).filter(|_| was_held).ok_or_else(lost)
     }

@@ -1,10 +1,9 @@
 //! The locks of `GET_LOCK`. Every coordinator has a copy of each.
 //!
 //! A lock is granted if a majority of the coordinators accept it and none refuses. The same request renews it, and restores it on a
-//! coordinator that has restarted. The holder's copy expires before those of the majority.
+//! coordinator that has restarted. The holder's session is ended before the copies of the majority expire.
 
-use std::collections::BTreeMap;
-use std::ops::ControlFlow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,10 +12,12 @@ use stoa_admin::{LockScope, LockStep, TableLock};
 use stoa_exec::CancelToken;
 use stoa_replication::internal::Periods;
 
+use super::SessionId;
 use super::lease::random;
-use super::renewal::Renewal;
+use super::renewal::{Renewal, Round, Validity};
 use super::waiters::{Waiters, back_off};
-use crate::{Error, Result, Store};
+use crate::sessions::report::Lock;
+use crate::{Activity, Error, Result, Store};
 
 /// A lock expires after this time without a renewal. All coordinators must agree on it.
 const LEASE_TIME: Duration = Periods::DEFAULT.table_lease;
@@ -33,22 +34,28 @@ pub(crate) struct NamedLocks {
 struct Grant {
     /// The upper half is the connection id of the holder.
     id: u64,
-    /// `None` if it does not expire.
-    renewed: Option<Instant>,
+    holder: Holder,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Holder {
+    Local(SessionId),
+    /// A session of another coordinator, with the time of the last renewal.
+    Remote(Instant),
 }
 
 impl NamedLocks {
     fn unexpired(&self) -> MutexGuard<'_, BTreeMap<String, Grant>> {
         let (mut all, now) = (self.grants.lock(), Instant::now());
-        all.retain(|_, grant| grant.renewed.is_none_or(|renewed| now < renewed + LEASE_TIME));
+        all.retain(|_, grant| !matches!(grant.holder, Holder::Remote(renewed) if now >= renewed + LEASE_TIME));
         all
     }
 
-    pub(super) fn grant(&self, name: &str, id: u64, renewed: Option<Instant>) -> bool {
+    pub(super) fn grant(&self, name: &str, id: u64, holder: Holder) -> bool {
         let mut all = self.unexpired();
         let is_granted = all.get(name).is_none_or(|grant| grant.id == id);
         if is_granted {
-            all.insert(name.to_owned(), Grant { id, renewed });
+            all.insert(name.to_owned(), Grant { id, holder });
         }
         is_granted
     }
@@ -56,6 +63,15 @@ impl NamedLocks {
     pub(super) fn remove(&self, name: &str, id: u64) -> bool {
         let mut all = self.unexpired();
         all.get(name).is_some_and(|grant| grant.id == id) && all.remove(name).inspect(|_| self.waiters.wake_all()).is_some()
+    }
+
+    /// The locks of the sessions of this process.
+    pub(super) fn local(&self) -> BTreeSet<(SessionId, Lock)> {
+        let own = |(name, grant): (&String, &Grant)| match grant.holder {
+            Holder::Local(session) => Some((session, Lock::named(name))),
+            Holder::Remote(_) => None,
+        };
+        self.grants.lock().iter().filter_map(own).collect()
     }
 
     /// The connection that holds a lock.
@@ -71,11 +87,6 @@ struct Request {
     id: u64,
 }
 
-/// Whether this coordinator and the others that agree are a majority.
-fn is_majority(replies: &[Option<bool>]) -> bool {
-    2 * replies.iter().filter(|reply| **reply == Some(true)).count() >= replies.len()
-}
-
 impl Request {
     fn local(&self) -> &NamedLocks {
         &self.store.table_locks().names
@@ -88,13 +99,13 @@ impl Request {
     }
 
     /// Whether the lock was taken; `None` if it is free here, but another coordinator refused.
-    fn attempt(&self) -> Result<Option<bool>> {
-        if !self.local().grant(&self.name, self.id, self.store.deployment().has_leaves().then(Instant::now)) {
+    fn attempt(&self, session: SessionId) -> Result<Option<bool>> {
+        if !self.local().grant(&self.name, self.id, Holder::Local(session)) {
             return Ok(Some(false));
         }
         let replies = self.send(LockStep::AcquireName);
         let is_refused = replies.contains(&Some(false));
-        if !is_refused && is_majority(&replies) {
+        if !is_refused && Round::of(&replies) != Round::Unconfirmed {
             return Ok(Some(true));
         }
         self.local().remove(&self.name, self.id);
@@ -104,17 +115,6 @@ impl Request {
         } else {
             Err(Error::Invalid("GET_LOCK requires a majority of the coordinators, at feature level 1".into()))
         }
-    }
-
-    fn renew(&self) -> ControlFlow<()> {
-        let began = Instant::now();
-        let is_renewed = is_majority(&self.send(LockStep::AcquireName));
-        let mut all = self.local().unexpired();
-        let Some(grant) = all.get_mut(&self.name).filter(|grant| grant.id == self.id) else { return ControlFlow::Break(()) };
-        if is_renewed {
-            grant.renewed = Some(began);
-        }
-        ControlFlow::Continue(())
     }
 }
 
@@ -128,6 +128,7 @@ impl NameLease {
     /// Waits for a lock; `None` after the timeout.
     pub fn acquire(
         store: &Arc<dyn Store>,
+        session: &Arc<Activity>,
         name: &str,
         connection: u32,
         timeout: Duration,
@@ -136,8 +137,10 @@ impl NameLease {
         let request =
             Request { store: store.clone(), name: name.to_owned(), id: (u64::from(connection) << 32) | (random() >> 32) };
         let (began, mut collisions) = (Instant::now(), 0);
+        let mut asked = began;
         let attempt = || loop {
-            match request.attempt()? {
+            asked = Instant::now();
+            match request.attempt(session.key())? {
                 Some(is_taken) => return Ok(is_taken.then_some(())),
                 None if collisions >= MAX_COLLISIONS && began.elapsed() >= timeout => return Ok(None),
                 None => back_off(began, cancel)?,
@@ -150,13 +153,12 @@ impl NameLease {
         let mut lease = NameLease { request: request.clone(), renewal: None };
         if store.deployment().has_leaves() {
             let releasing = request.clone();
-            lease.renewal = Some(Renewal::start(move || request.renew(), move || drop(releasing.send(LockStep::ReleaseName)))?);
+            let round = if store.deployment().has_other_coordinators() { Round::Confirmed } else { Round::Alone };
+            let validity = Validity::new(session, LEASE_TIME, asked, round);
+            let renew = move || Round::of(&request.send(LockStep::AcquireName));
+            lease.renewal = Some(Renewal::start(validity, renew, move || drop(releasing.send(LockStep::ReleaseName)))?);
         }
         Ok(Some(lease))
-    }
-
-    pub fn is_held(&self) -> bool {
-        self.request.local().unexpired().get(&self.request.name).is_some_and(|grant| grant.id == self.request.id)
     }
 
     /// Unlike a drop, waits for the other coordinators.
@@ -180,14 +182,8 @@ mod tests {
     #[test]
     fn a_lock_has_one_holder_until_it_expires() {
         let (all, now) = (NamedLocks::default(), Instant::now());
-        assert!(all.grant("a", 7 << 32, Some(now)) && !all.grant("a", 1, None) && !all.remove("a", 1));
+        assert!(all.grant("a", 7 << 32, Holder::Remote(now)) && !all.grant("a", 1, Holder::Local(1)) && !all.remove("a", 1));
         assert_eq!(all.holder("a"), Some(7));
-        assert!(all.grant("a", 7 << 32, now.checked_sub(LEASE_TIME)) && all.grant("a", 1, None));
-    }
-
-    #[test]
-    fn half_of_the_coordinators_are_no_majority() {
-        assert!(is_majority(&[]) && is_majority(&[Some(true), None]));
-        assert!(!is_majority(&[None]) && !is_majority(&[Some(true), None, None]));
+        assert!(all.grant("a", 7 << 32, Holder::Remote(now - LEASE_TIME)) && all.grant("a", 1, Holder::Local(1)));
     }
 }

@@ -10,6 +10,7 @@ use stoa_sql::IsolationLevel;
 
 use super::Transactions;
 use super::open::Open;
+use crate::sessions::waits::Waiter;
 use crate::{Error, Result, Transaction};
 
 /// How a transaction is configured before its first statement.
@@ -42,7 +43,7 @@ impl Setup {
         self.tables.extend(tables);
     }
 
-    pub fn apply(&mut self, transaction: &mut dyn Transaction, cancel: &CancelToken) -> Result<()> {
+    pub fn apply(&mut self, transaction: &mut dyn Transaction, waiter: Waiter<'_>, cancel: &CancelToken) -> Result<()> {
         if self.level == IsolationLevel::Serializable {
             transaction.validate_reads()?;
         }
@@ -57,7 +58,10 @@ impl Setup {
             }
             locking => locking?,
         }
-        self.tables.iter().try_for_each(|table| cancel.while_locking(|| transaction.lock_table(table, self.timeout, cancel)))
+        self.tables.iter().try_for_each(|table| {
+            cancel
+                .while_locking(|| waiter.for_rows(table, transaction, |waiting| waiting.lock_table(table, self.timeout, cancel)))
+        })
     }
 }
 

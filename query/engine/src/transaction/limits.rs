@@ -115,6 +115,7 @@ impl Limits<'_> {
         if cancel.has_limits() {
             return run(cancel);
         }
+        self.transactions.cx().activity.check()?;
         let _busy = self.transactions.busy();
         let (pool, pool_timeout) = self.transactions.cx().pools().pool().unzip();
         let timeout = self.timeout(workload, pool_timeout.flatten());

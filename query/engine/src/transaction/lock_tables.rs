@@ -13,6 +13,8 @@ use stoa_sql::{Access, Delete, Insert, IsolationLevel, Locking, Recycle, Stateme
 use super::{Transactions, open};
 use crate::names::Namespace;
 use crate::names::temporary::is_temporary;
+use crate::sessions::activity::Resource;
+use crate::sessions::report::{Lock, LockKind};
 use crate::table_locks::{Lease, NameLease, SessionId, WriteIntent, read_locked};
 use crate::{Error, Result, Store};
 
@@ -23,6 +25,14 @@ pub(crate) struct HeldLocks {
     global: Option<Lease>,
     /// The locks of `GET_LOCK`, and how often each was taken.
     pub(super) named_locks: BTreeMap<String, (NameLease, i64)>,
+}
+
+impl Resource for Mutex<HeldLocks> {
+    fn release(&self) {
+        let HeldLocks { tables, global, named_locks } = std::mem::take(&mut *self.lock());
+        tables.into_iter().chain(global).for_each(|lease| drop(lease.release()));
+        named_locks.into_values().for_each(|(lease, _)| lease.release());
+    }
 }
 
 /// Takes, releases and waits for the locks that outlast transactions.
@@ -178,8 +188,9 @@ impl Locks<'_> {
     }
 
     fn acquire_lease(&self, locks: &[TableLock], cancel: &CancelToken) -> Result<Lease> {
-        let (lease, skipped) =
-            Lease::acquire(&self.names.cx().store, self.lock_owner(), locks, self.names.cx().variables.lock_timeout(), cancel)?;
+        let cx = self.names.cx();
+        let acquire = || Lease::acquire(&cx.store, &cx.activity, locks, cx.variables.lock_timeout(), cancel);
+        let (lease, skipped) = cx.waiter().for_locks(locks.iter().map(Lock::of_table), acquire)?;
         self.warn_of_skipped(&skipped);
         Ok(lease)
     }
@@ -199,7 +210,7 @@ impl Locks<'_> {
 
     /// All clones of a session share its state.
     fn lock_owner(&self) -> SessionId {
-        std::ptr::from_ref(self.held).addr()
+        self.names.cx().activity.key()
     }
 
     pub(crate) fn lock_scope(&self, name: &str) -> Option<LockScope> {
@@ -213,18 +224,28 @@ impl Locks<'_> {
             return Ok(());
         }
         let scopes = scopes_read(self.names.store(), query);
-        let attempt = || all.can_read(self.lock_owner(), &scopes).map(|can| can.then_some(()));
-        if scopes.is_empty() || attempt()?.is_some() {
-            Ok(())
-        } else {
-            all.wait(self.names.cx().variables.lock_timeout(), &self.names.cx().cancel_token(), attempt)
+        let can_read = || all.can_read(self.lock_owner(), &scopes);
+        if can_read() {
+            return Ok(());
         }
+        self.wait(LockKind::ReadIntent, &scopes, &self.names.cx().cancel_token(), || Ok(can_read().then_some(())))
+    }
+
+    fn wait<T>(
+        &self,
+        kind: LockKind,
+        scopes: &[LockScope],
+        cancel: &CancelToken,
+        attempt: impl FnMut() -> Result<Option<T>>,
+    ) -> Result<T> {
+        let (cx, locks) = (self.names.cx(), scopes.iter().map(|scope| Lock::new(kind, scope)));
+        cx.waiter().for_locks(locks, || cx.store.table_locks().wait(cx.variables.lock_timeout(), cancel, attempt))
     }
 
     /// Whether [`Session::wait_to_read`] would succeed at once. Otherwise a cached plan is not used.
     pub(crate) fn can_read_now(&self, store: &dyn Store, query: &Query) -> bool {
         let all = store.table_locks();
-        !all.is_in_use() || all.can_read(self.lock_owner(), &scopes_read(store, query)).unwrap_or(false)
+        !all.is_in_use() || all.can_read(self.lock_owner(), &scopes_read(store, query))
     }
 
     /// Waits until no lock covers these tables.
@@ -238,8 +259,8 @@ impl Locks<'_> {
             return Ok(None);
         }
         let all = self.names.store().table_locks();
-        let attempt = || all.try_write(self.lock_owner(), &scopes);
-        attempt()?.map_or_else(|| all.wait(self.names.cx().variables.lock_timeout(), cancel, attempt), Ok).map(Some)
+        let attempt = || self.names.cx().activity.check().and_then(|()| all.try_write(self.lock_owner(), &scopes));
+        attempt()?.map_or_else(|| self.wait(LockKind::WriteIntent, &scopes, cancel, attempt), Ok).map(Some)
     }
 
     /// The same for a table as DML names it, which may be temporary.

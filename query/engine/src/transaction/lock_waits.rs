@@ -92,8 +92,10 @@ impl<T> Restartable<'_, T> {
         let transactions = self.transactions;
         let mut retries = Retries::new(transactions);
         loop {
+            transactions.cx().activity.check()?;
             let mut transaction = transactions.store().begin_on(self.table)?;
-            let done = retries.setup.apply(&mut *transaction, self.cancel).and_then(|()| {
+            let _listed = transactions.cx().activity.add_transaction(&*transaction, None);
+            let done = retries.setup.apply(&mut *transaction, transactions.cx().waiter(), self.cancel).and_then(|()| {
                 if retries.setup.locks_writes {
                     transaction.refresh()?;
                 } else if self.writes {
@@ -105,6 +107,8 @@ impl<T> Restartable<'_, T> {
             let (error, contended) = match done {
                 Ok(done) => {
                     let mut tables = transaction.tables_read();
+                    // This cancels the commit, unless the work has included it.
+                    transactions.cx().activity.expire_leases();
                     let Err(error) = transaction.commit(self.cancel) else { return Ok(done) };
                     // A locked row does not show that validation would fail.
                     if error.cause() == Cause::RowLocked {
@@ -156,10 +160,12 @@ impl<T> Restartable<'_, T> {
     fn wait(&self, transaction: &mut dyn Transaction, on_change: OnChange, locks_table: bool) -> Result<()> {
         let timeout = self.transactions.cx().variables.lock_timeout();
         self.cancel.check()?;
-        transaction.wait_for_lock(timeout, self.cancel)?;
-        if locks_table {
-            self.escalates_to.iter().try_for_each(|table| transaction.lock_table(table, timeout, self.cancel))?;
+        let waiter = self.transactions.cx().waiter();
+        waiter.for_rows(self.table, transaction, |waiting| waiting.wait_for_lock(timeout, self.cancel))?;
+        for table in self.escalates_to.iter().filter(|_| locks_table) {
+            waiter.for_rows(table, transaction, |waiting| waiting.lock_table(table, timeout, self.cancel))?;
         }
+        self.transactions.cx().activity.check()?;
         match on_change {
             OnChange::Restart => transaction.refresh(),
             OnChange::MoveSnapshot => transaction.refresh().and_then(|()| transaction.look()),

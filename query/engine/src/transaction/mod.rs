@@ -39,7 +39,10 @@ pub(crate) struct Transactions {
 impl Transactions {
     pub fn new(names: Namespace) -> Transactions {
         let (open, mode, idle, forced_read_only, held) = Default::default();
-        Transactions { names, open, mode, idle, forced_read_only, held }
+        let new = Transactions { names, open, mode, idle, forced_read_only, held };
+        new.cx().activity.add_resource(&new.open);
+        new.cx().activity.add_resource(&new.held);
+        new
     }
 
     pub fn names(&self) -> &Namespace {

@@ -8,6 +8,7 @@ use stoa_plan::Value;
 use stoa_plan::functions::{Function, OperatorFunction};
 
 use super::lock_tables::Locks;
+use crate::sessions::report::Lock;
 use crate::table_locks::NameLease;
 use crate::{Error, Result};
 
@@ -19,7 +20,7 @@ const MAX_LOCKS: usize = 256;
 
 impl Locks<'_> {
     pub(crate) fn lock_function(&self, function: Function, arguments: &[Value], cancel: &CancelToken) -> Result<Option<i64>> {
-        self.forget_lost_locks();
+        self.names.cx().activity.check()?;
         let name = match arguments.first() {
             None => return Ok(Some(self.release_named_locks())),
             Some(Value::Str(name)) if (1..=MAX_NAME).contains(&name.chars().count()) => name.to_lowercase(),
@@ -49,8 +50,10 @@ impl Locks<'_> {
         if self.held.lock().named_locks.len() >= MAX_LOCKS {
             return Err(Error::Invalid(format!("a session can hold at most {MAX_LOCKS} named locks")));
         }
-        let connection = self.names.cx().client.connection.as_ref().map_or(0, |connection| connection.id);
-        let Some(lease) = NameLease::acquire(&self.names.cx().store, &name, connection, timeout, cancel)? else {
+        let cx = self.names.cx();
+        let connection = cx.client.connection.as_ref().map(|connection| connection.id).or(cx.activity.id()).unwrap_or(0);
+        let acquire = || NameLease::acquire(&cx.store, &cx.activity, &name, connection, timeout, cancel);
+        let Some(lease) = cx.waiter().for_locks([Lock::named(&name)], acquire)? else {
             return Ok(false);
         };
         self.held.lock().named_locks.insert(name, (lease, 1));
@@ -72,15 +75,5 @@ impl Locks<'_> {
         let count = all.values().map(|(_, count)| count).sum();
         all.into_values().for_each(|(lease, _)| lease.release());
         count
-    }
-
-    fn forget_lost_locks(&self) {
-        let lost: Vec<_> = self.held.lock().named_locks.extract_if(.., |_, (lease, _)| !lease.is_held()).collect();
-        for (name, _) in lost {
-            self.names
-                .cx()
-                .diagnostics
-                .warn(format!("lock '{name}' expired because a majority of the coordinators was unreachable"));
-        }
     }
 }

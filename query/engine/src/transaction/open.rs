@@ -12,8 +12,11 @@ use stoa_sql::{IsolationLevel, Savepoint, Statement};
 use super::Transactions;
 use super::isolation::Setup;
 use super::lock_waits::{OnChange, Retries};
+use crate::context::Context;
+use crate::sessions::activity::{OpenTransaction, Resource};
+use crate::sessions::waits::Waiter;
 use crate::table_locks::WriteIntent;
-use crate::{Error, Result, Store, Transaction};
+use crate::{Activity, Error, Result, Store, Transaction};
 
 /// A transaction that BEGIN opened.
 pub(crate) enum Open {
@@ -23,9 +26,20 @@ pub(crate) enum Open {
     Lost(&'static str),
 }
 
+impl Resource for Mutex<Option<Open>> {
+    fn release(&self) {
+        let open = self.lock().as_mut().map(|open| std::mem::replace(open, Open::Lost("the session was ended")));
+        if let Some(Open::Going(going)) = open {
+            going.transaction.rollback();
+        }
+    }
+}
+
 /// A transaction in progress.
 pub(crate) struct Going {
     transaction: Box<dyn Transaction>,
+    activity: Arc<Activity>,
+    listed: Arc<OpenTransaction>,
     setup: Setup,
     snapshot: Snapshot,
     /// A query has taken the snapshot of [`Setup::keeps_read_view`].
@@ -69,6 +83,7 @@ impl Transactions {
         let mode = Arc::new(Mutex::new(*self.mode.lock()));
         let mut own = Transactions { open: Arc::default(), idle: Arc::default(), mode, ..self.clone() };
         own.names.cx.diagnostics = self.cx().diagnostics.apart();
+        own.cx().activity.add_resource(&own.open);
         own
     }
 
@@ -84,7 +99,7 @@ impl Transactions {
         loop {
             let own = self.with_own_transaction();
             own.mode.lock().explicit = true;
-            *own.open.lock() = Some(Open::begin(own.store(), |_| retries.setup.clone())?);
+            *own.open.lock() = Some(Open::begin(own.cx(), |_| retries.setup.clone())?);
             let done = own.compound(&mut run);
             let tables = own.with_going(|going| {
                 retries.setup = going.setup.clone();
@@ -135,7 +150,7 @@ impl Transactions {
     }
 
     pub(super) fn begin_at(&self, level: IsolationLevel) -> Result<Open> {
-        Open::begin(self.store(), |transaction| self.setup(level, transaction))
+        Open::begin(self.cx(), |transaction| self.setup(level, transaction))
     }
 
     /// Rolls back after a deadlock or conflict. MySQL clients expect that to end the transaction; others must acknowledge it.
@@ -215,7 +230,7 @@ impl Going {
         }
         // Queries have not applied the setup, so that a transaction that only reads costs no more.
         if self.snapshot == Snapshot::Take || self.setup.keeps_read_view {
-            self.setup.apply(&mut *self.transaction, cancel)?;
+            self.setup.apply(&mut *self.transaction, Waiter { store, activity: &self.activity }, cancel)?;
         }
         if self.snapshot == Snapshot::Take {
             self.snapshot = if self.setup.locks_writes { Snapshot::Refresh } else { Snapshot::Keep };
@@ -254,6 +269,7 @@ impl Going {
     /// Replaces a transaction that has done nothing.
     fn begin_again(&mut self, store: &dyn Store) -> Result<()> {
         (self.transaction, self.snapshot, self.has_read_view) = (store.begin()?, Snapshot::Take, false);
+        self.listed = self.activity.add_transaction(&*self.transaction, Some(&self.listed));
         Ok(())
     }
 
@@ -377,10 +393,12 @@ pub(crate) fn savepoint(transactions: &Transactions, savepoint: &Savepoint) -> R
 }
 
 impl Open {
-    fn begin(store: &dyn Store, setup: impl FnOnce(&dyn Transaction) -> Setup) -> Result<Open> {
-        let (transaction, database) = (store.begin()?, store.database_name().to_owned());
+    fn begin(cx: &Context, setup: impl FnOnce(&dyn Transaction) -> Setup) -> Result<Open> {
+        let (transaction, database) = (cx.store.begin()?, cx.store.database_name().to_owned());
         Ok(Open::Going(Going {
             setup: setup(&*transaction),
+            activity: cx.activity.clone(),
+            listed: cx.activity.add_transaction(&*transaction, None),
             transaction,
             snapshot: Snapshot::Take,
             has_read_view: false,

@@ -247,13 +247,14 @@ pub(super) fn clear_orphans(mut cursor: Cursor<'_>, explain: bool) -> Result<Sta
     Ok(Statement::Admin(if explain { AdminCommand::ExplainClearOrphans } else { AdminCommand::ClearOrphans }))
 }
 
-/// `KILL [QUERY] n`.
+/// `KILL [CONNECTION | QUERY] n`.
 pub(super) fn kill(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     cursor.next();
-    cursor.take("QUERY");
-    let query = number(&mut cursor)?;
+    let is_query = cursor.take("QUERY");
+    let connection = !is_query && cursor.take("CONNECTION");
+    let id = number(&mut cursor)?;
     cursor.expect_end()?;
-    Ok(Statement::Admin(AdminCommand::KillQuery { query }))
+    Ok(if is_query { Statement::Admin(AdminCommand::KillQuery { query: id }) } else { Statement::Kill { id, connection } })
 }
 
 /// `SHOW ...`, behind SHOW; `None` if it is not of a cluster.

@@ -39,7 +39,7 @@ kinds! {
     MaterializedView: Statement::MaterializedView { .. },
     CreateSequence: Statement::CreateSequence { .. },
     DropSequence: Statement::DropSequence { .. },
-    Admin: Statement::Admin { .. },
+    Admin: Statement::Admin { .. } | Statement::Kill { .. },
     Recycle: Statement::Recycle { .. },
     Pipeline: Statement::Pipeline { .. },
     Begin: Statement::Begin { .. } | Statement::BeginIsolated { .. },
