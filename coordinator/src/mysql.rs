@@ -14,7 +14,6 @@ use stoa_rpc::{MySqlClient, MySqlError, Result};
 use stoa_server::{Backend, BackendSession, Digest, ErrorCode, access_denied, error_of, sha1_digest, sha2_digest};
 
 use crate::access;
-use crate::processes::connection_number;
 use crate::service::{ClientSession, Coordinator, DEFAULT_DATABASE};
 
 /// Gives sessions of a coordinator to clients of the MySQL protocol.
@@ -55,6 +54,7 @@ impl MySqlBackend {
             }
         }
         let session = open(&self.coordinator, &catalog, &client.user, &client.database)?;
+        session.session.activity().connect(&*session.cluster, client.connection, &client.user, client.from);
         Ok(Box::new(MySqlSession { session }))
     }
 }
@@ -74,8 +74,8 @@ fn open(
 }
 
 impl Backend for MySqlBackend {
-    fn number(&self, count: u32) -> u32 {
-        connection_number(self.coordinator.node(), count)
+    fn number(&self, _count: u32) -> u32 {
+        self.coordinator.session_id()
     }
 
     fn digest(&self, user: &str) -> Digest {

@@ -24,7 +24,7 @@ use crate::access::{self, AuthContext};
 use crate::admin::freshness;
 use crate::admin::listings::visible_history;
 use crate::admin::probes::Majority;
-use crate::cluster::{Cluster, Shared};
+use crate::cluster::{Cluster, Shared, sessions};
 use crate::prepared::ClientStatement;
 use crate::principal::Principal;
 use crate::statements::Statements;
@@ -48,8 +48,10 @@ impl Coordinator {
     /// A coordinator over a catalog and leaves, which lists what runs in `processes` and warns of statements that take longer than
     /// `slow`.
     #[must_use]
+    #[allow(clippy::needless_pass_by_value, reason = "the signature is released")]
     pub fn new(shared: Shared, membership: Arc<Membership>, processes: Arc<Processes>, slow: Duration) -> Coordinator {
-        let statements = Statements::new(processes, shared.admin.clone(), slow);
+        processes.connections().bind(&shared.history);
+        let statements = Statements::new(shared.admin.clone(), slow);
         Coordinator { shared, membership, statements }
     }
 
@@ -98,9 +100,9 @@ impl Coordinator {
         self.membership.catalog()
     }
 
-    /// Its number; 0 without a cluster.
-    pub(crate) fn node(&self) -> u64 {
-        self.membership.node()
+    /// An ID for a new session.
+    pub(crate) fn session_id(&self) -> u32 {
+        self.shared.history.sessions().session_id(self.membership.node())
     }
 
     /// Whether there is a newer catalog than `known`, which is here then.
@@ -245,12 +247,16 @@ impl PeerService for Coordinator {
         Ok(self.shared.admin.own_status())
     }
 
+    fn sessions(&self, request: Vec<u8>) -> Result<Option<Vec<u8>>> {
+        sessions::serve(&self.shared, &request).map(Some)
+    }
+
     fn processes(&self, user: &str) -> Result<Vec<ListedProcess>> {
-        Ok(self.shared.admin.own_processes(&self.auth(user)))
+        Ok(sessions::serve_processes(&self.shared, user))
     }
 
     fn kill(&self, user: &str, number: u64) -> Result<bool> {
-        Ok(self.shared.admin.kill_own(number, &self.auth(user)))
+        Ok(sessions::serve_kill(&self.shared, user, number))
     }
 
     fn statements(&self, user: &str) -> Result<Vec<u8>> {
@@ -292,6 +298,10 @@ impl ClientSession {
 }
 
 impl SessionService for ClientSession {
+    fn connected(&self, from: std::net::IpAddr) {
+        self.session.activity().connect(&*self.cluster, 0, &self.user, from);
+    }
+
     fn execute(&self, sql: &str, answer: &mut dyn Answer, cancelled: &Cancelled) -> Result<()> {
         let _call = self.cluster.client_transactions().begin(answer.decisions()).map_err(Error::into_failure)?;
         let run = || calls::execute(&self.session, sql, answer, cancelled);
@@ -361,6 +371,10 @@ impl SessionService for ClientSession {
     }
 
     fn closing(&self) -> bool {
+        // Once the client knows that its session was ended, it may go on with a new one.
+        if self.session.activity().has_reported_end() {
+            return true;
+        }
         // Clients leave a fenced or outdated coordinator in the same way, and run their statement on another one.
         let admin = &self.statements.admin;
         let refuses = || freshness::admit_login(admin).and_then(|()| admin.wait_for_clock()).is_err();

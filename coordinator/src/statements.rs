@@ -8,9 +8,8 @@ use stoa_engine::{Error, Session, error_without_password, without_password};
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, Result};
 
+use crate::ClusterAdmin;
 use crate::admin::freshness;
-use crate::processes::cut;
-use crate::{ClusterAdmin, Processes};
 
 /// Bytes of a text that the log shows.
 const SHOWN: usize = 1000;
@@ -18,15 +17,14 @@ const SHOWN: usize = 1000;
 /// See the module.
 #[derive(Clone)]
 pub(crate) struct Statements {
-    processes: Arc<Processes>,
     pub admin: Arc<ClusterAdmin>,
     slow: Duration,
     closed: Arc<AtomicBool>,
 }
 
 impl Statements {
-    pub fn new(processes: Arc<Processes>, admin: Arc<ClusterAdmin>, slow: Duration) -> Statements {
-        Statements { processes, admin, slow, closed: Arc::default() }
+    pub fn new(admin: Arc<ClusterAdmin>, slow: Duration) -> Statements {
+        Statements { admin, slow, closed: Arc::default() }
     }
 
     /// Takes no more statements.
@@ -56,9 +54,9 @@ impl Statements {
             freshness::admit_statement(&self.admin, cancelled)?;
             self.admin.wait_for_clock()?;
         }
-        let (node, database) = (self.admin.node(), session.database());
-        let listed = self.processes.begin(node, (user, &database), session.activity(), sql, cancelled);
-        let _span = tracing::info_span!("statement", id = listed.number, user, database).entered();
+        let store = session.store();
+        let listed = session.activity().begin(&*store, sql, &cancelled.clone().into()).map_err(Error::into_failure)?;
+        let _span = tracing::info_span!("statement", id = listed.id, user, database = store.database_name()).entered();
         let began = Instant::now();
         let outcome = session.check_login().map_err(Error::into_failure).and_then(|()| run());
         let took = began.elapsed();
@@ -92,7 +90,9 @@ fn ends_transaction(sql: &str) -> bool {
 
 /// A text as one line of a log.
 fn line(sql: &str) -> String {
-    cut(printable(&without_password(sql)), SHOWN)
+    let mut line = printable(&without_password(sql));
+    line.truncate(line.floor_char_boundary(SHOWN));
+    line
 }
 
 /// A text without line breaks and the credentials of URLs.

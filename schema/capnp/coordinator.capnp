@@ -183,6 +183,8 @@ interface Peer {
   ddl @11 (request :DdlRequest) -> (result :DdlReply);
   # A step by which a stopping leaf gives up its roles. `millis`: the time that the leaf has left. From feature level 2.
   handOver @12 (step :HandOverStep, leaf :UInt64, incarnation :UInt64, millis :UInt32) -> (result :Done);
+  # Lists or ends its sessions, in JSON. If it is unimplemented, callers use `processes` and `kill`.
+  sessions @13 (request :Data) -> (reply :Data);
 }
 
 enum HandOverStep {

@@ -58,6 +58,7 @@ pub(super) fn run_then(args: &ServeArgs, further: &SessionDefaults, ready: &dyn 
     }
     let _scrubbed = scrubbing::start(&args.scrub, Arc::new(database.clone()), &database.options().integrity)?;
     let (io, connections) = (Io::start("stoa-io")?, Arc::new(Connections::default()));
+    connections.bind(stoa_engine::Store::history(&**engine.store()));
     let password = &args.engine.password;
     let backend = Arc::new(Directory::new(engine.store().clone(), password).with_files_below(&args.files));
     let limits = Limits { connections: args.connections, insecure: args.insecure };

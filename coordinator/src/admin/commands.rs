@@ -2,6 +2,7 @@
 
 use stoa_admin::AdminCommand;
 use stoa_catalog::Job;
+use stoa_engine::internal::{KillScope, Sessions};
 use stoa_engine::{Origin, Outcome, Result, drop_database, manage_backups};
 use stoa_exec::CancelToken;
 
@@ -37,6 +38,7 @@ impl ClusterAdmin {
         cancel: &CancelToken,
     ) -> Result<Outcome> {
         let own = auth.database;
+        let store = || Cluster::named(own, auth.user, shared);
         let restore = |old: &str, new: &str, from: Origin<'_>| self.restore(or(old, own), or(new, or(old, own)), from, cancel);
         let done = match command {
             AdminCommand::CreateDatabase { name, if_not_exists: true, .. }
@@ -62,7 +64,7 @@ impl ClusterAdmin {
             AdminCommand::DetachLeaf { address, force } => self.detach_leaf(address, *force, cancel)?,
             AdminCommand::AddCoordinator { address } => self.add_coordinator(address)?,
             AdminCommand::RemoveCoordinator { address } => self.remove_coordinator(address)?,
-            AdminCommand::KillQuery { query } => self.kill(*query, auth)?,
+            AdminCommand::KillQuery { query } => Sessions::of(&store()).run_kill(*query, KillScope::Query, cancel)?,
             AdminCommand::Rebalance { database, full } => self.move_copies(rebalance(*full), one(database), cancel)?,
             AdminCommand::RestoreRedundancy { database } => self.move_copies(Job::RestoreRedundancy, one(database), cancel)?,
             AdminCommand::SetRedundancy { database, redundancy } => self.set_redundancy(database, *redundancy, cancel)?,
@@ -91,7 +93,7 @@ impl ClusterAdmin {
             AdminCommand::Partitions { database } => return self.show_partitions(or(database, own)),
             AdminCommand::ClusterStatus => return self.show_cluster_status(),
             AdminCommand::ClusterNodes => return self.show_cluster_nodes(),
-            AdminCommand::ProcessList => return self.show_processlist(auth),
+            AdminCommand::ProcessList => return Sessions::of(&store()).show(&auth.catalog.resource_pools),
         };
         if self.leads() {
             super::freshness::publish(self);

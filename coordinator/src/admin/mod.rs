@@ -16,7 +16,7 @@ pub(crate) mod leader;
 pub(crate) mod listings;
 mod moves;
 pub(crate) mod probes;
-mod processes;
+pub(crate) mod processes;
 mod recover;
 mod redundancy;
 mod reference;
@@ -57,7 +57,6 @@ const REPLICAS: Duration = Duration::from_secs(5);
 pub struct ClusterAdmin {
     membership: Arc<Membership>,
     leaves: Arc<LeafPool>,
-    processes: Arc<Processes>,
     /// The default number of partitions for each leaf.
     partitions_per_leaf: u32,
     /// How long dropped tables and databases are kept.
@@ -95,13 +94,12 @@ pub struct ClusterAdmin {
 impl ClusterAdmin {
     /// The administration of the cluster of a catalog.
     #[must_use]
-    pub fn new(membership: Arc<Membership>, leaves: Arc<LeafPool>, processes: Arc<Processes>) -> ClusterAdmin {
+    pub fn new(membership: Arc<Membership>, leaves: Arc<LeafPool>, _processes: Arc<Processes>) -> ClusterAdmin {
         leaves.set_directory(membership.directory());
         let cores = std::thread::available_parallelism().map_or(1, |n| n.get() as u32);
         ClusterAdmin {
             membership,
             leaves,
-            processes,
             partitions_per_leaf: cores,
             drop_retention: stoa_engine::DEFAULT_DROP_RETENTION,
             session_defaults: SessionDefaults::default(),

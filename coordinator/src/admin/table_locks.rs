@@ -21,8 +21,8 @@ impl ClusterAdmin {
             return others.map(|address| (address, None)).collect();
         }
         let locks: Arc<[TableLock]> = locks.into();
-        // Well below the lease time, so that a hung coordinator does not make the locks expire on the others.
-        let table_limit = Periods::current().table_lease / 2;
+        // Two rounds must fit into the time for which the holder relies on its lease, even if a coordinator hangs.
+        let table_limit = Periods::current().table_lease / 4;
         let limit = if matches!(step, LockStep::AcquireName | LockStep::ReleaseName) { NAME_REPLY_LIMIT } else { table_limit };
         self.ask_peers(others, limit, move |peer| peer.table_locks(id, step, &locks))
     }

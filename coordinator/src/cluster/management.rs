@@ -7,7 +7,7 @@ use std::time::Duration;
 use stoa_admin::{LockStep, TableLock};
 use stoa_catalog::{FeatureLevel, Privilege, Scope};
 use stoa_columnstore::{Definer, PipelineDef};
-use stoa_engine::internal::Account;
+use stoa_engine::internal::{Account, Coordinators};
 use stoa_engine::{ClusterStore, Error, Outcome, PipelineAccess, Result, RetryLimit, SequenceAccess, Store, count};
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
@@ -207,6 +207,10 @@ impl ClusterStore for Cluster {
 
     fn is_leader(&self) -> bool {
         self.shared.admin.leads() && self.shared.admin.confirm().is_ok()
+    }
+
+    fn coordinators(&self) -> Option<&dyn Coordinators> {
+        Some(self)
     }
 
     fn node(&self) -> u64 {

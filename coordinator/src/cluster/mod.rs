@@ -31,6 +31,7 @@ mod reference;
 mod resolution;
 mod routing;
 mod schema;
+pub(crate) mod sessions;
 mod standby;
 mod statistics;
 mod storage;

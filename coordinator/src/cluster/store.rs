@@ -7,8 +7,8 @@ use stoa_catalog::{Command, Definition, Privilege, Scope};
 use stoa_columnstore::{AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableState, encode_definition};
 use stoa_engine::internal::{Account, PlanTarget};
 use stoa_engine::{
-    ClientProcess, ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans,
-    RecycleBin, Result, RetryLimit, Rows, Sequences, SessionDefaults, Store, TableCheck, TableLocks, Transaction, existing,
+    ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans, RecycleBin, Result,
+    RetryLimit, Rows, Sequences, SessionDefaults, Store, TableCheck, TableLocks, Transaction, existing,
 };
 use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::{
@@ -199,10 +199,6 @@ impl Store for Cluster {
 
     fn sequences(&self) -> &Sequences {
         &self.shared.sequences
-    }
-
-    fn running(&self) -> Result<Vec<ClientProcess>> {
-        Ok(self.shared.admin.running(&self.auth()))
     }
 
     fn ended_statements(&self) -> Result<Vec<NodeRows>> {

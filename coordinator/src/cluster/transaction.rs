@@ -32,7 +32,7 @@ use arrow::compute::take_record_batch;
 use parking_lot::Mutex;
 use stoa_catalog::FeatureLevel;
 use stoa_columnstore::{RowSet, TableDef};
-use stoa_engine::internal::{SmallOutcome, SmallRun};
+use stoa_engine::internal::{SmallOutcome, SmallRun, WaitGraph};
 use stoa_engine::{Error, FileTables, LeafBatch, Result, Transaction, WriteSession, is_temporary};
 use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::write::WriteCounts;
@@ -376,6 +376,15 @@ impl Transaction for ClusterTransaction {
         (self.may_hold_locks, self.has_locking_reads) = (true, true);
         let skipped = self.lock_addresses(&*self.def(table)?, addresses, skip_locked)?;
         Ok(addresses.iter().copied().filter(|address| !skipped.contains(address)).collect())
+    }
+
+    fn lock_owner(&self) -> u64 {
+        self.participants.number
+    }
+
+    fn wait_graph(&self) -> WaitGraph {
+        let (pool, database) = (self.shared.leaves.clone(), self.participants.database.clone());
+        Box::new(move || super::deadlocks::wait_for_graph(&pool, &database))
     }
 
     fn lock_table(&mut self, table: &str, timeout: Duration, cancel: &CancelToken) -> Result<()> {

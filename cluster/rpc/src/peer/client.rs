@@ -162,6 +162,17 @@ impl PeerService for RemotePeer {
         })
     }
 
+    fn sessions(&self, message: Vec<u8>) -> Result<Option<Vec<u8>>> {
+        self.remote.call(SHORT, move |peer| async move {
+            let mut request = peer.sessions_request();
+            request.get().set_request(&message);
+            match request.send().promise.await {
+                Err(error) if error.kind == capnp::ErrorKind::Unimplemented => Ok(None),
+                response => Ok(Some(response?.get()?.get_reply()?.to_vec())),
+            }
+        })
+    }
+
     fn has_atomic_ddl(&self) -> bool {
         self.minor >= crate::ATOMIC_DDL
     }

@@ -92,6 +92,15 @@ pub trait PeerService: Send + Sync {
         Err(Failure::new(FailureKind::Retryable, "this node is not a coordinator"))
     }
 
+    /// Lists or ends its sessions; request and reply are JSON. `None` if it does not have this call.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    #[doc(hidden)]
+    fn sessions(&self, _request: Vec<u8>) -> Result<Option<Vec<u8>>> {
+        Ok(None)
+    }
+
     /// Whether it can apply batches of catalog commands.
     fn has_atomic_ddl(&self) -> bool {
         true

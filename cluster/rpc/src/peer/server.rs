@@ -104,6 +104,13 @@ impl peer::Server for PeerServer {
         Ok(())
     }
 
+    async fn sessions(self: Rc<Self>, params: peer::SessionsParams, mut results: peer::SessionsResults) -> capnp::Result<()> {
+        let (service, request) = (self.service()?, params.get()?.get_request()?.to_vec());
+        let reply = blocking(move || service.sessions(request)).await?;
+        results.get().set_reply(&reply.ok_or_else(|| capnp::Error::unimplemented("this node lists no sessions".to_owned()))?);
+        Ok(())
+    }
+
     async fn adopt(self: Rc<Self>, params: peer::AdoptParams, mut results: peer::AdoptResults) -> capnp::Result<()> {
         let (service, node) = (self.service()?, params.get()?.get_node());
         write_done(urgent(move || service.adopt(node)).await, results.get().init_result());

@@ -107,6 +107,10 @@ pub type Cancelled = Arc<AtomicBool>;
 
 /// A session. Of its statements, prepared ones too, one runs at a time, in the order in which they come in.
 pub trait SessionService: Send + Sync {
+    /// Tells it the address of its client, before the first statement. Must not block.
+    #[doc(hidden)]
+    fn connected(&self, _from: std::net::IpAddr) {}
+
     /// Runs statements in order up to the first that fails; ends soon after `cancelled` is set.
     ///
     /// # Errors

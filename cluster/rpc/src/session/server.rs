@@ -73,6 +73,7 @@ impl GateServer {
         })
         .await?;
         self.handshake.admit(Role::Client)?;
+        session.connected(self.handshake.caller_ip());
         let (calls, allowance) = (self.handshake.calls().clone(), self.statements.clone());
         let queue = StatementQueue { calls, allowance, running: Arc::default(), open: Arc::new(AtomicBool::new(lost)) };
         Ok(SessionServer { session, queue, prepared: self.prepared.clone() })
