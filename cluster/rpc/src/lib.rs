@@ -28,6 +28,7 @@ pub mod identity;
 mod io;
 pub mod ipc;
 mod ipc_strings;
+mod keepalive;
 pub mod leaf;
 mod listen;
 mod liveness;

@@ -172,10 +172,12 @@ async fn accept<F: Future<Output = ()> + 'static>(
         };
         metrics::counter!("stoa_connections_total").increment(1);
         let slot = limits.take(from.ip());
+        let watchdog = crate::keepalive::watch(&stream);
         let served = serve(stream, slot.clone());
         connections.spawn_local(async move {
             tokio::select! {
                 () = served => {}
+                () = watchdog => {}
                 () = slot.evicted() => {}
             }
         });
