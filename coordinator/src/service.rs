@@ -164,6 +164,7 @@ impl Coordinator {
         let (user, database) = (user.to_owned(), name.to_lowercase());
         let (statements, cluster) = (self.statements.clone(), Arc::new(store));
         let session = Session::new(cluster.clone());
+        cluster.client_transactions().belong_to(session.activity());
         Ok(ClientSession { session, cluster, statements, user, database })
     }
 }

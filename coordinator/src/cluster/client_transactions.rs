@@ -10,12 +10,12 @@
 //! Partitions keep outcomes until the client has its reply: until its next statement, or for [`KEPT`]. They keep rollbacks for [`FENCED`], in
 //! case that the coordinator was only suspended. A coordinator without a message of its client for half of that asks it before it decides.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use stoa_engine::Result;
+use stoa_engine::{Activity, Result};
 use stoa_rpc::session::{Decisions, RANDOM, random_number};
 use stoa_rpc::{Failure, FailureKind};
 
@@ -31,6 +31,7 @@ pub(super) const FENCED: Duration = Duration::from_secs(3600);
 pub struct ClientTransactions {
     transactions: Arc<Transactions>,
     state: Mutex<State>,
+    session: OnceLock<Arc<Activity>>,
     /// The next autocommit statement is the retry of one that needs a pinned timestamp.
     pub(super) pin_next: AtomicBool,
 }
@@ -71,7 +72,12 @@ impl Drop for Calling<'_> {
 
 impl ClientTransactions {
     pub(super) fn new(transactions: &Arc<Transactions>) -> ClientTransactions {
-        ClientTransactions { pin_next: AtomicBool::new(false), transactions: transactions.clone(), state: Mutex::default() }
+        ClientTransactions {
+            pin_next: AtomicBool::new(false),
+            transactions: transactions.clone(),
+            state: Mutex::default(),
+            session: OnceLock::new(),
+        }
     }
 
     /// One of a single transaction, which its client knows.
@@ -79,6 +85,16 @@ impl ClientTransactions {
         let client_transactions = ClientTransactions::new(transactions);
         client_transactions.state.lock().call = Some(Call::new(Arc::new(Known(number)))?);
         Ok(client_transactions)
+    }
+
+    /// Makes commits fail once this session was ended.
+    pub(crate) fn belong_to(&self, session: &Arc<Activity>) {
+        self.session.get_or_init(|| session.clone());
+    }
+
+    /// Fails if the session was killed, or has lost the lease of a lock.
+    pub(super) fn check_session(&self) -> Result<()> {
+        self.session.get().map_or(Ok(()), Activity::check)
     }
 
     /// A call of the client begins: it has the answers of those before.
@@ -102,8 +118,9 @@ impl ClientTransactions {
     /// A transaction is about to be decided: its client knows the number once this returns.
     ///
     /// # Errors
-    /// If the client is gone.
+    /// If the client is gone, or its session was ended.
     pub(super) fn note(&self, transaction: u64) -> Result<()> {
+        self.check_session()?;
         let decisions = match &self.state.lock().call {
             Some(call) if transaction != call.decisions.number() || call.began.elapsed() > FENCED / 2 => call.decisions.clone(),
             _ => return Ok(()),

@@ -64,7 +64,10 @@ impl ClusterTransaction {
                     self.stage(cancel)?;
                     self.begin_commit(self.usable().and_then(|()| self.validate())?, &self.touched, purpose, cancel)?
                 }
-                Ending::Prepared(commit) => self.decide(commit, (vec![], 0), Purpose::Control, cancel)?,
+                Ending::Prepared(commit) => match self.client_transactions.check_session() {
+                    Ok(()) => self.decide(commit, (vec![], 0), Purpose::Control, cancel)?,
+                    Err(error) => return self.conclude(commit, Err(error), cancel),
+                },
             };
         }
     }

@@ -98,8 +98,10 @@ impl Drop for ListedStatement<'_> {
     fn drop(&mut self) {
         if let Some(activity) = self.activity {
             let mut state = activity.state.lock();
-            state.running.retain(|running| running.id != self.id);
+            let ended = state.running.extract_if(.., |running| running.id == self.id).next();
             state.idle_since = Some(Instant::now());
+            // Dropping a token can lock the timers, whose actions lock the state.
+            drop((state, ended));
             activity.stopped.notify_all();
         }
     }
@@ -355,7 +357,8 @@ impl Activity {
     }
 
     /// Fails if the session was ended or has lost a lease.
-    pub(crate) fn check(self: &Arc<Self>) -> Result<()> {
+    #[doc(hidden)]
+    pub fn check(self: &Arc<Self>) -> Result<()> {
         self.expire_leases();
         let Some(why) = self.ended() else { return Ok(()) };
         self.state.lock().has_reported_end = true;

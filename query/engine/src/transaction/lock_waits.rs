@@ -107,8 +107,6 @@ impl<T> Restartable<'_, T> {
             let (error, contended) = match done {
                 Ok(done) => {
                     let mut tables = transaction.tables_read();
-                    // This cancels the commit, unless the work has included it.
-                    transactions.cx().activity.expire_leases();
                     let Err(error) = transaction.commit(self.cancel) else { return Ok(done) };
                     // A locked row does not show that validation would fail.
                     if error.cause() == Cause::RowLocked {
