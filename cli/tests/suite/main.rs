@@ -105,6 +105,7 @@ mod rust_api;
 mod s3;
 mod scheduling;
 mod serve;
+mod sessions;
 mod simulation;
 mod slow_nodes;
 mod small_disk;
