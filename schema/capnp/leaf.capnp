@@ -930,6 +930,14 @@ interface Load {
   write @0 (chunk :Data, origin :RowOrigin) -> (result :Done);
   prepare @1 () -> (result :Done);   # all rows are durable, none is visible
   commit @2 () -> (result :Done);    # all are visible
+  handle @3 () -> (handle :UInt64);  # for `LoadRows`; from feature level 2
+}
+
+# Direct call 40, whose reply is empty: `Load.write` for a large chunk.
+struct LoadRows {
+  handle @0 :UInt64;
+  chunk @1 :Data;
+  origin @2 :RowOrigin;
 }
 
 struct Statistics {

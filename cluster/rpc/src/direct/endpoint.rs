@@ -27,6 +27,7 @@ impl Endpoint {
             Method::END_QUERY => self.end_query(message),
             Method::DELIVER => self.deliver(message),
             Method::LOOK_UP => lookup::serve(&*self.service, message),
+            Method::LOAD_ROWS => crate::leaf::receivers::serve_rows(message),
             Method::FILE => crate::replication::files::serve(&*self.service, message),
             Method::APPEND => append::serve(&*self.service, message),
             Method::RESOLVE => resolution::serve(&*self.service, message),

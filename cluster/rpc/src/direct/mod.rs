@@ -47,6 +47,8 @@ impl Method {
     pub const RESOLVE: Method = Method(11);
     /// `FileRequest` of `leaf.capnp`.
     pub const FILE: Method = Method(20);
+    /// `LoadRows` of `leaf.capnp`.
+    pub const LOAD_ROWS: Method = Method(40);
 
     /// Whether other calls may be waiting for it, so that it counts toward no limit. 10 to 29 are for replication.
     pub fn is_urgent(self) -> bool {
@@ -57,6 +59,7 @@ impl Method {
     pub fn activity(self) -> &'static str {
         match self {
             Method::RUN_FRAGMENT => "it is running a query fragment",
+            Method::LOAD_ROWS => "it is receiving rows",
             Method::DELIVER => "another leaf is receiving rows",
             Method(10..30) => "it is replicating",
             _ => "it is running a statement",

@@ -1,19 +1,19 @@
 //! Leaves elsewhere, as the [`LeafService`] that they are.
 
+mod open;
 pub(crate) mod pool;
 
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_replication::{Mismatch, NodeInfo};
-use stoa_schema::leaf_capnp::{gate, leaf};
+use stoa_replication::NodeInfo;
+use stoa_schema::leaf_capnp::leaf;
 
 use super::delivery::RemoteDelivery;
 use super::load::RemoteLoad;
 use super::messages::{
-    read_decision, read_entered, read_loading, read_merge_status, read_status, write_change, write_resolution,
-    write_storage_request,
+    read_decision, read_loading, read_merge_status, read_status, write_change, write_resolution, write_storage_request,
 };
 use super::metadata::{self, CatalogReply, CatalogUpdate};
 use super::repair::{SegmentFindings, SegmentRequest, call_failed, read_findings, read_part};
@@ -23,15 +23,13 @@ use super::{
 };
 use crate::backup::client as backup_client;
 use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
-use crate::connection::{Connection, LONG, LinkState, NodeKind, Remote, SHORT, connect, first_reply};
+use crate::connection::{LONG, SHORT};
 use crate::direct::clocks;
-use crate::direct::pool::Channels;
 use crate::fragments::within;
-use crate::identity::{read_node_info, write_node_info};
 use crate::io::gone;
 use crate::ipc::RowForm;
 use crate::liveness::Liveness;
-use crate::messages::{Hello, newer_call, read_done, read_listing, write_hello};
+use crate::messages::{newer_call, read_done, read_listing};
 use crate::query::client::{RemoteQuery, start};
 use crate::query::messages::{read_begun, read_ran, write_fragment, write_setup};
 use crate::replication::client as replication_client;
@@ -39,7 +37,6 @@ use crate::replication::{
     CopyHistory, FedCopy, Holdings, LeaseRequest, Orders, Position, ReferenceState, Report, SplitReply, SplitRequest, files,
     history, split,
 };
-use crate::statement::handles::Handles;
 use crate::statement::lookup;
 use crate::statement::step::{Output, PlanCall};
 use crate::transaction::client::RemoteTransaction;
@@ -47,7 +44,8 @@ use crate::transaction::decisions;
 use crate::transaction::holds::HoldRequest;
 use crate::transaction::locks::{LockWait, lock_waits};
 use crate::transaction::messages as transaction_messages;
-use crate::{Failure, Io, Result, Running, Security};
+use crate::{Failure, Result, Running};
+pub(crate) use open::OpenLeaf;
 
 /// The minor version from which on leaves have the call that is a whole query.
 const QUERY: u16 = 1;
@@ -75,48 +73,20 @@ pub(crate) struct RemoteLeaf {
     pub has_direct_calls: bool,
 }
 
-pub(crate) struct OpenLeaf {
-    pub remote: Remote<leaf::Client>,
-    pub link: Arc<LinkState>,
-    pub handles: Arc<Handles>,
-    pub channels: Arc<Channels>,
-    /// Its minor version.
-    minor: u16,
-    node: NodeInfo,
-}
-
-impl Connection for OpenLeaf {
-    fn connect(io: &Io, address: &str, security: &Security, limit: Duration, local: NodeInfo) -> Result<OpenLeaf> {
-        let (own, to, security) = (io.clone(), address.to_owned(), security.clone());
-        io.call(move || async move {
-            let link = Arc::new(LinkState::default());
-            let gate: gate::Client = connect(&to, &security, link.clone(), false).await?;
-            let mut request = gate.enter_request();
-            write_hello(&Hello::new(&security.secret), request.get().init_hello());
-            write_node_info(local, request.get().init_caller());
-            let response = first_reply((&to, NodeKind::Leaf), &security, limit, request.send().promise).await?;
-            let entered =
-                response.get().and_then(gate::enter_results::Reader::get_result).map_err(Failure::from).and_then(read_entered);
-            let entered = entered.inspect_err(|_| link.close());
-            let (leaf, minor) =
-                entered.map_err(|failure| Failure { message: format!("leaf {to}: {}", failure.message), ..failure })?;
-            let channels = Channels::new(own.clone(), to, security, link.clone());
-            let remote = Remote::new(own, leaf).over(link.clone());
-            let node = read_node_info(response.get()?.get_result()?.get_node()?)?;
-            Ok(OpenLeaf { remote, channels, node, link, minor, handles: Arc::default() })
-        })
-    }
-
-    fn check(&self, local: &NodeInfo, expected: Option<u64>) -> std::result::Result<(), Mismatch> {
-        local.check_leaf(expected, &self.node)
-    }
-
-    fn link(&self) -> &LinkState {
-        &self.link
-    }
-}
-
 impl RemoteLeaf {
+    /// Makes a call that waits for a log record. A timeout leaves the connection open, with its transactions, if the leaf is only slow.
+    fn call_logged<T: Send + 'static, F: Future<Output = Result<T>> + 'static>(
+        &self,
+        call: impl FnOnce(leaf::Client) -> F + Send + 'static,
+    ) -> Result<T> {
+        let (liveness, limit) = (self.liveness(), 2 * self.silence);
+        let mut reply = self.open.remote.start(move |leaf| async move {
+            liveness(leaf.clone()).while_answering("it is ending a transaction", call(leaf)).await
+        });
+        let late = || Failure::new(crate::FailureKind::Retryable, format!("no response within {limit:?}"));
+        within(limit, |cx| Pin::new(&mut reply).poll(cx)).ok_or_else(late)?.unwrap_or_else(|_| Err(gone()))
+    }
+
     /// As [`LeafService::receive`]. `waits`: the query may not have begun there yet.
     fn open_delivery(&self, query: u64, number: u32, waits: bool) -> Box<dyn Delivery> {
         let form = match self.open.minor {
@@ -293,7 +263,7 @@ impl LeafService for RemoteLeaf {
 
     fn resolve(&self, database: &str, ordinal: u32, transaction: u64, commit: Option<u64>) -> Result<()> {
         let database = database.to_owned();
-        self.open.remote.call(self.silence, move |leaf| async move {
+        self.call_logged(move |leaf| async move {
             let mut request = leaf.resolve_request();
             request.get().set_database(&database);
             request.get().set_ordinal(ordinal);
@@ -304,12 +274,12 @@ impl LeafService for RemoteLeaf {
     }
 
     fn resolve_all(&self, request: ResolveRequest) -> Result<()> {
-        self.open.remote.call(self.silence, move |leaf| request.send(leaf))
+        self.call_logged(move |leaf| request.send(leaf))
     }
 
     fn outcome(&self, database: &str, ordinal: u32, transaction: u64) -> Result<Option<u64>> {
         let database = database.to_owned();
-        self.open.remote.call(self.silence, move |leaf| async move {
+        self.call_logged(move |leaf| async move {
             let mut request = leaf.outcome_request();
             request.get().set_database(&database);
             request.get().set_ordinal(ordinal);
@@ -321,7 +291,7 @@ impl LeafService for RemoteLeaf {
 
     fn forget(&self, database: &str, ordinal: u32, transactions: &[u64]) -> Result<()> {
         let (database, transactions) = (database.to_owned(), transactions.to_vec());
-        self.open.remote.call(self.silence, move |leaf| decisions::forget(leaf, database, ordinal, transactions))
+        self.call_logged(move |leaf| decisions::forget(leaf, database, ordinal, transactions))
     }
 
     fn forget_later(&self, database: &str, ordinal: u32, transactions: &[u64], delay: Duration) -> Result<()> {

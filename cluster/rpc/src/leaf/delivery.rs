@@ -13,6 +13,7 @@ use super::messages::read_received;
 use crate::connection::LONG;
 use crate::direct::Method;
 use crate::fragments::within;
+use crate::io::gone;
 use crate::ipc::RowForm;
 use crate::{ChunkSink, Failure, FailureKind, Result, row_stream};
 
@@ -36,8 +37,7 @@ impl RemoteDelivery {
     /// Begins to send the rows of a query under a number; `together`: the last chunk goes with the end.
     pub fn open(leaf: &RemoteLeaf, (query, number): (u64, u32), form: RowForm, waits: bool, together: bool) -> RemoteDelivery {
         let (queue, chunks) = row_stream::queue();
-        let liveness = leaf.liveness();
-        let sent = leaf.open.remote.start(move |leaf| async move {
+        let stream = move |leaf: leaf::Client| async move {
             let mut request = leaf.receive_request();
             request.get().set_query(query);
             request.get().set_number(number);
@@ -46,8 +46,7 @@ impl RemoteDelivery {
             let call = request.hook.send();
             let sink = row_sink::Client::new(call.pipeline.get_pointer_field(0).get_pointer_field(0).as_cap());
             let rows = std::pin::pin!(row_stream::deliver(chunks, &sink, together));
-            let liveness = liveness(leaf);
-            let taken = std::pin::pin!(liveness.while_answering(Method::DELIVER.activity(), taken(call.promise)));
+            let taken = std::pin::pin!(taken(call.promise));
             match futures_util::future::select(taken, rows).await {
                 Either::Left((taken, rows)) => {
                     taken?;
@@ -56,6 +55,16 @@ impl RemoteDelivery {
                 // The outcome of the call is more precise than that of its rows.
                 Either::Right((rows, taken)) => taken.await.and(rows),
             }
+        };
+        let (liveness, open) = (leaf.liveness(), leaf.open.clone());
+        let sent = leaf.open.remote.start(move |leaf| async move {
+            let sent = async {
+                tokio::select! {
+                    sent = open.stream(stream) => sent,
+                    () = open.link.has_ended() => Err(gone()),
+                }
+            };
+            liveness(leaf).while_answering(Method::DELIVER.activity(), sent).await
         });
         RemoteDelivery { queue: Some(queue), sent: Some(sent), form }
     }

@@ -1,15 +1,18 @@
 //! The RPC objects that receive rows on a leaf, for a query or for a load.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use capnp::capability::Rc;
 use parking_lot::Mutex;
 use stoa_schema::common_capnp::row_sink;
-use stoa_schema::leaf_capnp::load;
+use stoa_schema::leaf_capnp::{load, load_rows};
 
 use super::{Delivery, Load};
 use crate::Result;
-use crate::io::blocking;
+use crate::direct::decode;
+use crate::io::{blocking, gone};
 use crate::messages::{read_origin, write_done};
 
 /// Chunks that a delivery only keeps need no other thread. The lock is fair, so that those that wait stay in order.
@@ -43,15 +46,44 @@ impl row_sink::Server for DeliveryServer {
     }
 }
 
-pub(crate) struct LoadServer(Arc<Mutex<Box<dyn Load>>>);
+type SharedLoad = Arc<Mutex<Box<dyn Load>>>;
+
+/// The loads that take direct calls, by handle.
+static LOADS: Mutex<BTreeMap<u64, SharedLoad>> = Mutex::new(BTreeMap::new());
+
+/// A load and its handle.
+pub(crate) struct LoadServer(SharedLoad, u64);
 
 impl LoadServer {
     pub fn new(load: Box<dyn Load>) -> LoadServer {
-        LoadServer(Arc::new(Mutex::new(load)))
+        static NEXT: AtomicU64 = AtomicU64::new(1);
+        LoadServer(Arc::new(Mutex::new(load)), NEXT.fetch_add(1, Ordering::Relaxed))
     }
 }
 
+impl Drop for LoadServer {
+    fn drop(&mut self) {
+        LOADS.lock().remove(&self.1);
+    }
+}
+
+/// Serves a direct call with rows of a load.
+pub(crate) fn serve_rows(message: &[u8]) -> Result<Vec<u8>> {
+    let (handle, chunk, origin) = decode::<load_rows::Owned, _>(message, |from| {
+        let origin = if from.has_origin() { Some(read_origin(from.get_origin()?)?) } else { None };
+        Ok((from.get_handle(), from.get_chunk()?.to_vec(), origin))
+    })?;
+    let load = LOADS.lock().get(&handle).cloned().ok_or_else(gone)?;
+    load.lock().write(chunk, origin).map(|()| vec![])
+}
+
 impl load::Server for LoadServer {
+    async fn handle(self: Rc<Self>, _: load::HandleParams, mut results: load::HandleResults) -> capnp::Result<()> {
+        LOADS.lock().insert(self.1, self.0.clone());
+        results.get().set_handle(self.1);
+        Ok(())
+    }
+
     async fn write(self: Rc<Self>, params: load::WriteParams, mut results: load::WriteResults) -> capnp::Result<()> {
         let params = params.get()?;
         let (chunk, load) = (params.get_chunk()?.to_vec(), self.0.clone());

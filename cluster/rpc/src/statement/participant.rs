@@ -176,7 +176,7 @@ impl Participant {
             let sent = request.send();
             Ok(RemoteTransaction::new(io, sent.pipeline.get_transaction(), sent, liveness(leaf), silence))
         })?;
-        Ok(Arc::new(joined))
+        Ok(Arc::new(joined.with_direct_calls(self.leaf.clone())))
     }
 }
 

@@ -16,7 +16,7 @@ use super::{LeafTransaction, NumberedRows};
 use crate::connection::{LONG, Remote};
 use crate::fragments::within;
 use crate::io::gone;
-use crate::leaf::client::LOOKUP_TIME;
+use crate::leaf::client::{LOOKUP_TIME, RemoteLeaf};
 use crate::leaf::load::RemoteLoad;
 use crate::leaf::messages::read_loading;
 use crate::leaf::{Freshness, LeafQuery, Load, QueryLimits};
@@ -38,6 +38,8 @@ async fn send_lock(transaction: transaction::Client, request: Request) -> Result
 pub(crate) struct RemoteTransaction {
     remote: Remote<(transaction::Client, Liveness)>,
     silence: Duration,
+    /// From feature level 2.
+    direct: Option<RemoteLeaf>,
     /// Dropping it ends the renewal of the lease on the locks.
     renewal: OnceLock<tokio::sync::oneshot::Receiver<Result<()>>>,
 }
@@ -51,7 +53,17 @@ impl RemoteTransaction {
         leaf: Liveness,
         silence: Duration,
     ) -> RemoteTransaction {
-        RemoteTransaction { remote: Remote::from_response(io, (transaction, leaf), response), renewal: OnceLock::new(), silence }
+        RemoteTransaction {
+            remote: Remote::from_response(io, (transaction, leaf), response),
+            renewal: OnceLock::new(),
+            direct: None,
+            silence,
+        }
+    }
+
+    /// The same, on a leaf that takes direct calls.
+    pub fn with_direct_calls(self, leaf: RemoteLeaf) -> RemoteTransaction {
+        RemoteTransaction { direct: Some(leaf), ..self }
     }
 
     fn add(&self, table: &str, ordinal: u32, rows: NumberedRows, keeps_keys: bool) -> Result<()> {
@@ -197,7 +209,7 @@ impl LeafTransaction for RemoteTransaction {
             let response = request.send().promise.await?;
             Ok(RemoteLoad::new(read_loading(response.get()?.get_result()?)?, io, leaf, response))
         })?;
-        Ok(Box::new(load))
+        Ok(Box::new(load.with_direct_calls(self.direct.clone())))
     }
 
     fn write(self: Arc<Self>, setup: WriteSetup) -> Result<Arc<dyn LeafWrite>> {
