@@ -110,6 +110,7 @@ mod simulation;
 mod slow_nodes;
 mod small_disk;
 mod split;
+mod staging;
 mod statement_calls;
 mod streaming;
 mod system_tables;

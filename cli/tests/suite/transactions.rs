@@ -176,7 +176,8 @@ fn what_is_in_doubt_becomes_what_was_decided() {
     cluster.start_again();
     let [waits, _] = leaves();
     wait_until("nothing is in doubt", || satisfies(waits.in_doubt().unwrap(), Vec::is_empty));
-    assert_eq!(late.commit(decider, true, prepared).unwrap_err().kind, FailureKind::Conflict);
+    let refusal = late.commit(decider, true, prepared).unwrap_err();
+    assert!(refusal.kind == FailureKind::Conflict && refusal.message.contains("contact with its coordinator"), "{refusal}");
     // That a transaction was given up outlives the leaf that decides.
     cluster.signal(2, "KILL");
     cluster.start_again();
