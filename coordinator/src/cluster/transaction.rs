@@ -53,7 +53,6 @@ use locks::ReadSet;
 pub(super) use participants::Participants;
 use participants::{Calls, Purpose, on_each};
 use snapshot::Snapshot;
-use two_phase_commit::Ending;
 
 /// Rows that one call carries.
 const ROWS_AT_ONCE: usize = 1 << 13;
@@ -77,8 +76,6 @@ pub(super) struct ClusterTransaction {
     growth: BTreeMap<String, i64>,
     /// The copies of the REFERENCE tables, once it changes them.
     copies: OnceLock<Vec<Place>>,
-    /// A leaf did not go back to where a statement began: all that is left is to roll back.
-    broken: Option<Failure>,
     /// Tables of the statement's own.
     files: FileTables,
     /// By database, the tables to validate at the commit; `None` unless it is SERIALIZABLE.
@@ -86,7 +83,8 @@ pub(super) struct ClusterTransaction {
     may_hold_locks: bool,
     has_table_locks: bool,
     is_autocommit: bool,
-    ending: Ending,
+    /// That of a commit which the last write has carried.
+    outcome: Option<Result<()>>,
     /// It has locked rows that it may not write, so the prepare would not notice the loss of those locks.
     has_locking_reads: bool,
     /// Its snapshot is to outlast splits and master moves.
@@ -124,13 +122,12 @@ impl ClusterTransaction {
             volume: staging::WriteVolume::default(),
             growth: BTreeMap::new(),
             copies: OnceLock::new(),
-            broken: None,
             files: FileTables::default(),
             reads: None,
             may_hold_locks: false,
             has_table_locks: false,
             is_autocommit: false,
-            ending: Ending::Open,
+            outcome: None,
             has_locking_reads: false,
             retains_snapshot: AtomicBool::new(false),
             readers: BTreeMap::new(),
@@ -203,7 +200,7 @@ impl ClusterTransaction {
     }
 
     fn usable(&self) -> Result<()> {
-        self.broken.clone().map_or(Ok(()), |failure| Err(Error::Node(failure)))
+        self.participants.broken.get().cloned().map_or(Ok(()), |failure| Err(Error::Node(failure)))
     }
 }
 
@@ -404,7 +401,7 @@ impl Transaction for ClusterTransaction {
         if self.may_hold_locks
             && let Err(failure) = own.run(&on_each(own.all(), &[Step::Lock(LockRequest::ReleaseUnused)]), Purpose::Control)
         {
-            self.broken.get_or_insert(failure);
+            own.broken.get_or_init(|| failure);
         }
         self.has_table_locks = false;
     }
@@ -456,8 +453,7 @@ impl Transaction for ClusterTransaction {
         self.participants.mark(Mark::UndoTo(number));
     }
 
-    fn rollback(mut self: Box<Self>) {
-        self.abort_prepared();
+    fn rollback(self: Box<Self>) {
         self.release_locks(0);
     }
 

@@ -78,7 +78,7 @@ impl ClusterTransaction {
         match &written {
             Err(failure) if failure.kind == FailureKind::DuplicateKey => self.note_read(&own.database, &def.name)?,
             // A leaf that did not reply may still be applying rows, after the statement is undone.
-            Err(failure) if is_in_doubt(failure) => self.broken = Some(failure.clone()),
+            Err(failure) if is_in_doubt(failure) => drop(own.broken.set(failure.clone())),
             _ => {}
         }
         let (mut counts, mut ids) = (WriteCounts::default(), vec![]);

@@ -30,6 +30,7 @@ impl Participants {
             keeps_snapshot: true.into(),
             standby: OnceLock::new(),
             conflict: Mutex::default(),
+            broken: OnceLock::new(),
             read_view: None,
             records_reads: false,
             ..*self

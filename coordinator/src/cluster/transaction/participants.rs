@@ -61,6 +61,8 @@ pub(in crate::cluster) struct Participants {
     pub(super) statement: u32,
     /// The first leaf on which the statement has met a lock or a changed row.
     pub(super) conflict: Mutex<Option<String>>,
+    /// A leaf may still be running a failed statement, so the transaction can only roll back.
+    pub(super) broken: OnceLock<Failure>,
     pub(super) is_refreshed: bool,
     pub(super) read_view: Option<ReadView>,
     pub(super) locks_writes: bool,
@@ -108,6 +110,7 @@ impl Participants {
             standby: OnceLock::new(),
             statement: 0,
             conflict: Mutex::default(),
+            broken: OnceLock::new(),
             is_refreshed: false,
             read_view: None,
             locks_writes: false,
@@ -143,6 +146,9 @@ impl Participants {
         slots.into_iter().zip(second).for_each(|(slot, reply)| *slot = reply);
         for (address, reply) in calls.keys().zip(&mut replies) {
             reply.failure = reply.failure.take().inspect(|e| self.clock.observe(e.oldest())).map(|e| at(address, e));
+            if let Some(failure) = reply.failure.as_ref().filter(|_| reply.is_lost && purpose != Purpose::Lookup) {
+                self.broken.get_or_init(|| failure.clone());
+            }
         }
         Ok(replies)
     }

@@ -16,6 +16,7 @@ use stoa_rpc::leaf::{IdSlice, NumberedRows, REFERENCE, Written};
 
 use super::leaf_writes::counts_of;
 use super::participants::{Calls, Purpose};
+use super::snapshot::Snapshot;
 use super::{ClusterTransaction, Place, numbered};
 use crate::cluster::lookup::{plan_call, query_call, result_of};
 use crate::cluster::routing;
@@ -98,7 +99,8 @@ pub(super) fn write(transaction: &mut ClusterTransaction, run: &SmallRun<'_>) ->
             }
             transaction.note_read(&own.database, &def.name)?;
             // A row that is locked or rewritten is checked to be current, so the leaves need no common snapshot for it.
-            if !writes_all && !own.locks_writes {
+            let has_read = matches!(*own.snapshot.lock(), Snapshot::Latest(Some(_)));
+            if has_read || !(writes_all || own.locks_writes) {
                 own.will_read(shares.keys())?;
             }
             send(transaction, &def, run, shares)
@@ -132,7 +134,7 @@ fn send(
         Vec::from_iter(shares.iter().flat_map(|(address, share)| share.ordinals.iter().map(|at| (address.clone(), *at))));
     // A source may decline, or find no rows in the partition that was to decide.
     let has_known_places = places.len() == 1 || matches!(run.source, SmallSource::Proposed { .. });
-    let commits = run.commits.filter(|_| has_known_places && !def.reference && !run.reports.rows);
+    let commits = run.commits.filter(|_| shares.len() == 1 && has_known_places && !def.reference && !run.reports.rows);
     let slice = |(column, IdRange { first, increment, count }): (usize, _)| {
         (column as u32, IdSlice { first, increment, count, offset: 0 })
     };
@@ -141,7 +143,7 @@ fn send(
         generated: run.generated.iter().copied().map(slice).collect(),
         counts_unchanged: run.reports.unchanged,
         returns_rows: run.reports.rows,
-        expected: (commits.is_some() && shares.len() == 1).then(|| expected(*run.plan.last_counts.lock(), &places)),
+        expected: commits.map(|_| expected(*run.plan.last_counts.lock(), &places)),
         ..WriteRequest::default()
     };
     let step = |Share { ordinals, rows }| {

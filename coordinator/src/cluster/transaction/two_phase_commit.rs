@@ -5,7 +5,7 @@
 //! is lost ([`crate::cluster::outcome`]): a transaction that the decider does not know never commits, so that one of a single partition has a
 //! number too. The client asks when its coordinator is lost ([`crate::cluster::client_transactions`]).
 //!
-//! A transaction on one leaf prepares and decides in one call. The last write of an autocommit statement carries the first call.
+//! A transaction on one leaf prepares and decides in one call. For an autocommit statement, that call also has its last write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -23,17 +23,8 @@ use crate::cluster::outcome::IN_DOUBT_DELAY;
 use crate::cluster::read_time::ClockReading;
 use crate::cluster::resolution::Decided;
 
-/// How far the commit has got.
-#[derive(Default)]
-pub(super) enum Ending {
-    #[default]
-    Open,
-    Prepared(Commit),
-    Over(Result<()>),
-}
-
 /// The partitions of a commit, and their votes.
-pub(super) struct Commit {
+struct Commit {
     decider: Place,
     others: Vec<Place>,
     /// The lower bound of its timestamp.
@@ -55,86 +46,85 @@ impl Commit {
 impl ClusterTransaction {
     /// Commits on all partitions that were changed, or on none.
     pub(super) fn commit_in_two_phases(&mut self, cancel: &CancelToken) -> Result<()> {
-        let purpose = if self.reads.is_some() { Purpose::Statement } else { Purpose::Control };
-        loop {
-            (_, self.ending) = match std::mem::take(&mut self.ending) {
-                Ending::Over(outcome) => return outcome,
-                _ if self.touched.is_empty() => return self.usable(),
-                Ending::Open => {
-                    self.stage(cancel)?;
-                    self.begin_commit(self.usable().and_then(|()| self.validate())?, &self.touched, purpose, cancel)?
-                }
-                Ending::Prepared(commit) => match self.client_transactions.check_session() {
-                    Ok(()) => self.decide(commit, (vec![], 0), Purpose::Control, cancel)?,
-                    Err(error) => return self.conclude(commit, Err(error), cancel),
-                },
-            };
+        if let Some(outcome) = self.outcome.take() {
+            return outcome;
         }
+        self.usable()?;
+        if self.touched.is_empty() {
+            return Ok(());
+        }
+        self.stage(cancel)?;
+        let mut calls = self.validate()?;
+        let mut commit = self.plan_commit(&self.touched)?;
+        commit.add_prepares(&mut calls);
+        let purpose = if self.reads.is_some() { Purpose::Statement } else { Purpose::Control };
+        if calls.keys().any(|address| *address != commit.decider.0)
+            && let Err(failure) = self.prepare(&mut commit, &std::mem::take(&mut calls), purpose)
+        {
+            return self.conclude(commit, Err(failure.into()), cancel);
+        }
+        let (_, outcome) = self.decide(commit, (calls.into_values().next().unwrap_or_default(), 0), purpose, cancel)?;
+        outcome.unwrap_or_else(|| Err(Output::unexpected().into()))
     }
 
-    /// Runs steps that may change `places` besides the touched ones. With `commits`, they are the last of their statement, and the commit of
-    /// an autocommit transaction begins in the same calls. [`stoa_engine::Transaction::commit`] completes it and reports its errors.
-    pub(super) fn change(&mut self, calls: Calls, places: Vec<Place>, commits: Option<&CancelToken>) -> Result<Vec<Output>> {
+    /// Runs steps that may change `places` besides the touched ones. With `commits`, they are the last of their statement, and an autocommit
+    /// transaction on one leaf commits in the same call. [`stoa_engine::Transaction::commit`] then reports the outcome.
+    ///
+    /// On several leaves it must not prepare yet. A write waits for the prepared transactions on its table, so two could wait for each other.
+    pub(super) fn change(&mut self, mut calls: Calls, places: Vec<Place>, commits: Option<&CancelToken>) -> Result<Vec<Output>> {
         let own = &self.participants;
-        // A statement that meets a lock runs again in the same transaction, so no other leaf may have prepared.
-        let is_final = !own.locks_writes
-            || (calls.len() == 1 && self.touched.iter().all(|(leaf, ordinal)| calls.contains_key(leaf) && *ordinal != REFERENCE));
+        let is_on_one_leaf =
+            || calls.len() == 1 && self.touched.iter().all(|(leaf, ordinal)| calls.contains_key(leaf) && *ordinal != REFERENCE);
         let needs_no_checks = self.reads.is_none() && !self.has_locking_reads && !self.needs_staging();
-        let Some(cancel) = commits.filter(|_| self.is_autocommit && own.has_direct_calls() && is_final && needs_no_checks) else {
+        let Some(cancel) =
+            commits.filter(|_| self.is_autocommit && own.has_direct_calls() && needs_no_checks && is_on_one_leaf())
+        else {
             return Ok(own.run(&calls, Purpose::Statement)?);
         };
         cancel.check()?;
-        let (outputs, ending) =
-            self.begin_commit(calls, &self.touched.iter().cloned().chain(places).collect(), Purpose::Statement, cancel)?;
-        self.ending = ending;
+        let commit = self.plan_commit(&self.touched.iter().cloned().chain(places).collect())?;
+        let work = calls.values().flatten().count();
+        commit.add_prepares(&mut calls);
+        let (outputs, outcome) =
+            self.decide(commit, (calls.into_values().flatten().collect(), work), Purpose::Statement, cancel)?;
+        self.outcome = outcome;
         Ok(outputs)
     }
 
-    /// Makes the first calls of a commit, which begin with some other work. Returns the outputs or the error of that work.
-    fn begin_commit(
-        &self,
-        mut calls: Calls,
-        places: &BTreeSet<Place>,
-        purpose: Purpose,
-        cancel: &CancelToken,
-    ) -> Result<(Vec<Output>, Ending)> {
-        let (own, decider) = (&self.participants, self.decider(places)?);
-        self.client_transactions.note(own.number)?;
+    fn plan_commit(&self, places: &BTreeSet<Place>) -> Result<Commit> {
+        let decider = self.decider(places)?;
+        self.client_transactions.note(self.participants.number)?;
         let others = places.iter().filter(|place| **place != decider).cloned().collect();
         // A lower bound keeps serializable commits in order even on a leaf that has not heard of feature level 1 yet.
-        let mut commit = Commit { decider, others, bound: self.reads.is_some().into(), votes: vec![] };
-        commit.add_prepares(&mut calls);
-        let work = |steps: &[Step]| steps.iter().take_while(|step| !matches!(step, Step::Prepare { .. })).count();
-        if calls.keys().all(|address| *address == commit.decider.0) {
-            let steps = calls.into_values().next().unwrap_or_default();
-            let count = work(&steps);
-            return self.decide(commit, (steps, count), purpose, cancel);
-        }
-        let (mut worked, mut prepared) = (vec![], vec![]);
-        for ((address, steps), Reply { mut outputs, failure, .. }) in calls.iter().zip(own.exchange(&calls, purpose, false)?) {
-            let failure = failure.or_else(|| (outputs.len() < steps.len()).then(Output::unexpected));
-            if let Some(Output::Timestamp(vote @ 1..)) = outputs.pop_if(|last| matches!(last, Output::Timestamp(_))) {
-                commit.bound = commit.bound.max(vote);
-                commit.votes.extend((*address != commit.decider.0).then(|| ClockReading::new(vote)));
+        Ok(Commit { decider, others, bound: self.reads.is_some().into(), votes: vec![] })
+    }
+
+    /// Makes the calls of the first phase, and collects their votes.
+    fn prepare(&self, commit: &mut Commit, calls: &Calls, purpose: Purpose) -> stoa_rpc::Result<()> {
+        let leaves = calls.iter().flat_map(|(address, steps)| steps.iter().map(move |step| (address, step)));
+        let mut outputs = self.participants.run(calls, purpose)?.into_iter();
+        for (address, step) in leaves {
+            match (step, outputs.next()) {
+                (Step::Prepare { .. }, Some(Output::Timestamp(vote))) => {
+                    commit.bound = commit.bound.max(vote);
+                    commit.votes.extend((vote > 0 && *address != commit.decider.0).then(|| ClockReading::new(vote)));
+                }
+                (Step::Prepare { .. }, _) | (_, None) => return Err(Output::unexpected()),
+                _ => {}
             }
-            worked.push((address, failure.clone().filter(|_| outputs.len() < work(steps)).map_or(Ok(outputs), Err)));
-            prepared.push((address, failure.map_or(Ok(()), Err)));
         }
-        let ending = match own.all_or_first(prepared.into_iter()) {
-            Ok(_) => Ending::Prepared(commit),
-            Err(failure) => Ending::Over(self.conclude(commit, Err(failure.into()), cancel)),
-        };
-        Ok((own.all_or_first(worked.into_iter())?.concat(), ending))
+        Ok(())
     }
 
     /// Commits on the decider, and with that everywhere, after some steps of which the first `work` are not part of the commit.
+    /// Returns their outputs or their error, and the outcome unless they stopped the call.
     fn decide(
         &self,
         commit: Commit,
         (mut steps, work): (Vec<Step>, usize),
         purpose: Purpose,
         cancel: &CancelToken,
-    ) -> Result<(Vec<Output>, Ending)> {
+    ) -> Result<(Vec<Output>, Option<Result<()>>)> {
         let (own, (address, ordinal), position) = (&self.participants, commit.decider.clone(), steps.len());
         let ends = commit.others.is_empty() || self.may_reply_early();
         steps.push(Step::Commit { ordinal, prepared: commit.bound });
@@ -146,7 +136,7 @@ impl ClusterTransaction {
         let outcome = match (outputs.get(position), failure) {
             (Some(Output::Timestamp(timestamp)), _) => Ok(*timestamp),
             (_, None) if outputs.len() == work && steps.iter().any(|step| step.expected().is_some()) => {
-                return Ok((outputs, Ending::Open));
+                return Ok((outputs, None));
             }
             (_, None) => self.ask_decider(ordinal, Output::unexpected(), cancel),
             (_, Some(failure)) if is_lost || (is_current && outputs.len() == position && !is_refusal(&failure)) => {
@@ -163,17 +153,10 @@ impl ClusterTransaction {
                     .cloned()
                     .map_or(Output::Nothing, |counts| Output::Written(WriteReply { counts, ..WriteReply::default() }))
             };
-            return outcome.map(|()| (steps.iter().map(assumed).collect(), Ending::Over(Ok(()))));
+            return outcome.map(|()| (steps.iter().map(assumed).collect(), Some(Ok(()))));
         }
         outputs.truncate(work);
-        Ok((outputs, Ending::Over(outcome)))
-    }
-
-    /// Aborts the partitions that a statement has prepared.
-    pub(super) fn abort_prepared(&mut self) {
-        if let Ending::Prepared(commit) = std::mem::take(&mut self.ending) {
-            let _ = self.conclude(commit, Err(Failure::cancelled().into()), &CancelToken::default());
-        }
+        Ok((outputs, Some(outcome)))
     }
 
     /// Tells the prepared partitions the outcome.
