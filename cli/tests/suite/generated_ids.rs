@@ -148,3 +148,20 @@ fn databases_share_a_range() {
     let script = format!("CREATE DATABASE other; {PREPARE}; {import}; INSERT INTO t (v) VALUES (2) RETURNING id");
     assert_eq!(Place::new().csv(&script), "id\n6\n");
 }
+
+#[test]
+fn an_ascending_import_shares_writes_of_the_sequence() {
+    let (cluster, mut importer, mut other) = start();
+    importer.ok("CREATE SEQUENCE s; CREATE TABLE t (id BIGINT DEFAULT nextval('s') PRIMARY KEY, v INT)");
+    let mut stored = std::collections::BTreeSet::new();
+    for id in (100_000..300_000).step_by(10_000) {
+        importer.ok(&format!("INSERT INTO t VALUES ({id}, 0)"));
+        let last: u64 = importer.ok("SELECT last_value FROM s").parse().unwrap();
+        assert!((id..=id + 160_000).contains(&last), "{id}: {last}");
+        stored.insert(last);
+    }
+    assert!(stored.len() < 10, "{stored:?}");
+    importer.ok("INSERT INTO t (v) VALUES (1)");
+    other.ok("INSERT INTO t (v) VALUES (1)");
+    assert_eq!(cluster.ok("SELECT count(*) AS n FROM t WHERE id > 290000"), "n\n2\n");
+}

@@ -1,0 +1,72 @@
+//! SQL alone frees a full disk.
+
+use std::process::Command;
+
+use stoa_testing::wait_until;
+
+use crate::binary::{files, stoa};
+use crate::full_disk::SmallNode;
+use crate::links::LinkedCluster;
+use crate::nodes::{Cluster, succeeded};
+use crate::small_disk::SmallDisk;
+
+const TABLE: &str = "CREATE TABLE d.t (id BIGINT AUTO_INCREMENT, v DOUBLE, SHARD KEY (id)); \
+    INSERT INTO d.t (v) SELECT random() FROM generate_series(1, 200000); OPTIMIZE TABLE d.t FLUSH";
+const REMEDIES: [&str; 6] = [
+    "DELETE FROM d.t",
+    "TRUNCATE TABLE d.t",
+    "DROP TABLE d.t",
+    "DROP TABLE d.t PURGE",
+    "DROP DATABASE d",
+    "DROP DATABASE d PURGE",
+];
+
+fn check_remedies(disk: &SmallDisk, sql: &dyn Fn(&str) -> Result<String, String>) {
+    sql("CREATE TABLE other (a INT)").unwrap();
+    for remedy in REMEDIES {
+        sql(&format!("DROP DATABASE IF EXISTS d PURGE; CREATE DATABASE d; {TABLE}")).unwrap();
+        disk.fill();
+        let refusal = sql("INSERT INTO other VALUES (1)").unwrap_err();
+        assert!(refusal.contains("reserved for deleting data"), "{refusal}");
+        sql(remedy).unwrap_or_else(|error| panic!("{remedy}: {error}"));
+        wait_until(&format!("writes resume after {remedy}"), || sql("INSERT INTO other VALUES (1)"));
+        disk.make_room();
+    }
+}
+
+/// Every statement is a restart.
+#[test]
+fn deletions_free_a_data_directory() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some(disk) = SmallDisk::new(&folder.path().join("small"), 12) else { return };
+    check_remedies(&disk, &|sql| {
+        let enter = disk.enter();
+        let mut command = Command::new(&enter[0]);
+        command.args(&enter[1..]).arg(stoa(&[]).get_program()).args(["sql", "-c", sql, "--data"]).arg(disk.path().join("data"));
+        succeeded(&command.output().unwrap())
+    });
+}
+
+#[test]
+#[ignore = "full tier"]
+fn deletions_free_a_leaf() {
+    let cluster = Cluster::start(1);
+    let Some(leaf) = SmallNode::leaf(&cluster, "small", 12) else { return };
+    cluster.ok(&format!("DROP DATABASE stoa PURGE; ADD LEAF '{}'; REMOVE LEAF '{}'", leaf.address(), cluster.address(1)));
+    cluster.ok("CREATE DATABASE stoa PARTITIONS 1");
+    check_remedies(&leaf.disk, &|sql| succeeded(&cluster.sql(sql)));
+}
+
+#[test]
+fn a_leaf_deletes_only_the_table_whose_drop_it_missed() {
+    let mut cluster = LinkedCluster::start(1, 1, "PARTITIONS 1 REDUNDANCY 1", &[]);
+    for table in ["purged", "recyclable", "live"] {
+        cluster.ok(&format!("CREATE TABLE {table} AS SELECT 1 AS a; OPTIMIZE TABLE {table} FLUSH"));
+    }
+    cluster.kill(1);
+    cluster.ok("DROP TABLE purged PURGE; DROP TABLE recyclable");
+    assert_eq!(files(&cluster.data(1), "segment").len(), 3);
+    cluster.restart(1, &[]);
+    wait_until("the purged table is deleted", || files(&cluster.data(1), "segment").len() == 2);
+    assert_eq!(cluster.session(0).ok("UNDROP TABLE recyclable; SELECT * FROM recyclable, live"), "1 1");
+}
