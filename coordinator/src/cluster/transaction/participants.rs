@@ -73,6 +73,8 @@ pub(in crate::cluster) struct Participants {
 /// A leaf, and the snapshot and statement of its last call.
 pub(super) struct OnLeaf {
     participant: Arc<Participant>,
+    /// For a leaf whose first call was abandoned, and may not have arrived.
+    setup: Option<TransactionSetup>,
     epoch: u32,
     statement: u32,
     /// The snapshot for which it has refused [`Snapshot::Latest`].
@@ -209,7 +211,11 @@ impl Participants {
         let known = self.open.lock().get(address).map(|leaf| (leaf.participant.clone(), leaf.refused_epoch == Some(self.epoch)));
         let mut context = Context { locks_writes: self.locks_writes, records_reads: self.records_reads, ..Context::default() };
         let (participant, has_refused) = match (known, self.standby.get()) {
-            (Some((participant, _)), _) if purpose == Purpose::Control => return Ok((participant, context)),
+            (Some((participant, _)), _) if purpose == Purpose::Control => {
+                context.setup =
+                    self.open.lock().get(address).filter(|_| !participant.has_begun()).and_then(|leaf| leaf.setup.clone());
+                return Ok((participant, context));
+            }
             (Some(known), _) => known,
             (None, Some(standby)) => (standby.participant(&self.pool, address)?, false),
             (None, None) => (Arc::new(self.pool.participant(address, self.has_direct_calls())?), false),
@@ -226,11 +232,12 @@ impl Participants {
         (context.epoch, context.view, context.current) = (self.epoch, view, has_own_snapshot.then_some(current));
         // Another thread may have entered too: the first one counts.
         let (mut open, epoch, statement) = (self.open.lock(), self.epoch, self.statement);
-        let leaf = open.entry(address.to_owned()).or_insert(OnLeaf { participant, epoch, statement, refused_epoch: None });
+        let leaf =
+            open.entry(address.to_owned()).or_insert(OnLeaf { participant, setup: None, epoch, statement, refused_epoch: None });
         if leaf.statement != statement {
             leaf.participant.mark(Mark::Savepoint);
         }
-        (leaf.epoch, leaf.statement) = (epoch, statement);
+        (leaf.epoch, leaf.statement, leaf.setup) = (epoch, statement, context.setup.clone());
         Ok((leaf.participant.clone(), context))
     }
 

@@ -59,9 +59,9 @@ impl ClusterTransaction {
         commit.add_prepares(&mut calls);
         let purpose = if self.reads.is_some() { Purpose::Statement } else { Purpose::Control };
         if calls.keys().any(|address| *address != commit.decider.0)
-            && let Err(failure) = self.prepare(&mut commit, &std::mem::take(&mut calls), purpose)
+            && let Err(error) = self.prepare(&mut commit, &std::mem::take(&mut calls), purpose)
         {
-            return self.conclude(commit, Err(failure.into()), cancel);
+            return self.conclude(commit, Err(error), cancel);
         }
         let (_, outcome) = self.decide(commit, (calls.into_values().next().unwrap_or_default(), 0), purpose, cancel)?;
         outcome.unwrap_or_else(|| Err(Output::unexpected().into()))
@@ -100,7 +100,7 @@ impl ClusterTransaction {
     }
 
     /// Makes the calls of the first phase, and collects their votes.
-    fn prepare(&self, commit: &mut Commit, calls: &Calls, purpose: Purpose) -> stoa_rpc::Result<()> {
+    fn prepare(&self, commit: &mut Commit, calls: &Calls, purpose: Purpose) -> Result<()> {
         let leaves = calls.iter().flat_map(|(address, steps)| steps.iter().map(move |step| (address, step)));
         let mut outputs = self.participants.run(calls, purpose)?.into_iter();
         for (address, step) in leaves {
@@ -109,11 +109,11 @@ impl ClusterTransaction {
                     commit.bound = commit.bound.max(vote);
                     commit.votes.extend((vote > 0 && *address != commit.decider.0).then(|| ClockReading::new(vote)));
                 }
-                (Step::Prepare { .. }, _) | (_, None) => return Err(Output::unexpected()),
+                (Step::Prepare { .. }, _) | (_, None) => return Err(Output::unexpected().into()),
                 _ => {}
             }
         }
-        Ok(())
+        self.client_transactions.check_session()
     }
 
     /// Commits on the decider, and with that everywhere, after some steps of which the first `work` are not part of the commit.
