@@ -27,6 +27,7 @@ mod transactions;
 
 use std::sync::{Arc, Weak};
 
+use stoa_engine::internal::Sessions;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{FlightClient, FlightError, FlightResult, FlightService, FlightSession};
 use stoa_server::Backend;
@@ -72,6 +73,8 @@ impl FlightService for FlightServer {
     fn left(&self) {
         for login in self.logins.all().iter().filter(|login| !login.check_connected()) {
             login.end_transactions(&Cancelled::default());
+            let session = login.inner.session();
+            Sessions::of(&*session.store()).end_if_locking(session.activity());
         }
     }
 }

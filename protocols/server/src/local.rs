@@ -20,11 +20,15 @@ use crate::calls::{ClientLoad, administer, execute, execute_plan, execute_prepar
 pub struct Local(pub Arc<dyn Store>);
 
 impl CoordinatorService for Local {
-    fn enter(&self, _login: &Login, knows_secret: bool) -> Result<Arc<dyn SessionService>> {
+    fn enter(&self, login: &Login, knows_secret: bool) -> Result<Arc<dyn SessionService>> {
         if !knows_secret {
             return Err(Failure::new(FailureKind::Denied, "access denied: this port requires read access to the data directory"));
         }
-        Ok(Arc::new(LocalSession(Session::new(self.0.clone()).with_backups_only())))
+        let session = Session::new(self.0.clone()).with_backups_only();
+        if login.lost {
+            session.mark_outcome_unknown();
+        }
+        Ok(Arc::new(LocalSession(session)))
     }
 
     fn peer(&self) -> Arc<dyn PeerService> {

@@ -8,13 +8,15 @@ pub(crate) mod registry;
 pub(crate) mod report;
 pub(crate) mod waits;
 
+use std::sync::Arc;
+
 use stoa_admin::ResourcePools;
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
 
 use self::registry::Registry;
-use self::report::{Kill, KillOutcome, KillScope, SessionReport, StatementReport};
-use crate::{ClientProcess, ClusterStore, Error, Outcome, Result, Store, TableLocks, process_table};
+use self::report::{Kill, KillOutcome, KillScope, LockKind, SessionReport, StatementReport};
+use crate::{Activity, ClientProcess, ClusterStore, Error, Outcome, Result, Store, TableLocks, process_table};
 
 const SILENT: &str = "(this coordinator is not responding: its statements are unknown)";
 
@@ -130,6 +132,13 @@ impl<'a> Sessions<'a> {
         match (self.registry.kill(&kill, cancel), self.deployment.coordinators()) {
             (KillOutcome::Unknown, Some(others)) => others.kill_remote(&kill),
             (outcome, _) => Ok(outcome),
+        }
+    }
+
+    /// Ends a session that has outlasted its connections, if it holds table locks or named locks.
+    pub fn end_if_locking(&self, session: &Arc<Activity>) {
+        if self.locks.by_session().get(&session.key()).into_iter().flatten().any(|lock| lock.kind != LockKind::WriteIntent) {
+            session.end("its client disconnected while it held locks");
         }
     }
 
