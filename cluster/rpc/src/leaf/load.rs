@@ -5,7 +5,6 @@ use stoa_schema::leaf_capnp::{load, load_rows};
 use super::Load;
 use super::client::RemoteLeaf;
 use crate::connection::{LONG, Remote};
-use crate::direct::client::DirectCall;
 use crate::direct::{Method, encode};
 use crate::liveness::Liveness;
 use crate::messages::{read_done, write_origin};
@@ -38,12 +37,13 @@ impl RemoteLoad {
             None => self.call(|load| async move { Ok(load.handle_request().send().promise.await?.get()?.get_handle()) })?,
         };
         self.handle = Some(handle);
-        let message = encode::<load_rows::Owned>(|mut to| {
-            to.set_handle(handle);
-            to.set_chunk(chunk);
-            origin.map_or(Ok(()), |origin| write_origin(origin, to.init_origin()))
-        })?;
-        DirectCall::start(leaf, Method::LOAD_ROWS, message).wait(None).map(drop)
+        leaf.call_bulk(Method::LOAD_ROWS, || {
+            encode::<load_rows::Owned>(|mut to| {
+                to.set_handle(handle);
+                to.set_chunk(chunk);
+                origin.map_or(Ok(()), |origin| write_origin(origin, to.init_origin()))
+            })
+        })
     }
 
     /// Makes a call; a leaf that does not answer status calls meanwhile counts as hung.

@@ -3,7 +3,6 @@
 use stoa_schema::leaf_capnp::file_request;
 
 use crate::Result;
-use crate::direct::client::DirectCall;
 use crate::direct::{Method, decode, encode};
 use crate::leaf::LeafService;
 use crate::leaf::client::RemoteLeaf;
@@ -37,21 +36,22 @@ pub struct FilePiece<'a> {
 }
 
 pub(crate) fn call(leaf: &RemoteLeaf, request: FileRequest<'_>) -> Result<()> {
-    let message = encode::<file_request::Owned>(|mut to| {
-        to.set_database(request.database);
-        to.set_ordinal(request.ordinal);
-        to.set_term(request.term);
-        to.set_name(request.name);
-        to.set_discard(request.piece.is_none());
-        if let Some(piece) = request.piece {
-            to.set_offset(piece.offset);
-            to.set_last(piece.is_last);
-            to.set_full_copy(piece.is_full_copy);
-            to.set_data(piece.data);
-        }
-        Ok(())
-    })?;
-    DirectCall::start(leaf, Method::FILE, message).wait(None).map(drop)
+    leaf.call_bulk(Method::FILE, || {
+        encode::<file_request::Owned>(|mut to| {
+            to.set_database(request.database);
+            to.set_ordinal(request.ordinal);
+            to.set_term(request.term);
+            to.set_name(request.name);
+            to.set_discard(request.piece.is_none());
+            if let Some(piece) = request.piece {
+                to.set_offset(piece.offset);
+                to.set_last(piece.is_last);
+                to.set_full_copy(piece.is_full_copy);
+                to.set_data(piece.data);
+            }
+            Ok(())
+        })
+    })
 }
 
 pub(crate) fn serve(leaf: &dyn LeafService, message: &[u8]) -> Result<Vec<u8>> {

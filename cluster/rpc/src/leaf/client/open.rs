@@ -5,10 +5,15 @@ use std::time::Duration;
 
 use stoa_replication::{Identity, Mismatch, NodeInfo};
 use stoa_schema::leaf_capnp::{gate, leaf};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 
-use crate::connection::{Connection, LinkState, NodeKind, Remote, connect, first_reply};
+use super::RemoteLeaf;
+use crate::connection::{Connection, LONG, LinkState, NodeKind, Remote, connect, first_reply};
+use crate::direct::Method;
+use crate::direct::channel::MAX_CHANNELS;
+use crate::direct::client::DirectCall;
 use crate::direct::pool::Channels;
+use crate::fragments::within;
 use crate::identity::{read_node_info, write_node_info};
 use crate::io::gone;
 use crate::leaf::messages::read_entered;
@@ -27,6 +32,8 @@ pub(crate) struct OpenLeaf {
     dialer: Dialer,
     /// Opened by the first stream.
     bulk: Mutex<Option<BulkConnection>>,
+    /// Leaves half of the channels to small calls.
+    bulk_calls: Semaphore,
 }
 
 /// How to connect to a leaf.
@@ -64,7 +71,17 @@ impl Dialer {
         let channels = Channels::new(io.clone(), to.clone(), security.clone(), link.clone());
         let remote = Remote::new(io.clone(), leaf).over(link.clone());
         let node = read_node_info(response.get()?.get_result()?.get_node()?)?;
-        Ok(OpenLeaf { remote, channels, node, link, minor, handles: Arc::default(), dialer: self, bulk: Mutex::default() })
+        Ok(OpenLeaf {
+            remote,
+            channels,
+            node,
+            link,
+            minor,
+            handles: Arc::default(),
+            dialer: self,
+            bulk: Mutex::default(),
+            bulk_calls: Semaphore::new(MAX_CHANNELS / 2),
+        })
     }
 }
 
@@ -82,6 +99,15 @@ impl OpenLeaf {
         let outcome = bulk.as_ref().map_or(&self.remote, |bulk| &bulk.0.remote).start(call);
         drop(bulk);
         outcome.await.unwrap_or_else(|_| Err(gone()))
+    }
+}
+
+impl RemoteLeaf {
+    /// Makes a direct call with a large request and an empty reply. The request is encoded when its turn has come.
+    pub fn call_bulk(&self, method: Method, encode: impl FnOnce() -> Result<Vec<u8>>) -> Result<()> {
+        let mut turn = std::pin::pin!(self.open.bulk_calls.acquire());
+        let _permit = within(LONG, |cx| turn.as_mut().poll(cx));
+        DirectCall::start(self, method, encode()?).wait(None).map(drop)
     }
 }
 
