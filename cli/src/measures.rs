@@ -6,6 +6,7 @@ pub(crate) const COUNTERS: &[(&str, &str)] = &[
     ("stoa_statements_total", "Client statements finished on this coordinator, by outcome."),
     ("stoa_read_restarts_total", "Queries that restarted with a later snapshot because a leaf had a newer commit."),
     ("stoa_lookups_total", "Point queries that this leaf answered directly, without query fragments."),
+    ("stoa_transaction_calls_total", "Calls that this leaf served for the statements and commits of transactions."),
     ("stoa_fragments_total", "Query fragments finished on this leaf, by outcome."),
     ("stoa_sent_bytes_total", "Bytes of row data sent by query fragments on this leaf."),
     ("stoa_pipeline_slices_total", "Files and offset ranges that this leaf read for pipelines."),
