@@ -17,6 +17,7 @@ pub mod write;
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::operators::scan::keys::shard_hashes_with;
     pub use crate::query::entry::{Execution, ParameterValues, PreparedQuery};
 }
 

@@ -4,16 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stoa_columnstore::partition_of;
-use stoa_exec::internal::ParameterValues;
-use stoa_exec::scan_shard_hashes;
+use stoa_exec::Parameters;
+use stoa_exec::internal::{ParameterValues, shard_hashes_with};
 use stoa_plan::{Node, Plan, Query, Scan};
 
 use super::Database;
 
 /// The database with the partitions that a query reads.
 pub(super) fn narrowed(database: Arc<Database>, query: &Query) -> Arc<Database> {
+    let read = partitions_read(query, database.masters.len());
+    restricted(database, query, read)
+}
+
+fn restricted(database: Arc<Database>, query: &Query, read: Option<BTreeSet<usize>>) -> Arc<Database> {
     // Any leaf has all REFERENCE tables, whichever partitions are off line.
-    let read = if reads_partitions(query) { partitions_read(query, database.masters.len()) } else { Some(BTreeSet::new()) };
+    let read = if reads_partitions(query) { read } else { Some(BTreeSet::new()) };
     match read {
         Some(read) => Arc::new(database.only(&read)),
         None => database,
@@ -26,11 +31,20 @@ pub(super) fn readers(
     query: &Query,
     values: &ParameterValues,
 ) -> stoa_engine::Result<BTreeMap<String, Vec<u32>>> {
-    narrowed(database.clone(), &query.with_values(values)).readers()
+    let read = partitions_read_with(query, &values.iter().cloned().collect(), database.masters.len());
+    match read.as_ref().filter(|read| read.len() == 1 && database.read.is_none()).and_then(BTreeSet::first) {
+        // A lookup by key costs the same for any number of partitions.
+        Some(&only) => Ok(BTreeMap::from([(database.master(only as u32)?, vec![only as u32])])),
+        None => restricted(database.clone(), query, read).readers(),
+    }
 }
 
 /// The partitions, of so many, that hold every row that a query can read; `None`: all of them.
 pub(super) fn partitions_read(query: &Query, partitions: usize) -> Option<BTreeSet<usize>> {
+    partitions_read_with(query, &Parameters::default(), partitions)
+}
+
+fn partitions_read_with(query: &Query, parameters: &Parameters, partitions: usize) -> Option<BTreeSet<usize>> {
     let mut read = BTreeSet::new();
     let mut plans: Vec<&Plan> = query.plans();
     while let Some(plan) = plans.pop() {
@@ -38,7 +52,7 @@ pub(super) fn partitions_read(query: &Query, partitions: usize) -> Option<BTreeS
             && !scan.reference
             && !scan.is_external()
         {
-            read.extend(scan_shard_hashes(scan)?.into_iter().map(|hash| partition_of(hash, partitions)));
+            read.extend(shard_hashes_with(scan, parameters)?.into_iter().map(|hash| partition_of(hash, partitions)));
         }
         plans.extend(plan.inputs());
     }

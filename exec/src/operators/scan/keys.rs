@@ -108,9 +108,9 @@ pub(super) struct KeyConditions {
 
 impl KeyConditions {
     /// Those that are known before the query runs.
-    fn of(scan: &Scan) -> KeyConditions {
+    fn of(scan: &Scan, parameters: &Parameters) -> KeyConditions {
         let mut keys = KeyConditions::default();
-        scan.filters.iter().for_each(|filter| keys.add_filter(scan, filter, &Parameters::default(), &Settings::default()));
+        scan.filters.iter().for_each(|filter| keys.add_filter(scan, filter, parameters, &Settings::default()));
         keys
     }
 
@@ -251,12 +251,18 @@ fn describe_index(def: &TableDef, name: &str, key: &[u32]) -> String {
 /// The hashes that the shard key can have in the rows of a scan; `None` if it can have any.
 #[must_use]
 pub fn scan_shard_hashes(scan: &Scan) -> Option<Vec<u64>> {
-    KeyConditions::of(scan).hashes(scan.shard_key.iter().copied().map(KeyColumn::decode))
+    shard_hashes_with(scan, &Parameters::default())
+}
+
+/// The same for a scan with parameters.
+#[must_use]
+pub fn shard_hashes_with(scan: &Scan, parameters: &Parameters) -> Option<Vec<u64>> {
+    KeyConditions::of(scan, parameters).hashes(scan.shard_key.iter().copied().map(KeyColumn::decode))
 }
 
 /// The lines of EXPLAIN that name the indexes which the filters of a scan can use.
 #[must_use]
 pub fn explain_indexes(scan: &Scan, def: &TableDef) -> Vec<String> {
-    let filter = KeyConditions::of(scan).index_filter(def);
+    let filter = KeyConditions::of(scan, &Parameters::default()).index_filter(def);
     (0..filter.paths.len()).map(|path| format!("index: {}", filter.describe(path, def))).collect()
 }
