@@ -108,6 +108,7 @@ mod s3;
 mod scheduling;
 mod serve;
 mod sessions;
+mod shared_syncs;
 mod simulation;
 mod slow_nodes;
 mod small_disk;

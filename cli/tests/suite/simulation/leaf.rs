@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use stoa_catalog::NodeId;
 use stoa_columnstore::disk::Disk;
+use stoa_columnstore::internal::Journal;
 use stoa_columnstore::{Database, Fence, Integrity, Options, Result, Splitter};
 use stoa_leaf::{Lineage, Promises, ReadClock, is_lost, report_lost};
 use stoa_rpc::replication::{CopyOrder, Identity, Orders, Report, Roster};
@@ -15,6 +16,9 @@ use super::copy::{Copy, Role};
 use super::storage::{Image, OpenCopies, Peers, ROOT};
 use super::world::Time;
 use crate::faulty_disk::FaultyDisk;
+
+/// Heartbeats between two checkpoints of the journal.
+const JOURNAL_HEARTBEATS: u64 = 16;
 
 /// What a leaf stores besides its copies.
 #[derive(Clone, Default)]
@@ -31,6 +35,7 @@ pub struct Stored {
 #[derive(Default)]
 pub struct Process {
     pub up: bool,
+    journal: Option<Arc<Journal>>,
     pub version: u64,
     sequence: u64,
     /// 1 + the version that it knew at the last attempt to change REFERENCE tables.
@@ -89,7 +94,9 @@ impl Leaf {
     }
 
     fn open(&self, partition: u32, generation: u64) -> Result<Arc<Database>> {
-        let database = Database::open_on(self.disk.clone(), &folder(partition, generation), self.options.clone(), Box::new(()))?;
+        let root = folder(partition, generation);
+        let open = || Database::open_on(self.disk.clone(), &root, self.options.clone(), Box::new(()));
+        let database = self.process.journal.as_ref().map_or_else(open, |journal| journal.attach(&root, open))?;
         self.disk.sync_folder(Path::new(ROOT)).unwrap();
         self.open_copies.lock().insert((self.id, partition), Arc::downgrade(&database));
         Ok(database)
@@ -151,7 +158,8 @@ impl Leaf {
         let clock = Arc::new(time.new_clock());
         (self.clock, self.options.clock) = (ReadClock::new(clock.clone()), Some(clock));
         self.incarnation += 1;
-        for (name, _) in self.disk.list(Path::new(ROOT)).unwrap() {
+        self.process.journal = Some(Journal::open(self.disk.clone(), Path::new(ROOT)).unwrap());
+        for (name, _) in self.disk.list(Path::new(ROOT)).unwrap().into_iter().filter(|(name, _)| name != "journal") {
             let (partition, generation) = name.split_once('-').unwrap();
             let (partition, generation) = (partition.parse().unwrap(), generation.parse().unwrap());
             match self.open(partition, generation) {
@@ -177,6 +185,10 @@ impl Leaf {
         let timestamp = self.clock.exchange(orders.timestamp);
         if orders.version >= self.process.version {
             self.follow(orders, tenure, now);
+        }
+        if let Some(journal) = self.process.journal.as_ref().filter(|_| self.process.sequence.is_multiple_of(JOURNAL_HEARTBEATS))
+        {
+            assert!(journal.checkpoint(true).is_ok() || self.has_stopped());
         }
         self.process.sequence += 1;
         let Process { sequence, version, reference_changed, .. } = self.process;

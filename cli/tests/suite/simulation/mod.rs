@@ -12,6 +12,7 @@ mod copy;
 mod events;
 mod faults;
 mod gate;
+mod journal;
 mod leader;
 mod leaf;
 mod message;

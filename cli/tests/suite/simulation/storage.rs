@@ -67,7 +67,7 @@ impl Operation {
     }
 }
 
-fn insert(database: &Arc<Database>, number: u64) -> Result<Transaction> {
+pub fn insert(database: &Arc<Database>, number: u64) -> Result<Transaction> {
     if database.table(TABLE).is_none() {
         let (name, ty, sql_type) = ("number".to_owned(), DataType::Int64, "BIGINT".to_owned());
         let column = ColumnDef { name, ty, nullable: false, bitmap_index: BitmapIndex::None, sql_type };

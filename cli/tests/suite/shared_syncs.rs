@@ -1,0 +1,61 @@
+//! The partitions of a leaf share their syncs and their calls to replicas.
+
+use std::fs;
+
+use stoa_testing::{satisfies, wait_until};
+
+use crate::binary::files;
+use crate::faults::compile_library;
+use crate::links::LinkedCluster;
+
+const LEAVES: [usize; 2] = [1, 2];
+
+/// Prints a line for each sync of a file.
+const TRACE_SYNCS: &str = r#"
+#include <sys/syscall.h>
+#include <unistd.h>
+int fdatasync(int fd) { syscall(SYS_write, 2, "fdatasync\n", 10); return syscall(SYS_fdatasync, fd); }
+"#;
+
+fn start(variables: &[(&str, &str)]) -> LinkedCluster {
+    let cluster = LinkedCluster::start(1, 2, "PARTITIONS 16 REDUNDANCY 2", variables);
+    wait_until("the journals are on", || LEAVES.iter().all(|leaf| !files(&cluster.data(*leaf), "redo").is_empty()));
+    cluster.ok("CREATE TABLE t (a BIGINT, SHARD KEY (a))");
+    cluster
+}
+
+/// Changes every partition.
+fn insert() -> String {
+    format!("INSERT INTO t VALUES {}", Vec::from_iter((0..200).map(|row| format!("({row})"))).join(", "))
+}
+
+#[test]
+fn a_commit_costs_syncs_and_calls_per_leaf() {
+    let cluster = start(&[("LD_PRELOAD", &compile_library(TRACE_SYNCS))]);
+    let syncs = || LEAVES.iter().map(|leaf| cluster.log(*leaf).matches("fdatasync").count()).sum::<usize>();
+    let calls = || LEAVES.iter().map(|leaf| cluster.metric(*leaf, "stoa_replica_write_seconds_count")).sum::<f64>() as usize;
+    let mut session = cluster.session(0);
+    // Background work adds to the counts of some commits.
+    wait_until("a commit takes at most six syncs and five calls", || {
+        let before = (syncs(), calls());
+        session.ok(&format!("{}; SELECT count(*) FROM t", insert()));
+        satisfies((syncs() - before.0, calls() - before.1), |(syncs, calls)| (4..=6).contains(syncs) && (1..=5).contains(calls))
+    });
+}
+
+#[test]
+fn the_journal_restores_unsynced_logs_and_ends_with_a_clean_stop() {
+    let mut cluster = start(&[]);
+    let logs = LEAVES.iter().flat_map(|leaf| files(&cluster.data(*leaf), "log"));
+    let synced: Vec<_> = logs.map(|path| (fs::read(&path).unwrap(), path)).collect();
+    cluster.ok(&insert());
+    (0..3).for_each(|node| cluster.kill(node));
+    for (bytes, path) in synced {
+        fs::write(path, bytes).unwrap();
+    }
+    (0..3).rev().for_each(|node| cluster.restart(node, &[]));
+    assert_eq!(cluster.ok("SELECT count(*) AS n FROM t"), "n\n200\n");
+    cluster.running[1].signal("TERM");
+    cluster.running[1].0.wait().unwrap();
+    assert!(files(&cluster.data(1), "redo").is_empty());
+}
