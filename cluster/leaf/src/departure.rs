@@ -56,7 +56,7 @@ fn request(pool: &Arc<PeerPool>, leader: String, departure: Departure) -> Result
     // Connecting to a hung node can take longer than the limit.
     let (pool, (sender, reply)) = (pool.clone(), mpsc::channel());
     parallel::detach(move || {
-        drop(sender.send(pool.peer(&leader).and_then(|peer| peer.hand_over(HandOverStep::Request, departure))))
+        drop(sender.send(pool.peer(&leader).and_then(|peer| peer.hand_over(HandOverStep::Request, departure))));
     });
     reply.recv_timeout(departure.limit).unwrap_or_else(|_| failure("the leader is not responding"))
 }
