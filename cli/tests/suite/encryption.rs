@@ -31,7 +31,13 @@ fn all_connections_are_encrypted() {
     assert!(follower.status.success(), "{}", text(&follower));
     assert_eq!(text(&sql(&cluster, Some(&ca))), "n\n3\n");
 
+    // Results of many TLS records, on channels.
+    let large = "CREATE TABLE u AS SELECT i FROM generate_series(1, 20000) g(i); SELECT md5(CAST(i AS TEXT)) FROM u";
+    let rows = cluster.command(&["sql", "--format", "csv", "-c", large]).env("STOA_TLS_CA", &ca).output().unwrap();
+    assert_eq!(text(&rows).lines().filter(|line| line.len() == 32).count(), 20_000);
+
     let metrics = page(&pages(&cluster, "leaf1"), "GET /metrics").1;
+    assert!(value(&metrics, "stoa_channels") > 0.0, "{metrics}");
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64();
     assert!(value(&metrics, "stoa_certificate_expiry_timestamp_seconds") > now, "{metrics}");
 

@@ -13,6 +13,7 @@ mod cancel;
 mod certificates;
 mod chains;
 mod changes;
+mod channels;
 mod chaos;
 mod check;
 mod cluster;
