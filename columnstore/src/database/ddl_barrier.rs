@@ -21,9 +21,14 @@ pub(super) struct DdlBarrier {
 }
 
 impl DdlBarrier {
+    /// Whether DDL waits for any table.
+    pub(super) fn is_raised(&self) -> bool {
+        self.count.load(Ordering::Acquire) > 0
+    }
+
     /// Holds a prepare on these tables back while DDL waits for one of them, up to [`PREPARE_TIMEOUT`].
     pub(super) fn wait(&self, tables: &(impl Iterator<Item = u64> + Clone)) {
-        if self.count.load(Ordering::Acquire) == 0 {
+        if !self.is_raised() {
             return;
         }
         let deadline = Instant::now() + PREPARE_TIMEOUT;

@@ -11,7 +11,7 @@ impl Transaction {
         let take = |ordinal: &u32| Ok((*ordinal, self.part(*ordinal)?.take()?));
         let parts: Vec<(u32, State)> = ordinals.iter().map(take).collect::<Result<_>>()?;
         let (number, rows) = (self.setup.transaction, parts.iter().map(|(_, part)| part.rows).sum::<usize>());
-        if rows > SMALL_WRITE_ROWS || parts.iter().any(|(_, part)| part.transaction.is_bulk()) {
+        if rows > SMALL_WRITE_ROWS || parts.iter().any(|(_, part)| part.transaction.may_prepare_slowly()) {
             let prepare = |(_, part): (u32, State)| part.commit(&self.workers, |part| part.prepare(number, decider));
             return parallel::map(parts, PARALLEL_PARTITIONS, prepare).into_iter().collect();
         }

@@ -100,11 +100,13 @@ impl Transaction {
         Ok(())
     }
 
-    /// Whether its commit may compute or retry for long.
+    /// Whether its prepare may compute, retry or wait for DDL for long.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_bulk(&self) -> bool {
-        !self.timeout().is_zero() || self.changed.lock().values().any(|changed| changed.is_large())
+    pub fn may_prepare_slowly(&self) -> bool {
+        self.database.ddl_barrier.is_raised()
+            || !self.timeout().is_zero()
+            || self.changed.lock().values().any(|changed| changed.is_large())
     }
 
     /// Begins [`Transaction::prepare`].
