@@ -24,6 +24,10 @@ use super::open_snapshots::OpenSnapshots;
 use super::resolution::Unconfirmed;
 use super::standby::Standbys;
 
+/// Forgetting costs a sync per copy, so a partition does it for this many outcomes at once, or else once in [`FORGET_ROUNDS`].
+const FORGET_BATCH: usize = 64;
+const FORGET_ROUNDS: u64 = 16;
+
 /// Outcomes that can be forgotten, by database and partition, and after how many rounds. Rounds are counted, not time: a coordinator that
 /// stood still meanwhile gave no answers either.
 #[derive(Default)]
@@ -102,9 +106,9 @@ impl Watch {
 
 /// Confirms commits and forgets outcomes, until `ended` is set. A confirmation may wait for a transaction in doubt.
 fn forget_all(shared: &Shared, ended: &AtomicBool) {
-    while !ended.load(Ordering::Relaxed) {
+    for round in (0u64..).take_while(|_| !ended.load(Ordering::Relaxed)) {
         shared.transactions.unconfirmed.confirm(shared);
-        forget(shared);
+        forget(shared, if round.is_multiple_of(FORGET_ROUNDS) { 0 } else { FORGET_BATCH });
         std::thread::sleep(Periods::current().transaction_round());
     }
 }
@@ -143,7 +147,7 @@ impl Drop for Watch {
 /// Before a stop: confirms all commits and forgets their outcomes. The leaves take over those that clients may still ask for.
 fn hand_over(shared: &Shared) {
     shared.transactions.unconfirmed.confirm_all(shared);
-    forget(shared);
+    forget(shared, 0);
     if shared.admin.catalog().feature_level < FeatureLevel::V1 {
         return;
     }
@@ -152,9 +156,13 @@ fn hand_over(shared: &Shared) {
     });
 }
 
-/// Has the partitions forget outcomes. Where a leaf does not answer they stay, which costs a few bytes.
-fn forget(shared: &Shared) {
-    on_deciders(shared, &shared.transactions.due(), |leaf, database, ordinal, due| leaf.forget(database, ordinal, due));
+/// Has the partitions forget outcomes, `least` or more each. Where a leaf does not answer they stay, which costs a few bytes.
+fn forget(shared: &Shared, least: usize) {
+    let mut due = shared.transactions.due();
+    for ((database, ordinal), few) in due.extract_if(.., |(_, transactions)| transactions.len() < least) {
+        few.into_iter().for_each(|transaction| shared.transactions.forget(&database, ordinal, transaction, Duration::ZERO));
+    }
+    on_deciders(shared, &due, |leaf, database, ordinal, due| leaf.forget(database, ordinal, due));
 }
 
 /// Calls the masters of partitions, or of their descendants after a split.
