@@ -32,7 +32,7 @@ const HEADER_BYTES: usize = 8;
 /// The answer to a greeting.
 pub(super) const WELCOME: [u8; HEADER_BYTES] = *b"\0\0\0\0\0\0ST";
 /// The channels of one connection.
-pub(crate) const MAX_CHANNELS: usize = 32;
+pub(super) const MAX_CHANNELS: usize = 32;
 const READ_AHEAD_BYTES: usize = 16 << 10;
 /// The pause after a socket that should have been ready was not.
 const RETRY_DELAY: Duration = Duration::from_millis(1);

@@ -3,6 +3,7 @@
 //! Calls are not ordered, and one that the caller has dropped may still run.
 //! A call uses an idle [`channel`]. Without one it goes over RPC, while another channel is opened.
 
+pub(crate) mod bulk;
 pub(crate) mod channel;
 pub(crate) mod client;
 pub(crate) mod clocks;

@@ -37,7 +37,7 @@ impl RemoteLoad {
             None => self.call(|load| async move { Ok(load.handle_request().send().promise.await?.get()?.get_handle()) })?,
         };
         self.handle = Some(handle);
-        leaf.call_bulk(Method::LOAD_ROWS, || {
+        leaf.call_bulk(Method::LOAD_ROWS, chunk.len(), || {
             encode::<load_rows::Owned>(|mut to| {
                 to.set_handle(handle);
                 to.set_chunk(chunk);

@@ -36,7 +36,7 @@ pub struct FilePiece<'a> {
 }
 
 pub(crate) fn call(leaf: &RemoteLeaf, request: FileRequest<'_>) -> Result<()> {
-    leaf.call_bulk(Method::FILE, || {
+    leaf.call_bulk(Method::FILE, request.piece.map_or(0, |piece| piece.data.len()), || {
         encode::<file_request::Owned>(|mut to| {
             to.set_database(request.database);
             to.set_ordinal(request.ordinal);

@@ -5,15 +5,11 @@ use std::time::Duration;
 
 use stoa_replication::{Identity, Mismatch, NodeInfo};
 use stoa_schema::leaf_capnp::{gate, leaf};
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Mutex;
 
-use super::RemoteLeaf;
-use crate::connection::{Connection, LONG, LinkState, NodeKind, Remote, connect, first_reply};
-use crate::direct::Method;
-use crate::direct::channel::MAX_CHANNELS;
-use crate::direct::client::DirectCall;
+use crate::connection::{Connection, LinkState, NodeKind, Remote, connect, first_reply};
+use crate::direct::bulk::BulkWindow;
 use crate::direct::pool::Channels;
-use crate::fragments::within;
 use crate::identity::{read_node_info, write_node_info};
 use crate::io::gone;
 use crate::leaf::messages::read_entered;
@@ -32,8 +28,7 @@ pub(crate) struct OpenLeaf {
     dialer: Dialer,
     /// Opened by the first stream.
     bulk: Mutex<Option<BulkConnection>>,
-    /// Leaves half of the channels to small calls.
-    bulk_calls: Semaphore,
+    pub window: BulkWindow,
 }
 
 /// How to connect to a leaf.
@@ -80,7 +75,7 @@ impl Dialer {
             handles: Arc::default(),
             dialer: self,
             bulk: Mutex::default(),
-            bulk_calls: Semaphore::new(MAX_CHANNELS / 2),
+            window: BulkWindow::default(),
         })
     }
 }
@@ -99,15 +94,6 @@ impl OpenLeaf {
         let outcome = bulk.as_ref().map_or(&self.remote, |bulk| &bulk.0.remote).start(call);
         drop(bulk);
         outcome.await.unwrap_or_else(|_| Err(gone()))
-    }
-}
-
-impl RemoteLeaf {
-    /// Makes a direct call with a large request and an empty reply. The request is encoded when its turn has come.
-    pub fn call_bulk(&self, method: Method, encode: impl FnOnce() -> Result<Vec<u8>>) -> Result<()> {
-        let mut turn = std::pin::pin!(self.open.bulk_calls.acquire());
-        let _permit = within(LONG, |cx| turn.as_mut().poll(cx));
-        DirectCall::start(self, method, encode()?).wait(None).map(drop)
     }
 }
 
