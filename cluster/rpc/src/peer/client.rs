@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use stoa_admin::{LockStep, TableLock};
 use stoa_replication::{Mismatch, NodeInfo};
@@ -84,6 +84,14 @@ impl Connection for RemotePeer {
     }
 }
 
+impl Drop for RemotePeer {
+    fn drop(&mut self) {
+        if !self.link.stands() {
+            self.link.close();
+        }
+    }
+}
+
 fn check(cancelled: &Cancelled) -> Result<()> {
     if cancelled.load(Ordering::Relaxed) { Err(Failure::cancelled()) } else { Ok(()) }
 }
@@ -111,12 +119,18 @@ impl PeerService for RemotePeer {
     }
 
     fn consensus(&self, message: Vec<u8>, limit: Duration) -> Result<Vec<u8>> {
-        self.remote.call(limit, move |peer| async move {
+        let began = Instant::now();
+        let reply = self.remote.call(limit, move |peer| async move {
             let mut request = peer.consensus_request();
             request.get().set_message(&message);
             let response = request.send().promise.await?;
             Ok(response.get()?.get_result()?.to_vec())
-        })
+        });
+        if reply.is_err() && began.elapsed() >= limit {
+            // Its host name may have another address now. Running calls keep this connection.
+            self.link.end();
+        }
+        reply
     }
 
     fn decide(&self, statement: &ForLeader, cancelled: &Cancelled) -> Result<Decided> {
