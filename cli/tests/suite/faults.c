@@ -8,6 +8,7 @@
 #include <netinet/in.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -127,6 +128,16 @@ int epoll_ctl(int epoll, int operation, int fd, struct epoll_event *event) {
         pthread_mutex_unlock(&lock);
     }
     return REAL(epoll_ctl)(epoll, operation, fd, event);
+}
+
+/* A duplicate of a socket is on the same link. */
+int fcntl(int fd, int command, ...) {
+    va_list rest;
+    va_start(rest, command);
+    int result = REAL(fcntl)(fd, command, va_arg(rest, void *));
+    va_end(rest);
+    if (command == F_DUPFD_CLOEXEC && result >= 0 && result < SOCKETS) sockets[result].port = port_of(fd);
+    return result;
 }
 
 int close(int fd) {
