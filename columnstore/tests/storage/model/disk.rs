@@ -373,7 +373,10 @@ impl Disk for FaultyDisk {
         let node = self.call(path, |shared, faults, rng| {
             maybe(rng, faults.read, ErrorKind::Other, "open fails")?;
             let node = shared.find(path)?;
-            shared.content(node).map(|_| node)
+            // Preallocated zeros may complete a record. A sync or a truncation after it must keep them.
+            let content = shared.content(node)?;
+            content.bytes.resize(content.bytes.len().max(content.reserved), 0);
+            Ok(node)
         })?;
         Ok(Box::new(FaultyFile { shared: Arc::clone(&self.shared), process: self.process, node, path: path.to_path_buf() }))
     }
