@@ -130,7 +130,8 @@ impl FileReceiver {
     /// # Errors
     /// [`Error::Io`].
     pub fn write(&mut self, bytes: &[u8]) -> Result<()> {
-        self.file.append(bytes).map_err(io_error(&self.temporary))
+        // The partial file would keep a full disk full.
+        self.file.append(bytes).map_err(io_error(&self.temporary)).inspect_err(|_| drop(self.disk.remove(&self.temporary)))
     }
 
     /// Verifies and completes the file, durable when this returns.
