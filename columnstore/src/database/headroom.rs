@@ -4,11 +4,13 @@
 
 use std::sync::atomic::Ordering;
 
+use crate::Result;
 use crate::catalog::Catalog;
+use crate::definition::TableDef;
+use crate::definition::kind::TableKind;
 use crate::disk::reserve::Purpose;
 use crate::error::io_error;
 use crate::log::Change;
-use crate::{Result, TableKind};
 
 /// Fails if the record of these changes to a state must not be written.
 pub(super) fn admit(before: &Catalog, changes: &[Change], bytes: usize) -> Result<()> {
@@ -33,16 +35,28 @@ fn admit_for(purpose: Purpose, before: &Catalog, changes: &[Change], bytes: usiz
     Ok(())
 }
 
+/// The purpose of new rows in a table. TRUNCATE writes to sequences, because it restarts them.
+pub(super) fn of_rows(def: &TableDef) -> Purpose {
+    if matches!(def.kind(), TableKind::Sequence { .. }) { Purpose::Reclaim } else { Purpose::Growth }
+}
+
 fn purpose(before: &Catalog, changes: &[Change]) -> Purpose {
     // A flush or merge repeats the prepared transactions whose rows it moves.
     if let [Change::Rewrite { .. }, ..] = changes {
         return Purpose::Deletion;
     }
-    let is_sequence = |id: u64| before.table_of(id).is_some_and(|table| matches!(table.def.kind(), TableKind::Sequence { .. }));
+    let created = |table: u64| {
+        changes.iter().find_map(|change| match change {
+            Change::CreateTable { id, def } if *id == table => Some(def),
+            _ => None,
+        })
+    };
     let of_change = |change: &Change| match change {
-        // TRUNCATE restarts the sequences of its table.
-        Change::Insert { table, .. } if is_sequence(*table) => Purpose::Reclaim,
-        Change::Insert { .. } | Change::Attach { .. } => Purpose::Growth,
+        Change::Insert { table, .. } | Change::Attach { table, .. } => before
+            .table_of(*table)
+            .map(|table| &table.def)
+            .or_else(|| created(*table))
+            .map_or(Purpose::Growth, |def| of_rows(def)),
         Change::CreateTable { .. } => Purpose::Reclaim,
         Change::Prepare { changes, .. } => purpose(before, changes),
         _ => Purpose::Deletion,

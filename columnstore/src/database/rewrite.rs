@@ -202,7 +202,7 @@ impl Database {
         columns: &[ArrayRef],
         purpose: Purpose,
     ) -> Result<(Arc<Segment>, Box<dyn DiskFile>)> {
-        let disk = &self.files.disk_for(purpose);
+        let disk = &self.files.disk_for(purpose.max(super::headroom::of_rows(def)));
         let format = SegmentFormat {
             native: self.allows_native_encodings(),
             always_shred: self.options.eager_maintenance,
