@@ -95,18 +95,19 @@ fn a_stalled_transfer_blocks_no_other_statement() {
 fn staged_files_are_deleted_after_a_rollback_and_in_a_new_term() {
     let mut cluster = start();
     cluster.ok("DROP TABLE small PURGE");
-    let (mut writer, begin) = (cluster.session(0), format!("BEGIN; INSERT INTO large {ROWS}"));
-    writer.ok(&begin);
-    assert_eq!([1, 2].map(|node| files(&cluster.data(node))), [2, 2]);
+    let (mut writer, begin) = (cluster.session(0), "BEGIN; INSERT INTO large SELECT * FROM large");
+    writer.ok(&format!("INSERT INTO large {ROWS}"));
+    writer.ok(begin);
+    assert_eq!([1, 2].map(|node| files(&cluster.data(node))), [4, 4]);
     writer.ok("ROLLBACK");
-    (1..=2).for_each(|node| wait_for_files(&cluster, node, 0));
+    (1..=2).for_each(|node| wait_for_files(&cluster, node, 2));
 
-    writer.ok(&begin);
+    writer.ok(begin);
     cluster.kill(2);
     drop(writer);
-    wait_for_files(&cluster, 1, 0);
+    wait_for_files(&cluster, 1, 2);
     cluster.restart(2, &[]);
-    wait_for_files(&cluster, 2, 0);
+    wait_for_files(&cluster, 2, 2);
 }
 
 #[test]
@@ -120,12 +121,14 @@ fn a_write_can_be_cancelled_during_its_transfer_and_survives_a_failover() {
     other.ok(&format!("KILL QUERY {id}"));
     assert!(writer.result().starts_with("error 1317"));
 
+    drop(first);
+    writer.ok(&insert);
     let second = Stall::new(&cluster, 1, FILE);
-    writer.send(&insert);
+    writer.send("UPDATE large SET v = v + 1");
     second.wait();
     cluster.kill(1);
     assert_eq!(writer.result(), "");
-    assert_eq!(other.ok("SELECT count(*) FROM large"), "120000");
+    assert_eq!(other.ok("SELECT count(*), sum(v) FROM large"), "120000 120000");
 }
 
 #[test]

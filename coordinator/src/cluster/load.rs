@@ -57,6 +57,7 @@ pub(super) struct ClusterRows {
     creates: Option<(Arc<ClusterAdmin>, Claim)>,
     /// The table is published after these rows.
     staged: Option<StagedTable>,
+    cancel: CancelToken,
 }
 
 /// The database of the unqualified tables in a query that feeds a load. `None`: that of the loaded table.
@@ -124,6 +125,7 @@ impl ClusterRows {
             file: String::new(),
             creates: None,
             staged: None,
+            cancel: CancelToken::default(),
         })
     }
 
@@ -216,6 +218,10 @@ impl Rows for ClusterRows {
         (self.file, self.names) = (file.to_owned(), RowNames { unit, first });
     }
 
+    fn set_cancel_token(&mut self, cancel: &CancelToken) {
+        self.cancel = cancel.clone();
+    }
+
     fn push(&mut self, batch: &RecordBatch) -> Result<()> {
         let batch = self.def.marked(&conform(&self.def, batch, self.names)?)?;
         self.transaction.check_times(&batch)?;
@@ -253,14 +259,15 @@ impl Rows for ClusterRows {
         let loads = self.senders.take().ok_or_else(over)?.finish().map_err(given_up)?;
         let loads: Vec<(Place, _)> = loads.into_iter().map(|sent| (sent.place, Mutex::new(sent.load))).collect();
         in_parallel(&loads, |(place, load)| load.lock().prepare().map_err(|e| at(&place.0, e))).map_err(given_up)?;
-        let ClusterRows { database, def, summaries, transaction, rows, creates, staged, .. } = *self;
+        let ClusterRows { database, def, summaries, transaction, rows, creates, staged, cancel, .. } = *self;
         // The threads that had it too have ended.
         let lasts = || Error::Node(Failure::new(FailureKind::Fatal, "the load has already finished"));
         let mut transaction = Arc::into_inner(transaction).ok_or_else(lasts)?;
         // Unlike `loads`, these include the copies that received no rows.
         let copies = if def.reference { transaction.homes(&def)? } else { vec![] };
         loads.iter().for_each(|(place, _)| transaction.note_load(place.clone()));
-        Box::new(transaction).commit(&CancelToken::default()).map_err(|error| match error {
+        let committed = transaction.stage(&cancel).and_then(|()| Box::new(transaction).commit(&CancelToken::default()));
+        committed.map_err(|error| match error {
             Error::Node(failure) => given_up(failure).into(),
             other => other,
         })?;

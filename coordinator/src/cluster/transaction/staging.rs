@@ -37,7 +37,7 @@ impl ClusterTransaction {
     }
 
     /// Waits until the replicas have the rows. Each call is short, so the wait can be cancelled and needs no time limit.
-    pub(super) fn stage(&self, cancel: &CancelToken) -> Result<()> {
+    pub fn stage(&mut self, cancel: &CancelToken) -> Result<()> {
         if !self.needs_staging() {
             return Ok(());
         }
@@ -46,6 +46,7 @@ impl ClusterTransaction {
         while self.participants.run(&calls, Purpose::Control)?.contains(&Output::Declined) {
             cancel.check()?;
         }
+        self.volume = WriteVolume::default();
         Ok(())
     }
 }

@@ -141,6 +141,7 @@ fn write_query(
     must_stream: &Cell<bool>,
     cancel: &CancelToken,
 ) -> Result<u64> {
+    rows.set_cancel_token(cancel);
     let plan = filling_plan(writes, query, rows.table())?;
     let on_leaves =
         LeafWrite::of(writes, &plan, &[]).filter(|_| writes.transactions().open.lock().is_none() && !must_stream.get());

@@ -20,6 +20,10 @@ pub trait Rows: Send {
     /// A hint that the caller validates the JSON columns at these ordinals, so that [`Rows::push`] need not.
     fn assume_valid_json(&mut self, _ordinals: &[usize]) {}
 
+    /// Lets a token cancel the wait for replicas in [`Rows::finish`].
+    #[doc(hidden)]
+    fn set_cancel_token(&mut self, _cancel: &CancelToken) {}
+
     /// Takes rows; columns are matched by position.
     ///
     /// # Errors

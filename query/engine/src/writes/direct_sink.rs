@@ -41,7 +41,8 @@ impl DirectSink {
     /// Commits, and returns the number of rows.
     pub fn finish(self, writes: &Writes, plan: &WritePlan, cancel: &CancelToken) -> Result<u64> {
         let (def, DirectSink { held, rows, load }) = (plan.def(), self);
-        if let Some(load) = load {
+        if let Some(mut load) = load {
+            load.set_cancel_token(cancel);
             return load.finish().map_err(Error::after_delivery);
         }
         within(writes.transactions(), &def.name, cancel, &|transaction| {

@@ -82,7 +82,8 @@ impl WriteStream {
     }
 
     /// A stream into a bulk load of the store.
-    pub fn of_load(writes: &Writes, load: Box<dyn Rows>, cancel: &CancelToken) -> WriteStream {
+    pub fn of_load(writes: &Writes, mut load: Box<dyn Rows>, cancel: &CancelToken) -> WriteStream {
+        load.set_cancel_token(cancel);
         let def = Arc::new(load.table().clone());
         WriteStream { load: Some(load), ..WriteStream::staged(writes, def, OnDuplicate::Refuse, cancel) }
     }
