@@ -1,5 +1,6 @@
 //! What a leaf offers, as blocking calls. A leaf implements it; [`crate::LeafPool`] returns it for leaves elsewhere.
 
+mod change;
 pub(crate) mod client;
 mod delivery;
 pub(crate) mod gate;
@@ -32,6 +33,7 @@ pub use crate::transaction::resolution::{Resolution, ResolveRequest};
 pub use crate::transaction::write::{IdCount, IdSlice, LeafWrite, WriteCall, WriteSetup, Written};
 pub use crate::transaction::{InDoubt, LeafTransaction, NumberedRows, TransactionSetup};
 use crate::{ChunkSink, Result, RowOrigin, Running};
+pub use change::Change;
 pub use metadata::{CatalogReply, CatalogUpdate};
 pub use repair::{SegmentFindings, SegmentRequest};
 pub use stoa_replication::REFERENCE;
@@ -464,46 +466,4 @@ pub struct DatabaseStatus {
     pub ordinals: Vec<u32>,
     /// Bytes of their segments.
     pub bytes: u64,
-}
-
-/// A change of what a leaf has.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
-    /// Makes partitions of a database, and the database if it is not there.
-    CreatePartitions {
-        /// The database.
-        database: String,
-        /// Their numbers.
-        ordinals: Vec<u32>,
-    },
-    /// Drops a database with all that it has.
-    DropDatabase(String),
-    /// Makes a table in every partition of a database that is here.
-    CreateTable {
-        /// The database.
-        database: String,
-        /// A message of `manifest.capnp`'s Table.
-        definition: Vec<u8>,
-    },
-    /// Drops a table, if it is there.
-    DropTable {
-        /// The database.
-        database: String,
-        /// The table.
-        table: String,
-    },
-    /// Removes all rows of a table.
-    TruncateTable {
-        /// The database.
-        database: String,
-        /// The table.
-        table: String,
-    },
-    /// Gives a table a later version of its definition; nothing happens where it has that, or a later one.
-    AlterTable {
-        /// The database.
-        database: String,
-        /// A message of `manifest.capnp`'s Table.
-        definition: Vec<u8>,
-    },
 }
