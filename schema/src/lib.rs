@@ -63,10 +63,18 @@ pub mod ingest_capnp;
 pub mod log_capnp;
 
 #[rustfmt::skip]
-#[doc(hidden)]
 #[path = "generated/statement_capnp.rs"]
 #[allow(missing_docs, clippy::all, clippy::pedantic, clippy::unimplemented, rust_2018_idioms)]
-pub mod statement_capnp;
+mod statement_capnp;
+
+/// Items for the other crates of Stoa. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    /// The calls of statements to leaves.
+    pub mod statement_capnp {
+        pub use crate::statement_capnp::*;
+    }
+}
 
 pub mod limits;
 pub mod names;

@@ -13,7 +13,8 @@ use stoa_exec::scheduler::Workers;
 use stoa_exec::write::internal::SmallProgram;
 use stoa_exec::{Admission, Answer, CancelToken, MemoryBudget, PoolLimits, QueryContext, StateBuilder, TemporarySpace};
 use stoa_ingest::source::{AllowedSource, SourceAccess};
-use stoa_plan::codec::{decode, decode_with};
+use stoa_plan::codec::decode;
+use stoa_plan::internal::decode_cached;
 use stoa_rpc::internal::{Output, PlanCall};
 use stoa_rpc::ipc::small_chunk;
 use stoa_rpc::leaf::{Delivery, LeafQuery, QueryLimits, QuerySetup, WriteSetup};
@@ -114,7 +115,7 @@ impl Runner {
         tables: &Tables,
         inspect: impl FnOnce(&mut [RecordBatch]) -> Result<()>,
     ) -> Result<Output> {
-        let compile = |values: &_| Some(PreparedQuery::shared(Arc::new(decode_with(&call.plan, values).ok()?)));
+        let compile = |values: &_| Some(PreparedQuery::shared(Arc::new(decode_cached(&call.plan, values).ok()?)));
         let (query, values) = match self.small_queries.get(call, compile) {
             Ok(found) => found,
             Err(output) => return Ok(*output),

@@ -4,8 +4,8 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, AsArray, BinaryArray, BooleanArray, Date32Array, Decimal128Array, LargeBinaryArray, NullBufferBuilder,
-    StringViewArray, StringViewBuilder, Time64MicrosecondArray, TimestampMicrosecondArray, new_null_array,
+    Array, ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, NullBufferBuilder, StringViewArray, StringViewBuilder,
+    Time64MicrosecondArray, TimestampMicrosecondArray, new_null_array,
 };
 use arrow::compute::{CastOptions, can_cast_types, cast_with_options};
 use arrow::datatypes::{
@@ -16,6 +16,7 @@ use arrow::error::ArrowError;
 use arrow::util::display::FormatOptions;
 use stoa_plan::types::decimal_to_f64;
 
+use crate::binary_values::detached;
 use crate::calendar::DAY;
 use crate::convert::{convert, logical_type, target_type};
 use crate::digits::Number;
@@ -230,16 +231,6 @@ fn by_arrow(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
             Err(_) if safe && !can_cast_types(from, to) => Ok(new_null_array(to, array.len())),
             result => result,
         },
-    }
-}
-
-/// Binary values without the bytes outside of their slice and under NULLs. Arrow's cast to text validates the whole buffer.
-#[must_use]
-pub fn detached(values: &ArrayRef) -> ArrayRef {
-    match values.data_type() {
-        DataType::Binary => Arc::new(values.as_binary::<i32>().iter().collect::<BinaryArray>()),
-        DataType::LargeBinary => Arc::new(values.as_binary::<i64>().iter().collect::<LargeBinaryArray>()),
-        _ => values.clone(),
     }
 }
 

@@ -121,11 +121,7 @@ pub fn decode(bytes: &[u8]) -> Result<Query, CodecError> {
 }
 
 /// As [`decode`], for a query that keeps its parameters. It is validated with these values.
-///
-/// # Errors
-/// As [`decode`].
-#[doc(hidden)]
-pub fn decode_with(bytes: &[u8], values: &[(ParameterId, Literal)]) -> Result<Query, CodecError> {
+fn decode_with(bytes: &[u8], values: &[(ParameterId, Literal)]) -> Result<Query, CodecError> {
     budget::length("bytes", bytes.len(), MAX_PLAN_BYTES)?;
     let segments = bytes.first_chunk::<4>().map_or(0, |b| u32::from_le_bytes(*b) as usize);
     budget::length("message segments", segments.saturating_add(1), MAX_MESSAGE_SEGMENTS)?;

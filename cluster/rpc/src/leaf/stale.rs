@@ -1,6 +1,6 @@
 //! Both ends of [`LeafService::drop_stale`].
 
-use stoa_schema::statement_capnp::drop_stale;
+use stoa_schema::internal::statement_capnp::drop_stale;
 
 use super::LeafService;
 use super::client::RemoteLeaf;

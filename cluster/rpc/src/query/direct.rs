@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use stoa_schema::internal::statement_capnp::run_fragment;
 use stoa_schema::leaf_capnp::leaf::{deliver_params, progress_params};
 use stoa_schema::leaf_capnp::query::run_results;
-use stoa_schema::statement_capnp::run_fragment;
 use tokio::sync::oneshot;
 
 use super::messages::{read_ran, write_fragment, write_limits, write_outputs, write_setup};

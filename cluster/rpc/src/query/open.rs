@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use stoa_scheduler::internal::release_permits;
+use stoa_schema::internal::statement_capnp::run_fragment;
 use stoa_schema::leaf_capnp::leaf::{deliver_params, progress_params};
 use stoa_schema::leaf_capnp::query::run_results;
-use stoa_schema::statement_capnp::run_fragment;
 
 use super::messages::{read_fragment, read_outputs, read_setup, write_ran};
 use super::{LeafQuery, RunProfile};

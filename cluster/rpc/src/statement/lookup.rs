@@ -1,6 +1,6 @@
 //! Both ends of the call that runs a cached plan outside a transaction.
 
-use stoa_schema::statement_capnp as wire;
+use stoa_schema::internal::statement_capnp as wire;
 
 use super::messages::{read_output, read_plan, write_output, write_plan};
 use super::step::{Output, PlanCall};

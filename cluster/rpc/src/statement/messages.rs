@@ -1,7 +1,7 @@
 //! The messages of `statement.capnp`.
 
 use capnp::{Result, struct_list};
-use stoa_schema::statement_capnp::{context, mark, output, plan_call, read_point, reply, step, write};
+use stoa_schema::internal::statement_capnp::{context, mark, output, plan_call, read_point, reply, step, write};
 
 use super::Reply;
 use super::context::{Context, Mark, Marks, ReadPoint};

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use stoa_replication::internal::Periods;
-use stoa_schema::statement_capnp as wire;
+use stoa_schema::internal::statement_capnp as wire;
 use tokio::sync::Notify;
 
 use super::context::{Applied, not_open};

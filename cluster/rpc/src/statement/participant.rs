@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stoa_schema::statement_capnp as wire;
+use stoa_schema::internal::statement_capnp as wire;
 
 use super::context::{Applied, Context, Mark, Marks};
 use super::handles::keep_renewing;

@@ -6,7 +6,7 @@ use std::path::Path;
 use capnp::message::ReaderOptions;
 use capnp::traits::Owned;
 use capnp::{Word, serialize};
-use stoa_schema::statement_capnp as wire;
+use stoa_schema::internal::statement_capnp as wire;
 
 use super::Reply;
 use super::context::{Context, Mark, Marks, ReadPoint};

@@ -6,8 +6,8 @@ use std::sync::{Arc, LazyLock};
 
 use capnp::message::{Builder, HeapAllocator};
 use capnp::serialize;
+use stoa_schema::internal::statement_capnp::{arguments, small_write};
 use stoa_schema::limits;
-use stoa_schema::statement_capnp::{arguments, small_write};
 
 use super::types::{decode_literal, encode_literal};
 use super::write::decode_write_with;
@@ -61,6 +61,14 @@ pub fn decode_arguments(bytes: &[u8]) -> Result<Vec<(ParameterId, Literal)>, Cod
         _ => Err(CodecError::Malformed(format!("parameter {id} does not fit its type"))),
     };
     from.get_ids()?.iter().zip(from.get_values()?).map(decode).collect()
+}
+
+/// The query in a message, validated for parameters of the types of `values`.
+///
+/// # Errors
+/// As [`super::decode`].
+pub fn decode_cached(bytes: &[u8], values: &[(ParameterId, Literal)]) -> Result<Query, CodecError> {
+    decode_with(bytes, values)
 }
 
 /// A write plan that a leaf runs from its source to its sink, in one call.
