@@ -131,8 +131,7 @@ fn a_client_that_is_slow_to_read_keeps_its_connection() {
     on_server(&[], |address| {
         let mut client = Connection::new(address, "root");
         client.send("SELECT repeat('x', 199) FROM generate_series(1, 100000)");
-        // Longer than a vanished client is given.
-        stoa_testing::let_time_pass(Duration::from_secs(40));
+        stoa_testing::let_time_pass("longer than a vanished client is given", Duration::from_secs(40));
         assert_eq!(client.result().len(), 200 * 100_000 - 1);
     });
 }
