@@ -218,7 +218,10 @@ impl leaf::Server for LeafServer {
         params: leaf::RenewTransactionsParams,
         _: leaf::RenewTransactionsResults,
     ) -> capnp::Result<()> {
-        self.caller.endpoint.transactions.renew(params.get()?.get_next(), params.get()?.get_open()?.iter().collect());
+        let (next, open) = (params.get()?.get_next(), params.get()?.get_open()?.iter().collect());
+        if let Some(rollback) = self.caller.endpoint.transactions.renew(next, open) {
+            drop(rollback.await);
+        }
         Ok(())
     }
 

@@ -10,7 +10,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use stoa_replication::internal::Periods;
 use stoa_schema::internal::statement_capnp as wire;
+use tokio::runtime::Handle;
 use tokio::sync::Notify;
+use tokio::task::JoinHandle;
 
 use super::context::{Applied, not_open};
 use super::handles::interval;
@@ -94,11 +96,15 @@ impl OpenTransactions {
     }
 
     /// Of the handles below `next`, renews those that are listed and ends the others.
-    pub fn renew(&self, next: u64, listed: HashSet<u64>) {
+    ///
+    /// Call it on the I/O thread. A rollback may delete files, so it runs in the returned task.
+    pub fn renew(&self, next: u64, listed: HashSet<u64>) -> Option<JoinHandle<()>> {
         let mut state = self.state.lock();
         let ended = Vec::from_iter(state.entries.extract_if(|handle, _| *handle < next && !listed.contains(handle)));
         (state.next, state.listed, state.silent_intervals) = (next, listed, 0);
-        drop((state, ended));
+        drop(state);
+        let runtime = Handle::try_current().ok().filter(|_| !ended.is_empty())?;
+        Some(runtime.spawn_blocking(move || drop(ended)))
     }
 
     /// Ends all transactions, and refuses new ones.
