@@ -57,6 +57,25 @@ pub struct FragmentCall<'a> {
     pub ends: bool,
 }
 
+impl Snapshot {
+    /// Writes a call of the query with this number.
+    pub fn write(&self, number: u64, call: FragmentCall<'_>, mut to: run_fragment::Builder<'_>) -> capnp::Result<()> {
+        match self {
+            Snapshot::Committed(setup) => write_setup(setup, to.reborrow().init_setup())?,
+            Snapshot::Transaction(context, limits) => {
+                to.set_context(context);
+                let mut setup = to.reborrow().init_setup();
+                setup.set_query(number);
+                write_limits(limits, setup.init_limits());
+            }
+        }
+        to.set_confirms(call.confirms);
+        to.set_ends(call.ends);
+        write_outputs(call.given, to.reborrow().init_given(call.given.len() as u32));
+        write_fragment(call.fragment, to.init_fragment())
+    }
+}
+
 impl DirectQuery {
     pub(crate) fn new(leaf: RemoteLeaf, number: u64, snapshot: Snapshot) -> DirectQuery {
         DirectQuery { target: Arc::new(Target { leaf, number, has_ended: false.into() }), snapshot }
@@ -70,7 +89,8 @@ impl DirectQuery {
         if self.target.has_ended.load(Ordering::Relaxed) {
             return Err(Failure::cancelled());
         }
-        let (message, target, ends) = (encode::<run_fragment::Owned>(|to| self.write(call, to))?, self.target.clone(), call.ends);
+        let (target, ends) = (self.target.clone(), call.ends);
+        let message = encode::<run_fragment::Owned>(|to| self.snapshot.write(target.number, call, to))?;
         let leaf = &self.target.leaf;
         let mut running = if let Some(lease) = leaf.open.channels.send(Method::RUN_FRAGMENT, &message) {
             Running::on_channel(OnChannel { lease, target, ends, began: Instant::now(), follower: None })
@@ -87,22 +107,6 @@ impl DirectQuery {
         };
         running.may_be_refused = true;
         Ok(running)
-    }
-
-    fn write(&self, call: FragmentCall<'_>, mut to: run_fragment::Builder<'_>) -> capnp::Result<()> {
-        match &self.snapshot {
-            Snapshot::Committed(setup) => write_setup(setup, to.reborrow().init_setup())?,
-            Snapshot::Transaction(context, limits) => {
-                to.set_context(context);
-                let mut setup = to.reborrow().init_setup();
-                setup.set_query(self.target.number);
-                write_limits(limits, setup.init_limits());
-            }
-        }
-        to.set_confirms(call.confirms);
-        to.set_ends(call.ends);
-        write_outputs(call.given, to.reborrow().init_given(call.given.len() as u32));
-        write_fragment(call.fragment, to.init_fragment())
     }
 
     /// Ends the query, and stops its fragments soon.

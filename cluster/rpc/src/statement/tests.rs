@@ -13,8 +13,12 @@ use super::context::{Context, Mark, Marks, ReadPoint};
 use super::messages::{read_header, read_plan, read_reply, read_steps, write_header, write_plan, write_reply, write_steps};
 use super::step::{Output, PlanCall, ResultLocks, Step, WriteReply, WriteRequest};
 use crate::direct::{decode, encode};
-use crate::leaf::{Freshness, IdSlice, LockReply, LockRequest, NumberedRows, QueryLimits, QuerySetup, TransactionSetup, Written};
-use crate::query::messages::{read_setup, write_setup};
+use crate::leaf::{
+    FragmentRequest, Freshness, IdSlice, LockReply, LockRequest, NumberedRows, QueryLimits, QuerySetup, SmallOutput,
+    TransactionSetup, Written,
+};
+use crate::query::direct::{FragmentCall, Snapshot};
+use crate::query::messages::{read_fragment, read_outputs, read_setup, write_setup};
 use crate::{Failure, FailureKind};
 
 /// Compares a message with its golden file, and returns the file. In canonical form, later fields that are not set take no room.
@@ -34,6 +38,19 @@ fn golden<M: Owned>(name: &str, write: impl FnOnce(M::Builder<'_>) -> capnp::Res
 
 fn plan() -> PlanCall {
     PlanCall { id: (1, 2), plan: vec![3, 4].into(), arguments: vec![5], ordinals: vec![6, 7] }
+}
+
+fn query_setup() -> QuerySetup {
+    QuerySetup {
+        query: 1,
+        database: "d".into(),
+        address: "a:1".into(),
+        ordinals: vec![2],
+        timestamp: 3,
+        freshness: Freshness::Latest,
+        limits: QueryLimits::default(),
+        tables: vec!["t".into()],
+    }
 }
 
 fn counts() -> Written {
@@ -121,16 +138,7 @@ fn a_reply_with_every_output() {
 
 #[test]
 fn a_lookup_omits_a_cached_plan() {
-    let setup = QuerySetup {
-        query: 1,
-        database: "d".into(),
-        address: "a:1".into(),
-        ordinals: vec![2],
-        timestamp: 3,
-        freshness: Freshness::Latest,
-        limits: QueryLimits::default(),
-        tables: vec!["t".into()],
-    };
+    let setup = query_setup();
     let stored = golden::<wire::look_up::Owned>("look-up", |mut to| {
         write_setup(&setup, to.reborrow().init_setup())?;
         write_plan(&plan(), &|_| false, to.init_plan())
@@ -138,4 +146,26 @@ fn a_lookup_omits_a_cached_plan() {
     let read =
         decode::<wire::look_up::Owned, _>(&stored, |from| Ok((read_setup(from.get_setup()?)?, read_plan(from.get_plan()?)?)));
     assert_eq!(read.unwrap(), (setup, PlanCall { plan: Vec::new().into(), ..plan() }));
+}
+
+#[test]
+fn a_fragment_outside_and_inside_a_transaction() {
+    let chain = vec![FragmentRequest { plan: vec![4], ..FragmentRequest::default() }];
+    let fragment = FragmentRequest { plan: vec![5], blocking: true, chain, ..FragmentRequest::default() };
+    let given = vec![SmallOutput { number: 6, chunk: vec![7] }];
+    let round_trip = |name: &str, snapshot: Snapshot, ends: bool| {
+        let call = FragmentCall { fragment: &fragment, given: &given, confirms: !ends, ends };
+        let stored = golden::<wire::run_fragment::Owned>(name, |to| snapshot.write(1, call, to));
+        let read = decode::<wire::run_fragment::Owned, _>(&stored, |from| {
+            assert_eq!(read_fragment(from.get_fragment()?)?.0, fragment);
+            assert_eq!(read_outputs(from.get_given()?)?, given);
+            assert_eq!((from.get_confirms(), from.get_ends()), (!ends, ends));
+            Ok((read_setup(from.get_setup()?)?, from.get_context()?.to_vec()))
+        });
+        read.unwrap()
+    };
+    assert_eq!(round_trip("run-fragment", Snapshot::Committed(query_setup()), true), (query_setup(), vec![]));
+    let limits = QueryLimits { pool: "p".into(), ..QueryLimits::default() };
+    let (setup, context) = round_trip("run-fragment-in-transaction", Snapshot::Transaction(vec![8], limits.clone()), false);
+    assert_eq!((setup.query, setup.limits, context), (1, limits, vec![8]));
 }
