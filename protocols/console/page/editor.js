@@ -2,7 +2,7 @@
 
 import { chart, series } from "/chart.js";
 import { counted, element, grouped, time } from "/elements.js";
-import { name, objects, query, run } from "/server.js";
+import { keepOpen, name, objects, query, run } from "/server.js";
 import { csv, grid } from "/table.js";
 
 const WORDS = `SELECT FROM WHERE GROUP BY ORDER HAVING LIMIT JOIN LEFT INNER ON AS AND OR NOT NULL IN EXISTS BETWEEN LIKE CASE WHEN THEN ELSE END
@@ -15,6 +15,7 @@ const REFRESH = 1000;
 const KEPT = "stoa.sql";
 /** The session of this page: its transactions and settings are its own. */
 const TAB = Math.random().toString(36).slice(2);
+keepOpen(TAB);
 
 /** Names of tables and columns, for completion. They come when they come. */
 let names = [];

@@ -15,11 +15,11 @@ export function whenLoggedOut(act) {
   loggedOut = act;
 }
 
-async function post(path, body) {
+async function post(path, body, keepalive = false) {
   let response;
   try {
     const headers = { "content-type": "application/json", "x-stoa": "console" };
-    response = await fetch(path, { method: "POST", headers, body: JSON.stringify(body) });
+    response = await fetch(path, { method: "POST", headers, keepalive, body: JSON.stringify(body) });
   } catch {
     throw new Refused(0, "The server is not responding.");
   }
@@ -33,6 +33,16 @@ async function post(path, body) {
 export const current = () => post("/api/login", {});
 export const login = (user, password) => post("/api/login", { user, password });
 export const logout = () => post("/api/logout", {});
+
+/** Milliseconds between the heartbeats of a tab. */
+const HEARTBEAT = 20000;
+
+/** Keeps the transaction and locks of a tab for as long as the page is open. */
+export function keepOpen(tab) {
+  setInterval(() => post("/api/heartbeat", { tab }).catch(() => {}), HEARTBEAT);
+  // A page in the back/forward cache may return.
+  addEventListener("pagehide", (event) => event.persisted || post("/api/close", { tab }, true).catch(() => {}));
+}
 
 let count = 0;
 

@@ -48,7 +48,7 @@ const SCRIPT: &str = "text/javascript; charset=utf-8";
 /// Serves the page and its requests from a backend.
 pub struct Console {
     backend: Arc<dyn Backend>,
-    logins: Logins,
+    logins: Arc<Logins>,
     /// Whether users need a password.
     guarded: bool,
 }
@@ -77,7 +77,7 @@ impl Console {
     /// The page over a backend; `guarded`: users need a password.
     #[must_use]
     pub fn new(backend: Arc<dyn Backend>, guarded: bool) -> Console {
-        Console { backend, logins: Logins::default(), guarded }
+        Console { backend, logins: Logins::start(), guarded }
     }
 
     fn post(&self, request: &WebRequest, cancelled: &Cancelled) -> WebResponse {
@@ -85,6 +85,10 @@ impl Console {
             Ok(asked) => asked,
             Err(error) => return refused(400, &format!("invalid JSON request: {error}")),
         };
+        if request.path == "/api/heartbeat" {
+            self.logins.heartbeat(&cookie_name(request), &request.cookies, &asked.tab);
+            return json_response(200, &json!({}));
+        }
         let login = self.logins.find(&cookie_name(request), &request.cookies);
         match (request.path.as_str(), login) {
             ("/api/login", known) => self.log_in(request, &asked, known),
@@ -92,6 +96,10 @@ impl Console {
                 known.iter().for_each(|login| self.logins.end(login));
                 let cookie = Some(cookie(request, "", 0));
                 WebResponse { cookie, ..json_response(200, &json!({})) }
+            }
+            ("/api/close", known) => {
+                known.iter().for_each(|login| login.close(&asked.tab));
+                json_response(200, &json!({}))
             }
             ("/api/run", Some(login)) => self.run(&login, &asked, cancelled),
             ("/api/cancel", Some(login)) => json_response(200, &json!({ "cancelled": login.cancel(&asked.id) })),

@@ -1,4 +1,6 @@
 //! Logins: each has a random token in a cookie and ends when it is not used for a while.
+//!
+//! A tab has no connection of its own. It sends heartbeats, and loses its transaction and locks when they stop.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -7,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde_json::json;
+use stoa_engine::internal::Sessions;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{MySqlClient, MySqlError};
 use stoa_server::{Backend, BackendSession, Capabilities, Digest, Tokens};
@@ -19,8 +22,17 @@ pub const LONGEST: Duration = Duration::from_secs(24 * 60 * 60);
 const MOST: usize = 256;
 /// Sessions that a login keeps.
 const TABS: usize = 16;
+/// A tab that is silent for so long is abandoned. Browsers run the timers of a hidden tab only once per minute.
+const SILENCE: Duration = Duration::from_secs(150);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 type Kept = Arc<Mutex<Box<dyn BackendSession>>>;
+
+struct Tab {
+    session: Kept,
+    /// Its last request or heartbeat; `None` once it is abandoned.
+    seen: Option<Instant>,
+}
 
 /// All logins, by token.
 pub struct Logins(Tokens<Login>);
@@ -40,7 +52,7 @@ pub struct Login {
     first: Box<dyn BackendSession>,
     began: Instant,
     /// Sessions that are kept between statements.
-    tabs: Mutex<HashMap<String, Kept>>,
+    tabs: Mutex<HashMap<String, Tab>>,
     /// Statements that run, by the name that the page gave them.
     running: Mutex<HashMap<String, Cancelled>>,
 }
@@ -54,12 +66,47 @@ impl Drop for Running<'_> {
     }
 }
 
+fn token<'a>(name: &str, cookies: &'a str) -> Option<&'a str> {
+    let mut pairs = cookies.split(';').filter_map(|cookie| cookie.trim().split_once('='));
+    pairs.find(|(found, _)| *found == name).map(|(_, token)| token)
+}
+
 impl Logins {
+    /// Starts a thread that sweeps them until they are dropped.
+    pub fn start() -> Arc<Logins> {
+        let logins = Arc::new(Logins::default());
+        let weak = Arc::downgrade(&logins);
+        let sweep = move || loop {
+            std::thread::sleep(SWEEP_INTERVAL);
+            let Some(logins) = weak.upgrade() else { break };
+            logins.sweep(SILENCE);
+        };
+        if let Err(error) = std::thread::Builder::new().name("stoa-console".to_owned()).spawn(sweep) {
+            tracing::warn!(%error, "abandoned console tabs will keep their locks");
+        }
+        logins
+    }
+
+    /// Ends expired logins, and releases the locks of tabs that have been silent for so long.
+    pub fn sweep(&self, silence: Duration) {
+        // Any lookup ends the expired logins.
+        self.0.find("", Login::lasts);
+        for login in self.0.all() {
+            login.tabs.lock().values_mut().for_each(|tab| tab.sweep(silence));
+        }
+    }
+
+    /// Notes that a tab is still open. This does not extend its login.
+    pub fn heartbeat(&self, name: &str, cookies: &str, tab: &str) {
+        let Some(login) = token(name, cookies).and_then(|token| self.0.peek(token)) else { return };
+        if let Some(tab) = login.tabs.lock().get_mut(tab) {
+            tab.touch();
+        }
+    }
+
     /// The login of a browser, if it has one that is not over.
     pub fn find(&self, name: &str, cookies: &str) -> Option<Arc<Login>> {
-        let mut pairs = cookies.split(';').filter_map(|cookie| cookie.trim().split_once('='));
-        let (_, token) = pairs.find(|(found, _)| *found == name)?;
-        self.0.find(token, |login| login.began.elapsed() < LONGEST)
+        self.0.find(token(name, cookies)?, Login::lasts)
     }
 
     /// Checks a password: the login and its token.
@@ -94,7 +141,41 @@ impl Logins {
     }
 }
 
+impl Tab {
+    fn is_in_use(&self) -> bool {
+        Arc::strong_count(&self.session) > 1
+    }
+
+    fn touch(&mut self) {
+        if self.seen.replace(Instant::now()).is_none() {
+            self.session.lock().session().activity().set_connected(true);
+        }
+    }
+
+    /// The tab stays known, so that a page that returns learns of the rollback.
+    fn sweep(&mut self, silence: Duration) {
+        if self.is_in_use() {
+            self.touch();
+        } else if self.seen.take_if(|seen| seen.elapsed() >= silence).is_some() {
+            let kept = self.session.lock();
+            let session = kept.session();
+            session.activity().set_connected(false);
+            Sessions::of(&*session.store()).end_if_locking(session.activity(), session.in_transaction());
+        }
+    }
+}
+
 impl Login {
+    fn lasts(&self) -> bool {
+        self.began.elapsed() < LONGEST
+    }
+
+    /// Ends the session of a tab, after its running statement.
+    pub fn close(&self, tab: &str) {
+        // Dropped after the lock is released.
+        let _closed = self.tabs.lock().remove(tab);
+    }
+
     /// What the page shows of it.
     pub fn described(&self, backend: &dyn Backend) -> serde_json::Value {
         let cluster = self.session(backend, "").is_ok_and(|session| session.lock().session().store().cluster().is_some());
@@ -116,15 +197,16 @@ impl Login {
         }
         let mut tabs = self.tabs.lock();
         // A tab whose session was ended gets one error, and then a new session.
-        let is_usable = |known: &&Kept| known.try_lock().is_none_or(|known| !known.session().activity().has_reported_end());
-        if let Some(known) = tabs.get(tab).filter(is_usable) {
-            return Ok(known.clone());
+        let is_usable = |known: &Kept| known.try_lock().is_none_or(|known| !known.session().activity().has_reported_end());
+        if let Some(known) = tabs.get_mut(tab).filter(|known| is_usable(&known.session)) {
+            known.touch();
+            return Ok(known.session.clone());
         }
-        if tabs.len() >= TABS {
-            tabs.retain(|_, session| Arc::strong_count(session) > 1);
+        if tabs.len() >= TABS && !tabs.contains_key(tab) {
+            tabs.retain(|_, tab| tab.is_in_use());
         }
         let session = new()?;
-        tabs.insert(tab.to_owned(), session.clone());
+        tabs.insert(tab.to_owned(), Tab { session: session.clone(), seen: Some(Instant::now()) });
         Ok(session)
     }
 

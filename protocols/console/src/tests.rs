@@ -1,5 +1,7 @@
 //! Requests as a browser sends them, over a data directory.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use stoa_columnstore::Options;
 use stoa_engine::Embedded;
@@ -140,5 +142,25 @@ fn a_profile_takes_one_query() {
         // The profile of a DELETE runs only its scan.
         assert_eq!(browser.post("/api/run", &request).1["error"].is_object(), !text.starts_with("DELETE"), "{text}");
         assert_eq!(browser.run("SELECT a FROM t", "")["results"][0]["rows"], json!([["1"]]), "{text}");
+    }
+}
+
+#[test]
+fn closed_and_silent_tabs_lose_their_transactions() {
+    let mut browser = browser("");
+    browser.post("/api/login", &json!({}));
+    browser.run("CREATE TABLE t (a INT)", "idle");
+    for tab in ["closed", "silent"] {
+        browser.run("BEGIN; INSERT INTO t VALUES (1)", tab);
+    }
+    browser.post("/api/close", &json!({ "tab": "closed" }));
+    assert_eq!(browser.post("/api/heartbeat", &json!({ "tab": "silent" })).0, 200);
+    browser.console.logins.sweep(Duration::MAX);
+    assert_eq!(browser.run("SELECT count(*) FROM information_schema.innodb_trx", "")["results"][0]["rows"], json!([["1"]]));
+    browser.console.logins.sweep(Duration::ZERO);
+    let answer = browser.run("COMMIT", "silent");
+    assert!(answer["error"]["message"].as_str().unwrap().contains("the session was ended"), "{answer}");
+    for tab in ["silent", "idle"] {
+        assert_eq!(browser.run("SELECT count(*) FROM t", tab)["results"][0]["rows"], json!([["0"]]));
     }
 }

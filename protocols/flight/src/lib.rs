@@ -74,7 +74,7 @@ impl FlightService for FlightServer {
         for login in self.logins.all().iter().filter(|login| !login.check_connected()) {
             login.end_transactions(&Cancelled::default());
             let session = login.inner.session();
-            Sessions::of(&*session.store()).end_if_locking(session.activity());
+            Sessions::of(&*session.store()).end_if_locking(session.activity(), false);
         }
     }
 }

@@ -36,6 +36,12 @@ impl<T> Tokens<T> {
         found
     }
 
+    /// The login of a token, without counting as a use or checking its expiry.
+    #[doc(hidden)]
+    pub fn peek(&self, token: &str) -> Option<Arc<T>> {
+        self.logins.lock().get(token).map(|(login, _)| login.clone())
+    }
+
     /// Takes a login, and gives it a token.
     pub fn add(&self, login: T) -> (Arc<T>, String) {
         let (login, token) = (Arc::new(login), token());

@@ -135,10 +135,11 @@ impl<'a> Sessions<'a> {
         }
     }
 
-    /// Ends a session that has outlasted its connections, if it holds table locks or named locks.
-    pub fn end_if_locking(&self, session: &Arc<Activity>) {
-        if self.locks.by_session().get(&session.key()).into_iter().flatten().any(|lock| lock.kind != LockKind::WriteIntent) {
-            session.end("its client disconnected while it held locks");
+    /// Ends a session that has outlasted its connections, if it holds table locks or named locks, or is `in_transaction`.
+    pub fn end_if_locking(&self, session: &Arc<Activity>, in_transaction: bool) {
+        let locks = self.locks.by_session().remove(&session.key()).unwrap_or_default();
+        if in_transaction || locks.iter().any(|lock| lock.kind != LockKind::WriteIntent) {
+            session.end("its client disconnected with locks or an open transaction");
         }
     }
 
