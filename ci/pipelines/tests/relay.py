@@ -1,10 +1,12 @@
 """A relay in front of a leaf that can hold back one call or its reply, so that a test can fail a node at exactly that step."""
 
+import io
 import re
 import socket
 import struct
 import threading
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 
 from harness import HOST, free_port
@@ -12,8 +14,13 @@ from harness import HOST, free_port
 SCHEMA = Path(__file__).resolve().parents[3] / "schema"
 # Members of the union `Message` in Cap'n Proto's rpc.capnp.
 CALL, RETURN = 2, 3
+# See cluster/rpc/src/direct: the greeting of a channel, and two methods.
+MAGIC, EXECUTE, RESOLVE = b"STCH", 0, 11
+# Members of the union `Step` in statement.capnp, and the RPC methods that they replace.
+STEPS = {10: "Transaction.prepare", 11: "Transaction.commit"}
 
 
+@cache
 def method_id(name):
     """The ordinal and the interface ID of a method of leaf.capnp, such as `Write.apply`."""
     interface, method = name.split(".")
@@ -23,26 +30,66 @@ def method_id(name):
     return int(ordinal[1]), int(type_id[1], 16)
 
 
-def read_frame(stream):
-    """The segment table and the segments of a message. Raises struct.error at the end of the stream."""
-    table = stream.read(4)
-    count = struct.unpack("<I", table)[0] + 1
-    table += stream.read(4 * (count | 1))
-    return table, stream.read(8 * sum(struct.unpack_from(f"<{count}I", table, 4)))
+class Message:
+    """A Cap'n Proto message. Reading raises struct.error at the end of the stream."""
+
+    def __init__(self, stream):
+        table = stream.read(4)
+        count = struct.unpack("<I", table)[0] + 1
+        table += stream.read(4 * (count | 1))
+        sizes = struct.unpack_from(f"<{count}I", table, 4)
+        self.segments = [len(table) + 8 * sum(sizes[:number]) for number in range(count)]
+        self.bytes = table + stream.read(8 * sum(sizes))
+
+    def unpack(self, layout, position):
+        return struct.unpack_from(layout, self.bytes, position)
+
+    def follow(self, pointer):
+        """The position of an object, and the half of its pointer that has its size."""
+        offset, size = self.unpack("<iI", pointer)
+        is_far = offset & 3 == 2
+        return self.follow(self.segments[size] + 8 * (offset >> 3)) if is_far else (pointer + 8 + 8 * (offset >> 2), size)
+
+    def find(self, *path):
+        """Follows the pointers with these indexes from the root."""
+        position, size = self.follow(self.segments[0])
+        for index in path:
+            position, size = self.follow(position + 8 * ((size & 0xFFFF) + index))
+        return position, size
 
 
-def follow(body, pointer):
-    """The position of a struct in the same segment."""
-    return pointer + 8 + 8 * (struct.unpack_from("<i", body, pointer)[0] >> 2)
+def direct_methods(method, body):
+    """The RPC methods that a direct call stands for."""
+    if method != EXECUTE:
+        return [method_id("Leaf.resolveAll")] if method == RESOLVE else []
+    request = Message(io.BytesIO(body))
+    tag, size = request.find(1)
+    count, data, pointers = request.unpack("<IHH", tag) if size else (0, 0, 0)
+    steps = [request.unpack("<4xH", tag + 8 + 8 * (data + pointers) * number)[0] for number in range(count >> 2)]
+    return [method_id(STEPS[step]) for step in steps if step in STEPS]
 
 
-def parse(body):
-    """The kind of a message, its question ID, and the method of a call."""
-    root = follow(body, 0)
-    if body[0] & 3 or body[root] not in (CALL, RETURN) or body[root + 8] & 3:
-        return None, None, None
-    question, ordinal, interface = struct.unpack_from("<IH2xQ", body, follow(body, root + 8))
-    return body[root], question, (ordinal, interface)
+def read_rpc(stream, watched):
+    """The bytes of a message, its question ID if it is of the watched kind, and the methods of a call."""
+    message = Message(stream)
+    if message.unpack("<H", message.find()[0])[0] != watched:
+        return message.bytes, None, []
+    question, ordinal, interface = message.unpack("<IH2xQ", message.find(0)[0])
+    if watched == CALL and (ordinal, interface) == method_id("Leaf.direct"):
+        (method,), (start, size) = message.unpack("<H", message.find(0, 1, 0)[0]), message.find(0, 1, 0, 0)
+        return message.bytes, question, direct_methods(method, message.bytes[start : start + (size >> 3)])
+    return message.bytes, question, [(ordinal, interface)]
+
+
+def read_channel(stream, watched):
+    """The same for a channel, which carries one call at a time."""
+    header = stream.read(8)
+    if header.startswith(MAGIC):
+        header += stream.read(16)
+        return header + stream.read(struct.unpack("<20xI", header)[0]), None, []
+    length, tag = struct.unpack("<IH2x", header)
+    body = stream.read(length)
+    return header + body, 0, direct_methods(tag, body) if watched == CALL else []
 
 
 class Breakpoint:
@@ -72,26 +119,26 @@ class Relay:
 
     def serve(self, caller):
         with suppress(OSError), caller, socket.create_connection(self.leaf.address.split(":")) as leaf:
-            awaited = {}
-            replies = threading.Thread(target=self.copy, args=[leaf, caller, RETURN, awaited], daemon=True)
+            is_channel = caller.recv(len(MAGIC), socket.MSG_PEEK | socket.MSG_WAITALL) == MAGIC
+            awaited, read = {}, read_channel if is_channel else read_rpc
+            replies = threading.Thread(target=self.copy, args=[leaf, caller, RETURN, awaited, read], daemon=True)
             replies.start()
-            self.copy(caller, leaf, CALL, awaited)
+            self.copy(caller, leaf, CALL, awaited, read)
             replies.join()
 
-    def copy(self, source, target, watched, awaited):
+    def copy(self, source, target, watched, awaited, read):
         with suppress(OSError, struct.error, IndexError), source.makefile("rb") as stream:
             target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while True:
-                table, body = read_frame(stream)
-                (kind, question, method), point = parse(body), self.breakpoint
-                if kind == watched == RETURN and question in awaited:
+                (frame, question, methods), point = read(stream, watched), self.breakpoint
+                if watched == RETURN and question in awaited:
                     awaited.pop(question).hold(self)
-                elif kind == watched == CALL and point and point.method == method and point.taken.acquire(blocking=False):
+                elif watched == CALL and point and point.method in methods and point.taken.acquire(blocking=False):
                     if point.when == "before":
                         point.hold(self)
                     else:
                         awaited[question] = point
-                target.sendall(table + body)
+                target.sendall(frame)
         with suppress(OSError):
             target.shutdown(socket.SHUT_RDWR)
 
