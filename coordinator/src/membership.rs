@@ -8,7 +8,7 @@ mod claims;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -46,6 +46,8 @@ pub struct Membership {
     options: Options,
     consensus: RwLock<Option<Arc<Consensus>>>,
     claims: claims::Claims,
+    /// It has a catalog log on disk that it has not read yet. It already listens meanwhile.
+    is_starting: AtomicBool,
     _lock: File,
 }
 
@@ -76,7 +78,8 @@ impl Membership {
         let (folder, address, consensus) = (folder.to_path_buf(), OnceLock::new(), RwLock::default());
         let directory = Arc::new(CatalogDirectory::default());
         peers.set_directory(directory.clone());
-        Ok(Membership { folder, directory, address, peers, options, consensus, claims: claims::Claims::default(), _lock: lock })
+        let (claims, is_starting) = (claims::Claims::default(), AtomicBool::new(folder.join(NODE_FILE).exists()));
+        Ok(Membership { folder, directory, address, peers, options, consensus, claims, is_starting, _lock: lock })
     }
 
     /// Takes up the part that the coordinator has, if it has one; others reach it at `address` from now on.
@@ -103,6 +106,14 @@ impl Membership {
             )));
         }
         *self.consensus.write() = Some(consensus);
+        self.is_starting.store(false, Ordering::SeqCst);
+        Ok(())
+    }
+
+    fn check_started(&self) -> Result<()> {
+        if self.is_starting.load(Ordering::SeqCst) {
+            return Err(Error::retryable("this coordinator is starting: it is still reading its catalog"));
+        }
         Ok(())
     }
 
@@ -140,6 +151,7 @@ impl Membership {
     /// # Errors
     /// If this coordinator has a part already, or it cannot be stored.
     pub fn adopt(&self, number: u64) -> Result<()> {
+        self.check_started()?;
         let known = self.consensus.read().clone();
         if let Some(consensus) = known {
             let own = consensus.id().0;
@@ -287,6 +299,7 @@ impl Membership {
     /// # Errors
     /// If it has no part in a cluster.
     pub fn consensus(&self) -> Result<Arc<Consensus>> {
+        self.check_started()?;
         let consensus = self.consensus.read().clone();
         consensus.ok_or_else(|| {
             let way_out = "run ADD AGGREGATOR on a cluster member";
