@@ -44,6 +44,7 @@ pub struct Supervision {
     known: Mutex<BTreeMap<NodeId, Known>>,
     /// Copies that jobs bring up to date, and since when.
     copying: Mutex<BTreeMap<Place, Instant>>,
+    alarm: latency::Alarm,
     catalog_updates: UpdateCache,
     pub(crate) monitor: Monitor,
     pub(crate) drop_checks: DropChecks,
@@ -278,6 +279,7 @@ impl Watch {
             std::thread::sleep(Periods::current().failure_check());
         }
         asked.values().for_each(|ended| ended.store(true, Ordering::Relaxed));
+        self.supervision().alarm.raise();
     }
 
     /// Asks a leaf again and again.
@@ -312,8 +314,10 @@ impl Watch {
                 }
             } else if let Some(leaf) = catalog.leaves.get(&id).filter(|_| Instant::now() >= next_sample) {
                 next_sample = Instant::now() + SAMPLE_PERIOD;
-                // The monitor records a failure.
-                let _ = monitor.heartbeat(self.heartbeat_pool(id), (id, &leaf.address), clock, Orders::default());
+                let reply = monitor.heartbeat(self.heartbeat_pool(id), (id, &leaf.address), clock, Orders::default());
+                if reply.is_err() && catalog.is_online(id) {
+                    self.supervision().alarm.raise();
+                }
             }
             // A leaf hears at once of a catalog that changed.
             self.shared.admin.wait_for_change(catalog.version, Periods::current().heartbeat);

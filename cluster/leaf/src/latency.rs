@@ -15,6 +15,8 @@ use stoa_replication::internal::LatencyReport;
 const FILE: &str = "sync_probe";
 /// The shortest time between the starts of two test syncs.
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
+/// Test syncs follow the pace of the probes, which are rare while all is well.
+const PROBES_PER_SYNC: u32 = 3;
 
 pub(crate) struct Latency {
     /// `None`: this leaf does not sync.
@@ -26,6 +28,8 @@ pub(crate) struct Latency {
 #[derive(Default)]
 struct TestSync {
     started: Option<Instant>,
+    /// Probes until the next one.
+    countdown: u32,
     is_running: bool,
     last: Duration,
 }
@@ -44,9 +48,10 @@ impl Latency {
         let mut sync = self.sync.lock();
         let elapsed = sync.started.map_or(SYNC_INTERVAL, |started| started.elapsed());
         let latency = if sync.is_running { sync.last.max(elapsed) } else { sync.last };
-        if !sync.is_running && elapsed >= SYNC_INTERVAL && self.file.is_some() {
+        sync.countdown = sync.countdown.saturating_sub(1);
+        if sync.countdown == 0 && !sync.is_running && elapsed >= SYNC_INTERVAL && self.file.is_some() {
             let shared = self.clone();
-            sync.started = Some(Instant::now());
+            (sync.started, sync.countdown) = (Some(Instant::now()), PROBES_PER_SYNC);
             sync.is_running = stoa_rpc::parallel::detach(move || shared.measure_sync());
         }
         LatencyReport { sync: Some(latency), links: self.links.lock().clone() }

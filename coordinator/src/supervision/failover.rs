@@ -5,6 +5,7 @@ use std::time::Duration;
 use stoa_catalog::decisions::{Contact, is_gone};
 use stoa_catalog::{Catalog, Command, LeafState, NodeId};
 
+use super::latency::LATE_REPORT;
 use super::{Known, Watch};
 
 impl Watch {
@@ -16,6 +17,9 @@ impl Watch {
             let contact = Contact { silent: known.heard.elapsed(), refused: known.refused.map(|since| since.elapsed()) };
             (contact, known.awaited.map_or(Duration::ZERO, |since| since.elapsed()))
         };
+        if contact.silent >= LATE_REPORT && catalog.is_online(id) {
+            self.supervision().alarm.raise();
+        }
         if contact.silent >= self.timeouts.silent {
             let (fencing, now) = self.shared.admin.monitor().observations();
             if fencing.excuses_silence(catalog, id, waited, now) {

@@ -181,6 +181,26 @@ impl Latencies {
         self.silent.saturating_mul(2)
     }
 
+    /// Whether the last probe of a leaf found any latency at the threshold.
+    #[must_use]
+    pub fn is_suspect(&self, leaf: NodeId) -> bool {
+        let gauges = self.responsive(leaf).into_iter().flat_map(|history| history.gauges.values().map(|gauge| gauge.last));
+        gauges.chain(self.links(leaf).map(|(_, time)| time)).any(|time| time >= self.threshold)
+    }
+
+    /// Whether a leaf answers and has no recent outlier, so that rare probes suffice.
+    #[must_use]
+    pub fn is_calm(&self, leaf: NodeId) -> bool {
+        self.responsive(leaf).is_some_and(|history| history.fault.is_none() && history.slow_for.is_zero())
+    }
+
+    /// Records that a probe was postponed. That time is neither silence nor weight of the next sample.
+    pub fn postponed(&mut self, leaf: NodeId, time: Duration) {
+        if let Some(answered) = self.leaves.get_mut(&leaf).and_then(|history| history.answered.as_mut()) {
+            *answered += time;
+        }
+    }
+
     /// Records a failed probe.
     pub fn missed(&mut self, leaf: NodeId) {
         let history = self.leaves.entry(leaf).or_default();

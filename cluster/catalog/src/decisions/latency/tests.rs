@@ -161,3 +161,18 @@ fn a_process_that_keeps_timing_out_returns_later_each_time() {
     world.incarnation += 1;
     assert_eq!(world.run(1), "+3");
 }
+
+#[test]
+fn a_postponed_probe_adds_neither_silence_nor_weight() {
+    let mut world = World::new(2);
+    let (leaf, rest) = (world.id(0), Duration::from_secs(10));
+    assert!(world.fencing.latencies().is_calm(leaf) && !world.fencing.latencies().is_suspect(leaf));
+    world.now += rest + PAUSE;
+    world.fencing.latencies_mut().postponed(leaf, rest);
+    assert!(world.fencing.latencies().heartbeat_delay(leaf, world.now).is_some());
+    world.sync[0] = 600;
+    world.probe(0);
+    let latencies = world.fencing.latencies();
+    assert!(latencies.is_suspect(leaf) && !latencies.is_calm(leaf));
+    assert!(latencies.leaves[&leaf].slow_for <= PAUSE * 2);
+}
