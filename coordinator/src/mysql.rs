@@ -14,6 +14,7 @@ use stoa_rpc::{MySqlClient, MySqlError, Result};
 use stoa_server::{Backend, BackendSession, Digest, ErrorCode, access_denied, error_of, sha1_digest, sha2_digest};
 
 use crate::access;
+use crate::admin::freshness;
 use crate::service::{ClientSession, Coordinator, DEFAULT_DATABASE};
 
 /// Gives sessions of a coordinator to clients of the MySQL protocol.
@@ -95,7 +96,7 @@ impl Backend for MySqlBackend {
     }
 
     fn enter(&self, client: &MySqlClient) -> std::result::Result<Box<dyn BackendSession>, MySqlError> {
-        self.coordinator.admit_login().map_err(|failure| error_of(&failure))?;
+        self.coordinator.admit_login(&client.user).map_err(|failure| error_of(&failure))?;
         let known = self.coordinator.catalog().version;
         match self.let_in(client) {
             // The user, or the database, may have been made shortly before through another coordinator.
@@ -121,6 +122,10 @@ impl BackendSession for MySqlSession {
     fn may_kill(&self, user: &str) -> bool {
         let auth = self.session.auth();
         auth.check_login().is_ok() && user.eq_ignore_ascii_case(auth.user) || auth.may(Privilege::Cluster, &Scope::Everywhere)
+    }
+
+    fn admit(&self, cancelled: &Cancelled) -> Result<()> {
+        freshness::admit_statement(&self.session.statements.admin, cancelled)
     }
 
     fn run(&self, sql: &str, cancelled: &Cancelled, run: &mut dyn FnMut() -> Result<()>) -> Result<()> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_catalog::{Catalog, Privilege};
+use stoa_catalog::{Catalog, Privilege, Scope};
 use stoa_engine::internal::Account;
 use stoa_engine::{Error, Outcome, ReplaySafety, Session, Store, existing};
 use stoa_exec::{CancelToken, MetricsHistory, Progress};
@@ -89,10 +89,12 @@ impl Coordinator {
         Some(format!("this coordinator cannot reach leaf {address}, which has master partitions"))
     }
 
-    /// Waits until the catalog may decide a login.
-    pub(crate) fn admit_login(&self) -> Result<()> {
+    /// Waits until the catalog may decide a login on another port than the native one.
+    pub(crate) fn admit_login(&self, user: &str) -> Result<()> {
         self.ready()?;
-        freshness::admit_login(&self.shared.admin)
+        let (admin, auth) = (&self.shared.admin, self.auth(user));
+        let is_operator = auth.catalog.users.is_empty() || auth.may(Privilege::Cluster, &Scope::Everywhere);
+        if is_operator { freshness::admit_operator(admin) } else { freshness::admit_login(admin) }
     }
 
     /// The catalog as this coordinator knows it.
@@ -123,7 +125,9 @@ impl Coordinator {
 
 impl CoordinatorService for Coordinator {
     fn enter(&self, login: &Login, knows_secret: bool) -> Result<Arc<dyn SessionService>> {
-        self.admit_login()?;
+        self.ready()?;
+        // Operators are refused too: a native client stays with the first coordinator that accepts it.
+        freshness::admit_login(&self.shared.admin)?;
         let catalog = self.membership.catalog();
         match self.let_in(login, knows_secret) {
             // Before there are users, clients without the secret cost no other node anything.

@@ -51,7 +51,11 @@ impl Statements {
         }
         // A client that is refused must still be able to end its transaction.
         if !ends_transaction(sql) {
-            freshness::admit_statement(&self.admin, cancelled)?;
+            if is_diagnostic(sql) {
+                freshness::admit_operator(&self.admin)?;
+            } else {
+                freshness::admit_statement(&self.admin, cancelled)?;
+            }
             self.admin.wait_for_clock()?;
         }
         let store = session.store();
@@ -80,6 +84,17 @@ impl Statements {
         }
         outcome
     }
+}
+
+/// Whether a text is one statement that shows the state of the cluster, or one with which drivers connect.
+fn is_diagnostic(sql: &str) -> bool {
+    let is_any = |word: Option<&str>, of: &[&str]| word.is_some_and(|word| of.iter().any(|one| word.eq_ignore_ascii_case(one)));
+    let mut words = sql.split(|c: char| c == ';' || c == '=' || c.is_whitespace()).filter(|word| !word.is_empty());
+    let (verb, object) = (words.next(), words.next());
+    let shows = is_any(verb, &["SHOW"])
+        && is_any(object, &["LEAVES", "AGGREGATORS", "PARTITIONS", "CLUSTER", "REBALANCE", "PROCESSLIST"]);
+    let connects = is_any(verb, &["SET"]) && is_any(object, &["NAMES", "AUTOCOMMIT"]);
+    (shows || connects) && !sql.trim_end().trim_end_matches(';').contains([';', ',', '('])
 }
 
 fn ends_transaction(sql: &str) -> bool {

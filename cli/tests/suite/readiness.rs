@@ -64,6 +64,22 @@ fn the_last_coordinator_serves_while_it_reaches_the_leaves() {
     set_links(&cluster, 2, &[3], Link::Reset);
     wait_for_health(&cluster, 2, "503", "cannot confirm");
     assert!(cluster.sql(2, "SHOW TABLES").unwrap_err().contains("cannot confirm"));
+    let mut operator = cluster.session(2);
+    operator.ok("SET NAMES utf8mb4; SHOW LEAVES; SHOW AGGREGATORS");
+    // A query, PREPARE and the field list.
+    for command in ["\x03SHOW TABLES", "\x16SELECT * FROM t", "\x04t\0"] {
+        assert!(operator.command(command.as_bytes()).contains("cannot confirm"), "{command:?}");
+    }
+}
+
+#[test]
+fn the_last_coordinator_serves_after_most_leaves_have_stopped() {
+    let mut cluster = start(3, 4);
+    for node in [0, 1, 3, 4, 5] {
+        cluster.kill(node);
+    }
+    let_time_pass("the last leaf must renew the lease on the catalog", Duration::from_millis(2500));
+    cluster.sql(2, "SHOW LEAVES; SELECT 1").unwrap();
 }
 
 #[test]

@@ -91,6 +91,7 @@ impl Monitor {
 
     /// Sends a heartbeat, exchanges logical clocks with it, and records the outcome.
     pub fn heartbeat(&self, pool: &LeafPool, (id, address): (NodeId, &str), clock: &Clock, orders: Orders) -> Result<Report> {
+        let began = Instant::now();
         let reply = pool.leaf(address).and_then(|leaf| {
             let sent = self.epoch.elapsed();
             let report = leaf.heartbeat(&Arc::new(Orders { timestamp: clock.tick(), ..orders }))?;
@@ -102,6 +103,7 @@ impl Monitor {
         if reply.is_ok() {
             self.misses.lock().remove(&id);
         } else {
+            self.freshness.note_failure(id, began.elapsed());
             self.fencing.lock().missed(id);
             self.misses.lock().entry(id).or_insert((Instant::now(), 0)).1 += 1;
         }

@@ -3,7 +3,8 @@
 //! Every coordinator samples the other nodes once per second, and each reply has a committed catalog version. A statement starts only if:
 //!
 //! - the catalog is as new as every sample, and
-//! - a majority of the coordinators or half of the online leaves have replied within [`LEASE`].
+//! - a majority of the coordinators or half of the online leaves have replied within [`LEASE`]. Leaves that refuse connections have
+//!   stopped and do not count, but one leaf must reply.
 //!
 //! The leader sends each version to the leaves at once. So a coordinator that is cut off from the others learns that it is behind, while
 //! one that has survived them keeps serving. The leader acknowledges DDL once the followers have it, or their lease has ended.
@@ -50,6 +51,8 @@ struct Evidence {
     /// False for a coordinator without a supervisor, which takes no samples.
     is_sampled: bool,
     samples: BTreeMap<NodeId, Sample>,
+    /// The leaves whose last heartbeat failed, and whether all heartbeats since their last reply were refused.
+    refusing: BTreeMap<NodeId, bool>,
     /// The highest version in the samples.
     newest: u64,
     /// The start of the lease, as of the last verdict.
@@ -108,8 +111,11 @@ impl Evidence {
             times.sort_unstable();
             times.get(times.len() / 2).copied().unwrap_or(Some(now))
         };
+        let online = || catalog.leaves.keys().filter(|id| catalog.is_online(**id));
+        let running: Vec<_> = online().filter(|id| self.refusing.get(*id) != Some(&true)).collect();
+        let leaves = if running.is_empty() { online().collect() } else { running };
         // Half of the other coordinators are a majority with this one.
-        self.confirmed = half(others.collect()).max(half(catalog.leaves.keys().filter(|id| catalog.is_online(**id)).collect()));
+        self.confirmed = half(others.collect()).max(half(leaves));
         let lacking = self.behind.filter(|(version, _)| catalog.version < *version);
         self.behind = (catalog.version < self.newest).then_some(lacking.unwrap_or((self.newest, now)));
         self.isolated = (!self.has_lease(arrived)).then_some(self.isolated.unwrap_or(now));
@@ -129,6 +135,11 @@ impl Freshness {
         self.note(id, Sample { version: if report.version == 0 { report.kept } else { report.version }, requested });
     }
 
+    /// Records a heartbeat that failed after this time.
+    pub fn note_failure(&self, id: NodeId, took: Duration) {
+        *self.evidence.write().refusing.entry(id).or_insert(true) &= took < Periods::current().refusal();
+    }
+
     pub fn note_coordinator(&self, id: NodeId, status: &PeerStatus, requested: Instant) {
         if status.node == id.0 {
             self.note(id, Sample { version: status.version, requested });
@@ -137,6 +148,7 @@ impl Freshness {
 
     fn note(&self, id: NodeId, sample: Sample) {
         let mut evidence = self.evidence.write();
+        evidence.refusing.remove(&id);
         if evidence.samples.get(&id).is_none_or(|last| last.requested <= sample.requested) {
             evidence.samples.insert(id, sample);
             evidence.newest = evidence.newest.max(sample.version);
@@ -184,11 +196,11 @@ fn wait(admin: &ClusterAdmin, gives_up: impl Fn(Doubt) -> bool) -> Result<Option
             break;
         }
         drop(evidence);
-        if doubt.age() >= Periods::current().leader_wait() {
-            return Err(doubt.failure());
-        }
         if gives_up(doubt) {
             return Ok(Some(doubt));
+        }
+        if doubt.age() >= Periods::current().leader_wait() {
+            return Err(doubt.failure());
         }
         admin.wait_for_change(version, POLL);
     }
@@ -200,8 +212,14 @@ pub(crate) fn admit_statement(admin: &ClusterAdmin, cancelled: &Cancelled) -> Re
     wait(admin, |_| cancelled.load(Ordering::Relaxed))?.map_or(Ok(()), |_| Err(Failure::cancelled()))
 }
 
-/// The same for a login. Its handshake would time out while the other nodes start, so that wait is left to its first statement.
+/// The same for a login.
 pub(crate) fn admit_login(admin: &ClusterAdmin) -> Result<()> {
+    let began = Instant::now();
+    wait(admin, |_| began.elapsed() >= LOGIN_WAIT)?.map_or(Ok(()), |doubt| Err(doubt.failure()))
+}
+
+/// The same for an operator's login or diagnostic statement. Isolation refuses neither, because this may be the last coordinator.
+pub(crate) fn admit_operator(admin: &ClusterAdmin) -> Result<()> {
     let began = Instant::now();
     let gives_up =
         |doubt: Doubt| began.elapsed() >= LOGIN_WAIT || matches!(doubt, Doubt::Isolated { .. }) && doubt.age() >= LEASE;

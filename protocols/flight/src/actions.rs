@@ -31,6 +31,7 @@ impl Login {
         Ok(match action {
             "CreatePreparedStatement" => {
                 let request: ActionCreatePreparedStatementRequest = packed(body)?;
+                self.inner.admit(cancelled)?;
                 Some(self.prepare(&request)?.as_any().encode_to_vec())
             }
             "ClosePreparedStatement" => {

@@ -123,6 +123,7 @@ impl FlightSession for Login {
             Command::CommandPreparedStatementQuery(query) => self.prepared(&query.prepared_statement_handle)?,
             other => return unsupported(other),
         };
+        self.inner.admit(cancelled)?;
         let columns = work.session.columns(&work.sql).map_err(Error::into_failure)?;
         Ok(client_schema(&columns.unwrap_or_else(|| Schema::empty().into())))
     }

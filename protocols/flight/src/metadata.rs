@@ -39,6 +39,7 @@ pub(crate) fn refused(error: Refused) -> Failure {
 impl Login {
     /// The rows of a query about tables, with strings as its parameters.
     pub fn query(&self, sql: &'static str, values: &[&str], cancelled: &Cancelled) -> FlightResult<RecordBatch> {
+        self.inner.admit(cancelled)?;
         let (session, cancel) = (self.inner.session(), CancelToken::from(cancelled.clone()));
         let found = session.query_with(sql, values, &cancel).map_err(Error::into_failure)?;
         Ok(concat_batches(&found.schema, &found.batches).map_err(internal)?)

@@ -33,6 +33,15 @@ pub trait BackendSession: Send + Sync {
     /// Whether the user may end what another one runs.
     fn may_kill(&self, user: &str) -> bool;
 
+    /// Waits until a call that is not a statement may read the catalog.
+    ///
+    /// # Errors
+    /// If the catalog may be outdated.
+    #[doc(hidden)]
+    fn admit(&self, _cancelled: &Cancelled) -> Result<()> {
+        Ok(())
+    }
+
     /// Runs a statement, which is listed, counted and logged as the backend does it.
     ///
     /// # Errors

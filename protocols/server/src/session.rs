@@ -105,6 +105,9 @@ impl ClientSession {
     }
 
     pub fn command(&mut self, command: &Command<'_>, reply: &mut MySqlReply, cancelled: &Cancelled) -> Result<(), Stop> {
+        if matches!(command, Command::Prepare(_) | Command::FieldList { .. } | Command::InitDb(_)) {
+            self.inner.admit(cancelled).map_err(|failure| crate::error_of(&failure))?;
+        }
         match *command {
             Command::Query(text) => return self.query(&self.charset().decode(text), reply, cancelled),
             Command::Prepare(text) => return self.prepare(&self.charset().decode(text), reply),

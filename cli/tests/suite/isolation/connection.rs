@@ -32,6 +32,12 @@ impl Connection {
         });
     }
 
+    /// Sends a command of the protocol, and returns the first packet of the reply.
+    pub fn command(&mut self, payload: &[u8]) -> String {
+        self.write(0, payload);
+        String::from_utf8_lossy(&self.read()).into_owned()
+    }
+
     fn write(&mut self, number: u8, payload: &[u8]) {
         self.0.write_all(&[&payload.len().to_le_bytes()[..3], &[number], payload].concat()).unwrap();
     }
