@@ -42,6 +42,8 @@ pub struct Journal {
     current: Mutex<Option<Current>>,
     /// Locked during a checkpoint.
     upkeep: Mutex<Upkeep>,
+    /// The logs that must be synced before the retired files are removed. Locked before `current`, and never during I/O.
+    retired_logs: Mutex<Vec<Arc<DurablePrefix>>>,
     members: Mutex<Vec<Weak<Member>>>,
 }
 
@@ -61,9 +63,8 @@ struct JournalFile {
 #[derive(Default)]
 struct Upkeep {
     last_number: u64,
-    /// The files that take no more entries, and the logs that must be synced before they are removed.
+    /// The files that take no more entries.
     retired: Vec<PathBuf>,
-    logs: Vec<Arc<DurablePrefix>>,
     failed_at: Option<Instant>,
     is_closed: bool,
 }
@@ -89,8 +90,15 @@ impl Journal {
         numbers.sort_unstable();
         let retired: Vec<PathBuf> = numbers.iter().map(|number| file_path(root, *number)).collect();
         let logs = replay::replay(&*disk, root, &retired)?;
-        let upkeep = Mutex::new(Upkeep { last_number: numbers.pop().unwrap_or(0), retired, logs, ..Upkeep::default() });
-        let journal = Journal { disk, root: root.to_owned(), current: Mutex::default(), upkeep, members: Mutex::default() };
+        let upkeep = Mutex::new(Upkeep { last_number: numbers.pop().unwrap_or(0), retired, ..Upkeep::default() });
+        let journal = Journal {
+            disk,
+            root: root.to_owned(),
+            current: Mutex::default(),
+            upkeep,
+            retired_logs: Mutex::new(logs),
+            members: Mutex::default(),
+        };
         if let Err(error) = journal.checkpoint(false) {
             tracing::warn!(%error, "cannot empty the journal");
         }
@@ -130,11 +138,11 @@ impl Journal {
     fn rotate(&self, upkeep: &mut Upkeep, on: bool) -> Result<()> {
         // While a failed log keeps older files, new ones would pile up.
         let mut next = (on && !upkeep.is_closed && upkeep.retired.is_empty()).then(|| self.create(upkeep)).transpose();
+        let mut retired_logs = self.retired_logs.lock();
         let previous = std::mem::replace(&mut *self.current.lock(), next.as_mut().ok().and_then(Option::take));
-        if let Some(Current { file, logs, .. }) = previous {
-            upkeep.retired.push(file.writer.path.clone());
-            upkeep.logs.extend(logs);
-        }
+        retired_logs.extend(previous.iter().flat_map(|previous| &previous.logs).cloned());
+        drop(retired_logs);
+        upkeep.retired.extend(previous.map(|previous| previous.file.writer.path.clone()));
         let outcome = self.remove_retired(upkeep).and(next.map(drop));
         upkeep.failed_at = outcome.is_err().then(Instant::now);
         outcome
@@ -157,8 +165,9 @@ impl Journal {
         if upkeep.retired.is_empty() {
             return Ok(());
         }
+        let logs = self.retired_logs.lock().clone();
         // One failing log does not keep the others from being synced.
-        upkeep.logs.iter().map(|log| self.release(log)).fold(Ok(()), Result::and)?;
+        logs.iter().map(|log| self.release(log)).fold(Ok(()), Result::and)?;
         for path in &upkeep.retired {
             match self.disk.remove(path) {
                 Err(error) if error.kind() != ErrorKind::NotFound => return Err(io_error(path)(error)),
@@ -167,7 +176,8 @@ impl Journal {
         }
         let folder = self.root.join(FOLDER);
         self.disk.create_folder(&folder).and_then(|()| self.disk.sync_folder(&folder)).map_err(io_error(&folder))?;
-        (upkeep.retired, upkeep.logs) = (vec![], vec![]);
+        upkeep.retired.clear();
+        self.retired_logs.lock().clear();
         Ok(())
     }
 
@@ -188,13 +198,14 @@ impl Journal {
             }
             members.push(Arc::downgrade(&member));
         }
-        let mut upkeep = self.upkeep.lock();
-        let live = self.current.lock().as_ref().map(|current| current.logs.clone());
-        let own: Vec<_> =
-            upkeep.logs.iter().chain(live.iter().flatten()).filter(|log| log.path.starts_with(root)).cloned().collect();
+        let own: Vec<_> = {
+            let (retired, current) = (self.retired_logs.lock(), self.current.lock());
+            let live = current.iter().flat_map(|current| &current.logs);
+            retired.iter().chain(live).filter(|log| log.path.starts_with(root)).cloned().collect()
+        };
         own.iter().try_for_each(|log| self.release(log))?;
         if !own.is_empty() && super::files(&*self.disk, root)?.is_empty() {
-            self.rotate(&mut upkeep, false)?;
+            self.checkpoint(false)?;
         }
         Ok(member)
     }
