@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::MutexGuard;
 
@@ -26,6 +26,9 @@ use crate::options::Durability;
 use crate::segment::Segment;
 use crate::{Error, Result};
 
+/// How long a commit that must not block waits for the commit lock: enough for another to write its record.
+const BRIEF_WAIT: Duration = Duration::from_millis(2);
+
 impl Database {
     /// Commits the changes that `plan` derives from the newest state, all or none. They are durable and published when this
     /// returns.
@@ -42,19 +45,20 @@ impl Database {
         plan: impl FnOnce(&Head) -> Result<(Vec<Change>, T)>,
         then: impl FnOnce(&mut Head),
     ) -> Result<T> {
-        let (logged, value) = self.log_changes(plan, then)?;
+        let (logged, value) = self.log_changes(true, plan, then)?;
         logged.finish(self).map(|()| value)
     }
 
-    /// The part of [`Database::commit_then`] that waits for neither disks nor replicas.
+    /// The part of [`Database::commit_then`] that waits for neither disks nor replicas. Unless it `may_block`, it fails instead of
+    /// waiting for a checkpoint or a pause.
     pub(super) fn log_changes<T>(
         &self,
+        may_block: bool,
         plan: impl FnOnce(&Head) -> Result<(Vec<Change>, T)>,
         then: impl FnOnce(&mut Head),
     ) -> Result<(Logged, T)> {
         let mut emptied = Vec::new();
-        let mut head = self.head.lock();
-        self.wait_for_pauses(&mut head);
+        let mut head = self.lock_unpaused(may_block).ok_or_else(|| Error::Conflict("the partition is busy".into()))?;
         self.check_master(&head)?;
         self.recover_log(&mut head)?;
         let (mut changes, value) = plan(&head)?;
@@ -194,11 +198,16 @@ impl Database {
         self.head.lock().log.length()
     }
 
-    /// Waits until no pause is in force.
-    pub(super) fn wait_for_pauses(&self, head: &mut MutexGuard<'_, Head>) {
+    /// Takes the commit lock while no pause is in force.
+    fn lock_unpaused(&self, may_block: bool) -> Option<MutexGuard<'_, Head>> {
+        let mut head = if may_block { self.head.lock() } else { self.head.try_lock_for(BRIEF_WAIT)? };
         while let Some(until) = head.pauses.deadlines.values().max().copied().filter(|until| *until > Instant::now()) {
-            self.pause_ended.wait_until(head, until);
+            if !may_block {
+                return None;
+            }
+            self.pause_ended.wait_until(&mut head, until);
         }
+        Some(head)
     }
 
     pub(super) fn check_master(&self, head: &Head) -> Result<()> {

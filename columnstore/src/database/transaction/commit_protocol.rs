@@ -198,7 +198,7 @@ impl Transaction {
             }
             Ok((records, ()))
         };
-        let logged = self.database.log_changes(plan, |_| ());
+        let logged = self.database.log_changes(true, plan, |_| ());
         if logged.is_err() && is_pending {
             snapshots.abort(CommitId::Prepared(transaction));
         }

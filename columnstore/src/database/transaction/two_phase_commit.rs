@@ -58,7 +58,7 @@ impl PendingCommit<()> {
     /// Begins [`Database::resolve`] or [`Database::resolve_lazily`]. Waits up to `timeout` for the transactions that come before it.
     ///
     /// # Errors
-    /// As those do.
+    /// As those do. With a zero `timeout`, [`crate::Error::Conflict`] instead of a wait for a checkpoint or a pause.
     pub fn resolve(
         database: &Arc<Database>,
         transaction: u64,
@@ -90,7 +90,7 @@ impl PendingCommit<()> {
                 database.snapshots.log_commit(CommitId::Prepared(transaction), timestamp, &head.catalog);
             }
         };
-        let (mut logged, removed) = database.log_changes(plan, ordered)?;
+        let (mut logged, removed) = database.log_changes(!timeout.is_zero(), plan, ordered)?;
         logged.removed.extend(removed);
         let aborts = resolves.get() && commit.is_none();
         Ok(PendingCommit::new(Arc::clone(database), logged, move |database, outcome| {
