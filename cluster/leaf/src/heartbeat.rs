@@ -84,7 +84,7 @@ impl Leaf {
             version: heard.version,
             links: heard.links.report(&self.runner.peers, &copies),
             copies,
-            damage: self.integrity.warnings(),
+            damage: [self.integrity.warnings(), self.databases.journal.warnings()].concat(),
             free: self.databases.free(),
             rate: self.sender.pace.rate(),
             kept: self.kept.version(),

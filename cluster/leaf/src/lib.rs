@@ -215,10 +215,10 @@ impl Leaf {
         Some(self.heard.lock().fault.clone()).filter(|fault| !fault.is_empty())
     }
 
-    /// The copies that cannot be opened or were set aside as orphans, a line each.
+    /// The copies that cannot be opened or were set aside as orphans, and damaged journal files, a line each.
     #[must_use]
     pub fn copy_warnings(&self) -> Vec<String> {
-        self.databases.warnings()
+        [self.databases.warnings(), self.databases.journal.warnings()].concat()
     }
 
     /// Waits briefly for the resolution of prepared transactions, so that a shutdown leaves none in doubt.

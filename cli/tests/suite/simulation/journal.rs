@@ -144,3 +144,19 @@ fn a_damaged_journal_does_not_harm_complete_logs() {
         assert_eq!(Machine::start(image.to_disk(2)).unwrap().rows(0).len(), 4);
     }
 }
+
+#[test]
+fn a_damaged_journal_is_reported_until_it_is_deleted() {
+    let machine = Machine::new(1);
+    (1..4).for_each(|write| machine.insert(0, write).unwrap());
+    let mut image = Image::of(&machine.disk);
+    let (path, bytes) = image.files.iter_mut().find(|(path, _)| path.starts_with(Path::new(ROOT).join("journal"))).unwrap();
+    bytes[0] ^= 1;
+    let kept = path.with_extension("damaged");
+    let first = Machine::start(image.to_disk(2)).unwrap();
+    assert_eq!(first.journal.warnings().len(), 1);
+    let second = Machine::start(first.disk.crash()).unwrap();
+    assert_eq!(second.journal.warnings().len(), 1);
+    second.disk.remove(&kept).unwrap();
+    assert!(second.journal.warnings().is_empty());
+}

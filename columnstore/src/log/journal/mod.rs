@@ -21,9 +21,12 @@ use super::{HEADER, LogWriter, SyncPoint};
 use crate::Result;
 use crate::disk::Disk;
 use crate::error::io_error;
-use replay::Entry;
+use replay::{Contents, Entry};
 
 const FOLDER: &str = "journal";
+/// The extensions of a journal file, and of one that was replayed up to its damage.
+const LIVE: &str = "redo";
+const DAMAGED: &str = "damaged";
 /// Writing a larger record twice would take longer than its own sync.
 const MAX_RECORD: usize = 128 << 10;
 /// A file with so many bytes, or with an entry of this age, is due for a checkpoint.
@@ -45,6 +48,8 @@ pub struct Journal {
     /// The logs that must be synced before the retired files are removed. Locked before `current`, and never during I/O.
     retired_logs: Mutex<Vec<Arc<DurablePrefix>>>,
     members: Mutex<Vec<Weak<Member>>>,
+    /// The original paths of the damaged files. They are renamed instead of removed, so that their warnings survive a restart.
+    damaged: Vec<PathBuf>,
 }
 
 struct Current {
@@ -79,18 +84,22 @@ impl Journal {
     /// If it cannot be read. A log that cannot be restored fails only the opening of its directory.
     pub fn open(disk: Arc<dyn Disk>, root: &Path) -> Result<Arc<Journal>> {
         let folder = root.join(FOLDER);
-        let names = disk.list(&folder).map_err(io_error(&folder))?;
+        let (live, kept) = (numbers(&*disk, root, LIVE)?, numbers(&*disk, root, DAMAGED)?);
         if let Err(error) = disk.sync_folder(&folder)
             && error.kind() != ErrorKind::NotFound
         {
             // A file that the last process removed could return.
             return Err(io_error(&folder)(error));
         }
-        let mut numbers: Vec<u64> = names.iter().filter_map(|(name, _)| name.strip_suffix(".redo")?.parse().ok()).collect();
-        numbers.sort_unstable();
-        let retired: Vec<PathBuf> = numbers.iter().map(|number| file_path(root, *number)).collect();
-        let logs = replay::replay(&*disk, root, &retired)?;
-        let upkeep = Mutex::new(Upkeep { last_number: numbers.pop().unwrap_or(0), retired, ..Upkeep::default() });
+        let last_number = live.iter().chain(&kept).max().copied().unwrap_or(0);
+        let retired: Vec<PathBuf> = live.iter().map(|number| file_path(root, *number)).collect();
+        let mut contents = Contents::default();
+        for path in &retired {
+            contents.add(path, &disk.read(path).map_err(io_error(path))?);
+        }
+        let logs = contents.replay(&*disk, root);
+        let damaged = kept.iter().map(|number| file_path(root, *number)).chain(contents.damaged).collect();
+        let upkeep = Mutex::new(Upkeep { last_number, retired, ..Upkeep::default() });
         let journal = Journal {
             disk,
             root: root.to_owned(),
@@ -98,11 +107,23 @@ impl Journal {
             upkeep,
             retired_logs: Mutex::new(logs),
             members: Mutex::default(),
+            damaged,
         };
         if let Err(error) = journal.checkpoint(false) {
             tracing::warn!(%error, "cannot empty the journal");
         }
         Ok(Arc::new(journal))
+    }
+
+    /// A line for each damaged file, until an operator deletes it.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        let paths = self.damaged.iter().flat_map(|path| [path.clone(), path.with_extension(DAMAGED)]);
+        let what = "the journal was damaged, so partitions without another copy may have lost their last commits";
+        paths
+            .filter(|path| self.disk.length(path).is_ok())
+            .map(|path| format!("{what}: verify recent writes, then delete {}", path.display()))
+            .collect()
     }
 
     /// Whether [`Journal::checkpoint`] should run. Does not wait for the disk.
@@ -169,7 +190,12 @@ impl Journal {
         // One failing log does not keep the others from being synced.
         logs.iter().map(|log| self.release(log)).fold(Ok(()), Result::and)?;
         for path in &upkeep.retired {
-            match self.disk.remove(path) {
+            let removed = if self.damaged.contains(path) {
+                self.disk.rename(path, &path.with_extension(DAMAGED))
+            } else {
+                self.disk.remove(path)
+            };
+            match removed {
                 Err(error) if error.kind() != ErrorKind::NotFound => return Err(io_error(path)(error)),
                 _ => {}
             }
@@ -211,8 +237,18 @@ impl Journal {
     }
 }
 
+/// The numbers of the files with an extension, ascending.
+fn numbers(disk: &dyn Disk, root: &Path, extension: &str) -> Result<Vec<u64>> {
+    let folder = root.join(FOLDER);
+    let names = disk.list(&folder).map_err(io_error(&folder))?;
+    let mut numbers: Vec<u64> =
+        names.iter().filter_map(|(name, _)| name.strip_suffix(extension)?.strip_suffix('.')?.parse().ok()).collect();
+    numbers.sort_unstable();
+    Ok(numbers)
+}
+
 fn file_path(root: &Path, number: u64) -> PathBuf {
-    root.join(FOLDER).join(format!("{number:020}.redo"))
+    root.join(FOLDER).join(format!("{number:020}.{LIVE}"))
 }
 
 /// A data directory that uses a journal.

@@ -12,9 +12,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use crate::Result;
 use crate::disk::Disk;
-use crate::error::io_error;
 use crate::log::durable::DurablePrefix;
 use crate::log::{HEADER, MAGIC, parse, parse_header, read_file};
 
@@ -54,28 +52,42 @@ impl Entry<'_> {
     }
 }
 
-/// Restores and syncs the logs that journal files name. Returns these logs, each with its failure if there was one.
-pub(super) fn replay(disk: &dyn Disk, root: &Path, files: &[PathBuf]) -> Result<Vec<Arc<DurablePrefix>>> {
-    let mut bodies = Vec::new();
-    for path in files {
-        let read = read_file(path, &disk.read(path).map_err(io_error(path))?, 1, &mut |record| {
-            bodies.push(record.body.to_vec());
+/// The entries of journal files, each up to its first damage.
+#[derive(Default)]
+pub(super) struct Contents {
+    bodies: Vec<Vec<u8>>,
+    pub damaged: Vec<PathBuf>,
+}
+
+impl Contents {
+    pub fn add(&mut self, path: &Path, bytes: &[u8]) {
+        let read = read_file(path, bytes, 1, &mut |record| {
+            self.bodies.push(record.body.to_vec());
             Ok(())
         });
         if let Err(error) = read {
             tracing::error!(%error, "the journal is damaged: after a power failure, copies may lack their last commits");
+            self.damaged.push(path.to_owned());
         }
     }
-    let mut logs: BTreeMap<&str, Vec<Entry<'_>>> = BTreeMap::new();
-    for entry in bodies.iter().filter_map(|body| Entry::decode(body)) {
-        logs.entry(entry.path).or_default().push(entry);
+
+    fn by_log(&self) -> BTreeMap<&str, Vec<Entry<'_>>> {
+        let mut logs: BTreeMap<&str, Vec<Entry<'_>>> = BTreeMap::new();
+        for entry in self.bodies.iter().filter_map(|body| Entry::decode(body)) {
+            logs.entry(entry.path).or_default().push(entry);
+        }
+        logs
     }
-    let restored = logs.iter().map(|(path, entries)| {
-        let path = root.join(path);
-        let failure = restore(disk, &path, entries).err().filter(|error| error.kind() != ErrorKind::NotFound);
-        Arc::new(DurablePrefix::closed(path, failure))
-    });
-    Ok(restored.collect())
+
+    /// Restores and syncs the logs that the entries name. Returns these logs, each with its failure if there was one.
+    pub fn replay(&self, disk: &dyn Disk, root: &Path) -> Vec<Arc<DurablePrefix>> {
+        let restored = self.by_log().into_iter().map(|(path, entries)| {
+            let path = root.join(path);
+            let failure = restore(disk, &path, &entries).err().filter(|error| error.kind() != ErrorKind::NotFound);
+            Arc::new(DurablePrefix::closed(path, failure))
+        });
+        restored.collect()
+    }
 }
 
 fn restore(disk: &dyn Disk, path: &Path, entries: &[Entry<'_>]) -> io::Result<()> {
