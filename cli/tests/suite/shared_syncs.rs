@@ -1,10 +1,11 @@
 //! The partitions of a leaf share their syncs and their calls to replicas.
 
 use std::fs;
+use std::path::Path;
 
 use stoa_testing::{satisfies, wait_until};
 
-use crate::binary::files;
+use crate::binary::{fails, files, stoa};
 use crate::faults::compile_library;
 use crate::links::LinkedCluster;
 
@@ -50,9 +51,14 @@ fn the_journal_restores_unsynced_logs_and_ends_with_a_clean_stop() {
     let synced: Vec<_> = logs.map(|path| (fs::read(&path).unwrap(), path)).collect();
     cluster.ok(&insert());
     (0..3).for_each(|node| cluster.kill(node));
-    for (bytes, path) in synced {
+    let run = |command: &str, folder: &Path| stoa(&[command, "--data", folder.to_str().unwrap()]).output().unwrap();
+    assert!(run("check", &cluster.data(1)).status.success());
+    let (_, changed) = synced.iter().find(|(bytes, path)| fs::read(path).unwrap() != *bytes).unwrap();
+    for (bytes, path) in &synced {
         fs::write(path, bytes).unwrap();
     }
+    fails(&run("check", &cluster.data(1)), "replay the journal");
+    fails(&run("inspect", changed.ancestors().nth(2).unwrap()), "replay the journal");
     (0..3).rev().for_each(|node| cluster.restart(node, &[]));
     assert_eq!(cluster.ok("SELECT count(*) AS n FROM t"), "n\n200\n");
     cluster.running[1].signal("TERM");

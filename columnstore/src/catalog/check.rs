@@ -9,6 +9,7 @@ use super::recovery::recover;
 use super::{Catalog, Files, directory};
 use crate::disk::LocalDisk;
 use crate::index::summary::summarize;
+use crate::log::journal::Journal;
 use crate::predicate::Predicate;
 use crate::segment::{Column, FilterCounters, Segment};
 use crate::table::statistics::compare;
@@ -49,12 +50,14 @@ impl CheckReport {
     ///
     /// # Errors
     /// [`Error::Locked`], [`Error::Version`], [`Error::Io`]: the directory could not be verified. Damage is not an error.
+    /// [`Error::Invalid`] if its leaf has to replay its journal first.
     pub fn of(root: &Path, part: Option<(u32, u32)>, progress: &dyn Fn(u64, u64)) -> Result<CheckReport> {
         if !root.is_dir() {
             return Err(Error::Invalid(format!("{} is not a directory", root.display())));
         }
         directory::check_before_lock(&LocalDisk, root)?;
         let _lock = directory::take_lock(root)?;
+        Journal::check_replayed(root)?;
         let files = Arc::new(Files::new(Arc::new(LocalDisk), root.to_path_buf()));
         let mut report = CheckReport::default();
         let read = Catalog::load(&files).and_then(|(mut catalog, first_log)| {

@@ -67,6 +67,7 @@ impl Embedded {
     /// # Errors
     /// If it cannot be read or made, another process uses it, or another version wrote it.
     pub fn open(directory: &Path, storage: Options, settings: Settings, threads: usize, memory_limit: usize) -> Result<Embedded> {
+        stoa_columnstore::internal::Journal::check_replayed(directory)?;
         Embedded::with_database(
             Database::open(directory, storage.with_memory_limit(memory_limit))?,
             settings,

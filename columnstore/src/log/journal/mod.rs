@@ -18,9 +18,9 @@ use parking_lot::Mutex;
 
 use super::durable::DurablePrefix;
 use super::{HEADER, LogWriter, SyncPoint};
-use crate::Result;
-use crate::disk::Disk;
+use crate::disk::{Disk, LocalDisk};
 use crate::error::io_error;
+use crate::{Error, Result};
 use replay::{Contents, Entry};
 
 const FOLDER: &str = "journal";
@@ -113,6 +113,29 @@ impl Journal {
             tracing::warn!(%error, "cannot empty the journal");
         }
         Ok(Arc::new(journal))
+    }
+
+    /// Checks that a local data directory can be used without its leaf, if it is `LEAF/databases/DATABASE/COPY`. Changes nothing.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if the leaf has to replay its journal first; [`Error::Io`].
+    pub fn check_replayed(directory: &Path) -> Result<()> {
+        let Ok(directory) = directory.canonicalize() else { return Ok(()) };
+        let databases = directory.ancestors().nth(2).filter(|folder| folder.ends_with("databases"));
+        let Some(root) = databases.and_then(Path::parent).filter(|root| root.join(FOLDER).is_dir()) else { return Ok(()) };
+        let mut contents = Contents::default();
+        for number in numbers(&LocalDisk, root, LIVE)? {
+            let path = file_path(root, number);
+            contents.add(&path, &std::fs::read(&path).map_err(io_error(&path))?);
+        }
+        let what = if let Some(file) = contents.damaged.first() {
+            format!("the journal file {} is damaged", file.display())
+        } else if let Some(log) = contents.incomplete_log(root, &directory) {
+            format!("{} lacks commits that are in the leaf's journal", log.display())
+        } else {
+            return Ok(());
+        };
+        Err(Error::Invalid(format!("{what}: start the leaf on {} once to replay the journal, then stop it", root.display())))
     }
 
     /// A line for each damaged file, until an operator deletes it.

@@ -12,7 +12,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use crate::disk::Disk;
+use crate::disk::{Disk, LocalDisk};
 use crate::log::durable::DurablePrefix;
 use crate::log::{HEADER, MAGIC, parse, parse_header, read_file};
 
@@ -77,6 +77,16 @@ impl Contents {
             logs.entry(entry.path).or_default().push(entry);
         }
         logs
+    }
+
+    /// A local log of `directory` that a replay would change. Unreadable logs are left to whoever opens them.
+    pub fn incomplete_log(&self, root: &Path, directory: &Path) -> Option<PathBuf> {
+        self.by_log().into_iter().find_map(|(path, entries)| {
+            let path = root.join(path);
+            let mut log = path.starts_with(directory).then(|| std::fs::read(&path))?.ok()?;
+            let lacks_record = entries.iter().any(|entry| entry.apply(&mut log).is_some());
+            (lacks_record && !is_continued(&LocalDisk, &path).ok()?).then_some(path)
+        })
     }
 
     /// Restores and syncs the logs that the entries name. Returns these logs, each with its failure if there was one.
