@@ -1,10 +1,13 @@
-//! Deletes the tables that leaves still have after a missed DROP or a failed CREATE. Only the leader does.
+//! Deletes the tables that leaves still have after a missed DROP. Only the leader does.
+//!
+//! Absence from the catalog proves nothing, because the catalog may be older than the leaves. A table is deleted only if it is stale and
+//! known to be dropped: the leaf has it in the recycle bin, or this coordinator committed the drop.
 //!
 //! A table is stale if no table of the catalog has its name, had it, or continues it. That is checked last while its name is claimed, and
 //! after a commit, so that no creation is running or in doubt. The drop names the version, so that it is harmless if it arrives late.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use stoa_catalog::{Catalog, Command, FeatureLevel, NodeId};
@@ -20,8 +23,25 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from
 /// Tables by the storage name of their database, their name and their version.
 type Tables = BTreeMap<(String, String, u64), TableDef>;
 
+/// Older drops are forgotten, which only leaves their files behind.
+const MAX_MISSED_DROPS: usize = 10_000;
+
+/// A committed drop that may not have reached every leaf.
+pub(crate) struct MissedDrop {
+    /// The storage name.
+    pub database: String,
+    pub table: Arc<TableDef>,
+}
+
+impl MissedDrop {
+    fn covers(&self, database: &str, held: &TableDef) -> bool {
+        self.database == database && held.version() <= self.table.version() && is_same(&self.table, held)
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct Reconciler {
+    missed: Vec<MissedDrop>,
     /// When the current pause began, and its length.
     pause: Option<(Instant, Duration)>,
     online: BTreeSet<NodeId>,
@@ -33,12 +53,16 @@ impl Reconciler {
     /// Searches the leaves if that is due.
     pub fn tick(&mut self, shared: &Shared) {
         if !shared.admin.leads() {
-            *self = Reconciler::default();
+            *self = Reconciler { missed: std::mem::take(&mut self.missed), ..Reconciler::default() };
             return;
         }
         let catalog = shared.admin.catalog();
         let online: BTreeSet<NodeId> = catalog.leaves.keys().copied().filter(|id| catalog.is_online(*id)).collect();
-        if shared.admin.missed_drop.swap(false, Ordering::Relaxed) || !online.is_subset(&self.online) {
+        let missed = std::mem::take(&mut *shared.admin.missed_drops.lock());
+        if !missed.is_empty() || !online.is_subset(&self.online) {
+            self.missed.extend(missed);
+            self.missed.drain(..self.missed.len().saturating_sub(MAX_MISSED_DROPS));
+            self.searched.retain(|_, (_, suspects)| !suspects.is_empty());
             self.pause = Some((Instant::now(), PAUSES.0));
         }
         self.online = online;
@@ -56,7 +80,7 @@ impl Reconciler {
         if *version == catalog.version && suspects.is_empty() {
             return Ok(());
         }
-        let mut earlier = std::mem::replace(suspects, search(shared, catalog, id, address)?);
+        let mut earlier = std::mem::replace(suspects, search(shared, catalog, id, address, &self.missed)?);
         *version = catalog.version;
         // A table that is found only once usually belongs to a running statement, which a claim would disturb.
         earlier.retain(|key, _| suspects.contains_key(key));
@@ -64,8 +88,8 @@ impl Reconciler {
     }
 }
 
-/// The tables that seem stale in the copies that a leaf may change. Replicas follow their masters.
-fn search(shared: &Shared, catalog: &Catalog, id: NodeId, address: &str) -> Result<Tables> {
+/// The dropped tables that seem stale in the copies that a leaf may change. Replicas follow their masters.
+fn search(shared: &Shared, catalog: &Catalog, id: NodeId, address: &str, missed: &[MissedDrop]) -> Result<Tables> {
     let leaf = shared.leaves.leaf(address)?;
     let is_versioned = catalog.feature_level >= FeatureLevel::V2;
     let mut found = Tables::new();
@@ -74,7 +98,8 @@ fn search(shared: &Shared, catalog: &Catalog, id: NodeId, address: &str) -> Resu
         if copy.ordinal == REFERENCE || partition.is_some_and(|partition| partition.copies.master == Some(id)) {
             let tables = copy.tables.iter().filter_map(|table| decode_definition(table).ok());
             // Older leaves drop by name alone, and only the names in the recycle bin are never reused.
-            let stale = tables.filter(|def| (is_versioned || def.is_dropped()) && is_stale(catalog, &copy.database, def));
+            let was_missed = |def: &TableDef| is_versioned && missed.iter().any(|missed| missed.covers(&copy.database, def));
+            let stale = tables.filter(|def| is_stale(catalog, &copy.database, def) && (def.is_dropped() || was_missed(def)));
             found.extend(stale.map(|def| ((copy.database.clone(), def.name.clone(), def.version()), def)));
         }
     }
@@ -107,13 +132,16 @@ fn delete(shared: &Shared, catalog: &Catalog, address: &str, tables: &Tables) ->
     Ok(())
 }
 
+fn is_same(def: &TableDef, held: &TableDef) -> bool {
+    def.name == held.name || def.was_called(&held.name) || def.continues(held)
+}
+
 fn is_stale(catalog: &Catalog, database: &str, held: &TableDef) -> bool {
-    let is_same = |def: &TableDef| def.name == held.name || def.was_called(&held.name) || def.continues(held);
     // Names prove nothing during a rename, and claims nothing in a dropped database.
     held.state() != TableState::Renaming
         && catalog.database(database).is_ok_and(|database| {
             (database.dropped().is_none() || held.is_dropped())
                 && !database.tables.contains_key(&held.name.to_lowercase())
-                && !database.tables.values().any(|known| is_same(known.table()))
+                && !database.tables.values().any(|known| is_same(known.table(), held))
         })
 }

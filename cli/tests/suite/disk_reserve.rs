@@ -70,3 +70,27 @@ fn a_leaf_deletes_only_the_table_whose_drop_it_missed() {
     wait_until("the purged table is deleted", || files(&cluster.data(1), "segment").len() == 2);
     assert_eq!(cluster.session(0).ok("UNDROP TABLE recyclable; SELECT * FROM recyclable, live"), "1 1");
 }
+
+#[test]
+fn an_older_catalog_deletes_no_table_that_it_does_not_know() {
+    let mut cluster = LinkedCluster::start(1, 1, "PARTITIONS 1 REDUNDANCY 1", &[]);
+    cluster.ok("CREATE TABLE purged AS SELECT 1 AS a; OPTIMIZE TABLE purged FLUSH");
+    let (purged, older) = (files(&cluster.data(1), "segment"), cluster.data(0).with_extension("older"));
+    cluster.kill(0);
+    assert!(Command::new("cp").arg("-a").arg(cluster.data(0)).arg(&older).status().unwrap().success());
+    cluster.restart(0, &[]);
+    cluster.ok("CREATE TABLE live AS SELECT 1 AS a; OPTIMIZE TABLE live FLUSH");
+    let mut live = files(&cluster.data(1), "segment");
+    live.retain(|file| !purged.contains(file));
+    assert_eq!(live.len(), 1);
+    cluster.kill(0);
+    cluster.kill(1);
+    std::fs::remove_dir_all(cluster.data(0)).unwrap();
+    std::fs::rename(older, cluster.data(0)).unwrap();
+    cluster.restart(0, &[]);
+    // The missed drop shows when the leaf has been searched.
+    cluster.ok("DROP TABLE purged PURGE");
+    cluster.restart(1, &[]);
+    wait_until("the purged table is deleted", || !files(&cluster.data(1), "segment").contains(&purged[0]));
+    assert_eq!(files(&cluster.data(1), "segment"), live);
+}

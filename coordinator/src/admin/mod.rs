@@ -32,7 +32,7 @@ mod warnings;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -72,8 +72,8 @@ pub struct ClusterAdmin {
     cancels: AtomicU64,
     splits: split::SplitJobs,
     pub(crate) departures: Arc<departures::Departures>,
-    /// A leaf may have missed the drop of a table.
-    pub(crate) missed_drop: AtomicBool,
+    /// Drops that the reconciler has yet to take over.
+    pub(crate) missed_drops: Mutex<Vec<crate::reconciliation::MissedDrop>>,
     /// Held while the cluster is changed.
     changing: Mutex<()>,
     /// Held while a leaf is given the REFERENCE tables, which may take long: what else changes the cluster goes on.
@@ -109,7 +109,7 @@ impl ClusterAdmin {
             watermarks: Mutex::default(),
             catalog_lease: Mutex::default(),
             cancels: AtomicU64::new(0),
-            missed_drop: AtomicBool::new(false),
+            missed_drops: Mutex::default(),
             departures: Arc::default(),
             splits: split::SplitJobs::default(),
             changing: Mutex::default(),
