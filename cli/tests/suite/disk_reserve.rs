@@ -5,7 +5,7 @@ use std::process::Command;
 use stoa_testing::wait_until;
 
 use crate::binary::{files, stoa};
-use crate::full_disk::SmallNode;
+use crate::full_disk::{SmallNode, many};
 use crate::links::LinkedCluster;
 use crate::nodes::{Cluster, succeeded};
 use crate::small_disk::SmallDisk;
@@ -93,4 +93,22 @@ fn an_older_catalog_deletes_no_table_that_it_does_not_know() {
     cluster.restart(1, &[]);
     wait_until("the purged table is deleted", || !files(&cluster.data(1), "segment").contains(&purged[0]));
     assert_eq!(files(&cluster.data(1), "segment"), live);
+}
+
+#[test]
+fn a_full_replica_reaches_the_drop_behind_a_refused_insert() {
+    let cluster = Cluster::start(1);
+    let Some(leaf) = SmallNode::leaf(&cluster, "small", 24) else { return };
+    cluster
+        .ok(&format!("ADD LEAF '{}'; DROP DATABASE stoa PURGE; CREATE DATABASE stoa PARTITIONS 1 REDUNDANCY 2", leaf.address()));
+    cluster.wait_for_replicas(1);
+    cluster.ok("CREATE TABLE t (a BIGINT PRIMARY KEY, b VARCHAR(1000))");
+    leaf.disk.fill();
+    let falls_out = (0..100).any(|batch| {
+        cluster.ok(&many(batch * 100));
+        !cluster.ok("SHOW PARTITIONS").contains(",Slave")
+    });
+    assert!(falls_out);
+    cluster.ok("DROP TABLE t PURGE");
+    cluster.wait_for_replicas(1);
 }

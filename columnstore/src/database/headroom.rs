@@ -4,13 +4,14 @@
 
 use std::sync::atomic::Ordering;
 
+use super::log_tail::LogRecord;
 use crate::Result;
 use crate::catalog::Catalog;
 use crate::definition::TableDef;
 use crate::definition::kind::TableKind;
 use crate::disk::reserve::Purpose;
 use crate::error::io_error;
-use crate::log::Change;
+use crate::log::{Change, decode_changes};
 
 /// Fails if the record of these changes to a state must not be written.
 pub(super) fn admit(before: &Catalog, changes: &[Change], bytes: usize) -> Result<()> {
@@ -18,8 +19,22 @@ pub(super) fn admit(before: &Catalog, changes: &[Change], bytes: usize) -> Resul
 }
 
 /// The same on a replica. It has a lower limit, so that it stays in sync when the disks of all copies fill together.
-pub(super) fn admit_replicated(before: &Catalog, changes: &[Change], bytes: usize) -> Result<()> {
-    admit_for(purpose(before, changes).max(Purpose::Accepted), before, changes, bytes)
+/// The limit is lower still if one of the `later` records frees space, because records apply only in order.
+pub(super) fn admit_replicated(before: &Catalog, changes: &[Change], bytes: usize, later: &[LogRecord]) -> Result<()> {
+    let admit_as = |least: Purpose| admit_for(purpose(before, changes).max(least), before, changes, bytes);
+    let frees_space = |changes: Vec<Change>| purpose(before, &changes) >= Purpose::Reclaim && changes.iter().any(deletes);
+    admit_as(Purpose::Accepted).or_else(|error| {
+        let is_needed = later.iter().rev().any(|record| decode_changes(&record.body).is_ok_and(frees_space));
+        if is_needed { admit_as(Purpose::Reclaim) } else { Err(error) }
+    })
+}
+
+fn deletes(change: &Change) -> bool {
+    match change {
+        Change::Delete { .. } | Change::TruncateTable(_) | Change::DropTable(_) => true,
+        Change::Prepare { changes, .. } => changes.iter().any(deletes),
+        _ => false,
+    }
 }
 
 fn admit_for(purpose: Purpose, before: &Catalog, changes: &[Change], bytes: usize) -> Result<()> {

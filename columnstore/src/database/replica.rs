@@ -11,7 +11,7 @@ use super::pending_commit::{Logged, PendingCommit};
 use crate::catalog::Catalog;
 use crate::catalog::segment_changes::{added_paths, removed_segments};
 use crate::error::corrupt;
-use crate::log::decode_changes;
+use crate::log::{Change, decode_changes};
 use crate::segment::{Segment, check_fingerprint};
 use crate::{Error, Result};
 
@@ -28,10 +28,19 @@ impl PendingCommit<Position> {
         }
         database.replace_failed_log(&mut head)?;
         let mut removed = Vec::new();
-        if let Err(error) = records.iter().try_for_each(|record| database.apply_record(&mut head, record, &mut removed)) {
-            // Some of the records may be in the log: replace it.
-            database.group_commit.lock().failed = Some(error.to_string());
-            database.replace_failed_log(&mut head)?;
+        let mut has_written = false;
+        let applied = records.iter().enumerate().try_for_each(|(index, record)| {
+            let (next, changes) = database.check_record(&head, record, &mut removed)?;
+            super::headroom::admit_replicated(&head.catalog, &changes, record.body.len(), &records[index + 1..])?;
+            has_written = true;
+            database.apply_record(&mut head, record, next, &changes)
+        });
+        if let Err(error) = applied {
+            if has_written {
+                // Some of the records may be in the log: replace it.
+                database.group_commit.lock().failed = Some(error.to_string());
+                database.replace_failed_log(&mut head)?;
+            }
             return Err(error);
         }
         let (on_disk, failures) = {
@@ -81,7 +90,8 @@ impl Database {
         if synced.is_ok() && self.log_failure().is_none() { Ok(()) } else { self.replace_failed_log(&mut self.head.lock()) }
     }
 
-    fn apply_record(&self, head: &mut Head, record: &LogRecord, removed: &mut Vec<Arc<Segment>>) -> Result<()> {
+    /// The state after a record, and its changes. Leaves the log alone.
+    fn check_record(&self, head: &Head, record: &LogRecord, removed: &mut Vec<Arc<Segment>>) -> Result<(Catalog, Vec<Change>)> {
         let Position { lsn, term, .. } = self.position();
         if record.lsn != lsn + 1 || record.term < term {
             let what = format!("record {} of term {} does not follow record {lsn} of term {term}", record.lsn, record.term);
@@ -99,10 +109,13 @@ impl Database {
         }
         self.files.upgrade_for(&changes, self.options.fsync)?;
         (next.sequence, next.term) = (record.lsn, record.term);
+        Ok((next, changes))
+    }
+
+    fn apply_record(&self, head: &mut Head, record: &LogRecord, mut next: Catalog, changes: &[Change]) -> Result<()> {
         let on_disk = self.group_commit.lock().on_disk;
-        super::headroom::admit_replicated(&head.catalog, &changes, record.body.len())?;
-        next.checksum = head.append(&next, on_disk, &changes, &record.body)?;
-        head.advance(next, &changes);
+        next.checksum = head.append(&next, on_disk, changes, &record.body)?;
+        head.advance(next, changes);
         self.ship(head, vec![], std::iter::empty());
         Ok(())
     }
