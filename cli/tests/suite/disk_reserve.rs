@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use stoa_columnstore::{CopyReceiver, Database, FileReceiver, Options};
 use stoa_testing::wait_until;
 
 use crate::binary::{files, stoa};
@@ -111,4 +112,20 @@ fn a_full_replica_reaches_the_drop_behind_a_refused_insert() {
     assert!(falls_out);
     cluster.ok("DROP TABLE t PURGE");
     cluster.wait_for_replicas(1);
+}
+
+#[test]
+fn received_files_use_no_more_of_the_reserve_than_records() {
+    const NAME: &str = "tables/1/0/1.segment";
+    const DISK_KIB: usize = 8 << 10;
+    const RESERVE_KIB: usize = DISK_KIB / 8;
+    let folder = tempfile::tempdir().unwrap();
+    let Some(disk) = SmallDisk::new(&folder.path().join("small"), 8) else { return };
+    let kib_left =
+        |mut file: FileReceiver| DISK_KIB - 4 * (0..DISK_KIB / 4).take_while(|_| file.write(&[1; 4096]).is_ok()).count();
+    let copy = disk.outside_path().join("copy");
+    assert!(kib_left(CopyReceiver::begin(&copy, false).unwrap().file(NAME).unwrap()) >= RESERVE_KIB);
+    assert!(!copy.exists());
+    let replica = Database::open(disk.outside_path().join("replica"), Options::default()).unwrap();
+    assert!(kib_left(replica.receive_file(NAME).unwrap()) >= RESERVE_KIB / 4);
 }

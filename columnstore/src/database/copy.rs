@@ -8,6 +8,7 @@ use super::Database;
 use super::log_tail::LogRecord;
 use crate::catalog::directory::sync_above;
 use crate::catalog::{Catalog, Files};
+use crate::disk::reserve::Purpose;
 use crate::disk::{Disk, DiskFile, LocalDisk};
 use crate::error::{corrupt, io_error};
 use crate::segment::{Segment, VerifiedFile, check_fingerprint, relative_name};
@@ -92,7 +93,7 @@ impl Database {
         }
         Ok(FileReceiver {
             directory: Some(Arc::clone(&self.files)),
-            ..FileReceiver::begin(&self.files, name, self.options.fsync)?
+            ..FileReceiver::begin(&self.files, name, Purpose::Accepted, self.options.fsync)?
         })
     }
 }
@@ -107,11 +108,13 @@ pub struct FileReceiver {
     folders: Vec<PathBuf>,
     /// The open directory, whose version may have to be raised. An incomplete copy has no version yet.
     directory: Option<Arc<Files>>,
+    /// The folder of the incomplete copy, which is useless without this file.
+    copy: Option<PathBuf>,
     fsync: bool,
 }
 
 impl FileReceiver {
-    fn begin(files: &Files, name: &str, fsync: bool) -> Result<FileReceiver> {
+    fn begin(files: &Files, name: &str, purpose: Purpose, fsync: bool) -> Result<FileReceiver> {
         let (table, partition, segment) =
             parse(name).ok_or_else(|| Error::Invalid(format!("invalid segment file name '{name}'")))?;
         let (path, folder) = (files.segment_path(table, partition, segment), files.partition_folder(table, partition));
@@ -119,10 +122,10 @@ impl FileReceiver {
         files.disk.create_folder(&folder).map_err(io_error(&folder))?;
         // An earlier attempt may have left one.
         let _ = files.disk.remove(&temporary);
-        let file = files.disk.create(&temporary).map_err(io_error(&temporary))?;
+        let file = files.disk_for(purpose).create(&temporary).map_err(io_error(&temporary))?;
         let tables = files.tables();
         let folders = vec![folder, tables.join(table.to_string()), tables];
-        Ok(FileReceiver { disk: Arc::clone(&files.disk), file, temporary, path, folders, directory: None, fsync })
+        Ok(FileReceiver { disk: Arc::clone(&files.disk), file, temporary, path, folders, directory: None, copy: None, fsync })
     }
 
     /// Appends bytes.
@@ -130,8 +133,11 @@ impl FileReceiver {
     /// # Errors
     /// [`Error::Io`].
     pub fn write(&mut self, bytes: &[u8]) -> Result<()> {
-        // The partial file would keep a full disk full.
-        self.file.append(bytes).map_err(io_error(&self.temporary)).inspect_err(|_| drop(self.disk.remove(&self.temporary)))
+        // A partial file or copy would keep a full disk full.
+        self.file.append(bytes).map_err(io_error(&self.temporary)).inspect_err(|_| match &self.copy {
+            Some(folder) => drop(self.disk.remove_folder(folder)),
+            None => drop(self.disk.remove(&self.temporary)),
+        })
     }
 
     /// Verifies and completes the file, durable when this returns.
@@ -194,7 +200,10 @@ impl CopyReceiver {
     /// # Errors
     /// As [`Database::receive_file`].
     pub fn file(&self, name: &str) -> Result<FileReceiver> {
-        FileReceiver::begin(&self.files, name, self.fsync)
+        Ok(FileReceiver {
+            copy: Some(self.files.root.clone()),
+            ..FileReceiver::begin(&self.files, name, Purpose::Growth, self.fsync)?
+        })
     }
 
     /// Writes the manifest, which makes this a valid data directory, durable when this returns.

@@ -16,7 +16,7 @@ const RETRIES: usize = 8;
 /// A [`LocalDisk`] on which the kind of a file decides how much of the reserve it may use.
 pub(crate) struct RationedDisk {
     pub reserve: Arc<Reserve>,
-    /// The purpose of the segments that are built on it.
+    /// The purpose of the segments that are built or received on it.
     pub segments: Purpose,
 }
 
@@ -25,7 +25,7 @@ impl RationedDisk {
         let purpose = match path.extension().and_then(|extension| extension.to_str()) {
             // Each record was admitted before it was queued.
             Some("log") => Purpose::Deletion,
-            Some("segment") => self.segments,
+            Some("segment" | "part") => self.segments,
             Some("new") if path.ends_with("manifest.new") || path.ends_with("stoa.version.new") => Purpose::Checkpoint,
             Some("index" | "state" | "new") => Purpose::Growth,
             _ => Purpose::Reclaim,

@@ -34,9 +34,9 @@ static SHARED: Mutex<Vec<Weak<Reserve>>> = Mutex::new(Vec::new());
 pub(crate) enum Purpose {
     /// New rows, derived files and ordinary merges.
     Growth,
-    /// Rows that a master has accepted.
+    /// Rows and segments that a master has accepted.
     Accepted,
-    /// Segments that replace larger files or come from another copy, and the tables and sequence values that DDL needs.
+    /// Segments that replace larger or damaged files, and the tables and sequence values that DDL needs.
     Reclaim,
     Checkpoint,
     /// Log records of deletions and decisions.
