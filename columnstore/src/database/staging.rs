@@ -63,12 +63,15 @@ pub fn uses_file(database: &Database, name: &str) -> bool {
 pub fn discard_received(database: &Database, name: Option<&str>) {
     // The lock keeps a record from claiming a file that is being deleted.
     let mut head = database.head.lock();
+    // A record whose write failed may still be found after a crash. The files stay listed for a later call.
+    if head.received.is_empty() || head.log.is_broken() || database.log_failure().is_some() {
+        return;
+    }
     let mut unclaimed = match name {
         Some(name) => head.received.take(&database.root().join(name)).into_iter().collect(),
         None => std::mem::take(&mut head.received),
     };
-    // A record whose write failed may still be found after a crash. Recovery deletes the files otherwise.
-    if unclaimed.is_empty() || head.log.is_broken() || database.log_failure().is_some() {
+    if unclaimed.is_empty() {
         return;
     }
     for segment in head.catalog.segments() {
