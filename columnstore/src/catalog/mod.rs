@@ -23,7 +23,7 @@ use crate::disk::rationed::RationedDisk;
 use crate::disk::reserve::{Purpose, Reserve};
 use crate::log::{Change, InsertedRows, SegmentEntry};
 use crate::options::integrity::Integrity;
-use crate::segment::{Segment, SegmentDisk, StateFolder, WakeIndexer};
+use crate::segment::{Claims, Segment, SegmentDisk, StateFolder, WakeIndexer};
 use crate::table::{Partition, Stored, Table};
 use crate::{Error, Result};
 use prepared::Prepared;
@@ -38,6 +38,7 @@ pub(crate) struct Files {
     pub(crate) reserve: Option<Arc<Reserve>>,
     /// Space is short, and a flush and a checkpoint would free some.
     pub(crate) has_garbage: AtomicBool,
+    pub(crate) claims: Claims,
     pub(crate) integrity: Integrity,
     /// `None`: index files are neither read nor written.
     pub(crate) indexer: Option<WakeIndexer>,
@@ -55,6 +56,7 @@ impl Files {
             root,
             reserve: None,
             has_garbage: AtomicBool::new(false),
+            claims: Claims::default(),
             integrity: Integrity::default(),
             indexer: None,
             states,

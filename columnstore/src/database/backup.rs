@@ -313,8 +313,11 @@ impl Database {
                 let (name, entry) = (name(&stored.segment), SegmentEntry::of(&stored.segment, Default::default()));
                 let entry = SegmentEntry { id: entry.id + offsets.1, segment: None, ..entry };
                 stored.segment = self.files().stored(&def, id, number, &entry).segment;
-                // Cleared by the commit.
-                stored.segment.set_delete_on_drop(true);
+                let head = self.head.lock();
+                self.check_master(&head)?;
+                stored.segment.own_file(self.files().claims.claim(stored.segment.path().to_path_buf()));
+                drop(head);
+                let _held = stored.segment.file().hold_path()?;
                 fetch_segment(&*self.files().disk, &name, &stored.segment, self.options.fsync, fetch)?;
                 if stored.segment.is_native()? {
                     if !self.allows_native_encodings() {

@@ -84,12 +84,15 @@ impl Database {
     /// Receives the file of a segment that a later record adds.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the name is not that of a segment file, [`Error::Io`].
+    /// [`Error::Invalid`] if the name is not that of a segment file, [`Error::Unreadable`] while this copy still writes a
+    /// file of that name, [`Error::Io`].
     pub fn receive_file(&self, name: &str) -> Result<FileReceiver> {
         if let Some((_, _, segment)) = parse(name) {
             // This copy may become the master before the record arrives, and must not reuse the file's name then.
             self.next_segment_id.fetch_max(segment.saturating_add(1), Ordering::Relaxed);
-            self.head.lock().received.insert(self.files.root.join(name));
+            let (mut head, path) = (self.head.lock(), self.files.root.join(name));
+            self.files.claims.revoke(&path)?;
+            head.received.insert(path);
         }
         Ok(FileReceiver {
             directory: Some(Arc::clone(&self.files)),
@@ -145,11 +148,29 @@ impl FileReceiver {
     /// # Errors
     /// [`Error::Corrupt`] if it does not match its checksums, [`Error::Io`].
     pub fn finish(self) -> Result<()> {
+        let verified = self.verify();
+        self.install(verified)
+    }
+
+    /// The slow half of [`Self::finish`], which changes no folder.
+    ///
+    /// # Errors
+    /// As [`Self::finish`].
+    #[doc(hidden)]
+    pub fn verify(&self) -> Result<VerifiedFile> {
         if self.fsync {
             self.file.sync().map_err(io_error(&self.temporary))?;
         }
-        let verified =
-            VerifiedFile::open(&*self.disk, &self.temporary).inspect_err(|_| drop(self.disk.remove(&self.temporary)))?;
+        VerifiedFile::open(&*self.disk, &self.temporary)
+    }
+
+    /// Renames or deletes the file, depending on the result of [`Self::verify`].
+    ///
+    /// # Errors
+    /// As [`Self::finish`].
+    #[doc(hidden)]
+    pub fn install(self, verified: Result<VerifiedFile>) -> Result<()> {
+        let verified = verified.inspect_err(|_| drop(self.disk.remove(&self.temporary)))?;
         if let Some(directory) = self.directory.filter(|_| verified.is_native()) {
             directory.upgrade(self.fsync)?;
         }

@@ -161,11 +161,10 @@ impl Database {
     /// Stores and verifies a segment of another copy under a new ID.
     fn import_segment(&self, table: &Table, stored: &Stored, bytes: &[u8]) -> Result<SegmentEntry> {
         let deleted = stored.deleted.as_deref().cloned().unwrap_or_default();
-        let (id, _) = self.new_segment(table.id, 0)?;
+        let (id, claim) = self.new_segment(table.id, 0)?;
         let entry = SegmentEntry { id, segment: None, ..SegmentEntry::of(&stored.segment, deleted) };
         let segment = self.files.stored(&table.def, table.id, 0, &entry).segment;
-        // The commit clears this.
-        segment.set_delete_on_drop(true);
+        segment.own_file(claim);
         segment.file().store(bytes)?;
         Ok(SegmentEntry { segment: Some(segment), ..entry })
     }

@@ -5,7 +5,6 @@
 //! snapshot find moved rows by forwarding addresses ([`Forward`]), which are kept while one of them is open.
 
 use std::ops::Range;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -28,7 +27,7 @@ use crate::disk::reserve::Purpose;
 use crate::error::io_error;
 use crate::log::{Change, SegmentEntry, encode_changes};
 use crate::segment::sort::sorted;
-use crate::segment::{Segment, SegmentFormat, build_segment};
+use crate::segment::{Claim, Segment, SegmentFormat, build_segment};
 use crate::table::address::{RowLocation, SEGMENTS};
 use crate::table::{Partition, Stored, Table};
 use crate::values::sizes::{pieces, slices};
@@ -180,10 +179,13 @@ impl Database {
     }
 
     /// The id and path of a new segment, whose folder exists.
-    pub(crate) fn new_segment(&self, table: u64, partition: usize) -> Result<(u64, PathBuf)> {
+    pub(crate) fn new_segment(&self, table: u64, partition: usize) -> Result<(u64, Claim)> {
         // A former master must not use the IDs of its successor, or recreate its folder after a move.
-        self.check_master(&self.head.lock())?;
+        let head = self.head.lock();
+        self.check_master(&head)?;
         let id = self.next_segment_id.fetch_add(1, Ordering::Relaxed);
+        let claim = self.files.claims.claim(self.files.segment_path(table, partition, id));
+        drop(head);
         if id >= SEGMENTS {
             // Its row addresses would collide with others.
             let what = format!("{} has exhausted its {SEGMENTS} segment IDs", self.root().display());
@@ -191,14 +193,14 @@ impl Database {
         }
         let folder = self.files.partition_folder(table, partition);
         self.files.disk.create_folder(&folder).map_err(io_error(&folder))?;
-        Ok((id, self.files.segment_path(table, partition, id)))
+        Ok((id, claim))
     }
 
     /// Writes a segment, whose file is deleted on drop unless it is committed. The file is not synced yet.
     pub(crate) fn build_segment(
         &self,
         def: &Arc<TableDef>,
-        (id, path): (u64, PathBuf),
+        (id, claim): (u64, Claim),
         columns: &[ArrayRef],
         purpose: Purpose,
     ) -> Result<(Arc<Segment>, Box<dyn DiskFile>)> {
@@ -208,13 +210,14 @@ impl Database {
             always_shred: self.options.eager_maintenance,
             plain_binary: false,
         };
+        let (path, held) = (claim.path.clone(), claim.hold()?);
         let built = build_segment(&**disk, &path, &def.columns, columns, format).inspect_err(|_| {
             let _ = disk.remove(&path);
         })?;
         let rows = columns.first().map_or(0, Array::len);
         let segment = Arc::new(Segment::new(self.files.segment_disk(), id, rows, path, built.written, def, None));
-        // The commit clears this.
-        segment.set_delete_on_drop(true);
+        drop(held);
+        segment.own_file(claim);
         if built.native {
             self.files.upgrade(self.options.fsync)?;
         }

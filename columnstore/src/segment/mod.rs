@@ -4,6 +4,7 @@
 mod aligned;
 mod build;
 mod children;
+mod claim;
 mod column;
 mod file;
 mod footer;
@@ -40,6 +41,7 @@ use stored::{SegmentSource, StoredSegment};
 
 pub(crate) use crate::options::integrity::FileFingerprint;
 pub(crate) use build::{SegmentFormat, build_segment};
+pub(crate) use claim::{Claim, Claims};
 pub use column::{Column, FilterCounters, PreparedFilter};
 pub(crate) use in_memory::IndexedRows;
 pub(crate) use indexes::WakeIndexer;

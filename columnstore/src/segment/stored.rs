@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use stoa_error::Failure;
 
 use super::FileFingerprint;
+use super::claim::Claim;
 use super::file::{SegmentFile, stated_fingerprint};
 use super::indexes::{Indexes, WakeIndexer};
 use super::opened::{Opened, ticks};
@@ -62,6 +63,7 @@ pub(crate) struct StoredSegment {
     pub(super) state_failures: StateFailures,
     /// Deletes the file when this is dropped: it is not committed, or its table was dropped.
     pub(super) delete_on_drop: AtomicBool,
+    pub(super) claim: OnceLock<Claim>,
     health: Health,
 }
 
@@ -155,6 +157,7 @@ impl StoredSegment {
             states,
             state_failures,
             delete_on_drop,
+            claim: OnceLock::new(),
             health,
         }
     }
@@ -340,6 +343,7 @@ impl StoredSegment {
         let Some(home) = self.home().filter(|_| matches!(error, Error::Io { .. } | Error::Corrupt { .. })) else {
             return Err(error);
         };
+        drop(self.hold_path()?);
         let mut state = self.health.repair.lock();
         if let Some(newer) = self.current().filter(|now| failed.is_none_or(|failed| !std::ptr::eq(*now, failed))) {
             return Ok(newer);
@@ -412,6 +416,7 @@ impl StoredSegment {
 
     /// Writes the file atomically and durably, and reads it back.
     pub(crate) fn store(&self, bytes: &[u8]) -> Result<VerifiedFile> {
+        let _held = self.hold_path()?;
         let home = self.home().filter(|home| !self.is_directory_removed(home));
         let disk = &home.ok_or_else(|| corrupt(&self.path, "its data directory is missing"))?.disk;
         let (temporary, folders) = (self.path.with_extension("repair"), || self.path.ancestors().skip(1).take(PATH_DEPTH));
@@ -464,6 +469,7 @@ impl Drop for StoredSegment {
         if self.delete_on_drop.load(Ordering::Relaxed) {
             self.remove_indexes(|_| true);
             self.remove_states(|_| true);
+            let Ok(_held) = self.hold_path() else { return };
             // Files that cannot be removed are removed when the directory is next opened.
             let _ = home.disk.remove(&self.path);
         }

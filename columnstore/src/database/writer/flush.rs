@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
@@ -17,8 +16,8 @@ use crate::database::Database;
 use crate::definition::TableDef;
 use crate::disk::reserve::Purpose;
 use crate::error::io_error;
-use crate::segment::Segment;
 use crate::segment::sort::sorted;
+use crate::segment::{Claim, Segment};
 use crate::table::Table;
 use crate::{Error, Options, Result};
 
@@ -31,7 +30,7 @@ pub(crate) struct Flush {
     database: Arc<Database>,
     def: Arc<TableDef>,
     partition: usize,
-    place: (u64, PathBuf),
+    place: (u64, Claim),
     rows: Vec<BufferedRows>,
 }
 
