@@ -65,6 +65,7 @@ impl Database {
         if changes.is_empty() {
             return Ok((Logged::default(), value));
         }
+        added_segments(&changes).try_for_each(|segment| segment.file().hold_path().map(drop))?;
         head.catalog.check_prepared(&changes)?;
         self.fence.check_prepares(&head.catalog, &changes)?;
         let mut next = Catalog::clone(&head.catalog);

@@ -395,3 +395,30 @@ fn a_replica_continues_from_a_new_master_that_has_just_checkpointed() {
     insert(&second, 0, 10).unwrap();
     same(&first, &second);
 }
+
+#[test]
+fn a_former_master_keeps_the_segments_of_its_successor() {
+    for is_promoted_again in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        let [first, second] = ["first", "second"].map(|name| open(&folder.path().join(name)));
+        Link::from(&first, &second, 1);
+        first.create_table(TableDef { partitions: 1, ..wide_table("wide") }).unwrap();
+        let load = |database: &Arc<Database>, from: i64| {
+            let mut writer = database.writer("wide").unwrap();
+            writer.push(&wide_rows(&wide_table("wide"), from, from + 512)).unwrap();
+            let mut transaction = database.begin();
+            transaction.attach(writer).unwrap();
+            transaction
+        };
+        let stale = load(&first, 0);
+        Link::from(&second, &first, 2).feed();
+        load(&second, 1000).commit().unwrap();
+        if is_promoted_again {
+            Link::from(&first, &second, 3).feed();
+        }
+        stale.commit().unwrap_err();
+        let files = first.copy_source().files();
+        assert!(!files.is_empty() && files.iter().all(|file| file.open().is_ok()));
+        same(&first, &second);
+    }
+}
