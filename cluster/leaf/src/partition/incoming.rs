@@ -15,13 +15,15 @@ use stoa_rpc::{Failure, FailureKind, Result};
 
 use super::Partition;
 
-/// Locked after the state of the partition. Transfers share the lock, so none outlasts a reset.
+/// Locked after the state of the partition. Transfers share the lock while they change files, so no change follows a reset.
 #[derive(Default)]
 pub(super) struct Incoming(RwLock<Option<Inbox>>);
 
 /// The files of one master.
 struct Inbox {
     term: u64,
+    /// Distinguishes the inboxes of one term.
+    identity: Arc<()>,
     database: Arc<Database>,
     full_copy: Option<CopyReceiver>,
     manifest: Mutex<Vec<u8>>,
@@ -44,7 +46,14 @@ impl Incoming {
     /// Starts over, with the files of the master of a term.
     pub fn reset(&self, term: u64, database: Arc<Database>, full_copy: Option<CopyReceiver>) {
         self.close();
-        *self.0.write() = Some(Inbox { term, database, full_copy, manifest: Mutex::default(), open: Mutex::default() });
+        *self.0.write() = Some(Inbox {
+            term,
+            identity: Arc::default(),
+            database,
+            full_copy,
+            manifest: Mutex::default(),
+            open: Mutex::default(),
+        });
     }
 
     /// Takes the full copy that is in progress, and its manifest.
@@ -56,14 +65,15 @@ impl Incoming {
 }
 
 impl Inbox {
-    fn receive(&self, name: &str, piece: Option<FilePiece<'_>>) -> Result<()> {
+    /// Returns the file after its last piece. Its name stays busy until it is installed.
+    fn receive(&self, name: &str, piece: Option<FilePiece<'_>>) -> Result<Option<FileReceiver>> {
         if piece.is_some_and(|piece| piece.is_full_copy) != self.full_copy.is_some() {
             return Err(out_of_order(name));
         }
         if let Some(piece) = piece.filter(|piece| piece.is_full_copy && name == MANIFEST) {
             let mut manifest = self.manifest.lock();
             let follows = piece.offset == manifest.len() as u64;
-            return follows.then(|| manifest.extend_from_slice(piece.data)).ok_or_else(|| out_of_order(name));
+            return follows.then(|| manifest.extend_from_slice(piece.data)).map(|()| None).ok_or_else(|| out_of_order(name));
         }
         // A call that its sender has given up may still be running.
         let begun =
@@ -74,12 +84,13 @@ impl Inbox {
         }
         match written.as_mut().ok().and_then(Option::take) {
             None => self.open.lock().remove(name),
+            Some((_, file)) if piece.is_some_and(|piece| piece.is_last) => return Ok(Some(file)),
             incomplete => self.open.lock().insert(name.to_owned(), incomplete),
         };
-        written.map(drop)
+        written.map(|_| None)
     }
 
-    /// Returns the file if it is still incomplete.
+    /// Returns the file and its length, unless it is already committed.
     fn write(&self, name: &str, begun: Option<(u64, FileReceiver)>, piece: FilePiece<'_>) -> Result<Option<(u64, FileReceiver)>> {
         let mut file = match (begun, &self.full_copy) {
             (Some((length, file)), _) if length == piece.offset => file,
@@ -90,10 +101,6 @@ impl Inbox {
             (_, None) => self.database.receive_file(name)?,
         };
         file.write(piece.data)?;
-        if piece.is_last {
-            file.finish()?;
-            return Ok(None);
-        }
         Ok(Some((piece.offset + piece.data.len() as u64, file)))
     }
 }
@@ -101,7 +108,7 @@ impl Inbox {
 impl Partition {
     /// Serves a request of the master.
     pub fn receive_file(&self, request: FileRequest<'_>) -> Result<()> {
-        let received = self.with_inbox(|inbox| (inbox.term == request.term).then(|| inbox.receive(request.name, request.piece)));
+        let received = self.receive_piece(Some(request.term), request.name, request.piece);
         match &received {
             Err(failure) if failure.kind != FailureKind::Retryable => self.state.lock().not_taken = failure.to_string(),
             Ok(()) if request.piece.is_some_and(|piece| piece.is_full_copy) => self.state.lock().not_taken.clear(),
@@ -112,10 +119,27 @@ impl Partition {
 
     /// Takes a piece that arrives in order with the records: from a master below feature level 2, or during a promotion.
     pub fn receive_fed_file(&self, feeder: u64, name: &str, piece: FilePiece<'_>) -> Result<()> {
-        self.fed(feeder, |_| self.with_inbox(|inbox| Some(inbox.receive(name, Some(piece)))))
+        self.fed(feeder, |_| self.receive_piece(None, name, Some(piece)))
     }
 
-    fn with_inbox(&self, task: impl FnOnce(&Inbox) -> Option<Result<()>>) -> Result<()> {
+    fn receive_piece(&self, term: Option<u64>, name: &str, piece: Option<FilePiece<'_>>) -> Result<()> {
+        let (complete, identity) = self.with_inbox(|inbox| {
+            let is_current = term.is_none_or(|term| term == inbox.term);
+            is_current.then(|| inbox.receive(name, piece).map(|file| (file, Arc::clone(&inbox.identity))))
+        })?;
+        let Some(file) = complete else { return Ok(()) };
+        // Outside the lock, for which a heartbeat that ends the term waits.
+        let verified = file.verify();
+        self.with_inbox(|inbox| {
+            Arc::ptr_eq(&identity, &inbox.identity).then(|| {
+                let installed = file.install(verified).inspect_err(|_| discard_received(&inbox.database, Some(name)));
+                inbox.open.lock().remove(name);
+                installed.map_err(Failure::from)
+            })
+        })
+    }
+
+    fn with_inbox<T>(&self, task: impl FnOnce(&Inbox) -> Option<Result<T>>) -> Result<T> {
         let refused = || Err(Failure::new(FailureKind::Retryable, format!("{} has another master", self.name())));
         self.incoming.0.read().as_ref().and_then(task).unwrap_or_else(refused)
     }
