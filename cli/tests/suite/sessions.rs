@@ -80,7 +80,7 @@ fn a_killed_native_client_cannot_continue_its_transaction() {
     let listed = cluster.ok("SELECT trx_id FROM information_schema.INNODB_TRX");
     let id = listed.lines().last().unwrap();
     assert!(cluster.ok("SHOW PROCESSLIST").contains(&format!("\n{id},root,")));
-    cluster.fails(&format!("KILL QUERY {id}"), "is not running a query");
+    cluster.ok(&format!("KILL QUERY {id}"));
     cluster.ok(&format!("KILL CONNECTION {id}; {WRITE}"));
     assert!(holder.query(WRITE).is_err_and(|error| error.message.contains("it was killed")));
     assert!(holder.query(WRITE).is_err());

@@ -146,7 +146,7 @@ impl<'a> Sessions<'a> {
     /// The KILL statement; returns its message.
     ///
     /// # Errors
-    /// If nothing was killed.
+    /// If the ID is unknown or belongs to another user.
     pub fn run_kill(&self, id: u64, scope: KillScope, cancel: &CancelToken) -> Result<String> {
         let why = match self.kill(id, scope, cancel)? {
             KillOutcome::Cancelled => return Ok(format!("query {id} is being stopped")),
@@ -154,7 +154,7 @@ impl<'a> Sessions<'a> {
             KillOutcome::Denied => {
                 return Err(Error::Denied(format!("session {id} belongs to another user: KILL requires the CLUSTER privilege")));
             }
-            KillOutcome::Idle => format!("session {id} is not running a query: use KILL CONNECTION to end it"),
+            KillOutcome::Idle => return Ok(format!("session {id} is not running a query: use KILL CONNECTION to end it")),
             KillOutcome::Unknown if scope == KillScope::Connection => {
                 format!("session {id} does not exist: see SHOW PROCESSLIST")
             }
