@@ -80,8 +80,9 @@ fn drop_on_a_small_disk(disk: &SmallDisk, sql: &dyn Fn(&str)) {
         sql(load);
     }
     // New rows need more room than the reserve for deletions.
-sql("INSERT INTO t SELECT random() FROM generate_series(1, 250000)");
-disk.fill(); sql("DROP TABLE t");
+    sql("INSERT INTO t SELECT random() FROM generate_series(1, 250000)");
+    disk.fill();
+    sql("DROP TABLE t");
     wait_until("space is freed", || fs4::available_space(disk.outside_path()).unwrap() > 2700 << 10);
     sql("CREATE TABLE u AS SELECT random() AS x FROM generate_series(1, 70000)");
 }
