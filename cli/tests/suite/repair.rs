@@ -101,18 +101,23 @@ fn statements_repair_what_they_read_and_moves_keep_the_healthy_copy() {
 }
 
 #[test]
-fn the_replica_takes_over_if_a_file_is_damaged_before_it_is_shipped() {
+fn a_load_whose_new_file_is_damaged_fails_or_is_repaired() {
     let (cluster, master, _) = start("0");
     cluster.ok(&format!("CREATE {CREATE}; INSERT INTO t VALUES (1, 2)"));
-    let (expected, client) = (cluster.ok(SUMS), cluster.client());
+    let (before, client) = (cluster.ok(SUMS), cluster.client());
     let values: ArrayRef = Arc::new(Int64Array::from_iter_values((0..140_000).map(|n| n * n % 99_991)));
     let mut load = client.load("t").unwrap();
     load.push(&RecordBatch::try_from_iter([("id", values.clone()), ("v", values)]).unwrap()).unwrap();
     let written = || File::all(&cluster, master).into_iter().find(|file| file.1.len() > 100_000);
     wait_until("a segment is written", || written().is_some());
     written().unwrap().flip();
-    load.finish().unwrap_err();
-    assert_eq!(cluster.ok(SUMS), expected);
+    // A file is staged as soon as it is written, so the replica may have a healthy copy already.
+    if load.finish().is_ok() {
+        let sum: i64 = (0..140_000).map(|n| n * n % 99_991).sum();
+        assert!(cluster.ok(SUMS).ends_with(&format!("140001,{},{}\n", sum + 1, sum + 2)));
+    } else {
+        assert_eq!(cluster.ok(SUMS), before);
+    }
     cluster.wait_for_replicas(1);
     assert!(cluster.ok("CHECK TABLE t").ends_with("stoa.t,check,status,OK\n"));
 }
