@@ -155,16 +155,7 @@ fn write_query(
     rows.finish().map_err(Error::after_delivery)
 }
 
-fn publish(
-    writes: &Writes,
-    mut transaction: SchemaTransaction<'_>,
-    create: &CreateTable,
-    fill: Option<&mut Fill<'_>>,
-    notices: &mut Vec<String>,
-) -> Result<u64> {
-    let store = writes.store();
-    let columns = create.columns.iter().map(|column| expressions::with_resolved_default(writes.queries(), column));
-    let create = &CreateTable { columns: columns.collect::<Result<_>>()?, ..create.clone() };
+fn checked_definition(writes: &Writes, create: &CreateTable, notices: &mut Vec<String>) -> Result<TableDef> {
     let mut of_clauses: Vec<String> = vec![];
     let mut def = match &create.like {
         Some(like) => {
@@ -192,6 +183,20 @@ fn publish(
     expressions::check(writes.queries(), &def)?;
     def = super::zones::recorded(writes.queries(), &def, |_, _| false)?;
     notices.extend(ttl::zone_warning(&def).map(|warning| indexes::warned(writes.queries(), warning)));
+    Ok(def)
+}
+
+fn publish(
+    writes: &Writes,
+    mut transaction: SchemaTransaction<'_>,
+    create: &CreateTable,
+    fill: Option<&mut Fill<'_>>,
+    notices: &mut Vec<String>,
+) -> Result<u64> {
+    let store = writes.store();
+    let columns = create.columns.iter().map(|column| expressions::with_resolved_default(writes.queries(), column));
+    let create = &CreateTable { columns: columns.collect::<Result<_>>()?, ..create.clone() };
+    let mut def = checked_definition(writes, create, notices)?;
     kinds::sequences_of(&def).filter(|name| !name.is_empty()).try_for_each(|name| kinds::check_exists(store, name))?;
     let replaced = store.table(&create.name).filter(|_| create.or_replace);
     if let Some(replaced) = &replaced {
