@@ -69,6 +69,12 @@ fn three_copies_survive_the_loss_of_any_two_leaves() {
     run_seeds(3, three_copies::PAIRS, &[Event::FetchedTail]);
 }
 
+/// In this seed all leaves and a coordinator restart between a decision and its resolution.
+#[test]
+fn a_commit_is_whole_after_the_clocks_restart() {
+    assert_eq!(run(175, 2).1, None);
+}
+
 /// Runs `sample` seeds by default, in which the `required` events must occur.
 fn run_seeds(redundancy: u8, sample: u64, required: &[Event]) {
     let (first, count) = (number("STOA_SIMULATION_SEED", 1), number("STOA_SIMULATION_SEEDS", sample));

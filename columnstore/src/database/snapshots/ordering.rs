@@ -75,10 +75,12 @@ impl SnapshotHistory {
     pub fn set_timestamp(&self, transaction: u64, timestamp: u64) {
         let versions = self.versions.lock();
         self.clock.observe(timestamp);
-        if let Some(Pending { commit, logged: None, .. }) = versions.pending.get(&CommitId::Prepared(transaction)) {
+        if let Some(Pending { commit, logged: None, overdue }) = versions.pending.get(&CommitId::Prepared(transaction)) {
             // Older releases decide at odd timestamps too, but sooner than a failover takes.
             let margin = if self.clock.has_legacy_peers() { OVERDUE } else { 0 };
-            if !timestamp.is_multiple_of(2) && timestamp > commit.timestamp().saturating_add(margin) {
+            // One that predates this history may have been decided before the clocks restarted, and so before reads with lower timestamps.
+            let is_upper_bound = !timestamp.is_multiple_of(2) || *overdue == Some(0);
+            if is_upper_bound && timestamp > commit.timestamp().saturating_add(margin) {
                 commit.mark_uncertain(timestamp);
             }
             commit.raise(timestamp);
