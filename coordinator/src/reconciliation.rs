@@ -93,7 +93,7 @@ fn search(shared: &Shared, catalog: &Catalog, id: NodeId, address: &str, missed:
     let leaf = shared.leaves.leaf(address)?;
     let is_versioned = catalog.feature_level >= FeatureLevel::V2;
     let mut found = Tables::new();
-    for copy in if is_versioned { leaf.holdings() } else { leaf.dropped_holdings() }?.copies {
+    for copy in if is_versioned && !missed.is_empty() { leaf.holdings() } else { leaf.dropped_holdings() }?.copies {
         let partition = catalog.databases.get(&copy.database).and_then(|database| database.partitions.get(copy.ordinal as usize));
         if copy.ordinal == REFERENCE || partition.is_some_and(|partition| partition.copies.master == Some(id)) {
             let tables = copy.tables.iter().filter_map(|table| decode_definition(table).ok());
