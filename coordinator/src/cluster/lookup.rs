@@ -3,6 +3,7 @@
 use stoa_catalog::FeatureLevel;
 use stoa_exec::FoundResult;
 use stoa_exec::internal::{ParameterValues, PreparedQuery};
+use stoa_plan::Query;
 use stoa_plan::codec::encode;
 use stoa_plan::internal::{EncodedPlan, encode_arguments};
 use stoa_rpc::internal::{Output, PlanCall};
@@ -10,6 +11,11 @@ use stoa_rpc::ipc::read_rows;
 use stoa_rpc::leaf::{Freshness, QuerySetup};
 
 use super::{Cluster, routing};
+
+/// Whether a plan reads tables, and only those of the current database.
+pub(super) fn reads_one_database(plan: &Query) -> bool {
+    !plan.reads_elsewhere() && !plan.scans().is_empty()
+}
 
 /// A call of a cached plan, without its partitions.
 pub(super) fn plan_call(plan: &EncodedPlan, values: &ParameterValues) -> Option<PlanCall> {
@@ -39,8 +45,7 @@ impl Cluster {
     pub(super) fn look_up(&self, query: &PreparedQuery<'_>, values: &ParameterValues) -> Option<FoundResult> {
         let (database, plan, shared) = (self.readable().ok()?, query.plan(), &self.shared);
         let mut readers = routing::readers(&database, plan, values).ok()?;
-        let (address, ordinals) =
-            readers.pop_first().filter(|_| readers.is_empty() && !plan.reads_elsewhere() && !plan.scans().is_empty())?;
+        let (address, ordinals) = readers.pop_first().filter(|_| readers.is_empty() && reads_one_database(plan))?;
         if routing::reads_reference(plan) {
             shared.admin.confirm_reference(Some(&database)).ok()?;
         }

@@ -192,7 +192,7 @@ impl Participants {
 
     /// Whether the next call to a leaf may have to be repeated: see [`Participants::note_refusal`].
     pub fn may_refuse(&self, address: &str) -> bool {
-        !self.blind && self.reads_latest() && !self.current().iter().any(|leaf| leaf == address)
+        !self.blind && self.reads_latest() && self.open.lock().get(address).is_none_or(|leaf| leaf.epoch != self.epoch)
     }
 
     /// A query on a leaf at the current snapshot. Needs direct calls.

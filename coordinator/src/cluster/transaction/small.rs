@@ -18,7 +18,7 @@ use super::leaf_writes::counts_of;
 use super::participants::{Calls, Purpose};
 use super::snapshot::Snapshot;
 use super::{ClusterTransaction, Place, numbered};
-use crate::cluster::lookup::{plan_call, query_call, result_of};
+use crate::cluster::lookup::{plan_call, query_call, reads_one_database, result_of};
 use crate::cluster::routing;
 
 /// The partitions of a statement, by leaf.
@@ -27,7 +27,7 @@ type Readers = BTreeMap<String, Vec<u32>>;
 /// The leaves on which a plan can run whole. Several may only filter and project, so that their results add up.
 fn readers(transaction: &ClusterTransaction, query: &PreparedQuery<'_>, values: &ParameterValues) -> Option<Readers> {
     let (own, plan) = (&transaction.participants, query.plan());
-    (own.is_on(&transaction.home.name) && !plan.reads_elsewhere() && !plan.scans().is_empty()).then_some(())?;
+    (own.is_on(&transaction.home.name) && reads_one_database(plan)).then_some(())?;
     if routing::reads_reference(plan) {
         transaction.shared.admin.confirm_reference(None).ok()?;
     }
@@ -67,7 +67,6 @@ pub(super) fn query(
 }
 
 /// The work of a write on one leaf.
-#[derive(Default)]
 struct Share {
     ordinals: Vec<u32>,
     rows: Option<NumberedRows>,
