@@ -1,6 +1,6 @@
 //! BLOBs inside the nested values of a DataFrame that a server gets as JSON.
 //!
-//! That JSON has plain hexadecimal digits, which a cast to BLOB takes as characters. For a table with nested BLOBs they get `\x` in front.
+//! That JSON has plain hexadecimal digits, which a cast to BLOB takes as characters. For such a cast they get `\x` in front.
 
 use std::sync::Arc;
 
@@ -12,6 +12,7 @@ use arrow::util::display::array_value_to_string;
 use stoa_client::Client;
 use stoa_files::{map_leaves, native_type, taken};
 use stoa_plan::DataType;
+use stoa_sql::internal::cast_types;
 use stoa_sql::{Statement, quote_identifier};
 
 /// Whether a type has a BLOB inside it.
@@ -19,16 +20,25 @@ pub fn are_in(ty: DataType) -> bool {
     ty.is_nested() && ty.contains(&|leaf| leaf == DataType::Binary)
 }
 
-/// Whether a script creates or writes a table with nested BLOBs. Its errors are reported when it runs.
-pub fn are_written(client: &Client, sql: &str) -> bool {
-    let has_blobs = |table: &str| definition(client, table).is_some_and(|sql| are_written(client, &sql));
-    stoa_sql::parse(sql).iter().flatten().any(|statement| match statement {
-        Statement::CreateTable(table) => table.columns.iter().any(|column| are_in(column.ty)),
+/// Whether a script casts to a type with nested BLOBs, or writes a table that has one. Its errors are reported when it runs.
+pub fn are_needed(client: &Client, sql: &str) -> bool {
+    cast_types(sql).into_iter().any(are_in) || stoa_sql::parse(sql).iter().flatten().any(|own| are_written(client, own))
+}
+
+fn are_written(client: &Client, statement: &Statement) -> bool {
+    if let Ok(Some((parts, rest))) = stoa_sql::with_changes(statement) {
+        return parts.iter().map(|part| &part.statement).chain([&rest]).any(|own| are_written(client, own));
+    }
+    let has_blobs = |table: &str| definition(client, table).is_some_and(|sql| are_needed(client, &sql));
+    match statement {
+        Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => {
+            table.columns.iter().any(|column| are_in(column.ty))
+        }
         Statement::Insert(insert) => has_blobs(&insert.table),
         Statement::Update(update) => has_blobs(&update.table),
         Statement::Merge(merge) => has_blobs(&merge.table),
         _ => false,
-    })
+    }
 }
 
 /// The CREATE TABLE statement of a table. [`Client::describe`] shows nested columns as JSON.

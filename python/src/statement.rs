@@ -109,7 +109,7 @@ impl Copies<'_> {
             table.columns.iter().zip(0..).map(|((_, ty), ordinal)| ColumnRequest::whole(ordinal, *ty)).collect();
         let mut has_blobs = false;
         for (request, native) in all.iter_mut().zip(table.rows.native_types().unwrap_or_default()) {
-            if request.ty.is_json() && nested_blobs::are_in(native) && nested_blobs::are_written(self.client, sql) {
+            if request.ty.is_json() && nested_blobs::are_in(native) && nested_blobs::are_needed(self.client, sql) {
                 (request.ty, has_blobs) = (native, true);
             }
         }

@@ -112,3 +112,21 @@ def test_remote_inserts_keep_nested_blobs(served: stoa.Connection) -> None:
     assert served.execute("SELECT a ->> '$[0].b' FROM frame").fetchall() == [("00ff",)]
     served.execute("SET native_types = ON")
     assert served.execute("FROM t").fetchall() == [(values[0].as_py(),)]
+
+
+@pytest.mark.parametrize("place", ["con", "served"])
+@pytest.mark.parametrize(
+    "write",
+    [
+        "CREATE OR REPLACE TABLE t AS SELECT a::STRUCT(b BLOB)[] AS a FROM frame",
+        "CREATE OR REPLACE TABLE t AS SELECT CAST(a AS STRUCT(b BYTEA)[]) AS a FROM frame",
+        "WITH added AS (INSERT INTO t SELECT a FROM frame RETURNING 1) SELECT count(*) FROM added",
+    ],
+)
+def test_casts_and_ctes_keep_nested_blobs(request, place, write):
+    con = request.getfixturevalue(place)
+    con.register("frame", pyarrow.table({"a": [[{"b": b"\0\xff"}]]}))
+    con.execute("CREATE TABLE t (a STRUCT(b BLOB)[])")
+    con.execute(write)
+    con.execute("SET native_types = ON")
+    assert con.execute("SELECT (a::STRUCT(b BLOB)[])[1].b FROM t").fetchall() == [(b"\0\xff",)]

@@ -3,6 +3,8 @@
 use sqlparser::ast::{
     ArrayElemTypeDef, BinaryLength, CharacterLength, DataType as Sql, EnumMember, ExactNumberInfo, TimezoneInfo,
 };
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::Token;
 use stoa_error::Cause;
 use stoa_plan::DataType;
 use stoa_plan::types::internal::ColumnType;
@@ -90,6 +92,23 @@ pub fn parse_type(text: &str) -> Result<DataType, SqlError> {
         tree::expect_end(&parser)?;
         from_sql(&ty)
     })
+}
+
+/// The target types of the casts in a script.
+#[must_use]
+pub fn cast_types(sql: &str) -> Vec<DataType> {
+    let tokens = rewrite::tokenize(sql).unwrap_or_default();
+    let found = token::on_deep_stack(&tokens, || {
+        let (mut parser, mut types) = (tree::parser(&tokens), vec![]);
+        while parser.peek_token_ref().token != Token::EOF {
+            let before = parser.next_token();
+            if matches!(before.token, Token::DoubleColon | Token::Gt) || token::keyword(Some(&before)) == Keyword::AS {
+                types.extend(parser.try_parse(type_names::parse).ok().and_then(|ty| from_sql(&ty).ok()));
+            }
+        }
+        Ok(types)
+    });
+    found.unwrap_or_default()
 }
 
 fn label(member: &EnumMember) -> String {
