@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, StringViewArray};
 use arrow::datatypes::{DataType, Field};
-use stoa_functions::internal::mysql::is_short_zero;
+use stoa_functions::internal::mysql::is_zero_for_2000;
 use stoa_plan::types::internal::sql_type;
 
 use crate::fitted;
@@ -19,7 +19,11 @@ pub fn is_year(ty: &DataType, declared: &str) -> bool {
 /// A field of a text file for such a column. Unless it is known to be a string, `0` is the number, as COPY TO writes the zero year.
 #[must_use]
 pub fn year_text(text: &[u8], is_string: bool) -> &[u8] {
-    if (is_string || text.len() > 1) && std::str::from_utf8(text).is_ok_and(is_short_zero) { b"2000".as_slice() } else { text }
+    if (is_string || text.starts_with(b"00")) && std::str::from_utf8(text).is_ok_and(is_zero_for_2000) {
+        b"2000".as_slice()
+    } else {
+        text
+    }
 }
 
 /// Values for such a column. Only strings change.
@@ -29,7 +33,8 @@ pub fn year_values(field: &Field, values: &ArrayRef) -> ArrayRef {
         && native_type(field) == stoa_plan::DataType::Utf8
         && let Ok(texts) = fitted(values, &DataType::Utf8View)
     {
-        let years = texts.as_string_view().iter().map(|text| if text.is_some_and(is_short_zero) { Some("2000") } else { text });
+        let years =
+            texts.as_string_view().iter().map(|text| if text.is_some_and(is_zero_for_2000) { Some("2000") } else { text });
         return Arc::new(years.collect::<StringViewArray>());
     }
     values.clone()

@@ -169,11 +169,11 @@ impl CastRules {
     }
 }
 
-/// Whether a string means the year 2000 although its number is 0.
-#[must_use]
-pub fn is_short_zero(text: &str) -> bool {
-    SHORT_ZEROS.contains(&text)
-}
+/// The length of the strings, such as `'0000'`, that mean the zero year if their number is 0.
+pub const ZERO_YEAR_BYTES: usize = 4;
 
-/// The strings for which [`is_short_zero`] holds.
-pub const SHORT_ZEROS: [&str; 3] = ["0", "00", "000"];
+/// Whether a string means the year 2000 although its number rounds to 0.
+#[must_use]
+pub fn is_zero_for_2000(text: &str) -> bool {
+    text.len() != ZERO_YEAR_BYTES && text.trim_ascii().parse::<f64>().is_ok_and(|number| number.abs() < 0.5)
+}

@@ -6,7 +6,7 @@
 use sqlparser::ast::{Expr as Ast, UnaryOperator};
 use sqlparser::tokenizer::{Location, TokenWithSpan};
 use stoa_functions::Zone;
-use stoa_functions::internal::mysql::is_short_zero;
+use stoa_functions::internal::mysql::is_zero_for_2000;
 use stoa_plan::functions::{Function, MySqlTimeFunction};
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Value};
 
@@ -192,7 +192,7 @@ impl Conversion {
         };
         if let Usage::Stored(ty) = self.usage {
             // The type does not tell a YEAR from a SMALLINT.
-            if ty == DataType::Int16 && super::expression::constant_text(&value).is_some_and(is_short_zero) {
+            if ty == DataType::Int16 && super::expression::constant_text(&value).is_some_and(is_zero_for_2000) {
                 return None;
             }
             value = binder.conversions().stored_later(value, ty);

@@ -1,13 +1,13 @@
 //! Two-digit years in casts and assignments to YEAR, and in comparisons with a YEAR column.
 
-use stoa_functions::internal::mysql::{SHORT_ZEROS, is_short_zero};
-use stoa_plan::functions::{Function, PatternFunction};
+use stoa_functions::internal::mysql::{ZERO_YEAR_BYTES, is_zero_for_2000};
+use stoa_plan::functions::{Function, NumberFunction, TextFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Field};
 
 use crate::bind::cases::chosen;
 use crate::bind::common_type::comparison;
 use crate::bind::expression::constant_text;
-use crate::bind::literals::{is_text, plain_text, string};
+use crate::bind::literals::{cast_as, is_text, plain_text, string};
 use crate::bind::{Conversions, Functions, Queries, integer, numbers};
 use crate::types::is_year_type;
 use crate::{Catalog, SqlError, TableInfo};
@@ -37,29 +37,35 @@ pub(in crate::bind) fn year_targets(catalog: &dyn Catalog, table: &TableInfo, ta
 pub(in crate::bind) fn assigned_year(value: Expr) -> Expr {
     match value {
         _ if !is_text(value.data_type()) => value,
-        _ if constant_text(&value).is_some_and(is_short_zero) => string("2000"),
+        _ if constant_text(&value).is_some_and(is_zero_for_2000) => string("2000"),
         Expr::Literal(_) => value,
-        _ => {
-            let args = vec![plain_text(value), string(&format!("^(?:{})$", SHORT_ZEROS.join("|"))), string("2000")];
-            Expr::Function { function: Function::Pattern(PatternFunction::Replace), args, ty: DataType::Utf8 }
-        }
+        _ => with_year_2000(plain_text(value.clone())).unwrap_or(value),
     }
 }
 
-/// A number or string with its century. The zero year is the number 0 or `'0000'`; other strings of zeros mean 2000.
+/// Replaces the strings for which [`is_zero_for_2000`] holds, with functions that the leaves of every release have.
+fn with_year_2000(text: Expr) -> Result<Expr, SqlError> {
+    let function = Function::Text(TextFunction::OctetLength);
+    let length = Expr::Function { function, args: vec![text.clone()], ty: DataType::Int64 };
+    let args = vec![cast_as(text.clone(), DataType::Float64, true)?];
+    let size = Expr::Function { function: Function::Number(NumberFunction::Abs), args, ty: DataType::Float64 };
+    let is_zero = comparison(BinaryOp::Lt, size, cast_as(string("0.5"), DataType::Float64, false)?)?;
+    let is_full = comparison(BinaryOp::Eq, length, integer(ZERO_YEAR_BYTES as _))?;
+    chosen(vec![is_full, is_zero], vec![text.clone(), string("2000"), text])
+}
+
+/// A number or string with its century.
 fn with_century(rules: &Conversions<'_>, value: Expr) -> Result<Expr, SqlError> {
-    let year = rules.explicit_cast(value.clone(), DataType::Int64, false)?;
+    let year = rules.explicit_cast(assigned_year(value), DataType::Int64, false)?;
     let below = |end| comparison(BinaryOp::Lt, year.clone(), integer(end));
-    let is_zero =
-        if is_text(value.data_type()) { comparison(BinaryOp::Eq, plain_text(value), string("0000"))? } else { below(1)? };
-    let century = chosen(vec![is_zero, below(0)?, below(70)?, below(100)?], [0, 0, 2000, 1900, 0].map(integer).into())?;
+    let century = chosen(vec![below(1)?, below(70)?, below(100)?], [0, 2000, 1900, 0].map(integer).into())?;
     numbers::arithmetic(BinaryOp::Add, year, century)
 }
 
 /// The input of `CAST(value AS YEAR)`.
 pub(super) fn cast_input(binder: &mut Functions<'_, '_>, value: Expr) -> Result<Expr, SqlError> {
     // `with_century` repeats the value.
-    (0..4).try_for_each(|_| binder.copied(&value).map(drop))?;
+    (1..if is_text(value.data_type()) { 16 } else { 4 }).try_for_each(|_| binder.copied(&value).map(drop))?;
     with_century(&binder.conversions(), value)
 }
 
