@@ -5,8 +5,8 @@ use std::fmt;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::UInt64Type;
 use stoa_columnstore::{RowNames, TableDef, conform, conform_column};
-use stoa_error::Cause;
-use stoa_error::internal::{ErrorDetail, Place, Problem};
+use stoa_error::internal::{ErrorDetail, Place, Problem, Row};
+use stoa_error::{Cause, FailureKind};
 
 use super::{unnamed, value_text};
 use crate::Error;
@@ -59,6 +59,20 @@ impl From<BadRow> for Error {
     }
 }
 
+/// The message of an error about a row, with the place that `new_place` makes of the old one and its row.
+pub fn relocated_message<'a>(
+    kind: FailureKind,
+    message: &'a str,
+    new_place: impl FnOnce(Place<'a>, Row<'a>) -> Option<Place<'a>>,
+) -> Option<String> {
+    let ErrorDetail { place, problem } = match kind {
+        FailureKind::DuplicateKey => ErrorDetail::parse_duplicate(message)?,
+        FailureKind::User => ErrorDetail::parse(message)?,
+        _ => return None,
+    };
+    Some(new_place(place, place.row?)?.message(problem))
+}
+
 /// Why a stage did not pass its rows on.
 pub(super) enum Stop<E> {
     Row(Box<BadRow>),
@@ -81,11 +95,11 @@ impl<E: From<Error>> Stop<E> {
     /// The error for rows that were counted from 1, but have these `numbers` in their source.
     pub fn renumbered(mut self, numbers: &ArrayRef) -> E {
         if let Stop::Row(bad) = &mut self
-            && let Some(ErrorDetail { place: place @ Place { row: Some(row), .. }, problem }) = ErrorDetail::parse(&bad.message)
             && let Some(numbers) = numbers.as_primitive_opt::<UInt64Type>()
             && let Some(number) = numbers.values().get(bad.position.first.saturating_sub(1) as usize)
+            && let Some(message) = relocated_message(FailureKind::User, &bad.message, |at, row| Some(at.row(row.unit, *number)))
         {
-            bad.message = place.row(row.unit, *number).message(problem);
+            bad.message = message;
         }
         self.into_error()
     }

@@ -1,6 +1,6 @@
 //! Items for the other crates of Stoa. They may change in any release.
 
-pub use super::bad_row::{BadRow, Piece};
+pub use super::bad_row::{BadRow, Piece, relocated_message};
 pub use super::cast::AssignmentCast;
 pub use super::checked_target::{CheckedTarget, as_integers, id_collision};
 pub use super::host::{RowMap, WriteError, WriteHost};

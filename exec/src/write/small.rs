@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use stoa_columnstore::{TableDef, decode_definition};
-use stoa_error::internal::{ErrorDetail, Place};
-use stoa_error::{Failure, FailureKind};
+use stoa_error::Failure;
 use stoa_plan::internal::SmallWrite;
 
+use super::bad_row::relocated_message;
 use super::checked_target::id_collision;
 use super::host::WriteHost;
 use super::operator::{Operator, Reports};
@@ -95,18 +95,11 @@ impl SmallExecution<'_> {
 
     /// Makes an error name a proposed row by its number in the statement.
     fn renumbered(&self, failure: Failure) -> Failure {
-        let detail = match failure.kind {
-            FailureKind::DuplicateKey => ErrorDetail::parse_duplicate(&failure.message),
-            FailureKind::User => ErrorDetail::parse(&failure.message),
-            _ => None,
-        };
-        if let Some(ErrorDetail { place: place @ Place { row: Some(row), .. }, problem }) = detail
-            && let Some((_, numbers)) = self.proposed
-            && let Some(number) = numbers.get(row.number.saturating_sub(1) as usize)
-        {
-            return Failure { message: place.row(row.unit, u64::from(*number)).message(problem), ..failure };
-        }
-        failure
+        let message = relocated_message(failure.kind, &failure.message, |place, row| {
+            let (_, numbers) = self.proposed.as_ref()?;
+            Some(place.row(row.unit, u64::from(*numbers.get(row.number.saturating_sub(1) as usize)?)))
+        });
+        Failure { message: message.unwrap_or(failure.message), ..failure }
     }
 }
 

@@ -1,7 +1,8 @@
 //! What a statement can fail with.
 
-use stoa_error::internal::{ErrorDetail, Part, Place, Problem};
+use stoa_error::internal::{Part, Place, Problem};
 use stoa_error::{Cause, Failure, FailureKind};
+use stoa_exec::write::internal::relocated_message;
 use stoa_plan::optimizer::OptimizeError;
 
 /// An error of a statement; its text is for the user.
@@ -97,15 +98,12 @@ impl Error {
 
     /// The same without the number of the row that a table has refused, where that is no position in the statement's source.
     pub(crate) fn without_row(self) -> Error {
-        let message = self.to_string();
-        let detail = match self.kind() {
-            FailureKind::DuplicateKey => ErrorDetail::parse_duplicate(&message),
-            FailureKind::User => ErrorDetail::parse(&message),
-            _ => None,
-        };
-        // A position in a file is the same for every reader.
-        let Some(ErrorDetail { place: place @ Place { context: "", row: Some(_), .. }, problem }) = detail else { return self };
-        Failure { message: Place { row: None, ..place }.message(problem), ..self.into_failure() }.into()
+        let message = relocated_message(self.kind(), &self.to_string(), |place, _| {
+            // A position in a file is the same for every reader.
+            place.context.is_empty().then_some(Place { row: None, ..place })
+        });
+        let Some(message) = message else { return self };
+        Failure { message, ..self.into_failure() }.into()
     }
 
     /// The error of a query of whose rows some were delivered: what might be run again otherwise is not.
