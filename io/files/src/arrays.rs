@@ -9,13 +9,14 @@ use arrow::error::ArrowError;
 use stoa_error::Cause;
 use stoa_error::internal::{Place, Problem};
 use stoa_functions::internal::CastRules;
+use stoa_functions::internal::mysql::is_year;
 use stoa_plan::DataType;
 
 use crate::interchange::{assign, checked_type, import, native_type, read_as, to_json};
 use crate::many::check_leaves;
 use crate::names::unique;
 use crate::projection::project;
-use crate::values::{Forms, Texts, TypeMismatch, is_year, year_values};
+use crate::values::{Forms, Texts, TypeMismatch, year_values};
 use crate::{Column, Table};
 
 /// What an array means beyond its type.

@@ -9,7 +9,8 @@ use crate::decode::reason;
 pub use crate::interchange::{assign, export_instants};
 pub use crate::pushdown::{Pruning, keeps_order};
 use crate::values::{Forms, Texts};
-pub use crate::values::{is_year, year_text, year_values};
+pub use crate::values::{year_text, year_values};
+pub use stoa_functions::internal::mysql::is_year;
 
 /// As [`crate::decode::parse_values`], with the casts of a session.
 ///

@@ -7,17 +7,11 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 use stoa_error::Cause;
 use stoa_plan::DataType;
-use stoa_plan::types::internal::ColumnType;
 
 use crate::dialect::type_names;
 use crate::parse::tree;
 use crate::rewrite;
 use crate::{SqlError, token};
-
-/// Whether a declaration is a YEAR with MySQL's semantics.
-pub(crate) fn is_year_type(ty: DataType, declared: &str) -> bool {
-    ty == DataType::Int16 && ColumnType::decode(ty, declared).form.strict
-}
 
 /// The most digits of a DECIMAL.
 const MAX_PRECISION: u64 = 38;

@@ -21,6 +21,7 @@ use arrow::datatypes::{
     DataType, Date32Type, Decimal64Type, Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type,
     Time64MicrosecondType, TimeUnit, TimestampMicrosecondType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
 };
+use stoa_functions::internal::mysql::is_year;
 use stoa_kernels::calendar::{ZERO_DAY, ZERO_TIMESTAMP};
 
 use stoa_error::Cause;
@@ -32,7 +33,7 @@ pub(crate) use self::dates::orders;
 pub(crate) use self::forms::{Forms, is_null_word, unsigned, without_currency};
 pub(crate) use self::numbers::{float, integer, is_code, keeps_digits};
 pub(crate) use self::temporal::{date, timestamp};
-pub use self::years::{is_year, year_text, year_values};
+pub use self::years::{year_text, year_values};
 use crate::Column as Target;
 use crate::arrays::convert_rows;
 use crate::json::JsonShape;

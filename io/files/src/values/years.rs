@@ -5,18 +5,11 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, StringViewArray};
 use arrow::datatypes::{DataType, Field};
 use stoa_functions::internal::mysql::is_zero_for_2000;
-use stoa_plan::types::internal::sql_type;
 
 use crate::fitted;
 use crate::interchange::native_type;
 
-/// Whether a column is a YEAR with MySQL's semantics.
-#[must_use]
-pub fn is_year(ty: &DataType, declared: &str) -> bool {
-    *ty == DataType::Int16 && sql_type::form(declared).strict
-}
-
-/// A field of a text file for such a column. Unless it is known to be a string, `0` is the number, as COPY TO writes the zero year.
+/// A field of a text file for a YEAR column. Unless it is known to be a string, `0` is the number, as COPY TO writes the zero year.
 #[must_use]
 pub fn year_text(text: &[u8], is_string: bool) -> &[u8] {
     if (is_string || text.starts_with(b"00")) && std::str::from_utf8(text).is_ok_and(is_zero_for_2000) {

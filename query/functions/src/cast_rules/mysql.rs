@@ -3,6 +3,7 @@
 //! `digits` is the fractional seconds precision of a time, which decides how it is printed and converted to a number.
 
 use stoa_plan::functions::{Function, MySqlFunction, MySqlTimeFunction as F, NumberFunction};
+use stoa_plan::types::internal::sql_type;
 use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::nodes::{call, folded, integer, is_temporal, is_text, null, plain_text, string};
@@ -167,6 +168,12 @@ impl CastRules {
             _ => Ok(unmarked(value)),
         }
     }
+}
+
+/// Whether a column is a YEAR with MySQL's semantics.
+#[must_use]
+pub fn is_year(ty: &arrow::datatypes::DataType, declared: &str) -> bool {
+    *ty == arrow::datatypes::DataType::Int16 && sql_type::form(declared).strict
 }
 
 /// The length of the strings, such as `'0000'`, that mean the zero year if their number is 0.

@@ -1,6 +1,7 @@
 //! Clauses with expressions: defaults, numbers, generated columns, CHECK.
 
 use sqlparser::tokenizer::{Location, Token};
+use stoa_functions::internal::mysql::is_year;
 use stoa_plan::{DataType, Literal};
 
 use super::cursor::is_word;
@@ -140,8 +141,7 @@ fn default(cursor: &mut Cursor<'_>, column: &mut ColumnDef, lines: &Lines<'_>) -
     let text = super::collations::stored_expression(lines, &tokens[..tokens.len() - cursor.rest().len()]);
     column.default = lines.constant(&value, column.ty).map_err(|error| error.placed(place))?;
     // A YEAR was read as a SMALLINT, which loses the difference between `'0'` and 0.
-    let is_zero_year =
-        crate::types::is_year_type(column.ty, &column.sql_type) && column.default == Some(stoa_plan::Value::Int(0));
+    let is_zero_year = is_year(&column.ty.to_arrow(), &column.sql_type) && column.default == Some(stoa_plan::Value::Int(0));
     // A TIMESTAMPTZ was read in UTC. It keeps its text, which the session reads again in its own zone.
     let is_zoned = column.ty.contains(&|ty| ty == DataType::Instant) && column.default != Some(stoa_plan::Value::Null);
     column.computed = (column.default.is_none() || is_zoned || is_zero_year).then_some(Computed::Default(text));

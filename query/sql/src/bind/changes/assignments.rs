@@ -4,6 +4,7 @@
 //! each one reads the values that the assignments before it have stored.
 
 use sqlparser::ast::{Expr as Ast, Ident, Query, SetExpr, Value};
+use stoa_functions::internal::mysql::is_year;
 use stoa_plan::functions::{Function, NestedFunction};
 use stoa_plan::unnest::free_columns;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Plan};
@@ -20,7 +21,6 @@ use crate::bind::select::Item;
 use crate::bind::table_functions::unnest::fields_of;
 use crate::bind::{Expressions, Functions, Queries, Relation, boolean, column, extended, order, placed};
 use crate::dialect::StoredSql;
-use crate::types::is_year_type;
 use crate::{Dialect, SqlError};
 
 /// The most assignments that read an earlier one. Each adds a level to the plan.
@@ -135,14 +135,14 @@ impl Queries<'_, '_> {
         let mut dependent = 0;
         // Values with user variables are computed in the order of SET.
         let mut ordered = vec![];
-        let is_year = Vec::from_iter(row.iter().zip(declared).map(|(old, own)| is_year_type(old.data_type(), own)));
+        let years = Vec::from_iter(row.iter().zip(declared).map(|(old, own)| is_year(&old.data_type().to_arrow(), own)));
         for &Assigned { column: at, ref fields, value: written } in assigned {
             let mut value = self.expressions().assigning(Some(row[at].data_type()), |own| own.item(written))?;
             if self.settings.dialect.is_mysql() {
                 value = crate::bind::numbered::assigned(value, row[at].data_type());
                 value = self.conversions().assigned_bits(value, row[at].data_type())?;
             }
-            if is_year[at] {
+            if years[at] {
                 value = assigned_year(value);
             }
             if !fields.is_empty() {

@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{Expr as Ast, Ident, Query as Select, Visitor};
 use sqlparser::tokenizer::TokenWithSpan;
+use stoa_functions::internal::mysql::is_year;
 use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, ScanColumn, names};
 
 use super::own_table::RECORDS;
@@ -17,7 +18,6 @@ use crate::bind::scope::{Clause, Scope, Visible};
 use crate::bind::{Binder, Relation, aggregates, column, project, template};
 use crate::parse::change::set_targets;
 use crate::statement::pipeline::{FieldMapping, FieldTarget};
-use crate::types::is_year_type;
 use crate::variables::{has_system_references, session_functions};
 use crate::{Catalog, PipelineDefinition, SessionNames, SqlError, TableColumn, TableInfo, Variable, token, walk};
 
@@ -199,9 +199,10 @@ impl PipelineBinder<'_> {
         let (mut scanned, columns) = self.open_scope(&mut binder, ty);
         let value = match ty {
             Some(ty) => {
-                let is_year = target.and_then(|at| catalog.declared_types.get(at)).is_some_and(|own| is_year_type(ty, own));
+                let is_for_year =
+                    target.and_then(|at| catalog.declared_types.get(at)).is_some_and(|own| is_year(&ty.to_arrow(), own));
                 let value = binder.queries().expressions().value(written)?;
-                binder.queries().functions().loaded(if is_year { assigned_year(value) } else { value }, ty)?
+                binder.queries().functions().loaded(if is_for_year { assigned_year(value) } else { value }, ty)?
             }
             None => binder.queries().expressions().condition(written)?,
         };

@@ -1,6 +1,6 @@
 //! Two-digit years in casts and assignments to YEAR, and in comparisons with a YEAR column.
 
-use stoa_functions::internal::mysql::{ZERO_YEAR_BYTES, is_zero_for_2000};
+use stoa_functions::internal::mysql::{ZERO_YEAR_BYTES, is_year, is_zero_for_2000};
 use stoa_plan::functions::{Function, NumberFunction, TextFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, Field};
 
@@ -9,14 +9,13 @@ use crate::bind::common_type::comparison;
 use crate::bind::expression::constant_text;
 use crate::bind::literals::{cast_as, is_text, plain_text, string};
 use crate::bind::{Conversions, Functions, Queries, integer, numbers};
-use crate::types::is_year_type;
 use crate::{Catalog, SqlError, TableInfo};
 
 /// Records which of a table's columns are a YEAR with MySQL's semantics.
 pub(in crate::bind) fn note_years(binder: &mut Queries<'_, '_>, table: &str, fields: &[Field]) {
     if binder.settings.dialect.is_mysql() && fields.iter().any(|field| field.ty == DataType::Int16) {
         for (field, declared) in fields.iter().zip(binder.namespace.catalog.declared_types(table)) {
-            if is_year_type(field.ty, &declared) {
+            if is_year(&field.ty.to_arrow(), &declared) {
                 binder.columns.years.push(field.id);
             }
         }
@@ -29,8 +28,8 @@ pub(in crate::bind) fn year_targets(catalog: &dyn Catalog, table: &TableInfo, ta
         return vec![false; targets.len()];
     }
     let declared = catalog.declared_types(&table.name);
-    let is_year = |at: usize| declared.get(at).is_some_and(|own| is_year_type(table.columns[at].ty, own));
-    targets.iter().copied().map(is_year).collect()
+    let is_year_at = |at: usize| declared.get(at).is_some_and(|own| is_year(&table.columns[at].ty.to_arrow(), own));
+    targets.iter().copied().map(is_year_at).collect()
 }
 
 /// A value for a YEAR column. Storage adds the century, but cannot tell `'0'` from 0.
