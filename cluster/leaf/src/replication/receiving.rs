@@ -66,8 +66,15 @@ impl Appended {
 
 /// Appends records to several copies, and syncs them together.
 pub(crate) fn append(databases: &Databases, copies: Vec<Append<'_>>) -> Vec<Result<Position>> {
+    let find = |database: &str, ordinal| databases.find(database, ordinal).map_or_else(|| databases.copy(database, ordinal), Ok);
+    if let [only] = &copies[..]
+        && only.records.is_empty()
+    {
+        // The check of an idle copy must not sync its lazy records.
+        return vec![find(only.database, only.ordinal).and_then(|copy| Receiving::new(copy, only.feeder).write(vec![]))];
+    }
     let log = |Append { database, ordinal, feeder, records }: Append<'_>| {
-        let partition = databases.find(database, ordinal).map_or_else(|| databases.copy(database, ordinal), Ok)?;
+        let partition = find(database, ordinal)?;
         let records: Vec<_> = records.into_iter().map(|(lsn, term, body)| LogRecord::new(lsn, term, body)).collect();
         Appended::new(partition, feeder, &records)
     };

@@ -81,9 +81,10 @@ impl<'s> Session<'s> {
                     {
                         continue;
                     }
-                    probed = Some(self.shipping.state.lock().probes);
+                    let probes = self.shipping.state.lock().probes;
+                    let routine = (probed.replace(probes) == Some(probes)).then(|| self.append(copy, &[])).flatten();
                     // An empty write tells the copy that it has caught up, and finds out whether it is still there.
-                    at = stands(self.address, copy.write(vec![])?, at)?;
+                    at = stands(self.address, routine.unwrap_or_else(|| copy.write(vec![]))?, at)?;
                     self.shipping.update(self.address, self.thread, |copies| copies.acknowledge(self.address, at));
                     self.fed = true;
                 }
