@@ -4,7 +4,7 @@ mod change;
 pub(crate) mod client;
 mod delivery;
 pub(crate) mod gate;
-mod latency;
+pub(crate) mod latency;
 pub(crate) mod load;
 pub(crate) mod messages;
 mod metadata;
