@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio_util::either::Either;
 
+use super::Method;
 use crate::MAX_MESSAGE_BYTES;
 use crate::security::NodeStream;
 
@@ -43,21 +44,28 @@ pub(crate) type Token = [u8; 16];
 /// The channels of this process, in both directions.
 static OPEN: AtomicUsize = AtomicUsize::new(0);
 
-/// Whether another channel fits into a quarter of the process's file descriptors.
+/// A quarter of the process's file descriptors.
+static LIMIT: LazyLock<usize> = LazyLock::new(|| {
+    // SAFETY: it takes no pointers.
+    usize::try_from(unsafe { libc::sysconf(libc::_SC_OPEN_MAX) }).unwrap_or(usize::MAX) / 4
+});
+
+/// Whether the process may have another channel.
 pub(super) fn has_descriptors() -> bool {
-    static LIMIT: LazyLock<usize> = LazyLock::new(|| {
-        // SAFETY: it takes no pointers.
-        usize::try_from(unsafe { libc::sysconf(libc::_SC_OPEN_MAX) }).unwrap_or(usize::MAX) / 4
-    });
     OPEN.load(Ordering::Relaxed) < *LIMIT
+}
+
+/// Whether it has less than half of the channels that it may have.
+pub(super) fn has_spare_descriptors() -> bool {
+    OPEN.load(Ordering::Relaxed) < *LIMIT / 2
 }
 
 /// The part of a channel that other threads can reach.
 #[derive(Debug)]
 pub(super) struct Socket {
     pub stream: TcpStream,
-    /// When the unanswered call was sent.
-    pub busy_since: Mutex<Option<Instant>>,
+    /// When the unanswered call was sent, and its method.
+    pub busy_since: Mutex<Option<(Instant, Method)>>,
     is_closed: AtomicBool,
 }
 

@@ -49,8 +49,21 @@ impl DirectCall {
                 }
                 over_rpc(&leaf, method, message).await.map(Stage::Answered)
             };
-            liveness.while_answering(method.activity(), call).await
+            if method.is_periodic() { call.await } else { liveness.while_answering(method.activity(), call).await }
         })))
+    }
+
+    /// Sends a request that a leaf answers at once, and returns the wait for it. A late reply means that the leaf hangs, and ends the
+    /// connection.
+    pub fn prompt(leaf: &RemoteLeaf, method: Method, message: Vec<u8>) -> impl FnOnce() -> Result<Vec<u8>> + use<> {
+        let mut call = DirectCall::start(leaf, method, message);
+        let (link, silence, began) = (leaf.open.link.clone(), leaf.silence, Instant::now());
+        move || {
+            call.wait_for(silence.saturating_sub(began.elapsed())).unwrap_or_else(|| {
+                link.unanswered(silence);
+                Err(link.explain("it", gone()))
+            })
+        }
     }
 
     /// Sends a request whose reply does not matter. It arrives unless the connection ends.

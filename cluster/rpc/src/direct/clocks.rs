@@ -1,9 +1,8 @@
 //! Both ends of the calls that read a leaf's clock for a snapshot.
 
-use std::time::Instant;
-
 use stoa_schema::leaf_capnp::leaf::{clock_results, hold_snapshots_params};
 
+use super::channel::has_spare_descriptors;
 use super::client::DirectCall;
 use super::{Method, decode, encode};
 use crate::Result;
@@ -14,8 +13,8 @@ use crate::leaf::{HoldRequest, LeafService};
 type Reading = Box<dyn FnOnce() -> Result<u64>>;
 
 pub(crate) fn exchange(leaf: &RemoteLeaf, timestamp: u64) -> Reading {
-    // Link probes send 0. They must not keep channels open in an idle cluster.
-    if leaf.has_direct_calls && timestamp > 0 {
+    // Link probes send 0. In a large cluster they must not take the channels that statements need.
+    if leaf.has_direct_calls && (timestamp > 0 || has_spare_descriptors()) {
         return call(leaf, Method::CLOCK, encode_timestamp(timestamp));
     }
     let reply = leaf.open.remote.begin(leaf.silence, move |leaf| async move {
@@ -37,17 +36,9 @@ pub(crate) fn hold(leaf: &RemoteLeaf, request: HoldRequest) -> Reading {
     Box::new(|| reply.blocking_recv().unwrap_or_else(|_| Err(gone())))
 }
 
-/// A leaf answers at once, so a late reply means that it hangs.
 fn call(leaf: &RemoteLeaf, method: Method, message: Result<Vec<u8>>) -> Reading {
-    let call = message.map(|message| DirectCall::start(leaf, method, message));
-    let (link, silence, began) = (leaf.open.link.clone(), leaf.silence, Instant::now());
-    Box::new(move || {
-        let reply = call?.wait_for(silence.saturating_sub(began.elapsed())).unwrap_or_else(|| {
-            link.unanswered(silence);
-            Err(link.explain("it", gone()))
-        });
-        decode_timestamp(&reply?)
-    })
+    let reply = message.map(|message| DirectCall::prompt(leaf, method, message));
+    Box::new(move || decode_timestamp(&reply?()?))
 }
 
 pub(super) fn serve_exchange(leaf: &dyn LeafService, message: &[u8]) -> Result<Vec<u8>> {

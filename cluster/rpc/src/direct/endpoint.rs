@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Method, clocks};
+use super::{Method, clocks, periodic};
 use crate::leaf::LeafService;
 use crate::query::open::OpenQueries;
 use crate::replication::append;
@@ -24,6 +24,9 @@ impl Endpoint {
             Method::EXECUTE => self.transactions.execute(&*self.service, message),
             Method::CLOCK => clocks::serve_exchange(&*self.service, message),
             Method::HOLD_SNAPSHOTS => clocks::serve_hold(&*self.service, message),
+            Method::HEARTBEAT => periodic::serve_heartbeat(&*self.service, message),
+            Method::LATENCY => periodic::serve_latency(&*self.service),
+            Method::RENEW_LEASES => periodic::serve_leases(&*self.service, message),
             Method::END_QUERY => self.end_query(message),
             Method::DELIVER => self.deliver(message),
             Method::LOOK_UP => lookup::serve(&*self.service, message),

@@ -8,6 +8,7 @@ pub(crate) mod channel;
 pub(crate) mod client;
 pub(crate) mod clocks;
 pub(crate) mod endpoint;
+pub(crate) mod periodic;
 pub(crate) mod pool;
 pub(crate) mod server;
 
@@ -48,12 +49,23 @@ impl Method {
     pub const RESOLVE: Method = Method(11);
     /// `FileRequest` of `leaf.capnp`.
     pub const FILE: Method = Method(20);
+    /// `Orders` and `Heartbeat` of `leaf.capnp`.
+    pub const HEARTBEAT: Method = Method(41);
+    /// An empty request, and the results of `Leaf.latency`.
+    pub const LATENCY: Method = Method(42);
+    /// The messages of `Leaf.renewLeases`.
+    pub const RENEW_LEASES: Method = Method(43);
     /// `LoadRows` of `leaf.capnp`.
     pub const LOAD_ROWS: Method = Method(40);
 
     /// Whether other calls may be waiting for it, so that it counts toward no limit. 10 to 29 are for replication.
     pub fn is_urgent(self) -> bool {
-        matches!(self, Method::CLOCK | Method::HOLD_SNAPSHOTS | Method::END_QUERY | Method(10..30))
+        matches!(self, Method::CLOCK | Method::HOLD_SNAPSHOTS | Method::END_QUERY | Method(10..30)) || self.is_periodic()
+    }
+
+    /// Whether it checks the leaf with a timeout of its own, so that no status calls accompany it.
+    fn is_periodic(self) -> bool {
+        matches!(self, Method::HEARTBEAT | Method::LATENCY | Method::RENEW_LEASES)
     }
 
     /// What the leaf is doing, for error messages.
@@ -63,6 +75,7 @@ impl Method {
             Method::LOAD_ROWS => "it is receiving rows",
             Method::DELIVER => "another leaf is receiving rows",
             Method(10..30) => "it is replicating",
+            _ if self.is_periodic() => "it is being checked",
             _ => "it is running a statement",
         }
     }

@@ -4,7 +4,7 @@
 //! thread checks the leaf while calls are slow, and closes channels that are idle or whose connection has ended.
 
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, LazyLock, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -94,7 +94,7 @@ impl Channels {
                 write.await.unwrap_or_else(|_| socket.close());
             });
         }
-        *socket.busy_since.lock() = Some(Instant::now());
+        *socket.busy_since.lock() = Some((Instant::now(), method));
         Ok(Lease { pool: self.clone(), channel: Some(channel), method, is_streaming: false })
     }
 
@@ -162,7 +162,7 @@ impl Channels {
                 if longest >= interval {
                     liveness.check().await;
                 }
-                tokio::time::sleep(interval).await;
+                tokio::time::sleep_until(next_tick(interval).into()).await;
             }
         };
         tokio::select! {
@@ -176,18 +176,28 @@ impl Channels {
         }
     }
 
-    /// Closes idle channels. Returns the age of the oldest call, or `None` once there are no channels.
+    /// Closes idle channels. Returns the age of the oldest call that needs status calls, or `None` once there are no channels.
     fn inspect(&self) -> Option<Duration> {
         let mut state = self.state.lock();
         state.unused.retain_mut(|(channel, since)| {
             let is_busy = channel.socket().busy_since.lock().is_some();
             if is_busy { self.is_idle(channel).is_some() } else { since.elapsed() < IDLE_LIMIT }
         });
-        let age = |socket: Arc<Socket>| socket.busy_since.lock().map_or(Duration::ZERO, |since| since.elapsed());
+        let age = |socket: Arc<Socket>| match *socket.busy_since.lock() {
+            Some((since, method)) if !method.is_periodic() => since.elapsed(),
+            _ => Duration::ZERO,
+        };
         let longest = state.all.iter().filter_map(Weak::upgrade).map(age).max();
         state.is_watched = longest.is_some();
         longest
     }
+}
+
+/// The next multiple of an interval, so that the inspections of all connections share a wake-up.
+fn next_tick(interval: Duration) -> Instant {
+    static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
+    let next = (EPOCH.elapsed().as_micros() + 1).next_multiple_of(interval.as_micros().max(1));
+    *EPOCH + Duration::from_micros(next as u64)
 }
 
 /// Detects the loss of one channel alone, as by a firewall. `limit` is for bytes that the other side does not take.

@@ -24,7 +24,7 @@ use super::{
 use crate::backup::client as backup_client;
 use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
 use crate::connection::{LONG, SHORT};
-use crate::direct::clocks;
+use crate::direct::{clocks, periodic};
 use crate::fragments::within;
 use crate::io::gone;
 use crate::ipc::RowForm;
@@ -396,8 +396,7 @@ impl LeafService for RemoteLeaf {
     }
 
     fn heartbeat(&self, orders: &Arc<Orders>) -> Result<Report> {
-        let orders = orders.clone();
-        self.open.remote.call(self.silence, move |leaf| replication_client::heartbeat(leaf, orders))
+        periodic::heartbeat(self, orders)
     }
 
     fn feed(&self, database: &str, ordinal: u32, term: u64) -> Result<(Arc<dyn FedCopy>, Position)> {
@@ -406,7 +405,7 @@ impl LeafService for RemoteLeaf {
     }
 
     fn renew_leases(&self, requests: Vec<LeaseRequest>) -> Result<Vec<bool>> {
-        self.open.remote.call(self.silence, move |leaf| history::renew_leases(leaf, requests))
+        periodic::renew_leases(self, requests)
     }
 
     fn receive_file(&self, request: files::FileRequest<'_>) -> Result<()> {

@@ -1,4 +1,4 @@
-//! Latency probes. The I/O thread answers them, so their round-trip time depends on neither the disk nor the queue of calls.
+//! The messages of latency probes. A probe waits for neither the disk nor the queue of calls.
 
 use std::time::{Duration, Instant};
 
@@ -8,8 +8,8 @@ use stoa_schema::leaf_capnp::leaf::latency_results;
 use super::client::RemoteLeaf;
 use crate::Result;
 
-/// Returns the round-trip time and the leaf's own measurements.
-pub(super) fn probe(leaf: &RemoteLeaf) -> Result<(Duration, LatencyReport)> {
+/// The call below feature level 2.
+pub(crate) fn probe(leaf: &RemoteLeaf) -> Result<(Duration, LatencyReport)> {
     leaf.open.remote.call(leaf.silence, |leaf| async move {
         let sent = Instant::now();
         let report = match leaf.latency_request().send().promise.await {
@@ -20,7 +20,7 @@ pub(super) fn probe(leaf: &RemoteLeaf) -> Result<(Duration, LatencyReport)> {
     })
 }
 
-fn read(reply: latency_results::Reader<'_>) -> capnp::Result<LatencyReport> {
+pub(crate) fn read(reply: latency_results::Reader<'_>) -> capnp::Result<LatencyReport> {
     let mut report =
         LatencyReport { sync: Some(Duration::from_micros(reply.get_sync_micros().into())), ..LatencyReport::default() };
     for link in reply.get_links()? {
@@ -29,7 +29,7 @@ fn read(reply: latency_results::Reader<'_>) -> capnp::Result<LatencyReport> {
     Ok(report)
 }
 
-pub(super) fn write(report: &LatencyReport, mut reply: latency_results::Builder<'_>) {
+pub(crate) fn write(report: &LatencyReport, mut reply: latency_results::Builder<'_>) {
     let micros = |time: Duration| u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
     reply.set_sync_micros(report.sync.map_or(0, micros));
     let mut links = reply.init_links(report.links.len() as u32);

@@ -20,8 +20,14 @@ fn implemented<T>(reply: capnp::Result<T>) -> capnp::Result<Option<T>> {
 /// An older leaf makes no promises, so reaching it counts as a grant.
 pub(crate) async fn renew_leases(leaf: leaf::Client, requests: Vec<LeaseRequest>) -> Result<Vec<bool>> {
     let mut call = leaf.renew_leases_request();
-    let mut list = call.get().init_requests(requests.len() as u32);
-    for (i, request) in (0u32..).zip(&requests) {
+    write_lease_requests(&requests, call.get());
+    let Some(reply) = implemented(call.send().promise.await)? else { return Ok(vec![true; requests.len()]) };
+    Ok(reply.get()?.get_granted()?.iter().collect())
+}
+
+pub(crate) fn write_lease_requests(requests: &[LeaseRequest], to: leaf::renew_leases_params::Builder<'_>) {
+    let mut list = to.init_requests(requests.len() as u32);
+    for (i, request) in (0u32..).zip(requests) {
         let mut to = list.reborrow().get(i);
         to.set_database(&request.database);
         to.set_ordinal(request.ordinal);
@@ -32,8 +38,6 @@ pub(crate) async fn renew_leases(leaf: leaf::Client, requests: Vec<LeaseRequest>
         to.set_origin(request.origin);
         to.set_epoch(request.epoch);
     }
-    let Some(reply) = implemented(call.send().promise.await)? else { return Ok(vec![true; requests.len()]) };
-    Ok(reply.get()?.get_granted()?.iter().collect())
 }
 
 pub(crate) fn read_lease_requests(from: leaf::renew_leases_params::Reader<'_>) -> capnp::Result<Vec<LeaseRequest>> {

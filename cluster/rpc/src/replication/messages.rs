@@ -69,7 +69,7 @@ pub(super) fn read_record(from: record::Reader<'_>) -> capnp::Result<Record> {
     Ok(Record { lsn: from.get_lsn(), term: from.get_term(), body: from.get_body()?.to_vec(), more: from.get_more() })
 }
 
-pub(super) fn write_orders(from: &Orders, mut to: orders::Builder<'_>) -> capnp::Result<()> {
+pub(crate) fn write_orders(from: &Orders, mut to: orders::Builder<'_>) -> capnp::Result<()> {
     to.set_id(from.id);
     to.set_version(from.version);
     if !from.repair_peers.is_empty() {
@@ -180,7 +180,7 @@ pub(crate) fn write_heartbeat(outcome: Result<Report>, to: heartbeat::Builder<'_
     Ok(())
 }
 
-pub(super) fn read_heartbeat(from: heartbeat::Reader<'_>) -> Result<Report> {
+pub(crate) fn read_heartbeat(from: heartbeat::Reader<'_>) -> Result<Report> {
     let from = match from.which().map_err(capnp::Error::from)? {
         heartbeat::Report(report) => report?,
         heartbeat::Failure(failure) => return Err(Failure::read(failure?)?),

@@ -64,7 +64,7 @@ impl LeafPool {
     /// If it does not answer.
     #[doc(hidden)]
     pub fn probe_latency(&self, address: &str) -> Result<(Duration, LatencyReport)> {
-        crate::leaf::latency::probe(&self.remote(self.connections.get(address)?))
+        crate::direct::periodic::probe_latency(&self.remote(self.connections.get(address)?))
     }
 
     /// Gives up the leaf at an address: what waits for it now fails, and may be tried again elsewhere.
