@@ -56,7 +56,7 @@ pub(crate) const GAUGES: [(&str, &str); 38] = [
     ("stoa_links_broken", "Broken links between responsive leaves, counting each direction."),
     ("stoa_leaves_slow", "Leaves that are much slower than the others, fenced or not."),
     ("stoa_leaf_round_trip_seconds", "Recent round-trip time from this coordinator to a leaf; 0 if it does not respond."),
-    ("stoa_leaf_sync_seconds", "Recent duration of a test sync on the disk of a leaf."),
+    ("stoa_leaf_sync_seconds", "Recent duration of a small sync on the disk of a leaf."),
     ("stoa_leaf_link_seconds", "Recent median round-trip time between a leaf and the other leaves."),
     ("stoa_clock_difference_seconds", "Maximum clock skew between this node and any other node."),
     ("stoa_database_bytes", "Database size on disk, excluding replicas."),

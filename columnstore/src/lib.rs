@@ -54,6 +54,7 @@ pub mod internal {
     pub use crate::definition::conform::ColumnRules;
     pub use crate::disk::reserve::Reserve;
     pub use crate::log::journal::Journal;
+    pub use crate::log::sync_time::recent_sync_time;
     pub use crate::segment::NewFile;
     pub use crate::table::bounds::ColumnBounds;
 }

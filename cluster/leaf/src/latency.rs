@@ -1,6 +1,6 @@
 //! The latency of this leaf's disk and links, for the coordinators' probes. Reading it never waits for the disk.
 //!
-//! The disk is measured with a test file. Unlike commits, that is the same work on every leaf, and continues while the leaf is fenced.
+//! Small commits measure the disk. Without them a test file does, as on a leaf that is idle or fenced, or whose syncs hang.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -10,10 +10,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use stoa_columnstore::internal::recent_sync_time;
 use stoa_replication::internal::LatencyReport;
 
 const FILE: &str = "sync_probe";
-/// The shortest time between the starts of two test syncs.
+/// The shortest time between the starts of two test syncs, and the time for which the sync of a commit replaces them.
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 /// Test syncs follow the pace of the probes, which are rare while all is well.
 const PROBES_PER_SYNC: u32 = 3;
@@ -46,10 +47,12 @@ impl Latency {
     /// Returns the last measurements, and starts a test sync if one is due.
     pub fn report(self: &Arc<Self>) -> LatencyReport {
         let mut sync = self.sync.lock();
+        let measured = recent_sync_time(SYNC_INTERVAL);
+        sync.last = measured.unwrap_or(sync.last);
         let elapsed = sync.started.map_or(SYNC_INTERVAL, |started| started.elapsed());
         let latency = if sync.is_running { sync.last.max(elapsed) } else { sync.last };
         sync.countdown = sync.countdown.saturating_sub(1);
-        if sync.countdown == 0 && !sync.is_running && elapsed >= SYNC_INTERVAL && self.file.is_some() {
+        if sync.countdown == 0 && measured.is_none() && !sync.is_running && elapsed >= SYNC_INTERVAL && self.file.is_some() {
             let shared = self.clone();
             (sync.started, sync.countdown) = (Some(Instant::now()), PROBES_PER_SYNC);
             sync.is_running = stoa_rpc::parallel::detach(move || shared.measure_sync());

@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
+use super::sync_time::timed;
 use crate::disk::DiskFile;
 use crate::{Error, Result};
 
@@ -61,7 +62,8 @@ impl DurablePrefix {
             let written = self.written.load(Ordering::Acquire);
             let sync =
                 || self.file.as_ref().and_then(Weak::upgrade).ok_or_else(|| io::Error::other("the file is closed"))?.sync();
-            match MutexGuard::unlocked(&mut state, sync) {
+            let bytes = written.saturating_sub(state.length);
+            match MutexGuard::unlocked(&mut state, || timed(bytes, sync)) {
                 Ok(()) => state.length = written,
                 Err(error) => state.failure = Some((error.kind(), error.to_string())),
             }

@@ -16,6 +16,7 @@ mod durable;
 pub(crate) mod journal;
 pub(crate) mod last_write;
 mod record;
+pub(crate) mod sync_time;
 pub(crate) mod verify;
 
 use std::io;
