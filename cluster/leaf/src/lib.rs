@@ -10,7 +10,7 @@
 //! DIR/journal/                           recent log records of all copies, which share its syncs
 //! DIR/discarded/                         what splits have left, while it is being deleted
 //! DIR/deleting/                          a copy or database that is being deleted
-//! DIR/sync_probe                         synced every second to measure the disk
+//! DIR/sync_probe                         synced to measure the disk while no commits do
 //! DIR/orphans/                           copies that were set aside
 //! ```
 //!
