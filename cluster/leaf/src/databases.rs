@@ -250,6 +250,11 @@ impl Databases {
         self.open.read().values().flat_map(Parts::directories).any(|directory| !directory.in_doubt().is_empty())
     }
 
+    /// The data directories of all copies and REFERENCE tables.
+    pub fn directories(&self) -> Vec<Arc<Database>> {
+        self.open.read().values().flat_map(Parts::directories).collect()
+    }
+
     /// How current the REFERENCE tables of each database are.
     pub fn reference_states(&self) -> Vec<ReferenceState> {
         self.open.read().iter().map(|(name, parts)| parts.tracker.state(name)).collect()

@@ -203,12 +203,7 @@ impl Leaf {
 
 impl Scrubbed for Leaf {
     fn directories(&self) -> Vec<Arc<Database>> {
-        let mut all = Vec::new();
-        for database in self.databases.status() {
-            let ordinals = database.ordinals.into_iter().chain([REFERENCE]);
-            all.extend(ordinals.filter_map(|ordinal| self.any_copy(&database.name, ordinal).ok()));
-        }
-        all
+        self.databases.directories()
     }
 
     fn repair_tables(&self) {
