@@ -36,6 +36,8 @@ struct Stored {
     /// The content of both files, if they agree.
     file: Option<IdentityFile>,
     failing: bool,
+    /// The roster and the listening address that the files were last found to reflect.
+    source: Option<(Roster, Option<SocketAddr>)>,
 }
 
 impl LeafIdentity {
@@ -55,7 +57,7 @@ impl LeafIdentity {
             current: RwLock::new(current),
             leaves: RwLock::default(),
             ordered: Mutex::default(),
-            stored: Mutex::new(Stored { file, failing: false }),
+            stored: Mutex::new(Stored { file, failing: false, source: None }),
         }))
     }
 
@@ -94,12 +96,16 @@ impl LeafIdentity {
             return Ok(());
         }
         *self.ordered.lock() = Some(Instant::now());
+        let listen = self.listen.get().copied();
+        if stored.source.as_ref().is_some_and(|source| source.0 == *roster && source.1 == listen) {
+            return Ok(());
+        }
         let registered = roster.leaves.iter().find(|(node, _)| *node == identity.node);
         let file = IdentityFile {
             identity,
             level: if before.identity == identity { before.level.max(roster.level) } else { roster.level },
             registered: registered.map(|(_, address)| address.clone()).unwrap_or_default(),
-            listen: self.listen.get().map(SocketAddr::to_string).unwrap_or_default(),
+            listen: listen.as_ref().map(SocketAddr::to_string).unwrap_or_default(),
             coordinators: roster.coordinators.clone(),
         };
         *self.leaves.write() = roster.leaves.iter().map(|(node, address)| (address.clone(), *node)).collect();
@@ -110,8 +116,9 @@ impl LeafIdentity {
             if let (Err(error), false) = (&written, stored.failing) {
                 tracing::warn!(%error, "cannot write the identity files");
             }
-            *stored = Stored { failing: written.is_err(), file: written.ok().map(|()| file) };
+            *stored = Stored { failing: written.is_err(), file: written.ok().map(|()| file), source: None };
         }
+        stored.source = stored.file.is_some().then(|| (roster.clone(), listen));
         Ok(())
     }
 

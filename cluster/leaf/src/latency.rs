@@ -2,7 +2,6 @@
 //!
 //! Small commits measure the disk. Without them a test file does, as on a leaf that is idle or fenced, or whose syncs hang.
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -12,6 +11,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use stoa_columnstore::internal::recent_sync_time;
 use stoa_replication::internal::LatencyReport;
+
+use crate::links::RoundTrips;
 
 const FILE: &str = "sync_probe";
 /// The shortest time between the starts of two test syncs, and the time for which the sync of a commit replaces them.
@@ -23,7 +24,7 @@ pub(crate) struct Latency {
     /// `None`: this leaf does not sync.
     file: Option<PathBuf>,
     sync: Mutex<TestSync>,
-    links: Mutex<BTreeMap<String, Duration>>,
+    links: Mutex<RoundTrips>,
 }
 
 #[derive(Default)]
@@ -40,7 +41,7 @@ impl Latency {
         Arc::new(Latency { file: fsync.then(|| directory.join(FILE)), sync: Mutex::default(), links: Mutex::default() })
     }
 
-    pub fn set_links(&self, links: BTreeMap<String, Duration>) {
+    pub fn set_links(&self, links: RoundTrips) {
         *self.links.lock() = links;
     }
 
@@ -57,7 +58,7 @@ impl Latency {
             (sync.started, sync.countdown) = (Some(Instant::now()), PROBES_PER_SYNC);
             sync.is_running = stoa_rpc::parallel::detach(move || shared.measure_sync());
         }
-        LatencyReport { sync: Some(latency), links: self.links.lock().clone() }
+        LatencyReport { sync: Some(latency), links: self.links.lock().read() }
     }
 
     fn measure_sync(&self) {

@@ -30,21 +30,37 @@ struct Link {
     suspect: bool,
 }
 
-/// The links of a leaf, by the address of the other end.
+/// By the address of the other end.
+type LinkTable = Arc<BTreeMap<String, Arc<Mutex<Link>>>>;
+
+/// A view of the links that does not wait for a heartbeat.
+#[derive(Default)]
+pub(crate) struct RoundTrips(LinkTable);
+
+impl RoundTrips {
+    pub fn read(&self) -> BTreeMap<String, Duration> {
+        self.0.iter().filter_map(|(address, link)| Some((address.clone(), link.lock().round_trip?))).collect()
+    }
+}
+
+/// The links of a leaf.
 #[derive(Default)]
 pub(crate) struct Links {
-    links: BTreeMap<String, Arc<Mutex<Link>>>,
+    links: LinkTable,
     last_round: Option<Instant>,
     round: usize,
 }
 
 impl Links {
     pub fn set_peers(&mut self, peers: &[String]) {
-        self.links = peers.iter().map(|peer| (peer.clone(), self.links.get(peer).cloned().unwrap_or_default())).collect();
+        if peers.len() != self.links.len() || !peers.iter().all(|peer| self.links.contains_key(peer)) {
+            let link = |peer: &String| (peer.clone(), self.links.get(peer).cloned().unwrap_or_default());
+            self.links = Arc::new(peers.iter().map(link).collect());
+        }
     }
 
-    pub fn round_trips(&self) -> BTreeMap<String, Duration> {
-        self.links.iter().filter_map(|(address, link)| Some((address.clone(), link.lock().round_trip?))).collect()
+    pub fn round_trips(&self) -> RoundTrips {
+        RoundTrips(self.links.clone())
     }
 
     /// Starts the probes that are due, and returns the failing links. A new replication failure counts as one until a probe succeeds, so the

@@ -24,6 +24,8 @@ pub(crate) use promotion::read_lineage;
 
 /// How often the files of a copy are counted for reports.
 const RECOUNT: Duration = Duration::from_secs(1);
+/// The same while its log and segments are unchanged.
+const IDLE_RECOUNT: Duration = Duration::from_secs(10);
 /// Why a copy that its master cannot continue is kept.
 const DIVERGED: &str = "it may hold acknowledged writes that its master lacks";
 
@@ -70,13 +72,21 @@ struct State {
     failure: String,
     /// Why it could not take what its master sent last.
     not_taken: String,
-    /// Bytes of its files beside the segments, and when they were counted.
-    beside: Option<(Instant, u64)>,
+    size: Option<Size>,
     lineage: Lineage,
     /// It cannot have been rolled back: this process created it, or has seen it in sync or as the master.
     verified: bool,
     /// It was not in the catalog, and has not been in sync since.
     abandoned: bool,
+}
+
+/// The last count of the files of a copy.
+#[derive(Clone, Copy)]
+struct Size {
+    counted: Instant,
+    lsn: u64,
+    segments: u64,
+    beside: u64,
 }
 
 /// What a copy is.
@@ -124,10 +134,13 @@ pub fn parse_folder(name: &str) -> Option<(u32, u64)> {
 }
 
 impl State {
-    /// Bytes of the files beside the segments, cached for a short time: reports come often.
-    fn beside(&mut self, database: &Database) -> u64 {
-        let known = self.beside.filter(|(counted, _)| counted.elapsed() < RECOUNT);
-        self.beside.insert(known.unwrap_or_else(|| (Instant::now(), beside(database)))).1
+    /// As [`bytes`], with a cached listing of the files: reports come often.
+    fn bytes(&mut self, database: &Database) -> u64 {
+        let (lsn, segments) = (database.position().lsn, database.segment_bytes());
+        let lifetime = |size: &Size| if (size.lsn, size.segments) == (lsn, segments) { IDLE_RECOUNT } else { RECOUNT };
+        self.size.take_if(|size| size.counted.elapsed() >= lifetime(size));
+        let count = || Size { counted: Instant::now(), lsn, segments, beside: beside(database) };
+        segments + self.size.get_or_insert_with(count).beside
     }
 }
 
@@ -148,7 +161,7 @@ impl Partition {
             feeder: RandomState::new().hash_one(ordinal) >> 1,
             failure: String::new(),
             not_taken: String::new(),
-            beside: None,
+            size: None,
             lineage: read_lineage(&folder),
             verified: !reopened,
             abandoned: false,
@@ -307,7 +320,7 @@ impl Partition {
             database.resume_maintenance();
         }
         let failure = if state.failure.is_empty() { database.log_failure().unwrap_or(of_role) } else { state.failure.clone() };
-        let bytes = database.segment_bytes() + state.beside(&database);
+        let bytes = state.bytes(&database);
         let (term, position) = (state.term, sent(database.position()));
         CopyReport {
             database: self.home.database.clone(),

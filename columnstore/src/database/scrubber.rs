@@ -14,7 +14,7 @@ use crate::disk::FileStamp;
 use crate::options::integrity::Integrity;
 use crate::segment::Segment;
 
-/// The longest sleep, which bounds the delay of a requested repair.
+/// The longest sleep while there is work, which bounds the delay of a requested repair.
 const TICK: Duration = Duration::from_millis(200);
 /// The shortest time between two searches for due files, and the time added per file, each of which costs a system call.
 const SEARCH_INTERVAL: (Duration, Duration) = (Duration::from_secs(5), Duration::from_millis(1));
@@ -94,6 +94,10 @@ impl Scrubber {
                 next_read = Instant::now() + Duration::from_secs_f64(bytes.max(MIN_CHARGE) as f64 / self.rate as f64);
             }
             drop(node);
+            if due.is_empty() && integrity.counts().damaged == 0 {
+                let rest = if self.rate > 0 { next_search.saturating_duration_since(Instant::now()) } else { SEARCH_INTERVAL.0 };
+                integrity.wait_for_repair_request(rest.saturating_sub(TICK));
+            }
             std::thread::sleep(if due.is_empty() { TICK } else { TICK.min(next_read.saturating_duration_since(Instant::now())) });
         }
     }

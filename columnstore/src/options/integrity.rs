@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 use stoa_error::{Failure, count};
 
 use crate::Error;
@@ -61,7 +60,8 @@ pub struct Integrity(Arc<Shared>);
 struct Shared {
     source: Option<Arc<dyn RepairSource>>,
     state: Mutex<State>,
-    repair_requested: AtomicBool,
+    repair_requested: Mutex<bool>,
+    on_request: Condvar,
 }
 
 #[derive(Default)]
@@ -151,11 +151,16 @@ impl Integrity {
 
     /// Ends the backoff of the scrubber's repairs.
     pub(crate) fn request_repair(&self) {
-        self.0.repair_requested.store(true, Ordering::Relaxed);
+        *self.0.repair_requested.lock() = true;
+        self.0.on_request.notify_all();
+    }
+
+    pub(crate) fn wait_for_repair_request(&self, limit: Duration) {
+        self.0.on_request.wait_while_for(&mut self.0.repair_requested.lock(), |requested| !*requested, limit);
     }
 
     pub(crate) fn take_repair_request(&self) -> bool {
-        self.0.repair_requested.swap(false, Ordering::Relaxed)
+        std::mem::take(&mut *self.0.repair_requested.lock())
     }
 
     /// Reserves memory for a replacement, if the limit allows.
