@@ -63,6 +63,19 @@ fn a_query_is_one_call_per_leaf() {
 }
 
 #[test]
+fn an_idle_cluster_makes_its_calls_over_channels() {
+    let cluster = LinkedCluster::start(1, 2, "PARTITIONS 2 REDUNDANCY 2", &[]);
+    let unseen = Arc::new(Mutex::new(vec![(2, "link"), (10, "replica"), (41, "heartbeat"), (42, "latency"), (43, "lease")]));
+    let shared = unseen.clone();
+    cluster.links[1].set_filter(move |_, direction, bytes| {
+        if direction == Direction::Request {
+            shared.lock().retain(|(method, _)| bytes.get(4..8) != Some(&[*method, 0, b'S', b'T']));
+        }
+    });
+    wait_until("all calls were seen", || satisfies(unseen.lock().clone(), Vec::is_empty));
+}
+
+#[test]
 fn rows_of_other_leaves_wait_for_their_query() {
     let cluster = cluster();
     cluster.ok("CREATE TABLE wide AS SELECT i AS k, md5(CAST(i AS TEXT)) AS v FROM generate_series(1, 80000) g(i)");

@@ -1,6 +1,6 @@
 //! Slow links and disks: a leaf that stands out is fenced until it recovers, and coordinators keep a leader.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use stoa_testing::{satisfies, wait_until};
 
@@ -44,6 +44,24 @@ fn is_fenced_until_it_recovers(fault: &str, metric: &str, delay: impl Fn(&Linked
 #[test]
 fn a_leaf_with_a_slow_disk_is_fenced_until_it_recovers() {
     is_fenced_until_it_recovers("its disk is slow", "stoa_leaf_sync_seconds", |cluster, time| delay_syncs(cluster, 2, time));
+}
+
+#[test]
+fn commits_replace_the_test_syncs() {
+    let cluster = start(1, 2);
+    let (file, mut session) = (cluster.data(1).join("sync_probe"), cluster.session(0));
+    // A slow link makes probes frequent, with a test sync due every 1.2 seconds.
+    cluster.set_round_trip(Duration::from_millis(120));
+    let (mut content, mut since) = (None, Instant::now());
+    wait_until("the test file rests", || {
+        session.ok("UPDATE t SET v = v + 1");
+        let current = std::fs::read(&file).ok();
+        if current != content {
+            (content, since) = (current, Instant::now());
+        }
+        since.elapsed() > Duration::from_secs(4)
+    });
+    wait_until("the idle leaf syncs it again", || std::fs::read(&file).ok() != content);
 }
 
 #[test]
