@@ -25,6 +25,7 @@ use stoa_engine::{Error, Result};
 use stoa_replication::internal::Periods;
 use stoa_rpc::LeafPool;
 use stoa_rpc::identity::is_refusal;
+use stoa_rpc::internal::until_tick;
 use stoa_rpc::replication::{OrderSender, Orders, Report};
 
 use crate::admin::fencing::{Monitor, SAMPLE_PERIOD, watch_clocks};
@@ -276,7 +277,7 @@ impl Watch {
                     tracing::warn!(%error, "REFERENCE tables cannot be changed yet");
                 }
             }
-            std::thread::sleep(Periods::current().failure_check());
+            std::thread::sleep(until_tick(Periods::current().failure_check()));
         }
         asked.values().for_each(|ended| ended.store(true, Ordering::Relaxed));
         self.supervision().alarm.raise();
@@ -313,14 +314,14 @@ impl Watch {
                     }
                 }
             } else if let Some(leaf) = catalog.leaves.get(&id).filter(|_| Instant::now() >= next_sample) {
-                next_sample = Instant::now() + SAMPLE_PERIOD;
+                next_sample = Instant::now() + until_tick(SAMPLE_PERIOD);
                 let reply = monitor.heartbeat(self.heartbeat_pool(id), (id, &leaf.address), clock, Orders::default());
                 if reply.is_err() && catalog.is_online(id) {
                     self.supervision().alarm.raise();
                 }
             }
             // A leaf hears at once of a catalog that changed.
-            self.shared.admin.wait_for_change(catalog.version, Periods::current().heartbeat);
+            self.shared.admin.wait_for_change(catalog.version, until_tick(Periods::current().heartbeat));
         }
     }
 

@@ -43,6 +43,7 @@ mod row_stream;
 mod security;
 pub mod session;
 mod statement;
+mod tick;
 mod transaction;
 mod transport;
 mod web;
@@ -60,6 +61,7 @@ pub mod internal {
     pub use crate::statement::participant::Participant;
     pub use crate::statement::step::{Output, PlanCall, ResultLocks, Step, WriteReply, WriteRequest};
     pub use crate::statement::{Reply, Request};
+    pub use crate::tick::until_tick;
     pub use crate::transaction::locks::PendingLocks;
 }
 

@@ -4,7 +4,7 @@
 //! thread checks the leaf while calls are slow, and closes channels that are idle or whose connection has ended.
 
 use std::io;
-use std::sync::{Arc, LazyLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -19,6 +19,7 @@ use crate::connection::{LinkState, SHORT, probe};
 use crate::io::gone;
 use crate::leaf::client::RemoteLeaf;
 use crate::liveness::Liveness;
+use crate::tick::until_tick;
 use crate::{Failure, Io, Result, Security};
 
 /// An unused channel is closed after this time. It holds a thread on the leaf.
@@ -162,7 +163,7 @@ impl Channels {
                 if longest >= interval {
                     liveness.check().await;
                 }
-                tokio::time::sleep_until(next_tick(interval).into()).await;
+                tokio::time::sleep(until_tick(interval)).await;
             }
         };
         tokio::select! {
@@ -191,13 +192,6 @@ impl Channels {
         state.is_watched = longest.is_some();
         longest
     }
-}
-
-/// The next multiple of an interval, so that the inspections of all connections share a wake-up.
-fn next_tick(interval: Duration) -> Instant {
-    static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
-    let next = (EPOCH.elapsed().as_micros() + 1).next_multiple_of(interval.as_micros().max(1));
-    *EPOCH + Duration::from_micros(next as u64)
 }
 
 /// Detects the loss of one channel alone, as by a firewall. `limit` is for bytes that the other side does not take.
