@@ -5,7 +5,6 @@ pub(crate) mod relay;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use rayon::prelude::*;
 use stoa_rpc::ipc::{RowForm, write_rows};
 use stoa_rpc::leaf::{Delivery, FragmentRequest, Routing, RowDestination, SmallOutput};
 use stoa_rpc::{ChunkSink, Failure, Result};
@@ -16,6 +15,7 @@ use crate::outbox::{Outbox, Receiver};
 use crate::query::Query;
 use crate::received::Incoming;
 use crate::routes::{Routes, Sampling, malformed};
+use crate::steps::map_steps;
 use crate::write::WriteSink;
 
 /// Batches are split together until they have this many rows per leaf, because each part has a fixed cost.
@@ -149,9 +149,7 @@ impl<'a> Destination<'a> {
                     let groups = groups_of(piece, ROWS_PER_PART * routes.leaves());
                     let split: Result<Vec<_>> = match groups[..] {
                         [only] => routes.split(only).map(|parts| vec![parts]),
-                        _ => workers.install(|| {
-                            groups.par_iter().map(|group| stoa_exec::scheduler::step(|| routes.split(group))).collect()
-                        }),
+                        _ => map_steps(workers, groups, |group| routes.split(group)),
                     };
                     for (leaf, rows) in split?.iter().flat_map(|parts| parts.chunks(1).enumerate()) {
                         if *here == Some(leaf) { own.take(rows)? } else { outbox.put(leaf, rows)? }

@@ -57,6 +57,7 @@ mod resolution;
 mod routes;
 mod runner;
 mod state_file;
+mod steps;
 mod tables;
 mod transaction;
 mod whole;

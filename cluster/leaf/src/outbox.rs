@@ -3,13 +3,14 @@
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::DataType;
-use rayon::prelude::*;
 use stoa_exec::batch::codes::{in_one_batch, to_send};
 use stoa_exec::row_bytes;
-use stoa_exec::scheduler::{Workers, step};
+use stoa_exec::scheduler::Workers;
 use stoa_rpc::ipc::{CHUNK_BYTES, RowForm, write_rows};
 use stoa_rpc::leaf::{Delivery, common_form};
 use stoa_rpc::{ChunkSink, Result};
+
+use crate::steps::map_steps;
 
 /// Batches of fewer rows, in the mean, are sent as one.
 const SMALL_BATCH: usize = 1024;
@@ -72,7 +73,8 @@ impl<'a> Outbox<'a> {
         let chunks: Result<Vec<_>> = if full.iter().map(|bundle| bundle.bytes).sum::<usize>() < FEW_BYTES {
             full.iter().zip(forms).map(|(bundle, form)| bundle.chunks(form)).collect()
         } else {
-            self.workers.install(|| full.par_iter().zip(forms).map(|(bundle, form)| step(|| bundle.chunks(form))).collect())
+            let bundles: Vec<(&Bundle, RowForm)> = full.iter().zip(forms).collect();
+            map_steps(self.workers, bundles, |(bundle, form)| bundle.chunks(form))
         };
         for (bundle, chunks) in full.iter().zip(chunks?) {
             for chunk in chunks {

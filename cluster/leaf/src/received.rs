@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
-use rayon::prelude::*;
-use stoa_exec::scheduler::{Workers, step};
+use stoa_exec::scheduler::Workers;
 use stoa_exec::{Inbox, ReceivedRows, Reservation};
 use stoa_rpc::ipc::{bytes_when_read, read_rows};
 use stoa_rpc::leaf::Delivery;
 use stoa_rpc::{ChunkSink, Failure, Result};
 
 use crate::query::Query;
+use crate::steps::map_steps;
 
 /// Rows from one sender. They are the query's once all have come.
 pub(crate) struct Incoming {
@@ -89,11 +89,8 @@ impl Rows {
     fn decode(&mut self, workers: &Workers) -> Result<()> {
         let chunks = std::mem::take(&mut self.chunks);
         let read = |chunk| read_rows(chunk).map(ReceivedRows::from);
-        let decoded: Result<Vec<ReceivedRows>> = if chunks.len() > 1 {
-            workers.install(|| chunks.into_par_iter().map(|chunk| step(|| read(chunk))).collect())
-        } else {
-            chunks.into_iter().map(read).collect()
-        };
+        let decoded: Result<Vec<ReceivedRows>> =
+            if chunks.len() > 1 { map_steps(workers, chunks, read) } else { chunks.into_iter().map(read).collect() };
         decoded?.into_iter().for_each(|rows| self.decoded.append(rows));
         Ok(())
     }
