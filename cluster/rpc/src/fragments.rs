@@ -20,6 +20,8 @@ use crate::{ChunkSink, Failure, Result};
 
 /// How often a thread that waits for leaves checks for cancellation and lost leaves. Results and failures wake it at once.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// While a thread waits for all leaves, the failure of one may stay unread for this long, or for as long as the call has taken.
+const MIN_BATCH_WAIT: Duration = Duration::from_millis(5);
 
 /// A fragment that runs on a leaf. Dropped, it is given up there.
 #[derive(Debug)]
@@ -100,6 +102,7 @@ impl Running {
     /// # Errors
     /// The first failure with the index of its fragment, or the error of `poll` without one.
     pub fn accepted(all: &mut [Running], poll: &dyn Fn() -> Result<()>) -> std::result::Result<(), (Option<usize>, Failure)> {
+        let began = Instant::now();
         loop {
             let mut silent = vec![];
             for (index, running) in all.iter_mut().enumerate().filter(|(_, running)| running.may_be_refused) {
@@ -112,7 +115,7 @@ impl Running {
             if silent.is_empty() {
                 return Ok(());
             }
-            if !peek_any(&mut silent, CHECK_INTERVAL) {
+            if !peek_together(&mut silent, began.elapsed().clamp(MIN_BATCH_WAIT, CHECK_INTERVAL)) {
                 poll().map_err(|failure| (None, failure))?;
             }
         }
@@ -268,6 +271,17 @@ fn next(open: &mut [Option<Running>], of: Option<usize>, limit: Duration) -> Opt
         peek_any(&mut Vec::from_iter(open.iter_mut().flatten().filter(|running| running.peeked.is_none())), limit)
             .then_some(())?;
     }
+}
+
+/// As [`peek_any`], for a caller that needs a part of each. Only the last fragment ends the wait, which saves a wake-up per leaf.
+fn peek_together(all: &mut [&mut Running], limit: Duration) -> bool {
+    let (others, last) = all.split_at_mut(all.len() - 1);
+    let has_last = peek_any(last, limit);
+    let mut channels = Vec::from_iter(others.iter_mut().filter_map(|running| running.channel()));
+    if !channels.is_empty() {
+        channel::wait(&mut channels, None, Duration::ZERO);
+    }
+    others.iter_mut().fold(has_last, |any, running| running.peek(&mut Context::from_waker(Waker::noop())) | any)
 }
 
 /// Waits until one of these fragments, none of which has a peeked part, gets one. Returns false after `limit`.

@@ -13,7 +13,7 @@ use crate::io::gone;
 use crate::{Failure, Result};
 
 /// How often a leaf is asked for the progress of a query.
-const PROGRESS: Duration = Duration::from_secs(1);
+pub(crate) const PROGRESS: Duration = Duration::from_secs(1);
 /// The time that a call has to return its own error once its connection has ended.
 const LAST_ERROR: Duration = Duration::from_millis(500);
 
@@ -50,8 +50,14 @@ impl Liveness {
         let does = "it is running a query fragment";
         tokio::select! {
             result = call => result.map_err(|failure| self.explain(does, failure)),
-            () = self.hangs_in_query(query, progress) => Err(self.give_up(does)),
+            () = self.hangs_in_query(query, progress, PROGRESS) => Err(self.give_up(does)),
         }
+    }
+
+    /// Asks for the progress of a query at once, and then until the leaf stops answering.
+    pub async fn follow_query(&self, query: u64, progress: &RemoteProgress) {
+        self.hangs_in_query(query, progress, Duration::ZERO).await;
+        self.link.unanswered(self.silence);
     }
 
     /// Gives the connection up unless the leaf answers one status call.
@@ -80,9 +86,9 @@ impl Liveness {
         }
     }
 
-    async fn hangs_in_query(&self, query: u64, progress: &RemoteProgress) {
+    async fn hangs_in_query(&self, query: u64, progress: &RemoteProgress, mut pause: Duration) {
         loop {
-            tokio::time::sleep(PROGRESS.min(self.silence / 4)).await;
+            tokio::time::sleep(std::mem::replace(&mut pause, PROGRESS).min(self.silence / 4)).await;
             let mut request = self.leaf.progress_request();
             request.get().set_query(query);
             match self.answered(request.send().promise).await {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use stoa_schema::internal::statement_capnp::run_fragment;
 use stoa_schema::leaf_capnp::leaf::{deliver_params, progress_params};
@@ -19,11 +19,9 @@ use crate::fragments::Part;
 use crate::io::gone;
 use crate::leaf::Acknowledgement;
 use crate::leaf::client::RemoteLeaf;
+use crate::liveness::PROGRESS;
 use crate::messages::{read_done, read_listing};
 use crate::{Failure, RemoteProgress, Result, Running};
-
-/// The progress of a faster fragment is not followed.
-const FOLLOW_AFTER: Duration = Duration::from_millis(50);
 
 /// What a query reads.
 pub(crate) enum Snapshot {
@@ -159,10 +157,12 @@ impl std::fmt::Debug for OnChannel {
 impl OnChannel {
     /// The next part, if it has arrived.
     pub fn receive(&mut self, progress: &Arc<RemoteProgress>) -> Option<Part> {
-        if self.follower.is_none() && self.began.elapsed() >= FOLLOW_AFTER {
+        if self.follower.is_none() && self.began.elapsed() >= PROGRESS {
             let (liveness, number, progress) = (self.target.leaf.liveness(), self.target.number, progress.clone());
-            let follow =
-                move |leaf| async move { liveness(leaf).while_query_runs(number, &progress, std::future::pending()).await };
+            let follow = move |leaf| async move {
+                liveness(leaf).follow_query(number, &progress).await;
+                Ok(())
+            };
             self.follower = Some(self.target.leaf.open.remote.start(follow));
         }
         Some(match self.lease.receive().transpose()? {
