@@ -77,15 +77,21 @@ impl Coordinator {
         freshness::fault(&self.shared.admin).or_else(|| self.unreachable_master()).map_or(Ok(()), Err)
     }
 
-    /// A leader with a majority fails such a leaf over instead, so a dead leaf never makes all coordinators unready.
+    /// A dead leaf never makes all coordinators unready. A leader with a majority fails it over. Without a majority, no other
+    /// coordinator is likely to do better, unless this one has lost most leaves.
     fn unreachable_master(&self) -> Option<String> {
         let (admin, catalog) = (&self.shared.admin, self.catalog());
         if admin.leads() && admin.majority() == Majority::There {
             return None;
         }
         let partitions = || catalog.live_databases().flat_map(|(_, database)| &database.partitions);
-        let mut unreachable = admin.monitor().unreachable(&catalog).into_iter();
-        let (_, address) = unreachable.find(|(id, _)| partitions().any(|partition| partition.copies.master == Some(*id)))?;
+        let unreachable = admin.monitor().unreachable(&catalog);
+        let online = catalog.leaves.keys().filter(|id| catalog.is_online(**id)).count();
+        if unreachable.len() * 2 <= online && !freshness::hears_majority(admin) {
+            return None;
+        }
+        let (_, address) =
+            unreachable.into_iter().find(|(id, _)| partitions().any(|partition| partition.copies.master == Some(*id)))?;
         Some(format!("this coordinator cannot reach leaf {address}, which has master partitions"))
     }
 

@@ -83,6 +83,30 @@ fn the_last_coordinator_serves_after_most_leaves_have_stopped() {
 }
 
 #[test]
+fn a_coordinator_that_is_cut_off_with_most_leaves_refuses_clients() {
+    let cluster = start(3, 3);
+    cluster.ok("CREATE VIEW v AS SELECT 1 AS a");
+    let mut session = cluster.session(2);
+    session.ok("SELECT a FROM v");
+    let set_zone = |link| (2..5).for_each(|node| set_links(&cluster, node, &[0, 1, 5], link));
+    set_zone(Link::Silent);
+    wait_for_health(&cluster, 2, "503", "cannot confirm");
+    assert!(session.command(b"\x03SELECT a FROM v").contains("cannot confirm"));
+    set_zone(Link::Up);
+    wait_for_health(&cluster, 2, "200", "ok");
+}
+
+#[test]
+fn the_last_coordinator_stays_ready_without_one_leaf() {
+    let mut cluster = start(3, 2);
+    cluster.kill(0);
+    cluster.kill(1);
+    cluster.running[3].freeze();
+    wait_for_health(&cluster, 2, "200", "cannot reach leaf");
+    cluster.sql(2, "SHOW TABLES").unwrap();
+}
+
+#[test]
 fn a_distant_follower_has_acknowledged_ddl() {
     let cluster = start(3, 1);
     cluster.links[2].set_round_trip(Duration::from_millis(100));

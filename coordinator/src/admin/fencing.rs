@@ -153,13 +153,14 @@ impl ClusterAdmin {
     /// Asks the other coordinators for the time, without waiting for them.
     fn sample_coordinators(self: &Arc<Self>, catalog: &Catalog) {
         for (&id, other) in catalog.coordinators.iter().filter(|(id, _)| id.0 != self.node()) {
-            let admin = self.clone();
-            self.ask_peers([other.address.clone()], Duration::ZERO, move |peer| {
-                let monitor = admin.monitor();
-                let (sent, status) = (monitor.epoch.elapsed(), peer.status()?);
+            let (admin, address) = (self.clone(), other.address.clone());
+            stoa_rpc::parallel::detach(move || {
+                let (monitor, began) = (admin.monitor(), Instant::now());
+                let reply =
+                    admin.membership.peers().peer(&address).and_then(|peer| Ok((monitor.epoch.elapsed(), peer.status()?)));
+                let Ok((sent, status)) = reply else { return monitor.freshness.note_failure(id, began.elapsed()) };
                 monitor.freshness.note_coordinator(id, &status, monitor.epoch + sent);
                 monitor.fencing.lock().sample(id, status.time, sent, monitor.epoch.elapsed());
-                Ok(())
             });
         }
     }

@@ -3,8 +3,8 @@
 //! Every coordinator samples the other nodes once per second, and each reply has a committed catalog version. A statement starts only if:
 //!
 //! - the catalog is as new as every sample, and
-//! - a majority of the coordinators or half of the online leaves have replied within [`LEASE`]. Leaves that refuse connections have
-//!   stopped and do not count, but one leaf must reply.
+//! - within [`LEASE`], a majority of the coordinators has replied, or a leaf has replied and no silent part of the cluster can be at work.
+//!   Such a part needs a majority of the coordinators and an online leaf. Nodes that refuse connections have stopped and are not silent.
 //!
 //! The leader sends each version to the leaves at once. So a coordinator that is cut off from the others learns that it is behind, while
 //! one that has survived them keeps serving. The leader acknowledges DDL once the followers have it, or their lease has ended.
@@ -51,8 +51,8 @@ struct Evidence {
     /// False for a coordinator without a supervisor, which takes no samples.
     is_sampled: bool,
     samples: BTreeMap<NodeId, Sample>,
-    /// The leaves whose last heartbeat failed, and whether all heartbeats since their last reply were refused.
-    refusing: BTreeMap<NodeId, bool>,
+    /// The nodes whose last sample failed, and when it was refused. `None` after a timeout, which may precede fast routing errors.
+    refused: BTreeMap<NodeId, Option<Instant>>,
     /// The highest version in the samples.
     newest: u64,
     /// The start of the lease, as of the last verdict.
@@ -82,7 +82,7 @@ impl Doubt {
                 format!("has an outdated catalog: it has not received version {version} from the leader")
             }
             Doubt::Isolated { .. } => "cannot confirm that its catalog is current: \
-                                       it reaches neither a majority of the coordinators nor half of the leaves"
+                                       it reaches neither a majority of the coordinators nor all leaves"
                 .to_owned(),
         };
         Failure::new(FailureKind::Retryable, format!("this coordinator {what}; use another coordinator"))
@@ -94,28 +94,44 @@ fn lag_limit() -> Duration {
     Periods::current().quorum_timeout / 2
 }
 
+/// The time since which half of these events have happened; the present if there are none.
+fn half(times: impl Iterator<Item = Option<Instant>>) -> Option<Instant> {
+    let mut times: Vec<_> = times.collect();
+    times.sort_unstable();
+    times.get(times.len() / 2).copied().unwrap_or_else(|| Some(Instant::now()))
+}
+
 impl Evidence {
+    fn replied(&self, id: NodeId) -> Option<Instant> {
+        self.samples.get(&id).map(|sample| sample.requested)
+    }
+
+    /// Since when a majority has replied. Half of the other coordinators are one with this one.
+    fn majority_replied(&self, catalog: &Catalog, own: NodeId) -> Option<Instant> {
+        half(catalog.coordinators.keys().filter(|id| **id != own).map(|id| self.replied(*id)))
+    }
+
+    /// Since when the leaves confirm the catalog in place of a majority.
+    fn leaves_confirmed(&self, catalog: &Catalog, own: NodeId) -> Option<Instant> {
+        let accounted_for = |id: &NodeId| self.replied(*id).max(self.refused.get(id).copied().flatten());
+        let coordinators = half(catalog.coordinators.keys().filter(|id| **id != own).map(accounted_for));
+        let online = || catalog.leaves.keys().filter(|id| catalog.is_online(**id));
+        let Some(any_leaf) = online().map(|id| self.replied(*id)).max() else { return coordinators };
+        any_leaf.min(coordinators.max(online().map(accounted_for).min().flatten()))
+    }
+
     fn has_lease(&self, at: Instant) -> bool {
         self.confirmed.is_some_and(|confirmed| at < confirmed + LEASE)
     }
 
     /// The verdict for a request that arrived at this time.
     fn judge(&mut self, catalog: &Catalog, own: NodeId, arrived: Instant) -> Option<Doubt> {
-        let (now, others) = (Instant::now(), catalog.coordinators.keys().filter(|id| **id != own));
+        let now = Instant::now();
         // A leaf can have a version from before a RECOVER, until the leader corrects it or takes it out.
-        let is_alone = others.clone().next().is_none();
+        let is_alone = catalog.coordinators.keys().all(|id| *id == own);
         self.samples.retain(|id, _| !is_alone && (catalog.is_online(*id) || catalog.coordinators.contains_key(id)));
         self.newest = self.samples.values().map(|sample| sample.version).max().unwrap_or(0);
-        let half = |nodes: Vec<&NodeId>| {
-            let mut times: Vec<_> = nodes.iter().map(|id| self.samples.get(*id).map(|sample| sample.requested)).collect();
-            times.sort_unstable();
-            times.get(times.len() / 2).copied().unwrap_or(Some(now))
-        };
-        let online = || catalog.leaves.keys().filter(|id| catalog.is_online(**id));
-        let running: Vec<_> = online().filter(|id| self.refusing.get(*id) != Some(&true)).collect();
-        let leaves = if running.is_empty() { online().collect() } else { running };
-        // Half of the other coordinators are a majority with this one.
-        self.confirmed = half(others.collect()).max(half(leaves));
+        self.confirmed = self.majority_replied(catalog, own).max(self.leaves_confirmed(catalog, own));
         let lacking = self.behind.filter(|(version, _)| catalog.version < *version);
         self.behind = (catalog.version < self.newest).then_some(lacking.unwrap_or((self.newest, now)));
         self.isolated = (!self.has_lease(arrived)).then_some(self.isolated.unwrap_or(now));
@@ -135,20 +151,26 @@ impl Freshness {
         self.note(id, Sample { version: if report.version == 0 { report.kept } else { report.version }, requested });
     }
 
-    /// Records a heartbeat that failed after this time.
+    /// Records a sample that failed after this time.
     pub fn note_failure(&self, id: NodeId, took: Duration) {
-        *self.evidence.write().refusing.entry(id).or_insert(true) &= took < Periods::current().refusal();
+        let (mut evidence, requested) = (self.evidence.write(), Instant::now().checked_sub(took));
+        if evidence.replied(id) <= requested {
+            let refused = evidence.refused.entry(id).or_insert(requested);
+            *refused = refused.and(requested).filter(|_| took < Periods::current().refusal());
+        }
     }
 
     pub fn note_coordinator(&self, id: NodeId, status: &PeerStatus, requested: Instant) {
         if status.node == id.0 {
             self.note(id, Sample { version: status.version, requested });
+        } else {
+            self.note_failure(id, requested.elapsed());
         }
     }
 
     fn note(&self, id: NodeId, sample: Sample) {
         let mut evidence = self.evidence.write();
-        evidence.refusing.remove(&id);
+        evidence.refused.remove(&id);
         if evidence.samples.get(&id).is_none_or(|last| last.requested <= sample.requested) {
             evidence.samples.insert(id, sample);
             evidence.newest = evidence.newest.max(sample.version);
@@ -227,6 +249,13 @@ pub(crate) fn admit_operator(admin: &ClusterAdmin) -> Result<()> {
         Some(doubt @ Doubt::Behind { .. }) => Err(doubt.failure()),
         Some(Doubt::Isolated { .. }) | None => Ok(()),
     }
+}
+
+/// Whether a majority of the coordinators has replied lately. A follower's Raft state shows only whether the leader has.
+pub(crate) fn hears_majority(admin: &ClusterAdmin) -> bool {
+    let (catalog, own) = (admin.catalog(), NodeId(admin.node()));
+    let replied = admin.monitor().freshness.evidence.read().majority_replied(&catalog, own);
+    replied.is_some_and(|at| at.elapsed() < LEASE * 2)
 }
 
 /// Why clients should use another coordinator.
