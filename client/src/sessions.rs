@@ -51,7 +51,7 @@ pub(crate) type Run<'a> = dyn Fn(&Arc<SessionClient>, &mut dyn Answer) -> Result
 impl Sessions {
     pub fn connect(options: &Options) -> Result<Sessions> {
         let io = Io::start("stoa-client")?;
-        let first = SessionClient::connect(&io, &options.addresses, &options.security, &options.login)?;
+        let first = SessionClient::connect_with(&io, &options.addresses, &options.security, &options.login, true)?;
         let (options, database) = (options.clone(), Mutex::new(options.login.database.clone()));
         Ok(Sessions {
             io,
@@ -83,12 +83,17 @@ impl Sessions {
 
     /// The session; a new one on any coordinator if the last has broken, which knows whether that took a transaction with it.
     pub fn session(&self) -> Result<Arc<SessionClient>> {
+        self.session_with(true)
+    }
+
+    /// `last_resort`: a coordinator with an outdated catalog will do.
+    fn session_with(&self, last_resort: bool) -> Result<Arc<SessionClient>> {
         let mut now = self.now.lock();
         if !now.alive() {
             let options = &self.options;
             let (lost, database) = (now.in_transaction(), self.database.lock().clone());
             let login = Login { lost, database, ..options.login.clone() };
-            let session = SessionClient::connect(&self.io, &options.addresses, &options.security, &login)?;
+            let session = SessionClient::connect_with(&self.io, &options.addresses, &options.security, &login, last_resort)?;
             self.settings.lock().iter().try_for_each(|settings| settings.apply(&session))?;
             *now = Arc::new(session);
             if login.lost && !now.finds_out() {
@@ -197,7 +202,7 @@ impl Sessions {
         cancelled: &Cancelled,
     ) -> StatementOutcome {
         loop {
-            let asked = self.session().map(|session| (session.outcome(sql, numbers, cancelled), session));
+            let asked = self.session_with(false).map(|session| (session.outcome(sql, numbers, cancelled), session));
             let why = match asked {
                 // It may have been known once.
                 Ok((Ok(StatementOutcome::Never), _)) if lost.suspended() || since.over() => {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_catalog::{Catalog, Privilege, Scope};
+use stoa_catalog::{Catalog, Privilege};
 use stoa_engine::internal::Account;
 use stoa_engine::{Error, Outcome, ReplaySafety, Session, Store, existing};
 use stoa_exec::{CancelToken, MetricsHistory, Progress};
@@ -98,9 +98,7 @@ impl Coordinator {
     /// Waits until the catalog may decide a login on another port than the native one.
     pub(crate) fn admit_login(&self, user: &str) -> Result<()> {
         self.ready()?;
-        let (admin, auth) = (&self.shared.admin, self.auth(user));
-        let is_operator = auth.catalog.users.is_empty() || auth.may(Privilege::Cluster, &Scope::Everywhere);
-        if is_operator { freshness::admit_operator(admin) } else { freshness::admit_login(admin) }
+        freshness::admit_diagnosis(&self.shared.admin, user)
     }
 
     /// The catalog as this coordinator knows it.
@@ -135,13 +133,24 @@ impl CoordinatorService for Coordinator {
         // Operators are refused too: a native client stays with the first coordinator that accepts it.
         freshness::admit_login(&self.shared.admin)?;
         let catalog = self.membership.catalog();
-        match self.let_in(login, knows_secret) {
+        let session = match self.let_in(login, knows_secret) {
             // Before there are users, clients without the secret cost no other node anything.
             Err(failure) if !knows_secret && catalog.users.is_empty() => Err(failure),
             // The user, or the database, may have been made shortly before through another coordinator.
             Err(_) if self.shared.admin.catch_up(catalog.version) => self.let_in(login, knows_secret),
             done => done,
+        };
+        Ok(Arc::new(session?))
+    }
+
+    fn enter_last_resort(&self, login: &Login, knows_secret: bool) -> Result<Arc<dyn SessionService>> {
+        let user = if login.user.is_empty() { ROOT } else { &login.user };
+        let session = self.ready().and_then(|()| self.let_in(login, knows_secret))?;
+        if !freshness::is_operator(&self.catalog(), user) {
+            return Err(Failure::new(FailureKind::Retryable, "this coordinator accepts only users with the CLUSTER privilege"));
         }
+        self.admit_login(user)?;
+        Ok(Arc::new(ClientSession { is_last_resort: true, ..session }))
     }
 
     fn peer(&self) -> Arc<dyn PeerService> {
@@ -150,7 +159,7 @@ impl CoordinatorService for Coordinator {
 }
 
 impl Coordinator {
-    fn let_in(&self, login: &Login, knows_secret: bool) -> Result<Arc<dyn SessionService>> {
+    fn let_in(&self, login: &Login, knows_secret: bool) -> Result<ClientSession> {
         let name = if login.database.is_empty() { DEFAULT_DATABASE } else { &login.database };
         let user = if login.user.is_empty() { ROOT } else { &login.user };
         let catalog = self.membership.catalog();
@@ -159,7 +168,7 @@ impl Coordinator {
         if login.lost {
             session.session.mark_outcome_unknown();
         }
-        Ok(Arc::new(session))
+        Ok(session)
     }
 
     /// A session of a user that was authenticated against `catalog`.
@@ -175,7 +184,7 @@ impl Coordinator {
         let (statements, cluster) = (self.statements.clone(), Arc::new(store));
         let session = Session::new(cluster.clone());
         cluster.client_transactions().belong_to(session.activity());
-        Ok(ClientSession { session, cluster, statements, user, database })
+        Ok(ClientSession { session, cluster, statements, user, database, is_last_resort: false })
     }
 }
 
@@ -289,6 +298,8 @@ pub(crate) struct ClientSession {
     pub user: String,
     /// That of the login; USE chooses another one.
     pub database: String,
+    /// No other coordinator accepted the client.
+    is_last_resort: bool,
 }
 
 impl ClientSession {
@@ -326,6 +337,7 @@ impl SessionService for ClientSession {
     }
 
     fn prepare(&self, sql: &str) -> Result<Arc<dyn PreparedService>> {
+        self.admit()?;
         let prepared = self.session.prepare(sql).map_err(Error::into_failure)?;
         let (session, statements, client_transactions) =
             (self.session.clone(), self.statements.clone(), self.cluster.client_transactions().clone());
@@ -362,6 +374,9 @@ impl SessionService for ClientSession {
             let what = format!("a client may request the outcomes of at most {MAX_TRANSACTIONS} of its own transaction IDs");
             return Err(Failure::new(FailureKind::User, what));
         }
+        if self.is_last_resort {
+            self.admit()?;
+        }
         let safety = if sql.is_empty() { ReplaySafety::OneTransaction } else { self.session.replay_safety(sql) };
         let outcome = match safety {
             ReplaySafety::NoEffect => StatementOutcome::Never,
@@ -389,7 +404,7 @@ impl SessionService for ClientSession {
         // Clients leave a fenced or outdated coordinator in the same way, and run their statement on another one.
         let admin = &self.statements.admin;
         let refuses = || freshness::admit_login(admin).and_then(|()| admin.wait_for_clock()).is_err();
-        self.statements.closed() || !self.session.in_transaction() && refuses()
+        self.statements.closed() || !self.is_last_resort && !self.session.in_transaction() && refuses()
     }
 
     fn describe(&self, table: &str) -> Result<Vec<u8>> {

@@ -52,7 +52,7 @@ impl Statements {
         // A client that is refused must still be able to end its transaction.
         if !ends_transaction(sql) {
             if is_diagnostic(sql) {
-                freshness::admit_operator(&self.admin)?;
+                freshness::admit_diagnosis(&self.admin, user)?;
             } else {
                 freshness::admit_statement(&self.admin, cancelled)?;
             }
@@ -89,7 +89,8 @@ impl Statements {
 /// Whether a text is one statement that shows the state of the cluster, or one with which drivers connect.
 fn is_diagnostic(sql: &str) -> bool {
     let is_any = |word: Option<&str>, of: &[&str]| word.is_some_and(|word| of.iter().any(|one| word.eq_ignore_ascii_case(one)));
-    let mut words = sql.split(|c: char| c == ';' || c == '=' || c.is_whitespace()).filter(|word| !word.is_empty());
+    let words = sql.split(|c: char| c == ';' || c == '=' || c.is_whitespace());
+    let mut words = words.filter(|word| !word.is_empty() && !word.eq_ignore_ascii_case("FULL"));
     let (verb, object) = (words.next(), words.next());
     let shows = is_any(verb, &["SHOW"])
         && is_any(object, &["LEAVES", "AGGREGATORS", "PARTITIONS", "CLUSTER", "REBALANCE", "PROCESSLIST"]);

@@ -12,7 +12,8 @@ interface Gate {
   # A session of a user. `database` may be empty: the one named `stoa`. The hello of a client may have no secret: a connection has one
   # try then, and user and password must be those of a user. `lost`: the client's session before had a transaction open, which was lost with
   # its coordinator: statements fail up to the COMMIT or ROLLBACK that was to end it.
-  enter @0 (hello :Common.Hello, user :Text, password :Text, database :Text, lost :Bool) -> (result :Entered);
+  # `lastResort`: every coordinator has refused the client. One with an outdated catalog then accepts an operator, for diagnostic statements.
+  enter @0 (hello :Common.Hello, user :Text, password :Text, database :Text, lost :Bool, lastResort :Bool) -> (result :Entered);
   # Another coordinator; needs the cluster's secret.
   peer @1 (hello :Common.Hello, caller :Common.NodeInfo) -> (result :PeerEntered);
 }

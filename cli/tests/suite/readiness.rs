@@ -47,6 +47,16 @@ fn an_outdated_coordinator_refuses_clients_until_it_catches_up() {
     assert!(session.run(READ).starts_with("error"));
     session.ok("ROLLBACK");
     assert!(cluster.sql(2, "SELECT 1").unwrap_err().contains("outdated catalog"));
+    cluster.session(2).ok("SHOW LEAVES; SHOW FULL PROCESSLIST");
+    for sql in ["SHOW AGGREGATORS", "SHOW CLUSTER STATUS", "SHOW PARTITIONS"] {
+        cluster.sql(2, sql).unwrap();
+    }
+    let both = format!("{},{}", cluster.network.address(2), cluster.network.address(0));
+    cluster.network.sql(&both, "SELECT a FROM v").unwrap();
+    cluster.ok("ALTER USER root IDENTIFIED BY 'changed'");
+    wait_until("the old password is refused", || {
+        cluster.sql(2, "SHOW LEAVES").is_err_and(|why| why.contains("outdated catalog"))
+    });
     set_links(&cluster, 2, &[0, 1], Link::Up);
     wait_for_health(&cluster, 2, "200", "ok");
     session.ok("SELECT a FROM v");
@@ -64,6 +74,7 @@ fn the_last_coordinator_serves_while_it_reaches_the_leaves() {
     set_links(&cluster, 2, &[3], Link::Reset);
     wait_for_health(&cluster, 2, "503", "cannot confirm");
     assert!(cluster.sql(2, "SHOW TABLES").unwrap_err().contains("cannot confirm"));
+    cluster.sql(2, "SHOW LEAVES").unwrap();
     let mut operator = cluster.session(2);
     operator.ok("SET NAMES utf8mb4; SHOW LEAVES; SHOW AGGREGATORS");
     // A query, PREPARE and the field list.

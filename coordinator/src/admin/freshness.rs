@@ -10,11 +10,12 @@
 //! one that has survived them keeps serving. The leader acknowledges DDL once the followers have it, or their lease has ended.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
-use stoa_catalog::{Catalog, NodeId};
+use stoa_catalog::{Catalog, NodeId, Privilege, Scope};
 use stoa_replication::internal::Periods;
 use stoa_rpc::peer::PeerStatus;
 use stoa_rpc::replication::Report;
@@ -38,6 +39,8 @@ pub(crate) struct Freshness {
     lagging: Mutex<BTreeMap<NodeId, (u64, Instant)>>,
     /// A version for which the leader waited in vain. It does not wait for that follower again until it has caught up.
     missed: Mutex<BTreeMap<NodeId, u64>>,
+    /// The catalog of a leaf that was ahead, and when it was fetched.
+    newer: Mutex<Option<(Arc<Catalog>, Instant)>>,
 }
 
 #[derive(Clone, Copy)]
@@ -240,15 +243,40 @@ pub(crate) fn admit_login(admin: &ClusterAdmin) -> Result<()> {
     wait(admin, |_| began.elapsed() >= LOGIN_WAIT)?.map_or(Ok(()), |doubt| Err(doubt.failure()))
 }
 
-/// The same for an operator's login or diagnostic statement. Isolation refuses neither, because this may be the last coordinator.
-pub(crate) fn admit_operator(admin: &ClusterAdmin) -> Result<()> {
-    let began = Instant::now();
-    let gives_up =
-        |doubt: Doubt| began.elapsed() >= LOGIN_WAIT || matches!(doubt, Doubt::Isolated { .. }) && doubt.age() >= LEASE;
-    match wait(admin, gives_up)? {
-        Some(doubt @ Doubt::Behind { .. }) => Err(doubt.failure()),
-        Some(Doubt::Isolated { .. }) | None => Ok(()),
+pub(crate) fn is_operator(catalog: &Catalog, user: &str) -> bool {
+    catalog.users.is_empty() || catalog.allows(user, Privilege::Cluster, &Scope::Everywhere)
+}
+
+/// The same for a login or a diagnostic statement. A lasting doubt refuses neither to an operator: this may be the last coordinator.
+pub(crate) fn admit_diagnosis(admin: &ClusterAdmin, user: &str) -> Result<()> {
+    let catalog = admin.catalog();
+    if !is_operator(&catalog, user) {
+        return admit_login(admin);
     }
+    let began = Instant::now();
+    let Some(doubt) = wait(admin, |doubt| doubt.age().max(began.elapsed()) >= LEASE)? else { return Ok(()) };
+    let password = |catalog: &Catalog| catalog.user(user).map(|user| user.password_hash.clone());
+    match newer_catalog(admin) {
+        Some(newer) if !is_operator(&newer, user) || password(&newer) != password(&catalog) => Err(doubt.failure()),
+        _ => Ok(()),
+    }
+}
+
+/// The copy of the catalog on a leaf that is ahead of this coordinator. It is cached, because the caller may not be authenticated yet.
+fn newer_catalog(admin: &ClusterAdmin) -> Option<Arc<Catalog>> {
+    let (freshness, catalog) = (&admin.monitor().freshness, admin.catalog());
+    let fetch = || {
+        let samples = freshness.evidence.read().samples.clone();
+        let ahead = samples.iter().filter(|(_, sample)| sample.version > catalog.version && sample.requested.elapsed() < LEASE);
+        let (_, address) = ahead.filter_map(|(id, sample)| Some((sample.version, &catalog.leaves.get(id)?.address))).max()?;
+        let held = admin.leaves.leaf(address).and_then(|leaf| leaf.holdings()).ok()?;
+        Some((Arc::new(Catalog::decode_copy(&held.catalog).ok()?), Instant::now()))
+    };
+    let mut cached = freshness.newer.lock();
+    if cached.as_ref().is_none_or(|(_, fetched)| fetched.elapsed() >= LEASE) {
+        *cached = fetch().or_else(|| cached.take());
+    }
+    cached.as_ref().map(|(newer, _)| newer.clone()).filter(|newer| newer.version > catalog.version)
 }
 
 /// Whether a majority of the coordinators has replied lately. A follower's Raft state shows only whether the leader has.

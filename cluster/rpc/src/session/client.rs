@@ -78,37 +78,24 @@ impl SessionLink {
 }
 
 impl SessionClient {
-    /// Enters the first coordinator of these that answers, in their order.
-    ///
-    /// # Errors
-    /// If none can be reached, or the first that can refuses.
-    pub fn connect(io: &Io, addresses: &[String], security: &Security, login: &Login) -> Result<SessionClient> {
-        let mut failed: Option<Failure> = None;
-        for address in addresses {
-            let failure = match SessionClient::enter(io, address, security, login) {
-                Ok(Ok(session)) => return Ok(session),
-                Ok(Err(refusal)) if refusal.kind != FailureKind::Retryable => return Err(refusal),
-                Ok(Err(failure)) | Err(failure) => failure,
-            };
-            // A failure that needs a repair, of a certificate for example, comes before that of a node that is only away.
-            if failed.as_ref().is_none_or(|before| before.kind == FailureKind::Retryable) {
-                failed = Some(failure);
-            }
-        }
-        Err(failed.unwrap_or_else(|| Failure::new(FailureKind::User, "no coordinator was specified")))
-    }
-
     /// A session, or why the coordinator refuses one.
     ///
     /// # Errors
     /// If there is no coordinator to ask: another address may lead to one.
-    fn enter(io: &Io, address: &str, security: &Security, login: &Login) -> Result<Result<SessionClient>> {
+    pub(super) fn enter(
+        io: &Io,
+        address: &str,
+        security: &Security,
+        login: &Login,
+        is_last_resort: bool,
+    ) -> Result<Result<SessionClient>> {
         let (own, to, security, login) = (io.clone(), address.to_owned(), security.clone(), login.clone());
         io.call(move || async move {
             let link = SessionLink::default();
             let gate: gate::Client = connect(&to, &security, link.state.clone(), true).await?;
             let mut request = gate.enter_request();
             write_login(&login, request.get());
+            request.get().set_last_resort(is_last_resort);
             write_hello(&Hello::new(&security.secret), request.get().init_hello());
             let response = first_reply((&to, NodeKind::Coordinator), &security, SHORT, request.send().promise).await?;
             let (session, minor) = match read_entered(response.get()?.get_result()?)? {

@@ -1,6 +1,7 @@
 //! What a coordinator offers to clients, as blocking calls.
 
 pub(crate) mod client;
+mod failover;
 pub(crate) mod messages;
 pub(crate) mod server;
 
@@ -20,6 +21,15 @@ pub trait CoordinatorService: Send + Sync {
     /// # Errors
     /// If user and password do not fit, or there is no such database.
     fn enter(&self, login: &Login, knows_secret: bool) -> Result<Arc<dyn SessionService>>;
+
+    /// A session for a client that every coordinator has refused. It may be limited to diagnostic statements.
+    ///
+    /// # Errors
+    /// As [`CoordinatorService::enter`].
+    #[doc(hidden)]
+    fn enter_last_resort(&self, _login: &Login, _knows_secret: bool) -> Result<Arc<dyn SessionService>> {
+        Err(crate::Failure::new(crate::FailureKind::Retryable, "this coordinator has no diagnostic sessions"))
+    }
 
     /// What it offers to other coordinators.
     fn peer(&self) -> Arc<dyn PeerService>;

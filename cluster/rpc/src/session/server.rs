@@ -64,12 +64,12 @@ struct GateServer {
 
 impl GateServer {
     /// Logs in. Checking a password is expensive: it waits for a permit before it takes a thread.
-    async fn log_in(&self, login: Login, knows_secret: bool) -> Result<SessionServer> {
+    async fn log_in(&self, login: Login, knows_secret: bool, is_last_resort: bool) -> Result<SessionServer> {
         let permit = self.logins[usize::from(knows_secret)].clone().acquire_owned().await.map_err(|_| gone())?;
         let (service, lost) = (self.service.clone(), login.lost);
         let session = blocking(move || {
             let _permit = permit;
-            service.enter(&login, knows_secret)
+            if is_last_resort { service.enter_last_resort(&login, knows_secret) } else { service.enter(&login, knows_secret) }
         })
         .await?;
         self.handshake.admit(Role::Client)?;
@@ -85,7 +85,7 @@ impl gate::Server for GateServer {
         let params = params.get()?;
         let (hello, login) = (read_hello(params.get_hello()?)?, read_login(params)?);
         let entered = match self.handshake.check_client(&hello) {
-            Ok(knows_secret) => self.log_in(login, knows_secret).await,
+            Ok(knows_secret) => self.log_in(login, knows_secret, params.get_last_resort()).await,
             Err(failure) => Err(failure),
         };
         write_entered(entered.map(new_client), results.get().init_result());
