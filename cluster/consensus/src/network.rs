@@ -128,12 +128,13 @@ impl Peer {
     async fn send(&self, bytes: Vec<u8>, limit: Duration) -> Result<Vec<u8>, String> {
         let slot = self.slots.clone().acquire_owned().await;
         let (transport, address, began) = (self.transport.clone(), self.address.clone(), Instant::now());
+        let plausible = self.timing.plausible_latency();
         let call = move || {
             let _slot = slot;
             transport.call(&address, bytes, limit)
         };
         let answer = tokio::task::spawn_blocking(call).await.map_err(|stopped| stopped.to_string())??;
-        self.timing.observe(began.elapsed());
+        self.timing.observe(began.elapsed().min(plausible));
         Ok(answer)
     }
 

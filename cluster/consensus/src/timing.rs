@@ -39,6 +39,11 @@ impl Timing {
         Arc::new(Timing { call_timeout, state: Mutex::new(state), changed: Notify::new() })
     }
 
+    /// The highest latency that a call which starts now can prove. Replies that an outage held back must not suspend elections for long.
+    pub fn plausible_latency(&self) -> Duration {
+        self.state.lock().peak * 2 + Duration::from_millis(500)
+    }
+
     /// Records an operation that has just ended.
     pub fn observe(&self, latency: Duration) {
         let (mut state, now) = (self.state.lock(), Instant::now());
