@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_catalog::{Catalog, Privilege};
+use stoa_catalog::{Catalog, FeatureLevel, Privilege};
 use stoa_engine::internal::Account;
 use stoa_engine::{Error, Outcome, ReplaySafety, Session, Store, existing};
 use stoa_exec::{CancelToken, MetricsHistory, Progress};
 use stoa_plan::names::{TableName, qualified};
+use stoa_replication::internal::Periods;
 use stoa_rpc::admin::{AdminCommand, AdminReply};
 use stoa_rpc::internal::{DdlOutcome, DdlReply, DdlRequest, DdlStep, Departure, HandOverStep};
 use stoa_rpc::ipc::{chunk, one_chunk};
@@ -63,6 +64,15 @@ impl Coordinator {
     /// Takes no more statements: clients go to another coordinator.
     pub fn close(&self) {
         self.statements.close();
+    }
+
+    /// Passes the leadership on before the process exits. An election aborts DDL, so this follows the last statement.
+    #[doc(hidden)]
+    pub fn resign(&self) {
+        let consensus = self.membership.consensus().ok().filter(|_| self.catalog().feature_level >= FeatureLevel::V2);
+        if consensus.is_some_and(|consensus| consensus.hand_over(Periods::current().election * 2)) {
+            tracing::info!("handed the leadership over to another coordinator");
+        }
     }
 
     /// Whether it serves clients. Without a majority of the coordinators it does: queries go on.

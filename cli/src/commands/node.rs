@@ -238,6 +238,7 @@ pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &Furthe
     mysql.iter().chain(&console).for_each(|(_, listener)| listener.close());
     flight.iter().for_each(flight::Flight::close);
     wind_down(&listener, args.node.shutdown(), &|| processes.running(), &|| processes.kill_all());
+    service.resign();
     ended("coordinator")
 }
 

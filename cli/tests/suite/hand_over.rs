@@ -42,3 +42,18 @@ fn statements_outlast_the_leader() {
         has_ended(&mut cluster, leader)
     });
 }
+
+#[test]
+fn a_leader_hands_over_before_it_stops() {
+    let mut cluster = LinkedCluster::start(3, 1, "PARTITIONS 1 REDUNDANCY 1", &[]);
+    // On a busy machine, a leader may stop waiting for its successor.
+    wait_until("a leader hands over", || {
+        let Some(leader) = (0..3).find(|node| cluster.metric(*node, "stoa_coordinator_leads") > 0.0) else { return false };
+        cluster.running[leader].signal("TERM");
+        wait_until("the leader stops", || has_ended(&mut cluster, leader));
+        let has_handed_over = cluster.log(leader).contains("handed the leadership over");
+        cluster.restart(leader, &[]);
+        has_handed_over
+    });
+    cluster.ok(TABLE);
+}

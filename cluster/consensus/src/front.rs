@@ -16,6 +16,7 @@ use stoa_catalog::{Catalog, Command, NodeId};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
+use super::hand_over::hand_over;
 use super::joint::end_joint;
 use super::journal::Journal;
 use super::machine::{Machine, Published};
@@ -44,6 +45,7 @@ pub struct Consensus {
     pub(super) changing: Arc<tokio::sync::Mutex<()>>,
     yielding: AtomicBool,
     timing: Arc<Timing>,
+    peers: Peers,
     runtime: Handle,
     thread: Mutex<Option<Running>>,
 }
@@ -72,7 +74,8 @@ impl Consensus {
         let handle = runtime.handle().clone();
         let (started, start) = mpsc::channel();
         let (stop, stopped) = oneshot::channel::<()>();
-        let raft = async move { Raft::new(id.0, config, peers, journal, machine).await };
+        let network = peers.clone();
+        let raft = async move { Raft::new(id.0, config, network, journal, machine).await };
         let run = move || {
             let _ = started.send(runtime.block_on(raft));
             // It ends when the sender is used or dropped.
@@ -85,7 +88,7 @@ impl Consensus {
         handle.spawn(end_joint(raft.clone(), Arc::clone(&changing), options.change_timeout));
         handle.spawn(timing.clone().pace_elections(raft.clone()));
         let (address, yielding) = (address.to_owned(), AtomicBool::new(false));
-        Ok(Consensus { id: id.0, address, options, raft, catalog, changing, yielding, timing, runtime: handle, thread })
+        Ok(Consensus { id: id.0, address, options, raft, catalog, changing, yielding, timing, peers, runtime: handle, thread })
     }
 
     /// This node's number.
@@ -209,6 +212,16 @@ impl Consensus {
     pub fn set_yielding(&self, yielding: bool) {
         self.yielding.store(yielding, Ordering::Relaxed);
         self.raft.runtime_config().heartbeat(!yielding);
+    }
+
+    /// Has another voter elected if this node leads, which then starts no more elections. Returns whether that happened within `limit`.
+    #[doc(hidden)]
+    pub fn hand_over(&self, limit: Duration) -> bool {
+        if !self.is_leader() || !self.has_majority() {
+            return false;
+        }
+        self.timing.retire();
+        self.run(limit, hand_over(self.raft.clone(), self.peers.clone(), self.options.election_max)).unwrap_or(false)
     }
 
     /// Whether this node takes part. One whose disk failed does not, until [`Consensus::start`] has made another of it.

@@ -20,6 +20,7 @@
 #![forbid(unsafe_code)]
 
 mod front;
+mod hand_over;
 mod joint;
 mod journal;
 mod machine;

@@ -44,6 +44,10 @@ enum Message {
     Append(AppendEntriesRequest<Types>),
     Vote(VoteRequest<u64>),
     Snapshot(InstallSnapshotRequest<Types>),
+    /// Asks the receiver to start an election now, unless this term is over. From feature level 2.
+    Campaign {
+        term: u64,
+    },
 }
 
 /// The answer; `refused` if the message was not for this node or could not be read.
@@ -74,6 +78,12 @@ pub(super) async fn answer(raft: &Raft, timing: &Timing, id: u64, message: &[u8]
         }
         Message::Vote(request) => reply(raft.vote(request).await),
         Message::Snapshot(request) => reply(raft.install_snapshot(request).await),
+        Message::Campaign { term } => {
+            if raft.metrics().borrow().current_term != term {
+                return refuse(format!("this node is not in term {term}"));
+            }
+            reply::<(), openraft::error::Infallible>(raft.trigger().elect().await.map_err(RaftError::Fatal))
+        }
     }
 }
 
@@ -125,6 +135,11 @@ pub(super) struct Peer {
 type CallError<E> = RPCError<u64, BasicNode, RaftError<u64, E>>;
 
 impl Peer {
+    /// Whether the node has agreed to start an election.
+    pub async fn campaign(&self, term: u64, limit: Duration) -> bool {
+        self.call::<(), openraft::error::Infallible>(Message::Campaign { term }, limit).await.is_ok()
+    }
+
     async fn send(&self, bytes: Vec<u8>, limit: Duration) -> Result<Vec<u8>, String> {
         let slot = self.slots.clone().acquire_owned().await;
         let (transport, address, began) = (self.transport.clone(), self.address.clone(), Instant::now());

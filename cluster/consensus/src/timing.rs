@@ -29,13 +29,21 @@ struct State {
     observed: Instant,
     heartbeat: Option<Instant>,
     is_writing: bool,
+    is_retired: bool,
     no_election_before: Instant,
 }
 
 impl Timing {
     pub fn new(call_timeout: Duration) -> Arc<Timing> {
         let now = Instant::now();
-        let state = State { peak: Duration::ZERO, observed: now, heartbeat: None, is_writing: false, no_election_before: now };
+        let state = State {
+            peak: Duration::ZERO,
+            observed: now,
+            heartbeat: None,
+            is_writing: false,
+            is_retired: false,
+            no_election_before: now,
+        };
         Arc::new(Timing { call_timeout, state: Mutex::new(state), changed: Notify::new() })
     }
 
@@ -75,12 +83,22 @@ impl Timing {
         outcome
     }
 
+    /// Disables elections permanently.
+    pub fn retire(&self) {
+        self.state.lock().is_retired = true;
+        self.changed.notify_one();
+    }
+
     /// Enables and disables elections until the runtime stops.
     pub async fn pace_elections(self: Arc<Self>, raft: Raft) {
         loop {
             let remaining = {
                 let state = self.state.lock();
-                if state.is_writing { Duration::MAX } else { state.no_election_before.saturating_duration_since(Instant::now()) }
+                if state.is_writing || state.is_retired {
+                    Duration::MAX
+                } else {
+                    state.no_election_before.saturating_duration_since(Instant::now())
+                }
             };
             raft.runtime_config().elect(remaining.is_zero());
             tokio::select! {
