@@ -139,7 +139,11 @@ impl Console {
         if asked.watches {
             session.session().activity().only_watches();
         }
-        let body = run::statements(&**session, asked, cancelled);
+        let body = if login.take_eviction(&asked.tab) {
+            run::evicted(&**session, asked)
+        } else {
+            run::statements(&**session, asked, cancelled)
+        };
         WebResponse { status: 200, content_type: JSON, cookie: None, body: body.into_bytes() }
     }
 

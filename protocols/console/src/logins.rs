@@ -2,7 +2,8 @@
 //!
 //! A tab has no connection of its own. It sends heartbeats, and loses its transaction and locks when they stop.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
+use std::hash::{DefaultHasher, Hasher};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,7 +22,9 @@ pub const LONGEST: Duration = Duration::from_secs(24 * 60 * 60);
 /// Logins at once; the one that was not used for the longest time makes room.
 const MOST: usize = 256;
 /// Sessions that a login keeps.
-const TABS: usize = 16;
+pub const TABS: usize = 16;
+/// Evicted tabs that a login remembers.
+const EVICTED: usize = 4096;
 /// A tab that is silent for so long is abandoned. Browsers run the timers of a hidden tab only once per minute.
 const SILENCE: Duration = Duration::from_secs(150);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
@@ -53,6 +56,8 @@ pub struct Login {
     began: Instant,
     /// Sessions that are kept between statements.
     tabs: Mutex<HashMap<String, Tab>>,
+    /// The fingerprints of the tabs that lost their session to another tab and do not know it yet.
+    evicted: Mutex<VecDeque<u64>>,
     /// Statements that run, by the name that the page gave them.
     running: Mutex<HashMap<String, Cancelled>>,
 }
@@ -69,6 +74,13 @@ impl Drop for Running<'_> {
 fn token<'a>(name: &str, cookies: &'a str) -> Option<&'a str> {
     let mut pairs = cookies.split(';').filter_map(|cookie| cookie.trim().split_once('='));
     pairs.find(|(found, _)| *found == name).map(|(_, token)| token)
+}
+
+/// Stands for the name of a tab, which can have any length.
+fn fingerprint(tab: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(tab.as_bytes());
+    hasher.finish()
 }
 
 impl Logins {
@@ -132,7 +144,15 @@ impl Logins {
         first.session().activity().set_connected(false);
         client.password = None;
         let (digest, began) = (backend.digest(user), Instant::now());
-        Ok(self.0.add(Login { client, digest, first, began, tabs: Mutex::default(), running: Mutex::default() }))
+        Ok(self.0.add(Login {
+            client,
+            digest,
+            first,
+            began,
+            tabs: Mutex::default(),
+            evicted: Mutex::default(),
+            running: Mutex::default(),
+        }))
     }
 
     /// Ends a login.
@@ -202,12 +222,31 @@ impl Login {
             known.touch();
             return Ok(known.session.clone());
         }
-        if tabs.len() >= TABS && !tabs.contains_key(tab) {
-            tabs.retain(|_, tab| tab.is_in_use());
-        }
         let session = new()?;
+        tabs.remove(tab);
+        self.make_room(&mut tabs);
         tabs.insert(tab.to_owned(), Tab { session: session.clone(), seen: Some(Instant::now()) });
         Ok(session)
+    }
+
+    /// Evicts idle tabs until there is room for one more. Open transactions go last.
+    fn make_room(&self, tabs: &mut HashMap<String, Tab>) {
+        let value = |tab: &Tab| tab.seen.map(|seen| (tab.session.lock().session().in_transaction(), seen));
+        while tabs.len() >= TABS {
+            let idle = tabs.iter().filter(|(_, tab)| !tab.is_in_use());
+            let Some(name) = idle.min_by_key(|(_, tab)| value(tab)).map(|(name, _)| name.clone()) else { return };
+            tabs.remove(&name);
+            let mut evicted = self.evicted.lock();
+            evicted.truncate(EVICTED - 1);
+            evicted.push_front(fingerprint(&name));
+        }
+    }
+
+    /// Whether a tab was evicted since the last call.
+    pub fn take_eviction(&self, tab: &str) -> bool {
+        let (mut evicted, tab) = (self.evicted.lock(), fingerprint(tab));
+        let found = evicted.iter().position(|other| *other == tab);
+        found.and_then(|at| evicted.remove(at)).is_some()
     }
 
     /// Lists what runs under a name.

@@ -15,6 +15,7 @@ use stoa_server::BackendSession;
 use stoa_sql::Statement;
 
 use crate::Asked;
+use crate::logins::TABS;
 
 /// Rows of a result where the page does not say.
 const ROWS: usize = 1000;
@@ -68,6 +69,19 @@ pub(crate) fn statements(session: &dyn BackendSession, asked: &Asked, cancelled:
         }
         Err(failure) => error = described(&Error::from(failure).into_failure(), sql),
     }
+    reply(session, &results, &error)
+}
+
+/// Refuses the first statements of a tab that has lost its session: they may rely on its transaction, database or settings.
+pub(crate) fn evicted(session: &dyn BackendSession, asked: &Asked) -> String {
+    let what = format!(
+        "the session was ended because this login has more than {TABS} tabs: any open transaction was rolled back, \
+         locks and settings were reset, and this statement was not run"
+    );
+    reply(session, &[], &described(&Error::Invalid(what).into_failure(), &asked.sql))
+}
+
+fn reply(session: &dyn BackendSession, results: &[String], error: &Value) -> String {
     let session = session.session();
     let (database, open) = (json!(session.database()), session.in_transaction());
     format!("{{\"results\":[{}],\"error\":{error},\"database\":{database},\"transaction\":{open}}}", results.join(","))

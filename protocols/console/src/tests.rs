@@ -164,3 +164,19 @@ fn closed_and_silent_tabs_lose_their_transactions() {
         assert_eq!(browser.run("SELECT count(*) FROM t", tab)["results"][0]["rows"], json!([["0"]]));
     }
 }
+
+#[test]
+fn an_evicted_tab_gets_an_error() {
+    let mut browser = browser("");
+    browser.post("/api/login", &json!({}));
+    browser.run("CREATE TABLE t (a INT); BEGIN; INSERT INTO t VALUES (1)", "first");
+    for (sql, survives) in [("SELECT 1", true), ("BEGIN", false)] {
+        for tab in 0..logins::TABS {
+            browser.run(sql, &format!("{sql} {tab}"));
+        }
+        let answer = browser.run("INSERT INTO t VALUES (2)", "first");
+        assert_eq!(answer["transaction"], survives, "{answer}");
+        assert_eq!(answer["error"].to_string().contains("more than 16 tabs"), !survives, "{answer}");
+    }
+    assert_eq!(browser.run("SELECT count(*) FROM t", "first")["results"][0]["rows"], json!([["0"]]));
+}
