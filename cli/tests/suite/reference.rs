@@ -68,6 +68,28 @@ fn leaves_that_return_or_join_miss_nothing() {
     check(&cluster, written);
 }
 
+#[test]
+fn a_copy_to_a_leaf_is_not_reported_as_an_alteration() {
+    let cluster = Cluster::start(1);
+    cluster.ok("CREATE REFERENCE TABLE r (x BIGINT PRIMARY KEY); INSERT INTO r VALUES (1)");
+    let run = |client: &stoa_client::Client, sql: &str| client.execute(sql, &Cancelled::default(), &mut |_| Ok(()));
+    let open = [("SELECT * FROM r", "SELECT * FROM r"), ("INSERT INTO r VALUES (2)", "COMMIT")].map(|(before, after)| {
+        let client = cluster.client();
+        run(&client, &format!("BEGIN; {before}")).unwrap();
+        (client, after)
+    });
+    let (data, log) = (cluster.path().join("new"), cluster.path().join("new.log"));
+    let leaf = Node::start(&cluster, &["leaf", "--data", data.to_str().unwrap(), "--listen", "127.0.0.1:0"], &log);
+    cluster.ok(&format!("ADD LEAF '{}'", leaf.address));
+    for (client, sql) in open {
+        let failure = run(&client, sql).unwrap_err();
+        assert!(
+            failure.kind == FailureKind::Conflict && failure.message.contains("copied to a joining leaf"),
+            "{sql}: {failure}"
+        );
+    }
+}
+
 /// The REFERENCE table that a leaf has.
 fn held(leaf: &dyn LeafService) -> TableDef {
     let copies = leaf.holdings().unwrap().copies;

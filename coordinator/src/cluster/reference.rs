@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use stoa_engine::internal::recopied_error;
 use stoa_engine::{Error, Result};
 use stoa_rpc::leaf::{REFERENCE, TransactionSetup};
 
@@ -36,6 +37,13 @@ impl Shared {
             }
             self.admin.wait_for_change(version, NOTIFY);
         }
+    }
+
+    /// Names the cause of a conflict at commit, if a table that was written has been copied to a leaf since the view `seen`.
+    pub(super) fn or_recopied<'a>(&self, error: Error, seen: &Database, written: impl Iterator<Item = &'a String>) -> Error {
+        let Some(now) = error.is_conflict().then(|| self.admin.database(&seen.name)).and_then(Result::ok) else { return error };
+        let mut keys = written.map(|table| table.to_lowercase());
+        keys.find_map(|key| recopied_error(seen.tables.get(&key)?, now.tables.get(&key)?)).unwrap_or(error)
     }
 
     /// Notifies a leaf that REFERENCE tables are about to change, by a deletion of no rows: the leaf reports it to the leader.

@@ -463,6 +463,6 @@ impl Transaction for ClusterTransaction {
         for (table, rows) in self.growth.iter().filter(|_| committed.is_ok()) {
             self.shared.summaries.note_growth(&self.database().name, table, *rows);
         }
-        committed
+        committed.map_err(|error| self.shared.or_recopied(error, self.database(), self.growth.keys()))
     }
 }

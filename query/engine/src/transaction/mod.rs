@@ -9,6 +9,7 @@ pub(crate) mod lock_waits;
 mod mode;
 mod named_locks;
 pub(crate) mod open;
+pub(crate) mod recopied;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

@@ -12,6 +12,7 @@ use stoa_sql::{IsolationLevel, Savepoint, Statement};
 use super::Transactions;
 use super::isolation::Setup;
 use super::lock_waits::{OnChange, Retries};
+use super::recopied::{self, RECOPIED};
 use crate::context::Context;
 use crate::sessions::activity::{OpenTransaction, Resource};
 use crate::sessions::waits::Waiter;
@@ -446,8 +447,9 @@ impl Open {
             match going.prepare(store, purpose, !tries.last_for(FAILOVER), cancel).and_then(|()| work(&mut *going.transaction)) {
                 Err(error) if error.is_altered() => {
                     if going.used {
-                        *self = Open::Lost(ALTERED);
-                        return Err(rolled_back(ALTERED, Some(error)));
+                        let copy = recopied::explain(store, &*going.transaction);
+                        *self = Open::Lost(if copy.is_some() { RECOPIED } else { ALTERED });
+                        return Err(copy.unwrap_or_else(|| rolled_back(ALTERED, Some(error))));
                     }
                     // The statement is planned again, for a transaction that sees the altered table.
                     going.begin_again(store)?;
@@ -477,10 +479,10 @@ impl Open {
     }
 }
 
-fn rolled_back(what: &str, why: Option<Error>) -> Error {
+pub(super) fn rolled_back(what: &str, why: Option<Error>) -> Error {
     let why = why.map(|error| format!(" ({error})")).unwrap_or_default();
     // Drivers retry a transaction after a conflict.
-    let (kind, cause) = if [ALTERED, CONFLICT].contains(&what) {
+    let (kind, cause) = if [ALTERED, RECOPIED, CONFLICT].contains(&what) {
         (FailureKind::Conflict, Cause::Other)
     } else {
         (FailureKind::Retryable, Cause::RolledBack)
