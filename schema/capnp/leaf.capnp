@@ -506,6 +506,8 @@ struct Record {
 # Direct call 10: whole records that add no segments, for several copies on one leaf.
 struct Appends {
   copies @0 :List(Append);
+  transaction @1 :UInt64;          # that the records prepare
+  elsewhere @2 :List(UInt32);      # the partitions that other leaves than the sender prepare for it
 
   struct Append {
     database @0 :Text;

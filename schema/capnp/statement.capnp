@@ -65,6 +65,7 @@ struct Step {
     commit @15 :UInt64;             # the largest vote of the other leaves
     stage @16 :Void;                # declines until the replicas have the rows
   }
+  elsewhere @17 :List(UInt32);      # of `prepare`: the partitions that other leaves prepare at the same time
 }
 
 struct PlanCall {

@@ -37,10 +37,10 @@ fn a_commit_costs_syncs_and_calls_per_leaf() {
     let calls = || LEAVES.iter().map(|leaf| cluster.metric(*leaf, "stoa_replica_write_seconds_count")).sum::<f64>() as usize;
     let mut session = cluster.session(0);
     // Background work adds to the counts of some commits.
-    wait_until("a commit takes at most six syncs and five calls", || {
+    wait_until("a commit takes four syncs and at most five calls", || {
         let before = (syncs(), calls());
         session.ok(&format!("{}; SELECT count(*) FROM t", insert()));
-        satisfies((syncs() - before.0, calls() - before.1), |(syncs, calls)| (4..=6).contains(syncs) && (1..=5).contains(calls))
+        satisfies((syncs() - before.0, calls() - before.1), |(syncs, calls)| *syncs == 4 && (1..=5).contains(calls))
     });
 }
 

@@ -430,6 +430,11 @@ impl Parts {
         self.partitions.get(&ordinal).map(Arc::as_ref)
     }
 
+    /// The partitions that have a copy here, ascending.
+    pub fn ordinals(&self) -> Vec<u32> {
+        self.partitions.keys().copied().collect()
+    }
+
     /// The same without the other partitions.
     pub fn only(mut self, ordinals: &[u32]) -> Parts {
         self.partitions.retain(|ordinal, _| ordinals.contains(ordinal));

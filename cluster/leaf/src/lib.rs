@@ -75,7 +75,7 @@ use stoa_exec::{Admission, AdmissionLimits, Settings};
 use stoa_plan::codec::encode_statistics;
 use stoa_rpc::backup::{BackupPlace, BackupSetup, LeafBackup};
 use stoa_rpc::identity::NodeDirectory;
-use stoa_rpc::internal::{Append, Output, PlanCall};
+use stoa_rpc::internal::{Append, ConcurrentPrepares, Output, PlanCall};
 use stoa_rpc::leaf::{
     CatalogReply, CatalogUpdate, Change, DatabaseStatus, Delivery, HoldRequest, InDoubt, LeafQuery, LeafService, LeafTransaction,
     Load, LockWait, MergeStatus, OptimizeHow, QuerySetup, Resolution, ResolveRequest, SegmentFindings, SegmentRequest,
@@ -401,8 +401,8 @@ impl LeafService for Leaf {
         Ok((Arc::new(Receiving::new(copy, feeder)), position))
     }
 
-    fn append(&self, copies: Vec<Append<'_>>) -> Vec<Result<Position>> {
-        replication::append(&self.databases, copies)
+    fn append(&self, copies: Vec<Append<'_>>, others: ConcurrentPrepares<'_>) -> Vec<Result<Position>> {
+        replication::append(&self.databases, &self.runner.prepares, copies, others)
     }
 
     fn renew_leases(&self, requests: Vec<LeaseRequest>) -> Result<Vec<bool>> {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use stoa_columnstore::internal::PendingCommit;
+use stoa_rpc::internal::ConcurrentPrepares;
 use stoa_rpc::leaf::{REFERENCE, Resolution, ResolveRequest};
 use stoa_rpc::{Failure, FailureKind, Result};
 
@@ -78,7 +79,9 @@ pub(crate) fn resolve(databases: &Databases, request: &ResolveRequest, confirms:
             queue.begin(partition, request.lazy, confirms);
         }
     }
-    batch::flush(queues.values_mut().filter_map(|queue| queue.logged.as_mut()).collect(), false);
+    let logged: Vec<_> = queues.values_mut().filter_map(|queue| queue.logged.as_mut()).collect();
+    let shipment = batch::send(&logged, ConcurrentPrepares::default());
+    batch::flush(logged, shipment, false);
     let finish = |(ordinal, queue): (u32, Queue<'_>)| queue.finish(&parts, ordinal, request, confirms);
     batch::finish(queues.into_iter().collect(), |(_, queue)| queue.may_wait(), finish).map(drop)
 }

@@ -21,6 +21,7 @@ use stoa_rpc::leaf::{Delivery, LeafQuery, QueryLimits, QuerySetup, WriteSetup};
 use stoa_rpc::{Cause, Failure, FailureKind, LeafPool, Result};
 
 use crate::Setup;
+use crate::batch::RecentPrepares;
 use crate::plans::Plans;
 use crate::query::{Handle, Query};
 use crate::received::Incoming;
@@ -39,6 +40,7 @@ pub(crate) struct Runner {
     writes: Arc<Writes>,
     small_queries: Plans<PreparedQuery<'static>>,
     pub small_writes: Plans<SmallProgram>,
+    pub prepares: RecentPrepares,
     /// Since when transactions are open, by numbers of their own.
     transactions: Mutex<BTreeMap<u64, Instant>>,
     /// REFERENCE tables were to be changed here since the last report.
@@ -69,6 +71,7 @@ impl Runner {
             writes: Arc::default(),
             small_queries: Plans::default(),
             small_writes: Plans::default(),
+            prepares: RecentPrepares::default(),
             transactions,
             changes_reference,
             blocked_calls: AtomicUsize::new(0),

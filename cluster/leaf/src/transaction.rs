@@ -151,6 +151,8 @@ fn abandoned(number: u64) -> Failure {
 /// A transaction.
 pub(crate) struct Transaction {
     copies: Parts,
+    /// The partitions with a copy on this leaf, including replicas.
+    local_ordinals: Vec<u32>,
     clock: Arc<ReadClock>,
     setup: TransactionSetup,
     /// A reading of the clock at its beginning.
@@ -181,6 +183,7 @@ impl Transaction {
         Ok(Transaction {
             began: clock.exchange(0),
             copies,
+            local_ordinals: parts.ordinals(),
             clock,
             setup,
             reference,
@@ -463,11 +466,15 @@ impl LeafTransaction for Transaction {
     }
 
     fn prepare(&self, ordinals: &[u32], decider: u32) -> Result<u64> {
+        self.prepare_with(ordinals, decider, &[])
+    }
+
+    fn prepare_with(&self, ordinals: &[u32], decider: u32, elsewhere: &[u32]) -> Result<u64> {
         if decider >= MAX_PARTITIONS {
             return Err(Failure::new(FailureKind::Fatal, format!("partition {decider} cannot decide the transaction")));
         }
         self.stage_fully()?;
-        let bounds = self.prepare_parts(ordinals, decider)?;
+        let bounds = self.prepare_parts(ordinals, decider, elsewhere)?;
         // A fresh reading is a valid bound too, and tells the coordinator how far this clock is.
         Ok(if bounds.iter().any(|bound| *bound > 0) { self.clock.exchange(0) } else { 0 })
     }

@@ -55,7 +55,7 @@ pub mod internal {
     pub use crate::peer::ddl::{DdlChange, DdlOutcome, DdlReply, DdlRequest, DdlStep, LeaseGrant};
     pub use crate::peer::hand_over::{Departure, HandOverStep};
     pub use crate::query::direct::{DirectQuery, FragmentCall};
-    pub use crate::replication::append::{Append, AppendCall, CommitLink};
+    pub use crate::replication::append::{Append, AppendCall, CommitLink, ConcurrentPrepares};
     pub use crate::replication::files::{FilePiece, FileRequest};
     pub use crate::statement::context::{Context, Mark, ReadPoint};
     pub use crate::statement::participant::Participant;

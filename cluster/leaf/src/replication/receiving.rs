@@ -5,14 +5,13 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use stoa_columnstore::internal::PendingCommit;
 use stoa_columnstore::{LogRecord, MAX_RECORD_BYTES};
-use stoa_rpc::internal::Append;
-use stoa_rpc::internal::FilePiece;
+use stoa_rpc::internal::{Append, ConcurrentPrepares, FilePiece};
 use stoa_rpc::replication::{FedCopy, Position, Record, TailPart};
 use stoa_rpc::{Failure, FailureKind, Result};
 
 use super::tail::TailReader;
 use super::{received, sent};
-use crate::batch;
+use crate::batch::{self, RecentPrepares};
 use crate::databases::Databases;
 use crate::partition::Partition;
 
@@ -64,8 +63,13 @@ impl Appended {
     }
 }
 
-/// Appends records to several copies, and syncs them together.
-pub(crate) fn append(databases: &Databases, copies: Vec<Append<'_>>) -> Vec<Result<Position>> {
+/// Appends records to several copies, and syncs them together with each other and with this leaf's share of `others`.
+pub(crate) fn append(
+    databases: &Databases,
+    prepares: &RecentPrepares,
+    copies: Vec<Append<'_>>,
+    others: ConcurrentPrepares<'_>,
+) -> Vec<Result<Position>> {
     let find = |database: &str, ordinal| databases.find(database, ordinal).map_or_else(|| databases.copy(database, ordinal), Ok);
     if let [only] = &copies[..]
         && only.records.is_empty()
@@ -73,12 +77,19 @@ pub(crate) fn append(databases: &Databases, copies: Vec<Append<'_>>) -> Vec<Resu
         // The check of an idle copy must not sync its lazy records.
         return vec![find(only.database, only.ordinal).and_then(|copy| Receiving::new(copy, only.feeder).write(vec![]))];
     }
+    let prepares_here = copies.first().is_some_and(|first| {
+        let mut local = others.ordinals.iter().filter_map(|ordinal| databases.find(first.database, *ordinal));
+        local.any(|copy| matches!(copy.serving(), Ok(Some(_))))
+    });
     let log = |Append { database, ordinal, feeder, records }: Append<'_>| {
         let partition = find(database, ordinal)?;
         let records: Vec<_> = records.into_iter().map(|(lsn, term, body)| LogRecord::new(lsn, term, body)).collect();
         Appended::new(partition, feeder, &records)
     };
     let mut all: Vec<Result<Appended>> = copies.into_iter().map(log).collect();
+    if prepares_here && all.iter().flatten().all(|appended| !appended.commit.needs_own_sync()) {
+        prepares.wait_for(others.transaction);
+    }
     batch::sync(all.iter_mut().flatten().map(|appended| &mut appended.commit));
     all.into_iter().map(|appended| appended?.finish()).collect()
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use stoa_columnstore::internal::NewFile;
 use stoa_columnstore::{Database, Replication};
+use stoa_rpc::internal::ConcurrentPrepares;
 use stoa_rpc::replication::{CopyHistory, FedReport, LeaseRequest, Position};
 use stoa_rpc::{Failure, FailureKind, LeafPool, Result};
 
@@ -317,7 +318,7 @@ impl Replication for Shipping {
     }
 
     fn send_during(&self, lsn: u64, sync: &mut dyn FnMut()) {
-        let shipment = Shipment::send([(self, lsn)]);
+        let shipment = Shipment::send([(self, lsn)], ConcurrentPrepares::default());
         sync();
         shipment.receive();
     }

@@ -324,7 +324,11 @@ pub trait LeafService: Send + Sync {
 
     /// Appends records to copies in this process, as [`FedCopy::write`] does. Returns a result for each.
     #[doc(hidden)]
-    fn append(&self, _copies: Vec<crate::internal::Append<'_>>) -> Vec<Result<Position>> {
+    fn append(
+        &self,
+        _copies: Vec<crate::internal::Append<'_>>,
+        _others: crate::internal::ConcurrentPrepares<'_>,
+    ) -> Vec<Result<Position>> {
         vec![]
     }
 

@@ -25,6 +25,15 @@ pub struct Append<'a> {
     pub records: Vec<(u64, u64, Arc<[u8]>)>,
 }
 
+/// The prepares that other leaves log at the same time as the sender's. It affects only when the receiver syncs.
+#[derive(Clone, Copy, Default)]
+pub struct ConcurrentPrepares<'a> {
+    /// Their transaction.
+    pub transaction: u64,
+    /// Their partitions.
+    pub ordinals: &'a [u32],
+}
+
 /// An open connection for the direct calls of commits.
 pub struct CommitLink(pub(crate) RemoteLeaf);
 
@@ -33,8 +42,10 @@ impl CommitLink {
     ///
     /// # Errors
     /// If they exceed the size of a message.
-    pub fn append(&self, copies: &[Append<'_>]) -> Result<AppendCall> {
-        let message = encode::<appends::Owned>(|to| {
+    pub fn append(&self, copies: &[Append<'_>], others: ConcurrentPrepares<'_>) -> Result<AppendCall> {
+        let message = encode::<appends::Owned>(|mut to| {
+            to.set_transaction(others.transaction);
+            to.set_elsewhere(others.ordinals)?;
             let mut list = to.init_copies(copies.len() as u32);
             for (index, copy) in (0u32..).zip(copies) {
                 let mut to = list.reborrow().get(index);
@@ -70,7 +81,9 @@ impl AppendCall {
 
 pub(crate) fn serve(service: &dyn LeafService, message: &[u8]) -> Result<Vec<u8>> {
     let positions = decode::<appends::Owned, _>(message, |from| {
-        Ok(service.append(from.get_copies()?.iter().map(read_append).collect::<capnp::Result<_>>()?))
+        let ordinals: Vec<u32> = from.get_elsewhere()?.iter().collect();
+        let others = ConcurrentPrepares { transaction: from.get_transaction(), ordinals: &ordinals };
+        Ok(service.append(from.get_copies()?.iter().map(read_append).collect::<capnp::Result<_>>()?, others))
     })?;
     encode::<appended::Owned>(|to| {
         let mut list = to.init_copies(positions.len() as u32);

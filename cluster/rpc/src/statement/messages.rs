@@ -108,7 +108,10 @@ fn write_step(from: &Step, sends: SendsPlan<'_>, mut to: step::Builder<'_>) -> R
             write_plan(plan, sends, to.init_plan())?;
         }
         Step::Write(request) => write_write(request, sends, to.init_write())?,
-        Step::Prepare { ordinals, decider } => placed("", *decider, to).set_prepare(&ordinals[..])?,
+        Step::Prepare { ordinals, decider, elsewhere } => {
+            to.set_elsewhere(&elsewhere[..])?;
+            placed("", *decider, to).set_prepare(&ordinals[..])?;
+        }
         Step::Commit { ordinal, prepared } => placed("", *ordinal, to).set_commit(*prepared),
     }
     Ok(())
@@ -140,7 +143,11 @@ fn read_step(from: step::Reader<'_>) -> Result<Step> {
             Step::Query { plan: read_plan(query.get_plan()?)?, locks }
         }
         step::Write(request) => Step::Write(Box::new(read_write(request?)?)),
-        step::Prepare(ordinals) => Step::Prepare { ordinals: ordinals?.iter().collect(), decider: ordinal },
+        step::Prepare(ordinals) => Step::Prepare {
+            ordinals: ordinals?.iter().collect(),
+            decider: ordinal,
+            elsewhere: from.get_elsewhere()?.iter().collect(),
+        },
         step::Commit(prepared) => Step::Commit { ordinal, prepared },
     })
 }

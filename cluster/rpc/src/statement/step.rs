@@ -20,7 +20,7 @@ pub enum Step {
     Query { plan: PlanCall, locks: Option<ResultLocks> },
     Write(Box<WriteRequest>),
     Stage,
-    Prepare { ordinals: Vec<u32>, decider: u32 },
+    Prepare { ordinals: Vec<u32>, decider: u32, elsewhere: Vec<u32> },
     Commit { ordinal: u32, prepared: u64 },
 }
 
@@ -122,7 +122,9 @@ impl Step {
             Step::Query { plan, locks } => on.query_small(plan, locks),
             Step::Write(request) => on.write_small(*request),
             Step::Stage => on.stage().map(|is_staged| if is_staged { Output::Nothing } else { Output::Declined }),
-            Step::Prepare { ordinals, decider } => on.prepare(&ordinals, decider).map(Output::Timestamp),
+            Step::Prepare { ordinals, decider, elsewhere } => {
+                on.prepare_with(&ordinals, decider, &elsewhere).map(Output::Timestamp)
+            }
             Step::Commit { ordinal, prepared } => on.commit(ordinal, true, prepared.max(vote)).map(Output::Timestamp),
         }
     }

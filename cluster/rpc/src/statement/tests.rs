@@ -81,7 +81,7 @@ fn steps() -> Vec<Step> {
         Step::Query { plan: plan(), locks: Some(ResultLocks { table: table(), limit: 14 }) },
         Step::Write(Box::new(write)),
         Step::Write(Box::new(WriteRequest { returns_rows: true, ..WriteRequest::default() })),
-        Step::Prepare { ordinals: vec![15, 16], decider: 17 },
+        Step::Prepare { ordinals: vec![15, 16], decider: 17, elsewhere: vec![14] },
         Step::Commit { ordinal: 18, prepared: 19 },
     ]
 }

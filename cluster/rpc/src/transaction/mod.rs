@@ -203,6 +203,12 @@ pub trait LeafTransaction: Send + Sync {
     /// If another transaction came first. Some may be prepared then: they must be resolved.
     fn prepare(&self, ordinals: &[u32], decider: u32) -> Result<u64>;
 
+    /// As [`LeafTransaction::prepare`], sharing syncs with the partitions that other leaves prepare at the same time.
+    #[doc(hidden)]
+    fn prepare_with(&self, ordinals: &[u32], decider: u32, _elsewhere: &[u32]) -> Result<u64> {
+        self.prepare(ordinals, decider)
+    }
+
     /// Commits the changes of one partition; `deciding`: and with them the transaction everywhere. `prepared` is the latest timestamp that
     /// [`LeafTransaction::prepare`] returned, 0 without any. Returns the commit timestamp.
     ///

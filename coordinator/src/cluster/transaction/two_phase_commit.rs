@@ -38,7 +38,8 @@ impl Commit {
         let mut leaves: BTreeMap<&String, Vec<u32>> = BTreeMap::new();
         self.others.iter().for_each(|(address, ordinal)| leaves.entry(address).or_default().push(*ordinal));
         for (address, ordinals) in leaves {
-            calls.entry(address.clone()).or_default().push(Step::Prepare { ordinals, decider: self.decider.1 });
+            let elsewhere = self.others.iter().filter(|(leaf, _)| leaf != address).map(|(_, ordinal)| *ordinal).collect();
+            calls.entry(address.clone()).or_default().push(Step::Prepare { ordinals, decider: self.decider.1, elsewhere });
         }
     }
 }

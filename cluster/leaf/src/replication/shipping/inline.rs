@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use stoa_columnstore::internal::small_records;
-use stoa_rpc::internal::{Append, AppendCall, CommitLink};
+use stoa_rpc::internal::{Append, AppendCall, CommitLink, ConcurrentPrepares};
 use stoa_rpc::replication::Position;
 use stoa_rpc::{Failure, FailureKind, Result, parallel};
 
@@ -183,7 +183,7 @@ pub(crate) struct Shipment(Vec<Call>);
 
 impl Shipment {
     /// Sends the log of each master up to a record, or leaves that to the threads of its copies.
-    pub fn send<'a>(masters: impl IntoIterator<Item = (&'a Shipping, u64)>) -> Shipment {
+    pub fn send<'a>(masters: impl IntoIterator<Item = (&'a Shipping, u64)>, others: ConcurrentPrepares<'_>) -> Shipment {
         let mut leaves: BTreeMap<String, (Vec<Arc<Route>>, Vec<Append<'a>>)> = BTreeMap::new();
         for (route, append) in masters.into_iter().flat_map(|(master, lsn)| master.borrow_sessions(lsn)) {
             let (routes, appends) = leaves.entry(route.address.clone()).or_default();
@@ -193,7 +193,7 @@ impl Shipment {
         Shipment(
             leaves
                 .into_values()
-                .map(|(routes, appends)| Call { sent: Instant::now(), request: routes[0].link.append(&appends), routes })
+                .map(|(routes, appends)| Call { sent: Instant::now(), request: routes[0].link.append(&appends, others), routes })
                 .collect(),
         )
     }

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use metrics::Histogram;
 use stoa_columnstore::{Database, LogRecord, SegmentFile};
-use stoa_rpc::internal::Append;
+use stoa_rpc::internal::{Append, ConcurrentPrepares};
 use stoa_rpc::replication::{FedCopy, MANIFEST, Position, Record};
 use stoa_rpc::{Failure, FailureKind, MAX_MESSAGE_BYTES, Result};
 
@@ -133,14 +133,16 @@ impl<'s> Session<'s> {
         let (Target { database, ordinal, sender, .. }, feeder) = (&self.shipping.target, copy.feeder());
         let link = sender.peers.commit_link(self.address).filter(|_| feeder != 0)?;
         let records = records.iter().map(|record| (record.lsn, record.term, record.body.clone())).collect();
-        Some(link.append(&[Append { database, ordinal: *ordinal, feeder, records }]).and_then(|mut call| {
-            while self.shipping.wants(self.address, self.thread) {
-                if let Some(reply) = call.wait_for(IDLE) {
-                    return reply?.pop().unwrap_or_else(|| Ok(Position::default()));
+        Some(link.append(&[Append { database, ordinal: *ordinal, feeder, records }], ConcurrentPrepares::default()).and_then(
+            |mut call| {
+                while self.shipping.wants(self.address, self.thread) {
+                    if let Some(reply) = call.wait_for(IDLE) {
+                        return reply?.pop().unwrap_or_else(|| Ok(Position::default()));
+                    }
                 }
-            }
-            Err(Failure::cancelled())
-        }))
+                Err(Failure::cancelled())
+            },
+        ))
     }
 
     /// Waits as the rate limit of full copies demands for these bytes, unless the copy is not wanted any more. The records that a copy
