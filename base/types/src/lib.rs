@@ -15,6 +15,7 @@ mod labels;
 mod nested;
 mod registry;
 mod value;
+mod write_counts;
 
 pub use arrow::{JSON_EXTENSION, LOGICAL_TYPE_KEY, json_metadata};
 pub use charset::Charset;
@@ -34,4 +35,5 @@ pub use value::{Literal, Value};
 pub mod internal {
     pub use crate::column_type::{ColumnType, sql_type};
     pub use crate::registry::quota::{TypeQuota, checked, declared, stored};
+    pub use crate::write_counts::WriteCounts;
 }

@@ -34,7 +34,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("protocols/mysql/fuzz", &["mysql"]),
     ("io/files/fuzz", &["columnstore", "files", "ingest", "kernels", "plan"]),
     ("query/sql/fuzz", &["plan", "sql"]),
-    ("cluster/rpc", &["schema", "error", "admin", "replication", "mysql", "nested", "packing", "scheduler"]),
+    ("cluster/rpc", &["types", "schema", "error", "admin", "replication", "mysql", "nested", "packing", "scheduler"]),
     ("protocols/server", &["error", "columnstore", "mysql", "plan", "sql", "exec", "engine", "rpc"]),
     ("protocols/console", &["error", "columnstore", "plan", "files", "sql", "exec", "engine", "rpc", "server"]),
     ("protocols/flight", &["error", "files", "functions", "plan", "sql", "exec", "engine", "rpc", "server"]),

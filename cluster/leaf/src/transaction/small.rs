@@ -11,11 +11,11 @@ use stoa_exec::write::{IdRange, WriteTarget};
 use stoa_plan::internal::SmallWrite;
 use stoa_rpc::internal::{Output, PlanCall, ResultLocks, Step, WriteReply, WriteRequest};
 use stoa_rpc::ipc::one_chunk;
-use stoa_rpc::leaf::{IdSlice, LockRequest, NumberedRows, REFERENCE};
+use stoa_rpc::leaf::{IdSlice, LockRequest, NumberedRows, REFERENCE, Written};
 use stoa_rpc::{Failure, FailureKind, Result};
 
 use super::Transaction;
-use super::write::{Target, written};
+use super::write::Target;
 use crate::tables::Tables;
 
 pub(super) fn query(transaction: &Transaction, plan: &PlanCall, locks: Option<ResultLocks>) -> Result<Output> {
@@ -68,7 +68,7 @@ pub(super) fn write(transaction: &Transaction, request: WriteRequest) -> Result<
     let tables = Tables::seen_by(&transaction.reference, &transaction.partitions, &plan.ordinals)?;
     let Some((counts, rows)) = execution.run(&tables, &mut table)? else { return Ok(Output::Declined) };
     let rows = rows.iter().map(one_chunk).collect::<Result<_>>()?;
-    Ok(Output::Written(WriteReply { counts: written(counts, table.changed, None), rows, replay: table.replay }))
+    Ok(Output::Written(WriteReply { counts: Written::new(counts, table.changed, None), rows, replay: table.replay }))
 }
 
 fn malformed(what: &str) -> Failure {

@@ -1,6 +1,6 @@
 //! Applies the rows that a write operator has staged to the partitions of a transaction.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch};
@@ -96,7 +96,7 @@ impl OpenWrite {
             changed.insert(ordinal);
             counts += WriteCounts { proposed: rows, inserted: rows, ..WriteCounts::default() };
         }
-        Ok(written(counts, changed, insert_id))
+        Ok(Written::new(counts, changed, insert_id))
     }
 
     fn next_chunks(&self) -> Result<Vec<Vec<u8>>> {
@@ -162,11 +162,6 @@ impl LeafWrite for OpenWrite {
     fn cancel(&self) {
         self.cancel_token().cancel();
     }
-}
-
-pub(super) fn written(counts: WriteCounts, changed: BTreeSet<u32>, insert_id: Option<i64>) -> Written {
-    let WriteCounts { proposed, inserted, updated, removed, unchanged } = counts;
-    Written { ordinals: changed.into_iter().collect(), proposed, inserted, updated, removed, unchanged, insert_id }
 }
 
 /// The table in one partition.

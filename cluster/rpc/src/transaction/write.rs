@@ -1,11 +1,13 @@
 //! The write operator of a statement on one leaf: its interface, client and server.
 
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use capnp::capability::Rc;
 use stoa_schema::leaf_capnp::{write, write_setup, written};
+use stoa_types::internal::WriteCounts;
 use tokio::sync::oneshot;
 
 use crate::connection::Remote;
@@ -141,6 +143,22 @@ pub struct Written {
 }
 
 impl Written {
+    /// Lists the partitions in ascending order, so that equal effects compare equal.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(counts: WriteCounts, changed: BTreeSet<u32>, insert_id: Option<i64>) -> Written {
+        let WriteCounts { proposed, inserted, updated, removed, unchanged } = counts;
+        Written { ordinals: changed.into_iter().collect(), proposed, inserted, updated, removed, unchanged, insert_id }
+    }
+
+    /// Its row counts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn counts(&self) -> WriteCounts {
+        let &Written { proposed, inserted, updated, removed, unchanged, .. } = self;
+        WriteCounts { proposed, inserted, updated, removed, unchanged }
+    }
+
     pub(crate) fn encode(&self, mut to: written::Builder<'_>) -> capnp::Result<()> {
         to.set_ordinals(&self.ordinals[..])?;
         to.set_proposed(self.proposed);

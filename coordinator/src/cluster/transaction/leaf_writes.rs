@@ -13,7 +13,7 @@ use stoa_plan::codec::encode_write;
 use stoa_plan::write::{DistributedWrite, WriteKind};
 use stoa_rpc::FailureKind;
 use stoa_rpc::ipc::read_rows;
-use stoa_rpc::leaf::{IdCount, IdSlice, LeafWrite, WriteCall, WriteSetup, Written};
+use stoa_rpc::leaf::{IdCount, IdSlice, LeafWrite, WriteCall, WriteSetup};
 
 use super::ClusterTransaction;
 use super::participants::is_in_doubt;
@@ -84,7 +84,7 @@ impl ClusterTransaction {
         let (mut counts, mut ids) = (WriteCounts::default(), vec![]);
         for ((address, _), written) in open.iter().zip(written?) {
             ids.extend(written.insert_id);
-            counts += counts_of(&written);
+            counts += written.counts();
             self.touch(written.ordinals.into_iter().map(|ordinal| (address.clone(), ordinal)));
         }
         self.volume.rows += counts.inserted + counts.updated;
@@ -141,10 +141,6 @@ impl ClusterTransaction {
             spreads: false,
         })
     }
-}
-
-pub(super) fn counts_of(&Written { proposed, inserted, updated, removed, unchanged, .. }: &Written) -> WriteCounts {
-    WriteCounts { proposed, inserted, updated, removed, unchanged }
 }
 
 /// Starts a call on each leaf, by its position, and waits for all of them. Passes a cancellation on to the leaves meanwhile.

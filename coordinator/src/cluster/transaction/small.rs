@@ -14,10 +14,9 @@ use stoa_rpc::internal::{Mark, Output, PlanCall, ResultLocks, Step, WriteReply, 
 use stoa_rpc::ipc::read_rows;
 use stoa_rpc::leaf::{IdSlice, NumberedRows, REFERENCE, Written};
 
-use super::leaf_writes::counts_of;
 use super::participants::{Calls, Purpose};
 use super::snapshot::Snapshot;
-use super::{ClusterTransaction, Place, numbered};
+use super::{ClusterTransaction, numbered};
 use crate::cluster::lookup::{plan_call, query_call, reads_one_database, result_of};
 use crate::cluster::routing;
 
@@ -142,7 +141,7 @@ fn send(
         generated: run.generated.iter().copied().map(slice).collect(),
         counts_unchanged: run.reports.unchanged,
         returns_rows: run.reports.rows,
-        expected: commits.map(|_| expected(*run.plan.last_counts.lock(), &places)),
+        expected: commits.map(|_| Written::new(*run.plan.last_counts.lock(), places.iter().map(|(_, at)| *at).collect(), None)),
         ..WriteRequest::default()
     };
     let step = |Share { ordinals, rows }| {
@@ -157,7 +156,7 @@ fn send(
     };
     let mut outcome = SmallOutcome::default();
     for (address, WriteReply { counts, rows, replay }) in leaves.into_iter().zip(replies) {
-        outcome.counts += counts_of(&counts);
+        outcome.counts += counts.counts();
         transaction.touch(counts.ordinals.into_iter().map(|ordinal| (address.clone(), ordinal)));
         rows.into_iter().try_for_each(|chunk| read_rows(chunk).map(|batches| outcome.rows.extend(batches)))?;
         transaction.change_other_copies(replay)?;
@@ -169,9 +168,4 @@ fn send(
     transaction.volume.rows += inserted + updated;
     transaction.note_growth(def, inserted, removed.saturating_sub(updated));
     Ok(Some(outcome))
-}
-
-fn expected(WriteCounts { proposed, inserted, updated, removed, unchanged }: WriteCounts, places: &[Place]) -> Written {
-    let ordinals = places.iter().map(|(_, ordinal)| *ordinal).collect();
-    Written { ordinals, proposed, inserted, updated, removed, unchanged, insert_id: None }
 }

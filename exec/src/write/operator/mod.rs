@@ -6,7 +6,6 @@
 mod apply;
 
 use std::collections::BTreeMap;
-use std::ops::AddAssign;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
@@ -14,6 +13,7 @@ use arrow::compute::filter_record_batch;
 use arrow::compute::kernels::cmp::eq;
 use parking_lot::Mutex;
 use stoa_columnstore::{RowNames, RowSet};
+pub use stoa_plan::types::internal::WriteCounts;
 use stoa_plan::write::WriteKind;
 use stoa_plan::write::internal::step_columns;
 
@@ -25,31 +25,6 @@ use super::{add_address_column, equal_rows, merged_twice_message, unnamed};
 use crate::{Error, QueryContext, Reservation};
 
 pub(super) use apply::Targets;
-
-/// The effects of a write operator.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct WriteCounts {
-    /// Input rows of inserts and upserts.
-    pub proposed: u64,
-    /// Inserted rows.
-    pub inserted: u64,
-    /// New row versions, or rows that an upsert replaced.
-    pub updated: u64,
-    /// Deleted rows and the old versions of updated ones, except in upserts.
-    pub removed: u64,
-    /// Updates that kept all values.
-    pub unchanged: u64,
-}
-
-impl AddAssign for WriteCounts {
-    fn add_assign(&mut self, more: WriteCounts) {
-        self.proposed += more.proposed;
-        self.inserted += more.inserted;
-        self.updated += more.updated;
-        self.removed += more.removed;
-        self.unchanged += more.unchanged;
-    }
-}
 
 /// What the caller wants to know about the changed rows.
 #[derive(Clone, Copy, Debug, Default)]
