@@ -15,7 +15,7 @@ use stoa_exec::{Admission, Answer, CancelToken, MemoryBudget, PoolLimits, QueryC
 use stoa_ingest::source::{AllowedSource, SourceAccess};
 use stoa_plan::codec::decode;
 use stoa_plan::internal::decode_cached;
-use stoa_rpc::internal::{Output, PlanCall};
+use stoa_rpc::internal::{Output, PlanCall, small_rows};
 use stoa_rpc::ipc::small_chunk;
 use stoa_rpc::leaf::{Delivery, LeafQuery, QueryLimits, QuerySetup, WriteSetup};
 use stoa_rpc::{Cause, Failure, FailureKind, LeafPool, Result};
@@ -126,7 +126,7 @@ impl Runner {
         let found = query.attempt_for_peer(tables, &values, &self.setup.settings).and_then(Answer::into_batches);
         let Some((schema, mut batches)) = found else { return Ok(Output::Declined) };
         inspect(&mut batches)?;
-        let Some(rows) = small_chunk(&schema, &batches) else { return Ok(Output::Declined) };
+        let Some(rows) = small_rows(&schema, &batches) else { return Ok(Output::Declined) };
         metrics::counter!("stoa_lookups_total").increment(1);
         Ok(Output::Rows(rows))
     }

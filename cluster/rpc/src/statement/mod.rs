@@ -10,6 +10,7 @@ pub(crate) mod lookup;
 mod messages;
 pub(crate) mod open;
 pub(crate) mod participant;
+pub(crate) mod rows;
 pub(crate) mod step;
 #[cfg(test)]
 mod tests;
