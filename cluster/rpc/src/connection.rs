@@ -162,7 +162,13 @@ impl<T: Connection> Connections<T> {
         // Outside of the lock: a node that does not answer delays no other connection.
         let connection = Arc::new(T::connect(&self.io, address, &self.security, self.entry_limit, self.local())?);
         self.check(address, &connection).inspect_err(|_| connection.link().close())?;
-        self.open.lock().insert(address.to_owned(), connection.clone());
+        let mut open = self.open.lock();
+        // Callers that connected at the same time share one connection, or `hang_up` would miss some.
+        if let Some(first) = open.get(address).filter(|first| first.link().stands() && self.check(address, first).is_ok()) {
+            connection.link().close();
+            return Ok(first.clone());
+        }
+        open.insert(address.to_owned(), connection.clone());
         Ok(connection)
     }
 
