@@ -98,6 +98,12 @@ impl Supervision {
         self.known.lock().get(&leaf).is_some_and(|known| known.report.none_prepared && known.heard.elapsed() < age)
     }
 
+    /// Whether a leaf has missed two heartbeats in a row.
+    pub(crate) fn is_silent(&self, leaf: NodeId) -> bool {
+        let awaited = self.known.lock().get(&leaf).and_then(|known| known.awaited);
+        awaited.is_some_and(|since| since.elapsed() >= Periods::current().heartbeat_timeout * 2)
+    }
+
     /// A leaf has answered another call, while there were no heartbeats.
     pub(crate) fn heard(&self, leaf: NodeId) {
         let mut known = self.known.lock();

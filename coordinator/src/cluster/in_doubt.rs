@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use stoa_catalog::{Catalog, FeatureLevel, Leaf};
+use stoa_catalog::{Catalog, FeatureLevel, Leaf, NodeId};
 use stoa_engine::Result;
 use stoa_replication::internal::Periods;
 use stoa_rpc::leaf::{InDoubt, LeafService, REFERENCE};
@@ -190,12 +190,18 @@ pub(super) fn master(shared: &Shared, database: &str, ordinal: u32) -> Option<St
 /// What is in doubt on each leaf that answers.
 type Doubts = BTreeMap<String, Vec<InDoubt>>;
 
+/// An offline leaf may be on its way back, and wait for leaves that wait for it. A silent one would delay each round by a timeout.
+fn may_answer(shared: &Shared, catalog: &Catalog, leaf: NodeId) -> bool {
+    catalog.is_online(leaf) || !shared.admin.supervision().is_silent(leaf)
+}
+
 /// Resolves what has been in doubt for a while.
 fn resolve(shared: &Shared, since: &mut HashMap<(String, InDoubt), Instant>) {
     let catalog = shared.admin.catalog();
     let leaves = catalog
         .leaves
         .iter()
+        .filter(|(id, _)| may_answer(shared, &catalog, **id))
         .filter(|(id, _)| !shared.admin.supervision().has_none_prepared(**id, Periods::current().transaction_round()));
     let addresses: Vec<String> = leaves.map(|(_, leaf)| leaf.address.clone()).collect();
     // A leaf that does not answer is asked again the next time.
@@ -219,8 +225,7 @@ fn resolve_one(shared: &Shared, address: &str, one: &InDoubt, doubts: &Doubts) {
     let catalog = shared.admin.catalog();
     let partition = catalog.databases.get(database).and_then(|database| database.partitions.get(*decider as usize));
     let Some(copies) = partition.map(|partition| &partition.copies) else { return };
-    // Also a leaf that is offline: it may be on its way back, and wait for leaves that wait for it.
-    let master = copies.master.and_then(|master| catalog.leaves.get(&master));
+    let master = copies.master.filter(|id| may_answer(shared, &catalog, *id)).and_then(|id| catalog.leaves.get(&id));
     let outcome = match master {
         Some(master) => shared.leaves.leaf(&master.address).and_then(|leaf| leaf.outcome(database, *decider, *transaction)),
         None if copies.all().next().is_none() && may_give_up(&catalog, one, doubts) => Ok(None),
