@@ -67,6 +67,7 @@ mod lock_table;
 mod lookups;
 mod lost_coordinators;
 mod lost_disks;
+mod lost_leaves;
 mod lost_partitions;
 mod merge_status;
 mod metadata;

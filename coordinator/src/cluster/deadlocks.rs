@@ -15,8 +15,10 @@ use stoa_engine::{Error, Result};
 use stoa_rpc::LeafPool;
 use stoa_rpc::parallel::detach;
 
-use super::Database;
 use super::fragments::in_parallel;
+use super::lost_leaves::lost_leaves;
+use super::{Database, Shared};
+use crate::ClusterAdmin;
 
 /// The time between two rounds. Shorter waits than half of it cause no calls.
 const INTERVAL: Duration = Duration::from_millis(40);
@@ -60,8 +62,9 @@ impl Drop for Registration<'_> {
 }
 
 /// The wait-for graph of a database. A transaction locks rows in one database only, so no cycle spans two.
-pub(super) fn wait_for_graph(pool: &LeafPool, database: &Database) -> Vec<LockWait> {
-    let leaves = Vec::from_iter(BTreeSet::from_iter(database.leaves.iter().chain(database.serving())));
+pub(super) fn wait_for_graph(admin: &ClusterAdmin, pool: &LeafPool, database: &Database) -> Vec<LockWait> {
+    let (all, lost) = (BTreeSet::from_iter(database.leaves.iter().chain(database.serving())), lost_leaves(admin));
+    let leaves = Vec::from_iter(all.into_iter().filter(|leaf| !lost.contains_key(*leaf)));
     let waits = in_parallel(&leaves, |address| {
         Ok(pool.leaf(address).and_then(|leaf| leaf.lock_waits(&database.name)).unwrap_or_default())
     });
@@ -70,16 +73,11 @@ pub(super) fn wait_for_graph(pool: &LeafPool, database: &Database) -> Vec<LockWa
 }
 
 impl DeadlockDetector {
-    pub fn register(
-        self: &Arc<Self>,
-        transaction: u64,
-        database: &Arc<Database>,
-        pool: &Arc<LeafPool>,
-    ) -> Result<Registration<'_>> {
+    pub fn register(self: &Arc<Self>, transaction: u64, database: &Arc<Database>, shared: &Shared) -> Result<Registration<'_>> {
         let mut state = self.0.lock();
         if !state.is_running {
-            let (detector, pool) = (self.clone(), pool.clone());
-            if !detach(move || detector.run(&pool)) {
+            let (detector, admin, pool) = (self.clone(), shared.admin.clone(), shared.leaves.clone());
+            if !detach(move || detector.run(&admin, &pool)) {
                 return Err(Error::retryable("could not start a thread for deadlock detection"));
             }
             state.is_running = true;
@@ -90,7 +88,7 @@ impl DeadlockDetector {
         Ok(Registration(self, number))
     }
 
-    fn run(&self, pool: &LeafPool) {
+    fn run(&self, admin: &ClusterAdmin, pool: &LeafPool) {
         loop {
             std::thread::sleep(INTERVAL);
             let mut state = self.0.lock();
@@ -105,13 +103,14 @@ impl DeadlockDetector {
                 waits.entry(waiter.database.name.clone()).or_default().push((*number, waiter.transaction));
             }
             drop(state);
-            databases.values().zip(waits.values()).for_each(|(database, waits)| self.resolve(pool, database, waits));
+            databases.values().zip(waits.values()).for_each(|(database, waits)| self.resolve(admin, pool, database, waits));
         }
     }
 
     /// `waits` are pairs of a registration and its transaction.
-    fn resolve(&self, pool: &LeafPool, database: &Database, waits: &[(u64, u64)]) {
-        let collect = || HashMap::<_, _>::from_iter(wait_for_graph(pool, database).into_iter().map(|edge| (edge.waiter, edge)));
+    fn resolve(&self, admin: &ClusterAdmin, pool: &LeafPool, database: &Database, waits: &[(u64, u64)]) {
+        let collect =
+            || HashMap::<_, _>::from_iter(wait_for_graph(admin, pool, database).into_iter().map(|edge| (edge.waiter, edge)));
         let cycle = |graph: &HashMap<u64, LockWait>, start| Deadlock::through(start, |waiter| graph.get(&waiter).copied());
         let (graph, mut later) = (collect(), None);
         for &(number, transaction) in waits {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use stoa_columnstore::Clock;
 use stoa_rpc::internal::ReadPoint;
 use stoa_rpc::leaf::{Freshness, LeafService};
-use stoa_rpc::{LeafPool, Result};
+use stoa_rpc::{Failure, LeafPool, Result};
 
 use super::fragments::at;
 use super::open_snapshots::Hold;
@@ -66,6 +66,12 @@ impl ReadTime {
         let timestamp = asked.values().flatten().map(|reading| reading.timestamp).fold(hold.announcement().timestamp, u64::max);
         hold.choose(timestamp);
         ReadTime { timestamp, asked, otherwise: Freshness::Checked, hold: Some(hold) }
+    }
+
+    /// The same, as if these leaves had been asked in vain.
+    pub fn with_failures(mut self, failures: BTreeMap<String, Failure>) -> ReadTime {
+        self.asked.extend(failures.into_iter().map(|(leaf, failure)| (leaf, Err(failure))));
+        self
     }
 
     pub fn is_held(&self) -> bool {

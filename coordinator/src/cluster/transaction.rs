@@ -380,8 +380,8 @@ impl Transaction for ClusterTransaction {
     }
 
     fn wait_graph(&self) -> WaitGraph {
-        let (pool, database) = (self.shared.leaves.clone(), self.participants.database.clone());
-        Box::new(move || super::deadlocks::wait_for_graph(&pool, &database))
+        let (admin, pool, database) = (self.shared.admin.clone(), self.shared.leaves.clone(), self.participants.database.clone());
+        Box::new(move || super::deadlocks::wait_for_graph(&admin, &pool, &database))
     }
 
     fn lock_table(&mut self, table: &str, timeout: Duration, cancel: &CancelToken) -> Result<()> {

@@ -40,7 +40,8 @@ impl ClusterTransaction {
         if self.shared.admin.catalog().feature_level < FeatureLevel::V2 {
             return own.acquire(timeout, cancel);
         }
-        let (began, wait) = (Instant::now(), self.shared.transactions.deadlocks.register(own.number, &own.database, &own.pool)?);
+        let (began, wait) =
+            (Instant::now(), self.shared.transactions.deadlocks.register(own.number, &own.database, &self.shared)?);
         for address in leaves {
             let leaf = own.join(&address, Purpose::Control)?;
             let start = |preempt| leaf.clone().acquire_locks(timeout.saturating_sub(began.elapsed()), preempt);
@@ -83,6 +84,6 @@ impl LockWaiter for Participants {
     }
 
     fn graph(&self) -> Vec<LockWait> {
-        wait_for_graph(&self.pool, &self.database)
+        wait_for_graph(&self.admin, &self.pool, &self.database)
     }
 }

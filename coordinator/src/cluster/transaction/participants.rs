@@ -14,6 +14,7 @@ use stoa_rpc::{Cause, Failure, FailureKind, LeafPool, Result};
 use super::snapshot::{ReadView, Snapshot};
 use crate::ClusterAdmin;
 use crate::cluster::fragments::at;
+use crate::cluster::lost_leaves::check_not_lost;
 use crate::cluster::open_snapshots::OpenSnapshots;
 use crate::cluster::read_time::ReadTime;
 use crate::cluster::standby::{Standby, setup_on};
@@ -209,6 +210,9 @@ impl Participants {
     /// A leaf and the context of its next call.
     fn enter(&self, address: &str, purpose: Purpose) -> Result<(Arc<Participant>, Context)> {
         let known = self.open.lock().get(address).map(|leaf| (leaf.participant.clone(), leaf.refused_epoch == Some(self.epoch)));
+        if known.is_none() {
+            check_not_lost(&self.admin, address)?;
+        }
         let mut context = Context { locks_writes: self.locks_writes, records_reads: self.records_reads, ..Context::default() };
         let (participant, has_refused) = match (known, self.standby.get()) {
             (Some((participant, _)), _) if purpose == Purpose::Control => {

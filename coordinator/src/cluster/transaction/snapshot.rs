@@ -18,6 +18,7 @@ use stoa_rpc::{Cause, Failure, FailureKind, Result};
 use super::participants::{Purpose, on_each};
 use super::{ClusterTransaction, Participants};
 use crate::cluster::Database;
+use crate::cluster::lost_leaves::lost_leaves;
 use crate::cluster::read_time::ReadTime;
 use crate::cluster::standby::Standbys;
 
@@ -139,11 +140,14 @@ impl Participants {
             |address: &String| masters().any(|id| catalog.leaves.get(&id).is_some_and(|leaf| leaf.address == *address));
         let others =
             self.database.leaves.iter().filter(|leaf| serving.is_empty() || (!serving.contains(leaf) && is_master(leaf)));
-        let leaves = others.chain(serving.iter().copied());
-        match &self.holds {
+        let mut lost = lost_leaves(&self.admin);
+        lost.retain(|leaf, _| serving.contains(leaf) || self.database.leaves.contains(leaf));
+        let leaves = others.chain(serving.iter().copied()).filter(|leaf| !lost.contains_key(*leaf));
+        let time = match &self.holds {
             Some(holds) => ReadTime::held(&self.clock, &self.pool, leaves, holds.begin(&self.clock)),
             None => ReadTime::pinned(&self.clock, &self.pool, leaves),
-        }
+        };
+        time.with_failures(lost)
     }
 
     /// Must precede every read of these leaves.
