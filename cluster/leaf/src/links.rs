@@ -22,12 +22,22 @@ struct Link {
     /// The start of the first probe since the last reply.
     unanswered: Option<Instant>,
     failures: u32,
-    /// Of the last probe, unless it failed.
+    /// Of the last probe, unless it failed or was the first late one.
     round_trip: Option<Duration>,
+    /// The last reply took longer than [`SLOW`].
+    was_late: bool,
     /// Replication to the leaf was failing at the last report.
     replication_fails: bool,
     /// No probe has succeeded since replication began to fail.
     suspect: bool,
+}
+
+impl Link {
+    /// A single late reply measures an outage. Reported until the next probe, it would fence a leaf whose link has just healed.
+    fn note_reply(&mut self, time: Duration) {
+        let round_trip = (time < SLOW || self.was_late).then_some(time);
+        *self = Link { round_trip, was_late: time >= SLOW, replication_fails: self.replication_fails, ..Link::default() };
+    }
 }
 
 /// By the address of the other end.
@@ -101,7 +111,7 @@ fn start_probe(pool: Arc<LeafPool>, address: String, link: Arc<Mutex<Link>>) -> 
         });
         let mut link = link.lock();
         match reply {
-            Ok(time) => *link = Link { round_trip: Some(time), replication_fails: link.replication_fails, ..Link::default() },
+            Ok(time) => link.note_reply(time),
             Err(failure) => {
                 tracing::debug!(leaf = address, %failure, "link probe failed");
                 (link.probing, link.round_trip, link.failures) = (false, None, link.failures.saturating_add(1));
@@ -109,4 +119,18 @@ fn start_probe(pool: Arc<LeafPool>, address: String, link: Arc<Mutex<Link>>) -> 
         }
     };
     stoa_rpc::parallel::detach(probe)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_repeated_late_replies_count_as_latency() {
+        let mut link = Link::default();
+        for (time, counts) in [(SLOW * 5, false), (SLOW / 2, true), (SLOW * 2, false), (SLOW * 2, true)] {
+            link.note_reply(time);
+            assert_eq!(link.round_trip, counts.then_some(time));
+        }
+    }
 }
