@@ -45,10 +45,10 @@ fn row_count(rows: usize) -> Result<u32> {
 }
 
 /// Indexes a single integer key. Also returns the bitmap of the keys.
-fn index_pieces(ctx: &QueryContext, pieces: Pieces, question: Question<'_>) -> Result<(Keyed, Arc<KeySet>)> {
+fn index_pieces(ctx: &QueryContext, pieces: Pieces, question: Question<'_>, filters: bool) -> Result<(Keyed, Arc<KeySet>)> {
     let form = KeyForm::Dense(vec![KeyCode { min: pieces.min, range: pieces.slots as u64 - 1, shift: 0, null: None }]);
     let null_keys = pieces.keyed_rows() < pieces.rows;
-    let indexer = Indexer::new(pieces, ctx)?;
+    let indexer = if filters { Indexer::for_filter(pieces, ctx) } else { Indexer::new(pieces, ctx) }?;
     let keys = indexer.keys.clone();
     let (index, ranks) = indexer.finish(question)?;
     Ok((Keyed { form, index, ranks, null_keys }, keys))
@@ -74,7 +74,8 @@ impl TablePlan {
             let (table, filters) = both(rows, || self.table(ctx, all, reservation), filters);
             return Ok((JoinTable { frames, ..table? }, filters?));
         };
-        let (all, keyed) = both(rows, || self.concat(ctx, batches, false), || index_pieces(ctx, pieces, self.question()));
+        let (all, keyed) =
+            both(rows, || self.concat(ctx, batches, false), || index_pieces(ctx, pieces, self.question(), join.is_some()));
         let ((all, frames), (keyed, keys)) = (all?, keyed?);
         let filters = join.iter().flat_map(|join| &join.publishes).map(|(id, _)| (*id, FilterKeys::of_bitmap(&keys))).collect();
         Ok((JoinTable { frames, ..self.complete(ctx, all, keyed, reservation)? }, filters))

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
-use stoa_kernels::{mask, prefetch};
+use stoa_kernels::{elementwise, mask, prefetch};
 
 use super::index::{Index, Question};
 use super::members::Members;
@@ -21,6 +21,10 @@ const DENSE_SLOTS_PER_ROW: usize = 4;
 const DENSE_SLOTS_ANYWAY: usize = 1 << 17;
 /// An array of fewer rows is cheap to build, and faster to probe than ranks.
 const FEW_ROWS: usize = 4096;
+/// A bitmap is sparse if it has this many words for each row,
+const SPARSE_WORDS_PER_ROW: usize = 8;
+/// and at least this many in all. A partition has few keys, but they span the range of the whole table.
+const SPARSE_WORDS: usize = 4096;
 /// Updates between the prefetch of a slot and its use.
 const AHEAD: usize = 24;
 
@@ -29,6 +33,8 @@ pub(crate) struct Indexer<'a> {
     pieces: Pieces,
     parts: Vec<Part>,
     cancel: &'a CancelToken,
+    /// The non-empty words of a sparse bitmap.
+    sparse: Option<Members>,
     /// The keys as a bitmap.
     pub keys: Arc<KeySet>,
 }
@@ -60,17 +66,39 @@ impl<'a> Indexer<'a> {
             })?;
             Ok(Part { codes, rows, keys: mask::popcount(words) })
         });
-        let (parts, min, max) = (parts?, pieces.min, pieces.min + (pieces.slots as i64 - 1));
+        Ok(Indexer::of_bitmap(pieces, parts?, words, cancel))
+    }
+
+    /// As [`Indexer::new`], for keys that filter the probe side. Few rows probe then, so a sparse bitmap is ranked in two levels, which
+    /// costs a lookup more but no pass over all words.
+    pub fn for_filter(pieces: Pieces, ctx: &'a QueryContext) -> Result<Indexer<'a>> {
+        let size = mask::words(pieces.slots);
+        if size < SPARSE_WORDS.max(pieces.rows * SPARSE_WORDS_PER_ROW) || pieces.useful_ranges() > 1 {
+            return Indexer::new(pieces, ctx);
+        }
+        let (codes, mut words, mut occupied) = (0..pieces.slots, vec![0u64; size], vec![0u64; mask::words(size)]);
+        pieces.visit(&codes, &ctx.cancel, &mut |codes, _| {
+            set_bits(&mut words, 0, codes);
+            set_bits(&mut occupied, 0, &elementwise::map(codes, |code| code / 64));
+        })?;
+        let sparse = Members::of_sparse(&words, occupied);
+        let part = Part { codes, rows: pieces.keyed_rows(), keys: sparse.keys() };
+        Ok(Indexer { sparse: Some(sparse), ..Indexer::of_bitmap(pieces, vec![part], words, &ctx.cancel) })
+    }
+
+    fn of_bitmap(pieces: Pieces, parts: Vec<Part>, words: Vec<u64>, cancel: &'a CancelToken) -> Indexer<'a> {
+        let (min, max) = (pieces.min, pieces.min + (pieces.slots as i64 - 1));
         let keys = KeySet { min, max, keys: parts.iter().map(|part| part.keys).sum(), members: KeyMembers::Bits(words) };
-        Ok(Indexer { pieces, parts, cancel, keys: Arc::new(keys) })
+        Indexer { pieces, parts, cancel, sparse: None, keys: Arc::new(keys) }
     }
 
     /// The index, and the members whose ranks it is over, if codes are sparse.
-    pub fn finish(self, question: Question<'_>) -> Result<(Index, Option<Members>)> {
-        let mut members = Members::of_bitmap(self.keys.clone());
+    pub fn finish(mut self, question: Question<'_>) -> Result<(Index, Option<Members>)> {
+        let members = Members::of_bitmap(self.keys.clone());
         if matches!(question, Question::Any) {
             return Ok((Index::Members(members), None));
         }
+        let mut members = self.sparse.take().unwrap_or(members);
         let (rows, slots, keys) = (self.pieces.rows, self.pieces.slots, self.keys.keys);
         let is_unique = keys == self.pieces.keyed_rows();
         let skips_rows = is_unique && matches!(question, Question::Count) && rows >= FEW_ROWS;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
-use stoa_kernels::{elementwise, probe};
+use stoa_kernels::{elementwise, mask, probe};
 
 /// A set of codes.
 #[derive(Debug)]
@@ -16,6 +16,8 @@ pub(crate) struct Members {
     set: Arc<KeySet>,
     /// Codes before each word; empty unless asked for.
     ranks: Vec<u32>,
+    /// If present, `set` has only the non-empty words of a sparse bitmap, and these are their positions in it.
+    occupied: Option<Box<Members>>,
 }
 
 impl Members {
@@ -27,13 +29,39 @@ impl Members {
                 *word |= u64::from(kept(row)) << (code % 64);
             }
         }
-        let keys = stoa_kernels::mask::popcount(&words);
+        Members::of_words(words, slots)
+    }
+
+    fn of_words(words: Vec<u64>, slots: usize) -> Members {
+        let keys = mask::popcount(&words);
         Members::of_bitmap(Arc::new(KeySet { min: 0, max: slots as i64 - 1, keys, members: KeyMembers::Bits(words) }))
     }
 
     /// The codes that are the bits of a key set.
     pub fn of_bitmap(set: Arc<KeySet>) -> Members {
-        Members { set, ranks: Vec::new() }
+        Members { set, ranks: Vec::new(), occupied: None }
+    }
+
+    /// The codes of a bitmap, without reading its empty words. `occupied` has a bit set for each of the others, of which there is one at
+    /// least. The result serves only to rank batches of codes.
+    pub fn of_sparse(words: &[u64], occupied: Vec<u64>) -> Members {
+        let mut positions = vec![];
+        mask::to_selection(&occupied, &mut positions);
+        let kept = positions.iter().map(|at| words[*at as usize]).collect();
+        let occupied = Some(Box::new(Members::of_words(occupied, words.len())));
+        Members { occupied, ..Members::of_words(kept, positions.len() * 64) }
+    }
+
+    /// The number of codes that are there.
+    pub fn keys(&self) -> usize {
+        self.set.keys
+    }
+
+    /// Maps the codes of a sparse bitmap to the bits of its non-empty words. Those of other words end up beyond all bits.
+    #[inline(always)]
+    fn compactor(&self) -> Option<impl Fn(u64) -> u64> {
+        let word = self.occupied.as_ref()?.ranker();
+        Some(move |code: u64| (word(code / 64) << 6) | (code % 64))
     }
 
     #[inline]
@@ -43,6 +71,9 @@ impl Members {
 
     /// Counts the codes before each word, so that [`Members::rank`] answers: how many codes there are.
     pub fn count(&mut self) -> usize {
+        if let Some(occupied) = &mut self.occupied {
+            occupied.count();
+        }
         let mut sum = 0;
         let before = |count: u32| {
             sum += count;
@@ -54,6 +85,7 @@ impl Members {
 
     /// Writes the mask of the rows whose code is there.
     pub fn mark(&self, codes: &[u64], matched: &mut [u64]) {
+        debug_assert!(self.occupied.is_none());
         matched.fill(u64::MAX);
         probe::bitset_probe(codes, 0, self.words(), matched);
     }
@@ -61,6 +93,7 @@ impl Members {
     /// The position of a code among those that are there.
     #[inline]
     pub fn rank(&self, code: u64) -> Option<usize> {
+        debug_assert!(self.occupied.is_none());
         let at = (code / 64) as usize;
         let word = *self.words().get(at)?;
         let below = word & ((1 << (code % 64)) - 1);
@@ -72,6 +105,9 @@ impl Members {
         if self.words().is_empty() {
             return codes.fill(u64::MAX);
         }
+        if let Some(compact) = self.compactor() {
+            elementwise::update(codes, compact);
+        }
         elementwise::update(codes, self.ranker());
     }
 
@@ -81,11 +117,17 @@ impl Members {
             return vec![u32::MAX; keys.len()];
         }
         let rank = self.ranker();
-        elementwise::map(keys, move |key| rank(key.distance(min)) as u32)
+        match self.compactor() {
+            Some(compact) => elementwise::map(keys, move |key| rank(compact(key.distance(min))) as u32),
+            None => elementwise::map(keys, move |key| rank(key.distance(min)) as u32),
+        }
     }
 
     /// The ranks of codes that are all members.
     pub fn ranks_of_members(&self, codes: &[u32]) -> Vec<u32> {
+        if self.occupied.is_some() {
+            return self.ranks_of(codes, 0);
+        }
         let (words, ranks) = (self.words(), &self.ranks[..self.words().len()]);
         elementwise::map(codes, move |code| {
             ranks[code as usize / 64] + (words[code as usize / 64] & ((1 << (code % 64)) - 1)).count_ones()
@@ -106,9 +148,11 @@ impl Members {
         }
     }
 
-    /// Bytes that it holds.
+    /// Bytes that it holds, including the sparse bitmap, which a runtime filter keeps.
     pub fn memory(&self) -> usize {
-        self.words().len() * 8 + self.ranks.len() * 4
+        self.words().len() * 8
+            + self.ranks.len() * 4
+            + self.occupied.as_ref().map_or(0, |occupied| occupied.memory() + occupied.slots() * 8)
     }
 
     /// Number of codes that could be there.
