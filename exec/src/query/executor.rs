@@ -63,6 +63,8 @@ pub(crate) struct Executor<'a> {
     pub passing: Passing,
     /// Rows that leave while the query runs may have codes of dictionaries for strings.
     pub sends_codes: bool,
+    /// It runs a fragment over the partitions of one leaf.
+    pub is_on_leaf: bool,
     /// All scans end before the first row of the result leaves.
     pub is_blocking: bool,
     /// What is left to an attempt on the calling thread. Its scans are selective, and read all partitions together.
@@ -125,6 +127,7 @@ impl<'a> Executor<'a> {
             broadcasts: Mutex::default(),
             passing: Passing::default(),
             sends_codes: false,
+            is_on_leaf: false,
             is_blocking: false,
             inline: None,
             row_subsets: vec![],

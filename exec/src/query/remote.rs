@@ -189,6 +189,7 @@ pub(crate) fn fragment_executor<'a>(
     reads: &Reads,
 ) -> Result<Executor<'a>> {
     let mut exec = Executor::new(storage, ctx, progress.clone()).reading(reads);
+    exec.is_on_leaf = true;
     for subplan in &query.subplans {
         if let SubplanKind::Received(number) = subplan.kind {
             let senders = received.rows.get(&number).map_or(&[][..], Vec::as_slice);
