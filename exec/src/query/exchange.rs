@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use stoa_plan::{ExchangeKind, Join, JoinKind, Node, Plan, Side};
+use stoa_plan::{ExchangeKind, Join, JoinKind, Node, Phase, Plan, ROW_ADDRESS, Side};
 
 use crate::context::held::{Rows, rows};
 use crate::context::profile::LocalCounts;
@@ -19,6 +19,8 @@ use crate::{Error, Layout, Result};
 
 /// Fragments over fewer rows than this run one after the other on the calling thread.
 const SMALL_FRAGMENTS: u64 = 24 * 1024;
+/// Join and group tables over more rows gain more from fitting the cache, a partition at a time, than they cost to set up.
+const SMALL_SHARE: u64 = 512 * 1024;
 
 impl Executor<'_> {
     /// The pipeline over an exchange's rows.
@@ -82,6 +84,7 @@ impl Executor<'_> {
         if partitions <= 1 || runs_once(plan) || self.prepare(plan)? {
             return Ok(vec![run(&Scope::default())?]);
         }
+        let together = together || self.is_small_share(plan, (partitions, rows));
         self.partitioned.fetch_add(1, Ordering::SeqCst);
         let results = if together {
             run(&Scope::default()).map(|all| vec![all])
@@ -97,6 +100,32 @@ impl Executor<'_> {
             joins.iter().for_each(|(join, _)| self.once.release_table(join.id));
         }
         results
+    }
+
+    /// Whether a leaf runs a fragment faster over all its partitions at once. Each would compile the pipelines again, and clear bitmaps and
+    /// arrays over the key range of the whole table. Neither cost shrinks as leaves are added.
+    pub fn is_small_share(&self, plan: &Plan, (partitions, rows): (usize, u64)) -> bool {
+        if !self.is_on_leaf || rows > SMALL_SHARE || self.ctx.settings.no_fast_paths {
+            return false;
+        }
+        let (mut is_suited, mut has_tables) = (true, false);
+        plan.walk(&mut |inner| {
+            has_tables |= matches!(inner.node, Node::Join(_) | Node::Aggregate(_));
+            is_suited &= match &inner.node {
+                // Rows are changed a partition at a time.
+                Node::Scan(scan) => scan.columns.iter().all(|column| column.ordinal != ROW_ADDRESS),
+                Node::Filter { .. } | Node::Project { .. } | Node::Join(_) | Node::SubplanScan(_) => true,
+                Node::Sort { .. } => std::ptr::eq(inner, plan),
+                // Many rows gain more from arriving in key order, as they may within one partition.
+                Node::Aggregate(aggregate) => {
+                    aggregate.phase == Phase::Local
+                        || aggregate.phase == Phase::Single && aggregate.input.rows <= SMALL_SHARE as f64
+                }
+                _ => false,
+            };
+        });
+        // With a thread for each, the tables of all partitions take no longer than one.
+        is_suited && (rows < SMALL_FRAGMENTS || has_tables && partitions > rayon::current_num_threads())
     }
 
     fn in_parallel<T: Send>(partitions: usize, run: &(impl Fn(&Scope) -> Result<T> + Sync)) -> Result<Vec<T>> {

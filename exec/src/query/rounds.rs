@@ -24,8 +24,9 @@ pub(crate) struct Rounds<'a> {
 impl<'a> Rounds<'a> {
     /// A fragment of which these columns are wanted, and no more rows than `wanted`.
     pub fn new(exec: &'a Executor<'a>, plan: &'a Plan, fields: Vec<Field>, wanted: Option<usize>) -> Result<Rounds<'a>> {
-        let (partitions, _) = exec.partitions(plan)?;
-        let scopes: Vec<Scope> = if partitions <= 1 || runs_once(plan) || exec.prepare(plan)? {
+        let (partitions, rows) = exec.partitions(plan)?;
+        let once = partitions <= 1 || runs_once(plan) || exec.prepare(plan)?;
+        let scopes: Vec<Scope> = if once || wanted.is_none() && exec.is_small_share(plan, (partitions, rows)) {
             vec![Scope::default()]
         } else {
             (0..partitions).map(Scope::of_partition).collect()
