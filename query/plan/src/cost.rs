@@ -121,6 +121,8 @@ cost_model! {
     max_gathered_write: Rows = 1_000.0;
 
     // Exchanges
+    /// Sending, receiving and acknowledging one message between leaves.
+    send_message: Probes = 10_000.0;
     /// With fewer leaves, a relay saves too few messages to justify its additional hop.
     min_relay_leaves: Leaves = 8, forced 2;
     /// The shuffle output of one leaf that a relay forwards in the time of one message.
@@ -193,4 +195,11 @@ cost_model! {
     min_window_reduction: Ratio = 8.0;
     /// Larger shared subplans stay on the leaves.
     max_gathered_subplan: Rows = 5_000.0;
+}
+
+impl CostModel {
+    /// The messages of one exchange between all pairs of leaves. They are negligible in clusters that are too small for relays.
+    pub fn exchange(&self, leaves: f64) -> Probes {
+        if leaves < self.min_relay_leaves as f64 { 0.0 } else { self.send_message * leaves * (leaves - 1.0) }
+    }
 }

@@ -217,7 +217,9 @@ fn cheapest(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
     }
     let cost = match &otherwise {
         Decision::Broadcast(side, _) | Decision::Swap(side, _) => {
-            (shape.bytes(*side) + build_cost(shape, *side)) * (leaves - 1.0)
+            // The side that stays needs no exchange, now or to return to its partitions.
+            let saved = COSTS.exchange(leaves) / COSTS.send_byte;
+            (shape.bytes(*side) + build_cost(shape, *side)) * (leaves - 1.0) - saved
         }
         _ => shape.bytes.0 + shape.bytes.1,
     };

@@ -270,7 +270,7 @@ impl Search<'_> {
         let keys = match (&l.keys, &r.keys) {
             (Some(left), Some(right)) => {
                 if !self.collocated(on, left, right) {
-                    cost += self.moved(on, l, r);
+                    cost += COSTS.exchange(self.leaves) + self.moved(on, l, r);
                 }
                 Some(left.clone())
             }
@@ -307,7 +307,7 @@ impl Search<'_> {
     }
 
     /// What it costs to bring the rows of the right side to those of the left side, where the keys of that one are known, or to all of
-    /// them; or those of both sides to other places.
+    /// them; or those of both sides to other places, which takes a second exchange.
     fn moved(&self, on: &[(Expr, Expr)], l: &Entry, r: &Entry) -> f64 {
         if self.leaves < 2.0 {
             return COSTS.broadcast_row * r.estimate.rows;
@@ -318,8 +318,9 @@ impl Search<'_> {
         if l.keys.iter().flatten().any(|key| !key.is_empty() && key.iter().all(joined)) {
             return COSTS.send_byte * right * others;
         }
-        let all = right * (self.leaves - 1.0);
-        COSTS.send_byte * if on.is_empty() { all } else { all.min(2.0 * (left + right) * others) }
+        let broadcast = COSTS.send_byte * (right * (self.leaves - 1.0));
+        let shuffled = COSTS.send_byte * (2.0 * (left + right) * others) + COSTS.exchange(self.leaves);
+        if on.is_empty() { broadcast } else { broadcast.min(shuffled) }
     }
 
     fn class(&self, e: &Expr) -> Option<usize> {
