@@ -126,11 +126,11 @@ cost_model! {
     /// With fewer leaves, a relay saves too few messages to justify its additional hop.
     min_relay_leaves: Leaves = 8, forced 2;
     /// The shuffle output of one leaf that a relay forwards in the time of one message.
-    max_relayed_output: Bytes = 16_384.0, forced 256.0;
+    max_relayed_output: Bytes = 32_768.0, forced 256.0;
     /// The largest broadcast that one leaf sends to all others.
     max_relayed_broadcast: Bytes = 262_144.0, forced 768.0;
     /// Estimates are often too high, so a relay is tried up to this multiple of its limit.
-    max_relay_overestimate: Ratio = 4.0, forced f64::INFINITY;
+    max_relay_overestimate: Ratio = 3.0, forced f64::INFINITY;
     /// The rows of one key, as a fraction of a leaf's average input, that a shuffle may send to one leaf.
     max_leaf_excess: Ratio = 0.25;
     /// One leaf joins fewer rows faster than their matches can be copied.

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
+use arrow::array::{AsArray, RecordBatch};
 use stoa_exec::batch::codes::to_send;
 use stoa_exec::row_bytes;
 use stoa_rpc::Result;
@@ -39,8 +39,7 @@ impl<'a> Relayed<'a> {
     pub fn take(&mut self, batches: &[RecordBatch]) -> Result<()> {
         for batch in batches.iter().filter(|batch| batch.num_rows() > 0) {
             self.room = match self.room.filter(|room| row_bytes(batch) <= *room) {
-                // Dictionary codes may stand for long strings.
-                Some(room) => room.checked_sub(row_bytes(&to_send(batch, false)?).max(1)),
+                Some(room) => room.checked_sub(relayed_bytes(batch)?.max(1)),
                 None => None,
             };
             self.buffered.push(batch.clone());
@@ -54,6 +53,12 @@ impl<'a> Relayed<'a> {
         self.relay.take(&self.buffered)?;
         Ok(direct + self.relay.finish()?)
     }
+}
+
+/// The size of rows on the relay. Dictionary codes count with the long strings that they stand for, but without views.
+fn relayed_bytes(batch: &RecordBatch) -> Result<usize> {
+    let coded = batch.columns().iter().filter(|column| column.as_any_dictionary_opt().is_some()).count();
+    Ok(row_bytes(&to_send(batch, false)?).saturating_sub(coded * batch.num_rows() * (size_of::<u128>() - size_of::<u32>())))
 }
 
 /// Collects and delivers the outputs of those fragments whose relay is this leaf. They must have run here.

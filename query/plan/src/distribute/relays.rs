@@ -1,7 +1,7 @@
 //! Which exchanges go through one leaf, at a linear instead of a quadratic number of messages, and which need none.
 
 use super::joins::row_bytes;
-use super::{HashKey, Net, Placing, partitioning};
+use super::{HashKey, Net, Placing, partitioning, spans_partitions};
 use crate::cost::{COSTS, FORCED};
 use crate::{Expr, Node, Plan, Query};
 
@@ -11,12 +11,31 @@ use crate::{Expr, Node, Plan, Query};
 pub fn relay_limit(fragment: &Query, is_broadcast: bool, net: Net) -> Option<u32> {
     let (costs, leaves) = (if net.always_shuffle { &FORCED } else { &COSTS }, net.leaves as f64);
     let limit = if is_broadcast { costs.max_relayed_broadcast / leaves } else { costs.max_relayed_output };
-    let estimate = fragment.root.rows * row_bytes(fragment.output.iter().map(|field| field.ty)) / leaves;
-    // Estimates ignore the effect of runtime filters.
-    let mut is_filtered = false;
-    fragment.root.walk(&mut |plan| is_filtered |= matches!(&plan.node, Node::Scan(scan) if !scan.runtime_filters.is_empty()));
-    (net.leaves >= costs.min_relay_leaves && (is_filtered || estimate <= costs.max_relay_overestimate * limit))
-        .then_some(limit as u32)
+    let estimate = || rows_per_leaf(&fragment.root, leaves) * row_bytes(fragment.output.iter().map(|field| field.ty));
+    let may_fit = || has_unknown_filters(&fragment.root) || estimate() <= costs.max_relay_overestimate * limit;
+    (net.leaves >= costs.min_relay_leaves && may_fit()).then_some(limit as u32)
+}
+
+fn rows_per_leaf(root: &Plan, leaves: f64) -> f64 {
+    match &root.node {
+        // Every leaf may have a part of every group.
+        Node::Aggregate(aggregate) if spans_partitions(aggregate) => root.rows.min(aggregate.input.rows / leaves),
+        _ => root.rows / leaves,
+    }
+}
+
+/// Whether runtime filters may leave far fewer rows than estimated: their keys come from another fragment or from an aggregation.
+fn has_unknown_filters(root: &Plan) -> bool {
+    fn has_statistics(plan: &Plan) -> bool {
+        !matches!(plan.node, Node::SubplanScan(_) | Node::Aggregate(_)) && plan.inputs().into_iter().all(has_statistics)
+    }
+    let (mut used, mut estimated) = (vec![], vec![]);
+    root.walk(&mut |plan| match &plan.node {
+        Node::Scan(scan) => used.extend(scan.runtime_filters.iter().map(|(id, _)| *id)),
+        Node::Join(join) if has_statistics(join.side(join.build)) => estimated.extend(join.publishes.iter().map(|(id, _)| *id)),
+        _ => {}
+    });
+    used.iter().any(|id| !estimated.contains(id))
 }
 
 /// Whether a shuffle of a plan by these keys would leave every row on its leaf.
