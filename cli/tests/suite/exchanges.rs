@@ -87,3 +87,16 @@ fn sparse_keys_of_several_partitions_are_joined_together() {
     let plan = run(&cluster.session, "EXPLAIN ANALYZE SELECT max(d.n + f.n) FROM d JOIN f USING (k) WHERE copy = 1").unwrap();
     assert!(plan.contains("by rank"), "{plan}");
 }
+
+#[test]
+fn shuffled_groups_are_not_sent_again_by_the_same_key() {
+    let tables = "
+        CREATE TABLE f (SHARD KEY (id)) AS SELECT i AS id, i % 12000 AS k FROM generate_series(1, 96003) s(i);
+        CREATE TABLE d (SHARD KEY (k)) AS SELECT i AS k, i AS v FROM generate_series(1, 30000) s(i)";
+    let (cluster, _folder) = cluster(tables, &Settings::default());
+    let sql = "WITH g AS (SELECT k, count(*) AS n FROM f GROUP BY k)
+        SELECT count(*) FROM d JOIN g USING (k) WHERE n = (SELECT max(n) FROM g) AND v < n";
+    assert_eq!(numbers(&cluster, sql), [3]);
+    let plan = run(&cluster.session, &format!("EXPLAIN ANALYZE {sql}")).unwrap();
+    assert_eq!(of_leaves(plan.split_once("Inner join").unwrap().1, "Shuffle", "sent="), [0; 8], "{plan}");
+}

@@ -3,7 +3,7 @@
 use super::joins::row_bytes;
 use super::{HashKey, Net, Placing, partitioning, spans_partitions};
 use crate::cost::{COSTS, FORCED};
-use crate::{Expr, Node, Plan, Query};
+use crate::{ExchangeKind, Expr, Node, Phase, Plan, Query};
 
 /// The bytes up to which each leaf sends the output of a fragment through a relay; `None`: it is too large to try.
 /// A leaf with more rows sends them directly, so a wrong estimate costs one round trip.
@@ -41,10 +41,20 @@ fn has_unknown_filters(root: &Plan) -> bool {
 /// Whether a shuffle of a plan by these keys would leave every row on its leaf.
 #[must_use]
 pub fn is_in_place(plan: &Plan, keys: &[Expr]) -> bool {
-    let mut only_scans = true;
-    plan.walk(&mut |plan| only_scans &= matches!(plan.node, Node::Scan(_) | Node::Filter { .. } | Node::Project { .. }));
     let keys: Option<Vec<HashKey>> = keys.iter().map(HashKey::of).collect();
-    only_scans && keys.is_some_and(|keys| partitioning(plan).keys().contains(&keys))
+    has_known_place(plan) && keys.is_some_and(|keys| partitioning(plan).keys().contains(&keys))
+}
+
+/// Whether placing a distributed plan again finds where its rows are.
+fn has_known_place(plan: &Plan) -> bool {
+    match &plan.node {
+        Node::Scan(_) | Node::Exchange { kind: ExchangeKind::Shuffle(_), .. } => true,
+        Node::Filter { input, .. } | Node::Project { input, .. } => has_known_place(input),
+        Node::Aggregate(aggregate) => {
+            aggregate.phase == Phase::Single && has_known_place(&aggregate.input) && !spans_partitions(aggregate)
+        }
+        _ => false,
+    }
 }
 
 impl Placing<'_> {
