@@ -244,13 +244,19 @@ fn texts_repeat(values: &[&[u8]]) -> bool {
     if values.len() <= 2 * DRAWN {
         return repeats(values);
     }
-    let mut place = 0x5DEE_CE66_u64;
+    let (mut place, mut drawn) = (0x5DEE_CE66_u64, vec![0u64; values.len().div_ceil(64)]);
     let mut draw = || {
         place = place.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        values[(((place >> 32) * values.len() as u64) >> 32) as usize]
+        let row = (((place >> 32) * values.len() as u64) >> 32) as usize;
+        drawn[row / 64] |= 1 << (row % 64);
+        values[row]
     };
     let distinct: HashSet<&[u8]> = (0..DRAWN).map(|_| draw()).collect();
-    DRAWN - distinct.len() >= DRAWN * DRAWN / (2 * DICTIONARY_LIMIT)
+    // A short column has many rows drawn twice, which proves nothing. A dictionary needs two rows per value, and those give twice
+    // this many repeats among different rows.
+    let rows = stoa_kernels::mask::popcount(&drawn);
+    let least_repeats = rows * rows / (4 * values.len());
+    rows - distinct.len() >= least_repeats && DRAWN - distinct.len() >= DRAWN * DRAWN / (2 * DICTIONARY_LIMIT)
 }
 
 /// A candidate: its encoding, its size, and how to write it.
@@ -436,5 +442,21 @@ fn texts(array: &ArrayRef) -> Result<Option<Encoded>> {
         Some(Encoding::Fsst) => blob(array, Encoding::Fsst, |out| fsst::write(&values, &compressor, out)).map(Some),
         Some(encoding) => encode_as(encoding, array),
         None => Ok(None),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::texts_repeat;
+
+    #[test]
+    fn a_row_drawn_twice_is_no_repeat() {
+        for rows in [10_000u32, 50_000] {
+            for distinct in [3, rows / 2, rows] {
+                let texts: Vec<String> = (0..rows).map(|row| (row % distinct).to_string()).collect();
+                let values: Vec<&[u8]> = texts.iter().map(String::as_bytes).collect();
+                assert_eq!(texts_repeat(&values), distinct < rows, "{distinct} of {rows}");
+            }
+        }
     }
 }
