@@ -387,9 +387,9 @@ impl<'a> Sample<'a> {
         (stored as f64 / self.sum(<[u8]>::len).max(1) as f64 * self.total as f64) as usize + self.framing
     }
 
-    /// The size of the column with FSST, given that of each string.
-    fn fsst_size(&self, size: impl Fn(&[u8]) -> usize) -> usize {
-        self.extrapolate(self.sum(size) + self.blocks.len() * 4 * PACKED / fsst::GROUP)
+    /// The size of the column with FSST, given that of the sampled strings.
+    fn fsst_size(&self, stored: usize) -> usize {
+        self.extrapolate(stored + self.blocks.len() * 4 * PACKED / fsst::GROUP)
     }
 
     fn compressed_size(&self, codec: Codec) -> Result<usize> {
@@ -416,13 +416,14 @@ fn texts(array: &ArrayRef) -> Result<Option<Encoded>> {
     let plain_size = sample.total + sample.framing;
     let is_bulky = sample.total >= BULKY && sample.total >= values.len() * 32;
     let compressor = LazyCell::new(|| fsst::train(&values));
-    let fsst_size = LazyCell::new(|| sample.fsst_size(|value| compressor.compress(value).len()));
+    let fsst_size =
+        LazyCell::new(|| sample.fsst_size(sample.blocks.iter().map(|block| fsst::compressed_bytes(block, &compressor)).sum()));
     if let Some(distinct) = distinct {
         let entries = dictionary::encode_entries(array, &distinct.rows)?;
         // Codes are so much better to work on than strings that a dictionary may even be larger, of many rows than the strings themselves.
         let size = dictionary::size(&entries, &distinct);
         // A symbol has at most 8 bytes. This bound usually saves the training.
-        let least_fsst_size = sample.fsst_size(|value| value.len().div_ceil(8));
+        let least_fsst_size = sample.fsst_size(sample.sum(|value| value.len().div_ceil(8)));
         if (size < plain_size || values.len() > DICTIONARY_LIMIT)
             && (size < 2 * least_fsst_size || size < 2 * *fsst_size)
             // Only the entries count here. Zstd always beats the codes of long runs, but those are at most 1/16 of bulky strings.

@@ -52,9 +52,19 @@ pub(super) fn train(values: &[&[u8]]) -> Compressor {
     Compressor::train(&sample)
 }
 
+/// The compressed size of a block of strings.
+pub(super) fn compressed_bytes(values: &[&[u8]], compressor: &Compressor) -> usize {
+    let (mut bytes, mut ends) = (Vec::new(), Vec::new());
+    compressor.compress_bulk_into::<{ Compressor::DEFAULT_BULK_LANES }>(values, &mut bytes, &mut ends);
+    bytes.len()
+}
+
 /// Writes the payload.
 pub(super) fn write(values: &[&[u8]], compressor: &Compressor, out: &mut Vec<u8>) -> Result<()> {
-    let (mut bytes, mut ends, mut starts) = (Vec::new(), Vec::new(), vec![0u32]);
+    let lengths: Vec<u64> = values.iter().map(|v| v.len() as u64).collect();
+    // Text usually shrinks to less than half.
+    let expected = lengths.iter().sum::<u64>() as usize / 2;
+    let (mut bytes, mut ends, mut starts) = (Vec::with_capacity(expected), Vec::new(), vec![0u32]);
     for values in values.chunks(COMPRESSED_TOGETHER) {
         ends.clear();
         compressor.compress_bulk_into::<{ Compressor::DEFAULT_BULK_LANES }>(values, &mut bytes, &mut ends);
@@ -63,7 +73,6 @@ pub(super) fn write(values: &[&[u8]], compressor: &Compressor, out: &mut Vec<u8>
     if u32::try_from(bytes.len()).is_err() {
         return Err(Error::Invalid("a column exceeds 4 GiB in one segment".into()));
     }
-    let lengths: Vec<u64> = values.iter().map(|v| v.len() as u64).collect();
     text::write(&lengths, GROUP, &starts, out);
     out.push(compressor.n_symbols() as u8);
     out.extend_from_slice(compressor.symbol_lengths());

@@ -6,6 +6,8 @@
 use std::io::{self, Write};
 
 const HUGE_PAGE: usize = 2 << 20;
+/// A larger buffer grows to a huge page at once, because each doubling copies it and touches new memory.
+const SMALL_BUFFER: usize = 256 << 10;
 
 /// Passes on only multiples of a huge page until it is flushed.
 pub(crate) struct AlignedWriter<W> {
@@ -32,7 +34,8 @@ impl<W: Write> Write for AlignedWriter<W> {
             return self.to.write(&bytes[..bytes.len() - bytes.len() % HUGE_PAGE]);
         }
         let (before, taken) = (self.pending.len(), bytes.len().min(HUGE_PAGE - self.pending.len()));
-        self.pending.reserve_exact((before + taken).next_power_of_two() - before);
+        let capacity = if before + taken > SMALL_BUFFER { HUGE_PAGE } else { (before + taken).next_power_of_two() };
+        self.pending.reserve_exact(capacity - before);
         self.pending.extend_from_slice(&bytes[..taken]);
         Ok(taken)
     }
