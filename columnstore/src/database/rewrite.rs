@@ -5,6 +5,7 @@
 //! snapshot find moved rows by forwarding addresses ([`Forward`]), which are kept while one of them is open.
 
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -233,11 +234,18 @@ impl Database {
 
     /// Syncs the folders of a partition, which makes the names of its segments durable.
     pub(crate) fn sync_partition(&self, table: u64, partition: usize) -> Result<()> {
+        let folders = self.unsynced_folders(table, partition);
+        folders.iter().try_for_each(|folder| self.files.disk.sync_folder(folder).map_err(io_error(folder)))
+    }
+
+    /// The folders to sync for a file that was just created. A committed segment beside it proves that their own folder is durable.
+    pub(super) fn unsynced_folders(&self, table: u64, partition: usize) -> Vec<PathBuf> {
+        let catalog = self.catalog();
+        let committed = catalog.table_of(table).and_then(|table| table.partitions.get(partition)?.segments.last());
+        // The folder may have been lost and created again.
+        let is_durable = committed.is_some_and(|stored| self.files.disk.length(stored.segment.path()).is_ok());
         let folder = self.files.partition_folder(table, partition);
-        for folder in [folder.as_path(), &self.files.tables().join(table.to_string()), &self.files.tables()] {
-            self.files.disk.sync_folder(folder).map_err(io_error(folder))?;
-        }
-        Ok(())
+        folder.ancestors().take(if is_durable { 1 } else { 3 }).map(PathBuf::from).collect()
     }
 }
 
