@@ -94,10 +94,12 @@ impl Database {
             self.files.claims.revoke(&path)?;
             head.received.insert(path);
         }
-        Ok(FileReceiver {
-            directory: Some(Arc::clone(&self.files)),
-            ..FileReceiver::begin(&self.files, name, Purpose::Accepted, self.options.fsync)?
-        })
+        let mut receiver = FileReceiver::begin(&self.files, name, Purpose::Accepted, self.options.fsync)?;
+        receiver.directory = Some(Arc::clone(&self.files));
+        if let Some((table, partition, _)) = parse(name) {
+            receiver.folders = self.unsynced_folders(table, partition);
+        }
+        Ok(receiver)
     }
 }
 
