@@ -189,8 +189,8 @@ impl Database {
         if !self.maintenance.resumes.fetch_add(1, Ordering::Relaxed).is_multiple_of(period) {
             return;
         }
-        let mut segments = catalog.tables.values().flat_map(|table| &table.partitions).flat_map(|part| &part.segments);
-        if !self.options.eager_maintenance && segments.any(|stored| is_reclaim_due(stored, &self.options)) {
+        let is_due = |part: &Arc<Partition>| part.segments.iter().any(|stored| is_reclaim_due(part, stored, &self.options));
+        if !self.options.eager_maintenance && catalog.tables.values().flat_map(|table| &table.partitions).any(is_due) {
             self.maintenance.rescan.store(true, Ordering::Release);
             self.wake_maintenance();
         }

@@ -22,6 +22,9 @@ const MIN_CLASS_ROWS: u64 = 1 << 13;
 const MERGE_ROWS: u64 = MAX_SEGMENT_ROWS as u64;
 /// Above this many small segments to merge in a partition, queries suffer more from the segments than from merges.
 const URGENT_SEGMENTS: usize = 64;
+/// A segment is tiny up to this fraction of a full one's rows, and up to this size.
+const TINY_FRACTION: usize = 4096;
+const TINY_BYTES: u64 = 64 << 10;
 /// A merge holds its rows as read, as sorted and as encoded.
 const COPIES: u64 = 3;
 /// The size of a string view.
@@ -60,7 +63,7 @@ pub(super) fn forced_merge(def: &TableDef, part: &Partition, options: &Options, 
     let windows = TimeWindows::of(def, part)?;
     let (mut all, mut small) = (Vec::new(), BTreeMap::<Option<i64>, Classes<'_>>::new());
     for stored in &part.segments {
-        if is_reclaim_due(stored, options) || (stored.segment.id() < before && stored.deleted_rows() > 0) {
+        if is_reclaim_due(part, stored, options) || (stored.segment.id() < before && stored.deleted_rows() > 0) {
             all.push(stored);
         } else if stored.rows() < options.segment_rows as u64 / 2 {
             let window = windows.as_ref().map(|windows| windows.of_segment(stored)).transpose()?;
@@ -97,9 +100,20 @@ pub(super) fn fit_to_disk(part: &Partition, merge: Vec<u64>, available: u64) -> 
 
 /// Whether a quarter of a segment's rows are deleted, or any row of an old one. Deleted data thus leaves the disk within
 /// [`Options::reclaim_age`], across restarts, at the cost of one rewrite in that time.
-pub(super) fn is_reclaim_due(stored: &Stored, options: &Options) -> bool {
+pub(super) fn is_reclaim_due(part: &Partition, stored: &Stored, options: &Options) -> bool {
     let deleted = stored.deleted_rows();
-    deleted * 4 >= stored.segment.rows() as u64 || (deleted > 0 && stored.segment.file().age() >= options.reclaim_age)
+    (deleted * 4 >= stored.segment.rows() as u64 && !is_draining(part, stored, options))
+        || (deleted > 0 && stored.segment.file().age() >= options.reclaim_age)
+}
+
+/// Whether updates seem to be moving the rows of a tiny, new segment back to memory. It would be rewritten every few commits, only to
+/// end up empty.
+fn is_draining(part: &Partition, stored: &Stored, options: &Options) -> bool {
+    stored.rows() > 0
+        && stored.segment.rows() <= options.segment_rows / TINY_FRACTION
+        && stored.segment.bytes_on_disk() <= TINY_BYTES
+        && part.memory.rows() >= stored.deleted_rows()
+        && stored.segment.file().age() / 2 < options.flush_age
 }
 
 /// The small segments of a window that are due for a merge.
