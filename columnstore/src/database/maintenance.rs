@@ -22,6 +22,11 @@ use crate::{Error, Result};
 
 /// Interval of syncs with [`Durability::Async`].
 const ASYNC_SYNC_INTERVAL: Duration = Duration::from_millis(100);
+/// The commits within this time share a run of the maintenance thread.
+const BATCH_TIME: Duration = Duration::from_millis(5);
+/// It grows up to this while runs find no work, and fewer than [`QUIET_BYTES`] of new records.
+const MAX_BATCH_TIME: Duration = Duration::from_millis(100);
+const QUIET_BYTES: u64 = 256 << 10;
 /// Writers wait for the background flush when a partition has this many times the rows that make a flush due.
 const SLOWDOWN_FACTOR: usize = 2;
 /// They wait at most this long per row that they add, so small writes hardly notice.
@@ -290,6 +295,10 @@ struct MaintenanceLoop {
     flushes: BTreeSet<(u64, usize)>,
     /// Those that may need a merge.
     merges: BTreeSet<(u64, usize)>,
+    /// The length of the log at the last run.
+    log_bytes: u64,
+    /// The consecutive runs that found no work and few new records.
+    quiet_runs: u32,
 }
 
 impl MaintenanceLoop {
@@ -347,13 +356,18 @@ impl MaintenanceLoop {
             }
         }
         drop(catalog);
+        let has_flushed = !self.flushes.is_empty();
         let rested = self.merge(database);
-        let log_is_long = database.log_bytes() >= database.options.checkpoint_bytes;
+        let before = std::mem::replace(&mut self.log_bytes, database.log_bytes());
+        let log_is_long = self.log_bytes >= database.options.checkpoint_bytes;
         if (log_is_long || aged || database.has_failed(Task::Checkpoint)) && database.may_start(Task::Checkpoint) {
             let _ = database.checkpoint();
         }
         let retried = database.maintenance.tasks.lock().next_retry(Instant::now());
         self.next_run = rested.into_iter().chain(retried).min();
+        let is_quiet = !has_flushed && self.next_run.is_none() && self.log_bytes.abs_diff(before) < QUIET_BYTES;
+        self.quiet_runs =
+            if is_quiet && database.durability() == Durability::Sync { self.quiet_runs.saturating_add(1) } else { 0 };
     }
 
     /// Starts the next merge that is due and that the throttle permits. Returns when to try again.
@@ -432,8 +446,7 @@ fn run(database: &Weak<Database>) {
         let waiting = database.catalog().tables.totals().unflushed > 0;
         state.unflushed_since = if waiting && !aged { state.unflushed_since.or_else(|| Some(Instant::now())) } else { None };
         drop(database);
-        // Batches the commits that follow within this time.
-        std::thread::sleep(Duration::from_millis(5));
+        std::thread::sleep((BATCH_TIME * state.quiet_runs).clamp(BATCH_TIME, MAX_BATCH_TIME));
         std::thread::park_timeout(state.pause(unsynced));
     }
 }
