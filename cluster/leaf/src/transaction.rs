@@ -21,8 +21,8 @@ use stoa_columnstore::{
 };
 use stoa_exec::Reservation;
 use stoa_exec::scheduler::Workers;
-use stoa_rpc::internal::{Output, PendingLocks, PlanCall, ResultLocks, WriteRequest};
-use stoa_rpc::ipc::{one_chunk, read_chunk};
+use stoa_rpc::internal::{Output, PendingLocks, PlanCall, ResultLocks, WriteRequest, read_table_rows};
+use stoa_rpc::ipc::one_chunk;
 use stoa_rpc::leaf::{
     Freshness, LeafQuery, LeafTransaction, LeafWrite, Load, LockReply, LockRequest, NumberedRows, QueryLimits, QuerySetup,
     REFERENCE, TransactionSetup, WriteSetup,
@@ -270,7 +270,7 @@ impl Transaction {
 }
 
 fn one_batch(chunk: Vec<u8>) -> Result<RecordBatch> {
-    let (_, mut batches) = read_chunk(chunk)?;
+    let mut batches = read_table_rows(chunk)?;
     match (batches.pop(), batches.is_empty()) {
         (Some(batch), true) => Ok(batch),
         _ => Err(Failure::new(FailureKind::User, "a transaction must send one batch at a time")),

@@ -59,7 +59,7 @@ pub mod internal {
     pub use crate::replication::files::{FilePiece, FileRequest};
     pub use crate::statement::context::{Context, Mark, ReadPoint};
     pub use crate::statement::participant::Participant;
-    pub use crate::statement::rows::small_rows;
+    pub use crate::statement::rows::{read_table_rows, small_rows, table_rows};
     pub use crate::statement::step::{Output, PlanCall, ResultLocks, Step, WriteReply, WriteRequest};
     pub use crate::statement::{Reply, Request};
     pub use crate::tick::until_tick;

@@ -205,14 +205,15 @@ impl ClusterTransaction {
 }
 
 /// The rows at some ascending positions, counted from `first`.
-fn numbered(batch: &RecordBatch, rows: &[u32], first: usize) -> std::result::Result<NumberedRows, Failure> {
+fn numbered(to: &Participants, batch: &RecordBatch, rows: &[u32], first: usize) -> std::result::Result<NumberedRows, Failure> {
     let broken = |e: arrow::error::ArrowError| Failure::new(FailureKind::Fatal, e.to_string());
     let part = if rows.len() == batch.num_rows() {
         batch.clone()
     } else {
         take_record_batch(batch, &UInt32Array::from(rows.to_vec())).map_err(broken)?
     };
-    Ok(NumberedRows { chunk: one_chunk(&part)?, numbers: rows.iter().map(|row| row + first as u32).collect() })
+    let chunk = if to.has_direct_calls() { stoa_rpc::internal::table_rows(&part) } else { one_chunk(&part) }?;
+    Ok(NumberedRows { chunk, numbers: rows.iter().map(|row| row + first as u32).collect() })
 }
 
 impl Transaction for ClusterTransaction {

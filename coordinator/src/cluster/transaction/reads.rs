@@ -25,7 +25,11 @@ impl ClusterTransaction {
         self.participants.will_read(parts.iter().map(|((address, _), _)| address))?;
         let (mut calls, mut found) = (Calls::new(), vec![]);
         for ((address, ordinal), rows) in &parts {
-            let step = Step::Duplicates { table: def.name.clone(), ordinal: *ordinal, rows: numbered(&batch, rows, 1)? };
+            let step = Step::Duplicates {
+                table: def.name.clone(),
+                ordinal: *ordinal,
+                rows: numbered(&self.participants, &batch, rows, 1)?,
+            };
             calls.entry(address.clone()).or_default().push(step);
         }
         for (output, (_, rows)) in self.participants.run(&calls, Purpose::Statement)?.into_iter().zip(&parts) {

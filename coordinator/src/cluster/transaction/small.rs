@@ -116,7 +116,7 @@ fn divide(transaction: &ClusterTransaction, def: &TableDef, rows: &RecordBatch) 
     }
     let share = |(address, (ordinals, mut positions)): (String, (_, Vec<u32>))| {
         positions.sort_unstable();
-        Ok((address, Share { ordinals, rows: Some(numbered(&rows, &positions, 1)?) }))
+        Ok((address, Share { ordinals, rows: Some(numbered(&transaction.participants, &rows, &positions, 1)?) }))
     };
     leaves.into_iter().map(share).collect()
 }

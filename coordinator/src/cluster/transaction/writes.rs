@@ -53,7 +53,8 @@ impl ClusterTransaction {
             };
             let mut calls = Calls::new();
             for ((address, ordinal), rows) in &parts {
-                let (mut rows, steps) = (numbered(&batch, rows, first + 1)?, calls.entry(address.clone()).or_default());
+                let (mut rows, steps) =
+                    (numbered(&self.participants, &batch, rows, first + 1)?, calls.entry(address.clone()).or_default());
                 for number in &mut rows.numbers {
                     *number = numbers.get(*number as usize - 1).copied().unwrap_or(*number);
                 }
