@@ -11,11 +11,12 @@ use crate::links::LinkedCluster;
 
 const LEAVES: [usize; 2] = [1, 2];
 
-/// Prints a line for each sync of a file.
+/// Prints a line for each sync of a file or folder.
 const TRACE_SYNCS: &str = r#"
 #include <sys/syscall.h>
 #include <unistd.h>
 int fdatasync(int fd) { syscall(SYS_write, 2, "fdatasync\n", 10); return syscall(SYS_fdatasync, fd); }
+int fsync(int fd) { syscall(SYS_write, 2, "fsync\n", 6); return syscall(SYS_fsync, fd); }
 "#;
 
 fn start(variables: &[(&str, &str)]) -> LinkedCluster {
@@ -42,6 +43,33 @@ fn a_commit_costs_syncs_and_calls_per_leaf() {
         session.ok(&format!("{}; SELECT count(*) FROM t", insert()));
         satisfies((syncs() - before.0, calls() - before.1), |(syncs, calls)| *syncs == 4 && (1..=5).contains(calls))
     });
+}
+
+#[test]
+fn only_the_first_segment_syncs_the_parents_of_its_folder() {
+    let cluster = start(&[("LD_PRELOAD", &compile_library(TRACE_SYNCS))]);
+    let syncs = || LEAVES.iter().map(|leaf| cluster.log(*leaf).matches("fsync\n").count()).sum::<usize>();
+    let flush = || {
+        let before = syncs();
+        cluster.ok("INSERT INTO t VALUES (1); OPTIMIZE TABLE t FLUSH");
+        syncs() - before
+    };
+    assert!(flush() >= 6);
+    wait_until("each copy syncs one folder", || satisfies(flush(), |syncs| *syncs == 2));
+}
+
+#[test]
+fn a_tiny_segment_is_rewritten_once_its_updates_are_flushed() {
+    let cluster = start(&[]);
+    cluster.ok("CREATE TABLE hot (k INT, a INT, n INT, SHARD KEY (k))");
+    cluster.ok("INSERT INTO hot VALUES (1, 1, 0), (1, 2, 0); OPTIMIZE TABLE hot FLUSH");
+    let first = files(&cluster.data(1), "segment");
+    for _ in 0..10 {
+        cluster.ok("UPDATE hot SET n = n + 1 WHERE a = 1");
+    }
+    assert_eq!(files(&cluster.data(1), "segment"), first);
+    cluster.ok("OPTIMIZE TABLE hot FLUSH");
+    wait_until("the segment is replaced", || !first[0].exists());
 }
 
 #[test]
