@@ -25,6 +25,7 @@ mod split;
 mod standing;
 #[cfg(test)]
 mod tests;
+mod tombstones;
 mod users;
 
 use std::collections::BTreeMap;
@@ -49,6 +50,7 @@ pub use users::{Grants, Privilege, Scope, User};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::decisions::latency::{Latencies, SLOW_LEAF_LATENCY, Signal};
+    pub use crate::tombstones::{Tombstones, has_successor};
 }
 
 /// Names a node for as long as the cluster lives; never used again.

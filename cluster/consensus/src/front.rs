@@ -146,6 +146,13 @@ impl Consensus {
         self.catalog.catalog()
     }
 
+    /// The drops that this node has applied. They are at least as new as an earlier [`Consensus::catalog`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn tombstones(&self) -> Arc<stoa_catalog::internal::Tombstones> {
+        self.catalog.tombstones()
+    }
+
     /// [`Consensus::catalog`] as a function that does not keep the consensus alive.
     pub fn catalog_reader(&self) -> impl Fn() -> Arc<Catalog> + Send + Sync + use<> {
         let published = self.catalog.clone();

@@ -1,4 +1,6 @@
 //! The catalog as Raft's state machine, and its snapshots.
+//!
+//! A snapshot is the catalog in JSON, with a field for the tombstones that older releases ignore.
 
 use std::io::Cursor;
 use std::sync::Arc;
@@ -7,7 +9,9 @@ use std::time::Duration;
 use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapshot, StorageIOError};
 use parking_lot::{Condvar, Mutex};
+use serde::{Deserialize, Serialize};
 use stoa_catalog::Catalog;
+use stoa_catalog::internal::Tombstones;
 
 use super::journal::unreadable;
 use super::store::{Entry, Store, StoreError};
@@ -17,12 +21,17 @@ use super::{LogId, Reply, SnapshotMeta, StorageError, StoredMembership, Types};
 #[derive(Default)]
 pub(super) struct Published {
     catalog: Mutex<Arc<Catalog>>,
+    tombstones: Mutex<Arc<Tombstones>>,
     changed: Condvar,
 }
 
 impl Published {
     pub fn catalog(&self) -> Arc<Catalog> {
         self.catalog.lock().clone()
+    }
+
+    pub fn tombstones(&self) -> Arc<Tombstones> {
+        self.tombstones.lock().clone()
     }
 
     /// Waits until the catalog is of another version, at most so long.
@@ -37,6 +46,7 @@ impl Published {
 pub(super) struct Machine {
     store: Arc<Store>,
     catalog: Arc<Catalog>,
+    tombstones: Arc<Tombstones>,
     applied: Option<LogId>,
     membership: StoredMembership,
     published: Arc<Published>,
@@ -46,11 +56,16 @@ impl Machine {
     /// The machine as of the last snapshot.
     pub fn open(store: Arc<Store>) -> Result<Machine, StoreError> {
         let published = Arc::default();
-        let mut machine =
-            Machine { store, catalog: Arc::default(), applied: None, membership: StoredMembership::default(), published };
+        let mut machine = Machine {
+            store,
+            catalog: Arc::default(),
+            tombstones: Arc::default(),
+            applied: None,
+            membership: StoredMembership::default(),
+            published,
+        };
         if let Some((meta, data)) = machine.store.snapshot()? {
-            let catalog = serde_json::from_slice(&data)?;
-            machine.restore(&meta, catalog);
+            machine.restore(&meta, decode(&data)?);
         }
         Ok(machine)
     }
@@ -60,7 +75,8 @@ impl Machine {
         self.published.clone()
     }
 
-    fn restore(&mut self, meta: &SnapshotMeta, catalog: Catalog) {
+    fn restore(&mut self, meta: &SnapshotMeta, (catalog, tombstones): (Catalog, Tombstones)) {
+        self.tombstones = Arc::new(tombstones);
         self.catalog = Arc::new(catalog);
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
@@ -68,9 +84,29 @@ impl Machine {
     }
 
     fn publish(&self) {
+        *self.published.tombstones.lock() = self.tombstones.clone();
         *self.published.catalog.lock() = self.catalog.clone();
         self.published.changed.notify_all();
     }
+}
+
+/// The content of a snapshot.
+#[derive(Serialize)]
+struct State<'a> {
+    #[serde(flatten)]
+    catalog: &'a Catalog,
+    tombstones: &'a Tombstones,
+}
+
+/// Read in a pass of its own, because `flatten` cannot read the catalog's integer keys.
+#[derive(Deserialize)]
+struct Extension {
+    #[serde(default)]
+    tombstones: Tombstones,
+}
+
+fn decode(data: &[u8]) -> serde_json::Result<(Catalog, Tombstones)> {
+    Ok((serde_json::from_slice(data)?, serde_json::from_slice::<Extension>(data)?.tombstones))
 }
 
 fn unwritable(error: &StoreError) -> StorageError {
@@ -85,7 +121,8 @@ impl RaftSnapshotBuilder<Types> for Machine {
         let machine = self.clone();
         let kept = meta.clone();
         let build = move || {
-            let data = serde_json::to_vec(&*machine.catalog).map_err(StoreError::from)?;
+            let data = serde_json::to_vec(&State { catalog: &machine.catalog, tombstones: &machine.tombstones })
+                .map_err(StoreError::from)?;
             machine.store.set_snapshot(&kept, &data)?;
             Ok(data)
         };
@@ -114,7 +151,8 @@ impl RaftStateMachine<Types> for Machine {
             match entry.payload {
                 EntryPayload::Blank => {}
                 EntryPayload::Normal(command) => {
-                    reply.refused = Arc::make_mut(&mut self.catalog).apply(&command).err().map(|error| error.to_string());
+                    let applied = self.tombstones.apply(Arc::make_mut(&mut self.catalog), &command);
+                    reply.refused = applied.err().map(|error| error.to_string());
                 }
                 EntryPayload::Membership(membership) => {
                     self.membership = StoredMembership::new(Some(entry.log_id), membership);
@@ -137,17 +175,32 @@ impl RaftStateMachine<Types> for Machine {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Box<Cursor<Vec<u8>>>) -> Result<(), StorageError> {
         let data = snapshot.into_inner();
-        let catalog = serde_json::from_slice(&data).map_err(|error| unreadable(&error.into()))?;
+        let state = decode(&data).map_err(|error| unreadable(&error.into()))?;
         let (store, kept) = (self.store.clone(), meta.clone());
         let stopped = |error: tokio::task::JoinError| StorageIOError::write_snapshot(None, AnyError::new(&error));
         let keep = tokio::task::spawn_blocking(move || store.set_snapshot(&kept, &data));
         keep.await.map_err(stopped)?.map_err(|error| unwritable(&error))?;
-        self.restore(meta, catalog);
+        self.restore(meta, state);
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, StorageError> {
         let snapshot = self.store.snapshot().map_err(|error| unreadable(&error))?;
         Ok(snapshot.map(|(meta, data)| Snapshot { meta, snapshot: Box::new(Cursor::new(data)) }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn snapshots_are_read_with_and_without_tombstones() {
+        let (mut catalog, mut tombstones) = (Catalog::default(), Tombstones::default());
+        catalog.apply(&stoa_catalog::Command::AddLeaf { address: "a:1".into(), group: None }).unwrap();
+        assert_eq!(decode(&serde_json::to_vec(&catalog).unwrap()).unwrap().0, catalog);
+        tombstones.version = 7;
+        let read = decode(&serde_json::to_vec(&State { catalog: &catalog, tombstones: &tombstones }).unwrap()).unwrap();
+        assert_eq!((read.0, read.1.version), (catalog, 7));
     }
 }
