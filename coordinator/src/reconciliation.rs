@@ -1,18 +1,21 @@
-//! Deletes the tables that leaves still have after a missed DROP. Only the leader does.
+//! Deletes the tables and databases that leaves still have after a missed DROP. Only the leader does.
 //!
 //! Absence from the catalog proves nothing, because the catalog may be older than the leaves. A table is deleted only if it is stale and
-//! known to be dropped: the leaf has it in the recycle bin, or this coordinator committed the drop.
+//! known to be dropped: the leaf has it in the recycle bin, or it has a tombstone. A database needs a tombstone, and its leaf checks
+//! that the copies are older than that.
 //!
 //! A table is stale if no table of the catalog has its name, had it, or continues it. That is checked last while its name is claimed, and
 //! after a commit, so that no creation is running or in doubt. The drop names the version, so that it is harmless if it arrives late.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use stoa_catalog::internal::{Tombstones, has_successor};
 use stoa_catalog::{Catalog, Command, FeatureLevel, NodeId};
 use stoa_columnstore::{TableDef, TableState, decode_definition};
 use stoa_engine::Result;
+use stoa_rpc::internal::PurgedDatabase;
 use stoa_rpc::leaf::{Change, REFERENCE};
 
 use crate::cluster::Shared;
@@ -23,87 +26,106 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from
 /// Tables by the storage name of their database, their name and their version.
 type Tables = BTreeMap<(String, String, u64), TableDef>;
 
-/// Older drops are forgotten, which only leaves their files behind.
-const MAX_MISSED_DROPS: usize = 10_000;
-
-/// A committed drop that may not have reached every leaf.
-pub(crate) struct MissedDrop {
-    /// The storage name.
-    pub database: String,
-    pub table: Arc<TableDef>,
+/// What seems left over on a leaf.
+#[derive(Default)]
+struct Suspects {
+    tables: Tables,
+    /// Storage names, each with the catalog version after its purge.
+    databases: BTreeMap<String, u64>,
 }
 
-impl MissedDrop {
-    fn covers(&self, database: &str, held: &TableDef) -> bool {
-        self.database == database && held.version() <= self.table.version() && is_same(&self.table, held)
-    }
+/// The last search of a leaf.
+#[derive(Default)]
+struct Search {
+    /// The catalog version at which it left no suspects.
+    version: u64,
+    /// The version of the tombstones and the sum of all terms then. Listing all tables is costly, and waits until these change.
+    scope: (u64, u64),
+    suspects: Suspects,
 }
 
 #[derive(Default)]
 pub(crate) struct Reconciler {
-    missed: Vec<MissedDrop>,
     /// When the current pause began, and its length.
     pause: Option<(Instant, Duration)>,
     online: BTreeSet<NodeId>,
-    /// By leaf, the catalog version and the result of its last search.
-    searched: HashMap<NodeId, (u64, Tables)>,
+    searched: HashMap<NodeId, Search>,
 }
 
 impl Reconciler {
     /// Searches the leaves if that is due.
     pub fn tick(&mut self, shared: &Shared) {
         if !shared.admin.leads() {
-            *self = Reconciler { missed: std::mem::take(&mut self.missed), ..Reconciler::default() };
+            *self = Reconciler::default();
             return;
         }
         let catalog = shared.admin.catalog();
         let online: BTreeSet<NodeId> = catalog.leaves.keys().copied().filter(|id| catalog.is_online(*id)).collect();
-        let missed = std::mem::take(&mut *shared.admin.missed_drops.lock());
-        if !missed.is_empty() || !online.is_subset(&self.online) {
-            self.missed.extend(missed);
-            self.missed.drain(..self.missed.len().saturating_sub(MAX_MISSED_DROPS));
-            self.searched.retain(|_, (_, suspects)| !suspects.is_empty());
+        if shared.admin.has_missed_drop.swap(false, Ordering::Relaxed) || !online.is_subset(&self.online) {
             self.pause = Some((Instant::now(), PAUSES.0));
         }
+        self.searched.retain(|id, _| online.contains(id));
         self.online = online;
         let Some((_, pause)) = self.pause.filter(|(began, pause)| began.elapsed() >= *pause) else { return };
         for (id, leaf) in catalog.leaves.iter().filter(|(id, _)| catalog.is_online(**id)) {
-            if let Err(error) = self.reconcile(shared, &catalog, *id, &leaf.address) {
+            if let Err(error) = self.reconcile(shared, *id, &leaf.address) {
                 tracing::debug!(leaf = leaf.address, %error, "the search for stale tables will be retried");
             }
         }
         self.pause = Some((Instant::now(), PAUSES.1.min(pause * 2)));
     }
 
-    fn reconcile(&mut self, shared: &Shared, catalog: &Catalog, id: NodeId, address: &str) -> Result<()> {
-        let (version, suspects) = self.searched.entry(id).or_default();
-        if *version == catalog.version && suspects.is_empty() {
+    fn reconcile(&mut self, shared: &Shared, id: NodeId, address: &str) -> Result<()> {
+        let (catalog, tombstones) = (shared.admin.catalog(), shared.admin.membership.consensus()?.tombstones());
+        let last = self.searched.entry(id).or_default();
+        if last.version == catalog.version || tombstones.version > catalog.version {
             return Ok(());
         }
-        let mut earlier = std::mem::replace(suspects, search(shared, catalog, id, address, &self.missed)?);
-        *version = catalog.version;
-        // A table that is found only once usually belongs to a running statement, which a claim would disturb.
-        earlier.retain(|key, _| suspects.contains_key(key));
-        delete(shared, catalog, address, &earlier)
+        let partitions = catalog.databases.values().flat_map(|database| &database.partitions);
+        let scope = (tombstones.version, partitions.map(|partition| partition.term).sum::<u64>());
+        let unchecked = (tombstones.version > 0 && scope != last.scope).then_some(&*tombstones);
+        let mut earlier = std::mem::replace(&mut last.suspects, search(shared, &catalog, id, address, unchecked)?);
+        // What is found only once usually belongs to a running statement, which a claim would disturb.
+        earlier.tables.retain(|key, _| last.suspects.tables.contains_key(key));
+        earlier.databases.retain(|name, version| last.suspects.databases.get(name) == Some(&*version));
+        let deleted = delete(shared, &catalog, address, &earlier.tables);
+        earlier.databases.iter().try_for_each(|(name, version)| purge(shared, address, name, *version))?;
+        if last.suspects.tables.is_empty() && last.suspects.databases == earlier.databases {
+            *last = Search { version: catalog.version, scope, suspects: Suspects::default() };
+        }
+        deleted
     }
 }
 
-/// The dropped tables that seem stale in the copies that a leaf may change. Replicas follow their masters.
-fn search(shared: &Shared, catalog: &Catalog, id: NodeId, address: &str, missed: &[MissedDrop]) -> Result<Tables> {
+/// Finds purged databases, and dropped tables in the copies that a leaf may change. Replicas follow their masters.
+fn search(shared: &Shared, catalog: &Catalog, id: NodeId, address: &str, tombstones: Option<&Tombstones>) -> Result<Suspects> {
     let leaf = shared.leaves.leaf(address)?;
-    let is_versioned = catalog.feature_level >= FeatureLevel::V2;
-    let mut found = Tables::new();
-    for copy in if is_versioned && !missed.is_empty() { leaf.holdings() } else { leaf.dropped_holdings() }?.copies {
-        let partition = catalog.databases.get(&copy.database).and_then(|database| database.partitions.get(copy.ordinal as usize));
-        if copy.ordinal == REFERENCE || partition.is_some_and(|partition| partition.copies.master == Some(id)) {
+    let mut found = Suspects::default();
+    for copy in if tombstones.is_some() { leaf.holdings() } else { leaf.dropped_holdings() }?.copies {
+        let database = catalog.databases.get(&copy.database);
+        let partition = database.and_then(|database| database.partitions.get(copy.ordinal as usize));
+        if copy.ordinal == REFERENCE && database.is_some()
+            || partition.is_some_and(|partition| partition.copies.master == Some(id))
+        {
             let tables = copy.tables.iter().filter_map(|table| decode_definition(table).ok());
-            // Older leaves drop by name alone, and only the names in the recycle bin are never reused.
-            let was_missed = |def: &TableDef| is_versioned && missed.iter().any(|missed| missed.covers(&copy.database, def));
-            let stale = tables.filter(|def| is_stale(catalog, &copy.database, def) && (def.is_dropped() || was_missed(def)));
-            found.extend(stale.map(|def| ((copy.database.clone(), def.name.clone(), def.version()), def)));
+            let is_purged = |def: &TableDef| tombstones.is_some_and(|all| all.covers(catalog, &copy.database, def));
+            let stale = tables.filter(|def| is_stale(catalog, &copy.database, def) && (def.is_dropped() || is_purged(def)));
+            found.tables.extend(stale.map(|def| ((copy.database.clone(), def.name.clone(), def.version()), def)));
+        } else if !partition.is_some_and(|partition| partition.copies.all().any(|holder| holder == id))
+            && let Some(version) = tombstones.and_then(|all| all.purged_at(&copy.database))
+        {
+            found.databases.insert(copy.database, version);
         }
     }
     Ok(found)
+}
+
+fn purge(shared: &Shared, address: &str, name: &str, version: u64) -> Result<()> {
+    let _claim = shared.admin.claim_database(name)?;
+    shared.admin.decide(&Command::Batch(vec![]))?;
+    let catalog = shared.admin.catalog();
+    let is_name_reused = catalog.databases.contains_key(&catalog.current_name(name));
+    Ok(shared.leaves.leaf(address)?.drop_purged(PurgedDatabase { name, version, is_name_reused })?)
 }
 
 fn delete(shared: &Shared, catalog: &Catalog, address: &str, tables: &Tables) -> Result<()> {
@@ -125,6 +147,7 @@ fn delete(shared: &Shared, catalog: &Catalog, address: &str, tables: &Tables) ->
         if is_versioned {
             leaf.drop_stale(database, &def.name, def.version())?;
         } else {
+            // Older leaves drop by name alone, but the names in the recycle bin are never reused.
             leaf.change(Change::DropTable { database: database.clone(), table: def.name.clone() })?;
         }
         tracing::info!(leaf = address, database, table = def.name, "deleted a table that the catalog no longer has");
@@ -132,16 +155,9 @@ fn delete(shared: &Shared, catalog: &Catalog, address: &str, tables: &Tables) ->
     Ok(())
 }
 
-fn is_same(def: &TableDef, held: &TableDef) -> bool {
-    def.name == held.name || def.was_called(&held.name) || def.continues(held)
-}
-
 fn is_stale(catalog: &Catalog, database: &str, held: &TableDef) -> bool {
     // Names prove nothing during a rename, and claims nothing in a dropped database.
     held.state() != TableState::Renaming
-        && catalog.database(database).is_ok_and(|database| {
-            (database.dropped().is_none() || held.is_dropped())
-                && !database.tables.contains_key(&held.name.to_lowercase())
-                && !database.tables.values().any(|known| is_same(known.table(), held))
-        })
+        && catalog.database(database).is_ok_and(|database| database.dropped().is_none() || held.is_dropped())
+        && !has_successor(catalog, database, held)
 }

@@ -155,3 +155,10 @@ struct DropStale {
   table @1 :Text;
   version @2 :UInt64;
 }
+
+# Deletes the copies of a database that were created before its purge.
+struct DropPurged {
+  database @0 :Text;
+  version @1 :UInt64;        # of the catalog after the purge
+  nameReused @2 :Bool;       # the reference tables belong to a newer database
+}

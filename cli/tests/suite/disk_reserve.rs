@@ -67,33 +67,60 @@ fn a_leaf_deletes_only_the_table_whose_drop_it_missed() {
     cluster.kill(1);
     cluster.ok("DROP TABLE purged PURGE; DROP TABLE recyclable");
     assert_eq!(files(&cluster.data(1), "segment").len(), 3);
+    cluster.kill(0);
+    cluster.restart(0, &[]);
     cluster.restart(1, &[]);
     wait_until("the purged table is deleted", || files(&cluster.data(1), "segment").len() == 2);
     assert_eq!(cluster.session(0).ok("UNDROP TABLE recyclable; SELECT * FROM recyclable, live"), "1 1");
 }
 
 #[test]
-fn an_older_catalog_deletes_no_table_that_it_does_not_know() {
+fn a_new_leader_completes_the_drops_that_a_leaf_missed() {
+    let mut cluster = LinkedCluster::start(3, 1, "PARTITIONS 1 REDUNDANCY 1", &[]);
+    cluster.ok(
+        "CREATE DATABASE purged PARTITIONS 2; CREATE DATABASE recyclable PARTITIONS 1; CREATE REFERENCE TABLE purged.r (a INT)",
+    );
+    for table in ["t", "purged.t", "recyclable.t"] {
+        cluster.ok(&format!("CREATE TABLE {table} AS SELECT 1 AS a; OPTIMIZE TABLE {table} FLUSH"));
+    }
+    cluster.kill(3);
+    cluster.ok("DROP TABLE t PURGE; DROP DATABASE purged PURGE; DROP DATABASE recyclable");
+    let purged = cluster.data(3).join("databases/purged");
+    assert!(purged.exists());
+    cluster.kill(0);
+    cluster.restart(3, &[]);
+    wait_until("the purged database is deleted", || !purged.exists());
+    wait_until("the purged table is deleted", || files(&cluster.data(3), "segment").len() == 1);
+    assert_eq!(cluster.session(1).ok("UNDROP DATABASE recyclable; SELECT * FROM recyclable.t"), "1");
+}
+
+#[test]
+fn an_older_catalog_deletes_nothing_that_it_does_not_know() {
     let mut cluster = LinkedCluster::start(1, 1, "PARTITIONS 1 REDUNDANCY 1", &[]);
     cluster.ok("CREATE TABLE purged AS SELECT 1 AS a; OPTIMIZE TABLE purged FLUSH");
+    cluster.ok("CREATE TABLE live (a INT); DROP TABLE live PURGE; CREATE DATABASE d PARTITIONS 1; DROP DATABASE d PURGE");
+    cluster.ok("CREATE DATABASE last PARTITIONS 1");
     let (purged, older) = (files(&cluster.data(1), "segment"), cluster.data(0).with_extension("older"));
     cluster.kill(0);
     assert!(Command::new("cp").arg("-a").arg(cluster.data(0)).arg(&older).status().unwrap().success());
     cluster.restart(0, &[]);
     cluster.ok("CREATE TABLE live AS SELECT 1 AS a; OPTIMIZE TABLE live FLUSH");
+    cluster.ok("CREATE DATABASE d PARTITIONS 1; CREATE TABLE d.t AS SELECT 1 AS a; OPTIMIZE TABLE d.t FLUSH");
     let mut live = files(&cluster.data(1), "segment");
     live.retain(|file| !purged.contains(file));
-    assert_eq!(live.len(), 1);
+    assert_eq!(live.len(), 2);
     cluster.kill(0);
     cluster.kill(1);
     std::fs::remove_dir_all(cluster.data(0)).unwrap();
     std::fs::rename(older, cluster.data(0)).unwrap();
     cluster.restart(0, &[]);
-    // The missed drop shows when the leaf has been searched.
-    cluster.ok("DROP TABLE purged PURGE");
+    // The missed drops show when the leaf has been searched.
+    cluster.ok("DROP TABLE purged PURGE; DROP DATABASE last PURGE");
     cluster.restart(1, &[]);
     wait_until("the purged table is deleted", || !files(&cluster.data(1), "segment").contains(&purged[0]));
+    wait_until("the purged database is deleted", || !cluster.data(1).join("databases/last").exists());
     assert_eq!(files(&cluster.data(1), "segment"), live);
+    assert!(cluster.ok("EXPLAIN CLEAR ORPHAN DATABASES").contains("d_0"));
 }
 
 #[test]

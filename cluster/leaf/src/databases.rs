@@ -1,6 +1,7 @@
 //! The databases of a leaf: a data directory for each copy of a partition, one for the REFERENCE tables.
 
 mod ddl;
+mod purged;
 pub(crate) mod snapshots;
 mod split;
 

@@ -290,6 +290,10 @@ impl LeafService for Leaf {
         self.runner.receive(query, number)
     }
 
+    fn drop_purged(&self, database: stoa_rpc::internal::PurgedDatabase<'_>) -> Result<()> {
+        self.databases.drop_purged(database)
+    }
+
     fn drop_stale(&self, database: &str, table: &str, version: u64) -> Result<()> {
         self.databases.drop_table(database, table, version.saturating_add(1))
     }

@@ -52,6 +52,7 @@ mod web;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::leaf::client::LOOKUP_TIME;
+    pub use crate::leaf::stale::PurgedDatabase;
     pub use crate::peer::ddl::{DdlChange, DdlOutcome, DdlReply, DdlRequest, DdlStep, LeaseGrant};
     pub use crate::peer::hand_over::{Departure, HandOverStep};
     pub use crate::query::direct::{DirectQuery, FragmentCall};

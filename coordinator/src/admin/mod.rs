@@ -32,7 +32,7 @@ mod warnings;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -55,7 +55,7 @@ const REPLICAS: Duration = Duration::from_secs(5);
 
 /// The catalog and what acts on the cluster for it.
 pub struct ClusterAdmin {
-    membership: Arc<Membership>,
+    pub(crate) membership: Arc<Membership>,
     leaves: Arc<LeafPool>,
     /// The default number of partitions for each leaf.
     partitions_per_leaf: u32,
@@ -72,8 +72,8 @@ pub struct ClusterAdmin {
     cancels: AtomicU64,
     splits: split::SplitJobs,
     pub(crate) departures: Arc<departures::Departures>,
-    /// Drops that the reconciler has yet to take over.
-    pub(crate) missed_drops: Mutex<Vec<crate::reconciliation::MissedDrop>>,
+    /// A leaf may have missed a drop, so the reconciler should search soon.
+    pub(crate) has_missed_drop: AtomicBool,
     /// Held while the cluster is changed.
     changing: Mutex<()>,
     /// Held while a leaf is given the REFERENCE tables, which may take long: what else changes the cluster goes on.
@@ -109,7 +109,7 @@ impl ClusterAdmin {
             watermarks: Mutex::default(),
             catalog_lease: Mutex::default(),
             cancels: AtomicU64::new(0),
-            missed_drops: Mutex::default(),
+            has_missed_drop: AtomicBool::new(false),
             departures: Arc::default(),
             splits: split::SplitJobs::default(),
             changing: Mutex::default(),
@@ -309,8 +309,9 @@ impl ClusterAdmin {
         let leaves = view_of(&self.catalog(), name)?.leaves;
         self.change(&Command::DropDatabase(name.to_owned()))?;
         for address in leaves {
-            // A leaf that cannot do it now keeps files that are not in the catalog: CREATE DATABASE removes them.
-            let _ = self.leaves.leaf(&address).and_then(|leaf| leaf.change(Change::DropDatabase(name.to_lowercase())));
+            if self.leaves.leaf(&address).and_then(|leaf| leaf.change(Change::DropDatabase(name.to_lowercase()))).is_err() {
+                self.has_missed_drop.store(true, Ordering::Relaxed);
+            }
         }
         Ok(())
     }

@@ -4,7 +4,7 @@
 //! again and retries. So a change is never seen in part, even if the leader dies before it reaches every leaf.
 
 use std::collections::HashSet;
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use stoa_catalog::{Catalog, CatalogError, Command, Definition, FeatureLevel};
 use stoa_columnstore::{SchemaChange, TableDef, TableState, TableVersion};
@@ -18,7 +18,6 @@ use stoa_rpc::{Cause, Failure, FailureKind};
 use super::Cluster;
 use super::ddl::encode_change;
 use crate::admin::{Claim, TableClass};
-use crate::reconciliation::MissedDrop;
 
 /// A change with its database, in whose terms it names tables.
 type Placed = (Cluster, SchemaChange);
@@ -63,14 +62,13 @@ impl Cluster {
         }
         let divisible = later.is_empty();
         commands.append(&mut later);
-        let dropped: Vec<_> = changes.iter().map(|(home, change)| home.stored_table(&change.dropped()?.name)).collect();
         let proposed = self.propose(&catalog, commands, divisible);
         if let Err(Error::Invalid(_)) = proposed {
             // It was refused. If a joining leaf has raised the version of a REFERENCE table, the statement is planned again.
             changes.iter().try_for_each(|(home, change)| home.place(change).map(drop))?;
         }
         proposed?;
-        changes.iter().zip(dropped).try_for_each(|((home, change), dropped)| home.deliver(change, dropped))
+        changes.iter().try_for_each(|(home, change)| home.deliver(change))
     }
 
     fn place(&self, change: &SchemaChange) -> Result<Placed> {
@@ -163,7 +161,7 @@ impl Cluster {
     }
 
     /// Sends a committed change to the leaves. Only a lock has to reach them now.
-    fn deliver(&self, change: &SchemaChange, dropped: Option<Arc<TableDef>>) -> Result<()> {
+    fn deliver(&self, change: &SchemaChange) -> Result<()> {
         let def = change.redefined().and_then(|(_, def)| self.stored_table(&def.name));
         let send = || {
             def.as_ref().map_or(Ok(()), |def| self.send_definition(def))?;
@@ -174,11 +172,8 @@ impl Cluster {
             return send_to_all();
         }
         let sent = if self.is_rebalancing() { send_to_all() } else { send() };
-        if let Some(table) = dropped
-            && let Ok(database) = self.storage_name()
-            && (sent.is_err() || self.view().is_ok_and(|view| !view.away.is_empty()))
-        {
-            self.shared.admin.missed_drops.lock().push(MissedDrop { database, table });
+        if sent.is_err() && change.dropped().is_some() {
+            self.shared.admin.has_missed_drop.store(true, Ordering::Relaxed);
         }
         if let Err(error) = sent {
             tracing::warn!(table = change.name(), %error, "a leaf missed a schema change, and will receive it when the table is used");

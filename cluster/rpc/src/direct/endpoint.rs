@@ -34,6 +34,7 @@ impl Endpoint {
             Method::FILE => crate::replication::files::serve(&*self.service, message),
             Method::APPEND => append::serve(&*self.service, message),
             Method::RESOLVE => resolution::serve(&*self.service, message),
+            Method::DROP_PURGED => crate::leaf::stale::serve_purged(&*self.service, message),
             Method::DROP_STALE => crate::leaf::stale::serve(&*self.service, message),
             Method(other) => Err(Failure::new(FailureKind::Fatal, format!("this leaf does not support direct call {other}"))),
         }

@@ -33,6 +33,8 @@ impl Method {
     pub const LOOK_UP: Method = Method(1);
     /// `DropStale` of `statement.capnp`.
     pub const DROP_STALE: Method = Method(47);
+    /// `DropPurged` of `statement.capnp`.
+    pub const DROP_PURGED: Method = Method(65);
     /// The messages of `Leaf.clock`.
     pub const CLOCK: Method = Method(2);
     /// The messages of `Leaf.holdSnapshots`.

@@ -204,6 +204,10 @@ impl LeafService for RemoteLeaf {
         crate::query::direct::deliver(self, query, outputs)
     }
 
+    fn drop_purged(&self, database: super::stale::PurgedDatabase<'_>) -> Result<()> {
+        super::stale::call_purged(self, database)
+    }
+
     fn drop_stale(&self, database: &str, table: &str, version: u64) -> Result<()> {
         super::stale::call(self, database, table, version)
     }

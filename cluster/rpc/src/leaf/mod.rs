@@ -137,6 +137,12 @@ pub trait LeafService: Send + Sync {
     /// If that cannot be; nothing has changed then.
     fn change(&self, change: Change) -> Result<()>;
 
+    /// Deletes the copies that are known to be older than a purge. Needs feature level 2.
+    #[doc(hidden)]
+    fn drop_purged(&self, _database: stale::PurgedDatabase<'_>) -> Result<()> {
+        Ok(())
+    }
+
     /// Drops a table of at most this version, so that a late call spares a new table of that name. Needs feature level 2.
     #[doc(hidden)]
     fn drop_stale(&self, _database: &str, _table: &str, _version: u64) -> Result<()> {
