@@ -44,6 +44,7 @@ mod values;
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::database::copy::resync::Resync;
     pub use crate::database::deadlock::{Deadlock, Resolution, deadlock_error};
     pub use crate::database::is_aborted;
     pub use crate::database::pending_commit::PendingCommit;

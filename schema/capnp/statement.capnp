@@ -156,6 +156,30 @@ struct DropStale {
   version @2 :UInt64;
 }
 
+# Offers the master's state to an out-of-sync replica, which may have no space to replay the log.
+struct ResyncOffer {
+  database @0 :Text;
+  ordinal @1 :UInt32;
+  feeder @2 :UInt64;
+  files @3 :List(File);
+  manifestBytes @4 :UInt64;
+  verified @5 :Bool;         # the master has verified its files, so the old copy may be deleted first
+
+  struct File {
+    name @0 :Text;
+    length @1 :UInt64;
+    footerChecksum @2 :UInt64;
+  }
+}
+
+struct ResyncReply {
+  union {
+    declined @0 :Void;
+    verify @1 :Void;         # the state fits only in place of the old copy
+    begun @2 :List(Text);    # a full copy has begun, and has these files
+  }
+}
+
 # Deletes the copies of a database that were created before its purge.
 struct DropPurged {
   database @0 :Text;

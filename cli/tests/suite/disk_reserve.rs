@@ -141,6 +141,52 @@ fn a_full_replica_reaches_the_drop_behind_a_refused_insert() {
     cluster.wait_for_replicas(1);
 }
 
+/// Replicas with the tables `kept` and `old` miss the segments of `missed`. Returns whether they deleted their old copies first.
+fn check_resync(partitions: usize, remedy: &str) -> Option<bool> {
+    let cluster = Cluster::start(1);
+    cluster.ok(&format!("DROP DATABASE stoa PURGE; CREATE DATABASE stoa PARTITIONS {partitions} REDUNDANCY 1"));
+    let leaf = SmallNode::leaf(&cluster, "small", 16)?;
+    cluster.ok(&format!("ADD LEAF '{}'; ALTER DATABASE stoa REDUNDANCY 2", leaf.address()));
+    cluster.wait_for_replicas(partitions);
+    let load = |table: &str, rows: u32| {
+        cluster.ok(&format!(
+            "CREATE TABLE {table} AS SELECT random() AS v FROM generate_series(1, {rows}); OPTIMIZE TABLE {table} FLUSH"
+        ));
+    };
+    load("kept", 300_000);
+    load("old", 600_000);
+    leaf.disk.fill();
+    load("missed", 300_000);
+    assert!(!cluster.ok("SHOW PARTITIONS").contains(",Slave"));
+    cluster.ok(remedy);
+    cluster.wait_for_replicas(partitions);
+    let query = "SELECT count(*), min(v), max(v) FROM (SELECT v FROM kept UNION ALL SELECT v FROM missed) AS both_tables";
+    let expected = cluster.ok(query);
+    cluster.signal(1, "KILL");
+    assert_eq!(cluster.ok(query), expected);
+    Some(crate::operations::log(&cluster, "small").contains("deletes_first=true"))
+}
+
+#[test]
+fn a_full_replica_skips_a_segment_that_was_deleted() {
+    assert_ne!(check_resync(1, "TRUNCATE TABLE missed"), Some(true));
+}
+
+#[test]
+fn a_full_replica_takes_a_segment_in_place_of_a_dropped_table() {
+    assert_ne!(check_resync(1, "DROP TABLE old PURGE"), Some(false));
+}
+
+#[test]
+#[ignore = "full tier"]
+fn every_deletion_frees_full_replicas() {
+    for remedy in
+        ["DELETE FROM old", "DELETE FROM old WHERE v < 0.8", "DELETE FROM missed", "TRUNCATE TABLE old", "DROP TABLE old"]
+    {
+        check_resync(2, remedy);
+    }
+}
+
 #[test]
 fn received_files_use_no_more_of_the_reserve_than_records() {
     const NAME: &str = "tables/1/0/1.segment";

@@ -414,6 +414,10 @@ impl LeafService for Leaf {
         Ok(requests.iter().map(|request| copy(request).is_some_and(|copy| copy.answer_lease(request))).collect())
     }
 
+    fn resync(&self, offer: &stoa_rpc::internal::ResyncOffer) -> Result<stoa_rpc::internal::ResyncReply> {
+        self.databases.copy(&offer.database, offer.ordinal)?.resync(offer)
+    }
+
     fn receive_file(&self, request: stoa_rpc::internal::FileRequest<'_>) -> Result<()> {
         self.databases.copy(request.database, request.ordinal)?.receive_file(request)
     }

@@ -3,6 +3,7 @@
 mod catch_up;
 mod incoming;
 mod promotion;
+mod resync;
 
 use std::fs;
 use std::hash::{BuildHasher, RandomState};

@@ -58,6 +58,7 @@ pub mod internal {
     pub use crate::query::direct::{DirectQuery, FragmentCall};
     pub use crate::replication::append::{Append, AppendCall, CommitLink, ConcurrentPrepares};
     pub use crate::replication::files::{FilePiece, FileRequest};
+    pub use crate::replication::resync::{ResyncOffer, ResyncReply};
     pub use crate::statement::context::{Context, Mark, ReadPoint};
     pub use crate::statement::participant::Participant;
     pub use crate::statement::rows::{read_table_rows, small_rows, table_rows};

@@ -1,5 +1,7 @@
 //! Full copy of a data directory for a new replica: the segment files of a state first, its manifest last.
 
+pub(crate) mod resync;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,7 +13,7 @@ use crate::catalog::{Catalog, Files};
 use crate::disk::reserve::Purpose;
 use crate::disk::{Disk, DiskFile, LocalDisk};
 use crate::error::{corrupt, io_error};
-use crate::segment::{Segment, VerifiedFile, check_fingerprint, relative_name};
+use crate::segment::{FileFingerprint, Segment, VerifiedFile, check_fingerprint, relative_name};
 use crate::{Error, Result};
 
 /// A segment's file, kept while this exists.
@@ -32,6 +34,13 @@ impl SegmentFile {
     /// If it is damaged or unreadable and cannot be repaired.
     pub fn open(&self) -> Result<VerifiedFile> {
         self.segment.file().check().map(|(file, _)| file)
+    }
+
+    /// Identifies its content.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fingerprint(&self) -> FileFingerprint {
+        self.segment.fingerprint()
     }
 
     fn of(segment: &Arc<Segment>) -> SegmentFile {
@@ -199,6 +208,7 @@ fn parse(name: &str) -> Option<(u64, usize, u64)> {
 /// A new data directory that is being received.
 pub struct CopyReceiver {
     files: Arc<Files>,
+    purpose: Purpose,
     fsync: bool,
 }
 
@@ -215,7 +225,7 @@ impl CopyReceiver {
         let files = Arc::new(Files::local(root.to_path_buf()));
         let tables = files.tables();
         files.disk.create_folder(&tables).map_err(io_error(&tables))?;
-        Ok(CopyReceiver { files, fsync })
+        Ok(CopyReceiver { files, purpose: Purpose::Growth, fsync })
     }
 
     /// Receives a segment's file.
@@ -225,7 +235,7 @@ impl CopyReceiver {
     pub fn file(&self, name: &str) -> Result<FileReceiver> {
         Ok(FileReceiver {
             copy: Some(self.files.root.clone()),
-            ..FileReceiver::begin(&self.files, name, Purpose::Growth, self.fsync)?
+            ..FileReceiver::begin(&self.files, name, self.purpose, self.fsync)?
         })
     }
 

@@ -15,7 +15,7 @@ mod backup;
 mod commit;
 mod commit_pause;
 mod commit_queue;
-mod copy;
+pub(crate) mod copy;
 mod ddl;
 mod ddl_barrier;
 pub(crate) mod deadlock;

@@ -63,15 +63,18 @@ struct Space {
 }
 
 impl Space {
-    fn usable(&self, purpose: Purpose) -> u64 {
-        let floor = match purpose {
+    fn floor(&self, purpose: Purpose) -> u64 {
+        match purpose {
             Purpose::Growth => self.reserve,
             Purpose::Accepted => self.reserve / 4,
             Purpose::Reclaim => self.reserve / 8,
             Purpose::Checkpoint => self.reserve / 16,
             Purpose::Deletion => 0,
-        };
-        self.free.saturating_add(self.ballast).saturating_sub(floor)
+        }
+    }
+
+    fn usable(&self, purpose: Purpose) -> u64 {
+        self.free.saturating_add(self.ballast).saturating_sub(self.floor(purpose))
     }
 }
 
@@ -113,6 +116,12 @@ impl Reserve {
     /// Whether the space of deleted rows is needed soon.
     pub(crate) fn is_short(&self) -> bool {
         self.is_short.load(Relaxed)
+    }
+
+    /// How many bytes must be freed before so many may be written.
+    pub(crate) fn shortfall(&self, purpose: Purpose, bytes: u64) -> u64 {
+        let lacking = |space: Space| bytes.saturating_add(space.floor(purpose)).saturating_sub(space.usable(Purpose::Deletion));
+        self.replenish().map_or(0, lacking)
     }
 
     /// Fails if so many bytes must not be written.

@@ -250,14 +250,14 @@ impl Shipping {
 
     /// Feeds a copy until it is not wanted any more.
     fn feed(self: Arc<Self>, address: &str, thread: u64) {
-        let mut failures = 0;
+        let (mut failures, mut next_offer) = (0, None);
         while self.wants(address, thread) {
             let Some(log) = self.log() else {
                 self.pause();
                 continue;
             };
             let mut session = Session::new(&self, log, address, thread);
-            let result = session.run();
+            let result = session.run(&mut next_offer);
             session.staged = None;
             failures = if session.fed { 1 } else { failures + 1 };
             if let Err(failure) = result {

@@ -32,6 +32,7 @@ impl Endpoint {
             Method::LOOK_UP => lookup::serve(&*self.service, message),
             Method::LOAD_ROWS => crate::leaf::receivers::serve_rows(message),
             Method::FILE => crate::replication::files::serve(&*self.service, message),
+            Method::RESYNC => crate::replication::resync::serve(&*self.service, message),
             Method::APPEND => append::serve(&*self.service, message),
             Method::RESOLVE => resolution::serve(&*self.service, message),
             Method::DROP_PURGED => crate::leaf::stale::serve_purged(&*self.service, message),

@@ -49,6 +49,8 @@ impl Method {
     pub const APPEND: Method = Method(10);
     /// The parameters of `Leaf.resolveAll`, and an empty reply.
     pub const RESOLVE: Method = Method(11);
+    /// `ResyncOffer` and `ResyncReply` of `statement.capnp`.
+    pub const RESYNC: Method = Method(66);
     /// `FileRequest` of `leaf.capnp`.
     pub const FILE: Method = Method(20);
     /// `Orders` and `Heartbeat` of `leaf.capnp`.

@@ -412,6 +412,10 @@ impl LeafService for RemoteLeaf {
         periodic::renew_leases(self, requests)
     }
 
+    fn resync(&self, offer: &crate::internal::ResyncOffer) -> Result<crate::internal::ResyncReply> {
+        crate::replication::resync::call(self, offer)
+    }
+
     fn receive_file(&self, request: files::FileRequest<'_>) -> Result<()> {
         files::call(self, request)
     }

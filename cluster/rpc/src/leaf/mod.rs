@@ -245,6 +245,12 @@ pub trait LeafService: Send + Sync {
         Ok(Output::Declined)
     }
 
+    /// Begins a full copy in place of the log, if a replica is short of space. Requires feature level 2.
+    #[doc(hidden)]
+    fn resync(&self, _offer: &crate::internal::ResyncOffer) -> Result<crate::internal::ResyncReply> {
+        Ok(crate::internal::ResyncReply::Declined)
+    }
+
     /// Writes or deletes a file of a replica. Requires feature level 2.
     #[doc(hidden)]
     fn receive_file(&self, _request: crate::internal::FileRequest<'_>) -> Result<()> {

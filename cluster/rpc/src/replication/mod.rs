@@ -6,6 +6,7 @@ pub(crate) mod files;
 pub(crate) mod history;
 pub(crate) mod messages;
 mod repeat;
+pub(crate) mod resync;
 pub(crate) mod server;
 pub(crate) mod split;
 mod tail;

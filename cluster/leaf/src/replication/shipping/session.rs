@@ -1,21 +1,24 @@
 //! The thread of a copy: it compares logs, makes a full copy if necessary, and sends the records that commits do not.
 
+use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use metrics::Histogram;
-use stoa_columnstore::{Database, LogRecord, SegmentFile};
-use stoa_rpc::internal::{Append, ConcurrentPrepares};
+use stoa_columnstore::{CopySource, Database, LogRecord, SegmentFile};
+use stoa_rpc::internal::{Append, ConcurrentPrepares, ResyncOffer, ResyncReply};
 use stoa_rpc::replication::{FedCopy, MANIFEST, Position, Record};
 use stoa_rpc::{Failure, FailureKind, MAX_MESSAGE_BYTES, Result};
 
 use super::{IDLE, Shipping, Target, stands};
 use crate::replication::files::FileRoute;
 use crate::replication::staging::StagedFiles;
-use crate::replication::{CHUNK, Divergence, received};
+use crate::replication::{CHUNK, Divergence, received, sent};
 
 /// Records that are read from the log at once.
 const BATCH: usize = 4 << 20;
+/// The shortest pause between offers of a resync. A longer one keeps their cost to a tenth of the time.
+const OFFER_PAUSE: Duration = Duration::from_millis(500);
 
 /// Treats damaged log records as truncated ones: a full copy is made from memory and segments, and does not need them.
 fn unless_damaged<T: Default>(read: stoa_columnstore::Result<T>) -> Result<T> {
@@ -51,7 +54,8 @@ impl<'s> Session<'s> {
         Session { shipping, log, address, thread, latency, fed: false, paced: 0, staged: None }
     }
 
-    pub fn run(&mut self) -> Result<()> {
+    /// `next_offer` is when to offer a resync. It is set while the copy connects but does not catch up.
+    pub fn run(&mut self, next_offer: &mut Option<Instant>) -> Result<()> {
         let Target { database, ordinal, term, sender } = &self.shipping.target;
         let leaf = sender.peers.leaf(self.address)?;
         let (copy, position) = leaf.feed(database, *ordinal, *term)?;
@@ -69,7 +73,11 @@ impl<'s> Session<'s> {
         }
         sender.keep_lease(self.address, self.shipping)?;
         self.paced = if position.lsn == 0 { self.log.position().lsn } else { 0 };
-        let mut at = if known { position.lsn } else { self.replace_copy(copy)? };
+        let mut at = match self.resync_if_due(copy, position, next_offer)? {
+            Some(lsn) => lsn,
+            None if known => position.lsn,
+            None => self.replace_copy(copy)?,
+        };
         let mut probed = None;
         while self.shipping.wants(self.address, self.thread) {
             self.staged.get_or_insert_with(|| self.shipping.staging.open(self.address));
@@ -86,7 +94,7 @@ impl<'s> Session<'s> {
                     // An empty write tells the copy that it has caught up, and finds out whether it is still there.
                     at = stands(self.address, routine.unwrap_or_else(|| copy.write(vec![]))?, at)?;
                     self.shipping.update(self.address, self.thread, |copies| copies.acknowledge(self.address, at));
-                    self.fed = true;
+                    (self.fed, *next_offer) = (true, None);
                 }
                 Some(records) => {
                     at = self.send(copy, &records)?;
@@ -152,16 +160,52 @@ impl<'s> Session<'s> {
         if self.shipping.wants(self.address, self.thread) { Ok(()) } else { Err(Failure::cancelled()) }
     }
 
-    /// As [`Session::copy_fully`]; the records that are left then have no rate limit.
+    /// Makes a full copy and returns its LSN. The records that are left then have no rate limit.
     fn replace_copy(&mut self, copy: &dyn FedCopy) -> Result<u64> {
         (self.paced, self.staged) = (0, None);
-        self.copy_fully(copy)
+        copy.begin_copy()?;
+        self.send_state(copy, &self.log.copy_source(), &HashSet::new())
     }
 
-    /// Gives the copy all that is shown; the record up to which it then has everything.
-    fn copy_fully(&self, copy: &dyn FedCopy) -> Result<u64> {
+    /// Returns the LSN of the copy after a resync. Only a copy that is behind and cannot be promoted gets one.
+    fn resync_if_due(&self, copy: &dyn FedCopy, end: Position, next_offer: &mut Option<Instant>) -> Result<Option<u64>> {
+        let began = Instant::now();
+        let is_due = *next_offer.get_or_insert(began + OFFER_PAUSE) <= began;
+        let is_behind = sent(self.log.position()).is_after(end) && !self.shipping.counts(self.address);
+        if !(is_due && is_behind && self.shipping.target.has_file_calls()) {
+            return Ok(None);
+        }
         let source = self.log.copy_source();
-        let files = source.files();
+        let reply = self.offer(copy, &source);
+        *next_offer = Some(Instant::now() + OFFER_PAUSE.max(10 * began.elapsed()));
+        let ResyncReply::Begun(shared) = reply? else { return Ok(None) };
+        self.send_state(copy, &source, &shared.into_iter().collect()).map(Some)
+    }
+
+    fn offer(&self, copy: &dyn FedCopy, source: &CopySource) -> Result<ResyncReply> {
+        let Target { database, ordinal, sender, .. } = &self.shipping.target;
+        let (leaf, files) = (sender.peers.leaf(self.address)?, source.files());
+        let offer = ResyncOffer {
+            database: database.clone(),
+            ordinal: *ordinal,
+            feeder: copy.feeder(),
+            files: files.iter().map(|file| (file.name.clone(), file.length, file.fingerprint().footer_checksum)).collect(),
+            manifest_bytes: source.manifest()?.len() as u64,
+            is_verified: false,
+        };
+        match leaf.resync(&offer)? {
+            ResyncReply::Verify => {
+                files.iter().try_for_each(|file| file.open().map(drop))?;
+                leaf.resync(&ResyncOffer { is_verified: true, ..offer })
+            }
+            reply => Ok(reply),
+        }
+    }
+
+    /// Completes a full copy that has the `shared` files already, and returns its LSN.
+    fn send_state(&self, copy: &dyn FedCopy, source: &CopySource, shared: &HashSet<String>) -> Result<u64> {
+        let mut files = source.files();
+        files.retain(|file| !shared.contains(&file.name));
         let total: u64 = files.iter().map(|file| file.length).sum();
         let progress = |done: u64| {
             self.shipping
@@ -169,7 +213,6 @@ impl<'s> Session<'s> {
         };
         progress(0);
         let (began, pace) = (Instant::now(), &self.shipping.target.sender.pace);
-        copy.begin_copy()?;
         let mut done = 0;
         for file in &files {
             self.send_file(copy, file, pace.piece(), &mut |bytes| {
