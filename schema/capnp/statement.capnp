@@ -17,6 +17,8 @@ struct Context {
   current @7 :ReadPoint;            # null: the read view, or else the snapshot that the leaf has
   firstMark @8 :UInt64;             # the number of earlier marks
   marks @9 :List(Mark);
+  operator @10 :Data;               # a Leaf.WriteSetup message, if the call needs a write operator
+  operatorNumber @11 :UInt64;       # counts the operators of the transaction; a new one ends the one before
 }
 
 struct ReadPoint {
@@ -141,6 +143,22 @@ struct RunFragment {
   fragment @3 :Leaf.Fragment;
   confirms @4 :Bool;                # an empty chunk reports that the query has begun
   ends @5 :Bool;                    # the query ends if the fragment succeeds
+}
+
+# A method of Leaf.Write, for the operator that the context names.
+struct OperatorCall {
+  context @0 :Data;                 # a Context message
+  union {
+    open @1 :Void;
+    ingest :group {                 # the reply is the outcome
+      step @2 :UInt32;
+      task @3 :Data;
+    }
+    countIds @4 :Void;              # the reply has the results of that method
+    assignIds @5 :List(Leaf.IdRange);
+    apply @6 :Bool;                 # whether the operator ends afterwards; the reply is a Leaf.Written
+    returned @7 :Void;              # the reply has the results of that method
+  }
 }
 
 # A small query outside a transaction. The reply is an Output.

@@ -60,6 +60,7 @@ pub mod internal {
     pub use crate::replication::files::{FilePiece, FileRequest};
     pub use crate::replication::resync::{ResyncOffer, ResyncReply};
     pub use crate::statement::context::{Context, Mark, ReadPoint};
+    pub use crate::statement::operator::DirectWrite;
     pub use crate::statement::participant::Participant;
     pub use crate::statement::rows::{read_table_rows, small_rows, table_rows};
     pub use crate::statement::step::{Output, PlanCall, ResultLocks, Step, WriteReply, WriteRequest};

@@ -22,6 +22,8 @@ impl Endpoint {
     pub fn answer(&self, method: Method, message: &[u8]) -> Result<Vec<u8>> {
         match method {
             Method::EXECUTE => self.transactions.execute(&*self.service, message),
+            Method::OPERATOR => self.transactions.call_operator(&*self.service, message),
+            Method::END_OPERATOR => self.transactions.end_operator(message),
             Method::CLOCK => clocks::serve_exchange(&*self.service, message),
             Method::HOLD_SNAPSHOTS => clocks::serve_hold(&*self.service, message),
             Method::HEARTBEAT => periodic::serve_heartbeat(&*self.service, message),

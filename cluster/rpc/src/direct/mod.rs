@@ -59,12 +59,16 @@ impl Method {
     pub const LATENCY: Method = Method(42);
     /// The messages of `Leaf.renewLeases`.
     pub const RENEW_LEASES: Method = Method(43);
+    /// `OperatorCall` of `statement.capnp`.
+    pub const OPERATOR: Method = Method(50);
+    /// The `Context` of a write operator, and an empty reply.
+    pub const END_OPERATOR: Method = Method(51);
     /// `LoadRows` of `leaf.capnp`.
     pub const LOAD_ROWS: Method = Method(40);
 
     /// Whether other calls may be waiting for it, so that it counts toward no limit. 10 to 29 are for replication.
     pub fn is_urgent(self) -> bool {
-        matches!(self, Method::CLOCK | Method::HOLD_SNAPSHOTS | Method::END_QUERY | Method(10..30)) || self.is_periodic()
+        matches!(self, Method::CLOCK | Method::HOLD_SNAPSHOTS | Method::END_QUERY | Method::END_OPERATOR | Method(10..30)) || self.is_periodic()
     }
 
     /// Whether it checks the leaf with a timeout of its own, so that no status calls accompany it.
@@ -76,6 +80,7 @@ impl Method {
     pub fn activity(self) -> &'static str {
         match self {
             Method::RUN_FRAGMENT => "it is running a query fragment",
+            Method::OPERATOR => "it is writing rows",
             Method::LOAD_ROWS => "it is receiving rows",
             Method::DELIVER => "another leaf is receiving rows",
             Method(10..30) => "it is replicating",

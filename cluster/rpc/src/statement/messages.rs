@@ -5,6 +5,7 @@ use stoa_schema::internal::statement_capnp::{context, mark, output, plan_call, r
 
 use super::Reply;
 use super::context::{Context, Mark, Marks, ReadPoint};
+use super::operator::OperatorSetup;
 use super::step::{Output, PlanCall, ResultLocks, Step, WriteReply, WriteRequest};
 use crate::leaf::{IdSlice, LockReply, Written};
 use crate::messages::{read_data, write_data, write_done};
@@ -21,6 +22,7 @@ pub(super) struct Header {
     pub handle: u64,
     pub context: Context,
     pub marks: Marks,
+    pub operator: Option<OperatorSetup>,
 }
 
 pub(super) fn write_header(handle: u64, from: &Context, marks: &Marks, mut to: context::Builder<'_>) -> Result<()> {
@@ -73,7 +75,8 @@ pub(super) fn read_header(from: context::Reader<'_>) -> Result<Header> {
         current: from.has_current().then(|| read_point(from.get_current()?)).transpose()?,
     };
     let marks = Marks { first: from.get_first_mark(), list: from.get_marks()?.iter().map(read_mark).collect::<Result<_>>()? };
-    Ok(Header { handle: from.get_handle(), context, marks })
+    let operator = OperatorSetup { number: from.get_operator_number(), message: from.get_operator()?.to_vec() };
+    Ok(Header { handle: from.get_handle(), context, marks, operator: from.has_operator().then_some(operator) })
 }
 
 pub(super) fn write_steps(steps: &[Step], sends: SendsPlan<'_>, mut to: struct_list::Builder<'_, step::Owned>) -> Result<()> {

@@ -9,6 +9,7 @@ pub(crate) mod handles;
 pub(crate) mod lookup;
 mod messages;
 pub(crate) mod open;
+pub(crate) mod operator;
 pub(crate) mod participant;
 pub(crate) mod rows;
 pub(crate) mod step;

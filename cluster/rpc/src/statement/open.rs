@@ -17,12 +17,13 @@ use tokio::task::JoinHandle;
 use super::context::{Applied, not_open};
 use super::handles::interval;
 use super::messages::{Header, read_header, read_steps, write_reply};
+use super::operator::{self, OpenOperator};
 use super::step::Step;
 use super::{CALL_BYTES, Reply};
 use crate::Result;
 use crate::direct::{decode, encode};
 use crate::io::urgent;
-use crate::leaf::{LeafService, LeafTransaction, LockRequest};
+use crate::leaf::{LeafService, LeafTransaction, LeafWrite, LockRequest};
 use crate::transaction::lease::expired;
 
 /// After so many silent intervals, prepared transactions count as abandoned.
@@ -47,6 +48,7 @@ struct State {
 #[derive(Default)]
 struct Entry {
     number: u64,
+    operator: OpenOperator,
     applied: Mutex<Applied>,
     may_hold_locks: AtomicBool,
     has_expired: AtomicBool,
@@ -69,7 +71,39 @@ impl OpenTransactions {
 
     /// The transaction of a `Context` message, for calls that stream rows or wait for locks.
     pub fn join(&self, leaf: &dyn LeafService, message: &[u8]) -> Result<Arc<dyn LeafTransaction>> {
-        self.enter(leaf, &decode::<wire::context::Owned, _>(message, read_header)?, false)
+        let header = decode::<wire::context::Owned, _>(message, read_header)?;
+        let transaction = self.enter(leaf, &header, false)?;
+        if header.operator.is_some() {
+            self.operator(transaction.clone(), &header)?;
+        }
+        Ok(transaction)
+    }
+
+    /// Serves an `OperatorCall`. It does not hold the entry, so the end of the transaction cancels it.
+    pub fn call_operator(&self, leaf: &dyn LeafService, message: &[u8]) -> Result<Vec<u8>> {
+        let serve = |call: wire::operator_call::Reader<'_>| -> Result<Vec<u8>> {
+            let header = decode::<wire::context::Owned, _>(call.get_context()?, read_header)?;
+            let open = self.operator(self.enter(leaf, &header, false)?, &header)?;
+            operator::serve(&*open, call, || self.close_operator(&header))
+        };
+        decode::<wire::operator_call::Owned, _>(message, |call| Ok(serve(call)))?
+    }
+
+    /// Ends the operator of a `Context` message.
+    pub fn end_operator(&self, message: &[u8]) -> Result<Vec<u8>> {
+        self.close_operator(&decode::<wire::context::Owned, _>(message, read_header)?);
+        Ok(vec![])
+    }
+
+    fn operator(&self, transaction: Arc<dyn LeafTransaction>, header: &Header) -> Result<Arc<dyn LeafWrite>> {
+        self.entry(header)?.operator.enter(transaction, header.operator.as_ref().ok_or_else(not_open)?)
+    }
+
+    fn close_operator(&self, header: &Header) {
+        let entry = self.state.lock().entries.get(&header.handle).cloned();
+        if let (Some(entry), Some(setup)) = (entry, &header.operator) {
+            entry.operator.end(setup.number);
+        }
     }
 
     fn enter(&self, leaf: &dyn LeafService, header: &Header, takes_locks: bool) -> Result<Arc<dyn LeafTransaction>> {

@@ -1,21 +1,23 @@
 //! A transaction on one leaf, as its coordinator holds it.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use stoa_schema::internal::statement_capnp as wire;
+use stoa_schema::leaf_capnp::write_setup;
 
 use super::context::{Applied, Context, Mark, Marks};
 use super::handles::keep_renewing;
 use super::messages::{read_reply, write_header, write_steps};
+use super::operator::{DirectWrite, OperatorSetup};
 use super::step::{Output, Step};
 use super::{CALL_BYTES, Reply, Request};
 use crate::direct::client::DirectCall;
 use crate::direct::{Method, decode, encode};
 use crate::io::gone;
-use crate::leaf::LeafTransaction;
+use crate::leaf::{LeafTransaction, WriteSetup};
 use crate::leaf::client::RemoteLeaf;
 use crate::query::QueryLimits;
 use crate::query::direct::{DirectQuery, Snapshot};
@@ -27,6 +29,8 @@ pub struct Participant {
     leaf: RemoteLeaf,
     route: Route,
     marks: Mutex<Marks>,
+    /// The number of its write operators, and the current one.
+    operators: Mutex<(u64, Weak<OperatorSetup>)>,
     has_begun: AtomicBool,
     has_ended: AtomicBool,
 }
@@ -57,7 +61,7 @@ impl Participant {
         } else {
             Route::Calls(Mutex::default())
         };
-        Participant { leaf, route, marks: Mutex::default(), has_begun: false.into(), has_ended: false.into() }
+        Participant { leaf, route, marks: Mutex::default(), operators: Mutex::default(), has_begun: false.into(), has_ended: false.into() }
     }
 
     /// Whether requests may omit [`Context::setup`].
@@ -148,9 +152,31 @@ impl Participant {
     /// # Errors
     /// Below feature level 2.
     pub fn query(&self, context: &Context, number: u64, limits: QueryLimits) -> Result<DirectQuery> {
+        Ok(DirectQuery::new(self.leaf.clone(), number, Snapshot::Transaction(self.encode_context(context)?, limits)))
+    }
+
+    /// A write operator, which its first call or the next query opens. Without `returns_rows`, it ends when it is applied.
+    ///
+    /// # Errors
+    /// Below feature level 2.
+    pub fn write(&self, context: &Context, setup: &WriteSetup, returns_rows: bool) -> Result<DirectWrite> {
+        let message = encode::<write_setup::Owned>(|to| setup.encode(to))?;
+        let mut operators = self.operators.lock();
+        let setup = Arc::new(OperatorSetup { number: operators.0 + 1, message });
+        *operators = (setup.number, Arc::downgrade(&setup));
+        drop(operators);
+        let context = self.encode_context(context)?;
+        Ok(DirectWrite { leaf: self.leaf.clone(), _setup: setup, context, returns_rows, is_ending: false.into() })
+    }
+
+    fn encode_context(&self, context: &Context) -> Result<Vec<u8>> {
         let Route::Requests(handle) = self.route else { return Err(Output::unexpected()) };
-        let message = encode::<wire::context::Owned>(|to| write_header(handle, context, &self.marks.lock(), to))?;
-        Ok(DirectQuery::new(self.leaf.clone(), number, Snapshot::Transaction(message, limits)))
+        encode::<wire::context::Owned>(|mut to| {
+            if let Some(setup) = self.operators.lock().1.upgrade() {
+                setup.write(to.reborrow());
+            }
+            write_header(handle, context, &self.marks.lock(), to)
+        })
     }
 
     /// The transaction in a context, for calls that stream rows or wait for locks. The context travels with the first of them.

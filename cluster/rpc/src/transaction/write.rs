@@ -6,11 +6,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use capnp::capability::Rc;
-use stoa_schema::leaf_capnp::{write, write_setup, written};
+use capnp::struct_list;
+use stoa_schema::leaf_capnp::{id_range, write, write_setup, written};
 use stoa_types::internal::WriteCounts;
 use tokio::sync::oneshot;
 
 use crate::connection::Remote;
+use crate::direct::client::DirectCall;
 use crate::fragments::{CHECK_INTERVAL, within};
 use crate::io::{blocking, gone};
 use crate::liveness::Liveness;
@@ -44,9 +46,18 @@ pub trait LeafWrite: Send + Sync {
 
 /// A call that has started. One thread can start a call on every leaf before it waits for the first.
 #[must_use]
-pub struct WriteCall<T>(oneshot::Receiver<Result<T>>);
+pub struct WriteCall<T>(Pending<T>);
+
+enum Pending<T> {
+    Local(oneshot::Receiver<Result<T>>),
+    Direct(DirectCall, fn(Vec<u8>) -> Result<T>),
+}
 
 impl<T> WriteCall<T> {
+    pub(crate) fn direct(call: DirectCall, read: fn(Vec<u8>) -> Result<T>) -> WriteCall<T> {
+        WriteCall(Pending::Direct(call, read))
+    }
+
     /// Waits for the result, and calls `meanwhile` at short intervals.
     ///
     /// # Errors
@@ -64,8 +75,14 @@ impl<T> WriteCall<T> {
     /// Those of the call and of `check`.
     pub fn wait_while(mut self, mut check: impl FnMut() -> Result<()>) -> Result<T> {
         loop {
-            match within(CHECK_INTERVAL, |cx| Pin::new(&mut self.0).poll(cx)) {
-                Some(result) => return result.unwrap_or_else(|_| Err(gone())),
+            let result = match &mut self.0 {
+                Pending::Local(reply) => {
+                    within(CHECK_INTERVAL, |cx| Pin::new(&mut *reply).poll(cx)).map(|reply| reply.unwrap_or_else(|_| Err(gone())))
+                }
+                Pending::Direct(call, read) => call.wait_for(CHECK_INTERVAL).map(|reply| reply.and_then(*read)),
+            };
+            match result {
+                Some(result) => return result,
                 None => check()?,
             }
         }
@@ -76,7 +93,7 @@ impl<T> From<Result<T>> for WriteCall<T> {
     fn from(result: Result<T>) -> WriteCall<T> {
         let (sender, receiver) = oneshot::channel();
         drop(sender.send(result));
-        WriteCall(receiver)
+        WriteCall(Pending::Local(receiver))
     }
 }
 
@@ -183,7 +200,7 @@ impl Written {
 }
 
 impl WriteSetup {
-    pub(super) fn encode(&self, mut to: write_setup::Builder<'_>) -> capnp::Result<()> {
+    pub(crate) fn encode(&self, mut to: write_setup::Builder<'_>) -> capnp::Result<()> {
         to.set_write(self.write);
         write_limits(&self.limits, to.reborrow().init_limits());
         to.set_definition(&self.definition);
@@ -194,7 +211,7 @@ impl WriteSetup {
         to.set_owners(&self.owners[..])
     }
 
-    pub(super) fn decode(from: write_setup::Reader<'_>) -> capnp::Result<WriteSetup> {
+    pub(crate) fn decode(from: write_setup::Reader<'_>) -> capnp::Result<WriteSetup> {
         Ok(WriteSetup {
             write: from.get_write(),
             limits: read_limits(from.get_limits()?)?,
@@ -208,6 +225,41 @@ impl WriteSetup {
     }
 }
 
+pub(crate) fn write_demands(counts: &[IdCount], to: write::count_ids_results::Builder<'_>) -> capnp::Result<()> {
+    let mut demands = to.init_demands(counts.len() as u32);
+    (0..).zip(counts).try_for_each(|(at, count)| {
+        let mut to = demands.reborrow().get(at);
+        to.set_missing(count.missing);
+        to.set_largest(count.largest.as_slice())
+    })
+}
+
+pub(crate) fn read_demands(from: write::count_ids_results::Reader<'_>) -> capnp::Result<Vec<IdCount>> {
+    let demands = from.get_demands()?.iter();
+    demands.map(|from| Ok(IdCount { missing: from.get_missing(), largest: from.get_largest()?.iter().next() })).collect()
+}
+
+pub(crate) fn write_ranges(slices: &[IdSlice], mut ranges: struct_list::Builder<'_, id_range::Owned>) {
+    for (at, slice) in (0..).zip(slices) {
+        let mut to = ranges.reborrow().get(at);
+        to.set_first(slice.first);
+        to.set_increment(slice.increment);
+        to.set_count(slice.count);
+        to.set_offset(slice.offset);
+    }
+}
+
+pub(crate) fn read_ranges(ranges: struct_list::Reader<'_, id_range::Owned>) -> Vec<IdSlice> {
+    let read = |from: id_range::Reader<'_>| IdSlice {
+        first: from.get_first(),
+        increment: from.get_increment(),
+        count: from.get_count(),
+        offset: from.get_offset(),
+    };
+    ranges.iter().map(read).collect()
+}
+
+/// An operator below feature level 2.
 pub(super) struct RemoteWrite(pub Remote<(write::Client, Liveness)>);
 
 impl RemoteWrite {
@@ -216,7 +268,8 @@ impl RemoteWrite {
         T: Send + 'static,
         F: Future<Output = Result<T>> + 'static,
     {
-        WriteCall(self.0.start(move |(write, leaf)| async move { leaf.while_answering("it is writing rows", call(write)).await }))
+        let reply = self.0.start(move |(write, leaf)| async move { leaf.while_answering("it is writing rows", call(write)).await });
+        WriteCall(Pending::Local(reply))
     }
 }
 
@@ -236,25 +289,14 @@ impl LeafWrite for RemoteWrite {
         self.start(|write| async move {
             let response = write.count_ids_request().send().promise.await?;
             read_done(response.get()?.get_result()?)?;
-            let mut counts = vec![];
-            for from in response.get()?.get_demands()? {
-                counts.push(IdCount { missing: from.get_missing(), largest: from.get_largest()?.iter().next() });
-            }
-            Ok(counts)
+            Ok(read_demands(response.get()?)?)
         })
     }
 
     fn assign_ids(&self, slices: Vec<IdSlice>) -> WriteCall<()> {
         self.start(move |write| async move {
             let mut request = write.assign_ids_request();
-            let mut ranges = request.get().init_ranges(slices.len() as u32);
-            for (at, slice) in (0..).zip(slices) {
-                let mut to = ranges.reborrow().get(at);
-                to.set_first(slice.first);
-                to.set_increment(slice.increment);
-                to.set_count(slice.count);
-                to.set_offset(slice.offset);
-            }
+            write_ranges(&slices, request.get().init_ranges(slices.len() as u32));
             read_done(request.send().promise.await?.get()?.get_result()?)
         })
     }
@@ -312,12 +354,7 @@ impl write::Server for WriteServer {
     async fn count_ids(self: Rc<Self>, _: write::CountIdsParams, mut results: write::CountIdsResults) -> capnp::Result<()> {
         let counted = self.call(|write| write.count_ids()).await;
         if let Ok(counts) = &counted {
-            let mut demands = results.get().init_demands(counts.len() as u32);
-            for (at, count) in (0..).zip(counts) {
-                let mut to = demands.reborrow().get(at);
-                to.set_missing(count.missing);
-                to.set_largest(count.largest.as_slice())?;
-            }
+            write_demands(counts, results.get())?;
         }
         write_done(counted.map(drop), results.get().init_result());
         Ok(())
@@ -328,12 +365,7 @@ impl write::Server for WriteServer {
         params: write::AssignIdsParams,
         mut results: write::AssignIdsResults,
     ) -> capnp::Result<()> {
-        let slices = Vec::from_iter(params.get()?.get_ranges()?.iter().map(|from| IdSlice {
-            first: from.get_first(),
-            increment: from.get_increment(),
-            count: from.get_count(),
-            offset: from.get_offset(),
-        }));
+        let slices = read_ranges(params.get()?.get_ranges()?);
         let assigned = self.call(move |write| write.assign_ids(slices)).await;
         write_done(assigned, results.get().init_result());
         Ok(())

@@ -29,7 +29,7 @@ impl ClusterTransaction {
         self.participants.will_read(&leaves)?;
         let setup = self.write_setup(write, &def, cancel)?;
         let open =
-            self.open_write(&leaves, &WriteSetup { min_segment_bytes: MIN_SEGMENT_BYTES, spreads: batch.spreads, ..setup })?;
+            self.open_write(write, &leaves, &WriteSetup { min_segment_bytes: MIN_SEGMENT_BYTES, spreads: batch.spreads, ..setup })?;
         if !self.read_shares(batch, &open, cancel)? || loses_order(&write.operator, &open, cancel)? {
             return Ok(None);
         }

@@ -8,7 +8,7 @@ use stoa_columnstore::{TableDef, encode_definition};
 use stoa_engine::{Result, WriteSession};
 use stoa_exec::write::{IdDemand, IdRange, WriteCounts, id_columns};
 use stoa_exec::{CancelToken, Progress};
-use stoa_plan::Query;
+use stoa_plan::{Node, Plan, Query};
 use stoa_plan::codec::encode_write;
 use stoa_plan::write::{DistributedWrite, WriteKind};
 use stoa_rpc::FailureKind;
@@ -16,7 +16,7 @@ use stoa_rpc::ipc::read_rows;
 use stoa_rpc::leaf::{IdCount, IdSlice, LeafWrite, WriteCall, WriteSetup};
 
 use super::ClusterTransaction;
-use super::participants::is_in_doubt;
+use super::participants::{Purpose, is_in_doubt, on_each};
 use crate::cluster::fragments::{all_or_worst, at, in_parallel, limits};
 use crate::cluster::queries::Feeds;
 use crate::cluster::routing;
@@ -45,7 +45,7 @@ impl ClusterTransaction {
             if self.spans_databases(write) { own.pin().map(drop) } else { own.will_read(&leaves) }?;
         }
         let setup = self.write_setup(write, def, cancel)?;
-        let open = self.open_write(&leaves, &setup)?;
+        let open = self.open_write(write, &leaves, &setup)?;
         for (step, input) in (0..).zip(&write.inputs) {
             let (over, steps) = ((self.home.clone(), (!own.blind).then_some(own)), &write.operator.steps);
             let feeds = if write.inputs.len() == 1 && steps.len() > 1 { Feeds::All(steps) } else { Feeds::Step(step) };
@@ -54,10 +54,27 @@ impl ClusterTransaction {
         self.finish_write(def, write, open, session, cancel).map(Some)
     }
 
-    pub(super) fn open_write(&self, leaves: &[String], setup: &WriteSetup) -> stoa_rpc::Result<Vec<Open>> {
-        in_parallel(leaves, |address| {
-            Ok((address.clone(), self.participants.leaf(address)?.write(setup.clone()).map_err(|e| at(address, e))?))
-        })
+    pub(super) fn open_write(&self, write: &DistributedWrite, leaves: &[String], setup: &WriteSetup) -> stoa_rpc::Result<Vec<Open>> {
+        let own = &self.participants;
+        if !own.has_direct_calls() {
+            return in_parallel(leaves, |address| {
+                Ok((address.clone(), own.leaf(address)?.write(setup.clone()).map_err(|e| at(address, e))?))
+            });
+        }
+        // Only a request is repeated after a refusal.
+        own.run(&on_each(leaves.iter().filter(|leaf| own.may_refuse(leaf)).cloned(), &[]), Purpose::Statement)?;
+        let opens_with_input = !own.blind && !self.spans_databases(write) && moves_no_rows(write);
+        let (mut open, mut calls) = (Vec::<Open>::new(), vec![]);
+        for address in leaves {
+            let (participant, context) = own.enter(address, Purpose::Statement)?;
+            let operator = participant.write(&context, setup, !write.operator.returned.is_empty())?;
+            calls.extend((!opens_with_input).then(|| (address, operator.open())));
+            open.push((address.clone(), Arc::new(operator)));
+        }
+        let wait = |(address, call): (&String, WriteCall<()>)| {
+            call.wait(|| ()).inspect_err(|e| own.clock.observe(e.oldest())).map_err(|e| at(address, e))
+        };
+        all_or_worst(calls.into_iter().map(wait)).map(|_| open)
     }
 
     /// Applies an operator whose inputs have ended.
@@ -141,6 +158,14 @@ impl ClusterTransaction {
             spreads: false,
         })
     }
+}
+
+/// Whether each leaf changes only rows that it has scanned itself.
+fn moves_no_rows(write: &DistributedWrite) -> bool {
+    fn is_local(plan: &Plan) -> bool {
+        plan.inputs().into_iter().all(|input| !matches!(input.node, Node::Exchange { .. }) && is_local(input))
+    }
+    write.in_place && matches!(&write.inputs[..], [input] if input.subplans.is_empty() && is_local(&input.root))
 }
 
 /// Starts a call on each leaf, by its position, and waits for all of them. Passes a cancellation on to the leaves meanwhile.

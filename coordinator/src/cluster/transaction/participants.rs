@@ -208,7 +208,7 @@ impl Participants {
     }
 
     /// A leaf and the context of its next call.
-    fn enter(&self, address: &str, purpose: Purpose) -> Result<(Arc<Participant>, Context)> {
+    pub(super) fn enter(&self, address: &str, purpose: Purpose) -> Result<(Arc<Participant>, Context)> {
         let known = self.open.lock().get(address).map(|leaf| (leaf.participant.clone(), leaf.refused_epoch == Some(self.epoch)));
         if known.is_none() {
             check_not_lost(&self.admin, address)?;
