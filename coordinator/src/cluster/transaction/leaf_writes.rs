@@ -98,13 +98,15 @@ impl ClusterTransaction {
             Err(failure) if is_in_doubt(failure) => drop(own.broken.set(failure.clone())),
             _ => {}
         }
+        // Applying has staged these rows, so a commit that follows at once needs no round for that.
+        let is_staged = (self.is_autocommit || own.blind) && self.touched.is_empty();
         let (mut counts, mut ids) = (WriteCounts::default(), vec![]);
         for ((address, _), written) in open.iter().zip(written?) {
             ids.extend(written.insert_id);
             counts += written.counts();
             self.touch(written.ordinals.into_iter().map(|ordinal| (address.clone(), ordinal)));
         }
-        self.volume.rows += counts.inserted + counts.updated;
+        self.volume.rows += if is_staged { 0 } else { counts.inserted + counts.updated };
         self.note_growth(def, counts.inserted, counts.removed.saturating_sub(counts.updated));
         session.note_upserted_ids(ids);
         if !write.operator.returned.is_empty() {
