@@ -43,6 +43,8 @@ pub(super) struct ClusterRows {
     runs_queries: bool,
     summaries: Arc<Summaries>,
     transaction: Arc<ClusterTransaction>,
+    /// The places whose loads open with the first rows. A query that runs on the leaves needs none.
+    unopened: Option<(Vec<Place>, RowForm)>,
     /// `None` once the load has failed.
     senders: Option<Senders>,
     round: Round,
@@ -68,7 +70,7 @@ impl Cluster {
     pub(super) fn load_new_table(&self, def: TableDef, home: Home<'_>) -> Result<ClusterRows> {
         if self.lease.is_some() {
             let staged = StagedTable::create(self.on(&self.database), def)?;
-            let rows = self.load_table(&staged.hidden, home)?;
+            let rows = self.begin_load(&staged.hidden, home)?;
             return Ok(ClusterRows { staged: Some(staged), ..rows });
         }
         let def = self.newest(def);
@@ -79,6 +81,12 @@ impl Cluster {
 
     /// Begins a load into an existing table.
     pub(super) fn load_table(&self, table: &str, home: Home<'_>) -> Result<ClusterRows> {
+        // The caller can repeat only a load that has consumed no input.
+        let mut rows = self.begin_load(table, home)?;
+        rows.open().map(|()| rows)
+    }
+
+    fn begin_load(&self, table: &str, home: Home<'_>) -> Result<ClusterRows> {
         let ticket = self.ticket();
         let open = || {
             writable(self, table, CancelToken::default)?;
@@ -112,7 +120,7 @@ impl ClusterRows {
         Ok(ClusterRows {
             database: name,
             summaries: shared.summaries.clone(),
-            senders: Some(Senders::start(&transaction, &def, &places, form)?),
+            senders: Some(Senders::default()),
             round: Round::default(),
             round_bytes: (places.len() * MESSAGE_BYTES).min(memory / ROUND_FRACTION),
             transaction,
@@ -120,6 +128,7 @@ impl ClusterRows {
             runs_queries: true,
             def,
             spread: vec![0; places.len()],
+            unopened: Some((places, form)),
             rows: 0,
             names: RowNames::default(),
             file: String::new(),
@@ -138,6 +147,22 @@ impl ClusterRows {
     /// The same for a session of another database.
     pub fn seen_as(self, seen: Arc<TableDef>, runs_queries: bool) -> ClusterRows {
         ClusterRows { seen, runs_queries, ..self }
+    }
+
+    /// Opens the loads on the leaves, once.
+    fn open(&mut self) -> Result<()> {
+        let Some((places, form)) = self.unopened.take() else { return Ok(()) };
+        self.senders = None;
+        let senders = Senders::start(&self.transaction, &self.def, &places, form)?;
+        if let Some((admin, _)) = &self.creates {
+            // Another leader may have given the name to another table meanwhile.
+            admin.confirm()?;
+            if admin.database(&self.database)?.tables.contains_key(&self.def.name.to_lowercase()) {
+                return Err(stoa_columnstore::Error::AlreadyExists(self.def.name.clone()).into());
+            }
+        }
+        self.senders = Some(senders);
+        Ok(())
     }
 
     fn route(&mut self, rows: usize) -> Route {
@@ -203,6 +228,13 @@ fn given_up(failure: Failure) -> Failure {
     }
 }
 
+fn aborted(error: Error) -> Error {
+    match error {
+        Error::Node(failure) => given_up(failure).into(),
+        other => other,
+    }
+}
+
 /// The partitions that have rows of a batch by the hash of their shard key, with these rows.
 pub(super) fn placed(def: &TableDef, batch: &RecordBatch, partitions: usize) -> Vec<(usize, Vec<u32>)> {
     let rows_of = def.rows_by_partition(batch.columns(), partitions);
@@ -225,6 +257,7 @@ impl Rows for ClusterRows {
     fn push(&mut self, batch: &RecordBatch) -> Result<()> {
         let batch = self.def.marked(&conform(&self.def, batch, self.names)?)?;
         self.transaction.check_times(&batch)?;
+        self.open().map_err(aborted)?;
         if self.senders.is_none() {
             return Err(over());
         }
@@ -243,6 +276,7 @@ impl Rows for ClusterRows {
         if self.rows > 0 || !self.runs_queries || !self.transaction.can_write(write) {
             return Ok(false);
         }
+        self.unopened = None;
         std::mem::take(self.senders.as_mut().ok_or_else(over)?).finish().map_err(given_up)?;
         // Until the rows are in, the load counts as failed.
         let idle = self.senders.take();
@@ -267,10 +301,7 @@ impl Rows for ClusterRows {
         let copies = if def.reference { transaction.homes(&def)? } else { vec![] };
         loads.iter().for_each(|(place, _)| transaction.note_load(place.clone()));
         let committed = transaction.stage(&cancel).and_then(|()| Box::new(transaction).commit(&CancelToken::default()));
-        committed.map_err(|error| match error {
-            Error::Node(failure) => given_up(failure).into(),
-            other => other,
-        })?;
+        committed.map_err(aborted)?;
         if let Some((admin, _claim)) = creates {
             // A joining leaf gets only the tables that are in the catalog.
             let _steady = def.reference.then(|| admin.steady());
