@@ -11,7 +11,6 @@ use stoa_plan::{ColumnStatistics, Value};
 use stoa_rpc::{Failure, FailureKind, LeafPool};
 
 use super::Database;
-use super::fragments::in_parallel;
 pub use cache::Summaries;
 
 /// Bounds the size of a reply.
@@ -23,17 +22,17 @@ const DISJOINT: f64 = 0.9;
 
 /// Fetches the statistics of some tables, by name in lower case.
 fn ask(database: &Database, tables: &[String], pool: &LeafPool) -> Result<BTreeMap<String, TableSummary>> {
-    let placement: Vec<(String, Vec<u32>)> = database.placement()?.into_iter().collect();
-    let parts = in_parallel(&placement, |(address, ordinals)| {
-        let (leaf, mut all) = (pool.leaf(address)?, BTreeMap::new());
-        for tables in tables.chunks(TABLES_PER_CALL) {
-            let found = decode_statistics(&leaf.table_statistics(&database.name, ordinals, tables)?);
+    let placement = database.placement()?;
+    let mut parts = vec![BTreeMap::new(); placement.len()];
+    for tables in tables.chunks(TABLES_PER_CALL) {
+        let calls = placement.iter().map(|(address, ordinals)| pool.statistics(address, &database.name, ordinals, tables));
+        for ((address, all), wait) in placement.keys().zip(&mut parts).zip(calls.collect::<stoa_rpc::Result<Vec<_>>>()?) {
+            let found = decode_statistics(&wait()?);
             let found = found.map_err(|e| Failure::new(FailureKind::Fatal, format!("leaf {address}: {e}")))?;
             // An older leaf returns every table each time.
             all.extend(found.into_iter().map(|summary| (summary.name.to_lowercase(), summary)));
         }
-        Ok(all)
-    })?;
+    }
     let mut merged: BTreeMap<String, TableSummary> = BTreeMap::new();
     for (key, summary) in parts.into_iter().flatten() {
         let Some(def) = database.tables.get(&key) else { continue };

@@ -63,6 +63,10 @@ impl Method {
     pub const OPERATOR: Method = Method(50);
     /// The `Context` of a write operator, and an empty reply.
     pub const END_OPERATOR: Method = Method(51);
+    /// The parameters of `Leaf.statistics`, and the encoded statistics.
+    pub const STATISTICS: Method = Method(52);
+    /// `Change` of `leaf.capnp`, and an empty reply.
+    pub const CHANGE: Method = Method(53);
     /// `LoadRows` of `leaf.capnp`.
     pub const LOAD_ROWS: Method = Method(40);
 

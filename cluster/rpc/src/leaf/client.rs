@@ -13,7 +13,7 @@ use stoa_schema::leaf_capnp::leaf;
 use super::delivery::RemoteDelivery;
 use super::load::RemoteLoad;
 use super::messages::{
-    read_decision, read_loading, read_merge_status, read_status, write_change, write_resolution, write_storage_request,
+    read_decision, read_loading, read_merge_status, read_status, write_resolution, write_storage_request,
 };
 use super::metadata::{self, CatalogReply, CatalogUpdate};
 use super::repair::{SegmentFindings, SegmentRequest, call_failed, read_findings, read_part};
@@ -213,12 +213,7 @@ impl LeafService for RemoteLeaf {
     }
 
     fn change(&self, change: Change) -> Result<()> {
-        self.open.remote.call(LONG, move |leaf| async move {
-            let mut request = leaf.change_request();
-            write_change(&change, request.get().init_change())?;
-            let response = request.send().promise.await?;
-            read_done(response.get()?.get_result()?)
-        })
+        metadata::send_change(self, change)
     }
 
     fn load(&self, database: &str, table: &str, ordinal: u32) -> Result<Box<dyn Load>> {
@@ -240,8 +235,7 @@ impl LeafService for RemoteLeaf {
     }
 
     fn table_statistics(&self, database: &str, ordinals: &[u32], tables: &[String]) -> Result<Vec<u8>> {
-        let (database, ordinals, tables) = (database.to_owned(), ordinals.to_vec(), tables.to_vec());
-        self.open.remote.call(self.silence, move |leaf| metadata::statistics(leaf, database, ordinals, tables))
+        metadata::statistics(self, database, ordinals, tables)?()
     }
 
     fn store_catalog(&self, update: CatalogUpdate) -> Result<CatalogReply> {

@@ -1,14 +1,18 @@
-//! The calls that update a leaf's copy of the catalog and read the metadata of its tables.
+//! The calls that update a leaf's copy of the catalog and read or change the metadata of its tables.
 
 use std::sync::Arc;
 
-use stoa_schema::leaf_capnp::leaf;
+use stoa_schema::leaf_capnp::{change, leaf};
 
-use super::LeafService;
-use super::messages::read_statistics;
+use super::{Change, LeafService};
+use super::client::RemoteLeaf;
+use super::messages::{read_change, read_statistics, write_change};
 use crate::Result;
-use crate::io::blocking;
-use crate::messages::{read_done, write_done};
+use crate::connection::LONG;
+use crate::direct::client::DirectCall;
+use crate::direct::{Method, decode, encode};
+use crate::io::{blocking, gone};
+use crate::messages::{read_done, read_texts, write_done};
 use crate::replication::Holdings;
 use crate::replication::messages::read_holdings;
 
@@ -59,14 +63,48 @@ pub(super) async fn serve_catalog(
     Ok(())
 }
 
-pub(super) async fn statistics(leaf: leaf::Client, database: String, ordinals: Vec<u32>, tables: Vec<String>) -> Result<Vec<u8>> {
-    let mut request = leaf.statistics_request();
-    request.get().set_database(&database);
-    request.get().set_ordinals(&ordinals[..])?;
-    if !tables.is_empty() {
-        request.get().set_tables(&tables[..])?;
+/// Waits for encoded statistics.
+pub(super) type PendingStatistics = Box<dyn FnOnce() -> Result<Vec<u8>>>;
+
+pub(super) fn statistics(leaf: &RemoteLeaf, database: &str, ordinals: &[u32], tables: &[String]) -> Result<PendingStatistics> {
+    let (database, ordinals, tables) = (database.to_owned(), ordinals.to_vec(), tables.to_vec());
+    let write = move |mut to: leaf::statistics_params::Builder<'_>| -> capnp::Result<()> {
+        to.set_database(&database);
+        to.set_ordinals(&ordinals[..])?;
+        if tables.is_empty() { Ok(()) } else { to.set_tables(&tables[..]) }
+    };
+    if leaf.has_direct_calls {
+        return Ok(Box::new(DirectCall::prompt(leaf, Method::STATISTICS, encode::<leaf::statistics_params::Owned>(write)?)));
     }
-    read_statistics(request.send().promise.await?.get()?.get_result()?)
+    let reply = leaf.open.remote.begin(leaf.silence, move |leaf| async move {
+        let mut request = leaf.statistics_request();
+        write(request.get())?;
+        read_statistics(request.send().promise.await?.get()?.get_result()?)
+    });
+    Ok(Box::new(|| reply.blocking_recv().unwrap_or_else(|_| Err(gone()))))
+}
+
+pub(crate) fn serve_statistics(service: &dyn LeafService, message: &[u8]) -> Result<Vec<u8>> {
+    decode::<leaf::statistics_params::Owned, _>(message, |from| {
+        let (ordinals, tables) = (Vec::from_iter(from.get_ordinals()?), read_texts(from.get_tables()?)?);
+        Ok(service.table_statistics(from.get_database()?.to_str()?, &ordinals, &tables))
+    })?
+}
+
+pub(super) fn send_change(leaf: &RemoteLeaf, change: Change) -> Result<()> {
+    if leaf.has_direct_calls {
+        let message = encode::<change::Owned>(|to| write_change(&change, to))?;
+        return DirectCall::start(leaf, Method::CHANGE, message).wait(None).map(drop);
+    }
+    leaf.open.remote.call(LONG, move |leaf| async move {
+        let mut request = leaf.change_request();
+        write_change(&change, request.get().init_change())?;
+        read_done(request.send().promise.await?.get()?.get_result()?)
+    })
+}
+
+pub(crate) fn serve_change(service: &dyn LeafService, message: &[u8]) -> Result<Vec<u8>> {
+    service.change(decode::<change::Owned, _>(message, read_change)?).map(|()| vec![])
 }
 
 pub(super) async fn dropped_holdings(leaf: leaf::Client) -> Result<Holdings> {

@@ -7,7 +7,7 @@ pub(crate) mod gate;
 pub(crate) mod latency;
 pub(crate) mod load;
 pub(crate) mod messages;
-mod metadata;
+pub(crate) mod metadata;
 pub(crate) mod receivers;
 mod repair;
 pub(crate) mod server;

@@ -9,6 +9,7 @@ use stoa_replication::internal::LatencyReport;
 use super::{OpenLeaf, RemoteLeaf};
 use crate::connection::{Connections, SHORT};
 use crate::identity::NodeDirectory;
+use crate::leaf::metadata::{self, PendingStatistics};
 use crate::leaf::{Delivery, LeafService, QuerySetup};
 use crate::query::direct::{DirectQuery, Snapshot};
 use crate::replication::append::CommitLink;
@@ -65,6 +66,15 @@ impl LeafPool {
     #[doc(hidden)]
     pub fn probe_latency(&self, address: &str) -> Result<(Duration, LatencyReport)> {
         crate::direct::periodic::probe_latency(&self.remote(self.connections.get(address)?))
+    }
+
+    /// Starts [`LeafService::table_statistics`], and returns the wait for it.
+    ///
+    /// # Errors
+    /// As [`LeafPool::leaf`].
+    #[doc(hidden)]
+    pub fn statistics(&self, address: &str, database: &str, ordinals: &[u32], tables: &[String]) -> Result<PendingStatistics> {
+        metadata::statistics(&self.remote(self.connections.get(address)?), database, ordinals, tables)
     }
 
     /// Gives up the leaf at an address: what waits for it now fails, and may be tried again elsewhere.
