@@ -957,7 +957,7 @@ struct FileRequest {
   name @3 :Text;
   discard @4 :Bool;          # deletes the file instead, unless a record has named it
   offset @5 :UInt64;
-  data @6 :Data;
+  length @6 :UInt32;         # of the bytes that follow the message
   last @7 :Bool;
   fullCopy @8 :Bool;         # the file belongs to the full copy that is in progress
 }

@@ -37,7 +37,7 @@ pub struct FilePiece<'a> {
 
 pub(crate) fn call(leaf: &RemoteLeaf, request: FileRequest<'_>) -> Result<()> {
     leaf.call_bulk(Method::FILE, request.piece.map_or(0, |piece| piece.data.len()), || {
-        encode::<file_request::Owned>(|mut to| {
+        let header = encode::<file_request::Owned>(|mut to| {
             to.set_database(request.database);
             to.set_ordinal(request.ordinal);
             to.set_term(request.term);
@@ -47,16 +47,20 @@ pub(crate) fn call(leaf: &RemoteLeaf, request: FileRequest<'_>) -> Result<()> {
                 to.set_offset(piece.offset);
                 to.set_last(piece.is_last);
                 to.set_full_copy(piece.is_full_copy);
-                to.set_data(piece.data);
+                to.set_length(piece.data.len() as u32);
             }
             Ok(())
-        })
+        })?;
+        // Inside the message, the bytes would need another buffer and copy.
+        Ok([&header[..], request.piece.map_or(&[][..], |piece| piece.data)].concat())
     })
 }
 
 pub(crate) fn serve(leaf: &dyn LeafService, message: &[u8]) -> Result<Vec<u8>> {
     decode::<file_request::Owned, _>(message, |from| {
-        let (offset, data) = (from.get_offset(), from.get_data()?);
+        let start = message.len().checked_sub(from.get_length() as usize);
+        let start = start.ok_or_else(|| capnp::Error::failed("a piece of a file is truncated".into()))?;
+        let (offset, data) = (from.get_offset(), &message[start..]);
         let piece = FilePiece { offset, data, is_last: from.get_last(), is_full_copy: from.get_full_copy() };
         let request = FileRequest {
             database: from.get_database()?.to_str()?,
