@@ -235,7 +235,7 @@ fn few(keys: &Keys<'_>) -> bool {
     }
 }
 
-/// Values drawn from a column of strings to see whether they repeat.
+/// The most values drawn from a column of strings to see whether they repeat.
 const DRAWN: usize = 4096;
 
 /// Whether a column of strings may have few enough distinct values for a dictionary: as many of the values drawn came before as do of
@@ -251,12 +251,14 @@ fn texts_repeat(values: &[&[u8]]) -> bool {
         drawn[row / 64] |= 1 << (row % 64);
         values[row]
     };
-    let distinct: HashSet<&[u8]> = (0..DRAWN).map(|_| draw()).collect();
+    // Repeats grow with the square of the draws, so a short column needs fewer.
+    let draws = DRAWN.min(10 * values.len().isqrt());
+    let distinct: HashSet<&[u8]> = (0..draws).map(|_| draw()).collect();
     // A short column has many rows drawn twice, which proves nothing. A dictionary needs two rows per value, and those give twice
     // this many repeats among different rows.
     let rows = stoa_kernels::mask::popcount(&drawn);
     let least_repeats = rows * rows / (4 * values.len());
-    rows - distinct.len() >= least_repeats && DRAWN - distinct.len() >= DRAWN * DRAWN / (2 * DICTIONARY_LIMIT)
+    rows - distinct.len() >= least_repeats && draws - distinct.len() >= draws * draws / (2 * DICTIONARY_LIMIT)
 }
 
 /// A candidate: its encoding, its size, and how to write it.
