@@ -2,6 +2,7 @@
 
 mod counts;
 mod interrupted;
+mod large_writes;
 mod small_writes;
 
 use crate::links::LinkedCluster;

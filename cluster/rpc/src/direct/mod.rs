@@ -72,7 +72,8 @@ impl Method {
 
     /// Whether other calls may be waiting for it, so that it counts toward no limit. 10 to 29 are for replication.
     pub fn is_urgent(self) -> bool {
-        matches!(self, Method::CLOCK | Method::HOLD_SNAPSHOTS | Method::END_QUERY | Method::END_OPERATOR | Method(10..30)) || self.is_periodic()
+        matches!(self, Method::CLOCK | Method::HOLD_SNAPSHOTS | Method::END_QUERY | Method::END_OPERATOR | Method(10..30))
+            || self.is_periodic()
     }
 
     /// Whether it checks the leaf with a timeout of its own, so that no status calls accompany it.

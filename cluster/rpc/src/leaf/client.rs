@@ -12,9 +12,7 @@ use stoa_schema::leaf_capnp::leaf;
 
 use super::delivery::RemoteDelivery;
 use super::load::RemoteLoad;
-use super::messages::{
-    read_decision, read_loading, read_merge_status, read_status, write_resolution, write_storage_request,
-};
+use super::messages::{read_decision, read_loading, read_merge_status, read_status, write_resolution, write_storage_request};
 use super::metadata::{self, CatalogReply, CatalogUpdate};
 use super::repair::{SegmentFindings, SegmentRequest, call_failed, read_findings, read_part};
 use super::{

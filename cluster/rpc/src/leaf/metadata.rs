@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use stoa_schema::leaf_capnp::{change, leaf};
 
-use super::{Change, LeafService};
 use super::client::RemoteLeaf;
 use super::messages::{read_change, read_statistics, write_change};
+use super::{Change, LeafService};
 use crate::Result;
 use crate::connection::LONG;
 use crate::direct::client::DirectCall;

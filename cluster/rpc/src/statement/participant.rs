@@ -1,7 +1,7 @@
 //! A transaction on one leaf, as its coordinator holds it.
 
-use std::sync::{Arc, Weak};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -17,8 +17,8 @@ use super::{CALL_BYTES, Reply, Request};
 use crate::direct::client::DirectCall;
 use crate::direct::{Method, decode, encode};
 use crate::io::gone;
-use crate::leaf::{LeafTransaction, WriteSetup};
 use crate::leaf::client::RemoteLeaf;
+use crate::leaf::{LeafTransaction, WriteSetup};
 use crate::query::QueryLimits;
 use crate::query::direct::{DirectQuery, Snapshot};
 use crate::transaction::client::RemoteTransaction;
@@ -61,7 +61,14 @@ impl Participant {
         } else {
             Route::Calls(Mutex::default())
         };
-        Participant { leaf, route, marks: Mutex::default(), operators: Mutex::default(), has_begun: false.into(), has_ended: false.into() }
+        Participant {
+            leaf,
+            route,
+            marks: Mutex::default(),
+            operators: Mutex::default(),
+            has_begun: false.into(),
+            has_ended: false.into(),
+        }
     }
 
     /// Whether requests may omit [`Context::setup`].

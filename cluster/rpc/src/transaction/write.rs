@@ -268,7 +268,8 @@ impl RemoteWrite {
         T: Send + 'static,
         F: Future<Output = Result<T>> + 'static,
     {
-        let reply = self.0.start(move |(write, leaf)| async move { leaf.while_answering("it is writing rows", call(write)).await });
+        let reply =
+            self.0.start(move |(write, leaf)| async move { leaf.while_answering("it is writing rows", call(write)).await });
         WriteCall(Pending::Local(reply))
     }
 }

@@ -28,8 +28,11 @@ impl ClusterTransaction {
         let Some(leaves) = self.leaves_of(write) else { return Ok(None) };
         self.participants.will_read(&leaves)?;
         let setup = self.write_setup(write, &def, cancel)?;
-        let open =
-            self.open_write(write, &leaves, &WriteSetup { min_segment_bytes: MIN_SEGMENT_BYTES, spreads: batch.spreads, ..setup })?;
+        let open = self.open_write(
+            write,
+            &leaves,
+            &WriteSetup { min_segment_bytes: MIN_SEGMENT_BYTES, spreads: batch.spreads, ..setup },
+        )?;
         if !self.read_shares(batch, &open, cancel)? || loses_order(&write.operator, &open, cancel)? {
             return Ok(None);
         }

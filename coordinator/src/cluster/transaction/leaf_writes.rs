@@ -8,9 +8,9 @@ use stoa_columnstore::{TableDef, encode_definition};
 use stoa_engine::{Result, WriteSession};
 use stoa_exec::write::{IdDemand, IdRange, WriteCounts, id_columns};
 use stoa_exec::{CancelToken, Progress};
-use stoa_plan::{Node, Plan, Query};
 use stoa_plan::codec::encode_write;
 use stoa_plan::write::{DistributedWrite, WriteKind};
+use stoa_plan::{Node, Plan, Query};
 use stoa_rpc::FailureKind;
 use stoa_rpc::ipc::read_rows;
 use stoa_rpc::leaf::{IdCount, IdSlice, LeafWrite, WriteCall, WriteSetup};
@@ -54,7 +54,12 @@ impl ClusterTransaction {
         self.finish_write(def, write, open, session, cancel).map(Some)
     }
 
-    pub(super) fn open_write(&self, write: &DistributedWrite, leaves: &[String], setup: &WriteSetup) -> stoa_rpc::Result<Vec<Open>> {
+    pub(super) fn open_write(
+        &self,
+        write: &DistributedWrite,
+        leaves: &[String],
+        setup: &WriteSetup,
+    ) -> stoa_rpc::Result<Vec<Open>> {
         let own = &self.participants;
         if !own.has_direct_calls() {
             return in_parallel(leaves, |address| {
