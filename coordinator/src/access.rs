@@ -141,7 +141,9 @@ impl AuthContext<'_> {
     /// The account that opened the session still exists.
     pub fn check_login(&self) -> Result<()> {
         if self.is_dropped() {
-            return Err(Error::Denied(format!("user '{}' was dropped after this session began: log in again", self.user)));
+            let or_changed = if self.catalog.user(self.user).is_some() { ", or has a new password" } else { "" };
+            let what = format!("user '{}' was dropped after this session began{or_changed}: log in again", self.user);
+            return Err(Error::Denied(what));
         }
         Ok(())
     }

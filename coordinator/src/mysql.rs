@@ -15,6 +15,7 @@ use stoa_server::{Backend, BackendSession, Digest, ErrorCode, access_denied, err
 
 use crate::access;
 use crate::admin::freshness;
+use crate::principal::Principal;
 use crate::service::{ClientSession, Coordinator, DEFAULT_DATABASE};
 
 /// Gives sessions of a coordinator to clients of the MySQL protocol.
@@ -33,8 +34,15 @@ impl MySqlBackend {
         MySqlBackend { coordinator, secret: secret.to_owned(), digests: Mutex::default() }
     }
 
-    fn let_in(&self, client: &MySqlClient) -> std::result::Result<Box<dyn BackendSession>, MySqlError> {
+    /// `before` is the catalog from before the login waited for a current one.
+    fn let_in(
+        &self,
+        client: &MySqlClient,
+        before: &Catalog,
+        is_provisional: bool,
+    ) -> std::result::Result<Box<dyn BackendSession>, MySqlError> {
         let catalog = self.coordinator.catalog();
+        let hash = |catalog: &Catalog| catalog.user(&client.user).map(|user| user.password_hash.clone());
         match &client.password {
             _ if catalog.users.is_empty() => {
                 let right = client.password.as_ref().is_none_or(|password| *password == self.secret);
@@ -44,7 +52,7 @@ impl MySqlBackend {
                 }
             }
             // It was proved by the digest of the hash that the user had then.
-            None if catalog.user(&client.user).is_some() => {}
+            None if hash(before).is_some() && hash(before) == hash(&catalog) => {}
             None => return Err(access_denied(client, "")),
             Some(password) => {
                 access::enter(&catalog, &client.user, password, false).map_err(|_| access_denied(client, ""))?;
@@ -54,7 +62,8 @@ impl MySqlBackend {
                 }
             }
         }
-        let session = open(&self.coordinator, &catalog, &client.user, &client.database)?;
+        let principal = Principal::logged_in(&catalog, &client.user).provisional(is_provisional);
+        let session = open(&self.coordinator, principal, &client.user, &client.database)?;
         session.session.activity().connect(&*session.cluster, client.connection, &client.user, client.from);
         Ok(Box::new(MySqlSession { session }))
     }
@@ -62,12 +71,12 @@ impl MySqlBackend {
 
 fn open(
     coordinator: &Coordinator,
-    catalog: &Catalog,
+    principal: Principal,
     user: &str,
     database: &str,
 ) -> std::result::Result<ClientSession, MySqlError> {
     let name = if database.is_empty() { DEFAULT_DATABASE } else { database };
-    coordinator.session(catalog, user, name).map_err(|failure| {
+    coordinator.session(principal, user, name).map_err(|failure| {
         let error = error_of(&failure);
         let unknown = error.code == ErrorCode::UnknownDatabase;
         if unknown { MySqlError::new(error.code, format!("Unknown database '{name}'")) } else { error }
@@ -96,11 +105,12 @@ impl Backend for MySqlBackend {
     }
 
     fn enter(&self, client: &MySqlClient) -> std::result::Result<Box<dyn BackendSession>, MySqlError> {
-        self.coordinator.admit_login(&client.user).map_err(|failure| error_of(&failure))?;
+        let before = self.coordinator.catalog();
+        let is_provisional = self.coordinator.admit_login(&client.user).map_err(|failure| error_of(&failure))?;
         let known = self.coordinator.catalog().version;
-        match self.let_in(client) {
+        match self.let_in(client, &before, is_provisional) {
             // The user, or the database, may have been made shortly before through another coordinator.
-            Err(_) if known > 0 && self.coordinator.catch_up(known) => self.let_in(client),
+            Err(_) if known > 0 && self.coordinator.catch_up(known) => self.let_in(client, &before, is_provisional),
             done => done,
         }
     }

@@ -11,6 +11,8 @@ use stoa_engine::is_temporary;
 pub(crate) struct Principal {
     /// The account at login; `None` if the cluster secret authenticated the session.
     account: Option<User>,
+    /// The catalog at login may have been outdated, so the session ends when the account turns out to have another password.
+    is_provisional: bool,
     /// The session runs a statement for another coordinator, which has checked the ownership of its temporary tables.
     forwarded: bool,
     /// Internal names of the session's temporary tables, by database.
@@ -23,6 +25,11 @@ impl Principal {
         Principal { account: catalog.user(user).cloned(), ..Principal::default() }
     }
 
+    /// Notes whether that catalog may have been outdated.
+    pub fn provisional(self, is_provisional: bool) -> Principal {
+        Principal { is_provisional, ..self }
+    }
+
     /// Another coordinator that forwards a statement to the leader.
     pub fn forwarded() -> Principal {
         Principal { forwarded: true, ..Principal::default() }
@@ -32,12 +39,12 @@ impl Principal {
         self.forwarded
     }
 
-    /// Whether the account was dropped after the login, even if its name is in use again.
+    /// Whether the account was dropped after the login, even if its name is in use again, or a provisional login has become invalid.
     pub fn is_dropped(&self, catalog: &Catalog) -> bool {
         let Some(account) = &self.account else { return false };
         match catalog.user(&account.name) {
             // A snapshot from an older coordinator lacks `created`. Hashes are salted, so an equal one also identifies the account.
-            Some(user) => user.created != account.created && user.password_hash != account.password_hash,
+            Some(user) => (self.is_provisional || user.created != account.created) && user.password_hash != account.password_hash,
             // The session that drops the last user stays usable.
             None => !(catalog.users.is_empty() && account.grants.allow(Privilege::Cluster, &Scope::Everywhere)),
         }

@@ -105,8 +105,8 @@ impl Coordinator {
         Some(format!("this coordinator cannot reach leaf {address}, which has master partitions"))
     }
 
-    /// Waits until the catalog may decide a login on another port than the native one.
-    pub(crate) fn admit_login(&self, user: &str) -> Result<()> {
+    /// Waits until the catalog may decide a login on another port than the native one. Returns whether the login is provisional.
+    pub(crate) fn admit_login(&self, user: &str) -> Result<bool> {
         self.ready()?;
         freshness::admit_diagnosis(&self.shared.admin, user)
     }
@@ -143,11 +143,11 @@ impl CoordinatorService for Coordinator {
         // Operators are refused too: a native client stays with the first coordinator that accepts it.
         freshness::admit_login(&self.shared.admin)?;
         let catalog = self.membership.catalog();
-        let session = match self.let_in(login, knows_secret) {
+        let session = match self.let_in(login, knows_secret, false) {
             // Before there are users, clients without the secret cost no other node anything.
             Err(failure) if !knows_secret && catalog.users.is_empty() => Err(failure),
             // The user, or the database, may have been made shortly before through another coordinator.
-            Err(_) if self.shared.admin.catch_up(catalog.version) => self.let_in(login, knows_secret),
+            Err(_) if self.shared.admin.catch_up(catalog.version) => self.let_in(login, knows_secret, false),
             done => done,
         };
         Ok(Arc::new(session?))
@@ -155,7 +155,7 @@ impl CoordinatorService for Coordinator {
 
     fn enter_last_resort(&self, login: &Login, knows_secret: bool) -> Result<Arc<dyn SessionService>> {
         let user = if login.user.is_empty() { ROOT } else { &login.user };
-        let session = self.ready().and_then(|()| self.let_in(login, knows_secret))?;
+        let session = self.ready().and_then(|()| self.let_in(login, knows_secret, true))?;
         if !freshness::is_operator(&self.catalog(), user) {
             return Err(Failure::new(FailureKind::Retryable, "this coordinator accepts only users with the CLUSTER privilege"));
         }
@@ -169,27 +169,27 @@ impl CoordinatorService for Coordinator {
 }
 
 impl Coordinator {
-    fn let_in(&self, login: &Login, knows_secret: bool) -> Result<ClientSession> {
+    fn let_in(&self, login: &Login, knows_secret: bool, is_provisional: bool) -> Result<ClientSession> {
         let name = if login.database.is_empty() { DEFAULT_DATABASE } else { &login.database };
         let user = if login.user.is_empty() { ROOT } else { &login.user };
         let catalog = self.membership.catalog();
         access::enter(&catalog, user, &login.password, knows_secret).map_err(Error::into_failure)?;
-        let session = self.session(&catalog, user, name)?;
+        let session = self.session(Principal::logged_in(&catalog, user).provisional(is_provisional), user, name)?;
         if login.lost {
             session.session.mark_outcome_unknown();
         }
         Ok(session)
     }
 
-    /// A session of a user that was authenticated against `catalog`.
-    pub(crate) fn session(&self, catalog: &Catalog, user: &str, name: &str) -> Result<ClientSession> {
+    /// A session of an authenticated user.
+    pub(crate) fn session(&self, principal: Principal, user: &str, name: &str) -> Result<ClientSession> {
         // The default database may be missing: a session on it can make it. Any other must be there.
         let store = if name == DEFAULT_DATABASE {
             Cluster::named(name, user, &self.shared)
         } else {
             Cluster::open(name, user, &self.shared).map_err(Error::into_failure)?
         };
-        let store = store.with_principal(Arc::new(Principal::logged_in(catalog, user)));
+        let store = store.with_principal(Arc::new(principal));
         let (user, database) = (user.to_owned(), name.to_lowercase());
         let (statements, cluster) = (self.statements.clone(), Arc::new(store));
         let session = Session::new(cluster.clone());

@@ -6,6 +6,7 @@ use stoa_replication::internal::Periods;
 use stoa_testing::{let_time_pass, satisfies, wait_until};
 
 use crate::faults::{Control, Link, preload_library};
+use crate::isolation::connection::Connection;
 use crate::links::LinkedCluster;
 
 const READ: &str = "SELECT a FROM t WHERE a = 1";
@@ -60,6 +61,23 @@ fn an_outdated_coordinator_refuses_clients_until_it_catches_up() {
     set_links(&cluster, 2, &[0, 1], Link::Up);
     wait_for_health(&cluster, 2, "200", "ok");
     session.ok("SELECT a FROM v");
+}
+
+#[test]
+fn a_login_with_a_former_password_ends_with_the_outage() {
+    let cluster = start(3, 1);
+    cluster.ok("CREATE USER former; GRANT SELECT, CLUSTER ON *.* TO former");
+    let log_in = || Connection::new(&cluster.mysql_address(2), "former");
+    let mut earlier = log_in();
+    set_links(&cluster, 2, &[0, 1, 3], Link::Reset);
+    wait_for_health(&cluster, 2, "503", "cannot confirm");
+    wait_until("the password changes", || cluster.sql(0, "ALTER USER former IDENTIFIED BY 'changed'"));
+    let (mut former, mut operator) = (log_in(), cluster.session(2));
+    set_links(&cluster, 2, &[0, 1, 3], Link::Up);
+    wait_for_health(&cluster, 2, "200", "ok");
+    operator.ok(READ);
+    earlier.ok(READ);
+    assert!(former.command(b"\x03SELECT a FROM t").contains("log in again"));
 }
 
 #[test]

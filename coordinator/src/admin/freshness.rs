@@ -248,17 +248,18 @@ pub(crate) fn is_operator(catalog: &Catalog, user: &str) -> bool {
 }
 
 /// The same for a login or a diagnostic statement. A lasting doubt refuses neither to an operator: this may be the last coordinator.
-pub(crate) fn admit_diagnosis(admin: &ClusterAdmin, user: &str) -> Result<()> {
+/// Returns whether the doubt remains.
+pub(crate) fn admit_diagnosis(admin: &ClusterAdmin, user: &str) -> Result<bool> {
     let catalog = admin.catalog();
     if !is_operator(&catalog, user) {
-        return admit_login(admin);
+        return admit_login(admin).map(|()| false);
     }
     let began = Instant::now();
-    let Some(doubt) = wait(admin, |doubt| doubt.age().max(began.elapsed()) >= LEASE)? else { return Ok(()) };
+    let Some(doubt) = wait(admin, |doubt| doubt.age().max(began.elapsed()) >= LEASE)? else { return Ok(false) };
     let password = |catalog: &Catalog| catalog.user(user).map(|user| user.password_hash.clone());
     match newer_catalog(admin) {
         Some(newer) if !is_operator(&newer, user) || password(&newer) != password(&catalog) => Err(doubt.failure()),
-        _ => Ok(()),
+        _ => Ok(true),
     }
 }
 
