@@ -188,6 +188,22 @@ fn every_deletion_frees_full_replicas() {
 }
 
 #[test]
+fn an_interrupted_copy_is_deleted_when_a_master_connects() {
+    let mut cluster = LinkedCluster::start(1, 2, "PARTITIONS 1 REDUNDANCY 2", &[]);
+    let home = cluster.data(2).join("databases/stoa");
+    // The replica may have begun with a full copy.
+    let unfinished = ["0-1.part", "0-2.part"].map(|name| home.join(name));
+    for folder in &unfinished {
+        std::fs::create_dir(folder).unwrap();
+    }
+    cluster.kill(0);
+    cluster.kill(1);
+    cluster.restart(1, &[]);
+    cluster.restart(0, &[]);
+    wait_until("the interrupted copy is deleted", || unfinished.iter().any(|folder| !folder.exists()));
+}
+
+#[test]
 fn received_files_use_no_more_of_the_reserve_than_records() {
     const NAME: &str = "tables/1/0/1.segment";
     const DISK_KIB: usize = 8 << 10;

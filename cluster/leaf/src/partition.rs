@@ -358,6 +358,7 @@ impl Partition {
             grants.promises.fence(term);
             (grants.follows, grants.in_sync) = (false, None);
         }
+        self.discard_unfinished(&state);
         let database = self.database();
         database.become_replica()?;
         database.sync_replica()?;
@@ -390,6 +391,12 @@ impl Partition {
         self.incoming.close();
         self.incoming.reset(state.term, self.database(), Some(CopyReceiver::begin(&folder, self.home.options.fsync)?));
         Ok(())
+    }
+
+    /// Deletes an interrupted full copy. It would take the space of the next attempt, and its hard links keep deleted segments on disk.
+    fn discard_unfinished(&self, state: &State) {
+        self.incoming.close();
+        let _ = fs::remove_dir_all(unfinished(&self.home, self.ordinal, state.generation + 1));
     }
 
     /// Puts the copy that was begun in the place of this one.
@@ -441,6 +448,7 @@ impl Partition {
         if !matches!(state.role, Role::None { given_up: true }) {
             return Err(Failure::new(FailureKind::User, format!("{} is in use on this leaf", self.name())));
         }
+        self.discard_unfinished(&state);
         crate::deletion::delete(&folder(&self.home, self.ordinal, state.generation), scratch)
     }
 
