@@ -176,3 +176,14 @@ fn a_postponed_probe_adds_neither_silence_nor_weight() {
     assert!(latencies.is_suspect(leaf) && !latencies.is_calm(leaf));
     assert!(latencies.leaves[&leaf].slow_for <= PAUSE * 2);
 }
+
+#[test]
+fn one_late_reply_makes_no_outlier_in_a_slow_cluster() {
+    let mut world = World { round_trip: [150; 4], ..World::new(2) };
+    assert_eq!(world.run(20), "");
+    world.round_trip[1] = 20_000;
+    (world.next_probe[1], world.now) = (Duration::ZERO, world.now + MAX_WEIGHT);
+    world.probe(1);
+    world.round_trip[1] = 200;
+    assert_eq!(world.run(20), "");
+}
