@@ -77,7 +77,9 @@ pub(super) fn write(values: &[&[u8]], compressor: &Compressor, out: &mut Vec<u8>
     out.push(compressor.n_symbols() as u8);
     out.extend_from_slice(compressor.symbol_lengths());
     compressor.symbol_table().iter().for_each(|symbol| out.extend(symbol.to_u64().to_le_bytes()));
-    out.extend(bytes);
+    // Moving the codes within their buffer touches no new memory.
+bytes.splice(..0, out.drain(..));
+*out = bytes;
     Ok(())
 }
 

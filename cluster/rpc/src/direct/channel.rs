@@ -35,6 +35,8 @@ pub(super) const WELCOME: [u8; HEADER_BYTES] = *b"\0\0\0\0\0\0ST";
 /// The channels of one connection.
 pub(super) const MAX_CHANNELS: usize = 32;
 const READ_AHEAD_BYTES: usize = 16 << 10;
+/// Copying a larger body behind its header costs more than a second system call.
+const COPIED_BYTES: usize = 64 << 10;
 /// The pause after a socket that should have been ready was not.
 const RETRY_DELAY: Duration = Duration::from_millis(1);
 
@@ -85,7 +87,7 @@ impl Socket {
     }
 
     /// Writes what the system takes, which is everything in blocking mode.
-    pub fn write(&self, bytes: &[u8]) -> io::Result<usize> {
+    fn write(&self, bytes: &[u8]) -> io::Result<usize> {
         match (&self.stream).write(bytes) {
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => Ok(0),
             written => written,
@@ -182,22 +184,26 @@ impl Channel {
         &self.input.get_ref().raw.socket
     }
 
-    /// The bytes of a frame on the socket.
-    pub(super) fn seal(&mut self, tag: u16, body: &[u8]) -> io::Result<Vec<u8>> {
-        let mut bytes = [&(body.len() as u32).to_le_bytes()[..], &tag.to_le_bytes(), b"ST", body].concat();
-        if let Some(tls) = &mut self.input.get_mut().tls {
-            tls.writer().write_all(&bytes)?;
-            bytes.clear();
-            while tls.wants_write() {
-                tls.write_tls(&mut bytes)?;
-            }
-        }
-        Ok(bytes)
+/// Sends as much of a frame as the system takes, and returns the remaining bytes.
+pub(super) fn begin_send(&mut self, tag: u16, body: &[u8]) -> io::Result<Vec<u8>> {
+    let Plaintext { raw, tls } = self.input.get_mut();
+    let (copied, mut rest) = body.split_at(if tls.is_none() && body.len() > COPIED_BYTES { 0 } else { body.len() });
+    let mut bytes = [&(body.len() as u32).to_le_bytes()[..], &tag.to_le_bytes(), b"ST", copied].concat();
+    if let Some(tls) = tls {
+        tls.writer().write_all(&bytes)?;
+        bytes.clear();
+        while tls.wants_write() { tls.write_tls(&mut bytes)?; }
     }
+    bytes.drain(..raw.socket.write(&bytes)?);
+    if bytes.is_empty() && !rest.is_empty() { rest = &rest[raw.socket.write(rest)?..]; }
+    bytes.extend_from_slice(rest);
+    Ok(bytes)
+}
+
 
     /// Sends a frame in blocking mode.
     pub(super) fn send(&mut self, tag: u16, body: &[u8]) -> io::Result<()> {
-        let bytes = self.seal(tag, body)?;
+        let bytes = self.begin_send(tag, body)?;
         let mut rest = &bytes[..];
         while !rest.is_empty() {
             match self.socket().write(rest)? {

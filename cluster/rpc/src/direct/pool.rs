@@ -85,13 +85,12 @@ impl Channels {
 
     /// Never blocks. After an error the leaf has not received the request.
     pub(super) fn send_on(self: &Arc<Self>, mut channel: Box<Channel>, method: Method, message: &[u8]) -> io::Result<Lease> {
-        let bytes = channel.seal(method.0, message)?;
+        let rest = channel.begin_send(method.0, message)?;
         let socket = channel.socket();
-        let written = socket.write(&bytes)?;
-        if written < bytes.len() {
+        if !rest.is_empty() {
             let (stream, socket) = (socket.stream.try_clone()?, socket.clone());
             self.io.spawn(move || async move {
-                let write = async { TcpStream::from_std(stream)?.write_all(&bytes[written..]).await };
+                let write = async { TcpStream::from_std(stream)?.write_all(&rest).await };
                 write.await.unwrap_or_else(|_| socket.close());
             });
         }
