@@ -78,8 +78,8 @@ pub(super) fn write(values: &[&[u8]], compressor: &Compressor, out: &mut Vec<u8>
     out.extend_from_slice(compressor.symbol_lengths());
     compressor.symbol_table().iter().for_each(|symbol| out.extend(symbol.to_u64().to_le_bytes()));
     // Moving the codes within their buffer touches no new memory.
-bytes.splice(..0, out.drain(..));
-*out = bytes;
+    bytes.splice(..0, out.drain(..));
+    *out = bytes;
     Ok(())
 }
 

@@ -20,7 +20,7 @@ use stoa_exec::scheduler::blocking;
 use stoa_exec::{CancelToken, Destination, Fragment, Fragments, HowFar, Inbox, LeafBatches, QueryContext, ReadLeaves};
 use stoa_plan::codec::encode;
 use stoa_plan::distribute::Net;
-use stoa_plan::{Node, NodeId, Phase, Plan, Query};
+use stoa_plan::{Expr, Node, NodeId, Phase, Plan, Query, Subplan, SubplanKind};
 use stoa_rpc::ipc::write_rows;
 use stoa_rpc::leaf::{Filter, FilterMembers, FragmentRequest, QueryLimits, Routing, RowDestination, SmallOutput, common_form};
 use stoa_rpc::{Failure, FailureKind, Gather, RemoteProgress, Running};
@@ -256,14 +256,28 @@ pub(super) fn limits(cancel: &CancelToken) -> QueryLimits {
 
 /// The root of the fragment that all others of a query precede, if there is one.
 pub(super) fn last_fragment(query: &Query) -> Option<NodeId> {
-    let mut plan = query.subplans.is_empty().then_some(&query.root)?;
+    let mut plan = &query.root;
     loop {
         match (&plan.node, &plan.inputs()[..]) {
-            (Node::Exchange { input, .. }, _) => return Some(input.id),
+            (Node::Exchange { input, .. }, _) => {
+                return query.subplans.last().is_none_or(|last| reads_value(input, last)).then_some(input.id);
+            }
             (_, [input]) => plan = *input,
             _ => return None,
         }
     }
+}
+
+/// Whether a plan must wait for a scalar subquery, and so for all earlier subplans.
+fn reads_value(plan: &Plan, subplan: &Subplan) -> bool {
+    let SubplanKind::Scalar(parameter) = subplan.kind else { return false };
+    let mut reads = false;
+    plan.walk(&mut |node| {
+        for expr in node.expressions() {
+            expr.walk(&mut |part| reads |= matches!(part, Expr::Parameter(id, _) if *id == parameter));
+        }
+    });
+    reads
 }
 
 impl Fragments for QueryOnLeaves<'_> {

@@ -254,7 +254,7 @@ impl Latencies {
             let usual = median(others.filter_map(|other| self.mean(*other, signal)), !is_fenced)?;
             let text = || format!("{} ms, against {} ms for other leaves", own.last.as_millis(), usual.as_millis());
             // One reply that an outage held back raises the mean for seconds.
-(own.mean.min(own.last) >= usual * ratio).then(text)
+            (own.mean.min(own.last) >= usual * ratio).then(text)
         };
         let of = |signal| compare(signal, *history.gauges.get(&signal)?);
         let network = of(Signal::RoundTrip).map(|times| format!("it is slow: a round trip takes {times}"));

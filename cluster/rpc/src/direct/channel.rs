@@ -184,22 +184,25 @@ impl Channel {
         &self.input.get_ref().raw.socket
     }
 
-/// Sends as much of a frame as the system takes, and returns the remaining bytes.
-pub(super) fn begin_send(&mut self, tag: u16, body: &[u8]) -> io::Result<Vec<u8>> {
-    let Plaintext { raw, tls } = self.input.get_mut();
-    let (copied, mut rest) = body.split_at(if tls.is_none() && body.len() > COPIED_BYTES { 0 } else { body.len() });
-    let mut bytes = [&(body.len() as u32).to_le_bytes()[..], &tag.to_le_bytes(), b"ST", copied].concat();
-    if let Some(tls) = tls {
-        tls.writer().write_all(&bytes)?;
-        bytes.clear();
-        while tls.wants_write() { tls.write_tls(&mut bytes)?; }
+    /// Sends as much of a frame as the system takes, and returns the remaining bytes.
+    pub(super) fn begin_send(&mut self, tag: u16, body: &[u8]) -> io::Result<Vec<u8>> {
+        let Plaintext { raw, tls } = self.input.get_mut();
+        let (copied, mut rest) = body.split_at(if tls.is_none() && body.len() > COPIED_BYTES { 0 } else { body.len() });
+        let mut bytes = [&(body.len() as u32).to_le_bytes()[..], &tag.to_le_bytes(), b"ST", copied].concat();
+        if let Some(tls) = tls {
+            tls.writer().write_all(&bytes)?;
+            bytes.clear();
+            while tls.wants_write() {
+                tls.write_tls(&mut bytes)?;
+            }
+        }
+        bytes.drain(..raw.socket.write(&bytes)?);
+        if bytes.is_empty() && !rest.is_empty() {
+            rest = &rest[raw.socket.write(rest)?..];
+        }
+        bytes.extend_from_slice(rest);
+        Ok(bytes)
     }
-    bytes.drain(..raw.socket.write(&bytes)?);
-    if bytes.is_empty() && !rest.is_empty() { rest = &rest[raw.socket.write(rest)?..]; }
-    bytes.extend_from_slice(rest);
-    Ok(bytes)
-}
-
 
     /// Sends a frame in blocking mode.
     pub(super) fn send(&mut self, tag: u16, body: &[u8]) -> io::Result<()> {
