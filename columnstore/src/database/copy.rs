@@ -106,7 +106,7 @@ impl Database {
         let mut receiver = FileReceiver::begin(&self.files, name, Purpose::Accepted, self.options.fsync)?;
         receiver.directory = Some(Arc::clone(&self.files));
         if let Some((table, partition, _)) = parse(name) {
-            receiver.folders = self.unsynced_folders(table, partition);
+            receiver.folders = super::rewrite::unsynced_folders(self, table, partition);
         }
         Ok(receiver)
     }
