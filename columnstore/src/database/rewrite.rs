@@ -237,19 +237,17 @@ impl Database {
         let folders = unsynced_folders(self, table, partition);
         folders.iter().try_for_each(|folder| self.files.disk.sync_folder(folder).map_err(io_error(folder)))
     }
-
-
 }
 
-    /// The folders to sync for a file that was just created. A committed segment beside it proves that their own folder is durable.
-    pub(super) fn unsynced_folders(database: &Database, table: u64, partition: usize) -> Vec<PathBuf> {
-        let catalog = database.catalog();
-        let committed = catalog.table_of(table).and_then(|table| table.partitions.get(partition)?.segments.last());
-        // The folder may have been lost and created again.
-        let is_durable = committed.is_some_and(|stored| database.files.disk.length(stored.segment.path()).is_ok());
-        let folder = database.files.partition_folder(table, partition);
-        folder.ancestors().take(if is_durable { 1 } else { 3 }).map(PathBuf::from).collect()
-    }
+/// The folders to sync for a file that was just created. A committed segment beside it proves that their own folder is durable.
+pub(super) fn unsynced_folders(database: &Database, table: u64, partition: usize) -> Vec<PathBuf> {
+    let catalog = database.catalog();
+    let committed = catalog.table_of(table).and_then(|table| table.partitions.get(partition)?.segments.last());
+    // The folder may have been lost and created again.
+    let is_durable = committed.is_some_and(|stored| database.files.disk.length(stored.segment.path()).is_ok());
+    let folder = database.files.partition_folder(table, partition);
+    folder.ancestors().take(if is_durable { 1 } else { 3 }).map(PathBuf::from).collect()
+}
 
 /// Whether the sources are unchanged, apart from deleted rows.
 fn still_there(now: &Partition, segments: &[u64], memory: (u64, u64)) -> bool {
