@@ -24,8 +24,6 @@ use crate::{Failure, Io, Result, Security};
 
 /// An unused channel is closed after this time. It holds a thread on the leaf.
 const IDLE_LIMIT: Duration = Duration::from_secs(30);
-/// A channel that has just delivered a reply is reused without a system call to check it.
-const TRUSTED: Duration = Duration::from_millis(250);
 /// The pause after a channel could not be opened.
 const BACK_OFF: Duration = Duration::from_secs(2);
 /// The longest interval between two inspections.
@@ -73,8 +71,7 @@ impl Channels {
         let mut found = None;
         while found.is_none() && self.link.stands() {
             let Some((mut channel, since)) = self.state.lock().unused.pop() else { break };
-            let is_trusted = since.elapsed() < TRUSTED && channel.socket().busy_since.lock().is_none();
-            match is_trusted.then_some(true).or_else(|| self.is_idle(&mut channel)) {
+            match self.is_idle(&mut channel) {
                 Some(true) => found = self.send_on(channel, method, message).ok(),
                 Some(false) => busy.push((channel, since)),
                 None => {}
