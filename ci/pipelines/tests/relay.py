@@ -14,10 +14,12 @@ from harness import HOST, free_port
 SCHEMA = Path(__file__).resolve().parents[3] / "schema"
 # Members of the union `Message` in Cap'n Proto's rpc.capnp.
 CALL, RETURN = 2, 3
-# See cluster/rpc/src/direct: the greeting of a channel, and two methods.
-MAGIC, EXECUTE, RESOLVE = b"STCH", 0, 11
+# See cluster/rpc/src/direct: the greeting of a channel, and three methods.
+MAGIC, EXECUTE, RESOLVE, OPERATOR = b"STCH", 0, 11, 50
 # Members of the union `Step` in statement.capnp, and the RPC methods that they replace.
 STEPS = {10: "Transaction.prepare", 11: "Transaction.commit"}
+# The same for `OperatorCall`.
+OPERATOR_CALLS = {1: "Write.ingest", 4: "Write.apply"}
 
 
 @cache
@@ -60,6 +62,10 @@ class Message:
 
 def direct_methods(method, body):
     """The RPC methods that a direct call stands for."""
+    if method == OPERATOR:
+        call = Message(io.BytesIO(body))
+        name = OPERATOR_CALLS.get(call.unpack("<H", call.find()[0])[0])
+        return [method_id(name)] if name else []
     if method != EXECUTE:
         return [method_id("Leaf.resolveAll")] if method == RESOLVE else []
     request = Message(io.BytesIO(body))
