@@ -106,10 +106,20 @@ impl Database {
         let mut receiver = FileReceiver::begin(&self.files, name, Purpose::Accepted, self.options.fsync)?;
         receiver.directory = Some(Arc::clone(&self.files));
         if let Some((table, partition, _)) = parse(name) {
-            receiver.folders = super::rewrite::unsynced_folders(self, table, partition);
+            receiver.folders = unsynced_folders(self, table, partition);
         }
         Ok(receiver)
     }
+}
+
+/// The folders to sync for a file that was just created. A committed segment beside it proves that their own folder is durable.
+pub(super) fn unsynced_folders(database: &Database, table: u64, partition: usize) -> Vec<PathBuf> {
+    let catalog = database.catalog();
+    let committed = catalog.table_of(table).and_then(|table| table.partitions.get(partition)?.segments.last());
+    // The folder may have been lost and created again.
+    let is_durable = committed.is_some_and(|stored| database.files.disk.length(stored.segment.path()).is_ok());
+    let folder = database.files.partition_folder(table, partition);
+    folder.ancestors().take(if is_durable { 1 } else { 3 }).map(PathBuf::from).collect()
 }
 
 /// A file that is being received. It gets its name when it is complete.

@@ -5,7 +5,6 @@
 //! snapshot find moved rows by forwarding addresses ([`Forward`]), which are kept while one of them is open.
 
 use std::ops::Range;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -234,19 +233,9 @@ impl Database {
 
     /// Syncs the folders of a partition, which makes the names of its segments durable.
     pub(crate) fn sync_partition(&self, table: u64, partition: usize) -> Result<()> {
-        let folders = unsynced_folders(self, table, partition);
+        let folders = super::copy::unsynced_folders(self, table, partition);
         folders.iter().try_for_each(|folder| self.files.disk.sync_folder(folder).map_err(io_error(folder)))
     }
-}
-
-/// The folders to sync for a file that was just created. A committed segment beside it proves that their own folder is durable.
-pub(super) fn unsynced_folders(database: &Database, table: u64, partition: usize) -> Vec<PathBuf> {
-    let catalog = database.catalog();
-    let committed = catalog.table_of(table).and_then(|table| table.partitions.get(partition)?.segments.last());
-    // The folder may have been lost and created again.
-    let is_durable = committed.is_some_and(|stored| database.files.disk.length(stored.segment.path()).is_ok());
-    let folder = database.files.partition_folder(table, partition);
-    folder.ancestors().take(if is_durable { 1 } else { 3 }).map(PathBuf::from).collect()
 }
 
 /// Whether the sources are unchanged, apart from deleted rows.
