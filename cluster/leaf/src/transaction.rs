@@ -153,8 +153,6 @@ pub(crate) struct Transaction {
     copies: Parts,
     /// The partitions with a copy on this leaf, including replicas.
     local_ordinals: Vec<u32>,
-    /// Why DDL made a refresh fail. The coordinator ignores the failure of an attempt, so later refreshes repeat it.
-    outdated: OnceLock<Failure>,
     clock: Arc<ReadClock>,
     setup: TransactionSetup,
     /// A reading of the clock at its beginning.
@@ -186,7 +184,6 @@ impl Transaction {
             began: clock.exchange(0),
             copies,
             local_ordinals: parts.ordinals(),
-            outdated: OnceLock::new(),
             clock,
             setup,
             reference,

@@ -104,17 +104,12 @@ impl Transaction {
     }
 
     pub(super) fn refresh(&self, timestamp: u64, freshness: Freshness) -> Result<()> {
-        self.outdated.get().cloned().map_or(Ok(()), Err)?;
         self.check_leases()?;
         let newest = |through| {
             self.parts().try_fold(0, |newest, part| Ok(settled_for_transaction(&part.database, freshness, through)?.max(newest)))
         };
         let timestamp = self.clock.admit(freshness, timestamp, newest)?;
-        self.in_all_parts(|transaction| transaction.refresh(timestamp, CATCH_UP)).inspect_err(|failure| {
-            if matches!(failure.kind, FailureKind::Altered | FailureKind::Conflict) && failure.oldest() == 0 {
-                self.outdated.get_or_init(|| failure.clone());
-            }
-        })?;
+        self.in_all_parts(|transaction| transaction.refresh(timestamp, CATCH_UP))?;
         self.savepoint()
     }
 

@@ -222,7 +222,7 @@ impl Transaction {
     ///
     /// # Errors
     /// Those of [`crate::Database::snapshot_at`] and [`Locks::check`]; if a changed table was altered or dropped. The next use of a
-    /// table reports a conflict of its rows.
+    /// table reports a conflict of its rows. After an error the snapshot is unchanged, so another call fails too.
     pub fn refresh(&mut self, timestamp: u64, timeout: Duration) -> Result<()> {
         let newer = self.database.view_at(timestamp)?;
         if newer.base.term != self.snapshot.base.term {
@@ -235,12 +235,14 @@ impl Transaction {
             return Ok(());
         }
         self.changed.get_mut().values().try_for_each(|changed| newer.settle(&[changed.base.name()], timeout))?;
-        let has_ddl = newer.base.definitions != self.snapshot.base.definitions;
-        if has_ddl {
+        if newer.base.definitions != self.snapshot.base.definitions {
             self.locks.check_definitions(&newer.base)?;
+            let mut all = self.changed.get_mut().clone();
+            all.values_mut().try_for_each(|changed| self.rebase(changed, &newer))?;
+            *self.changed.get_mut() = all;
         }
         self.snapshot = newer;
-        self.changed.lock().values_mut().filter(|_| has_ddl).try_for_each(|changed| self.rebase(changed))
+        Ok(())
     }
 }
 

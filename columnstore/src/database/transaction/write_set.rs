@@ -296,16 +296,15 @@ impl Transaction {
         let mut all = self.changed.lock();
         let Some(changed) = all.get_mut(&table.id) else { return Ok(Some(table)) };
         if !Arc::ptr_eq(&table, &changed.base) {
-            self.rebase(changed)?;
+            self.rebase(changed, &self.snapshot)?;
         }
         Ok(Some(Arc::clone(&changed.table)))
     }
 
-    /// Applies changes to the snapshot. Forwarding addresses are kept since the first one, for savepoints.
-    pub(super) fn rebase(&self, changed: &mut Arc<TableChanges>) -> Result<()> {
+    /// Applies changes to a snapshot. Forwarding addresses are kept since the first one, for savepoints.
+    pub(super) fn rebase(&self, changed: &mut Arc<TableChanges>, snapshot: &super::View) -> Result<()> {
         if !changed.table.def.is_temporary() {
-            *changed =
-                Arc::new(changed.rebased(&self.snapshot.state_of(changed.base.id), &forwarding_addresses(&self.database))?);
+            *changed = Arc::new(changed.rebased(&snapshot.state_of(changed.base.id), &forwarding_addresses(&self.database))?);
         }
         Ok(())
     }
