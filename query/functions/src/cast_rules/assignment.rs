@@ -13,7 +13,7 @@ use super::{CastDialect, CastRules};
 use crate::{Result, drops_fields};
 
 /// Holds every integer.
-const WHOLE: DataType = DataType::Decimal { precision: 38, scale: 0 };
+pub(super) const WHOLE: DataType = DataType::Decimal { precision: 38, scale: 0 };
 
 impl CastRules {
     /// A value as a column of a type stores it. `digits` is the fractional seconds precision of a time.
@@ -120,7 +120,7 @@ impl CastRules {
 }
 
 /// `CASE WHEN left = right THEN then ELSE otherwise END`.
-fn if_equal(left: Expr, right: Expr, then: Expr, otherwise: Expr) -> Expr {
+pub(super) fn if_equal(left: Expr, right: Expr, then: Expr, otherwise: Expr) -> Expr {
     let condition = folded(Expr::Binary { op: BinaryOp::Eq, left: Box::new(left), right: Box::new(right), ty: DataType::Bool });
     folded(Expr::Case { ty: then.data_type(), branches: vec![(condition, then)], otherwise: Some(Box::new(otherwise)) })
 }

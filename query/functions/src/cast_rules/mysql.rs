@@ -2,10 +2,11 @@
 //!
 //! `digits` is the fractional seconds precision of a time, which decides how it is printed and converted to a number.
 
-use stoa_plan::functions::{Function, MySqlFunction, MySqlTimeFunction as F, NumberFunction};
+use stoa_plan::functions::{Function, MySqlFunction, MySqlTimeFunction as F, NumberFunction, TextFunction};
 use stoa_plan::types::internal::sql_type;
 use stoa_plan::{DataType, Expr, Literal, Value};
 
+use super::assignment::{WHOLE, if_equal};
 use super::nodes::{call, folded, integer, is_temporal, is_text, null, plain_text, string};
 use super::{CastDialect, CastRules, labels};
 use crate::Result;
@@ -177,10 +178,20 @@ pub fn is_year(ty: &arrow::datatypes::DataType, declared: &str) -> bool {
 }
 
 /// The length of the strings, such as `'0000'`, that mean the zero year if their number is 0.
-pub const ZERO_YEAR_BYTES: usize = 4;
+const ZERO_YEAR_BYTES: usize = 4;
 
-/// Whether a string means the year 2000 although its number rounds to 0.
+/// Replaces the strings that mean the year 2000 although their number rounds to 0.
+#[must_use]
+pub fn with_year_2000(text: Expr) -> Expr {
+    let whole = |value| folded(Expr::Cast { input: Box::new(value), ty: WHOLE, safe: true });
+    let length = call(Function::Text(TextFunction::OctetLength), vec![text.clone()], DataType::Int64);
+    let replaced = if_equal(whole(text.clone()), whole(integer(0)), string("2000"), text.clone());
+    if_equal(length, integer(ZERO_YEAR_BYTES as _), text, replaced)
+}
+
+/// Whether [`with_year_2000`] replaces a string.
 #[must_use]
 pub fn is_zero_for_2000(text: &str) -> bool {
-    text.len() != ZERO_YEAR_BYTES && text.trim_ascii().parse::<f64>().is_ok_and(|number| number.abs() < 0.5)
+    let is_ordinary = text.len() == ZERO_YEAR_BYTES || text.parse::<u16>().is_ok_and(|year| year > 0);
+    !is_ordinary && with_year_2000(string(text)) == string("2000")
 }

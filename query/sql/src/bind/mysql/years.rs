@@ -1,13 +1,12 @@
 //! Two-digit years in casts and assignments to YEAR, and in comparisons with a YEAR column.
 
-use stoa_functions::internal::mysql::{ZERO_YEAR_BYTES, is_year, is_zero_for_2000};
-use stoa_plan::functions::{Function, NumberFunction, TextFunction};
+use stoa_functions::internal::mysql::{is_year, is_zero_for_2000, with_year_2000};
 use stoa_plan::{BinaryOp, DataType, Expr, Field};
 
 use crate::bind::cases::chosen;
 use crate::bind::common_type::comparison;
 use crate::bind::expression::constant_text;
-use crate::bind::literals::{cast_as, is_text, plain_text, string};
+use crate::bind::literals::{is_text, plain_text, string};
 use crate::bind::{Conversions, Functions, Queries, integer, numbers};
 use crate::{Catalog, SqlError, TableInfo};
 
@@ -38,19 +37,8 @@ pub(in crate::bind) fn assigned_year(value: Expr) -> Expr {
         _ if !is_text(value.data_type()) => value,
         _ if constant_text(&value).is_some_and(is_zero_for_2000) => string("2000"),
         Expr::Literal(_) => value,
-        _ => with_year_2000(plain_text(value.clone())).unwrap_or(value),
+        _ => with_year_2000(plain_text(value)),
     }
-}
-
-/// Replaces the strings for which [`is_zero_for_2000`] holds, with functions that the leaves of every release have.
-fn with_year_2000(text: Expr) -> Result<Expr, SqlError> {
-    let function = Function::Text(TextFunction::OctetLength);
-    let length = Expr::Function { function, args: vec![text.clone()], ty: DataType::Int64 };
-    let args = vec![cast_as(text.clone(), DataType::Float64, true)?];
-    let size = Expr::Function { function: Function::Number(NumberFunction::Abs), args, ty: DataType::Float64 };
-    let is_zero = comparison(BinaryOp::Lt, size, cast_as(string("0.5"), DataType::Float64, false)?)?;
-    let is_full = comparison(BinaryOp::Eq, length, integer(ZERO_YEAR_BYTES as _))?;
-    chosen(vec![is_full, is_zero], vec![text.clone(), string("2000"), text])
 }
 
 /// A number or string with its century.
