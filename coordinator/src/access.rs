@@ -50,6 +50,11 @@ pub(crate) fn native_digest(hash: &str) -> Option<[u8; 20]> {
     params.data().try_into().ok()
 }
 
+/// Whether a user has the same password in both catalogs, or exists in neither.
+pub(crate) fn keeps_password(before: &Catalog, after: &Catalog, user: &str) -> bool {
+    before.user(user).map(|old| &old.password_hash) == after.user(user).map(|new| &new.password_hash)
+}
+
 fn fits(password: &str, hash: &str) -> bool {
     let _one = CHECKING.lock();
     PasswordHash::new(hash).is_ok_and(|hash| Argon2::default().verify_password(password.as_bytes(), &hash).is_ok())

@@ -42,7 +42,6 @@ impl MySqlBackend {
         is_provisional: bool,
     ) -> std::result::Result<Box<dyn BackendSession>, MySqlError> {
         let catalog = self.coordinator.catalog();
-        let hash = |catalog: &Catalog| catalog.user(&client.user).map(|user| user.password_hash.clone());
         match &client.password {
             _ if catalog.users.is_empty() => {
                 let right = client.password.as_ref().is_none_or(|password| *password == self.secret);
@@ -52,7 +51,7 @@ impl MySqlBackend {
                 }
             }
             // It was proved by the digest of the hash that the user had then.
-            None if hash(before).is_some() && hash(before) == hash(&catalog) => {}
+            None if before.user(&client.user).is_some() && access::keeps_password(before, &catalog, &client.user) => {}
             None => return Err(access_denied(client, "")),
             Some(password) => {
                 access::enter(&catalog, &client.user, password, false).map_err(|_| access_denied(client, ""))?;

@@ -256,9 +256,10 @@ pub(crate) fn admit_diagnosis(admin: &ClusterAdmin, user: &str) -> Result<bool> 
     }
     let began = Instant::now();
     let Some(doubt) = wait(admin, |doubt| doubt.age().max(began.elapsed()) >= LEASE)? else { return Ok(false) };
-    let password = |catalog: &Catalog| catalog.user(user).map(|user| user.password_hash.clone());
     match newer_catalog(admin) {
-        Some(newer) if !is_operator(&newer, user) || password(&newer) != password(&catalog) => Err(doubt.failure()),
+        Some(newer) if !is_operator(&newer, user) || !crate::access::keeps_password(&catalog, &newer, user) => {
+            Err(doubt.failure())
+        }
         _ => Ok(true),
     }
 }
