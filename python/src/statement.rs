@@ -108,8 +108,9 @@ impl Copies<'_> {
         let mut all: Vec<_> =
             table.columns.iter().zip(0..).map(|((_, ty), ordinal)| ColumnRequest::whole(ordinal, *ty)).collect();
         let mut has_blobs = false;
+        let needs_blobs = std::cell::LazyCell::new(|| nested_blobs::are_needed(self.client, sql));
         for (request, native) in all.iter_mut().zip(table.rows.native_types().unwrap_or_default()) {
-            if request.ty.is_json() && nested_blobs::are_in(native) && nested_blobs::are_needed(self.client, sql) {
+            if request.ty.is_json() && nested_blobs::are_in(native) && *needs_blobs {
                 (request.ty, has_blobs) = (native, true);
             }
         }
