@@ -20,7 +20,7 @@ use stoa_exec::scheduler::blocking;
 use stoa_exec::{CancelToken, Destination, Fragment, Fragments, HowFar, Inbox, LeafBatches, QueryContext, ReadLeaves};
 use stoa_plan::codec::encode;
 use stoa_plan::distribute::Net;
-use stoa_plan::{Expr, Node, NodeId, Phase, Plan, Query, Subplan, SubplanKind};
+use stoa_plan::{Node, NodeId, Phase, Plan, Query, Subplan, SubplanKind};
 use stoa_rpc::ipc::write_rows;
 use stoa_rpc::leaf::{Filter, FilterMembers, FragmentRequest, QueryLimits, Routing, RowDestination, SmallOutput, common_form};
 use stoa_rpc::{Failure, FailureKind, Gather, RemoteProgress, Running};
@@ -272,11 +272,7 @@ pub(super) fn last_fragment(query: &Query) -> Option<NodeId> {
 fn reads_value(plan: &Plan, subplan: &Subplan) -> bool {
     let SubplanKind::Scalar(parameter) = subplan.kind else { return false };
     let mut reads = false;
-    plan.walk(&mut |node| {
-        for expr in node.expressions() {
-            expr.walk(&mut |part| reads |= matches!(part, Expr::Parameter(id, _) if *id == parameter));
-        }
-    });
+    plan.walk(&mut |node| reads |= node.expressions().iter().any(|expr| expr.has_parameter(|id| id == parameter)));
     reads
 }
 

@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 use std::time::Instant;
 
 use stoa_plan::distribute::shared::kept;
-use stoa_plan::{ExchangeKind, Expr, FilterId, Node, NodeId, Plan};
+use stoa_plan::{ExchangeKind, FilterId, Node, NodeId, Plan};
 
 use crate::Result;
 use crate::query::executor::Executor;
@@ -165,12 +165,8 @@ impl<'p> Ready<'_, 'p> {
             let own = self.inside(input);
             before = before.zip(own).map(|(before, own)| before.max(own));
         }
-        before.filter(|_| !plan.expressions().into_iter().any(|expr| self.lacks_parameter(expr)))
-    }
-
-    fn lacks_parameter(&self, expr: &Expr) -> bool {
-        let mut lacks = false;
-        expr.walk(&mut |part| lacks |= matches!(part, Expr::Parameter(id, _) if !self.exec.parameters.contains_key(id)));
-        lacks
+        before.filter(|_| {
+            !plan.expressions().into_iter().any(|expr| expr.has_parameter(|id| !self.exec.parameters.contains_key(&id)))
+        })
     }
 }

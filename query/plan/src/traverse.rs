@@ -220,6 +220,15 @@ impl Expr {
         }
     }
 
+    /// Whether it reads a parameter that passes a test.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_parameter(&self, test: impl Fn(ParameterId) -> bool) -> bool {
+        let mut has = false;
+        self.walk(&mut |part| has |= matches!(part, Expr::Parameter(id, _) if test(*id)));
+        has
+    }
+
     /// Whether it reads columns among these fields, and no others.
     #[must_use]
     pub fn reads_only(&self, fields: &[Field]) -> bool {

@@ -206,8 +206,7 @@ fn check_storable(flat: &Flat<'_>) -> Result<(), Mismatch> {
     if let Some(call) = flat.calls.iter().find(|call| !is_state_call(call)) {
         return Err(Mismatch(format!("aggregate {} cannot be computed incrementally", call_text(call, &flat.fields()))));
     }
-    let mut has_parameter = false;
-    flat.expressions().for_each(|expr| expr.walk(&mut |part| has_parameter |= matches!(part, Expr::Parameter(..))));
+    let has_parameter = flat.expressions().any(|expr| expr.has_parameter(|_| true));
     if has_parameter { Err(Mismatch("subqueries and parameters are not supported".into())) } else { Ok(()) }
 }
 

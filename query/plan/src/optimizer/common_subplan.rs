@@ -9,7 +9,7 @@ use super::estimate::Estimator;
 use crate::copies::read_instead;
 use crate::nameless::nameless;
 use crate::repeatability::has_volatile_calls;
-use crate::{Expr, Node, ParameterId, Plan, Query, Subplan, SubplanKind};
+use crate::{Node, ParameterId, Plan, Query, Subplan, SubplanKind};
 
 /// Shares what is worth it.
 pub fn run(query: &mut Query, estimator: &mut Estimator<'_>) {
@@ -89,7 +89,7 @@ fn is_shareable(plan: &Plan, constants: &[ParameterId]) -> bool {
     plan.walk(&mut |node| {
         let mut depends = matches!(node.node, Node::SubplanScan(_));
         for expr in node.expressions() {
-            expr.walk(&mut |part| depends |= matches!(part, Expr::Parameter(id, _) if !constants.contains(id)));
+            depends |= expr.has_parameter(|id| !constants.contains(&id));
         }
         shareable &= !depends;
     });

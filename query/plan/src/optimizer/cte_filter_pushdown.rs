@@ -33,13 +33,8 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
 fn reader_filters(query: &Query, at: usize) -> Option<Vec<Expr>> {
     let SubplanKind::Shared(number) = query.subplans[at].kind else { return None };
     let is_movable = |conjunct: &Expr| {
-        let mut is_early = true;
-        conjunct.walk(&mut |part| {
-            if let Expr::Parameter(id, _) = part {
-                is_early &= query.subplans[at..].iter().all(|later| later.kind != SubplanKind::Scalar(*id));
-            }
-        });
-        is_early && !is_volatile(conjunct) && !may_fail_by_row(conjunct)
+        let is_late = |id| query.subplans[at..].iter().any(|later| later.kind == SubplanKind::Scalar(id));
+        !conjunct.has_parameter(is_late) && !is_volatile(conjunct) && !may_fail_by_row(conjunct)
     };
     let (mut readers, mut filters) = (0, vec![]);
     for plan in query.plans() {
