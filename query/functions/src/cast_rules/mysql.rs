@@ -178,20 +178,20 @@ pub fn is_year(ty: &arrow::datatypes::DataType, declared: &str) -> bool {
 }
 
 /// The length of the strings, such as `'0000'`, that mean the zero year if their number is 0.
-const ZERO_YEAR_BYTES: usize = 4;
+const ZERO_YEAR_LENGTH: usize = 4;
 
 /// Replaces the strings that mean the year 2000 although their number rounds to 0.
 #[must_use]
 pub fn with_year_2000(text: Expr) -> Expr {
     let whole = |value| folded(Expr::Cast { input: Box::new(value), ty: WHOLE, safe: true });
-    let length = call(Function::Text(TextFunction::OctetLength), vec![text.clone()], DataType::Int64);
+    let length = call(Function::Text(TextFunction::Length), vec![text.clone()], DataType::Int32);
     let replaced = if_equal(whole(text.clone()), whole(integer(0)), string("2000"), text.clone());
-    if_equal(length, integer(ZERO_YEAR_BYTES as _), text, replaced)
+    if_equal(whole(length), whole(integer(ZERO_YEAR_LENGTH as _)), text, replaced)
 }
 
 /// Whether [`with_year_2000`] replaces a string.
 #[must_use]
 pub fn is_zero_for_2000(text: &str) -> bool {
-    let is_ordinary = text.len() == ZERO_YEAR_BYTES || text.parse::<u16>().is_ok_and(|year| year > 0);
+    let is_ordinary = text.len() == ZERO_YEAR_LENGTH || text.parse::<u16>().is_ok_and(|year| year > 0);
     !is_ordinary && with_year_2000(string(text)) == string("2000")
 }
