@@ -13,7 +13,7 @@ use super::{Connection, SHAPES};
 const SETTINGS: [&str; 2] = ["SET native_types = OFF", "SET native_types = ON"];
 /// Larger tables are compared by this many of their rows.
 const MAX_ROWS: usize = 1000;
-/// Their values differ between runs.
+/// Their values differ between runs, and so do the tables that are derived from them.
 const VOLATILE: [&str; 7] = ["rand(", "random(", "uuid(", "uuidv7(", "uuid_short(", "sysdate(", "sample"];
 
 /// By default, only the files that have the affected types run.
@@ -28,9 +28,13 @@ fn rows(connection: &Connection, sql: &str) -> Result<Vec<String>, stoa::Error> 
     Ok(if let DBOutput::Rows { rows, .. } = connection.output(sql)? { rows.concat() } else { vec![] })
 }
 
+fn words(sql: &str) -> Vec<&str> {
+    sql.split([' ', '\n', '(', '/', ';']).filter(|word| !word.is_empty()).collect()
+}
+
 /// The names of the tables that a statement may write.
 fn targets(sql: &str) -> Vec<&str> {
-    let words: Vec<&str> = sql.split([' ', '\n', '(', '/', ';']).filter(|word| !word.is_empty()).collect();
+    let words = words(sql);
     let is_target = |at: &usize| matches!(words[..*at], [.., "INTO" | "UPDATE" | "TABLE" | "VIEW"] | [.., "DELETE", "FROM"]);
     (0..words.len()).filter(is_target).map(|at| words[at]).collect()
 }
@@ -84,9 +88,11 @@ fn compare(file: &Path) -> Result<(), Failed> {
             }
         }
         depends = false;
+        let is_volatile = VOLATILE.iter().any(|call| sql.to_lowercase().contains(call))
+            || words(&sql).iter().any(|word| skipped.iter().any(|name| name == word));
         for table in targets(&sql) {
-            skipped.extend(VOLATILE.iter().any(|call| sql.to_lowercase().contains(call)).then(|| table.to_owned()));
-            if skipped.iter().any(|name| name == table) {
+            if is_volatile {
+                skipped.push(table.to_owned());
                 continue;
             }
             let [off, on] = both.each_ref().map(|(connection, _)| contents(connection, table));
