@@ -61,6 +61,12 @@ cost_model! {
     build_uncached_row: Probes = 4.0;
     /// Producing a joined row.
     output_row: Probes = 0.5;
+    /// Filtering a row in a scan.
+    scan_row: Probes = 0.2;
+    /// Looking up a key in an index, or reading a row that it finds.
+    index_row: Probes = 12.8;
+    /// The most join keys that a scan looks up in an index.
+    max_index_keys: Rows = 4_096.0;
     /// Broadcasting a row.
     broadcast_row: Probes = 0.3;
     /// Moving a row out of the parallel part of the plan.

@@ -21,6 +21,7 @@ pub(crate) mod fallible;
 mod filter_pushdown;
 mod group_key_elimination;
 mod heavy_hitters;
+mod index_joins;
 mod join_elimination;
 mod join_order;
 mod late_materialization;

@@ -18,6 +18,12 @@ pub trait StatisticsSource: Send + Sync {
         vec![]
     }
 
+    /// The ordinals of the columns of each unique key and secondary index of a table.
+    #[doc(hidden)]
+    fn index_keys(&self, table: &str) -> Vec<Vec<u32>> {
+        self.unique_keys(table)
+    }
+
     /// Whether the statement was cancelled. The optimizer polls this.
     fn is_cancelled(&self) -> bool {
         false

@@ -186,6 +186,10 @@ impl StatisticsSource for View<'_> {
         def.materialized_views().iter().filter_map(info).collect()
     }
 
+    fn index_keys(&self, table: &str) -> Vec<Vec<u32>> {
+        self.store.table(table).map_or_else(Vec::new, |def| def.index_keys().map(|(_, key)| key.to_vec()).collect())
+    }
+
     fn unique_keys(&self, table: &str) -> Vec<Vec<u32>> {
         self.store.table(table).map_or_else(Vec::new, |def| def.unique_keys.iter().map(|key| key.columns.clone()).collect())
     }

@@ -197,6 +197,10 @@ impl StatisticsSource for WithFiles<'_> {
         Some(table.files.statistics())
     }
 
+    fn index_keys(&self, table: &str) -> Vec<Vec<u32>> {
+        StatisticsSource::index_keys(&self.view, table)
+    }
+
     fn unique_keys(&self, table: &str) -> Vec<Vec<u32>> {
         StatisticsSource::unique_keys(&self.view, table)
     }

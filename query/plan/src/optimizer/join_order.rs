@@ -22,6 +22,7 @@ use super::estimate::{Estimate, JoinShape, equalities, joined};
 use super::filter_pushdown::filtered;
 use super::predicates::{binary, conjunction};
 use super::region::{Dependent, Region, Set, bit};
+use super::runtime_filters::droppable;
 use super::{eager_aggregation, selectivity};
 use crate::cost::COSTS;
 use crate::distribute::joins::row_bytes;
@@ -222,8 +223,11 @@ impl Search<'_> {
         let split = (left, right);
         let dependent = dependent.and_then(|at| region.items[at].dependent.as_ref());
         let (cost, keys, side) = match dependent {
-            None => self.inner_cost(&on, l, r, &estimate),
-            Some(dependent) => self.dependent_cost(dependent, l, r, &estimate),
+            None => {
+                let (cost, keys, side) = self.inner_cost(&on, l, r, &estimate);
+                (cost - self.index_saving(left, &on, r), keys, side)
+            }
+            Some(dependent) => self.dependent_cost(dependent, right, (l, r), &estimate),
         };
         let adds = dependent.is_none_or(|dependent| dependent.kind == JoinKind::Left);
         let width = l.width + if adds { r.width } else { 0.0 };
@@ -262,6 +266,12 @@ impl Search<'_> {
         out
     }
 
+    /// What an index saves if a set probes with the first expressions of the equalities.
+    fn index_saving(&self, probe: Set, on: &[(Expr, Expr)], build: &Entry) -> f64 {
+        let item = &self.region.items[probe.trailing_zeros() as usize];
+        if probe.is_power_of_two() { item.lookups.saving(on, &item.estimate, &build.estimate) } else { 0.0 }
+    }
+
     fn inner_cost(&self, on: &[(Expr, Expr)], l: &Entry, r: &Entry, out: &Estimate) -> (f64, Keys, Side) {
         let mut cost = l.cost + r.cost + work(l.estimate.rows, r.estimate.rows, out.rows);
         if on.is_empty() {
@@ -282,7 +292,7 @@ impl Search<'_> {
     }
 
     /// The better of building the dependent item and of building what is there and marking its rows.
-    fn dependent_cost(&self, dependent: &Dependent, l: &Entry, r: &Entry, out: &Estimate) -> (f64, Keys, Side) {
+    fn dependent_cost(&self, dependent: &Dependent, item: Set, (l, r): (&Entry, &Entry), out: &Estimate) -> (f64, Keys, Side) {
         let (left, right) = (l.estimate.rows, r.estimate.rows);
         let collocated = match (&l.keys, &r.keys) {
             (Some(a), Some(b)) => self.collocated(&dependent.on, a, b),
@@ -298,7 +308,11 @@ impl Search<'_> {
         let fans_out = self.leaves < 2.0 && dependent.kind == JoinKind::Left && out.rows > COSTS.min_probe_fan_out * left;
         let gathered = if fans_out { COSTS.broadcast_row } else { COSTS.gather_row };
         let merge = if collocated || !spread(&r.keys) { 0.0 } else { gathered * (left + self.reduced(dependent, l, r)) };
-        let build_left = base + work(right, left, out.rows) + merge;
+        let mut build_left = base + work(right, left, out.rows) + merge;
+        if !dependent.null_equals_null && droppable(&dependent.kind, Side::Right) {
+            let mirrored: Pairs = dependent.on.iter().map(|(left, right)| (right.clone(), left.clone())).collect();
+            build_left -= self.index_saving(item, &mirrored, l);
+        }
         if build_left < build_right && !dependent.on.is_empty() {
             let keys = if merge > 0.0 { None } else { l.keys.clone() };
             return (build_left, keys, Side::Left);

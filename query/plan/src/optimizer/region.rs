@@ -10,6 +10,7 @@ use hashbrown::HashMap;
 use super::estimate::Estimate;
 use super::fallible::is_total;
 use super::filter_pushdown::{Rewriter, filtered};
+use super::index_joins::Lookups;
 use super::predicates::{binary, factor, implied, is_volatile, split_conjuncts};
 use super::single_row::is_single_row;
 use super::{join_order, outer_join_simplification};
@@ -30,6 +31,8 @@ pub struct Item {
     pub estimate: Estimate,
     /// Whether it is both estimated and proven to have at most one row.
     pub is_single_row: bool,
+    /// The indexes that join keys can use.
+    pub lookups: Lookups,
     /// How it is joined, if not by inner join.
     pub dependent: Option<Dependent>,
     /// The items that must be there before.
@@ -118,7 +121,8 @@ pub fn rewrite(rewriter: &Rewriter<'_>, plan: Plan, predicates: Vec<Expr>, group
         let estimate = rewriter.estimator.plan(&plan);
         let needs = dependent.as_ref().map_or(0, |d| needs(d, at, &owners));
         let is_single_row = estimate.rows <= 1.0 && is_single_row(&plan, rewriter.estimator);
-        region.items.push(Item { plan, estimate, is_single_row, dependent, needs });
+        let lookups = Lookups::of(&plan, &estimate, rewriter.estimator);
+        region.items.push(Item { plan, estimate, is_single_row, lookups, dependent, needs });
     }
     close_needs(&mut region);
     filtered(outer_join_simplification::with_nulls(join_order::run(region, rewriter.estimator.leaves, groups), missing), above)

@@ -47,7 +47,8 @@ pub(super) fn is_key_lookup(scan: &Scan, max_values: usize, estimator: &Estimato
     keys.iter().any(|key| key.iter().all(|ordinal| is_fixed(scan, *ordinal, max_values)))
 }
 
-fn is_fixed(scan: &Scan, ordinal: u32, max_values: usize) -> bool {
+/// Whether the filters of a scan restrict a column to at most `max_values` constants.
+pub(super) fn is_fixed(scan: &Scan, ordinal: u32, max_values: usize) -> bool {
     let is_column = |expr: &Expr| {
         let id = expr.as_collation_key().map_or(expr, |(text, _)| text).as_column();
         scan.columns.iter().chain(&scan.filter_columns).any(|column| column.ordinal == ordinal && Some(column.field.id) == id)
