@@ -93,7 +93,7 @@ impl CheckReport {
         for ordinal in 0..table.def.columns.len() {
             let found = look_at_column(segment, ordinal);
             // A read error of the disk takes precedence, since it explains the rest.
-            if let Err(error) = segment.column(ordinal).map(drop).and(found) {
+            if let Err(error) = segment.pin(ordinal).map(drop).and(found) {
                 let name = &table.def.columns[ordinal].name;
                 self.found(segment.path(), error, &format!("column '{name}': "));
             }
@@ -139,7 +139,7 @@ impl CheckReport {
 }
 
 fn look_at_column(segment: &Segment, ordinal: usize) -> Result<()> {
-    let column: &Column = segment.column(ordinal)?;
+    let column = &*segment.pin(ordinal)?;
     let values = segment.values(ordinal, 0, segment.rows(), None)?;
     let wrong = |what: &str| Err(Error::Invalid(format!("{what} differs from the values")));
     let (stated, found) = (segment.zone(ordinal)?, summarize(&values, 0).zone);

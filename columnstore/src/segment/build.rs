@@ -101,9 +101,9 @@ pub(super) fn build_in_memory(column: &ArrayRef) -> Result<HeapColumn> {
     footer.children = children.iter().map(|child| child.footer.clone()).collect();
     // The copies are aligned like the blobs of a file.
     let zones = (!block_zones.is_empty()).then(|| Buffer::from_slice_ref(block_zones));
-    let fields: Vec<&Column> = children.iter().map(|child| &child.column).collect();
+    let fields: Vec<&Column> = children.iter().map(|child| &*child.column).collect();
     let column = Column::from_blobs(&footer, &fields, Buffer::from_slice_ref(data), zones, None);
-    Ok(HeapColumn { footer, column: column.map_err(crate::Error::Invalid)?, children, counts: OnceLock::new() })
+    Ok(HeapColumn { footer, column: column.map_err(crate::Error::Invalid)?.into(), children, counts: OnceLock::new() })
 }
 
 fn build_column(definition: &ColumnDef, column: &ArrayRef, format: SegmentFormat) -> Result<BuiltColumn> {

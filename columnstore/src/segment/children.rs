@@ -3,6 +3,8 @@
 //! A path lists child numbers from a column of the table downwards. The children of a struct are its fields, which are NULL wherever
 //! the struct is. A column that was added after the segment was written has no children.
 
+use std::sync::Arc;
+
 use super::Segment;
 use super::column::{Column, footer_verdict};
 use super::footer::ColumnFooter;
@@ -14,6 +16,28 @@ impl Segment {
     /// # Errors
     /// As [`Segment::column`].
     pub fn child(&self, ordinal: usize, path: &[usize]) -> Result<&Column> {
+        self.shared(ordinal, path).map(Arc::as_ref)
+    }
+
+    /// A column, which is not evicted from the cache while the result exists.
+    ///
+    /// # Errors
+    /// As [`Segment::column`].
+    #[doc(hidden)]
+    pub fn pin(&self, ordinal: usize) -> Result<Arc<Column>> {
+        self.pin_child(ordinal, &[])
+    }
+
+    /// The same for the column at a path.
+    ///
+    /// # Errors
+    /// As [`Segment::column`].
+    #[doc(hidden)]
+    pub fn pin_child(&self, ordinal: usize, path: &[usize]) -> Result<Arc<Column>> {
+        self.shared(ordinal, path).cloned()
+    }
+
+    fn shared(&self, ordinal: usize, path: &[usize]) -> Result<&Arc<Column>> {
         let at = match self.place(ordinal) {
             Ok(at) => at,
             Err(slot) => {

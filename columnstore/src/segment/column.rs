@@ -24,7 +24,7 @@ const GAP: usize = 8 * BLOCK_ROWS;
 pub struct Column {
     pub(super) encoded: Arc<EncodedColumn>,
     /// The decoded rows, if this is the schema child of a shredded column.
-    pub(super) json_schema: OnceLock<Schema>,
+    pub(super) json_schema: OnceLock<Arc<Schema>>,
     zone: Zone,
     segment_span: KeySpan,
     space: KeySpace,

@@ -1,6 +1,6 @@
 //! A column that is in no file: of rows in memory, or added after the segment was written.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use super::column::Column;
 use super::file::Blob;
@@ -15,7 +15,7 @@ use crate::{Error, Result};
 /// The column, and the footer entry that it would have.
 pub(super) struct HeapColumn {
     pub(super) footer: ColumnFooter,
-    pub(super) column: Column,
+    pub(super) column: Arc<Column>,
     pub(super) children: Vec<HeapColumn>,
     /// The footer of rows in memory lacks these, because only the optimizer needs them.
     pub(super) counts: OnceLock<(Sketch, Frequent)>,
@@ -41,6 +41,6 @@ impl HeapColumn {
             children: Vec::new(),
         };
         let column = Column::from_blobs(&footer, &[], blob, None, None).map_err(Error::Invalid)?;
-        Ok(HeapColumn { footer, column, children: Vec::new(), counts: OnceLock::new() })
+        Ok(HeapColumn { footer, column: Arc::new(column), children: Vec::new(), counts: OnceLock::new() })
     }
 }

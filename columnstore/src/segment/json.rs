@@ -23,8 +23,8 @@ impl Segment {
     /// # Errors
     /// As [`Segment::column`].
     pub fn json_slot(&self, ordinal: usize, path: &ShreddedPath) -> Result<JsonSlot> {
-        let def =
-            self.json_schema(ordinal)?.and_then(|schema| schema.slots.get(path.slot)).ok_or_else(|| self.no_column(ordinal))?;
+        let schema = self.json_schema(ordinal)?;
+        let def = schema.as_ref().and_then(|schema| schema.slots.get(path.slot)).ok_or_else(|| self.no_column(ordinal))?;
         let zone = &self.child_footer(ordinal, &[path.child])?.zone;
         let few = 0..i128::from(zone.rows) / ROWS_PER_ENTRY;
         let range = match (&zone.min, &zone.max) {
@@ -42,22 +42,22 @@ impl Segment {
     /// As [`Segment::column`].
     pub fn pruned_documents(&self, ordinal: usize, keys: &[String]) -> Result<Option<JsonDocuments>> {
         let open = |child| self.json_child(ordinal, child);
-        self.json_schema(ordinal)?.map(|schema| JsonDocuments::pruned(schema, keys, self.rows(), &open)).transpose()
+        self.json_schema(ordinal)?.map(|schema| JsonDocuments::pruned(&schema, keys, self.rows(), &open)).transpose()
     }
 
     fn json_child(&self, ordinal: usize, child: usize) -> Result<Arc<EncodedColumn>> {
-        Ok(Arc::clone(&self.child(ordinal, &[child])?.encoded))
+        Ok(Arc::clone(&self.pin_child(ordinal, &[child])?.encoded))
     }
 
-    fn json_schema(&self, ordinal: usize) -> Result<Option<&Schema>> {
+    fn json_schema(&self, ordinal: usize) -> Result<Option<Arc<Schema>>> {
         if self.memory.is_some() || self.encoding(ordinal)? != Encoding::Shredded {
             return Ok(None);
         }
-        let child = self.child(ordinal, &[SCHEMA_CHILD])?;
+        let child = self.pin_child(ordinal, &[SCHEMA_CHILD])?;
         if let Some(schema) = child.json_schema.get() {
-            return Ok(Some(schema));
+            return Ok(Some(Arc::clone(schema)));
         }
         let schema = Schema::read(&child.encoded)?;
-        Ok(Some(child.json_schema.get_or_init(|| schema)))
+        Ok(Some(Arc::clone(child.json_schema.get_or_init(|| Arc::new(schema)))))
     }
 }

@@ -207,7 +207,7 @@ impl Segment {
         at: usize,
         ordinal: usize,
         path: &[usize],
-    ) -> Result<&'a Column> {
+    ) -> Result<&'a Arc<Column>> {
         self.stored.compare_stamp_if_needed(opened);
         let slot = opened.columns.get(at).and_then(|slot| path.iter().try_fold(slot, |slot, at| slot.children.get(*at)));
         let column = slot.ok_or_else(|| self.no_column(ordinal))?.open(&opened.file, footer);
@@ -262,7 +262,7 @@ impl Segment {
     /// # Errors
     /// As [`Segment::column`].
     pub fn values(&self, ordinal: usize, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Result<ArrayRef> {
-        let read = self.column(ordinal)?.read(first_row, rows, selection)?;
+        let read = self.pin(ordinal)?.read(first_row, rows, selection)?;
         let wanted = &self.def.columns[ordinal].ty;
         if read.data_type() == wanted { Ok(read) } else { Ok(arrow::compute::cast(&read, wanted)?) }
     }
@@ -292,7 +292,7 @@ impl Segment {
     /// # Errors
     /// As [`Segment::column`].
     pub fn column_info(&self, ordinal: usize) -> Result<ColumnInfo> {
-        let column = self.column(ordinal)?;
+        let column = self.pin(ordinal)?;
         let footer = self.footer(ordinal)?;
         let [bytes, block_zone_bytes, _] = footer.sizes();
         Ok(ColumnInfo {

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
-use std::sync::{LazyLock, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -25,7 +25,7 @@ pub(crate) fn ticks() -> u64 {
 
 /// A column and its children, each opened on first use.
 pub(super) struct ColumnSlot {
-    pub column: OnceLock<Box<Column>>,
+    pub column: OnceLock<Arc<Column>>,
     pub children: Vec<ColumnSlot>,
 }
 
@@ -35,13 +35,13 @@ impl ColumnSlot {
     }
 
     /// Opens the column with its descendants; `Err` describes the damage.
-    pub fn open(&self, file: &SegmentFile, footer: &ColumnFooter) -> std::result::Result<&Column, String> {
+    pub fn open(&self, file: &SegmentFile, footer: &ColumnFooter) -> std::result::Result<&Arc<Column>, String> {
         if let Some(column) = self.column.get() {
             return Ok(column);
         }
-        let children = self.children.iter().zip(&footer.children).map(|(slot, footer)| slot.open(file, footer));
+        let children = self.children.iter().zip(&footer.children).map(|(slot, footer)| slot.open(file, footer).map(Arc::as_ref));
         let column = Column::open(file, footer, &children.collect::<std::result::Result<Vec<_>, _>>()?)?;
-        Ok(self.column.get_or_init(|| Box::new(column)))
+        Ok(self.column.get_or_init(|| Arc::new(column)))
     }
 
     fn is_used(&self) -> bool {

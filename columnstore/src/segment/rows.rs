@@ -21,7 +21,7 @@ impl Segment {
     pub fn value(&self, ordinal: usize, row: usize) -> Result<Option<Datum>> {
         match self.unencoded(ordinal) {
             Some(values) => value_at(values, row),
-            None => self.column(ordinal)?.encoded().value(row),
+            None => self.pin(ordinal)?.encoded().value(row),
         }
     }
 
@@ -32,7 +32,7 @@ impl Segment {
     pub fn value_array(&self, ordinal: usize, row: usize) -> Result<ArrayRef> {
         match self.unencoded(ordinal) {
             Some(values) => array_of(value_at(values, row)?, values.data_type()),
-            None => self.column(ordinal)?.encoded().value_array(row),
+            None => self.pin(ordinal)?.encoded().value_array(row),
         }
     }
 

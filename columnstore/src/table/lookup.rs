@@ -69,7 +69,7 @@ impl FoundRows<'_> {
     /// # Errors
     /// As [`Segment::column`].
     pub fn value(&self, column: usize) -> Result<Option<Datum>> {
-        self.segment.column(self.columns[column])?.encoded().value(self.first + self.selection[0] as usize)
+        self.segment.pin(self.columns[column])?.encoded().value(self.first + self.selection[0] as usize)
     }
 }
 
@@ -139,8 +139,9 @@ impl Lookup<'_, '_> {
             if !may_read(*ordinal) {
                 return Ok(false);
             }
-            let column = segment.column(*ordinal)?;
-            filters.push((column, column.prepare(predicate)));
+            let column = segment.pin(*ordinal)?;
+            let filter = column.prepare(predicate);
+            filters.push((column, filter));
         }
         for first in self.open_blocks(segment, &filters).into_iter().map(|block| block * BLOCK_ROWS) {
             self.blocks += 1;
@@ -172,7 +173,7 @@ impl Lookup<'_, '_> {
     }
 
     /// The blocks that neither an index nor a zone map excludes.
-    fn open_blocks(&self, segment: &Segment, filters: &[(&Column, PreparedFilter)]) -> Vec<usize> {
+    fn open_blocks(&self, segment: &Segment, filters: &[(Arc<Column>, PreparedFilter)]) -> Vec<usize> {
         let mut blocks: Vec<usize> = match self.keys.iter().find_map(|(key, hash)| segment.candidates(key, &[*hash], BLOCK_ROWS))
         {
             Some(rows) => rows.into_iter().map(|row| row as usize / BLOCK_ROWS).collect(),
@@ -185,7 +186,7 @@ impl Lookup<'_, '_> {
 }
 
 /// The offsets of the rows in a block that pass all filters.
-fn matching(filters: &[(&Column, PreparedFilter)], first: usize, rows: usize) -> Result<Vec<u32>> {
+fn matching(filters: &[(Arc<Column>, PreparedFilter)], first: usize, rows: usize) -> Result<Vec<u32>> {
     let mut words = [u64::MAX; BLOCK_ROWS / 64];
     let passing = &mut words[..rows.div_ceil(64)];
     mask::clear_tail(passing, rows);

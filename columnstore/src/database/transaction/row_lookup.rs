@@ -68,7 +68,7 @@ fn scan(table: &Table, predicates: &[(usize, Predicate)], visit: &mut Visit<'_>)
             let mut mask = vec![u64::MAX; segment.rows() / 64];
             mask.extend((!segment.rows().is_multiple_of(64)).then(|| (1 << (segment.rows() % 64)) - 1));
             for (ordinal, predicate) in predicates {
-                let column = segment.column(*ordinal)?;
+                let column = segment.pin(*ordinal)?;
                 column.filter_prepared(
                     &column.prepare(predicate),
                     0,

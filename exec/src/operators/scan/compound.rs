@@ -132,13 +132,14 @@ impl Compound {
             Tree::All(parts) => each(parts)?.map(Tree::All),
             Tree::Any(parts) => each(parts)?.map(Tree::Any),
             Tree::Leaf(ordinal, leaf) => {
-                let (column, (predicate, is_text)) = (segment.column(*ordinal)?, &**leaf);
+                let (column, (predicate, is_text)) = (segment.pin(*ordinal)?, &**leaf);
                 let suits = !is_text || matches!(column.encoded().encoding(), Encoding::Dictionary | Encoding::Constant);
                 suits.then(|| Tree::Leaf(*ordinal, Box::new(column.prepare(&in_sql_order(predicate, column.zone())))))
             }
             Tree::Pair([left, right], relation) => {
-                let columns = [segment.column(*left)?.encoded(), segment.column(*right)?.encoded()];
-                PairFilter::new(*relation, columns).map(|filter| Tree::Pair([*left, *right], filter))
+                let columns = [segment.pin(*left)?, segment.pin(*right)?];
+                PairFilter::new(*relation, [columns[0].encoded(), columns[1].encoded()])
+                    .map(|filter| Tree::Pair([*left, *right], filter))
             }
         })
     }
@@ -161,10 +162,10 @@ impl PreparedCompound {
             }
             Tree::Leaf(ordinal, filter) => {
                 // A block that one leaf skips is not skipped by the scan.
-                segment.column(*ordinal)?.filter_prepared(filter, first_row, rows, mask, &mut FilterCounters::default())
+                segment.pin(*ordinal)?.filter_prepared(filter, first_row, rows, mask, &mut FilterCounters::default())
             }
             Tree::Pair([left, right], filter) => {
-                filter.apply([segment.column(*left)?.encoded(), segment.column(*right)?.encoded()], first_row, rows, mask)
+                filter.apply([segment.pin(*left)?.encoded(), segment.pin(*right)?.encoded()], first_row, rows, mask)
             }
         }
     }

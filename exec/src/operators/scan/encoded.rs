@@ -1,5 +1,7 @@
 //! A filtered morsel in its encoded form, for a sink that reads columns itself.
 
+use std::sync::Arc;
+
 use stoa_columnstore::{Column, Segment};
 use stoa_plan::ROW_ADDRESS;
 
@@ -19,16 +21,16 @@ pub(crate) struct EncodedMorsel<'a> {
     pub mask: &'a mut [u64],
 }
 
-impl<'a> EncodedMorsel<'a> {
+impl EncodedMorsel<'_> {
     /// The rows of the whole segment.
     pub fn segment_rows(&self) -> usize {
         self.segment.rows()
     }
 
     /// The output columns of the scan.
-    pub fn columns(&self) -> Result<Vec<&'a Column>> {
+    pub fn columns(&self) -> Result<Vec<Arc<Column>>> {
         let segment = self.segment;
-        self.ordinals.iter().map(|ordinal| Ok(segment.column(*ordinal)?)).collect()
+        self.ordinals.iter().map(|ordinal| Ok(segment.pin(*ordinal)?)).collect()
     }
 }
 

@@ -70,7 +70,7 @@ impl ScanSource {
             return Ok(Some(vec![]));
         }
         let segment = &self.segments[at].scanned.segment;
-        let column = segment.column(ordinal)?;
+        let column = segment.pin(ordinal)?;
         let of_block = |block| {
             let (min, max) = span(&column.block_zone(block))?;
             widths = widths.checked_sub(max.abs_diff(min).into())?;
@@ -114,7 +114,7 @@ impl ScanSource {
     pub(super) fn within_range(&self, index: usize, mask: &mut [u64]) -> Result<()> {
         let Some(MorselKeys { ordinal, keys }) = &self.morsel_keys else { return Ok(()) };
         let (morsel, bound) = (self.morsels[index], |key: i64| Some((Datum::Int(key.into()), true)));
-        let column = self.segments[morsel.segment].scanned.segment.column(*ordinal)?;
+        let column = self.segments[morsel.segment].scanned.segment.pin(*ordinal)?;
         let filter = column.prepare(&Predicate::Range { low: bound(keys[index].0), high: bound(keys[index].1) });
         Ok(column.filter_prepared(&filter, morsel.first_row, morsel.rows, mask, &mut FilterCounters::default())?)
     }

@@ -184,7 +184,7 @@ impl ScanSource {
             let started = (self.morsels.len() > 1).then(Instant::now);
             let evaluated = blocks.blocks_evaluated + blocks.bitmap_index_used;
             if let Some(predicate) = self.predicates.get(i) {
-                let column = segment.column(predicate.ordinal)?;
+                let column = segment.pin(predicate.ordinal)?;
                 column.filter_prepared(&prepared.open[slot].1, morsel.first_row, morsel.rows, &mut state.mask, &mut blocks)?;
             } else if i >= first_compound {
                 prepared.compounds[slot].1.apply(segment, morsel.first_row, morsel.rows, &mut state.mask)?;

@@ -70,7 +70,8 @@ impl Piece<'_> {
         }
         let mut decoded = self.decoded.borrow_mut();
         let Some(known) = decoded.iter().find(|known| known.ordinal == ordinal) else {
-            let column = self.scanned.segment.column(ordinal)?.encoded();
+            let pinned = self.scanned.segment.pin(ordinal)?;
+            let column = pinned.encoded();
             let values = match self.passed.filter(|passed| selection.is_some_and(|rows| rows.len() == passed.rows().len())) {
                 Some(passed) => column.read_selected(self.first_row, self.rows, passed)?,
                 None => column.read(self.first_row, self.rows, selection)?,

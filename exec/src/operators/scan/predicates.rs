@@ -190,7 +190,7 @@ impl Prepared {
                 return Ok(None);
             }
             let predicate = in_sql_order(&p.predicate, segment.zone(p.ordinal)?);
-            let filter = segment.column(p.ordinal)?.prepare(&predicate).with_text(p.text.clone());
+            let filter = segment.pin(p.ordinal)?.prepare(&predicate).with_text(p.text.clone());
             match filter.verdict() {
                 Verdict::None => return nothing(None),
                 Verdict::All => {}

@@ -83,7 +83,7 @@ impl ScanSource {
         let Scanned { segment, deleted, .. } = scanned;
         'blocks: while block * BLOCK_ROWS < segment.rows() {
             for (predicate, filter) in &prepared.open {
-                let column = segment.column(self.predicates[*predicate].ordinal)?;
+                let column = segment.pin(self.predicates[*predicate].ordinal)?;
                 if column.block_verdict(filter, block) == Verdict::None {
                     let Some(next) = column.next_block(filter, block + 1) else { return Ok(None) };
                     block = next;

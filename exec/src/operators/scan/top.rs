@@ -48,8 +48,8 @@ impl ScanSource {
     }
 
     /// The column of a segment that has the values of a key. A JSON path may have none.
-    fn stored_key<'a>(&self, segment: &'a Segment, ordinal: usize) -> Result<Option<&'a Column>> {
-        Ok(self.paths.locate(segment, ordinal)?.map(|(ordinal, child)| segment.child(ordinal, &child)).transpose()?)
+    fn stored_key(&self, segment: &Segment, ordinal: usize) -> Result<Option<Arc<Column>>> {
+        Ok(self.paths.locate(segment, ordinal)?.map(|(ordinal, child)| segment.pin_child(ordinal, &child)).transpose()?)
     }
 
     /// Has the segments with the first rows by a column read first.
@@ -57,7 +57,7 @@ impl ScanSource {
         let mut segments = Vec::with_capacity(self.segments.len());
         for source in &self.segments {
             let column = self.stored_key(&source.scanned.segment, ordinal)?;
-            segments.push(column.map_or_else(Extremes::default, |column| Extremes::of(column, threshold.descending())));
+            segments.push(column.map_or_else(Extremes::default, |column| Extremes::of(&column, threshold.descending())));
         }
         self.morsels.sort_by(|a, b| {
             let (x, y) = (&segments[a.segment], &segments[b.segment]);
@@ -73,8 +73,8 @@ impl ScanSource {
         let Some(bound) = threshold.bound() else { return Ok(0) };
         let Some(column) = self.stored_key(segment, *ordinal)? else { return Ok(0) };
         let known = state.bound.take().filter(|(of, known)| *of == morsel.segment && Arc::ptr_eq(&known.bound, &bound));
-        let (_, prepared) = state.bound.insert(known.unwrap_or_else(|| (morsel.segment, PreparedBound::new(bound, column))));
-        prepared.filter(column, morsel.first_row, morsel.rows, &mut state.mask)
+        let (_, prepared) = state.bound.insert(known.unwrap_or_else(|| (morsel.segment, PreparedBound::new(bound, &column))));
+        prepared.filter(&column, morsel.first_row, morsel.rows, &mut state.mask)
     }
 }
 

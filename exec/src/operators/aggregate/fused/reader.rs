@@ -7,9 +7,9 @@ use stoa_columnstore::{Column, Datum, FilterCounters, PreparedFilter};
 
 use super::inputs::Operand;
 use super::terms::{FusedPlan, Input};
+use crate::Batch;
 use crate::expression::in_sql_order;
 use crate::operators::scan::EncodedMorsel;
-use crate::{Batch, Result};
 
 /// The most rows that are computed per selected row, if all inputs are packed and otherwise. Sparser rows are compacted by the scan.
 pub(super) const PACKED_WASTE: usize = 5;
@@ -37,8 +37,13 @@ pub(super) struct MorselReader<'a> {
 
 impl<'a> MorselReader<'a> {
     /// `None` if strings or nested values must be decoded. The scan sizes batches of those by their width.
-    pub fn new<'s: 'a>(plan: &'a FusedPlan, morsel: &EncodedMorsel<'s>, filters: &'a mut SegmentFilters) -> Result<Option<Self>> {
-        let columns: Vec<&'a Column> = morsel.columns()?;
+    pub fn new(
+        plan: &'a FusedPlan,
+        morsel: &EncodedMorsel<'_>,
+        pinned: &'a [Arc<Column>],
+        filters: &'a mut SegmentFilters,
+    ) -> Option<Self> {
+        let columns: Vec<&'a Column> = pinned.iter().map(Arc::as_ref).collect();
         if filters.segment.replace(morsel.segment_number) != Some(morsel.segment_number) {
             let prepare = |input: &Input| {
                 let (predicate, column) = (input.predicate.as_ref()?, columns[input.expression.columns()[0]]);
@@ -56,10 +61,10 @@ impl<'a> MorselReader<'a> {
                     waste = waste.min(if input.expression.is_expensive() { 1 } else { DECODED_WASTE });
                     Access::Decoded(input)
                 }
-                (None, None) => return Ok(None),
+                (None, None) => return None,
             });
         }
-        Ok(Some(MorselReader { columns, inputs, waste }))
+        Some(MorselReader { columns, inputs, waste })
     }
 
     /// An input for `decoded.rows` rows, of which those of the mask matter. `decoded` keeps their columns for the other inputs.

@@ -97,7 +97,8 @@ impl Worker {
         if !self.offer(selected, target.ctx) {
             return Ok(0);
         }
-        let Some(reader) = MorselReader::new(plan, morsel, filters)? else { return Ok(0) };
+        let pinned = morsel.columns()?;
+        let Some(reader) = MorselReader::new(plan, morsel, &pinned, filters) else { return Ok(0) };
         let mut taken = 0;
         for (start, chunk) in (0..morsel.rows).step_by(CHUNK_ROWS).zip(morsel.mask.chunks_mut(CHUNK_ROWS / 64)) {
             let (first, rows, selected) = (morsel.first_row + start, CHUNK_ROWS.min(morsel.rows - start), mask::popcount(chunk));

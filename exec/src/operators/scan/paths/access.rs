@@ -110,7 +110,7 @@ impl SegmentPaths {
         mask: &mut [u64],
         counters: &mut FilterCounters,
     ) -> Result<()> {
-        let column = segment.child(filter.ordinal, &filter.child)?;
+        let column = segment.pin_child(filter.ordinal, &filter.child)?;
         let prepared = filter.prepared.get_or_init(|| column.prepare(&filter.predicate));
         let mut apply = |first, rows, mask: &mut [u64]| column.filter_prepared(prepared, first, rows, mask, counters);
         Ok(match &self.accesses[filter.column] {
@@ -131,7 +131,9 @@ impl SegmentPaths {
         let at = ordinal - paths.first;
         let column = &paths.columns[at];
         match (&self.accesses[at], &column.kind) {
-            (Access::Field(child), _) => Ok(segment.child(column.ordinal, child)?.read(span.first, span.rows, span.selection)?),
+            (Access::Field(child), _) => {
+                Ok(segment.pin_child(column.ordinal, child)?.read(span.first, span.rows, span.selection)?)
+            }
             (Access::Slot(slot), Kind::Json(json)) => slot.read(json, span),
             (Access::Pruned(documents), _) => evaluate(&column.whole, documents.read(span)?),
             _ => evaluate(&column.whole, whole()?),
