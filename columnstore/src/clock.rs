@@ -27,6 +27,7 @@ pub struct Clock {
     /// How far a steady clock is ahead of its source.
     offset: AtomicU64,
     legacy_peers: AtomicBool,
+    version_4_peers: AtomicBool,
     holds: SnapshotHolds,
 }
 
@@ -71,7 +72,22 @@ impl Clock {
         self.legacy_peers.store(present, Ordering::Relaxed);
     }
 
-    pub(crate) fn is_in_mixed_cluster(&self) -> bool {
+    /// Sets whether the cluster may have nodes that cannot read format version 5.
+    #[doc(hidden)]
+    pub fn set_version_4_peers(&self, present: bool) {
+        self.version_4_peers.store(present, Ordering::Relaxed);
+    }
+
+    /// The highest format version that all nodes can read.
+    pub(crate) fn shared_version(&self) -> u32 {
+        match (self.is_in_mixed_cluster(), self.version_4_peers.load(Ordering::Relaxed)) {
+            (true, _) => crate::version::BASE_VERSION,
+            (false, true) => crate::version::NATIVE_VERSION,
+            (false, false) => crate::version::FORMAT_VERSION,
+        }
+    }
+
+    fn is_in_mixed_cluster(&self) -> bool {
         self.legacy_peers.load(Ordering::Relaxed)
     }
 

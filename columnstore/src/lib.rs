@@ -40,6 +40,7 @@ mod segment;
 mod snapshot_holds;
 mod table;
 mod values;
+mod version;
 
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.
 #[doc(hidden)]
@@ -61,7 +62,7 @@ pub mod internal {
 }
 
 pub use catalog::check::{CheckReport, Damage};
-pub use catalog::directory::{FORMAT_VERSION, lock_file};
+pub use catalog::directory::lock_file;
 pub use checksum::checksum;
 pub use clock::{Clock, MAX_TIMESTAMP};
 pub use database::{
@@ -107,6 +108,7 @@ pub use table::statistics::{ColumnStatistics, TableStatistics};
 pub use table::{Partition, Scanned, Stored, Table};
 pub use values::sharding::{ShardHasher, partition_of, rows_by_partition, shard_hashes, value_hash};
 pub use values::types::is_storable;
+pub use version::FORMAT_VERSION;
 
 /// Rows of a block, the unit of zone maps, bit-packing and random access.
 pub const BLOCK_ROWS: usize = 1024;

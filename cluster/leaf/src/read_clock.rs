@@ -52,6 +52,7 @@ impl ReadClock {
 
     pub(crate) fn set_feature_level(&self, level: FeatureLevel) {
         self.clock.set_legacy_peers(level < FeatureLevel::V1);
+        self.clock.set_version_4_peers(level < FeatureLevel::V2);
     }
 
     /// Coordinators before protocol 1.9 send no clock and read at wall clock times, so a leaf that hears only them starts from its own.

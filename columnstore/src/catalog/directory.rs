@@ -12,14 +12,9 @@ use crate::disk::Disk;
 use crate::disk::reserve::BALLAST;
 use crate::error::{corrupt, io_error};
 use crate::log::Change;
+use crate::version::{BASE_VERSION, FORMAT_VERSION, NATIVE_VERSION};
 use crate::{Error, Result, log};
 
-/// The newest format version of a data directory, which adds the collations of version 2. A directory gets a version when it first needs it.
-pub const FORMAT_VERSION: u32 = 5;
-/// The version that adds native types and child columns.
-pub(crate) const NATIVE_VERSION: u32 = 4;
-/// The version of other directories. Version 1 had no log and version 2 stored its rows as Arrow IPC; opening upgrades both.
-pub(crate) const BASE_VERSION: u32 = 3;
 const OLDEST_VERSION: u32 = 1;
 
 pub(crate) const VERSION_FILE: &str = "stoa.version";
@@ -66,11 +61,6 @@ impl Files {
         write_version(&*self.disk, &self.root, *version, fsync)
     }
 
-    /// Raises the directory to [`NATIVE_VERSION`].
-    pub(crate) fn upgrade(&self, fsync: bool) -> Result<()> {
-        self.upgrade_to(NATIVE_VERSION, fsync)
-    }
-
     /// Raises the directory to a version. This precedes the first commit that older releases cannot read.
     pub(crate) fn upgrade_to(&self, needed: u32, fsync: bool) -> Result<()> {
         let mut version = self.version.lock();
@@ -90,7 +80,9 @@ impl Files {
             Change::CreateView { sql, .. } if stoa_types::Collation::is_version_2_in(sql) => {
                 self.upgrade_to(FORMAT_VERSION, fsync)
             }
-            Change::CreateTable { def, .. } | Change::AlterTable { def, .. } if def.uses_native_types() => self.upgrade(fsync),
+            Change::CreateTable { def, .. } | Change::AlterTable { def, .. } if def.uses_native_types() => {
+                self.upgrade_to(NATIVE_VERSION, fsync)
+            }
             Change::Prepare { changes, .. } => self.upgrade_for(changes, fsync),
             _ => Ok(()),
         })

@@ -81,16 +81,17 @@ impl Catalog {
         root.set_first_log(first_log);
         root.set_term(self.term);
         root.set_checksum(self.checksum);
+        let version = *self.files.version.lock();
         let has_new_views = self.views.values().any(|(_, sql)| stoa_types::Collation::is_version_2_in(sql));
         let mut tables = root.reborrow().init_tables(self.tables.len() as u32);
         for (i, table) in self.tables.values().enumerate() {
             write_table(table, tables.reborrow().get(i as u32), run_bytes)?;
             // A backup has no version file, so its tables tell older releases to refuse it.
-            if *self.files.version.lock() >= super::directory::NATIVE_VERSION && table.def.may_use_native_encodings() {
+            if version >= crate::version::NATIVE_VERSION && table.def.may_use_native_encodings() {
                 let required = tables.reborrow().get(i as u32).get_required();
                 tables.reborrow().get(i as u32).set_required(required | REQUIRES_NATIVE);
             }
-            if has_new_views {
+            if has_new_views || version >= crate::version::VERSION_5 {
                 let required = tables.reborrow().get(i as u32).get_required();
                 tables.reborrow().get(i as u32).set_required(required | REQUIRES_VERSION_5);
             }

@@ -60,7 +60,7 @@ impl Files {
             integrity: Integrity::default(),
             indexer: None,
             states,
-            version: directory::BASE_VERSION.into(),
+            version: crate::version::BASE_VERSION.into(),
         }
     }
 

@@ -319,13 +319,12 @@ impl Database {
                 drop(head);
                 let _held = stored.segment.file().hold_path()?;
                 fetch_segment(&*self.files().disk, &name, &stored.segment, self.options.fsync, fetch)?;
-                if stored.segment.is_native()? {
-                    if !self.allows_native_encodings() {
-                        let what = format!("the backup of table '{}' has format version 4", def.name);
-                        return Err(Error::Invalid(format!("{what}: upgrade and start all nodes before restoring it")));
-                    }
-                    self.files().upgrade(self.options.fsync)?;
+                let version = stored.segment.version()?;
+                if version > self.writable_version() {
+                    let what = format!("the backup of table '{}' has format version {version}", def.name);
+                    return Err(Error::Invalid(format!("{what}: upgrade and start all nodes before restoring it")));
                 }
+                self.files().upgrade_to(version, self.options.fsync)?;
             }
             if self.options.fsync && !part.segments.is_empty() {
                 self.sync_partition(id, number)?;

@@ -192,8 +192,8 @@ impl FileReceiver {
     #[doc(hidden)]
     pub fn install(self, verified: Result<VerifiedFile>) -> Result<()> {
         let verified = verified.inspect_err(|_| drop(self.disk.remove(&self.temporary)))?;
-        if let Some(directory) = self.directory.filter(|_| verified.is_native()) {
-            directory.upgrade(self.fsync)?;
+        if let Some(directory) = self.directory {
+            directory.upgrade_to(verified.version(), self.fsync)?;
         }
         self.disk.rename(&self.temporary, &self.path).map_err(io_error(&self.path))?;
         for folder in self.folders.iter().filter(|_| self.fsync) {
@@ -256,16 +256,18 @@ impl CopyReceiver {
     pub fn finish(self, manifest: &[u8]) -> Result<()> {
         let Files { disk, root, .. } = &*self.files;
         let (catalog, _) = Catalog::decode(manifest, &self.files).map_err(|what| corrupt(root, &what))?;
-        let mut native = catalog.tables.values().any(|table| table.def.uses_native_types());
+        let native = catalog.tables.values().any(|table| table.def.uses_native_types());
+        let mut version = if native { crate::version::NATIVE_VERSION } else { crate::version::BASE_VERSION };
         for segment in catalog.segments() {
             check_fingerprint(&**disk, segment.path(), segment.fingerprint())?;
-            native = native || segment.is_native()?;
+            version = version.max(segment.version()?);
         }
-        catalog.store(1, self.fsync)?;
         if catalog.tables.values().any(|table| table.def.needs_version_5()) {
-            self.files.upgrade_to(crate::FORMAT_VERSION, self.fsync)?;
+            version = version.max(crate::version::VERSION_5);
         }
-        if native { self.files.upgrade(self.fsync) } else { self.files.store_version(self.fsync) }?;
+        *self.files.version.lock() = version;
+        catalog.store(1, self.fsync)?;
+        self.files.store_version(self.fsync)?;
         if self.fsync { sync_above(&**disk, root) } else { Ok(()) }
     }
 }

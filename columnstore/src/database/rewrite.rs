@@ -205,11 +205,8 @@ impl Database {
         purpose: Purpose,
     ) -> Result<(Arc<Segment>, Box<dyn DiskFile>)> {
         let disk = &self.files.disk_for(purpose.max(super::headroom::of_rows(def)));
-        let format = SegmentFormat {
-            native: self.allows_native_encodings(),
-            always_shred: self.options.eager_maintenance,
-            plain_binary: false,
-        };
+        let format =
+            SegmentFormat { version: self.writable_version(), always_shred: self.options.eager_maintenance, plain_binary: false };
         let (path, held) = (claim.path.clone(), claim.hold()?);
         let built = build_segment(&**disk, &path, &def.columns, columns, format).inspect_err(|_| {
             let _ = disk.remove(&path);
@@ -218,17 +215,15 @@ impl Database {
         let segment = Arc::new(Segment::new(self.files.segment_disk(), id, rows, path, built.written, def, None));
         drop(held);
         segment.own_file(claim);
-        if built.native {
-            self.files.upgrade(self.options.fsync)?;
-        }
+        self.files.upgrade_to(built.version, self.options.fsync)?;
         staging::announce(self, &segment);
         segment.write_indexes(columns);
         Ok((segment, built.file))
     }
 
-    /// Whether every possible replica can read format version 4.
-    pub(super) fn allows_native_encodings(&self) -> bool {
-        !self.options.clock.as_ref().is_some_and(|clock| clock.is_in_mixed_cluster())
+    /// The highest format version that every possible replica can read.
+    pub(crate) fn writable_version(&self) -> u32 {
+        self.options.clock.as_ref().map_or(crate::FORMAT_VERSION, |clock| clock.shared_version())
     }
 
     /// Syncs the folders of a partition, which makes the names of its segments durable.

@@ -131,6 +131,11 @@ impl Encoding {
         Encoding::ALL.iter().chain(Encoding::NATIVE).nth(usize::from(tag)).copied()
     }
 
+    /// The format version that introduced it.
+    pub(crate) fn version(self) -> u32 {
+        if Encoding::ALL.contains(&self) { crate::version::BASE_VERSION } else { crate::version::NATIVE_VERSION }
+    }
+
     /// The tag on disk.
     #[must_use]
     pub fn tag(self) -> u8 {

@@ -12,7 +12,7 @@ use rayon::prelude::*;
 use super::FileFingerprint;
 use super::column::Column;
 use super::file::{Blob, SegmentWriter};
-use super::footer::{ColumnFooter, encode_footer};
+use super::footer::{ColumnFooter, encode_footer, required_version};
 use super::heap_column::HeapColumn;
 use crate::Result;
 use crate::definition::{BitmapIndex, ColumnDef};
@@ -24,6 +24,7 @@ use crate::index::sketch::Sketch;
 use crate::index::summary::{Summary, summarize, summarize_bounds, summarize_dictionary, summarize_unordered};
 use crate::index::zone::encode_blocks;
 use crate::values::nested::Parts;
+use crate::version::NATIVE_VERSION;
 
 /// With fewer documents, child columns cost more than they save.
 const MIN_SHREDDED_ROWS: usize = crate::BLOCK_ROWS;
@@ -33,8 +34,8 @@ const DOCUMENT_REPEATS: u64 = 256;
 /// The encodings that a new segment may use.
 #[derive(Clone, Copy)]
 pub(crate) struct SegmentFormat {
-    /// Text columns may use the encodings of format version 4.
-    pub(crate) native: bool,
+    /// The highest format version that the file may require.
+    pub(crate) version: u32,
     /// JSON is shredded even where that does not pay, for tests.
     pub(crate) always_shred: bool,
     /// Binary columns are not compressed, because they hold sketches, which are dense already.
@@ -45,8 +46,8 @@ pub(crate) struct SegmentFormat {
 pub(crate) struct BuiltSegment {
     pub(crate) file: Box<dyn DiskFile>,
     pub(crate) written: FileFingerprint,
-    /// Whether it requires format version 4.
-    pub(crate) native: bool,
+    /// The format version that it requires.
+    pub(crate) version: u32,
 }
 
 pub(super) struct BuiltColumn {
@@ -75,7 +76,7 @@ pub(crate) fn build_segment(
     let footers: Vec<_> = built.into_iter().map(|column| write_column(&mut writer, column?)).collect::<Result<_>>()?;
     let (buffered, written) = writer.finish(&encode_footer(columns.first().map_or(0, |c| c.len()), &footers))?;
     let file = buffered.into_inner().map_err(crate::error::io_error(path))?;
-    Ok(BuiltSegment { file: file.0, written, native: footers.iter().any(ColumnFooter::is_native) })
+    Ok(BuiltSegment { file: file.0, written, version: required_version(&footers) })
 }
 
 fn write_column(writer: &mut SegmentWriter<impl Write>, column: BuiltColumn) -> Result<ColumnFooter> {
@@ -110,10 +111,10 @@ fn build_column(definition: &ColumnDef, column: &ArrayRef, format: SegmentFormat
     if format.plain_binary && definition.ty == DataType::Binary {
         return build_leaf(column, definition.bitmap_index, encode_plain);
     }
-    if format.native && definition.is_uuid() {
+    if format.version >= NATIVE_VERSION && definition.is_uuid() {
         return build_leaf(column, definition.bitmap_index, encode_uuids);
     }
-    if format.native
+    if format.version >= NATIVE_VERSION
         && definition.is_json()
         && let Some(shredded) = build_shredded(column, definition.bitmap_index, format.always_shred)?
     {

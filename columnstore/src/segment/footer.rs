@@ -50,10 +50,15 @@ impl ColumnFooter {
         self.children.iter().map(ColumnFooter::sizes).fold(self.own_blobs().map(|blob| blob.length), add)
     }
 
-    /// Whether reading it requires format version 4.
-    pub(crate) fn is_native(&self) -> bool {
-        !Encoding::ALL.contains(&self.encoding) || !self.children.is_empty()
+    /// The format version that reading it requires.
+    pub(crate) fn version(&self) -> u32 {
+        self.encoding.version().max(required_version(&self.children))
     }
+}
+
+/// The format version that reading these columns requires.
+pub(crate) fn required_version(columns: &[ColumnFooter]) -> u32 {
+    columns.iter().map(ColumnFooter::version).fold(crate::version::BASE_VERSION, u32::max)
 }
 
 /// The footer's bytes.

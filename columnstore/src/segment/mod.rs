@@ -388,9 +388,9 @@ impl Segment {
         })
     }
 
-    /// Whether its file requires format version 4.
-    pub(crate) fn is_native(&self) -> Result<bool> {
-        Ok(self.stored.opened()?.is_native())
+    /// The format version that its file requires.
+    pub(crate) fn version(&self) -> Result<u32> {
+        Ok(self.stored.opened()?.version())
     }
 
     /// Sets whether the file is deleted with the last user of the segment: until its commit, and after its table was dropped.

@@ -88,9 +88,9 @@ impl Opened {
         self.footers.iter().all(|footer| ColumnSlot::new(footer).open(&self.file, footer).is_ok())
     }
 
-    /// Whether the file requires format version 4.
-    pub fn is_native(&self) -> bool {
-        self.footers.iter().any(ColumnFooter::is_native)
+    /// The format version that the file requires.
+    pub fn version(&self) -> u32 {
+        super::footer::required_version(&self.footers)
     }
 
     pub fn is_changed(&self, column: usize) -> bool {

@@ -67,7 +67,7 @@ impl NewState {
         };
         let (file, groups) = match self {
             NewState::Groups(def, values) if values.iter().any(|column| !column.is_empty()) => {
-                let format = SegmentFormat { native: false, always_shred: false, plain_binary: true };
+                let format = SegmentFormat { version: crate::version::BASE_VERSION, always_shred: false, plain_binary: true };
                 let built = build_segment(disk, path, &def.columns, &sorted(values, &def)?.0, format)?;
                 (built.file, built.written)
             }

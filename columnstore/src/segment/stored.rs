@@ -103,9 +103,9 @@ impl VerifiedFile {
         file.confirm().map(|()| file)
     }
 
-    /// Whether it requires format version 4.
-    pub(crate) fn is_native(&self) -> bool {
-        self.opened.is_native()
+    /// The format version that it requires.
+    pub(crate) fn version(&self) -> u32 {
+        self.opened.version()
     }
 
     /// Its bytes, which may be mapped.
