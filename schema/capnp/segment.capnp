@@ -49,6 +49,7 @@ struct Blob {
   offset @0 :UInt64;
   length @1 :UInt64;
   checksum @2 :UInt64;  # CRC-64/NVME of the bytes
+  pages @3 :Data;       # CRC-32C of each page, 4 bytes each; empty: the blob is one page
 }
 
 # Smallest and largest value that is not NULL.
