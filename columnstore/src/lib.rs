@@ -14,6 +14,7 @@
 //! | Modules | Responsibility |
 //! |---|---|
 //! | `error`, `snapshot_holds`, `clock`, `checksum`, `disk` | Errors, retained and commit timestamps, the file system interface, memory maps |
+//! | `cache` | Memory accounting and eviction of open columns |
 //! | `predicate`, `values` | Filter conditions; storable types, sizes and shard hashes |
 //! | `encoding` | Compressed columns |
 //! | `index` | Zone maps, bitmap and key indexes, sketches |
@@ -24,6 +25,7 @@
 //! | `catalog` | The state machine, the manifest, crash recovery, offline verification |
 //! | `database` | An open data directory and its concurrency control |
 
+mod cache;
 mod catalog;
 mod checksum;
 mod clock;
@@ -45,6 +47,7 @@ mod version;
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::cache::{CacheStatistics, ColumnCache, Hold, QueryMemory};
     pub use crate::database::copy::resync::Resync;
     pub use crate::database::deadlock::{Deadlock, Resolution, deadlock_error};
     pub use crate::database::is_aborted;

@@ -29,7 +29,7 @@ const LAYERS: [(&str, &str); 5] = [
     ("exec/src/lib.rs", "self error batch context expression operators pipeline query write compat"),
     (
         "columnstore/src/lib.rs",
-        "self error version snapshot_holds clock checksum disk predicate values encoding index definition options segment table \
+        "self error version snapshot_holds cache clock checksum disk predicate values encoding index definition options segment table \
          log catalog database",
     ),
     (

@@ -1,0 +1,198 @@
+//! The column cache: open columns, their decoded dictionaries, and whatever else can be derived from a segment file again.
+//!
+//! There is one cache per process. It has no keys: each value lives in a [`Cached`] slot of its segment, so a hit takes no global
+//! lock. A [`Charged`] value counts until it is dropped, which lets a column grow after it was opened.
+//!
+//! The cache may use half of the memory that queries leave free. Beyond that, the CLOCK algorithm empties slots. It skips values that
+//! are pinned by an `Arc` or by a [`Hold`] on their segment.
+
+mod slot;
+
+use std::collections::VecDeque;
+use std::ops::Deref;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
+
+use arrow::array::{Array, ArrayRef};
+use parking_lot::Mutex;
+
+pub(crate) use slot::Cached;
+use slot::Evict;
+
+/// The memory limit of a process without a node, such as `stoa check`.
+const DEFAULT_LIMIT: usize = 1 << 30;
+/// The cache may always use the limit divided by this, so that one large query does not make every lookup reopen its columns.
+const RESERVED_FRACTION: usize = 16;
+
+static BYTES: AtomicUsize = AtomicUsize::new(0);
+static MISSES: AtomicU64 = AtomicU64::new(0);
+static EVICTIONS: AtomicU64 = AtomicU64::new(0);
+/// The capacity when it was last computed.
+static CAPACITY: AtomicUsize = AtomicUsize::new(0);
+/// The filled slots. The hand of the clock is at the front.
+static RING: Mutex<VecDeque<Weak<dyn Evict>>> = Mutex::new(VecDeque::new());
+static NODES: Mutex<Vec<(usize, Weak<dyn QueryMemory>)>> = Mutex::new(Vec::new());
+
+/// The queries of a node, which share its memory limit with the cache.
+pub trait QueryMemory: Send + Sync {
+    /// The bytes that they hold.
+    fn held_bytes(&self) -> usize;
+}
+
+/// The size and the counters of the cache.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct CacheStatistics {
+    /// Bytes in use, including pinned ones.
+    pub bytes: usize,
+    /// The size beyond which values are evicted at present.
+    pub capacity: usize,
+    /// Values that were opened or built.
+    pub misses: u64,
+    /// Values that were evicted.
+    pub evictions: u64,
+}
+
+/// The cache of this process.
+pub struct ColumnCache;
+
+impl ColumnCache {
+    /// Shares `limit` bytes with a node's queries for as long as that exists. With several nodes, the highest limit applies.
+    pub fn attach(limit: usize, queries: Weak<dyn QueryMemory>) {
+        NODES.lock().push((limit, queries));
+        ColumnCache::trim();
+    }
+
+    /// The capacity under a memory limit of which queries hold `held` bytes.
+    #[must_use]
+    pub fn capacity_beside(limit: usize, held: usize) -> usize {
+        (limit.saturating_sub(held) / 2).max(limit / RESERVED_FRACTION)
+    }
+
+    /// Bytes in use, including pinned ones.
+    #[must_use]
+    pub fn bytes() -> usize {
+        BYTES.load(Ordering::Relaxed)
+    }
+
+    /// Bytes beyond the capacity, which could not be evicted because they are pinned.
+    #[must_use]
+    pub fn excess() -> usize {
+        ColumnCache::bytes().saturating_sub(CAPACITY.load(Ordering::Relaxed))
+    }
+
+    /// Its size and counters.
+    #[must_use]
+    pub fn statistics() -> CacheStatistics {
+        let (misses, evictions) = (MISSES.load(Ordering::Relaxed), EVICTIONS.load(Ordering::Relaxed));
+        CacheStatistics { bytes: ColumnCache::bytes(), capacity: capacity(), misses, evictions }
+    }
+
+    /// Evicts values until the cache fits its capacity, or all that remain are pinned.
+    pub fn trim() {
+        ColumnCache::shrink_to(capacity());
+    }
+
+    /// The same for a given size.
+    pub fn shrink_to(bytes: usize) {
+        // The first turn of the hand may only clear reference bits.
+        let steps = 2 * RING.lock().len();
+        for _ in (0..steps).take_while(|_| ColumnCache::bytes() > bytes) {
+            // Values are freed outside the lock.
+            let Some(next) = RING.lock().pop_front() else { return };
+            match next.upgrade().map(|slot| slot.try_evict()) {
+                Some(true) => _ = EVICTIONS.fetch_add(1, Ordering::Relaxed),
+                Some(false) => RING.lock().push_back(next),
+                None => {}
+            }
+        }
+    }
+}
+
+fn capacity() -> usize {
+    let mut nodes = NODES.lock();
+    nodes.retain(|(_, queries)| queries.strong_count() > 0);
+    let limit = nodes.iter().map(|(limit, _)| *limit).max().unwrap_or(DEFAULT_LIMIT);
+    let held = nodes.iter().filter_map(|(_, queries)| Some(queries.upgrade()?.held_bytes())).fold(0, usize::saturating_add);
+    let capacity = ColumnCache::capacity_beside(limit, held);
+    CAPACITY.store(capacity, Ordering::Relaxed);
+    capacity
+}
+
+/// Puts a slot that was just filled on the clock.
+fn admit(slot: Weak<dyn Evict>) {
+    MISSES.fetch_add(1, Ordering::Relaxed);
+    let mut ring = RING.lock();
+    if ring.len() == ring.capacity() {
+        // Without memory pressure, the hand never reaches the slots of deleted segments.
+        ring.retain(|slot| slot.strong_count() > 0);
+        let live = ring.len();
+        ring.reserve(live);
+    }
+    ring.push_back(slot);
+}
+
+/// A value whose heap memory counts toward the cache until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Charged<T> {
+    value: T,
+    bytes: usize,
+}
+
+impl<T> Charged<T> {
+    /// Counts `bytes`, and evicts other values to make room for them.
+    pub(crate) fn new(value: T, bytes: usize) -> Charged<T> {
+        BYTES.fetch_add(bytes, Ordering::Relaxed);
+        ColumnCache::trim();
+        Charged { value, bytes }
+    }
+}
+
+impl Charged<ArrayRef> {
+    /// Counts the buffers of an array, none of which may be mapped.
+    pub(crate) fn array(array: ArrayRef) -> Charged<ArrayRef> {
+        let bytes = array.get_array_memory_size();
+        Charged::new(array, bytes)
+    }
+}
+
+impl<T> Deref for Charged<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.value
+    }
+}
+
+impl<T> Drop for Charged<T> {
+    fn drop(&mut self) {
+        BYTES.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+/// The slots of one segment, which can be pinned together.
+#[derive(Clone, Default)]
+pub(crate) struct Group(Arc<AtomicUsize>);
+
+impl Group {
+    pub(crate) fn hold(&self) -> Hold {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        Hold(self.clone())
+    }
+
+    fn is_held(&self) -> bool {
+        self.0.load(Ordering::Relaxed) > 0
+    }
+}
+
+/// Keeps the columns of a segment in the cache, including those that are opened later.
+#[must_use]
+pub struct Hold(Group);
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        if self.0.0.fetch_sub(1, Ordering::Relaxed) == 1 && ColumnCache::excess() > 0 {
+            ColumnCache::trim();
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! The place of one evictable value. A slot is on the clock exactly while it is filled.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::RwLock;
+
+use super::{Charged, Group, admit};
+
+/// A filled slot, as the clock sees it.
+pub(super) trait Evict: Send + Sync {
+    /// Drops the value, unless it is pinned or was used since the last call.
+    fn try_evict(&self) -> bool;
+}
+
+/// A value that is built on first use, and again after an eviction. It allocates nothing before that.
+pub(crate) struct Cached<T>(OnceLock<Arc<Slot<T>>>);
+
+struct Slot<T> {
+    value: RwLock<Option<Charged<Arc<T>>>>,
+    is_referenced: AtomicBool,
+    group: Group,
+}
+
+impl<T> Default for Cached<T> {
+    fn default() -> Cached<T> {
+        Cached(OnceLock::new())
+    }
+}
+
+impl<T: Send + Sync + 'static> Cached<T> {
+    /// Pins the value, if it is present.
+    pub(crate) fn get(&self) -> Option<Arc<T>> {
+        let slot = self.0.get()?;
+        if !slot.is_referenced.load(Ordering::Relaxed) {
+            slot.is_referenced.store(true, Ordering::Relaxed);
+        }
+        slot.value.read().as_deref().cloned()
+    }
+
+    pub(crate) fn is_present(&self) -> bool {
+        self.0.get().is_some_and(|slot| slot.value.read().is_some())
+    }
+
+    /// Whether it has ever had a value.
+    pub(crate) fn was_filled(&self) -> bool {
+        self.0.get().is_some()
+    }
+
+    /// Pins the value, which is built if it is absent. Its large parts must be [`Charged`].
+    pub(crate) fn get_or_try_insert<E>(&self, build: impl FnOnce() -> Result<T, E>) -> Result<Arc<T>, E> {
+        self.get().map_or_else(|| Ok(self.insert(build()?, 0, &Group::default())), Ok)
+    }
+
+    /// Stores and pins a value that has `bytes` on the heap besides its [`Charged`] parts. The first of concurrent calls wins.
+    pub(crate) fn insert(&self, value: T, bytes: usize, group: &Group) -> Arc<T> {
+        let new = || Arc::new(Slot { value: RwLock::new(None), is_referenced: AtomicBool::new(false), group: group.clone() });
+        let (slot, pinned) = (self.0.get_or_init(new), Arc::new(value));
+        let charged = Charged::new(Arc::clone(&pinned), size_of::<T>() + bytes);
+        let mut stored = slot.value.write();
+        if let Some(first) = stored.as_deref() {
+            return Arc::clone(first);
+        }
+        *stored = Some(charged);
+        drop(stored);
+        admit(Arc::<Slot<T>>::downgrade(slot));
+        pinned
+    }
+}
+
+impl<T: Send + Sync> Evict for Slot<T> {
+    fn try_evict(&self) -> bool {
+        if self.is_referenced.swap(false, Ordering::Relaxed) || self.group.is_held() {
+            return false;
+        }
+        let evicted = self.value.write().take_if(|charged| Arc::strong_count(&charged.value) == 1);
+        evicted.is_some()
+    }
+}
