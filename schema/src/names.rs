@@ -11,6 +11,7 @@ use std::borrow::Cow;
 const DATABASE_SEPARATOR: char = '\u{2}';
 const TAG_SEPARATOR: char = '\u{1}';
 const DROPPED_PREFIX: &str = "\u{1}#dropped:";
+const GLOBAL_KEY_PREFIX: &str = "\u{1}#key:";
 const PIPELINE_PREFIX: &str = "\u{1}#pipeline:";
 
 /// The name of a table, view or sequence.
@@ -82,7 +83,11 @@ impl<'a> TableName<'a> {
     pub fn is_temporary(self) -> bool {
         match self.local() {
             LocalName::Temporary { .. } | LocalName::Displaced(_) | LocalName::Given(_) => true,
-            LocalName::Permanent(_) | LocalName::Database | LocalName::Dropped(_) | LocalName::Pipeline(_) => false,
+            LocalName::Permanent(_)
+            | LocalName::Database
+            | LocalName::Dropped(_)
+            | LocalName::Pipeline(_)
+            | LocalName::GlobalKey(_) => false,
         }
     }
 
@@ -189,6 +194,8 @@ pub enum LocalName<'a> {
     Dropped(DroppedName<'a>),
     /// A pipeline, which may have the name of a table.
     Pipeline(&'a str),
+    /// The table that enforces a global unique key on a cluster, by a tag that identifies the key.
+    GlobalKey(&'a str),
 }
 
 impl<'a> LocalName<'a> {
@@ -208,6 +215,9 @@ impl<'a> LocalName<'a> {
         if let Some(name) = key.strip_prefix(PIPELINE_PREFIX).filter(|name| !has_reserved_character(name)) {
             return LocalName::Pipeline(name);
         }
+        if let Some(tag) = key.strip_prefix(GLOBAL_KEY_PREFIX) {
+            return LocalName::GlobalKey(tag);
+        }
         match key.split_once(TAG_SEPARATOR) {
             Some(("", number)) => DroppedName::decode(key).map_or(LocalName::Displaced(number), LocalName::Dropped),
             Some((name, tag)) => LocalName::Temporary { name, tag },
@@ -226,6 +236,7 @@ impl<'a> LocalName<'a> {
             LocalName::Given(name) => format!("{name}{TAG_SEPARATOR}"),
             LocalName::Database => String::new(),
             LocalName::Dropped(name) => name.encode(),
+            LocalName::GlobalKey(tag) => format!("{GLOBAL_KEY_PREFIX}{tag}"),
             LocalName::Pipeline(name) => format!("{PIPELINE_PREFIX}{name}"),
         }
     }
@@ -246,7 +257,7 @@ pub fn shown(text: &str) -> Cow<'_, str> {
 /// A text that contains keys, without the tags of the temporary ones.
 #[must_use]
 pub fn without_tags(text: &str) -> String {
-    let text = text.replace(PIPELINE_PREFIX, "pipeline ");
+    let text = text.replace(PIPELINE_PREFIX, "pipeline ").replace(GLOBAL_KEY_PREFIX, "global key ");
     let mut parts = text.split(TAG_SEPARATOR);
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |text, part| text + part.trim_start_matches(|c: char| c.is_ascii_hexdigit()))
