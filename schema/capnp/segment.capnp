@@ -91,6 +91,19 @@ struct Column {
   tenthFrequent @11 :UInt32; # the same of the tenth most frequent one
   children @12 :List(Column); # the fields of a struct, or the shredded paths of JSON
   rows @13 :UInt32;          # of a child; 0: those of its parent
+  collated @14 :CollatedSummary; # of strings with a collation; needs directory version 5
+}
+
+# The zone maps of a column's collation keys.
+struct CollatedSummary {
+  collation @0 :UInt16;
+  bounds @1 :Bounds;
+  blockZones @2 :Blob;       # follows the column's bitmap index
+  leastRow @3 :UInt32;       # a row with the least key
+  greatestRow @4 :UInt32;
+  printable @5 :Bool;        # all strings are printable ASCII
+  aliasedLow @6 :UInt64;     # one bit for each ASCII character, in lower case, that LIKE matches
+  aliasedHigh @7 :UInt64;    # with a character of these strings outside of printable ASCII
 }
 
 struct SegmentFooter {

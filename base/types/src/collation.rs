@@ -4,6 +4,8 @@
 
 mod fold;
 mod padding;
+mod prefix;
+mod printable;
 mod simple;
 mod table;
 mod uca;
@@ -239,15 +241,21 @@ impl Collation {
     #[inline]
     pub fn write_key(self, text: &str, out: &mut String) {
         let start = out.len();
-        match self.rules().0 {
-            Rules::Fold(fold) => fold.write(text, true, out),
-            Rules::Simple(simple) => simple.write_key(text, out),
-            Rules::Uca(version, level) => version.load().write_key(text, level, out),
-        }
+        self.write_weights(text, out);
         match self.rules() {
             (_, false) => {}
             (Rules::Fold(_), true) => out.truncate(start + out[start..].trim_end_matches(' ').len()),
             (_, true) => padding::pad(out, start),
+        }
+    }
+
+    /// Appends the key without padding.
+    #[inline]
+    fn write_weights(self, text: &str, out: &mut String) {
+        match self.rules().0 {
+            Rules::Fold(fold) => fold.write(text, true, out),
+            Rules::Simple(simple) => simple.write_key(text, out),
+            Rules::Uca(version, level) => version.load().write_key(text, level, out),
         }
     }
 

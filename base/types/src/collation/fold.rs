@@ -39,10 +39,20 @@ impl Fold {
             return;
         }
         for character in text.chars().filter_map(|character| self.character(character)) {
-            match self.expansion(character).filter(|_| expands) {
-                Some(letters) => out.push_str(letters),
-                None => out.push(character),
+            if expands {
+                self.write_expanded(character, out);
+            } else {
+                out.push(character);
             }
+        }
+    }
+
+    /// Appends a folded character, or its letters if it is a ligature.
+    #[inline]
+    pub(super) fn write_expanded(self, character: char, out: &mut String) {
+        match self.expansion(character) {
+            Some(letters) => out.push_str(letters),
+            None => out.push(character),
         }
     }
 

@@ -6,7 +6,7 @@
 const LOW: char = '\x01';
 /// A space in a run that ends at such a weight.
 const LOW_SPACE: char = '\x02';
-const END: char = '\x03';
+pub(super) const END: char = '\x03';
 
 /// Pads the key that begins at `start`. It must spell the weight of a space as a space.
 #[inline]

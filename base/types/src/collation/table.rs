@@ -97,6 +97,11 @@ impl Table {
         candidates.iter().rev().find_map(|(end, elements)| Some((&elements[..], rest.as_str().strip_prefix(end)?)))
     }
 
+    /// The first two characters of each contraction, and its elements.
+    pub(super) fn contractions(&self) -> impl Iterator<Item = ([char; 2], &[Element])> {
+        self.contractions.iter().flat_map(|(start, all)| all.iter().map(|(_, elements)| (*start, &elements[..])))
+    }
+
     /// The listed characters in ascending order.
     pub(super) fn characters(&self) -> impl Iterator<Item = char> {
         let codes = self.pages.iter().enumerate().flat_map(|(at, page)| at * PAGE..at * PAGE + page.len());

@@ -8,7 +8,7 @@
 //! above that of `z`             one character from U+0080
 //! ```
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::OnceLock;
 
 use super::table::{COMMON, Element, Table};
@@ -44,6 +44,8 @@ pub(super) struct Uca {
     codes: Vec<(u8, u16)>,
     /// For each level, the character that LIKE matches in place of another.
     representatives: [OnceLock<Vec<char>>; 2],
+    /// The primary keys of the characters that can have other weights in a contraction.
+    contracted: OnceLock<HashSet<String>>,
 }
 
 impl Version {
@@ -96,7 +98,7 @@ impl Uca {
             codes.push((code, 0));
         }
         let ascii = std::array::from_fn(|byte| primary(byte as u8).map_or(0, |weight| codes[weight].0));
-        Uca { version, table, ascii, codes, representatives: Default::default() }
+        Uca { version, table, ascii, codes, representatives: Default::default(), contracted: OnceLock::new() }
     }
 
     pub(super) fn write_key(&self, text: &str, level: Level, out: &mut String) {
@@ -119,6 +121,22 @@ impl Uca {
             });
             out.truncate(end);
         }
+    }
+
+    /// Appends primary weights, up to the first character that equals one whose weights a contraction can change.
+    pub(super) fn write_prefix(&self, text: &str, out: &mut String) {
+        let key_of = |character: char| {
+            let mut key = String::new();
+            self.write_key(character.encode_utf8(&mut [0; 4]), Level::Primary, &mut key);
+            key
+        };
+        let first_changed = |([first, second], elements): ([char; 2], &[Element])| {
+            let mut key = String::new();
+            elements.iter().for_each(|element| self.write_primary(element.primary, &mut key));
+            key_of(if key.starts_with(&key_of(first)) { second } else { first })
+        };
+        let contracted = self.contracted.get_or_init(|| self.table.contractions().map(first_changed).collect());
+        out.extend(text.chars().map(key_of).take_while(|key| !contracted.contains(key)));
     }
 
     #[inline]
