@@ -8,7 +8,15 @@ use std::sync::Arc;
 use super::Segment;
 use super::column::{Column, footer_verdict};
 use super::footer::ColumnFooter;
+use super::opened::ColumnSlot;
+use crate::cache::Hold;
 use crate::{Predicate, Result, Verdict};
+
+/// An open column and its owner.
+enum Shared<'a> {
+    Heap(&'a Arc<Column>),
+    Cached(Arc<Column>, &'a ColumnSlot),
+}
 
 impl Segment {
     /// The column at a path. Its first use verifies only its own bytes and those of its descendants.
@@ -16,7 +24,10 @@ impl Segment {
     /// # Errors
     /// As [`Segment::column`].
     pub fn child(&self, ordinal: usize, path: &[usize]) -> Result<&Column> {
-        self.shared(ordinal, path).map(Arc::as_ref)
+        Ok(match self.shared(ordinal, path)? {
+Shared::Heap(column) => column.as_ref(),
+Shared::Cached(column, slot) => slot.borrowed.get_or_init(|| column).as_ref(),
+})
     }
 
     /// A column, which is not evicted from the cache while the result exists.
@@ -34,20 +45,29 @@ impl Segment {
     /// As [`Segment::column`].
     #[doc(hidden)]
     pub fn pin_child(&self, ordinal: usize, path: &[usize]) -> Result<Arc<Column>> {
-        self.shared(ordinal, path).cloned()
+        Ok(match self.shared(ordinal, path)? {
+Shared::Heap(column) => Arc::clone(column),
+Shared::Cached(column, _) => column,
+})
     }
 
-    fn shared(&self, ordinal: usize, path: &[usize]) -> Result<&Arc<Column>> {
+    /// Keeps all of its columns in the cache, for a reader that pins them repeatedly.
+    #[doc(hidden)]
+    pub fn hold(&self) -> Hold {
+        self.stored.cached.hold()
+    }
+
+    fn shared(&self, ordinal: usize, path: &[usize]) -> Result<Shared<'_>> {
         let at = match self.place(ordinal) {
             Ok(at) => at,
             Err(slot) => {
                 let child = path.iter().try_fold(self.on_heap(ordinal, slot)?, |parent, at| parent.children.get(*at));
-                return child.map(|child| &child.column).ok_or_else(|| self.no_column(ordinal));
+                return child.map(|child| Shared::Heap(&child.column)).ok_or_else(|| self.no_column(ordinal));
             }
         };
         let footer = self.child_footer(ordinal, path)?;
         let opened = self.stored.opened()?;
-        let read = |opened| self.column_of(opened, footer, at, ordinal, path);
+        let read = |opened| self.column_of(opened, footer, at, ordinal, path).map(|(column, slot)| Shared::Cached(column, slot));
         read(opened).or_else(|error| read(self.stored.recover(Some(opened), error)?))
     }
 

@@ -36,7 +36,7 @@ use crate::index::zone::{Verdict, Zone};
 use crate::{Error, Predicate, Result};
 use footer::ColumnFooter;
 use heap_column::HeapColumn;
-use opened::Opened;
+use opened::{ColumnSlot, Opened};
 use stored::{SegmentSource, StoredSegment};
 
 pub(crate) use crate::options::integrity::FileFingerprint;
@@ -193,6 +193,7 @@ impl Segment {
     }
 
     /// A column. The first use checks its bytes. A damaged file is repaired if there is another copy.
+    /// The column stays in memory for the life of the segment.
     ///
     /// # Errors
     /// [`Error::Corrupt`] that names file and column; [`Error::Io`].
@@ -207,24 +208,25 @@ impl Segment {
         at: usize,
         ordinal: usize,
         path: &[usize],
-    ) -> Result<&'a Arc<Column>> {
+    ) -> Result<(Arc<Column>, &'a ColumnSlot)> {
         self.stored.compare_stamp_if_needed(opened);
         let slot = opened.columns.get(at).and_then(|slot| path.iter().try_fold(slot, |slot, at| slot.children.get(*at)));
-        let column = slot.ok_or_else(|| self.no_column(ordinal))?.open(&opened.file, footer);
+        let slot = slot.ok_or_else(|| self.no_column(ordinal))?;
+let column = slot.open(&opened.file, footer, &self.stored.cached);
         opened.file.check(self.path(), &footer.extent())?;
         if opened.is_changed(at) {
             return Err(self.column_error(ordinal, "its data does not match its checksum"));
         }
-        column.map_err(|what| self.column_error(ordinal, &what))
+        Ok((column.map_err(|what| self.column_error(ordinal, &what))?, slot))
     }
 
     /// Whether [`Segment::column`] returns at once, without verifying, repairing or encoding many values.
     #[must_use]
     pub fn is_ready(&self, ordinal: usize) -> bool {
         const QUICKLY_ENCODED: usize = 4 * crate::BLOCK_ROWS;
-        let opened = |at: usize| self.stored.current().filter(|opened| !opened.is_changed(at))?.columns.get(at)?.column.get();
+        let opened = |at: usize| self.stored.current().filter(|opened| !opened.is_changed(at))?.columns.get(at);
         match self.place(ordinal) {
-            Ok(at) => opened(at).is_some(),
+            Ok(at) => opened(at).is_some_and(|slot| slot.column.is_present()),
             Err(slot) => self.memory.is_none() || self.rows() <= QUICKLY_ENCODED || slot.get().is_some(),
         }
     }

@@ -1,7 +1,7 @@
 //! An open segment file, and the detection of changes under its mapping.
 //!
 //! A column is verified on first use. After that, a reader compares the file's [`FileStamp`], and verifies the mapping again if it
-//! differs. Readers borrow columns without a lock, so a repair does not replace an [`Opened`] but appends a successor.
+//! differs. Readers borrow footers without a lock, so a repair does not replace an [`Opened`] but appends a successor.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
@@ -14,8 +14,13 @@ use super::file::SegmentFile;
 use super::footer::{ColumnFooter, decode_footer};
 use super::{Column, FileFingerprint};
 use crate::Result;
+use crate::cache::{Cached, Group};
 use crate::disk::{Disk, FileBytes, FileStamp};
 use crate::error::corrupt;
+
+/// Estimates of the heap memory of an open column and of each block's directory entries. Decoded values are charged separately.
+const COLUMN_BYTES: usize = 2 << 10;
+const BLOCK_BYTES: usize = 24;
 
 /// Monotonic time in nanoseconds, never 0.
 pub(crate) fn ticks() -> u64 {
@@ -23,29 +28,32 @@ pub(crate) fn ticks() -> u64 {
     START.elapsed().as_nanos() as u64 + 1
 }
 
-/// A column and its children, each opened on first use.
+/// A column and its children, each opened on first use and after an eviction.
 pub(super) struct ColumnSlot {
-    pub column: OnceLock<Arc<Column>>,
+    pub column: Cached<Column>,
+    /// The pin of a column that was borrowed from the segment.
+    pub borrowed: OnceLock<Arc<Column>>,
     pub children: Vec<ColumnSlot>,
 }
 
 impl ColumnSlot {
     fn new(footer: &ColumnFooter) -> ColumnSlot {
-        ColumnSlot { column: OnceLock::new(), children: footer.children.iter().map(ColumnSlot::new).collect() }
+        ColumnSlot { column: Cached::default(), borrowed: OnceLock::new(), children: footer.children.iter().map(ColumnSlot::new).collect() }
     }
 
     /// Opens the column with its descendants; `Err` describes the damage.
-    pub fn open(&self, file: &SegmentFile, footer: &ColumnFooter) -> std::result::Result<&Arc<Column>, String> {
+    pub fn open(&self, file: &SegmentFile, footer: &ColumnFooter, group: &Group) -> std::result::Result<Arc<Column>, String> {
         if let Some(column) = self.column.get() {
             return Ok(column);
         }
-        let children = self.children.iter().zip(&footer.children).map(|(slot, footer)| slot.open(file, footer).map(Arc::as_ref));
-        let column = Column::open(file, footer, &children.collect::<std::result::Result<Vec<_>, _>>()?)?;
-        Ok(self.column.get_or_init(|| Arc::new(column)))
+        let children = self.children.iter().zip(&footer.children).map(|(slot, footer)| slot.open(file, footer, group));
+let children = children.collect::<std::result::Result<Vec<_>, _>>()?;
+        let column = Column::open(file, footer, &children.iter().map(Arc::as_ref).collect::<Vec<_>>())?;
+        Ok(self.column.insert(column, COLUMN_BYTES + BLOCK_BYTES * (footer.zone.rows as usize / crate::BLOCK_ROWS), group))
     }
 
     fn is_used(&self) -> bool {
-        self.column.get().is_some() || self.children.iter().any(ColumnSlot::is_used)
+        self.column.was_filled() || self.children.iter().any(ColumnSlot::is_used)
     }
 }
 
@@ -85,7 +93,7 @@ impl Opened {
 
     /// Whether all columns can be opened: correct checksums do not prove that.
     pub fn is_usable(&self) -> bool {
-        self.footers.iter().all(|footer| ColumnSlot::new(footer).open(&self.file, footer).is_ok())
+        self.footers.iter().all(|footer| ColumnSlot::new(footer).open(&self.file, footer, &Group::default()).is_ok())
     }
 
     /// The format version that the file requires.

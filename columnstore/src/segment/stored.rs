@@ -19,6 +19,7 @@ use super::file::{SegmentFile, stated_fingerprint};
 use super::indexes::{Indexes, WakeIndexer};
 use super::opened::{Opened, ticks};
 use super::states::{StateFailures, StateFolder, States};
+use crate::cache::Group;
 use crate::disk::{Disk, FileBytes, FileStamp};
 use crate::error::{corrupt, io_error};
 use crate::options::integrity::{Integrity, NO_HEALTHY_COPY};
@@ -58,6 +59,7 @@ pub(crate) struct StoredSegment {
     source: SegmentSource,
     pub(super) written: FileFingerprint,
     opened: OnceLock<Box<Opened>>,
+    pub(super) cached: Group,
     pub(super) indexes: Indexes,
     pub(super) states: States,
     pub(super) state_failures: StateFailures,
@@ -158,6 +160,7 @@ impl StoredSegment {
             state_failures,
             delete_on_drop,
             claim: OnceLock::new(),
+cached: Group::default(),
             health,
         }
     }
