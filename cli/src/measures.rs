@@ -31,13 +31,17 @@ pub(crate) const HISTOGRAMS: [(&str, &str); 3] = [
     ("stoa_fragment_seconds", "Query fragment duration on this leaf."),
 ];
 
-pub(crate) const GAUGES: [(&str, &str); 38] = [
+pub(crate) const GAUGES: [(&str, &str); 40] = [
     ("stoa_channels", "Channels that other nodes have open to this leaf. Each has a thread."),
     ("stoa_build_info", "Always 1; the label holds the Stoa version."),
     ("stoa_queries_running", "Queries running on this node."),
     ("stoa_queries_waiting", "Queries queued on this node."),
     ("stoa_memory_used_bytes", "Memory used by running queries, as counted against the memory limit."),
     ("stoa_memory_limit_bytes", "Total memory limit for queries on this node."),
+    ("stoa_column_cache_bytes", "Memory used by open columns and decoded dictionaries."),
+    ("stoa_column_cache_capacity_bytes", "Current capacity of the column cache. It shrinks while queries use memory."),
+    ("stoa_column_cache_misses_total", "Columns opened, for the first time or after an eviction."),
+    ("stoa_column_cache_evictions_total", "Columns evicted from the column cache."),
     ("process_resident_memory_bytes", "Resident set size, including queries, unflushed rows, allocator caches and mapped files."),
     ("stoa_memory_mapped_bytes", "File-backed resident memory, which the operating system can reclaim."),
     ("stoa_disk_free_bytes", "Free space on the file system of the data directory."),

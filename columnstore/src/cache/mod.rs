@@ -6,6 +6,7 @@
 //! The cache may use half of the memory that queries leave free. Beyond that, the CLOCK algorithm empties slots. It skips values that
 //! are pinned by an `Arc` or by a [`Hold`] on their segment.
 
+mod arrays;
 mod slot;
 
 use std::collections::VecDeque;
@@ -13,7 +14,6 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
-use arrow::array::{Array, ArrayRef};
 use parking_lot::Mutex;
 
 pub(crate) use slot::Cached;
@@ -145,14 +145,6 @@ impl<T> Charged<T> {
         BYTES.fetch_add(bytes, Ordering::Relaxed);
         ColumnCache::trim();
         Charged { value, bytes }
-    }
-}
-
-impl Charged<ArrayRef> {
-    /// Counts the buffers of an array, none of which may be mapped.
-    pub(crate) fn array(array: ArrayRef) -> Charged<ArrayRef> {
-        let bytes = array.get_array_memory_size();
-        Charged::new(array, bytes)
     }
 }
 

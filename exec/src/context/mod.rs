@@ -12,10 +12,11 @@ pub(crate) mod timer;
 mod view_segments;
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
+use stoa_columnstore::internal::{ColumnCache, QueryMemory};
 use stoa_functions::budget::{Budget, MemoryPool};
 
 use crate::context::disk::{TemporaryFile, TemporarySpace};
@@ -127,6 +128,8 @@ pub struct MemoryBudget {
     peak: AtomicUsize,
     /// See [`MemoryBudget::set_overhead`].
     overhead: AtomicUsize,
+    /// The limit that it shares with the column cache, if it is the budget of a node.
+    cache_limit: OnceLock<usize>,
     /// Operators spill beyond this many quarters of the limit.
     spill_quarters: AtomicUsize,
     /// A request was refused while other queries held a substantial part of the memory.
@@ -163,6 +166,7 @@ impl MemoryBudget {
             used,
             peak,
             overhead: 0.into(),
+cache_limit: OnceLock::new(),
             spill_quarters: 3.into(),
             crowded_out: false.into(),
             space,
@@ -186,9 +190,28 @@ impl MemoryBudget {
         self.overhead.store(bytes.min(self.limit() / 4), Ordering::Relaxed);
     }
 
+    /// Makes this the budget of a node, whose queries share `limit` bytes with the column cache.
+    pub(crate) fn share_with_cache(self: &Arc<Self>, limit: usize) {
+        if self.cache_limit.set(limit).is_ok() {
+            ColumnCache::attach(limit, Arc::<MemoryBudget>::downgrade(self));
+        }
+    }
+
+    /// Evicts cached columns after `bytes` were taken. Small queries never reach a step, and so never take the cache's lock.
+    fn displace_cache(&self, used: usize, bytes: usize) {
+        const STEP: usize = 256 << 10;
+        if let Some(limit) = self.cache_limit.get()
+            && used % STEP < bytes
+            && ColumnCache::bytes() > ColumnCache::capacity_beside(*limit, used)
+        {
+            ColumnCache::trim();
+        }
+    }
+
     /// Whether `more` bytes would leave too little for what cannot wait on disk.
     fn is_full(&self, more: usize) -> bool {
-        let used = self.used().saturating_add(self.overhead.load(Ordering::Relaxed));
+        let pinned = self.cache_limit.get().map_or(0, |limit| ColumnCache::excess().min(limit / 4));
+let used = self.used().saturating_add(self.overhead.load(Ordering::Relaxed).max(pinned));
         used.saturating_add(more) > self.allowance() / 4 * self.spill_quarters.load(Ordering::Relaxed)
             || self.whole.as_ref().is_some_and(|whole| whole.is_full(more))
     }
@@ -240,7 +263,10 @@ impl MemoryBudget {
         let taken =
             if used > self.limit() { Err(self.limit()) } else { self.whole.as_ref().map_or(Ok(()), |whole| whole.take(bytes)) };
         match taken {
-            Ok(()) => drop(self.peak.fetch_max(used, Ordering::Relaxed)),
+            Ok(()) => {
+self.peak.fetch_max(used, Ordering::Relaxed);
+self.displace_cache(used, bytes);
+}
             Err(_) => {
                 self.used.fetch_sub(bytes, Ordering::Relaxed);
                 self.crowded_out.fetch_or(used <= self.limit() && self.is_crowded(), Ordering::Relaxed);
@@ -267,6 +293,10 @@ impl MemoryBudget {
     pub fn reserve(self: &Arc<Self>, operator: &str) -> Reservation {
         Reservation { budget: self.clone(), operator: operator.to_owned(), bytes: 0 }
     }
+}
+
+impl QueryMemory for MemoryBudget {
+fn held_bytes(&self) -> usize { self.used() }
 }
 
 impl MemoryPool for MemoryBudget {
