@@ -70,11 +70,11 @@ impl Machine {
             gauge!("stoa_disk_free_bytes").set(free as f64);
             gauge!("stoa_disk_size_bytes").set(size as f64);
         }
-let cache = ColumnCache::statistics();
-gauge!("stoa_column_cache_bytes").set(cache.bytes as f64);
-gauge!("stoa_column_cache_capacity_bytes").set(cache.capacity as f64);
-counter!("stoa_column_cache_misses_total").absolute(cache.misses);
-counter!("stoa_column_cache_evictions_total").absolute(cache.evictions);
+        let cache = ColumnCache::statistics();
+        gauge!("stoa_column_cache_bytes").set(cache.bytes as f64);
+        gauge!("stoa_column_cache_capacity_bytes").set(cache.capacity as f64);
+        counter!("stoa_column_cache_misses_total").absolute(cache.misses);
+        counter!("stoa_column_cache_evictions_total").absolute(cache.evictions);
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         for (field, name) in [("VmRSS:", "process_resident_memory_bytes"), ("RssFile:", "stoa_memory_mapped_bytes")] {
             if let Some(bytes) = bytes_of(&status, field) {

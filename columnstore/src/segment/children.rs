@@ -25,9 +25,9 @@ impl Segment {
     /// As [`Segment::column`].
     pub fn child(&self, ordinal: usize, path: &[usize]) -> Result<&Column> {
         Ok(match self.shared(ordinal, path)? {
-Shared::Heap(column) => column.as_ref(),
-Shared::Cached(column, slot) => slot.borrowed.get_or_init(|| column).as_ref(),
-})
+            Shared::Heap(column) => column.as_ref(),
+            Shared::Cached(column, slot) => slot.borrowed.get_or_init(|| column).as_ref(),
+        })
     }
 
     /// A column, which is not evicted from the cache while the result exists.
@@ -46,9 +46,9 @@ Shared::Cached(column, slot) => slot.borrowed.get_or_init(|| column).as_ref(),
     #[doc(hidden)]
     pub fn pin_child(&self, ordinal: usize, path: &[usize]) -> Result<Arc<Column>> {
         Ok(match self.shared(ordinal, path)? {
-Shared::Heap(column) => Arc::clone(column),
-Shared::Cached(column, _) => column,
-})
+            Shared::Heap(column) => Arc::clone(column),
+            Shared::Cached(column, _) => column,
+        })
     }
 
     /// Keeps all of its columns in the cache, for a reader that pins them repeatedly.

@@ -212,7 +212,7 @@ impl Segment {
         self.stored.compare_stamp_if_needed(opened);
         let slot = opened.columns.get(at).and_then(|slot| path.iter().try_fold(slot, |slot, at| slot.children.get(*at)));
         let slot = slot.ok_or_else(|| self.no_column(ordinal))?;
-let column = slot.open(&opened.file, footer, &self.stored.cached);
+        let column = slot.open(&opened.file, footer, &self.stored.cached);
         opened.file.check(self.path(), &footer.extent())?;
         if opened.is_changed(at) {
             return Err(self.column_error(ordinal, "its data does not match its checksum"));

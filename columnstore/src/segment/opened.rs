@@ -38,7 +38,11 @@ pub(super) struct ColumnSlot {
 
 impl ColumnSlot {
     fn new(footer: &ColumnFooter) -> ColumnSlot {
-        ColumnSlot { column: Cached::default(), borrowed: OnceLock::new(), children: footer.children.iter().map(ColumnSlot::new).collect() }
+        ColumnSlot {
+            column: Cached::default(),
+            borrowed: OnceLock::new(),
+            children: footer.children.iter().map(ColumnSlot::new).collect(),
+        }
     }
 
     /// Opens the column with its descendants; `Err` describes the damage.
@@ -47,7 +51,7 @@ impl ColumnSlot {
             return Ok(column);
         }
         let children = self.children.iter().zip(&footer.children).map(|(slot, footer)| slot.open(file, footer, group));
-let children = children.collect::<std::result::Result<Vec<_>, _>>()?;
+        let children = children.collect::<std::result::Result<Vec<_>, _>>()?;
         let column = Column::open(file, footer, &children.iter().map(Arc::as_ref).collect::<Vec<_>>())?;
         Ok(self.column.insert(column, COLUMN_BYTES + BLOCK_BYTES * (footer.zone.rows as usize / crate::BLOCK_ROWS), group))
     }

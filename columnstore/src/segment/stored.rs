@@ -160,7 +160,7 @@ impl StoredSegment {
             state_failures,
             delete_on_drop,
             claim: OnceLock::new(),
-cached: Group::default(),
+            cached: Group::default(),
             health,
         }
     }

@@ -12,8 +12,8 @@ pub(crate) mod timer;
 mod view_segments;
 
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use stoa_columnstore::internal::{ColumnCache, QueryMemory};
@@ -166,7 +166,7 @@ impl MemoryBudget {
             used,
             peak,
             overhead: 0.into(),
-cache_limit: OnceLock::new(),
+            cache_limit: OnceLock::new(),
             spill_quarters: 3.into(),
             crowded_out: false.into(),
             space,
@@ -211,7 +211,7 @@ cache_limit: OnceLock::new(),
     /// Whether `more` bytes would leave too little for what cannot wait on disk.
     fn is_full(&self, more: usize) -> bool {
         let pinned = self.cache_limit.get().map_or(0, |limit| ColumnCache::excess().min(limit / 4));
-let used = self.used().saturating_add(self.overhead.load(Ordering::Relaxed).max(pinned));
+        let used = self.used().saturating_add(self.overhead.load(Ordering::Relaxed).max(pinned));
         used.saturating_add(more) > self.allowance() / 4 * self.spill_quarters.load(Ordering::Relaxed)
             || self.whole.as_ref().is_some_and(|whole| whole.is_full(more))
     }
@@ -264,9 +264,9 @@ let used = self.used().saturating_add(self.overhead.load(Ordering::Relaxed).max(
             if used > self.limit() { Err(self.limit()) } else { self.whole.as_ref().map_or(Ok(()), |whole| whole.take(bytes)) };
         match taken {
             Ok(()) => {
-self.peak.fetch_max(used, Ordering::Relaxed);
-self.displace_cache(used, bytes);
-}
+                self.peak.fetch_max(used, Ordering::Relaxed);
+                self.displace_cache(used, bytes);
+            }
             Err(_) => {
                 self.used.fetch_sub(bytes, Ordering::Relaxed);
                 self.crowded_out.fetch_or(used <= self.limit() && self.is_crowded(), Ordering::Relaxed);
@@ -296,7 +296,9 @@ self.displace_cache(used, bytes);
 }
 
 impl QueryMemory for MemoryBudget {
-fn held_bytes(&self) -> usize { self.used() }
+    fn held_bytes(&self) -> usize {
+        self.used()
+    }
 }
 
 impl MemoryPool for MemoryBudget {

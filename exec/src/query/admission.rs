@@ -182,7 +182,7 @@ impl Admission {
     /// The same, where the percentages of resource pools refer to `pool_memory` bytes.
     #[must_use]
     pub fn with_pool_memory(limits: AdmissionLimits, memory: Arc<MemoryBudget>, pool_memory: usize) -> Arc<Admission> {
-memory.share_with_cache(pool_memory);
+        memory.share_with_cache(pool_memory);
         let intensive = ResourcePool::new("", memory.part(0));
         let concurrency = u32::try_from((memory.limit() / WORKING_MEMORY).max(MIN_CONCURRENCY)).ok();
         intensive.configure(PoolLimits { concurrency, ..PoolLimits::default() }, 0);

@@ -1,10 +1,11 @@
 //! The counters and notes of a scan in EXPLAIN ANALYZE.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use stoa_columnstore::{BLOCK_ROWS, Segment, StoredColumn};
 
-use super::predicates::Prepared;
+use super::visit::Summary;
 use super::{ScanSource, SegmentSource};
 use crate::context::profile::{Recorder, ScanCounters};
 use crate::operators::pushed_key::PushedKey;
@@ -18,7 +19,7 @@ impl ScanSource {
             self.discount_overlaps(&mut counted);
             recorder.add_scan(self.node, &ScanCounters { bytes: self.bytes_read(&counted), ..counted });
         }
-        let path = |source: &SegmentSource| Some(source.prepared.get()?.as_ref().ok()?.candidates.as_ref()?.path);
+        let path = |source: &SegmentSource| self.summary(source)?.path;
         for path in self.segments.iter().filter_map(path).chain(self.skips_runs.then_some(0)).collect::<BTreeSet<_>>() {
             recorder.note(self.node, format!("searched index {}", self.indexes.describe(path, &self.table.def)));
         }
@@ -29,10 +30,10 @@ impl ScanSource {
                 recorder.note(self.node, format!("filtered {name} ({encodings}): {}{kernels}", predicate.predicate));
             }
         }
-        for note in self.visited().flat_map(|(_, prepared)| prepared.paths.describe(&self.paths)).collect::<BTreeSet<_>>() {
+        for note in self.visited().flat_map(|(_, summary)| summary.path_notes.clone()).collect::<BTreeSet<_>>() {
             recorder.note(self.node, note);
         }
-        if self.visited().any(|(_, prepared)| !prepared.compounds.is_empty()) {
+        if self.visited().any(|(_, summary)| summary.has_compounds) {
             recorder.note(self.node, "compound filter on encoded data".to_string());
         }
         if let Some(top) = &self.top {
@@ -58,10 +59,10 @@ impl ScanSource {
         let residual = self.residual.iter().flat_map(|residual| residual.columns.iter().copied());
         let read: BTreeSet<usize> = self.outputs.iter().copied().chain(filtered).chain(residual).collect();
         let (mut bytes, mut blocks) = (0, 0);
-        for (segment, prepared) in self.visited() {
+        for (segment, summary) in self.visited() {
             blocks += segment.rows().div_ceil(BLOCK_ROWS);
             bytes +=
-                read.iter().filter_map(|at| self.stored(segment, prepared, *at)).map(|(column, _)| column.bytes).sum::<u64>();
+                read.iter().filter_map(|at| self.stored(segment, &summary, *at)).map(|(column, _)| column.bytes).sum::<u64>();
         }
         let share = counted.blocks.saturating_sub(counted.blocks_skipped) as f64 / blocks.max(1) as f64;
         (bytes as f64 * share.min(1.0)) as u64
@@ -69,9 +70,8 @@ impl ScanSource {
 
     /// How a predicate was decided in the segments that were looked into.
     fn kernels(&self, predicate: usize) -> Option<String> {
-        let prepared = self.segments.iter().filter_map(|source| source.prepared.get()?.as_ref().ok());
-        let of_predicate = prepared.flat_map(|p| &p.open).filter(|(index, _)| *index == predicate);
-        let mut names: Vec<&str> = of_predicate.filter_map(|(_, filter)| filter.kernel()).collect();
+        let kernel = |summary: &Summary| summary.kernels.iter().find(|(index, _)| *index == predicate).map(|(_, name)| *name);
+        let mut names: Vec<&str> = self.visited().filter_map(|(_, summary)| kernel(&summary)).collect();
         names.sort_unstable();
         names.dedup();
         (!names.is_empty()).then(|| names.join(" or "))
@@ -80,7 +80,7 @@ impl ScanSource {
     /// The encodings of a column in the segments that were looked into.
     fn encodings(&self, ordinal: usize) -> Option<String> {
         let mut names: Vec<&str> = Vec::new();
-        for (_, name) in self.visited().filter_map(|(segment, prepared)| self.stored(segment, prepared, ordinal)) {
+        for (_, name) in self.visited().filter_map(|(segment, summary)| self.stored(segment, &summary, ordinal)) {
             if !names.contains(&name) {
                 names.push(name);
             }
@@ -89,17 +89,18 @@ impl ScanSource {
     }
 
     /// The segments that were looked into.
-    fn visited(&self) -> impl Iterator<Item = (&Segment, &Prepared)> {
-        let all =
-            self.segments.iter().filter_map(|source| Some((&*source.scanned.segment, source.prepared.get()?.as_ref().ok()?)));
-        all.filter(|(_, prepared)| !prepared.none)
+    fn visited(&self) -> impl Iterator<Item = (&Segment, Cow<'_, Summary>)> {
+        let all = self.segments.iter().filter_map(|source| Some((&*source.scanned.segment, self.summary(source)?)));
+        all.filter(|(_, summary)| !summary.none)
     }
 
     /// The stored column or child that a column is read from, and its encoding or access method.
-    fn stored<'a>(&self, segment: &'a Segment, prepared: &Prepared, ordinal: usize) -> Option<(StoredColumn<'a>, &'static str)> {
-        let of_path = self.paths.get(ordinal).map(|path| (path.ordinal, prepared.paths.source(&self.paths, ordinal)));
-        let (ordinal, (child, method)) = of_path.unwrap_or((ordinal, (vec![], None)));
-        segment.stored_child(ordinal, &child).ok().map(|stored| (stored, method.unwrap_or(stored.encoding.name())))
+    fn stored<'a>(&self, segment: &'a Segment, summary: &Summary, ordinal: usize) -> Option<(StoredColumn<'a>, &'static str)> {
+        let (ordinal, child, method) = match summary.sources.iter().find(|(own, ..)| *own == ordinal) {
+            Some((_, child, method)) => (self.paths.get(ordinal)?.ordinal, &child[..], *method),
+            None => (ordinal, &[][..], None),
+        };
+        segment.stored_child(ordinal, child).ok().map(|stored| (stored, method.unwrap_or(stored.encoding.name())))
     }
 
     fn name(&self, ordinal: usize) -> Option<&str> {

@@ -21,8 +21,10 @@ mod selective;
 pub(crate) mod statistics;
 mod subsets;
 mod top;
+mod visit;
 
 use std::collections::BTreeSet;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
 
 use roaring::RoaringBitmap;
@@ -43,10 +45,11 @@ use keys::{IndexFilter, KeyConditions};
 pub(crate) use morsel::ScanState;
 pub(crate) use paths::Paths;
 use paths::SegmentPaths;
+use predicates::ScanPredicate;
 pub(crate) use predicates::are_selective_keys;
-use predicates::{Prepared, ScanPredicate};
 pub(crate) use selective::Effort;
 use top::Top;
+use visit::Visit;
 
 /// Rows per dictionary entry from which strings are grouped by their codes.
 const STRING_REPEATS: u64 = 8;
@@ -57,6 +60,8 @@ pub(crate) struct ScanSource {
     table: Arc<Table>,
     segments: Vec<SegmentSource>,
     morsels: Vec<Morsel>,
+    /// The number of unfinished morsels of each segment.
+    unfinished: OnceLock<Vec<AtomicUsize>>,
     morsel_keys: Option<key_ranges::MorselKeys>,
     rows: usize,
     /// Ordinals of the output columns.
@@ -89,7 +94,7 @@ struct SegmentSource {
     scanned: Scanned,
     /// The only rows to read.
     subset: Option<Arc<RoaringBitmap>>,
-    prepared: OnceLock<std::result::Result<Prepared, Arc<stoa_columnstore::Error>>>,
+    prepared: Visit,
 }
 
 /// Some blocks of a segment.
@@ -237,7 +242,7 @@ impl ScanInput<'_> {
                 Some((key, hash)) => table.scan_units_of_key(partition, key, hash, &mut skipped),
                 None => table.scan_units(partition),
             };
-            segments.extend(units.into_iter().map(|scanned| SegmentSource { scanned, subset: None, prepared: OnceLock::new() }));
+            segments.extend(units.into_iter().map(|scanned| SegmentSource { scanned, subset: None, prepared: Visit::default() }));
         }
         (segments, pruned)
     }
@@ -295,6 +300,7 @@ impl ScanSource {
             table: table.clone(),
             segments,
             morsels: Vec::new(),
+            unfinished: OnceLock::new(),
             morsel_keys: None,
             rows: 0,
             residual: residual(scan, input, &rest, &outputs)?,

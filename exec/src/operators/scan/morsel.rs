@@ -1,12 +1,13 @@
 //! One worker's way through a morsel: mask, residual, columns.
 
 use std::cell::RefCell;
-use std::sync::Arc;
 use std::time::Instant;
 
 use arrow::array::ArrayRef;
+use parking_lot::MappedRwLockReadGuard;
 use roaring::RoaringBitmap;
 use stoa_columnstore::encoding::Selection;
+use stoa_columnstore::internal::ColumnCache;
 use stoa_columnstore::{BLOCK_ROWS, FilterCounters, Segment};
 use stoa_kernels::mask;
 
@@ -18,7 +19,7 @@ use super::{Morsel, Residual, ScanSource};
 use crate::batch::selected::Kept;
 use crate::context::profile::ScanCounters;
 use crate::operators::threshold::PreparedBound;
-use crate::{Batch, Error, Result};
+use crate::{Batch, Result};
 
 /// Words of a block's mask.
 const BLOCK_WORDS: usize = BLOCK_ROWS / 64;
@@ -31,6 +32,8 @@ pub(crate) struct ScanState {
     /// One for each predicate, then for each filter on a path, then for each compound condition.
     measured: Vec<Measured>,
     pub(super) morsel: Option<Morsel>,
+    /// The segment of a morsel that is not finished.
+    pub(super) entered: Option<usize>,
     pub(super) mask: Vec<u64>,
     /// Blocks of the morsel that are done.
     done: usize,
@@ -56,6 +59,7 @@ impl ScanSource {
             counters: ScanCounters::default(),
             measured: vec![Measured::default(); self.predicates.len() + self.paths.filter_count() + self.compounds.len()],
             morsel: None,
+            entered: None,
             mask: Vec::new(),
             done: 0,
             rest: None,
@@ -66,14 +70,13 @@ impl ScanSource {
     }
 
     /// The filters in the terms of a segment.
-    pub(super) fn prepared(&self, segment: usize) -> Result<&Prepared> {
+    pub(super) fn prepared(&self, segment: usize) -> Result<MappedRwLockReadGuard<'_, Prepared>> {
         let source = &self.segments[segment];
         let prepare = || {
             let segment = &source.scanned.segment;
             Prepared::new(&self.predicates, &self.compounds, &self.indexes, &self.paths, segment, self.may_tabulate)
-                .map_err(Arc::new)
         };
-        source.prepared.get_or_init(prepare).as_ref().map_err(|e| storage_error(e))
+        source.prepared.get_or_init(prepare)
     }
 
     /// Whether the mask of a morsel is final, because its segment leaves no conjunct to the residual.
@@ -92,7 +95,8 @@ impl ScanSource {
         state.counters.blocks += blocks;
         let first = morsel.first_row == 0;
         state.counters.segments += u64::from(first);
-        let prepared = self.prepared(morsel.segment)?;
+        self.enter(state, morsel.segment);
+        let prepared = &*self.prepared(morsel.segment)?;
         let candidates = prepared.candidates.as_ref().map(|found| within(&found.rows, morsel));
         state.counters.blocks_by_index += candidates.map_or(0, |_| blocks);
         let subset = self.subset(morsel, candidates);
@@ -104,7 +108,7 @@ impl ScanSource {
             return Ok(());
         }
         if let Some(rows) = subset.as_deref().filter(|rows| self.can_gather(morsel, prepared, rows.len())) {
-            state.rest = Some(self.gather(morsel, rows, &mut state.counters)?).filter(|batch| batch.rows > 0);
+            state.rest = Some(self.gather(morsel, prepared, rows, &mut state.counters)?).filter(|batch| batch.rows > 0);
             return Ok(());
         }
         // The predicates of a selective scan cannot fail on deleted rows, and leave few rows to look up.
@@ -127,17 +131,17 @@ impl ScanSource {
     }
 
     /// Reads the listed rows of a morsel, which are numbered within its segment.
-    fn gather(&self, morsel: Morsel, rows: &[u32], counters: &mut ScanCounters) -> Result<Batch> {
-        let piece = self.piece_of(morsel)?;
+    fn gather(&self, morsel: Morsel, prepared: &Prepared, rows: &[u32], counters: &mut ScanCounters) -> Result<Batch> {
+        let piece = self.piece_of(morsel, prepared);
         let mut selection: Vec<u32> = rows.iter().map(|row| row - morsel.first_row as u32).collect();
         counters.rows_selected += rows.len() as u64;
         let read = self.residual.as_ref().map(|residual| self.evaluate_residual(&piece, residual, &mut selection, counters));
         self.outputs(&piece, &mut selection, read.transpose()?.unwrap_or_default(), counters)
     }
 
-    fn piece_of(&self, Morsel { segment, first_row, rows }: Morsel) -> Result<Piece<'_>> {
-        let (scanned, segment_paths) = (&self.segments[segment].scanned, &self.prepared(segment)?.paths);
-        Ok(Piece {
+    fn piece_of<'a>(&'a self, Morsel { segment, first_row, rows }: Morsel, prepared: &'a Prepared) -> Piece<'a> {
+        let (scanned, segment_paths) = (&self.segments[segment].scanned, &prepared.paths);
+        Piece {
             scanned,
             first_row,
             rows,
@@ -146,7 +150,7 @@ impl ScanSource {
             paths: &self.paths,
             segment_paths,
             decoded: RefCell::default(),
-        })
+        }
     }
 
     /// Clears the mask of rows that do not pass, and updates their count. Returns the number of blocks that zone maps excluded.
@@ -207,7 +211,12 @@ impl ScanSource {
 
     /// The next batch of the morsel.
     pub fn next(&self, state: &mut ScanState) -> Result<Option<Batch>> {
-        if self.yields_row_sets { self.next_row_set(state) } else { self.next_rows(state) }
+        let Some(mut batch) = (if self.yields_row_sets { self.next_row_set(state)? } else { self.next_rows(state)? }) else {
+            self.leave(state);
+            return Ok(None);
+        };
+        ColumnCache::detach(&mut batch.columns)?;
+        Ok(Some(batch))
     }
 
     pub(super) fn next_rows(&self, state: &mut ScanState) -> Result<Option<Batch>> {
@@ -270,7 +279,8 @@ impl ScanSource {
         let first_row = morsel.first_row + first * BLOCK_ROWS;
         let rows = (end * BLOCK_ROWS).min(morsel.rows) - first * BLOCK_ROWS;
         let words = first * BLOCK_WORDS..first * BLOCK_WORDS + rows.div_ceil(64);
-        let piece = self.piece_of(Morsel { first_row, rows, ..morsel })?;
+        let prepared = self.prepared(morsel.segment)?;
+        let piece = self.piece_of(Morsel { first_row, rows, ..morsel }, &prepared);
         let residual = self.residual.as_ref().filter(|residual| residual.open(piece.segment_paths).next().is_some());
         let is_final = residual.is_none() && self.top.is_none();
         if is_final && (selected == rows || self.outputs.is_empty()) {
@@ -362,14 +372,6 @@ impl ScanSource {
         }
         let read = residual.columns.iter().zip(columns).filter_map(|(ordinal, column)| Some((*ordinal, column?)));
         Ok(read.filter(|(ordinal, _)| self.outputs.contains(ordinal)).collect())
-    }
-}
-
-fn storage_error(error: &stoa_columnstore::Error) -> Error {
-    match error {
-        stoa_columnstore::Error::Invalid(what) => Error::Internal(what.clone()),
-        stoa_columnstore::Error::Function(cause, what) => Error::because(*cause, what.clone()),
-        other => Error::Storage(stoa_columnstore::Error::Invalid(other.to_string())),
     }
 }
 

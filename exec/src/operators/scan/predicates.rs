@@ -69,7 +69,7 @@ impl ScanSource {
     pub fn require_keys(&mut self, output: usize, keys: &Arc<KeySet>) -> bool {
         let ordinal = self.outputs[output];
         let is_stored = ordinal < self.table.def.columns.len() && self.paths.get(ordinal).is_none();
-        if !is_stored || self.segments.iter().any(|segment| segment.prepared.get().is_some()) {
+        if !is_stored || self.segments.iter().any(|segment| segment.prepared.has_begun()) {
             return false;
         }
         let predicate = if matches!(keys.members, KeyMembers::All) { range_of(keys) } else { Predicate::KeySet(keys.clone()) };

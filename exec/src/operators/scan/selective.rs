@@ -45,7 +45,7 @@ impl ScanSource {
             else {
                 return Ok(false);
             };
-            let Ok(prepared) = source.prepared.get_or_init(|| Ok(prepared)) else { return Ok(false) };
+            let prepared = &*source.prepared.get_or_init(|| Ok(prepared))?;
             let blocks = |first: usize, last: usize| {
                 let first_row = first * BLOCK_ROWS;
                 Morsel { segment: at, first_row, rows: segment.rows().min((last + 1) * BLOCK_ROWS) - first_row }

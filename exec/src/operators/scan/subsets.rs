@@ -6,7 +6,8 @@ use std::sync::Arc;
 use roaring::RoaringBitmap;
 use stoa_columnstore::BLOCK_ROWS;
 
-use super::{MORSEL_BLOCKS, Morsel, Prepared, ScanSource};
+use super::predicates::Prepared;
+use super::{MORSEL_BLOCKS, Morsel, ScanSource};
 use crate::{CancelToken, Result};
 
 /// The most blocks in a morsel of a subset. Its mask still fits the first-level cache.
@@ -55,6 +56,9 @@ impl ScanSource {
                 let mut state = self.state();
                 self.begin(&mut state, at)?;
                 found[morsel.segment] = self.next(&mut state)?.is_some();
+                if found[morsel.segment] {
+                    self.release(morsel.segment);
+                }
             }
         }
         Ok(found)

@@ -140,14 +140,14 @@ impl SegmentPaths {
         }
     }
 
-    /// The child of the stored column that a path column reads, and the name of the access method unless it is that child's encoding.
-    pub fn source(&self, paths: &Paths, ordinal: usize) -> (Vec<usize>, Option<&'static str>) {
-        match &self.accesses[ordinal - paths.first] {
-            Access::Whole => (vec![], Some("whole values")),
-            Access::Field(child) => (child.clone(), None),
-            Access::Slot(slot) => (vec![slot.path.child], None),
-            Access::Pruned(_) => (vec![], Some("templates")),
-        }
+    /// For each path column: its ordinal, the child that it reads, and the access method unless that is the child's encoding.
+    pub fn sources(&self, paths: &Paths) -> impl Iterator<Item = (usize, Vec<usize>, Option<&'static str>)> {
+        self.accesses.iter().zip(paths.first..).map(|(access, ordinal)| match access {
+            Access::Whole => (ordinal, vec![], Some("whole values")),
+            Access::Field(child) => (ordinal, child.clone(), None),
+            Access::Slot(slot) => (ordinal, vec![slot.path.child], None),
+            Access::Pruned(_) => (ordinal, vec![], Some("templates")),
+        })
     }
 
     /// The notes of EXPLAIN ANALYZE about its predicates.
