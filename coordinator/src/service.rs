@@ -264,6 +264,10 @@ impl PeerService for Coordinator {
         Ok(self.shared.admin.table_locks.serve(id, step, locks))
     }
 
+    fn barrier(&self, request: &stoa_admin::internal::BarrierRequest, version: u64) -> Result<Option<Duration>> {
+        Ok(crate::admin::table_locks::serve_barrier(&self.shared.admin, request, version))
+    }
+
     fn pipelines(&self, files: bool) -> Result<Vec<u8>> {
         serde_json::to_vec(&stoa_engine::pipeline_statuses(files))
             .map_err(|error| Error::Invalid(error.to_string()).into_failure())

@@ -186,6 +186,9 @@ interface Peer {
   handOver @12 (step :HandOverStep, leaf :UInt64, incarnation :UInt64, millis :UInt32) -> (result :Done);
   # Lists or ends its sessions, in JSON. If it is unimplemented, callers use `processes` and `kill`.
   sessions @13 (request :Data) -> (reply :Data);
+  # Raises or lifts the barrier of a schema change, once its catalog has `version`. Returns the age of the oldest transaction that is in
+  # the way, or a negative number. Times are in microseconds. From feature level 2.
+  barrier @14 (id :UInt64, tables :List(TableLock), holds :Bool, maxIdle :UInt64, maxAge :UInt64, version :UInt64) -> (oldest :Int64);
 }
 
 enum HandOverStep {

@@ -20,6 +20,12 @@ pub use identifier::{backquote_identifier, quote_identifier};
 pub use backups::BackupsCommand;
 pub use resource_pools::{DEFAULT_POOL, PoolCommand, PoolSetting, PoolSettings, ResourcePools};
 pub use table_locks::{LockScope, LockStep, TableLock};
+
+/// Items for Stoa's own crates, without a compatibility promise.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::table_locks::BarrierRequest;
+}
 pub use users::{Grant, Password, SESSION, UserCommand};
 
 /// A command.

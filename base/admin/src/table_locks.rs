@@ -1,4 +1,6 @@
-//! The requests of LOCK TABLES, as coordinators exchange them.
+//! The requests of LOCK TABLES and of DDL barriers, as coordinators exchange them.
+
+use std::time::Duration;
 
 /// A table, in lower case. An empty name matches every database or table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,4 +50,19 @@ pub enum LockStep {
     AcquireName,
     /// Removes such a lock.
     ReleaseName,
+}
+
+/// Raises or lifts the barrier of a schema change. The reply is the age of the oldest transaction or write in its way.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BarrierRequest {
+    /// Identifies the barrier.
+    pub id: u64,
+    /// The tables that change.
+    pub tables: Vec<LockScope>,
+    /// Whether new transactions and writes are held back.
+    pub holds: bool,
+    /// Transactions that have been idle for longer are ignored.
+    pub max_idle: Duration,
+    /// Transactions and writes that are older are ignored.
+    pub max_age: Duration,
 }

@@ -26,7 +26,7 @@ mod split;
 pub(crate) mod stale_reference;
 mod steps;
 mod table_index;
-mod table_locks;
+pub(crate) mod table_locks;
 pub(crate) mod users;
 mod warnings;
 

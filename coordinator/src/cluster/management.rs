@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use stoa_admin::internal::BarrierRequest;
 use stoa_admin::{LockStep, TableLock};
 use stoa_catalog::{FeatureLevel, Privilege, Scope};
 use stoa_columnstore::{Definer, PipelineDef};
@@ -117,6 +118,10 @@ impl ClusterStore for Cluster {
 
     fn check_table_lock(&self, lock: &TableLock) -> Result<()> {
         self.auth().requirements().check_table_lock(&lock.scope)
+    }
+
+    fn request_barrier(&self, request: &BarrierRequest, silent: &mut Vec<String>) -> Option<Duration> {
+        crate::admin::table_locks::request_barrier(&self.shared.admin, request, silent)
     }
 
     fn request_table_locks(&self, id: u64, step: LockStep, locks: &[TableLock]) -> Vec<(String, Option<bool>)> {

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
+use stoa_admin::internal::BarrierRequest;
 use stoa_admin::{LockStep, TableLock};
 use stoa_columnstore::{Definer, PipelineDef};
 use stoa_error::Cause;
@@ -166,6 +167,13 @@ pub trait ClusterStore {
     /// Calls [`crate::TableLocks::serve`] on all other coordinators. Returns each address with the reply, if there was one.
     fn request_table_locks(&self, _id: u64, _step: LockStep, _locks: &[TableLock]) -> Vec<(String, Option<bool>)> {
         vec![]
+    }
+
+    /// Sends the request of a DDL barrier to the other coordinators, and returns the largest reply. Those that do not answer are added to
+    /// `silent`, and are not asked again.
+    #[doc(hidden)]
+    fn request_barrier(&self, _request: &BarrierRequest, _silent: &mut Vec<String>) -> Option<std::time::Duration> {
+        None
     }
 
     /// Checks that the account that opened the session still exists.

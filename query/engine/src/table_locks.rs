@@ -6,6 +6,7 @@
 //! - A pending set holds back only sessions without intents and locks. It may be waiting for the others.
 //! - As in MySQL, a table lock waits for transactions, and the global lock only for running statements and commits.
 
+mod barriers;
 mod lease;
 mod names;
 mod renewal;
@@ -24,7 +25,8 @@ use stoa_replication::internal::Periods;
 
 use crate::sessions::report::{Lock, LockKind};
 use crate::{Error, Result};
-pub(crate) use lease::Lease;
+pub(crate) use barriers::Admission;
+pub(crate) use lease::{Lease, random};
 pub(crate) use names::NameLease;
 use waiters::Waiters;
 
@@ -45,7 +47,9 @@ pub struct TableLocks {
 struct State {
     sets: BTreeMap<u64, LockSet>,
     intents: BTreeMap<u64, Intent>,
-    last_intent: u64,
+    barriers: BTreeMap<u64, barriers::Raised>,
+    transactions: BTreeMap<u64, Arc<barriers::Usage>>,
+    last_id: u64,
 }
 
 struct LockSet {
@@ -60,6 +64,8 @@ struct Intent {
     session: SessionId,
     scopes: Arc<[LockScope]>,
     is_running: bool,
+    /// `None` for DDL.
+    writes_since: Option<Instant>,
 }
 
 /// Keeps conflicting locks from being granted until it is dropped.
@@ -73,6 +79,12 @@ impl WriteIntent {
     /// Turns it into the intent of an open transaction.
     pub fn suspended(self) -> WriteIntent {
         self.relax(|state| state.intents.get_mut(&self.id).into_iter().for_each(|intent| intent.is_running = false));
+        self
+    }
+
+    /// Turns it into the intent of a DDL statement, which barriers ignore: it may be waiting for the names that their statement holds.
+    pub fn of_ddl(self) -> WriteIntent {
+        self.relax(|state| state.intents.get_mut(&self.id).into_iter().for_each(|intent| intent.writes_since = None));
         self
     }
 
@@ -181,14 +193,19 @@ impl TableLocks {
     /// Registers a write; `None` if it must wait.
     pub(crate) fn try_write(self: &Arc<Self>, session: SessionId, scopes: &Arc<[LockScope]>) -> Result<Option<WriteIntent>> {
         let mut state = self.unexpired();
+        if state.is_held_back(session, scopes) {
+            return Ok(None);
+        }
         for scope in scopes.iter() {
             if !state.can_write(session, scope)? {
                 return Ok(None);
             }
         }
-        state.last_intent += 1;
-        let id = state.last_intent;
-        state.intents.insert(id, Intent { session, scopes: scopes.clone(), is_running: true });
+        state.last_id += 1;
+        let id = state.last_id;
+        state
+            .intents
+            .insert(id, Intent { session, scopes: scopes.clone(), is_running: true, writes_since: Some(Instant::now()) });
         Ok(Some(WriteIntent { all: self.clone(), id, scopes: scopes.clone() }))
     }
 
@@ -227,11 +244,11 @@ pub(crate) fn read_locked(scope: &LockScope) -> Error {
 mod tests {
     use super::*;
 
-    fn scope(table: &str) -> LockScope {
+    pub(super) fn scope(table: &str) -> LockScope {
         LockScope { database: "d".into(), table: table.into() }
     }
 
-    fn write(all: &Arc<TableLocks>, session: SessionId, table: &str) -> Option<WriteIntent> {
+    pub(super) fn write(all: &Arc<TableLocks>, session: SessionId, table: &str) -> Option<WriteIntent> {
         all.try_write(session, &Arc::from([scope(table)])).unwrap()
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use stoa_admin::internal::BarrierRequest;
 use stoa_admin::{LockStep, TableLock};
 use stoa_replication::{Mismatch, NodeInfo};
 use stoa_schema::coordinator_capnp::{gate, peer};
@@ -165,6 +166,15 @@ impl PeerService for RemotePeer {
             let mut request = peer.table_locks_request();
             super::table_locks::write(id, step, &locks, request.get());
             Ok(request.send().promise.await.map_err(newer_call)?.get()?.get_granted())
+        })
+    }
+
+    fn barrier(&self, barrier: &BarrierRequest, version: u64) -> Result<Option<Duration>> {
+        let barrier = barrier.clone();
+        self.remote.call(SHORT, move |peer| async move {
+            let mut request = peer.barrier_request();
+            super::barrier::write(&barrier, version, request.get());
+            Ok(super::barrier::decode_age(request.send().promise.await.map_err(newer_call)?.get()?.get_oldest()))
         })
     }
 

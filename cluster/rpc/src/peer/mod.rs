@@ -1,5 +1,6 @@
 //! What coordinators offer to each other, as blocking calls.
 
+mod barrier;
 pub(crate) mod client;
 pub(crate) mod ddl;
 pub(crate) mod hand_over;
@@ -9,6 +10,7 @@ mod table_locks;
 
 use std::time::Duration;
 
+use stoa_admin::internal::BarrierRequest;
 use stoa_admin::{LockStep, TableLock};
 
 use self::ddl::{DdlReply, DdlRequest};
@@ -82,6 +84,15 @@ pub trait PeerService: Send + Sync {
     /// If it does not answer.
     fn table_locks(&self, _id: u64, _step: LockStep, _locks: &[TableLock]) -> Result<bool> {
         Err(Failure::new(FailureKind::Retryable, "this node is not a coordinator"))
+    }
+
+    /// Applies the request of a DDL barrier, once its catalog has a version.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    #[doc(hidden)]
+    fn barrier(&self, _request: &BarrierRequest, _version: u64) -> Result<Option<Duration>> {
+        Ok(None)
     }
 
     /// The status of the pipelines that it runs, as a JSON array. `files`: with the names of pending files.

@@ -97,6 +97,14 @@ impl peer::Server for PeerServer {
         Ok(())
     }
 
+    async fn barrier(self: Rc<Self>, params: peer::BarrierParams, mut results: peer::BarrierResults) -> capnp::Result<()> {
+        let (service, (request, version)) = (self.service()?, super::barrier::read(params.get()?)?);
+        // The sessions that it holds back may occupy all other threads.
+        let oldest = urgent(move || service.barrier(&request, version)).await?;
+        results.get().set_oldest(super::barrier::encode_age(oldest));
+        Ok(())
+    }
+
     async fn pipelines(self: Rc<Self>, params: peer::PipelinesParams, mut results: peer::PipelinesResults) -> capnp::Result<()> {
         let (service, files) = (self.service()?, params.get()?.get_files());
         let statuses = blocking(move || service.pipelines(files)).await?;

@@ -85,6 +85,8 @@ pub(crate) struct Effective {
     pub mysql_index_ddl: bool,
     pub skips_stored_programs: bool,
     pub locks_tables: bool,
+    pub ddl_wait_timeout: Duration,
+    pub strict_alter_algorithm: bool,
     /// The announced version, as versioned comments write it.
     pub version: u32,
     pub client_charset: Charset,
@@ -302,6 +304,8 @@ impl Variables {
             native_types: get("native_types") == "ON",
             mysql_index_ddl: get("mysql_index_ddl") == "ON",
             locks_tables: get("mysql_table_locks") == "ON",
+            ddl_wait_timeout: Duration::from_millis(get("ddl_wait_timeout").parse().unwrap_or_default()),
+            strict_alter_algorithm: get("strict_alter_algorithm") == "ON",
             skips_stored_programs: get("mysql_skip_stored_programs") == "ON",
             closes_idle: self.effective.closes_idle,
             version: preset::version_number(get("version")),

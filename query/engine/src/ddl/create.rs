@@ -66,7 +66,7 @@ pub(crate) fn create_filled(
 
 pub(crate) fn create_table_as(writes: &Writes, table: &CreateTable, query: &QueryText, cancel: &CancelToken) -> Result<String> {
     with_retries(writes, cancel, |must_stream| {
-        let mut transaction = SchemaTransaction::begin(writes.store(), &[&table.name], cancel)?;
+        let mut transaction = SchemaTransaction::begin_online(writes.cx(), &[&table.name], cancel)?;
         if is_skipped(writes, table) {
             return Ok(format!("table {} already exists, skipping", table.name));
         }

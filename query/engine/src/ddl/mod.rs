@@ -3,6 +3,7 @@
 //! They bind and evaluate in the client's session, on the store from [`crate::Store::begin_ddl`].
 
 pub(crate) mod alter;
+mod barrier;
 pub(crate) mod check_table;
 pub(crate) mod collations;
 pub(crate) mod create;

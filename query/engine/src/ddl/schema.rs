@@ -11,9 +11,11 @@ use stoa_exec::CancelToken;
 use stoa_plan::names::TableName;
 use stoa_sql::CreateSequence;
 
+use super::barrier::Barrier;
 use super::drop::Disposal;
 use super::materialized_views::dependents::Dependents;
 use super::sequences;
+use crate::context::Context;
 use crate::ddl_locks::{DdlGuard, roll_back};
 use crate::names::{kinds, same_name, temporary};
 use crate::recycle_bin::dropped_keys;
@@ -22,6 +24,7 @@ use crate::{Result, Store, existing, is_sequence, renamed};
 /// See the module.
 pub(crate) struct SchemaTransaction<'s> {
     store: &'s dyn Store,
+    barrier: Option<Barrier<'s>>,
     guards: Vec<DdlGuard<'s>>,
     locked: Vec<String>,
     staged: Vec<Staged>,
@@ -50,6 +53,7 @@ impl<'s> SchemaTransaction<'s> {
         names.iter().try_for_each(|name| roll_back(store, name))?;
         Ok(SchemaTransaction {
             store,
+            barrier: None,
             guards,
             locked: vec![],
             staged: vec![],
@@ -58,8 +62,27 @@ impl<'s> SchemaTransaction<'s> {
         })
     }
 
+    /// The same for tables that stay in use: a lock and the commit first wait for their transactions at a [`Barrier`].
+    pub fn begin_online(cx: &'s Context, names: &[&str], cancel: &CancelToken) -> Result<SchemaTransaction<'s>> {
+        let mut transaction = SchemaTransaction::begin(&*cx.store, names, cancel)?;
+        transaction.barrier = Some(Barrier::new(cx, names, cancel));
+        Ok(transaction)
+    }
+
+    fn raise_barrier(&mut self) -> Result<()> {
+        self.barrier.as_mut().map_or(Ok(()), Barrier::raise)
+    }
+
+    /// Whether a change would fail the open transactions that use its table. Changes of indexes and comments do not.
+    fn invalidates(&self, change: &SchemaChange) -> bool {
+        let SchemaChange::Alter { table, def } = change else { return matches!(change, SchemaChange::Replace { .. }) };
+        let revision = def.clone().succeeding(&table.name, table.version + 1).revision();
+        self.store.table(&table.name).is_some_and(|old| old.state() == TableState::Live && old.revision() != revision)
+    }
+
     /// Blocks writes to a table. A scan of the returned version sees every write that was or will be acknowledged.
     pub fn lock(&mut self, def: &TableDef, state: TableState) -> Result<Arc<TableDef>> {
+        self.raise_barrier()?;
         self.locked.push(def.name.clone());
         let locked = def.clone().identified(temporary::unique_number()).with_state(state);
         self.store.commit_schema(vec![SchemaChange::Alter { table: def.table_version(), def: locked }])?;
@@ -184,6 +207,9 @@ impl<'s> SchemaTransaction<'s> {
                 Some(table) => SchemaChange::Replace { table, staged, def },
                 None => SchemaChange::Alter { table: staged, def },
             });
+        }
+        if changes.iter().any(|change| self.invalidates(change)) {
+            self.raise_barrier()?;
         }
         changes = self.dependents.complete(self.store, &changes)?;
         // During a rolling upgrade a cluster applies the changes one by one. In this order no table lacks its sequences.

@@ -201,6 +201,7 @@ impl Queries {
         sink: &mut ResultSink<'_>,
     ) -> Result<Profile> {
         let mut open = self.transactions().open.lock();
+        open.iter().for_each(|open| open.note_reads(self.store(), plan));
         let profile = match open.as_mut().filter(|open| joins || matches!(open, Open::Lost(_))) {
             Some(open) => open.run(self.store(), cancel, &mut |transaction| {
                 transaction.see_files(&self.names().files);

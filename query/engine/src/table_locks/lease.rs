@@ -23,7 +23,7 @@ pub(crate) struct Lease {
     renewal: Option<Renewal>,
 }
 
-pub(super) fn random() -> u64 {
+pub(crate) fn random() -> u64 {
     RandomState::new().hash_one(0u8)
 }
 

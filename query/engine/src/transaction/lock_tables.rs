@@ -45,7 +45,7 @@ pub(crate) struct Locks<'a> {
 pub(crate) type Targets<'a> = dyn Fn(&str) -> Result<Vec<LockScope>> + 'a;
 
 /// `None` if locks do not apply. A forwarded statement has passed them on its own coordinator.
-fn scope_in(store: &dyn Store, name: &str) -> Option<LockScope> {
+pub(crate) fn scope_in(store: &dyn Store, name: &str) -> Option<LockScope> {
     if is_temporary(name) || store.deployment().is_forwarded() {
         return None;
     }
@@ -149,7 +149,7 @@ impl Transactions {
         if self.mode.lock().replaces_locks {
             self.commit_if_open(cancel)?;
         }
-        match statement {
+        let intent = match statement {
             Statement::Insert(Insert { table, .. })
             | Statement::Update(Update { table, .. })
             | Statement::Delete(Delete { table, .. })
@@ -168,7 +168,9 @@ impl Transactions {
             _ => self
                 .locks()
                 .write_intent(statement.clone().names_mut().into_iter().filter_map(|name| self.locks().lock_scope(name)), cancel),
-        }
+        }?;
+        let is_dml = access == Access::Write && !matches!(statement, Statement::Truncate { .. });
+        Ok(if is_dml { intent } else { intent.map(WriteIntent::of_ddl) })
     }
 }
 
@@ -260,6 +262,10 @@ impl Locks<'_> {
         }
         let all = self.names.store().table_locks();
         let attempt = || self.names.cx().activity.check().and_then(|()| all.try_write(self.lock_owner(), &scopes));
+        if let Some(intent) = attempt()? {
+            return Ok(Some(intent));
+        }
+        all.pass_barriers(self.lock_owner(), &scopes, cancel)?;
         attempt()?.map_or_else(|| self.wait(LockKind::WriteIntent, &scopes, cancel, attempt), Ok).map(Some)
     }
 

@@ -7,16 +7,18 @@ use parking_lot::Mutex;
 use stoa_admin::LockScope;
 use stoa_error::{Cause, Failure, FailureKind};
 use stoa_exec::CancelToken;
+use stoa_plan::Query;
 use stoa_sql::{IsolationLevel, Savepoint, Statement};
 
 use super::Transactions;
 use super::isolation::Setup;
+use super::lock_tables::scopes_read;
 use super::lock_waits::{OnChange, Retries};
 use super::recopied::{self, RECOPIED};
 use crate::context::Context;
 use crate::sessions::activity::{OpenTransaction, Resource};
 use crate::sessions::waits::Waiter;
-use crate::table_locks::WriteIntent;
+use crate::table_locks::{Admission, WriteIntent};
 use crate::{Activity, Error, Result, Store, Transaction};
 
 /// A transaction that BEGIN opened.
@@ -59,6 +61,7 @@ pub(crate) struct Going {
     pub restarts: u32,
     /// One for each table that it has changed or locked rows of.
     intents: Vec<WriteIntent>,
+    admission: Admission,
 }
 
 /// What the next statement does about the snapshot.
@@ -186,10 +189,11 @@ impl Going {
         !self.used
     }
 
-    /// Makes LOCK TABLES wait for this transaction.
+    /// Makes LOCK TABLES and DDL wait for this transaction.
     pub fn keep_intent(&mut self, transactions: &Transactions, table: &str, cancel: &CancelToken) -> Result<()> {
         let is_new = |scope: &LockScope| !self.intents.iter().any(|intent| intent.scopes.contains(scope));
         let intent = transactions.locks().write_intent(transactions.locks().lock_scope(table).filter(is_new), cancel)?;
+        self.admission.note_tables(intent.iter().flat_map(|intent| intent.scopes.iter().cloned()));
         self.intents.extend(intent.map(WriteIntent::suspended));
         Ok(())
     }
@@ -395,6 +399,7 @@ pub(crate) fn savepoint(transactions: &Transactions, savepoint: &Savepoint) -> R
 
 impl Open {
     fn begin(cx: &Context, setup: impl FnOnce(&dyn Transaction) -> Setup) -> Result<Open> {
+        let admission = cx.store.table_locks().admit(cx.activity.key(), cx.store.database_name(), || cx.cancel_token())?;
         let (transaction, database) = (cx.store.begin()?, cx.store.database_name().to_owned());
         Ok(Open::Going(Going {
             setup: setup(&*transaction),
@@ -410,6 +415,7 @@ impl Open {
             compound: None,
             restarts: 0,
             intents: vec![],
+            admission,
         }))
     }
 
@@ -418,6 +424,13 @@ impl Open {
         match self {
             Open::Going(going) => Ok(going),
             Open::Lost(why) => Err(rolled_back(why, None)),
+        }
+    }
+
+    /// Makes DDL on the tables of a query wait for the transaction.
+    pub fn note_reads(&self, store: &dyn Store, query: &Query) {
+        if let Open::Going(going) = self {
+            going.admission.note_tables(scopes_read(store, query));
         }
     }
 
@@ -443,8 +456,12 @@ impl Open {
         let mut tries = store.retry_limit().tries();
         loop {
             let going = self.going()?;
+            going.admission.note_activity(purpose == Purpose::Write);
             // A transaction that does not need the partitions that stay off line does not wait for them.
-            match going.prepare(store, purpose, !tries.last_for(FAILOVER), cancel).and_then(|()| work(&mut *going.transaction)) {
+            let prepared = going.prepare(store, purpose, !tries.last_for(FAILOVER), cancel);
+            let done = prepared.and_then(|()| work(&mut *going.transaction));
+            going.admission.note_activity(false);
+            match done {
                 Err(error) if error.is_altered() => {
                     if going.used {
                         let copy = recopied::explain(store, &*going.transaction);

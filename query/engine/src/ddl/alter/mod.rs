@@ -34,7 +34,7 @@ pub(crate) fn alter_table(writes: &Writes, alter: &Alter, cancel: &CancelToken) 
     if let Some(to) = renamed.filter(|_| alter.more.is_empty() && writes.store().view(&alter.table).is_some()) {
         return rename_tables(writes, &[(alter.table.clone(), to.clone())], cancel);
     }
-    let mut transaction = SchemaTransaction::begin(writes.store(), &[&alter.table, renamed.unwrap_or(&alter.table)], cancel)?;
+    let mut transaction = SchemaTransaction::begin_online(writes.cx(), &[&alter.table, renamed.unwrap_or(&alter.table)], cancel)?;
     if alter.if_exists && writes.store().table(&alter.table).is_none() {
         return Ok(format!("table {} does not exist, skipping", alter.table));
     }
@@ -141,7 +141,7 @@ fn prepare(transaction: &mut SchemaTransaction<'_>, scan: &Scan<'_>, mut draft: 
 pub(crate) fn rename_tables(writes: &Writes, pairs: &[(String, String)], cancel: &CancelToken) -> Result<String> {
     let fact_tables: Vec<_> = pairs.iter().filter_map(|(from, _)| kinds::fact_table(writes.store(), from)).collect();
     let names: Vec<&str> = pairs.iter().flat_map(|(from, to)| [from, to]).chain(&fact_tables).map(String::as_str).collect();
-    let mut transaction = SchemaTransaction::begin(writes.store(), &names, cancel)?;
+    let mut transaction = SchemaTransaction::begin_online(writes.cx(), &names, cancel)?;
     let mut moves: Vec<(Arc<TableDef>, &str)> = vec![];
     for (from, to) in final_names(writes, &transaction, pairs)? {
         match writes.store().view(from) {
