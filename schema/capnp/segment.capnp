@@ -104,6 +104,8 @@ struct CollatedSummary {
   printable @5 :Bool;        # all strings are printable ASCII
   aliasedLow @6 :UInt64;     # one bit for each ASCII character, in lower case, that LIKE matches
   aliasedHigh @7 :UInt64;    # with a character of these strings outside of printable ASCII
+  letters @8 :UInt64;        # one bit for each byte from 64 to 127 that occurs
+  padded @9 :Bool;           # a string ends in a space
 }
 
 struct SegmentFooter {

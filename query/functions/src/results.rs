@@ -1,5 +1,6 @@
 //! Columns of results, made row by row. Rows in which an argument is NULL are NULL and are not computed.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 use arrow::array::{
@@ -7,6 +8,7 @@ use arrow::array::{
 };
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer};
 use stoa_error::Cause;
+use stoa_plan::Collation;
 
 use crate::arguments::Arguments;
 use crate::{Result, refused, refused_for};
@@ -22,6 +24,30 @@ impl Arguments<'_> {
     /// A text for each row, which `write` appends to what it is given.
     pub(crate) fn write_texts(&self, mut write: impl FnMut(usize, &mut String) -> Result<()>) -> Result<ArrayRef> {
         self.write_some_texts(|row, text| write(row, text).map(|()| true))
+    }
+
+    /// The collation key of each text of the first argument, or its folded form.
+    pub(crate) fn collated_texts<const KEYS: bool>(&self, collation: Collation) -> Result<ArrayRef> {
+        let (input, mut texts, failure) = (self.texts(0), Texts::new(self, vec![]), OnceCell::new());
+        let rows = (0..self.rows).take_while(|_| failure.get().is_none());
+        let strings = rows.map(|row| if self.is_valid(row) { input.at(row) } else { "" });
+        let push = |form: &[u8]| {
+            if form.len() <= MAX_INLINE_VIEW_LEN as usize {
+                return texts.views.push(make_view(form, 0, 0));
+            }
+            let start = texts.open.len();
+            // SAFETY: keys and folded forms are UTF-8.
+            texts.open.push_str(unsafe { std::str::from_utf8_unchecked(form) });
+            if let Err(error) = texts.close(start) {
+                _ = failure.set(error);
+            }
+        };
+        if KEYS {
+            collation.for_each_key(strings, push);
+        } else {
+            collation.for_each_folded(strings, push);
+        }
+        failure.into_inner().map_or_else(|| texts.finish(self.nulls.clone()), Err)
     }
 
     /// As [`Arguments::write_texts`]; the result is NULL where `write` returns false.

@@ -8,6 +8,9 @@ use crate::{Result, budget, refused};
 
 /// The key of each string, or of each of its items if a separator is given.
 pub(crate) fn key(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    if let (2, Some(collation)) = (arguments.len(), constant(arguments)) {
+        return arguments.collated_texts::<true>(collation);
+    }
     if arguments.len() == 2 {
         return map(arguments, |collation, text, _, out| collation.write_key(text, out));
     }
@@ -17,6 +20,9 @@ pub(crate) fn key(arguments: &Arguments<'_>) -> Result<ArrayRef> {
 
 /// The folded form of each string, which is a LIKE pattern if an escape character is given. With a part, where that is found.
 pub(crate) fn fold(arguments: &Arguments<'_>) -> Result<ArrayRef> {
+    if let (2, Some(collation)) = (arguments.len(), constant(arguments)) {
+        return arguments.collated_texts::<false>(collation);
+    }
     if arguments.len() == 2 {
         return map(arguments, |collation, text, _, out| collation.write_folded(text, out));
     }
@@ -29,10 +35,15 @@ pub(crate) fn fold(arguments: &Arguments<'_>) -> Result<ArrayRef> {
     map(arguments, |collation, pattern, row, out| write_pattern(collation, pattern, escapes.at(row).chars().next(), out))
 }
 
+/// The collation that the second argument names in all rows.
+fn constant(arguments: &Arguments<'_>) -> Option<Collation> {
+    if arguments.is_column(1) { None } else { Collation::named(arguments.texts(1).at(0)) }
+}
+
 /// Maps each string with `write`, under the collation that the second argument names.
 fn map(arguments: &Arguments<'_>, write: impl Fn(Collation, &str, usize, &mut String)) -> Result<ArrayRef> {
     let (texts, names) = (arguments.texts(0), arguments.texts(1));
-    let constant = if arguments.is_column(1) { None } else { Collation::named(names.at(0)) };
+    let constant = constant(arguments);
     arguments.write_texts(|row, out| {
         let Some(collation) = constant.or_else(|| Collation::named(names.at(row))) else {
             return refused(format!("collation '{}' does not exist", names.at(row)));
@@ -48,7 +59,7 @@ fn map(arguments: &Arguments<'_>, write: impl Fn(Collation, &str, usize, &mut St
 
 /// Writes `1` for each position at which `part` is found, and `0` for the others. Only an empty part is found at the end.
 fn write_matches(collation: Collation, text: &str, part: &str, out: &mut String) {
-    let is_printable = |text: &str| text.bytes().all(|byte| matches!(byte, b' '..=b'~'));
+    let is_printable = |text: &str| Collation::is_printable(text.as_bytes());
     let mark = |is_found: bool| (!budget::is_interrupted(part.len())).then_some(if is_found { '1' } else { '0' });
     if part.is_empty() {
         out.extend(std::iter::repeat_n('1', text.chars().count() + 1));

@@ -2,12 +2,14 @@
 
 use super::{Net, databases, distribute_over_leaves, distribute_with_statistics, finish_for_leaves, merged, place};
 use crate::functions::{Function, OperatorFunction};
+use crate::optimizer::runtime_filters::remove_collated;
 use crate::optimizer::two_steps::float_average;
 use crate::{Expr, Node, Phase, Plan, Query, ScanSource, StatisticsSource};
 
 /// As [`distribute_over_leaves`], but only the largest subtrees of version 1 are distributed. The merging fragment runs the rest.
 #[must_use]
 pub fn distribute_over_old_leaves(mut query: Query, net: Net) -> Query {
+    query.plans_mut().into_iter().for_each(remove_collated);
     query.plans_mut().into_iter().for_each(make_percentiles_exact);
     query.plans_mut().into_iter().for_each(divide_averages_as_floats);
     if runs_at(&query, 0) {
@@ -21,7 +23,10 @@ pub fn distribute_over_old_leaves(mut query: Query, net: Net) -> Query {
 
 /// Distributes a query over the leaves of a cluster with a feature level.
 #[must_use]
-pub fn distribute_at_level(query: Query, net: Net, statistics: &dyn StatisticsSource, level: u16) -> Query {
+pub fn distribute_at_level(mut query: Query, net: Net, statistics: &dyn StatisticsSource, level: u16) -> Query {
+    if level == 1 {
+        query.plans_mut().into_iter().for_each(remove_collated);
+    }
     match level {
         0 => distribute_over_old_leaves(query, net),
         1 if !runs_at(&query, level) => split_query(query, net, level),

@@ -19,9 +19,16 @@ fn rewrite(plan: &mut Plan, limited: bool, estimator: &Estimator<'_>, next: &mut
     plan.inputs_mut().into_iter().for_each(|input| rewrite(input, passes, estimator, next));
     if let Node::Aggregate(aggregate) = &mut plan.node
         && !(limited && aggregate.calls.is_empty())
-        && let Some(steps) = split(aggregate, estimator, next)
     {
-        *plan = steps.plan(aggregate.input.take());
+        let has = |test: fn(&Expr) -> bool| aggregate.keys.iter().any(|(_, key)| test(key));
+        let (has_late, has_collated) = (has(is_late), has(|key| key.as_collation_key().is_some()) && !has(is_volatile));
+        if has_late
+            && let Some(steps) = split(aggregate, estimator, TwoSteps::with_late_keys(aggregate, is_late, next).by_spelling())
+        {
+            *plan = steps.plan(aggregate.input.take());
+        } else if has_collated && let Some(steps) = split(aggregate, estimator, TwoSteps::new(aggregate, next).by_spelling()) {
+            *plan = steps.plan(aggregate.input.take());
+        }
     }
 }
 
@@ -29,20 +36,15 @@ fn rewrite(plan: &mut Plan, limited: bool, estimator: &Estimator<'_>, next: &mut
 fn is_late(key: &Expr) -> bool {
     let columns = typed_columns(key);
     let has_strings = key.data_type() == DataType::Utf8 || columns.iter().any(|column| column.data_type() == DataType::Utf8);
-    let is_collation_key = key.as_collation_key().is_some_and(|(text, _)| text.as_column().is_some());
-    (columns.len() > 1 || is_collation_key)
-        && has_strings
-        && columns.iter().all(|column| is_exact(column.data_type()))
-        && !is_volatile(key)
+    columns.len() > 1 && has_strings && columns.iter().all(|column| is_exact(column.data_type())) && !is_volatile(key)
 }
 
 /// The two aggregations, if the first leaves few rows.
-fn split<'a>(aggregate: &Aggregate, estimator: &Estimator<'_>, next: &'a mut ColumnId) -> Option<TwoSteps<'a>> {
+fn split<'a>(aggregate: &Aggregate, estimator: &Estimator<'_>, mut steps: TwoSteps<'a>) -> Option<TwoSteps<'a>> {
     let are_plain = aggregate.calls.iter().all(|(_, call)| !call.distinct && call.filter.is_none() && call.order_by.is_empty());
-    if aggregate.phase != Phase::Single || !are_plain || !aggregate.keys.iter().any(|(_, key)| is_late(key)) {
+    if aggregate.phase != Phase::Single || !are_plain {
         return None;
     }
-    let mut steps = TwoSteps::with_late_keys(aggregate, is_late, next);
     let input = estimator.plan(&aggregate.input);
     let groups: f64 = steps.first_keys().map(|key| input.distinct(key)).product();
     if groups > estimator.costs.max_cached_table

@@ -128,7 +128,7 @@ impl Estimate {
 
     /// The same of keys without names.
     pub fn groups_by<'k>(&self, keys: impl Iterator<Item = &'k Expr>) -> f64 {
-        let keys: Vec<&Expr> = keys.collect();
+        let keys: Vec<&Expr> = keys.map(Expr::without_collation_key).collect();
         let mut tables: HashMap<Option<ColumnId>, (f64, Vec<f64>)> = HashMap::new();
         let is_key = |id: &ColumnId| keys.iter().any(|key| key.as_column() == Some(*id));
         // What is computed from other keys makes no further groups.
@@ -154,7 +154,7 @@ impl Estimate {
 
     /// The domain of an expression: distinct values where nothing is filtered out.
     pub fn domain(&self, expr: &Expr) -> f64 {
-        match expr {
+        match expr.without_collation_key() {
             Expr::Column(id, _) => self.columns.get(id).map_or(self.unfiltered, |c| c.domain).max(1.0),
             other => self.distinct(other),
         }

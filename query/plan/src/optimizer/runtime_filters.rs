@@ -43,14 +43,23 @@ pub(super) fn remove_all(plan: &mut Plan) {
     });
 }
 
+/// Leaves below feature level 2 would compare collation keys with values.
+pub(crate) fn remove_collated(plan: &mut Plan) {
+    plan.walk_mut(&mut |node| match &mut node.node {
+        Node::Join(join) => join.publishes.retain(|(id, _)| id.collation().is_none()),
+        Node::Scan(scan) => scan.runtime_filters.retain(|(id, _)| id.collation().is_none()),
+        _ => {}
+    });
+}
+
 /// Gives a distributed query the filters that were not thought worthwhile, where their scans run in the fragment of their joins, or below
 /// its shuffles if the build side is broadcast: all leaves have its keys then.
 pub fn within_fragments(query: &mut Query) {
     let mut next = 0;
     for plan in query.plans() {
         plan.walk(&mut |node| match &node.node {
-            Node::Join(join) => join.publishes.iter().for_each(|(id, _)| next = next.max(id.0 + 1)),
-            Node::Scan(scan) => scan.runtime_filters.iter().for_each(|(id, _)| next = next.max(id.0 + 1)),
+            Node::Join(join) => join.publishes.iter().for_each(|(id, _)| next = next.max(id.number() + 1)),
+            Node::Scan(scan) => scan.runtime_filters.iter().for_each(|(id, _)| next = next.max(id.number() + 1)),
             _ => {}
         });
     }
@@ -139,7 +148,7 @@ fn at_join(join: &mut Join, left: Held, right: Held, estimator: &Estimator<'_>, 
         let (probe_held, _) = if probe_side == Side::Left { (&left, &right) } else { (&right, &left) };
         if droppable(&join.kind, build_side) {
             for (filter, column) in probe_held.clone() {
-                for other in equals(join, probe_side, column) {
+                for other in equals(join, probe_side, filter, column) {
                     push(join.side_mut(build_side), filter.into(), other);
                 }
             }
@@ -158,11 +167,17 @@ fn at_join(join: &mut Join, left: Held, right: Held, estimator: &Estimator<'_>, 
     held
 }
 
-/// The bare columns that `join` equates with `column` of `side`.
-fn equals(join: &Join, side: Side, column: ColumnId) -> Vec<ColumnId> {
+/// The column of a join key, if the key has the form of the filter's keys.
+fn column_of(key: &Expr, filter: FilterId) -> Option<ColumnId> {
+    let collation = key.as_collation_key().map(|(_, collation)| collation);
+    key.without_collation_key().as_column().filter(|_| collation == filter.collation())
+}
+
+/// The columns that `join` equates with `column` of `side`.
+fn equals(join: &Join, side: Side, filter: FilterId, column: ColumnId) -> Vec<ColumnId> {
     let pair = |(l, r): &(Expr, Expr)| {
         let (mine, other) = if side == Side::Left { (l, r) } else { (r, l) };
-        (mine.as_column() == Some(column)).then(|| other.as_column()).flatten()
+        (column_of(mine, filter) == Some(column)).then(|| column_of(other, filter)).flatten()
     };
     join.on.iter().filter(|pair| filterable(pair)).filter_map(pair).collect()
 }
@@ -178,12 +193,12 @@ fn publish(join: &mut Join, build_side: Side, probe_side: Side, estimator: &Esti
     for at in 0..join.on.len() {
         let (l, r) = &join.on[at];
         let (key, probed) = if build_side == Side::Left { (l, r) } else { (r, l) };
-        let Some(column) = probed.as_column() else { continue };
+        let filter = FilterId::new(*next, probed.as_collation_key().map(|(_, collation)| collation));
+        let Some(column) = column_of(probed, filter) else { continue };
         if !filterable(&join.on[at]) || !(is_reduced || worthwhile(estimator.costs, key, probed, &build, &probe)) {
             continue;
         }
-        let key = key.as_column();
-        let filter = FilterId(*next);
+        let key = column_of(key, filter);
         if push(join.side_mut(probe_side), filter.into(), column) || passes(&join.kind, probe_side) {
             *next += 1;
             join.publishes.push((filter, at as u32));
@@ -235,6 +250,7 @@ fn is_reduced(plan: &Plan) -> bool {
 
 /// Whether the keys are thought to leave few enough of the probed column's values.
 fn worthwhile(costs: &CostModel, key: &Expr, probed: &Expr, build: &Estimate, probe: &Estimate) -> bool {
+    let (key, probed) = (key.without_collation_key(), probed.without_collation_key());
     build.distinct(key) <= costs.max_filter_selectivity * probe.domain(probed).max(probe.reach(probed, build, key))
 }
 
@@ -303,7 +319,7 @@ fn push_join(join: &mut Join, filter: Pushed, column: ColumnId) -> bool {
         if join.null_equals_null || !(droppable(&join.kind, other)) {
             continue;
         }
-        for equal in equals(join, side, column) {
+        for equal in equals(join, side, filter.id, column) {
             any |= push(join.side_mut(other), filter, equal);
         }
     }

@@ -3,7 +3,7 @@
 use hashbrown::HashMap;
 
 use super::fallible::{digits, is_total};
-use super::predicates::substitute;
+use super::predicates::{is_volatile, substitute};
 use crate::functions::{ConditionFunction, Function, OperatorFunction};
 use crate::{Aggregate, AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Phase};
 use crate::{Plan, Value};
@@ -207,6 +207,18 @@ impl<'a> TwoSteps<'a> {
         steps
     }
 
+    /// Has the first aggregation group by strings in place of their collation keys.
+    pub fn by_spelling(mut self) -> TwoSteps<'a> {
+        for (field, key) in &mut self.first_keys {
+            let Some((text, collation)) = key.as_collation_key() else { continue };
+            for (_, second) in self.second_keys.iter_mut().filter(|(_, second)| second.as_column() == Some(field.id)) {
+                *second = column(field).collation_key(collation);
+            }
+            *key = text.clone();
+        }
+        self
+    }
+
     /// Two aggregations with all keys and calls of one, if the values of these come from those of parts.
     pub fn of_parts(aggregate: &Aggregate, next: &'a mut ColumnId) -> Option<TwoSteps<'a>> {
         let mut steps = TwoSteps::new(aggregate, next);
@@ -325,14 +337,18 @@ impl<'a> TwoSteps<'a> {
         self.then(call(F::Sum, vec![counts], DataType::Int64))
     }
 
+    /// The key of the first aggregation that has a value.
+    fn first_key(&self, value: &Expr) -> Option<Expr> {
+        let is_same = value.as_column().is_some() || value.data_type() == DataType::Utf8 && !is_volatile(value);
+        self.first_keys.iter().find(|(_, key)| is_same && key == value).map(|(field, _)| column(field))
+    }
+
     /// A call whose value for a group comes from those of its parts.
     pub fn in_parts(&mut self, of: &AggregateCall) -> Option<Expr> {
         let arg = of.args.first();
         match of.function {
             F::Count => Some(function(ConditionFunction::Coalesce, self.count(&of.args), 0)),
-            F::Min | F::Max if let Some(key) = arg?.as_column().and_then(|id| self.shared.get(&id)).cloned() => {
-                Some(self.then(call(of.function, vec![key], of.ty)))
-            }
+            F::Min | F::Max if let Some(key) = self.first_key(arg?) => Some(self.then(call(of.function, vec![key], of.ty))),
             F::Min | F::Max => {
                 let ends =
                     self.chosen(arg?, of.ty, &mut |steps, value| steps.first(call(of.function, vec![value.clone()], of.ty)));
