@@ -57,6 +57,7 @@ pub mod internal {
     pub use crate::database::staging::{discard_received, uses_file};
     pub use crate::definition::codec::{decode_proposed, encode_proposed};
     pub use crate::definition::conform::ColumnRules;
+    pub use crate::definition::global_keys::{GlobalKey, global_keys, has_global_keys};
     pub use crate::disk::reserve::Reserve;
     pub use crate::log::journal::Journal;
     pub use crate::log::sync_time::recent_sync_time;

@@ -9,6 +9,7 @@ use super::head::Head;
 use super::locks::NO_OWNER;
 use crate::definition::TableDef;
 use crate::definition::alter::AlterTable;
+use crate::definition::global_keys::has_global_keys;
 use crate::log::Change;
 use crate::table::{Partition, Table};
 use crate::{Error, Result};
@@ -33,7 +34,7 @@ impl Database {
     pub(super) fn new_table(&self, mut def: TableDef) -> Result<Arc<Table>> {
         def.check()?;
         self.catalog().check_free(&def.name)?;
-        def.partitions = match (def.reference, def.partitions) {
+        def.partitions = match (def.reference || has_global_keys(&def), def.partitions) {
             (true, _) => 1,
             (false, 0) => self.options.default_partitions.max(1),
             (false, n) => n,

@@ -29,6 +29,8 @@ const REQUIRES_VIEWS: u64 = 256;
 pub(crate) const REQUIRES_VERSION_5: u64 = 1024;
 /// The bit for keys that compare JSON by value.
 const REQUIRES_JSON_KEYS: u64 = 2048;
+/// The bit for [`TableKind::GlobalKey`].
+const REQUIRES_KEY_TABLE: u64 = 8192;
 /// The bit for the types and encodings of format version 4.
 pub(crate) const REQUIRES_NATIVE: u64 = 4;
 
@@ -76,7 +78,8 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     to.set_name(&def.name);
     let native = if def.uses_native_types() { REQUIRES_NATIVE } else { 0 };
     let json_keys = if def.layout.json_by_value { REQUIRES_JSON_KEYS } else { 0 };
-    to.set_required(native | json_keys | if def.needs_version_5() { REQUIRES_VERSION_5 } else { 0 });
+    let key_table = if def.kind() == TableKind::GlobalKey { REQUIRES_KEY_TABLE } else { 0 };
+    to.set_required(native | key_table | json_keys | if def.needs_version_5() { REQUIRES_VERSION_5 } else { 0 });
     to.set_reference(def.reference);
     to.set_one_nan(def.layout.nans_by_value);
     to.set_next_column(def.layout.next);
@@ -183,7 +186,7 @@ fn read_indexes(from: table::Reader<'_>, layout: &mut Layout) -> capnp::Result<(
 /// What is stored in place of the declared type of the first column.
 fn kind_marker(kind: TableKind) -> Option<&'static str> {
     match kind {
-        TableKind::Table | TableKind::Pipeline => None,
+        TableKind::Table | TableKind::Pipeline | TableKind::GlobalKey => None,
         TableKind::Sequence { owned: false } => Some("SEQUENCE"),
         TableKind::Sequence { owned: true } => Some("IDENTITY"),
     }
@@ -241,7 +244,7 @@ fn read_index(from: column::Reader<'_>) -> capnp::Result<BitmapIndex> {
 /// The outer error is the message's, the inner one the content's.
 pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp::Result<std::result::Result<TableDef, String>> {
     let known = REQUIRES_TTL | REQUIRES_PREFIXES | REQUIRES_INDEXES | REQUIRES_NATIVE | REQUIRES_PIPELINE | REQUIRES_VIEWS;
-    if from.get_required() & !(known | REQUIRES_VERSION_5 | REQUIRES_JSON_KEYS) != 0 {
+    if from.get_required() & !(known | REQUIRES_KEY_TABLE | REQUIRES_VERSION_5 | REQUIRES_JSON_KEYS) != 0 {
         return Ok(Err(format!("table '{}' needs a later version of Stoa", from.get_name()?.to_string()?)));
     }
     let mut columns = Vec::new();
@@ -279,7 +282,8 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
             layout.columns.push(StoredColumn { number: column.get_number(), initial, computed });
         }
     }
-    layout.kind = columns.first_mut().map(take_kind).unwrap_or_default();
+    let is_key_table = from.get_required() & REQUIRES_KEY_TABLE != 0;
+    layout.kind = if is_key_table { TableKind::GlobalKey } else { columns.first_mut().map(take_kind).unwrap_or_default() };
     let def = TableDef {
         name: from.get_name()?.to_string()?,
         columns,

@@ -17,6 +17,8 @@ pub enum TableKind {
     },
     /// The offsets and errors of the pipeline in [`TableDef::pipeline`].
     Pipeline,
+    /// The entries of a global unique key of another table, on a cluster.
+    GlobalKey,
 }
 
 impl TableDef {

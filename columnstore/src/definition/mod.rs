@@ -9,6 +9,7 @@ pub(crate) mod computed;
 pub(crate) mod conform;
 mod declarations;
 mod domain;
+pub(crate) mod global_keys;
 pub(crate) mod indexes;
 pub(crate) mod kind;
 pub(crate) mod materialized;
@@ -72,7 +73,7 @@ pub struct ColumnDef {
 pub struct UniqueKey {
     /// Its name; `PRIMARY` is that of the primary key.
     pub name: String,
-    /// Ordinals of its columns; the shard key's are among them.
+    /// Ordinals of its columns. Unless they include the shard key, the table has one partition in a data directory.
     pub columns: Vec<u32>,
 }
 
@@ -200,10 +201,8 @@ impl TableDef {
         }
         self.check_indexes()?;
         self.check_prefixes().or_else(invalid)?;
-        for key in &self.unique_keys {
-            if !self.reference && (self.shard_key.is_empty() || self.shard_key.iter().any(|c| !key.columns.contains(c))) {
-                return invalid(format!("unique key '{}' must contain the columns of the SHARD KEY", key.name));
-            }
+        if let Some(key) = self.unique_keys.first().filter(|_| !self.reference && self.shard_key.is_empty()) {
+            return invalid(format!("unique key '{}' requires a SHARD KEY", key.name));
         }
         if let Err(what) = self.check_layout().and_then(|()| self.ttl().map_or(Ok(()), |ttl| ttl.check(self))) {
             return invalid(what);

@@ -132,7 +132,7 @@ impl TableDef {
     }
 
     /// Whether the definition requires format version 5, and feature level 2 on a cluster: it has a collation of version 2,
-    /// or keys that compare JSON by value.
+    /// global keys, or keys that compare JSON by value.
     #[doc(hidden)]
     #[must_use]
     pub fn needs_version_5(&self) -> bool {
@@ -140,6 +140,8 @@ impl TableDef {
         let computed = (0..self.columns.len()).filter_map(|ordinal| self.computed(ordinal)?.expression());
         let checks = self.checks.iter().map(|check| check.condition.as_str());
         self.layout.json_by_value
+            || super::global_keys::has_global_keys(self)
+            || self.kind() == super::kind::TableKind::GlobalKey
             || self.collation().is_some_and(|collation| collation.version() == 2)
             || declared.chain(computed).chain(checks).any(stoa_types::Collation::is_version_2_in)
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use stoa_backup::Place;
 use stoa_catalog::{Catalog, Command, Database, Definition, FeatureLevel, LeafState};
-use stoa_columnstore::TableDef;
+use stoa_columnstore::{TableDef, TableKind};
 use stoa_engine::{Definitions, Error, Origin, Result, count};
 use stoa_exec::CancelToken;
 use stoa_rpc::backup::BackupPlace;
@@ -42,7 +42,8 @@ impl ClusterAdmin {
         };
         self.order(&addresses)?;
         self.wait_for_replicas(&stored.to_lowercase());
-        let tables = planned.tables.values().filter(|definition| definition.table().pipeline().is_none()).count();
+        let kinds = planned.tables.values().map(|definition| definition.table().kind());
+        let tables = kinds.filter(|kind| !matches!(kind, TableKind::Pipeline | TableKind::GlobalKey)).count();
         let (partitions, redundancy) = (planned.partitions.len(), planned.redundancy);
         let (tables, partitions) = (count(tables, "table"), count(partitions, "partition"));
         Ok(format!("backup {backup}: {tables} restored to database {name}: {partitions}, redundancy {redundancy}"))
@@ -137,7 +138,7 @@ fn planned(catalog: &Catalog, name: &str, definitions: &Definitions) -> Result<D
         catalog.require(FeatureLevel::V1, "a collation").map_err(invalid)?;
     }
     if definitions.needs_version_5() {
-        catalog.require(FeatureLevel::V2, "a unique key on JSON or a collation of version 2").map_err(invalid)?;
+        catalog.require(FeatureLevel::V2, "a global key, a unique key on JSON or a collation of version 2").map_err(invalid)?;
     }
     let restored = |def: &TableDef| Definition::new(def.clone().restored());
     let tables = definitions.tables.iter().map(|table| (table.table().name.to_lowercase(), restored(table.table())));

@@ -4,9 +4,10 @@ mod senders;
 
 use std::sync::{Arc, OnceLock};
 
-use arrow::array::RecordBatch;
+use arrow::array::{RecordBatch, UInt32Array};
 use parking_lot::Mutex;
 use stoa_catalog::{Command, Definition, FeatureLevel};
+use stoa_columnstore::internal::has_global_keys;
 use stoa_columnstore::{RowNames, TableDef};
 use stoa_engine::{Error, FileTables, Result, Rows, Transaction, WriteSession, conform, writable};
 use stoa_exec::{CancelToken, Progress};
@@ -18,7 +19,7 @@ use self::senders::{Round, Route, Senders};
 use super::ddl::StagedTable;
 use super::fragments::{at, in_parallel};
 use super::transaction::{ClusterTransaction, Place};
-use super::{Cluster, Database, Summaries};
+use super::{Cluster, Database, Summaries, key_tables};
 use crate::ClusterAdmin;
 use crate::admin::Claim;
 use crate::admin::departures::Ticket;
@@ -68,7 +69,7 @@ pub(super) type Home<'a> = Option<&'a Arc<Database>>;
 impl Cluster {
     /// Begins a load that also creates its table.
     pub(super) fn load_new_table(&self, def: TableDef, home: Home<'_>) -> Result<ClusterRows> {
-        if self.lease.is_some() {
+        if self.lease.is_some() || has_global_keys(&def) {
             let staged = StagedTable::create(self.on(&self.database), def)?;
             let rows = self.begin_load(&staged.hidden, home)?;
             return Ok(ClusterRows { staged: Some(staged), ..rows });
@@ -153,7 +154,11 @@ impl ClusterRows {
     fn open(&mut self) -> Result<()> {
         let Some((places, form)) = self.unopened.take() else { return Ok(()) };
         self.senders = None;
-        let senders = Senders::start(&self.transaction, &self.def, &places, form)?;
+        let mut senders = Senders::default();
+        senders.start(&self.transaction, &self.def, &places, form)?;
+        for (_, table) in key_tables::of(self.transaction.database(), &self.def)? {
+            senders.start(&self.transaction, &table, &places, form)?;
+        }
         if let Some((admin, _)) = &self.creates {
             // Another leader may have given the name to another table meanwhile.
             admin.confirm()?;
@@ -197,9 +202,24 @@ impl ClusterRows {
         if self.round.bytes >= self.round_bytes || self.round.batches.len() >= ROUND_BATCHES { self.send_round() } else { Ok(()) }
     }
 
+    /// Ends the current round. Returns it, followed by its entries for each global key.
+    fn take_rounds(&mut self) -> Result<Vec<Round>> {
+        let mut rounds = vec![std::mem::take(&mut self.round)];
+        for (key, table) in key_tables::of(self.transaction.database(), &self.def)? {
+            let mut round = Round { names: rounds[0].names, file: rounds[0].file.clone(), ..Round::default() };
+            for (rows, _) in &rounds[0].batches {
+                let (entries, placed) = key.entries(&table, rows.columns(), self.spread.len())?;
+                let placed = Vec::from_iter(placed.into_iter().map(UInt32Array::from));
+                round.batches.push((entries, Route::Hashed(OnceLock::from(placed))));
+            }
+            rounds.push(round);
+        }
+        Ok(rounds)
+    }
+
     fn send_round(&mut self) -> Result<()> {
         let senders = self.senders.take().ok_or_else(over)?;
-        if self.round.batches.is_empty() || senders.send(std::mem::take(&mut self.round)) {
+        if self.round.batches.is_empty() || senders.send(self.take_rounds()?) {
             self.senders = Some(senders);
             return Ok(());
         }
@@ -292,7 +312,8 @@ impl Rows for ClusterRows {
         self.send_round()?;
         let loads = self.senders.take().ok_or_else(over)?.finish().map_err(given_up)?;
         let loads: Vec<(Place, _)> = loads.into_iter().map(|sent| (sent.place, Mutex::new(sent.load))).collect();
-        in_parallel(&loads, |(place, load)| load.lock().prepare().map_err(|e| at(&place.0, e))).map_err(given_up)?;
+        let prepared = in_parallel(&loads, |(place, load)| load.lock().prepare().map_err(|e| at(&place.0, e)));
+        prepared.map_err(|failure| given_up(key_tables::attributed(self.transaction.database(), failure)))?;
         let ClusterRows { database, def, summaries, transaction, rows, creates, staged, cancel, .. } = *self;
         // The threads that had it too have ended.
         let lasts = || Error::Node(Failure::new(FailureKind::Fatal, "the load has already finished"));

@@ -62,6 +62,10 @@ impl ClusterStore for Cluster {
         self.shared.admin.catalog().feature_level < FeatureLevel::V2
     }
 
+    fn lacks_global_keys(&self) -> bool {
+        self.shared.admin.catalog().feature_level < FeatureLevel::V2
+    }
+
     fn supports_indexes(&self) -> bool {
         self.shared.admin.catalog().feature_level >= stoa_catalog::FeatureLevel::V1
     }

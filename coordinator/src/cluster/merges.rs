@@ -56,7 +56,12 @@ impl Cluster {
                 });
             }
         }
-        all.retain(|one| database.tables.get(&one.table.to_lowercase()).is_some_and(|def| !def.is_dropped()));
+        all.retain(|one| {
+            database
+                .tables
+                .get(&one.table.to_lowercase())
+                .is_some_and(|def| !def.is_dropped() && def.kind() != stoa_columnstore::TableKind::GlobalKey)
+        });
         all.sort_by_key(|one| (one.table.to_lowercase(), one.partition));
         Ok(all)
     }

@@ -13,6 +13,7 @@ mod derived_files;
 mod elsewhere;
 mod fragments;
 mod in_doubt;
+mod key_tables;
 mod load;
 mod lookup;
 mod lost_leaves;

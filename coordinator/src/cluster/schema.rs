@@ -30,7 +30,7 @@ impl Cluster {
             return lease.run(&self.database, DdlStep::Commit(changes.iter().map(encode_change).collect()), !only_locks);
         }
         let replaces_view = replaces_view(changes);
-        let changes = changes.iter().map(|change| self.place(change)).collect::<Result<Vec<Placed>>>()?;
+        let changes = with_key_tables(changes.iter().map(|change| self.place(change)).collect::<Result<_>>()?)?;
         let _claims = changes.iter().map(|(home, change)| home.prepare_leaves(change)).collect::<Result<Vec<_>>>()?;
         let catalog = self.shared.admin.catalog();
         let versions = changes.iter().flat_map(|(_, change)| change.tables()).map(|table| table.version);
@@ -235,6 +235,16 @@ impl Cluster {
         }
         Ok(())
     }
+}
+
+/// Adds the changes that the tables of global keys need.
+fn with_key_tables(mut changes: Vec<Placed>) -> Result<Vec<Placed>> {
+    let mut added = vec![];
+    for (home, change) in &changes {
+        added.extend(super::key_tables::follow(&*home.view()?, change)?.into_iter().map(|own| (home.on(&home.database), own)));
+    }
+    changes.append(&mut added);
+    Ok(changes)
 }
 
 /// Whether the only view that changes is dropped and created again. It then keeps its grants, unlike views that exchange names.

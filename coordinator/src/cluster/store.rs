@@ -20,10 +20,10 @@ use stoa_plan::{Query, TableStatistics};
 use stoa_rpc::internal::DdlStep;
 use stoa_sql::Optimize;
 
-use super::Cluster;
 use super::ddl::LeaderLease;
 use super::elsewhere::plain;
 use super::transaction::ClusterTransaction;
+use super::{Cluster, key_tables};
 use crate::admin::TableClass;
 use crate::admin::users::named_privileges;
 
@@ -135,15 +135,20 @@ impl Store for Cluster {
         if let Some(lease) = &self.lease {
             return lease.run(&self.database, DdlStep::CreateTable(encode_definition(&def)), def.state() == TableState::Live);
         }
-        let def = self.newest(def);
+        let (def, keys) = key_tables::create(self.newest(def));
         let _claim = self.shared.admin.claim(&self.database, &def.name)?;
         // What a try leaves on the leaves, the next one removes.
         let (database, _steady) = self.shared.retry_limit.retry(&CancelToken::default(), || {
             // Released between tries, which may be waiting for a leaf to join.
             let steady = def.reference.then(|| self.shared.admin.steady());
-            Ok((self.create_on_leaves(&def)?, steady))
+            let database = self.create_on_leaves(&def)?;
+            keys.iter().try_for_each(|key| self.create_on_leaves(key).map(drop))?;
+            Ok((database, steady))
         })?;
-        self.shared.admin.change(&Command::CreateTable { database: database.name.clone(), definition: Definition::new(def) })
+        let create = |def| Command::CreateTable { database: database.name.clone(), definition: Definition::new(def) };
+        let command =
+            if keys.is_empty() { create(def) } else { Command::Batch(keys.into_iter().chain([def]).map(create).collect()) };
+        self.shared.admin.change(&command)
     }
 
     fn create_table_rows(&self, def: TableDef) -> Result<Box<dyn Rows>> {
@@ -383,7 +388,16 @@ impl Store for Cluster {
         if let Some((other, table)) = self.elsewhere(table) {
             return other.check_table(table, cancel);
         }
-        crate::verification::check_table(&self.shared, &self.storage_name()?, &*existing(self, table)?, cancel)
+        let (database, def) = (self.view()?, existing(self, table)?);
+        let check = |def: &TableDef| crate::verification::check_table(&self.shared, &database.name, def, cancel);
+        let mut all = check(&def)?;
+        for (_, key_table) in key_tables::of(&database, &def)? {
+            let found = check(&key_table)?;
+            all.warnings.extend(found.warnings);
+            all.errors.extend(found.errors);
+            all.incomplete |= found.incomplete;
+        }
+        Ok(all)
     }
 
     fn optimize(&self, table: &str, how: Optimize) -> Result<()> {

@@ -8,6 +8,7 @@
 //!
 //! Loads ([`super::load`]) and TRUNCATE are such transactions too.
 
+mod global_keys;
 mod ingest;
 mod leaf_writes;
 mod lock_waits;
@@ -47,7 +48,7 @@ use stoa_rpc::{Failure, FailureKind};
 
 use super::elsewhere::one_database;
 use super::fragments::at;
-use super::{ClientTransactions, Database, Shared};
+use super::{ClientTransactions, Database, Shared, key_tables};
 use crate::admin::departures::Ticket;
 use locks::ReadSet;
 pub(super) use participants::Participants;
@@ -169,15 +170,17 @@ impl ClusterTransaction {
     /// Removes all rows of a table.
     pub fn truncate(&mut self, def: &TableDef) -> Result<()> {
         let (homes, mut calls) = (self.homes(def)?, Calls::new());
+        let keys = key_tables::of(self.database(), def)?;
         for (address, ordinal) in homes.clone() {
-            calls.entry(address).or_default().push(Step::Truncate { table: def.name.clone(), ordinal });
+            let tables = keys.iter().map(|(_, table)| &table.name).chain([&def.name]);
+            calls.entry(address).or_default().extend(tables.map(|table| Step::Truncate { table: table.clone(), ordinal }));
         }
         self.participants.run(&calls, Purpose::Statement)?;
         self.touch(homes);
         Ok(())
     }
 
-    fn database(&self) -> &Database {
+    pub fn database(&self) -> &Database {
         &self.participants.database
     }
 
@@ -329,7 +332,7 @@ impl Transaction for ClusterTransaction {
     }
 
     fn read(&self, table: &str, addresses: &[u64]) -> Result<Vec<ArrayRef>> {
-        self.read_rows(table, addresses)
+        self.read_rows(&*self.def(table)?, addresses)
     }
 
     fn delete(&mut self, table: &str, addresses: &[u64]) -> Result<u64> {

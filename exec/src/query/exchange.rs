@@ -144,25 +144,26 @@ impl Executor<'_> {
     }
 
     /// Number of partitions of the tables that a fragment reads in parts (1 if none), and the rows of the largest.
-    /// Selective scans read all partitions together.
+    /// Selective scans read all partitions together. So do tables with different numbers of them, whose keys are not co-located.
     pub fn partitions(&self, plan: &Plan) -> Result<(usize, u64)> {
         let mut most = (1, 0);
         if self.inline.is_some() {
             return Ok(most);
         }
-        let mut stack = vec![plan];
+        let (mut stack, mut fewest) = (vec![plan], usize::MAX);
         while let Some(plan) = stack.pop() {
             match &plan.node {
                 Node::Scan(scan) if self.storage.external(&scan.table).is_some() => most.1 = u64::MAX,
                 Node::Scan(scan) if !scan.reference => {
                     let table = self.storage.table(&scan.table)?;
+                    fewest = fewest.min(table.partitions.len());
                     most = (most.0.max(table.partitions.len()), most.1.max(table.rows()));
                 }
                 Node::Exchange { .. } => {}
                 _ => stack.extend(plan.inputs()),
             }
         }
-        Ok(most)
+        Ok(if fewest < most.0 { (1, most.1) } else { most })
     }
 
     /// Builds once what is the same in every fragment: join tables over rows that do not depend on the partition, smallest first,

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use stoa_backup::{Backup, CLUSTER, MANIFEST, Place, new_name};
 use stoa_catalog::Definition;
 use stoa_columnstore::Database;
+use stoa_columnstore::internal::{GlobalKey, global_keys};
 use stoa_exec::CancelToken;
 
 use crate::{Error, Result, count};
@@ -107,12 +108,15 @@ impl Definitions {
     /// Those of a database that is to be backed up.
     #[must_use]
     pub fn of(database: &stoa_catalog::Database) -> Definitions {
+        let dropped = database.tables.values().map(stoa_catalog::Definition::table).filter(|def| def.is_dropped());
+        let dropped_keys = Vec::from_iter(dropped.flat_map(|def| global_keys(def)).map(GlobalKey::table_name));
+        let is_live = |def: &stoa_columnstore::TableDef| !def.is_dropped() && !dropped_keys.contains(&def.name);
         let definitions = Definitions {
             version: 1,
             database: database.sql_name().to_owned(),
             partitions: database.partitions.len() as u32,
             redundancy: database.redundancy,
-            tables: database.tables.values().filter(|definition| !definition.table().is_dropped()).cloned().collect(),
+            tables: database.tables.values().filter(|definition| is_live(definition.table())).cloned().collect(),
             views: database.views.values().cloned().collect(),
             asynchronous: database.asynchronous,
             collation: database.collation.clone(),

@@ -83,6 +83,12 @@ pub trait ClusterStore {
         false
     }
 
+    /// Whether a node may not support unique keys that lack the shard key.
+    #[doc(hidden)]
+    fn lacks_global_keys(&self) -> bool {
+        false
+    }
+
     /// Whether all nodes can store secondary indexes.
     fn supports_indexes(&self) -> bool {
         false

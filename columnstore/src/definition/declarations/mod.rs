@@ -11,6 +11,7 @@ use arrow::datatypes::DataType;
 use stoa_types::declarations::{Declarations, Key, KeyKind};
 
 use super::TableDef;
+use super::kind::TableKind;
 
 /// The first characters of each string, or the first bytes of each binary string.
 pub(super) fn prefixes(values: &ArrayRef, length: usize) -> ArrayRef {
@@ -87,7 +88,8 @@ impl TableDef {
             if !matches!(column.ty, DataType::Utf8View | DataType::Binary) {
                 return Err(format!("column '{}' is not a string, so a key cannot have a prefix of it", column.name));
             }
-            if self.shard_key.contains(&ordinal) {
+            // No scan is routed by the shard key of a key table, so it can have the prefixes of its key.
+            if self.shard_key.contains(&ordinal) && self.kind() != TableKind::GlobalKey {
                 return Err(format!("a unique key must contain all of SHARD KEY column '{}', not a prefix", column.name));
             }
         }

@@ -1,6 +1,7 @@
-//! A table that is created with its rows under a lease.
+//! A table that is created with its rows under a lease, or with global keys.
 //!
-//! It is staged, so that a load that outlives its lease cannot reach another table of the same name.
+//! It is staged, so that a load that outlives its lease cannot reach another table of the same name, and so that a failure drops
+//! the key tables.
 
 use stoa_columnstore::{SchemaChange, TableDef, TableState};
 use stoa_engine::internal::staged_definition;
@@ -45,10 +46,13 @@ impl StagedTable {
 }
 
 impl Drop for StagedTable {
-    /// The name stays locked until the lease ends. After that, recovery drops a table that remains.
+    /// Under a lease, the name stays locked until that ends. After that, recovery drops a table that remains.
     fn drop(&mut self) {
         if !self.is_published {
             let _ = self.home.drop_table(&self.hidden, true);
+        }
+        if self.home.lease.is_none() && self.name.is_some() {
+            self.home.unlock_names(std::slice::from_ref(&self.hidden));
         }
     }
 }

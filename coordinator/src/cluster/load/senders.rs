@@ -46,9 +46,9 @@ pub(super) struct PlaceLoad {
     used: bool,
 }
 
-/// The running threads.
+/// The running threads of each table.
 #[derive(Default)]
-pub(super) struct Senders(Vec<Sender>);
+pub(super) struct Senders(Vec<Vec<Sender>>);
 
 struct Sender {
     rounds: SyncSender<Arc<Round>>,
@@ -56,8 +56,14 @@ struct Sender {
 }
 
 impl Senders {
-    /// Starts a thread per leaf or per core, whichever is more. They keep the transaction open while rows are in flight.
-    pub fn start(transaction: &Arc<ClusterTransaction>, def: &Arc<TableDef>, places: &[Place], form: RowForm) -> Result<Senders> {
+    /// Adds a table, with a thread per leaf or per core, whichever is more. They keep the transaction open while rows are in flight.
+    pub fn start(
+        &mut self,
+        transaction: &Arc<ClusterTransaction>,
+        def: &Arc<TableDef>,
+        places: &[Place],
+        form: RowForm,
+    ) -> Result<()> {
         let mut sorted: Vec<(usize, Place)> = places.iter().cloned().enumerate().collect();
         sorted.sort_by(|a, b| a.1.cmp(&b.1));
         let leaves: Vec<_> = sorted.chunk_by(|(_, a), (_, b)| a.0 == b.0).collect();
@@ -84,13 +90,15 @@ impl Senders {
             let fail = |e| Failure::new(FailureKind::Retryable, format!("cannot start a load thread: {e}"));
             Ok(Sender { rounds, thread: Builder::new().name("stoa-load".to_owned()).spawn(run).map_err(fail)? })
         };
-        opened.into_iter().enumerate().map(start).collect::<Result<_>>().map(Senders)
+        self.0.push(opened.into_iter().enumerate().map(start).collect::<Result<_>>()?);
+        Ok(())
     }
 
-    /// Queues a round; false if a thread has failed, or none runs.
-    pub fn send(&self, round: Round) -> bool {
-        let round = Arc::new(round);
-        !self.0.is_empty() && self.0.iter().all(|sender| sender.rounds.send(round.clone()).is_ok())
+    /// Queues a round for each table; false if a thread has failed, or none runs.
+    pub fn send(&self, rounds: Vec<Round>) -> bool {
+        let mut tables = self.0.iter().zip(rounds.into_iter().map(Arc::new));
+        self.0.iter().any(|senders| !senders.is_empty())
+            && tables.all(|(senders, round)| senders.iter().all(|sender| sender.rounds.send(round.clone()).is_ok()))
     }
 
     /// Waits until all rows have arrived. Returns the loads that got some.
@@ -100,7 +108,7 @@ impl Senders {
             let defect = |_| Err(Failure::new(FailureKind::Fatal, "internal error during a load").because(Cause::Defect));
             thread.join().unwrap_or_else(defect)
         };
-        Ok(all_or_worst(self.0.into_iter().map(wait))?.into_iter().flatten().filter(|load| load.used).collect())
+        Ok(all_or_worst(self.0.into_iter().flatten().map(wait))?.into_iter().flatten().filter(|load| load.used).collect())
     }
 }
 

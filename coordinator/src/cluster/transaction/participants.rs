@@ -18,7 +18,7 @@ use crate::cluster::lost_leaves::check_not_lost;
 use crate::cluster::open_snapshots::OpenSnapshots;
 use crate::cluster::read_time::ReadTime;
 use crate::cluster::standby::{Standby, setup_on};
-use crate::cluster::{ClientTransactions, Database, Shared};
+use crate::cluster::{ClientTransactions, Database, Shared, key_tables};
 
 /// The steps for each leaf, by its address. That is also the order in which statements wait for locks.
 pub(super) type Calls = BTreeMap<String, Vec<Step>>;
@@ -170,16 +170,21 @@ impl Participants {
     pub(super) fn all_or_first<'a, T>(&self, results: impl Iterator<Item = (&'a String, Result<T>)>) -> Result<Vec<T>> {
         let mut failures = vec![];
         let all = results.filter_map(|(address, result)| result.map_err(|e| failures.push((address, e))).ok()).collect();
-        let first = failures.into_iter().min_by_key(|(address, failure)| (!is_in_doubt(failure), *address));
+        // A row that repeats several keys is reported for the primary key, wherever the others are.
+        let is_secondary = |failure: &Failure| {
+            failure.kind == FailureKind::DuplicateKey && key_tables::named_in(&self.database, failure).is_some()
+        };
+        let first =
+            failures.into_iter().min_by_key(|(address, failure)| (!is_in_doubt(failure), is_secondary(failure), *address));
         first.map_or(Ok(all), |(address, failure)| Err(self.note_conflict(address, failure)))
     }
 
-    /// Remembers where to wait after a failure, and returns it.
+    /// Remembers where to wait after a failure, and returns it as the client is to see it.
     pub(super) fn note_conflict(&self, address: &str, failure: Failure) -> Failure {
         if matches!(failure.cause, Cause::RowLocked | Cause::RowChanged) {
             *self.conflict.lock() = Some(address.to_owned());
         }
-        failure
+        key_tables::attributed(&self.database, failure)
     }
 
     /// The transaction on a leaf at the current snapshot, for calls that stream rows.

@@ -7,6 +7,7 @@ use stoa_engine::{Result, conform};
 use stoa_rpc::internal::{Output, Step};
 use stoa_rpc::{Failure, FailureKind};
 
+use super::global_keys::{Routed, with_conflicting_partitions};
 use super::participants::{Calls, Purpose};
 use super::{ClusterTransaction, ROWS_AT_ONCE, numbered};
 use crate::cluster::reader::rows_of;
@@ -19,9 +20,14 @@ impl ClusterTransaction {
         if def.unique_keys.is_empty() {
             return Ok(vec![]);
         }
-        let mut parts = self.split_for_reading(&def, &batch)?;
-        parts.sort_unstable();
+        let parts = self.split_for_reading(&def, &batch)?;
         self.note_read(&self.participants.database, &def.name)?;
+        self.probe(with_conflicting_partitions(self, Routed { def, rows: batch, parts })?)
+    }
+
+    /// Looks up the unique keys of rows in their places. Returns pairs of a position and the address of an existing row, in order.
+    pub(super) fn probe(&self, Routed { def, rows: batch, mut parts }: Routed) -> Result<Vec<(usize, u64)>> {
+        parts.sort_unstable();
         self.participants.will_read(parts.iter().map(|((address, _), _)| address))?;
         let (mut calls, mut found) = (Calls::new(), vec![]);
         for ((address, ordinal), rows) in &parts {
@@ -42,10 +48,9 @@ impl ClusterTransaction {
         Ok(found)
     }
 
-    pub(super) fn read_rows(&self, table: &str, addresses: &[u64]) -> Result<Vec<ArrayRef>> {
+    pub(super) fn read_rows(&self, def: &TableDef, addresses: &[u64]) -> Result<Vec<ArrayRef>> {
         self.usable()?;
-        let def = self.def(table)?;
-        let (places, mut calls) = (self.by_place(&def, addresses)?, Calls::new());
+        let (places, mut calls) = (self.by_place(def, addresses)?, Calls::new());
         for ((leaf, ordinal), asked) in &places {
             calls.entry(leaf.clone()).or_default().extend(asked.chunks(ROWS_AT_ONCE).map(|rows| Step::Read {
                 table: def.name.clone(),
@@ -53,7 +58,7 @@ impl ClusterTransaction {
                 addresses: rows.iter().map(|(_, address)| *address).collect(),
             }));
         }
-        let rows = rows_read(&def, self.participants.run(&calls, Purpose::Statement)?, addresses.len())?;
+        let rows = rows_read(def, self.participants.run(&calls, Purpose::Statement)?, addresses.len())?;
         let mut order = vec![0u32; addresses.len()];
         for (at, (asked, _)) in (0u32..).zip(places.values().flatten()) {
             order[*asked] = at;

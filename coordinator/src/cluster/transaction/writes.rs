@@ -2,6 +2,7 @@
 
 use arrow::array::RecordBatch;
 use stoa_catalog::FeatureLevel;
+use stoa_columnstore::internal::has_global_keys;
 use stoa_columnstore::{RowNames, RowSet, TableDef};
 use stoa_engine::Result;
 use stoa_exec::CancelToken;
@@ -9,6 +10,7 @@ use stoa_rpc::internal::Step;
 use stoa_rpc::ipc::one_chunk;
 use stoa_rpc::leaf::{NumberedRows, REFERENCE};
 
+use super::global_keys::{Routed, delete_entries, entries};
 use super::participants::{Calls, Purpose, on_each};
 use super::reads::rows_read;
 use super::{ClusterTransaction, Place, ROWS_AT_ONCE, numbered};
@@ -51,22 +53,9 @@ impl ClusterTransaction {
             } else {
                 self.split(&def, &batch)?
             };
-            let mut calls = Calls::new();
-            for ((address, ordinal), rows) in &parts {
-                let (mut rows, steps) =
-                    (numbered(&self.participants, &batch, rows, first + 1)?, calls.entry(address.clone()).or_default());
-                for number in &mut rows.numbers {
-                    *number = numbers.get(*number as usize - 1).copied().unwrap_or(*number);
-                }
-                self.volume.bytes += rows.chunk.len();
-                match steps.last_mut() {
-                    Some(Step::Insert { partitions, .. }) if self.may_share_call(partitions, &rows) => {
-                        partitions.push((*ordinal, rows));
-                    }
-                    _ => steps.push(Step::Insert { table: def.name.clone(), partitions: vec![(*ordinal, rows)], keeps_keys }),
-                }
-            }
-            self.touch(parts.into_iter().map(|(place, _)| place));
+            let (mut calls, keys) = (Calls::new(), entries(self, &def, &batch)?);
+            self.plan_inserts(&mut calls, Routed { def: def.clone(), rows: batch.clone(), parts }, (first, numbers), keeps_keys)?;
+            keys.into_iter().try_for_each(|key| self.plan_inserts(&mut calls, key, (first, numbers), false))?;
             let added = self.change(calls, vec![], commits.filter(|_| first + ROWS_AT_ONCE >= all.num_rows()));
             if added.as_ref().is_err_and(|error| error.kind() == stoa_rpc::FailureKind::DuplicateKey) {
                 self.note_read(&self.participants.database, &def.name)?;
@@ -76,6 +65,33 @@ impl ClusterTransaction {
         }
         self.note_growth(&def, all.num_rows() as u64, 0);
         Ok(all.num_rows() as u64)
+    }
+
+    /// Adds the steps that insert rows. `first` is the position of their numbers.
+    fn plan_inserts(
+        &mut self,
+        calls: &mut Calls,
+        routed: Routed,
+        (first, numbers): (usize, &[u32]),
+        keeps_keys: bool,
+    ) -> Result<()> {
+        let Routed { def, rows: batch, parts } = routed;
+        for ((address, ordinal), rows) in &parts {
+            let (mut rows, steps) =
+                (numbered(&self.participants, &batch, rows, first + 1)?, calls.entry(address.clone()).or_default());
+            for number in &mut rows.numbers {
+                *number = numbers.get(*number as usize - 1).copied().unwrap_or(*number);
+            }
+            self.volume.bytes += rows.chunk.len();
+            match steps.last_mut() {
+                Some(Step::Insert { table, partitions, .. }) if *table == def.name && self.may_share_call(partitions, &rows) => {
+                    partitions.push((*ordinal, rows));
+                }
+                _ => steps.push(Step::Insert { table: def.name.clone(), partitions: vec![(*ordinal, rows)], keeps_keys }),
+            }
+        }
+        self.touch(parts.into_iter().map(|(place, _)| place));
+        Ok(())
     }
 
     /// An upsert has locked its new keys in one copy of a REFERENCE table only. In the others, another writer could still prepare them.
@@ -90,12 +106,19 @@ impl ClusterTransaction {
 
     pub(super) fn remove(&mut self, table: &str, rows: &RowSet) -> Result<u64> {
         self.usable()?;
-        let (def, mut calls) = (self.def(table)?, Calls::new());
+        let def = self.def(table)?;
+        if def.reference || has_global_keys(&def) {
+            rows.chunks(ROWS_AT_ONCE).try_for_each(|addresses| self.remove_with_values(&def, &addresses))?;
+        } else {
+            self.remove_by_address(&def, rows)?;
+        }
+        self.note_growth(&def, 0, rows.len());
+        Ok(rows.len())
+    }
+
+    fn remove_by_address(&mut self, def: &TableDef, rows: &RowSet) -> Result<()> {
+        let mut calls = Calls::new();
         for (ordinal, rows) in rows.by_partition() {
-            if def.reference {
-                rows.chunks(ROWS_AT_ONCE).try_for_each(|addresses| self.remove_from_copies(&def, addresses))?;
-                continue;
-            }
             let (place, table) = (self.master(ordinal)?, || def.name.clone());
             let steps = calls.entry(place.0.clone()).or_default();
             if self.participants.level >= FeatureLevel::V1 {
@@ -109,21 +132,27 @@ impl ClusterTransaction {
             }
             self.touch([place]);
         }
-        self.participants.run(&calls, Purpose::Statement)?;
-        self.note_growth(&def, 0, rows.len());
-        Ok(rows.len())
+        Ok(self.participants.run(&calls, Purpose::Statement).map(drop)?)
     }
 
-    /// Deletes rows of a REFERENCE table by their addresses in one copy, which locks them, and then by their values in the others.
-    fn remove_from_copies(&mut self, def: &TableDef, addresses: Vec<u64>) -> Result<()> {
-        let (table, ordinal, count) = (|| def.name.clone(), REFERENCE, addresses.len());
-        let steps = vec![
-            Step::Read { table: table(), ordinal, addresses: addresses.clone() },
-            Step::Delete { table: table(), ordinal, addresses },
-        ];
-        let outputs = self.participants.run(&Calls::from([(self.home()?.0, steps)]), Purpose::Statement)?;
-        let chunk = one_chunk(&def.marked(&rows_read(def, outputs, count)?)?)?;
-        self.change_other_copies(vec![Step::DeleteRows { table: table(), ordinal, chunk }])
+    /// Deletes rows by address, which locks them. Their values then identify their other copies, or their entries in key tables.
+    fn remove_with_values(&mut self, def: &TableDef, addresses: &[u64]) -> Result<()> {
+        let (table, mut calls) = (|| def.name.clone(), Calls::new());
+        for ((leaf, ordinal), rows) in self.by_place(def, addresses)? {
+            let addresses = Vec::from_iter(rows.into_iter().map(|(_, address)| address));
+            let read = Step::Read { table: table(), ordinal, addresses: addresses.clone() };
+            calls.entry(leaf.clone()).or_default().extend([read, Step::Delete { table: table(), ordinal, addresses }]);
+            self.touch((!def.reference).then_some((leaf, ordinal)));
+        }
+        let rows = rows_read(def, self.participants.run(&calls, Purpose::Statement)?, addresses.len())?;
+        if !def.reference {
+            return delete_entries(self, def, &rows);
+        }
+        self.change_other_copies(vec![Step::DeleteRows {
+            table: table(),
+            ordinal: REFERENCE,
+            chunk: one_chunk(&def.marked(&rows)?)?,
+        }])
     }
 
     /// Repeats a change to the copy of a REFERENCE table that queries read.

@@ -13,7 +13,7 @@ use stoa_sql::{ColumnDef, CreateSequence, CreateTable, Like, QueryText, TableCol
 use super::definition::{self, StoredForms};
 use super::drop::Disposal;
 use super::schema::SchemaTransaction;
-use super::{collations, declarations, indexes, pipeline_guards, series, ttl};
+use super::{collations, declarations, distribution, indexes, pipeline_guards, series, ttl};
 use crate::ddl::Ddl;
 use crate::names::kinds::{self, Operation};
 use crate::names::{same_name, view};
@@ -29,8 +29,7 @@ use crate::{Error, Result, Rows, count, is_sequence};
 /// Writes the first rows of a table into a bulk load of the store, and finishes that.
 type Fill<'a> = dyn FnMut(Box<dyn Rows>) -> Result<u64> + 'a;
 
-pub(crate) fn create_table(writes: &Writes, written: &CreateTable, cancel: &CancelToken) -> Result<String> {
-    let create = &*definition::with_common_key(writes, written);
+pub(crate) fn create_table(writes: &Writes, create: &CreateTable, cancel: &CancelToken) -> Result<String> {
     let transaction = SchemaTransaction::begin(writes.store(), &[&create.name], cancel)?;
     // MySQL clients already have these as warnings.
     let mut notices: Vec<_> =
@@ -39,10 +38,15 @@ pub(crate) fn create_table(writes: &Writes, written: &CreateTable, cancel: &Canc
         "already exists, skipping"
     } else {
         publish(writes, transaction, create, None, &mut notices)?;
-        let implicit = create.reference && !written.reference && writes.store().deployment().has_leaves();
+        let implicit = writes.store().deployment().has_leaves()
+            && writes.store().table(&create.name).is_some_and(|def| is_implicit_reference(create, &def));
         if implicit { "created as a REFERENCE table, since its unique keys have no column in common" } else { "created" }
     };
     Ok(with_notices(format!("table {} {outcome}", create.name), &notices))
+}
+
+fn is_implicit_reference(create: &CreateTable, def: &TableDef) -> bool {
+    def.reference && !create.reference && create.like.is_none()
 }
 
 fn with_notices(message: String, notices: &[String]) -> String {
@@ -61,7 +65,7 @@ pub(crate) fn create_filled(
         rows.finish().map_err(Error::after_delivery)
     };
     let transaction = SchemaTransaction::begin(writes.store(), &[&create.name], &writes.cx().activity.cancel())?;
-    publish(writes, transaction, &definition::with_common_key(writes, create), Some(fill), &mut vec![])
+    publish(writes, transaction, create, Some(fill), &mut vec![])
 }
 
 pub(crate) fn create_table_as(writes: &Writes, table: &CreateTable, query: &QueryText, cancel: &CancelToken) -> Result<String> {
@@ -90,7 +94,7 @@ pub(crate) fn create_table_as(writes: &Writes, table: &CreateTable, query: &Quer
         let table = CreateTable { columns, ..table.clone() };
         let fill = &mut |load| write_query(writes, (query, &bound), load, must_stream, cancel);
         let mut notices = vec![];
-        let rows = publish(writes, transaction, &definition::with_common_key(writes, &table), Some(fill), &mut notices)?;
+        let rows = publish(writes, transaction, &table, Some(fill), &mut notices)?;
         Ok(with_notices(created_with(writes, &table.name, rows), &notices))
     })
 }
@@ -160,7 +164,11 @@ fn checked_definition(writes: &Writes, create: &CreateTable, notices: &mut Vec<S
     let mut def = match &create.like {
         Some(like) => {
             let source = writes.names().clone().with_temporary_targets().described(&like.table)?;
-            copied(create, like, &expressions::unqualified(writes.queries(), &source)?)?
+            distribution::inherit(
+                writes.cx(),
+                copied(create, like, &expressions::unqualified(writes.queries(), &source)?)?,
+                &source,
+            )?
         }
         None => {
             let notify = &mut |notice| of_clauses.push(notice);
@@ -168,9 +176,14 @@ fn checked_definition(writes: &Writes, create: &CreateTable, notices: &mut Vec<S
                 (StoredForms::of(writes), collations::of_table(writes.cx(), &create.name, create.collation)?);
             let stored = |column| collations::resolved(writes.cx(), forms.column(column), collation);
             let def = definition::table_def(create, stored, notify)?.with_collation(collation);
+            let def = distribution::choose(writes.cx(), def, !create.shard_key.is_empty())?;
             expressions::with_query_rules(writes.queries(), def, |_| true, |_| true)
         }
     };
+    if is_implicit_reference(create, &def) && writes.cx().client.mysql {
+        let what = "its unique keys have no column in common: it is a REFERENCE table, replicated to every leaf";
+        writes.cx().diagnostics.warn(format!("table {}: {what}", create.name));
+    }
     notices.extend(declarations::finish(writes.queries(), &mut def, of_clauses)?);
     notices.extend(indexes::remove_unavailable(writes.queries(), &mut def));
     let series = create.series_timestamp.as_ref().and_then(|name| def.ordinal(name));

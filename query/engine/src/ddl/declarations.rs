@@ -3,7 +3,7 @@
 use stoa_columnstore::TableDef;
 use stoa_error::internal::Part;
 use stoa_plan::types::declarations::{Declarations, Key, KeyKind, KeyValue};
-use stoa_sql::{Catalog, CreateTable, Declare, NewKey};
+use stoa_sql::{Catalog, Declare, NewKey};
 
 use super::{foreign_keys, indexes};
 use crate::names::view::table_info;
@@ -36,13 +36,6 @@ pub(crate) fn apply(def: &mut TableDef, clause: &Declare) -> Result<Option<Strin
         Declare::Option(name, value) => def.declarations_mut().set_option(name, value),
     }
     Ok(None)
-}
-
-/// Whether a unique key of a new table covers only a prefix of this column.
-pub(super) fn is_unique_by_prefix(create: &CreateTable, column: &str) -> bool {
-    create.declared.iter().any(|clause| {
-        matches!(clause, Declare::UniqueKey { key, .. } if key.parts.iter().any(|part| part.prefix.is_some() && part.is_on(column)))
-    })
 }
 
 fn describe_unique_key(def: &mut TableDef, key: &Key) {

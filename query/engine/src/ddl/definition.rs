@@ -1,7 +1,5 @@
 //! Turns the clauses of CREATE TABLE into a table definition.
 
-use std::borrow::Cow;
-
 use arrow::array::{Array, ArrayRef};
 use stoa_columnstore::{BitmapIndex, Check, ColumnDef, Computed, RowNames, TableDef, UniqueKey};
 use stoa_error::Cause;
@@ -22,27 +20,6 @@ pub(crate) fn check_ignored(writes: &Writes, create: &CreateTable) -> Result<()>
         return Ok(());
     }
     create.ignored.iter().find(|ignored| ignored.matters).map_or(Ok(()), |first| Err(first.error.clone().into()))
-}
-
-/// The table with a shard key that all of its unique keys have, if none is given; without one it is a REFERENCE table.
-pub(super) fn with_common_key<'c>(writes: &Writes, create: &'c CreateTable) -> Cow<'c, CreateTable> {
-    let mut keys = std::iter::once(&create.primary_key).filter(|key| !key.is_empty()).chain(&create.unique_keys);
-    let Some(first) = keys.next() else { return Cow::Borrowed(create) };
-    let others: Vec<&Vec<String>> = keys.collect();
-    let given = create.reference || !create.shard_key.is_empty() || create.like.is_some();
-    let is_whole = |name: &String| !declarations::is_unique_by_prefix(create, name);
-    if given || others.is_empty() && !create.primary_key.is_empty() && first.iter().all(is_whole) {
-        return Cow::Borrowed(create);
-    }
-    let is_common =
-        |name: &&String| is_whole(name) && others.iter().all(|key| key.iter().any(|other| other.eq_ignore_ascii_case(name)));
-    let shard_key: Vec<String> = first.iter().filter(is_common).cloned().collect();
-    let reference = shard_key.is_empty();
-    if reference && writes.cx().client.mysql {
-        let what = "its unique keys have no column in common: it is a REFERENCE table, replicated to every leaf";
-        writes.cx().diagnostics.warn(format!("table {}: {what}", create.name));
-    }
-    Cow::Owned(CreateTable { shard_key, reference, ..create.clone() })
 }
 
 /// The definition that a CREATE TABLE statement makes.

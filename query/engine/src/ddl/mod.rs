@@ -9,6 +9,7 @@ pub(crate) mod collations;
 pub(crate) mod create;
 mod declarations;
 pub(crate) mod definition;
+mod distribution;
 pub(crate) mod drop;
 mod foreign_keys;
 pub(crate) mod indexes;

@@ -14,7 +14,7 @@ use stoa_plan::names::{TableName, has_reserved_character, qualified, relative};
 
 use super::recycle::with_hint;
 use super::schema::SchemaTransaction;
-use super::{sequences, ttl, variables};
+use super::{distribution, sequences, ttl, variables};
 use crate::databases::Names;
 use crate::names::{kinds, same_name};
 use crate::statements::expressions;
@@ -67,7 +67,7 @@ fn restore(writes: &Writes, source: &Source<'_>, table: &str, name: &str, cancel
     }
     let new_name = |key: &str| names.iter().find(|(from, _)| from == key).map_or(key, |(_, to)| to).to_owned();
     let def = renamed(&expressions::unqualified(writes.queries(), &stored)?, &new_name).with_paused_ttl(Ttl::RESTORED);
-    let def = ttl::permitted(writes, def)?;
+    let def = distribution::inherit(writes.cx(), ttl::permitted(writes, def)?, &stored)?;
     let staged = transaction.stage_table(&TableDef { partitions: 0, ..def }, None)?;
     let rows = source.copy(&stored, store, &staged, cancel)?;
     transaction.commit()?;

@@ -42,10 +42,6 @@ pub(crate) fn create_table(
             in_backquotes(&check.condition, mysql)
         ));
     }
-    // MySQL has no such tables: clients of it get one again where the unique keys need it.
-    let (first, others) = def.unique_keys.split_first().map_or((None, &[][..]), |(first, others)| (Some(first), others));
-    let is_common = |column: &u32| others.iter().all(|key| key.columns.contains(column));
-    let needed = !others.is_empty() && !first.is_some_and(|key| key.columns.iter().any(is_common));
     // Without ENGINE the parser takes this name for the binary collation.
     let engine =
         if def.collation().is_some_and(|collation| collation.reported_name() == COLLATION) { "ENGINE=columnstore " } else { "" };
@@ -54,7 +50,7 @@ pub(crate) fn create_table(
     let options = options + &create_keys::options(def, mysql);
     let ttl = super::ttl::clause(def, zone);
     if mysql {
-        own.extend((def.reference && !needed).then(|| "REFERENCE".to_owned()));
+        own.extend(def.reference.then(|| "REFERENCE".to_owned()));
         own.extend(ttl);
         let own = if own.is_empty() { String::new() } else { ours(&own.join(" ")) };
         return Ok(format!("CREATE TABLE {} (\n  {}\n) {options}{own}", backquote_identifier(name), lines.join(",\n  ")));

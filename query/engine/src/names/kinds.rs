@@ -27,6 +27,7 @@ impl Operation {
             TableKind::Table => Ok(()),
             TableKind::Sequence { .. } => Err(self.refused(&def.name, "sequence", Cause::Other)),
             TableKind::Pipeline => Err(self.refused(&def.name, "pipeline", Cause::Other)),
+            TableKind::GlobalKey => Err(self.refused(&def.name, "key", Cause::Other)),
         }
     }
 
@@ -70,7 +71,7 @@ pub fn check_modifiable(def: &TableDef) -> Result<()> {
 pub(crate) fn is_listed(store: &dyn Store, name: &str) -> bool {
     let is_relation = store.table(name).is_none_or(|def| match def.kind() {
         TableKind::Table => true,
-        TableKind::Sequence { .. } | TableKind::Pipeline => false,
+        TableKind::Sequence { .. } | TableKind::Pipeline | TableKind::GlobalKey => false,
     });
     let decoded = TableName::decode(name);
     let is_hidden = decoded.is_temporary() || decoded.is_dropped() || decoded.is_pipeline();
@@ -98,6 +99,11 @@ pub(crate) fn fact_table(store: &dyn Store, name: &str) -> Option<String> {
     store.view(name)?;
     let TableName { database, table: plain } = TableName::decode(name);
     of_database(store, database).ok()?.into_iter().find(|(_, view)| same_name(&view.name, plain)).map(|(table, _)| table)
+}
+
+/// Whether a query can read it.
+pub(crate) fn is_readable(def: &TableDef) -> bool {
+    matches!(def.kind(), TableKind::Table | TableKind::Sequence { .. })
 }
 
 pub(crate) fn is_owned(def: &TableDef) -> bool {

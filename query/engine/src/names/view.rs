@@ -143,7 +143,7 @@ impl Catalog for View<'_> {
 
     fn stored_relation(&self, name: &str) -> Option<CatalogEntry> {
         let table =
-            self.store.table(name).filter(|def| def.pipeline().is_none()).map(|def| CatalogEntry::Table(table_info(&def)));
+            self.store.table(name).filter(|def| super::kinds::is_readable(def)).map(|def| CatalogEntry::Table(table_info(&def)));
         table.or_else(|| self.store.view(name).map(CatalogEntry::View))
     }
 

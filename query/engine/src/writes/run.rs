@@ -7,6 +7,7 @@ use std::cell::LazyCell;
 
 use arrow::array::RecordBatch;
 use stoa_columnstore::RowNames;
+use stoa_columnstore::internal::has_global_keys;
 use stoa_exec::internal::PreparedQuery;
 use stoa_exec::write::internal::{Operator, Piece, Reports, WriteHost};
 use stoa_exec::write::{WriteCounts, id_columns};
@@ -94,8 +95,8 @@ impl Execution<'_> {
         }
         let on_leaves = LazyCell::new(on_leaves);
         within(writes.transactions(), &def.name, cancel, &|transaction| {
-            // Addresses do not depend on the columns.
-            if plan.verb != Verb::Delete || plan.returning.is_some() {
+            // Addresses do not depend on the columns, but the entries of global keys do.
+            if plan.verb != Verb::Delete || plan.returning.is_some() || has_global_keys(def) {
                 check_same(transaction, def)?;
             }
             if matches!(plan.verb, Verb::Insert(_) | Verb::Merge) {

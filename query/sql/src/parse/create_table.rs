@@ -343,7 +343,7 @@ fn primary_key_not_null(table: &mut CreateTable) {
     }
 }
 
-/// Every key names columns of the table, each once, and keys of one row hold the shard key. With a query, the columns may not be
+/// Every key names columns of the table, each once. With a query, the columns may not be
 /// known yet.
 fn check_keys(table: &CreateTable, complete: bool) -> Result<(), String> {
     if complete && let Some(bare) = table.columns.iter().find(|c| c.ty == DataType::Null) {
@@ -374,11 +374,6 @@ fn check_keys(table: &CreateTable, complete: bool) -> Result<(), String> {
     let numbered = |column: &&ColumnDef| matches!(column.computed, Some(Computed::Generated(_)));
     if let Some(column) = table.columns.iter().filter(numbered).find(|column| table.shard_key.contains(&column.name)) {
         return Err(format!("generated column '{}' cannot be part of the SHARD KEY", column.name));
-    }
-    for (what, key) in unique().filter(|(_, key)| !key.is_empty() && !table.reference) {
-        if table.shard_key.iter().any(|name| !key.contains(name)) {
-            return Err(format!("{what} ({}) must contain the shard key ({})", key.join(", "), table.shard_key.join(", ")));
-        }
     }
     Ok(())
 }

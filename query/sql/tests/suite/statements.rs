@@ -73,8 +73,6 @@ fn create_table_with_unique_keys() {
     assert_eq!(table("CREATE TABLE x (a INT, b INT, SHARD KEY (a), UNIQUE KEY (b, a))").unique_keys.len(), 1);
     assert_eq!(table("CREATE REFERENCE TABLE x (a INT, b INT, SHARD KEY (a), UNIQUE KEY (b))").unique_keys.len(), 1);
     for (sql, message) in [
-        ("a INT, SHARD KEY (a), b INT UNIQUE", "UNIQUE KEY (b) must contain the shard key (a)"),
-        ("a INT, b INT, SHARD KEY (a, b), PRIMARY KEY (b)", "PRIMARY KEY (b) must contain the shard key (a, b)"),
         ("a INT, UNIQUE KEY (z)", "UNIQUE KEY: column 'z' does not exist"),
         ("a INT, UNIQUE KEY (a, a)", "UNIQUE KEY: column 'a' is specified more than once"),
         ("a INT, UNIQUE KEY ()", "a UNIQUE KEY needs columns"),

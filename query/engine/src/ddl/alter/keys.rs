@@ -4,12 +4,13 @@ use stoa_columnstore::{ColumnDef, TableDef, UniqueKey};
 use stoa_error::internal::Part;
 use stoa_sql::NewKey;
 
+use crate::context::Context;
 use crate::ddl::collations::is_collatable;
-use crate::ddl::indexes;
+use crate::ddl::{distribution, indexes};
 use crate::{Error, Result};
 
-/// The definition with more unique keys, and a shard key that all of them contain.
-pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
+/// The definition with more unique keys, and a distribution that suits them.
+pub(super) fn with_keys(cx: &Context, def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
     let mut keyed = def.clone();
     for key in keys {
         let ordinal = |name: &String| {
@@ -39,15 +40,7 @@ pub(super) fn with_keys(def: &TableDef, keys: &[NewKey]) -> Result<TableDef> {
         let at = if name == NewKey::PRIMARY { 0 } else { keyed.unique_keys.len() };
         keyed.unique_keys.insert(at, UniqueKey { name, columns });
     }
-    let is_common = |ordinal: &u32| {
-        keyed.unique_keys.iter().all(|key| key.columns.contains(ordinal))
-            && !keyed.declarations().is_unique_by_prefix(&keyed.columns[*ordinal as usize].name)
-    };
-    if keyed.reference || !keyed.shard_key.is_empty() && keyed.shard_key.iter().all(is_common) {
-        return Ok(keyed);
-    }
-    let common = keyed.unique_keys.first().map(|key| key.columns.iter().copied().filter(is_common).collect()).unwrap_or_default();
-    Ok(TableDef { reference: Vec::is_empty(&common), shard_key: common, ..keyed })
+    distribution::inherit(cx, keyed, def)
 }
 
 /// With ALTER COLUMN TYPE, a key column can only be cast between integer types or between JSON and nested types, or change its collation.
@@ -90,7 +83,7 @@ fn is_in_key(def: &TableDef, ordinal: u32) -> bool {
 }
 
 /// The definition whose keys omit a column; `None` if none contains it. Unique keys without other columns are dropped.
-pub(super) fn without_column(def: &TableDef, ordinal: u32) -> Result<Option<TableDef>> {
+pub(super) fn without_column(cx: &Context, def: &TableDef, ordinal: u32) -> Result<Option<TableDef>> {
     if !is_in_key(def, ordinal) {
         return Ok(None);
     }
@@ -100,5 +93,5 @@ pub(super) fn without_column(def: &TableDef, ordinal: u32) -> Result<Option<Tabl
     for key in [&mut def.shard_key, &mut def.sort_key].into_iter().chain(unique) {
         key.retain(|column| *column != ordinal);
     }
-    if def.unique_keys.is_empty() { Ok(Some(def)) } else { with_keys(&def, &[]).map(Some) }
+    with_keys(cx, &def, &[]).map(Some)
 }

@@ -2,8 +2,10 @@
 //!
 //! Small writes that move no rows run there in one call, and large ones at the end of their fragments. The operator stays in the session for
 //! other point writes, large writes to reference tables and most sequence functions, and if the coordinator computes its input.
+//! It also stays there if it changes the entries of global keys, which the transaction maintains.
 
 use arrow::datatypes::DataType;
+use stoa_columnstore::internal::has_global_keys;
 use stoa_columnstore::{ColumnDef, Computed, TableDef, TableKind, encode_definition};
 use stoa_exec::write::internal::runs_in_stages;
 use stoa_exec::write::{RowProgram, WriteCounts, id_columns};
@@ -52,7 +54,9 @@ fn leaves_run_steps(store: &dyn Store, def: &TableDef, steps: &[WriteStep]) -> b
                 && !def.columns.iter().any(ColumnDef::is_interval)
         }) && assignments.iter().all(|(set_list, _)| leaves_run(store, set_list))
     };
+    let keeps_keys = |step: &WriteStep| matches!(step.kind, WriteKind::Update { keeps_keys: true, .. });
     store.has_leaf_writes()
+        && (!has_global_keys(def) || steps.iter().all(keeps_keys))
         && matches!(def.kind(), TableKind::Table | TableKind::Sequence { .. })
         && steps.iter().all(is_supported)
 }
@@ -131,6 +135,9 @@ fn on_leaves(queries: &Queries, def: &TableDef, draft: &Draft<'_>, steps: &[Writ
     }
     let inputs = vec![leaf_input(source, clauses.iter().all(|clause| ignores_order(def, clause, returns)))?];
     let in_place = clauses.iter().all(|clause| is_in_place(def, clause));
+    if !in_place && has_global_keys(def) {
+        return None;
+    }
     let writes_generated = clauses.iter().filter(|clause| clause.inserts()).any(|clause| {
         def.columns.iter().enumerate().any(|(ordinal, column)| is_generated(def, ordinal) && is_named(clause.columns, column))
     });

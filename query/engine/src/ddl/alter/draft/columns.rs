@@ -108,7 +108,7 @@ impl Draft<'_> {
     }
 
     pub(super) fn drop_keyed_column(&mut self, name: &str) -> Result<()> {
-        if let Some(def) = keys::without_column(&self.def, self.ordinal(name)? as u32)? {
+        if let Some(def) = keys::without_column(self.writes.cx(), &self.def, self.ordinal(name)? as u32)? {
             (self.def, self.rebuilds) = (def, true);
         }
         self.drop_column(name)

@@ -11,7 +11,7 @@ use crate::{Error, Result};
 
 impl Draft<'_> {
     pub(super) fn add_keys(&mut self, new: &[NewKey]) -> Result<()> {
-        let mut keyed = keys::with_keys(&self.def, new)?;
+        let mut keyed = keys::with_keys(self.writes.cx(), &self.def, new)?;
         collations::resolve_json_keys(self.writes.cx(), &mut keyed, |key| !self.def.unique_keys.contains(key));
         collations::resolve_float_keys(self.writes.cx(), &mut keyed, |key| !self.def.unique_keys.contains(key));
         (self.def, self.rebuilds) = (keyed, true);
@@ -43,7 +43,7 @@ impl Draft<'_> {
                 self.add_keys(&[NewKey { name, columns }])?;
                 declarations::apply(&mut self.def, clause)?;
                 // A prefix may take a column out of the shard key.
-                self.def = keys::with_keys(&self.def, &[])?;
+                self.def = keys::with_keys(self.writes.cx(), &self.def, &[])?;
             }
             Declare::ColumnComment(column, text) if let Ok(ordinal) = self.final_ordinal(column) => {
                 self.set_comment(ordinal, text);

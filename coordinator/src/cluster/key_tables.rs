@@ -1,0 +1,60 @@
+//! The life cycle of the tables that enforce global keys ([`GlobalKey`]). They enter and leave the catalog in the same commit as their
+//! owner or its key. In between they are ordinary sharded tables, which fail over, move and split with their partitions.
+
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+
+use stoa_columnstore::internal::{GlobalKey, global_keys, has_global_keys};
+use stoa_columnstore::{SchemaChange, TableDef};
+use stoa_engine::{Error, Result};
+use stoa_plan::names::has_reserved_character;
+use stoa_rpc::Failure;
+
+use super::Database;
+
+/// The global keys of a table, each with its key table.
+pub(super) fn of<'a>(database: &Database, owner: &'a TableDef) -> Result<Vec<(GlobalKey<'a>, Arc<TableDef>)>> {
+    let found = global_keys(owner).map(|key| Some((key, database.tables.get(&key.table_name())?.clone())));
+    Ok(found.collect::<Option<_>>().ok_or_else(|| stoa_columnstore::Error::Altered(owner.name.clone()))?)
+}
+
+/// A new table, with an identity if it needs one, and its key tables.
+pub(super) fn create(owner: TableDef) -> (TableDef, Vec<TableDef>) {
+    let owner = if has_global_keys(&owner) { owner.identified(RandomState::new().hash_one(0).max(1)) } else { owner };
+    let tables = global_keys(&owner).map(|key| key.definition().with_version(owner.version())).collect();
+    (owner, tables)
+}
+
+/// The changes of key tables that commit together with a change of their owner.
+pub(super) fn follow(database: &Database, change: &SchemaChange) -> Result<Vec<SchemaChange>> {
+    let mut wanted =
+        Vec::from_iter(change.redefined().into_iter().flat_map(|(_, def)| global_keys(def)).map(GlobalKey::definition));
+    let owners = change.tables().filter_map(|table| database.tables.get(&table.name.to_lowercase()));
+    let mut changes = vec![];
+    for stored in owners.flat_map(|owner| global_keys(owner)).filter_map(|key| database.tables.get(&key.table_name())) {
+        match wanted.iter().position(|def| def.name == stored.name).map(|at| wanted.swap_remove(at)) {
+            None => changes.push(SchemaChange::Drop(stored.table_version())),
+            Some(def) if def.columns == stored.columns && def.unique_keys == stored.unique_keys => {}
+            Some(def) => changes.push(SchemaChange::Alter { table: stored.table_version(), def }),
+        }
+    }
+    if wanted.is_empty() || change.redefined().is_some_and(|(_, def)| def.is_dropped()) {
+        return Ok(changes);
+    }
+    Err(Error::Invalid(format!("table '{}': a global key can be added only by rebuilding the table", change.name())))
+}
+
+/// The quoted name of the key table that a failure is about, and its owner.
+pub(super) fn named_in<'a>(database: &'a Database, failure: &Failure) -> Option<(String, &'a TableDef)> {
+    let owners = has_reserved_character(&failure.message).then(|| database.tables.values())?;
+    let mut names = owners.flat_map(|owner| global_keys(owner).map(move |key| (format!("'{}'", key.table_name()), &**owner)));
+    names.find(|(name, _)| failure.message.contains(name))
+}
+
+/// Makes a failure name the owner instead of a key table.
+pub(super) fn attributed(database: &Database, mut failure: Failure) -> Failure {
+    if let Some((name, owner)) = named_in(database, &failure) {
+        failure.message = failure.message.replace(&name, &format!("'{}'", owner.name));
+    }
+    failure
+}
