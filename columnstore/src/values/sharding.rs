@@ -3,7 +3,7 @@
 //! Integers, dates, decimals and booleans hash by their value, whatever their width, so that equal keys of tables that join meet in
 //! the same partition. Floats hash by their bits, zeros being one value.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use arrow::array::{Array, ArrayRef, AsArray, StringViewArray, UInt32Array};
 use arrow::datatypes::{DataType, UInt32Type};
@@ -47,7 +47,7 @@ pub struct ShardHasher {
 }
 
 struct Dictionary {
-    entries: ArrayRef,
+    entries: Weak<dyn Array>,
     /// Rows that had it so far.
     rows: usize,
     hashes: Arc<OnceLock<Vec<u64>>>,
@@ -67,9 +67,10 @@ impl ShardHasher {
         let coded = column.as_dictionary_opt::<UInt32Type>()?;
         let hashes = {
             let mut known = self.dictionaries.lock();
-            let at = known.iter().position(|known| Arc::ptr_eq(&known.entries, coded.values())).unwrap_or_else(|| {
-                known.truncate(REMEMBERED - 1);
-                known.insert(0, Dictionary { entries: coded.values().clone(), rows: 0, hashes: Arc::default() });
+            let at = known.iter().position(|known| std::ptr::addr_eq(known.entries.as_ptr(), Arc::as_ptr(coded.values()))).unwrap_or_else(|| {
+                known.retain(|known| known.entries.strong_count() > 0);
+known.truncate(REMEMBERED - 1);
+                known.insert(0, Dictionary { entries: Arc::downgrade(coded.values()), rows: 0, hashes: Arc::default() });
                 0
             });
             known[at].rows += coded.len();

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, UInt32Array, new_null_array};
 use arrow::compute::{concat, is_null, take};
@@ -93,7 +93,8 @@ pub(crate) struct PerEntry {
 /// The results for one dictionary.
 #[derive(Clone)]
 struct Known {
-    entries: ArrayRef,
+    /// Reserves the address of the dictionary without preventing its eviction.
+    entries: Weak<dyn Array>,
     /// One per entry; `None` if the expression fails for some entry or for NULL, which rows may not hold.
     results: Option<ArrayRef>,
     /// For NULL.
@@ -134,7 +135,7 @@ impl PerEntry {
 
     fn known(&self, entries: &ArrayRef) -> Known {
         let mut cache = self.cache.lock();
-        if let Some(at) = cache.iter().position(|k| same(&k.entries, entries)) {
+        if let Some(at) = cache.iter().position(|k| std::ptr::addr_eq(k.entries.as_ptr(), Arc::as_ptr(entries))) {
             return cache[at].clone();
         }
         drop(cache);
@@ -143,7 +144,7 @@ impl PerEntry {
         // The cache is not charged to the query, so it keeps no large results.
         let results = self.over(entries.clone()).ok().filter(|_| for_null.is_ok() && mark.bytes() <= WORKING_MEMORY);
         let mut known =
-            Known { entries: entries.clone(), results, for_null: for_null.ok().filter(|v| v.is_valid(0)), with_null: false };
+            Known { entries: Arc::downgrade(entries), results, for_null: for_null.ok().filter(|v| v.is_valid(0)), with_null: false };
         if let (Some(results), Some(for_null)) = (&known.results, &known.for_null)
             && *results.data_type() == Arrow::Utf8View
             && results.null_count() == 0
@@ -152,6 +153,7 @@ impl PerEntry {
             known = Known { results: Some(all), for_null: None, with_null: true, ..known };
         }
         cache = self.cache.lock();
+cache.retain(|known| known.entries.strong_count() > 0);
         if cache.len() >= REMEMBERED {
             cache.remove(0);
         }

@@ -1,6 +1,6 @@
 //! Strings to small numbers, once per dictionary entry.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, UInt32Array};
 use arrow::datatypes::UInt32Type;
@@ -11,7 +11,6 @@ use super::groups::Choice;
 use super::table::{FREE, without_group};
 use super::wide::WideGroups;
 use crate::batch::columns::gather;
-use crate::expression::same;
 use crate::{Bounds, Result};
 
 /// The distinct strings seen, numbered from 0 in order of appearance.
@@ -19,7 +18,7 @@ use crate::{Bounds, Result};
 pub(crate) struct Interner {
     set: WideGroups,
     /// Codes of the entries of dictionaries seen, and behind them that of NULL.
-    dictionaries: Vec<(ArrayRef, Vec<u32>)>,
+    dictionaries: Vec<(Weak<dyn Array>, Vec<u32>)>,
     /// All strings, so that slices of the groups share one dictionary.
     column: OnceLock<ArrayRef>,
 }
@@ -69,12 +68,12 @@ impl Interner {
             fresh.values().iter().zip(numbers).for_each(|(entry, number)| map[*entry as usize] = number + 1);
             unknown.iter().for_each(|row| codes[*row as usize] = map[keys[*row as usize] as usize]);
         }
-        self.dictionaries.push((entries.clone(), owned));
+        self.dictionaries.push((Arc::downgrade(entries), owned));
         Ok(codes)
     }
 
     fn take_map(&mut self, entries: &ArrayRef) -> Vec<u32> {
-        if let Some(at) = self.dictionaries.iter().position(|(known, _)| same(known, entries)) {
+        if let Some(at) = self.dictionaries.iter().position(|(known, _)| std::ptr::addr_eq(known.as_ptr(), Arc::as_ptr(entries))) {
             return self.dictionaries.remove(at).1;
         }
         if self.dictionaries.len() >= REMEMBERED {
