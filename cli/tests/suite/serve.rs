@@ -31,6 +31,12 @@ pub fn start(command: &mut Command, data: &Path) -> Server {
 }
 
 impl Server {
+    #[cfg(target_os = "linux")]
+    pub fn heap_kib(&self) -> usize {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
+        status.split_whitespace().skip_while(|word| *word != "RssAnon:").nth(1).unwrap().parse().unwrap()
+    }
+
     pub fn stop(mut self) -> String {
         let pid = self.child.id().to_string();
         assert!(Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());
@@ -40,7 +46,7 @@ impl Server {
     }
 }
 
-fn sql(data: &Path, statements: &str) -> String {
+pub fn sql(data: &Path, statements: &str) -> String {
     let output = stoa(&["sql", "--format", "csv", "-c", statements, "--data"]).arg(data).output().unwrap();
     assert!(output.status.success(), "{}", text(&output));
     text(&output)
@@ -75,15 +81,11 @@ fn an_update_of_wide_rows_stays_within_the_memory_limit() {
     sql(&data, "CREATE TABLE t AS SELECT i, concat(i, repeat('abcd', 1000)) AS s FROM generate_series(1, 16000) g(i)");
     sql(&data, "OPTIMIZE TABLE t FULL");
     let server = start(&mut stoa(&["serve", "--threads", "2", "--memory-limit", "32MiB"]), &data);
-    let heap_kib = || {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", server.child.id())).unwrap();
-        status.split_whitespace().skip_while(|word| *word != "RssAnon:").nth(1).unwrap().parse::<usize>().unwrap()
-    };
     sql(&data, "SELECT 1");
-    let (before, mut peak) = (heap_kib(), 0);
+    let (before, mut peak) = (server.heap_kib(), 0);
     let update = std::thread::spawn(move || sql(&data, "BEGIN; UPDATE t SET i = 0; ROLLBACK"));
     while !update.is_finished() {
-        peak = peak.max(heap_kib());
+        peak = peak.max(server.heap_kib());
         let_time_pass("the sampling interval", std::time::Duration::from_millis(5));
     }
     server.stop();

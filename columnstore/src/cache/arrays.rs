@@ -67,3 +67,25 @@ fn detached(array: &ArrayRef) -> Result<ArrayRef> {
         _ => Arc::clone(array),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::{DictionaryArray, UInt32Array};
+
+    use super::*;
+
+    #[test]
+    fn a_dictionary_is_charged_until_its_last_strings_are_detached() {
+        let entries: ArrayRef = Arc::new(StringViewArray::from_iter_values((0..1000).map(|n| format!("{n:050}"))));
+        let (owned, charged) = (Arc::downgrade(&entries), Charged::array(entries));
+        let codes = UInt32Array::from(vec![Some(999), None, Some(7)]);
+        let flat = take(&*charged, &codes, None).unwrap();
+        let coded: ArrayRef = Arc::new(DictionaryArray::new(codes, Arc::clone(&*charged)));
+        let copies = [&flat, &coded].map(|array| detached(array).unwrap());
+        assert!(copies.iter().all(|copy| copy == &flat));
+        drop((charged, coded));
+        assert_eq!(owned.strong_count(), 1);
+        drop(flat);
+        assert_eq!(owned.strong_count(), 0);
+    }
+}

@@ -77,3 +77,28 @@ impl<T: Send + Sync> Evict for Slot<T> {
         evicted.is_some()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Two turns of the hand.
+    fn sweep(cached: &Cached<u32>) -> bool {
+        let slot = cached.0.get().unwrap();
+        slot.try_evict() || slot.try_evict()
+    }
+
+    #[test]
+    fn only_unpinned_values_are_evicted() {
+        let (cached, group) = (Cached::default(), Group::default());
+        let pinned = cached.insert(1, 0, &group);
+        assert_eq!(*cached.insert(2, 0, &group), 1);
+        assert!(!sweep(&cached));
+        let hold = group.hold();
+        drop(pinned);
+        assert!(!sweep(&cached) && cached.get().is_some());
+        drop(hold);
+        assert!(sweep(&cached) && !cached.is_present() && cached.was_filled());
+        assert_eq!(*cached.insert(3, 0, &group), 3);
+    }
+}

@@ -58,7 +58,7 @@ impl<'a> AddedRows<'a> {
             }
         }
         for Stored { segment, .. } in self.segments() {
-let _hold = segment.hold();
+            let _hold = segment.hold();
             for first in (0..segment.rows()).step_by(BATCH_ROWS) {
                 let rows = BATCH_ROWS.min(segment.rows() - first);
                 let columns =

@@ -67,12 +67,15 @@ impl ShardHasher {
         let coded = column.as_dictionary_opt::<UInt32Type>()?;
         let hashes = {
             let mut known = self.dictionaries.lock();
-            let at = known.iter().position(|known| std::ptr::addr_eq(known.entries.as_ptr(), Arc::as_ptr(coded.values()))).unwrap_or_else(|| {
-                known.retain(|known| known.entries.strong_count() > 0);
-known.truncate(REMEMBERED - 1);
-                known.insert(0, Dictionary { entries: Arc::downgrade(coded.values()), rows: 0, hashes: Arc::default() });
-                0
-            });
+            let at = known
+                .iter()
+                .position(|known| std::ptr::addr_eq(known.entries.as_ptr(), Arc::as_ptr(coded.values())))
+                .unwrap_or_else(|| {
+                    known.retain(|known| known.entries.strong_count() > 0);
+                    known.truncate(REMEMBERED - 1);
+                    known.insert(0, Dictionary { entries: Arc::downgrade(coded.values()), rows: 0, hashes: Arc::default() });
+                    0
+                });
             known[at].rows += coded.len();
             (known[at].rows >= coded.values().len()).then(|| known[at].hashes.clone())?
         };

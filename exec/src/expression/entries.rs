@@ -143,8 +143,12 @@ impl PerEntry {
         let mark = Mark::here();
         // The cache is not charged to the query, so it keeps no large results.
         let results = self.over(entries.clone()).ok().filter(|_| for_null.is_ok() && mark.bytes() <= WORKING_MEMORY);
-        let mut known =
-            Known { entries: Arc::downgrade(entries), results, for_null: for_null.ok().filter(|v| v.is_valid(0)), with_null: false };
+        let mut known = Known {
+            entries: Arc::downgrade(entries),
+            results,
+            for_null: for_null.ok().filter(|v| v.is_valid(0)),
+            with_null: false,
+        };
         if let (Some(results), Some(for_null)) = (&known.results, &known.for_null)
             && *results.data_type() == Arrow::Utf8View
             && results.null_count() == 0
@@ -153,7 +157,7 @@ impl PerEntry {
             known = Known { results: Some(all), for_null: None, with_null: true, ..known };
         }
         cache = self.cache.lock();
-cache.retain(|known| known.entries.strong_count() > 0);
+        cache.retain(|known| known.entries.strong_count() > 0);
         if cache.len() >= REMEMBERED {
             cache.remove(0);
         }

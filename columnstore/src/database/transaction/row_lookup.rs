@@ -65,7 +65,7 @@ fn scan(table: &Table, predicates: &[(usize, Predicate)], visit: &mut Visit<'_>)
     for partition in 0..table.partitions.len() {
         for unit in table.scanned(partition)? {
             let (segment, deleted) = (&unit.segment, unit.deleted.unwrap_or_default());
-let _hold = segment.hold();
+            let _hold = segment.hold();
             let mut mask = vec![u64::MAX; segment.rows() / 64];
             mask.extend((!segment.rows().is_multiple_of(64)).then(|| (1 << (segment.rows() % 64)) - 1));
             for (ordinal, predicate) in predicates {

@@ -73,7 +73,8 @@ impl Interner {
     }
 
     fn take_map(&mut self, entries: &ArrayRef) -> Vec<u32> {
-        if let Some(at) = self.dictionaries.iter().position(|(known, _)| std::ptr::addr_eq(known.as_ptr(), Arc::as_ptr(entries))) {
+        if let Some(at) = self.dictionaries.iter().position(|(known, _)| std::ptr::addr_eq(known.as_ptr(), Arc::as_ptr(entries)))
+        {
             return self.dictionaries.remove(at).1;
         }
         if self.dictionaries.len() >= REMEMBERED {

@@ -1,0 +1,57 @@
+//! Tables whose dictionaries exceed the memory limit. The cache belongs to a process, so each test starts its own server.
+
+use std::path::Path;
+
+use crate::binary::stoa;
+use crate::serve::{Server, sql, start};
+
+/// Each segment has a dictionary of 2,000 strings in `s`, which take about 16 bytes per repeat.
+fn load(data: &Path, table: &str, segments: usize, repeats: usize, other_columns: &str) {
+    let string = format!("concat(i DIV 8000, '/', i * 7919 % 2000, repeat('/a/path/to/pages', {repeats}))");
+    let rows = format!("SELECT i, {string} AS s FROM generate_series(0, {}) g(i)", 8000 * segments - 1);
+    let create = format!("CREATE TABLE {table} AS SELECT i, s {other_columns} FROM ({rows}) r; OPTIMIZE TABLE {table} FLUSH");
+    let output =
+        stoa(&["sql", "--threads", "1", "-c", &create, "--data"]).arg(data).env("STOA_SEGMENT_ROWS", "8000").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+fn serve(data: &Path, limit: &str) -> Server {
+    start(stoa(&["serve", "--threads", "2", "--memory-limit", limit]).env("STOA_SEGMENT_ROWS", "8000"), data)
+}
+
+#[test]
+fn evictions_do_not_change_results() {
+    const QUERIES: &str = "
+        SELECT count(*), sum(i) FROM t WHERE s LIKE '%7/1%';
+        SELECT count(*) FROM t WHERE s < '2' OR i < 10;
+        SELECT i, s FROM t WHERE i % 997 = 0 ORDER BY s, i;
+        SELECT left(s, 3), count(*), max(s) FROM t GROUP BY 1 ORDER BY 1;
+        SELECT i, s FROM t ORDER BY s DESC, i LIMIT 3;
+        SELECT count(*), sum(a.i) FROM t a JOIN t b ON a.s = b.s WHERE b.i % 1009 = 0;
+        SELECT min(j->>'$.url'), count(*) FROM t WHERE j->>'$.url' LIKE '%/19%';
+        SELECT * FROM t WHERE i = 54321";
+    let folder = tempfile::tempdir().unwrap();
+    let data = folder.path().join("data");
+    load(&data, "t", 12, 12, ", json_object('url', s) AS j");
+    let (expected, server) = (sql(&data, QUERIES), serve(&data, "8MiB"));
+    let results =
+        std::thread::scope(|scope| [(); 2].map(|()| scope.spawn(|| sql(&data, QUERIES))).map(|client| client.join().ok()));
+    server.stop();
+    assert_eq!(results, [Some(expected.clone()), Some(expected)]);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_heap_does_not_grow_with_the_dictionaries_read() {
+    let folder = tempfile::tempdir().unwrap();
+    let data = folder.path().join("data");
+    load(&data, "small", 4, 64, "");
+    load(&data, "large", 20, 64, "");
+    let server = serve(&data, "8MiB");
+    let [before, after] = ["small", "large"].map(|table| {
+        sql(&data, &format!("SELECT count(*) FROM {table} WHERE s LIKE '%7/1%'"));
+        server.heap_kib()
+    });
+    server.stop();
+    assert!(after < before + (20 << 10), "the heap grew from {before} to {after} KiB");
+}
