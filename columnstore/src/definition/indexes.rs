@@ -1,8 +1,11 @@
 //! Secondary indexes in table definitions.
 
-use super::TableDef;
+use stoa_types::{Collation, KeyColumn};
 
-/// Most columns of a secondary index, as in MySQL. Each leftmost prefix is stored.
+use super::TableDef;
+use crate::encoding::is_scalar;
+
+/// Most columns of a secondary index, as in MySQL.
 const MAX_INDEX_COLUMNS: usize = 16;
 /// Most secondary indexes of a table, as in MySQL.
 const MAX_INDEXES: usize = 64;
@@ -14,6 +17,41 @@ pub struct IndexDef {
     pub name: String,
     /// Ordinals of its columns.
     pub columns: Vec<u32>,
+}
+
+/// A unique key or a secondary index.
+#[derive(Clone, Copy, Debug)]
+pub struct TableIndex<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// Ordinals of its columns.
+    pub columns: &'a [u32],
+    /// Whether it is a unique key.
+    pub is_unique: bool,
+}
+
+impl<'a> TableIndex<'a> {
+    /// The columns of its ordered index: those before the first whose values have no order in storage.
+    #[must_use]
+    pub fn ordered(self, def: &TableDef) -> &'a [u32] {
+        let columns = self.columns.iter().map(|ordinal| &def.columns[*ordinal as usize]);
+        let ordered = columns.take_while(|column| {
+            column.ty.is_integer() || is_scalar(&column.ty) && def.key_collation(column) != Some(Collation::JSON_KEY)
+        });
+        &self.columns[..ordered.count()]
+    }
+}
+
+/// The unique keys of a table, then its secondary indexes.
+pub fn table_indexes(def: &TableDef) -> impl Iterator<Item = TableIndex<'_>> {
+    let unique = def.unique_keys.iter().map(|key| TableIndex { name: &key.name, columns: &key.columns, is_unique: true });
+    unique.chain(def.indexes().iter().map(|index| TableIndex { name: &index.name, columns: &index.columns, is_unique: false }))
+}
+
+/// A column as ordered indexes compare it: by whole values, even where only a prefix is unique.
+#[must_use]
+pub fn ordered_column(def: &TableDef, ordinal: u32) -> KeyColumn {
+    KeyColumn { ordinal, collation: def.columns[ordinal as usize].collation(), prefix: None }
 }
 
 /// Where [`TableDef::revision`] comes from. A change of indexes alone keeps the revision, so that plans and transactions stay valid.

@@ -2,7 +2,9 @@
 
 pub(crate) mod bitmap_index;
 pub(crate) mod frequent;
+pub(crate) mod key_encoding;
 pub(crate) mod key_index;
+pub(crate) mod ordered;
 pub(crate) mod pages;
 pub(crate) mod segment_index;
 pub(crate) mod sketch;

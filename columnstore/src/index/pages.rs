@@ -6,6 +6,7 @@
 //! A reader copies a page and verifies the copy on every access. So opening costs nothing, and neither a change under a mapping nor an
 //! unreadable sector goes unnoticed. The checksum also covers the page's position and a seed, which catches misplaced writes.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use arrow::buffer::Buffer;
@@ -19,6 +20,7 @@ const PAGE_BYTES: usize = 4 * (WORDS + 1);
 pub(crate) struct Damaged;
 
 /// See the module.
+#[derive(Clone)]
 pub(crate) struct Pages {
     pub(crate) bytes: Buffer,
     pub(crate) seed: u32,
@@ -40,13 +42,17 @@ impl Pages {
     }
 
     pub(super) fn cursor(&self) -> Cursor<'_> {
-        Cursor { pages: self, loaded: 0..0, page: [[0; 4]; WORDS + 1] }
+        Cursor { pages: Cow::Borrowed(self), loaded: 0..0, page: [[0; 4]; WORDS + 1] }
+    }
+
+    pub(super) fn owning_cursor(&self) -> Cursor<'static> {
+        Cursor { pages: Cow::Owned(self.clone()), loaded: 0..0, page: [[0; 4]; WORDS + 1] }
     }
 }
 
 /// Reads words, and keeps the last page.
 pub(super) struct Cursor<'a> {
-    pages: &'a Pages,
+    pages: Cow<'a, Pages>,
     /// The positions of the words in `page`.
     loaded: Range<usize>,
     page: [[u8; 4]; WORDS + 1],

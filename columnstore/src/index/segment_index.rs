@@ -1,11 +1,12 @@
 //! The index of some columns of a segment, stored in [`Pages`].
 //!
 //! ```text
-//! index  = kind:u32 owner:u64 count:u32 (hash | sparse)
+//! index  = kind:u32 owner:u64 count:u32 (hash | sparse | ordered)
 //! hash   = starts:[u32; count + 1] entries:[u32]     `count` buckets; an entry is a tag of 12 bits above a row of 20
 //! sparse = firsts:[i64; count]                       the first value of each block of a sorted leading column
 //! ```
-//! Both kinds give candidates, which the caller compares with the values. Hashes are those of sharding, which never change.
+//! Hash and sparse indexes check whole unique keys in batches; [ordered](super::ordered) ones serve all other searches.
+//! All give candidates, which the caller compares with the values. Hashes are those of sharding, which never change.
 
 use std::ops::Range;
 
@@ -14,13 +15,15 @@ use arrow::buffer::Buffer;
 use arrow::datatypes::{DataType, Int64Type};
 
 use super::key_index::{has_key, spread};
+use super::ordered::OrderedIndex;
 use super::pages::{Cursor, Damaged, Pages};
 use crate::values::sharding::shard_hashes;
 use crate::{BLOCK_ROWS, Result};
 
 const HASH: u32 = u32::from_le_bytes(*b"SIH1");
 const SPARSE: u32 = u32::from_le_bytes(*b"SIS1");
-const HEADER_WORDS: usize = 4;
+const ORDERED: u32 = u32::from_le_bytes(*b"SIO1");
+pub(super) const HEADER_WORDS: usize = 4;
 const ROW_BITS: u32 = 20;
 const TAG_BITS: u32 = u32::BITS - ROW_BITS;
 /// Gives about 5 bytes per row, and a false positive in one of 1,000 probes.
@@ -35,10 +38,19 @@ const BUILD_ROWS: usize = 16 * BLOCK_ROWS;
 /// Gives the indexed columns of a range of rows.
 pub(crate) type ReadKeys<'a> = &'a dyn Fn(Range<usize>) -> Result<Vec<ArrayRef>>;
 
+/// What an index is built for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum IndexKind {
+    /// Lookups of whole keys: a hash or sparse index.
+    Equality,
+    Ordered,
+}
+
 /// See the module.
 pub(crate) enum SegmentIndex {
     Hash(HashIndex),
     Sparse(Vec<i64>),
+    Ordered(OrderedIndex),
 }
 
 /// A static hash table from keys to rows. Keys with a NULL are left out.
@@ -49,10 +61,13 @@ pub(crate) struct HashIndex {
 
 impl SegmentIndex {
     /// The bytes of an index. `owner` identifies the segment's content and the columns.
-    pub(crate) fn build(owner: u64, rows: usize, read: ReadKeys<'_>) -> Result<Buffer> {
+    pub(crate) fn build(kind: IndexKind, owner: u64, rows: usize, read: ReadKeys<'_>) -> Result<Buffer> {
         let header = |kind: u32, count: usize| vec![kind, owner as u32, (owner >> 32) as u32, count as u32];
         let mut words;
-        if let Some(firsts) = sorted_firsts(rows, read)? {
+        if kind == IndexKind::Ordered {
+            words = header(ORDERED, rows);
+            OrderedIndex::write(rows, read, &mut words)?;
+        } else if let Some(firsts) = sorted_firsts(rows, read)? {
             words = header(SPARSE, firsts.len());
             words.extend(firsts.iter().flat_map(|first| [*first as u32, (first >> 32) as u32]));
         } else {
@@ -70,6 +85,7 @@ impl SegmentIndex {
         let mut long = |at: usize| Ok::<_, Damaged>(u64::from(cursor.word(at)?) | (u64::from(cursor.word(at + 1)?) << 32));
         match (kind, long(1)? == owner) {
             (HASH, true) => Ok(SegmentIndex::Hash(HashIndex { pages, buckets: count })),
+            (ORDERED, true) => OrderedIndex::open(pages, count).map(SegmentIndex::Ordered),
             (SPARSE, true) => {
                 let firsts = (0..count).map(|block| long(HEADER_WORDS + 2 * block).map(u64::cast_signed));
                 firsts.collect::<std::result::Result<_, _>>().map(SegmentIndex::Sparse)
@@ -80,7 +96,11 @@ impl SegmentIndex {
 
     /// Verifies the pages that opening did not read.
     pub(crate) fn verify(&self) -> std::result::Result<(), Damaged> {
-        let SegmentIndex::Hash(HashIndex { pages, buckets }) = self else { return Ok(()) };
+        let HashIndex { pages, buckets } = match self {
+            SegmentIndex::Hash(index) => index,
+            SegmentIndex::Sparse(_) => return Ok(()),
+            SegmentIndex::Ordered(index) => return index.verify(),
+        };
         let (mut cursor, last) = (pages.cursor(), HEADER_WORDS + buckets);
         (0..=last + cursor.word(last)? as usize).try_for_each(|at| cursor.word(at).map(drop))
     }
@@ -127,7 +147,7 @@ fn place(hash: u64, buckets: usize) -> (usize, u32) {
     ((scaled >> TAG_BITS) as usize, (scaled as u32) << ROW_BITS)
 }
 
-fn batches(rows: usize) -> impl Iterator<Item = Range<usize>> {
+pub(super) fn batches(rows: usize) -> impl Iterator<Item = Range<usize>> {
     (0..rows).step_by(BUILD_ROWS).map(move |first| first..rows.min(first + BUILD_ROWS))
 }
 
@@ -198,7 +218,8 @@ mod tests {
 
     fn built() -> Buffer {
         let column: ArrayRef = Arc::new(Int64Array::from(values()));
-        SegmentIndex::build(OWNER, column.len(), &|rows| Ok(vec![column.slice(rows.start, rows.len())])).unwrap()
+        SegmentIndex::build(IndexKind::Equality, OWNER, column.len(), &|rows| Ok(vec![column.slice(rows.start, rows.len())]))
+            .unwrap()
     }
 
     fn probe_all(bytes: &[u8]) -> std::result::Result<Vec<(u32, u32)>, Damaged> {

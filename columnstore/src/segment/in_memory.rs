@@ -91,16 +91,17 @@ impl Segment {
     /// As [`Segment::index_rows`], for rows in memory too. The hashes are distinct.
     #[must_use]
     pub fn candidates(&self, key: &[u32], hashes: &[u64], most: usize) -> Option<Vec<u32>> {
-        self.live_candidates(key, hashes, most, None)
+        if self.is_in_memory() { self.live_candidates(key, hashes, most, None) } else { self.index_rows(key, hashes, most) }
     }
 
     /// The same without deleted rows. In memory, where a row that is often updated has many versions, they do not count toward `most`.
+    /// A stored segment may have no hash index but those of its unique keys.
     #[doc(hidden)]
     #[must_use]
     pub fn live_candidates(&self, key: &[u32], hashes: &[u64], most: usize, deleted: Option<&RoaringBitmap>) -> Option<Vec<u32>> {
         let is_live = |row: &u32| deleted.is_none_or(|deleted| !deleted.contains(*row));
         let Some(memory) = &self.memory else {
-            let mut rows = self.index_rows(key, hashes, most)?;
+            let mut rows = self.hashed_rows(key, hashes, most, !self.stores_indexes() && self.is_unique_key(key))?;
             rows.retain(is_live);
             return Some(rows);
         };

@@ -2,6 +2,9 @@
 //!
 //! They are derived data. Each copy builds its own, and they are not logged, synced, shipped or backed up. A damaged one is discarded and
 //! built again. Until then scans do without it, and the check of a unique key builds it on the spot.
+//!
+//! Earlier releases stored a hash index for each prefix of a secondary index. These *legacy* files serve equalities until the segment has
+//! its ordered indexes.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -10,19 +13,23 @@ use std::sync::{Arc, OnceLock};
 
 use arrow::array::{Array, ArrayRef};
 use arrow::buffer::Buffer;
+use arrow::datatypes::DataType;
 use parking_lot::{Mutex, RwLock};
 use stoa_kernels::hash::combine;
+use stoa_types::KeyColumn;
 
 use super::stored::StoredSegment;
 use super::{Segment, SegmentDisk, ticks};
 use crate::Result;
 use crate::definition::collation::comparison_key;
+use crate::definition::indexes::{ordered_column, table_indexes};
 use crate::disk::Disk;
 use crate::disk::mapped::failed;
 use crate::error::{corrupt, io_error};
 use crate::index::key_index::spread;
+use crate::index::ordered::Search;
 use crate::index::pages::Damaged;
-use crate::index::segment_index::SegmentIndex;
+use crate::index::segment_index::{IndexKind, SegmentIndex};
 
 /// Smaller segments build their indexes in memory on first use, which costs about as much as opening a file.
 const MIN_FILE_ROWS: usize = 4096;
@@ -68,12 +75,21 @@ impl StoredSegment {
             Some(index)
         });
         let found = index.and_then(|index| probe(&index).ok());
-        if found.is_none() && self.has_index(owner) {
-            tracing::warn!(file = %self.index_path(owner).display(), "an index file is unreadable and will be rebuilt");
-            self.remove_indexes(|other| other == owner);
-            self.home()?.indexer.as_ref()?.get()?();
+        if found.is_none() {
+            self.discard_index(owner);
         }
         found
+    }
+
+    /// Removes a damaged index, and has it rebuilt.
+    pub(super) fn discard_index(&self, owner: u64) {
+        if self.has_index(owner) {
+            tracing::warn!(file = %self.index_path(owner).display(), "an index file is unreadable and will be rebuilt");
+            self.remove_indexes(|other| other == owner);
+            if let Some(wake) = self.home().and_then(|home| home.indexer.as_ref()?.get()) {
+                wake();
+            }
+        }
     }
 
     fn write_index(&self, owner: u64, bytes: &[u8]) -> Result<()> {
@@ -108,21 +124,73 @@ impl Segment {
         columns.iter().map(number).map(u64::from).fold(combine(file.footer_checksum, file.length), combine)
     }
 
+    /// The same for any kind. That of an ordered index also covers what its keys depend on, so a change of type cannot outdate it.
+    fn owner_of(&self, kind: IndexKind, columns: &[u32]) -> u64 {
+        let unit = |ordinal: &u32| match self.def.columns[*ordinal as usize].ty {
+            DataType::Decimal64(_, scale) | DataType::Decimal128(_, scale) => u64::from(scale.cast_unsigned()),
+            DataType::Float32 | DataType::Float64 => 256,
+            DataType::Timestamp(..) => 257,
+            _ => 0,
+        };
+        match kind {
+            IndexKind::Equality => self.index_owner(columns),
+            IndexKind::Ordered => columns.iter().map(unit).fold(combine(self.index_owner(columns), u64::MAX), combine),
+        }
+    }
+
     /// Whether its indexes are files.
     pub(crate) fn stores_indexes(&self) -> bool {
         self.stored.index_home().is_some()
     }
 
-    /// The index files that its definition calls for: their columns by owner.
-    fn index_files(&self) -> BTreeMap<u64, &[u32]> {
-        self.def.index_keys().filter(|_| self.stores_indexes()).map(|(_, columns)| (self.index_owner(columns), columns)).collect()
+    pub(super) fn is_unique_key(&self, columns: &[u32]) -> bool {
+        self.def.unique_keys.iter().any(|key| key.columns == columns)
+    }
+
+    /// The indexes that its definition calls for, each after its owner.
+    fn defined_indexes(&self) -> impl Iterator<Item = (u64, (IndexKind, &[u32]))> {
+        let unique = self.def.unique_keys.iter().map(|key| (IndexKind::Equality, &key.columns[..]));
+        let ordered = table_indexes(&self.def).map(|index| (IndexKind::Ordered, index.ordered(&self.def)));
+        let all = unique.chain(ordered).filter(|(_, columns)| !columns.is_empty());
+        all.map(|(kind, columns)| (self.owner_of(kind, columns), (kind, columns)))
+    }
+
+    /// Those that are files.
+    fn index_files(&self) -> BTreeMap<u64, (IndexKind, &[u32])> {
+        if self.stores_indexes() { self.defined_indexes().collect() } else { BTreeMap::new() }
+    }
+
+    /// The owners of the legacy files that it may have.
+    fn legacy_owners(&self) -> Vec<u64> {
+        let prefixes = self.def.index_keys().filter(|(_, columns)| !self.is_unique_key(columns));
+        prefixes.map(|(_, columns)| self.index_owner(columns)).collect()
+    }
+
+    /// A search in an ordered index, and its owner.
+    pub(super) fn search_ordered(&self, columns: &[u32]) -> Option<(u64, Search)> {
+        let search = |index: &SegmentIndex| {
+            if let SegmentIndex::Ordered(index) = index { index.search(self.rows()) } else { Err(Damaged) }
+        };
+        let owner = self.owner_of(IndexKind::Ordered, columns);
+        if self.stores_indexes() {
+            return Some((owner, self.stored.probe_index(owner, search)?));
+        }
+        let is_enabled = self.stored.home().is_none_or(|home| home.indexer.is_some());
+        Some((owner, is_enabled.then(|| self.with_index(IndexKind::Ordered, columns, search))?.ok()?))
     }
 
     /// The rows, ascending, whose `columns` may have one of these [`crate::shard_hashes`]. Deleted rows are included.
     ///
     /// `None` if zone maps have to do: there are more than `most` rows, the segment is sorted by the key, or the index is unavailable.
+    /// Secondary indexes are ordered, so the first call for one builds a hash table.
     #[must_use]
     pub fn index_rows(&self, columns: &[u32], hashes: &[u64], most: usize) -> Option<Vec<u32>> {
+        let is_secondary = || !self.is_unique_key(columns) && self.def.index_keys().any(|(_, key)| key == columns);
+        self.hashed_rows(columns, hashes, most, !self.stores_indexes() || is_secondary())
+    }
+
+    /// The same. A missing index is built only if it `may_build`.
+    pub(super) fn hashed_rows(&self, columns: &[u32], hashes: &[u64], most: usize, may_build: bool) -> Option<Vec<u32>> {
         self.stored.home()?.indexer.as_ref()?;
         let probe = |index: &SegmentIndex| {
             let SegmentIndex::Hash(index) = index else { return Ok(None) };
@@ -130,9 +198,9 @@ impl Segment {
             probes.sort_unstable();
             index.probe(&probes, most).map(Some)
         };
-        let found = match self.stores_indexes() {
-            true => self.stored.probe_index(self.index_owner(columns), probe)?,
-            false => self.with_index(columns, probe).ok()?,
+        let found = match may_build {
+            false => self.stored.probe_index(self.index_owner(columns), probe)?,
+            true => self.with_index(IndexKind::Equality, columns, probe).ok()?,
         };
         let mut rows: Vec<u32> = found.filter(|found| found.len() <= most)?.into_iter().map(|(_, row)| row).collect();
         rows.sort_unstable();
@@ -143,10 +211,11 @@ impl Segment {
     /// Runs `probe` on an index, which is built if necessary. It stays in memory if it cannot be stored and read back.
     pub(crate) fn with_index<T>(
         &self,
+        kind: IndexKind,
         columns: &[u32],
         probe: impl Fn(&SegmentIndex) -> std::result::Result<T, Damaged>,
     ) -> Result<T> {
-        let (stored, owner) = (&self.stored, self.index_owner(columns));
+        let (stored, owner) = (&self.stored, self.owner_of(kind, columns));
         if let Some(found) = stored.probe_index(owner, &probe) {
             return Ok(found);
         }
@@ -157,7 +226,7 @@ impl Segment {
             return Ok(found);
         }
         let invalid = |Damaged| corrupt(self.path(), "an index was damaged in memory");
-        let bytes = self.build_index(owner, columns, || ())?;
+        let bytes = self.build_index(kind, columns, || ())?;
         let mapped = stored.write_index(owner, &bytes).ok().and_then(|()| stored.map_index(owner));
         let built = SegmentIndex::open(owner, bytes).map_err(invalid)?;
         let found = probe(&built).map_err(invalid)?;
@@ -167,15 +236,30 @@ impl Segment {
     }
 
     /// `pause` is called before each batch of rows.
-    fn build_index(&self, owner: u64, columns: &[u32], pause: fn()) -> Result<Buffer> {
-        let read = |rows: Range<usize>| {
-            pause();
-            self.def
-                .key_columns(columns)
-                .map(|c| Ok(comparison_key(c, &self.values(c.ordinal as usize, rows.start, rows.len(), None)?)))
-                .collect()
+    fn build_index(&self, kind: IndexKind, columns: &[u32], pause: fn()) -> Result<Buffer> {
+        if let Some(memory) = &self.memory {
+            return self.index_of(kind, columns, pause, &|at, rows| Ok(memory.columns[at].slice(rows.start, rows.len())));
+        }
+        let _pins = columns.iter().map(|ordinal| self.pin(*ordinal as usize)).collect::<Result<Vec<_>>>()?;
+        self.checked_scan(|| self.index_of(kind, columns, pause, &|at, rows| self.values(at, rows.start, rows.len(), None)))
+    }
+
+    /// The same from `values`, which reads some rows of a column.
+    fn index_of(
+        &self,
+        kind: IndexKind,
+        columns: &[u32],
+        pause: fn(),
+        values: &dyn Fn(usize, Range<usize>) -> Result<ArrayRef>,
+    ) -> Result<Buffer> {
+        let key: Vec<KeyColumn> = match kind {
+            IndexKind::Equality => self.def.key_columns(columns).collect(),
+            IndexKind::Ordered => columns.iter().map(|ordinal| ordered_column(&self.def, *ordinal)).collect(),
         };
-        self.checked_scan(|| SegmentIndex::build(owner, self.rows(), &read))
+        SegmentIndex::build(kind, self.owner_of(kind, columns), self.rows(), &|rows| {
+            pause();
+            key.iter().map(|column| Ok(comparison_key(*column, &values(column.ordinal as usize, rows.clone())?))).collect()
+        })
     }
 
     /// Runs a scan, and fails if it may have read damaged values: a stored result would outlive their repair.
@@ -205,37 +289,34 @@ impl Segment {
 
     /// Writes the index files of a new segment from its rows. After a failure the background build tries again.
     pub(crate) fn write_indexes(&self, values: &[ArrayRef]) {
-        for (owner, columns) in self.index_files() {
-            let read = |rows: Range<usize>| {
-                stoa_scheduler::checkpoint();
-                Ok(self
-                    .def
-                    .key_columns(columns)
-                    .map(|c| comparison_key(c, &values[c.ordinal as usize].slice(rows.start, rows.len())))
-                    .collect())
-            };
-            let _ = SegmentIndex::build(owner, self.rows(), &read).and_then(|bytes| self.stored.write_index(owner, &bytes));
+        let read = |at: usize, rows: Range<usize>| Ok(values[at].slice(rows.start, rows.len()));
+        for (owner, (kind, columns)) in self.index_files() {
+            let built = self.index_of(kind, columns, stoa_scheduler::checkpoint, &read);
+            let _ = built.and_then(|bytes| self.stored.write_index(owner, &bytes));
         }
     }
 
     /// Removes the indexes that its definition does not have.
     pub(crate) fn remove_dropped_indexes(&self) {
-        self.stored.remove_indexes(|owner| self.def.index_keys().all(|(_, columns)| self.index_owner(columns) != owner));
+        let kept = Vec::from_iter(self.defined_indexes().map(|(owner, _)| owner).chain(self.legacy_owners()));
+        self.stored.remove_indexes(|owner| !kept.contains(&owner));
     }
 
-    /// Builds the index files that are missing.
+    /// Builds the index files that are missing, and then removes the legacy ones.
     pub(crate) fn build_indexes(&self) -> Result<()> {
-        for (owner, columns) in self.index_files() {
+        for (owner, (kind, columns)) in self.index_files() {
             let _building = self.stored.indexes.building.lock();
             if self.stored.has_index(owner) {
                 continue;
             }
-            let bytes = self.build_index(owner, columns, stoa_scheduler::checkpoint)?;
+            let bytes = self.build_index(kind, columns, stoa_scheduler::checkpoint)?;
             let _writing = self.stored.indexes.writing.lock();
             if !self.stored.has_index(owner) {
                 self.stored.write_index(owner, &bytes)?;
             }
         }
+        let legacy = self.legacy_owners();
+        self.stored.remove_indexes(|owner| legacy.contains(&owner));
         Ok(())
     }
 
@@ -245,7 +326,11 @@ impl Segment {
 
     /// Takes over the index files that an earlier process left, and returns their paths.
     pub(crate) fn adopt_indexes(&self) -> Vec<PathBuf> {
-        let found: Vec<u64> = self.index_files().into_keys().filter(|owner| self.index_length(*owner).is_some()).collect();
+        let exists = |owner: &u64| self.index_length(*owner).is_some();
+        let (mut found, missing): (Vec<u64>, Vec<u64>) = self.index_files().into_keys().partition(exists);
+        if !missing.is_empty() {
+            found.extend(self.legacy_owners().into_iter().filter(exists));
+        }
         self.stored.indexes.known.write().extend(found.iter().map(|owner| (*owner, None)));
         found.into_iter().map(|owner| self.stored.index_path(owner)).collect()
     }
@@ -256,7 +341,7 @@ impl Segment {
 
     /// The size of the index files that begin with a column.
     pub(crate) fn index_file_bytes(&self, ordinal: usize) -> u64 {
-        let files = self.index_files().into_iter().filter(|(_, columns)| columns.first() == Some(&(ordinal as u32)));
+        let files = self.index_files().into_iter().filter(|(_, (_, columns))| columns.first() == Some(&(ordinal as u32)));
         files.filter_map(|(owner, _)| self.index_length(owner)).sum()
     }
 

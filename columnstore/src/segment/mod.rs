@@ -10,6 +10,7 @@ mod file;
 mod footer;
 mod heap_column;
 mod in_memory;
+pub(crate) mod index_reader;
 mod indexes;
 mod json;
 mod new_file;

@@ -4,7 +4,7 @@ use arrow::array::ArrayRef;
 
 use super::Segment;
 use crate::encoding::{ValueTest, array_of, is_scalar, value_at};
-use crate::{Datum, Predicate, Result};
+use crate::{BLOCK_ROWS, Datum, Predicate, Result};
 
 #[doc(hidden)]
 impl Segment {
@@ -36,14 +36,24 @@ impl Segment {
         }
     }
 
-    /// Keeps the rows that satisfy a predicate. Returns false, and keeps all, for functions and for float or nested columns.
+    /// Keeps the ascending rows that satisfy a predicate. Returns false, and keeps all, for functions and for float or nested columns.
     ///
     /// # Errors
     /// As [`Segment::column`].
     pub fn retain_passing(&self, ordinal: usize, predicate: &Predicate, rows: &mut Vec<u32>) -> Result<bool> {
         let Some(test) = ValueTest::new(predicate, &self.def.columns[ordinal].ty)? else { return Ok(false) };
+        let mut gathered = None;
+        // Some encodings decode a block for each single value.
+        if let ([first, _, _, .., last], false) = (&rows[..], self.is_in_memory()) {
+            let first = *first as usize / BLOCK_ROWS * BLOCK_ROWS;
+            let end = (*last as usize + 1).next_multiple_of(BLOCK_ROWS).min(self.rows());
+            let selection = Vec::from_iter(rows.iter().map(|row| row - first as u32));
+            gathered = Some(self.values(ordinal, first, end - first, Some(&selection))?);
+        }
         for at in (0..rows.len()).rev() {
-            if !test.passes(self.value(ordinal, rows[at] as usize)?.as_ref()) {
+            let value =
+                gathered.as_ref().map_or_else(|| self.value(ordinal, rows[at] as usize), |values| value_at(values, at))?;
+            if !test.passes(value.as_ref()) {
                 rows.remove(at);
             }
         }

@@ -16,7 +16,8 @@ use super::address::RowLocation;
 use super::{Partition, Stored};
 use crate::definition::{TableDef, UniqueKey};
 use crate::index::key_index::{has_key, spread};
-use crate::index::segment_index::{SegmentIndex, as_integers};
+use crate::index::pages::Damaged;
+use crate::index::segment_index::{IndexKind, SegmentIndex, as_integers};
 use crate::index::summary::summarize;
 use crate::index::zone::Verdict;
 use crate::predicate::Predicate;
@@ -149,9 +150,10 @@ impl SoughtKeys {
         if !self.may_be_in(def, key, segment)? {
             return Ok(vec![]);
         }
-        let (candidates, exact) = segment.with_index(&key.columns, |index| match index {
+        let (candidates, exact) = segment.with_index(IndexKind::Equality, &key.columns, |index| match index {
             SegmentIndex::Hash(index) => Ok((Ok(index.probe(self.by_hash(), usize::MAX)?), false)),
             SegmentIndex::Sparse(firsts) => Ok((self.search_sorted(segment, key.columns[0], firsts), key.columns.len() == 1)),
+            SegmentIndex::Ordered(_) => Err(Damaged),
         })?;
         let mut candidates = candidates?;
         candidates.retain(|(_, row)| !stored.is_deleted(*row));
