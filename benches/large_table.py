@@ -3,7 +3,7 @@
 
 usage: large_table.py --work FOLDER [--stoa target/release/stoa] [--gigabytes 20] [--memory-limit 1GiB] [--reuse]
 
-The table grows until its segment files have the given size. Every token is distinct. Each URL occurs in four nearby rows, so segments
+The table grows until its segment files have the given size. Every token is distinct. Each URL occurs in eight nearby rows, so segments
 have large dictionaries that share no entries. Each query first runs on a new server, with the files evicted from the page cache. Then one
 server runs them all. The heap is the server's anonymous resident memory.
 Needs Linux and a folder on a disk; pip install PyMySQL
@@ -25,9 +25,9 @@ from files import fresh
 from wire import free_port
 
 BATCH_ROWS = 1_000_000
-TABLE = "CREATE TABLE visits (id BIGINT, amount INT, url TEXT, token TEXT, SORT KEY (id))"
+TABLE = "CREATE TABLE visits (id BIGINT, amount INT, url TEXT, token TEXT, SORT KEY (id), SHARD KEY (url))"
 FILL = """INSERT INTO visits
-    SELECT i, i % 1000, concat('https://example.com/', md5(concat(i DIV 4000, '/', i % 1000)), '/index.html'), sha2(concat(i, ''), 512)
+    SELECT i, i % 1000, concat('https://example.com/', md5(concat(i DIV 8000, '/', i % 1000)), '/index.html'), sha2(concat(i, ''), 512)
     FROM generate_series({}, {}) g (i)"""
 
 
@@ -85,7 +85,7 @@ def cold_server(args: argparse.Namespace, data: pathlib.Path, report: bool = Fal
             os.fsync(file)
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
     pymysql, port = importlib.import_module("pymysql"), free_port()
-    command = [args.stoa, "serve", f"--data={data}", f"--memory-limit={args.memory_limit}", "--scrub-interval=0", "--log-level=warn",
+    command = [args.stoa, "serve", f"--data={data}", f"--memory-limit={args.memory_limit}", "--scrub-rate=0", "--log-level=warn",
                f"--mysql-listen=127.0.0.1:{port}", "--flight=127.0.0.1:0", "--http=127.0.0.1:0"]
     began = time.perf_counter()
     with subprocess.Popen(command, stdout=subprocess.PIPE) as process:

@@ -5,18 +5,19 @@ use std::path::Path;
 use crate::binary::stoa;
 use crate::serve::{Server, sql, start};
 
+const LAYOUT: [(&str, &str); 2] = [("STOA_SEGMENT_ROWS", "8000"), ("STOA_PARTITIONS", "1")];
+
 /// Each segment has a dictionary of 2,000 strings in `s`, which take about 16 bytes per repeat.
 fn load(data: &Path, table: &str, segments: usize, repeats: usize, other_columns: &str) {
     let string = format!("concat(i DIV 8000, '/', i * 7919 % 2000, repeat('/a/path/to/pages', {repeats}))");
     let rows = format!("SELECT i, {string} AS s FROM generate_series(0, {}) g(i)", 8000 * segments - 1);
     let create = format!("CREATE TABLE {table} AS SELECT i, s {other_columns} FROM ({rows}) r; OPTIMIZE TABLE {table} FLUSH");
-    let output =
-        stoa(&["sql", "--threads", "1", "-c", &create, "--data"]).arg(data).env("STOA_SEGMENT_ROWS", "8000").output().unwrap();
+    let output = stoa(&["sql", "--threads", "1", "-c", &create, "--data"]).arg(data).envs(LAYOUT).output().unwrap();
     assert!(output.status.success(), "{output:?}");
 }
 
 fn serve(data: &Path, limit: &str) -> Server {
-    start(stoa(&["serve", "--threads", "2", "--memory-limit", limit]).env("STOA_SEGMENT_ROWS", "8000"), data)
+    start(stoa(&["serve", "--threads", "2", "--memory-limit", limit]).envs(LAYOUT), data)
 }
 
 #[test]

@@ -117,7 +117,7 @@ mod tests {
                 let expected = StringViewArray::from_iter_values((0..first + 6).map(text));
                 assert_eq!(interner.strings().unwrap().as_string_view(), &expected);
             }
-            assert_eq!(buffers.iter().filter(|buffer| buffer.strong_count() > 1).count(), REMEMBERED);
+            assert!(buffers.iter().all(|buffer| buffer.strong_count() == 1));
         }
     }
 }
